@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// reconcile runs one reconciliation attempt by query.
+// reconcile makes one attempt to reconcile the effect by querying the service.
 func (r *rig) reconcile(id events.EffectID) wire.Effect {
 	r.Helper()
 	e, err := r.as("operator").Reconcile(r.Context(), wire.ReconcileRequest{EffectID: id})
@@ -55,8 +55,8 @@ func TestLostResponse(t *testing.T) {
 	s.checkSends(t, 1)
 }
 
-// "Not found" is conclusive only if the contract declares it, and only after the settling window
-// (SPEC 9).
+// A "not found" response proves that an effect did not happen only if the contract declares such
+// responses conclusive and the settling window has passed (SPEC 9).
 func TestNotFound(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -93,8 +93,8 @@ func TestNotFound(t *testing.T) {
 	}
 }
 
-// An eventually consistent service may report "not found" for a completed effect. No number of such
-// responses settles the effect (SPEC 9).
+// An eventually consistent service may report "not found" for an effect that did happen, so the
+// effect must stay unknown no matter how many such responses arrive (SPEC 9).
 func TestInconclusiveNotFoundNeverSettles(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -139,7 +139,8 @@ func TestNotFoundSettlesAfterWindow(t *testing.T) {
 	})
 }
 
-// A response that matches no rule, or a missing response, leaves the effect unknown.
+// The effect becomes unknown if the service does not respond, or if its response does not match any
+// of the contract's outcome rules.
 func TestInconclusiveResponses(t *testing.T) {
 	t.Parallel()
 	never := make(chan struct{})
@@ -197,7 +198,8 @@ func TestInconclusiveResponses(t *testing.T) {
 			t.Parallel()
 			within := waitTimeout
 			if c.reason == events.ReasonTimeout {
-				within = 2 * time.Second // includes the claim and the anchor write
+				// The timeout must also cover claiming the effect and writing the anchor.
+				within = 2 * time.Second
 			}
 			retryIfSlow(t, within, func(within time.Duration) bool {
 				s := newService(t)
@@ -220,8 +222,8 @@ func TestInconclusiveResponses(t *testing.T) {
 	}
 }
 
-// If the service reports an invalid cost, the maximum cost is charged. A cost above the reservation
-// is charged in full (SPEC 10).
+// If the service reports an invalid cost, the effect is charged its maximum cost. If the service
+// reports a cost that exceeds the reservation, that cost is charged in full (SPEC 10).
 func TestCosts(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -304,8 +306,8 @@ adapter: {headers: {Authorization: "Bearer ${secret.TEST_CHARGE_TOKEN}"}, `)
 	})
 }
 
-// lateAdapter is an HTTP adapter that ignores the deadline, and withholds its result until it is
-// released.
+// lateAdapter is an HTTP adapter that ignores the deadline and does not return its result until the
+// test closes the `release` channel.
 type lateAdapter struct {
 	dispatcher.HTTP
 	release chan struct{}
@@ -327,7 +329,8 @@ func (l lateShot) Fire(ctx context.Context, deadline time.Time) aggregate.Result
 	return result
 }
 
-// A result that has the claim's nonce settles an unknown effect, and is marked late (SPEC 8).
+// A result that arrives after the effect has become unknown still settles the effect if it carries
+// the claim's nonce. The result is marked as late (SPEC 8).
 func TestLateResult(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -351,8 +354,8 @@ func TestLateResult(t *testing.T) {
 	s.checkSends(t, 1)
 }
 
-// During a graceful stop, no new effects are claimed. Sends that outlast the shutdown budget become
-// unknown (SPEC 8).
+// A node does not claim new effects during a graceful shutdown. If a send is still in flight when
+// the shutdown timeout expires, its effect becomes unknown (SPEC 8).
 func TestStopDuringSend(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -374,7 +377,8 @@ func TestStopDuringSend(t *testing.T) {
 	s.checkSends(t, 2)
 }
 
-// A send that finishes within the shutdown budget is settled before the node stops.
+// If a send finishes before the shutdown timeout expires, its effect is settled before the node
+// stops.
 func TestStopWaitsForSend(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

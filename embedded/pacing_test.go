@@ -23,8 +23,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// pay starts n payments of 5 in a run, with the client's retry option and the step names 0 to n-1.
-// The returned function waits until all have succeeded.
+// pay starts n concurrent payments of 5 cents each in the given run. The payments use the step
+// names 0 to n-1 and have the client's retry option enabled. The returned function waits until all
+// of the payments have succeeded.
 func (r *rig) pay(run string, n int) (wait func()) {
 	ctx, cancel := context.WithTimeout(r.Context(), waitTimeout)
 	producer := r.as("producer")
@@ -51,7 +52,8 @@ func (r *rig) pay(run string, n int) (wait func()) {
 	}
 }
 
-// awaitHeld waits until the status reports n admitted effects that wait for the given reason.
+// awaitHeld waits until the node's status shows that n admitted effects are being held back for the
+// given reason.
 func (r *rig) awaitHeld(by wire.HeldBy, n int) {
 	r.Helper()
 	eventually(r, fmt.Sprintf("%d effects are held by %s", n, by), func() bool {
@@ -59,9 +61,9 @@ func (r *rig) awaitHeld(by wire.HeldBy, n int) {
 	})
 }
 
-// When a service allows five payments per second, every payment succeeds exactly once, under its
-// own step name. If the operation declares a higher rate than the service allows, the node slows
-// down in response to Retry-After.
+// Every payment succeeds exactly once, under its own step name, when the service accepts only five
+// payments per second. If the operation declares a higher rate than the service allows, the node
+// slows down in response to the Retry-After header.
 func TestPaymentsWithinARateLimit(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -104,8 +106,8 @@ func TestPaymentsWithinARateLimit(t *testing.T) {
 	}
 }
 
-// With "on_unreachable: wait", payments stay admitted during an outage of the
-// service, and each is then sent once, in its first attempt.
+// With "on_unreachable: wait", payments remain in the admitted state while the service is down.
+// When the service recovers, each payment is sent once, without needing a second attempt.
 func TestPaymentsDuringAnOutage(t *testing.T) {
 	t.Parallel()
 	payments, outage := tiertest.Pick(5, 100, 100), tiertest.Pick(0, 5*time.Second, time.Minute)
@@ -140,8 +142,9 @@ func TestPaymentsDuringAnOutage(t *testing.T) {
 	}
 }
 
-// During a secret rotation, each payment is sent once, with the secret that is bound to its permit.
-// A payment whose secret was removed too early is not sent, and its retry uses the new secret.
+// While a secret is being rotated, each payment is sent once, using the secret that its permit is
+// bound to. If that secret is removed too early, the payment is not sent, and a retry of the
+// payment uses the new secret.
 func TestPaymentsDuringARotation(t *testing.T) {
 	t.Parallel()
 	half := tiertest.Pick(5, 50, 50)
@@ -185,8 +188,8 @@ func TestPaymentsDuringARotation(t *testing.T) {
 	r.verify(readAll(t, r.log()))
 }
 
-// Sixty slow effects from one tenant do not delay another tenant's effect by more than one
-// scheduling turn.
+// Tenants take turns sending, so a backlog of sixty slow effects from one tenant delays another
+// tenant's effect by at most one turn.
 func TestSlowTenantDoesNotStarveAnother(t *testing.T) {
 	t.Parallel()
 	const slow, slots = 60, 2
@@ -235,7 +238,7 @@ func TestSlowTenantDoesNotStarveAnother(t *testing.T) {
 		return err == nil && e.HeldBy == wire.HeldByConcurrency
 	})
 	var next []string
-	for range 2 { // one turn for each tenant
+	for range 2 { // Free two dispatch slots, which should go to different tenants.
 		finish <- struct{}{}
 		next = append(next, receive(t, "the next send arrives", arrived))
 	}

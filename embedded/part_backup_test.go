@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Whatever happens to the backup directory between two updates, the next update leaves a complete
-// backup.
+// No matter how the backup directory is damaged between two updates, the second update produces a
+// complete backup.
 func TestBackupRepairsItsFiles(t *testing.T) {
 	t.Parallel()
 	n, _ := startLeader(t, newLedger(t))
@@ -41,7 +41,9 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 		check(b.write(t.Context()))
 	}
 	edit := func(name string, change func([]byte) []byte) func(*backup) {
-		return func(b *backup) { // replaces the file, because timestamps may be coarse
+		// Replace the file instead of editing it in place, because modification times may be too
+		// coarse to reveal an edit.
+		return func(b *backup) {
 			path := filepath.Join(b.dir, name)
 			check(os.WriteFile(path+".edited", change(read(b.dir, name)), 0o600))
 			check(os.Rename(path+".edited", path))

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// While free space is below the disk reserve, new effects are refused and the limit is reported as
-// reached (SPEC 14).
+// While the free disk space is below the configured reserve, the node refuses new effects and
+// reports that the limit has been reached (SPEC 14).
 func TestDiskReserveLimit(t *testing.T) {
 	t.Parallel()
 	s, _ := startLeader(t, newLedger(t))
@@ -34,7 +34,8 @@ func TestDiskReserveLimit(t *testing.T) {
 	}
 }
 
-// usedFraction returns the used fraction of a limit, or -1 if there is no such limit.
+// usedFraction returns the fraction of the named limit that is in use, or -1 if there is no such
+// limit.
 func usedFraction(c *capacity, name string) float64 {
 	for _, l := range c.limits() {
 		if l.Name == name {
@@ -44,8 +45,8 @@ func usedFraction(c *capacity, name string) float64 {
 	return -1
 }
 
-// A usage report itemizes the caller's tenant, largest first, and combines all other tenants in one
-// anonymous row.
+// A usage report breaks down the usage of the caller's tenant, listing the largest items first. The
+// usage of all other tenants is combined into a single anonymous row.
 func TestUsageCombinesOtherTenants(t *testing.T) {
 	w := rehearsal.New()
 	for i, payload := range []string{`{"account":"a","amount":1}`, `{"account":"a","amount":2}`} {

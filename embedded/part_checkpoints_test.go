@@ -10,8 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// The leader signs the end of the log on demand, and the next incarnation continues from that head.
-// A lost key is never regenerated, because existing heads were signed with that key (SPEC 17).
+// The leader signs a head for the current end of the log on demand, and continues from that head
+// after a restart. If the signing key is lost, the node never generates a new one, because the
+// existing heads were signed with the lost key (SPEC 17).
 func TestCheckpoints(t *testing.T) {
 	t.Parallel()
 	data := newLedger(t)
@@ -66,8 +67,9 @@ func TestCheckpoints(t *testing.T) {
 	}
 }
 
-// No matter when the key is rotated, the chain of successors leads from the first key to the key
-// that signed the last head. Otherwise a witness would report a contradiction.
+// No matter when the signing key is rotated, the node serves an unbroken chain of keys from the
+// first key to the one that signed the latest head. If the chain were broken, a witness would
+// report a contradiction.
 func TestKeyChangesBetweenSteps(t *testing.T) {
 	t.Parallel()
 	s, _ := startLeader(t, newLedger(t))

@@ -20,8 +20,8 @@ type waitingEffects map[events.EffectID]wire.Held
 func (w waitingEffects) HeldBy(id events.EffectID) (wire.Held, bool) { h, ok := w[id]; return h, ok }
 func (w waitingEffects) Backlog() []wire.Held                        { return slices.Collect(maps.Values(w)) }
 
-// A standby reports why effects are waiting on the leader, without modifying the shared effect
-// views.
+// When effects are waiting in the leader's dispatcher, a standby can also report why they are
+// waiting. It does so without modifying the effect views, which are shared between requests.
 func TestHeldReasonsOnAStandby(t *testing.T) {
 	t.Parallel()
 	n, _ := startLeader(t, newLedger(t))
@@ -60,7 +60,8 @@ func TestHeldReasonsOnAStandby(t *testing.T) {
 			return refusal == nil && len(status.Held) == 2 && len(status.Warnings) == 1
 		},
 	} {
-		// The leader subscribes in the background, and its reasons are best effort.
+		// Poll for the reason, because the leader subscribes in the background and only provides
+		// reasons on a best-effort basis.
 		if !wait.Until(t.Context(), time.Minute, 5*time.Millisecond, hasReason) {
 			t.Fatalf("%s: the leader's reason is missing", name)
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// A queued request becomes an effect, and the queue reports its status. Only operators and auditors
-// may read denials.
+// A request that is published to the queue becomes an effect, and the queue reports its status.
+// Only operators and auditors are allowed to list the requests that were denied.
 func TestQueue(t *testing.T) {
 	t.Parallel()
 	s, _ := startLeader(t, newLedger(t))

@@ -11,10 +11,11 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// fakeReplicas simulates a large log on three servers, but reports the replica of only one server.
+// fakeReplicas simulates a large log that is replicated on three servers. Its checks return a
+// result for only one of those servers.
 type fakeReplicas struct {
 	replica  eventlog.Replica
-	contents bool // whether the last check read the contents
+	contents bool // whether the last check asked to read every entry
 }
 
 func (f *fakeReplicas) Status(context.Context) (eventlog.Status, error) {
@@ -26,7 +27,8 @@ func (f *fakeReplicas) CheckReplicas(_ context.Context, c eventlog.ReplicaCheck)
 	return []eventlog.Replica{f.replica}, nil
 }
 
-// A damaged server is reported until all of its entries have been read again.
+// Once a server's replica is found to be damaged, the problem is reported until a later check has
+// successfully read all of the replica's entries.
 func TestReplicaWatcher(t *testing.T) {
 	t.Parallel()
 	log := &fakeReplicas{}

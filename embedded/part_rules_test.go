@@ -19,8 +19,8 @@ resource: notes
 adapter: {kind: nats}
 `
 
-// Configuration files are loaded atomically, and a changed file never undoes a revision that it is
-// not based on (M8).
+// The configuration files are loaded atomically. A modified file that is based on an outdated
+// revision is refused, so that it cannot undo a newer revision (invariant M8).
 func TestReloadConfigFiles(t *testing.T) {
 	t.Parallel()
 	s, _ := startLeader(t, newLedger(t))
@@ -91,7 +91,7 @@ func TestReloadConfigFiles(t *testing.T) {
 	policy(func(string) string { return text + "// first version\n" })
 	revised("saved elsewhere", revision+1)
 
-	// A misspelled annotation is refused only if it is not already in the log.
+	// A policy with a misspelled annotation is refused, unless that policy is already in the log.
 	text += "\n@approval(\"2\") forbid (principal, action, resource) when { false };"
 	policy(func(string) string { return text })
 	if err := s.rules.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "did you mean @approvals?") {

@@ -13,8 +13,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A claim of an earlier incarnation is settled by its spooled result. Without a result, the effect
-// becomes unknown (M5).
+// After a restart, an effect that an earlier incarnation of the node had claimed is settled using
+// the result in the spool. If the spool does not contain a result, the effect becomes unknown
+// (invariant M5).
 func TestRecoverEarlierClaims(t *testing.T) {
 	t.Parallel()
 	data := newLedger(t)
@@ -55,8 +56,8 @@ func TestRecoverEarlierClaims(t *testing.T) {
 	}
 }
 
-// A secret is read from the environment, or else from its file. No name can escape the secrets
-// directory.
+// A secret is read from the environment if it is set there, and from its file otherwise. A secret's
+// name cannot be used to read a file outside the secrets directory.
 func TestSecretLookup(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"secrets/FILE": "from the file\n", "secrets/BOTH": "from the file", "secrets/EMPTY": "", "OUTSIDE": "x", "secrets/.hidden": "x"} {

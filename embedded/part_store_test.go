@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// The log must contain the anchor's entry unchanged. Any other log is distrusted, with the reason
-// and the position (SPEC 16).
+// The log must contain the exact entry that the anchor has recorded. Otherwise, the node marks the
+// log as untrusted and reports the reason and the log position (SPEC 16).
 func TestLogMustMatchAnchor(t *testing.T) {
 	w, log := rehearsal.New(), eventlog.NewMemory(rehearsal.LedgerID, time.Unix(0, 0))
 	for _, e := range w.Entries {
@@ -45,7 +45,8 @@ func TestLogMustMatchAnchor(t *testing.T) {
 	}
 }
 
-// Claims are blocked while the anchor is unwritable, and resume afterwards (M4).
+// The node stops claiming effects while it cannot write the anchor, and resumes once the anchor is
+// writable again (invariant M4).
 func TestUnwritableAnchorBlocksClaims(t *testing.T) {
 	t.Parallel()
 	s, _ := startLeader(t, newLedger(t))

@@ -15,7 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Tests of individual parts use a node in which only the writer and the projection run.
+// The tests of individual node components use a partial node that runs only the writer and the
+// projection.
 
 // newLedger creates a ledger, and returns its data directory.
 func newLedger(t *testing.T) string {
@@ -54,7 +55,8 @@ func startLeader(t *testing.T, data string) (n *Node, end func()) {
 	return n, end
 }
 
-// mustDecide submits a command that must be accepted, and returns its effect.
+// mustDecide submits a command and returns the effect that it applies to. It fails the test if the
+// command is refused.
 func mustDecide(t *testing.T, s *Node, who aggregate.Caller, c aggregate.Command) *aggregate.Effect {
 	t.Helper()
 	o, err := s.ledger.Do(t.Context(), who.Actor(), c)

@@ -49,7 +49,8 @@ func usersWithForeignPasskeys(s *aggregate.State, origin string) (all []events.A
 	return all
 }
 
-// passkeysByUser returns the passkeys of all users, which local commands read from node.json.
+// passkeysByUser returns the passkeys of every user. They are written to node.json so that local
+// commands can read them.
 func passkeysByUser(s *aggregate.State) map[events.Actor][]events.Passkey {
 	all := map[events.Actor][]events.Passkey{}
 	for _, u := range s.Users() {

@@ -18,12 +18,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// If a process is paused during a send until its claim expires, it does not resend when it resumes.
-// The effect is unknown, or is settled by the buffered response (SPEC 8, 22).
+// If a process is suspended in the middle of a send until its claim expires, it does not resend the
+// request when it resumes. The effect either becomes unknown or is settled by a response that
+// arrived while the process was suspended (SPEC 8, 22).
 func TestPausedProcess(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	const timeout = 2 * time.Second // includes the claim and the anchor write
+	// The timeout must also cover claiming the effect and writing the anchor.
+	const timeout = 2 * time.Second
 	for name, answered := range map[string]bool{"response during the pause": true, "no response": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -43,7 +45,7 @@ func TestPausedProcess(t *testing.T) {
 			if answered {
 				close(unblock)
 			}
-			<-time.After(timeout + aggregate.Grace + timeout) // longer than the claim lasts
+			<-time.After(timeout + aggregate.Grace + timeout) // wait until the claim has expired
 			if err := p.Process.Signal(syscall.SIGCONT); err != nil {
 				t.Fatal(err)
 			}
@@ -80,8 +82,8 @@ func TestPausedProcess(t *testing.T) {
 	}
 }
 
-// submitUntilSent submits charges with a short timeout until one reaches the service. A slow
-// machine may need several.
+// submitUntilSent submits charges until one of them reaches the service. The charges have a short
+// timeout, so this may take several tries on a slow machine.
 func submitUntilSent(t testing.TB, producer *client.Client, arrived <-chan string) (e wire.Effect) {
 	t.Helper()
 	done := true
@@ -101,8 +103,9 @@ func submitUntilSent(t testing.TB, producer *client.Client, arrived <-chan strin
 	return e
 }
 
-// A stallProxy is a proxy in front of the server. Once the client has sent a trigger string, the
-// proxy blocks either that request or the server's replies until the test releases them.
+// A stallProxy sits between a client and the NATS server. Once the client has sent a trigger
+// string, the proxy holds back either that request or the server's replies until the test releases
+// them.
 type stallProxy struct {
 	listener     net.Listener
 	trigger      []byte
@@ -139,12 +142,13 @@ func newStallProxy(t *testing.T, server, trigger string, answers bool) *stallPro
 	t.Cleanup(func() {
 		l.Close()
 		s.free()
-		s.wg.Wait() // until every connection has closed
+		s.wg.Wait() // wait for all connections to close
 	})
 	return s
 }
 
-// forward forwards one connection. The trigger fires only once.
+// forward relays traffic in both directions for one connection. The trigger stalls only the first
+// connection on which it appears.
 func (s *stallProxy) forward(ledger, server net.Conn) {
 	triggered := false
 	var mu sync.Mutex
@@ -174,7 +178,7 @@ func (s *stallProxy) forward(ledger, server net.Conn) {
 	})
 }
 
-// fire reports whether this is the first occurrence of the trigger.
+// fire records that the trigger has been seen, and reports whether this is the first time.
 func (s *stallProxy) fire() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -230,13 +234,16 @@ func reconcileUntilReply(t testing.TB, c *client.Client, id events.EffectID, eno
 	return e
 }
 
-// notFoundIsConclusive is a contract edit that makes "not found" conclusive immediately.
+// notFoundIsConclusive is a contract edit that makes a "not found" response conclusive, without a
+// settling window.
 const notFoundIsConclusive = "reconcile:\n  not_found_is_conclusive: true\n"
 
-// A process is paused after its claim but before it sends the first byte. Another node marks the
-// claim as lost. A "not found" response from the service proves nothing while the process could
-// still resume. When the process resumes, it does not send the request, and reports the effect as
-// unsent (SPEC 8, 9, 22).
+// A process is suspended after it has claimed an effect but before it has sent any data, and
+// another node marks the claim as lost. As long as the process could still resume and send, a "not
+// found" response from the service proves nothing.
+//
+// When the process does resume, it must skip the request and report that the effect was not sent
+// (SPEC 8, 9, 22).
 func TestPausedBeforeTheSend(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -247,7 +254,8 @@ func TestPausedBeforeTheSend(t *testing.T) {
 	r.opts.FailoverTimeout = 0
 	proxy := newStallProxy(t, x.server.Addr().String(), `"type":"dispatched"`, true)
 	p := r.serve("--nats", proxy.url(), "--nkey", x.keyFile)
-	t.Cleanup(p.kill) // before the proxy waits for its connections
+	// Kill the process first, because the proxy's cleanup waits for its connections to close.
+	t.Cleanup(p.kill)
 	producer, operator := dial(t, x.server.ClientURL(), r.dir, "producer"), dial(t, x.server.ClientURL(), r.dir, "operator")
 	e := retryAcrossFailover(t, submitCall(producer, "c"))
 	log := x.log(r.home().LedgerID())
@@ -268,16 +276,17 @@ func TestPausedBeforeTheSend(t *testing.T) {
 	foldAndCheck(t, readAll(t, log))
 }
 
-// A process is paused after it has received the service's response. Its result later settles the
-// effect, is marked late, and supersedes the running attempt. Nothing is sent again (SPEC 5, 8, 9).
+// A process is suspended after it has received the service's response. When the process resumes,
+// its result settles the effect and is marked as late. The result takes precedence over a
+// reconciliation attempt that is still running, and nothing is sent again (SPEC 5, 8, 9).
 func TestPausedWithResponse(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	retryIfSlow(t, 2*time.Second, func(within time.Duration) bool { return testPausedWithResponse(t, within) })
 }
 
-// testPausedWithResponse pauses a process after a successful send. It reports true if the send
-// timed out first.
+// testPausedWithResponse runs the scenario in which a process is suspended after a successful send.
+// It returns true if the send timed out before the process could be suspended.
 func testPausedWithResponse(t *testing.T, within time.Duration) (slow bool) {
 	s := newService(t)
 	r := startRig(t, s, "timeout: 60s", "timeout: "+within.String(), "reconcile:\n", notFoundIsConclusive)

@@ -17,7 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// protectedEdits changes the charge contract to expose the account and protect the note.
+// protectedEdits changes the charge contract so that its payload is protected. The "account" field
+// is exposed, but the "note" field stays hidden.
 var protectedEdits = []string{"exposes: [account, amount]", "exposes: [account]\npayload: protected"}
 
 const protectedNote = "pay the ransom quietly"
@@ -53,7 +54,8 @@ func filesContaining(t testing.TB, dir, text string) (found []string) {
 	return found
 }
 
-// mustAudit audits a log like the `verify` command, and fails the test on any finding.
+// mustAudit audits the entries as the `verify` command does, and fails the test if the audit finds
+// a problem.
 func mustAudit(t testing.TB, entries []events.Stored) audit.Report {
 	t.Helper()
 	a := audit.New()
@@ -67,7 +69,8 @@ func mustAudit(t testing.TB, entries []events.Stored) audit.Report {
 	return r
 }
 
-// A protected payload reaches the service, but appears in no file that the node writes.
+// A protected payload is delivered to the service, but its plaintext does not appear in any file
+// that the node writes.
 func TestProtectedPayload(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -218,8 +221,8 @@ func replacePayload(t testing.TB, js jetstream.JetStream, ref string, body []byt
 	return err
 }
 
-// Shredding deletes a payload. The log still verifies, and a repeated request still finds its
-// effect.
+// After a payload has been shredded, the log still passes verification, and repeating the request
+// still returns the original effect.
 func TestShred(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -278,8 +281,8 @@ func TestProtectedPayloadFromTheQueue(t *testing.T) {
 	}
 }
 
-// With a copy of the key, a node that takes over recognizes its predecessor's requests and decrypts
-// their payloads.
+// If a standby has a copy of the payload key, then after taking over it can recognize the requests
+// that the previous leader accepted, and can decrypt their payloads.
 func TestNewLeaderDecryptsPayloads(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -312,7 +315,8 @@ func TestNewLeaderDecryptsPayloads(t *testing.T) {
 	s.checkSendsOfKey(t, e.IdempotencyKey, 2)
 }
 
-// A payload is deleted automatically once its effect has been terminal for payload_keep.
+// A payload is deleted automatically once its effect has been in a terminal state for the duration
+// set by `payload_keep`.
 func TestPayloadExpires(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -17,9 +17,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A lossyProxy is a proxy to the server that drops all replies once the client has sent a trigger
-// string. The server still receives the request. Calling the cut method closes all connections and
-// stops dropping replies. The proxy then rejects new connections until the open method is called.
+// A lossyProxy sits between a client and the NATS server. Once the client has sent a trigger
+// string, the proxy drops all replies, although the server still receives the request.
+//
+// [lossyProxy.cut] closes all connections and stops dropping replies. The proxy then rejects new
+// connections until [lossyProxy.open] is called.
 type lossyProxy struct {
 	listener net.Listener
 	server   string
@@ -141,15 +143,16 @@ func (p *lossyProxy) dial(x *externalServer) *nats.Conn {
 	return conn
 }
 
-// A claim reaches the writer, but its reply is lost and the connection breaks. After reconnecting,
-// the claimant finds its claim in the log and sends once.
+// A claim request reaches the writer, but the reply is lost and the connection breaks. After
+// reconnecting, the dispatcher finds its claim in the log and sends the effect exactly once.
 func TestConnectionCutBeforeClaimReply(t *testing.T) {
 	t.Parallel()
 	d := newPeerServer(t)
 	o := d.x.newRemoteDispatcher(d.id)
 	f := newLossyProxy(t, d.x.server.Addr().String(), wire.NodeSubject(d.id, wire.NodeClaim))
-	// Only the lost requests time out. The dispatcher keeps watching the log for its claim and
-	// retries the result, so a stall delays the test but cannot change the outcome.
+	// This short timeout is meant for the requests that the proxy loses. If a slow machine makes
+	// another request time out, the test takes longer but has the same outcome, because the
+	// dispatcher keeps watching the log for its claim and keeps retrying to report the result.
 	o.conn.Conn, o.conn.timeout = f.dial(d.x), 500*time.Millisecond
 	e := d.admit("cut").ID
 	o.start(t)
@@ -175,12 +178,13 @@ func TestConnectionCutBeforeClaimReply(t *testing.T) {
 	foldAndCheck(t, entries)
 }
 
-// A request that cannot be sent immediately is never sent later. The writer stays up while the
-// connection breaks and recovers.
+// A request that cannot be sent immediately must not be buffered and sent after a reconnect. In
+// this test, the writer keeps running while the peer's connection breaks and recovers.
 func TestPeerRequestsAreNotBuffered(t *testing.T) {
 	t.Parallel()
 	d := newPeerServer(t)
-	e := d.admit("c") // before creating the remote, which does not follow the log
+	// Admit the effect first, because the remote created below does not follow the log.
+	e := d.admit("c")
 	f := newLossyProxy(t, d.x.server.Addr().String(), "no word")
 	conn := f.dial(d.x)
 	remote := peer.NewRemote(peer.Config{Timeout: 2 * time.Second, Logger: logger()}, conn, d.log, d.State())
@@ -196,8 +200,9 @@ func TestPeerRequestsAreNotBuffered(t *testing.T) {
 	}
 }
 
-// A claim that is retried with the same nonce is granted only once. The replies to the retries show
-// that the caller owns the claim, so the caller can prove that it did not send the request.
+// A claim that is retried with the same nonce is granted only once. The replies to the retries
+// still show that the caller owns the claim, which allows the caller to prove later that it never
+// sent the effect.
 func TestRetriedClaimIsGrantedOnce(t *testing.T) {
 	t.Parallel()
 	d := newPeerServer(t)

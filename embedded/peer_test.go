@@ -63,7 +63,8 @@ func (rd *remoteDispatcher) Mark(ctx context.Context, seq uint64, sha events.Dig
 	return rd.anchor.Ensure(ctx, anchor.Mark{LedgerID: head.LedgerID, Fingerprint: head.Fingerprint, Seq: seq, SHA256: sha, Time: events.InstantOf(time.Now())})
 }
 
-// newRemoteDispatcher connects to the server and folds the log until the test ends.
+// newRemoteDispatcher returns a dispatcher that is connected to the server and keeps its state up
+// to date with the log until the test ends.
 func (es *externalServer) newRemoteDispatcher(id events.LedgerID) *remoteDispatcher {
 	es.Helper()
 	js := es.connect()
@@ -119,7 +120,8 @@ func (rd *remoteDispatcher) start(t testing.TB) {
 	})
 }
 
-// newNodeAndRemote starts a node with eight slots on an external server, and a remote dispatcher.
+// newNodeAndRemote starts a node on an external server and creates a remote dispatcher for it. The
+// node can send up to eight effects concurrently.
 func newNodeAndRemote(t *testing.T, s *service) (*rig, *externalServer, *remoteDispatcher) {
 	r := startRig(t, s, "concurrency: 32", "concurrency: 8")
 	r.stop()
@@ -148,8 +150,9 @@ func countClaimsByNode(entries []events.Stored) map[string]int {
 	return claims
 }
 
-// A dispatcher in another process claims and reports over effects.node.>. Each effect is sent once,
-// by one of the two dispatchers (SPEC 6, 8).
+// A dispatcher in another process uses the `effects.node.>` subjects to claim effects and report
+// results. Each effect is sent exactly once, by either that dispatcher or the node's own (SPEC 6,
+// 8).
 func TestDispatchFromAnotherProcess(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -166,7 +169,8 @@ func TestDispatchFromAnotherProcess(t *testing.T) {
 	for i := range 64 {
 		r.submitNoWait("r", fmt.Sprint(i))
 	}
-	// The node has eight slots, so any further send must come from the remote dispatcher.
+	// The node can send only eight effects at a time, so any additional sends must come from the
+	// remote dispatcher.
 	for range 16 {
 		receive(t, "both dispatchers fill their slots", arrived)
 	}
@@ -189,7 +193,9 @@ func TestDispatchFromAnotherProcess(t *testing.T) {
 	}
 	eventually(t, "each result came over the wire", func() bool {
 		n, _, err := results.Pending()
-		return err == nil && n >= won // a result without a timely reply is reported again
+		// There may be extra messages, because a result is resent if it is not acknowledged in
+		// time.
+		return err == nil && n >= won
 	})
 	eventually(t, "the spool is empty", func() bool { return o.spool.Len() == 0 })
 	if o.Distrusted() != "" || o.anchor.Load().Seq == 0 {
@@ -198,7 +204,8 @@ func TestDispatchFromAnotherProcess(t *testing.T) {
 	r.checkBudget(0, 64*5, 0)
 }
 
-// If the reply to a claim is lost, the claimant finds its claim in the log and sends.
+// If the reply to a claim request is lost, the dispatcher finds its claim in the log and sends the
+// effect anyway.
 func TestLostClaimReply(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -234,7 +241,7 @@ func TestLostClaimReply(t *testing.T) {
 	r.checkBudget(0, 32*5, 0)
 }
 
-// servePeers serves peers until the test ends or the log is distrusted.
+// servePeers handles requests from other nodes until the test ends or the log becomes untrusted.
 func (sw *sharedWriter) servePeers(x *externalServer) (done chan struct{}) {
 	conn := x.connect().Conn()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -249,8 +256,8 @@ func (sw *sharedWriter) servePeers(x *externalServer) (done chan struct{}) {
 	return done
 }
 
-// A writer that distrusts the log tells its peers so and stops serving them. The writer's distrust
-// does not spread to the caller.
+// When a writer stops trusting the log, it reports this to its peers and stops serving them. A peer
+// that receives this reply does not become untrusted itself.
 func TestDistrustedWriter(t *testing.T) {
 	t.Parallel()
 	r, x, o := newNodeAndRemote(t, newService(t))
@@ -289,7 +296,8 @@ func TestWriterComesBack(t *testing.T) {
 	go func() { defer close(stopped); r.stop() }()
 	log := x.log(r.home().LedgerID())
 	eventually(t, "the node stops serving peers", func() bool {
-		// A probe that arrives while the node unsubscribes gets no reply. Do not wait for it.
+		// Use a short timeout, because a probe that arrives while the node is unsubscribing never
+		// gets a reply.
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
 		_, err := o.Do(ctx, events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
@@ -399,14 +407,16 @@ func TestInvalidPeerRequestsAreRefused(t *testing.T) {
 			t.Errorf("%s %s: %v, want %s about %q", ask.verb, ask.body, reply.Error, ask.code, ask.field)
 		}
 	}
-	// Another ledger's subject has no responders, and no reply is sent to the log's subject.
+	// Nothing responds on another ledger's subject. In addition, a request that names the log's
+	// subject as its reply subject must not get a reply.
 	if _, err := conn.Request(wire.NodeSubject("01ANOTHER", wire.NodeClaim), []byte(claim+`}`), waitTimeout); !errors.Is(err, nats.ErrNoResponders) {
 		t.Error(err)
 	}
 	if err := conn.PublishRequest(wire.NodeSubject(id, wire.NodeClaim), wire.LogSubject, []byte(claim+`}`)); err != nil {
 		t.Fatal(err)
 	}
-	for range 8 { // wait for any side effect of that request
+	// Make a few round trips to give the previous request time to have any side effects.
+	for range 8 {
 		if m, err := conn.Request(wire.NodeSubject(id, wire.NodeClaim), []byte(claim+`}`), waitTimeout); err != nil || m.Header.Get(wire.HeaderError) != "" {
 			t.Error(m, err)
 		}
@@ -417,7 +427,7 @@ func TestInvalidPeerRequestsAreRefused(t *testing.T) {
 	if err != nil || o2.Refusal == nil || o2.Refusal.Code != wire.Forbidden {
 		t.Error(o2.Refusal, err)
 	}
-	// Other commands cannot be submitted remotely.
+	// Peers are not allowed to submit any other commands.
 	for who, c := range map[events.Actor]aggregate.Command{
 		producer.Actor():   aggregate.Abandon{EffectID: e.EffectID, IntentSHA256: e.IntentSHA256},
 		events.SystemActor: aggregate.Orphaned{EffectID: e.EffectID},

@@ -38,7 +38,7 @@ func newPeerServer(t *testing.T) *peerServer {
 	return d
 }
 
-// remote returns a client of the server on a new connection.
+// remote opens a new connection to the server and returns a peer client that uses it.
 func (ps *peerServer) remote() *peer.Remote {
 	return peer.NewRemote(peer.Config{Logger: logger()}, ps.x.connect().Conn(), ps.log, ps.State())
 }
@@ -75,8 +75,8 @@ func (ps *peerServer) wireClaim(e *aggregate.Effect, nonce string) string {
 	return string(events.CanonicalOf(wire.ClaimRequest{NodeEffect: ps.nodeEffect(e), Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, DeadlineMS: c.DeadlineMS}))
 }
 
-// A request with one invalid field is refused and writes nothing, even for an existing effect and
-// with the right nonce.
+// A request with a single invalid field is refused and nothing is written to the log, even if the
+// request refers to an existing effect and has the correct nonce.
 func TestMalformedPeerRequestsAreRefused(t *testing.T) {
 	t.Parallel()
 	d := newPeerServer(t)
@@ -158,8 +158,9 @@ func (es *externalServer) dialUnrestricted() *nats.Conn {
 	return conn
 }
 
-// The two accounts isolate users from peers, regardless of permissions, because effects.node.> is
-// not exported.
+// Users cannot reach the subjects that nodes use to talk to each other, whatever their permissions
+// are. Users and nodes are in separate NATS accounts, and `effects.node.>` is not exported between
+// them.
 func TestUsersCannotReachPeerSubjects(t *testing.T) {
 	t.Parallel()
 	d := newPeerServer(t)

@@ -18,8 +18,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// verbHealth is the verb under which every node publishes its [nodeReport]. To request a specific
-// node's report, append "-" and the node's incarnation to the subject.
+// verbHealth is the last token of the subject on which every node publishes its [nodeReport]. To
+// request the report of a specific node, append "-" and the node's incarnation ID to that subject.
 const verbHealth wire.NodeVerb = "health"
 
 const (
@@ -29,7 +29,8 @@ const (
 	reportLifetime = 5 * healthInterval
 )
 
-// A nodeReport contains a node's local findings, which other nodes cannot observe.
+// A nodeReport describes a node's own view of its health, including problems that other nodes
+// cannot observe.
 type nodeReport struct {
 	Node         string             `json:"node"`
 	Incarnation  events.Incarnation `json:"incarnation"`
@@ -57,12 +58,13 @@ type peerHealth struct {
 
 func (p *peerHealth) subjectOf(i events.Incarnation) string { return p.subject + "-" + string(i) }
 
-// listen subscribes to the health subjects until the connection is closed, and announces this node
-// to the other nodes.
+// listen subscribes to the health subjects and announces this node to the other nodes. The
+// subscriptions last until the connection is closed.
 func (p *peerHealth) listen() error {
 	_, err := p.conn.Subscribe(p.subjectOf(p.self), func(msg *nats.Msg) {
 		if strings.HasPrefix(msg.Reply, wire.InboxPrefix) {
-			_ = msg.Respond(events.CanonicalOf(p.own())) // the caller falls back on the last report
+			// If the reply fails, the caller falls back on this node's previous report.
+			_ = msg.Respond(events.CanonicalOf(p.own()))
 		}
 	})
 	if err == nil {
@@ -80,10 +82,12 @@ func (p *peerHealth) listen() error {
 }
 
 func (p *peerHealth) publish(r nodeReport) {
-	_ = p.conn.Publish(p.subject, events.CanonicalOf(r)) // the next report replaces a lost one
+	// The error can be ignored, because the next report will replace this one.
+	_ = p.conn.Publish(p.subject, events.CanonicalOf(r))
 }
 
-// record stores another node's report, and reports whether that node is new.
+// record stores a report from another node. It returns true if no earlier report from that node is
+// stored.
 func (p *peerHealth) record(data []byte) (isNew bool) {
 	var r nodeReport
 	if json.Unmarshal(data, &r) != nil || r.Incarnation == p.self {
@@ -130,8 +134,8 @@ func compareReports(a, b nodeReport) int {
 	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Incarnation, b.Incarnation))
 }
 
-// withNodeNames returns the distinct lines of the reports, each prefixed with the names of the
-// nodes that reported it.
+// withNodeNames collects the lines that linesOf returns for each report and removes duplicates. It
+// prefixes each line with the names of the nodes that reported it.
 func withNodeNames(reports []nodeReport, linesOf func(nodeReport) []string) (lines []string) {
 	nodes := map[string][]string{}
 	for _, r := range reports {

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// maxCheckedUsers limits the connections that [CheckPermissions] opens.
+	// maxCheckedUsers is the maximum number of users that [CheckPermissions] connects as.
 	maxCheckedUsers = 100
 	// The cross-account probe is retried, because a subscription takes time to propagate to the
 	// other servers in a cluster.
@@ -32,14 +32,16 @@ const (
 type PermissionReport struct {
 	Users   int      // number of users in the user list
 	Checked int      // number of users for which every check ran
-	Excess  []string // operations that the server allowed but must deny
+	Excess  []string // actions that the server should have denied but allowed
 	Failed  []string // errors that prevented a user's checks from running
 }
 
-// CheckPermissions connects to the external servers as each user whose key is in the directory. It
-// checks that the server denies a sample of subjects, and that the user is not in the ledger's
-// account. The probe messages have no effect even if they are delivered. The server logs each
-// denial.
+// CheckPermissions verifies that the external NATS servers restrict users correctly. It connects as
+// each user whose key is in the directory, and checks that the user is denied access to a sample of
+// forbidden subjects and does not belong to the ledger's NATS account.
+//
+// The probe messages are harmless even if they are delivered. Each denied probe appears in the
+// server's log.
 func CheckPermissions(ctx context.Context, o Options) (r PermissionReport, err error) {
 	o = o.withDefaults()
 	h, err := home.Open(o.Data, o.Config)
@@ -80,8 +82,8 @@ func CheckPermissions(ctx context.Context, o Options) (r PermissionReport, err e
 	return r, ctx.Err()
 }
 
-// checkUser returns the excess permissions of u. If it returns an error, the permissions found so
-// far are still valid.
+// checkUser returns the permissions that u has but should not have. If an error occurs, it returns
+// the permissions found so far along with the error.
 func checkUser(ctx context.Context, conns *connections, key string, u, other events.User) (excess []string, err error) {
 	if other.PublicKey == u.PublicKey {
 		other.Principal = events.SystemPrincipal
@@ -97,7 +99,7 @@ func checkUser(ctx context.Context, conns *connections, key string, u, other eve
 	}
 	defer c.Close()
 	nc := c.Conn()
-	// No stream has this name, so no stream stores the message.
+	// Set the expected stream to one that does not exist, so that the message is never stored.
 	header := nats.Header{jetstream.ExpectedStreamHeader: {"EFFECT_NONE_" + rand.Text()}}
 	publish := func(subject string) error { return nc.PublishMsg(&nats.Msg{Subject: subject, Header: header}) }
 	subscribe := func(subject string) error {
@@ -140,8 +142,9 @@ func checkUser(ctx context.Context, conns *connections, key string, u, other eve
 	return excess, err
 }
 
-// sharesAccount reports whether a user's connection is in the account of the node's connection. The
-// server replaces the reply subject of a request only if the request crosses accounts.
+// sharesAccount reports whether the user's connection and the node's connection belong to the same
+// NATS account. It relies on the fact that the server rewrites a request's reply subject only when
+// the request crosses accounts.
 func sharesAccount(ctx context.Context, user, node *nats.Conn) (bool, error) {
 	subject, reply := "$SRV.DOCTOR."+rand.Text(), user.NewInbox()
 	sub, err := node.SubscribeSync(subject)

@@ -52,8 +52,9 @@ func (d *directory) checkLocation() error {
 	return d.home.Settle(d.config, current.Confirmed)
 }
 
-// checkPlace compares the directory with the head of a trusted log. The first result is non-nil if
-// writes must wait for the owner to run `confirm-place`.
+// checkPlace checks the data directory against the head of a trusted log. It returns a non-nil
+// `unconfirmed` error if writes must be blocked until the owner runs `effectd ledger
+// confirm-place`.
 func (d *directory) checkPlace(head aggregate.Head, shared bool) (unconfirmed, err error) {
 	if err = d.detectRollback(head, shared); err == nil && shared {
 		err = d.home.NoteElsewhere()
@@ -66,9 +67,10 @@ func (d *directory) checkPlace(head aggregate.Head, shared bool) (unconfirmed, e
 	return unconfirmed, nil
 }
 
-// detectRollback checks whether an older copy was restored over the directory, in which case the
-// log ends before the last entry that the directory recorded as seen. The check is skipped for a
-// shared log, which is unaffected by such a restore.
+// detectRollback checks whether the data directory has been overwritten with an older copy of
+// itself. If it has, the log ends before the last entry that the directory recorded as seen. The
+// check is skipped if the log is on a shared server, because restoring the directory does not
+// affect such a log.
 func (d *directory) detectRollback(head aggregate.Head, shared bool) error {
 	reached, err := d.home.Reached()
 	if err != nil || reached <= head.Seq || shared {
@@ -83,7 +85,8 @@ func (d *directory) detectRollback(head aggregate.Head, shared bool) error {
 }
 
 // discardLossConfirmation discards the owner's confirmation that part of the history is missing. It
-// is called when another node leads, because that node's log is the complete history.
+// is called when another node is the leader, because the leader's log contains the complete
+// history.
 func (d *directory) discardLossConfirmation() error {
 	_, current, mismatch, err := d.home.Place(d.config)
 	if err != nil || mismatch != "" || current.Confirmed == nil || !current.Confirmed.HistoryMissing {
@@ -140,12 +143,13 @@ func (d *directory) requireConfirmation() error {
 	return err
 }
 
-// markUnknownBatchSize is the number of effects that one entry marks as unknown.
+// markUnknownBatchSize is the maximum number of effects that are marked as unknown in a single log
+// entry.
 const markUnknownBatchSize = 50
 
-// recordConfirmation records the owner's confirmation of the location in the log, and marks the
-// effects that may have been sent elsewhere as unknown. It must finish before any request is
-// served.
+// recordConfirmation writes the owner's confirmation of the ledger's location to the log. It then
+// marks effects as unknown if another copy of the ledger may have sent them. It must finish before
+// the node serves any requests.
 func (inc *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger) error {
 	_, current, _, err := inc.home.Place(inc.config)
 	if err != nil {
@@ -180,8 +184,8 @@ type PlaceOptions struct {
 	// External is true if the log is on a NATS server that all nodes share. In that case, a copy of
 	// this directory cannot have a diverging log.
 	External bool
-	// Allow lists operations that accept new effects even though part of the history is missing and
-	// their service does not deduplicate requests.
+	// Allow lists the operations that should accept new effects anyway, even though part of the
+	// history is missing and their services do not deduplicate requests.
 	Allow []events.OperationName
 	Show  bool // dry run: only report what a confirmation would do
 }
@@ -196,17 +200,18 @@ type ConfirmedPlace struct {
 	Unknown int `json:"unknown"`
 	// Refused lists the operations that refuse new effects until they are explicitly allowed.
 	Refused []events.OperationName `json:"refused,omitzero"`
-	// Until maps each operation that is not in Refused to the time at which it starts to refuse new
-	// effects. Before that time, the operation's service still deduplicates the requests that are
-	// missing from the history.
+	// Until maps each operation that is not in Refused to the time when it will start refusing new
+	// effects. New effects are safe before then, because the operation's service can still
+	// recognize duplicates of the requests that are missing from the history.
 	Until map[events.OperationName]events.Instant `json:"until,omitempty"`
-	// HeadKey is the ledger's new public key. The previous key may have signed the missing history.
+	// HeadKey is the ledger's new public key for signed heads. The key is replaced because the
+	// previous one may have signed entries that are missing from this log.
 	HeadKey string `json:"head_key,omitzero"`
 }
 
-// ConfirmPlace confirms that the ledger continues in this directory. The running node, or the next
-// node to start, records the confirmation in the log before anything else. The given state must be
-// the state at the end of the log.
+// ConfirmPlace confirms that this directory contains the copy of the ledger that should be used.
+// The running node, or the next node to start, writes the confirmation to the log before any other
+// entry. The `end` argument must be the state after the last entry in the log.
 func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err error) {
 	h, err := home.Open(o.Data, o.Config)
 	if err != nil {

@@ -24,8 +24,8 @@ outcomes:
 
 const previewPolicy = largePolicy + `permit (principal, action == Action::"preview", resource);`
 
-// newPreviewRig returns a ledger whose charges preview an account balance. The `read` handler
-// serves the balance.
+// newPreviewRig starts a node whose charge operation shows an account balance as its preview. The
+// `read` handler responds to the balance queries.
 func newPreviewRig(t *testing.T, policy string, read http.HandlerFunc) (*service, *rig) {
 	t.Helper()
 	s := newService(t)
@@ -38,8 +38,8 @@ func newPreviewRig(t *testing.T, policy string, read http.HandlerFunc) (*service
 	return s, r
 }
 
-// The producer and the approver see the service's preview together with its guarantees. The log
-// records the preview, but no secret (SPEC 13).
+// Both the producer and the approver see the preview that was read from the service, along with
+// what the preview guarantees. The preview is recorded in the log without any secrets (SPEC 13).
 func TestPreview(t *testing.T) {
 	t.Parallel()
 	asked := make(chan string, 64)
@@ -92,7 +92,8 @@ func TestPreview(t *testing.T) {
 	checkProjection(t, r)
 }
 
-// A hanging preview delays only its own request, and the approver sees that the preview failed.
+// A preview query that hangs does not delay other requests, and the approver is told that the
+// preview failed.
 func TestPreviewFails(t *testing.T) {
 	t.Parallel()
 	observed, unblock := make(chan struct{}, 64), make(chan struct{})

@@ -40,7 +40,8 @@ func TestMain(m *testing.M) {
 			goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*fileStore).flushStreamStateLoop"),
 			goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*msgBlock).flushLoop"),
 			goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*consumerFileStore).flushLoop"),
-			// The file store of such a stream also keeps the server's shared clock running.
+			// If a stream is created during shutdown, its file store also leaks the goroutine that
+			// updates the NATS server's shared clock.
 			goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server/ats.Register.func1"),
 		); err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -85,7 +86,8 @@ type process struct {
 	ready     embedded.Ready
 }
 
-// launch starts the program on the data directory and does not wait.
+// launch starts "effectd serve" on the test's data directory, without waiting for it to become
+// ready.
 func (r *rig) launch(args ...string) *process {
 	r.Helper()
 	file, err := program()

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// When a revocation races with a claim, whichever is first in the log wins. The effect's state and
-// the service's records agree on the winner (SPEC 11).
+// When a revocation races with a claim, the one that reaches the log first wins. The effect's final
+// state must be consistent with what the service received (SPEC 11).
 func TestRevocationRacesClaim(t *testing.T) {
 	t.Parallel()
 	rounds := tiertest.Pick(96, 1000, 1000)
@@ -58,7 +58,8 @@ func TestRevocationRacesClaim(t *testing.T) {
 	foldAndCheck(t, entries)
 }
 
-// race admits an effect and concurrently revokes or withdraws it. Some rounds force one order.
+// race admits an effect while also revoking or withdrawing it. For some values of `round`, it
+// forces the two requests to run in a fixed order.
 func (r *rig) race(e wire.Effect, round int) (end wire.Effect, admission, revocation error) {
 	admit := func() error {
 		_, admission = r.as("producer").Admit(r.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest,
@@ -81,18 +82,22 @@ func (r *rig) race(e wire.Effect, round int) (end wire.Effect, admission, revoca
 		_ = admit()
 		r.awaitOutcome(e.EffectID)
 		_ = revoke()
-	case 2, 3: // concurrently, so that the admission is raced too
+	case 2, 3:
+		// Run both requests concurrently, so that the revocation also races with the admission.
 		var both errgroup.Group
 		both.Go(admit)
 		both.Go(revoke)
 		_ = both.Wait()
-	default: // the claim is in flight when the admission returns
+	default:
+		// The revocation races with the claim, which is in flight by the time the admission
+		// returns.
 		_, _ = admit(), revoke()
 	}
 	return r.awaitOutcome(e.EffectID), admission, revocation
 }
 
-// requestCount returns how often the service received a key.
+// requestCount returns the number of requests that the service has received with the given
+// idempotency key.
 func (s *service) requestCount(key events.IdempotencyKey) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

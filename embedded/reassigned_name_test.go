@@ -18,9 +18,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A name is reassigned while the node is stopped, and the node then starts with an untrusted clock.
-// The new user inherits nothing from the previous user, even before the files are loaded or if the
-// files are invalid. Other users are still served.
+// While the node is stopped, a user's name is given to a new user. The node then starts with an
+// untrusted clock. The new user must not inherit any access from the previous one, even if the
+// configuration files are invalid or have not been loaded yet. Other users must still be served.
 func TestReassignedNameInheritsNothingAtStart(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -35,13 +35,15 @@ func TestReassignedNameInheritsNothingAtStart(t *testing.T) {
 			}
 			r.stop()
 			r.reassignName("producer")
-			for i := range 50 { // so that loading takes a while
+			// Add many operation files, so that loading the configuration takes a while.
+			for i := range 50 {
 				r.write(fmt.Sprintf("operations/c%d.yaml", i), strings.NewReplacer("URL", "http://127.0.0.1:1", "name: charge", fmt.Sprintf("name: c%d", i)).Replace(chargeContract))
 			}
 			if !loads {
 				r.write("operations/fault.yaml", "name: fault\n")
 			}
-			r.advanceLedgerTime(12 * time.Second) // the clock is trusted again 7 s from now
+			// The clock will become trusted again in 7 seconds.
+			r.advanceLedgerTime(12 * time.Second)
 			r.start()
 			if r.status().LedgerID == "" {
 				t.Error("the operator is not served")

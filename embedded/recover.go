@@ -27,12 +27,13 @@ import (
 // RecoverOptions configures [Recover].
 type RecoverOptions struct {
 	Options
-	From string // the kind of copy, as recorded in the log: backup, export or nats
+	// the kind of copy to recover from ("backup", "export" or "nats"), which is recorded in the log
+	From string
 	// AcceptLoss allows recovery even if entries or the anchor are missing. The owner must then
 	// confirm the loss, and all open effects become unknown.
 	AcceptLoss bool
-	// Entries passes each entry of the copy to the callback, in order, starting with the first
-	// entry. Entries may be called more than once.
+	// Entries iterates over the copy of the log from its first entry, calling `use` for each entry
+	// in order. It may be called more than once.
 	Entries func(ctx context.Context, use func(events.Stored) error) error
 	// Beside is an optional backup directory from which missing payloads and queued requests are
 	// restored.
@@ -45,8 +46,9 @@ type Recovered struct {
 	Data     string          `json:"data"`
 	From     string          `json:"from"`
 	LastGood events.Position `json:"last_good"`
-	Own      uint64          `json:"own"`              // entries that only the damaged store had
-	Damaged  string          `json:"damaged,omitzero"` // where the damaged store was moved
+	// number of entries that were found only in the damaged store
+	Own     uint64 `json:"own"`
+	Damaged string `json:"damaged,omitzero"` // where the damaged store was moved
 	// Fresh lists the auxiliary streams that were missing and were recreated empty.
 	Fresh []string      `json:"fresh,omitzero"`
 	Store events.Digest `json:"store_fingerprint"` // fingerprint of the new store
@@ -55,12 +57,15 @@ type Recovered struct {
 	Unconfirmed bool `json:"unconfirmed,omitzero"`
 }
 
-// Recover rebuilds the log of a stopped node in a new store. It reads the entries from a copy,
-// followed by any later entries that the damaged store still has. The result must contain,
-// unchanged, every entry that the anchor and the projection have seen. Otherwise Recover changes
-// nothing. After an interruption, Recover starts over.
+// Recover rebuilds the log of a stopped node in a new store. It reads the entries from a copy of
+// the log, and then adds any later entries that the damaged store still has.
 //
-// If o.NATSURL is set, Recover writes the copy to that server instead, and continues as [Adopt].
+// The rebuilt log must contain an identical copy of every entry that the anchor and the projection
+// have seen. If it does not, Recover fails without changing anything. If Recover is interrupted,
+// the next call starts over.
+//
+// If o.NATSURL is set, Recover writes the copy to that server instead, and then behaves like
+// [Adopt].
 func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if o.AcceptLoss {
 		if err := restoreHome(ctx, o); err != nil {
@@ -83,7 +88,8 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, fmt.Errorf("recover: %w", err)
 	}
 	rec.backupDir = o.Beside
-	// An anchor that is behind the archive is outdated, so it cannot prove any copy complete.
+	// An anchor that is behind the archive is outdated, so it cannot prove that a copy of the log
+	// is complete.
 	rec.historyMissing = rec.historyMissing || rec.archivedAhead > 0
 	end, err := rec.run(ctx, n.continueInArchive(o.Entries))
 	if err != nil {
@@ -104,7 +110,8 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	return r, err
 }
 
-// newRecovery prepares a recovery of the log, and returns the anchor's mark.
+// newRecovery prepares to recover the log. It also returns the [anchor.Mark] that is currently
+// stored in the anchor.
 func (n *offlineNode) newRecovery(from string, acceptLoss bool) (*recovery, anchor.Mark, error) {
 	_, _, mismatch, err := n.dir.home.Place(n.dir.config)
 	if err != nil {
@@ -141,8 +148,8 @@ type seenEntry struct {
 	sha256 events.Digest
 }
 
-// seenEntries returns the last entry recorded by the anchor and, if the projection is readable, the
-// last entry that it applied.
+// seenEntries returns the last entry that the anchor has recorded. If the projection is readable,
+// the result also includes the last entry that the projection has applied.
 func (n *offlineNode) seenEntries(mark anchor.Mark) []seenEntry {
 	seen := []seenEntry{{"the anchor", mark.Seq, mark.SHA256}}
 	if p, err := projector.Open(n.dir.home.ProjectionDir(), projector.Options{}); err == nil {
@@ -154,12 +161,13 @@ func (n *offlineNode) seenEntries(mark anchor.Mark) []seenEntry {
 	return seen
 }
 
-// A recovery fills a new store, or verifies a store that was already restored.
+// A recovery holds the state needed to rebuild the log in a new store, or to verify a store that
+// has already been restored.
 type recovery struct {
 	node      *offlineNode
 	from      string
 	seen      []seenEntry
-	dirs      *storeDirs // nil if the log is already in place
+	dirs      *storeDirs // nil if the log has already been restored and only needs to be verified
 	audit     *audit.Audit
 	log       *eventlog.Stream
 	last      uint64
@@ -178,12 +186,13 @@ type recovery struct {
 	// archivedAhead is the sequence of the last archived entry if the archive is ahead of the
 	// anchor, and 0 otherwise.
 	archivedAhead uint64
-	// migrated is the status of the intact stream that a migration is copying. It is nil during a
-	// recovery.
+	// migrated is the status of the source stream when an undamaged log is being migrated. It is
+	// nil when a damaged log is being recovered.
 	migrated *eventlog.Status
 }
 
-// run fills the new store and records the recovery in it.
+// run copies the entries from source into the new store, and then appends an entry that records the
+// recovery.
 func (rec *recovery) run(ctx context.Context, source func(context.Context, func(events.Stored) error) error) (m anchor.Mark, err error) {
 	cfg := rec.node.dir.config
 	if rec.migrated != nil { // never lower a stream's size limit
@@ -224,8 +233,8 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 	return m, rec.dirs.writeMarker(m.Fingerprint)
 }
 
-// createAuxStreams recreates the missing auxiliary streams. A ledger that predates protected
-// payloads has neither a key nor a stream for them.
+// createAuxStreams recreates any auxiliary streams that are missing. It skips the payload stream if
+// there is no payload key, as is the case for ledgers that predate protected payloads.
 func (rec *recovery) createAuxStreams(ctx context.Context, js jetstream.JetStream, replicas int) error {
 	cfg := rec.node.dir.config
 	in := intakeConfig(cfg, replicas)
@@ -279,8 +288,9 @@ func (rec *recovery) add(ctx context.Context, s events.Stored) error {
 	return nil
 }
 
-// salvage appends any later entries that the damaged store has beyond the end of the source. It
-// stops at the first damage, and [recovery.validate] decides whether the result is complete.
+// salvage appends the entries from the damaged store that come after the end of the recovery
+// source. It stops at the first damaged entry, and leaves it to [recovery.validate] to decide
+// whether the resulting log is complete.
 func (rec *recovery) salvage(ctx context.Context) error {
 	if rec.migrated != nil {
 		return nil
@@ -312,7 +322,8 @@ func (rec *recovery) salvage(ctx context.Context) error {
 			break
 		}
 	}
-	// Fail, because skipping an entry in a newer format would lose it.
+	// An entry in a newer format is not damaged, so return an error rather than lose the entry by
+	// skipping it.
 	if errors.Is(err, events.ErrNewer) {
 		return fmt.Errorf("recover: read the damaged store: %w", err)
 	}
@@ -322,9 +333,9 @@ func (rec *recovery) salvage(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// validate refuses a log that is missing previously seen entries, or that fails the audit after the
-// anchor's position. Entries up to the anchor are known to be this ledger's, so audit findings
-// there are ignored.
+// validate returns an error if the recovered log is missing entries that were seen before, or if it
+// fails the audit after the anchored entry. Audit findings up to the anchored entry are ignored,
+// because those entries are known to belong to this ledger.
 func (rec *recovery) validate() error {
 	if rec.last == 0 {
 		return distrust(1, "no log entries are left to recover")
@@ -346,8 +357,8 @@ func (rec *recovery) validate() error {
 	return nil
 }
 
-// record appends the recovery as the first new entry in the store, and returns the new mark for the
-// anchor.
+// record appends an entry that records the recovery, as the first new entry in the store. It
+// returns the [anchor.Mark] that the caller should write to the anchor.
 func (rec *recovery) record(ctx context.Context) (m anchor.Mark, err error) {
 	id := rec.node.dir.home.LedgerID()
 	status, err := rec.log.Status(ctx)

@@ -13,9 +13,10 @@ import (
 // entry.
 type entrySource = func(ctx context.Context, use func(events.Stored) error) error
 
-// continueInArchive returns a source that yields the entries of a copy, followed by any later
-// entries in the archive. The source stops without an error where the archive is unreadable or
-// diverges from the copy; [recovery.validate] then decides whether the result is complete.
+// continueInArchive returns a source that yields the entries of a copy of the log, followed by any
+// later entries in the archive. If the archive is unreadable or diverges from the copy, the source
+// stops at that point without an error, and [recovery.validate] decides whether the result is
+// complete.
 func (n *offlineNode) continueInArchive(source entrySource) entrySource {
 	dir := n.dir.config.Archive.Dir
 	if dir == "" || source == nil {
@@ -78,9 +79,10 @@ func (rec *recovery) checkAdoptable(ctx context.Context) error {
 	return rec.checkAnchorIsCurrent()
 }
 
-// appendRestored appends an entry to a log that is being restored. It replays any purge that the
-// entry records, so that the new stream does not need more space than the original. Once a segment
-// fails verification, no further entries are purged.
+// appendRestored appends an entry to a log that is being restored. If the entry records that a
+// segment was archived, appendRestored purges that segment's entries from the stream, so that the
+// new stream does not need more space than the original did. Once a segment fails verification, no
+// more entries are purged.
 func (rec *recovery) appendRestored(ctx context.Context, log *eventlog.Stream, s events.Stored) error {
 	dir := rec.node.dir.config.Archive.Dir
 	if err := log.Append(ctx, s); err != nil || dir == "" || rec.keepsAll {

@@ -38,7 +38,7 @@ func hasAnchoredEntry(ctx context.Context, js jetstream.JetStream, n *offlineNod
 }
 
 // ErrIncomplete is returned when a copy of the log is missing entries that the ledger has seen, or
-// when the anchor cannot be read. [RecoverOptions.AcceptLoss] overrides it.
+// when the anchor cannot be read. Set [RecoverOptions.AcceptLoss] to recover anyway.
 var ErrIncomplete = errors.New("cannot prove that the copy of the log is complete")
 
 // incompleteError adds [ErrIncomplete] to an error's chain without changing its text.
@@ -46,7 +46,8 @@ type incompleteError struct{ error }
 
 func (e incompleteError) Unwrap() []error { return []error{e.error, ErrIncomplete} }
 
-// checkCopy audits a copy of the log without writing anything, and returns its last sequence.
+// checkCopy audits a copy of the log without writing anything, and returns the sequence number of
+// its last entry.
 func (rec *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint64, err error) {
 	trial, scratch := *rec, home.ScratchStore()
 	defer func() { err = errors.Join(err, scratch.Close()) }()
@@ -59,8 +60,8 @@ func (rec *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint
 }
 
 // upload writes a copy of the log, up to the given sequence number, to an external server. It
-// creates the stream if necessary, and appends to a stream that already contains a prefix of the
-// same log.
+// creates the stream if necessary. If the stream already contains a prefix of the same log, upload
+// appends the remaining entries.
 func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o RecoverOptions, last uint64) (err error) {
 	cfg := rec.node.dir.config
 	log, err := createLog(ctx, js, withArchive(eventlog.Config{LedgerID: rec.node.dir.home.LedgerID(), Replicas: cfg.Replicas,

@@ -37,8 +37,8 @@ func restoreHome(ctx context.Context, o RecoverOptions) error {
 	return home.Restore(o.Data, of, now().Wall)
 }
 
-// staleStreams returns the streams that must be rebuilt after a loss. They are derived from the
-// log, and may contain data from the lost entries.
+// staleStreams returns the names of the streams that must be rebuilt if log entries were lost.
+// These streams are derived from the log, so they may contain data from the lost entries.
 func (rec *recovery) staleStreams() []string {
 	if !rec.acceptLoss {
 		return nil
@@ -46,8 +46,9 @@ func (rec *recovery) staleStreams() []string {
 	return []string{wire.FeedStream, wire.HeadStream}
 }
 
-// deleteStaleStreams deletes the stale streams from the server. It does nothing if another node has
-// already recovered the log, because the streams were then rebuilt from the remaining entries.
+// deleteStaleStreams deletes the streams that may contain data from lost log entries. It does
+// nothing if another node has already recovered the log, because in that case the streams have been
+// rebuilt from the remaining entries.
 func (rec *recovery) deleteStaleStreams(ctx context.Context, js jetstream.JetStream) error {
 	status, err := rec.log.Status(ctx)
 	if err != nil || rec.hasRecordedLoss(status.Fingerprint(rec.node.dir.home.LedgerID())) {
@@ -61,15 +62,15 @@ func (rec *recovery) deleteStaleStreams(ctx context.Context, js jetstream.JetStr
 	return nil
 }
 
-// hasRecordedLoss reports whether the log already records a recovery into the given store with
-// missing history.
+// hasRecordedLoss reports whether the log already records that it was recovered into the given
+// store and that part of its history was lost.
 func (rec *recovery) hasRecordedLoss(store events.Digest) bool {
 	head := rec.audit.State().Head()
 	return head.Fingerprint == store && head.Gap != nil && head.Gap.Store == store
 }
 
-// blockUntilLossConfirmed blocks writes in the directory until the owner confirms the loss, and
-// deletes the data that was derived from the lost part of the log.
+// blockUntilLossConfirmed marks the data directory so that no node writes to the ledger until the
+// owner confirms the loss. It also deletes the data that was derived from the lost part of the log.
 func (rec *recovery) blockUntilLossConfirmed() error {
 	h := rec.node.dir.home
 	if !rec.historyMissing {

@@ -29,17 +29,20 @@ type replicaChecker interface {
 	Status(context.Context) (eventlog.Status, error)
 }
 
-// A replicaWatcher reports servers whose replica of the log is damaged. Every check compares the
-// replicas' entry counts. A check also reads every entry at startup, at each scrub, while the log
-// is small, and while a replica is known to be damaged.
+// A replicaWatcher reports servers whose replica of the log is damaged. Normally, a check only
+// compares the number of entries in each replica. It also reads every entry in these cases:
+//
+//   - The node has just started, or a periodic scrub is due.
+//   - The log is small.
+//   - A replica is known to be damaged.
 type replicaWatcher struct {
 	log           replicaChecker
 	problems      *monitor.Problems
 	scrubInterval time.Duration
 
 	damage   map[string]string // description of the damage, by server name
-	unread   map[string]bool   // servers that the last full read skipped
-	scrubbed time.Time         // time of the last full read
+	unread   map[string]bool   // servers that could not be checked during the last full scan
+	scrubbed time.Time         // when every entry was last read
 }
 
 // watchReplicas checks the replicas until ctx is canceled.
@@ -78,7 +81,7 @@ func (w *replicaWatcher) check(ctx context.Context) error {
 			// The server is available again, so make the next check read every entry.
 			w.scrubbed = time.Time{}
 		}
-		// Keep any known damage, because a replica is not repaired by going offline.
+		// If the server could not be checked, assume that any damage found earlier is still there.
 		if !r.Checked {
 			r.Damage = w.damage[r.Server]
 		}
@@ -112,7 +115,7 @@ type ServerReport struct {
 	Contents bool
 }
 
-// maxFullCheckBytes is the largest log for which [CheckServers] always reads every entry.
+// maxFullCheckBytes is the log size up to which [CheckServers] always reads every entry.
 const maxFullCheckBytes = 256 << 20
 
 // CheckServers checks the external servers in o.NATSURL, whether or not a node is running. It reads
@@ -136,7 +139,8 @@ func CheckServers(ctx context.Context, o Options, contents bool) (r ServerReport
 	if err != nil {
 		return r, err
 	}
-	if h.HoldsFiles() { // a joined node does not know the sizes of the streams
+	// A node that joined without the configuration files does not know the stream sizes.
+	if h.HoldsFiles() {
 		if err := checkAccount(ctx, js, cfg); errors.Is(err, ErrAccountLimits) {
 			r.Limits = err
 		}

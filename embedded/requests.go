@@ -20,7 +20,8 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// requests serves user requests. Each request passes through the middleware in [requests.routes].
+// requests serves the API requests that users send to the node. Each request passes through the
+// middleware that [requests.routes] sets up.
 type requests struct {
 	ledger interface {
 		State() *aggregate.State
@@ -30,25 +31,27 @@ type requests struct {
 	hasTakenOver func() bool // reports whether this node has completed its takeover
 	traces       *feed.Traces
 	tracer       trace.Tracer
-	// denials records refused requests that leave no entry in the log.
+	// denials is the middleware that records refused requests for which no log entry is written.
 	denials middleware
-	replied func(context.Context, endpoint.Request, *wire.Error) // observes each reply
+	// called with the outcome of each request
+	replied func(context.Context, endpoint.Request, *wire.Error)
 	log     *slog.Logger
 
 	service     *endpoint.Service
 	byVerb      map[wire.Verb]endpoint.Serve
-	cancelWaits context.CancelFunc // cancels the requests that wait for an effect
+	cancelWaits context.CancelFunc // cancels the requests that are waiting for an effect to change
 
 	bandwidth bandwidth
 
-	mu       sync.Mutex
-	inFlight map[endpoint.Caller]int64 // requests without a reply yet, including long polls
+	mu sync.Mutex
+	// number of unanswered requests per caller, including long polls
+	inFlight map[endpoint.Caller]int64
 }
 
 // handlers contains the handler for each verb, grouped by the middleware that the handler requires.
 type handlers struct {
 	reads    map[wire.Verb]endpoint.Serve // served by any node, at any time
-	proofs   map[wire.Verb]endpoint.Serve // served by the leader, without a log entry
+	proofs   map[wire.Verb]endpoint.Serve // served by the leader, without writing to the log
 	commands map[wire.Verb]endpoint.Serve // decided by the leader
 	upgrade  endpoint.Serve
 }
@@ -157,13 +160,13 @@ func (rs *requests) markCommitUnknown(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// takeOverTimeout is how long a command waits for a pending takeover. The takeover starts about a
-// second after the clock becomes trusted.
+// takeOverTimeout is how long a command waits for this node to finish taking over as the leader. A
+// takeover starts about a second after the node's clock becomes trusted.
 const takeOverTimeout = 10 * time.Second
 
-// requireTakeOver delays a command until the log has recorded this incarnation, because the node's
-// decisions must come after that entry. The command that confirms the clock is exempt, because the
-// takeover may be waiting for that confirmation.
+// requireTakeOver delays a command until the log has recorded this node's takeover, because the
+// node must not decide any commands before that entry. The command that confirms the clock is
+// exempt, because the takeover may be waiting for that confirmation.
 func (rs *requests) requireTakeOver(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		if r.Verb != wire.LedgerConfirm && !rs.hasTakenOver() {
@@ -237,8 +240,8 @@ func (rs *requests) serveLocalUntil(ctx context.Context, r endpoint.Request) (an
 	return rs.callHandler(ctx, rs.byVerb[r.Verb], r)
 }
 
-// callHandler calls a handler under the service's limits. The handler's context is canceled when
-// ctx is canceled or the node stops.
+// callHandler calls a handler in-process, subject to the same limits as requests that arrive over
+// NATS. The handler's context is canceled when ctx is canceled or the node stops.
 func (rs *requests) callHandler(ctx context.Context, serve endpoint.Serve, r endpoint.Request) (any, *wire.Error) {
 	return rs.service.Ask(func(serving context.Context, r endpoint.Request) (any, *wire.Error) {
 		serving, cancel := context.WithCancel(serving)
@@ -248,8 +251,8 @@ func (rs *requests) callHandler(ctx context.Context, serve endpoint.Serve, r end
 	}, r)
 }
 
-// serveAuthority reports to an executor whether the effect that it is executing is still
-// authorized.
+// serveAuthority handles a request in which an executor checks whether the effect that it is
+// running is still authorized.
 func (rs *requests) serveAuthority(_ context.Context, r endpoint.Request) (any, *wire.Error) {
 	tenant, operation, ok := wire.AskedOf(r.Subject)
 	if !ok {

@@ -28,8 +28,8 @@ func (f *fakeLedger) State() *aggregate.State     { return f.state }
 func (f *fakeLedger) Now() (events.Instant, bool) { return f.at, f.trusted }
 func (f *fakeLedger) Distrusted() string          { return f.fault }
 
-// A command passes the quota, user, denial and takeover middleware in that order. A read passes
-// only the first two.
+// A command passes through four middleware steps in order: the quota check, the user check, denial
+// recording and the takeover check. A read passes through only the first two.
 func TestMiddlewareOrder(t *testing.T) {
 	limits := rehearsal.Limits
 	limits.RequestsInFlight = 1

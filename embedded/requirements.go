@@ -41,7 +41,8 @@ const (
 	// minAckPending is the largest max_ack_pending value that any of the ledger's consumers
 	// requires.
 	minAckPending = 1024
-	// minConsumers is the number of consumers that one node and the default users require.
+	// minConsumers is the number of JetStream consumers that a ledger needs when it has one node
+	// and the default users.
 	minConsumers = 16
 )
 
@@ -54,14 +55,14 @@ func streamSizes(c home.Config) map[string]int64 {
 	}
 }
 
-// checkAccount returns [ErrAccountLimits], listing every account limit that is too low for the
-// ledger.
+// checkAccount checks the JetStream limits of the NATS account. If any are too low for the ledger,
+// it returns an error that wraps [ErrAccountLimits] and lists them.
 func checkAccount(ctx context.Context, js jetstream.JetStream, c home.Config) error {
 	account, err := js.AccountInfo(ctx)
 	if err != nil {
 		return fmt.Errorf("read the account limits: %w", err)
 	}
-	// Without tiers, the account is charged for each replica.
+	// If the account does not use tiered limits, every replica counts toward its storage limit.
 	tier, copies := account.Tier, int64(c.Replicas)
 	if t, ok := account.Tiers[fmt.Sprintf("R%d", c.Replicas)]; ok {
 		tier, copies = t, 1

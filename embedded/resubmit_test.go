@@ -15,12 +15,14 @@ import (
 // allowResubmit is a contract edit that allows resending with the same key.
 const allowResubmit = "reconcile:\n  resubmit_same_key: true\n"
 
-// resubmit runs one reconciliation attempt that resends with the same key.
+// resubmit makes one attempt to reconcile the effect by resending its request with the same
+// idempotency key.
 func (r *rig) resubmit(id events.EffectID) (wire.Effect, error) {
 	return r.as("operator").Reconcile(r.Context(), wire.ReconcileRequest{EffectID: id, Method: events.MethodResubmitSameKey})
 }
 
-// checkSendsOfKey checks how often the service received a key.
+// checkSendsOfKey checks that the service has received exactly `want` requests with the given
+// idempotency key.
 func (s *service) checkSendsOfKey(t testing.TB, key events.IdempotencyKey, want int) {
 	t.Helper()
 	s.mu.Lock()
@@ -155,7 +157,8 @@ func TestKillDuringResubmissionIsInconclusive(t *testing.T) {
 	s.checkSendsOfKey(t, e.IdempotencyKey, 2)
 }
 
-// A program can also be run again with the same key, if its contract allows it.
+// An effect that runs a program can also be resubmitted with the same idempotency key, if its
+// contract allows resubmission.
 func TestResubmitProgram(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -181,8 +184,8 @@ func TestResubmitProgram(t *testing.T) {
 	}
 }
 
-// With the `auto` setting, the ledger reconciles automatically and records the system as the actor.
-// The resulting log passes verification.
+// If the contract sets `reconcile.auto`, unknown effects are reconciled automatically, and the
+// system is recorded as the actor. The resulting log passes verification.
 func TestAutoReconciles(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

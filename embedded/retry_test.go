@@ -28,7 +28,7 @@ func (s *service) rejectFirst(n int64) {
 	})
 }
 
-// retry submits a charge of 5 with the retry flag and waits for the outcome.
+// retry submits a charge of 5 cents with the retry flag set, and waits for the outcome.
 func (r *rig) retry(causal string) wire.Effect {
 	r.Helper()
 	e, err := r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: charge("r", causal, 5),
@@ -75,9 +75,10 @@ func TestRetriesSendTheFirstKey(t *testing.T) {
 	checkProjection(t, r)
 }
 
-// A ledger is restored from a backup that does not include the successful attempt. If the backup
-// predates the step, the step is sent with the key that the service has already seen. If the backup
-// includes the first attempt, the step cannot be retried.
+// A step succeeds on its second attempt, and the ledger is then restored from an earlier backup. If
+// the backup was taken before the first attempt, the step is sent again with the idempotency key
+// that the service has already seen. If the backup includes the first attempt, the step cannot be
+// retried.
 func TestRetryAfterRestore(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

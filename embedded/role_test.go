@@ -15,11 +15,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// everyRole lists all roles. Init creates a user named after each.
+// everyRole lists all roles. For each role, [embedded.Init] creates a user with the same name.
 var everyRole = []events.Role{events.RoleProducer, events.RoleOperator, events.RoleApprover, events.RoleAuditor, events.RoleExecutor}
 
-// requestsByVerb returns a valid request for each verb, using a pending, a prepared and an unknown
-// effect.
+// requestsByVerb returns a valid request for each verb. The requests refer to three effects:
+// `waits` is awaiting approval, `held` has been prepared, and `lost` is unknown.
 func (r *rig) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]any {
 	r.Helper()
 	named := wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"}
@@ -76,9 +76,9 @@ func (r *rig) servedVerbs() (verbs []wire.Verb) {
 	return verbs
 }
 
-// For every served verb, the NATS server refuses roles that are not granted the verb. If the server
-// allows everything, the ledger refuses them instead. Roles that are granted the verb get a reply
-// (SPEC 6, 12).
+// Each verb can be called only by the roles that have been granted it. The NATS server refuses
+// requests from all other roles, and the ledger itself refuses them if the server is configured to
+// allow everything (SPEC 6, 12).
 func TestEveryVerbOfEveryRole(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -153,7 +153,8 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 		t.Error("something was written")
 	}
 
-	// Each role can use its verbs. Verbs that amend or end something go last.
+	// Check that each role can call the verbs that it has been granted. Verbs that amend or
+	// terminate an object are called last.
 	order := slices.Clone(verbs)
 	last := func(v wire.Verb) int {
 		return slices.Index([]wire.Verb{wire.TaskAmend, wire.PermitDeny, wire.PermitRevoke, wire.EffectWithdraw, wire.TaskCloseVerb, wire.EffectSettle, wire.RunCancel, wire.RunFinish,

@@ -22,14 +22,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// rollingDuration is the duration of TestRollingRestarts. Zero runs one round, which takes about a
-// minute.
+// rollingDuration sets how long TestRollingRestarts runs. If it is zero, the test runs a single
+// round of restarts, which takes about a minute.
 var rollingDuration = flag.Duration("rolling", 0, "how long servers and nodes are restarted under load")
 
-// maxReplyTime is how long a request may take while one node or server fails.
+// maxReplyTime is the longest that a request is allowed to take while one node or server is down.
 const maxReplyTime = 5 * time.Second
 
-// A fleet is two node processes on three servers, under continuous load.
+// A fleet is a test deployment of two effectd processes and three NATS servers that runs under
+// continuous load.
 type fleet struct {
 	testing.TB
 	*cluster
@@ -53,7 +54,7 @@ type downtime struct {
 	from, to time.Time
 }
 
-// sendTimeout is the timeout of the operation that the fleet sends.
+// sendTimeout is the timeout of the charge operation that these tests use.
 const sendTimeout = 5 * time.Second
 
 func newFleet(t testing.TB, s *service, edits ...string) *fleet {
@@ -87,7 +88,7 @@ func (f *fleet) nodeName(i int) string {
 	return h.Node(config)
 }
 
-// entries reads the log, retrying until it responds.
+// entries returns all entries in the log, retrying until the log is available.
 func (f *fleet) entries() (all []events.Stored) {
 	eventually(f, "the log is read", func() bool {
 		last, err := f.log.Last(f.Context())
@@ -119,7 +120,7 @@ func (f *fleet) pay(ctx context.Context, producer *client.Client, causal string)
 	}
 }
 
-// tryPay submits one payment once, and records the result.
+// tryPay makes a single attempt to submit a payment and records the result.
 func (f *fleet) tryPay(ctx context.Context, producer *client.Client, causal string) bool {
 	conn := producer.Conn()
 	connected, reconnects, began := conn.IsConnected(), conn.Stats().Reconnects, time.Now()
@@ -127,7 +128,8 @@ func (f *fleet) tryPay(ctx context.Context, producer *client.Client, causal stri
 	defer cancel()
 	e, err := producer.Submit(within, wire.SubmitRequest{PrepareRequest: charge("r", causal, 1), Wait: wire.WaitAdmitted})
 	took := time.Since(began)
-	// If the connection was interrupted, the reply may have been lost with the server.
+	// If the connection was interrupted, the server may have died before it could deliver the
+	// reply.
 	same := connected && conn.IsConnected() && conn.Stats().Reconnects == reconnects
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -201,9 +203,10 @@ func (f *fleet) awaitClaim(i int, since uint64) {
 	})
 }
 
-// Two nodes on three servers handle fifty payments a second while they are restarted, killed and
-// frozen. Every request gets a reply, and every accepted payment is sent once. Only effects that
-// were in flight during a fault end as unknown or unsent (SPEC 8, 18, 19).
+// Two nodes on three NATS servers handle fifty payments per second while the test restarts, kills
+// and freezes them. Every request must get a reply, and every accepted payment must be sent once.
+// The only effects that may end up unknown or unsent are those that were in flight during a fault
+// (SPEC 8, 18, 19).
 func TestRollingRestarts(t *testing.T) {
 	tiertest.System(t)
 	s := newService(t)
@@ -243,8 +246,9 @@ func TestRollingRestarts(t *testing.T) {
 	f.checkResults(s, settled, int(asked.Load()))
 }
 
-// runRound restarts every server and node, kills and freezes the leader, and breaks the log's
-// quorum. The system tier restarts only one server and stops after the kill.
+// runRound runs one round of faults. It restarts every server and node, kills the leader, freezes
+// the leader, and finally kills two servers so that the log loses its quorum. In the system test
+// tier, it restarts only one of the servers and returns after killing the leader.
 func (f *fleet) runRound(pause, frozen time.Duration) {
 	for i := range tiertest.Pick(0, 1, len(f.members)) {
 		f.logStep("server %d is restarted", i)
@@ -299,9 +303,9 @@ func (f *fleet) interrupt(i int, do func()) {
 	f.downtimes = append(f.downtimes, d)
 }
 
-// wasInterrupted reports whether the node that claimed e was killed or frozen during the claim.
-// Nothing else may leave an effect unknown: the service always responds, and a result that the log
-// cannot accept waits in the spool.
+// wasInterrupted reports whether the node that claimed e was killed or frozen while it held the
+// claim. That is the only valid reason for an effect to be unknown in this test, because the
+// service always responds, and results wait in the spool while the log is unavailable.
 func (f *fleet) wasInterrupted(e *aggregate.Effect) bool {
 	return e.Claim != nil && slices.ContainsFunc(f.downtimes, func(d downtime) bool {
 		at := e.Claim.At.Time()
@@ -309,7 +313,8 @@ func (f *fleet) wasInterrupted(e *aggregate.Effect) bool {
 	})
 }
 
-// checkResults compares the log with the service and the users' replies.
+// checkResults checks that the log is consistent with the requests that the service received and
+// the replies that the clients received.
 func (f *fleet) checkResults(s *service, settled, asked int) {
 	f.Helper()
 	var entries []events.Stored
@@ -319,7 +324,8 @@ func (f *fleet) checkResults(s *service, settled, asked int) {
 		state = foldAndCheck(f, entries)
 		open := 0
 		state.EachEffect(func(e *aggregate.Effect) bool {
-			// The result for a lost claim may still be in the spool of a node that kept running.
+			// If a claim was marked as lost but its node kept running, the result may still be in
+			// that node's spool.
 			lost := e.State == wire.StateUnknown && e.Unknown.Reason == events.ReasonDispatcherLost
 			if !e.State.Terminal() && e.State != wire.StateUnknown || lost && !f.wasInterrupted(e) {
 				open++
@@ -393,7 +399,7 @@ func (f *fleet) mayBeLost(asked time.Time) bool {
 	})
 }
 
-// wasClaimedInOutage reports whether an effect was claimed while the log was failing, or just
+// wasClaimedInOutage reports whether an effect was claimed while the log was unavailable, or just
 // before its node was frozen.
 func (f *fleet) wasClaimedInOutage(e *aggregate.Effect) bool {
 	for _, o := range f.outages {

@@ -12,7 +12,7 @@ import (
 // one in the log. The file is not loaded, because loading it would undo a later change.
 var ErrOutdated = rulesync.ErrOutdated
 
-// OperationVersion identifies one contract.
+// OperationVersion identifies a specific version of an operation.
 type OperationVersion struct {
 	Name   events.OperationName
 	Number int64
@@ -36,21 +36,22 @@ func LoadKnownContracts(h *home.Home, registered func(OperationVersion) events.D
 	return rulesync.LoadContracts(h, registry(registered))
 }
 
-// LoadRetired reads the list of retired versions. It refuses a version that is neither registered
-// (see [LoadKnownContracts]) nor in contracts, because a misspelled name would leave the intended
-// version active.
+// LoadRetired reads the list of retired operation versions. It returns an error if a listed version
+// is neither registered (see [LoadKnownContracts]) nor present in `contracts`, because a misspelled
+// name would otherwise leave the intended version active.
 func LoadRetired(h *home.Home, contracts []*operation.Contract, registered func(OperationVersion) events.Digest) ([]home.Retired, error) {
 	return rulesync.LoadRetired(h, contracts, registry(registered))
 }
 
-// SameVersions returns an error if a contract has the same version as, but a different digest from,
-// a registered contract (see [LoadKnownContracts]) or a contract in another file.
+// SameVersions checks that each operation version has only one definition. It returns an error if a
+// contract's digest differs from that of another contract with the same version, whether that
+// contract is in another file or is already registered (see [LoadKnownContracts]).
 func SameVersions(contracts []*operation.Contract, registered func(OperationVersion) events.Digest) error {
 	return rulesync.CheckVersions(contracts, registry(registered))
 }
 
 // ReadPolicy parses a policy file and validates it against the contracts in the configuration
-// directory. It needs neither a node nor the log.
+// directory. It does not require a running node or access to the log.
 func ReadPolicy(h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) {
 	contracts, err := LoadContracts(h)
 	if err != nil {

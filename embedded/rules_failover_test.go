@@ -32,13 +32,14 @@ func (es *externalServer) failOver(t *testing.T, gone, next *rig) {
 	t.Helper()
 	gone.stop()
 	eventually(t, "the other node takes over", next.node.Writes)
-	// Wait until the new leader replies to probes, because a node that started before then would
-	// take over.
+	// Wait until the new leader responds to probes. If another node started before then, it would
+	// find no leader and take over.
 	awaitLeader(t, es.connect().Conn(), next.home().LedgerID())
 }
 
-// A node that takes over does not load its files, because they may be outdated. Restarting a leader
-// or a standby does not undo rules that another node loaded.
+// A node does not load its configuration files when it takes over as the leader, because they may
+// be outdated. Likewise, restarting a leader or a standby does not revert the rules that another
+// node has loaded.
 func TestTakingOverKeepsTheRules(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -68,7 +69,7 @@ func TestTakingOverKeepsTheRules(t *testing.T) {
 		wantRefusal(t, err, wire.PolicyDenied)
 	}
 	x.failOver(t, first, second)
-	first.start() // as a standby with older files
+	first.start() // The node rejoins as a standby, with outdated configuration files.
 	forbidden("the second leads")
 	x.failOver(t, second, first)
 	forbidden("the first leads, with older files")
@@ -78,14 +79,15 @@ func TestTakingOverKeepsTheRules(t *testing.T) {
 	s.checkSends(t, 0)
 }
 
-// A change to an outdated file is refused with a diff, until its author fetches the log's revision
-// or forces the change.
+// If you edit a file that is based on an outdated revision, the reload is refused with an error
+// that includes a diff. You must either fetch the current revision from the log or force the
+// change.
 func TestOutdatedFiles(t *testing.T) {
 	t.Parallel()
 	_, first, second := newPairWithFiles(t, newService(t))
 	second.write("policy.cedar", forbidCharges)
 	second.reload()
-	first.reload() // an unchanged file proposes nothing
+	first.reload() // Reloading succeeds, because the outdated file has not been edited.
 	permits := "permit (principal, action, resource);\n// mine"
 	first.write("policy.cedar", permits)
 	err := first.node.Reload(t.Context())
@@ -98,7 +100,8 @@ func TestOutdatedFiles(t *testing.T) {
 		}
 	}
 	first.stop()
-	first.start() // the node proposes the change again at startup, and serves anyway
+	// The node tries to apply the refused change again at startup, but still serves requests.
+	first.start()
 	eventually(t, "the log's policy applies", func() bool { return first.status().PolicyRevision == 2 })
 	if err := first.home().Rebase(func(b *home.Basis) { b.Policy.Number = 2 }); err != nil {
 		t.Fatal(err)
@@ -107,8 +110,8 @@ func TestOutdatedFiles(t *testing.T) {
 	eventually(t, "the file's policy applies", func() bool { return second.status().PolicyRevision == 3 })
 }
 
-// A data directory from version 0.1.0 does not record the base revisions of its files, so the node
-// finds those revisions in the log.
+// A data directory from version 0.1.0 does not record which revision each configuration file is
+// based on, so the node looks up those revisions in the log.
 func TestFilesWithoutBaseRevision(t *testing.T) {
 	t.Parallel()
 	_, first, second := newPairWithFiles(t, newService(t))
@@ -131,8 +134,8 @@ func TestFilesWithoutBaseRevision(t *testing.T) {
 	}
 }
 
-// Limits change only when a node proposes new limits from its files. Neither a takeover nor a
-// startup with an older effectd.yaml changes them.
+// The ledger's limits change only when a node loads new limits from its configuration files. They
+// do not change when a node with an older effectd.yaml starts up or takes over as the leader.
 func TestTakingOverKeepsTheLimits(t *testing.T) {
 	t.Parallel()
 	x, first, second := newPairWithFiles(t, newService(t))
@@ -174,8 +177,8 @@ func TestTakingOverKeepsTheLimits(t *testing.T) {
 	}
 }
 
-// A user whose key was rotated on one node keeps their identity, even when a node with older files
-// leads.
+// A user whose key was rotated on one node keeps their identity, even if a node with older
+// configuration files becomes the leader.
 func TestRotatedUserOnTwoNodes(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -217,14 +220,16 @@ func TestRotatedUserOnTwoNodes(t *testing.T) {
 	}
 }
 
-// A different configuration directory may be an arbitrarily old copy. A file that matches an
-// earlier revision is ignored, whereas a file with new content is loaded as a change.
+// When a node starts with a different configuration directory, that directory could be a copy of
+// any age. The node therefore ignores a file that matches an earlier revision, and loads a file
+// only if its content is new.
 func TestOldCopyOfConfigProposesNothing(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
 	r.stop()
 	other := filepath.Join(t.TempDir(), "config")
-	if err := os.CopyFS(other, os.DirFS(r.dir)); err != nil { // copies more than the configuration
+	// This copies the whole data directory, although only the configuration files are needed.
+	if err := os.CopyFS(other, os.DirFS(r.dir)); err != nil {
 		t.Fatal(err)
 	}
 	r.start()

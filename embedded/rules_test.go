@@ -30,8 +30,8 @@ func (r *rig) reload() {
 	}
 }
 
-// checkReloadError checks that a reload fails with an error that contains all the words, and writes
-// nothing.
+// checkReloadError checks that a reload fails without writing to the log, and that the error
+// message contains all of the given words.
 func (r *rig) checkReloadError(words ...string) {
 	r.Helper()
 	before := r.lastSeq()
@@ -49,8 +49,8 @@ func (r *rig) checkReloadError(words ...string) {
 	}
 }
 
-// If the policy changes to forbid an effect between its permit and its admission, the effect is
-// refused. Nothing is reserved or sent (SPEC 7, 11).
+// If a policy change forbids an effect after its permit was issued but before it is admitted, the
+// effect is refused. No budget is reserved and nothing is sent (SPEC 7, 11).
 func TestPolicyChangesBeforeAdmission(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -67,7 +67,7 @@ func TestPolicyChangesBeforeAdmission(t *testing.T) {
 	if after.State != wire.StateRefused || after.Reason != events.ReasonPolicyDenied || after.Permit.State != wire.PermitRevoked {
 		t.Fatal(show(after))
 	}
-	// A permissive policy does not revive the effect, but permits a new effect.
+	// Switching to a permissive policy allows new effects, but the refused effect stays refused.
 	r.write("policy.cedar", `permit (principal, action, resource);`)
 	r.reload()
 	_, err = r.as("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", "c")})
@@ -78,8 +78,8 @@ func TestPolicyChangesBeforeAdmission(t *testing.T) {
 	foldAndCheck(t, readAll(t, r.log()))
 }
 
-// Each policy change is one revision. An unchanged policy writes nothing, on a reload or a restart
-// (SPEC 4, 11).
+// Each change to the policy creates one new revision. If the policy has not changed, neither a
+// reload nor a restart writes anything to the log (SPEC 4, 11).
 func TestPolicyRevisions(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
@@ -111,8 +111,8 @@ func TestPolicyRevisions(t *testing.T) {
 	check(3)
 }
 
-// If any file is invalid, a reload changes nothing, and reports every error with its file and line
-// (M8).
+// If any configuration file is invalid, a reload changes nothing and reports every error with its
+// file name and line number (invariant M8).
 func TestInvalidReloadChangesNothing(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -171,8 +171,8 @@ when { context.payload.amuont > 1 && context.amount > 2 };`)
 	}
 }
 
-// A user list that is too large for the log is refused with its file name. The users already in the
-// log are still served.
+// A user list that is too large to store in the log is refused with an error that names the file.
+// The node keeps serving the users that are already in the log.
 func TestOversizedUserListIsRefused(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

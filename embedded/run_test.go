@@ -7,8 +7,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A canceled run admits nothing further. Unsent effects end, sent effects continue, and the run can
-// finish only as canceled (SPEC 15).
+// Once a run is canceled, no more of its effects are admitted. Effects that have not been sent yet
+// are terminated, while those that have been sent run to completion. The only outcome that the run
+// can finish with is "cancelled" (SPEC 15).
 func TestRunCancelled(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -45,7 +46,8 @@ func TestRunCancelled(t *testing.T) {
 		t.Fatal(run, err)
 	}
 	close(unblock)
-	// Later events can change the run's effects, but never the run itself.
+	// The effects of a canceled run can still be settled, but that does not change the run's
+	// outcome.
 	wantSettled(t, r.awaitOutcome(sent.EffectID), events.OutcomeSucceeded)
 	wantSettled(t, r.awaitOutcome(other.EffectID), events.OutcomeSucceeded)
 	if run, err := p.RunGet(t.Context(), wire.RunRequest{RunID: "r"}); err != nil || run.Outcome != events.RunOutcomeCancelled || run.Effects[wire.StateSettled] != 2 {

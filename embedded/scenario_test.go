@@ -22,8 +22,9 @@ import (
 // These tests reproduce failures that users of other systems have reported.
 // docs/concepts/guarantees.md lists all scenarios, including those that are tested elsewhere.
 
-// The dispatch consumer is deleted, so every entry is redelivered during and after its send, as
-// with late or lost acks. Nothing is sent twice, and later effects are still sent.
+// The test deletes the dispatch consumer, which causes every entry to be redelivered both during
+// and after its send, just as late or lost acks would. No effect may be sent twice, and later
+// effects must still be sent.
 func TestRedeliveryWhileSending(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -84,8 +85,9 @@ func TestRedeliveryLimit(t *testing.T) {
 	s.checkSends(t, 0)
 }
 
-// A sweep runs on a stale snapshot in which a claim is overdue, although the log has already
-// settled the effect. The outcome in the log is kept.
+// A writer sweeps for overdue claims using a stale snapshot. The snapshot shows an overdue claim
+// for an effect that has already been settled in the log, and the sweep must not change that
+// effect's outcome.
 func TestSweepWithStaleSnapshot(t *testing.T) {
 	t.Parallel()
 	h := newFakeClock()
@@ -141,8 +143,8 @@ func TestUsedKeyRejectionProvesNothing(t *testing.T) {
 	r.checkBudget(0, 5, 0)
 }
 
-// A task expires while one of its effects is unknown. The reservation is not released, and the
-// effect's cost is charged against the reservation when the effect is later confirmed.
+// If a task expires while one of its effects is unknown, the effect keeps its reservation. When the
+// effect is later confirmed, its cost is charged against that reservation.
 func TestReservationOutlivesTask(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -161,7 +163,8 @@ func TestReservationOutlivesTask(t *testing.T) {
 		request := charge("r", lifetime.String(), 5)
 		request.TaskID = task.TaskID
 		e, err = r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
-		if err == nil && e.State != wire.StateUnknown { // the task expired before the claim
+		// the task expired before the effect was claimed
+		if err == nil && e.State != wire.StateUnknown {
 			err = wire.NewError(wire.Expired, "")
 		}
 	}
@@ -170,7 +173,8 @@ func TestReservationOutlivesTask(t *testing.T) {
 	}
 	sends, _ := s.sendStats()
 	eventually(t, "the task has expired", func() bool { return r.status().Time > task.ExpiresAt })
-	r.submit("r", "another") // makes the ledger process expiries
+	// Submitting another request makes the ledger process the task's expiry.
+	r.submit("r", "another")
 	if b := r.task(task.TaskID).Budgets["usd_cents"]; b.Reserved != 5 || b.Unknown != 5 || b.Spent != 0 {
 		t.Fatalf("%+v", b)
 	}
@@ -181,7 +185,8 @@ func TestReservationOutlivesTask(t *testing.T) {
 	s.checkSends(t, sends+1)
 }
 
-// A response that arrives byte by byte before the deadline is accepted.
+// A response that trickles in one byte at a time is accepted, as long as it is complete before the
+// deadline.
 func TestSlowResponseIsAccepted(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -21,8 +21,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// When a test ends, its rig's output is validated against effectd's schemas. Validation covers the
-// first replies to each client and the first events of each type.
+// At the end of each test, the node's output is validated against effectd's JSON schemas. These
+// constants limit the validation to the first replies that each client receives and the first
+// events of each type.
 const (
 	maxTappedBytes   = 256 << 10 // bytes in each direction of a connection
 	maxCheckedEvents = 20        // events of each type
@@ -155,7 +156,8 @@ func parseFrames(b []byte) (all []frame) {
 	return all
 }
 
-// checkReplies validates the recorded replies, and returns their number.
+// checkReplies validates the recorded replies against their schemas, and returns the number of
+// replies that it checked.
 func (w *wiretap) checkReplies(t testing.TB) (replies int) {
 	t.Helper()
 	w.mu.Lock()
@@ -168,7 +170,7 @@ func (w *wiretap) checkReplies(t testing.TB) (replies int) {
 	}
 	for _, f := range parseFrames(w.received) {
 		verb, is := asked[f.subject]
-		if !is || f.body == "" { // no responders
+		if !is || f.body == "" { // Skip unrelated messages, and the empty "no responders" replies.
 			continue
 		}
 		name := schema.ReplyOf(verb)
@@ -181,8 +183,8 @@ func (w *wiretap) checkReplies(t testing.TB) (replies int) {
 	return replies
 }
 
-// checkLogSchema validates the first events of each type in a running node's log, and returns their
-// number. It returns 0 if the log cannot be read.
+// checkLogSchema validates the first few events of each type in a running node's log against their
+// schemas. It returns the number of events that it checked, or 0 if the log cannot be read.
 func (r *rig) checkLogSchema() (checked int) {
 	r.Helper()
 	if r.node == nil || !r.node.Ready().Trusted {
@@ -221,7 +223,8 @@ func (r *rig) checkLogSchema() (checked int) {
 	return checked
 }
 
-// The fixture records replies and events, and detects a schema violation.
+// The test fixture itself records replies and events, and fails a test if they violate their
+// schemas.
 func TestFixtureValidatesSchemas(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))

@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// For every verb that refers to an effect, a run or a task, another user's object is
-// indistinguishable from a missing object. Nothing is written or changed (SPEC 12).
+// A request that refers to another user's effect, run or task gets the same reply as if the object
+// did not exist, and does not write or change anything. This applies to every verb (SPEC 12).
 func TestOtherUsersObjectsAreHidden(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -162,15 +162,15 @@ func checkSameAsMissing(t testing.TB, what string, ask func(wire.Effect, events.
 	}
 }
 
-// A producer that prepares ten times its quota gets only its quota, and does not affect other
-// producers.
+// If a producer tries to prepare ten times as many effects as its quota allows, the excess requests
+// are refused and other producers are not affected.
 func TestPrepareFloodIsLimitedByQuota(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)
 	r.addUser("second", events.RoleProducer)
 	quota := tiertest.Pick(100, 1000, 1000)
-	if quota != 1000 { // the default
+	if quota != 1000 { // 1000 is the default quota
 		r.write("effectd.yaml", fmt.Sprintf("limits: {prepared_per_principal: %d}\n", quota))
 	}
 	r.start()
@@ -182,7 +182,8 @@ func TestPrepareFloodIsLimitedByQuota(t *testing.T) {
 	}
 	var held, refused, during atomic.Int64
 	r.inParallel(10*quota, func(i int) error {
-		if i%quota == quota-1 { // the other producer keeps working
+		// Periodically check that the other producer can still submit effects.
+		if i%quota == quota-1 {
 			during.Add(1)
 			wantSettled(t, r.submit("r", fmt.Sprint(i)), events.OutcomeSucceeded)
 			return nil

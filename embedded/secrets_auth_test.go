@@ -20,8 +20,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// authContract copies the whole response into the evidence and the result, and also stores the
-// response.
+// authContract is a contract that copies the service's whole response into the effect's evidence
+// and result, and also stores the response itself.
 const authContract = `
 name: NAME
 version: 1
@@ -54,7 +54,8 @@ const (
 	authKeyID    = "AKIDEXAMPLE4D1C9B"
 )
 
-// echoCredentials responds with the credentials and the body of the request, in several encodings.
+// echoCredentials returns a handler that echoes the request's credentials and body in several
+// encodings.
 func echoCredentials(status int) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		_, password, _ := r.BasicAuth()
@@ -71,9 +72,11 @@ func echoCredentials(status int) http.HandlerFunc {
 	}
 }
 
-// Passwords, keys and tokens never appear in a reply, a result, a stored response, a trace, the
-// node's output or its storage, for any kind of authentication, even though the service echoes them
-// all. A protected field appears only in the result that is decrypted for an authorized reader.
+// Passwords, keys and tokens must not leak with any kind of authentication, even if the service
+// echoes all of them. The test searches for them in replies, results, stored responses, traces, and
+// the node's output and storage.
+//
+// A protected payload field may appear only in a result that is decrypted for an authorized reader.
 func TestCredentialsNeverLeak(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ secrets, auth, proof string }{
@@ -138,8 +141,8 @@ func TestCredentialsNeverLeak(t *testing.T) {
 	}
 }
 
-// submitTo submits a letter using one of the authContract operations. Only the protected operation
-// receives the text that must stay hidden.
+// submitTo submits an effect for one of the operations defined by authContract. The payload
+// contains the secret text only if the operation is "protected".
 func (lr *leakRig) submitTo(operation, causal string) wire.Effect {
 	lr.Helper()
 	text := map[string]string{"plain": "public", "protected": secretText}[operation]
@@ -152,15 +155,16 @@ func (lr *leakRig) submitTo(operation, causal string) wire.Effect {
 	return e
 }
 
-// recordEffect records a reply about an effect, whose decrypted result may contain the protected
-// text.
+// recordEffect records an effect that was returned in a reply. It first removes the protected text
+// from the effect's decrypted result, where that text is allowed to appear.
 func (lr *leakRig) recordEffect(e wire.Effect) {
 	e.Result = bytes.ReplaceAll(e.Result, []byte(secretText), nil)
 	lr.record(e, nil)
 }
 
-// echoEveryOutcome sends effects that succeed, fail and stay unknown, and records their results,
-// histories and kept responses.
+// echoEveryOutcome sends three effects to a service that echoes their credentials: one succeeds,
+// one fails and one stays unknown. It records the result, history and stored response of each
+// effect.
 func (lr *leakRig) echoEveryOutcome(s *service, operation string) {
 	lr.Helper()
 	s.setQueryHandler(echoCredentials(http.StatusCreated))

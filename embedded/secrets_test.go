@@ -22,7 +22,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// These contracts cover every adapter. Their services echo everything that they receive.
+// There is one contract for each adapter. The services behind these contracts echo everything that
+// they receive.
 const (
 	echoHTTPContract = `
 name: %s
@@ -81,8 +82,9 @@ adapter: {kind: file, root: ROOT, path: "${payload.to}.json"}
 	echoProgram = "#!/bin/sh\ntee /dev/stderr\n"
 )
 
-// These values must never appear in any output. They are secrets and the unexposed fields of
-// protected payloads. A digest that would confirm a guess of one of them must not appear either.
+// These values are used as secrets and as unexposed fields of protected payloads, so they must
+// never appear in any output. The output also must not contain a digest that would let someone
+// confirm a guess at one of the values.
 const (
 	secretToken      = "tok-5f0c1e77-never-shown"
 	otherSecretToken = "tok-another-also-never-shown"
@@ -98,7 +100,7 @@ type leakRig struct {
 	replies strings.Builder
 }
 
-// record records a reply.
+// record saves a reply and its error, so that they can be searched for secrets later.
 func (lr *leakRig) record(answer any, err error) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
@@ -134,7 +136,7 @@ func echoHandler(status int) http.HandlerFunc {
 	}
 }
 
-// newLeakRig serves operations of every adapter in a separate process.
+// newLeakRig starts a node in a separate process, with operations that cover every adapter.
 func newLeakRig(t *testing.T, s *service) *leakRig {
 	t.Helper()
 	h := &leakRig{rig: newRig(t, s)}
@@ -160,8 +162,8 @@ forbid (principal, action == Action::"commit", resource == Operation::"asked");
 	return h
 }
 
-// Secrets and protected payloads appear in no file or reply of the node, for any outcome and any
-// caller (SPEC 12, 13, 14).
+// Secrets and protected payloads never appear in any of the node's files or replies, regardless of
+// the effect's outcome or who the caller is (SPEC 12, 13, 14).
 func TestSecretsNeverLeak(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -169,7 +171,8 @@ func TestSecretsNeverLeak(t *testing.T) {
 	h := newLeakRig(t, s)
 	operator, producer, approver := h.p.as(t, h.rig, "operator"), h.p.as(t, h.rig, "producer"), h.p.as(t, h.rig, "approver")
 
-	// Send without the secret, with it, and with a changed secret, covering every kind of response.
+	// Submit effects before the secret is set, after it is set, and after it has changed. Together,
+	// they cover every kind of response.
 	h.submit("hush", "no-secret", wire.StateSettled, events.OutcomeNoEffect)
 	h.write("secrets/HUSH_TOKEN", secretToken+"\n")
 	s.setHandler(echoHandler(http.StatusCreated))
@@ -264,7 +267,7 @@ func TestSecretsNeverLeak(t *testing.T) {
 	h.searchAll()
 }
 
-// encodeRaw encodes a request without validating its payload, which the client library would do.
+// encodeRaw encodes a request directly, bypassing the client library's payload validation.
 func encodeRaw(r wire.SubmitRequest) []byte {
 	payload := r.Payload
 	r.Payload = events.Raw(`"PAYLOAD"`)
@@ -281,8 +284,8 @@ func (lr *leakRig) searchAll() {
 	lr.search(lr.p.stderr.Bytes(), append(encodedForms(secretToken, otherSecretToken, secretText, secretCard), string(events.DigestBytes(canonical))))
 }
 
-// search fails the test if one of the strings is in the recorded replies, in the output of the
-// stopped node, or in its files, streams or projection.
+// search fails the test if any of the strings in `never` appears in the recorded replies, or in the
+// stopped node's output, files, streams or projection.
 func (lr *leakRig) search(output []byte, never []string) {
 	lr.Helper()
 	if err := os.RemoveAll(filepath.Join(lr.dir, "secrets")); err != nil {

@@ -24,8 +24,8 @@ import (
 	"github.com/effectd/effectd/reconciler"
 )
 
-// unclaimedTimeout is how long an admitted effect may stay unclaimed by the node that received it,
-// before the leader dispatches it instead.
+// unclaimedTimeout is how long the leader waits for the node that received an admitted effect to
+// claim it. After that, the leader dispatches the effect itself.
 const unclaimedTimeout = 3 * time.Second
 
 // sender sends admitted effects to their services, and queries the services for the outcomes. It
@@ -36,11 +36,13 @@ type sender struct {
 	logger     *slog.Logger
 	effects    *dispatcher.Dispatcher
 	reconciler *reconciler.Reconciler
-	enabled    chan struct{} // closed when the claims of earlier incarnations are settled (M5)
+	// closed once the claims of this node's earlier incarnations have been settled (invariant M5)
+	enabled    chan struct{}
 	enableOnce sync.Once
 }
 
-// newSender creates the dispatcher and the reconciler. Nothing is sent before [sender.dispatch].
+// newSender creates the dispatcher and the reconciler. No effects are sent until [sender.dispatch]
+// is called.
 func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 	d := n.dir
 	key, err := d.home.CredentialKey(d.opts.NKeyFile)
@@ -77,16 +79,18 @@ func (s *sender) Enable() { s.enableOnce.Do(func() { close(s.enabled) }) }
 // enable automatic reconciliation.
 func (s *sender) reconcile(ctx context.Context) { s.reconciler.Run(ctx, time.Second/4) }
 
-// dispatchUnclaimed dispatches the effects that another node received but did not claim, because
-// that node may have crashed. It also ends the claims of standbys that have restarted.
+// dispatchUnclaimed dispatches effects that were delivered to another node but have not been
+// claimed, since that node may have crashed. It also cleans up the claims left behind by standbys
+// that have restarted.
 func (s *sender) dispatchUnclaimed(ctx context.Context) {
 	for wait.For(ctx, time.Second) {
-		_ = s.endOrphanedClaims(ctx) // the next round retries
+		_ = s.endOrphanedClaims(ctx) // Any failure is retried on the next iteration.
 		s.effects.LookAfter(s.ledger.Instant().Add(-unclaimedTimeout))
 	}
 }
 
-// dispatch runs the dispatcher, once it is enabled (M5).
+// dispatch waits until [sender.Enable] has been called, and then runs the dispatcher (invariant
+// M5).
 func (s *sender) dispatch(ctx context.Context) {
 	select {
 	case <-s.enabled:
@@ -138,7 +142,8 @@ func (s *sender) Recover(ctx context.Context) bool {
 	return false
 }
 
-// endOrphanedClaims ends the claims and attempts of processes that are proven to have exited.
+// endOrphanedClaims ends the claims and reconciliation attempts that belong to processes that are
+// known to have exited.
 func (s *sender) endOrphanedClaims(ctx context.Context) error {
 	for _, id := range s.ledger.State().Orphans() {
 		if err := s.ledger.DoSystem(ctx, aggregate.Orphaned{EffectID: id}); err != nil {
@@ -165,8 +170,9 @@ func newServices(d *directory, conns *connections) services {
 	return out
 }
 
-// execAdapter returns the adapter that runs programs. The adapter's owner ID is derived from the
-// data directory and the node name, because only one process at a time uses that directory.
+// execAdapter returns the adapter that runs programs. The adapter needs an owner ID that no other
+// running process uses. The ID is derived from the data directory and the node name, because only
+// one process can use that directory at a time.
 func (d *directory) execAdapter() dispatcher.Exec {
 	dir, err := filepath.Abs(d.home.Dir())
 	if err != nil {
