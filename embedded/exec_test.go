@@ -38,8 +38,9 @@ outcomes:
   - {when: 'response.status == 3 && response.headers["stderr"].contains("not allowed")', outcome: no_effect}
 `
 
-// newExecRig returns a node with an operation that runs grantProgram. A long-running program writes
-// its PID to the file at the returned `running` path.
+// newExecRig returns a node with an operation that runs grantProgram, along with two paths: the
+// program's own path, and the path of the file to which the program writes the PID of any
+// long-running process.
 func newExecRig(t *testing.T) (r *rig, program, running string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -92,8 +93,8 @@ func TestProgramExitCodes(t *testing.T) {
 	}
 }
 
-// By default, a successful exit means only "accepted". The program's child processes are killed
-// when the program exits, and the kill is recorded in the evidence.
+// By default, a successful exit means only that the job was accepted. Any child processes that are
+// still running when the program exits are killed, and the evidence records that they were killed.
 func TestProgramChildrenAreKilled(t *testing.T) {
 	t.Parallel()
 	r, _, running := newExecRig(t)
@@ -116,7 +117,7 @@ func TestProgramChildrenAreKilled(t *testing.T) {
 	r.verify(r.readStored())
 }
 
-// A stopping node kills the programs that it is running.
+// When a node shuts down, it kills any programs that it is still running.
 func TestStopEndsPrograms(t *testing.T) {
 	t.Parallel()
 	r, _, running := newExecRig(t)
@@ -131,8 +132,8 @@ func TestStopEndsPrograms(t *testing.T) {
 	})
 }
 
-// A child process in a separate session is killed either together with the node or when the node
-// next starts.
+// If a node is killed, a child process that has moved to its own session is killed too, either
+// immediately or the next time the node starts.
 func TestKilledNodeLeavesNoProcesses(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -153,7 +154,8 @@ func TestKilledNodeLeavesNoProcesses(t *testing.T) {
 	})
 }
 
-// Killing a node kills its program, which is never run again.
+// Killing a node also kills the program that it is running, and the program is not run again after
+// a restart.
 func TestKilledNodeEndsPrograms(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

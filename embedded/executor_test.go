@@ -52,7 +52,8 @@ func (r *rig) ship(causal string) wire.Effect {
 	return e
 }
 
-// startExecutor serves the operation until the test ends or stop is called.
+// startExecutor starts an executor that handles requests for the "ship" operation by calling `do`.
+// The executor runs until the test ends or `stop` is called.
 func (r *rig) startExecutor(c *client.Client, do func(context.Context, wire.ExecRequest) wire.ExecReply) (stop func()) {
 	ctx, cancel := context.WithCancel(r.Context())
 	ended := make(chan error, 1)
@@ -151,8 +152,8 @@ func TestExecutorWithoutConnection(t *testing.T) {
 	wantSettled(t, r.ship("nobody"), events.OutcomeNoEffect)
 }
 
-// An executor can check its authority with the secret of its claim. An effect's ID alone reveals
-// nothing.
+// An executor can check whether it is still authorized to perform an effect by presenting the
+// claim's secret. A request that contains only the effect's ID reveals nothing.
 func TestExecutorChecksAuthority(t *testing.T) {
 	t.Parallel()
 	r := newExecutorRig(t)
@@ -223,8 +224,8 @@ func TestExecutorChecksAuthority(t *testing.T) {
 	}
 }
 
-// With several nodes, the node that decided the claim replies to authority requests, regardless of
-// which node sent the effect.
+// When there are several nodes, an executor's authority check is answered by the node that granted
+// the claim, even if a different node sent the effect.
 func TestExecutorChecksAuthorityWithSeveralNodes(t *testing.T) {
 	t.Parallel()
 	r := newExecutorRig(t)
@@ -256,8 +257,8 @@ func TestExecutorChecksAuthorityWithSeveralNodes(t *testing.T) {
 	}
 }
 
-// If the server's configuration predates authority requests, those requests are denied but
-// everything else works.
+// If the NATS server's configuration was generated before authority requests were introduced, the
+// server denies those requests, but everything else still works.
 func TestServerWithoutAuthority(t *testing.T) {
 	t.Parallel()
 	r := newExecutorRig(t)
@@ -285,7 +286,7 @@ func TestServerWithoutAuthority(t *testing.T) {
 	stop()
 }
 
-// A user who may not execute an operation is denied.
+// A user cannot act as an executor for an operation without permission to execute it.
 func TestUnauthorizedExecutorIsDenied(t *testing.T) {
 	t.Parallel()
 	r := newExecutorRig(t)

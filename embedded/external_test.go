@@ -34,8 +34,8 @@ type externalServer struct {
 	keyFile string
 }
 
-// moveToExternal starts an external server on a stopped node's store, and configures the node to
-// use that server.
+// moveToExternal starts an external NATS server on the node's existing JetStream store and
+// configures the node to use that server. The node must be stopped.
 func (r *rig) moveToExternal(edits ...func(string) string) *externalServer {
 	r.Helper()
 	x := newExternalServer(r, r.home(), r.home().NATSDir(), edits...)
@@ -44,7 +44,8 @@ func (r *rig) moveToExternal(edits ...func(string) string) *externalServer {
 	return x
 }
 
-// newExternalServer runs a server that accepts a ledger's keys, until the test ends.
+// newExternalServer starts a NATS server that accepts the keys of the ledger in h. The server runs
+// until the test ends.
 func newExternalServer(t testing.TB, h *home.Home, store string, edits ...func(string) string) *externalServer {
 	t.Helper()
 	x := &externalServer{TB: t, options: &server.Options{}}
@@ -69,7 +70,7 @@ func newExternalServer(t testing.TB, h *home.Home, store string, edits ...func(s
 	return x
 }
 
-// start runs the server, always on the same port.
+// start starts the server. A restarted server listens on the same port as before.
 func (es *externalServer) start() {
 	es.Helper()
 	var err error
@@ -109,7 +110,7 @@ func (es *externalServer) connect() jetstream.JetStream {
 	return js
 }
 
-// log attaches to the log on a new connection.
+// log opens a new connection to the server and attaches to the event log of the given ledger.
 func (es *externalServer) log(id events.LedgerID) *eventlog.Stream {
 	es.Helper()
 	log, err := eventlog.Attach(es.Context(), es.connect(), eventlog.Config{LedgerID: id})
@@ -119,7 +120,8 @@ func (es *externalServer) log(id events.LedgerID) *eventlog.Stream {
 	return log
 }
 
-// A sharedWriter is one of several writers on a log, each with a separate dispatcher.
+// A sharedWriter is one of several writers that append to the same log. Each of them has its own
+// dispatcher.
 type sharedWriter struct {
 	*ledger.Ledger
 	log  *eventlog.Stream
@@ -171,9 +173,9 @@ type noAnchor struct{}
 
 func (noAnchor) Mark(context.Context, uint64, events.Digest) error { return nil }
 
-// Two writers on one log can delay each other but never disagree. An effect that is submitted
-// through both writers is admitted, claimed and sent only once, and no other effect is lost (SPEC
-// 2, 7, 19).
+// Two writers that share a log can delay each other, but they never disagree about the state. An
+// effect that is submitted through both writers is admitted, claimed and sent only once, and no
+// other effect is lost (SPEC 2, 7, 19).
 func TestTwoWriters(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -283,7 +285,8 @@ func TestTwoClaims(t *testing.T) {
 					t.Error(err)
 				case c.Claimed:
 					won.Add(1)
-				case c.Refusal != nil: // refusals are decided on the latest state
+				case c.Refusal != nil:
+					// A claim is always checked against the latest state before it is refused.
 					t.Error(c.Refusal)
 				default:
 					known.Add(1)

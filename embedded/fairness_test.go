@@ -47,7 +47,7 @@ func (g *gatedLog) closeGate(t testing.TB) {
 	}
 }
 
-// preparedActors returns the actor of each prepared event in an entry.
+// preparedActors returns the actor of each `prepared` event in the entry.
 func preparedActors(e events.Stored) (out []events.Actor) {
 	for i := range e.Events {
 		if e.Events[i].Type == events.TypePrepared {
@@ -57,8 +57,8 @@ func preparedActors(e events.Stored) (out []events.Actor) {
 	return out
 }
 
-// However many requests one principal has queued, another principal's request is in the next entry
-// (SPEC 12).
+// No matter how many requests one principal has queued, a request from another principal is
+// included in the very next log entry (SPEC 12).
 func TestFloodDoesNotStarveOthers(t *testing.T) {
 	t.Parallel()
 	log := newGatedLog()
@@ -132,8 +132,8 @@ func TestAbandonedCommandIsNotDecided(t *testing.T) {
 	}
 }
 
-// A principal that has reached its in-flight request limit is refused, while other principals are
-// served.
+// Once a principal has reached its limit on in-flight requests, its further requests are refused,
+// but other principals are still served.
 func TestRequestsInFlight(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -159,9 +159,10 @@ func TestRequestsInFlight(t *testing.T) {
 	_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "more", 5)})
 	wantRefusal(t, err, wire.QuotaExceeded)
 	_, err = p.Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: "0", Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
-	wantRefusal(t, err, wire.QuotaExceeded) // a long poll counts too
+	wantRefusal(t, err, wire.QuotaExceeded) // a long poll also counts toward the limit
 	_, err = r.as("second").Prepare(t.Context(), charge("other", "c", 5))
-	wantRefusal(t, err, wire.UnknownTask) // within its quota, but not a holder of the task
+	// The second user passes the quota check, but is not a holder of the task.
+	wantRefusal(t, err, wire.UnknownTask)
 	close(unblock)
 	group.Wait()
 	wantSettled(t, r.submit("r", "more"), events.OutcomeSucceeded)
@@ -175,8 +176,9 @@ func (r *rig) addUser(name events.Principal, role events.Role) {
 	}
 }
 
-// A principal that has reached its limit on prepared effects is refused until one of those effects
-// ends. Once the ledger reaches its record limit, all principals are refused.
+// A principal that has reached its limit on prepared effects cannot prepare another until one of
+// them ends. Once the ledger as a whole reaches its limit on effect records, no principal can
+// prepare a new effect.
 func TestPreparedQuota(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))
@@ -198,7 +200,7 @@ func TestPreparedQuota(t *testing.T) {
 		}
 	}
 	wantRefusal(t, prepare("more"), wire.QuotaExceeded)
-	if err := prepare("0"); err != nil { // a repeated request does not use capacity
+	if err := prepare("0"); err != nil { // a repeated request does not count toward the limit
 		t.Fatal(err)
 	}
 	if _, err := p.Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: first.EffectID, Reason: "test"}); err != nil {
@@ -213,6 +215,6 @@ func TestPreparedQuota(t *testing.T) {
 	}
 	wantSettled(t, r.submit("r", "1"), events.OutcomeSucceeded)
 	wantRefusal(t, prepare("too many"), wire.CapacityExhausted)
-	// A prepared effect can always be settled.
+	// An effect that has already been prepared can still be settled when the ledger is full.
 	wantSettled(t, r.submit("r", "last"), events.OutcomeSucceeded)
 }

@@ -71,11 +71,13 @@ func TestMassRefusalsAreBatched(t *testing.T) {
 					t.Fatalf("%d show as refused, the first %s", len(refused), show(refused[0]))
 				}
 			}
-			// If the cause can be undone, reads show the refusal only after it is recorded.
+			// A permanent change is visible to reads at once. If the change can be undone, reads do
+			// not show an effect as refused until its refusal has been recorded.
 			if c.permanent {
 				asRefused()
 			}
-			// Admission is refused immediately in either case.
+			// Whether or not the change is permanent, attempts to admit the effects are refused
+			// immediately.
 			for _, i := range []int{0, held / 2, held - 1} {
 				e, err := r.as("producer").Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: events.CausalID(fmt.Sprint(i))})
 				if err == nil {
@@ -107,8 +109,9 @@ func TestMassRefusalsAreBatched(t *testing.T) {
 				}
 				largest, ends = max(largest, n), ends+n
 			}
-			// The total includes the effect that was sent. In addition to a sweep's batch, an entry
-			// may contain the effect that one of the admissions above ended.
+			// The expected total includes the one effect that was sent. An entry can contain a full
+			// batch from the sweep plus one more effect, which was ended by one of the Admit calls
+			// above.
 			const share = 32
 			if ends != held+admitted+1 || largest > share+1 || withCause > share+1 {
 				t.Errorf("%d ends, up to %d in an entry; %d in the entry of their cause", ends, largest, withCause)

@@ -54,7 +54,7 @@ func awaitFeed(t testing.TB, c *client.Client, entries []events.Stored) wire.Fee
 	}
 	eventually(t, "the feed has every event", func() (fed bool) {
 		var err error
-		s, err = c.Status(t.Context()) // fails while another node is taking over
+		s, err = c.Status(t.Context()) // Status fails while another node is taking over.
 		return err == nil && s.Feed.Behind == 0 && s.Feed.Last >= max(n, 1)
 	})
 	return s.Feed
@@ -96,8 +96,9 @@ func readFeed(t testing.TB, js jetstream.JetStream) (have []feedMessage) {
 	return have
 }
 
-// compareFeed compares a feed with the log. The log may be longer, because it was read after the
-// feed. The feed must extend at least to known.Last.
+// compareFeed checks that the feed's messages match the events in the log. The feed must contain at
+// least known.Last messages. The log is allowed to be longer than the feed, because it was read
+// later.
 func compareFeed(t testing.TB, entries []events.Stored, have []feedMessage, known wire.Feed) {
 	t.Helper()
 	if uint64(len(have)) < known.Last {
@@ -124,8 +125,8 @@ func compareFeed(t testing.TB, entries []events.Stored, have []feedMessage, know
 	}
 }
 
-// The feed contains the log's events in order, despite restarts, deletion and foreign messages (F1,
-// F2, F3).
+// The feed contains the log's events in order, even after the node restarts, the feed is deleted,
+// or an unrelated message is published to it (invariants F1, F2 and F3).
 func TestFeed(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
@@ -186,8 +187,8 @@ func TestFeed(t *testing.T) {
 	}
 }
 
-// An auditor with a stock client receives live events, and reads earlier events through the
-// auditor's consumer (SPEC 12).
+// An auditor can follow the feed with the standard NATS CLI. The CLI receives new events as they
+// are published, and can read earlier events through the auditor's consumer (SPEC 12).
 func TestStockClientFollowsTheFeed(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -202,7 +203,8 @@ func TestStockClientFollowsTheFeed(t *testing.T) {
 		}
 		observed <- out
 	}()
-	// Any nine consecutive events include all five events of one effect.
+	// Each effect produces five events, so any nine consecutive events include all the events of
+	// one effect.
 	live := ""
 	for n := 0; live == ""; n++ {
 		r.submit("r", fmt.Sprint(n))

@@ -45,7 +45,7 @@ func (r *rig) trySubmit(request wire.PrepareRequest, wait string) (wire.Effect, 
 	return r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wait, TimeoutMS: waitTimeout.Milliseconds()})
 }
 
-// submit charges 5 cents and waits for the outcome.
+// submit submits a charge of 5 cents and waits for its outcome.
 func (r *rig) submit(run, causal string) wire.Effect {
 	r.Helper()
 	e, err := r.trySubmit(charge(run, causal, 5), wire.WaitTerminal)
@@ -55,7 +55,7 @@ func (r *rig) submit(run, causal string) wire.Effect {
 	return e
 }
 
-// submitNoWait charges 5 cents and does not wait.
+// submitNoWait submits a charge of 5 cents and returns without waiting for its outcome.
 func (r *rig) submitNoWait(run, causal string) wire.Effect {
 	r.Helper()
 	e, err := r.trySubmit(charge(run, causal, 5), wire.WaitNone)
@@ -84,7 +84,7 @@ func (r *rig) awaitOutcome(id events.EffectID) wire.Effect {
 	return e
 }
 
-// wantUnknown checks that e is unknown for the given reason.
+// wantUnknown fails the test unless e is in the `unknown` state with the given reason.
 func wantUnknown(t testing.TB, e wire.Effect, reason events.Reason) {
 	t.Helper()
 	if e.State != wire.StateUnknown || e.Unknown == nil || e.Unknown.Reason != reason {
@@ -102,7 +102,8 @@ func wantSettled(t testing.TB, e wire.Effect, outcome events.Outcome) {
 
 func show(e wire.Effect) string { return string(events.CanonicalOf(e)) }
 
-// checkBudget checks the usd_cents budget of the task "shop".
+// checkBudget checks that the `usd_cents` budget of the "shop" task has the given reserved, spent
+// and unknown amounts.
 func (r *rig) checkBudget(reserved, spent, unknown int64) {
 	r.Helper()
 	b := r.task("shop").Budgets["usd_cents"]
@@ -111,7 +112,8 @@ func (r *rig) checkBudget(reserved, spent, unknown int64) {
 	}
 }
 
-// task reads a task as of the end of the log.
+// task returns the task with the given ID. The result reflects every entry that is currently in the
+// log.
 func (r *rig) task(id events.TaskID) wire.Task {
 	r.Helper()
 	task, err := r.as("operator").TaskGet(r.Context(), wire.TaskGetRequest{TaskID: id, MinPosition: fmt.Sprint(r.lastSeq())})
@@ -147,8 +149,8 @@ func wantRefusal(t testing.TB, err error, code wire.Code) {
 	}
 }
 
-// isUnsent reports whether an effect timed out before its send, or was abandoned before its result
-// was recorded. Both happen on a slow machine.
+// isUnsent reports whether e timed out before it could be sent, or lost its dispatcher before its
+// result was recorded. Either can happen when the test runs on a slow machine.
 func isUnsent(e wire.Effect) bool {
 	return e.Outcome == events.OutcomeNoEffect && e.Reason == events.ReasonNotSent || e.Unknown != nil && e.Unknown.Reason == events.ReasonDispatcherLost
 }

@@ -37,8 +37,8 @@ func (r *rig) lastSeq() uint64 {
 	return last
 }
 
-// withStore starts a server on a stopped node's store, and calls f with a JetStream client for that
-// server.
+// withStore starts a temporary NATS server on the node's store and calls f with a JetStream client
+// for that server. The node must be stopped.
 func (r *rig) withStore(f func(js jetstream.JetStream)) {
 	r.Helper()
 	server, err := natsserver.Start(r.Context(), natsserver.Options{StoreDir: r.home().NATSDir(), Logger: logger()})
@@ -84,7 +84,8 @@ func readAll(t testing.TB, log eventlog.Log) []events.Stored {
 	return entries
 }
 
-// readTo reads a log up to and including the entry with sequence `last`.
+// readTo reads the log from the beginning, up to and including the entry with sequence number
+// `last`.
 func readTo(ctx context.Context, log eventlog.Log, last uint64) (entries []events.Stored, err error) {
 	for uint64(len(entries)) < last && err == nil {
 		var more []events.Stored
@@ -94,8 +95,8 @@ func readTo(ctx context.Context, log eventlog.Log, last uint64) (entries []event
 	return entries, err
 }
 
-// checkProjection brings the projection of a stopped node up to date, and checks that its digest
-// matches a fresh fold of the log.
+// checkProjection brings the projection of a stopped node up to date, and checks that it has the
+// same digest as a new projection built from the log.
 func checkProjection(t testing.TB, r *rig) {
 	t.Helper()
 	entries := r.readStored()
@@ -141,7 +142,8 @@ func digest(t testing.TB, p *projector.Projection) events.Digest {
 	return d
 }
 
-// foldAndCheck folds a log, and checks its hash chain and budgets.
+// foldAndCheck applies the entries to an empty state and returns the result. It fails the test if
+// the hash chain is broken or the budgets are inconsistent.
 func foldAndCheck(t testing.TB, entries []events.Stored) *aggregate.State {
 	t.Helper()
 	s := aggregate.New()
@@ -157,7 +159,8 @@ func foldAndCheck(t testing.TB, entries []events.Stored) *aggregate.State {
 	return s
 }
 
-// countEvents counts the events of a type for one effect, or for all effects if id is empty.
+// countEvents returns the number of events of type typ that belong to the given effect. If id is
+// empty, it counts the events of all effects.
 func countEvents(entries []events.Stored, typ events.Type, id events.EffectID) (n int) {
 	for _, entry := range entries {
 		for i := range entry.Events {

@@ -21,9 +21,9 @@ import (
 // waitTimeout is how long any wait may take before the test fails.
 const waitTimeout = 3 * time.Minute
 
-// noFailover is the failover timeout of nodes on an external server. It is long enough that a stall
-// of the machine is never mistaken for a failure of the leader. Tests of failover set it to zero,
-// which selects the default.
+// noFailover is the failover timeout for test nodes that use an external server. It is long enough
+// that a stalled test machine is never mistaken for a failed leader. Failover tests set the timeout
+// to zero instead, which selects the default.
 const noFailover = 40 * time.Second
 
 const chargeContract = `
@@ -51,7 +51,8 @@ reconcile:
     - {when: response.status == 200, not_found: true}
 `
 
-// A rig is a test fixture that consists of a data directory and, optionally, a node running on it.
+// A rig is a ledger under test. It consists of a data directory and, optionally, a node running in
+// that directory.
 type rig struct {
 	testing.TB
 	dir  string
@@ -62,8 +63,8 @@ type rig struct {
 	clients map[string]*client.Client
 }
 
-// newRig creates a ledger whose charge contract points at s. The edits are old/new pairs of strings
-// to replace in the contract.
+// newRig creates a ledger whose "charge" operation sends its requests to s. The edits are old/new
+// pairs of strings to replace in the operation's contract.
 func newRig(t testing.TB, s *service, edits ...string) *rig {
 	t.Helper()
 	return newRigIn(t, filepath.Join(t.TempDir(), "data"), s, edits...)
@@ -201,8 +202,9 @@ func eventually(t testing.TB, what string, cond func() bool) {
 	}
 }
 
-// retryIfSlow runs a time-sensitive scenario with increasing timeouts. The scenario reports whether
-// the machine was too slow for a valid result, and must recreate all of its state on each run.
+// retryIfSlow runs a time-sensitive scenario, and reruns it with a longer timeout whenever the
+// scenario reports that the machine was too slow to produce a valid result. The scenario must
+// recreate all of its state on each run.
 func retryIfSlow(t *testing.T, within time.Duration, scenario func(within time.Duration) (slow bool)) {
 	t.Helper()
 	for ; scenario(within); within *= 3 {

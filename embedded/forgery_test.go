@@ -34,8 +34,8 @@ func alterStatement(t testing.TB, text, member string, value any) string {
 	return changed
 }
 
-// Only a registered approver's signature over exactly this binding is an approval (SPEC 11). Every
-// forgery is refused and leaves no entry in the log.
+// An approval is valid only if a registered approver has signed the effect's exact binding (SPEC
+// 11). Every forged approval is refused, and nothing is written to the log.
 func TestForgedApprovals(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -115,8 +115,8 @@ func TestForgedApprovals(t *testing.T) {
 	s.checkSends(t, 1)
 }
 
-// An approval that a producer includes in its request, inside or outside the payload, has no
-// effect.
+// A producer cannot get an effect approved by including an approval in its request, either inside
+// or outside the payload.
 func TestApprovalInRequestHasNoEffect(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -148,8 +148,8 @@ func TestApprovalInRequestHasNoEffect(t *testing.T) {
 	s.checkSends(t, 1)
 }
 
-// Approving a denied, withdrawn, revoked or expired effect returns the effect's outcome, as does
-// replaying an earlier approval.
+// An attempt to approve an effect that has already been denied, withdrawn or revoked, or that has
+// expired, returns the effect's outcome. So does replaying an earlier approval.
 func TestLateApprovalReturnsOutcome(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -199,11 +199,13 @@ func TestLateApprovalReturnsOutcome(t *testing.T) {
 	}
 	got := receive(t, "the waiting submit", waiting)
 	wantRefusal(t, got.err, wire.PolicyDenied)
-	r.checkPermits("", 1) // the effect that was approved and then withdrawn
+	// The only permit belongs to the effect that was approved and then withdrawn.
+	r.checkPermits("", 1)
 	s.checkSends(t, 0)
 }
 
-// checkEnded checks the replies to approving, reading, admitting and denying a refused effect.
+// checkEnded tries to approve, read, admit and deny an effect that has already been refused, and
+// checks each reply.
 func (r *rig) checkEnded(name string, p wire.Pending, code wire.Code, reason events.Reason, permit wire.PermitState) {
 	r.Helper()
 	_, err := r.approve(p)
@@ -243,7 +245,7 @@ func (r *rig) withdraw(p wire.Pending) error {
 	return err
 }
 
-// pendingFor returns the pending approval of one effect.
+// pendingFor returns the pending approval for e.
 func (r *rig) pendingFor(e wire.Effect) wire.Pending {
 	r.Helper()
 	l, err := r.as("approver").Pending(r.Context(), wire.PendingRequest{EffectID: e.EffectID})
@@ -253,8 +255,8 @@ func (r *rig) pendingFor(e wire.Effect) wire.Pending {
 	return l.Pending[0]
 }
 
-// A user cannot approve their own effect, even after becoming an approver. An approver of another
-// tenant cannot see the effect.
+// A user cannot approve their own effect, even after becoming an approver. An approver who belongs
+// to another tenant cannot even see the effect.
 func TestOwnOrForeignEffectCannotBeApproved(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

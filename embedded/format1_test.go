@@ -13,7 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// newFormat1Rig returns a ledger that version 0.1.0 created, on an external server.
+// newFormat1Rig returns an external server and a fixture for a ledger that is stored on it. The
+// ledger was created by effectd 0.1.0, so it uses log format 1.
 func newFormat1Rig(t *testing.T) (*externalServer, *rig) {
 	t.Helper()
 	dir := t.TempDir()
@@ -28,8 +29,9 @@ func newFormat1Rig(t *testing.T) (*externalServer, *rig) {
 	return x, r
 }
 
-// Nodes running version 0.1.0 can still become the leader until an operator upgrades the ledger,
-// because startups, takeovers and limit changes write only entries that version 0.1.0 can read.
+// Until an operator upgrades the ledger, a node running version 0.1.0 can still become the leader.
+// This works because newer nodes write only entries that version 0.1.0 can read when they start,
+// take over or change the limits.
 func TestSeveralNodesStayInFormat1(t *testing.T) {
 	t.Parallel()
 	x, first := newFormat1Rig(t)
@@ -51,7 +53,7 @@ func TestSeveralNodesStayInFormat1(t *testing.T) {
 	x.failOver(t, first, second)
 	wantFormat1("the second leads", second)
 	first.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 900}\n")
-	first.start() // as a standby, the node defers the new limits
+	first.start() // as a standby, the node does not apply its new limits yet
 	wantFormat1("the first is back", first)
 	x.failOver(t, second, first)
 	wantFormat1("the first leads again", first)

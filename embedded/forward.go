@@ -15,8 +15,9 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// forwardTimeout is long enough for the slowest command, which is a reconciliation attempt.
-// catchUpTimeout is how long the standby then waits for its projection to show the result.
+// forwardTimeout is how long a standby waits for the leader to reply to a forwarded request. It
+// must be long enough for the slowest command, which is a reconciliation attempt. catchUpTimeout is
+// how long the standby then waits for its own projection to reflect the result.
 const (
 	forwardTimeout = 45 * time.Second
 	catchUpTimeout = 5 * time.Second
@@ -46,14 +47,15 @@ func (cn consoleNode) forward(r endpoint.Request) (any, *wire.Error) {
 	}
 	ctx, cancel = context.WithTimeout(context.Background(), catchUpTimeout)
 	defer cancel()
-	// If the wait times out, the page shows the result at its next refresh.
+	// The error can be ignored: if the wait times out, the console page shows the result the next
+	// time it refreshes.
 	_ = cn.Await(ctx, reply.Seq)
 	return reply.Reply, nil
 }
 
-// forwardError returns the refusal for a forwarded request that got no reply from the leader. A
-// request that could not be sent has had no effect, because the connection does not buffer messages
-// for later delivery.
+// forwardError converts err, the error from forwarding a request to the leader, into a refusal. If
+// the request could not be sent, it is known to have had no effect, because the connection does not
+// buffer messages for later delivery.
 func forwardError(err error) *wire.Error {
 	switch {
 	case errors.Is(err, nats.ErrNoResponders):
@@ -68,7 +70,8 @@ func forwardError(err error) *wire.Error {
 		"taken effect, so check the current status before you retry")
 }
 
-// serveStandbys serves the console requests that standbys forward. Only the leader runs it.
+// serveStandbys serves the console requests that standbys forward to the leader. It runs only while
+// this node is the leader.
 func (n *Node) serveStandbys(ctx context.Context) {
 	id := n.dir.home.LedgerID()
 	sub, err := n.connections.ledger.Subscribe(wire.NodeSubject(id, wire.NodeAsk), func(m *nats.Msg) {

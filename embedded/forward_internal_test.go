@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A standby's console reports that a request may have taken effect only if the request has left the
-// node (SPEC 20).
+// When forwarding to the leader fails, a standby's console reports that the request may have taken
+// effect only if the standby actually sent it (SPEC 20).
 func TestForwardErrors(t *testing.T) {
 	leader, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, MaxPayload: 1024, NoSigs: true, NoLog: true})
 	if err != nil {

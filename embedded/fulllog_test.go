@@ -20,8 +20,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A full log refuses new effects, however fast they arrive. Admitted effects can still be settled,
-// and the node can restart (SPEC 14).
+// When the log is full, the node refuses new effects, no matter how fast they arrive. Effects that
+// are already admitted can still be settled, and the node can still restart (SPEC 14).
 func TestFullLog(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -65,7 +65,7 @@ func TestFullLog(t *testing.T) {
 	s.checkSends(t, len(admitted))
 	r.restart()
 	p = r.as("producer")
-	for n := 0; ; n++ { // the space reserved for the settled effects is free again
+	for n := 0; ; n++ { // settling the effects has freed the space that was reserved for them
 		e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(n), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 		if codeOf(err) == wire.CapacityExhausted {
 			t.Logf("%d more", n)
@@ -76,7 +76,7 @@ func TestFullLog(t *testing.T) {
 		}
 		wantSettled(t, e, events.OutcomeSucceeded)
 	}
-	for n := 0; ; n++ { // tasks cannot use the reserve either
+	for n := 0; ; n++ { // new tasks cannot use the log's reserved space either
 		_, err := r.as("operator").TaskOpen(t.Context(), taskRequest(events.TaskID(fmt.Sprint("more-", n)), 1))
 		if codeOf(err) == wire.CapacityExhausted {
 			break
@@ -88,7 +88,7 @@ func TestFullLog(t *testing.T) {
 	if again := r.submit("r", "0"); !again.Repeat { // a repeated request does not use space
 		t.Fatal(show(again))
 	}
-	// The owner raises the limit.
+	// Raise the size limit of the log, as the owner would.
 	r.write("effectd.yaml", "limits: {log_bytes: 8MiB}\ncompression: s2\n")
 	r.restart()
 	wantSettled(t, r.get(admitted[0]), events.OutcomeSucceeded)
@@ -102,8 +102,9 @@ func TestFullLog(t *testing.T) {
 	})
 }
 
-// An approval that would admit an effect requires log space for the admission. If the log is full,
-// nothing is recorded and the effect stays pending. Admitted effects can still be settled.
+// If an approval would admit its effect, the log must have enough space for the admission. When the
+// log is full, nothing is recorded and the effect stays pending. Effects that are already admitted
+// can still be settled.
 func TestFullLogKeepsApprovalsPending(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -171,7 +172,7 @@ func TestCompression(t *testing.T) {
 	p := r.as("producer")
 	var group errgroup.Group
 	group.SetLimit(32)
-	for n := range 1700 { // more than one block of 8 MiB
+	for n := range 1700 { // enough to fill more than one 8 MiB storage block
 		group.Go(func() error {
 			_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(n), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			return err

@@ -19,7 +19,8 @@ func sendHandOver(t *testing.T, conn *nats.Conn, id events.LedgerID, to events.I
 	}
 }
 
-// leader returns the incarnation that opened the ledger last.
+// leader returns the incarnation of the current leader, which is the last node to have opened the
+// ledger.
 func (es *externalServer) leader(t *testing.T, id events.LedgerID) events.Incarnation {
 	t.Helper()
 	return foldAndCheck(t, readAll(t, es.log(id))).Head().Writer().Incarnation
@@ -55,8 +56,8 @@ func (r *rig) takeOver() {
 	}
 }
 
-// A node that is already the leader discards a handover request, and does not act on that request
-// after another node has taken over.
+// If a node receives a handover request when it is already the leader, it discards the request. It
+// must not act on the request later, after another node has taken over.
 func TestLateHandOverIsIgnored(t *testing.T) {
 	t.Parallel()
 	x, first, second := newPair(t, newService(t))
@@ -72,8 +73,8 @@ func TestLateHandOverIsIgnored(t *testing.T) {
 	}
 }
 
-// If a superseded leader takes over again before it has stepped down, TakeOver returns only once
-// that node is really the leader.
+// A leader that has been superseded can take over again before it has even stepped down. In that
+// case, TakeOver must not return until the node really is the leader again.
 func TestSupersededLeaderCanTakeOverAgain(t *testing.T) {
 	t.Parallel()
 	for name, handed := range map[string]bool{"handed back": true, "taken back": false} {
@@ -86,7 +87,7 @@ func TestSupersededLeaderCanTakeOverAgain(t *testing.T) {
 			if handed {
 				sendHandOver(t, conn, id, former)
 			} else {
-				first.takeOver() // immediately, before the node has stepped down
+				first.takeOver() // take over immediately, before this node has stepped down
 			}
 			if x.leader(t, id) != former {
 				t.Error("the first node reported that it leads, but the second one does")

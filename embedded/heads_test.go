@@ -16,7 +16,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// latestHead returns the last published head, read as an auditor and verified with v.
+// latestHead reads the most recently published head as the auditor, verifies it with v, and returns
+// it.
 func (r *rig) latestHead(v checkpoint.Verifier) checkpoint.Head {
 	r.Helper()
 	js, err := jetstream.New(r.as("auditor").Conn())
@@ -81,8 +82,8 @@ func (r *rig) checkConsistency(v checkpoint.Verifier, earlier checkpoint.Head) (
 	return h, err
 }
 
-// A head is signed on demand for a proof. Every head is consistent with earlier heads, even after
-// derived data is lost (SPEC 17).
+// When a client requests a proof, the node signs a head on demand. Every head is consistent with
+// the earlier heads, even after the data derived from the log has been lost (SPEC 17).
 func TestHeads(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
@@ -147,7 +148,8 @@ func TestHeads(t *testing.T) {
 	}
 }
 
-// A user who cannot see an effect gets no proof for it, and an unadmitted effect has no receipt.
+// A user cannot get a proof for an effect that they are not allowed to see. An effect that has not
+// been admitted does not have a receipt.
 func TestProofAccess(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))

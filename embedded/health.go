@@ -19,14 +19,15 @@ import (
 const (
 	// healthInterval is how often a node evaluates its health and reports it to the other nodes.
 	healthInterval = time.Second
-	// headSigningGrace is how long the leader may fail to sign heads before that is reported.
+	// headSigningGrace is how long the leader can be unable to sign heads before it reports a
+	// problem.
 	headSigningGrace = time.Minute
 )
 
 // watchHealth periodically re-evaluates the node's problems until ctx is canceled.
 func (n *Node) watchHealth(ctx context.Context) {
-	// conditions contains the node's role, limits and connection state. When any of these changes,
-	// earlier failures are no longer reported.
+	// conditions is a snapshot of the node's role, limits and connection state. When any of these
+	// changes, the failures recorded before the change are discarded.
 	type conditions struct {
 		leads      bool
 		limits     events.Limits
@@ -52,8 +53,8 @@ func (n *Node) watchHealth(ctx context.Context) {
 	}
 }
 
-// checkHeads raises a problem if the leader is not signing heads, or is not using this node's new
-// key.
+// checkHeads raises a problem if this node is the leader and cannot sign heads, or if the signing
+// key was rotated on this standby and the leader still uses the previous key.
 func (n *Node) checkHeads() {
 	problem := monitor.Problem{Check: "heads", Warning: true}
 	switch reason := n.checkpoints.cannotSignReason(); {
@@ -79,8 +80,8 @@ func (c *checkpoints) hasUnusedKey() bool {
 	})
 }
 
-// problems returns the node's current problems. It omits failed appends and refused requests if
-// another finding in v already reports their cause.
+// problems returns the node's current problems. To avoid duplicates, it leaves out failed appends
+// and refused requests if v already contains a problem that explains them.
 func (n *Node) problems(v *monitor.View) []monitor.Problem {
 	all := n.monitor.Current()
 	if err := n.store.projection.Fault(); err != nil {
@@ -120,22 +121,24 @@ func observeReply(m *monitor.Monitor) func(context.Context, endpoint.Request, *w
 			_ = json.Unmarshal(r.Body, &request)
 			m.Refusals.Full(request.Operation, refusal)
 		case ctx.Err() == nil:
-			// A canceled ctx means that the caller gave up or that the node is stopping.
+			// Skip the reply if ctx is canceled, because then the caller has given up or the node
+			// is stopping.
 			m.Refusals.Replied(r.Verb, refusal)
 		}
 	}
 }
 
-// handOverIfUnhealthy hands over to a healthy standby if this leader's disk is below its reserve or
-// cannot be written. It runs until ctx is canceled.
+// handOverIfUnhealthy transfers leadership to a healthy standby if this node's free disk space
+// falls below the configured reserve, or if its disk is not writable. It runs until ctx is
+// canceled.
 func (n *Node) handOverIfUnhealthy(ctx context.Context) {
 	for wait.For(ctx, healthInterval) {
 		if n.capacity.fullReason() == "" && n.capacity.heldReason() == "" {
 			continue
 		}
 		for _, standby := range n.peers.refreshReports(ctx) {
-			// Ignore cancellation, because stepping down cancels ctx, which would look like a
-			// failed handover.
+			// A successful handover makes this node step down, which cancels ctx. Ignore the
+			// cancellation so that it is not mistaken for a failed handover.
 			if standby.Ready && n.member.HandOverTo(context.WithoutCancel(ctx), standby.Incarnation) {
 				n.logger.Warn("transferred leadership to a standby, because this node's disk is full or not writable", "leader", standby.Node)
 				break

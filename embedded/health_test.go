@@ -23,8 +23,8 @@ func (r *rig) awaitTrouble(text string) {
 	eventually(r, "status reports "+text, func() bool { return strings.Contains(r.node.Standing().Troubles, text) })
 }
 
-// A limit is reported as reached once effects are refused because of it, even though a few bytes
-// remain free.
+// As soon as a limit causes effects to be refused, the node reports that the limit has been
+// reached, even if a few bytes are still free.
 func TestFullLedgerIsReported(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -55,7 +55,8 @@ func TestFullLedgerIsReported(t *testing.T) {
 	}
 }
 
-// A server that responds to reads but stores nothing makes the node unready.
+// If the NATS server responds to reads but rejects every write, the node reports that it is not
+// ready.
 func TestLogThatStoresNothingIsReported(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
@@ -75,7 +76,7 @@ func TestLogThatStoresNothingIsReported(t *testing.T) {
 	if _, err := js.UpdateStream(t.Context(), broken); err != nil {
 		t.Fatal(err)
 	}
-	// Closing a task does not require capacity, so the append reaches the server.
+	// Closing a task skips the capacity check, so the node actually sends the append to the server.
 	closeTask := func() error {
 		_, err := r.as("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"})
 		return err
@@ -97,7 +98,8 @@ func TestLogThatStoresNothingIsReported(t *testing.T) {
 	eventually(t, "the node is ready", func() bool { status, _ := r.httpGet("/readyz"); return status == http.StatusOK })
 }
 
-// A leader below its disk reserve hands over, and both nodes then report the same status.
+// When the leader's free disk space is below the reserve, it transfers leadership to the standby.
+// Afterward, both nodes report the same status.
 func TestUnhealthyLeaderHandsOver(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -122,8 +124,8 @@ func TestUnhealthyLeaderHandsOver(t *testing.T) {
 	})
 }
 
-// If a node starts with an untrusted log and there is no other leader, the node refuses commands
-// and reports the reason for the distrust.
+// If a node starts with an untrusted log and no other node is the leader, the node refuses commands
+// and reports why the log is not trusted.
 func TestUntrustedNodeRefusesWithoutLeader(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
@@ -142,8 +144,8 @@ func TestUntrustedNodeRefusesWithoutLeader(t *testing.T) {
 	})
 }
 
-// Notifications respect the server's max_ack_pending limit, and a receiver that rejects
-// notifications is reported.
+// Notification delivery stays within the server's `max_ack_pending` limit. If a receiver rejects
+// notifications, the node reports a problem.
 func TestFailingReceiverIsReported(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -34,9 +34,9 @@ type heldEffectsReply struct {
 	Backlog []wire.Held                   `json:"backlog,omitempty"`
 }
 
-// heldReasons annotates replies with the reasons why admitted effects are waiting. The reasons are
-// not in the log, and only the leader queues the effects of rate-limited operations, so a standby
-// must ask the leader.
+// heldReasons annotates replies with the reasons why admitted effects are still waiting to be sent.
+// These reasons are not recorded in the log. A standby must ask the leader for them, because only
+// the leader queues the effects of rate-limited operations.
 type heldReasons struct {
 	dispatcher interface {
 		HeldBy(events.EffectID) (wire.Held, bool)
@@ -48,7 +48,8 @@ type heldReasons struct {
 	logger    *slog.Logger
 }
 
-// annotate is middleware that adds the reasons to effects, effect lists and the ledger's status.
+// annotate is middleware that adds the reasons why effects are waiting to any reply that contains
+// an effect, a list of effects or the ledger's status.
 func (h *heldReasons) annotate(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
@@ -75,8 +76,8 @@ func (h *heldReasons) withReason(ctx context.Context, view *wire.Effect) *wire.E
 	return one[0]
 }
 
-// addReasons adds a reason to each waiting effect in views. It replaces the effect with a copy,
-// because callers can share a view.
+// addReasons annotates each waiting effect in views with the reason why it is waiting. It replaces
+// the slice element with a modified copy, because the original may be shared with other callers.
 func (h *heldReasons) addReasons(ctx context.Context, views []*wire.Effect) {
 	var request heldEffectsQuery
 	for _, v := range views {
@@ -111,8 +112,8 @@ func (h *heldReasons) addBacklog(ctx context.Context, status *wire.Status) {
 	}
 }
 
-// lookUp returns the reasons for waiting that are known to this node and to the leader. If the
-// leader does not reply in time, the result contains only this node's reasons.
+// lookUp asks both this node's dispatcher and the leader why the requested effects are waiting. If
+// the leader does not reply in time, the result contains only the reasons known to this node.
 func (h *heldReasons) lookUp(ctx context.Context, request heldEffectsQuery) heldEffectsReply {
 	reply := h.localReasons(request)
 	if h.hasWriter() {
@@ -155,7 +156,8 @@ func (h *heldReasons) serveStandbys(ctx context.Context) {
 	sub, err := h.conn.Subscribe(h.subject, func(msg *nats.Msg) {
 		var request heldEffectsQuery
 		if strings.HasPrefix(msg.Reply, wire.InboxPrefix) && json.Unmarshal(msg.Data, &request) == nil {
-			// If the reply is lost, the standby omits the leader's reasons.
+			// The error can be ignored: without a reply, the standby reports only the reasons that
+			// it knows itself.
 			_ = msg.Respond(events.CanonicalOf(h.localReasons(request)))
 		}
 	})

@@ -59,7 +59,7 @@ func (inc *incarnation) open(ctx context.Context, l *ledger.Ledger, limits event
 }
 
 // upgrade switches the log to the newest format that this program can write. An operator requests
-// the upgrade after every node runs a version that can read that format.
+// the upgrade once every node is running a version that can read the new format.
 func (inc *incarnation) upgrade(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	if _, refusal := wire.Decode[wire.EmptyRequest](r.Body); refusal != nil {
 		return nil, refusal

@@ -32,28 +32,31 @@ var ErrReplicas = errors.New("the NATS server cannot provide the configured numb
 // InitOptions configures [Init].
 type InitOptions struct {
 	Data    string
-	NATSURL string // if set, the log is on this external server
+	NATSURL string // if set, the log is stored on the external NATS server at this URL
 	// NKeyFile is the seed file of the ledger's NATS user. By default, it is created in Data.
 	NKeyFile string
 	NATS     natsconn.Settings // additional settings for the external server
-	Profile  string            // limits profile: [home.ProfileService] or local (default)
-	Logger   *slog.Logger
+	// Profile selects a preset of limits: [home.ProfileService], or "local" (the default).
+	Profile string
+	Logger  *slog.Logger
 }
 
 // InitResult describes the ledger that [Init] created.
 type InitResult struct {
-	LedgerID string   `json:"ledger_id"`
-	Data     string   `json:"data"`
-	Keys     []string `json:"keys"`          // key files: one for each role, and the ledger's key
-	NKeyFile string   `json:"nkey,omitzero"` // the ledger's key for an external server
+	LedgerID string `json:"ledger_id"`
+	Data     string `json:"data"`
+	// Keys lists the key files. There is one for each role, and one for the ledger itself.
+	Keys []string `json:"keys"`
+	// NKeyFile is the key file that the ledger uses to connect to an external server.
+	NKeyFile string `json:"nkey,omitzero"`
 }
 
-// Init creates a ledger: its directory, keys, streams, first entries and anchor. Only Init creates
-// the streams (M2). It refuses a directory that already has a ledger, and a server that has another
-// ledger's stream.
+// Init creates a new ledger, including its data directory, keys, streams, first entries and anchor.
+// The streams are never created anywhere else (invariant M2). Init fails if the directory already
+// contains a ledger, or if the server has a stream that belongs to another ledger.
 //
-// An interrupted Init can be resumed, so an external server can be configured between two calls.
-// Until the server is configured, Init returns [ErrServer].
+// If Init is interrupted, calling it again resumes the work. This lets you configure an external
+// server between two calls: Init returns [ErrServer] until the server has been configured.
 func Init(ctx context.Context, o InitOptions) (InitResult, error) {
 	opts := Options{Data: o.Data, Listen: "127.0.0.1:0", NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, NATS: o.NATS, Logger: o.Logger}.withDefaults()
 	begin := home.InitOptions{Policy: policy.Default, Now: time.Now(), External: o.NATSURL != ""}
@@ -95,8 +98,8 @@ func initLedger(ctx context.Context, o Options, h *home.Home) error {
 	return errors.Join(err, conns.close(ctx))
 }
 
-// createLog creates the log's stream, or attaches to one that an interrupted Init of this ledger
-// left behind.
+// createLog creates the log's stream. If an interrupted [Init] has already created the stream for
+// this ledger, createLog attaches to it instead.
 func createLog(ctx context.Context, js jetstream.JetStream, c eventlog.Config) (*eventlog.Stream, error) {
 	log, err := eventlog.Create(ctx, js, c)
 	if !errors.Is(err, eventlog.ErrExists) {
@@ -108,8 +111,8 @@ func createLog(ctx context.Context, js jetstream.JetStream, c eventlog.Config) (
 	return eventlog.Attach(ctx, js, c)
 }
 
-// wrapReplicasError adds [ErrReplicas] to the error of a server that is not clustered, or whose
-// cluster is too small.
+// wrapReplicasError wraps err in [ErrReplicas] if err indicates that the server is not clustered or
+// that its cluster is too small. Other errors are returned unchanged.
 func wrapReplicasError(err error, replicas int) error {
 	var refused *jetstream.APIError
 	if errors.As(err, &refused) && (refused.ErrorCode == errNotClustered || refused.ErrorCode == errNoPeers) {
@@ -118,7 +121,7 @@ func wrapReplicasError(err error, replicas int) error {
 	return err
 }
 
-// Server error codes for which the NATS client has no constants.
+// These are JetStream error codes for which the NATS client library does not define constants.
 const (
 	errNoPeers      jetstream.ErrorCode = 10005
 	errNotClustered jetstream.ErrorCode = 10074
@@ -130,7 +133,8 @@ func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.C
 		return err
 	}
 	if conns.isShared() {
-		// Other errors are ignored, because creating the log then fails with a more specific error.
+		// Only an account limit error is returned here. For any other problem, creating the log
+		// below fails with a more specific error.
 		if err := checkAccount(ctx, js, cfg); errors.Is(err, ErrAccountLimits) {
 			return err
 		}
@@ -184,8 +188,8 @@ func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.C
 		Time: events.InstantOf(time.Now())})
 }
 
-// runWriter runs a writer for a stopped node. The returned function cancels the writer and waits
-// for it to exit.
+// runWriter runs the ledger's writer in a new goroutine, for use while the node itself is not
+// running. The returned function cancels the writer and waits for it to exit.
 func runWriter(ctx context.Context, l *ledger.Ledger) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})

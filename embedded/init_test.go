@@ -40,8 +40,8 @@ func (r *rig) init() (embedded.InitResult, error) {
 	return embedded.Init(r.Context(), embedded.InitOptions{Data: r.dir, NATSURL: r.opts.NATSURL, Logger: logger()})
 }
 
-// After any interruption of init on an external server, the next init resumes with the same ledger,
-// stream, keys and entries.
+// If Init is interrupted at any point while it is using an external server, the next call resumes
+// with the same ledger, stream, keys and entries.
 func TestInitOnAnExternalServer(t *testing.T) {
 	t.Parallel()
 	for name, cut := range map[string]func(*rig, *externalServer, events.LedgerID){

@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// sendRaw sends body unchanged, and returns the refusal, or nil on success.
+// sendRaw sends body to the node exactly as given. It returns the node's refusal, or nil if the
+// request succeeds.
 func sendRaw(t testing.TB, c *client.Client, verb wire.Verb, body string) *wire.Error {
 	t.Helper()
 	m, err := c.Conn().Request(wire.APISubject("main", "producer", verb), []byte(body), waitTimeout)
@@ -120,8 +121,8 @@ func TestInvalidInputIsRefused(t *testing.T) {
 	}
 }
 
-// A bound that is negative, not finite, not an integer or not computable is
-// refused (SPEC 10, 21).
+// An effect is refused if its cost bound is negative, is not finite, is not an integer, or cannot
+// be computed (SPEC 10, 21).
 func TestUnboundedCostIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A user cannot publish to another user's queue, even through a reply subject. No user can read the
-// queue or create a consumer on it (I6; SPEC 12).
+// A user cannot publish to another user's queue, even indirectly through a reply subject. No user
+// can read the queue or create a consumer on it (invariant I6; SPEC 12).
 func TestIntakeIsolatesUsers(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -50,7 +50,8 @@ func TestIntakeIsolatesUsers(t *testing.T) {
 				t.Errorf("%s on %s: %v", who, subject, err)
 			}
 		}
-		// A reply must not be stored as a request from the user named in the reply subject.
+		// Use the producer's queue as the reply subject. The node's reply must not be stored as if
+		// it were a request from that producer.
 		question := "effects.api.main." + who + ".ledger.status"
 		if err := conn.PublishRequest(question, "effects.requests.main.producer", nil); err != nil {
 			t.Fatal(err)
@@ -79,8 +80,8 @@ func TestIntakeIsolatesUsers(t *testing.T) {
 	s.checkSends(t, 0)
 }
 
-// A ledger created by an earlier version is served without a queue, and its status reports that the
-// queue is unavailable.
+// A node can serve a ledger that an earlier version created without a request queue. The node's
+// status then reports that the queue is unavailable.
 func TestLedgerWithoutIntake(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

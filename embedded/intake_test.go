@@ -48,8 +48,8 @@ func (r *rig) awaitEmptyQueue() {
 	eventually(r, "the intake is empty", func() bool { return isQueueEmpty(r.status()) })
 }
 
-// isQueueEmpty reports whether the queue is serving and empty. An unresponsive queue also reports a
-// length of zero.
+// isQueueEmpty reports whether the request queue is being served and is empty. Checking the length
+// is not enough, because an unresponsive queue also reports a length of zero.
 func isQueueEmpty(s wire.Status) bool { return s.Intake.Serving && s.Intake.Waiting == 0 }
 
 // awaitIdle waits until no effect is admitted or dispatched.
@@ -72,7 +72,8 @@ func (r *rig) awaitQueued(run, causal string) (e wire.Effect) {
 	return e
 }
 
-// preparedSteps returns the causal IDs of a run in log order.
+// preparedSteps returns the causal IDs of the effects that were prepared in the given run, in log
+// order.
 func preparedSteps(entries []events.Stored, run string) (ids []string) {
 	for _, entry := range entries {
 		for i := range entry.Events {
@@ -91,8 +92,8 @@ func sequentialIDs(n int) (ids []string) {
 	return ids
 }
 
-// Queued requests are decided once each and in order, although each is published twice and the node
-// is killed repeatedly (I1, I2; SPEC 6).
+// Each queued request is decided exactly once and in order, even though every request is published
+// twice and the node is killed repeatedly (invariants I1 and I2; SPEC 6).
 func TestQueuedRequestsSurviveKills(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -174,15 +175,16 @@ func TestQueuedRequestsSurviveKills(t *testing.T) {
 }
 
 // When a producer's queue is blocked by a quota, its requests stay in order, none are lost, and
-// other producers are not blocked. A flooding producer fills only its own share of the queue (I3,
-// I4).
+// other producers are not blocked. A producer that floods the queue can fill only its own share of
+// it (invariants I3 and I4).
 func TestIntakeBackpressure(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)
 	r.write("effectd.yaml", "request_bytes: 16MiB\nlimits: {prepared_per_principal: 1}\n")
-	// The per-producer limit is never lowered automatically.
+	// Update the stream directly, because the node never lowers the per-producer limit
+	// automatically.
 	r.withStore(func(js jetstream.JetStream) {
 		c := intake.Config{RequestBytes: 16 << 20}.RequestStream()
 		if _, err := js.UpdateStream(t.Context(), c); err != nil {
@@ -224,7 +226,7 @@ func TestIntakeBackpressure(t *testing.T) {
 		t.Fatalf("%d denials", n)
 	}
 	s.checkSends(t, 6)
-	r.restart() // the queued requests survive, and none was decided
+	r.restart() // the queued requests survive the restart and are still undecided
 	if _, err := r.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"}); err != nil {
 		t.Fatal(err)
 	}
@@ -237,8 +239,8 @@ func TestIntakeBackpressure(t *testing.T) {
 	s.checkSends(t, 6+kept)
 }
 
-// An admission that is refused for lack of budget leaves the effect permitted. The queue does not
-// retry it (SPEC 7).
+// If a queued effect cannot be admitted because its task's budget is too low, the effect stays in
+// the permitted state. The queue does not retry the admission (SPEC 7).
 func TestIntakeBudget(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

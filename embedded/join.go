@@ -45,9 +45,10 @@ type JoinResult struct {
 	Checked events.Position `json:"checked"`
 }
 
-// Join creates the data directory of an additional node for a ledger on an external server. It
-// verifies the whole log and records its end in the anchor. If verification fails, Join fails. An
-// interrupted Join can be resumed.
+// Join creates a data directory for an additional node of a ledger that is stored on an external
+// server. It verifies the whole log and records the log's last entry in the new node's anchor. It
+// returns an error if verification fails. If Join is interrupted, calling it again resumes the
+// work.
 func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	opts := Options{Data: o.Data, NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, NATS: o.NATS, Logger: o.Logger, Progress: o.Progress}.withDefaults()
 	conns, err := dialExternal(ctx, opts, home.TLSConfig{CA: o.CA})
@@ -103,7 +104,8 @@ func joinedNodeSettings(replicas int, ca string) string {
 	return text + "\n# The node's name in the log. effectd appends a unique ID to it. The default is the host name.\n# node: node\n"
 }
 
-// auditLog audits the whole log, and returns the mark m advanced to the end of the log.
+// auditLog verifies the whole log. It returns the anchor mark m, updated to refer to the last
+// entry, and the position at which the log ends.
 func auditLog(ctx context.Context, log *eventlog.Stream, m anchor.Mark, step func(done uint64)) (anchor.Mark, events.Position, error) {
 	end, a, scratch := events.Position{}, audit.New(), home.ScratchStore()
 	defer func() { _ = scratch.Close() }()

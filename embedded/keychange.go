@@ -9,17 +9,19 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
-// reloadKeys switches to the current signing key, and loads the key changes that the log must
-// record.
+// reloadKeys switches to the signing key that is currently on disk, and loads the key changes that
+// need to be recorded in the log.
 func (c *checkpoints) reloadKeys() {
-	// Read the key first, because a rotation records its change before it writes the key.
+	// Read the key before the list of changes. A rotation writes them in the opposite order, so the
+	// list always includes the change for the key that was read.
 	key, keyErr := c.home.HeadKey()
 	changes, err := c.home.KeyChanges()
 	if err != nil {
 		c.logger.Error("cannot read the ledger's key changes, so they cannot be recorded in the log", "error", err)
 	}
 	c.mu.Lock()
-	// The `confirm-place` command records this change.
+	// Skip signing key changes that do not have a rotation statement, because the `confirm-place`
+	// command records those.
 	c.pendingKeys = slices.DeleteFunc(changes, func(k events.KeyChanged) bool { return k.Key == events.KeyOfHeads && k.Statement == "" })
 	c.mu.Unlock()
 	if c.signer == nil {

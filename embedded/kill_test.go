@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	producers   = 8 // concurrent requests
-	concurrency = 6 // concurrent sends
+	producers   = 8 // number of concurrent requests
+	concurrency = 6 // number of concurrent sends
 
 	replyTimeout = 10 * time.Second // time after which a request is retried
 )
@@ -56,7 +56,8 @@ func (ss *sessionSource) set(current *session, done bool) {
 	ss.changed.Broadcast()
 }
 
-// next waits for a session. It returns nil when the test is finished.
+// next blocks until a session is available and returns it. It returns nil once the test has
+// finished.
 func (ss *sessionSource) next() *session {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
@@ -101,7 +102,7 @@ func produce(t testing.TB, l *sessionSource, known *acknowledgedEffects, run str
 			case "":
 				if done = err == nil; done {
 					known.add(&e)
-				} // otherwise there was no reply
+				} // otherwise there was no reply, so retry the request
 			case wire.LedgerUnavailable, wire.CommitUnknown, wire.WaitTimeout:
 			case wire.CapacityExhausted: // the disk was full a moment ago
 				<-time.After(50 * time.Millisecond)
@@ -113,8 +114,9 @@ func produce(t testing.TB, l *sessionSource, known *acknowledgedEffects, run str
 	}
 }
 
-// A node that is repeatedly killed under load sends nothing twice, loses nothing that it
-// acknowledged, leaks no budget, and marks unproven outcomes as unknown (SPEC 18).
+// A node is killed repeatedly while it is under load. It must never send an effect twice, lose an
+// effect that it has acknowledged, or leak budget, and it must mark every unproven outcome as
+// unknown (SPEC 18).
 func TestRepeatedKillsUnderLoad(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -131,15 +133,15 @@ func TestRepeatedKillsUnderLoad(t *testing.T) {
 	}
 }
 
-// A load is a ledger with producers that keep submitting across restarts. It records the replies
-// that the producers receive.
+// A load consists of a ledger and a set of producers that keep submitting effects while the node
+// restarts. It records the replies that the producers receive.
 type load struct {
 	*rig
 	*sessionSource
 	service *service
 	known   *acknowledgedEffects
 	workers sync.WaitGroup
-	epochs  []string // the feed's epoch at the start and at the end
+	epochs  []string // the feed's epoch at the beginning and at the end of the test
 }
 
 // newLoad creates the ledger and the producers, but does not start a node. The given settings are
@@ -169,8 +171,9 @@ func newLoad(t testing.TB, dir string, seed uint64, settings string) *load {
 	return l
 }
 
-// finishAndCheck starts a final incarnation to settle the remaining effects. It checks that nothing
-// acknowledged was lost, nothing was sent twice, and the accounts match.
+// finishAndCheck starts the node one last time to settle the remaining effects. It then checks that
+// no acknowledged effect was lost, that no effect was sent twice, and that the budget accounts are
+// correct.
 func (l *load) finishAndCheck(faults int) {
 	l.Helper()
 	s, p := l.service, l.serve()
@@ -226,7 +229,8 @@ func (r *rig) runAndKill(l *sessionSource, random *rand.Rand) {
 	end()
 }
 
-// attach points the producers at p until the returned function is called.
+// attach makes the producers send their requests to the node process p, until the returned function
+// is called.
 func (ss *sessionSource) attach(r *rig, p *process) (end func()) {
 	r.Helper()
 	ctx, cancel := context.WithCancel(r.Context())
@@ -295,8 +299,8 @@ func compareWithService(t testing.TB, o *client.Client, s *service, known *ackno
 	return unknown
 }
 
-// checkAccounting compares the log, the projection and the accounts of a stopped node with the
-// service.
+// checkAccounting checks that a stopped node's log, projection and budget accounts agree with the
+// requests that the service received.
 func (r *rig) checkAccounting(s *service, task wire.Task) {
 	r.Helper()
 	entries := r.readStored()
@@ -323,7 +327,8 @@ func (r *rig) checkAccounting(s *service, task wire.Task) {
 	})
 }
 
-// checkNoDuplicates checks that no once-only event appears twice for an effect.
+// checkNoDuplicates checks that events that can occur only once per effect are never repeated in
+// the log.
 func (r *rig) checkNoDuplicates(entries []events.Stored) {
 	r.Helper()
 	type fact struct {

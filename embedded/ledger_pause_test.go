@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A pause blocks the backlog on both nodes and in the queue, even across a leader change. After
-// sending is resumed, each effect is sent once.
+// While a task is paused, neither node sends its admitted effects or the ones in the request
+// queue, even if the leader changes. After the task is resumed, each effect is sent exactly once.
 func TestPauseOnTwoNodes(t *testing.T) {
 	t.Parallel()
 	const backlog = 8

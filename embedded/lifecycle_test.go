@@ -78,7 +78,8 @@ func TestRefusedStart(t *testing.T) {
 	wantSettled(t, r.submit("r", "c"), events.OutcomeSucceeded)
 }
 
-// A node needs an initialized directory that no other process uses, and a free port.
+// A node starts only if its data directory is initialized and not in use by another process, and
+// its port is free.
 func TestStartPreconditions(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
@@ -134,8 +135,8 @@ func TestStopEndsWaits(t *testing.T) {
 	}
 }
 
-// Stop leaves the anchor at the end of the log, including entries that are appended during the stop
-// (M7).
+// After Stop returns, the anchor refers to the last entry in the log, even if entries were appended
+// during the shutdown (invariant M7).
 func TestStopMarksTheEnd(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -16,9 +16,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// limits returns the usage of each limit in effectd.yaml that causes refusals when it is reached.
-// The feed and the denials are omitted because they drop their oldest messages. The limit on
-// requests in flight is omitted because it is transient, and its refusals are counted instead.
+// limits returns the current usage of each limit in effectd.yaml that causes requests to be refused
+// once it is reached.
+//
+// The limits on the feed and denial streams are left out, because those streams drop their oldest
+// messages when they are full. The limit on in-flight requests is also left out, because it is
+// reached only briefly; the refusals that it causes are counted instead.
 func (c *capacity) limits() []monitor.Limit {
 	state := c.ledger.State()
 	bounds := state.Head().Limits
@@ -46,14 +49,16 @@ func (c *capacity) limits() []monitor.Limit {
 	return all
 }
 
-// These constants are the free space that the ledger needs to admit one effect with a 1 KiB
-// payload. Larger effects are refused sooner, and [monitor.Refusals] reports those refusals.
+// These constants are the number of bytes that must be free, in the log and in the live state, to
+// admit one effect with a 1 KiB payload. Effects with larger payloads are refused sooner, and
+// [monitor.Refusals] reports those refusals.
 const (
 	logPerEffect  = 27 << 10
 	livePerEffect = 22 << 10
 )
 
-// liveReserve returns the part of live_bytes that new effects cannot fill.
+// liveReserve returns the number of bytes of the `live_bytes` limit that are reserved and cannot be
+// used by new effects.
 func liveReserve(s *aggregate.State) int64 {
 	if s.Format() < 2 {
 		return 0
@@ -61,8 +66,8 @@ func liveReserve(s *aggregate.State) int64 {
 	return max(s.Head().Limits.LiveBytes/16, s.BacklogReserve()) + livePerEffect
 }
 
-// withReserve counts the reserved bytes as used, so that usage reaches 100% exactly when refusals
-// begin.
+// withReserve returns l with the reserved bytes counted as used, so that the reported usage reaches
+// 100% exactly when the ledger starts refusing effects.
 func withReserve(l monitor.Limit, bytes int64) monitor.Limit {
 	if bytes > 0 {
 		l.Used += bytes
@@ -91,7 +96,7 @@ func maxPreparedPerUser(s *aggregate.State) (most int64) {
 type auxStats struct {
 	limits []monitor.Limit
 	behind uint64        // events that are not in the feed yet
-	late   time.Duration // how long the oldest of them has been waiting
+	late   time.Duration // how long the oldest unpublished event has been waiting
 }
 
 // auxInterval is how often the auxiliary streams are measured.
@@ -109,8 +114,8 @@ func (c *capacity) measureAux(ctx context.Context, js jetstream.JetStream) {
 	}
 }
 
-// checkReplicas raises a problem while a cluster server has no up-to-date replica of the log. If
-// the log does not respond, the previous result remains.
+// checkReplicas raises a problem if a server in the cluster does not have an up-to-date replica of
+// the log. If the log's stream cannot be queried, the result of the previous check stays in effect.
 func (c *capacity) checkReplicas(ctx context.Context, js jetstream.JetStream, replicas *monitor.Replicas) {
 	ctx, cancel := context.WithTimeout(ctx, auxInterval)
 	defer cancel()
@@ -155,8 +160,8 @@ func (c *capacity) readAuxStats(ctx context.Context, js jetstream.JetStream, bac
 	return b
 }
 
-// queueLimit returns the usage of the request queue, either overall or for the user with the most
-// queued requests, whichever is closer to its limit.
+// queueLimit returns the usage of the request queue. The queue has both an overall limit and a
+// per-user limit, so queueLimit reports whichever is closer to being reached.
 func queueLimit(ctx context.Context, s jetstream.Stream) monitor.Limit {
 	i := s.CachedInfo()
 	all := newLimit("request_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "the queue refuses all requests")
@@ -176,8 +181,8 @@ func queueLimit(ctx context.Context, s jetstream.Stream) monitor.Limit {
 	return all
 }
 
-// feedLag records the time at which the log reached each event count. It keeps only the counts that
-// the feed has not reached yet.
+// feedLag tracks how far the feed is behind the log. Each sample records the number of events in
+// the log at a point in time, and is dropped once the feed has published that many events.
 type feedLag []lagSample
 
 type lagSample struct {

@@ -34,15 +34,15 @@ import (
 
 // Each task's budget covers only some of the effects that users submit.
 const (
-	effectsPerTask  = 6 // effects that users submit
-	budgetedEffects = 4 // effects that the budget allows
-	concurrentUsers = 6 // concurrent users
+	effectsPerTask  = 6 // number of effects that users submit to each task
+	budgetedEffects = 4 // number of effects that each task's budget allows
+	concurrentUsers = 6 // number of users that send requests at the same time
 )
 
 // opInput is the input of one operation in a history.
 type opInput struct {
 	task   int
-	effect int // index within the task; -1 reads the task's account
+	effect int // index of the effect within its task, or -1 to read the task's account
 	submit bool
 }
 
@@ -51,14 +51,14 @@ type opOutput struct {
 	unwritten bool // the ledger reported that nothing was written
 	why       string
 	unknown   bool // the outcome is unknown
-	refused   bool // budget_exceeded
+	refused   bool // the request was refused with `budget_exceeded`
 	admitted  bool // for a read, whether the effect is admitted
 	used      int  // for an account read, the number of admitted effects
 }
 
-// budgetModel is the sequential specification. If the budget allows, an effect is admitted exactly
-// once, at some point between the call and its reply, and stays admitted (SPEC 7, 10, 19). The
-// model's state is the set of admitted effects.
+// budgetModel is the sequential specification that histories are checked against. Its state is the
+// set of admitted effects. If the budget allows it, an effect is admitted exactly once, at some
+// point between the call and its reply, and then stays admitted (SPEC 7, 10, 19).
 var budgetModel = porcupine.NondeterministicModel{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		byTask := map[int][]porcupine.Operation{}
@@ -97,12 +97,13 @@ var budgetModel = porcupine.NondeterministicModel{
 
 // A history records the users' calls and their results.
 type history struct {
-	unexpected atomic.Pointer[wire.Error] // a refusal that no fault explains
+	unexpected atomic.Pointer[wire.Error] // a refusal that cannot be explained by an injected fault
 
 	began time.Time
-	seen  atomic.Pointer[events.Position] // the latest position in any reply
-	done  atomic.Int64                    // calls with a definite result
-	lost  atomic.Int64                    // calls without a reply, or refused as unavailable
+	seen  atomic.Pointer[events.Position] // the highest log position seen in any reply
+	done  atomic.Int64                    // number of calls that returned a definite result
+	// lost counts the calls that got no reply or found the ledger unavailable.
+	lost  atomic.Int64
 	mu    sync.Mutex
 	all   []porcupine.Operation
 	reads []positionedRead
@@ -115,10 +116,12 @@ type positionedRead struct {
 	min, at events.Position
 }
 
-// record performs one call. A call without a reply may take effect at any later time. A read that
-// specifies the latest known position must reflect every earlier reply. Other reads are checked
-// only against the log at the position that they report, because a cluster may serve stale reads
-// after a leader change.
+// record performs one call and adds it to the history. A call that gets no reply may take effect at
+// any later time.
+//
+// A read that specifies the latest known log position must reflect every earlier reply. Any other
+// read is checked only against the log at the position that the read reports, because a cluster can
+// serve stale reads after a leader change.
 func (h *history) record(who int, in opInput, named bool, call func(at string) (opOutput, events.Position, error)) {
 	begin := time.Since(h.began).Nanoseconds()
 	minimum, at := events.Position{}, ""
@@ -133,7 +136,8 @@ func (h *history) record(who int, in opInput, named bool, call func(at string) (
 	for seen := h.seen.Load(); (seen == nil || seen.Less(pos)) && !h.seen.CompareAndSwap(seen, &pos); {
 		seen = h.seen.Load()
 	}
-	end := time.Since(h.began).Nanoseconds() // any later call sees pos
+	// Read the end time after updating h.seen, so that any call that starts later sees pos.
+	end := time.Since(h.began).Nanoseconds()
 	switch {
 	case errors.As(err, &refusal) && refusal.Code == wire.BudgetExceeded:
 		out = opOutput{refused: true}
@@ -191,9 +195,10 @@ func (h *history) runUser(ctx context.Context, who int, producer, operator *clie
 	}
 }
 
-// Two nodes share a ledger on three servers. Servers and nodes are killed, frozen and partitioned
-// in turn while users continue. Commands, and reads that specify a position, are linearizable. No
-// effect is sent twice, and no budget leaks (SPEC 2, 7, 8, 10, 19).
+// Two nodes share a ledger that is stored on three servers. While users keep sending requests, the
+// servers and nodes are killed, frozen and partitioned in turn. The test checks that all commands,
+// and all reads that specify a log position, are linearizable. It also checks that no effect is
+// sent twice and that no budget is leaked (SPEC 2, 7, 8, 10, 19).
 func TestClusterIsLinearizable(t *testing.T) {
 	tiertest.System(t)
 	s := newService(t)
@@ -264,12 +269,13 @@ func TestClusterIsLinearizable(t *testing.T) {
 			c.start((i + 2) % 3)
 		}},
 	}
-	if tiertest.Pick(true, true, false) { // one failover of the log and one of the ledger
+	// In the shorter test tiers, run just one NATS server failover and one node failover.
+	if tiertest.Pick(true, true, false) {
 		faults = append(faults[:2], faults[6])
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	var group sync.WaitGroup
-	var turn atomic.Int64 // rotate through the tasks to keep each search short
+	var turn atomic.Int64 // rotate through the tasks so that each linearizability check stays short
 	for who := range concurrentUsers {
 		p, o := dial(t, c.url(who), r.dir, "producer"), dial(t, c.url(who), r.dir, "operator")
 		group.Go(func() { h.runUser(ctx, who, p, o, func() int { return int(turn.Load()) % tasks }) })
@@ -339,9 +345,9 @@ func (c *cluster) awaitHealthy(js jetstream.JetStream, operator *client.Client) 
 	})
 }
 
-// pruneHistory removes operations that are consistent with any order and would only slow down the
-// search: calls that had no effect, reads without a reply, and all but the first unanswered submit
-// of each effect.
+// pruneHistory removes the operations that are consistent with any ordering and would only slow
+// down the linearizability checker. These are calls that had no effect, reads that got no reply,
+// and all but the first unanswered submission of each effect.
 func pruneHistory(all []porcupine.Operation) (kept []porcupine.Operation) {
 	all = slices.Clone(all)
 	slices.SortFunc(all, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
@@ -357,8 +363,8 @@ func pruneHistory(all []porcupine.Operation) (kept []porcupine.Operation) {
 	return kept
 }
 
-// shortestFailure formats the end of the shortest prefix that is not linearizable, using a
-// time-limited search.
+// shortestFailure searches for the shortest prefix of the history that is not linearizable, and
+// formats the last operations in that prefix. Each step of the search has a time limit.
 func shortestFailure(part []porcupine.Operation) string {
 	n := sort.Search(len(part), func(n int) bool {
 		return porcupine.CheckOperationsTimeout(budgetModel.ToModel(), part[:n], 5*time.Second) != porcupine.Ok
@@ -370,7 +376,8 @@ func shortestFailure(part []porcupine.Operation) string {
 	return b.String()
 }
 
-// formatUnwritten formats the submits of a task that were reported as not written.
+// formatUnwritten formats the submissions to the given task for which the ledger reported that
+// nothing was written.
 func formatUnwritten(all []porcupine.Operation, task int) string {
 	var b strings.Builder
 	for _, o := range all {
@@ -388,8 +395,8 @@ func (h *history) awaitCalls(t testing.TB, ended *atomic.Int64, more int64) {
 	eventually(t, "enough calls complete", func() bool { return ended.Load() >= from+more })
 }
 
-// awaitProgress waits until the rest of the cluster accepts writes and has served a number of
-// calls.
+// awaitProgress waits until the servers that are not affected by the current fault accept writes,
+// and the users have completed another 200 calls.
 func (c *cluster) awaitProgress(others []*client.Client, h *history) {
 	c.Helper()
 	n := 0
@@ -403,7 +410,8 @@ func (c *cluster) awaitProgress(others []*client.Client, h *history) {
 	h.awaitCalls(c, &h.done, 200)
 }
 
-// checkFinalState checks the log against the service and the reads, once nothing is in flight.
+// checkFinalState waits until no effect is in flight, and then checks that the log agrees with the
+// requests that the service received and with the recorded reads.
 func (c *cluster) checkFinalState(t *testing.T, r *rig, s *service, h *history) {
 	t.Helper()
 	operator := dial(t, c.url(0), r.dir, "operator")

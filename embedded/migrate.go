@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// migrationSource is the source that a ledger-recovered event records for [EnableArchive].
+// migrationSource is the source recorded in the ledger-recovered event that [EnableArchive] writes.
 const migrationSource = "archive enable"
 
 // Migration describes the result of [EnableArchive].
@@ -27,9 +27,12 @@ type Migration struct {
 	Former string `json:"former,omitzero"`
 }
 
-// EnableArchive replaces the log's stream with a copy that allows purges, and records both
-// fingerprints in the log. All nodes must be stopped. It creates the archive's directory, and does
-// nothing else if the stream already allows purges. After an interruption, call it again (M13).
+// EnableArchive creates the archive directory, replaces the log's stream with a copy that allows
+// purges, and records the fingerprints of the old and new streams in the log. If the stream already
+// allows purges, EnableArchive only creates the directory.
+//
+// All nodes must be stopped. If EnableArchive is interrupted, call it again to finish the migration
+// (invariant M13).
 func EnableArchive(ctx context.Context, opts Options) (m Migration, err error) {
 	n, err := openOffline(opts)
 	if err != nil {
@@ -78,12 +81,13 @@ func makeArchiveDir(dir string, stream eventlog.Status) error {
 	return nil
 }
 
-// migrateStore builds a new store for the embedded server in the same way as a recovery (M10), and
-// deletes the old store. If an old store is kept instead, migrateStore returns its path.
+// migrateStore builds a new store for the embedded server, using the same procedure as a recovery
+// (invariant M10), and then deletes the old store. If the old store is not deleted, migrateStore
+// returns its path.
 func (rec *recovery) migrateStore(ctx context.Context, mark anchor.Mark) (former string, err error) {
 	n, step := rec.node, rec.node.dir.opts.step
 	dirs := &storeDirs{current: n.dir.home.NATSDir(), next: n.dir.home.NATSDir() + ".new"}
-	// The directory swap was interrupted between its two renames.
+	// If the directory swap was interrupted between its two renames, complete it now.
 	if !pathExists(dirs.current) && pathExists(filepath.Join(dirs.next, recoveryMarker)) {
 		if err := os.Rename(dirs.next, dirs.current); err != nil {
 			return "", err
@@ -99,7 +103,7 @@ func (rec *recovery) migrateStore(ctx context.Context, mark anchor.Mark) (former
 		return "", err
 	case status.Purgeable && !pathExists(filepath.Join(dirs.current, recoveryMarker)):
 		return "", nil
-	case status.Purgeable: // keep the other store, which may be evidence from a recovery
+	case status.Purgeable: // keep the old store, because a recovery may have saved it as evidence
 		err := dirs.finish()
 		return dirs.archived, err
 	}
@@ -130,8 +134,8 @@ func (rec *recovery) migrateStore(ctx context.Context, mark anchor.Mark) (former
 	return rec.dirs.archived, nil
 }
 
-// checkMigrated applies any migration recorded in the log to the anchor, and verifies the log
-// against the anchor. It then creates the archive directory and returns the stream's status.
+// checkMigrated verifies the log against the anchor, after first updating the anchor if the log
+// records a migration. It then creates the archive directory and returns the stream's status.
 func (n *offlineNode) checkMigrated(ctx context.Context, log eventlog.Log, mark anchor.Mark) (status eventlog.Status, err error) {
 	if mark, err = followMigration(ctx, log, n.anchor, mark); err != nil {
 		return status, err
@@ -157,7 +161,8 @@ func (n *offlineNode) logEntrySource(log eventlog.Log, last uint64) entrySource 
 func eachEntry(ctx context.Context, log eventlog.Log, first, last uint64, use func(events.Stored) (more bool, err error)) error {
 	for next := first; next <= last; {
 		entries, err := log.Read(ctx, next, 0)
-		if err == nil && len(entries) == 0 { // a lagging replica may report the end too early
+		// A lagging replica may wrongly report that the log ends here.
+		if err == nil && len(entries) == 0 {
 			entries = make([]events.Stored, 1)
 			entries[0], err = eventlog.Seen(ctx, log, next)
 		}
@@ -174,9 +179,11 @@ func eachEntry(ctx context.Context, log eventlog.Log, first, last uint64, use fu
 	return nil
 }
 
-// followMigration points the anchor at the log's stream if the log proves that [EnableArchive]
-// created that stream from the anchored one, and returns the anchor's mark. This lets other nodes
-// start after a migration without running a command. If `a` is nil, nothing is written.
+// followMigration updates the anchor to refer to the log's current stream, provided that the log
+// proves that [EnableArchive] copied that stream from the one recorded in the anchor. This lets the
+// other nodes start after a migration without any manual step.
+//
+// It returns the anchor's mark. If `a` is nil, the mark is not written to disk.
 func followMigration(ctx context.Context, log eventlog.Log, a *anchor.Anchor, mark anchor.Mark) (anchor.Mark, error) {
 	status, err := log.Status(ctx)
 	current := status.Fingerprint(mark.LedgerID)

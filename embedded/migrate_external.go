@@ -27,16 +27,17 @@ const fencedSubject = wire.LogSubject + ".migrating"
 // ErrMigrating is returned when [EnableArchive] was interrupted on an external server.
 var ErrMigrating = errors.New("the command \"effectd archive enable\" has not finished")
 
-// A streamMigration replaces the stream on an external server, which cannot rename a stream. The
-// next call resumes after a crash at any step (M13):
+// A streamMigration replaces the log's stream on an external server, where streams cannot be
+// renamed. It goes through the steps below. If it crashes at any step, the next call to
+// [EnableArchive] resumes the migration (invariant M13).
 //
-//	planned   the data directory has the new stream's configuration
-//	fenced    the old stream accepts no entries
-//	copied    the data directory has a durable copy, which was read back and audited
-//	deleted   the old stream is gone
-//	created   the new stream exists
-//	uploaded  it has all entries
-//	recorded  it has the ledger-recovered event
+//	planned   the new stream's configuration is saved in the data directory
+//	fenced    the old stream has stopped accepting entries
+//	copied    a durable copy is in the data directory, and has been read back and audited
+//	deleted   the old stream has been deleted
+//	created   the new stream has been created
+//	uploaded  the new stream contains all entries
+//	recorded  the new stream contains the ledger-recovered event
 //	anchored  the anchor has the new fingerprint; the plan and the copy are then deleted
 type streamMigration struct {
 	*recovery
@@ -148,14 +149,14 @@ func (m *streamMigration) replaceWithCopy(ctx context.Context, config jetstream.
 	return m.step.after("deleted", m.js.DeleteStream(ctx, wire.LogStream))
 }
 
-// copy writes the whole log to the data directory, and audits the file.
+// copy exports the whole log to a file in the data directory, and then audits that file.
 func (m *streamMigration) copy(ctx context.Context, old *eventlog.Stream) error {
 	last, err := old.Last(ctx)
 	if err != nil {
 		return err
 	}
-	// Keep any earlier copy until the new one replaces it, because a request to delete the stream
-	// may still be in flight.
+	// Write to a temporary file and keep any earlier copy until the new one is complete, because an
+	// earlier attempt's request to delete the stream may still be in flight.
 	fresh := filepath.Join(filepath.Dir(m.copyFile), "archive-enable.tmp.zst")
 	defer os.Remove(fresh) //nolint:errcheck // the next attempt removes it
 	if err := os.RemoveAll(fresh); err != nil {
@@ -182,8 +183,8 @@ func (m *streamMigration) copy(ctx context.Context, old *eventlog.Stream) error 
 	return atomicfile.Sync(m.node.dir.home.Dir())
 }
 
-// auditExport verifies that an export has every entry that any node has published, and returns its
-// last sequence.
+// auditExport verifies that the export file contains every entry that any node has reported seeing.
+// It returns the sequence number of the file's last entry.
 func (m *streamMigration) auditExport(ctx context.Context, file string) (last uint64, err error) {
 	others, err := publishedMarks(ctx, m.js)
 	if err != nil {
@@ -208,7 +209,7 @@ func (m *streamMigration) restore(ctx context.Context) error {
 		return err
 	}
 	if _, err = m.js.CreateStream(ctx, config); errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
-		err = nil // upload verifies the stream
+		err = nil // upload verifies the contents of the existing stream
 	}
 	if err := m.step.after("created", err); err != nil {
 		return err
@@ -219,7 +220,8 @@ func (m *streamMigration) restore(ctx context.Context) error {
 	if m.log, err = m.attach(ctx); err != nil {
 		return err
 	}
-	for err == nil && m.last < last { // the audit of the new stream provides the writer's state
+	// Audit the new stream. This also builds the state that the writer needs.
+	for err == nil && m.last < last {
 		err = m.checkNextBatch(ctx)
 		m.node.dir.opts.Progress("check", m.last, last)
 	}

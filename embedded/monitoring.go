@@ -94,13 +94,13 @@ func (n *Node) metricsURL() string {
 	return n.web[len(n.web)-1].URL() + "/metrics"
 }
 
-// Live is the liveness check. It returns nil once every component on the request path has
-// responded. If one hangs, Live blocks or times out, and only a restart helps. Readiness is
-// reported separately, by /readyz.
+// Live is the node's liveness check. It returns nil once every component involved in serving
+// requests has responded. If a component hangs, Live blocks or times out, and the node must be
+// restarted to recover. Readiness is reported separately, by the /readyz endpoint.
 func (n *Node) Live(within time.Duration) error {
 	n.unreadyReasons()
 	if n.connections.server == nil {
-		return nil // a restart would not repair an external server
+		return nil // restarting this node would not fix a problem with an external server
 	}
 	if err := n.connections.replies.FlushTimeout(within); err != nil {
 		return fmt.Errorf("the embedded NATS server is not responding: %w", err)
@@ -124,7 +124,7 @@ func (n *Node) view() monitor.View {
 	at, clock := n.ledger.Now()
 	v := monitor.View{State: n.store.projection.State(), Now: at, Distrusted: n.ledger.Distrusted(), ClockTrusted: clock, Leads: n.Writes(), Leaderless: n.member.IsLeaderless(),
 		Held: n.capacity.heldReason(), Limits: n.capacity.limits()}
-	if v.Distrusted == "" { // a distrusted node does not poll the log
+	if v.Distrusted == "" { // a node that does not trust its log does not poll it
 		v.LogSilent = n.store.health.sinceLastResponse()
 		v.Dispatching = clock && v.Held == "" && n.sending.effects.Active()
 	}

@@ -44,7 +44,8 @@ func (r *rig) metric(series string) string {
 	return ""
 }
 
-// Health checks, metrics and status agree when a service starts failing, and when it recovers.
+// The health checks, the metrics and the node's status all agree with each other, both when a
+// service starts failing and when it recovers.
 func TestHealthMatchesStatus(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -103,8 +104,9 @@ func TestHealthMatchesStatus(t *testing.T) {
 	}
 }
 
-// A node below its disk reserve refuses new effects and reports the problem through every health
-// interface, so that a load balancer routes requests to another node.
+// When a node's free disk space is below the reserve, the node refuses new effects. It also reports
+// the problem through every health interface, so that a load balancer can route requests to another
+// node.
 func TestNotReadyBelowTheReserve(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -131,7 +133,8 @@ func TestNotReadyBelowTheReserve(t *testing.T) {
 	}
 }
 
-// Each limit in effectd.yaml is reported when it is nearly reached, and when it is reached.
+// For each limit in effectd.yaml, the node reports a problem both when usage approaches the limit
+// and when the limit is reached.
 func TestStreamLimitsAreReported(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -173,15 +176,15 @@ func TestStreamLimitsAreReported(t *testing.T) {
 	}
 	ratio("prepared_per_principal", 1, 2)
 	r.checkReported("a user cannot prepare new effects", "trouble")
-	for n := range 14 { // these stay queued
+	for n := range 14 { // these requests stay in the queue
 		r.queue("producer", wire.SubmitRequest{PrepareRequest: large(fmt.Sprint("queued-", n))})
 	}
 	ratio("request_bytes", .8, 1)
 	r.checkReported("of 1048576 request_bytes are used", "trouble")
 }
 
-// A server without a quorum still responds, but the log accepts no entries, so the node is not
-// ready.
+// A NATS server that has lost its quorum still responds to requests, but the log cannot accept
+// entries, so the node reports that it is not ready.
 func TestNotReadyWithoutQuorum(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -20,13 +20,16 @@ type MoveResult struct {
 	LedgerID string `json:"ledger_id"`
 	From     string `json:"from"`
 	To       string `json:"to"`
-	Seq      uint64 `json:"seq"`    // the log's last entry
+	Seq      uint64 `json:"seq"`    // sequence number of the log's last entry
 	Copied   bool   `json:"copied"` // the ledger was copied to the destination
 }
 
-// Move leaves a tombstone in a stopped node's directory, so that no node can start there again. If
-// dir is set, Move copies the ledger to dir. Otherwise the owner copies the ledger manually, and
-// the tombstone proves that the copy has the whole history. An interrupted Move can be resumed.
+// Move retires the data directory of a stopped node by writing a tombstone to it, so that no node
+// can start there again.
+//
+// If dir is set, Move also copies the ledger to dir. Otherwise the owner must copy the ledger
+// manually, and the tombstone proves that the copy contains the whole history. If Move is
+// interrupted, calling it again resumes the move.
 func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err error) {
 	h, err := home.Open(opts.Data, opts.Config)
 	if err != nil {
@@ -78,7 +81,7 @@ func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err 
 	if err != nil {
 		return r, errors.Join(fmt.Errorf("move: %w", err), os.RemoveAll(next), n.dir.home.Arrived())
 	}
-	// Even if finishMove fails, the ledger exists only in the new directory.
+	// From this point on, the ledger can run only in the new directory, even if finishMove fails.
 	return r, finishMove(dir)
 }
 
@@ -96,10 +99,10 @@ func isInside(dir, path string) bool {
 	return false
 }
 
-// tombstone returns a tombstone that identifies the end of the log.
+// tombstone returns a new tombstone that records where the log currently ends.
 func (n *offlineNode) tombstone(ctx context.Context) (m home.Moved, err error) {
 	m.LedgerID = n.dir.home.LedgerID()
-	if n.dir.home.Elsewhere() { // an external log does not move
+	if n.dir.home.Elsewhere() { // a log on an external server does not move with the directory
 		return m, nil
 	}
 	log, err := n.openLog(ctx)
@@ -137,8 +140,8 @@ func (n *offlineNode) requireConfirmedPlace() error {
 	return n.dir.home.Settle(n.dir.config, current.Confirmed)
 }
 
-// copyTo copies the data directory to a staging directory. It records the final path as the copy's
-// location, because the caller then renames the staging directory.
+// copyTo copies the data directory to the staging directory `next`. It records the final path `dir`
+// as the copy's location, because the caller renames `next` to `dir` afterward.
 func (n *offlineNode) copyTo(next, dir string) error {
 	if err := os.RemoveAll(next); err != nil {
 		return err

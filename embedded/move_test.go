@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// The `place` setting replaces the machine and path checks, but does not override the tombstone
-// left by a move.
+// When the `place` setting is configured, the node skips the checks of its machine ID and path. The
+// node still respects the tombstone that a move leaves behind.
 func TestMoveWithPlaceSetting(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))

@@ -23,8 +23,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// awaitLeader waits until the leader replies to probes, which it starts doing shortly after
-// startup. A node that probes before then would take over.
+// awaitLeader waits until the leader replies to probes, which it begins to do shortly after
+// startup. If another node probed the leader before then, that node would get no reply and would
+// take over.
 func awaitLeader(t testing.TB, conn *nats.Conn, id events.LedgerID) {
 	t.Helper()
 	eventually(t, "a leader replies to probes", func() bool {
@@ -56,13 +57,15 @@ func (es *externalServer) join(r *rig) *rig {
 	return j
 }
 
-// newPair starts a leader and a standby on an external server. The leader changes only on request.
+// newPair starts a leader and a standby on an external server. The failover timeout is long enough
+// that the leader changes only when the test requests it.
 func newPair(t *testing.T, s *service, edits ...string) (x *externalServer, writer, standby *rig) {
 	t.Helper()
 	return newPairWithFailover(t, s, noFailover, edits...)
 }
 
-// newPairWithFailover is like newPair, with the given failover timeout. Zero selects the default.
+// newPairWithFailover is like newPair, but uses the given failover timeout. A timeout of zero
+// selects the default.
 func newPairWithFailover(t *testing.T, s *service, timeout time.Duration, edits ...string) (x *externalServer, writer, standby *rig) {
 	t.Helper()
 	writer = startRig(t, s, edits...)
@@ -75,7 +78,8 @@ func newPairWithFailover(t *testing.T, s *service, timeout time.Duration, edits 
 }
 
 // retryAcrossFailover retries a call until it succeeds, as a client does while the leader changes.
-// It hides ledger_unavailable and commit_unknown, so use it only in a test that causes a failover.
+// Because it hides `ledger_unavailable` and `commit_unknown` errors, use it only in tests that
+// deliberately cause a failover.
 func retryAcrossFailover[T any](t testing.TB, call func(context.Context) (T, error)) T {
 	t.Helper()
 	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
@@ -104,7 +108,7 @@ func mustCall[T any](t testing.TB, call func(context.Context) (T, error)) T {
 	return got
 }
 
-// lastLeaderOf returns the node that opened the ledger last.
+// lastLeaderOf returns the name of the most recent leader recorded in the entries.
 func lastLeaderOf(entries []events.Stored) (node string) {
 	for _, entry := range entries {
 		for _, ev := range entry.Events {
@@ -116,8 +120,8 @@ func lastLeaderOf(entries []events.Stored) (node string) {
 	return node
 }
 
-// Several nodes serve one ledger. One node is the leader, every node dispatches effects and serves
-// up-to-date reads, and every effect is sent once.
+// When several nodes serve one ledger, only one of them is the leader, but all of them dispatch
+// effects and serve up-to-date reads. Each effect is sent exactly once.
 func TestSeveralNodes(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -143,7 +147,8 @@ func TestSeveralNodes(t *testing.T) {
 			if e.State != wire.StateSettled {
 				t.Errorf("effect %d: %s", i, e.State)
 			}
-			// Reads are up to date on every node, with or without a position.
+			// Every node serves up-to-date reads, whether or not the request specifies a minimum
+			// log position.
 			for _, at := range []string{e.Position.String(), ""} {
 				got, err := operator.Get(t.Context(), wire.GetRequest{EffectID: e.EffectID, MinPosition: at})
 				if err != nil || got.State != wire.StateSettled {
@@ -153,7 +158,8 @@ func TestSeveralNodes(t *testing.T) {
 		})
 	}
 	group.Wait()
-	// One entry may admit many effects, but each entry is delivered to only one node.
+	// A single entry can admit many effects, and each entry is delivered to only one node, so keep
+	// submitting effects until every node has dispatched one.
 	log := x.log(writer.home().LedgerID())
 	eventually(t, "each node has dispatched", func() bool {
 		claims := countClaimsByNode(readAll(t, log))
@@ -170,9 +176,9 @@ func TestSeveralNodes(t *testing.T) {
 	}
 }
 
-// When the leader stops, a standby takes over within seconds, with the same rules, budgets and
-// effects. The previous leader restarts as a standby, and remains a standby when it loads its
-// files.
+// When the leader stops, a standby takes over within seconds and keeps the same rules, budgets and
+// effects. The previous leader restarts as a standby, and loading its configuration files does not
+// make it the leader again.
 func TestTakeOverByStandby(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -241,7 +247,8 @@ func awaitOutcome(t testing.TB, c *client.Client, id events.EffectID) wire.Effec
 	return e
 }
 
-// A node that steps down finishes its sends, and the new leader records their results.
+// A leader that steps down still finishes its in-flight sends, and the new leader records their
+// results.
 func TestSendsOutliveTheirWriter(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -265,8 +272,9 @@ func TestSendsOutliveTheirWriter(t *testing.T) {
 	s.checkSends(t, len(sent))
 }
 
-// A copy of a data directory cannot run as an additional node, because it would end the running
-// original's claims. The copy is refused, and the original is unaffected.
+// A copy of a data directory cannot be started as an additional node, because starting it would
+// invalidate the claims held by the original node, which is still running. The copy fails to start,
+// and the original is unaffected.
 func TestCopiedNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -300,8 +308,9 @@ func TestCopiedNodeIsRefused(t *testing.T) {
 	}
 }
 
-// Copies that start at the same time do not find each other by probing. A node stops writing when
-// the log shows a later incarnation with its name.
+// If two copies of a node start at the same time, they cannot detect each other by probing.
+// Instead, a node stops writing as soon as the log shows that a later incarnation is using the same
+// name.
 func TestLaterIncarnationInLogStopsWrites(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
@@ -316,8 +325,8 @@ func TestLaterIncarnationInLogStopsWrites(t *testing.T) {
 	eventually(t, "the first node stops writing", func() bool { return r.node.Ready().Reason == embedded.ErrTwin.Error() })
 }
 
-// A node without the owner's settings leaves the streams' limits unchanged, both as a standby and
-// as the leader.
+// A node that joined without a copy of the owner's settings does not change the streams' limits,
+// either as a standby or as the leader.
 func TestJoinedNodeKeepsStreamLimits(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
@@ -359,7 +368,7 @@ func TestJoinedNodeKeepsStreamLimits(t *testing.T) {
 	}
 }
 
-// Join refuses a damaged log, and a directory that is already in use.
+// Join fails if the log is damaged or if the data directory is already in use.
 func TestJoinRefuses(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -35,8 +35,8 @@ func natsCLIPath(t *testing.T) string {
 	return path
 }
 
-// runNATSCLI runs the nats command as a user. The default timeout is ten seconds, because "micro
-// ping" always waits for the whole timeout.
+// runNATSCLI runs the `nats` CLI as the given user. The timeout defaults to only ten seconds,
+// because `nats micro ping` always waits until the timeout expires.
 func (r *rig) runNATSCLI(command, who string, args ...string) (string, error) {
 	r.Helper()
 	ctx, cancel := context.WithTimeout(r.Context(), waitTimeout)
@@ -116,7 +116,7 @@ func TestStockClient(t *testing.T) {
 		"producer": {"pub", "effects.log", "forged"}, "operator": {"stream", "purge", "EFFECTS", "--force"}, "auditor": {"stream", "rm", "EFFECTS", "--force"},
 	} {
 		out, err := r.runNATSCLI(command, who, append([]string{"--timeout", "1s"}, args...)...)
-		// A denied publish is reported only on standard error, if at all.
+		// The CLI reports a denied publish only on standard error, and sometimes not at all.
 		if err == nil && who != "producer" {
 			t.Errorf("%s may %s: %s", who, strings.Join(args, " "), out)
 		}
@@ -146,8 +146,8 @@ func (r *rig) dialRaw(who string) (conn *nats.Conn, forbidden chan error) {
 	return conn, forbidden
 }
 
-// No user can reach the log or another user's replies through a publish, a subscription or a reply
-// subject (SPEC 12).
+// No user can access the log or another user's replies, whether by publishing, by subscribing, or
+// by choosing a reply subject (SPEC 12).
 func TestUsersCannotWriteToLog(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -175,7 +175,8 @@ func TestUsersCannotWriteToLog(t *testing.T) {
 			}
 		}
 	}
-	// The caller chooses the reply subject, but no choice lets a reply reach a protected subject.
+	// Callers choose their own reply subjects, but they must not be able to direct a reply to a
+	// protected subject.
 	for _, reply := range []string{"effects.log", "effects.node.x", "$JS.API.STREAM.DELETE.EFFECTS", "_INBOX.main.operator.x", "effects.api.main.operator.task.close"} {
 		for who, verbRequests := range map[string]map[string]string{
 			"producer": {"effects.api.main.producer.effect.get": `{"effect_id":"` + string(e.EffectID) + `"}`, "effects.api.main.producer.ledger.status": "",

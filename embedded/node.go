@@ -30,7 +30,7 @@ import (
 // Version is the semantic version of the program.
 const Version = "0.3.0"
 
-// Program identifies the program in the log.
+// Program is the program name and version, as recorded in the log.
 const Program = "effectd/" + Version
 
 // A Node is a running effectd node. It wires its components together, and starts and stops them in
@@ -43,7 +43,7 @@ type Node struct {
 	js          jetstream.JetStream
 	monitor     *monitor.Monitor
 	ledger      *leadership.Authority // routes commands to the local writer or to the leader
-	member      *leadership.Member    // switches between leader and standby
+	member      *leadership.Member    // switches this node between the leader and standby roles
 	incarnation *incarnation
 	store       *store
 	payloads    *sealed.Store
@@ -70,12 +70,13 @@ type Node struct {
 	cancel      context.CancelFunc // stops the dispatcher and everything that follows the log
 	group       errgroup.Group
 	done        chan struct{}
-	err         error // why the node stopped without a call to Stop; valid once done is closed
+	err         error // the error that stopped the node unexpectedly; valid once done is closed
 }
 
-// Start starts a node, which runs until [Node.Stop] is called. If the log is not trusted, Start
-// fails only if the log is completely unreadable. Otherwise the node serves reads, and [Node.Ready]
-// reports why the log is not trusted.
+// Start starts a node, which runs until [Node.Stop] is called.
+//
+// An untrusted log does not cause Start to fail, unless the log is completely unreadable. Instead,
+// the node serves only reads, and [Node.Ready] reports why the log is not trusted.
 func Start(ctx context.Context, opts Options) (*Node, error) {
 	d, err := openDirectory(opts.withDefaults())
 	if errors.Is(err, home.ErrNotLedger) {
@@ -105,11 +106,11 @@ func (n *Node) run(ctx context.Context) error {
 	go func() {
 		<-ctx.Done()
 		<-n.leadingDone
-		<-dispatching // M6
+		<-dispatching // stop the dispatcher before the writer (invariant M6)
 		n.payloads.Responses().Close()
 		n.member.Stop()
 		n.err = n.group.Wait()
-		n.store.markEnd(ctx) // M7
+		n.store.markEnd(ctx) // advance the anchor to the last entry (invariant M7)
 		if n.connections.ledger.IsConnected() {
 			n.checkpoints.signFinalHead(ctx)
 		}
@@ -151,13 +152,14 @@ func (n *Node) beginServing(ctx context.Context) error {
 		n.group.Go(func() error { defer close(loaded); n.rules.LoadOnStandby(ctx); return nil })
 		select {
 		case <-loaded:
-		case <-time.After(5 * time.Second): // loading continues while the node serves
+		case <-time.After(5 * time.Second):
+			// Stop waiting. The rules continue to load while the node serves requests.
 		}
 	}
 	return nil
 }
 
-// spawn runs each task in the node's group.
+// spawn runs each task in its own goroutine, as part of the node's errgroup.
 func (n *Node) spawn(ctx context.Context, tasks ...func(context.Context)) {
 	for _, task := range tasks {
 		n.group.Go(func() error { task(ctx); return nil })
@@ -206,7 +208,7 @@ func (n *Node) serve(ctx context.Context) error {
 	return nil
 }
 
-// leaderTasks returns the functions that run while this node leads.
+// leaderTasks returns the background tasks that run only while this node is the leader.
 func (n *Node) leaderTasks() []func(context.Context) {
 	tasks := []func(context.Context){n.sending.reconcile, n.queue.run, n.capacity.collectPayloads, n.servePeers}
 	if !n.dir.opts.NoFeed {
@@ -224,7 +226,7 @@ func (n *Node) leaderTasks() []func(context.Context) {
 	return tasks
 }
 
-// servePeers decides the commands that other nodes forward to the leader. If servePeers fails,
+// servePeers processes the commands that other nodes forward to the leader. If servePeers fails,
 // those nodes cannot dispatch effects.
 func (n *Node) servePeers(ctx context.Context) {
 	if err := peer.Serve(ctx, n.connections.ledger, n.ledger.Writer(), n.logger); err != nil {
@@ -232,8 +234,9 @@ func (n *Node) servePeers(ctx context.Context) {
 	}
 }
 
-// Stop stops the intake, then the dispatcher, then the writer (M6). A leader first hands over to
-// another node. Stop returns when everything is on disk, or when ctx is canceled.
+// Stop shuts down the node. If the node is the leader, it first hands over to another node. It then
+// stops accepting requests, stops the dispatcher, and finally stops the writer (invariant M6). Stop
+// returns once everything has been written to disk, or when ctx is canceled.
 func (n *Node) Stop(ctx context.Context) error {
 	n.member.HandOver(ctx)
 	n.stopLeading()
@@ -253,14 +256,16 @@ func (n *Node) Stop(ctx context.Context) error {
 // Done returns a channel that is closed when the node has stopped.
 func (n *Node) Done() <-chan struct{} { return n.done }
 
-// Err returns the error that stopped the node without a call to Stop, or nil. It is valid once Done
-// is closed.
+// Err returns the error that caused the node to stop on its own, or nil if there was none. The
+// result is valid only after the channel returned by [Node.Done] is closed.
 func (n *Node) Err() error { return n.err }
 
-// Reload loads changed users, operations and policy into the log, reloads the certificate, and
-// records the result in node.json. A standby sends the changes to the leader, and stays a standby.
-// If a file is invalid, nothing is loaded. If the ledger accepts only some changes, the next reload
-// loads the rest.
+// Reload writes any changes in the user, operation and policy files to the log, reloads the TLS
+// certificate, and records the result in node.json. On a standby, Reload sends the changes to the
+// leader; it does not make this node the leader.
+//
+// If any file is invalid, nothing is loaded. If the ledger accepts only some of the changes, the
+// next reload loads the rest.
 func (n *Node) Reload(ctx context.Context) error {
 	if n.dir.needsConfirmation {
 		if err := n.dir.requireConfirmation(); err != nil {
@@ -276,7 +281,8 @@ func (n *Node) Reload(ctx context.Context) error {
 	}
 	n.checkpoints.reloadKeys()
 	n.payloads.Renew()
-	// the owner may have allowed more operations
+	// Record the location confirmation again, because the owner may have allowed more operations
+	// since it was last recorded.
 	if l := n.ledger.Writer(); l != nil && n.ledger.HasTakenOver() {
 		if err := n.incarnation.recordConfirmation(ctx, l); err != nil {
 			return err

@@ -7,7 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A charge settles, and repeating it after a restart sends nothing.
+// A submitted charge is settled, and repeating the request after a restart does not send the charge
+// again.
 func TestChargeSettles(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

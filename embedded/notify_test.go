@@ -61,8 +61,9 @@ func (n *notifyReceiver) count(on, part string) (times int) {
 	return times
 }
 
-// Each pending item triggers exactly one notification, even across a receiver outage or a node
-// restart. Notifications never include the payload.
+// Each event that needs attention, such as a pending approval, triggers exactly one notification,
+// even if the receiver has an outage or the node restarts. Notifications never include the effect's
+// payload.
 func TestNotify(t *testing.T) {
 	t.Parallel()
 	receiver, s := newNotifyReceiver(t), newService(t)

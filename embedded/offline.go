@@ -18,15 +18,16 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// An offlineNode is the locked directory of a stopped node, opened for maintenance of its log.
+// An offlineNode provides access to a stopped node's log for maintenance. It holds the lock on the
+// node's data directory.
 type offlineNode struct {
 	dir         *directory
 	connections *connections   // nil until the log is opened
 	anchor      *anchor.Anchor // nil until it is opened, or if it cannot be read
 }
 
-// openOffline locks a stopped node's directory. Any embedded server that is later started on the
-// directory's store is private to this process.
+// openOffline locks a stopped node's data directory. If an embedded server is later started on the
+// directory's store, only this process can use that server.
 func openOffline(opts Options) (*offlineNode, error) {
 	opts = opts.withDefaults()
 	opts.Listen = "127.0.0.1:0"
@@ -37,9 +38,12 @@ func openOffline(opts Options) (*offlineNode, error) {
 	return &offlineNode{dir: d}, nil
 }
 
-// OpenLog opens the log of a stopped node for reading. It connects to the external server, or
-// starts a private server on a copy of the store. A damaged log returns its remaining entries,
-// followed by a *eventlog.Distrust error. Call release to close the log and unlock the directory.
+// OpenLog opens the log of a stopped node for reading. It either connects to the external server or
+// starts a private server on a copy of the store. The caller must call `release` to close the log
+// and unlock the directory.
+//
+// If the log is damaged, reading it returns the entries that survived, followed by an error of type
+// [*eventlog.Distrust].
 func OpenLog(ctx context.Context, opts Options) (log eventlog.Log, release func(), err error) {
 	n, err := openOffline(opts)
 	if err != nil {
@@ -107,8 +111,8 @@ func (n *offlineNode) dial(ctx context.Context) (err error) {
 	return err
 }
 
-// connectToCopy starts a server on a copy of a store, because the server would truncate a damaged
-// store and destroy the evidence.
+// connectToCopy copies the store, starts a server on the copy, and connects to it. It uses a copy
+// because the server truncates a damaged store, which would destroy the evidence of the damage.
 func (n *offlineNode) connectToCopy(ctx context.Context, store string) (*connections, error) {
 	if !pathExists(store) {
 		return nil, distrust(0, "the store "+store+" is missing")
@@ -122,7 +126,7 @@ func (n *offlineNode) connectToCopy(ctx context.Context, store string) (*connect
 		return nil, fmt.Errorf("copy the store: %w", err)
 	}
 	private := n.dir.config
-	private.TLS = home.TLSConfig{} // only this process connects
+	private.TLS = home.TLSConfig{} // TLS is not needed, because only this process connects
 	conns, err := startEmbedded(ctx, n.dir.opts, copied.Dir(), private)
 	if err == nil {
 		n.dir.onRelease(conns.close)
@@ -130,7 +134,7 @@ func (n *offlineNode) connectToCopy(ctx context.Context, store string) (*connect
 	return conns, err
 }
 
-// withoutFeed is a file system that hides the feed in a store directory. The feed may be larger
+// withoutFeed is a view of a store directory that hides the feed stream. The feed can be larger
 // than the log, and is not needed to read the log.
 type withoutFeed struct{ fs.FS }
 

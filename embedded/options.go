@@ -15,15 +15,20 @@ import (
 
 // Options configures a node. Zero values select the defaults.
 type Options struct {
-	Data   string // the data directory
-	Config string // directory of operations/, policy.cedar, secrets/ and the users; default: Data
-	Anchor string // directory of the anchor; default: inside Data
+	Data string // the data directory
+	// Config is the directory that contains operations/, policy.cedar, secrets/ and the user list.
+	// It defaults to Data.
+	Config string
+	Anchor string // the anchor's directory; defaults to a subdirectory of Data
 	// Listen is the HOST:PORT address of the embedded server. The default is 127.0.0.1:4222. Port 0
 	// selects a free port.
-	Listen   string
-	NATSURL  string // if set, this external server replaces the embedded server
-	NKeyFile string // seed file of the ledger's user on the external server; default NATS.Creds
-	// NATS contains additional settings for the external server. NATS.CA overrides tls.ca.
+	Listen  string
+	NATSURL string // if set, use this external server instead of the embedded one
+	// NKeyFile is the seed file of the ledger's user on the external server. It defaults to
+	// NATS.Creds.
+	NKeyFile string
+	// NATS contains additional settings for connecting to the external server. NATS.CA overrides
+	// the `tls.ca` setting in effectd.yaml.
 	NATS natsconn.Settings
 	// Console and Metrics are HOST:PORT addresses that serve health checks and metrics. Console
 	// also serves the web console. An empty address disables that listener. If ConsoleAnyPort is
@@ -86,16 +91,18 @@ func (o Options) anchorDir(h *home.Home) string {
 
 // Ready is the status that a node reports once it is serving.
 type Ready struct {
-	Ready   bool   `json:"ready"`
-	Trusted bool   `json:"trusted"`
-	Reason  string `json:"reason,omitzero"` // why the log is not trusted, and at which position
+	Ready   bool `json:"ready"`
+	Trusted bool `json:"trusted"`
+	// Reason explains why the log is not trusted, and where in the log the problem was found.
+	Reason string `json:"reason,omitzero"`
 	// Newer is true if the log is intact, but was written by a later version of effectd.
 	Newer      bool   `json:"newer,omitzero"`
 	Standby    bool   `json:"standby,omitzero"` // another node is the leader
 	NATSURL    string `json:"nats_url"`
-	ConsoleURL string `json:"console_url"`          // empty if the console is not served
-	APIURL     string `json:"api_url,omitzero"`     // base URL of the HTTP API, without /v1/
-	MetricsURL string `json:"metrics_url,omitzero"` // also serves /readyz and /livez
+	ConsoleURL string `json:"console_url"`      // empty if the console is not served
+	APIURL     string `json:"api_url,omitzero"` // base URL of the HTTP API, without /v1/
+	// MetricsURL is the URL of the metrics endpoint. Its server also serves /readyz and /livez.
+	MetricsURL string `json:"metrics_url,omitzero"`
 	LedgerID   string `json:"ledger_id"`
 	Data       string `json:"data"`
 }
