@@ -20,9 +20,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A standby requests a claim, and then receives neither the reply nor the log for a while. The
-// leader abandons the claim, and an operator settles the effect. When the standby reconnects and
-// finds its claim, it sends nothing.
+// A standby must not send an effect whose claim has been abandoned. In this test, the standby
+// requests a claim and is then cut off, so it receives neither the reply nor any new log entries.
+// The leader abandons the claim, and an operator settles the effect. When the standby reconnects
+// and finds its claim in the log, it does not send the effect.
 func TestAbandonedClaimIsNotSent(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

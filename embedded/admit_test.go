@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Exactly one of many concurrent admissions of an effect succeeds (SPEC 7).
+// When many callers try to admit the same effect concurrently, exactly one of them succeeds (SPEC
+// 7).
 func TestConcurrentAdmits(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -92,8 +93,8 @@ func TestConcurrentSubmits(t *testing.T) {
 	s.checkSends(t, 1)
 }
 
-// Concurrent effects share a budget that covers only some of them. None is admitted beyond the
-// budget, and the accounts match (SPEC 10).
+// When concurrent effects compete for a budget that can cover only some of them, the budget is
+// never exceeded and its totals add up correctly (SPEC 10).
 func TestConcurrentBudget(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

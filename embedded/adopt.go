@@ -15,13 +15,15 @@ import (
 	"github.com/effectd/effectd/projector/heads"
 )
 
-// Adopt makes a stopped node trust a log that was restored on an external server, and that
-// therefore has a new store fingerprint. The log must contain, unchanged, every entry that the
-// anchor and the projection have seen and that other nodes have published. Otherwise Adopt changes
-// nothing.
+// Adopt makes a stopped node trust a log that has been restored on an external server. This is
+// necessary because a restored log has a new store fingerprint.
 //
-// Each node of the ledger must adopt the log. The first node records the recovery and recreates the
-// streams that were not restored.
+// The log must contain an unchanged copy of every entry that the node's anchor and projection have
+// seen, and of every entry that other nodes have published. If it does not, Adopt fails without
+// changing anything.
+//
+// Each of the ledger's nodes must adopt the log. The first node to do so records the recovery and
+// recreates any streams that were not restored.
 func Adopt(ctx context.Context, opts Options) (r Recovered, err error) {
 	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream"})
 }
@@ -126,8 +128,9 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	return f.result(end), n.dir.home.LeaveStore(home.Moved{LedgerID: n.dir.home.LedgerID(), To: o.NATSURL, At: now().Wall, Seq: end.Seq, SHA256: end.SHA256})
 }
 
-// publishedMarks returns the latest log entries that the heads and the feed refer to, if those
-// streams exist. Other nodes may have written entries and sent effects while this node was down.
+// publishedMarks returns the newest log entry that is referenced by the signed heads, and the
+// newest one that is referenced by the feed, if those streams exist. These entries matter because
+// other nodes may have written to the log and sent effects while this node was down.
 func publishedMarks(ctx context.Context, js jetstream.JetStream) (seen []seenEntry, err error) {
 	// Use a timeout, because a cluster does not reply at all during a leader election.
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
@@ -170,7 +173,7 @@ func (rec *recovery) checkNextBatch(ctx context.Context) error {
 			return err
 		}
 	}
-	if err == nil && len(entries) == 0 { // the stream's state shows that the entry exists
+	if err == nil && len(entries) == 0 { // the stream reports that this entry exists, so try again
 		_, err = eventlog.Seen(ctx, rec.log, rec.last+1)
 	}
 	return err

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// restoreLog recreates the log on a server with a new store fingerprint, as restoring a backup
-// does.
+// restoreLog simulates restoring a backup. It recreates the log on a server, which gives the log a
+// new store fingerprint.
 func restoreLog(t testing.TB, js jetstream.JetStream, id events.LedgerID, entries []events.Stored) {
 	t.Helper()
 	log, err := eventlog.Create(t.Context(), js, eventlog.Config{LedgerID: id})
@@ -29,9 +29,9 @@ func restoreLog(t testing.TB, js jetstream.JetStream, id events.LedgerID, entrie
 	}
 }
 
-// Adopting a server that has only the log recreates the auxiliary streams. Afterwards, queued
-// requests are served, protected payloads are accepted, and new heads are consistent with earlier
-// heads.
+// If only the log was restored on a server, adopting it recreates the auxiliary streams.
+// Afterwards, the node serves queued requests, accepts protected payloads, and signs heads that are
+// consistent with the earlier ones.
 func TestAdoptRecreatesAuxiliaryStreams(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -84,8 +84,8 @@ func TestAdoptRecreatesAuxiliaryStreams(t *testing.T) {
 	}
 }
 
-// A node that was down while other nodes wrote entries refuses a log that is missing those entries,
-// because their effects could be sent again.
+// If other nodes wrote entries while a node was down, that node refuses to adopt a log that is
+// missing those entries. Otherwise, the effects that they record could be sent again.
 func TestAdoptRefusesLogBehindFeed(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

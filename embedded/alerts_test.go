@@ -213,7 +213,7 @@ func TestServerAndCertificateAlerts(t *testing.T) {
 	p.Fires("the feed has every event")
 
 	r.stop()
-	away := filepath.Join(t.TempDir(), "away") // a file blocks the backup directory
+	away := filepath.Join(t.TempDir(), "away") // a regular file here makes backups fail
 	if err := os.WriteFile(away, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -235,7 +235,7 @@ func TestServerAndCertificateAlerts(t *testing.T) {
 	other.checkReported("this node's certificate expires at", "warning")
 }
 
-// An alert fires while a killed leader has no successor.
+// An alert fires when the leader has been killed and no other node has taken over.
 func TestNoLeaderAlert(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
@@ -251,7 +251,7 @@ func TestNoLeaderAlert(t *testing.T) {
 	if standby.node.Writes() {
 		t.Fatal("the standby leads")
 	}
-	x.stop() // without the log, no standby can take over before Prometheus scrapes
+	x.stop() // stop NATS so that the standby cannot take over before Prometheus scrapes it
 	leader.kill()
 	p.Fired("the leader is killed", "EffectdNoLeader")
 	x.start()

@@ -45,7 +45,8 @@ func (s anchorSpyShot) Fire(ctx context.Context, deadline time.Time) aggregate.R
 	return s.Shot.Fire(ctx, deadline)
 }
 
-// The anchor covers the claim's entry before each send (M4).
+// Before an effect is sent, the anchor on disk has already advanced to at least the log entry that
+// contains the effect's claim (invariant M4).
 func TestAnchorCoversEveryClaim(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -15,10 +15,10 @@ type announcer struct {
 	state       func() *aggregate.State
 	hasWriter   func() bool
 
-	// The console URLs are set before the first announcement. Both are empty if the node does not
-	// serve the console.
+	// The console URLs are set before node.json is first written. Both are empty if the node does
+	// not serve the console.
 	consoleURL      string // the URL that users open
-	localConsoleURL string // the URL on this machine
+	localConsoleURL string // the URL to use from this machine
 
 	apiURL string // empty if the HTTP API is not served
 }

@@ -20,10 +20,10 @@ func (a apiNode) tokenUser(token events.Digest) (events.User, *wire.Error) {
 	return a.node.newestState().Bearer(token, a.node.ledger.Instant())
 }
 
-// Authenticate returns a refusal unless the token is valid.
+// Authenticate returns nil if the token is valid, and an error otherwise.
 func (a apiNode) Authenticate(ctx context.Context, token events.Digest) *wire.Error {
 	_, refusal := a.tokenUser(token)
-	// Another node may have just added the token.
+	// Another node may have just issued the token, so catch up with the log and check again.
 	if refusal != nil && a.node.connections.isShared() {
 		if refusal = a.catchUp(ctx); refusal == nil {
 			_, refusal = a.tokenUser(token)
@@ -35,8 +35,9 @@ func (a apiNode) Authenticate(ctx context.Context, token events.Digest) *wire.Er
 	return refusal
 }
 
-// catchUp waits until this node has read the whole log. It fails if the log does not respond,
-// because another node may have revoked a token in the meantime.
+// catchUp waits until this node has read the whole log. It returns an error if the log is
+// unavailable, because the node then has no way of knowing whether another node has revoked a
+// token.
 func (a apiNode) catchUp(ctx context.Context) *wire.Error {
 	n := a.node
 	if !n.connections.isShared() || n.ledger.Distrusted() != "" {
@@ -65,7 +66,7 @@ func (a apiNode) Serve(ctx context.Context, token events.Digest, r endpoint.Requ
 		}
 		return a.serveAs(ctx, token, r, n.requests.serveLocalUntil)
 	}
-	// As with NATS, a command continues after its client has disconnected.
+	// A command keeps running even if the client disconnects, just as it does over NATS.
 	ctx = context.WithoutCancel(ctx)
 	if a.isStandby() {
 		return a.serveAs(ctx, token, r, func(ctx context.Context, r endpoint.Request) (any, *wire.Error) { return a.forward(ctx, token, r) })
@@ -87,7 +88,8 @@ func (a apiNode) serveAs(ctx context.Context, token events.Digest, r endpoint.Re
 	r.Tenant, r.Principal, r.Subject = user.Tenant, user.Principal, wire.APISubject(user.Tenant, user.Principal, r.Verb)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// Most requests finish within the first interval, so the goroutine is rarely started.
+	// Start watching the token only after one interval has passed. Most requests finish sooner than
+	// that, so they never need the extra goroutine.
 	defer time.AfterFunc(tokenCheckInterval, func() { a.cancelWhenInvalid(ctx, token, cancel) }).Stop()
 	reply, refusal := serve(ctx, r)
 	_, invalid := a.tokenUser(token)

@@ -41,7 +41,7 @@ func (a apiNode) forward(ctx context.Context, token events.Digest, r endpoint.Re
 			}
 			return parseForwardedReply(m)
 		}, n.requests.limitInFlight), r)
-		// If there was no responder, the request reached no node, so it is safe to send again.
+		// If there were no responders, no node received the request, so it is safe to retry.
 		if !errors.Is(err, nats.ErrNoResponders) || time.Now().After(deadline) || !wait.For(ctx, tokenCheckInterval) {
 			return reply, refusal
 		}

@@ -27,8 +27,8 @@ func (n *Node) apiRoutes() map[string]http.Handler {
 	}
 }
 
-// checkAPIAddress returns an error if other machines could send tokens to the API's address without
-// TLS.
+// checkAPIAddress returns an error if the API's listen address is reachable from other machines
+// without TLS, because tokens would then be sent in plain text.
 func (d *directory) checkAPIAddress() error {
 	if d.opts.API == "" {
 		return nil
@@ -69,9 +69,9 @@ func (n *Node) serveAPI() error {
 	return nil
 }
 
-// loadAPICert loads the TLS certificate, unless the embedded server has already loaded it. Behind a
-// proxy, the certificate files may be missing, because the "tls" setting then applies only to
-// connections to the external NATS servers.
+// loadAPICert loads the TLS certificate, unless the embedded server has already loaded it. If the
+// node is behind a proxy, it is not an error for the certificate files to be missing, because the
+// `tls` setting is then used only for connections to the external NATS servers.
 func (n *Node) loadAPICert() error {
 	if !n.connections.isShared() {
 		return nil

@@ -77,7 +77,8 @@ func post(t testing.TB, url, token, body string) (int, string) {
 }
 
 // For every role, verb and request, the HTTP API returns the same reply as NATS. Each request is
-// first sent once over HTTP, so that the two compared requests see the same state.
+// sent one extra time beforehand, over HTTP, so that any change it makes has already happened when
+// the two replies are compared.
 func TestHTTPMatchesNATS(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -96,7 +97,8 @@ func TestHTTPMatchesNATS(t *testing.T) {
 		t.Fatal(err)
 	}
 	requests := r.requestsByVerb(r.submitForApproval("waits", 2000), held, lost)
-	// These verbs would start a send, which changes the state in the background.
+	// Withdraw and deny the pending effects first. Otherwise, the requests below could cause them
+	// to be sent, which would change the state in the background.
 	r.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"})
 	client.Call[any, any](t.Context(), r.as("approver"), wire.PermitDeny, requests[wire.PermitDeny])
 	// These replies contain timestamps or counters that change in the background.
@@ -139,8 +141,8 @@ func TestHTTPMatchesNATS(t *testing.T) {
 	s.checkSends(t, 1)
 }
 
-// checkRevocationEndsWaits revokes a token on the `owner` node while a command and a read are
-// waiting on the `serving` node, and checks that both requests end.
+// checkRevocationEndsWaits revokes a token on the `owner` node while a command and a read that use
+// the token are blocked on the `serving` node. It checks that both requests return.
 func checkRevocationEndsWaits(t *testing.T, s *service, owner, serving *rig) {
 	token, id := owner.issueToken("producer")
 	c := serving.overHTTP(token)
@@ -211,7 +213,8 @@ func TestHTTPOnStandby(t *testing.T) {
 	}
 }
 
-// On a non-loopback address, the API requires a certificate or a declared proxy.
+// To listen on a non-loopback address, the API requires either a TLS certificate or a configured
+// proxy.
 func TestHTTPNeedsTLSOrProxy(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))
@@ -236,8 +239,9 @@ func TestHTTPNeedsTLSOrProxy(t *testing.T) {
 	check("https://ledger.test", http.StatusOK)
 }
 
-// If the leader is cut off, a pending forwarded request gets commit_unknown instead of hanging. The
-// previous leader then refuses reads, because it cannot see token revocations.
+// If the leader loses its connection to NATS, a request that was forwarded to it fails with
+// `commit_unknown` instead of hanging. The disconnected node also refuses reads, because it cannot
+// tell whether a token has been revoked.
 func TestHTTPWhenLeaderIsCutOff(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

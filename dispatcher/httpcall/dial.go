@@ -89,7 +89,8 @@ func (c *connection) handshake(ctx context.Context, to origin, opts Options) err
 	}
 	c.stream = secure
 	if secure.ConnectionState().Version < tls.VersionTLS13 {
-		// the completed handshake shows that the server accepted the certificate
+		// Before TLS 1.3, a completed handshake proves that the server has accepted the client
+		// certificate.
 		c.certificateRequested = false
 	}
 	return nil

@@ -9,8 +9,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Do sends the request at most once and returns the proven result (H1 to H10). It returns by the
-// deadline, or soon after ctx is canceled.
+// Do sends the request at most once and returns an [Answer] that reports only what is known for
+// certain about the result. It returns by the deadline, or soon after ctx is canceled. The package
+// documentation lists its guarantees (invariants H1 to H10).
 func Do(ctx context.Context, call Call, opts Options) Answer { return send(ctx, nil, call, opts) }
 
 // send implements [Do] and [Conn.Do]. It uses the pre-opened connection if one is given and is
@@ -46,14 +47,17 @@ func send(ctx context.Context, ahead *Conn, call Call, opts Options) Answer {
 	return answer
 }
 
-// A connState is the state in which an exchange leaves its connection.
+// A connState describes the state of a connection after a request and its response have been
+// exchanged on it.
 type connState int
 
 const (
 	connBroken connState = iota // the request or the response is incomplete
-	// request and response are complete, and the service closes the connection
+	// connFinished means that the request and the response are complete, but the service is going
+	// to close the connection.
 	connFinished
-	// request and response are complete, and the service keeps the connection open
+	// connReusable means that the request and the response are complete, and the service is keeping
+	// the connection open.
 	connReusable
 )
 
@@ -116,7 +120,8 @@ func lostAnswer(ctx context.Context, status int, err, writeErr error, opts Optio
 	return a
 }
 
-// interruptReason returns the reason why the client interrupted an exchange.
+// interruptReason returns a reason code and a message that explain why the client interrupted a
+// request: the node shut down, the request was canceled, or the deadline passed.
 func interruptReason(ctx context.Context, opts Options) (events.Reason, string) {
 	switch cause := context.Cause(ctx); {
 	case opts.Shutdown != nil && errors.Is(cause, opts.Shutdown):
@@ -128,7 +133,8 @@ func interruptReason(ctx context.Context, opts Options) (events.Reason, string) 
 	}
 }
 
-// truncateDetail truncates a message that may quote the peer, such as the names in a certificate.
+// truncateDetail limits the length of an error message. The message can include arbitrarily long
+// text from the peer, such as the names in its certificate.
 func truncateDetail(s string) string {
 	const limit = 300
 	if len(s) > limit {

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// readPending reads bytes that arrive within a millisecond, because there is no portable
-// non-blocking read. It changes the read deadline.
+// readPending reads any data that is waiting on conn. There is no portable way to read without
+// blocking, so it waits for up to a millisecond. As a side effect, it changes the read deadline of
+// conn.
 func readPending(conn net.Conn, b []byte) (int, error) {
 	interrupted := make(chan struct{})
 	timer := time.AfterFunc(time.Millisecond, func() {

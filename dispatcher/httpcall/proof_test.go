@@ -42,7 +42,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 			return documentedOutcome(do(t, Call{Method: "POST", URL: "http://127.0.0.1:1/a b"}, defaultOptions()))
 		},
 		"DNS resolution fails": func(t *testing.T) string {
-			// fails without a DNS query
+			// The host name is malformed, so the lookup fails without sending a DNS query.
 			return documentedOutcome(do(t, post("http://nowhere..invalid/"), defaultOptions()))
 		},
 		"connection refused": func(t *testing.T) string {

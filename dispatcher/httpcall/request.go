@@ -34,14 +34,15 @@ func originOf(u *url.URL) origin {
 	return o
 }
 
-// Validate returns an error if the call cannot be encoded. The error includes no request values.
+// Validate returns an error if the call cannot be encoded as an HTTP request. The error message
+// never includes values from the request.
 func (c Call) Validate() error {
 	_, err := encode(c, false)
 	return err
 }
 
-// encode builds the whole request before dialing, so an encoding error proves that nothing was
-// sent.
+// encode serializes the entire request. It is called before dialing, so an encoding error proves
+// that nothing was sent.
 func encode(c Call, keepAlive bool) (*request, error) {
 	if !isToken(c.Method) || c.Method == http.MethodConnect {
 		return nil, errors.New("the HTTP method is invalid or not supported")
@@ -70,7 +71,7 @@ func parseTarget(raw string) (*url.URL, origin, error) {
 	u, err := url.Parse(raw)
 	switch {
 	case err != nil:
-		err = errors.New("malformed") // url.Error repeats the input
+		err = errors.New("malformed") // a url.Error would reveal the URL
 	case u.Scheme != "http" && u.Scheme != "https":
 		err = errors.New("the scheme must be http or https")
 	case u.User != nil:
@@ -85,7 +86,8 @@ func parseTarget(raw string) (*url.URL, origin, error) {
 	return nil, origin{}, err
 }
 
-// reservedHeaders frame or route the message, so a contract must not set them.
+// reservedHeaders is the set of headers that a contract must not set, because they control how the
+// message is framed or routed.
 var reservedHeaders = map[string]bool{
 	"Connection": true, "Content-Length": true, "Expect": true, "Host": true, "Keep-Alive": true,
 	"Proxy-Authorization": true, "Proxy-Connection": true, "Te": true, "Trailer": true, "Transfer-Encoding": true, "Upgrade": true,
@@ -118,7 +120,7 @@ type readOnce struct{ r *bytes.Reader }
 func (r readOnce) Read(p []byte) (int, error) { return r.r.Read(p) }
 func (readOnce) Close() error                 { return nil }
 
-// isToken reports whether s is a token of RFC 9110, section 5.6.2.
+// isToken reports whether s is a valid token, as defined in RFC 9110, section 5.6.2.
 func isToken(s string) bool {
 	for i := range len(s) {
 		c := s[i]

@@ -29,11 +29,12 @@ var errTruncated = errors.New("the connection closed before the response was com
 // errClosedEarly is returned when the service responds or disconnects before the request is sent.
 var errClosedEarly = errors.New("the service responded or disconnected before the first byte of the request was sent")
 
-// A limitedReader reads a limited number of bytes and records the connection's error.
+// A limitedReader limits the number of bytes that are read from a connection, and remembers any
+// error that the connection returns.
 type limitedReader struct {
 	r     io.Reader
 	left  int64
-	began bool  // at least one response byte arrived
+	began bool  // whether any part of the response has arrived
 	err   error // the connection's read error
 }
 
@@ -55,7 +56,8 @@ func (r *limitedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// readerPool pools buffered readers, because a buffer is larger than most responses.
+// readerPool holds buffered readers for reuse. Allocating one for every request would be wasteful,
+// because the buffer is larger than most responses.
 var readerPool = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
 
 // receive reads one complete final response, and reports whether the service will close the
@@ -91,11 +93,11 @@ func receive(conn io.Reader, method string, opts Options) (answer Answer, closes
 	return answer, response.Close || content.stopped, nil
 }
 
-// An untilReader applies [Options.Until] to a body.
+// An untilReader reads a response body, and stops early once [Options.Until] returns true.
 type untilReader struct {
 	r       io.Reader
 	until   func(piece []byte) bool
-	stopped bool // the rest of the body was not read
+	stopped bool // whether reading stopped before the end of the body
 }
 
 func (u *untilReader) Read(p []byte) (int, error) {
@@ -124,8 +126,9 @@ func readFinalHead(buffer *bufio.Reader, method string) (*http.Response, error) 
 	}
 }
 
-// classifyReadError distinguishes a connection failure from a malformed response. It replaces
-// parser errors, because they quote the input.
+// classifyReadError distinguishes a connection failure from a malformed response. It replaces an
+// error from the parser with a generic one, because the parser's messages include parts of the
+// response.
 func classifyReadError(in *limitedReader, err error) error {
 	var f responseError
 	switch {

@@ -13,7 +13,8 @@ import (
 
 const okResponse = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
-// H4: all kinds of complete responses are Answered.
+// Every complete response is reported as [Answered], regardless of its status code or how its body
+// is framed (invariant H4).
 func TestAnswered(t *testing.T) {
 	for name, c := range map[string]struct {
 		text   string
@@ -42,7 +43,8 @@ func TestAnswered(t *testing.T) {
 	}
 }
 
-// H4: a clean close delimits a body, but a reset does not.
+// If a response does not specify its length, the body is complete when the connection closes
+// cleanly, but not when the connection is reset (invariant H4).
 func TestBodyDelimitedByClose(t *testing.T) {
 	const text = "HTTP/1.1 200 OK\r\nX-A: 1\r\nx-a: 2\r\n\r\nok"
 	s := serve(t, respondAndClose(text))
@@ -59,7 +61,7 @@ func TestBodyDelimitedByClose(t *testing.T) {
 	wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
 }
 
-// H4: a malformed or oversized response is Lost.
+// A malformed or oversized response is reported as [Lost] (invariant H4).
 func TestInvalidResponsesAreLost(t *testing.T) {
 	for name, c := range map[string]struct{ text, reason string }{
 		"garbage":          {"hush hush\r\n\r\n", "adapter_error"},
@@ -81,7 +83,8 @@ func TestInvalidResponsesAreLost(t *testing.T) {
 		"huge chunks":      {fmt.Sprintf("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n", DefaultMaxBody+1, make([]byte, DefaultMaxBody+1)), "adapter_error"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			// the connection stays open, so no case may wait for EOF
+			// The connection stays open, so the client must detect each error without waiting for
+			// EOF.
 			s := serve(t, respondKeepOpen(c.text))
 			got := do(t, post(s.url()), defaultOptions())
 			wantResult(t, got, Lost, c.reason)
@@ -108,8 +111,8 @@ func TestBodyAtSizeLimit(t *testing.T) {
 	wantResult(t, do(t, post(s.url()), opts), Lost, "adapter_error")
 }
 
-// H4: no proper prefix of a delimited response counts as complete, regardless of how reads are
-// split.
+// A response that is cut off at any byte is never treated as complete, regardless of how the data
+// is split across reads (invariant H4).
 func TestEveryPrefixIsLost(t *testing.T) {
 	for _, text := range []string{
 		okResponse,
@@ -127,7 +130,7 @@ func TestEveryPrefixIsLost(t *testing.T) {
 	}
 }
 
-// H4: a truncated response is Lost on a real connection too.
+// A response that is truncated on a real TCP connection is reported as [Lost] (invariant H4).
 func TestTruncatedResponsesAreLost(t *testing.T) {
 	for name, text := range map[string]string{
 		"nothing":       "",
@@ -146,7 +149,8 @@ func TestTruncatedResponsesAreLost(t *testing.T) {
 	}
 }
 
-// H3: after a reset, the kernel accepts no byte of the request.
+// If the peer resets the connection before the request is written, the kernel does not accept any
+// data, so the result is [NotSent] (invariant H3).
 func TestResetBeforeTheFirstByte(t *testing.T) {
 	gone := make(chan struct{})
 	s := serve(t, func(_ *service, c *net.TCPConn) { resetConn(c); close(gone) })
@@ -155,8 +159,9 @@ func TestResetBeforeTheFirstByte(t *testing.T) {
 	wantResult(t, do(t, post(s.url()), opts), NotSent, "not_sent")
 }
 
-// H3, H4: the peer closes cleanly before the request. The result is NotSent if the close is noticed
-// first, and Lost if the kernel accepts the request.
+// In this test, the peer closes the connection cleanly before the request is written. The result is
+// [NotSent] if the client notices the close first, and [Lost] if the kernel accepts the request
+// (invariants H3 and H4).
 func TestClosedAfterAccept(t *testing.T) {
 	gone := make(chan struct{})
 	s := serve(t, func(_ *service, c *net.TCPConn) { c.Close(); close(gone) })
@@ -172,7 +177,8 @@ func TestClosedAfterAccept(t *testing.T) {
 	}
 }
 
-// H3: an unsolicited response does not prove that the request was sent.
+// A response that the server sends without having received a request does not prove that the
+// request was sent (invariant H3).
 func TestUnsolicitedResponse(t *testing.T) {
 	gone := make(chan struct{})
 	s := serve(t, func(_ *service, c *net.TCPConn) { _, _ = io.WriteString(c, okResponse); c.Close(); close(gone) })
@@ -181,13 +187,14 @@ func TestUnsolicitedResponse(t *testing.T) {
 	wantResult(t, do(t, post(s.url()), opts), NotSent, "not_sent")
 }
 
-// H4: a reset after the request is Lost.
+// If the connection is reset after the request has been sent, the result is [Lost] (invariant H4).
 func TestResetAfterRequestIsLost(t *testing.T) {
 	s := serve(t, func(s *service, c *net.TCPConn) { s.readRequest(c); resetConn(c) })
 	wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
 }
 
-// H4: a reset while the request is being written is Lost.
+// If the connection is reset while the request is being written, the result is [Lost] (invariant
+// H4).
 func TestResetDuringRequestIsLost(t *testing.T) {
 	s := serve(t, func(_ *service, c *net.TCPConn) {
 		_, _ = io.ReadFull(c, make([]byte, 1))
@@ -198,12 +205,13 @@ func TestResetDuringRequestIsLost(t *testing.T) {
 	wantResult(t, do(t, call, defaultOptions()), Lost, "response_lost")
 }
 
-// H4: a response counts even if it arrives before the request is completely written.
+// A response is accepted even if it arrives before the whole request has been written (invariant
+// H4).
 func TestEarlyResponse(t *testing.T) {
 	s := serve(t, func(s *service, c *net.TCPConn) {
 		_, _ = io.ReadFull(c, make([]byte, 1))
 		_, _ = io.WriteString(c, "HTTP/1.1 413 Too Large\r\nContent-Length: 0\r\n\r\n")
-		<-s.done // neither reads nor closes
+		<-s.done // keep the connection open without reading the rest of the request
 	})
 	call := post(s.url())
 	call.Body = make([]byte, 16<<20)
@@ -214,7 +222,8 @@ func TestEarlyResponse(t *testing.T) {
 	}
 }
 
-// H4: the parser never panics, and accepts only responses within the limits.
+// FuzzReceive checks that the parser never panics and accepts only responses that are within the
+// size limits (invariant H4).
 func FuzzReceive(f *testing.F) {
 	f.Add([]byte(okResponse))
 	f.Add([]byte("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n"))

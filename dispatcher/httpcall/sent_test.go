@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// H1, H6: the request has exactly the expected bytes.
+// The server receives exactly the expected bytes and nothing else (invariants H1 and H6).
 func TestRequestHasExpectedBytes(t *testing.T) {
 	const body = `{"amount":5}`
 	got := make(chan string, 1)
@@ -37,10 +37,11 @@ func TestRequestHasExpectedBytes(t *testing.T) {
 	}
 }
 
-// H1: net/http would send this request twice, because the idempotency key makes it replayable.
+// A request is not resent when the server closes the connection without responding (invariant H1).
+// net/http would resend it, because it considers any request with an idempotency key safe to retry.
 func TestCloseWithoutResponseIsNotRetried(t *testing.T) {
 	s := serve(t, func(s *service, c *net.TCPConn) { s.readRequest(c) })
-	for range 3 { // a connection pool would reuse a connection after the first call
+	for range 3 { // with connection pooling, the later calls would reuse a connection
 		wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
 	}
 	if r, c := s.requests.Load(), s.connectionCount(); r != 3 || c != 3 {
@@ -48,7 +49,7 @@ func TestCloseWithoutResponseIsNotRetried(t *testing.T) {
 	}
 }
 
-// H1: connections are not reused by default, even if the service keeps them open.
+// By default, connections are not reused even if the service keeps them open (invariant H1).
 func TestKeepAliveIsNotUsed(t *testing.T) {
 	s := serve(t, func(s *service, c *net.TCPConn) {
 		for s.readRequest(c) != nil {
@@ -63,7 +64,7 @@ func TestKeepAliveIsNotUsed(t *testing.T) {
 	}
 }
 
-// H6: a redirect is returned as the response.
+// A redirect is returned to the caller instead of being followed (invariant H6).
 func TestRedirectIsNotFollowed(t *testing.T) {
 	other := serve(t, respondAndClose("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"))
 	s := serve(t, respondAndClose("HTTP/1.1 307 Temporary Redirect\r\nLocation: "+other.url()+"\r\nContent-Length: 0\r\n\r\n"))
@@ -74,8 +75,8 @@ func TestRedirectIsNotFollowed(t *testing.T) {
 	}
 }
 
-// H6: proxy environment variables are ignored. 0.0.0.0 reaches the loopback service, but unlike
-// 127.0.0.1 it is not exempt from proxying.
+// Proxy environment variables are ignored (invariant H6). The test connects to its local service
+// through 0.0.0.0, because net/http never uses a proxy for 127.0.0.1.
 func TestProxyEnvironmentIsIgnored(t *testing.T) {
 	proxy := serve(t, respondAndClose("HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\n"))
 	for _, name := range []string{"HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "ALL_PROXY"} {
@@ -89,7 +90,7 @@ func TestProxyEnvironmentIsIgnored(t *testing.T) {
 	}
 }
 
-// H3: a refused connection is NotSent.
+// If the connection is refused, the result is [NotSent] (invariant H3).
 func TestRefusedConnectionIsNotSent(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -117,7 +118,8 @@ func startTLSService(t *testing.T) (*httptest.Server, *atomic.Int64) {
 	return s, &requests
 }
 
-// H3: a certificate that does not verify stops the call before the request.
+// If the server's certificate cannot be verified, the call fails before the request is sent
+// (invariant H3).
 func TestTLS(t *testing.T) {
 	s, requests := startTLSService(t)
 	trusting := defaultOptions()
@@ -137,7 +139,8 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// H2, H3: handshake bytes do not count as part of the request.
+// If the deadline passes right after the TLS handshake, the result is [NotSent], because the
+// handshake is not part of the request (invariants H2 and H3).
 func TestDeadlineAfterTheHandshake(t *testing.T) {
 	s, requests := startTLSService(t)
 	opts := defaultOptions()
@@ -149,13 +152,14 @@ func TestDeadlineAfterTheHandshake(t *testing.T) {
 	}
 }
 
-// H3: a handshake that times out is NotSent.
+// If the TLS handshake times out, the result is [NotSent] (invariant H3).
 func TestHandshakeTimeoutIsNotSent(t *testing.T) {
 	s := serve(t, (*service).drainTCP)
 	wantResult(t, do(t, post(strings.Replace(s.url(), "http", "https", 1)), optionsWithTimeout(50*time.Millisecond)), NotSent, "not_sent")
 }
 
-// H3: a call that cannot be encoded is NotSent, and the error omits its values.
+// If a call cannot be encoded, the result is [NotSent] (invariant H3), and the error message does
+// not include any values from the call.
 func TestInvalidCallsAreNotSent(t *testing.T) {
 	header := func(name, value string) Call {
 		return Call{Method: "POST", URL: "http://127.0.0.1:1/", Header: [][2]string{{name, value}}}

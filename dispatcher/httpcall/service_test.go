@@ -29,11 +29,12 @@ type service struct {
 
 	mu    sync.Mutex
 	peers []string      // remote addresses, in the order of arrival
-	seen  chan struct{} // closed and replaced at each arrival
+	seen  chan struct{} // closed and replaced whenever a connection is accepted
 	open  sync.WaitGroup
 }
 
-// serve runs handle for each connection until the test ends.
+// serve starts a TCP server that calls handle for each connection. The server is stopped when the
+// test ends.
 func serve(t *testing.T, handle func(s *service, c *net.TCPConn)) *service {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -70,8 +71,9 @@ func (s *service) recordArrival(peer string) {
 	s.seen = make(chan struct{})
 }
 
-// connectionCount returns the number of connections accepted so far. Connections are accepted in
-// order, so it dials a marker connection and waits for the marker to be accepted.
+// connectionCount returns the number of connections that have been made to the service. To avoid
+// missing any that are still queued, it dials one more connection and waits for the service to
+// accept it. This works because connections are accepted in order.
 func (s *service) connectionCount() int {
 	s.t.Helper()
 	own, err := net.Dial("tcp", s.listener.Addr().String())
@@ -138,8 +140,8 @@ func optionsWithTimeout(d time.Duration) Options {
 	return Options{Now: time.Now, Deadline: time.Now().Add(d)}
 }
 
-// doUntilTimeout makes a call that times out after the request was sent. On a busy machine it
-// retries with a longer timeout.
+// doUntilTimeout makes a call that is expected to time out after its request has been sent. If the
+// machine is so busy that the call times out before sending, it tries again with a longer timeout.
 func doUntilTimeout(t *testing.T, call Call) Answer {
 	t.Helper()
 	return prooftest.Soon(func(d time.Duration) Answer { return do(t, call, optionsWithTimeout(d)) }, func(a Answer) bool { return a.Sent != NotSent })
@@ -157,7 +159,8 @@ func do(t *testing.T, call Call, opts Options) Answer {
 	return doWithContext(t, context.Background(), call, opts)
 }
 
-// doWithContext makes a call and fails the test if the call blocks until a distant deadline.
+// doWithContext calls [Do] and returns its result. If the deadline is more than 10 seconds away,
+// the call is expected to return early, and the test fails if it blocks until the deadline.
 func doWithContext(t *testing.T, ctx context.Context, call Call, opts Options) Answer {
 	t.Helper()
 	isDistant := time.Until(opts.Deadline) > 10*time.Second
@@ -181,8 +184,9 @@ func wantResult(t *testing.T, got Answer, sent Sent, reason string) {
 	}
 }
 
-// onSecondClockRead returns a clock whose second reading, which is the deadline check before the
-// first byte, comes from the given function. All other readings return the real time.
+// onSecondClockRead returns a clock that reports the real time, except on its second call, when it
+// returns the result of at(). The second call is the deadline check that [Do] makes just before it
+// writes the request.
 func onSecondClockRead(at func() time.Time) func() time.Time {
 	var n atomic.Int64
 	return func() time.Time {

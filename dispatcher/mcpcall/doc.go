@@ -1,32 +1,39 @@
-// Package mcpcall calls a tool of an MCP server at most once and reports the proven result.
+// Package mcpcall calls a tool on an MCP server at most once, and reports only what is known for
+// certain about the result.
 //
 //	Pool.Open ── start the server ── initialize ── tools/list ──▶ Session      before the claim
 //	Session.Call ── deadline? ── one tools/call ──▶ server ── result ──▶       after the claim
 //
-// It implements the few messages that it needs instead of using the client of the Go SDK, which
-// sends a call again after input_required, after a 401 or 403, and after a header mismatch. The
-// last cannot be turned off. This package has no code that could send a second time.
+// The package implements the few messages that it needs instead of using the Go SDK's client. That
+// client resends a call after an `input_required` result, after a 401 or 403 response, and after a
+// header mismatch, and the last of these retries cannot be turned off. Nothing in this package can
+// send a call a second time.
 //
-// It speaks the stdio and streamable HTTP transports. It negotiates with initialize, and uses
-// server/discover only if the server refuses that.
+// Both the stdio and the streamable HTTP transports are supported. The protocol version is
+// negotiated with `initialize`, falling back to `server/discover` only if the server rejects that
+// request.
 //
-// Invariants:
+// The package maintains the following invariants:
 //
-//	P1  One Call writes tools/call at most once. Only the handshake and tools/list are ever
-//	    repeated, and they carry no part of the call.
-//	P2  The deadline is checked on the monotonic clock immediately before the first byte.
-//	P3  The result is NotSent only if the kernel accepted no byte of the call, or if package
-//	    httpcall proves that.
-//	P4  The result is Answered only for a complete result with the call's id. A JSON-RPC error,
-//	    an HTTP error and a request for more input prove nothing, and are Lost.
-//	P5  Every Open lists the tools again, so a caller never compares a cached schema.
-//	P6  Sessions with equal settings share one server process, which runs until it fails, its
-//	    secrets change, newer versions of all its operations use other settings, or the pool is
-//	    closed. The pool stops it only after its last session ends.
-//	P7  A server inherits no environment from this process, and gets no capabilities. Its
-//	    requests are refused, except for ping.
-//	P8  Details never include values of a call or its result. Only the error of a server that
-//	    exits before the handshake quotes its standard error, which the caller must scrub.
+//	P1  [Session.Call] writes `tools/call` at most once. Only the handshake and `tools/list`
+//	    are ever repeated, and they do not contain any part of the call.
+//	P2  The deadline is checked on the monotonic clock immediately before the first byte is
+//	    written.
+//	P3  The result is NotSent only if the kernel did not accept any byte of the call, or if
+//	    package httpcall proves that the call was not sent.
+//	P4  The result is Answered only if a complete result with the call's ID was received. A
+//	    JSON-RPC error, an HTTP error or a request for more input does not prove anything, and
+//	    is reported as Lost.
+//	P5  [Pool.Open] lists the tools every time, so callers never check against a cached schema.
+//	P6  Sessions with the same settings share one server process. The process runs until it
+//	    fails, its secrets change, all of its operations have newer versions with different
+//	    settings, or the pool is closed. The pool waits for the last session to end before it
+//	    stops the process.
+//	P7  A server does not inherit this process's environment and is not offered any client
+//	    capabilities. All of its requests except `ping` are rejected.
+//	P8  Error details never include values from a call or its result. A server's standard error
+//	    is included only if the server exits before the handshake, and the caller must then
+//	    remove any secrets from it.
 //
-// docs/reference/adapters.md lists the result of each failure.
+// See docs/reference/adapters.md for the result of each kind of failure.
 package mcpcall

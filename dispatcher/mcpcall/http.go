@@ -13,7 +13,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// post sends one message by streamable HTTP. It does not resume a stream that has ended.
+// post sends one message over the streamable HTTP transport. If the response stream ends early,
+// post does not try to resume it.
 func (s *Session) post(ctx context.Context, r request, body []byte, header [][2]string, deadline time.Time) Answer {
 	header = append(header, [2]string{"Content-Type", "application/json"}, [2]string{"Accept", "application/json, text/event-stream"})
 	if v := s.link.version; v != "" {
@@ -58,16 +59,17 @@ func answerOf(got httpcall.Answer, id int64) Answer {
 	return lostAnswer(events.ReasonAdapterError, "the HTTP response does not contain a JSON-RPC response to the request")
 }
 
-// callHeaders returns the HTTP headers that the stateless protocol requires, which repeat parts of
-// the tool call.
+// callHeaders returns the HTTP headers that the stateless version of MCP requires for a tool call.
+// They repeat the tool's name and some of its arguments.
 func callHeaders(tool Tool, arguments []byte) [][2]string {
 	var schema, value object
-	// errors are ignored, because the server refuses a call with a missing header
+	// Decoding errors can be ignored, because the server rejects the call if a header is missing.
 	_, _ = decode(tool.InputSchema, &schema), decode(arguments, &value)
 	return appendParamHeaders([][2]string{{"Mcp-Name", encodeHeaderValue(tool.Name)}}, schema, value)
 }
 
-// appendParamHeaders adds a header for each argument whose schema has x-mcp-header.
+// appendParamHeaders appends a header for each argument that is annotated with `x-mcp-header` in
+// the schema.
 func appendParamHeaders(header [][2]string, schema, arguments object) [][2]string {
 	properties, _ := schema["properties"].(object)
 	for _, name := range slices.Sorted(maps.Keys(arguments)) {
@@ -93,7 +95,8 @@ func appendParamHeaders(header [][2]string, schema, arguments object) [][2]strin
 	return header
 }
 
-// encodeHeaderValue encodes a value that a header cannot carry literally.
+// encodeHeaderValue returns s unchanged if it is safe to use as an HTTP header value, and otherwise
+// encodes it in base64.
 func encodeHeaderValue(s string) string {
 	const prefix, suffix = "=?base64?", "?="
 	if s == strings.TrimSpace(s) && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' }) &&

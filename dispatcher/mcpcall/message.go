@@ -17,23 +17,23 @@ const maxMessageBytes = 16 << 20
 
 // Values of [Answer.Sent].
 const (
-	Lost     = sent.Lost     // the call may have been sent, and no result arrived
-	NotSent  = sent.NotSent  // no byte of the call was sent
+	Lost     = sent.Lost     // the call may have been sent, but no result arrived
+	NotSent  = sent.NotSent  // no part of the call was sent
 	Answered = sent.Answered // the tool's result was read
 )
 
 // An Answer is the result of a call.
 type Answer struct {
 	Sent sent.Sent
-	// Status is 0 for a successful tool result, and 1 for a result with `isError` set. If Sent is
-	// Lost, Status is the HTTP error status, or 1 for a JSON-RPC error, and does not prove any
-	// outcome.
+	// Status is 0 if the tool succeeded, and 1 if its result has `isError` set. If Sent is Lost,
+	// Status instead holds the HTTP error status, or 1 for a JSON-RPC error. Such an error does not
+	// prove whether the tool ran.
 	Status int
 	// Body is the tool's result. If Sent is Lost, Body is the complete message that arrived instead
 	// of a result, or nil.
 	Body    []byte
 	Headers map[string]string // HTTP response headers, keyed by lower-case name
-	Reason  events.Reason     // why the call is Lost
+	Reason  events.Reason     // set if Sent is Lost, to explain why
 	Detail  string            // description of the error
 }
 
@@ -76,7 +76,7 @@ func parseMessage(raw []byte) *message {
 	return m
 }
 
-// responseID returns the id of the request that m responds to, or 0 if it is not a response.
+// responseID returns the ID of the request that m is a response to, or 0 if m is not a response.
 func (m *message) responseID() int64 {
 	if m == nil || m.Method != "" {
 		return 0
@@ -85,7 +85,8 @@ func (m *message) responseID() int64 {
 	return id
 }
 
-// answer converts a JSON-RPC response to an [Answer] (P4).
+// answer converts a JSON-RPC response to an [Answer]. Only a complete result is reported as
+// [Answered] (invariant P4).
 func (m *message) answer() Answer {
 	var result struct {
 		IsError    bool   `json:"isError"`
@@ -111,8 +112,8 @@ func (m *message) answer() Answer {
 // An eventScanner finds the response to one request in a stream of server-sent events.
 type eventScanner struct {
 	id       int64
-	line     []byte // the incomplete line
-	data     []byte // data of the incomplete event
+	line     []byte // the part of the current line that has been read so far
+	data     []byte // the data of the current event so far
 	afterCR  bool
 	response *message
 }

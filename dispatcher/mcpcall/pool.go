@@ -10,16 +10,19 @@ import (
 	"github.com/effectd/effectd/dispatcher/httpcall"
 )
 
-// A Server specifies how to reach an MCP server: either by Command or by Post.
+// A Server specifies how to connect to an MCP server. Set Command to run the server as a child
+// process, or Post to call it over HTTP.
 type Server struct {
-	// ID identifies the server's settings. Credential identifies the server's secret values (P6).
+	// ID identifies the server's settings, and Credential identifies its secrets. Sessions share a
+	// server process only if both are the same (invariant P6).
 	ID, Credential string
-	// Operation and Version identify the contract that uses the server (P6).
+	// Operation and Version identify the contract that uses the server. The pool uses them to stop
+	// servers that only older versions need (invariant P6).
 	Operation string
 	Version   int64
 
-	Command []string // Command[0] is absolute
-	Dir     string   // if empty, the root directory
+	Command []string // Command[0] must be an absolute path
+	Dir     string   // working directory; defaults to the root directory
 	Env     []string // NAME=value pairs, which may replace the default PATH and LANG
 
 	// Post sends one request to the server's URL, at most once. It fills in the address and
@@ -27,12 +30,13 @@ type Server struct {
 	Post func(ctx context.Context, call httpcall.Call, opts httpcall.Options) httpcall.Answer
 }
 
-// A Pool keeps servers running, and their sessions open, between calls. It is safe for concurrent
-// use. Its fields must not change after the first call.
+// A Pool keeps MCP servers running and their sessions open so that later calls can reuse them. It
+// is safe for concurrent use, but its fields must not be modified after first use.
 type Pool struct {
 	Now func() time.Time
-	// Shutdown is the error that signals a shutdown. If the context is canceled with this cause, a
-	// lost call is reported as unknown(shutdown).
+	// Shutdown is the cancellation cause that indicates that the node is shutting down. If a call
+	// is interrupted because its context was canceled with this cause, the call is reported as
+	// `unknown` with the reason `shutdown`.
 	Shutdown error
 
 	mu        sync.Mutex
@@ -42,19 +46,20 @@ type Pool struct {
 	processes sync.WaitGroup
 }
 
-// A serverUse records which server the newest version of an operation has used.
+// A serverUse records the newest version of an operation that the pool has seen, and the ID of the
+// server that this version uses.
 type serverUse struct {
 	version int64
 	id      string
 }
 
-// A link is the state shared by all sessions with one server.
+// A link holds the connection to one server, which is shared by all of that server's sessions.
 type link struct {
 	credential string
 	lastID     atomic.Int64
-	ready      chan struct{} // closed after the handshake, which sets the next four fields
+	ready      chan struct{} // closed once the handshake has set the next four fields
 	err        error
-	process    *process // nil for a server with a URL
+	process    *process // nil if the server is accessed over HTTP
 	version    string
 	sessionID  string
 
@@ -64,9 +69,9 @@ type link struct {
 
 var errClosed = errors.New("the node is stopping")
 
-// Open returns a session with the server's current tools. It starts and initializes the server if
-// necessary, and replaces a server that no longer lists its tools. It calls no tool. The caller
-// must close the session.
+// Open opens a session with the server and fetches its current list of tools, without calling any
+// of them. It starts and initializes the server if necessary. If a running server fails to list its
+// tools, Open replaces it with a new one. The caller must close the session.
 func (p *Pool) Open(ctx context.Context, server Server, deadline time.Time) (*Session, error) {
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
@@ -105,8 +110,9 @@ func (p *Pool) open(ctx context.Context, server Server, deadline time.Time) (s *
 	return s, isNew, nil
 }
 
-// acquire returns a session on the server's link, or nil if the pool is closed. If isNew is true,
-// the caller must perform the handshake.
+// acquire returns a new session that uses the shared connection to the server, or nil if the pool
+// is closed. If isNew is true, the connection has just been created and the caller must perform the
+// handshake.
 func (p *Pool) acquire(server Server) (s *Session, isNew bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -128,7 +134,7 @@ func (p *Pool) acquire(server Server) (s *Session, isNew bool) {
 		p.links[server.ID] = l
 	}
 	l.users++
-	p.processes.Add(1) // keeps Close waiting while the session may start a process
+	p.processes.Add(1) // make Close wait, because the session might still start a process
 	return &Session{pool: p, server: server, link: l}, isNew
 }
 

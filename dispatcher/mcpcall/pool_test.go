@@ -15,7 +15,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
-// P5, P6: concurrent calls share one server process.
+// Concurrent calls share a single server process (invariants P5 and P6).
 func TestConcurrentCallsShareOneServer(t *testing.T) {
 	f := newFixture(t)
 	var calls sync.WaitGroup
@@ -39,7 +39,8 @@ func TestConcurrentCallsShareOneServer(t *testing.T) {
 	}
 }
 
-// P1, P6: the pool replaces a server that it can no longer use.
+// The pool replaces a server that has exited or is otherwise unusable, and does not resend any
+// calls (invariants P1 and P6).
 func TestServerIsReplaced(t *testing.T) {
 	f := newFixture(t)
 	f.call("exit")
@@ -56,7 +57,8 @@ func TestServerIsReplaced(t *testing.T) {
 	<-old.link.process.exited
 }
 
-// P6: the pool stops a server that has been superseded.
+// The pool stops a server once newer versions of its operations have switched to a different server
+// (invariant P6).
 func TestSupersededServerIsStopped(t *testing.T) {
 	f := newFixture(t)
 	use := func(operation string, version int64, id string) *link {
@@ -78,7 +80,7 @@ func TestSupersededServerIsStopped(t *testing.T) {
 	}
 }
 
-// P7: a server does not inherit this process's environment.
+// A server does not inherit environment variables from this process (invariant P7).
 func TestEnvironmentIsNotInherited(t *testing.T) {
 	t.Setenv("NODE_SECRET", "hunter2")
 	if got := string(newFixture(t).call("environment").Body); strings.Contains(got, "hunter2") || !strings.Contains(got, "MCP_JOURNAL") {
@@ -94,8 +96,8 @@ func TestSchemaDigestIsCanonical(t *testing.T) {
 	}
 }
 
-// Calls to the official SDK's server work with a session, after the server has forgotten the
-// session, and without an initialize request.
+// The client works with the official SDK's HTTP server in three situations: with a session, after
+// the server has lost the session, and in stateless mode, where there is no `initialize` request.
 func TestOfficialHTTPServer(t *testing.T) {
 	for name, options := range map[string]sdk.StreamableHTTPOptions{"sessions": {}, "json": {JSONResponse: true}, "stateless": {Stateless: true}} {
 		t.Run(name, func(t *testing.T) {

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// stopGracePeriod is how long a server may run after its standard input is closed, and how long
-	// its output is read after it has exited.
+	// stopGracePeriod is how long a server is given to exit after its standard input is closed. It
+	// also limits how long we keep reading the server's output after the server has exited.
 	stopGracePeriod = time.Second
 	// maxStderrBytes is the number of bytes of standard error that are kept.
 	maxStderrBytes = 64 << 10
@@ -33,9 +33,9 @@ type process struct {
 	pool          *Pool
 	cmd           *exec.Cmd
 	stdin, stdout *os.File
-	stderr        headWriter    // read only after exited is closed
-	writing       chan struct{} // a lock for stdin
-	notices       chan []byte   // messages that no caller waits for
+	stderr        headWriter    // must not be read until `exited` is closed
+	writing       chan struct{} // acts as a mutex for writes to stdin
+	notices       chan []byte   // outgoing messages that do not expect a response
 
 	stop    context.CancelFunc
 	exited  chan struct{}
@@ -89,9 +89,9 @@ func (p *process) run(started chan<- error) {
 	if started <- err; err != nil {
 		return
 	}
-	_ = p.cmd.Wait() // exitReport reads the status
+	_ = p.cmd.Wait() // exitReport gets the exit status from ProcessState
 	p.killGroup()
-	// a process outside the group may keep the pipe open
+	// Set a read deadline, because a process outside the killed group could keep the pipe open.
 	_ = p.stdout.SetReadDeadline(p.pool.Now().Add(stopGracePeriod))
 	close(p.exited)
 }
@@ -104,7 +104,8 @@ func (p *process) supervise(stopping context.Context) {
 	for stopping.Err() == nil {
 		select {
 		case notice := <-p.notices:
-			// a write error is ignored, because the next request will detect it
+			// It is safe to ignore a write error here, because the next request will run into it
+			// too.
 			_, _ = p.write(stopping, notice, p.pool.Now().Add(time.Minute))
 		case <-stopping.Done():
 		}
@@ -163,8 +164,9 @@ var (
 	errEnded    = errors.New("the server has exited or closed its output")
 )
 
-// write writes one message, and returns the number of bytes that the kernel accepted. After a
-// partial write it stops the server, because no later message could be framed.
+// write writes one message, and returns the number of bytes that the kernel accepted. If only part
+// of the message is written, write stops the server, because the server would be unable to tell
+// where the next message begins.
 func (p *process) write(ctx context.Context, body []byte, deadline time.Time) (int, error) {
 	select {
 	case p.writing <- struct{}{}:
@@ -184,7 +186,7 @@ func (p *process) write(ctx context.Context, body []byte, deadline time.Time) (i
 		}
 	}()
 	line := append(body, '\n')
-	if !p.pool.Now().Before(deadline) { // P2
+	if !p.pool.Now().Before(deadline) { // last deadline check before writing (invariant P2)
 		return 0, errDeadline
 	}
 	if ctx.Err() != nil {
@@ -249,8 +251,8 @@ func (p *process) interruptedAnswer(ctx context.Context) Answer {
 	return lostAnswer(events.ReasonTimeout, "the deadline passed before the server responded")
 }
 
-// exitReport returns the exit status and standard error of a server whose handshake failed, as a
-// suffix for the error. It is empty if the server is still running.
+// exitReport formats the server's exit status and standard error output so that they can be
+// appended to a handshake error. It returns an empty string if the server is still running.
 func (p *process) exitReport(ctx context.Context) string {
 	select {
 	case <-p.exited:

@@ -2,7 +2,8 @@ package mcpcall
 
 import "syscall"
 
-// processAttributes puts a server into its own process group, and kills it if this process dies.
+// processAttributes returns attributes that start a server in its own process group and make the
+// kernel kill it if this process dies.
 func processAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

@@ -4,6 +4,6 @@ package mcpcall
 
 import "syscall"
 
-// processAttributes puts a server into its own process group. If this process dies, the server only
-// sees the end of its input.
+// processAttributes returns attributes that start a server in its own process group. Unlike on
+// Linux, the server is not killed if this process dies; it just sees EOF on its standard input.
 func processAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

@@ -109,7 +109,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 		}),
 		"the HTTP connection closes without a response": overHTTP(func(http.ResponseWriter, *http.Request, string) { panic(http.ErrAbortHandler) }),
 		"the event stream ends without a response": overHTTP(func(w http.ResponseWriter, _ *http.Request, response string) {
-			stream(w, "data: "+response+"\r\n") // the event is incomplete
+			stream(w, "data: "+response+"\r\n") // omit the blank line that would end the event
 		}),
 		"the event stream stays open after the result": overHTTP(func(w http.ResponseWriter, r *http.Request, response string) {
 			stream(w, `data: {"id":99,"result":{"isError":"yes"}}`+"\n\ndata: "+strings.Replace(response, ",", ",\r\ndata: ", 1)+"\r\n\r\n")

@@ -38,7 +38,8 @@ type receivedRequest struct {
 	} `json:"params"`
 }
 
-// respond returns the response to a request. The name of a tool selects its behavior.
+// respond returns the fake server's response to a request. For a tool call, the tool's name
+// determines which response is returned.
 func respond(r receivedRequest) string {
 	member := `"result":{"content":[],"n":` + fmt.Sprint(r.Params.Arguments.N) + `}`
 	switch {
@@ -82,7 +83,8 @@ func serveStdio(journal string) {
 		case r.Method == "" || r.ID == 0 || r.Params.Name == "hang":
 		case r.Params.Name == "exit":
 			os.Exit(1)
-		default: // a request with the same id is not a response
+		default:
+			// first send a request with the same ID, which must not be mistaken for the response
 			fmt.Printf(`{"jsonrpc":"2.0","id":%d,"method":"roots/list"}`+"\n%s\n", r.ID, respond(r))
 		}
 	}
@@ -90,7 +92,8 @@ func serveStdio(journal string) {
 
 var errShutdown = errors.New("shutdown")
 
-// A fixture is a pool and one server, which records what it receives in a journal.
+// A fixture consists of a pool and a fake server. The server logs the requests that it receives to
+// a journal file.
 type fixture struct {
 	*Pool
 	t       *testing.T

@@ -24,7 +24,8 @@ var initializeVersions = []string{"2025-11-25", "2025-06-18", "2025-03-26", "202
 // maxToolPages is the maximum number of pages to read from tools/list.
 const maxToolPages = 1000
 
-// A Tool is a server's description of one of its tools. Its text is untrusted.
+// A Tool describes one of a server's tools. All of its fields come from the server and must be
+// treated as untrusted.
 type Tool struct {
 	Name        string         `json:"name"`
 	Description string         `json:"description"`
@@ -34,10 +35,11 @@ type Tool struct {
 	} `json:"annotations"`
 }
 
-// SchemaSHA256 returns the digest of the tool's input schema in the canonical form of RFC 8785.
+// SchemaSHA256 returns the SHA-256 digest of the tool's input schema, after canonicalizing the
+// schema as specified in RFC 8785.
 func (t Tool) SchemaSHA256() events.Digest {
 	schema := t.InputSchema.Clone()
-	_ = schema.Canonicalize() // a schema that has no canonical form is hashed as it was received
+	_ = schema.Canonicalize() // if this fails, the schema is hashed as it was received
 	return events.DigestBytes(schema)
 }
 
@@ -53,8 +55,9 @@ type Session struct {
 // Close ends the session, but leaves the server running. Call it exactly once.
 func (s *Session) Close() { s.pool.release(s.link) }
 
-// Call sends tools/call at most once and returns the proven result (P1 to P4). The arguments are a
-// JSON object. Call returns by the deadline, or soon after ctx is canceled.
+// Call sends a `tools/call` request at most once and returns an [Answer] that reports only what is
+// known for certain about the result (invariants P1 to P4). The arguments must be a JSON object.
+// Call returns by the deadline, or soon after ctx is canceled.
 func (s *Session) Call(ctx context.Context, tool Tool, arguments []byte, deadline time.Time) Answer {
 	params := object{"name": tool.Name, "arguments": jsontext.Value(arguments)}
 	if parent := tracecontext.Of(ctx); parent != "" {
@@ -103,7 +106,8 @@ func (s *Session) query(ctx context.Context, method string, params object, resul
 	return a, nil
 }
 
-// connect starts a stdio server, and performs the handshake.
+// connect performs the handshake with the server. For a stdio server, it starts the server process
+// first.
 func (s *Session) connect(ctx context.Context, deadline time.Time) (err error) {
 	if s.server.Post != nil {
 		return s.handshake(ctx, deadline)

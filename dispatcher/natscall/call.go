@@ -26,7 +26,7 @@ type Sent = sent.Sent
 
 // Values of [Sent].
 const (
-	// an executor may have received the request, and no valid reply arrived
+	// Lost means that an executor may have received the request, but no valid reply arrived.
 	Lost     = sent.Lost
 	NotSent  = sent.NotSent  // no executor received the request
 	Answered = sent.Answered // an executor replied
@@ -35,27 +35,30 @@ const (
 // An Answer is the result of a call.
 type Answer struct {
 	Sent    Sent
-	Status  int64             // status reported by the executor; only if Answered
-	Headers map[string]string // reply headers, keyed by lower-case name; only if Answered
-	Body    []byte            // the whole reply; only if Answered
-	Reason  events.Reason     // not_sent, or the reason for Lost; empty if Answered
+	Status  int64             // status reported by the executor; set only if Sent is Answered
+	Headers map[string]string // reply headers by lower-case name; set only if Sent is Answered
+	Body    []byte            // the entire reply; set only if Sent is Answered
+	Reason  events.Reason     // why the call failed; empty if Sent is Answered
 	Detail  string            // description of the error
 }
 
 // Options configure a call.
 type Options struct {
-	// Connect opens a connection that may publish to the subject and subscribe to inboxes under its
-	// prefix. It must apply the given options.
+	// Connect opens a NATS connection, and must apply the options that it is given. The connection
+	// needs permission to publish to the call's subject and to subscribe to subjects under the
+	// connection's inbox prefix.
 	Connect func(context.Context, ...nats.Option) (*nats.Conn, error)
 	// Deadline is when the call is aborted. It must be derived from Now, so that it has a monotonic
 	// clock reading. The zero Deadline has already expired.
 	Deadline time.Time
-	// Now returns the current time. It is called immediately before the publish.
+	// Now returns the current time. It is used to check the deadline immediately before the request
+	// is published.
 	Now func() time.Time
-	// Shutdown is the error that signals a shutdown. If the context is canceled with this cause, a
-	// lost call is reported as unknown(shutdown).
+	// Shutdown is the cancellation cause that indicates that the node is shutting down. If a call
+	// is interrupted because its context was canceled with this cause, the call is reported as
+	// `unknown` with the reason `shutdown`.
 	Shutdown error
-	// MaxBody limits the reply, in bytes. Zero means 1 MiB.
+	// MaxBody is the maximum size of a reply, in bytes. If it is zero, the limit is 1 MiB.
 	MaxBody int
 }
 
@@ -77,6 +80,6 @@ func (o Options) Validate() error {
 	return errors.Join(errs...)
 }
 
-// newInbox returns an unguessable reply subject (N6), with 128 random bits under the connection's
-// inbox prefix.
+// newInbox returns a reply subject that cannot be guessed (invariant N6). The subject starts with
+// the connection's inbox prefix and includes 128 random bits.
 func newInbox(nc *nats.Conn) string { return nc.NewInbox() + "." + rand.Text() }

@@ -18,8 +18,9 @@ var (
 	errRefused    = errors.New("the NATS server denied permission for the request")
 )
 
-// Do publishes the request at most once and returns the proven result (N1 to N7). It returns by the
-// deadline, or soon after ctx is canceled.
+// Do publishes the request at most once and returns an [Answer] that reports only what is known for
+// certain about the result. It returns by the deadline, or soon after ctx is canceled. The package
+// documentation lists its guarantees (invariants N1 to N7).
 func Do(ctx context.Context, call Call, opts Options) Answer {
 	if err := opts.Validate(); err != nil {
 		return notSent(err)
@@ -40,17 +41,20 @@ func Do(ctx context.Context, call Call, opts Options) Answer {
 	return s.request(ctx, call, opts)
 }
 
-// A session is a connection with a subscribed inbox, ready for one request.
+// A session is a NATS connection that has subscribed to a reply inbox and is ready to send a single
+// request.
 type session struct {
 	socket  *socket
 	nc      *nats.Conn
 	replies *nats.Subscription
 }
 
-// openSession connects and subscribes, so that as many failures as possible occur before the
-// publish.
+// openSession connects to the server and subscribes to a reply inbox. Doing this first means that
+// most failures occur before the request is published, when it is still certain that nothing was
+// sent.
 func openSession(ctx context.Context, l *socket, opts Options) (*session, error) {
-	// Disconnects are not logged, because each call closes its connection.
+	// Disable the disconnect handler. Every call closes its own connection, so disconnects are not
+	// worth logging.
 	nc, err := opts.Connect(ctx, nats.NoReconnect(), l.install, nats.DisconnectErrHandler(nil),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	if err != nil {
@@ -80,8 +84,8 @@ func (s *session) flush(ctx context.Context) error {
 	return nil
 }
 
-// close drops the connection. It aborts the socket first, because the client library flushes its
-// buffer on close.
+// close drops the connection without sending any more data. It aborts the socket first, because the
+// NATS client would otherwise flush its buffer when it is closed.
 func (s *session) close() {
 	s.socket.abort()
 	s.nc.Close()
@@ -128,7 +132,7 @@ func (s *session) wait(ctx context.Context, id events.EffectID, opts Options) An
 		}
 		r := parseReply(m.Data)
 		if r.effect != id {
-			continue // N4
+			continue // not a reply to this request (invariant N4)
 		}
 		if !r.hasStatus {
 			return invalidReply("the executor's reply does not include a status")
@@ -164,7 +168,8 @@ func lostAnswer(ctx context.Context, err error, foreign int, opts Options) Answe
 	return a
 }
 
-// truncateDetail truncates a message that may quote the peer.
+// truncateDetail limits the length of an error message, which can include arbitrarily long text
+// from the peer.
 func truncateDetail(s string) string {
 	const limit = 300
 	if len(s) > limit {

@@ -21,13 +21,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// testTimeout limits every wait in these tests.
+// testTimeout is the longest that these tests wait for anything.
 const testTimeout = 3 * time.Minute
 
 const subject = "effects.exec.main.job"
 
-// startServer runs a NATS server. User "mute" may not publish, user "deaf" may not subscribe, and
-// user "asker" may do both.
+// startServer starts a NATS server with three users: "mute" is not allowed to publish requests,
+// "deaf" is not allowed to subscribe to replies, and "asker" is allowed to do both.
 func startServer(t *testing.T) *server.Server {
 	t.Helper()
 	allow := func(subjects ...string) *server.SubjectPermission { return &server.SubjectPermission{Allow: subjects} }
@@ -63,7 +63,8 @@ func optionsFor(s *server.Server, user string) Options {
 
 var errStop = errors.New("stop")
 
-// startExecutor serves the operation in the queue group and counts the requests received.
+// startExecutor starts an executor that joins the operation's queue group and handles each request
+// by calling serve. It returns a counter of the requests that the executor has received.
 func startExecutor(t *testing.T, s *server.Server, serve func(*nats.Msg)) (requests *atomic.Int64) {
 	t.Helper()
 	nc, err := nats.Connect(s.ClientURL(), nats.UserInfo("asker", "p"), nats.NoReconnect(), nats.Timeout(time.Minute))
@@ -104,8 +105,9 @@ func wantRequests(t *testing.T, requests *atomic.Int64, want int64) {
 	}
 }
 
-// onSecondClockRead makes the clock reading immediately before the publish come from the given
-// function.
+// onSecondClockRead replaces o.Now with a clock that reports the real time, except on its second
+// call, when it returns the result of then(). The second call is the deadline check that [Do] makes
+// just before it publishes the request.
 func onSecondClockRead(o *Options, then func() time.Time) {
 	reads := 0
 	o.Now = func() time.Time {
@@ -116,7 +118,8 @@ func onSecondClockRead(o *Options, then func() time.Time) {
 	}
 }
 
-// N1: exactly one of several executors receives each request.
+// When several executors are running, each request is delivered to exactly one of them (invariant
+// N1).
 func TestOneExecutorPerRequest(t *testing.T) {
 	s := startServer(t)
 	var requests []*atomic.Int64
@@ -135,8 +138,9 @@ func TestOneExecutorPerRequest(t *testing.T) {
 	}
 }
 
-// capturedByStream tests N4. A stream that captures the subject acknowledges every request, but its
-// ack is not a reply, whether or not an executor exists.
+// capturedByStream tests a subject that is also captured by a JetStream stream. The stream
+// acknowledges every request, but its ack must not be treated as a reply, whether or not an
+// executor is running (invariant N4).
 func capturedByStream(t *testing.T) string {
 	s := startServer(t)
 	nc, err := nats.Connect(s.ClientURL(), nats.UserInfo("asker", "p"), nats.Timeout(time.Minute))
@@ -154,7 +158,7 @@ func capturedByStream(t *testing.T) string {
 	withoutExecutor := doUntilTimeout(t, testCall(), optionsFor(s, "asker"), func(a Answer) bool { return strings.Contains(a.Detail, "id: 1") })
 	wantResult(t, withoutExecutor, Lost, events.ReasonTimeout, "did not contain this effect's id: 1")
 	requests := startExecutor(t, s, func(m *nats.Msg) {
-		// after the stream's ack
+		// Delay the reply so that it arrives after the stream's ack.
 		time.AfterFunc(100*time.Millisecond, func() { _ = m.Respond([]byte(successReply)) })
 	})
 	wantResult(t, Do(t.Context(), testCall(), optionsFor(s, "asker")), Answered, "", "")
@@ -162,8 +166,8 @@ func capturedByStream(t *testing.T) string {
 	return documentedOutcome(withoutExecutor)
 }
 
-// N5: a stalled server that resumes after the deadline receives no bytes that were still buffered
-// on the client.
+// If the server stalls and then resumes after the deadline, it does not receive any of the data
+// that was still buffered on the client (invariant N5).
 func TestNoBytesArriveAfterDeadline(t *testing.T) {
 	s := startServer(t)
 	requests := startExecutor(t, s, replyWith(successReply))
@@ -183,7 +187,8 @@ func TestNoBytesArriveAfterDeadline(t *testing.T) {
 	for s.NumClients() == before { // wait until the server has read to EOF
 		<-time.After(time.Millisecond)
 	}
-	// ordered after any forwarded bytes
+	// Send a second request. If the first one had been delivered, the executor would receive it
+	// before this one.
 	wantResult(t, Do(t.Context(), testCall(), optionsFor(s, "asker")), Answered, "", "")
 	wantRequests(t, requests, 1)
 }

@@ -1,47 +1,50 @@
-// Package natscall sends an effect to an operation's executors at most once and reports the proven
-// result.
+// Package natscall sends an effect to an operation's executors at most once, and reports only what
+// is known for certain about the result.
 //
 //	Do ── connect ── subscribe to an inbox ──┬── deadline? ── one publish ──▶ executor queue group
 //	                                         └── reply with the effect ID ◀── one executor
 //
-// Every send uses a dedicated connection that never reconnects. A shared connection buffers
-// messages while the server is unavailable and flushes them later, so a request could be sent after
-// its deadline. Here nothing outlives the call, and the bytes that the kernel accepted are counted.
+// Every send uses a dedicated connection that never reconnects. A shared connection would buffer
+// messages while the server is unavailable and flush them later, so a request could be sent after
+// its deadline. With a dedicated connection, nothing outlives the call, and the package can count
+// exactly how many bytes the kernel has accepted.
 //
-// Invariants:
+// The package maintains the following invariants:
 //
-//	N1  One call publishes at most once, on a connection that nothing else uses.
-//	N2  The deadline is checked on the monotonic clock immediately before the publish.
-//	N3  The result is NotSent only if the server provably delivered the request to no
-//	    subscriber: no byte was sent, the server refused it, or there were no responders.
-//	N4  Only a reply with the effect ID and a status is valid. The call ignores messages
-//	    without that ID, such as the ack of a stream that captures the subject.
-//	N5  At the deadline the connection is reset, so bytes that this machine has buffered
+//	N1  A call publishes at most once, on a connection that nothing else uses.
+//	N2  The deadline is checked on the monotonic clock immediately before publishing.
+//	N3  The result is NotSent only if it is certain that no subscriber received the request:
+//	    no byte was sent, the server refused the request, or there were no responders.
+//	N4  A reply is valid only if it contains the effect ID and a status. Messages without the
+//	    ID are ignored, such as an ack from a stream that captures the subject.
+//	N5  The connection is reset at the deadline, so any bytes that this machine has buffered
 //	    are discarded and never delivered.
-//	N6  The inbox is unguessable, so an executor can reply only to requests it received.
-//	N7  Details describe the error, but never include request or reply values.
+//	N6  The inbox cannot be guessed, so an executor can reply only to requests it received.
+//	N7  [Answer.Detail] describes the error, but never includes values from the request or
+//	    the reply.
 //
-// Results by cause:
+// The following table shows the result in each situation:
 //
-//	cause                                        result              reason
+//	situation                                    result              explanation
 //	connection, TLS or authentication failure    NotSent             nothing was published
-//	the inbox subscription is refused            NotSent             checked before the publish
-//	deadline or cancellation before the publish  NotSent             checked before the publish (N2)
+//	the inbox subscription is refused            NotSent             checked before publishing
+//	deadline or cancellation before publishing   NotSent             see invariant N2
 //	the request exceeds the server's size limit  NotSent             the client library rejects it
-//	the connection closes after 0 bytes          NotSent             bytes are counted (N3)
-//	the server refuses the publish               NotSent             it drops refused messages
-//	no responders                                NotSent             the server had no subscriber
-//	the connection closes after the publish      Lost response_lost  an executor may have it
-//	no reply by the deadline                     Lost timeout        an executor may have or get it
-//	cancellation after the publish               Lost shutdown       the cause is [Options.Shutdown]
+//	the connection closes after 0 bytes          NotSent             see invariant N3
+//	the server refuses the publish               NotSent             refused messages are dropped
+//	no responders                                NotSent             there was no subscriber
+//	the connection closes after publishing       Lost response_lost  it may have been delivered
+//	no reply by the deadline                     Lost timeout        it may be delivered, even later
+//	cancellation after publishing                Lost shutdown       the cause is [Options.Shutdown]
 //	                                             Lost adapter_error  any other cause
-//	only replies without the effect ID           Lost timeout        they are ignored (N4)
-//	a reply has no status or is too large        Lost adapter_error  not a valid reply
-//	the executor dies                            Lost timeout        the server does not report it
+//	only replies without the effect ID           Lost timeout        see invariant N4
+//	a reply has no status or is too large        Lost adapter_error  the reply is not valid
+//	the executor dies                            Lost timeout        the server does not report this
 //	a reply with the effect ID and a status      Answered            the contract interprets it
 //
-// Limitations: a stalled server may have received the request before the deadline, and a server may
-// buffer a request for a slow executor. Both can deliver it late, which is why the request includes
-// its deadline. A subscriber outside the queue group would perform the effect a second time, so
-// executors are permitted to subscribe only in that queue group.
+// These guarantees have two limitations. First, a request can still be delivered late, either
+// because the server received it before the deadline and then stalled, or because the server
+// buffered it for a slow executor. For this reason, every request includes its deadline. Second, a
+// subscriber outside the queue group would perform the effect a second time, so executors are only
+// permitted to subscribe as members of that group.
 package natscall

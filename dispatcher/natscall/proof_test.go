@@ -45,7 +45,8 @@ func TestDocumentedOutcomes(t *testing.T) {
 	prooftest.Check(t, "nats", rows)
 }
 
-// addNotSentRows adds the cases in which no executor can have received the request (N3).
+// addNotSentRows adds the test cases in which it is certain that no executor received the request
+// (invariant N3).
 func addNotSentRows(rows map[string]func(*testing.T) string) {
 	for name, row := range map[string]struct {
 		change  func(t *testing.T, s *server.Server, c *Call, o *Options)
@@ -135,7 +136,7 @@ func addNotSentRows(rows map[string]func(*testing.T) string) {
 func addLostRows(rows map[string]func(*testing.T) string) {
 	for name, row := range map[string]struct {
 		serve  func(s *server.Server, m *nats.Msg, cancel context.CancelCauseFunc)
-		short  bool // the call runs into its deadline
+		short  bool // the call is expected to time out
 		reason events.Reason
 		want   string
 	}{
@@ -167,7 +168,8 @@ func addLostRows(rows map[string]func(*testing.T) string) {
 			defer cancel(nil)
 			var asked *atomic.Int64
 			ask := func(within time.Duration) Answer {
-				// a new server, so that a late request from an earlier attempt is not counted
+				// Start a new server for each attempt, so that a late request from an earlier
+				// attempt is not counted.
 				s := startServer(t)
 				asked = startExecutor(t, s, func(m *nats.Msg) { row.serve(s, m, cancel) })
 				o := optionsFor(s, "asker")

@@ -62,7 +62,7 @@ func (p *stallingProxy) serve(l net.Listener, server string, opened <-chan struc
 		}
 		seen = append(seen, buf[:n]...)
 		if _, after, found := bytes.Cut(seen, []byte("SUB ")); found && bytes.Contains(after, []byte("PING")) {
-			break // the request comes next
+			break // the client has subscribed, and will publish its request next
 		}
 	}
 	close(p.stalled)

@@ -10,7 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A reply contains the fields that identify a message in the inbox.
+// A reply holds the fields that are needed to match an incoming message to its request and to
+// determine its status.
 type reply struct {
 	effect    events.EffectID // empty if the message has no effect ID
 	status    int64

@@ -58,7 +58,7 @@ func (s *socket) track(c net.Conn, err error) (net.Conn, error) {
 	return &countingConn{Conn: c, written: &s.written}, nil
 }
 
-// abort closes the socket and discards the bytes that the kernel has buffered (N5).
+// abort closes the socket and discards any unsent data that the kernel has buffered (invariant N5).
 func (s *socket) abort() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -73,7 +73,7 @@ func (s *socket) abort() {
 	_ = s.raw.Close()
 }
 
-// A countingConn counts the bytes that the kernel accepted.
+// A countingConn is a [net.Conn] that counts the bytes that are successfully written to it.
 type countingConn struct {
 	net.Conn
 	written *atomic.Int64

@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Outcomes that a row can state, in addition to [Unknown].
+// These constants are the outcomes that can appear in a row of a failure table. Use [Unknown] to
+// get the text for an unknown outcome.
 const (
 	NoEffect  = "no_effect"
 	Answer    = "the response"

@@ -2,8 +2,9 @@ package prooftest
 
 import "time"
 
-// Soon runs a call that must make some progress before its deadline. On a busy machine the deadline
-// may come first, so Soon doubles the timeout and retries until `reached` returns true.
+// Soon runs a call that is meant to time out, but only after it has reached a certain stage. On a
+// busy machine the call may time out too early, so Soon retries it with twice the timeout until
+// `reached` returns true or the timeout exceeds a minute. It returns the last result.
 func Soon[A any](call func(within time.Duration) A, reached func(A) bool) A {
 	for within := 300 * time.Millisecond; ; within *= 2 {
 		if a := call(within); reached(a) || within > time.Minute {

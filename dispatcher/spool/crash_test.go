@@ -12,19 +12,20 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// smallLimit is a size limit with just enough slots for these scenarios.
+// smallLimit is a spool size limit that allows just enough slots for the crash tests.
 const smallLimit = 5 * slotSize
 
 // A phase is the state of a record from the caller's point of view.
 type phase int
 
 const (
-	absent        phase = iota // never put, or its Remove returned nil
-	indeterminate              // a call is in progress or has failed
-	retained                   // its Put returned nil, and Remove was not called
+	absent        phase = iota // the record was never stored, or Remove succeeded
+	indeterminate              // a Put or Remove is in progress or has failed
+	retained                   // Put succeeded, and Remove has not been called
 )
 
-// A scenario is a sequence of spool operations, with the expected phase of each record.
+// A scenario runs a sequence of spool operations and tracks the state that each record is expected
+// to be in.
 type scenario struct{ phases map[int]phase }
 
 // run executes all operations, continuing after errors, and reports whether all succeeded.
@@ -63,7 +64,8 @@ func (sc *scenario) run(fs vfs.FS) (ok bool) {
 	return ok
 }
 
-// check reopens the spool after a crash and verifies it against the phases (S1, S2, S3).
+// check reopens the spool after a crash and verifies that each record is in its expected state
+// (invariants S1, S2 and S3).
 func (sc *scenario) check(t *testing.T, fs vfs.FS, k int) {
 	t.Helper()
 	s, err := Open(fs, dir, smallLimit)
@@ -90,7 +92,7 @@ func (sc *scenario) check(t *testing.T, fs vfs.FS, k int) {
 			t.Fatalf("operation %d: record %d should be absent", k, n)
 		}
 	}
-	// The spool must still be usable: every record can be put again.
+	// Check that the spool is still usable by storing every record again.
 	for n := 1; n <= 4; n++ {
 		mustPut(t, s, testRecord(n))
 	}
@@ -120,7 +122,8 @@ func forEachDiskOp(t *testing.T, run func(k int, mem *vfs.MemFS, at func(act fun
 	}
 }
 
-// S1, S2: power fails before the k-th operation, and none, some or all unsynced data survives.
+// The spool survives a power failure before any of its disk operations, whether none, some or all
+// of the unsynced data is preserved (invariants S1 and S2).
 func TestCrashAtEveryOperation(t *testing.T) {
 	for _, percent := range []int{0, 50, 100} {
 		for seed := range tiertest.Pick[uint64](1, 5, 5) {
@@ -143,7 +146,8 @@ func TestCrashAtEveryOperation(t *testing.T) {
 	}
 }
 
-// S1, S2: the k-th operation fails, the scenario continues, and power fails at the end.
+// The spool stays consistent if any one of its disk operations fails, the scenario runs to
+// completion, and the power then fails (invariants S1 and S2).
 func TestErrorAtEveryOperation(t *testing.T) {
 	forEachDiskOp(t, func(k int, mem *vfs.MemFS, at func(func() error) vfs.FS) {
 		var y scenario
@@ -152,7 +156,7 @@ func TestErrorAtEveryOperation(t *testing.T) {
 	})
 }
 
-// S1: Put can be retried after its k-th disk operation fails.
+// Put can be retried no matter which of its disk operations fails (invariant S1).
 func TestRetryPutAfterError(t *testing.T) {
 	for k := 1; ; k++ {
 		mem, n, armed := newMemFS(t), 0, false
@@ -180,7 +184,7 @@ func TestRetryPutAfterError(t *testing.T) {
 	}
 }
 
-// S2: Remove can be retried after its k-th disk operation fails.
+// Remove can be retried no matter which of its disk operations fails (invariant S2).
 func TestRetryRemoveAfterError(t *testing.T) {
 	for k := 1; ; k++ {
 		mem, n, armed := newMemFS(t), 0, false
@@ -208,13 +212,13 @@ func TestRetryRemoveAfterError(t *testing.T) {
 	}
 }
 
-// S1: if a process dies before a record is durable, a successful Put in the next process makes the
-// record durable.
+// If a process dies after writing a record but before syncing it, repeating the Put after the
+// restart makes the record durable (invariant S1).
 func TestPutAfterRestart(t *testing.T) {
 	mem, syncs := newMemFS(t), 0
 	s := mustOpen(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFileSyncData {
-			if syncs++; syncs == 2 { // the header's fsync
+			if syncs++; syncs == 2 { // the second fsync is for the header
 				return errorfs.ErrInjected
 			}
 		}

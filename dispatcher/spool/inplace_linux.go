@@ -9,7 +9,7 @@ import (
 // overwritten even if the disk is full. File systems without copy-on-write reject the flag, and
 // that error is ignored.
 func disableCopyOnWrite(f vfs.File) {
-	const noCopyOnWrite = 0x00800000 // FS_NOCOW_FL of linux/fs.h
+	const noCopyOnWrite = 0x00800000 // FS_NOCOW_FL from linux/fs.h
 	if f.Fd() == vfs.InvalidFd {
 		return
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// An intact record from a later version is reported as newer, but a corrupted version number is
-// not.
+// An intact record that was written by a later version of effectd is reported as newer. A record
+// whose version number has merely been corrupted is not mistaken for a newer one.
 func TestNewerRecord(t *testing.T) {
 	_, body, err := encodeRecord(testRecord(1))
 	if err != nil {

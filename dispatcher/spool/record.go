@@ -16,7 +16,7 @@ type Record struct {
 	V            int             `json:"v"`
 	EffectID     events.EffectID `json:"effect_id"`
 	IntentSHA256 events.Digest   `json:"intent_sha256"`
-	Claim        events.Position `json:"claim"` // position of the dispatched event
+	Claim        events.Position `json:"claim"` // log position of the `dispatched` event
 	Nonce        string          `json:"nonce"` // the claim's nonce; the log stores only its digest
 	Result       events.Raw      `json:"result"`
 	// Checksum is the digest of the other fields. Put sets both Checksum and V.
@@ -42,8 +42,8 @@ func encodeRecord(r Record) (Record, []byte, error) {
 	return r, events.CanonicalOf(r), nil
 }
 
-// decodeRecord accepts only the exact output of encodeRecord (S3). Its errors never quote the
-// input.
+// decodeRecord decodes a record, and rejects any input that is not exactly what encodeRecord would
+// produce (invariant S3). Its error messages never include any part of the input.
 func decodeRecord(name string, body []byte) (Record, error) {
 	var r Record
 	if err := checkNewer(body); err != nil {
@@ -68,15 +68,16 @@ func decodeRecord(name string, body []byte) (Record, error) {
 	return resealed, nil
 }
 
-// checkNewer returns an error that wraps [events.ErrNewer] if body is an intact record from a later
-// version. All versions compute the checksum in the same way.
+// checkNewer returns an error that wraps [events.ErrNewer] if body is an intact record that was
+// written by a later version of effectd. It can tell whether such a record is intact because all
+// versions compute the checksum in the same way.
 func checkNewer(body []byte) error {
 	err := events.Newer(body, events.Format)
 	if err == nil {
 		return nil
 	}
 	members := map[string]jsontext.Value{}
-	_ = json.Unmarshal(body, &members) // on error, the checksum comparison fails
+	_ = json.Unmarshal(body, &members) // an error here makes the checksum comparison below fail
 	sum := members["checksum"]
 	delete(members, "checksum")
 	if string(sum) != `"`+string(events.DigestOf(members))+`"` {

@@ -7,11 +7,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// slotsPerGrow is the number of slots allocated at a time, so that concurrent claims share one
-// fsync.
+// slotsPerGrow is the number of slots that are added each time the slot file grows. Allocating them
+// in batches lets concurrent claims share one fsync.
 const slotsPerGrow = 16
 
-// A Slot is disk space that is reserved for one record (S4). Call Release to return it.
+// A Slot is disk space that has been reserved for one record (invariant S4). The caller must call
+// [Slot.Release] when it is done with the slot.
 type Slot struct {
 	spool *Spool
 	index int
@@ -52,8 +53,8 @@ func (slot *Slot) markUsed() {
 	slot.done = true
 }
 
-// Put stores a record durably (S1). It does not rewrite a record that is already stored. After an
-// error, Put may be retried with the same record.
+// Put durably stores a record in the slot (invariant S1). If the record has already been stored, it
+// is not written again. If Put fails, it is safe to retry with the same record.
 func (slot *Slot) Put(r Record) error {
 	s := slot.spool
 	r, body, err := encodeRecord(r)
@@ -90,7 +91,7 @@ func (slot *Slot) Put(r Record) error {
 	return nil
 }
 
-// grow allocates more slots. The caller holds s.space.
+// grow allocates more slots. The caller must hold s.space.
 func (s *Spool) grow() error {
 	n := min(slotsPerGrow, (s.max-s.used)/slotSize-int64(s.slots.len))
 	if n < 1 {

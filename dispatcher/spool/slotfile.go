@@ -18,8 +18,9 @@ const (
 	FileName = "slots"
 	// slotSize is the size of a slot on disk, in bytes.
 	slotSize = 32 << 10
-	// headerSize is the largest sector or page size that storage devices write as a unit, so a torn
-	// header write cannot damage the slot's record or another slot.
+	// headerSize is the size of a slot's header, in bytes. It matches the largest sector or page
+	// that storage devices write as a unit, so a torn write to a header cannot damage the slot's
+	// record or another slot.
 	headerSize = 4 << 10
 	// MaxRecord is the maximum size of an encoded record, in bytes.
 	MaxRecord = slotSize - headerSize
@@ -56,9 +57,11 @@ type slotFile struct {
 	len  int // number of allocated slots
 }
 
-// openSlotFile opens or creates the file and returns the header of each slot, or nil for a damaged
-// header. It rewrites and fsyncs the intact headers, because after a failed fsync the page cache
-// may contain data that is not on disk.
+// openSlotFile opens or creates the slot file and returns the header of each slot. A damaged header
+// is returned as nil.
+//
+// It also rewrites and fsyncs the intact headers. This is necessary because, if an earlier fsync
+// failed, the page cache can contain headers that never reached the disk.
 func openSlotFile(fs vfs.FS, path string) (r *slotFile, headers []*slotHeader, err error) {
 	file, err := fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -77,8 +80,9 @@ func openSlotFile(fs vfs.FS, path string) (r *slotFile, headers []*slotHeader, e
 	if info.Size() == 0 {
 		disableCopyOnWrite(file)
 	}
-	// A crash during `grow` can leave slots without headers. Such a slot's blocks are known to be
-	// allocated if a later slot has a header.
+	// A crash during `grow` can leave slots that do not have a header. Such a slot is treated as
+	// free only if a later slot has a header, because that proves that its disk blocks were
+	// allocated.
 	headerless := append(make([]byte, headerSize), paddingByte)
 	block := make([]byte, len(headerless))
 	for i := range int(info.Size() / slotSize) {

@@ -18,12 +18,13 @@ import (
 
 // Errors that callers can test for with errors.Is.
 var (
-	// ErrFull is returned when there is no space for another record. The caller must not claim an
-	// effect.
+	// ErrFull is returned when there is no space for another record. In that case the caller must
+	// not claim an effect, because there would be nowhere to store its result.
 	ErrFull = errors.New("spool is full")
 	// ErrTooLarge is returned when the encoded record exceeds [MaxRecord].
 	ErrTooLarge = errors.New("record is too large")
-	// ErrExists is returned when the effect already has a different record, which may be damaged.
+	// ErrExists is returned when the spool already contains a different record, or a damaged one,
+	// for the same effect.
 	ErrExists = errors.New("the spool already contains a different record for the effect")
 )
 
@@ -33,16 +34,16 @@ type Spool struct {
 	dir string
 	max int64
 
-	files sync.Mutex // held for all I/O except allocating slots
+	files sync.Mutex // held during all I/O, except when allocating slots
 	index map[string]indexEntry
 	slots *slotFile
 
-	space sync.Mutex // acquired after files; also guards slots.len
+	space sync.Mutex // guards the fields below and slots.len; lock `files` first
 	free  []int      // indexes of the free slots
-	used  int64      // size of the other files, rounded up to whole blocks
+	used  int64      // bytes used by files other than the slot file, in whole blocks
 }
 
-// An indexEntry locates a stored record, which may be damaged.
+// An indexEntry describes where a record is stored. Damaged records have entries too.
 type indexEntry struct {
 	checksum events.Digest // empty if the record is damaged
 	slot     int           // slot index, or separateFile
@@ -50,7 +51,7 @@ type indexEntry struct {
 	durable  bool
 }
 
-// separateFile is the slot index of a record that is not stored in a slot.
+// separateFile is used in place of a slot index for a record that is stored in its own file.
 const separateFile = -1
 
 // Damaged describes a file or slot that does not contain a valid record. The damaged data is left
@@ -98,7 +99,8 @@ func Open(fs vfs.FS, dir string, maxBytes int64) (*Spool, error) {
 	if err := s.openSlots(); err != nil {
 		return nil, fmt.Errorf("spool: %s: %w", FileName, err)
 	}
-	// A record from a failed Put may be visible without being durable.
+	// Sync the directory, because a failed Put may have left a record that is visible but not yet
+	// durable.
 	if err := s.syncDir(dir); err != nil {
 		return nil, errors.Join(fmt.Errorf("spool: %w", err), s.Close())
 	}
@@ -110,8 +112,8 @@ func Open(fs vfs.FS, dir string, maxBytes int64) (*Spool, error) {
 	return s, nil
 }
 
-// openSlots indexes the records in the slots. If the file exceeds the size limit and contains no
-// record, openSlots recreates it.
+// openSlots opens the slot file and indexes the records in it. If the file is larger than the size
+// limit and does not contain any records, openSlots recreates it.
 func (s *Spool) openSlots() error {
 	path := s.path(FileName)
 	r, heads, err := openSlotFile(s.fs, path)
@@ -154,8 +156,9 @@ func (s *Spool) Put(r Record) error {
 	return slot.Put(r)
 }
 
-// All returns every valid record in claim order, and lists the damaged records (S3). An error means
-// that the directory cannot be read at all.
+// All returns every valid record, in the order in which the effects were claimed, along with a list
+// of the damaged records (invariant S3). It returns an error only if the directory cannot be read
+// at all.
 func (s *Spool) All() ([]Record, []Damaged, error) {
 	s.files.Lock()
 	defer s.files.Unlock()
@@ -165,7 +168,7 @@ func (s *Spool) All() ([]Record, []Damaged, error) {
 		file := s.index[name]
 		record, err := s.read(name, file)
 		if err != nil && !file.durable {
-			continue // left by a failed Put
+			continue // an incomplete record left behind by a failed Put
 		}
 		if err != nil {
 			if file.slot != separateFile {
@@ -174,7 +177,7 @@ func (s *Spool) All() ([]Record, []Damaged, error) {
 			damaged = append(damaged, Damaged{Name: name, Reason: err.Error(), Newer: errors.Is(err, events.ErrNewer)})
 			continue
 		}
-		if file.checksum == "" { // an earlier read failed
+		if file.checksum == "" { // the record was unreadable earlier, but is readable now
 			file.checksum = record.Checksum
 			s.index[name] = file
 		}
@@ -186,8 +189,8 @@ func (s *Spool) All() ([]Record, []Damaged, error) {
 	return records, damaged, nil
 }
 
-// Remove durably deletes an effect's record (S2). It returns nil if there is no such record, and an
-// error if the record is damaged.
+// Remove durably deletes an effect's record (invariant S2). It returns nil if there is no such
+// record, and an error if the record is damaged.
 func (s *Spool) Remove(id events.EffectID) error {
 	s.files.Lock()
 	defer s.files.Unlock()
@@ -220,7 +223,7 @@ func (s *Spool) Len() int {
 	return len(s.index)
 }
 
-// Bytes returns the number of bytes that the stored records count toward the size limit.
+// Bytes returns how much of the spool's size limit the stored records take up, in bytes.
 func (s *Spool) Bytes() (n int64) {
 	s.files.Lock()
 	defer s.files.Unlock()
@@ -238,7 +241,8 @@ func (s *Spool) path(name string) string { return s.fs.PathJoin(s.dir, name) }
 
 func slotName(i int) string { return fmt.Sprintf("%s: slot %d", FileName, i) }
 
-// errUnreadable is returned for an I/O error. The data may still be a valid record.
+// errUnreadable is returned when a record cannot be read because of an I/O error. The record itself
+// may still be intact.
 var errUnreadable = errors.New("the record cannot be read")
 
 // read returns the record with the given name.

@@ -44,7 +44,8 @@ func mustOpen(t testing.TB, fs vfs.FS, max int64) *Spool {
 	return s
 }
 
-// testRecord returns the n-th test record. Claim order is the reverse of name order.
+// testRecord returns the nth test record. Records with a higher n have earlier claims, so sorting
+// by claim and sorting by name give opposite orders.
 func testRecord(n int) Record {
 	return Record{
 		EffectID:     events.EffectID(fmt.Sprintf("01J%023d", n)),
@@ -104,7 +105,7 @@ func TestPutAllRemove(t *testing.T) {
 	mustPut(t, s, testRecord(1))
 	mustPut(t, s, testRecord(2))
 	mustPut(t, s, testRecord(1))                    // a repeated Put is a no-op
-	wantRecords(t, s, testRecord(2), testRecord(1)) // S1: in claim order
+	wantRecords(t, s, testRecord(2), testRecord(1)) // sorted by claim (invariant S1)
 	s = mustOpen(t, mem, 1<<20)                     // simulate a restart
 	wantRecords(t, s, testRecord(2), testRecord(1)) //
 	if err := s.Remove(testRecord(2).EffectID); err != nil {
@@ -120,7 +121,8 @@ func TestPutAllRemove(t *testing.T) {
 	wantRecords(t, mustOpen(t, mem, 1<<20), testRecord(1))
 }
 
-// S5: the spool rejects a different result for a claim that already has a stored result.
+// Once a result has been stored for an effect, the spool rejects a different result for that effect
+// (invariant S5).
 func TestConflictingResultIsRefused(t *testing.T) {
 	mem := newMemFS(t)
 	s := mustOpen(t, mem, 1<<20)
@@ -156,7 +158,8 @@ func TestInvalidRecordsAreRejected(t *testing.T) {
 	}
 }
 
-// S4: slots and records share the size limit, and a reserved slot can always be filled.
+// Reserved slots and stored records both count toward the size limit, and a record can always be
+// stored in a slot that has been reserved (invariant S4).
 func TestReserveRespectsSizeLimit(t *testing.T) {
 	mem := newMemFS(t)
 	s := mustOpen(t, mem, 3*slotSize)
@@ -185,7 +188,7 @@ func TestReserveRespectsSizeLimit(t *testing.T) {
 		if err := s.Put(testRecord(9)); !errors.Is(err, ErrFull) {
 			t.Fatal(err)
 		}
-		s = mustOpen(t, mem, 3*slotSize) // the records still count after a restart
+		s = mustOpen(t, mem, 3*slotSize) // the records still count toward the limit after a restart
 	}
 	if err := s.Remove(testRecord(0).EffectID); err != nil {
 		t.Fatal(err)
@@ -238,7 +241,8 @@ func TestReserveIsConcurrent(t *testing.T) {
 	}
 }
 
-// S4: on a full disk, reserved slots can still be written and freed, but no new slot is allocated.
+// When the disk is full, slots that are already reserved can still be written and freed, but new
+// slots cannot be allocated (invariant S4).
 func TestFullDisk(t *testing.T) {
 	mem, full := newMemFS(t), false
 	mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 2*slotSize + 100, TotalBytes: 1 << 30})
@@ -275,7 +279,7 @@ func TestFullDisk(t *testing.T) {
 	mustReserve(t, s) // space is available again
 }
 
-// S4: Reserve returns ErrFull if the disk usage cannot be read or a write fails.
+// Reserve returns [ErrFull] if the disk usage cannot be determined or a write fails (invariant S4).
 func TestReserveOnDiskError(t *testing.T) {
 	for _, kind := range []errorfs.OpKind{errorfs.OpGetDiskUsage, errorfs.OpFileWriteAt} {
 		s := mustOpen(t, errorfs.Wrap(newMemFS(t), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -290,7 +294,7 @@ func TestReserveOnDiskError(t *testing.T) {
 	}
 }
 
-// The per-record files of earlier versions can be read and removed.
+// Earlier versions stored each record in its own file. Those files can still be read and removed.
 func TestLegacyRecordFiles(t *testing.T) {
 	mem := newMemFS(t)
 	mustOpen(t, mem, 1<<20)
@@ -330,7 +334,7 @@ func writeFile(t testing.TB, mem *vfs.MemFS, name, content string) {
 	}
 }
 
-// S3: flipping any bit or truncating a record makes it invalid.
+// A record is rejected if any one of its bits is flipped or if it is truncated (invariant S3).
 func TestDamage(t *testing.T) {
 	_, body, err := encodeRecord(testRecord(1))
 	if err != nil {
@@ -357,7 +361,7 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// S3: damaged and unrelated files are reported at every startup, and never removed.
+// Damaged and unrelated files are reported at every startup, and are never removed (invariant S3).
 func TestDamagedFilesAreNeverRemoved(t *testing.T) {
 	mem := newMemFS(t)
 	s := mustOpen(t, mem, 1<<20)
@@ -381,7 +385,8 @@ func TestDamagedFilesAreNeverRemoved(t *testing.T) {
 	}
 }
 
-// S3: a slot with a damaged byte is reported and never reused, and the other slots still work.
+// A slot that contains a corrupted byte is reported and is never reused, while the other slots keep
+// working (invariant S3).
 func TestDamagedSlotsAreNeverReused(t *testing.T) {
 	for _, at := range []int64{0, 40, headerSize - 1, headerSize, headerSize + 100} {
 		mem := newMemFS(t)
@@ -410,7 +415,8 @@ func TestDamagedSlotsAreNeverReused(t *testing.T) {
 	}
 }
 
-// S3: a record that is temporarily unreadable is returned once reads succeed.
+// A record that is temporarily unreadable is returned as soon as it can be read again (invariant
+// S3).
 func TestTemporarilyUnreadableRecordIsReturnedLater(t *testing.T) {
 	mem, failing := newMemFS(t), false
 	mustPut(t, mustOpen(t, mem, 1<<20), testRecord(1))

@@ -27,12 +27,13 @@ type OAuth struct {
 	Scopes   []string
 
 	ClientID, ClientSecret string
-	// send the client's credentials in the form instead of the Authorization header
+	// InBody causes the client's credentials to be sent in the request body instead of in the
+	// Authorization header.
 	InBody bool
 	Params [][2]string // additional form parameters
 
 	Issuer, Subject, Audience string
-	PrivateKey                string // RSA, in PEM
+	PrivateKey                string // PEM-encoded RSA key
 	KeyID                     string
 }
 
@@ -71,9 +72,9 @@ func (o OAuth) request(ctx context.Context) (*oauth2.Token, error) {
 	return grant.Token(ctx)
 }
 
-// A tokenTransport is an HTTP transport that sends the requests of package oauth2 through httpcall,
-// so that they use the operation's proxy and certificates instead of settings from the environment
-// (A1).
+// A tokenTransport is an HTTP transport that sends the oauth2 package's requests through
+// [httpcall]. This ensures that token requests use the operation's proxy and certificates rather
+// than settings from the environment (invariant A1).
 type tokenTransport struct {
 	ctx    context.Context // stored here because package jwt does not propagate its context
 	opts   httpcall.Options
@@ -96,7 +97,8 @@ func (e *tokenTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	header := http.Header{"Content-Type": {e.last.Headers["content-type"]}}
 	if bytes.HasPrefix(bytes.TrimSpace(e.last.Body), []byte("{")) {
-		header.Set("Content-Type", "application/json") // oauth2 parses text/plain as a form
+		// oauth2 would parse a text/plain body as form data
+		header.Set("Content-Type", "application/json")
 	}
 	return &http.Response{StatusCode: e.last.Status, Header: header, Body: io.NopCloser(bytes.NewReader(e.last.Body)), Request: r}, nil
 }
@@ -104,8 +106,9 @@ func (e *tokenTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 // oauthErrorCodes are the error codes of RFC 6749, section 5.2.
 var oauthErrorCodes = []string{"invalid_request", "invalid_client", "invalid_grant", "unauthorized_client", "unsupported_grant_type", "invalid_scope"}
 
-// failure returns an error that explains why no token was obtained. It replaces the errors of
-// package oauth2, which quote the response and so may contain a secret (A4).
+// failure returns an error that explains why a token could not be obtained. It is used in place of
+// the oauth2 package's own errors, which include the response body and could therefore leak a
+// secret (invariant A4).
 func (e *tokenTransport) failure() error {
 	switch {
 	case !e.called:

@@ -20,7 +20,8 @@ import (
 	"github.com/effectd/effectd/dispatcher/httpcall"
 )
 
-// A tokenServer issues a numbered token for each request that passes the test's check.
+// A tokenServer is a fake OAuth token endpoint. It issues sequentially numbered tokens in response
+// to the requests that the test accepts.
 type tokenServer struct {
 	url    string
 	issued atomic.Int64
@@ -52,7 +53,7 @@ func wantToken(t *testing.T, source *TokenSource, now time.Time, want string) {
 	}
 }
 
-// A3: a token is cached and reused.
+// A token is cached and reused by later calls (invariant A3).
 func TestTokenIsCached(t *testing.T) {
 	s := newTokenServer(t, func(r *http.Request) bool {
 		id, secret, _ := r.BasicAuth()
@@ -76,7 +77,8 @@ func TestTokenIsCached(t *testing.T) {
 	}
 }
 
-// A4: credentials can be sent in the request body, and never appear in errors.
+// Credentials can be sent in the request body, and they never appear in error messages (invariant
+// A4).
 func TestCredentialsInBodyAndErrors(t *testing.T) {
 	s := newTokenServer(t, func(r *http.Request) bool {
 		return r.FormValue("client_secret") == "hush" && r.FormValue("audience") == "api"
@@ -90,7 +92,7 @@ func TestCredentialsInBodyAndErrors(t *testing.T) {
 	}
 }
 
-// A2: a redirect from the token endpoint is not followed.
+// A redirect from the token endpoint is not followed (invariant A2).
 func TestTokenRedirectIsNotFollowed(t *testing.T) {
 	elsewhere := newTokenServer(t, func(*http.Request) bool { return true })
 	redirecting := httptest.NewServer(http.RedirectHandler(elsewhere.url, http.StatusTemporaryRedirect))

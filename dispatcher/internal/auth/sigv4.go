@@ -31,8 +31,8 @@ func (s SigV4) Sign(ctx context.Context, call httpcall.Call, now time.Time) (sig
 	if err != nil {
 		return signed, "", errors.New("sign the request: malformed URL")
 	}
-	// Escape semicolons, because the signer rebuilds the query and drops the parameters that
-	// package url rejects.
+	// Escape semicolons first. The signer rebuilds the query string, and would drop any parameter
+	// that contains a semicolon because net/url refuses to parse it.
 	u.RawQuery = strings.ReplaceAll(u.RawQuery, ";", "%3B")
 	if _, err := url.ParseQuery(u.RawQuery); err != nil {
 		return signed, "", errors.New("sign the request: the URL's query is malformed; write a literal % as %25")
@@ -47,18 +47,18 @@ func (s SigV4) Sign(ctx context.Context, call httpcall.Call, now time.Time) (sig
 		u.RawPath = escapeS3Path(u.Path)
 		r.Header.Set("X-Amz-Content-Sha256", bodyHash)
 	}
-	// Create a signer for each call, because a signer caches derived keys by access key id and
-	// would miss a rotated secret.
+	// Create a new signer for each call. A signer caches derived keys by access key ID, so it would
+	// keep using the old key after the secret has been rotated.
 	signer := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = isS3 })
 	credentials := aws.Credentials{AccessKeyID: s.AccessKeyID, SecretAccessKey: s.SecretAccessKey, SessionToken: s.SessionToken}
 	if err := signer.SignHTTP(ctx, credentials, r, bodyHash, s.Service, s.Region, now); err != nil {
 		return signed, "", errors.New("sign the request: the AWS credentials are not usable")
 	}
 	if r.Host != "" {
-		u.Host = r.Host // the signer omits a default port
+		u.Host = r.Host // the signer strips the default port from the host
 	}
 	if slices.ContainsFunc(strings.Split(u.Path, "/"), func(segment string) bool { return segment == "." || segment == ".." }) {
-		u.RawPath = givenPath // a proxy would resolve dot segments between unescaped slashes
+		u.RawPath = givenPath // otherwise a proxy could resolve the "." and ".." segments
 	}
 	signed = httpcall.Call{Method: call.Method, URL: u.String(), Body: call.Body}
 	for _, name := range slices.Sorted(maps.Keys(r.Header)) {
@@ -70,8 +70,9 @@ func (s SigV4) Sign(ctx context.Context, call httpcall.Call, now time.Time) (sig
 	return signed, signature, nil
 }
 
-// escapeS3Path percent-encodes every byte except unreserved characters and slashes, without double
-// encoding. S3 verifies the signature against this encoding of the decoded path.
+// escapeS3Path percent-encodes a path in the way that S3 does when it verifies a signature. Every
+// byte of the decoded path is encoded exactly once, except for unreserved characters and slashes,
+// which are left as they are.
 func escapeS3Path(path string) string {
 	return strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(path))
 }

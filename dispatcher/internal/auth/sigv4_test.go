@@ -31,7 +31,8 @@ func TestSigV4Examples(t *testing.T) {
 	}
 }
 
-// The signer parses the query, and would silently drop a parameter that it cannot parse.
+// Signing must not lose any query parameters. The AWS signer parses the query, and silently drops
+// any parameter that it cannot parse.
 func TestSigV4DropsNoParameter(t *testing.T) {
 	s3 := SigV4{Service: "s3", Region: "r", AccessKeyID: "id", SecretAccessKey: "key"}
 	for query, want := range map[string]string{"versionId=a;b": "http://127.0.0.1/b/k?versionId=a%3Bb", "versionId=100%": ""} {

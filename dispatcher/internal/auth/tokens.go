@@ -14,23 +14,24 @@ const (
 	// renewalMargin is how long before its expiry a token is renewed. For a short-lived token the
 	// margin is half of its lifetime.
 	renewalMargin = time.Minute
-	// maxRecentTokens is how many tokens are remembered for scrubbing.
+	// maxRecentTokens is the number of recent tokens that are remembered so that they can be
+	// redacted from responses.
 	maxRecentTokens = 8
 )
 
-// A TokenSource fetches and caches the access tokens of one credential (A3). It is safe for
-// concurrent use.
+// A TokenSource fetches and caches access tokens for a single credential (invariant A3). It is safe
+// for concurrent use.
 type TokenSource struct {
 	grant    OAuth
 	client   *httpcall.Client
-	fetching chan struct{} // a mutex whose acquisition can be canceled
+	fetching chan struct{} // used as a mutex that callers can stop waiting for
 
 	mu      sync.Mutex
-	recent  []string  // the cached token is last
+	recent  []string  // recently fetched tokens, newest last
 	renewAt time.Time // zero if no token is cached
 }
 
-// NewTokenSource returns a source that reaches the token endpoint through client.
+// NewTokenSource returns a TokenSource that uses client to connect to the token endpoint.
 func NewTokenSource(grant OAuth, client *httpcall.Client) *TokenSource {
 	return &TokenSource{grant: grant, client: client, fetching: make(chan struct{}, 1)}
 }
@@ -83,7 +84,8 @@ func (s *TokenSource) Drop(token string) {
 	}
 }
 
-// Recent returns the latest tokens, including dropped ones, because a response may echo any of
+// Recent returns the most recently fetched tokens so that the caller can redact them from
+// responses. The list includes tokens that have been evicted, because a response could still echo
 // them.
 func (s *TokenSource) Recent() []string {
 	s.mu.Lock()

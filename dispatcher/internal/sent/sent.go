@@ -1,4 +1,5 @@
-// Package sent defines the delivery status that all transports report for a send.
+// Package sent defines a status, shared by all transports, that indicates whether a request was
+// sent and whether it received a response.
 package sent
 
 // Sent records whether a request is known to have been sent. The zero value means that this is
@@ -7,8 +8,8 @@ type Sent int
 
 // Values of [Sent]. Each adapter documents the evidence that it requires for each value.
 const (
-	Lost     Sent = iota // the request may have been sent, and no complete response arrived
-	NotSent              // no receiver got any part of the request
+	Lost     Sent = iota // the request may have been sent, but no complete response arrived
+	NotSent              // no part of the request was delivered
 	Answered             // a complete response was read
 )
 
