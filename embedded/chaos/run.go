@@ -13,7 +13,8 @@ import (
 )
 
 // Run tests a contract under fault injection. It returns an error only if the test could not be
-// run. Violations are in the report.
+// run. Any violations that the test finds are listed in the report rather than returned as an
+// error.
 func Run(ctx context.Context, o Options) (r Report, err error) {
 	if err := o.Validate(); err != nil {
 		return r, err
@@ -84,13 +85,14 @@ func (hn *harness) driveEffect(ctx context.Context, t trial, request wire.Prepar
 	struck := f.injected
 	x, err = f.reconcile(ctx, x.EffectID)
 	if err == nil && x.State == wire.StateUnknown && f.injected != struck {
-		x, err = f.reconcile(ctx, x.EffectID) // the fault interrupted the first attempt
+		// retry, since the fault interrupted the first attempt
+		x, err = f.reconcile(ctx, x.EffectID)
 	}
 	tried.Reconciled = err == nil && x.State == wire.StateSettled
 	return x, err
 }
 
-// submit submits the effect and waits until it cannot progress without intervention.
+// submit submits the effect and waits until the effect can make no further progress on its own.
 func (inj *injector) submit(ctx context.Context, request wire.PrepareRequest) (x wire.Effect, err error) {
 	if err = inj.retry(ctx, func(ctx context.Context) (err error) {
 		x, err = inj.producer.Prepare(ctx, request)
@@ -108,14 +110,14 @@ func (inj *injector) submit(ctx context.Context, request wire.PrepareRequest) (x
 	return inj.read(ctx, inj.producer, x, err)
 }
 
-// reconcile makes one reconciliation attempt and returns the effect.
+// reconcile makes one attempt to reconcile the effect and returns the effect's resulting state.
 func (inj *injector) reconcile(ctx context.Context, id events.EffectID) (x wire.Effect, err error) {
 	x.EffectID = id
 	if err = inj.retry(ctx, func(ctx context.Context) error {
 		got, err := inj.operator.Reconcile(ctx, wire.ReconcileRequest{EffectID: id, Method: events.MethodQuery})
 		var refusal *wire.Error
 		if errors.As(err, &refusal) && refusal.Code == wire.IllegalTransition {
-			return nil // already settled by an attempt whose reply was blocked
+			return nil // an earlier attempt settled the effect, but its reply was blocked
 		}
 		x = got
 		return err
@@ -141,8 +143,8 @@ func (inj *injector) read(ctx context.Context, c *client.Client, x wire.Effect, 
 	return x, err
 }
 
-// An injector makes a trial's client calls and injects its fault. It retries each call until it
-// gets a reply.
+// An injector makes the client calls for a trial and injects the trial's fault. It retries each
+// call until it gets a reply.
 type injector struct {
 	*harness
 	fault    Fault
@@ -169,7 +171,7 @@ func (inj *injector) retry(ctx context.Context, call func(context.Context) error
 	}
 }
 
-// transientCodes are the error codes that a client retries.
+// transientCodes is the set of error codes that cause a client to retry its request.
 var transientCodes = map[wire.Code]bool{wire.CommitUnknown: true, wire.LedgerUnavailable: true, wire.NotDispatching: true, wire.WaitTimeout: true,
 	wire.AttemptInProgress: true, wire.CapacityExhausted: true, wire.QuotaExceeded: true}
 
@@ -191,7 +193,9 @@ func (inj *injector) callOnce(ctx context.Context, call func(context.Context) er
 	}
 }
 
-// awaitBoundary injects the fault if traffic reaches the boundary only after the reply.
+// awaitBoundary handles the case where traffic reaches the boundary after the call has already
+// returned. If the fault is still pending, it waits up to reachTimeout for the boundary to be
+// reached and then injects the fault.
 func (inj *injector) awaitBoundary(ctx context.Context) error {
 	if inj.reached == nil {
 		return nil
@@ -207,7 +211,7 @@ func (inj *injector) awaitBoundary(ctx context.Context) error {
 // errRestart is returned when the node cannot be restarted.
 var errRestart = errors.New("cannot restart the node")
 
-// inject injects the fault while traffic is blocked at the boundary (H1).
+// inject injects the fault while traffic is blocked at the boundary (invariant H1).
 func (inj *injector) inject(ctx context.Context) error {
 	inj.injected, inj.reached = true, nil
 	if inj.fault == Cut {

@@ -14,9 +14,9 @@ import (
 
 // Signed is a report with its signature.
 type Signed struct {
-	Report    string `json:"report"`     // the signed canonical JSON
-	Signature string `json:"signature"`  // Ed25519, base64
-	PublicKey string `json:"public_key"` // user nkey, "U…"
+	Report    string `json:"report"`     // the canonical JSON that was signed
+	Signature string `json:"signature"`  // base64-encoded Ed25519 signature
+	PublicKey string `json:"public_key"` // the signer's public user nkey ("U…")
 }
 
 // Sign signs a report with the seed of a user's nkey.

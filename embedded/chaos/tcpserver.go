@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// A tcpServer accepts connections on loopback and can close all of them at once.
+// A tcpServer accepts connections on the loopback interface and can close all of them at once.
 type tcpServer struct {
 	listener net.Listener
 	serving  sync.WaitGroup

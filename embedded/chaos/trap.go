@@ -13,22 +13,23 @@ type Boundary string
 const (
 	Connected Boundary = "service connected" // nothing has been read yet
 	Asked     Boundary = "request begun"     // headers read, body not yet read
-	Received  Boundary = "request received"  // fully read, not yet forwarded
+	Received  Boundary = "request received"  // the request is fully read but not yet forwarded
 	Done      Boundary = "answer held"       // the service has processed the request
 	Half      Boundary = "half answered"
 
-	Questioned Boundary = "question received" // not yet forwarded
+	Questioned Boundary = "question received" // the query has not been forwarded yet
 	Found      Boundary = "finding held"      // the service has responded
 )
 
-// Offered returns the boundary just before an entry with an event of type t reaches the log.
+// Offered returns the boundary that occurs just before the log receives an entry containing an
+// event of type t.
 func Offered(t events.Type) Boundary { return Boundary(string(t) + " offered") }
 
-// Stored returns the boundary just after an entry with an event of type t is stored, but before the
-// node receives the acknowledgement.
+// Stored returns the boundary that occurs after the log has stored an entry containing an event of
+// type t, but before the node receives the acknowledgement.
 func Stored(t events.Type) Boundary { return Boundary(string(t) + " stored") }
 
-// A trap blocks the first goroutine that reaches one boundary.
+// A trap blocks the first goroutine that reaches a chosen boundary.
 type trap struct {
 	mu       sync.Mutex
 	at       Boundary // empty if the trap is not set
@@ -36,7 +37,8 @@ type trap struct {
 	released chan struct{}
 }
 
-// set arms the trap. The returned channel is closed when a goroutine is blocked.
+// set arms the trap at boundary b. The returned channel is closed once the trap has blocked a
+// goroutine.
 func (t *trap) set(b Boundary) (reached <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -62,9 +64,9 @@ func (t *trap) isSetAt(b Boundary) bool {
 	return t.at == b
 }
 
-// hold blocks the first caller that reaches the armed boundary until the trap is released, and then
-// returns true to signal that the caller's connection must fail. For all other callers, it returns
-// false immediately.
+// hold blocks the first caller that reaches the boundary at which the trap is set. Once the trap is
+// released, hold returns true to signal that the caller's connection must fail. For all other
+// callers, it returns false immediately.
 func (t *trap) hold(b Boundary) bool {
 	t.mu.Lock()
 	if t.at != b {

@@ -23,7 +23,8 @@ const (
 	phaseReconcile                 // the operator reconciles after a dropped response
 )
 
-// A trial is one fault at one boundary, applied to one effect.
+// A trial is a single test case, in which one fault is injected at one boundary while one effect is
+// being processed.
 type trial struct {
 	at     Boundary
 	fault  Fault
@@ -32,7 +33,8 @@ type trial struct {
 
 func (t trial) String() string { return string(t.fault) + " at " + string(t.at) }
 
-// trialsFor returns all trials for a contract, in lifecycle order.
+// trialsFor returns all the trials to run for a contract, in the order in which their boundaries
+// occur in an effect's lifecycle.
 func trialsFor(c *operation.Contract) []trial {
 	var all []trial
 	add := func(during phase, at ...Boundary) {

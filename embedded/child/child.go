@@ -20,7 +20,7 @@ import (
 
 // A Node is one "effectd serve" process. It does not outlive its parent.
 type Node struct {
-	Ready embedded.Ready // the node's ready message
+	Ready embedded.Ready // the message that the node printed when it became ready
 
 	cmd    *exec.Cmd
 	exited chan struct{}
@@ -43,7 +43,7 @@ func Serve(ctx context.Context, program string, stderr *os.File, args ...string)
 	started, first := make(chan error, 1), make(chan string, 1)
 	go func() {
 		defer close(c.exited)
-		runtime.LockOSThread() // Pdeathsig fires when the starting thread exits
+		runtime.LockOSThread() // Pdeathsig is sent when the thread that started the child exits
 		defer runtime.UnlockOSThread()
 		err := c.cmd.Start()
 		started <- err

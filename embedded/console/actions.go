@@ -14,7 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An action is a change that a form can request without a signature.
+// An action is a change to an effect that a user can request through a form without signing
+// anything.
 type action struct {
 	Name        string // value of the form's "do" field
 	Label       string // button text
@@ -66,8 +67,8 @@ func parseEvidence(form url.Values) events.Raw {
 	return events.CanonicalOf(map[string]string{"source": strings.TrimSpace(form.Get("source")), "reference": strings.TrimSpace(form.Get("reference")), "who": form.Get("who")})
 }
 
-// findAction returns the named action, or nil if the action does not exist or the user's role may
-// not use it.
+// findAction returns the action with the given name. It returns nil if there is no such action or
+// if the user's role is not allowed to use it.
 func (v *visit) findAction(name string) *action {
 	i := slices.IndexFunc(actions, func(d action) bool { return d.Name == name && v.may(d.Verb) })
 	if i < 0 {
@@ -79,8 +80,8 @@ func (v *visit) findAction(name string) *action {
 // Actions returns the actions that the user may apply to effects in the same state as x.
 func (p *page) Actions(x *wire.Effect) (all []action) {
 	for _, d := range actions {
-		// A list can contain effects of several operations, so contract support for a bulk action
-		// is checked later, on the confirmation page.
+		// A list can contain effects from several operations. For a bulk action, we therefore wait
+		// until the confirmation page to check whether each effect's contract supports the action.
 		if d.Name != "settle" && p.May(d.Verb) && d.appliesTo(x) && (x.Operation == "" || p.isSupported(&d, x)) {
 			all = append(all, d)
 		}
@@ -97,7 +98,7 @@ func (v *visit) isSupported(d *action, x *wire.Effect) bool {
 const (
 	maxBulkEffects  = 500
 	bulkConcurrency = 8
-	bulkTimeout     = time.Minute // no new request starts after this duration
+	bulkTimeout     = time.Minute // no new requests are started once this time has elapsed
 )
 
 // actPage is the confirmation page of an action.
@@ -107,7 +108,7 @@ type actPage struct {
 	Items       []*wire.Effect
 	Held        events.Amounts
 	Remaining   int // number of selected effects in excess of maxBulkEffects
-	Unsupported int // selected effects whose contract does not allow the action
+	Unsupported int // number of selected effects whose contract disallows the action
 }
 
 // act applies an action. It first asks for confirmation if the action applies to several effects,
@@ -155,8 +156,8 @@ func describeResult(d *action, x *wire.Effect) string {
 	return "Done: " + words.State(x) + "."
 }
 
-// loadSelection fills p with the effects that the form lists or, if the form's "all" field is set,
-// with the effects that currently match the form's filter.
+// loadSelection fills p with the effects that are listed in the form. If the form's "all" field is
+// set, it uses the effects that currently match the form's filter instead.
 func (v *visit) loadSelection(p *actPage) *wire.Error {
 	selected, refusal := v.selection(p.Form)
 	for _, x := range selected {
@@ -168,8 +169,8 @@ func (v *visit) loadSelection(p *actPage) *wire.Error {
 			p.Items = append(p.Items, x)
 		}
 	}
-	// Process the least recently updated effects first, so that repeating the action reaches the
-	// remaining effects even if the earlier ones stay unknown.
+	// Process the least recently updated effects first. That way, running the action again moves on
+	// to the remaining effects, even if the ones that were already processed are still unknown.
 	slices.SortStableFunc(p.Items, func(a, b *wire.Effect) int { return cmp.Compare(a.UpdatedAt, b.UpdatedAt) })
 	p.Remaining = max(0, len(p.Items)-maxBulkEffects)
 	p.Items = p.Items[:len(p.Items)-p.Remaining]
@@ -196,7 +197,8 @@ func (v *visit) selection(form url.Values) (all []*wire.Effect, refusal *wire.Er
 		return nil, wire.FieldError(wire.InvalidRequest, "state", "to act on all matching effects, first filter the list by "+
 			"a state that is not final, such as \"unknown\"")
 	}
-	// the form's "reason" field holds the reason for the action
+	// The reason to filter by is in the "seen" field, because the form's "reason" field holds the
+	// user's reason for the action.
 	r.Reason = events.Reason(form.Get("seen"))
 	all, refusal = v.listAll(r)
 	if status := form.Get("status"); status != "" {
@@ -205,7 +207,8 @@ func (v *visit) selection(form url.Values) (all []*wire.Effect, refusal *wire.Er
 	return all, refusal
 }
 
-// errNotAttempted is the result for an effect that a bulk action did not reach within bulkTimeout.
+// errNotAttempted is reported for each effect that a bulk action skipped because bulkTimeout had
+// elapsed.
 var errNotAttempted = wire.NewError(wire.LedgerUnavailable, "this effect was not attempted because the bulk action ran out "+
 	"of time; try again")
 

@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// amendPage is the form that amends a task. Amounts are entered as they are displayed, so 12.50 in
-// usd_cents is stored as 1250.
+// amendPage is the template data for the form that amends a task. Amounts are entered in the same
+// format in which they are displayed. For example, entering 12.50 for `usd_cents` stores 1250.
 type amendPage struct {
 	*wire.Task
 	Budgets []budget
@@ -23,7 +23,8 @@ type amendPage struct {
 	units   words.Units
 }
 
-// In returns the label for an amount's input field, which is a currency code or the unit's name.
+// In returns the label for an amount's input field. The label is the currency code if the unit is a
+// currency, and the unit's name otherwise.
 func (p amendPage) In(unit events.Unit) string {
 	if c, known := p.units.Currency(unit); known {
 		return c.Code
@@ -54,7 +55,7 @@ func amendForm(t *wire.Task, units words.Units) url.Values {
 	return form
 }
 
-// amend serves the form, and on POST amends the task.
+// amend serves the form for amending a task. On a POST request, it applies the submitted changes.
 func (v *visit) amend() {
 	if v.past != nil || !v.may(wire.TaskAmend) {
 		v.refuse(wire.NewError(wire.Forbidden, "the "+string(v.user.Role)+" role is not allowed to amend tasks"))
@@ -79,7 +80,8 @@ func (v *visit) amend() {
 	v.render(v.w, status, "amend", &page{Title: "Amend " + escapeForDisplay(t.TaskID), Here: "/tasks", visit: v, Body: body})
 }
 
-// submitAmendment submits the differences between the posted form and t as an amendment.
+// submitAmendment compares the posted form with task t and submits the changed values as an
+// amendment.
 func (v *visit) submitAmendment(t *wire.Task) *wire.Error {
 	// The form identifies limits by position, so it is valid only for the task revision that it was
 	// rendered from.
@@ -103,9 +105,9 @@ func (v *visit) submitAmendment(t *wire.Task) *wire.Error {
 	return nil
 }
 
-// parseAmendment returns a request that contains only the form values that differ from t. The form
-// shows the expiry in whole minutes, so resending an unchanged expiry would make the task expire
-// earlier.
+// parseAmendment returns a request that contains only the form values that differ from task t.
+// Unchanged values are omitted because the form truncates the expiry to whole minutes, so sending
+// it back would make the task expire earlier.
 func parseAmendment(t *wire.Task, form url.Values, units words.Units) (r wire.TaskAmendRequest, refusal *wire.Error) {
 	r = wire.TaskAmendRequest{TaskID: t.TaskID, Revision: t.Revision, Budgets: events.Amounts{}, Exposure: events.Amounts{}}
 	before := amendForm(t, units)

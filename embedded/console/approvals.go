@@ -13,9 +13,9 @@ import (
 // An approval is an effect that awaits approval.
 type approval struct {
 	*wire.Effect
-	// The remaining fields are set only for approvers. An approver may be allowed to sign an effect
-	// without being allowed to observe it, so an approver's pages show only the data that Pending
-	// contains.
+	// The remaining fields are set only for approvers. The policy can allow an approver to sign an
+	// effect without allowing them to observe it, so pages for approvers show only the data in
+	// Pending.
 	Pending         *wire.Pending
 	Fields          []row
 	DuplicateFields []row        // the fields of Pending.Duplicate
@@ -34,7 +34,7 @@ func (a *approval) PolicyReason() string {
 	}), "; ")
 }
 
-// An inbox is one page of the effects that await approval, oldest first.
+// An inbox holds one page of the list of effects that are awaiting approval, oldest first.
 type inbox struct {
 	Count  int // Count and Total cover all pages
 	Total  events.Amounts
@@ -48,7 +48,8 @@ func (in inbox) First() int { return in.Before + 1 }
 // Last returns the 1-based number of the page's last effect.
 func (in inbox) Last() int { return in.Before + len(in.Items) }
 
-// Cursor returns the effect after which the next page starts, or "" on the last page.
+// Cursor returns the ID of the effect after which the next page starts, or "" if this is the last
+// page.
 func (in inbox) Cursor() events.EffectID {
 	if len(in.Items) == 0 || in.Last() == in.Count {
 		return ""
@@ -62,8 +63,9 @@ func (v *visit) isApprover() bool { return v.past == nil && v.may(wire.PermitPen
 // IsApprover reports whether the user can approve effects on this page.
 func (p *page) IsApprover() bool { return p.isApprover() }
 
-// inbox returns up to limit waiting effects after a cursor. For an approver, these are the effects
-// that permit.pending lists. For other users, they are the effects that the user may see.
+// inbox returns up to `limit` effects that are awaiting approval, starting after the given effect.
+// For an approver, it returns the effects that `permit.pending` lists. For other users, it returns
+// the ones that they are allowed to see.
 func (v *visit) inbox(after events.EffectID, limit int) (b inbox) {
 	s, now := v.state(), v.now()
 	var all []*approval
@@ -107,7 +109,8 @@ func (v *visit) approvals() {
 // maxDenialsSearched is the number of recent denials to search.
 const maxDenialsSearched = 500
 
-// addDetails fills in each approval's payload rows and the latest denial of the same payload.
+// addDetails fills in each approval's payload rows. If an effect with the same payload was denied
+// earlier, it also attaches the most recent denial.
 func (v *visit) addDetails(all []*approval) {
 	if len(all) == 0 {
 		return
@@ -122,7 +125,8 @@ func (v *visit) addDetails(all []*approval) {
 	r := wire.ListRequest{State: string(wire.StateRefused)}
 	r.Reason = events.ReasonApprovalDenied
 	newest := map[string]*wire.Effect{}
-	// The error is ignored, because a user who may not list denials can still decide.
+	// Ignore the error, because a user who is not allowed to list denials must still be able to
+	// approve or deny effects.
 	denied, _ := v.latestEffects(r, maxDenialsSearched)
 	for _, x := range denied {
 		if key := payload(x.EffectID); key != "" && newest[key] == nil {
@@ -147,7 +151,7 @@ func (v *visit) nextApproval() *nextLink {
 	return &nextLink{EffectID: b.Items[0].EffectID, Waiting: b.Count}
 }
 
-// A nextLink links from the result of one decision to the next pending approval.
+// A nextLink is a link to the next pending approval. It is shown with the result of a decision.
 type nextLink struct {
 	EffectID events.EffectID
 	Waiting  int

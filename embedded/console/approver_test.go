@@ -14,9 +14,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Under the default policy, an approver sees only exposed fields. A policy that permits the
-// `observe` action without @shows, as the default policy of earlier versions did, reveals the whole
-// payload.
+// Under the default policy, an approver sees only a payload's exposed fields. If a policy permits
+// the `observe` action without a `@shows` annotation, as the default policy did in earlier
+// versions, the approver sees the whole payload.
 func TestApproverSeesExposedFields(t *testing.T) {
 	t.Parallel()
 	const hidden = "not-exposed"
@@ -42,14 +42,14 @@ func TestApproverSeesExposedFields(t *testing.T) {
 	if err := w.node.Reload(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	w.pay("shop", "r", "1", "alice", 1) // reads now include the new policy
+	w.pay("shop", "r", "1", "alice", 1) // after this write, reads see the new policy
 	check("approver", false)
 	check("operator", true)
 	check("auditor", true)
 }
 
-// A device stores a separate passkey for each of two ledgers on the same host name, and refuses to
-// overwrite an existing passkey.
+// When two ledgers share a host name, a device stores a separate passkey for each of them and
+// refuses to overwrite an existing passkey.
 func TestDeviceKeepsOnePasskeyPerLedger(t *testing.T) {
 	tiertest.System(t)
 	first, second := newFixture(t), newFixture(t)

@@ -62,9 +62,12 @@ func (b *browser) follow(ctx context.Context, path string, reads *atomic.Int64) 
 	})
 }
 
-// BenchmarkPages measures each page on a ledger with 100,000 effects of 20 operations, of which 1%
-// are unknown, and with 900 pending approvals. EFFECTD_BENCH_EFFECTS sets another size. It also
-// checks the pages' figures, and measures the throughput cost of 200 live pages.
+// BenchmarkPages measures how long each page takes to load. The ledger has 900 pending approvals
+// and 100,000 effects across 20 operations, and 1% of those effects are unknown. Set
+// EFFECTD_BENCH_EFFECTS to change the number of effects.
+//
+// The benchmark also checks the numbers that the pages show, and measures how much 200 open live
+// pages reduce throughput.
 func BenchmarkPages(b *testing.B) {
 	size, err := strconv.Atoi(cmp.Or(os.Getenv("EFFECTD_BENCH_EFFECTS"), "100000"))
 	if err != nil {
@@ -111,7 +114,7 @@ func BenchmarkPages(b *testing.B) {
 		}
 		followed, during := w.burst("during", 1<<30, d)
 		leave()
-		again, after := w.burst("after", 1<<30, d) // effects get slower as the ledger grows
+		again, after := w.burst("after", 1<<30, d) // measure again, since a larger ledger is slower
 		b.ReportMetric((rate+again)/2, "alone/s")
 		b.ReportMetric(followed, "followed/s")
 		b.ReportMetric(float64((before+after).Microseconds())/2, "cpu-µs/alone")

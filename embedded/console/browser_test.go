@@ -24,7 +24,7 @@ type window struct {
 	ctx context.Context
 }
 
-// openChromium opens a window with no session.
+// openChromium opens a Chromium window that is not signed in to the console.
 func openChromium(w *fixture, more ...chromedp.ExecAllocatorOption) *window {
 	w.Helper()
 	program, err := exec.LookPath("chromium")
@@ -80,8 +80,9 @@ func find[T any](b *window, a chromedp.Action[T]) T {
 	return v
 }
 
-// visibleTextJS evaluates to the page's text, but only once the page is loaded and painted, because
-// a click before then may be lost. It evaluates to "" if the page is about to be replaced.
+// visibleTextJS is a JavaScript expression that evaluates to the page's text. It evaluates to ""
+// until the page has been loaded and painted, because a click before then may be lost. It also
+// evaluates to "" if the page is about to be replaced.
 const visibleTextJS = `document.readyState === "complete" && performance.getEntriesByType("paint").length &&
 	!window.left && !document.querySelector("meta[http-equiv=refresh]") ? document.body.innerText : ""`
 
@@ -100,8 +101,9 @@ func (w *window) waitForText(text string) string {
 	}
 }
 
-// navigate runs an action that loads another page, and waits for that page. A click returns while
-// the old page is still shown, and the old page may have the same text and buttons.
+// navigate runs an action that loads another page, and waits for that page to appear. The wait is
+// needed because a click returns while the old page is still displayed, and the old page may have
+// the same text and buttons as the new one.
 func (w *window) navigate(by chromedp.Action[chromedp.Void]) {
 	w.Helper()
 	w.run(chromedp.Evaluate[chromedp.Void]("void (window.left = true)"), by)
@@ -119,7 +121,7 @@ func (w *window) visit(path string) {
 	w.navigate(chromedp.Navigate(w.url + path))
 }
 
-// signIn opens a user's sign-in link and confirms it.
+// signIn opens a user's sign-in link and clicks the confirmation button.
 func (w *window) signIn(who string) {
 	w.Helper()
 	w.navigate(chromedp.Navigate(w.link(who)))
@@ -145,7 +147,8 @@ func (w *window) setViewport(width int64, dark bool) {
 	w.run(chromedp.EmulateViewport(width, 800, options...))
 }
 
-// screenshot saves the whole page or the viewport, reduced to its 256 most frequent colors.
+// screenshot saves an image of either the whole page or the viewport. The image is reduced to its
+// 256 most common colors.
 func (w *window) screenshot(file string, whole bool) {
 	w.Helper()
 	take := chromedp.CaptureScreenshot()

@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// budget is the usage of one unit by a task and its descendants.
+// A budget describes how much of one unit a task and its descendants have used.
 type budget struct {
 	Task events.TaskID
 	Unit events.Unit
@@ -36,10 +36,12 @@ func percent(part, of int64) int64 {
 	return int64(100 * float64(part) / float64(of))
 }
 
-// budgetWarnPercent is the usage at which a budget needs attention.
+// budgetWarnPercent is the percentage of a budget that must be used before the console warns about
+// it.
 const budgetWarnPercent = 80
 
-// budgetsOf returns all budgets of a task, ordered by unit, with the effect count last.
+// budgetsOf returns all of a task's budgets, sorted by unit. The budget that limits the number of
+// effects comes last.
 func budgetsOf(t *wire.Task) (all []budget) {
 	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
 		all = append(all, budget{t.TaskID, u, t.Budgets[u]})
@@ -66,8 +68,8 @@ func (v *visit) lowBudgets() (all []budget) {
 	return all
 }
 
-// ancestry returns a task in the user's tenant together with all of the task's ancestors, including
-// tasks that the user may not see.
+// ancestry looks up a task in the user's tenant and returns it followed by all of its ancestors.
+// The result includes tasks that the user is not allowed to see.
 func (v *visit) ancestry(id events.TaskID) (chain []*aggregate.Task) {
 	for s := v.state(); id != ""; {
 		t := s.Task(v.who.Tenant, id)

@@ -19,13 +19,13 @@ import (
 
 // Node is the console's interface to the node that serves it.
 type Node interface {
-	// Ask handles a request as if its user had sent it over NATS. A reply from another node is
-	// returned as JSON in an [events.Raw].
+	// Ask handles a request as if the requesting user had sent it over NATS. If the reply comes
+	// from another node, it is returned as JSON in an [events.Raw].
 	Ask(endpoint.Request) (any, *wire.Error)
 	// State returns an immutable snapshot of this node's ledger state, for all tenants and users.
 	State() *aggregate.State
-	// Fresh blocks until State includes every acknowledged write, or until a timeout of a few
-	// seconds.
+	// Fresh blocks until the state returned by State includes every acknowledged write. It gives up
+	// after a few seconds.
 	Fresh(ctx context.Context)
 	// Now returns the ledger time.
 	Now() events.Instant
@@ -53,7 +53,7 @@ type Health struct {
 type Config struct {
 	Node   Node
 	Hosts  []string    // host names to accept in addition to loopback names
-	Public string      // public origin as browsers serialize it; if empty, only Hosts apply
+	Public string      // public origin, as browsers send it; if empty, only Hosts is used
 	Units  words.Units // how to display amounts
 	Logger *slog.Logger
 	Now    func() time.Time // the wall clock; default: time.Now

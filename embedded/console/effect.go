@@ -22,7 +22,7 @@ type effectPage struct {
 	Supports map[string]bool       // the contract's guarantees
 	Fields   []row                 // the part of the payload that the user may see
 	Response *wire.Response        // nil if none was stored or the user may not read it
-	Pending  *wire.Pending         // set if this user may decide the effect
+	Pending  *wire.Pending         // set if this user can approve or deny the effect
 }
 
 // A step is one event in the timeline.
@@ -38,15 +38,15 @@ type step struct {
 	Raw   events.Raw
 }
 
-// effect serves the page of one effect.
+// effect serves the details page for a single effect.
 func (v *visit) effect() {
 	id := events.EffectID(v.r.PathValue("id"))
 	var pending *wire.Pending
 	if v.isApprover() {
 		pending = v.state().Pending(v.caller(), v.state().Effect(id), v.now())
 	}
-	// Notifications link to this page. An approver who follows such a link wants to decide, so go
-	// directly to the signing page.
+	// Notifications link to this page. An approver who follows such a link wants to approve or deny
+	// the effect, so redirect them straight to the signing page.
 	if pending != nil && !pending.Signed && len(v.passkeys()) > 0 && !v.r.URL.Query().Has("history") && !isRefresh(v.r) {
 		v.redirect("/approvals/sign?effect=" + url.QueryEscape(string(id)))
 		return
@@ -145,7 +145,7 @@ func (p *effectPage) add(item wire.HistoryItem, ev *events.Event) {
 		s.Kind = "unknown"
 	case events.Refused, events.Contradicted, events.AdmissionRefused:
 		s.Kind = "bad"
-	default: // The effect's view already contains the data of the other events.
+	default: // The data from all other events is already included in p.Effect.
 	}
 	p.Steps = append(p.Steps, s)
 }

@@ -32,7 +32,7 @@ func withParcels(url string) func(*fixture) {
 	return func(w *fixture) { w.write("operations/parcel.yaml", fmt.Sprintf(parcelContract, url)) }
 }
 
-// sendParcel submits a parcel with the retry flag, always under the same step name.
+// sendParcel submits a "parcel" effect with the retry flag set. Every call uses the same step name.
 func (f *fixture) sendParcel(wait string) wire.Effect {
 	f.Helper()
 	run, step := events.RunID("parcels"), events.CausalID("one")
@@ -59,8 +59,8 @@ func (b *browser) assertPage(path string, phrases ...string) {
 	}
 }
 
-// The console shows whether an attempt can be retried, links the attempts, and shows the result as
-// text.
+// The console shows whether an attempt can be retried, links the attempts of a step to each other,
+// and renders the result as plain text.
 func TestShowsRetriesAndResult(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int64
@@ -83,8 +83,8 @@ func TestShowsRetriesAndResult(t *testing.T) {
 	b.assertPage("/effects", "Attempt 2", "!Can be retried")
 }
 
-// The console shows why an admitted effect is waiting, and does not claim that every service is
-// responding.
+// The console shows why an admitted effect has not been sent yet. While the effect is waiting, the
+// console does not claim that every service is responding.
 func TestEffectPageShowsHoldReason(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, withParcels(fmt.Sprintf("http://127.0.0.1:%d/", porttest.Free(t))))

@@ -35,7 +35,8 @@ func parseFilter(q url.Values) wire.ListRequest {
 			Reason: events.Reason(q.Get("reason")), Principal: events.Principal(q.Get("principal")), Subject: q.Get("subject")}}
 }
 
-// BulkActions returns the available bulk actions. They require a list that is filtered by state.
+// BulkActions returns the bulk actions that can be applied to the list. Bulk actions are available
+// only when the list is filtered by state.
 func (e effectsPage) BulkActions(p *page) []action {
 	if e.Filter.State == "" || len(e.Items) == 0 {
 		return nil
@@ -43,7 +44,7 @@ func (e effectsPage) BulkActions(p *page) []action {
 	return p.Actions(&wire.Effect{State: wire.State(e.Filter.State)})
 }
 
-// effects lists effects, newest first.
+// effects serves the page that lists effects, newest first.
 func (v *visit) effects() {
 	q := v.r.URL.Query()
 	q.Set("resource", strings.TrimSpace(q.Get("resource")))

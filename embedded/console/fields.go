@@ -11,19 +11,19 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A row is one labeled value of a JSON document. Its strings are escaped for display, and are never
-// truncated.
+// A row is a single value from a JSON document, together with its label. The row's strings are
+// escaped for display and are never truncated.
 type row struct {
 	Label  string // the path to the value, such as items[0].sku
 	Value  string
-	IsJSON bool // Value is JSON rather than the text of a string
+	IsJSON bool // true if Value holds JSON rather than a string's contents
 	// Amount is the value formatted as currency, if the contract declares the field as an amount.
 	Amount string
 }
 
-// maxLabelLength is the label length beyond which a nested value is shown as JSON instead of being
-// split into more rows. Every row repeats the labels of its parents, so without this limit, long
-// keys would inflate the page size.
+// maxLabelLength limits how far a document is flattened. Once a label reaches this length, the
+// value is shown as JSON instead of being split into more rows. Every row repeats the labels of its
+// parents, so without this limit, long keys would inflate the page size.
 const maxLabelLength = 60
 
 // rowsOf flattens a JSON document into rows, in document order.
@@ -39,7 +39,7 @@ func rowsOf(document events.Raw) []row {
 	return rows
 }
 
-// appendRows appends the rows of the decoder's next value.
+// appendRows reads the next JSON value from dec, flattens it and appends the resulting rows.
 func appendRows(rows []row, dec *jsontext.Decoder, path string) ([]row, error) {
 	kind, label := dec.PeekKind(), policy.Legible(path)
 	if path == "" {
@@ -90,8 +90,8 @@ func fieldPath(parent, key string) string {
 	return parent + "." + key
 }
 
-// payloadRows returns the rows of an effect's payload. A field is an amount only if the contract
-// uses exactly that field as the cost in exactly one currency.
+// payloadRows flattens an effect's payload into rows. A field is formatted as an amount of money
+// only if the contract uses the field, unmodified, as the cost for exactly one currency.
 func (v *visit) payloadRows(x *wire.Effect, payload events.Raw) []row {
 	rows := rowsOf(payload)
 	o := v.state().Operation(x.Operation, x.Version)

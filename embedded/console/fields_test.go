@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Rows keep every value, and different documents get different rows.
+// Flattening a JSON document preserves every value, and different documents produce different rows.
 func TestRowsOf(t *testing.T) {
 	t.Parallel()
 	for document, want := range map[string]string{
@@ -35,7 +35,8 @@ func TestRowsOf(t *testing.T) {
 	}
 }
 
-// An approver sees either the preview's guarantees or that the preview failed.
+// An approver sees the preview's guarantees or, if the preview failed, a message that reports the
+// failure.
 func TestPreview(t *testing.T) {
 	t.Parallel()
 	pages, err := parsePages(nil)

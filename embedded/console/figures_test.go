@@ -22,8 +22,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// In mixedContract, the service responds with the status that the payload specifies. Status 0 drops
-// the connection.
+// mixedContract defines an operation whose service responds with the HTTP status given in the
+// payload. If that status is 0, the service drops the connection instead.
 const mixedContract = `
 name: %s
 version: 1
@@ -41,8 +41,8 @@ outcomes:
 
 const operationCount = 20
 
-// newLargeFixture returns a ledger with `size` sent effects across 20 operations and a tree of
-// tasks, plus `pending` effects that await approval.
+// newLargeFixture returns a fixture whose ledger has `size` sent effects, spread across 20
+// operations and a tree of tasks. The ledger also has `pending` effects that are awaiting approval.
 func newLargeFixture(t testing.TB, size, pending int) *fixture {
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -70,7 +70,7 @@ func newLargeFixture(t testing.TB, size, pending int) *fixture {
 		all.Go(func() {
 			for i := worker; i < size+pending; i += workers {
 				operation, amount, status, wait := i%operationCount, 1+i*37%4999, 200, wire.WaitTerminal
-				if i < 300 && i%2 == 1 { // more than fit on one page of a list
+				if i < 300 && i%2 == 1 { // give one operation more effects than fit on a page
 					operation = 0
 				}
 				switch {
@@ -108,7 +108,7 @@ type loggedEffect struct {
 	cents     int64
 }
 
-// events yields the events of the log, as an auditor reads it.
+// events reads the log as an auditor and yields each event.
 func (f *fixture) events(yield func(*events.Event) bool) {
 	js, err := jetstream.New(f.as("auditor").Conn())
 	if err != nil {
@@ -137,8 +137,8 @@ func (f *fixture) events(yield func(*events.Event) bool) {
 	}
 }
 
-// loggedEffects folds the log independently of the ledger's implementation. Effects are ordered by
-// descending ID, as in the console's lists.
+// loggedEffects reconstructs all effects from the log without using the ledger's own
+// implementation. The effects are sorted by descending ID, as they are in the console's lists.
 func (f *fixture) loggedEffects() (all []*loggedEffect) {
 	byID := map[events.EffectID]*loggedEffect{}
 	for ev := range f.events {
@@ -154,15 +154,15 @@ func (f *fixture) loggedEffects() (all []*loggedEffect) {
 			}
 		case events.Settled:
 			e.state, e.outcome, e.cents = wire.StateSettled, d.Outcome, d.Cost["usd_cents"]
-		default: // the fixture leaves no effect in another state
+		default: // the fixture's effects never end up in any other state
 		}
 	}
 	slices.SortFunc(all, func(a, b *loggedEffect) int { return cmp.Compare(b.id, a.id) })
 	return all
 }
 
-// countAndTotal returns the number of effects that match, and their amount as the console displays
-// it but without separators.
+// countAndTotal returns the number of matching effects and their total amount. The amount is
+// formatted as the console displays it, but without thousands separators.
 func countAndTotal(all []*loggedEffect, matches func(*loggedEffect) bool) (n int, usd string) {
 	var cents int64
 	for _, e := range all {
@@ -200,7 +200,7 @@ func (f *fixture) assertText(page, from, format string, args ...any) {
 	}
 }
 
-// page returns a page that must load.
+// page returns the HTML of the page at path. It fails the test unless the status is 200 OK.
 func (b *browser) page(path string) string {
 	b.Helper()
 	status, text := b.get(path)
@@ -210,7 +210,8 @@ func (b *browser) page(path string) string {
 	return text
 }
 
-// checkFigures compares the figures on the pages of a large fixture with the log (C10).
+// checkFigures checks that the counts and totals on a large fixture's pages match the log
+// (invariant C10).
 func (f *fixture) checkFigures() {
 	all, operator, approver := f.loggedEffects(), f.signedIn("operator"), f.signedIn("approver")
 	home, operations, tasks := operator.page("/"), operator.page("/operations"), operator.page("/tasks")
@@ -271,7 +272,7 @@ func (f *fixture) checkFigures() {
 		spend := operator.page(fmt.Sprintf("/spend?from=%d-01-01&to=%d-12-31&task=%s", year-1, year+1, task))
 		f.assertText(spend, `class="totals"`, "%s spent · %s held, all unknown", spent, held)
 	}
-	// The root task has no effects of its own.
+	// All of the root task's effects belong to its subtasks.
 	if n := strings.Count(operator.page("/effects?task=company"), `<tr id=`); n != 50 {
 		f.Errorf("the first page of the root task lists %d effects", n)
 	}

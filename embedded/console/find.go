@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// findEffect looks up an effect by ID, by idempotency key (also in the form that the service
-// displays) or by intent digest. It returns "" if there is no match.
+// findEffect looks up an effect by its ID, idempotency key or intent digest. It also accepts an
+// idempotency key in the form in which the service displays it. It returns "" if there is no match.
 func (v *visit) findEffect(text string) events.EffectID {
 	r := wire.GetRequest{EffectID: events.EffectID(text)}
 	switch {
@@ -34,8 +34,9 @@ const (
 	searchPages   = 10 // each page scans 10,000 effects
 )
 
-// search is like [visit.list], but if r contains search text, it continues past pages with few
-// matches, because the effect that the user is looking for is often old.
+// search is like [visit.list], except that when r contains search text, it keeps reading further
+// pages if it has found only a few matches. This is because the effect that the user is looking for
+// is often an old one.
 func (v *visit) search(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error) {
 	var found []*wire.Effect
 	for n := 1; ; n++ {

@@ -72,13 +72,14 @@ type fixture struct {
 	stop     func() // stops the node
 	users    map[string]*client.Client
 	options  embedded.Options
-	config   string        // effectd.yaml
-	policy   string        // policy.cedar
-	trust    *tls.Config   // trusts the test's servers
+	config   string        // contents of effectd.yaml
+	policy   string        // contents of policy.cedar
+	trust    *tls.Config   // trusts the certificates of the test's servers
 	dialAddr func() string // if set, returns the address to dial instead of resolving url
 }
 
-// newFixture starts an empty ledger. The edits run before the node starts.
+// newFixture starts a node with an empty ledger. The `edits` functions can modify the fixture
+// before the node starts.
 func newFixture(t testing.TB, edits ...func(*fixture)) *fixture {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
@@ -160,7 +161,7 @@ func (f *fixture) openTask(task events.TaskID, cents int64) {
 	}
 }
 
-// openSubtask opens a subtask.
+// openSubtask opens a task under `parent` with a budget of the given number of cents.
 func (f *fixture) openSubtask(parent, task events.TaskID, cents int64) {
 	f.Helper()
 	_, err := f.as("operator").TaskOpen(f.Context(), wire.TaskOpenRequest{TaskID: task, Parent: parent, Budgets: events.Amounts{"usd_cents": cents, "effects": 1_000_000},
@@ -177,7 +178,7 @@ func (f *fixture) pause(scope wire.PauseScope) {
 	}
 }
 
-// submit submits an effect of any operation, and returns it even if it was refused.
+// submit submits an effect for the given operation. It returns the effect even if it was refused.
 func (f *fixture) submit(task events.TaskID, operation events.OperationName, step string, payload map[string]any, wait string) (wire.Effect, error) {
 	run, causal := events.RunID("run-"+step[len(step)-1:]), events.CausalID(step)
 	x, err := f.producer.Submit(f.Context(), wire.SubmitRequest{Wait: wait, TimeoutMS: waitTimeout.Milliseconds(),

@@ -11,14 +11,15 @@ import (
 // A forecastCounter identifies a budget or a limit whose usage the forecast tracks.
 type forecastCounter struct {
 	task    events.TaskID
-	limit   events.TaskLimit // only Unit is set for a budget
+	limit   events.TaskLimit // for a budget, only the Unit field is set
 	subject string           // the resource or principal, if the limit is counted per subject
 }
 
-// forecastShortfalls simulates approving all the effects now, in order, and sets Shortfall on each
-// effect that would not be admitted. Effects of different tasks can compete for the budget of a
-// common ancestor. The result is only a warning, because other effects can reserve or release
-// budget at any time.
+// forecastShortfalls simulates approving the given effects in order, and sets Shortfall on each one
+// that would not be admitted. The effects are simulated together because effects in different tasks
+// can compete for the budget of a common ancestor.
+//
+// The result is only a warning, because other effects can reserve or release budget at any time.
 func (v *visit) forecastShortfalls(all []*approval) {
 	taken, keys := map[forecastCounter]int64{}, map[string]bool{}
 	for _, a := range all {
@@ -46,9 +47,9 @@ func (v *visit) isAdmittedOnApproval(a *approval) bool {
 	return e != nil && e.Prepared.OnPermit == events.OnPermitAdmit && len(a.Pending.Approvals)+1 >= a.Pending.Needed
 }
 
-// reserve simulates the admission of an effect, given the amounts in `taken` that earlier effects
-// have used. It returns the new values of the affected counters, or the reason why the effect would
-// not be admitted.
+// reserve simulates admitting an effect. The `taken` map holds the amounts that earlier effects in
+// the simulation have used. It returns the new values of the affected counters, or the reason why
+// the effect would not be admitted.
 func (v *visit) reserve(a *approval, taken map[forecastCounter]int64) (after map[forecastCounter]int64, shortfall string) {
 	after = map[forecastCounter]int64{}
 	add := func(c forecastCounter, n int64) int64 {

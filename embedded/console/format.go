@@ -107,8 +107,8 @@ func badgeOf(x *wire.Effect) badge {
 	return badge{"over", "", string(x.State)}
 }
 
-// contradictedBadge is shown instead of an outcome that later evidence contradicts, because neither
-// the outcome nor the evidence is proven correct.
+// contradictedBadge replaces the outcome's badge when later evidence contradicts the outcome,
+// because there is no proof of which of the two is correct.
 var contradictedBadge = badge{"bad", "!", "contradicted"}
 
 func outcomeBadge(x *wire.Effect) badge {
@@ -162,7 +162,8 @@ func refusalDetail(x *wire.Effect) string {
 	return x.Detail
 }
 
-// explainRefusal returns a sentence, without its period, that explains why an effect was refused.
+// explainRefusal returns a sentence that explains why an effect was refused. The sentence does not
+// end with a period.
 func explainRefusal(x *wire.Effect) string {
 	text := wire.RefusalError(x.Reason).Message
 	if detail := refusalDetail(x); detail != "" {
@@ -188,8 +189,8 @@ func explainHold(by wire.HeldBy) string {
 	return strings.ReplaceAll(string(by), "_", " ")
 }
 
-// formatAmounts formats amounts for display, such as "USD 12.50, 3 calls". It includes the effect
-// count only if that is the only unit.
+// formatAmounts formats amounts for display, as in "USD 12.50, 3 calls". The number of effects is
+// omitted unless it is the only amount.
 func formatAmounts(units words.Units, a events.Amounts) string {
 	var parts []string
 	for _, u := range slices.Sorted(maps.Keys(a)) {
@@ -203,8 +204,9 @@ func formatAmounts(units words.Units, a events.Amounts) string {
 	return strings.Join(parts, ", ")
 }
 
-// displayCost returns the cost to show for an effect: its total charges if it is settled, otherwise
-// its reservation if it has one, and otherwise its maximum cost.
+// displayCost returns the cost to show for an effect. For a settled effect, this is the total
+// amount charged. For any other effect, it is the reserved amount, or the maximum cost if nothing
+// is reserved.
 func displayCost(x *wire.Effect) events.Amounts {
 	switch {
 	case x.State == wire.StateSettled:

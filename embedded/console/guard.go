@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// contentSecurityPolicy is the Content Security Policy. It allows only resources served by the
-// console, and no inline scripts or styles.
+// contentSecurityPolicy is the value of the Content-Security-Policy header. It allows only
+// resources that the console itself serves, and forbids inline scripts and styles.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// guard sets the security headers. It rejects unknown host names, to prevent DNS rebinding, and
-// cross-site requests that change state.
+// guard is middleware that sets the security headers. It rejects requests for unknown host names,
+// which prevents DNS rebinding. It also rejects cross-site requests that would change state.
 func (c *Console) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -30,7 +30,8 @@ func (c *Console) guard(next http.Handler) http.Handler {
 	})
 }
 
-// checkRequest returns the reason and status for rejecting r, or "" if r is acceptable.
+// checkRequest decides whether r must be rejected, and if so returns the reason and the HTTP
+// status. If r is acceptable, the reason is empty.
 func (c *Console) checkRequest(r *http.Request) (why string, status int) {
 	changes := r.Method != http.MethodGet && r.Method != http.MethodHead
 	switch here := c.origin(r); {
@@ -58,8 +59,9 @@ func (c *Console) isOwnHost(host string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback() || slices.Contains(c.hosts, host)
 }
 
-// hasValidOrigin reports whether a POST came from a console page, according to the browser's Origin
-// header. For sign-in link requests the rule is reversed: they must not come from a browser.
+// hasValidOrigin reports whether a POST request came from a console page, according to the
+// browser's Origin header. Requests for a sign-in link are an exception: they are valid only if
+// they did not come from a browser.
 func (c *Console) hasValidOrigin(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
 	if isLinkRequest(r) {

@@ -24,8 +24,8 @@ func checkResponse(t testing.TB, what string, status, wanted int, text string, w
 	}
 }
 
-// A sign-in link works only once. It is consumed by clicking its button, not by opening it (C3). A
-// session ends when its user is removed (C4).
+// A sign-in link works only once. Opening the link does not consume it, but clicking the button on
+// its page does (invariant C3). A session ends when its user is removed (invariant C4).
 func TestSignIn(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -65,7 +65,7 @@ func TestSignIn(t *testing.T) {
 	checkResponse(t, "removed user", status, http.StatusUnauthorized, text)
 }
 
-// Getting a link requires the user's key, and browsers cannot request one.
+// Requesting a sign-in link requires the user's key, and cannot be done from a browser.
 func TestLinkNeedsKey(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -86,7 +86,7 @@ func TestLinkNeedsKey(t *testing.T) {
 	checkResponse(t, "challenge requested from a browser", status, http.StatusForbidden, text)
 }
 
-// A request that does not come from a console page changes nothing (C2).
+// A request that does not come from a console page cannot change anything (invariant C2).
 func TestCrossSiteRequestsAreRejected(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -149,7 +149,7 @@ func TestPolicyTrialIsNotApplied(t *testing.T) {
 	}
 }
 
-// A browser can be signed in as several users, with one active at a time.
+// A browser can be signed in as several users, but only one of them is active at a time.
 func TestSwitchUser(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -176,13 +176,15 @@ func TestSwitchUser(t *testing.T) {
 	checkResponse(t, "signed out", status, http.StatusUnauthorized, text)
 }
 
-// The console still shows an untrusted ledger, reports the problem, and refuses changes.
+// If the ledger is untrusted, the console still displays its contents, but reports the problem and
+// refuses to make changes.
 func TestUntrustedLedgerIsReadOnly(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	waits := w.pay("shop", "r", "large", "bob", 9000)
 	b := w.signedIn("operator")
-	// Make the node read the entry while it still trusts the log.
+	// Load the effect's page first, so that the node reads the effect's log entry while it still
+	// trusts the log.
 	status, text := b.get("/effects/" + string(waits.EffectID))
 	checkResponse(t, "the effect before", status, http.StatusOK, text)
 	w.node.Distrust("distrusted by the test")
@@ -196,7 +198,8 @@ func TestUntrustedLedgerIsReadOnly(t *testing.T) {
 	checkResponse(t, "the effect", status, http.StatusOK, text, "ledger_untrusted", "awaiting approval")
 }
 
-// Filters accept relative and local times, and carry over to past states.
+// The time filters accept relative times and times without a zone. The form for viewing a past
+// state preserves the current filters.
 func TestTimeFilters(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)

@@ -39,27 +39,29 @@ func (m *moment) Progress(of uint64) int64 {
 	return min(99, percent(int64(m.folded.Load()), int64(of)))
 }
 
-// At returns the moment's position or time as it appears in URLs.
+// At returns the position or time of the past state, as it appears in URLs.
 func (m *moment) At() string { return m.at }
 
-// Time returns the ledger time of the moment.
+// Time returns the ledger time of the past state.
 func (m *moment) Time() events.Instant { return m.then.Time }
 
 // Position returns the position of the last folded event.
 func (m *moment) Position() events.Position { return m.then.Position() }
 
-// Limits on past states. Each moment is a complete ledger state with its own temporary store.
+// Limits on the cache of past states. Each one is a complete ledger state with its own
+// temporary store.
 const (
 	maxMoments = 2
-	momentIdle = 10 * time.Minute // an unused moment is evicted after this duration
-	// provisionalTTL is how long a moment is cached if new entries could still change its state.
-	// The TTL is long enough for a waiting client to fetch the result.
+	momentIdle = 10 * time.Minute // a past state is evicted after being unused for this long
+	// provisionalTTL is how long a past state stays cached if new log entries could still change
+	// it. The TTL is long enough for a waiting client to fetch the result.
 	provisionalTTL    = 10 * time.Second
 	progressPageDelay = 300 * time.Millisecond
 )
 
-// history folds and caches the past states that users request. It runs one fold at a time, at a
-// duty cycle of 50% on long logs.
+// history computes the past states that users request by replaying the log, and caches them. It
+// runs only one replay at a time. On a long log, the replay sleeps half of the time to limit its
+// CPU usage.
 type history struct {
 	node    Node
 	now     func() time.Time
@@ -70,8 +72,8 @@ type history struct {
 	cache []*moment // least recently used first
 }
 
-// moment returns the cached moment for the given position or time. On a cache miss, it creates a
-// moment and initializes it with initMoment. The returned moment may not be ready yet.
+// moment returns the cached past state for the given position or time. On a cache miss, it creates
+// a new one and initializes it by calling initMoment. The returned state may not be ready yet.
 func (h *history) moment(at string, initMoment func(*moment)) *moment {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -100,7 +102,8 @@ func (h *history) isCached(m *moment) bool {
 	return slices.Contains(h.cache, m) && h.ctx.Err() == nil
 }
 
-// errEvicted aborts the fold of a moment that was evicted from the cache.
+// errEvicted is the error that aborts a replay when the past state that it is computing has been
+// evicted from the cache.
 var errEvicted = errors.New("the replay was canceled to free resources for other replays; reload the page")
 
 func (h *history) fold(m *moment) {
@@ -108,7 +111,8 @@ func (h *history) fold(m *moment) {
 	h.folding.Lock()
 	defer h.folding.Unlock()
 	defer func() {
-		// new entries may still fall before the requested time
+		// Cache the result only briefly if the replay failed or the requested time is in the
+		// future, because entries that are appended later could change the result.
 		if m.err != nil || m.then.Time > h.node.Now() {
 			time.AfterFunc(provisionalTTL, func() { h.forget(m) })
 		}
@@ -204,7 +208,7 @@ func (v *visit) loadPast() bool {
 			"a date such as 2026-01-31, or a time such as 2026-01-31T08:00"))
 		return false
 	}
-	if exact != at { // pin the time, so that a reload shows the same state
+	if exact != at { // redirect to an absolute time, so that a reload shows the same state
 		q := v.r.URL.Query()
 		q.Set("at", exact)
 		v.redirect(samePageURL(v.r, q.Encode()))
@@ -225,8 +229,9 @@ func (v *visit) loadPast() bool {
 	return true
 }
 
-// parsePoint parses a log position, a timestamp, a datetime-local value in UTC, or a duration
-// before now.
+// parsePoint parses a point in the ledger's history. The text can be a log position, a timestamp,
+// the value of a datetime-local input (interpreted as UTC), or a duration that is subtracted from
+// `now`.
 func parsePoint(text string, now events.Instant) (point replay.Point, exact string, err error) {
 	text = absoluteTime(text, now)
 	point, err = replay.ParsePoint(text)

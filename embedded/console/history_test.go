@@ -20,7 +20,7 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// fakeNode is a fake node backed by a rehearsal's log.
+// fakeNode is a [Node] that serves the state and log of a [rehearsal.World].
 type fakeNode struct {
 	Node
 	*rehearsal.World
@@ -52,7 +52,8 @@ func (s brokenStore) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) 
 	return nil, errBrokenStore
 }
 
-// A past page is never rendered with records missing.
+// If the store behind a past state cannot be read, the page fails instead of being rendered with
+// records missing.
 func TestPastPageFailsOnUnreadableStore(t *testing.T) {
 	t.Parallel()
 	w := rehearsal.New()
@@ -97,7 +98,7 @@ type laggingNode struct {
 func (n *laggingNode) State() *aggregate.State { return n.state }
 func (n *laggingNode) Fresh(context.Context)   { n.state = n.World.State }
 
-// A page includes every write that was acknowledged before the request (C8).
+// A page includes every write that was acknowledged before the page was requested (invariant C8).
 func TestPageIsFresh(t *testing.T) {
 	t.Parallel()
 	w := rehearsal.New()
@@ -148,7 +149,8 @@ func TestFuturePointLoadsOnceReached(t *testing.T) {
 	})
 }
 
-// A request in progress stops when its user is removed, even if a new user has the same name.
+// A request that is in progress fails once its user has been removed, even if a new user is then
+// created with the same name.
 func TestCallFailsAfterUserIsReplaced(t *testing.T) {
 	t.Parallel()
 	w := rehearsal.New()

@@ -34,7 +34,8 @@ func formOf(page, marker string) url.Values {
 	return form
 }
 
-// An approver is a signed-in approver with a passkey.
+// An approver is a browser that is signed in as an approver, together with the device that holds
+// the approver's passkey.
 type approver struct {
 	*browser
 	device *rehearsal.Device
@@ -46,7 +47,7 @@ func (f *fixture) approver(name string) approver {
 	return a
 }
 
-// review returns the signing page for effects.
+// review returns the HTML of the signing page for the given effects.
 func (a approver) review(effects ...wire.Effect) string {
 	a.Helper()
 	q := url.Values{}
@@ -56,7 +57,8 @@ func (a approver) review(effects ...wire.Effect) string {
 	return a.page("/approvals/sign?" + q.Encode())
 }
 
-// sign signs a signing page, and returns the page that reports the result.
+// sign signs the statement on the given signing page, submits the signature and returns the result
+// page.
 func (a approver) sign(page string) string {
 	a.Helper()
 	form := formOf(page, `action="/approvals/sign"`)
@@ -78,8 +80,9 @@ func (f *fixture) awaitTerminal(x wire.Effect) wire.Effect {
 	return x
 }
 
-// Three effects in sibling tasks together exceed the parent's budget. The approver is warned, the
-// result does not count the third effect as sent, and the start page lists that effect (C11).
+// Three effects in sibling tasks together exceed the parent task's budget. The approver is warned
+// before signing. Afterward, the result does not count the third effect as sent, and the home page
+// lists that effect (invariant C11).
 func TestApprovalBeyondBudget(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -96,7 +99,8 @@ func TestApprovalBeyondBudget(t *testing.T) {
 	page := a.review(all...)
 	w.assertText(page, "", "1 of these 3 effects (USD 70.00) would not be sent")
 	w.assertText(page, "", "account/c This effect exceeds the budget")
-	// On a stalled machine, the page stops waiting for the sends.
+	// On a slow machine, the page may time out waiting for the sends, so also accept a result that
+	// shows them as still in progress.
 	if text := textOf(a.sign(page)); !regexp.MustCompile(`Approve: (2 sent, 1 not|.*be(ing)? sent.*, 1 not( sent)?): budget`).MatchString(text) {
 		t.Errorf("the result is:\n%s", text)
 	}
@@ -106,7 +110,7 @@ func TestApprovalBeyondBudget(t *testing.T) {
 	w.assertText(home, `id="budgets"`, "3 budgets are nearly spent") // the parent and two children
 }
 
-// An approved effect that expires while waiting for budget stays on the start page.
+// An approved effect that expires while waiting for budget remains listed on the home page.
 func TestExpiredApprovedEffectStaysListed(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) { w.config += "permit_ttl: 1s\n" })
@@ -124,7 +128,8 @@ func TestExpiredApprovedEffectStaysListed(t *testing.T) {
 	b := w.signedIn("operator")
 	w.assertText(b.page("/"), `id="lapsed"`, "account/alice")
 
-	// The approved effect is not hidden by a full page of effects that expire without a decision.
+	// The approved effect must stay listed even after a full page of other effects have expired
+	// without being approved or denied.
 	for i := range 100 {
 		run, step := events.RunID("undecided"), events.CausalID(fmt.Sprint(i))
 		var err error
@@ -139,14 +144,15 @@ func TestExpiredApprovedEffectStaysListed(t *testing.T) {
 	w.assertText(b.page("/"), `id="lapsed"`, "account/alice")
 }
 
-// An approver who may not observe effects can still sign them, and learns the result.
+// An approver who is not allowed to observe effects can still sign approvals for them and see the
+// result.
 func TestApproverCanSignWithoutObserve(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) {
 		w.policy += hideFromApprovers
 	})
 	x := w.pay("shop", "r", "1", "alice", 6000)
-	b := w.signedIn("approver") // has no passkey yet
+	b := w.signedIn("approver") // this approver has not registered a passkey yet
 	if status, _ := b.get("/effects/" + string(x.EffectID)); status != http.StatusSeeOther || b.location != "/approvals" {
 		t.Errorf("the link of a notification has status %d and leads to %q", status, b.location)
 	}
@@ -167,7 +173,8 @@ adapter: {kind: http, method: POST, url: "%s"}
 outcomes: [{when: response.status == 200, outcome: succeeded}]
 `
 
-// The signing page shows the earlier effect of a duplicate, all fields, and declared currencies.
+// When an effect is a duplicate, the signing page shows the original effect. It also shows every
+// field, and formats amounts in the currencies that the configuration declares.
 func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 	t.Parallel()
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<i>down</i>", http.StatusBadGateway) }))
@@ -195,7 +202,7 @@ func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 	if !strings.Contains(page, "/effects/"+string(first.EffectID)) {
 		t.Error("the page does not link to the first effect")
 	}
-	// Every field of the statement is on the page (C7).
+	// The page must show every field of the statement (invariant C7).
 	var statement map[string]events.Raw
 	if err := json.Unmarshal([]byte(formOf(page, `action="/approvals/sign"`).Get("statement")), &statement); err != nil || statement["lifts"] == nil {
 		t.Fatal(statement, err)
@@ -218,7 +225,8 @@ func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 	}
 }
 
-// Signing in returns to the requested page, and never to another site.
+// After signing in, the user is redirected to the page that they originally requested, but never to
+// another site.
 func TestSignInReturnsToPage(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -240,7 +248,8 @@ func TestSignInReturnsToPage(t *testing.T) {
 	}
 }
 
-// From a notification, a signed-out approver pays with three taps on a phone.
+// An approver who is signed out can go from a notification on their phone to an approved payment in
+// three taps.
 func TestApproveFromNotificationInBrowser(t *testing.T) {
 	tiertest.System(t)
 	links := make(chan string, 10)
@@ -267,7 +276,7 @@ func TestApproveFromNotificationInBrowser(t *testing.T) {
 	}
 	other := w.pay("shop", "r", "other", "bob", 7000)
 
-	// Each tap is on a button that is in view without scrolling.
+	// tap taps a button, which must be visible without scrolling.
 	tap := func(label string) {
 		t.Helper()
 		const button = `form[data-passkey] button:enabled`

@@ -44,7 +44,7 @@ type unknownCause struct {
 // StatusText returns the status code, followed by its name if it is an HTTP error code.
 func (c *unknownCause) StatusText() string {
 	text := strconv.FormatInt(c.Status, 10)
-	if c.Status >= 400 { // lower numbers can be exit codes
+	if c.Status >= 400 { // a lower number could be a process exit code
 		text += " " + http.StatusText(int(c.Status))
 	}
 	return strings.TrimSpace(text)
@@ -58,9 +58,9 @@ func statusOf(x *wire.Effect) int64 {
 	return x.Unknown.Evidence.Status
 }
 
-// failing returns the failing operations. The ledger counts failed sends across all tenants, so
-// each failure contains only the operation's name, unless the user may see all effects of that
-// operation (C1).
+// failing returns the operations whose recent sends have all failed. The ledger counts failed sends
+// across all tenants, so the details of a failure are included only if the user is allowed to see
+// all of the operation's effects. Otherwise, only the operation's name is included (invariant C1).
 func (v *visit) failing() (all []monitor.Failure) {
 	if v.past != nil {
 		return nil
@@ -91,8 +91,9 @@ func (v *visit) canSeeAllEffectsOf(name events.OperationName) bool {
 // maxResponsesPerPage limits the number of stored responses that are read to render one page.
 const maxResponsesPerPage = 20
 
-// incidents returns the operations that need attention, and the total of their unknown effects.
-// Ongoing outages come first, and then the operations with the most unknown effects.
+// incidents returns an incident for each operation that needs attention, along with the combined
+// totals of their unknown effects. Ongoing outages are listed first, followed by the operations
+// that have the most unknown effects.
 func (v *visit) incidents(failing []monitor.Failure) (all []*incident, unknown effectGroup) {
 	byName := map[events.OperationName]*incident{}
 	of := func(name events.OperationName) *incident {
@@ -159,8 +160,8 @@ func (i *incident) add(x *wire.Effect, supports map[string]bool) {
 	}
 }
 
-// response returns the stored response of an effect, or nil if there is none that the user may
-// read.
+// response returns an effect's stored response. It returns nil if no response was stored or if the
+// user is not allowed to read it.
 func (v *visit) response(id events.EffectID) *wire.Response {
 	if v.past != nil || !v.may(wire.EffectResponse) {
 		return nil
@@ -169,9 +170,9 @@ func (v *visit) response(id events.EffectID) *wire.Response {
 	return kept
 }
 
-// stalledOperations returns the operations whose admitted effects are blocked by the service.
-// Effects that are only waiting for a send slot or a rate limit are normal and do not need
-// attention.
+// stalledOperations returns the operations that have admitted effects waiting for the service to
+// become available. It ignores effects that are only waiting because of a concurrency or rate
+// limit, since such waits are normal and do not need attention.
 func (v *visit) stalledOperations() (all []wire.Held) {
 	admitted := false
 	v.state().Longest(wire.StateAdmitted, func(*aggregate.Effect, events.Instant) bool { admitted = true; return false })

@@ -14,7 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Resending needs a confirmation, and no outcome is preselected.
+// Resending an effect requires confirmation, and the form for settling an effect does not preselect
+// an outcome.
 func TestRiskyActionsNeedConfirmation(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -45,8 +46,8 @@ func TestBulkQuerySkipsUnqueryable(t *testing.T) {
 	w.assertText(page, "", "Left out: 1 effect")
 }
 
-// Only an operator can pause, a malformed scope is rejected, and an active pause is shown on every
-// page.
+// Only an operator can create a pause, and a pause with a malformed scope is rejected. While a
+// pause is active, it is shown on every page.
 func TestPauseAndResume(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -77,8 +78,8 @@ func TestPauseAndResume(t *testing.T) {
 	b.assertPage("/", "Resumed task shop.", "Nothing needs you")
 }
 
-// An operator finds an outage, pauses the operation, and reconciles its unknown effects together.
-// When the node stops, the page shows a warning at the top.
+// An operator notices an outage, pauses the affected operation, and reconciles all of its unknown
+// effects at once. When the node stops, a warning appears at the top of the page.
 func TestOutageInBrowser(t *testing.T) {
 	tiertest.System(t)
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))

@@ -43,8 +43,8 @@ type linkResponse struct {
 	Path string `json:"path"`
 }
 
-// Link requests a single-use sign-in link, valid for one minute, from a console. The sign function
-// must sign with the user's key.
+// Link asks a console for a sign-in link. The link can be used once and is valid for one minute.
+// The `sign` function must sign the given text with the user's key.
 func Link(ctx context.Context, c *http.Client, console string, user events.Actor, sign func(text string) (policy.Signed, error)) (string, error) {
 	at, err := url.Parse(console)
 	if err != nil {
@@ -129,7 +129,7 @@ func (c *Console) serveLink(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// isSignedBy reports whether s has a valid signature by the public key.
+// isSignedBy reports whether the signature in s is valid for the given public key.
 func isSignedBy(s policy.Signed, key string) bool {
 	pair, err := nkeys.FromPublicKey(key)
 	if err != nil {

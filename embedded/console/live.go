@@ -28,8 +28,8 @@ const (
 	// maxRefreshInterval is the interval at which even an idle page refreshes. The refresh updates
 	// relative times and keeps proxies from timing out.
 	maxRefreshInterval = 45 * time.Second
-	cpuShare           = 0.02                 // fraction of one CPU for a few pages
-	manyPages          = 200                  // with this many pages, the CPU share is halved
+	cpuShare           = 0.02                 // fraction of one CPU to use when few pages are open
+	manyPages          = 200                  // number of open pages at which cpuShare is halved
 	defaultRenderCost  = 5 * time.Millisecond // render time assumed before the first measurement
 	// heartbeatInterval is the time between heartbeats. static/live.js shows a warning after
 	// several missed heartbeats.
@@ -69,9 +69,9 @@ func (f *liveTracker) refreshInterval() time.Duration {
 // isRefresh reports whether r is the automatic refresh of a live page.
 func isRefresh(r *http.Request) bool { return r.Header.Get("X-Live") != "" }
 
-// live streams a server-sent event whenever a page should refresh: when the log grows or, if the
-// "effect" parameter is set, when that effect changes. The "after" parameter is the last entry that
-// the page reflects.
+// live sends a server-sent event whenever a page should refresh. By default, that is whenever the
+// log grows. If the "effect" parameter is set, it is whenever that effect changes. The "after"
+// parameter is the sequence number of the last log entry that the page reflects.
 func (v *visit) live() {
 	out, ok := v.w.(http.Flusher)
 	if !ok {
@@ -93,7 +93,8 @@ func (v *visit) live() {
 		out.Flush()
 	}
 	send("retry: 2000\n: the ledger is at %d\n\n", v.seq)
-	// A frozen node or a broken network leaves the connection open, so the page needs heartbeats.
+	// The connection stays open if the node freezes or the network fails, so send heartbeats that
+	// let the page detect those failures.
 	var heartbeats sync.WaitGroup
 	defer func() { cancel(); heartbeats.Wait() }()
 	heartbeats.Go(func() {
@@ -103,7 +104,7 @@ func (v *visit) live() {
 	})
 	current := pageVersionOf(v.node.State(), id)
 	after, err := strconv.ParseUint(v.r.URL.Query().Get("after"), 10, 64)
-	// Detect changes that happened while the page was loading or disconnected (C9).
+	// Detect changes that happened while the page was loading or disconnected (invariant C9).
 	missed := err == nil && after < current.seq
 	for last := time.Now(); missed || v.waitForChange(ctx, id, current); last, missed = time.Now(), false {
 		// Check the session again after waiting, because it may have ended.
@@ -117,7 +118,8 @@ func (v *visit) live() {
 	}
 }
 
-// A pageVersion is a lower bound on the ledger state that a page reflects.
+// A pageVersion identifies a version of the ledger state. The page that it belongs to is at least
+// as new as that version.
 type pageVersion struct {
 	seq uint64
 	// effectSize is the total size of the effect's events, so it grows with each new event. It is 0

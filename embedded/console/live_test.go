@@ -32,7 +32,8 @@ func TestLivePageRefreshes(t *testing.T) {
 	}
 }
 
-// streamEvents opens a page's event stream and calls `read` for each event until it returns false.
+// streamEvents opens a page's event stream and calls `read` for each event, until `read` returns
+// false.
 func (b *browser) streamEvents(ctx context.Context, stream string, read func() bool) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, b.url+stream, nil)
 	if err != nil {
@@ -55,7 +56,8 @@ func (b *browser) streamEvents(ctx context.Context, stream string, read func() b
 	return cmp.Or(lines.Err(), io.EOF)
 }
 
-// A page is notified of changes made between its rendering and its connection (C9).
+// A live page is notified of changes that were made after it was rendered but before it connected
+// to the event stream (invariant C9).
 func TestLivePageCatchesUpOnConnect(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -74,7 +76,8 @@ func TestLivePageCatchesUpOnConnect(t *testing.T) {
 		t.Fatal(x.State, err)
 	}
 	for path, stream := range streams {
-		// Time out before the idle refresh at 45 s.
+		// Use a timeout that is shorter than 45 seconds, after which even an idle page is
+		// refreshed.
 		ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
 		if err := b.streamEvents(ctx, stream, func() bool { return false }); err != nil {
 			t.Errorf("%s was not notified: %v", path, err)

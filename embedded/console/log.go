@@ -12,7 +12,7 @@ import (
 // logPage lists log entries, newest first.
 type logPage struct {
 	Entries []logEntry
-	Older   uint64 // last entry of the next older page, or 0
+	Older   uint64 // sequence number at which the next older page ends, or 0
 	Newest  bool
 }
 
@@ -32,7 +32,8 @@ type logEvent struct {
 // entriesPerPage is the number of entries per page.
 const entriesPerPage = 40
 
-// canReadLog reports whether the user may read the whole log. The same rule applies over NATS.
+// canReadLog reports whether the user is allowed to read the whole log. It applies the same rule
+// that governs log access over NATS.
 func (v *visit) canReadLog() bool { return v.user.Role == events.RoleAuditor && v.user.ReadsLog() }
 
 // logForbiddenError returns the error for a user who may not read the log.

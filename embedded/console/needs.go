@@ -21,10 +21,10 @@ type needsPage struct {
 	Unknown      effectGroup
 	Waiting      inbox
 	Unadmitted   effectGroup    // permitted effects whose admission was refused
-	Lapsed       []*wire.Effect // the latest approved effects that expired unsent
-	Budgets      []budget       // the first maxSummaryItems low budgets
+	Lapsed       []*wire.Effect // recent approved effects that expired before being sent
+	Budgets      []budget       // nearly exhausted budgets, up to maxSummaryItems
 	LowBudgets   int
-	Limits       []wire.LimitStatus // the first maxSummaryItems nearly reached limits
+	Limits       []wire.LimitStatus // nearly reached limits, up to maxSummaryItems
 	NearLimits   int
 }
 
@@ -38,32 +38,34 @@ func (p *needsPage) Calm() bool {
 // being sent.
 const lapsedDisplayPeriod = 24 * time.Hour
 
-// The search for lapsed approvals reads at most lapsedPages pages, each with up to lapsedPage
-// expired effects.
+// These constants limit the search for approved effects that expired before being sent. The search
+// reads at most lapsedPages pages of lapsedPage expired effects each.
 const (
 	lapsedPage  = 100
 	lapsedPages = 10
 )
 
-// lapsedApprovals returns a few of the latest effects that were approved but expired unsent. They
-// are shown because the approver probably assumes that they were sent. An effect that expires
-// before admission is refused, and one that expires after admission is settled as no_effect.
+// lapsedApprovals returns the most recent few effects that were approved but expired before being
+// sent. The console shows them because the approver probably assumes that they were sent.
+//
+// Two states have to be searched, because an effect that expires before admission is refused, while
+// one that expires after admission is settled as `no_effect`.
 func (v *visit) lapsedApprovals() []*wire.Effect {
 	all := append(v.lapsedIn(wire.StateRefused), v.lapsedIn(wire.StateSettled)...)
 	slices.SortStableFunc(all, func(a, b *wire.Effect) int { return cmp.Compare(b.ExpiresAt, a.ExpiresAt) })
 	return all[:min(len(all), maxSummaryItems)]
 }
 
-// lapsedIn is like [visit.lapsedApprovals], but for a single state. Effects that expired without a
-// decision can far outnumber lapsed approvals, so the search continues until it reaches a page on
-// which no effect expired within lapsedDisplayPeriod.
+// lapsedIn is like [visit.lapsedApprovals], but searches only the effects in the given state. Most
+// expired effects may never have been approved, so one page of results is not always enough. The
+// search continues until it reaches a page on which no effect expired within lapsedDisplayPeriod.
 func (v *visit) lapsedIn(state wire.State) (all []*wire.Effect) {
 	r := wire.ListRequest{State: string(state), Limit: lapsedPage}
 	r.Reason = events.ReasonExpired
 	for range lapsedPages {
 		list, refusal := v.list(r)
 		if refusal != nil {
-			break // the role cannot list effects, or the health status shows the cause
+			break // either the user cannot list effects, or the health status reports the error
 		}
 		recent := slices.DeleteFunc(list.Items, func(x *wire.Effect) bool { return v.now().Sub(x.ExpiresAt) >= lapsedDisplayPeriod })
 		for _, x := range recent {
@@ -87,7 +89,7 @@ func (v *visit) contradicted() (g effectGroup, err error) {
 		}
 		return true
 	}
-	if v.past != nil { // a past state has no indexes
+	if v.past != nil { // past states are not indexed, so scan all effects
 		s.EachEffect(add)
 		return g, s.Unread()
 	}
@@ -101,7 +103,7 @@ func (v *visit) contradicted() (g effectGroup, err error) {
 // needs serves the "Needs you" page.
 func (v *visit) needs() {
 	body := &needsPage{Pauses: v.pauses(), Waiting: v.inbox("", maxSummaryItems)}
-	if v.past == nil { // past states lack health data and the index of expired effects
+	if v.past == nil { // health data and the index of expired effects exist only for the present
 		body.Health, body.Lapsed = v.health(), v.lapsedApprovals()
 	}
 	body.Contradicted, body.Unread = v.contradicted()

@@ -55,7 +55,8 @@ func TestContradictionNeedsAttention(t *testing.T) {
 	w.signedIn("approver").assertPage("/", "Nothing needs you")
 }
 
-// An approved effect that is admitted and then expires during an outage ends as no_effect.
+// If an approved effect is admitted but then expires during an outage, it is settled as `no_effect`
+// and listed on the home page.
 func TestApprovedEffectThatExpiredAfterAdmission(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, withParcels(fmt.Sprintf("http://127.0.0.1:%d/", porttest.Free(t))), func(w *fixture) {
@@ -71,7 +72,8 @@ func TestApprovedEffectThatExpiredAfterAdmission(t *testing.T) {
 	w.assertText(w.signedIn("operator").page("/"), `id="lapsed"`, "parcel")
 }
 
-// Only a user who may see all of an operation's effects sees the details of its failed sends.
+// The details of an operation's failed sends are shown only to users who are allowed to see all of
+// that operation's effects.
 func TestFailureOfHiddenEffects(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) { w.policy += hideFromApprovers })

@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// noEffectPage shows an operator's no_effect settlement before it is signed.
+// noEffectPage is the page on which an operator reviews a `no_effect` settlement before signing it.
 type noEffectPage struct {
 	*wire.Effect
 	Form      url.Values
@@ -20,8 +20,8 @@ type noEffectPage struct {
 // RawStatement returns the statement to be signed, for display.
 func (p noEffectPage) RawStatement() events.Raw { return events.Raw(p.Statement) }
 
-// settleNoEffect shows the statement for a no_effect settlement. If the form already includes a
-// signature, settleNoEffect settles the effect instead.
+// settleNoEffect shows the statement that an operator must sign to settle an effect as `no_effect`.
+// If the form already includes a signature, it settles the effect instead.
 func (v *visit) settleNoEffect() {
 	id, form := events.EffectID(v.r.PathValue("id")), v.r.PostForm
 	r := wire.SettleRequest{EffectID: id, Outcome: events.OutcomeNoEffect, Evidence: parseEvidence(form), Statement: form.Get("statement")}

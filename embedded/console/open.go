@@ -8,14 +8,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// eachOpen calls f for every effect that is in the given non-terminal state and that the user may
-// see, longest-waiting first. All such effects are in memory, so totals computed from them are
-// always complete (C10).
+// eachOpen calls f for each effect in the given non-terminal state that the user is allowed to see,
+// starting with the one that has waited longest. Non-terminal effects are always kept in memory, so
+// totals computed from them are complete (invariant C10).
 func (v *visit) eachOpen(in wire.State, f func(*wire.Effect)) {
 	s, now := v.state(), v.now()
 	s.Longest(in, func(e *aggregate.Effect, _ events.Instant) bool {
 		if v.canSee(e) {
-			// The view's state differs if the effect has expired.
+			// Check the state again, because the view reports a different state if the effect has
+			// expired.
 			if x := s.View(e, now); x.State == in {
 				f(x)
 			}

@@ -19,10 +19,10 @@ type operationsPage struct {
 type operationRow struct {
 	wire.Operation
 	Failing *monitor.Failure
-	Recent  outcomeTally // the latest effects that the user may see
+	Recent  outcomeTally // outcomes of the latest effects that the user can see
 	Unknown int
 	Pauses  []wire.Pause // the pauses that apply to the operation
-	Total   int64        // all effects on record; 0 if the user may not read the ledger's usage
+	Total   int64        // total number of effects; 0 if the user cannot read ledger usage
 }
 
 // Guarantees returns the sorted names of the contract's guarantees.
@@ -66,7 +66,8 @@ func (t outcomeTally) All() int64 {
 	return t.Good + t.Bad + t.Contradicted + t.Unknown + t.NoEffect + t.Open
 }
 
-// Parts returns the consecutive segments of a stacked bar of width 100.
+// Parts returns the segments of a stacked bar that shows the tally. The segments' widths add up to
+// 100.
 func (t outcomeTally) Parts() (all []barSegment) {
 	from := 0.0
 	for _, p := range []struct {
@@ -124,7 +125,8 @@ func (v *visit) operationRows() []*operationRow {
 	return all
 }
 
-// operations lists the contracts with the outcomes of their latest effects.
+// operations serves the page that lists each operation with the outcomes of its most recent
+// effects.
 func (v *visit) operations() {
 	body := operationsPage{Items: v.operationRows()}
 	if refusal := v.tallyRecent(body.Items); refusal != nil {
@@ -136,7 +138,7 @@ func (v *visit) operations() {
 
 // tallyRecent fills in the Recent field of each row.
 func (v *visit) tallyRecent(rows []*operationRow) *wire.Error {
-	if v.past != nil { // a past state has no indexes, so scan it only once
+	if v.past != nil { // past states are not indexed, so fill in all rows with a single scan
 		byName := map[events.OperationName]*outcomeTally{}
 		for _, row := range rows {
 			byName[row.Name] = &row.Recent
@@ -198,7 +200,7 @@ type operationPage struct {
 // A column is one time bucket of the chart.
 type column struct {
 	X    int
-	Bars []barSegment // stacked from the bottom, on a scale of 100
+	Bars []barSegment // stacked from the bottom; the chart's full height is 100
 	outcomeTally
 }
 
@@ -208,7 +210,7 @@ func (c column) Left() int { return 10 * c.X }
 // chartColumnCount is the number of time buckets in the chart.
 const chartColumnCount = 48
 
-// operation serves the page of one contract.
+// operation serves the details page for a single operation.
 func (v *visit) operation() {
 	name, all := events.OperationName(v.r.PathValue("name")), v.operationRows()
 	i := slices.IndexFunc(all, func(o *operationRow) bool { return o.Name == name })

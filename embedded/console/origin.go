@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// origin returns the console's origin as the browser sees it. If a proxy terminates TLS for the
-// public name, only the configured URL shows that the scheme is https.
+// origin returns the console's origin as the browser sees it. For requests to the public host name,
+// it returns the configured URL, because a proxy may have terminated TLS and the request itself
+// would then not show that the scheme is https.
 func (c *Console) origin(r *http.Request) string {
 	if _, host, _ := strings.Cut(c.public, "://"); host != "" && strings.EqualFold(r.Host, host) {
 		return c.public
@@ -19,8 +20,9 @@ func (c *Console) origin(r *http.Request) string {
 	return "http://" + r.Host
 }
 
-// cookieName returns the name of the session cookie. Browsers share cookies between the ports of a
-// host, so the name includes the port to keep two nodes on one machine apart.
+// cookieName returns the name of the session cookie. Browsers share cookies across all ports of a
+// host, so the name includes the port to prevent two nodes on the same machine from overwriting
+// each other's cookies.
 func (c *Console) cookieName(r *http.Request) string {
 	name := "effectd"
 	if _, port, err := net.SplitHostPort(r.Host); err == nil {

@@ -27,7 +27,7 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// publicName is a host name that only these tests resolve.
+// publicName is the console's public host name. It resolves only within these tests.
 const publicName = "ledger.example.org"
 
 // proxy is a reverse proxy that terminates TLS for a console.
@@ -96,8 +96,8 @@ func (f *fixture) localURL() *url.URL {
 	return at
 }
 
-// Behind a TLS-terminating proxy, sessions and passkeys are bound to the public origin. On another
-// origin, the console shows where the passkey was registered.
+// Behind a TLS-terminating proxy, sessions and passkeys are bound to the public origin. If the
+// console is opened at a different origin, it tells the user where the passkey was registered.
 func TestSessionsAreBoundToPublicOrigin(t *testing.T) {
 	t.Parallel()
 	w, p := startBehindProxy(t)
@@ -137,7 +137,8 @@ func TestProxyRewritingHostIsReported(t *testing.T) {
 	checkResponse(t, "the link is still unused", status, http.StatusSeeOther, text)
 }
 
-// Remote clients reach the console over TLS with the node's certificate, and can use passkeys.
+// Remote clients can connect to the console over TLS, using the node's certificate, and can approve
+// effects with passkeys.
 func TestConsoleOverTLS(t *testing.T) {
 	tiertest.System(t)
 	stubDNS(t, publicName, [4]byte{127, 0, 0, 2})
@@ -161,15 +162,16 @@ func TestConsoleOverTLS(t *testing.T) {
 	approveWithPasskey(t, w, "127.0.0.2")
 }
 
-// A browser registers and uses a passkey on a proxy's public origin.
+// A browser can register and use a passkey when the console is served through a proxy at its public
+// origin.
 func TestPasskeyBehindProxy(t *testing.T) {
 	tiertest.System(t)
 	w, _ := startBehindProxy(t)
 	approveWithPasskey(t, w, "127.0.0.1")
 }
 
-// approveWithPasskey registers a passkey and approves an effect, in a browser that resolves the
-// public name to address.
+// approveWithPasskey opens a browser that resolves publicName to the given address, registers a
+// passkey and uses it to approve an effect.
 func approveWithPasskey(t *testing.T, w *fixture, address string) {
 	t.Helper()
 	c := openChromium(w, chromedp.IgnoreCertErrors, chromedp.Flag("host-resolver-rules", "MAP "+publicName+" "+address))
@@ -222,7 +224,7 @@ func stubDNS(t *testing.T, name string, address [4]byte) {
 	}}
 }
 
-// answerDNSQuery reads one DNS query in TCP framing and returns the response.
+// answerDNSQuery reads one length-prefixed DNS query, as sent over TCP, and returns the response.
 func answerDNSQuery(from io.Reader, name string, address [4]byte) ([]byte, error) {
 	var length [2]byte
 	if _, err := io.ReadFull(from, length[:]); err != nil {
