@@ -16,11 +16,11 @@ import (
 type service struct {
 	*httptest.Server
 	mu       sync.Mutex
-	requests map[string]int   // per idempotency key
-	amounts  map[string]int64 // charged per idempotency key
+	requests map[string]int   // number of requests for each idempotency key
+	amounts  map[string]int64 // amount charged for each idempotency key
 	headers  []http.Header    // request headers of the sends, in order
-	handler  http.HandlerFunc // runs after the charge; if nil, respondOK is used
-	query    http.HandlerFunc // handles reconciliation queries; if nil, the key is looked up
+	handler  http.HandlerFunc // writes the response to a charge; if nil, respondOK is used
+	query    http.HandlerFunc // handles reconciliation queries; if nil, lookUp is used
 }
 
 func newService(t testing.TB) *service {
@@ -41,7 +41,7 @@ func (s *service) serve(w http.ResponseWriter, r *http.Request) {
 		Amount int64 `json:"amount"`
 	}
 	_ = json.Unmarshal(body, &charge)
-	r.Header.Set("Test-Body", string(body)) // for the response handler
+	r.Header.Set("Test-Body", string(body)) // pass the body on to the response handler
 	s.mu.Lock()
 	s.requests[key]++
 	s.amounts[key] = charge.Amount
@@ -54,7 +54,7 @@ func (s *service) serve(w http.ResponseWriter, r *http.Request) {
 	answer(w, r)
 }
 
-// respondOK responds that the charge succeeded.
+// respondOK writes a response that reports a successful charge.
 func (s *service) respondOK(w http.ResponseWriter, r *http.Request) {
 	key := r.Header.Get("Idempotency-Key")
 	s.mu.Lock()
@@ -75,8 +75,8 @@ func (s *service) serveQuery(w http.ResponseWriter, r *http.Request) {
 	s.lookUp(w, r.URL.Query().Get("key"))
 }
 
-// hangQueries makes the service receive queries but never respond. Each query is signaled on the
-// returned channel.
+// hangQueries makes the service accept queries but never respond to them. The returned channel
+// receives a value each time a query arrives.
 func (s *service) hangQueries() (observed chan struct{}) {
 	observed = make(chan struct{}, 64)
 	s.mu.Lock()
@@ -106,7 +106,7 @@ func (s *service) lookUp(w http.ResponseWriter, key string) {
 	fmt.Fprintf(w, `{"items":[{"id":"ch_%s","amount":%d}]}`, key, s.amounts[key])
 }
 
-// setHandler sets the handler for further charges. If f is nil, charges succeed.
+// setHandler sets the handler that responds to subsequent charges. If f is nil, they succeed.
 func (s *service) setHandler(f http.HandlerFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -158,7 +158,8 @@ func (s *service) totalCharged() (total int64) {
 	return total
 }
 
-// checkSends checks the number of sends, and that no key was sent twice.
+// checkSends fails the test unless the service has received exactly `want` sends, each with a
+// different idempotency key.
 func (s *service) checkSends(t testing.TB, want int) {
 	t.Helper()
 	if n, twice := s.sendStats(); n != want || len(twice) > 0 {

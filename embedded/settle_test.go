@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// evidence is the evidence that an operator supplies.
+// evidence is the sample evidence that the operator provides when settling an effect in these
+// tests.
 var evidence = events.CanonicalOf(map[string]any{"who": "main/operator", "source": "the bank's statement", "reference": "2026-03/17"})
 
 // statement returns the settlement statement for an effect. If `change` is not nil, it is applied
@@ -88,7 +89,8 @@ func TestSettledByOperator(t *testing.T) {
 	}
 }
 
-// Only the operator's own signature over exactly this statement counts.
+// A settlement's signature is accepted only if it comes from the operator who is settling the
+// effect, and covers exactly the expected statement.
 func TestSettlementSignatures(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -157,8 +159,8 @@ func TestInvalidSettlementsAreRefused(t *testing.T) {
 	wantUnknown(t, r.get(e.EffectID), events.ReasonResponseLost)
 }
 
-// Acknowledging an effect accepts the risk. Its state and reservation remain, and evidence can
-// still settle it.
+// An operator who acknowledges an unknown effect only accepts its risk. The effect keeps its state
+// and its reservation, and can still be settled with evidence.
 func TestAcknowledgeKeepsStateAndReservation(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -209,7 +211,7 @@ func TestCannotSettleOwnEffect(t *testing.T) {
 		t.Errorf("%d entries of refused requests", last-before)
 	}
 	wantUnknown(t, r.get(e.EffectID), events.ReasonResponseLost)
-	// a different operator may reconcile it
+	// A different operator is allowed to reconcile the effect.
 	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
 	s.checkSends(t, 1)
 }

@@ -17,11 +17,11 @@ func sizeSettings(each string) string {
 	return strings.ReplaceAll(text, "SIZE", each)
 }
 
-// After any size is raised or lowered, the node starts, accepts effects, and keeps every auxiliary
-// stream working (SPEC 14).
+// After any size limit is raised or lowered, the node still starts and accepts effects, and all of
+// its auxiliary streams still work (SPEC 14).
 func TestNodeWorksAfterSizeChanges(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, newService(t)) // created with the default sizes
+	r := newRig(t, newService(t)) // the ledger is created with the default size limits
 	for i, settings := range []string{
 		sizeSettings("1MiB"), sizeSettings("8GiB"), "feed_bytes: 100MiB\n", sizeSettings("2MiB"), "", sizeSettings("1TiB"), sizeSettings("3MiB"),
 	} {

@@ -24,18 +24,18 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A spoolRig is a writer and a dispatcher on an in-memory log, where the test controls the result
-// of each append.
+// A spoolRig is a test fixture that runs a writer and a dispatcher on an in-memory log. It lets the
+// test control the result of each append.
 type spoolRig struct {
 	testing.TB
 	log   *eventlog.Memory
 	spool *spool.Spool
 	dir   string
 	fault atomic.Pointer[func(events.Stored) error] // called before each entry is stored
-	lost  atomic.Int64                              // claims that got no reply
+	lost  atomic.Int64                              // number of claims that got no reply
 	ahead atomic.Int64                              // wall clock offset, in nanoseconds
-	// shortTimeout makes callers of the writer time out quickly, which can also happen without a
-	// fault on a slow machine. See submitUntilSent.
+	// shortTimeout makes calls to the writer time out quickly. On a slow machine, a call can then
+	// time out even if no fault was injected; see submitUntilSent.
 	shortTimeout bool
 
 	*ledger.Ledger
@@ -57,7 +57,7 @@ func newSpoolRig(t testing.TB, s *service, shortTimeout bool) *spoolRig {
 	return b
 }
 
-// start starts an incarnation with a writer, a spool and a dispatcher.
+// start starts a new writer, spool and dispatcher, as a node does at startup.
 func (sr *spoolRig) start() {
 	sr.Helper()
 	clock := func() ledger.Reading {
@@ -102,7 +102,8 @@ func (sr *spoolRig) start() {
 	sr.Cleanup(func() { sr.stop() })
 }
 
-// lostClaimCounter is a writer that counts the claims that fail without a decision.
+// lostClaimCounter wraps a writer and counts the claims for which the writer returns an error
+// instead of a decision.
 type lostClaimCounter struct {
 	*ledger.Ledger
 	lost *atomic.Int64
@@ -116,8 +117,8 @@ func (c lostClaimCounter) Do(ctx context.Context, who events.Actor, command aggr
 	return o, err
 }
 
-// injectFault calls f before storing each entry that has an event of type typ. If f is nil, it
-// removes the fault.
+// injectFault arranges for f to be called before the log stores any entry that contains an event of
+// type typ. Passing a nil f removes the fault.
 func (sr *spoolRig) injectFault(typ events.Type, f func() error) {
 	if f == nil {
 		sr.fault.Store(nil)
@@ -137,8 +138,8 @@ func (sr *spoolRig) submit(causal string) events.EffectID {
 	return sr.do(producer.Actor(), prepare(sr, producer, charge("r", causal, 5), true)).EffectID
 }
 
-// do submits a command that must be accepted. It retries only if shortTimeout is set, because the
-// commit timeout can then expire on a slow machine.
+// do submits a command and fails the test unless the command is accepted. If shortTimeout is set,
+// do retries after a commit timeout, because such timeouts are expected on a slow machine.
 func (sr *spoolRig) do(who events.Actor, c aggregate.Command) (o ledger.Outcome) {
 	sr.Helper()
 	eventually(sr, "the writer replies", func() bool {
@@ -155,8 +156,8 @@ func (sr *spoolRig) do(who events.Actor, c aggregate.Command) (o ledger.Outcome)
 	return o
 }
 
-// submitUntilSent submits effects until one reaches the service. An effect whose claim times out is
-// never sent.
+// submitUntilSent submits effects until one of them reaches the service. It may take several tries,
+// because an effect is never sent if its claim times out.
 func (sr *spoolRig) submitUntilSent(arrived <-chan string) events.EffectID {
 	sr.Helper()
 	var id events.EffectID
@@ -200,7 +201,8 @@ func TestResultIsSpooled(t *testing.T) {
 	foldAndCheck(t, readAll(t, b.log))
 }
 
-// A spooled result is also recorded if the process restarts before the log recovers.
+// A spooled result is still recorded if the process restarts before the log becomes available
+// again.
 func TestResultIsReplayed(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -226,7 +228,8 @@ func TestResultIsReplayed(t *testing.T) {
 	foldAndCheck(t, readAll(t, b.log))
 }
 
-// A result whose append times out is spooled too, and is still recorded only once.
+// If the append of a result times out, the result is spooled, but it is still recorded in the log
+// only once.
 func TestResultIsRecordedOnce(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -248,8 +251,8 @@ func TestResultIsRecordedOnce(t *testing.T) {
 	foldAndCheck(t, entries)
 }
 
-// An effect whose claim times out is never sent, and is settled as not sent, even if the claim was
-// retried.
+// If an effect's claim times out, the effect is never sent and is settled as not sent. This is true
+// even if the dispatcher has retried the claim.
 func TestTimedOutClaimIsNotSent(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -258,7 +261,8 @@ func TestTimedOutClaimIsNotSent(t *testing.T) {
 	b.injectFault(events.TypeDispatched, func() error { held <- struct{}{}; <-unblock; return nil })
 	resume := sync.OnceFunc(func() { close(unblock) })
 	defer resume()
-	// The claim blocks the writer, possibly before the submit gets its reply.
+	// The injected fault blocks the writer at the claim, which can happen before the submit request
+	// gets its reply. So check the state instead of relying on the reply.
 	eventually(t, "it is admitted", func() bool {
 		_, _ = b.Do(t.Context(), producer.Actor(), prepare(t, producer, charge("r", "c", 5), true))
 		return b.State().Causal("main", "r", "c") != nil
@@ -300,8 +304,8 @@ func TestResultOutlastsClockStep(t *testing.T) {
 	s.checkSends(t, 1)
 }
 
-// A spooled result whose claim is not in the log is still evidence. It is kept, and does not block
-// other results.
+// A spooled result is evidence even if the log does not contain its claim, so it stays in the
+// spool. It does not prevent other results from being recorded.
 func TestResultWithoutClaimIsKept(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -315,7 +319,8 @@ func TestResultWithoutClaimIsKept(t *testing.T) {
 	}
 	b.stop()
 	for i, change := range []func(*spool.Record){
-		// Use both extremes, so that one of the records comes first in either sort order.
+		// Use the lowest and the highest effect ID, so that one of these records comes before the
+		// real result in either sort order.
 		func(r *spool.Record) { r.EffectID = "00000000000000000000000000" },
 		func(r *spool.Record) { r.EffectID = "7ZZZZZZZZZZZZZZZZZZZZZZZZZ" },
 	} {
@@ -326,7 +331,7 @@ func TestResultWithoutClaimIsKept(t *testing.T) {
 		}
 	}
 	b.injectFault("", nil)
-	for range 2 { // a second restart behaves the same
+	for range 2 { // restart twice, to check that the outcome does not change
 		b.start()
 		if e := b.awaitTerminal(id); e.Settled.Outcome != events.OutcomeSucceeded {
 			t.Fatalf("%+v", e.Settled)
@@ -349,7 +354,8 @@ func (r *rig) spooledCount() int {
 	return bytes.Count(slots, []byte(`"bytes":`)) // appears once in each record's header
 }
 
-// A fully running node loses access to its log between a claim and its result.
+// This test makes the log unavailable to a complete node after an effect has been claimed, but
+// before its result has been recorded.
 func TestLogOutageDuringSend(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -357,7 +363,7 @@ func TestLogOutageDuringSend(t *testing.T) {
 	r := startRig(t, s)
 	r.stop()
 	x := r.moveToExternal()
-	r.opts.FailoverTimeout = 0 // the writer gives up sooner
+	r.opts.FailoverTimeout = 0 // use the default timeout, so that the writer gives up sooner
 	r.opts.ShutdownBudget = 50 * time.Millisecond
 	r.start()
 	arrived, unblock := s.holdResponses()

@@ -20,15 +20,16 @@ func (n *Node) Ready() Ready {
 		LedgerID: string(n.dir.home.LedgerID()), Data: n.dir.home.Dir(), ConsoleURL: n.announcer.consoleURL, APIURL: n.announcer.apiURL, MetricsURL: n.metricsURL()}
 }
 
-// Name returns the node's name as the log records it.
+// Name returns the name that identifies this node in the log.
 func (n *Node) Name() string { return n.self.Node }
 
 // Writes reports whether this node is the leader.
 func (n *Node) Writes() bool { return n.ledger.IsLeader() }
 
-// Acknowledged returns the sequence of the last entry that any node may have acknowledged to a
-// caller. It returns 0 while the log is not trusted, because nothing new is acknowledged in that
-// state. If the log does not respond, Acknowledged returns the last sequence known to this node.
+// Acknowledged returns the sequence number of the last entry that any node may have acknowledged to
+// a caller. If the log does not respond, it returns the last sequence number that this node knows
+// of. While the log is untrusted, it returns 0, because no new entries are acknowledged in that
+// state.
 func (n *Node) Acknowledged() uint64 {
 	ledger := n.ledger
 	if ledger.Distrusted() != "" {
@@ -46,7 +47,8 @@ func (n *Node) Acknowledged() uint64 {
 	return seq
 }
 
-// Distrust permanently stops all writing. Readers call it when they find damage in the log.
+// Distrust marks the ledger as untrusted, which permanently stops this node from writing. Code that
+// reads the log calls Distrust when it finds damage.
 func (n *Node) Distrust(reason string) { n.ledger.Distrust(reason) }
 
 // Standing returns the parts of the ledger's status that the projection cannot provide.
@@ -76,7 +78,8 @@ func (n *Node) Standing() projector.Standing {
 	return s
 }
 
-// findingLines returns one line for each finding for which `include` returns true.
+// findingLines formats each finding that satisfies `include` as a single line. It returns the
+// problems and the warnings separately.
 func findingLines(v *monitor.View, include func(monitor.Finding) bool) (troubles, warnings []string) {
 	for _, f := range v.Findings() {
 		switch line := strings.ReplaceAll(f.Message, "\n", " "); {

@@ -33,22 +33,23 @@ type store struct {
 	home          *home.Home
 	scrubInterval time.Duration
 	logger        *slog.Logger
-	ledger        *leadership.Authority // notified of any damage
+	ledger        *leadership.Authority // is notified when the store finds damage
 	monitor       *monitor.Monitor      // nil if metrics are off
 	problems      *monitor.Problems
 
 	log         *eventlog.Stream // nil if the stream is missing or misconfigured
-	anchor      *anchor.Anchor   // nil if it is missing
+	anchor      *anchor.Anchor   // nil if the anchor file is missing
 	projection  *projector.Projection
 	segments    *archive.Segments // serves the log's archived entries
-	archiveDir  string            // from the settings; may be empty
-	isPurgeable bool              // archived entries may be purged from the stream
+	archiveDir  string            // archive directory from the configuration, if any
+	isPurgeable bool              // whether archived entries can be purged from the stream
 	health      storeHealth
-	// reached is the last entry that the directory has recorded as seen. Only markEnd uses it.
+	// reached is the highest sequence number that has been saved in the data directory with
+	// [home.Home.Reach]. Only markEnd uses this field.
 	reached uint64
 }
 
-// storeHealth records whether the log responds and the anchor is writable.
+// storeHealth tracks whether the log is responding and whether the anchor can be written.
 type storeHealth struct {
 	anchorError atomic.Pointer[string] // the error from the last anchor write, if any
 	responded   atomic.Int64           // monotonic time of the log's last response
@@ -61,9 +62,10 @@ func (h *storeHealth) sinceLastResponse() time.Duration {
 	return time.Since(processStart) - time.Duration(h.responded.Load())
 }
 
-// openStore opens the log, the anchor and the projection. If they disagree, the `distrust` result
-// explains why, and the store can still serve reads. If the `fatal` result is not nil, the store is
-// unusable. Releasing d closes the store.
+// openStore opens the log, the anchor and the projection. They are closed when d is released.
+//
+// If the three are inconsistent, openStore returns the reason as the `distrust` error, together
+// with a store that can still serve reads. If it returns a `fatal` error, the store cannot be used.
 func openStore(ctx context.Context, d *directory, conns *connections, js jetstream.JetStream, authority *leadership.Authority, m *monitor.Monitor) (s *store, distrust, fatal error) {
 	s = &store{home: d.home, scrubInterval: time.Duration(d.config.ScrubEvery), logger: d.opts.Logger, ledger: authority, problems: &m.Problems,
 		archiveDir: d.config.Archive.Dir}
@@ -94,12 +96,14 @@ func openStore(ctx context.Context, d *directory, conns *connections, js jetstre
 	if s.log == nil {
 		return s, withAnchorPosition(distrust, mark), nil
 	}
-	// Fold the intact entries even if the log is distrusted, so that reads continue.
+	// Apply the intact entries to the projection even if the log is untrusted, so that the node can
+	// still serve reads.
 	if err := s.projection.CatchUp(ctx, s.log, func(done, total uint64) { d.opts.Progress("projection", done, total) }); distrust == nil {
 		distrust = err
 	}
 	if distrust != nil && !errors.Is(distrust, eventlog.ErrUntrusted) {
-		// The check could not run, so the error is fatal and is not evidence of damage.
+		// This error means that the log could not be checked, not that it is damaged, so report the
+		// error as fatal.
 		return nil, nil, distrust
 	}
 	return s, distrust, nil
@@ -120,12 +124,12 @@ func (s *store) foldLog(ctx context.Context) {
 	}
 }
 
-// logReader is the part of the log that history queries use.
+// logReader is the subset of the log's methods that history queries need.
 type logReader interface {
 	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 }
 
-// noLog replaces a missing log. All its reads fail.
+// noLog stands in for the log when the log is missing. Every read returns an error.
 type noLog struct{}
 
 func (noLog) Read(context.Context, uint64, int) ([]events.Stored, error) {
@@ -158,15 +162,16 @@ func openProjection(dir string, of events.LedgerID, opts projector.Options) (*pr
 	return projector.Open(dir, opts)
 }
 
-// anchorReadError converts a failure to read the anchor into distrust.
+// anchorReadError wraps a failure to read the anchor in an error that marks the ledger as
+// untrusted.
 func anchorReadError(err error) error {
 	return eventlog.Unread(0, fmt.Errorf("anchor: %w", err))
 }
 
 func distrust(seq uint64, reason string) error { return &eventlog.Distrust{Reason: reason, Seq: seq} }
 
-// withAnchorPosition adds the last entry that the anchor has seen to the distrust error for a
-// missing stream.
+// withAnchorPosition extends err, which reports that the log's stream is missing, with the sequence
+// number of the last entry that the anchor recorded.
 func withAnchorPosition(err error, mark anchor.Mark) error {
 	var d *eventlog.Distrust
 	if mark.Seq == 0 || !errors.As(err, &d) {
@@ -196,7 +201,8 @@ func (s *store) checkHistory(ctx context.Context, mark anchor.Mark) error {
 	return s.reread(ctx, status.LastSeq, func(time.Duration) {})
 }
 
-// checkAnchor verifies a log against the anchor's mark.
+// checkAnchor verifies that the log has the fingerprint that the anchor recorded, and still
+// contains the anchored entry.
 func checkAnchor(ctx context.Context, log eventlog.Log, mark anchor.Mark) (eventlog.Status, error) {
 	status, err := log.Status(ctx)
 	if err != nil {
@@ -208,8 +214,8 @@ func checkAnchor(ctx context.Context, log eventlog.Log, mark anchor.Mark) (event
 	return status, checkMark(ctx, log, status.LastSeq, "the anchor", mark.Seq, mark.SHA256)
 }
 
-// checkMark verifies that the log contains the entry with the given sequence and digest, which the
-// component `who` has previously seen.
+// checkMark verifies that the log still contains a previously recorded entry, given its sequence
+// number and digest. `who` names the component that recorded the entry, for use in error messages.
 func checkMark(ctx context.Context, log eventlog.Log, last uint64, who string, seq uint64, sha events.Digest) error {
 	if seq == 0 {
 		return nil
@@ -227,9 +233,11 @@ func checkMark(ctx context.Context, log eventlog.Log, last uint64, who string, s
 	return nil
 }
 
-// Mark durably records an entry in the anchor. Every claim is marked before its effect is sent
-// (M4). If the anchor belongs to another log, the ledger is distrusted. If the anchor is
-// unwritable, claims are blocked until it is writable again.
+// Mark durably records a log entry in the anchor. It is called for every claim before the claimed
+// effect is sent (invariant M4).
+//
+// If the anchor belongs to a different log, Mark marks the ledger as untrusted. If the anchor
+// cannot be written, no effects are claimed until a write succeeds again.
 func (s *store) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
 	err := s.anchor.Ensure(ctx, anchor.Mark{LedgerID: s.home.LedgerID(), Fingerprint: s.ledger.State().Head().Fingerprint,
 		Seq: seq, SHA256: sha, Time: events.InstantOf(time.Now())})
@@ -258,11 +266,13 @@ func (s *store) markEnd(ctx context.Context) {
 		return
 	}
 	head := s.ledger.State().Head()
-	// Ignore cancellation, which would look like an unwritable anchor.
+	// Ignore cancellation of ctx, because a canceled write would be mistaken for a failure to write
+	// the anchor.
 	if err := s.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
 		s.logger.Error("cannot write the anchor; no effects will be claimed until it can be written", "error", err)
 	} else if s.reached != head.Seq && s.home.Reach(head.Seq) == nil {
-		// If this write fails, the next call retries it.
+		// Update `reached` only after a successful write, so that the next call retries a failed
+		// one.
 		s.reached = head.Seq
 	}
 }
@@ -271,19 +281,21 @@ func (s *store) markEnd(ctx context.Context) {
 // messages.
 const streamCheckInterval = 10 * time.Second
 
-// maxStartupScrubBytes is the maximum size of a log that the node verifies in full, and quickly, at
-// startup.
+// maxStartupScrubBytes is the size up to which a log is verified in full at startup. A log this
+// small can be verified quickly.
 const maxStartupScrubBytes = 4 << 20
 
-// watch distrusts the log if the stream's configuration is weakened or the stream silently loses
-// messages.
+// watch periodically checks the log's stream. It marks the ledger as untrusted if the stream's
+// configuration has been weakened or the stream has silently lost messages.
 func (s *store) watch(ctx context.Context) {
 	s.pollForDamage(ctx, streamCheckInterval, streamCheckInterval, s.log.Check)
 }
 
-// scrub periodically rereads the whole log. The first pass begins at startup, because a node that
-// restarts daily would otherwise never scrub. Reads are throttled to leave CPU time for requests.
-// In a cluster, scrub also checks each server's replica.
+// scrub periodically rereads the whole log to detect damage. In a cluster, it also checks each
+// server's replica. Reads are throttled to leave CPU time for requests.
+//
+// The first pass begins at startup, because otherwise a node that is restarted every day would
+// never scrub its log.
 func (s *store) scrub(ctx context.Context) {
 	var replicas sync.WaitGroup
 	defer replicas.Wait()
@@ -301,7 +313,7 @@ func (s *store) pollForDamage(ctx context.Context, first, every time.Duration, c
 			s.ledger.Distrust(err.Error())
 			return
 		}
-		if next = every; err != nil { // the check could not run
+		if next = every; err != nil { // the check could not run, so retry sooner
 			next = min(every, streamCheckInterval)
 		}
 	}
@@ -311,7 +323,7 @@ func (s *store) pollForDamage(ctx context.Context, first, every time.Duration, c
 // the encoding. It passes the duration of each batch to the callback.
 func (s *store) reread(ctx context.Context, end uint64, took func(time.Duration)) error {
 	for seq := uint64(1); seq <= end && ctx.Err() == nil; {
-		if seq = max(seq, s.log.First()); seq > end { // the archive has a separate scrub
+		if seq = max(seq, s.log.First()); seq > end { // archived entries are scrubbed separately
 			break
 		}
 		began := time.Now()
@@ -338,8 +350,9 @@ type watchedPath struct {
 	info os.FileInfo
 }
 
-// watchedPaths returns the files and directories that the node writes to. If one is removed while
-// it is open, writes still succeed, but the data is lost when the process exits.
+// watchedPaths returns the files and directories that the node writes to. They need to be watched
+// because writes to an open file still succeed after the file has been removed, but the data is
+// lost when the process exits.
 func (d *directory) watchedPaths(withLog bool) (all []watchedPath) {
 	paths := []string{d.opts.anchorDir(d.home), d.home.SpoolDir(), filepath.Join(d.home.SpoolDir(), spool.FileName)}
 	if withLog {

@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The log records how it is stored, including after a move from the embedded server to an external
-// server (SPEC 18).
+// The log records which kind of store it is kept in. After a move from the embedded NATS server to
+// an external one, it records the new kind as well (SPEC 18).
 func TestLogRecordsStoreKind(t *testing.T) {
 	t.Parallel()
 	x, first, _ := newPair(t, newService(t)) // the ledger starts out on the embedded server

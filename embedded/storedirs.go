@@ -15,18 +15,24 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// storeDirs manages the directories of a recovery. After a crash at any step, the damaged store is
-// in one of them, and the next recovery resumes from there (M10):
+// storeDirs manages the directories that a recovery uses to replace a damaged store. If the process
+// crashes at any step, one of these directories still contains the damaged store, so the next
+// recovery can resume from there (invariant M10).
+//
+// The table shows what each directory contains after each step. "mark" means that the directory has
+// a [recoveryMarker] file.
 //
 //	                     fill           swap             anchor           end
 //	nats/                damaged        recovered, mark  recovered, mark  recovered
 //	nats.new/            filling, mark  damaged          damaged
 //	nats.damaged-TIME/                                                    damaged
 type storeDirs struct {
-	current     string // nats/, which the node uses
-	next        string
-	archived    string // where the damaged store was archived, or ""
-	interrupted bool   // an interrupted recovery left the current store; it has no new entries
+	current  string // the nats/ directory, which holds the node's active store
+	next     string
+	archived string // where the damaged store was archived, or ""
+	// interrupted is true if the current store was left behind by an interrupted recovery. Such a
+	// store does not contain any new entries.
+	interrupted bool
 }
 
 // recoveryMarker is the name of the file that marks a store as under construction. The file
@@ -41,7 +47,8 @@ func prepareStoreDirs(h *home.Home, anchored events.Digest, without ...string) (
 	filling := pathExists(filepath.Join(s.next, recoveryMarker))
 	switch {
 	case !pathExists(s.current) && filling:
-		// The new store contains the only remaining copy of the other streams.
+		// The current store is gone, so the new store holds the only remaining copy of the streams
+		// other than the log.
 		err = os.Rename(s.next, s.current)
 	case filling:
 		err = os.RemoveAll(s.next)
@@ -123,7 +130,8 @@ func (s *storeDirs) swap() error {
 	return atomicfile.Sync(filepath.Dir(s.current))
 }
 
-// finish cleans up after the anchor has recorded the current store.
+// finish completes the recovery by removing the marker file and archiving or removing the replaced
+// store. It is called once the anchor has recorded the current store.
 func (s *storeDirs) finish() error {
 	err := os.Remove(filepath.Join(s.current, recoveryMarker))
 	switch {
@@ -135,7 +143,8 @@ func (s *storeDirs) finish() error {
 	return s.archive(s.next)
 }
 
-// archive moves a damaged store aside permanently. It removes an empty directory instead.
+// archive renames a damaged store's directory so that it is kept permanently. If the directory is
+// empty, archive removes it instead.
 func (s *storeDirs) archive(dir string) error {
 	if os.Remove(dir) == nil {
 		return nil

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// recoverySteps returns the steps of one recovery. A crash may follow any of them.
+// recoverySteps returns the steps of a recovery as separate functions, so that a test can simulate
+// a crash after any of them.
 func recoverySteps(s *storeDirs, log string, anchored *events.Digest) []func() error {
 	fingerprint := events.DigestBytes([]byte(log))
 	return []func() error{
@@ -31,8 +32,8 @@ func writeFile(dir, name, text string) error {
 	return os.WriteFile(path, []byte(text), 0o600)
 }
 
-// After a crash at any step, the next recovery installs its log, keeps the queued requests, and
-// archives the damaged store (M10).
+// Whichever step a recovery crashes at, the next recovery installs the recovered log, keeps the
+// queued requests, and archives the damaged store (invariant M10).
 func TestStoresSurviveCrashes(t *testing.T) {
 	for crash := range 6 {
 		dir := t.TempDir()

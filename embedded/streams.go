@@ -20,9 +20,12 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// streamLimits returns the settings that specify the size limits of the auxiliary streams. A joined
-// node does not have the ledger's settings, so it returns values that leave the current limits
-// unchanged; applying the defaults could truncate the streams.
+// streamLimits returns the configuration from which the size limits of the auxiliary streams are
+// taken.
+//
+// A node that has joined an existing ledger does not have that ledger's configuration file, and
+// applying the default limits could truncate the streams. For such a node, streamLimits returns
+// values that leave the current limits unchanged.
 func (d *directory) streamLimits() home.Config {
 	c := d.config
 	if !d.home.HoldsFiles() {
@@ -41,7 +44,7 @@ func sealedConfig(c home.Config, replicas int) sealed.Config {
 		ResponseBytes: int64(c.ResponseBytes), ResponseKeep: time.Duration(c.ResponseKeep)}
 }
 
-// payloadKey reads the key that seals protected payloads.
+// payloadKey reads the key that is used to encrypt protected payloads.
 func payloadKey(h *home.Home) (*sealed.Key, error) {
 	seed, err := h.PayloadKey()
 	if err != nil {
@@ -51,7 +54,7 @@ func payloadKey(h *home.Home) (*sealed.Key, error) {
 	return sealed.ParseKey(seed)
 }
 
-// A queue processes the stream of queued requests, and serves the stream of denials.
+// A queue processes the requests in the request stream, and serves reads of the denial stream.
 type queue struct {
 	dir        string // the data directory
 	logger     *slog.Logger
@@ -64,7 +67,7 @@ type queue struct {
 // HasDenials implements [rulesync.Queue].
 func (q *queue) HasDenials() bool { return q.denials.Off() == "" }
 
-// run decides queued requests until ctx is canceled.
+// run processes queued requests until ctx is canceled.
 func (q *queue) run(ctx context.Context) {
 	q.submitRestoredRequests(ctx)
 	q.intake.Run(ctx)
@@ -72,7 +75,7 @@ func (q *queue) run(ctx context.Context) {
 
 func canReadDenials(r events.Role) bool { return r == events.RoleOperator || r == events.RoleAuditor }
 
-// listDenials serves the denials of the caller's tenant.
+// listDenials handles a request to list the denials in the caller's tenant.
 func (q *queue) listDenials(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	user, known := q.projection.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known || !canReadDenials(user.Role) {
@@ -115,7 +118,7 @@ func (q *queue) status(ctx context.Context) wire.Intake {
 	return s
 }
 
-// feedSource is the part of the log that the feed uses.
+// feedSource is the subset of the log's methods that the feed needs.
 type feedSource interface {
 	logReader
 	Last(context.Context) (uint64, error)
@@ -125,8 +128,8 @@ type feedSource interface {
 func (noLog) Last(context.Context) (uint64, error)       { return 0, eventlog.ErrUnavailable }
 func (noLog) Recent(events.Digest) (events.Stored, bool) { return events.Stored{}, false }
 
-// newFeed creates the feed. The feed publishes only entries that the projection has already read,
-// so that it finds them in the cache.
+// newFeed creates the feed. The feed publishes an entry only after the projection has read it, so
+// that the feed can get the entry from the log's cache.
 func (n *Node) newFeed(traces *feed.Traces) (*feed.Feed, error) {
 	s, config := n.store, n.dir.config
 	var log feedSource = noLog{}
@@ -149,7 +152,8 @@ func (n *Node) newFeed(traces *feed.Traces) (*feed.Feed, error) {
 	return feed.New(n.connections.feed, log, cfg)
 }
 
-// feedOpened gives auditors access to the feed, which may have been recreated.
+// feedOpened is called when the feed's stream has been opened. It gives auditors access to the
+// stream again, in case the stream was recreated.
 func (n *Node) feedOpened(ctx context.Context) error {
 	if own := n.connections.server; own != nil {
 		own.BoundCaches()

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// When 200 concurrent requests reach a ledger with two nodes, the number of admitted effects
-// exactly matches the limit.
+// When 200 concurrent requests are sent to a ledger with two nodes, exactly as many effects are
+// admitted as the task's limit allows.
 func TestLimitUnderConcurrentRequests(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -89,8 +89,8 @@ func TestTLS(t *testing.T) {
 	s.checkSends(t, 1)
 }
 
-// A reload switches to a renewed certificate without closing connections. An unreadable certificate
-// changes nothing.
+// A reload switches to a renewed certificate without closing existing connections. If the new
+// certificate cannot be read, the node keeps using the current one.
 func TestTLSRenewal(t *testing.T) {
 	t.Parallel()
 	first, second := certtest.New(t), certtest.New(t)

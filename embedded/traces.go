@@ -17,8 +17,9 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// trace wraps a command in a span of the caller's trace. The log records each effect's trace
-// context, so that all later spans of the effect join the same trace, on any node and at any time.
+// trace is middleware that runs each command in a span that belongs to the caller's trace. Because
+// the log records each effect's trace context, all later spans for the effect join the same trace,
+// no matter when or on which node they are created.
 func (rs *requests) trace(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		parent := tracecontext.Value(r.Header, tracecontext.Header)
@@ -96,7 +97,7 @@ func (d *decisionTracer) record(ctx context.Context, began time.Time, o ledger.O
 			d.span(ctx, "unknown", e, began, events.OutcomeUnknown, data.Reason)
 		case events.Completed:
 			d.span(ctx, "complete", e, began, data.Outcome, data.Reason)
-		default: // claims and attempts have separate spans
+		default: // the spans for claims and attempts are created elsewhere
 		}
 	}
 }

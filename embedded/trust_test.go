@@ -25,8 +25,9 @@ func (es *externalServer) stream() (jetstream.JetStream, jetstream.Stream) {
 	return js, stream
 }
 
-// Damage to a running node's log causes distrust. Nothing more is written or dispatched, reads
-// continue, and the result of a send in flight is spooled (SPEC 16).
+// If the log is damaged while a node is running, the node marks the ledger as untrusted. It stops
+// writing and dispatching, continues to serve reads, and spools the result of any send that is in
+// flight (SPEC 16).
 func TestDamageWhileRunning(t *testing.T) {
 	t.Parallel()
 	for name, damage := range map[string]func(*testing.T, jetstream.JetStream, jetstream.Stream){
@@ -98,8 +99,8 @@ func TestDamageWhileRunning(t *testing.T) {
 	}
 }
 
-// Writes to a removed file succeed, but are lost when the process exits. The node detects the
-// removal and stops writing.
+// Writes to a file that has been removed still succeed, but the data is lost when the process
+// exits. The node must therefore detect the removal and stop writing.
 func TestRemovedDirectoryStopsWrites(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"nats", "anchor", "spool"} {
@@ -107,7 +108,8 @@ func TestRemovedDirectoryStopsWrites(t *testing.T) {
 			t.Parallel()
 			s := newService(t)
 			r := startRig(t, s)
-			// Renaming has the same effect as removing, and does not race with writes.
+			// Rename the directory instead of removing it. The node sees the same thing either way,
+			// but a rename does not race with the node's writes.
 			if err := os.Rename(filepath.Join(r.dir, name), filepath.Join(t.TempDir(), "gone")); err != nil {
 				t.Fatal(err)
 			}
@@ -125,7 +127,8 @@ func TestRemovedDirectoryStopsWrites(t *testing.T) {
 	}
 }
 
-// A running node detects a weakened stream configuration at its next check.
+// If the stream's configuration is weakened while a node is running, the node detects the change at
+// its next periodic check.
 func TestWeakenedStreamIsDetected(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -143,7 +146,8 @@ func TestWeakenedStreamIsDetected(t *testing.T) {
 	t.Log(r.node.Ready().Reason)
 }
 
-// A node follows another writer's entries, and bases its decisions on them.
+// A node reads the entries that another writer appends to the log, and takes them into account in
+// its own decisions.
 func TestNodeFollowsAnotherWriter(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Both nodes of a ledger receive 200 concurrent requests for one business key. Exactly one is
-// admitted, and the key is still held after a takeover (A11).
+// When 200 concurrent requests with the same business key are sent to a ledger's two nodes, exactly
+// one is admitted. The key is still held after the standby takes over (invariant A11).
 func TestConcurrentDuplicates(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

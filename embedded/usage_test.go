@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The usage report gives exact sizes by principal and operation.
+// The usage report shows exactly how much storage each principal and each operation uses.
 func TestUsage(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -30,7 +30,8 @@ webhook:
 reconcile:`
 )
 
-// newWebhookRig returns a ledger whose webhooks identify an effect by "key" or by "provider_ref".
+// newWebhookRig returns a fixture whose operation accepts webhooks. `subject` selects the field by
+// which a webhook identifies its effect, and is either "key" or "provider_ref".
 func newWebhookRig(t *testing.T, s *service, subject string, edits ...string) *rig {
 	r := newRig(t, s, append(edits, "reconcile:", strings.Replace(webhookSection, "SUBJECT", subject, 1))...)
 	r.write("secrets/HOOK", webhookSecret)
@@ -92,7 +93,8 @@ func TestWebhookSettlesUnknownEffect(t *testing.T) {
 	r.write("secrets/HOOK", "whsec_b3RoZXI=")
 	r.deliver(webhookSecret, "canceled", key, 200, "recorded")
 	r.deliver("whsec_b3RoZXI=", "canceled", key, 200, "ignored")
-	r.deliver(webhookSecret, "pending", key, 200, "ignored") // a later webhook has already arrived
+	// This webhook is ignored because one with the final outcome has already arrived.
+	r.deliver(webhookSecret, "pending", key, 200, "ignored")
 	if e = r.get(e.EffectID); e.Outcome != events.OutcomeFailed || e.Evidence.Source != "webhook" || len(e.Contradicted) > 0 {
 		t.Fatal(show(e))
 	}
@@ -107,7 +109,8 @@ func TestWebhookSettlesUnknownEffect(t *testing.T) {
 	checkProjection(t, r)
 }
 
-// A webhook is not acknowledged while the secret for the effect's contract version is missing.
+// The node does not acknowledge a webhook if it is missing the secret for the contract version that
+// the effect uses.
 func TestWebhookNeedsSecretOfEffectsVersion(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -144,7 +147,8 @@ func TestWebhookOvertakesResponse(t *testing.T) {
 				r.deliver(webhookSecret, "pending", about, 503, "still being sent")
 				r.deliver(webhookSecret, "canceled", about, 200, "recorded")
 				close(unblock)
-				r.restart() // shutdown waits for the response, which only accepts the job
+				// Shutdown waits for the response, which reports only that the job was accepted.
+				r.restart()
 				if e := r.get(id); e.Outcome != events.OutcomeFailed || len(e.Contradicted) > 0 {
 					t.Fatal(show(e))
 				}
@@ -174,7 +178,8 @@ func TestWebhookOnStandby(t *testing.T) {
 	_, leader, standby := newPair(t, s, "reconcile:", strings.Replace(webhookSection, "SUBJECT", "key", 1))
 	standby.opts.API = "127.0.0.1:0"
 	standby.restart()
-	e := leader.submit("run", "lost") // the missing secret does not prevent the send
+	// The effect is sent even though the webhook secret is missing.
+	e := leader.submit("run", "lost")
 	wantUnknown(t, e, events.ReasonResponseLost)
 	standby.deliver(webhookSecret, "paid", string(e.IdempotencyKey), 503, "secret")
 	standby.write("secrets/HOOK", webhookSecret)

@@ -36,7 +36,8 @@ func (c *fakeClock) read() ledger.Reading {
 	return ledger.Reading{Wall: c.wall, Mono: c.mono}
 }
 
-// advance advances both clocks, and step moves only the wall clock.
+// advance moves both the wall clock and the monotonic clock forward by d. To move only the wall
+// clock, use step.
 func (c *fakeClock) advance(d time.Duration) { c.move(d, d) }
 func (c *fakeClock) step(d time.Duration)    { c.move(d, 0) }
 
@@ -69,7 +70,7 @@ func startStoppableWriter(t testing.TB, cfg ledger.Config, log eventlog.Log) (l 
 	return l, func() { cancel(); <-done }
 }
 
-// do submits a command that must be accepted.
+// do submits a command and fails the test unless the command is accepted.
 func do(t testing.TB, l *ledger.Ledger, who events.Actor, c aggregate.Command) ledger.Outcome {
 	t.Helper()
 	o, err := l.Do(t.Context(), who, c)
@@ -87,13 +88,14 @@ var (
 	operator = aggregate.Caller{Tenant: "main", Principal: "operator"}
 )
 
-// bootstrap opens a small ledger with the given principals as producers.
+// bootstrap initializes a minimal ledger in which the given principals are producers.
 func bootstrap(t testing.TB, l *ledger.Ledger, producers ...events.Principal) {
 	t.Helper()
 	bootstrapFor(t, l, "http://127.0.0.1:1", producers...)
 }
 
-// bootstrapFor is like bootstrap, for a service at url.
+// bootstrapFor is like bootstrap, but the ledger's operation sends its effects to the service at
+// url.
 func bootstrapFor(t testing.TB, l *ledger.Ledger, url string, producers ...events.Principal) {
 	t.Helper()
 	users := []events.User{{Tenant: "main", Principal: "operator", Role: events.RoleOperator, PublicKey: publicKey(t)}}
@@ -132,7 +134,7 @@ func publicKey(t testing.TB) string {
 	return pub
 }
 
-// prepare returns the command for a request.
+// prepare converts a prepare request into the corresponding ledger command.
 func prepare(t testing.TB, c aggregate.Caller, r wire.PrepareRequest, admit bool) aggregate.Prepare {
 	t.Helper()
 	payload, err := operation.ParsePayload(r.Payload)

@@ -1,4 +1,5 @@
-// Package alerttest evaluates alert rules against running nodes with a real Prometheus, for tests.
+// Package alerttest helps to test alert rules. It starts a real Prometheus server that scrapes
+// running nodes and evaluates the rules.
 package alerttest
 
 import (
@@ -67,7 +68,8 @@ func Watch(t testing.TB, rules string, metricsURLs ...string) *Prometheus {
 	return &Prometheus{t, fmt.Sprintf("http://127.0.0.1:%d", port)}
 }
 
-// query returns the alert names in the result of expression, or false if the query fails.
+// query evaluates a PromQL expression and returns the alert names in the result. If the query
+// fails, ok is false.
 func (p *Prometheus) query(expression string) (names []string, ok bool) {
 	resp, err := http.Get(p.URL + "/api/v1/query?query=" + url.QueryEscape(expression))
 	if err != nil {
@@ -91,7 +93,7 @@ func (p *Prometheus) query(expression string) (names []string, ok bool) {
 	return slices.Compact(names), true
 }
 
-// Fires waits until exactly the wanted alerts are firing.
+// Fires waits until the set of firing alerts is exactly `want`.
 func (p *Prometheus) Fires(when string, want ...string) {
 	p.Helper()
 	p.waitUntil(when, `ALERTS{alertstate="firing"}`, func(got []string) bool { return slices.Equal(got, want) }, want)
@@ -116,7 +118,8 @@ func (p *Prometheus) waitUntil(when, expression string, is func([]string) bool, 
 	}
 }
 
-// hasScraped reports whether a node has been scraped. No alert can fire before then.
+// hasScraped reports whether Prometheus has scraped at least one node. No alert can fire until it
+// has.
 func (p *Prometheus) hasScraped() bool {
 	names, ok := p.query("up")
 	return ok && len(names) > 0

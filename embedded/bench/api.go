@@ -25,8 +25,8 @@ type APIRow struct {
 	NATSSettledMS Quantiles `json:"nats_settled_ms"`
 }
 
-// RunAPI measures effects that are submitted through the HTTP API, and compares them with effects
-// that are submitted over NATS, in alternating rounds (B1).
+// RunAPI compares the performance of submitting effects through the HTTP API with that of
+// submitting them over NATS. It measures the two in alternating rounds (invariant B1).
 func RunAPI(ctx context.Context, o Options) (APIResult, error) {
 	if err := o.Validate(); err != nil {
 		return APIResult{}, err

@@ -17,38 +17,41 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ArchiveGrowth compares a growing ledger that archives its log with one that does not.
+// ArchiveGrowth is the result of [GrowArchived]. It compares two growing ledgers, only one of which
+// archives its log.
 type ArchiveGrowth struct {
 	InFlight int     `json:"in_flight"`
-	Tenths   []Tenth `json:"tenths"` // measurements of the archiving ledger
+	Tenths   []Tenth `json:"tenths"` // measurements of the ledger that archives its log
 	// EffectsPerS is the throughput, including the time to archive every entry. Ratio is
 	// EffectsPerS divided by UnarchivedPerS.
 	EffectsPerS    float64 `json:"effects_per_s"`
 	UnarchivedPerS float64 `json:"unarchived_per_s"`
 	Ratio          float64 `json:"ratio"`
-	// MaxStreamBytes is the largest size of the log's stream on disk.
+	// MaxStreamBytes is the peak size of the log's stream on disk.
 	MaxStreamBytes        int64   `json:"max_stream_bytes"`
 	ArchiveBytesPerEffect float64 `json:"archive_bytes_per_effect"`
-	// OtherBytesPerEffect is the per-effect size of the projection and the Merkle tree. Both keep
-	// growing despite archiving.
+	// OtherBytesPerEffect is the combined size of the projection and the Merkle tree, divided by
+	// the number of effects. Archiving does not stop either of them from growing.
 	OtherBytesPerEffect float64 `json:"other_bytes_per_effect"`
 	PeakResidentBytes   int64   `json:"peak_resident_bytes"`
-	// FirstStartMS and StartMS are the startup times after the node is killed. They are measured
-	// after the first and the last tenth of the effects, respectively.
+	// FirstStartMS and StartMS are the times that the node takes to start after it has been killed.
+	// FirstStartMS is measured when the first tenth of the effects has been settled, and StartMS
+	// when all of them have.
 	FirstStartMS float64 `json:"first_start_ms"`
 	StartMS      float64 `json:"start_ms"`
 	VerifyMS     float64 `json:"verify_ms"`
 }
 
 const (
-	// boundedFeedSetting is the setting that caps the feed's size, because the server also rereads
-	// the feed after a kill.
+	// boundedFeedSetting caps the size of the feed. The NATS server rereads the feed as well as the
+	// log after it has been killed, so a large feed would slow down startup.
 	boundedFeedSetting = "feed_bytes: 64MiB\n"
 	archiving          = "archive: {dir: archive, keep: 1s}\n"
 )
 
-// GrowArchived grows two ledgers to o.Effects effects, one tenth at a time and in alternating
-// order. One of them archives its log.
+// GrowArchived grows two ledgers to o.Effects effects each, and archives the log of only one of
+// them. The ledgers take turns, each adding a tenth of the effects at a time, and they alternate in
+// which goes first.
 func GrowArchived(ctx context.Context, o GrowthOptions) (result ArchiveGrowth, err error) {
 	o.InFlight = cmp.Or(o.InFlight, 256)
 	if o.Effects < tenths || o.InFlight < 1 || o.InFlight > MaxInFlight {
@@ -117,8 +120,9 @@ func (a *archiveRun) growUnarchived(ctx context.Context, n int) error {
 	return err
 }
 
-// growArchived settles the nth tenth of the effects, and archives them. It kills the node after the
-// first and the last tenth, while the stream still has the newest entries.
+// growArchived settles the nth tenth of the effects and archives their entries. After the first and
+// the last tenth, it also kills and restarts the node, before the newest entries have been
+// archived.
 func (a *archiveRun) growArchived(ctx context.Context, n int) error {
 	g := &a.with
 	stop := a.watchStream(ctx)
@@ -147,7 +151,7 @@ func (a *archiveRun) growArchived(ctx context.Context, n int) error {
 	return err
 }
 
-// watchStream records the largest size of the stream until stop is called.
+// watchStream tracks the peak size of the log's stream until stop is called.
 func (a *archiveRun) watchStream(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	measure := func() {

@@ -21,9 +21,12 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// barePipeline is the baseline pipeline, without the ledger's rules. It writes each request as
-// three events in one entry. When the consumer delivers that entry, it records a claim, fsyncs the
-// claim's position to the anchor, records a result, and replies.
+// barePipeline is the baseline for the benchmark. It does the same I/O as a ledger, but does not
+// apply any of the ledger's rules.
+//
+// It writes each request to the log as one entry with three events. When the consumer delivers that
+// entry, the pipeline records a claim, fsyncs the claim's position to the anchor, records a result,
+// and replies to the request.
 type barePipeline struct {
 	shape      effectShape
 	server     *server
@@ -34,13 +37,14 @@ type barePipeline struct {
 	producers  []*client.Client
 
 	queue     queue
-	last      events.Stored // owned by the writer
+	last      events.Stored // the last entry appended; accessed only by the writer
 	submitted atomic.Int64  // number of effects submitted
 	stop      context.CancelCauseFunc
-	ended     sync.WaitGroup // the writer and the consumer
+	ended     sync.WaitGroup // waits for the writer and consumer goroutines
 
-	mu      sync.Mutex
-	waiting map[events.EffectID]chan struct{} // effects whose request awaits a reply
+	mu sync.Mutex
+	// waiting holds the effects whose requests have not been replied to yet.
+	waiting map[events.EffectID]chan struct{}
 }
 
 func openBarePipeline(ctx context.Context, dir string, s effectShape) (*barePipeline, error) {
@@ -93,7 +97,7 @@ func (b *barePipeline) open(ctx context.Context, dir string) error {
 
 const bareLedger events.LedgerID = "bare"
 
-// emptyMark is the anchor mark of an empty log.
+// emptyMark is the value that the anchor holds while the log is empty.
 var emptyMark = anchor.Mark{LedgerID: bareLedger, Fingerprint: events.ZeroDigest, SHA256: events.ZeroDigest}
 
 // fail stops the pipeline, which aborts the measurement.
@@ -102,7 +106,7 @@ func (b *barePipeline) fail(err error) {
 	b.queue.fail()
 }
 
-// submit serves one request.
+// submit handles a request to submit an effect.
 func (b *barePipeline) submit(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	if _, refusal := wire.Decode[wire.SubmitRequest](r.Body); refusal != nil {
 		return nil, refusal

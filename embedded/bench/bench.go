@@ -11,12 +11,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A pipeline is one of the two systems under comparison.
+// A pipeline is one of the two systems that the benchmark compares: a real ledger or the bare
+// baseline.
 type pipeline interface {
 	clients() []*client.Client
 	usage(ctx context.Context) (logUsage, error)
-	// checkSettled verifies that exactly the given number of effects were served and none is
-	// pending.
+	// checkSettled verifies that the pipeline has handled exactly the given number of effects, and
+	// that none of them is still pending.
 	checkSettled(ctx context.Context, effects int) error
 	close(ctx context.Context) error
 }
@@ -25,7 +26,7 @@ type pipeline interface {
 type bench struct {
 	Options
 	shape effectShape
-	done  int // completed steps
+	done  int // number of completed steps
 	all   int
 }
 
@@ -80,7 +81,7 @@ func (b *bench) withScratchDir(f func(dir string) error) error {
 		return err
 	}
 	err = errors.Join(f(dir), remove())
-	runtime.GC() // keep this round's garbage out of the next round
+	runtime.GC() // collect this round's garbage so that it does not affect the next round
 	return err
 }
 
@@ -152,8 +153,8 @@ func (b *bench) runLedgerRound(ctx context.Context, n int, t *tally) error {
 	})
 }
 
-// runLedgerLoads runs two loads: one that waits for each effect to settle, and one that waits only
-// for admission.
+// runLedgerLoads runs two workloads against the ledger. In the first, each request waits for its
+// effect to be settled. In the second, it waits only for the effect to be admitted.
 func (b *bench) runLedgerLoads(ctx context.Context, r *ledgerPipeline, n int, t *tally) error {
 	served, err := b.settle(ctx, r, n, t)
 	if err != nil {
@@ -211,7 +212,8 @@ type publishResult struct {
 	elapsed   time.Duration
 }
 
-// measureRawPublish measures sequential durable publishes of 1 KiB.
+// measureRawPublish measures how fast 1 KiB messages can be durably published to a stream, one at a
+// time.
 func (b *bench) measureRawPublish(ctx context.Context) (out publishResult, err error) {
 	b.reportStep("durable publishes")
 	err = b.withScratchDir(func(dir string) error {

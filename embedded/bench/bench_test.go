@@ -15,8 +15,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// B2, B3: even a very short run sends and settles each effect once, reports every figure, and
-// leaves no files.
+// Even a very short run sends and settles each effect exactly once, reports every measurement, and
+// does not leave any files behind (invariants B2 and B3).
 func TestRun(t *testing.T) {
 	dir := t.TempDir()
 	var mu sync.Mutex

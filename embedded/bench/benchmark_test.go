@@ -18,9 +18,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// These benchmarks run each pipeline separately, for profiling: go test -bench Settled/64
-// -cpuprofile FILE. cpu-µs/op is the CPU time of the whole process, including the producers. Unlike
-// throughput, it is meaningful on a busy machine.
+// The benchmarks in this file run each pipeline separately so that it can be profiled, for example:
+//
+//	go test -bench Settled/64 -cpuprofile FILE
+//
+// The "cpu-µs/op" metric is the CPU time of the whole process, including the producers. Unlike
+// throughput, it is meaningful even on a busy machine.
 
 var concurrencyLevels = []int{1, 64, 512}
 
@@ -129,18 +132,22 @@ func submit(b *testing.B, s pipeline, inFlight int, name string, effects int) ti
 	return cpuTime(b) - began
 }
 
-// BenchmarkFeed compares ledgers with and without a feed. Rounds alternate in the order A B B A,
-// and each ratio is the median over adjacent pairs, so background load affects both sides equally.
-// The "rate-ratio" metric compares throughput during submission, "cpu-ratio" compares CPU time
-// until the feed has caught up, and "behind" is the feed's lag in events when the last effect
-// settled.
+// BenchmarkFeed compares a ledger that has a feed with one that does not. So that background load
+// affects both equally, the rounds alternate in the order A B B A, and each ratio is the median
+// over pairs of adjacent rounds. The benchmark reports these metrics:
+//
+//   - "rate-ratio" compares the throughput while effects are being submitted.
+//   - "cpu-ratio" compares the CPU time used until the feed has caught up.
+//   - "behind" is the number of events by which the feed lagged when the last effect was settled.
 func BenchmarkFeed(b *testing.B) { compare(b, embedded.Options{NoFeed: true}) }
 
-// BenchmarkMetrics is like BenchmarkFeed, with and without metrics.
+// BenchmarkMetrics is like BenchmarkFeed, but compares a ledger that collects metrics with one that
+// does not.
 func BenchmarkMetrics(b *testing.B) { compare(b, embedded.Options{NoMetrics: true}) }
 
 func compare(b *testing.B, without embedded.Options) {
-	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the same setting as effectd
+	// Use the same GC target as the effectd command.
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	for _, n := range concurrencyLevels {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			if b.N == 1 {
@@ -164,7 +171,7 @@ func compare(b *testing.B, without embedded.Options) {
 	}
 }
 
-// roundPairs is the number of rounds per side.
+// roundPairs is the number of rounds to run for each of the two configurations being compared.
 const roundPairs = 21
 
 func median(of []float64) float64 {
@@ -172,7 +179,7 @@ func median(of []float64) float64 {
 	return of[len(of)/2]
 }
 
-// A round contains the measurements of one ledger for b.N effects.
+// A round holds the measurements from settling b.N effects on one ledger.
 type round struct {
 	elapsed, spent time.Duration
 	behind         uint64
@@ -191,7 +198,7 @@ func runRound(b *testing.B, inFlight int, without embedded.Options) (out round) 
 	}()
 	submit(b, r, inFlight, "warm-up", max(inFlight, 100))
 	waitForFeed(b, r, !without.NoFeed)
-	runtime.GC() // keep earlier garbage out of this round
+	runtime.GC() // collect earlier garbage so that it does not affect this round
 	began, before := time.Now(), cpuTime(b)
 	submit(b, r, inFlight, "b", b.N)
 	out.elapsed = time.Since(began)
@@ -200,7 +207,8 @@ func runRound(b *testing.B, inFlight int, without embedded.Options) (out round) 
 	return out
 }
 
-// waitForFeed waits until the feed, if enabled, has caught up. It returns the initial lag.
+// waitForFeed waits until the feed has caught up, if the feed is enabled. It returns how far behind
+// the feed was when the wait began.
 func waitForFeed(b *testing.B, r *ledgerPipeline, feed bool) (behind uint64) {
 	for first := true; ; first = false {
 		s, err := r.operator.Status(b.Context())

@@ -12,11 +12,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Controls compares a ledger that uses business keys and limits with one that does not.
+// Controls is the result of [RunControls]. It compares a ledger that uses business keys and limits
+// with one that does not.
 type Controls struct {
-	Effects  int `json:"effects"` // in each ledger
+	Effects  int `json:"effects"` // number of effects in each ledger
 	InFlight int `json:"in_flight"`
-	// Ratio is the rate with controls, divided by the rate without them.
+	// Ratio is the throughput of the ledger with business keys and limits, divided by the
+	// throughput of the ledger without them.
 	Ratio   float64     `json:"ratio"`
 	With    ControlsRun `json:"with_controls"`
 	Without ControlsRun `json:"without_controls"`
@@ -36,10 +38,12 @@ const defaultControlsEffects = 20_000
 var invoiceContract = strings.NewReplacer("memo: {type: string}", "invoice: {type: string}",
 	"exposes: [account, amount]", "exposes: [account, amount, invoice]").Replace(contract)
 
-// RunControls grows two ledgers to o.Effects effects, each in a child process. Both ledgers receive
-// the same requests, each with a new invoice and a new account. Only one of the ledgers uses the
-// invoice as a business key and limits each account. The ledgers take turns, each growing by one
-// tenth at a time.
+// RunControls measures the cost of business keys and limits. It runs two ledgers, each in a child
+// process, and grows both to o.Effects effects. They take turns, each adding a tenth of the effects
+// at a time.
+//
+// Both ledgers receive the same requests, and every request has a new invoice and a new account.
+// Only one of the ledgers uses the invoice as a business key and enforces a limit on each account.
 func RunControls(ctx context.Context, o GrowthOptions) (result Controls, err error) {
 	o.Effects, o.InFlight = cmp.Or(o.Effects, defaultControlsEffects), cmp.Or(o.InFlight, defaultGrowthInFlight)
 	if err := o.validate(); err != nil {
@@ -117,8 +121,9 @@ func (g *growthRun) checkControls(ctx context.Context) error {
 	return nil
 }
 
-// distinctNames returns a unique account and invoice name for a step. Successive names sort in
-// random order, which is the worst case for the projection.
+// distinctNames returns an account name and an invoice name that are unique to a step. The names
+// are derived from a hash, so they are inserted in random key order, which is the worst case for
+// the projection.
 func distinctNames(run events.RunID, step events.CausalID) (account, invoice string) {
 	digest := string(events.DigestBytes([]byte(string(run) + " " + string(step))))
 	return "acct-" + digest[:16], "INV-" + digest[16:32]

@@ -29,8 +29,9 @@ type GrowthOptions struct {
 	Effects  int    // final number of effects
 	InFlight int    // concurrent requests (default 256)
 	Program  string // path of the effectd binary
-	Dir      string // see [Options]
-	// Compression is the compression setting for effectd.yaml (default none).
+	Dir      string // parent of the scratch directory; see [Options]
+	// Compression is the value of the `compression` setting in the ledger's effectd.yaml. By
+	// default, compression is off.
 	Compression string
 	Progress    func(step string, done, total int)
 }
@@ -40,12 +41,15 @@ type Growth struct {
 	InFlight int     `json:"in_flight"`
 	Tenths   []Tenth `json:"tenths"`
 	// FreshPerS is the throughput of a new ledger over its first 10,000 effects, or over a tenth of
-	// Effects if that is fewer. These runs are interleaved with the last tenth to cancel out drift.
+	// [GrowthOptions.Effects] if that is fewer. To cancel out drift in machine speed, it is
+	// measured in alternation with the last tenth of the main ledger's effects.
 	FreshPerS         float64 `json:"fresh_per_s"`
-	PeakResidentBytes int64   `json:"peak_resident_bytes"`  // peak RSS of the node
-	LogBytesPerEffect float64 `json:"log_bytes_per_effect"` // on disk
-	// StartMS is the time from process start to ready after a kill. BareStartMS is the startup time
-	// of the NATS server alone on the same store.
+	PeakResidentBytes int64   `json:"peak_resident_bytes"` // peak RSS of the node
+	// LogBytesPerEffect is the disk space that the log uses per effect.
+	LogBytesPerEffect float64 `json:"log_bytes_per_effect"`
+	// StartMS is how long the node takes to become ready when it is started after a kill. For
+	// comparison, BareStartMS is how long the NATS server takes to start on the same store without
+	// a node.
 	StartMS     float64 `json:"start_ms"`
 	BareStartMS float64 `json:"bare_start_ms"`
 	VerifyMS    float64 `json:"verify_ms"`
@@ -53,7 +57,7 @@ type Growth struct {
 
 // A Tenth contains the measurements for one tenth of the effects.
 type Tenth struct {
-	Effects       int       `json:"effects"` // cumulative
+	Effects       int       `json:"effects"` // total number of effects so far
 	EffectsPerS   float64   `json:"effects_per_s"`
 	SettledMS     Quantiles `json:"settled_ms"`
 	ResidentBytes int64     `json:"resident_bytes"` // RSS of the node
@@ -74,8 +78,9 @@ func (o GrowthOptions) validate() error {
 	return nil
 }
 
-// Grow runs a node in a child process with an HTTP service until the ledger has o.Effects effects.
-// It then kills the node and measures the restart.
+// Grow starts a node in a child process and submits effects, which the node sends to a local HTTP
+// service, until the ledger has o.Effects effects. It then kills the node and measures how long the
+// node takes to restart.
 func Grow(ctx context.Context, o GrowthOptions) (result Growth, err error) {
 	o.InFlight = cmp.Or(o.InFlight, defaultGrowthInFlight)
 	if err := o.validate(); err != nil {
@@ -96,11 +101,11 @@ func Grow(ctx context.Context, o GrowthOptions) (result Growth, err error) {
 type growthRun struct {
 	GrowthOptions
 	data     string
-	settings string // added to effectd.yaml
+	settings string // extra settings to add to effectd.yaml
 	archives bool
-	contract string // defaults to the package-level contract
+	contract string // operation file to use; if empty, the package-level [contract] is used
 	limits   []events.TaskLimit
-	distinct bool // see [load]
+	distinct bool // whether every request uses a new account and a new invoice
 	service  *http.Server
 	node     *child.Node
 	sends    atomic.Int64
@@ -158,7 +163,8 @@ func (g *growthRun) measureFreshLedger(ctx context.Context, sum *sample) error {
 	return errors.Join(err, other.close(), os.RemoveAll(other.data))
 }
 
-// open creates the ledger and starts its node with a zero-latency service.
+// open creates the ledger, starts an HTTP service that responds immediately, and starts the
+// ledger's node.
 func (g *growthRun) open(ctx context.Context) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -225,8 +231,8 @@ func (g *growthRun) settleWithWorkers(ctx context.Context, workers int, name str
 	return s, err
 }
 
-// grow settles the nth tenth of the effects. The last tenth is interleaved with runs on new
-// ledgers.
+// grow settles the nth tenth of the effects. During the last tenth, it pauses regularly to measure
+// a new, empty ledger for comparison, and adds those measurements to `fresh`.
 func (g *growthRun) grow(ctx context.Context, n int, fresh *sample) (t Tenth, err error) {
 	var s sample
 	for left := g.Effects / tenths; left > 0; {
@@ -255,7 +261,8 @@ func (g *growthRun) grow(ctx context.Context, n int, fresh *sample) (t Tenth, er
 // restart measures how long the NATS server and the node take to start after a kill, and how long
 // the `verify` command takes.
 func (g *growthRun) restart(ctx context.Context, out *Growth) error {
-	for range 2 { // the first start warms the page cache, to match the node's conditions
+	// Measure twice. The first run warms the page cache, which is also warm when the node starts.
+	for range 2 {
 		if err := g.measureBareStart(ctx, out); err != nil {
 			return err
 		}
@@ -274,8 +281,9 @@ func (g *growthRun) restart(ctx context.Context, out *Growth) error {
 	return nil
 }
 
-// measureBareStart starts only the NATS server, and afterwards restores the store's index files.
-// Otherwise the server's clean shutdown would let the next start skip most of the crash recovery.
+// measureBareStart measures how long the NATS server takes to start without a node. Afterwards it
+// restores the store's index files, because the server's clean shutdown would otherwise let the
+// next startup skip most of the crash recovery.
 func (g *growthRun) measureBareStart(ctx context.Context, out *Growth) error {
 	store := filepath.Join(g.data, "nats")
 	before, err := readIndexFiles(store)

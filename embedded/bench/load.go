@@ -15,21 +15,23 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A load is a closed-loop workload: each worker waits for a reply before it sends its next request.
+// A load generates requests in a closed loop: each worker waits for a reply before it sends its
+// next request.
 type load struct {
 	clients  []*client.Client
 	inFlight int
 	wait     string
 	name     string // run ID prefix, unique within a ledger
-	distinct bool   // every request has a new account and a new invoice
+	distinct bool   // whether every request uses a new account and a new invoice
 	warmUp   time.Duration
 	measured time.Duration
-	left     *atomic.Int64 // remaining requests; if nil, the load is limited only by time
+	left     *atomic.Int64 // number of requests still to send; if nil, only the time limit applies
 }
 
-// A sample contains the measurements of a load.
+// A sample holds the measurements from running a workload.
 type sample struct {
-	all       int // all requests, including warm-up and drain
+	// all counts every request, including those before and after the measurement window.
+	all       int
 	within    int // requests that completed in the measurement window
 	elapsed   time.Duration
 	latencies []time.Duration // latencies of the requests in the window
@@ -86,7 +88,8 @@ func (l load) runOnce(ctx context.Context) (sample, error) {
 	return total, err
 }
 
-// work sends requests sequentially until the load ends.
+// work runs one worker, which sends requests one at a time until the workload's time limit or
+// request count is reached.
 func (l load) work(ctx context.Context, worker int, begin, end time.Time) (sample, error) {
 	c := l.clients[worker%len(l.clients)]
 	var s sample
@@ -113,7 +116,8 @@ func (l load) work(ctx context.Context, worker int, begin, end time.Time) (sampl
 // effectsPerRun is the number of effects that share a run ID.
 const effectsPerRun = 10
 
-// request builds a charge request. It groups requests into short runs, as real producers do.
+// request builds a worker's nth charge request. Consecutive requests share a run ID in small
+// groups, as they would with a real producer.
 func (l load) request(worker, n int) wire.SubmitRequest {
 	run := events.RunID(fmt.Sprintf("%s-%d-%d", l.name, worker, n/effectsPerRun))
 	step := events.CausalID(fmt.Sprintf("step-%d", n%effectsPerRun))
@@ -128,7 +132,7 @@ func (l load) request(worker, n int) wire.SubmitRequest {
 	}
 }
 
-// replyTimeout limits the wait for one reply.
+// replyTimeout is the maximum time to wait for a single reply.
 const replyTimeout = time.Minute
 
 var payload = events.CanonicalOf(struct {
@@ -141,7 +145,8 @@ const amount = 5
 
 var errUnexpectedReply = errors.New("unexpected reply")
 
-// check validates a reply (B2).
+// check returns an error unless the reply describes a new effect that has a receipt. If the request
+// waited for settlement, the effect must also have succeeded (invariant B2).
 func (l load) check(e *wire.Effect) error {
 	switch {
 	case e.EffectID == "" || e.Repeat || e.Receipt == nil:

@@ -13,11 +13,12 @@ import (
 
 // Options configures a benchmark. Zero values select the defaults.
 type Options struct {
-	// InFlight lists the concurrency levels to measure, one per row (default 1, 64, 512).
+	// InFlight lists the concurrency levels to measure. Each level produces one row of results. The
+	// default is 1, 64 and 512.
 	InFlight []int
-	// Duration is the measurement time per row and pipeline (default 5 s).
+	// Duration is how long each pipeline is measured at each concurrency level. The default is 5 s.
 	Duration time.Duration
-	// WarmUp is the unmeasured time before each measurement (default 1 s).
+	// WarmUp is how long the workload runs before each measurement begins. The default is 1 s.
 	WarmUp time.Duration
 	// Dir is the parent of the scratch directories, so it determines which disk is tested. The
 	// default is the system's temporary directory.
@@ -28,17 +29,18 @@ type Options struct {
 	sent func(events.EffectID) // test hook, called on each send
 }
 
-// MaxInFlight is the highest concurrency level. It equals the scratch ledger's per-principal limit.
+// MaxInFlight is the highest concurrency level that can be measured. It equals the number of
+// requests that the scratch ledger allows one principal to have in flight.
 const MaxInFlight = 4096
 
 const (
-	rounds      = 2 // per pipeline and row
-	connections = 4 // producer connections
+	rounds      = 2 // rounds for each pipeline at each concurrency level
+	connections = 4 // number of connections that the producer opens
 	minDuration = time.Millisecond
 	maxDuration = 10 * time.Minute
 )
 
-// Validate checks the options and returns all errors joined.
+// Validate checks the options. If there are several problems, the returned error reports them all.
 func (o Options) Validate() error {
 	var errs []error
 	for _, n := range o.InFlight {
@@ -72,7 +74,8 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// scratch creates a temporary directory and returns a function that removes it (B3).
+// scratch creates a temporary directory, and returns its path and a function that removes it. The
+// caller must call that function so that no files are left on disk (invariant B3).
 func (o Options) scratch() (dir string, remove func() error, err error) {
 	if dir, err = os.MkdirTemp(o.Dir, "effectd-bench-"); err != nil {
 		return "", nil, fmt.Errorf("create scratch directory: %w", err)

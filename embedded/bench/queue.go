@@ -15,8 +15,9 @@ type command struct {
 	events  []events.Event
 	encoded [][]byte
 	bytes   int
-	entry   events.Stored      // the entry that contains the events, once written
-	done    chan events.Stored // receives the durable entry, or a zero entry on failure
+	entry   events.Stored // the entry that contains the events, once written
+	// done receives the entry once it is durable, or the zero value on failure.
+	done chan events.Stored
 }
 
 // newCommand returns a command that writes copies of the template events for the given effect.
@@ -95,7 +96,8 @@ func (q *queue) fail() {
 	q.pending = nil
 }
 
-// write appends one entry at a time, until ctx is canceled or an append fails.
+// write appends the queued commands to the log, one entry at a time, until ctx is canceled or an
+// append fails.
 func (b *barePipeline) write(ctx context.Context) {
 	defer b.queue.fail()
 	for {
@@ -122,7 +124,7 @@ func (b *barePipeline) write(ctx context.Context) {
 	}
 }
 
-// entry builds the next entry from a batch.
+// entry builds the next log entry from a batch of commands.
 func (b *barePipeline) entry(batch []*command) events.Stored {
 	e := events.Entry{V: events.Format, LedgerID: bareLedger, Seq: b.last.Seq + 1, Prev: b.last.SHA256, Time: events.InstantOf(time.Now()), Writer: "bare"}
 	var encoded [][]byte

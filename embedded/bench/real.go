@@ -17,7 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// settings raises the ledger's limits so that no load reaches them.
+// settings is the scratch ledger's effectd.yaml. It sets the limits so high that the benchmark
+// never reaches them.
 const settings = `limits:
   effect_records: 100000000
   live_bytes: 1024GiB
@@ -38,14 +39,15 @@ const (
 
 // ledgerPipeline is a scratch ledger with its node and client connections.
 type ledgerPipeline struct {
-	node      *embedded.Node
-	service   *service
-	web       *webService        // if set, the target of the real HTTP adapter
+	node    *embedded.Node
+	service *service
+	// If web is set, effects are sent to that server with the real HTTP adapter.
+	web       *webService
 	api       string             // if set, the address of the HTTP API
 	limits    []events.TaskLimit // the task's limits
 	operator  *client.Client
 	producers []*client.Client
-	without   embedded.Options // only NoFeed and NoMetrics are used
+	without   embedded.Options // features to disable; only NoFeed and NoMetrics are used
 }
 
 // openLedgerPipeline creates a ledger in an empty directory and starts its node.
@@ -84,7 +86,8 @@ func (lp *ledgerPipeline) open(ctx context.Context, data string) error {
 	return lp.connect(ctx, data, lp.node.Ready().NATSURL)
 }
 
-// connect connects the clients and opens the task that funds the effects.
+// connect dials the operator's and the producer's clients, and opens the task that the effects are
+// charged to.
 func (lp *ledgerPipeline) connect(ctx context.Context, data, url string) (err error) {
 	seed := func(who events.Principal) string { return filepath.Join(data, "keys", string(who)+".nk") }
 	if lp.operator, err = client.Dial(url, seed(operator), home.DefaultTenant, operator); err != nil {
@@ -128,8 +131,8 @@ func (lp *ledgerPipeline) usage(ctx context.Context) (logUsage, error) {
 	return logUsage{entries: int64(s.Seq), bytes: s.Usage.LogBytes}, err
 }
 
-// checkSettled waits until the ledger has exactly the given number of effects, all settled. It then
-// verifies that each was sent once (B2).
+// checkSettled waits until the ledger has exactly the given number of effects and all of them are
+// settled. It then verifies that each effect was sent exactly once (invariant B2).
 func (lp *ledgerPipeline) checkSettled(ctx context.Context, effects int) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()

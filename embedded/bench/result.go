@@ -8,8 +8,8 @@ import (
 
 // Result contains the measurements of a benchmark (SPEC 20).
 type Result struct {
-	// RawPublishPerS is the rate of sequential durable 1 KiB publishes, each with an expected last
-	// sequence.
+	// RawPublishPerS is the number of 1 KiB messages per second that can be durably published one
+	// at a time. Each publish specifies the stream's expected last sequence number.
 	RawPublishPerS float64 `json:"raw_publish_per_s"`
 	Rows           []Row   `json:"rows"`
 }
@@ -27,7 +27,7 @@ type Row struct {
 	LogBytesPerEffect    float64   `json:"log_bytes_per_effect"`
 }
 
-// Quantiles are latencies in milliseconds, from the request to its reply.
+// Quantiles holds percentiles of the latency from a request to its reply, in milliseconds.
 type Quantiles struct {
 	P50 float64 `json:"p50"`
 	P99 float64 `json:"p99"`

@@ -17,11 +17,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// server is an embedded NATS server without a node. It has two service connections and one
-// producer.
+// A server is an embedded NATS server that runs without an effectd node. It has two open
+// connections for the service side, one for the log and one for replying to requests, and a single
+// producer user.
 type server struct {
 	nats   *natsserver.Server
-	seed   string // path of the producer's seed
+	seed   string // path of the producer's nkey seed file
 	ledger *nats.Conn
 	answer *nats.Conn
 }

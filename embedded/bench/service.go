@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// contract defines the benchmarked operation. It is an HTTP operation, but [service] replaces its
-// adapter.
+// contract is the operation file that the benchmark uses. It defines an HTTP operation, but the
+// benchmark substitutes [service] for the real HTTP adapter.
 const contract = `name: charge
 version: 1
 description: Charge a card account.
@@ -41,14 +41,15 @@ outcomes:
 var cannedResponse = operation.Response{Status: 201, Headers: map[string]string{"content-type": "application/json"},
 	Body: []byte(`{"id":"ch_4eC39HqLyjWDarjtT1zdp7dc","amount":5}`)}
 
-// service is a zero-latency adapter. It renders the request and classifies the response with the
-// contract, but opens no connection.
+// service is an adapter that simulates a service with zero latency. It uses the contract to render
+// the request and classify a canned response, but never opens a connection.
 type service struct {
 	sends atomic.Int64
 	sent  func(events.EffectID)
 }
 
-// Render builds the request.
+// Render builds the HTTP request as the real adapter would, and returns a [dispatcher.Shot] that
+// simulates sending it.
 func (s *service) Render(send dispatcher.Send) (dispatcher.Shot, error) {
 	in := operation.Input{Payload: send.Payload, Precondition: send.Binding.Precondition, Resource: send.Binding.Resource,
 		EffectID: send.EffectID, IdempotencyKey: send.IdempotencyKey, Secret: send.Secret}

@@ -17,7 +17,8 @@ import (
 // effectShape contains the events and the reply that the ledger produced for one effect. The bare
 // pipeline reproduces them for every request.
 type effectShape struct {
-	submitted []events.Event // prepared, permitted and admitted, in one entry
+	// submitted holds the `prepared`, `permitted` and `admitted` events, which share one entry.
+	submitted []events.Event
 	claimed   []events.Event
 	settled   []events.Event
 	reply     events.Raw

@@ -16,8 +16,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// stream publishes to the log's stream with one message in flight. It is not safe for concurrent
-// use.
+// A stream publishes messages to the log's JetStream stream, one at a time. It is not safe for
+// concurrent use.
 type stream struct {
 	js      jetstream.JetStream
 	nc      *nats.Conn
@@ -40,7 +40,7 @@ func openStream(ctx context.Context, nc *nats.Conn) (*stream, error) {
 	return s, err
 }
 
-// ackTimeout limits the wait for a publish acknowledgement.
+// ackTimeout is the maximum time to wait for the server to acknowledge a published message.
 const ackTimeout = 30 * time.Second
 
 // append publishes the next message and waits until it is durable.

@@ -9,7 +9,7 @@ import (
 // A Transport specifies how effects reach the service.
 type Transport struct {
 	Service   string `json:"service"`    // "http" or "https"
-	KeepAlive bool   `json:"keep_alive"` // the operation sets keep_alive
+	KeepAlive bool   `json:"keep_alive"` // whether the operation sets `keep_alive`
 }
 
 // plainHTTP is the baseline of [RunTransport]: no TLS, and a new connection for each effect.
@@ -23,18 +23,21 @@ type TransportResult struct {
 
 // A TransportRow contains the measurements for one concurrency level.
 type TransportRow struct {
-	InFlight      int       `json:"in_flight"`
-	EffectsPerS   float64   `json:"effects_per_s"`
-	PlainHTTPPerS float64   `json:"plain_http_per_s"` // with a new connection for each effect
-	Ratio         float64   `json:"ratio"`            // effects_per_s divided by plain_http_per_s
+	InFlight    int     `json:"in_flight"`
+	EffectsPerS float64 `json:"effects_per_s"`
+	// PlainHTTPPerS is the baseline throughput, with a new connection for each effect.
+	PlainHTTPPerS float64   `json:"plain_http_per_s"`
+	Ratio         float64   `json:"ratio"` // effects_per_s divided by plain_http_per_s
 	SettledMS     Quantiles `json:"settled_ms"`
-	// ConnectionsPerEffect and FullHandshakesPerEffect are counted by the service.
+	// ConnectionsPerEffect and FullHandshakesPerEffect are the average numbers of new connections
+	// and full TLS handshakes per effect, as counted by the web server.
 	ConnectionsPerEffect    float64 `json:"connections_per_effect"`
 	FullHandshakesPerEffect float64 `json:"full_handshakes_per_effect"`
 }
 
-// RunTransport measures a node that sends to a loopback web server over the given transport, and
-// compares the result with plain HTTP in alternating rounds (B1).
+// RunTransport measures a node that sends its effects to a local web server over the given
+// transport. As a baseline, it also measures a node that uses plain HTTP. The two are measured in
+// alternating rounds (invariant B1).
 func RunTransport(ctx context.Context, o Options, t Transport) (TransportResult, error) {
 	if err := o.Validate(); err != nil {
 		return TransportResult{}, err

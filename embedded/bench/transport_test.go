@@ -7,7 +7,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// A node resumes TLS sessions by default, and reuses connections only with keep_alive.
+// A node resumes TLS sessions by default, but reuses connections only if the operation sets
+// `keep_alive`.
 func TestRunTransport(t *testing.T) {
 	tiertest.System(t)
 	for _, keepAlive := range []bool{false, true} {

@@ -21,8 +21,8 @@ type webService struct {
 	connections, fullHandshakes atomic.Int64
 
 	server   *http.Server
-	contract string         // an operation that calls this server
-	roots    *x509.CertPool // replaces the system roots; nil without TLS
+	contract string         // text of an operation file that calls this server
+	roots    *x509.CertPool // trusted instead of the system's root CAs; nil if TLS is not used
 }
 
 func startWebService(t Transport) (*webService, error) {

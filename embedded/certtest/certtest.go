@@ -37,8 +37,9 @@ func New(t testing.TB) *Authority {
 	return a
 }
 
-// Issue writes server.pem and server.key to dir. The certificate covers the given name and
-// 127.0.0.1, expires at the given time, and can also be used as a client certificate.
+// Issue creates a certificate for the given name and for 127.0.0.1, and writes it and its key to
+// dir as server.pem and server.key. The certificate expires at the given time, and can be used by
+// both servers and clients.
 func (a *Authority) Issue(t testing.TB, dir, name string, until time.Time) {
 	t.Helper()
 	key := newKey(t)

@@ -19,10 +19,11 @@ type requestSpec struct {
 	bound  events.Amounts // maximum cost of one effect
 }
 
-// errUntestable is returned for a contract that a chaos run does not support.
+// errUntestable is returned for a contract that uses features that a chaos run does not support.
 var errUntestable = errors.New("this contract cannot be tested")
 
-// renderSend renders the request for a payload, with placeholder secrets.
+// renderSend renders the HTTP request that the contract would send for a payload, using
+// placeholders for the secrets, and returns a description of that request.
 func renderSend(c *operation.Contract, payload, precondition events.Raw) (requestSpec, error) {
 	if c.Kind != operation.KindHTTP {
 		return requestSpec{}, fmt.Errorf("%w: the adapter kind is %s, but faults can only be injected into HTTP requests", errUntestable, c.Kind)
@@ -53,8 +54,8 @@ func renderSend(c *operation.Contract, payload, precondition events.Raw) (reques
 	if err != nil {
 		return requestSpec{}, err
 	}
-	// The gateway accepts plain HTTP under a different host name and opens its own upstream
-	// connection.
+	// These settings cannot work through the gateway, because it accepts only plain HTTP, has a
+	// different host name from the service, and opens its own connection to the service.
 	if t := call.Transport; t != nil && (t.TLS != operation.TLS{} || t.Proxy != "" || t.Auth != nil && t.Auth.Kind == operation.AuthSigV4) {
 		return requestSpec{}, fmt.Errorf("%w: it uses adapter.tls, adapter.proxy or aws_sigv4, which the fault-injection "+
 			"proxy does not support", errUntestable)

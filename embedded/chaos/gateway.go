@@ -11,19 +11,20 @@ import (
 	"time"
 )
 
-// A gateway is an HTTP proxy between the node and the service that counts sends (H2).
+// A gateway is an HTTP proxy between the node and the service. It counts how many times each effect
+// is sent (invariant H2).
 type gateway struct {
 	*tcpServer
 	origin url.URL // scheme and host of the service
-	method string  // HTTP method of a send
+	method string  // HTTP method that the contract uses to send an effect
 	key    string  // name of the idempotency key header
 	trap   *trap
 	http   *http.Client
 
 	mu       sync.Mutex
-	started  map[string]int // started sends per key
-	done     map[string]int // sends per key that the service responded to
-	dropNext bool           // drop the next response to a send
+	started  map[string]int // number of sends started, by idempotency key
+	done     map[string]int // number of sends that the service responded to, by idempotency key
+	dropNext bool           // whether to drop the response to the next send
 }
 
 // Limits on a single HTTP call.
@@ -50,14 +51,16 @@ func (g *gateway) dropNextResponse() {
 	g.dropNext = true
 }
 
-// sends returns how many sends with key were started, and how many the service responded to.
+// sends returns the number of sends that were started with the given idempotency key, and the
+// number of them that the service responded to.
 func (g *gateway) sends(key string) (begun, done int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.started[key], g.done[key]
 }
 
-// serve handles one request. The node observes an injected fault only as a closed connection.
+// serve handles one request from the node. If a fault is injected, all that the node sees is a
+// closed connection.
 func (g *gateway) serve(node net.Conn) {
 	if g.trap.hold(Connected) {
 		return

@@ -33,11 +33,11 @@ const (
 // A harness contains the scratch ledger and its servers, proxies and clients.
 type harness struct {
 	opts     Options
-	contract *operation.Contract // the original contract, before rewriting
+	contract *operation.Contract // the original contract, before it is rewritten to use the gateway
 	data     string
 	keyFile  string
 
-	service *payments.Service // nil with a custom contract
+	service *payments.Service // the built-in service; nil if a custom contract is used
 	server  *server.Server
 	trap    trap
 	proxy   *natsProxy
@@ -77,8 +77,8 @@ func (hn *harness) open(ctx context.Context, dir string) error {
 	return hn.connectUsers(ctx, s)
 }
 
-// loadContract compiles the contract. Without a custom contract, it first starts the built-in
-// service.
+// loadContract compiles the contract under test. If no custom contract was given, it starts the
+// built-in service and uses that service's contract.
 func (hn *harness) loadContract() (err error) {
 	if hn.opts.Contract == "" {
 		if hn.service, err = payments.Open(builtInToken); err != nil {
@@ -141,7 +141,8 @@ func (hn *harness) openServer(h *home.Home, store string) error {
 	return nil
 }
 
-// configure writes the rewritten contract and its secrets.
+// configure writes the contract, rewritten to use the gateway, and its secrets to the ledger's data
+// directory.
 func (hn *harness) configure(s requestSpec) error {
 	text, err := routeThroughGateway(hn.opts.Contract, s, hn.opts.Payload, hn.opts.Precondition, hn.gateway.address())
 	if err != nil {
@@ -178,7 +179,7 @@ func (hn *harness) readSecret(name string) ([]byte, error) {
 	return []byte(value), err
 }
 
-// start starts a node.
+// start starts a node in a child process, connected to the NATS server through the proxy.
 func (hn *harness) start(ctx context.Context) (err error) {
 	hn.node, err = child.Serve(ctx, hn.opts.Program, hn.stderr, "--data", hn.data, "--nats", "nats://"+hn.proxy.address(), "--nkey", hn.keyFile)
 	return err
@@ -204,7 +205,7 @@ func (hn *harness) connectUsers(ctx context.Context, s requestSpec) (err error) 
 	return err
 }
 
-// userKey returns the seed file path for one of the initial users.
+// userKey returns the path of the seed file for one of the users that were created with the ledger.
 func (hn *harness) userKey(who events.Principal) string {
 	return filepath.Join(hn.data, "keys", string(who)+".nk")
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The verdict compares the ledger's record with the actual sends.
+// A trial's verdict depends on whether the outcome that the ledger recorded matches what was
+// actually sent to the service.
 func TestVerdictComparesLedgerWithSends(t *testing.T) {
 	settled := func(o events.Outcome) wire.Effect {
 		return wire.Effect{State: wire.StateSettled, Outcome: o, IdempotencyKey: "k"}
@@ -49,7 +50,7 @@ func TestVerdictComparesLedgerWithSends(t *testing.T) {
 	}
 }
 
-// H3: a report without any injected fault does not pass.
+// A report does not pass unless at least one fault was injected (invariant H3).
 func TestReportWithoutFaultsFails(t *testing.T) {
 	var r Report
 	r.add(Tried{Boundary: Asked, Fault: Kill, Verdict: Proven})
@@ -58,7 +59,8 @@ func TestReportWithoutFaultsFails(t *testing.T) {
 	}
 }
 
-// H1: the trap blocks only the first caller at its boundary.
+// The trap blocks only the first caller that reaches the boundary at which it is set (invariant
+// H1).
 func TestTrapBlocksOnlyFirstCaller(t *testing.T) {
 	var w trap
 	if w.hold(Asked) {

@@ -49,7 +49,8 @@ func (p *natsProxy) serve(node net.Conn) {
 	both.Wait()
 }
 
-// forward forwards the node's protocol messages until either side closes or an entry is trapped.
+// forward copies NATS protocol messages from the node to the server, until either side closes the
+// connection or the trap blocks a log entry.
 func (p *natsProxy) forward(server io.Writer, node io.Reader, a *replyPipe) {
 	in := bufio.NewReaderSize(node, 64<<10)
 	for {
@@ -102,13 +103,13 @@ func entryTypes(words [][]byte, body []byte) (types []events.Type) {
 	return types
 }
 
-// A replyPipe forwards traffic from the server to the node. After the node has published a trapped
-// entry, the pipe buffers all traffic instead. The boundary is reached when the buffer contains the
-// log's acknowledgement.
+// A replyPipe forwards traffic from the NATS server to the node. Once the node has published the
+// entry that the trap is waiting for, the pipe buffers the traffic instead of forwarding it. The
+// boundary counts as reached when the server's acknowledgement of that entry appears in the buffer.
 type replyPipe struct {
 	trap     *trap
 	mu       sync.Mutex
-	at       Boundary // if empty, all traffic passes
+	at       Boundary // boundary at which to block; if empty, all traffic is forwarded
 	buffered []byte
 }
 
@@ -118,7 +119,8 @@ func (p *replyPipe) holdAt(b Boundary) {
 	p.at = b
 }
 
-// ackPrefix is the start of the log's publish acknowledgement.
+// ackPrefix is the prefix of the acknowledgement that JetStream sends for a message published to
+// the log.
 var ackPrefix = fmt.Appendf(nil, `{"stream":%q,`, wire.LogStream)
 
 func (p *replyPipe) forward(node io.Writer, server io.Reader) {
@@ -138,7 +140,8 @@ func (p *replyPipe) forward(node io.Writer, server io.Reader) {
 	}
 }
 
-// buffer appends part to the buffer if a boundary is set, and returns the boundary.
+// buffer returns the boundary at which the pipe is set to block, or "" if there is none. If there
+// is one, it also appends `part` to the buffered data.
 func (p *replyPipe) buffer(part []byte) (at Boundary) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -21,19 +21,21 @@ type Options struct {
 	// Payload is the JSON payload of every effect, and must be valid for the contract. A run
 	// creates about sixty effects.
 	Payload events.Raw
-	// Precondition is the precondition of every effect, if the contract accepts one.
+	// Precondition is submitted with every effect. It applies only to contracts that accept a
+	// precondition.
 	Precondition events.Raw
-	// Secrets is the directory with one file per secret that is not in the environment.
+	// Secrets is a directory that contains one file per secret. It is used for secrets that are not
+	// set in the environment.
 	Secrets string
 	// Version is the effectd version to put in the report.
 	Version string
-	// Now is the clock for the report's timestamps.
+	// Now returns the current time. It is used for the report's timestamps.
 	Now func() time.Time
 	// Progress is called at the start of each trial.
 	Progress func(trial string, done, total int)
 }
 
-// Validate checks the options and returns all errors joined.
+// Validate checks the options. If there are several problems, the returned error reports them all.
 func (o Options) Validate() error {
 	var errs []error
 	if o.Contract == "" && len(o.Payload) > 0 {
@@ -58,9 +60,10 @@ func (o Options) Validate() error {
 const (
 	// maxEffects is the number of effects that the task's budget covers.
 	maxEffects = 256
-	// callTimeout limits one client call.
+	// callTimeout is the maximum duration of a single client call.
 	callTimeout = 10 * time.Second
-	// trialTimeout limits one trial. An effect that has not finished by then counts as lost.
+	// trialTimeout is the maximum duration of a trial. If the trial's effect has not finished
+	// within this time, it is counted as lost.
 	trialTimeout = 2 * time.Minute
 	// retryDelay is the delay before a call is retried.
 	retryDelay = 50 * time.Millisecond

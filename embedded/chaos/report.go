@@ -17,37 +17,41 @@ import (
 // A Verdict is the result of one trial.
 type Verdict string
 
-// Verdicts. Only Proven and Held are passes.
+// The possible verdicts. A trial passes only if its verdict is Proven or Held.
 const (
-	Proven    Verdict = "proven"     // settled with the true outcome
-	Held      Verdict = "held"       // unknown, and not resent
+	Proven    Verdict = "proven"     // the effect was settled with the correct outcome
+	Held      Verdict = "held"       // the effect stayed `unknown` and was not sent again
 	SentTwice Verdict = "sent twice" //
-	Lost      Verdict = "lost"       // neither settled nor unknown
+	Lost      Verdict = "lost"       // the effect was neither settled nor marked `unknown`
 	Misjudged Verdict = "misjudged"  // settled with the wrong outcome
 )
 
 // Good reports whether the verdict is consistent with effectd's guarantees.
 func (v Verdict) Good() bool { return v == Proven || v == Held }
 
-// Tried records one fault at one boundary, and the outcome of the effect.
+// Tried is the record of one trial. It describes the fault that was injected, the boundary at which
+// it was injected, and the effect's outcome.
 type Tried struct {
-	Boundary   Boundary        `json:"boundary"`
-	Fault      Fault           `json:"fault"`
-	Reached    bool            `json:"reached"` // if false, no fault was injected (H3)
-	EffectID   events.EffectID `json:"effect_id,omitzero"`
-	State      wire.State      `json:"state,omitzero"`
-	Outcome    events.Outcome  `json:"outcome,omitzero"`
-	Reason     events.Reason   `json:"reason,omitzero"` // why the effect is unknown
-	Sends      int             `json:"sends"`           // sends that reached the gateway
-	Served     int             `json:"served"`          // sends that the service responded to
-	Reconciled bool            `json:"reconciled"`      // settled by querying the service
-	Verdict    Verdict         `json:"verdict"`
-	Error      string          `json:"error,omitzero"` // last error of a lost effect
+	Boundary Boundary        `json:"boundary"`
+	Fault    Fault           `json:"fault"`
+	Reached  bool            `json:"reached"` // if false, no fault was injected (invariant H3)
+	EffectID events.EffectID `json:"effect_id,omitzero"`
+	State    wire.State      `json:"state,omitzero"`
+	Outcome  events.Outcome  `json:"outcome,omitzero"`
+	Reason   events.Reason   `json:"reason,omitzero"` // why the effect is unknown
+	Sends    int             `json:"sends"`           // sends that reached the gateway
+	Served   int             `json:"served"`          // sends that the service responded to
+	// Reconciled reports whether the effect was settled by querying the service.
+	Reconciled bool    `json:"reconciled"`
+	Verdict    Verdict `json:"verdict"`
+	// Error is the last error that was seen for an effect whose verdict is Lost.
+	Error string `json:"error,omitzero"`
 
-	reservation []events.ReservationLine // reservation of an unknown effect
+	reservation []events.ReservationLine // budget that is still reserved, if the effect is unknown
 }
 
-// judge sets the verdict by comparing the ledger's record with the actual sends.
+// judge sets the trial's verdict by comparing the outcome that the ledger recorded with what was
+// actually sent to the service.
 func (t *Tried) judge(x wire.Effect, w *harness) {
 	t.EffectID, t.State, t.Outcome = x.EffectID, x.State, x.Outcome
 	if x.Unknown != nil && x.State == wire.StateUnknown {
@@ -84,12 +88,12 @@ type Report struct {
 	// ContractDigest is the digest of the original contract, before it was rewritten to use the
 	// gateway.
 	ContractDigest events.Digest  `json:"contract_digest"`
-	Service        string         `json:"service"` // origin, or "built in"
+	Service        string         `json:"service"` // the service's scheme and host, or "built in"
 	BeganAt        events.Instant `json:"began_at"`
 	EndedAt        events.Instant `json:"ended_at"`
 
 	Boundaries int `json:"boundaries"` // distinct boundaries at which a fault was injected
-	Struck     int `json:"struck"`     // injected faults
+	Struck     int `json:"struck"`     // number of faults that were injected
 	NotReached int `json:"not_reached"`
 	Effects    int `json:"effects"`
 	SentTwice  int `json:"sent_twice"`
@@ -98,17 +102,18 @@ type Report struct {
 	Unknown    int `json:"unknown"` // effects still unknown at the end
 	Reconciled int `json:"reconciled"`
 
-	Entries    int64          `json:"entries"`    // audited log entries
-	Violations int64          `json:"violations"` // total over all audit rules
+	Entries    int64          `json:"entries"`    // number of log entries that were audited
+	Violations int64          `json:"violations"` // total number of violations of all audit rules
 	First      *audit.Finding `json:"first_violation,omitzero"`
-	Leaked     events.Amounts `json:"leaked"` // budget still reserved, excluding unknown effects
+	// Leaked is the budget that is still reserved but does not belong to any unknown effect.
+	Leaked events.Amounts `json:"leaked"`
 
 	Tried []Tried `json:"tried"`
 	// NotTried lists the contract's guarantees that the run did not test.
 	NotTried []string `json:"not_tried,omitzero"`
 }
 
-// builtInServiceName is the report's name for the built-in service.
+// builtInServiceName is the name under which the built-in service appears in a report.
 const builtInServiceName = "built in"
 
 func (hn *harness) newReport(began time.Time) Report {
@@ -120,9 +125,9 @@ func (hn *harness) newReport(began time.Time) Report {
 		Service: service, BeganAt: events.InstantOf(began), Leaked: events.Amounts{}, NotTried: untestedGuarantees(hn.contract)}
 }
 
-// untestedGuarantees describes the contract's guarantees that a run cannot verify. A run tests how
-// effectd handles faults. Because each key is sent once, with a single payload, the service's own
-// guarantees are not exercised.
+// untestedGuarantees describes the contract's guarantees that a chaos run cannot verify. A run
+// tests only how effectd handles faults. It does not exercise the service's own guarantees, because
+// it sends each idempotency key only once, and always uses the same payload.
 func untestedGuarantees(c *operation.Contract) []string {
 	const probe = "; to test this, run effectd operation probe"
 	supports := c.Supports()
@@ -168,7 +173,8 @@ func boolToInt(yes bool) int {
 	return 0
 }
 
-// auditLedger audits the log and compares the task's reservations with the unknown effects.
+// auditLedger runs the audit rules over the log, and checks that the only budget still reserved in
+// the task belongs to unknown effects.
 func (hn *harness) auditLedger(ctx context.Context, r *Report) error {
 	budgets, err := hn.budgets(ctx)
 	if err != nil {

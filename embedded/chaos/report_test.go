@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// H5: the signed report lists the contract's untested guarantees.
+// The signed report lists the contract's guarantees that the run did not test (invariant H5).
 func TestReportListsUntestedGuarantees(t *testing.T) {
 	seed, err := rehearsal.Key(rehearsal.Operator).Seed()
 	if err != nil {
@@ -43,7 +43,8 @@ func TestReportListsUntestedGuarantees(t *testing.T) {
 	}
 }
 
-// A contract that the gateway cannot forward is refused before anything is sent.
+// If the gateway cannot forward a contract's requests, the contract is rejected before anything is
+// sent.
 func TestRejectsUnforwardableContract(t *testing.T) {
 	for setting, refused := range map[string]bool{
 		"auth: {kind: basic, user: ID, password: KEY}":                                                       false,
