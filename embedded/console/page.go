@@ -22,7 +22,7 @@ import (
 type page struct {
 	Title  string
 	Here   string // path of the active navigation entry
-	Live   bool   // the page refreshes when the ledger changes
+	Live   bool   // whether the page refreshes when the ledger changes
 	Body   any
 	Notice *notice
 
@@ -33,7 +33,7 @@ type page struct {
 type notice struct {
 	Good bool
 	Text string
-	Next *nextLink // after a decision, the next effect to decide
+	Next *nextLink // link to the next waiting effect, shown after the user approves or denies one
 }
 
 // parsePages parses each page template together with the shared frame.
@@ -71,7 +71,8 @@ func (c *Console) render(w http.ResponseWriter, status int, name string, p *page
 	}
 	body := text.Bytes()
 	if then := p.Then(); then != nil {
-		// A record could not be read, so the page might silently be incomplete.
+		// If a record of the past state could not be read, the page may be missing data without any
+		// sign of it, so show an error instead.
 		if err := then.then.State.Unread(); err != nil {
 			p.history.forget(then)
 			p.past = nil
@@ -98,7 +99,7 @@ func (v *visit) show(name string, p page) {
 	v.render(v.w, http.StatusOK, name, &p)
 }
 
-// refuse renders an error page with the ledger's message.
+// refuse renders an error page that shows the message of e.
 func (v *visit) refuse(e *wire.Error) {
 	v.render(v.w, e.Code.Status(), "refused", &page{Title: refusalHeading(e), visit: v, Body: e})
 }
@@ -135,7 +136,7 @@ func (p *page) LiveURL() string {
 	return p.To("/live", "after", p.seq, "effect", p.r.PathValue("id"))
 }
 
-// Then returns the past state that the page shows, or nil for the present.
+// Then returns the past ledger state that the page shows, or nil if it shows the current state.
 func (p *page) Then() *moment {
 	if p.visit == nil {
 		return nil
@@ -143,7 +144,8 @@ func (p *page) Then() *moment {
 	return p.past
 }
 
-// At returns the page's "at" parameter, or "" for the present.
+// At returns the value of the "at" query parameter, which selects a past ledger state. It returns
+// "" if the page shows the current state.
 func (p *page) At() string {
 	if m := p.Then(); m != nil {
 		return m.at
@@ -151,7 +153,8 @@ func (p *page) At() string {
 	return ""
 }
 
-// Present returns the URL of this page for the current state instead of a past one.
+// Present returns the URL of this page without the "at" parameter, so that it shows the current
+// ledger state.
 func (p *page) Present() string {
 	q := p.r.URL.Query()
 	q.Del("at")
@@ -172,7 +175,7 @@ func (p *page) Params() (all []queryParam) {
 	return all
 }
 
-// CanViewPast reports whether the user may view past states.
+// CanViewPast reports whether the user is allowed to view past ledger states on this page.
 func (p *page) CanViewPast() bool { return p.canReadLog() && p.Here != "/spend" }
 
 // SignedIn reports whether a user is signed in.
@@ -181,7 +184,7 @@ func (p *page) SignedIn() bool { return p.visit != nil }
 // User returns the signed-in user.
 func (p *page) User() events.User { return p.user }
 
-// Name returns the user's name, including the tenant unless it is the default.
+// Name returns the user's name, qualified with the tenant unless the user is in the default tenant.
 func (p *page) Name() string {
 	if p.user.Tenant == "main" {
 		return string(p.user.Principal)
@@ -206,7 +209,8 @@ func (p *page) Ledger() events.LedgerID { return p.node.State().Head().LedgerID 
 // Health returns the node's health.
 func (p *page) Health() Health { return p.health() }
 
-// May reports whether the page shows the present and the user's role is allowed to use verb.
+// May reports whether the user's role is allowed to use verb. It always returns false on a page
+// that shows a past ledger state.
 func (p *page) May(verb wire.Verb) bool { return p.past == nil && p.may(verb) }
 
 // pageItem is the data for a partial template that needs both the page and one item.
@@ -215,10 +219,10 @@ type pageItem struct {
 	It any
 }
 
-// With returns the page together with an item.
+// With pairs the page with an item, so that both can be passed to a partial template.
 func (p *page) With(it any) pageItem { return pageItem{p, it} }
 
-// To builds a URL from a path and alternating query names and values.
+// To builds a URL from a path and a list of alternating query parameter names and values.
 func (p *page) To(to string, query ...any) string {
 	q := url.Values{}
 	for i := 0; i+1 < len(query); i += 2 {

@@ -51,7 +51,7 @@ func passkeyForm(s events.WebAuthn, more ...string) url.Values {
 	return form
 }
 
-// register registers a device with an invitation, which also signs the user in.
+// register uses an invitation to register the device's passkey, which also signs the user in.
 func (b *browser) register(d *rehearsal.Device, invitation string) {
 	b.Helper()
 	if status, text := b.get(invitation); status != http.StatusOK || !strings.Contains(text, "Register a passkey") {
@@ -74,7 +74,8 @@ func withNonce(t *testing.T, text string) string {
 	return s.Text()
 }
 
-// A real node accepts a signature only for the effect, origin and passkey that it was made for.
+// A real node accepts a passkey signature only if it was made for the same effect, at the same
+// origin and with the registered passkey.
 func TestPasskeyApproves(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -125,7 +126,7 @@ func TestPasskeyApproves(t *testing.T) {
 		t.Fatal(x.State, err)
 	}
 
-	// Approve a batch of two, one of which was already withdrawn.
+	// Approve a batch of two effects, one of which has already been withdrawn.
 	batch := policy.Batch{V: policy.BatchVersion, LedgerID: events.LedgerID(w.node.Ready().LedgerID), Approver: "main/approver", Decision: policy.DecisionApprove,
 		IssuedAt: events.InstantOf(time.Now()), Nonce: rehearsal.StatementNonce("two")}
 	var several []wire.Stated
@@ -141,8 +142,8 @@ func TestPasskeyApproves(t *testing.T) {
 		t.Fatalf("%s %v", events.CanonicalOf(all), err)
 	}
 
-	// The passkey survives a reload of the user list. Removing the passkey ends the session that it
-	// opened.
+	// The passkey survives a reload of the user list. Removing the passkey ends the session that
+	// was started with it.
 	if err := w.node.Reload(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +176,8 @@ func assertApprovalInvalid(t *testing.T, name string, approve func(events.Effect
 	}
 }
 
-// In a real browser, register a passkey, approve, deny, approve a batch, and sign in again.
+// This test uses a real browser to register a passkey, approve and deny effects, approve a batch,
+// and sign in again.
 func TestPasskeyInBrowser(t *testing.T) {
 	tiertest.System(t)
 	w := newFixture(t)

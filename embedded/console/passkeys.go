@@ -26,7 +26,8 @@ type Invited struct {
 type registrar interface {
 	// Invited returns the user that an invitation is for, without consuming the invitation.
 	Invited(secret string) (Invited, bool)
-	// Register consumes the invitation and returns once State includes the passkey.
+	// Register consumes the invitation and registers the passkey. It returns once the passkey is
+	// visible in the node's state.
 	Register(ctx context.Context, secret string, p events.Passkey) error
 }
 
@@ -41,15 +42,16 @@ type invitation struct {
 	Link      string
 	Origin    string // the only origin where the passkey will work
 	Unnamed   bool   // the host is an IP address, which WebAuthn rejects
-	// Handle is the text whose hash is the WebAuthn user handle. A device stores only one passkey
-	// per host name and user handle, so Handle must differ between ledgers, users and origins.
+	// Handle is the string that is hashed to form the WebAuthn user handle. A device stores only
+	// one passkey for each combination of host name and user handle, so Handle must be different
+	// for every ledger, user and origin.
 	Handle string
 	// Existing lists the user's passkeys for this origin. The device must not overwrite any of
 	// them.
 	Existing []string
 }
 
-// serveInvitation serves the registration page without consuming the invitation (C3).
+// serveInvitation serves the registration page without consuming the invitation (invariant C3).
 func (c *Console) serveInvitation(w http.ResponseWriter, r *http.Request) {
 	link := r.PathValue("link")
 	who, ok := c.node.Invited(link)
@@ -140,7 +142,8 @@ func parseWebAuthn(r *http.Request) events.WebAuthn {
 		CredentialID: r.PostFormValue("credential_id"), Signature: r.PostFormValue("signature")}
 }
 
-// hasKey reports whether u still has the public key or passkey that opened a session.
+// hasKey reports whether key, the public key or passkey ID with which a session was started, still
+// belongs to u.
 func (c *Console) hasKey(u events.User, key string) bool {
 	return u.PublicKey == key || slices.ContainsFunc(c.node.State().Passkeys(u), func(p events.Passkey) bool { return p.ID == key })
 }
@@ -162,12 +165,13 @@ func passkeysForOrigin(origin string, all []events.Passkey) (ids []string) {
 	return ids
 }
 
-// Approves reports whether the user can approve effects here with a passkey.
+// Approves reports whether the user can approve effects on this page with a passkey.
 func (p *page) Approves() bool {
 	return p.past == nil && p.may(wire.PermitApprove) && len(p.Passkeys()) > 0
 }
 
-// Elsewhere returns the origin of the user's latest passkey if none is registered for this origin.
+// Elsewhere returns the origin of the user's most recent passkey if all of the user's passkeys were
+// registered for other origins. Otherwise it returns "".
 func (p *page) Elsewhere() string {
 	if has := p.node.State().Passkeys(p.user); len(has) > 0 && len(p.Passkeys()) == 0 {
 		return has[len(has)-1].Origin

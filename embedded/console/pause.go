@@ -8,11 +8,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// pausePage asks the user to confirm a pause, or a resume if the scope is already paused.
+// pausePage is the data for the page that asks the user to confirm pausing a scope, or resuming it
+// if it is already paused.
 type pausePage struct {
 	Scope   wire.PauseScope
-	Choices []wire.PauseScope // set if the URL has no scope
-	Pause   *wire.Pause       // the pause to lift
+	Choices []wire.PauseScope // the scopes to choose from, if the URL does not specify one
+	Pause   *wire.Pause       // the existing pause, if the user is resuming
 	Waiting effectGroup       // admitted effects in the scope
 }
 
@@ -22,7 +23,8 @@ func scopeParam(s wire.PauseScope) string {
 	return kind + ":" + name
 }
 
-// parseScope is the inverse of scopeParam. A malformed scope never selects the whole tenant.
+// parseScope is the inverse of scopeParam. It never interprets a malformed parameter as the scope
+// that covers the whole tenant.
 func parseScope(param string) (s wire.PauseScope, refusal *wire.Error) {
 	switch kind, name, _ := strings.Cut(param, ":"); kind {
 	case "operation":
@@ -38,7 +40,7 @@ func parseScope(param string) (s wire.PauseScope, refusal *wire.Error) {
 	return s, nil
 }
 
-// pauses returns the pauses that the user may see, oldest first.
+// pauses returns the pauses that the user is allowed to see, oldest first.
 func (v *visit) pauses() []wire.Pause {
 	if v.past != nil {
 		return v.state().Pauses(v.who.Tenant)
@@ -55,7 +57,8 @@ func (v *visit) pauseOf(scope wire.PauseScope) *wire.Pause {
 	return nil
 }
 
-// pausesCovering returns the pauses that cover all effects of an operation or of a task.
+// pausesCovering returns the pauses that apply to every effect in scope, which selects either an
+// operation or a task.
 func (v *visit) pausesCovering(scope wire.PauseScope) []wire.Pause {
 	covering := []wire.PauseScope{{}, scope}
 	for _, t := range v.ancestry(scope.TaskID) {
@@ -64,17 +67,17 @@ func (v *visit) pausesCovering(scope wire.PauseScope) []wire.Pause {
 	return slices.DeleteFunc(v.pauses(), func(p wire.Pause) bool { return !slices.Contains(covering, p.PauseScope) })
 }
 
-// Pauses returns the pauses that the user may see.
+// Pauses returns the pauses that the user is allowed to see.
 func (p *page) Pauses() []wire.Pause { return p.pauses() }
 
-// CanPause reports whether the user may pause an operation or a task, and that exact scope is not
-// already paused.
+// CanPause reports whether the user can pause the named operation or task. It returns false if
+// there is already a pause with exactly that scope.
 func (p *page) CanPause(kind string, name any) bool {
 	scope, _ := parseScope(kind + ":" + escapeForDisplay(name))
 	return p.May(wire.LedgerPause) && p.pauseOf(scope) == nil
 }
 
-// offerPause serves the page that confirms a pause or a resume.
+// offerPause serves the confirmation page for pausing or resuming a scope.
 func (v *visit) offerPause() {
 	if v.past != nil || !v.may(wire.LedgerPause) {
 		v.refuse(wire.NewError(wire.Forbidden, "only operators are allowed to pause and resume sending"))
@@ -101,7 +104,7 @@ func (v *visit) offerPause() {
 	v.show("pause", page{Title: title, Here: "/operations", Body: body})
 }
 
-// covers reports whether a scope includes an effect of the user's tenant.
+// covers reports whether scope s includes effect x, which must belong to the user's tenant.
 func (v *visit) covers(s wire.PauseScope, x *wire.Effect) bool {
 	if s.TaskID != "" {
 		t := v.state().Task(x.Tenant, x.TaskID)

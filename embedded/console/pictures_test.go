@@ -14,14 +14,15 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// A picture is a screenshot of the demo's console.
+// A picture describes a screenshot of the console as it appears in the demo.
 type picture struct {
 	file string
-	// route is a user, a path, and the selectors to click in order, separated by " > ".
+	// route describes how to get to the page. It consists of the user to sign in as, the URL path,
+	// and the CSS selectors to click in order, all separated by " > ".
 	route string
 	width int64
 	dark  bool
-	whole bool // the whole page instead of the viewport
+	whole bool // whether to capture the whole page instead of only the viewport
 }
 
 // pictures lists the screenshots in docs/guides/console.md.
@@ -33,9 +34,10 @@ var pictures = []picture{
 }
 
 // TestPictures generates the screenshots in docs/guides/console.md. To regenerate them, put effectd
-// on the PATH and set EFFECTD_PICTURES=../../docs/images. To capture other pages in light and dark
-// mode at two widths, set EFFECTD_PICTURES to another directory and list the routes in
-// EFFECTD_PAGES, one per line.
+// on the PATH and set EFFECTD_PICTURES=../../docs/images.
+//
+// To capture other pages, set EFFECTD_PICTURES to another directory and list their routes in
+// EFFECTD_PAGES, one per line. Each page is captured at two widths, in both light and dark mode.
 func TestPictures(t *testing.T) {
 	if dir := os.Getenv("EFFECTD_PICTURES"); dir != "" {
 		takePictures(t, dir)

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// policyPage shows the current policy, or the decisions that a candidate policy would have made.
+// policyPage is the data for the page that shows the current policy, or the decisions that a
+// candidate policy would have made for past effects.
 type policyPage struct {
 	Revision int64
 	Text     string
@@ -20,25 +21,28 @@ type policyPage struct {
 	Changes  []decisionChange
 }
 
-// A decisionChange counts the effects whose decision changes from From to To.
+// A decisionChange counts the effects for which a candidate policy would change the decision from
+// From to To.
 type decisionChange struct {
 	From, To string
 	Count    int
 }
 
-// maxChangesShown limits the effects that the page lists individually.
+// maxChangesShown is the maximum number of effects that the policy page lists individually.
 const maxChangesShown = 200
 
-// More returns the number of effects whose decision would change but that are not listed.
+// More returns the number of effects with a changed decision that are left out of the list because
+// it is limited to maxChangesShown.
 func (p policyPage) More() int { return max(0, len(p.Found.Otherwise)-maxChangesShown) }
 
-// Shown returns the listed effects whose decision would change.
+// Shown returns up to maxChangesShown of the effects that the candidate policy would have decided
+// differently.
 func (p policyPage) Shown() []wire.Otherwise {
 	return p.Found.Otherwise[:min(maxChangesShown, len(p.Found.Otherwise))]
 }
 
-// policy shows the current policy. On POST, it tests a candidate policy against every logged
-// effect.
+// policy serves the page that shows the current policy. For a POST request, it tests a candidate
+// policy against every effect in the log.
 func (v *visit) policy() {
 	if !v.canReadLog() {
 		v.refuse(logForbiddenError())
@@ -109,13 +113,14 @@ func (v *visit) runTrial(p *policyPage) bool {
 	return true
 }
 
-// isStale reports whether a policy test's result has been shown and the log has grown since. Every
-// result is shown at least once, because on a busy ledger the log always grows during the replay.
+// isStale reports whether the result of a policy test has already been shown and the log has grown
+// since the test ran. A result is never stale before it has been shown. Otherwise a busy ledger
+// would never show one, because its log always grows while the test is replaying it.
 func (m *moment) isStale(seq uint64) bool {
 	return m.shown.Load() && m.found.Position.Seq < seq
 }
 
-// trialTimeout is how long a request waits for the replay.
+// trialTimeout is how long a request waits for a policy test to finish replaying the log.
 const trialTimeout = 20 * time.Second
 
 var decisions = []string{"commit", "request_approval", "deny"}

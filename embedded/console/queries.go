@@ -7,9 +7,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A page shows either the present or a past state. For the present, the page queries the ledger as
-// the signed-in user. Viewing a past state requires access to the whole log, so such a page can
-// show all of the tenant's data.
+// A page shows either the current ledger state or a past one. To show the current state, the page
+// queries the ledger as the signed-in user. Only users who can read the whole log are allowed to
+// view a past state, so a page of a past state can show all of the tenant's data.
 
 // state returns the ledger state that the page shows.
 func (v *visit) state() *aggregate.State {
@@ -19,7 +19,7 @@ func (v *visit) state() *aggregate.State {
 	return v.node.State()
 }
 
-// now returns the ledger time of the page.
+// now returns the ledger time of the state that the page shows, which may be a past state.
 func (v *visit) now() events.Instant {
 	if v.past != nil {
 		return v.past.then.Time
@@ -67,10 +67,12 @@ func (v *visit) list(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error)
 	return v.past.then.List(part, events.EffectID(r.Cursor), limit), nil
 }
 
-// latestEffects returns up to n of the newest effects that match r, without gaps. It keeps reading
-// after a page that ended early. However, it stops if a page reaches its scan limit without a
-// match, so that a rare filter never causes a scan of the whole ledger. Callers must therefore
-// display how many effects were returned.
+// latestEffects returns up to n of the newest effects that match r, without skipping any. If the
+// ledger returns a short page, latestEffects continues with the next one.
+//
+// It stops early if a page reaches the scan limit without finding a match, so that a filter that
+// rarely matches cannot cause a scan of the whole ledger. The result may therefore be incomplete,
+// and callers must tell the user how many effects were returned.
 func (v *visit) latestEffects(r wire.ListRequest, n int) (all []*wire.Effect, _ *wire.Error) {
 	for len(all) < n {
 		r.Limit = int64(min(n-len(all), maxListPage))
@@ -98,10 +100,10 @@ func (v *visit) listAll(r wire.ListRequest) (all []*wire.Effect, _ *wire.Error) 
 	}
 }
 
-// maxListPage is the largest limit that the list verbs accept.
+// maxListPage is the largest page size that a list request can specify.
 const maxListPage = 500
 
-// get returns one effect.
+// get returns the effect with the given ID.
 func (v *visit) get(id events.EffectID) (*wire.Effect, *wire.Error) {
 	if v.past == nil {
 		return call[*wire.Effect](v, wire.EffectGet, wire.GetRequest{EffectID: id})
@@ -113,7 +115,7 @@ func (v *visit) get(id events.EffectID) (*wire.Effect, *wire.Error) {
 	return x, refusal
 }
 
-// getTask returns one task.
+// getTask returns the task with the given ID.
 func (v *visit) getTask(id events.TaskID) (*wire.Task, *wire.Error) {
 	if v.past == nil {
 		return call[*wire.Task](v, wire.TaskGet, wire.TaskGetRequest{TaskID: id})

@@ -23,7 +23,7 @@ func refusalHeading(e *wire.Error) string {
 	return "The request was not completed"
 }
 
-// refusalSentence returns an error's message as a sentence, without the code.
+// refusalSentence formats the message of e as a sentence, omitting the error code.
 func refusalSentence(e *wire.Error) string {
 	text := strings.TrimSuffix(e.Message, ".") + "."
 	switch {

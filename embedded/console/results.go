@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An actionResult is the result of an action or a decision for one effect.
+// An actionResult is the result of applying an operator's action or an approver's decision to one
+// effect.
 type actionResult struct {
 	*wire.Effect
 	Refusal *wire.Error
@@ -31,11 +32,11 @@ func (r actionResult) Explanation() string {
 // A verdict summarizes the result of an action in a few words. It never claims more than the
 // effect's state proves.
 type verdict struct {
-	Words  string // follows a number, as in "2 sent"
+	Words  string // a phrase that can follow a count, such as "sent" in "2 sent"
 	IsGood bool   // the effect needs no further attention
 }
 
-// verdictOf returns the verdict on an effect after a request with the given verb.
+// verdictOf summarizes the result of a request with the given verb for effect x.
 func verdictOf(verb wire.Verb, x *wire.Effect, refusal *wire.Error) verdict {
 	switch {
 	case refusal != nil && (refusal.Code == wire.CommitUnknown || refusal.Code == wire.WaitTimeout):
@@ -63,8 +64,8 @@ func verdictOf(verb wire.Verb, x *wire.Effect, refusal *wire.Error) verdict {
 	return verdict{b.Word, b.Kind != "bad"}
 }
 
-// notSentPrefix begins the verdict for an approved effect that was not sent. The cause follows the
-// prefix.
+// notSentPrefix is the prefix of the verdict for an effect that was approved but not sent. It is
+// followed by the reason.
 const notSentPrefix = "not sent: "
 
 func approvalVerdict(x *wire.Effect) verdict {
@@ -122,7 +123,8 @@ func newResultsPage(label string, verb wire.Verb, results []actionResult) result
 	return resultsPage{Label: label, Summary: strings.Join(parts, ", "), Results: results}
 }
 
-// sendWait is how long the reply to an approval waits for the outcomes of its effects.
+// sendWait is how long the console waits for the outcomes of approved effects before it responds to
+// the approver.
 const sendWait = 3 * time.Second
 
 // awaitSends waits up to sendWait for the admitted effects in results to reach an outcome, and then

@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A contradicted effect shows the full amount charged to its task, and no page presents the
-// effect's first outcome as proven.
+// If later evidence contradicts an effect's outcome, the console shows the full amount that was
+// charged to the task, and no page presents the original outcome as proven.
 func TestContradictedEffect(t *testing.T) {
 	t.Parallel()
 	x := &wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect,
@@ -25,7 +25,8 @@ func TestContradictedEffect(t *testing.T) {
 	}
 }
 
-// The summary does not blame the ledger for a request that the console never sent.
+// If the console never sent the request for an effect, the summary reports it as "not attempted"
+// rather than as refused by the ledger.
 func TestResultsOfUnattemptedEffects(t *testing.T) {
 	t.Parallel()
 	page := newResultsPage("", wire.EffectReconcile, []actionResult{{Effect: &wire.Effect{}, Refusal: errNotAttempted}})

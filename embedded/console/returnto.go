@@ -8,8 +8,8 @@ import (
 )
 
 // A user who opens a page while signed out is returned to that page after signing in. The passkey
-// form passes the page's path in a form field. A link from `effectd console` opens in another tab,
-// so the path is also stored in a cookie.
+// sign-in form passes the page's path in a form field. The path is also stored in a cookie, because
+// a sign-in link from `effectd console` opens in another tab.
 
 // returnTTL is the lifetime of the cookie that stores the return path.
 const returnTTL = 10 * time.Minute
@@ -33,13 +33,14 @@ func (c *Console) askToSignIn(w http.ResponseWriter, r *http.Request) {
 	c.render(w, http.StatusUnauthorized, "signedout", &page{Title: "Sign in", Body: body})
 }
 
-// takeReturnPath returns the page to open after signing in, and deletes the cookie.
+// takeReturnPath returns the path of the page to open after signing in, and deletes the cookie that
+// stored the path.
 func (c *Console) takeReturnPath(w http.ResponseWriter, r *http.Request) string {
 	next := r.PostFormValue("next")
 	if cookie, err := r.Cookie(c.returnCookie(r)); err == nil {
 		c.setNamedCookie(w, r, cookie.Name, "", -time.Second)
 		if next == "" {
-			next, _ = url.QueryUnescape(cookie.Value) // empty if it is invalid
+			next, _ = url.QueryUnescape(cookie.Value) // empty if the cookie's value is malformed
 		}
 	}
 	return localPath(next)

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// An escaped slash in the path never turns a link to the same page into a link to another site.
+// Pages contain links to themselves. An escaped slash in the request path must not turn such a link
+// into a link to another site.
 func TestEscapedSlashStaysInConsole(t *testing.T) {
 	t.Parallel()
 	const path = "/%2Felsewhere.example"

@@ -27,8 +27,8 @@ type session struct {
 	secret  string // cookie value
 	browser string
 	who     endpoint.Caller
-	key     string // public key or passkey ID that opened the session
-	token   string // CSRF token (C2)
+	key     string // public key or passkey ID that the user signed in with
+	token   string // CSRF token (invariant C2)
 	until   time.Time
 
 	mu     sync.Mutex
@@ -123,7 +123,7 @@ func (s *sessions) newOffer(who endpoint.Caller, key string) (link string, ok bo
 	return putWithRandomSecret(s.offers, signInOffer{who, key, now.Add(linkTTL)}, func(o signInOffer) bool { return now.After(o.until) })
 }
 
-// peekOffer looks up a sign-in link without consuming it (C3).
+// peekOffer looks up a sign-in link without consuming it (invariant C3).
 func (s *sessions) peekOffer(link string) (signInOffer, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,8 +131,8 @@ func (s *sessions) peekOffer(link string) (signInOffer, bool) {
 	return o, known && !s.now().After(o.until)
 }
 
-// begin consumes a sign-in link and starts a session. The browser's sessions for other users are
-// preserved.
+// begin consumes a sign-in link and starts a session. Any other users who are signed in from the
+// same browser stay signed in.
 func (s *sessions) begin(link, cookie string) (secret string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -155,7 +155,8 @@ func (s *sessions) begin(link, cookie string) (secret string, ok bool) {
 	return x.secret, ok
 }
 
-// siblings returns the other sessions of the same browser, sorted by user.
+// siblings returns the other sessions that belong to the same browser as the given session, sorted
+// by user.
 func (s *sessions) siblings(of *session) (all []*session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

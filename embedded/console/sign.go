@@ -14,7 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// signPage shows everything that one passkey signature covers.
+// signPage is the data for the signing page, which shows everything that the user is about to sign
+// with a passkey.
 type signPage struct {
 	Items     []*approval
 	Deny      bool
@@ -118,7 +119,9 @@ func (v *visit) submitSigned() {
 		v.session.setNotice(v.decisionNotice(verb, x, refusal))
 		if e := v.state().Effect(r.EffectID); e != nil && v.canSee(e) {
 			v.redirect("/effects/" + url.PathEscape(ids[0]))
-		} else { // The policy can allow an approver to sign an effect that they may not observe.
+		} else {
+			// The policy can allow an approver to sign for an effect that they are not allowed to
+			// view.
 			v.redirect("/approvals")
 		}
 		return
@@ -143,7 +146,8 @@ func (v *visit) submitSigned() {
 	v.show("results", page{Title: label, Here: "/approvals", Body: body})
 }
 
-// decisionNotice reports the result of a decision about one effect.
+// decisionNotice returns the flash message that reports the result of approving or denying a single
+// effect.
 func (v *visit) decisionNotice(verb wire.Verb, x *wire.Effect, refusal *wire.Error) *notice {
 	if refusal != nil {
 		return &notice{Text: policy.Legible(refusal.Error())}
@@ -161,7 +165,7 @@ func (v *visit) decisionNotice(verb wire.Verb, x *wire.Effect, refusal *wire.Err
 	return &notice{Good: is.IsGood, Text: text, Next: v.nextApproval()}
 }
 
-// Verb returns the label of the button.
+// Verb returns the label of the submit button, either "Approve" or "Deny".
 func (p signPage) Verb() string {
 	if p.Deny {
 		return "Deny"
@@ -188,8 +192,8 @@ func (p signPage) Uncovered() *effectGroup {
 	return g
 }
 
-// Lifting returns the number of effects that are duplicates, or whose approval overrides a control
-// such as a soft limit.
+// Lifting returns the number of effects for which an approval would override a safeguard, such as
+// the check for duplicates or a soft limit.
 func (p signPage) Lifting() (n int) {
 	for _, a := range p.Items {
 		if a.Pending.Duplicate != nil || a.Pending.Lifts != nil {

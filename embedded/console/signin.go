@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// signInPage is the confirmation page of a sign-in link.
+// signInPage is the data for the confirmation page that a sign-in link opens.
 type signInPage struct {
 	User   events.Actor
 	Role   events.Role
@@ -16,7 +16,8 @@ type signInPage struct {
 	Link   string // empty if the link is no longer valid
 }
 
-// offerSignIn shows which user a link would sign in.
+// offerSignIn serves the confirmation page for a sign-in link, which shows the user that the link
+// belongs to.
 func (c *Console) offerSignIn(w http.ResponseWriter, r *http.Request) {
 	link := r.PathValue("link")
 	o, ok := c.sessions.peekOffer(link)
@@ -29,7 +30,7 @@ func (c *Console) offerSignIn(w http.ResponseWriter, r *http.Request) {
 	c.render(w, http.StatusOK, "signin", &page{Title: "Sign in", Body: signInPage{User: name, Role: user.Role, Ledger: c.node.State().Head().LedgerID, Link: link}})
 }
 
-// signIn starts a session from a link.
+// signIn starts a session for the user that a sign-in link belongs to.
 func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	c.begin(w, r, r.PathValue("link"), c.takeReturnPath(w, r))
@@ -71,7 +72,7 @@ func (v *visit) switchUser() {
 	v.refuse(wire.NewError(wire.Forbidden, "this user is no longer signed in; to sign in again, run effectd console --as NAME"))
 }
 
-// signOut ends all sessions of the browser.
+// signOut signs out every user who is signed in from this browser.
 func (v *visit) signOut() {
 	for _, x := range append(v.sessions.siblings(v.session), v.session) {
 		v.sessions.end(x.secret)
@@ -83,7 +84,7 @@ func (v *visit) signOut() {
 // signedOutPage explains how to sign in.
 type signedOutPage struct {
 	Error string
-	Next  string // the page to open afterwards
+	Next  string // the page to open after signing in
 }
 
 // renderSignedOut renders the sign-in instructions, with an optional error message.

@@ -38,7 +38,8 @@ func presetsAt(now time.Time) []preset {
 	}
 }
 
-// maxRangeYears bounds the number of columns in the chart.
+// maxRangeYears is the maximum length of a date range in years. It limits the number of columns in
+// the chart.
 const maxRangeYears = 10
 
 // parseRange reads the query parameters "from" and "to". A missing parameter defaults to its value
@@ -91,7 +92,8 @@ type taskSpending struct {
 	Depth int // levels of indentation
 }
 
-// spendQuery reads the page's selection from the URL.
+// spendQuery returns a spendPage with the date range, task and unit that the URL's query parameters
+// select.
 func (v *visit) spendQuery() *spendPage {
 	q := v.r.URL.Query()
 	p := &spendPage{Presets: presetsAt(v.node.Now().Time()), Task: events.TaskID(q.Get("task")), Unit: events.Unit(q.Get("unit"))}
@@ -130,7 +132,7 @@ func (v *visit) readFullReport(r wire.ReportRequest) (whole wire.Report, refusal
 	return whole, refusal
 }
 
-// spend shows the Spend page.
+// spend serves the page that shows the spending report.
 func (v *visit) spend() {
 	if !v.canReport() {
 		return
@@ -164,7 +166,8 @@ func (v *visit) loadSpending(p *spendPage) *wire.Error {
 	p.Chart = newSpendChart(p.dateRange, rows, func(n int64) string { return v.axisLabel(p.Unit, n) })
 	p.Operations = sumByOperation(rows)
 
-	// One page is enough, because each row is complete and only a few are shown.
+	// Reading the first page of the report is enough, because each row contains a task's complete
+	// totals and only a few rows are displayed.
 	byTask, refusal := call[*wire.Report](v, wire.LedgerReport, p.request(wire.ByTask))
 	if refusal != nil {
 		return refusal
@@ -188,7 +191,8 @@ func (v *visit) unitRank(u events.Unit) int {
 	return 1
 }
 
-// axisLabel formats an amount without its unit, and without decimals if they are all zero.
+// axisLabel formats an amount as a label for the chart's axis. It omits the unit, and also the
+// decimal places if they are all zero.
 func (v *visit) axisLabel(u events.Unit, n int64) string {
 	c, isCurrency := v.units.Currency(u)
 	if !isCurrency {

@@ -29,7 +29,8 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// A simulatedNode serves a real projection of a simulated log, which can span months.
+// A simulatedNode is a fake node that serves data from a real projection. The log behind the
+// projection is simulated, so it can span several months.
 type simulatedNode struct {
 	console.Node
 	world    *rehearsal.World
@@ -55,8 +56,9 @@ func (n *simulatedNode) Ask(r endpoint.Request) (any, *wire.Error) {
 	return n.handlers[r.Verb](context.Background(), r)
 }
 
-// newSpendingFixture returns a console on February 10, with spending on every day since January 1.
-// It also returns the cents that the task "Zürich" and its subtask spent in January.
+// newSpendingFixture returns a console fixture whose clock is set to February 10, with spending on
+// every day since January 1. It also returns the amount in cents that the task "Zürich" and its
+// subtask spent in January.
 func newSpendingFixture(t *testing.T) (_ *fixture, january int64) {
 	w := rehearsal.New()
 	do := func(c aggregate.Command) events.EffectID {
@@ -117,7 +119,7 @@ func newSpendingFixture(t *testing.T) (_ *fixture, january int64) {
 	return f, january
 }
 
-// spentCents sums the column "spent" of a CSV file that is grouped by day and operation.
+// spentCents sums the "spent" column of a CSV report that is grouped by day and operation.
 func spentCents(t *testing.T, text string) (cents int64) {
 	t.Helper()
 	rows, err := csv.NewReader(strings.NewReader(text)).ReadAll()

@@ -22,16 +22,16 @@ type chartTick struct {
 type spendColumn struct {
 	wire.Spending
 	Date  string
-	Label string // on the horizontal axis; empty for most columns
-	// X and Width locate the column, and Middle is the position of its label. The held amount is
-	// drawn on top of the spent amount.
+	Label string // label on the horizontal axis; empty for most columns
+	// X and Width are the column's horizontal position and width, and Middle is the position of its
+	// label. The bar for the held amount is stacked on top of the bar for the spent amount.
 	X, Width, Middle             float64
 	SpentY, SpentH, HeldY, HeldH float64
 }
 
 const (
 	maxDailyColumns = 92
-	maxDateLabels   = 5 // the most labels that fit on a phone screen
+	maxDateLabels   = 5 // the maximum number of labels that fit on a phone screen
 	maxTickSteps    = 5
 )
 
@@ -85,7 +85,8 @@ func newSpendChart(r dateRange, rows []wire.ReportRow, label func(int64) string)
 	return c
 }
 
-// tickStep returns the smallest round step size such that maxTickSteps steps cover n.
+// tickStep returns the distance between the ticks of the vertical axis. It is the smallest round
+// number for which maxTickSteps steps add up to at least n.
 func tickStep(n int64) int64 {
 	for power := int64(1); ; power *= 10 {
 		for _, step := range []int64{power, 2 * power, 5 * power} {

@@ -8,14 +8,15 @@ import (
 // taskPage shows one task.
 type taskPage struct {
 	taskRow
-	Children     []taskRow // the direct children among the first page of descendants
+	// the task's direct children, taken from the first page of its descendants
+	Children     []taskRow
 	MoreChildren bool
 	Pauses       []wire.Pause   // the pauses that apply to the task
 	Effects      []*wire.Effect // the latest effects of the task and its descendants
 }
 
-// task serves the page of one task. The ID is a query parameter because it may contain slashes and
-// dots.
+// task serves the page for a single task. The task ID is passed as a query parameter because it can
+// contain slashes and dots.
 func (v *visit) task() {
 	id := events.TaskID(v.r.URL.Query().Get("id"))
 	t, refusal := v.getTask(id)

@@ -35,7 +35,7 @@ func (b *browser) amend(task string, changes ...string) wire.Task {
 	if status, text := b.post("/task/amend", b.amendForm(task, changes...)); status != http.StatusSeeOther {
 		b.Fatalf("amend %v: %d\n%s", changes, status, textOf(text))
 	}
-	b.page("/") // waits for the projection
+	b.page("/") // loading a page waits for the projection to catch up
 	t, err := b.as("operator").TaskGet(b.Context(), wire.TaskGetRequest{TaskID: events.TaskID(task)})
 	if err != nil {
 		b.Fatal(err)
@@ -43,8 +43,8 @@ func (b *browser) amend(task string, changes ...string) wire.Task {
 	return t
 }
 
-// The form changes only what the operator changed, in the displayed currency, and never overwrites
-// a concurrent amendment.
+// The amendment form updates only the fields that the operator edited, interprets amounts in the
+// displayed currency, and never overwrites a concurrent amendment.
 func TestAmendTask(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -81,8 +81,8 @@ func TestAmendTask(t *testing.T) {
 	}
 }
 
-// The signing page shows the soft limit that an approval lifts, and warns when effects exceed a
-// hard limit only together.
+// The signing page shows which soft limit an approval would override. It also warns if the selected
+// effects would exceed a hard limit in total, even though each one fits on its own.
 func TestApprovalAndLimits(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -98,8 +98,9 @@ func TestApprovalAndLimits(t *testing.T) {
 	}
 }
 
-// Each approver sees who has signed, and a first signature is not reported as a send. A refusal
-// shows the policy's reason.
+// When an effect requires several approvals, each approver sees who has already signed, and the
+// console does not report the effect as sent after the first signature. When the policy refuses an
+// effect, the console shows the reason.
 func TestSeveralApproversAndRefusal(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) {
@@ -130,8 +131,8 @@ func TestSeveralApproversAndRefusal(t *testing.T) {
 	b.assertPage("/effects", "policy denied: this account is blocked")
 }
 
-// A task's page lists the effects of its descendants, even if the task has too many subtasks for
-// their indexes to be merged.
+// A task's page also lists the effects of its descendants. This must work even if there are too
+// many subtasks to merge their per-task indexes.
 func TestTaskIncludesDescendants(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -149,7 +150,8 @@ func TestTaskIncludesDescendants(t *testing.T) {
 	}
 }
 
-// A past state shows the budgets, pauses and counts as of that time, and does not offer actions.
+// The pages for a past ledger state show the budgets, pauses and counts as they were at that time,
+// and do not offer any actions.
 func TestPastTaskAndOperations(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -157,7 +159,8 @@ func TestPastTaskAndOperations(t *testing.T) {
 	w.pay("shop", "r", "2", "bob", 200)
 	w.pause(wire.PauseScope{})
 	b := w.signedIn("auditor")
-	for strings.Contains(b.page("/?"+at), "Reading the log") { // each request waits for the replay
+	// no sleep is needed, because each request waits for the replay
+	for strings.Contains(b.page("/?"+at), "Reading the log") {
 	}
 	w.assertText(b.page("/task?id=shop&"+at), "", "USD 1.00 spent")
 	w.assertText(b.page("/operations?"+at), "<b>charge", "1 on record. 1 of the last 1 succeeded")
@@ -165,7 +168,8 @@ func TestPastTaskAndOperations(t *testing.T) {
 	b.assertPage("/task?id=shop", "account/bob", "Sending is paused", "!Amend…")
 }
 
-// A producer sees neither operator actions nor counts that include other users' effects.
+// The console does not show a producer any operator actions, or any counts that include other
+// users' effects.
 func TestProducerSeesNoOperatorData(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)

@@ -24,8 +24,8 @@ type taskRow struct {
 	Paused   bool
 }
 
-// taskRow returns a task's row. The row shows the effect-count budget only if that budget is nearly
-// exhausted or is the task's only budget.
+// taskRow returns the row for task t. The row includes the budget that limits the number of effects
+// only if that budget is nearly exhausted or the task has no other budget.
 func (v *visit) taskRow(t *wire.Task, depth int) taskRow {
 	budgets := slices.DeleteFunc(budgetsOf(t), func(b budget) bool {
 		return b.Unit == effectCountUnit && len(t.Budgets) > 1 && b.Percent() < budgetWarnPercent

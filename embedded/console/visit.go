@@ -24,8 +24,8 @@ type visit struct {
 	who     endpoint.Caller
 	user    events.User
 	began   time.Time
-	seq     uint64  // last entry when the request began, always reflected in the page
-	past    *moment // past state to show, or nil for the present
+	seq     uint64  // last log entry when the request began; the page is at least this up to date
+	past    *moment // past ledger state to show, or nil to show the current state
 
 	health    func() Health                       // computed at most once
 	supported map[contractVersion]map[string]bool // cache of [visit.contractGuarantees]
@@ -51,8 +51,9 @@ func (c *Console) requireSession(show func(*visit)) http.Handler {
 	})
 }
 
-// visit authenticates a request, and returns nil if it has no valid session. A session ends when
-// its user or the key that opened it is removed (C4).
+// visit authenticates a request. It returns nil if the request does not have a valid session. A
+// session ends when its user is removed, or when the key that the user signed in with is removed
+// (invariant C4).
 func (c *Console) visit(w http.ResponseWriter, r *http.Request) *visit {
 	cookie, err := r.Cookie(c.cookieName(r))
 	if err != nil {
@@ -62,7 +63,7 @@ func (c *Console) visit(w http.ResponseWriter, r *http.Request) *visit {
 	if open == nil {
 		return nil
 	}
-	c.node.Fresh(r.Context()) // C8
+	c.node.Fresh(r.Context()) // catch up with the log first (invariant C8)
 	state := c.node.State()
 	user, known := state.User(events.ActorOf(open.who.Tenant, open.who.Principal))
 	if !known || !c.hasKey(user, open.key) || user.Expired(c.node.Now()) {
@@ -73,7 +74,8 @@ func (c *Console) visit(w http.ResponseWriter, r *http.Request) *visit {
 		health: sync.OnceValue(c.node.Health), supported: map[contractVersion]map[string]bool{}}
 }
 
-// hasValidToken reports whether the form has this session's CSRF token (C2).
+// hasValidToken reports whether the submitted form includes this session's CSRF token (invariant
+// C2).
 func (v *visit) hasValidToken() bool {
 	v.r.Body = http.MaxBytesReader(v.w, v.r.Body, maxFormBytes)
 	return v.session.hasToken(v.r.PostFormValue("token"))
@@ -90,8 +92,8 @@ func (v *visit) caller() aggregate.Caller {
 	return aggregate.Caller{Tenant: v.who.Tenant, Principal: v.who.Principal}
 }
 
-// call sends a request to the ledger as the signed-in user (C1). It fails if the user's name has
-// been reassigned to another user since the HTTP request began.
+// call sends a request to the ledger as the signed-in user (invariant C1). It fails if the user's
+// name has been reassigned to another user since the HTTP request began.
 func call[Reply any](v *visit, verb wire.Verb, request any) (Reply, *wire.Error) {
 	var none Reply
 	// Check that the name still belongs to the same user.
@@ -106,7 +108,8 @@ func call[Reply any](v *visit, verb wire.Verb, request any) (Reply, *wire.Error)
 	if text, remote := result.(events.Raw); remote {
 		ok = json.Unmarshal(text, &reply) == nil
 	}
-	if !ok { // This indicates a bug, or a leader that runs another version.
+	// This indicates either a bug or that the leader is running a different version of effectd.
+	if !ok {
 		v.logger.Error("the console received an unexpected reply from the ledger", "verb", verb)
 		return none, wire.NewError(wire.LedgerUnavailable, "the console cannot parse the ledger's reply")
 	}

@@ -16,7 +16,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An operator resolves a backlog in a real browser, and an auditor reviews the earlier state.
+// In a real browser, an operator works through a backlog of effects, and an auditor then reviews
+// the ledger as it was beforehand.
 func TestOperatorWorkflowInBrowser(t *testing.T) {
 	tiertest.System(t)
 	w := newBusyFixture(t)
@@ -55,7 +56,7 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 	b.click(`main button[value=reconcile]`)
 	b.waitForText("Query the service: 2 succeeded")
 
-	// Revoke in bulk after confirming the count.
+	// Revoke several effects at once. The confirmation page shows how many will be revoked.
 	b.visit("/effects?state=prepared")
 	b.run(chromedp.Click(`input[name=all]`))
 	b.click(`button[value=revoke]`)
@@ -72,7 +73,7 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 		t.Errorf("the overview still lists open work:\n%s", text)
 	}
 
-	// An auditor views the earlier state.
+	// An auditor views the ledger as it was before the operator's actions.
 	before := list.Items[len(list.Items)-1].CreatedAt
 	b.signIn("auditor")
 	b.visit("/?at=" + before.String())
@@ -86,12 +87,14 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 	b.waitForText("The service's reference is")
 }
 
-// Every page fits a phone screen without horizontal overflow, and has no axe violations.
+// Every page fits on a phone screen without horizontal scrolling, and passes the axe accessibility
+// checks.
 func TestPagesAreAccessible(t *testing.T) {
 	tiertest.System(t)
 	w := newBusyFixture(t)
 	b := openChromium(w)
-	// If axe is missing, the test is skipped at the end.
+	// If the axe accessibility checker is not installed, the test runs its other checks and then
+	// reports itself as skipped.
 	axe, _ := os.ReadFile("../../bin/node_modules/axe-core/axe.min.js")
 	w.payUnknown("r", "long", strings.Repeat("A long name without a gap", 40), 10)
 	w.openTask("small", 100)
@@ -142,7 +145,8 @@ func TestPagesAreAccessible(t *testing.T) {
 	}
 }
 
-// Without JavaScript, pages are readable and actions that need no signature work.
+// With JavaScript disabled, the pages are still readable, and the user can perform any action that
+// does not require a signature.
 func TestPagesWorkWithoutJavaScript(t *testing.T) {
 	tiertest.System(t)
 	w := newBusyFixture(t)
@@ -191,7 +195,7 @@ func TestConsoleIsUsableByKeyboard(t *testing.T) {
 	b.waitForText("Done: settled: succeeded.")
 }
 
-// User input is always rendered as text (C5).
+// User input is always rendered as text, never as HTML (invariant C5).
 func TestUserInputIsEscaped(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -220,7 +224,7 @@ func TestUserInputIsEscaped(t *testing.T) {
 		t.Errorf("a list of two effects has %d bytes", len(text))
 	}
 	if tiertest.Pick(true, false, false) {
-		return // the rest needs a browser
+		return // the rest of the test requires a browser
 	}
 	c := openChromium(w)
 	c.signIn("operator")

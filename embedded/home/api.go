@@ -8,8 +8,9 @@ import (
 
 // APIConfig configures the HTTP API.
 type APIConfig struct {
-	// URL is the API's public URL (default: the node's listen address). Setting it on a node
-	// without a certificate declares that a proxy terminates TLS in front of the node.
+	// URL is the API's public URL. It defaults to the node's listen address. If URL is set and the
+	// node does not have a certificate, effectd assumes that a proxy in front of the node
+	// terminates TLS.
 	URL string `yaml:"url"`
 }
 
@@ -21,8 +22,9 @@ func (c APIConfig) validate() error {
 	return nil
 }
 
-// DeclaresProxy reports whether the configuration has a public https URL. A node that has no
-// certificate can only be reached at such a URL through a proxy that terminates TLS.
+// DeclaresProxy reports whether the configuration specifies a public HTTPS URL for the API or the
+// console. If the node does not have a certificate, such a URL implies that a proxy in front of the
+// node terminates TLS.
 func (c Config) DeclaresProxy() bool {
 	return c.API.URL != "" || strings.HasPrefix(c.Console.URL, "https://")
 }

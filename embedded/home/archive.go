@@ -16,7 +16,7 @@ type ArchiveConfig struct {
 	// Dir is the directory that stores the segments. Every node must be able to read it. If Dir is
 	// empty, archiving is disabled.
 	Dir string `yaml:"dir"`
-	// Keep is how long entries stay in the stream (default 30 days).
+	// Keep is how long entries stay in the log's stream before they are archived (default 30 days).
 	Keep Retention `yaml:"keep"`
 }
 
@@ -56,8 +56,8 @@ func ParseRetention(text string) (time.Duration, error) {
 	return d, nil
 }
 
-// UnmarshalYAML parses a retention. It stores 0s as one nanosecond, because zero selects the
-// default.
+// UnmarshalYAML parses a retention period. It stores an explicit "0s" as one nanosecond, because
+// the zero value would be replaced by the default.
 func (r *Retention) UnmarshalYAML(node ast.Node) error {
 	d, err := ParseRetention(scalarText(node))
 	if err != nil {
@@ -67,6 +67,6 @@ func (r *Retention) UnmarshalYAML(node ast.Node) error {
 	return nil
 }
 
-// MigrationFile returns the path of the file that exists while `effectd archive enable` is
-// replacing the stream on an external server.
+// MigrationFile returns the path of the file that marks a migration as in progress. The file exists
+// only while `effectd archive enable` is replacing the log's stream on an external NATS server.
 func (h *Home) MigrationFile() string { return filepath.Join(h.dir, "archive-enable.json") }

@@ -16,13 +16,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Basis records which log revisions the owner's files are based on. It is stored in the data
-// directory, because the configuration directory may be read-only or shared by several nodes.
+// Basis records which revisions in the log the owner's policy, user and configuration files are
+// based on. It is stored in the data directory, because the configuration directory may be
+// read-only or shared by several nodes.
 type Basis struct {
 	V int `json:"v"`
 	// Config is the [Home.ConfigName] of the directory from which the policy and limits were
-	// loaded. If files in another directory differ from the log, they may be stale copies instead
-	// of deliberate edits.
+	// loaded. It is recorded because files in any other directory may differ from the log simply
+	// because they are stale copies, and not because the owner edited them.
 	Config string   `json:"config,omitzero"`
 	Policy Revision `json:"policy"`
 	Users  Revision `json:"users"`
@@ -41,7 +42,7 @@ type Basis struct {
 
 // A Revision pairs a revision in the log with the file that it was loaded from. The zero value
 // means that the revision is unknown. If Number is 0 but SHA256 is set, the file with that digest
-// is not a proposed change and must not be loaded.
+// must not be loaded, because it does not represent a change that the owner has proposed.
 type Revision struct {
 	Number int64         `json:"revision"`
 	SHA256 events.Digest `json:"sha256,omitzero"` // digest of the file's content when it was loaded
@@ -94,12 +95,14 @@ func (h *Home) rebaseLocked(change func(*Basis)) error {
 	return atomicfile.Write(h.basisFile(), append(text, '\n'), fileMode)
 }
 
-// ConfigName identifies the configuration directory. It returns "" for the data directory itself, a
-// relative path for a directory inside it, and an absolute path otherwise.
+// ConfigName returns a name that identifies the configuration directory. The name is "" if the
+// configuration directory is the data directory, a relative path if it is inside the data
+// directory, and an absolute path otherwise.
 func (h *Home) ConfigName() string {
 	data, err := filepath.Abs(h.dir)
 	config, configErr := filepath.Abs(h.config)
-	if err != nil || configErr != nil { // The working directory no longer exists.
+	// filepath.Abs fails only if the working directory has been removed.
+	if err != nil || configErr != nil {
 		return h.config
 	}
 	if inside, err := filepath.Rel(data, config); err == nil && filepath.IsLocal(inside) {

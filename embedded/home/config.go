@@ -20,8 +20,8 @@ type Config struct {
 	Format int `yaml:"format"`
 	// Node is this node's name in the log (default: the host name).
 	Node string `yaml:"node"`
-	// Limits are the ledger's limits. Like the policy, they apply once they are loaded into the
-	// log.
+	// Limits are the ledger's resource limits. Like the policy, they take effect only after they
+	// have been loaded into the log.
 	Limits LimitsConfig `yaml:"limits"`
 	// PermitTTL is the maximum lifetime of a permit (default 300 s).
 	PermitTTL Duration `yaml:"permit_ttl"`
@@ -33,12 +33,13 @@ type Config struct {
 	DiskReserve Size `yaml:"disk_reserve"`
 	// SpoolBytes limits the size of results waiting to be written to the log (default 64 MiB).
 	SpoolBytes Size `yaml:"spool_bytes"`
-	// FeedBytes limits the size of the feed, which drops its oldest events (default 1 GiB).
+	// FeedBytes is the maximum size of the feed (default 1 GiB). When the feed is full, its oldest
+	// events are dropped.
 	FeedBytes Size `yaml:"feed_bytes"`
 	// FeedAge is how long the feed keeps an event (default: no age limit).
 	FeedAge Duration `yaml:"feed_age"`
-	// DenialBytes limits the size of the denial stream, which drops its oldest messages (default 64
-	// MiB).
+	// DenialBytes is the maximum size of the denial stream (default 64 MiB). When the stream is
+	// full, its oldest messages are dropped.
 	DenialBytes Size `yaml:"denial_bytes"`
 	// RequestBytes limits the size of queued requests (default 256 MiB).
 	RequestBytes Size `yaml:"request_bytes"`
@@ -55,8 +56,9 @@ type Config struct {
 	// CheckpointEvery is the interval at which a new head is signed if the log has grown (default
 	// 10 s).
 	CheckpointEvery Duration `yaml:"checkpoint_every"`
-	// Place is a name for the directory's location. If set, it is used instead of the machine ID
-	// and path to detect a moved directory.
+	// Place is an optional name for the data directory's location. If it is set, effectd compares
+	// this name, instead of the machine ID and path, to detect whether the directory has been
+	// moved.
 	Place string `yaml:"place"`
 	// Console configures the web console.
 	Console ConsoleConfig `yaml:"console"`
@@ -84,7 +86,7 @@ type Config struct {
 	// TLS configures encryption for client connections.
 	TLS TLSConfig `yaml:"tls"`
 
-	limited bool // the file sets at least one limit
+	limited bool // whether the file sets at least one limit
 }
 
 // LimitsConfig selects a limits profile and overrides its values (SPEC 14).
@@ -122,7 +124,8 @@ func (h *Home) LoadConfig() (Config, error) {
 			*file = filepath.Join(h.ConfigDir(), *file)
 		}
 	}
-	if err == nil && c.Archive.Dir != "" { // The log records this path for other processes to use.
+	// Make the path absolute, because it is recorded in the log for other processes to use.
+	if err == nil && c.Archive.Dir != "" {
 		c.Archive.Dir, err = filepath.Abs(c.Archive.Dir)
 	}
 	return c, err
@@ -149,11 +152,12 @@ func parseConfig(file string, text []byte, parse func(file string, text []byte, 
 	return c.WithDefaults(), nil
 }
 
-// NamesLimits reports whether the file sets any ledger limit. If so, the omitted limits use their
-// defaults.
+// NamesLimits reports whether the configuration file explicitly sets at least one ledger limit. If
+// it does, any limits that it omits take their default values.
 func (c Config) NamesLimits() bool { return c.limited }
 
-// Validate checks the configuration and returns all errors joined.
+// Validate checks the configuration and returns a single error that joins all the problems it
+// finds.
 func (c Config) Validate() error {
 	var errs []error
 	checkRange := func(key string, v, least, most int64) {
@@ -223,7 +227,7 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Limits profiles.
+// These are the valid values of [LimitsConfig.Profile].
 const (
 	ProfileLocal   = "local"   // limits the number of records; for development and tests
 	ProfileService = "service" // limited only by log size and disk space
@@ -292,7 +296,7 @@ func (c Config) LedgerLimits() events.Limits {
 	}
 }
 
-// hostName returns the host name, converted to a valid token.
+// hostName returns the host name, sanitized so that it is valid as a node name.
 func hostName() string {
 	name, err := os.Hostname()
 	if err != nil {

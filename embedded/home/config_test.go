@@ -24,7 +24,7 @@ func TestTemplateMatchesDefaults(t *testing.T) {
 		t.Fatalf("%v\n%s", err, text)
 	}
 	want := (Config{}).WithDefaults()
-	want.limited = true // the default limits are now explicit
+	want.limited = true // the uncommented template sets the limits explicitly
 	if !reflect.DeepEqual(c, want) {
 		t.Errorf("%+v\nwant\n%+v", c, want)
 	}
@@ -134,7 +134,8 @@ func TestConfigFileMayBeMissing(t *testing.T) {
 	}
 }
 
-// The service profile limits only the log's size, based on the free disk space.
+// The service profile limits the size of the log but not the number of records. The size limit is
+// derived from the free disk space.
 func TestServiceSettings(t *testing.T) {
 	for free, want := range map[int64]int64{0: gib, 3 * gib: gib, 100 * gib: 50 * gib, 1 << 60: tib} {
 		c, err := ParseConfig("effectd.yaml", []byte(ServiceSettings(free)))

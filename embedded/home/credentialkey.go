@@ -8,10 +8,12 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// CredentialKey derives the key for secret fingerprints from the ledger key, which every node has.
-// If file is empty, as it is with an embedded server, CredentialKey uses the ledger key in the data
-// directory, creating it if necessary. Replacing the ledger key with an unrelated key changes the
-// fingerprints, so effects that are already permitted would never be sent.
+// CredentialKey returns the key that is used to fingerprint secrets. It is derived from the ledger
+// key, which every node has. If file is empty, as it is with an embedded server, CredentialKey uses
+// the ledger key in the data directory, creating it if necessary.
+//
+// Replacing the ledger key with an unrelated key changes the fingerprints, so effects that are
+// already permitted would never be sent.
 func (h *Home) CredentialKey(file string) ([]byte, error) {
 	var err error
 	if file == "" {

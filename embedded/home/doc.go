@@ -19,15 +19,17 @@
 //
 // Invariants:
 //
-//	H1  A directory becomes a ledger when ledger.json is durable. Until then it has served no
-//	    request, and init may be run again.
-//	H2  Init deletes only data that an unfinished init created. It resumes with that init's
-//	    identity, keys and files.
+//	H1  A directory becomes a ledger once ledger.json has been durably written. It does not serve
+//	    any requests before that, so it is safe to run init again.
+//	H2  Init deletes only data that was created by an earlier, interrupted init. It reuses the
+//	    identity, keys and files from that attempt.
 //	H3  Only one process at a time uses a directory.
 //	H4  Files are replaced atomically and are durable when the call returns.
 //	H5  Secrets are readable only by the owner and never appear in messages.
 //	H6  A removed user's key is never assigned to a user again.
-//	H7  A temporary copy is removed by its process, or by the next process that needs one.
+//	H7  A temporary copy is removed by the process that created it, or else by the next process
+//	    that needs a temporary copy.
 //	    Directories that are in use, or that effectd did not create, are never removed.
-//	H8  A directory that was copied, moved or restored writes nothing until its owner confirms it.
+//	H8  If a directory has been copied, moved or restored, the ledger stays read-only until the
+//	    owner confirms the directory's location.
 package home

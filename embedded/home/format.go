@@ -16,7 +16,7 @@ const FileFormat = 1
 
 var formatKeyPattern = regexp.MustCompile(`(?m)^format:[ \t]*([0-9]+)`)
 
-// formatOf returns the format that a file declares, or 0.
+// formatOf returns the format version that a file declares, or 0 if it does not declare one.
 func formatOf(text []byte) int {
 	m := formatKeyPattern.FindSubmatch(text)
 	if m == nil {
@@ -29,8 +29,9 @@ func formatOf(text []byte) int {
 	return format
 }
 
-// NewerFiles returns an error for each contract or user file in a newer format. Such a file cannot
-// be applied safely, because its unknown keys may affect authorization.
+// NewerFiles returns an error for each operation file or user file whose format is newer than this
+// version of effectd supports. Such a file cannot be applied safely, because its unknown keys may
+// affect authorization.
 func (h *Home) NewerFiles() error {
 	files, _, err := h.OperationFiles()
 	if err != nil {

@@ -50,9 +50,12 @@ func (h *Home) MakeHeadKey() error {
 	return atomicfile.Write(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
 }
 
-// RenewHeadKey archives the head signing key and creates a new one. The old key may have signed
-// history that is missing here, and a key must never sign two histories. RenewHeadKey returns the
-// new public key, or "" if there was no key, in which case one is created on first use.
+// RenewHeadKey archives the head signing key and creates a new one. This is necessary when the old
+// key may have signed entries that are missing from this copy of the log, because a key must never
+// sign two diverging histories.
+//
+// RenewHeadKey returns the new public key. If there is no key to renew, it returns "", and a key is
+// created on first use.
 func (h *Home) RenewHeadKey(at events.Instant) (string, error) {
 	unlock, err := h.lockKeys()
 	if err != nil {
@@ -89,7 +92,8 @@ func (h *Home) RenewHeadKey(at events.Instant) (string, error) {
 	return key.Verifier.String(), atomicfile.Write(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
 }
 
-// FormerHeadKey undoes [Home.RenewHeadKey]. Call it only if the new key has signed nothing.
+// FormerHeadKey undoes [Home.RenewHeadKey] by restoring the previous head signing key. Call it only
+// if the new key has not signed anything yet.
 func (h *Home) FormerHeadKey(renewed string) error {
 	unlock, err := h.lockKeys()
 	if err != nil {

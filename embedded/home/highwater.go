@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// highWaterPrefix is the name prefix of the empty marker file that records the log's high-water
-// mark. The marker survives when an older backup is copied over the directory, because the backup's
-// marker has a different name.
+// highWaterPrefix is the file name prefix of the empty marker file that records the log's
+// high-water mark. The sequence number is part of the name, so copying an older backup over the
+// directory does not overwrite the marker.
 const highWaterPrefix = "reached-"
 
 // Reached returns the highest sequence number recorded by a marker file, or 0 if there is none.
@@ -25,7 +25,8 @@ func (h *Home) Reached() (last uint64, err error) {
 	return last, err
 }
 
-// Reach records seq as the high-water mark. The anchor must already include that entry.
+// Reach records seq as the log's high-water mark. The anchor must already have advanced to at least
+// that entry.
 func (h *Home) Reach(seq uint64) error {
 	names, err := h.markerFiles()
 	if err != nil {

@@ -38,7 +38,7 @@ type identity struct {
 	NodeID string `json:"node_id"`
 	// External is set if the log was created on, or moved to, an external NATS server.
 	External bool `json:"external,omitzero"`
-	// Joined is set if the ledger was created on another node, which has the user list.
+	// Joined is set if the ledger was created on another node. That node maintains the user list.
 	Joined bool `json:"joined,omitzero"`
 }
 
@@ -64,8 +64,9 @@ func Open(dir, configDir string) (*Home, error) {
 	return h, nil
 }
 
-// OpenBegun is like [Open], but also accepts an unfinished init that has created all keys. An
-// external NATS server must be configured with those keys before init can finish.
+// OpenBegun is like [Open], but it also opens a directory whose initialization is unfinished,
+// provided that all of its keys have been created. This is needed because an external NATS server
+// must be configured with those keys before initialization can finish.
 func OpenBegun(dir string) (*Home, error) {
 	h, err := Open(dir, "")
 	if !errors.Is(err, ErrUnfinished) {
@@ -116,8 +117,9 @@ func (h *Home) Created() events.Instant { return h.identity.Created }
 // Elsewhere reports whether the log is on an external NATS server and there is no local store.
 func (h *Home) Elsewhere() bool { return h.identity.External && !exists(h.NATSDir()) }
 
-// NoteElsewhere records that the log is on an external NATS server, if the owner has removed the
-// local store. Call it once the complete log has been found on that server.
+// NoteElsewhere records that the log has moved to an external NATS server. It does nothing unless
+// the owner has removed the local NATS store. Call it only after confirming that the external
+// server has the complete log.
 func (h *Home) NoteElsewhere() error {
 	if h.identity.External || exists(h.NATSDir()) {
 		return nil

@@ -83,8 +83,8 @@ func TestConfigDirectory(t *testing.T) {
 	}
 }
 
-// H3: a second lock fails, both in this process and in another. The lock is freed when its holder
-// releases it or dies.
+// While a directory is locked, any attempt to lock it again fails, whether from this process or
+// another (invariant H3). The lock becomes available when its holder releases it or dies.
 func TestLock(t *testing.T) {
 	if dir := os.Getenv("LOCK_DIR"); dir != "" { // running as the child process
 		if _, err := Acquire(dir); err != nil {

@@ -8,16 +8,19 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Earlier versions accepted ambiguous values in a data directory's YAML files. Such a file must not
-// prevent startup after an upgrade, so it is interpreted as before until it is edited.
+// Earlier versions of effectd accepted ambiguous values in a data directory's YAML files. A file
+// with such values must not prevent startup after an upgrade, so it is parsed under the old rules
+// until the owner edits it.
 
-// isInherited reports whether text is the unedited content of a file from an earlier version.
+// isInherited reports whether text is the content of a file that was written for an earlier version
+// of effectd and has not been edited since.
 func (h *Home) isInherited(text []byte) bool {
 	b, err := h.Basis()
 	return err == nil && (b.Inherited == nil || slices.Contains(*b.Inherited, events.DigestBytes(text)))
 }
 
-// parseFile is like [ParseYAML], but tolerates ambiguous values in an inherited file.
+// parseFile is like [ParseYAML], but it tolerates ambiguous values if the file was written for an
+// earlier version of effectd and has not been edited since.
 func (h *Home) parseFile(file string, text []byte, into any) error {
 	err := ParseYAML(file, text, into)
 	if err == nil || !h.isInherited(text) {
@@ -30,9 +33,9 @@ func (h *Home) parseFile(file string, text []byte, into any) error {
 	return nil
 }
 
-// Inherit returns the errors that are tolerated in files that were written for an earlier version
-// of effectd. The first call records the digests of those files. A file that is edited afterwards
-// is checked strictly.
+// Inherit checks for files that were written for an earlier version of effectd and contain
+// ambiguous values. It returns the parse errors that are being tolerated in those files. The first
+// call records the files' digests, so that a file that is edited afterwards is checked strictly.
 func (h *Home) Inherit() (tolerated []error, err error) {
 	digests := []events.Digest{}
 	for _, f := range []struct {

@@ -21,7 +21,7 @@ import (
 type InitOptions struct {
 	Policy   string        // content of policy.cedar
 	Now      time.Time     // creation time
-	Tenant   events.Tenant // tenant of the initial users; default main
+	Tenant   events.Tenant // tenant of the initial users; defaults to "main"
 	External bool          // the log will be on an external NATS server
 	// Joins is the ID of an existing ledger that this node joins. The users, operations and policy
 	// stay on the original node. If Joins is empty, Init creates a new ledger.
@@ -33,14 +33,16 @@ type InitOptions struct {
 // DefaultTenant is the tenant of the users that init creates.
 const DefaultTenant events.Tenant = "main"
 
-// initialRoles lists the users that init creates. Each user is named after its role.
+// initialRoles lists the roles of the users that [Init] creates. Each user is named after its role.
 var initialRoles = []events.Role{events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor, events.RoleExecutor}
 
 // Init creates a ledger in dir, creating the directory if necessary. After writing the files, it
 // calls `establish` to create the stream and the anchor. The directory becomes a ledger only if
-// that call succeeds (H1). After an earlier crash or error, [Open] returns [ErrUnfinished] and Init
-// resumes (H2). Init returns [ErrExists] if the directory contains a ledger or files that would be
-// overwritten.
+// that call succeeds (invariant H1).
+//
+// If Init crashes or fails partway, [Open] returns [ErrUnfinished], and calling Init again resumes
+// the work (invariant H2). Init returns [ErrExists] if the directory already contains a ledger or
+// files that would be overwritten.
 func Init(dir string, o InitOptions, establish func(*Home) error) (*Home, error) {
 	o.Tenant = cmp.Or(o.Tenant, DefaultTenant)
 	o.Settings = cmp.Or(o.Settings, ConfigTemplate)
@@ -64,8 +66,8 @@ func Init(dir string, o InitOptions, establish func(*Home) error) (*Home, error)
 	return h, nil
 }
 
-// begin loads the identity of an unfinished init, if there is one. Otherwise it checks that no file
-// would be overwritten and generates a new identity.
+// begin loads the ledger identity that an interrupted call to [Init] left behind, if there is one.
+// Otherwise it checks that no file would be overwritten and generates a new identity.
 func (h *Home) begin(o InitOptions) error {
 	if exists(h.identityFile()) {
 		return fmt.Errorf("%s: a ledger %w", h.dir, ErrExists)
@@ -118,9 +120,12 @@ func (h *Home) initPaths() []string {
 	return []string{h.KeysDir(), h.NATSDir(), h.ProjectionDir(), h.AnchorDir(), h.SpoolDir(), h.UsersFile(), h.PolicyFile(), h.ConfigFile()}
 }
 
-// initSteps returns the steps of init in order. Each step is durable and idempotent, because a
-// crash can occur between any two steps. A repeated init discards whatever `establish` created, but
-// keeps the other files, because a NATS server may already have been configured from them.
+// initSteps returns the initialization steps in order. Each step is durable and idempotent, because
+// a crash can occur between any two steps.
+//
+// When the steps are run again after an interruption, they discard whatever `establish` created.
+// They keep the other files, because those files may already have been used to configure a NATS
+// server.
 func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() error {
 	steps := []func() error{
 		func() error { return h.writeIdentity(h.unfinishedFile()) },
@@ -152,7 +157,8 @@ func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() er
 	}
 	return append(steps,
 		func() error { return h.Rebase(func(b *Basis) { b.Inherited = &[]events.Digest{} }) },
-		// This file must be written last, because OpenBegun relies on that order.
+		// Write effectd.yaml after the other files, because OpenBegun treats its presence as proof
+		// that all keys exist.
 		func() error { return writeIfMissing(h.ConfigFile(), o.Settings) },
 		func() error { return establish(h) },
 		h.recordInitialPlace,
@@ -197,8 +203,8 @@ func (h *Home) writeIdentity(file string) error {
 	return atomicfile.Write(file, append(text, '\n'), fileMode)
 }
 
-// Renew gives a copied directory a new node ID. The original node may still be running, and must
-// not be mistaken for an earlier incarnation of this node.
+// Renew assigns a new node ID to a copied data directory. The original node may still be running,
+// so it must not be mistaken for an earlier incarnation of this node.
 func (h *Home) Renew() error {
 	h.identity.NodeID = newNodeID()
 	return h.writeIdentity(h.identityFile())

@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Init creates the layout of SPEC 20, with secrets readable only by the owner (H5).
+// Init creates the directory layout described in SPEC 20, and makes secrets readable only by the
+// owner (invariant H5).
 func TestInitLayout(t *testing.T) {
 	h := initHome(t)
 	want := map[string]os.FileMode{
@@ -60,7 +61,8 @@ func TestInitRefusals(t *testing.T) {
 	if after := fileModes(t, h.Dir()); !reflect.DeepEqual(before, after) {
 		t.Errorf("changed: %v", after)
 	}
-	// H2: a ledger without ledger.json is not mistaken for an unfinished init.
+	// A ledger whose ledger.json is missing must not be mistaken for an unfinished init (invariant
+	// H2).
 	if err := os.Remove(h.identityFile()); err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +102,8 @@ func TestInitKeepsOperations(t *testing.T) {
 	}
 }
 
-// readFileContents returns the files under dir that a repeated init must not change.
+// readFileContents returns the contents of the files under dir that must stay unchanged when Init
+// is run again.
 func readFileContents(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -112,8 +115,8 @@ func readFileContents(t *testing.T, dir string) map[string]string {
 	return out
 }
 
-// H1, H2: after an interruption at any step, the directory is not yet a ledger and init can resume.
-// The directory becomes a ledger in the second-to-last step.
+// The directory becomes a ledger in the second-to-last step of Init. If Init is interrupted at any
+// point before that, the directory is not a ledger, and Init can resume (invariants H1 and H2).
 func TestInitResumesAfterEveryStep(t *testing.T) {
 	total := 1
 	for cut := 0; cut <= total; cut++ {
@@ -177,7 +180,8 @@ func TestInitResumesAfterEveryStep(t *testing.T) {
 	}
 }
 
-// With an external server there is no local store, and a resumed init must use the same mode.
+// When the log is on an external NATS server, Init does not create a local store. An interrupted
+// Init cannot be resumed with a different External option.
 func TestInitExternal(t *testing.T) {
 	dir := t.TempDir()
 	o := InitOptions{Policy: policyText, Now: createdAt, External: true}
@@ -208,7 +212,8 @@ func TestInitExternal(t *testing.T) {
 	if initHome(t).Elsewhere() {
 		t.Error("Elsewhere is true for an embedded log")
 	}
-	if err := os.Mkdir(ended.NATSDir(), 0o700); err != nil { // the store is moved back
+	// simulate moving the store back to this directory
+	if err := os.Mkdir(ended.NATSDir(), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if ended.Elsewhere() {

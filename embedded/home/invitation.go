@@ -86,7 +86,8 @@ type LostPasskey struct {
 	ID   string       `json:"credential_id"`
 }
 
-// LosePasskey queues a passkey for the node to remove from the log as soon as possible.
+// LosePasskey queues a lost passkey for removal. The node records the removal in the log as soon as
+// it can.
 func (h *Home) LosePasskey(p LostPasskey) error {
 	return h.Rebase(func(b *Basis) { b.LostPasskeys = append(b.LostPasskeys[:len(b.LostPasskeys):len(b.LostPasskeys)], p) })
 }

@@ -22,10 +22,12 @@ import (
 // the record is written before the key is replaced. A crash between the two steps leaves a record
 // for a key that was never installed, which KeyChanges ignores.
 
-// changesFile returns the path of the ordered list of key changes. The file contains no seeds.
+// changesFile returns the path of the file that lists the key changes in order. The file does not
+// contain any private keys.
 func (h *Home) changesFile() string { return filepath.Join(h.KeysDir(), "changes.json") }
 
-// KeyChanges returns the changes to the ledger's own keys that were made in this directory.
+// KeyChanges returns the rotations of the ledger's own keys that have been performed in this data
+// directory.
 func (h *Home) KeyChanges() ([]events.KeyChanged, error) {
 	text, err := os.ReadFile(h.changesFile())
 	if errors.Is(err, os.ErrNotExist) {
@@ -159,15 +161,17 @@ func (h *Home) payloadKeyName() string {
 	return name
 }
 
-// fingerprintPrefix marks the line of a rotated ledger key file that stores the original
-// fingerprint key. Preserving that key keeps the secret fingerprints in the log valid.
+// fingerprintPrefix is the prefix of the line that stores the original fingerprint key in a rotated
+// ledger key file. That key is preserved across rotations so that the fingerprints of secrets in
+// the log remain valid.
 const fingerprintPrefix = "# fingerprints "
 
-// NextLedgerKeyFile returns the path of the next ledger key. NATS servers accept both keys until
-// [Home.FinishLedgerKey] is called.
+// NextLedgerKeyFile returns the path of the key that will replace the ledger key in the given file.
+// NATS servers accept both keys until [Home.FinishLedgerKey] is called.
 func (h *Home) NextLedgerKeyFile(file string) string { return file + nextSuffix }
 
-// RotateLedgerKey creates the next ledger key alongside the given key file.
+// RotateLedgerKey starts a rotation of the ledger key. It generates the replacement key and stores
+// it next to the given key file.
 func (h *Home) RotateLedgerKey(file string) error {
 	unlock, err := h.lockKeys()
 	if err != nil {
@@ -175,7 +179,8 @@ func (h *Home) RotateLedgerKey(file string) error {
 	}
 	defer unlock()
 	if exists(h.NextLedgerKeyFile(file)) {
-		// Keep the existing next key, because a server may already be configured with it.
+		// A replacement key already exists. Keep it, because a NATS server may already be
+		// configured with it.
 		return nil
 	}
 	kept, err := h.CredentialKey(file)
@@ -191,7 +196,8 @@ func (h *Home) RotateLedgerKey(file string) error {
 	return writeSeed(h.NextLedgerKeyFile(file), append(append(seed, '\n'), fingerprintPrefix+base64.StdEncoding.EncodeToString(kept)...))
 }
 
-// FinishLedgerKey replaces the current ledger key with the next key.
+// FinishLedgerKey completes a rotation by replacing the current ledger key with the key that
+// [Home.RotateLedgerKey] created.
 func (h *Home) FinishLedgerKey(file string) (c events.KeyChanged, err error) {
 	unlock, err := h.lockKeys()
 	if err != nil {

@@ -31,8 +31,9 @@ func PublicKeyOf(file string) (string, error) {
 	return key.PublicKey()
 }
 
-// KeyFile returns the path of a user's seed: keys/NAME.nk, or keys/TENANT.NAME.nk if another tenant
-// already uses that name. After an unfinished [Rotation], the path has the suffix ".next".
+// KeyFile returns the path of a user's seed file. The path is keys/NAME.nk, or keys/TENANT.NAME.nk
+// if another tenant already uses that name. If a [Rotation] was left unfinished, the path has the
+// suffix ".next".
 func (h *Home) KeyFile(t events.Tenant, p events.Principal) (string, error) {
 	users, err := h.Users()
 	if err != nil {
@@ -107,7 +108,7 @@ func newSeed() (seed []byte, publicKey string, err error) {
 	return bytes.Clone(own), publicKey, err
 }
 
-// writeSeed writes a seed to a file that only its owner can read (H5).
+// writeSeed writes a seed to a file that only its owner can read (invariant H5).
 func writeSeed(file string, seed []byte) error {
 	text := append(append(make([]byte, 0, len(seed)+1), seed...), '\n')
 	defer clear(text)

@@ -14,8 +14,8 @@ import (
 // ErrLocked is wrapped by the error that [Acquire] returns when another process holds the lock.
 var ErrLocked = errors.New("another effectd process is using this directory")
 
-// A Lock grants exclusive use of a directory (H3). The kernel releases it when the process exits
-// for any reason. Child processes do not inherit it.
+// A Lock grants exclusive use of a directory (invariant H3). The kernel releases the lock when the
+// process exits for any reason. Child processes do not inherit it.
 type Lock struct{ file *os.File }
 
 // Acquire locks a directory without blocking.
@@ -24,7 +24,8 @@ func Acquire(dir string) (*Lock, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The PID is informational. Only the kernel's lock matters.
+	// The PID is written only for information. Mutual exclusion depends solely on the kernel's file
+	// lock.
 	err = f.Truncate(0)
 	if err == nil {
 		_, err = f.WriteAt([]byte(strconv.Itoa(os.Getpid())+"\n"), 0)
@@ -35,8 +36,8 @@ func Acquire(dir string) (*Lock, error) {
 	return &Lock{file: f}, nil
 }
 
-// Release releases the lock. It unlocks explicitly, because a forked child shares the open file
-// until it calls exec.
+// Release releases the lock. It unlocks the file explicitly instead of only closing it, because a
+// forked child process shares the open file until it calls exec.
 func (l *Lock) Release() error {
 	return errors.Join(unix.Flock(int(l.file.Fd()), unix.LOCK_UN), l.file.Close())
 }

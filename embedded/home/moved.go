@@ -13,9 +13,10 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// Moved is the content of moved.json, the tombstone that is left behind when a ledger moves out of
-// a directory. A copy of the directory includes the tombstone. The copy has the full history if its
-// log ends at the entry that the tombstone records.
+// Moved is the content of moved.json, the tombstone that is left in a data directory when its
+// ledger moves elsewhere. Copying the directory also copies the tombstone, so the copy can be
+// checked for completeness. It has the full history if its log ends at the entry that the tombstone
+// records.
 type Moved struct {
 	V        int             `json:"v"`
 	LedgerID events.LedgerID `json:"ledger_id"`
@@ -25,8 +26,8 @@ type Moved struct {
 	SHA256   events.Digest   `json:"sha256"`
 }
 
-// Ends reports whether the tombstone records this entry as the end of the log. It returns false if
-// m is nil.
+// Ends reports whether the entry with the given sequence number and digest is the one that the
+// tombstone records as the last in the log. It returns false if m is nil.
 func (m *Moved) Ends(seq uint64, sha events.Digest) bool {
 	return m != nil && m.Seq == seq && m.SHA256 == sha
 }
@@ -40,7 +41,8 @@ func movedFile(dir string) string { return filepath.Join(dir, "moved.json") }
 // Moved returns the directory's tombstone, or nil if there is none.
 func (h *Home) Moved() (*Moved, error) { return readMoved(h.dir) }
 
-// StoreMoved returns the tombstone that is written when only the log moves to another NATS server.
+// StoreMoved returns the tombstone in the local NATS store, or nil if there is none. That tombstone
+// is written when the log moves to another NATS server but the data directory stays in place.
 func (h *Home) StoreMoved() (*Moved, error) { return readMoved(h.NATSDir()) }
 
 func readMoved(dir string) (*Moved, error) {
@@ -58,7 +60,7 @@ func readMoved(dir string) (*Moved, error) {
 	return m, nil
 }
 
-// Leave writes the tombstone to the directory.
+// Leave writes a tombstone to the data directory to record that the ledger has moved elsewhere.
 func (h *Home) Leave(m Moved) error { return writeMoved(h.dir, m) }
 
 // LeaveStore writes the tombstone to the local NATS store, if there is one.
@@ -78,5 +80,5 @@ func writeMoved(dir string, m Moved) error {
 	return atomicfile.Write(movedFile(dir), append(text, '\n'), fileMode)
 }
 
-// Arrived removes the tombstone from a copied directory.
+// Arrived removes the tombstone from the copy of the data directory at the destination of a move.
 func (h *Home) Arrived() error { return removeFile(movedFile(h.dir)) }

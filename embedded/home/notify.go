@@ -11,9 +11,9 @@ import (
 // Notification kinds.
 const (
 	NotifyApproval = "approval" // an effect awaits approval
-	NotifyUnknown  = "unknown"  // an effect may have happened
+	NotifyUnknown  = "unknown"  // an effect's outcome is unknown
 	NotifyRefused  = "refused"  // an effect was refused
-	NotifyDistrust = "distrust" // the ledger is not trusted
+	NotifyDistrust = "distrust" // the ledger failed a check and is untrusted
 	NotifyBudget   = "budget"   // a task has nearly spent its budget
 	NotifyPause    = "pause"    // sending was paused
 )

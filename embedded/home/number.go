@@ -14,8 +14,8 @@ var (
 	number         = regexp.MustCompile(`^[+-]?[0-9][0-9.,_'\x{2019}\x{a0}\x{202f} ]*$`)
 )
 
-// checkIntegers rejects ambiguous numbers such as 20.000, 20,000 and 020000. No setting in
-// effectd.yaml is fractional.
+// checkIntegers rejects ambiguous numbers such as 20.000, 20,000 and 020000. It can safely require
+// plain integers, because none of the settings in effectd.yaml accepts a fraction.
 func checkIntegers(file string, text []byte) error {
 	plain, err := decodeText(file, text)
 	if err != nil {

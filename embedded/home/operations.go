@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// OperationFiles lists the contracts in operations/ and, separately, the other files there, which
-// effectd ignores. It skips directories and hidden files, which editors and mounts create. A
-// missing directory is not an error.
+// OperationFiles lists the files in the operations/ directory. It returns the contract files
+// separately from the other files, which effectd ignores. It skips subdirectories and hidden files,
+// because editors and volume mounts create them. A missing operations/ directory is not an error.
 func (h *Home) OperationFiles() (contracts, others []string, err error) {
 	entries, err := os.ReadDir(h.OperationsDir())
 	if err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -13,8 +13,8 @@ import (
 
 // ConsoleConfig configures the web console.
 type ConsoleConfig struct {
-	// URL is the console's public URL. It is the base of links and the origin of passkeys (default:
-	// the node's listen address).
+	// URL is the console's public URL. It is used as the base URL for links and as the WebAuthn
+	// origin for passkeys. It defaults to the node's listen address.
 	URL string `yaml:"url"`
 }
 

@@ -14,33 +14,37 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// Place is the location of a data directory, as recorded in place.json. A directory in a different
-// location was copied or moved, and another copy of the ledger may have advanced since (H8).
+// Place is the location of a data directory, as recorded in place.json. If the directory is found
+// in a different location, it has been copied or moved, and another copy of the ledger may have
+// written newer entries in the meantime (invariant H8).
 type Place struct {
 	V      int    `json:"v"`
 	NodeID string `json:"node_id"`
-	// Name is the `place` setting from effectd.yaml. If set, it overrides the other checks.
-	Name    string        `json:"name,omitzero"`
-	Host    string        `json:"host,omitzero"`    // informational, because host names change
+	// Name is the `place` setting from effectd.yaml. If it is set, locations are compared by name
+	// instead of by machine ID, path and file creation time.
+	Name string `json:"name,omitzero"`
+	// for display only, because host names can change
+	Host    string        `json:"host,omitzero"`
 	Machine events.Digest `json:"machine,omitzero"` // digest of the machine ID, if there is one
 	Path    string        `json:"path"`
 	// Born is the creation time of place.json in Unix nanoseconds, or 0 if the file system does not
 	// record it. A copy of the file has a later creation time, even if it is restored to the same
 	// path.
 	Born int64 `json:"born,omitzero"`
-	// Anchor is the creation time of the anchor file. Restoring a backup over the directory may
-	// skip place.json if that file is unchanged, but always replaces the anchor, which changes as
-	// the log grows.
+	// Anchor is the creation time of the anchor file. It is recorded because restoring a backup
+	// over the directory may leave an unchanged place.json in place, but always replaces the anchor
+	// file, whose content changes as the log grows.
 	Anchor int64 `json:"anchor,omitzero"`
 
-	// Lost is the time of the last entry before a gap in the history. It is set until the owner
-	// confirms that the ledger should continue without the missing part.
+	// Lost is the time of the last entry before a gap in the history. It remains set until the
+	// owner confirms that the ledger should continue without the missing entries.
 	Lost events.Instant `json:"lost,omitzero"`
 	// Confirmed stores the owner's confirmation until it is written to the log.
 	Confirmed *Confirmation `json:"confirmed,omitzero"`
 }
 
-// A Confirmation records the owner's decision that a ledger continues in its current location.
+// A Confirmation records the owner's decision to let a ledger continue running from its current
+// location.
 type Confirmation struct {
 	Allowed []events.OperationName `json:"allowed,omitzero"`
 	// HistoryMissing is set if another copy of the ledger may have advanced past the end of this
@@ -64,8 +68,9 @@ func (p Place) String() string {
 // PlaceFile returns the path of place.json.
 func (h *Home) PlaceFile() string { return filepath.Join(h.dir, "place.json") }
 
-// Place returns the directory's recorded and current locations, and a description of any detectable
-// difference. A directory with no recorded location is treated as unmoved.
+// Place returns the directory's recorded location and its current location. If they differ in a way
+// that it can detect, it also returns a description of the difference. If no location has been
+// recorded, Place assumes that the directory has not moved.
 func (h *Home) Place(c Config) (was, is Place, difference string, err error) {
 	if is, err = h.currentPlace(c); err != nil {
 		return was, is, "", err
@@ -82,8 +87,8 @@ func (h *Home) Place(c Config) (was, is Place, difference string, err error) {
 	}
 	is.Born, is.Anchor, is.Confirmed = birthTime(h.PlaceFile()), birthTime(h.anchorFile()), was.Confirmed
 	difference = was.difference(is)
-	// The `place` name is the same in the source and the destination of a move, so check for the
-	// tombstone too.
+	// The source and the destination of a move have the same `place` name. So if a tombstone shows
+	// that a move took place, compare the locations again without the name.
 	if difference == "" && exists(movedFile(h.dir)) {
 		difference = was.withoutName().difference(is.withoutName())
 	}
@@ -137,8 +142,9 @@ func (p Place) Same(is Place) bool {
 	return p.Born != 0 && p == is
 }
 
-// Namable reports whether setting `place` in effectd.yaml would be enough to accept the current
-// location. It is enough only if the files are the originals and not copies.
+// Namable reports whether setting `place` in effectd.yaml would be enough for effectd to accept the
+// current location without a confirmation. This is true only if the directory's files are the
+// originals rather than copies.
 func (p Place) Namable(is Place) bool {
 	is.Name = "any"
 	return p.Name == "" && p.difference(is) == ""
@@ -159,9 +165,9 @@ func isSameDir(a, b string) bool {
 	return err == nil && os.SameFile(x, y)
 }
 
-// Settle records the directory's current location, with an optional confirmation to be written to
-// the log. The caller must hold the directory lock, unless the lock is held by a node that is
-// waiting for this confirmation.
+// Settle records the directory's current location. If confirmed is not nil, it is stored too, so
+// that it can be written to the log later. The caller must hold the directory lock, unless the lock
+// is held by a node that is waiting for this confirmation.
 func (h *Home) Settle(c Config, confirmed *Confirmation) error {
 	is, err := h.currentPlace(c)
 	if err != nil {
@@ -182,8 +188,8 @@ func (h *Home) SettleBeside(c Config, name string, confirmed *Confirmation) erro
 	return h.writePlace(is)
 }
 
-// Lose records that the history after the given time is missing. The node then writes nothing until
-// the owner confirms the loss.
+// Lose records that the ledger's history after the given time is missing. The node then stays
+// read-only until the owner confirms the loss.
 func (h *Home) Lose(c Config, since events.Instant) error {
 	is, err := h.currentPlace(c)
 	if err != nil {
@@ -195,7 +201,7 @@ func (h *Home) Lose(c Config, since events.Instant) error {
 
 func (h *Home) writePlace(is Place) error {
 	err := atomicfile.Replace(h.PlaceFile(), fileMode, func(f *os.File) error {
-		// The creation time survives the rename that follows.
+		// The temporary file keeps its creation time when it is renamed to place.json.
 		is.Born, is.Anchor = birthTime(f.Name()), birthTime(h.anchorFile())
 		text, err := json.Marshal(is)
 		if err == nil {
@@ -209,8 +215,8 @@ func (h *Home) writePlace(is Place) error {
 	return nil
 }
 
-// machineDigest returns a digest of the machine ID, which is confidential. It returns "" if there
-// is no ID, as in many containers.
+// machineDigest returns a digest of the machine ID, because the ID itself is confidential. It
+// returns "" if the machine does not have an ID, as is the case in many containers.
 func machineDigest() events.Digest {
 	for _, file := range []string{"/etc/machine-id", "/var/lib/dbus/machine-id"} {
 		text, err := os.ReadFile(file)
@@ -222,8 +228,8 @@ func machineDigest() events.Digest {
 	return ""
 }
 
-// Anchored records the creation time of a recreated anchor, so that the directory is not mistaken
-// for a copy.
+// Anchored updates place.json with the creation time of the anchor file. Call it after recreating
+// the anchor, so that the directory is not mistaken for a copy.
 func (h *Home) Anchored(c Config) error {
 	was, _, _, err := h.Place(c)
 	if err != nil {

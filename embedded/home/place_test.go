@@ -6,8 +6,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A directory on another machine, as in a new container, needs confirmation. Setting a place name
-// is enough for the original files, but not for a copy (H8).
+// If a data directory turns up on another machine, such as a new container, the owner must confirm
+// its location. Setting `place` avoids the confirmation if the files are the originals, but not if
+// they are copies (invariant H8).
 func TestOtherMachineNeedsConfirmation(t *testing.T) {
 	was := Place{V: 1, NodeID: "n", Machine: "one", Path: "/data", Born: 7}
 	for _, c := range []struct {

@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Restore recreates a lost ledger's data directory from a directory that contains its keys and
-// configuration files. The caller must restore the log afterwards.
+// Restore recreates the data directory of a lost ledger in dir, which must already contain the
+// ledger's keys and configuration files. The caller must restore the log afterwards.
 func Restore(dir string, of events.LedgerID, at events.Instant) error {
 	h := &Home{dir: dir, config: dir}
 	for _, path := range []string{h.KeysDir(), h.UsersFile(), h.PolicyFile()} {

@@ -12,20 +12,21 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// nextSuffix marks a key file that has not yet replaced the current key.
+// nextSuffix is the file name suffix of a new key that has not yet replaced the current key.
 const nextSuffix = ".next"
 
 // A Rotation is an in-progress change of a user's key. The user list already has the new key, and
 // both seeds exist. The caller must call [Rotation.Finish] or [Rotation.Undo].
 type Rotation struct {
-	User    events.User // the user with the new key
+	User    events.User // the user record, updated with the new key
 	KeyFile string      // final path of the new seed; empty if the caller supplied the key
 	before  events.User
 	home    *Home
 }
 
 // Rotate replaces a user's key with publicKey, or with a generated key if publicKey is empty. The
-// user keeps its identity. The seed is written first, so after a crash one of the two keys works.
+// user's identity does not change. The new seed is written before the user list is updated, so that
+// either the old key or the new key still works after a crash.
 func (h *Home) Rotate(t events.Tenant, p events.Principal, publicKey string) (*Rotation, error) {
 	return h.RotateUntil(t, p, publicKey, 0)
 }
@@ -83,8 +84,8 @@ func (h *Home) RotateUntil(t events.Tenant, p events.Principal, publicKey string
 	return r, h.writeUsers(users)
 }
 
-// prepareKeyFile returns the final path for a user's next seed. It first completes any unfinished
-// rotation.
+// prepareKeyFile returns the path where a user's new seed will be stored once the rotation has
+// finished. If an earlier rotation was left unfinished, it completes that rotation first.
 func (h *Home) prepareKeyFile(u events.User, users []events.User) (string, error) {
 	now := h.findSeedFile(u)
 	if now == "" { // the user's seed is stored elsewhere
@@ -97,7 +98,7 @@ func (h *Home) prepareKeyFile(u events.User, users []events.User) (string, error
 	return place, os.Rename(now, place)
 }
 
-// Finish deletes the previous key.
+// Finish completes the rotation and deletes the previous key.
 func (r *Rotation) Finish() error {
 	if r.KeyFile == "" {
 		return r.home.DeleteKey(r.before)
