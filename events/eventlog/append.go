@@ -38,19 +38,20 @@ func (s *Stream) Append(ctx context.Context, e events.Stored) error {
 	return nil
 }
 
-// An appendOp tracks one append until it is resolved or abandoned.
+// An appendOp tracks a single append until its outcome is known or the append is abandoned.
 type appendOp struct {
 	s     *Stream
 	entry events.Stored
 
-	sent           bool  // an attempt was sent and its outcome is unknown
-	cause          error // why the last attempt did not resolve the append
-	contradictions int   // consecutive contradictions between acknowledgements and reads
+	sent           bool  // whether an attempt has been sent whose outcome is still unknown
+	cause          error // why the last attempt failed to determine the outcome
+	contradictions int   // number of consecutive times that a read contradicted the server's reply
 }
 
-// maxContradictions returns how many times in a row a read may disagree with the server's reply to
-// the append. With one replica, a second disagreement proves that the log is damaged. In a cluster,
-// they can disagree for several seconds during a leader election.
+// maxContradictions returns how many times in a row a read of the log is allowed to contradict the
+// server's reply to the append. With a single replica, a second contradiction proves that the log
+// is damaged. In a cluster, the limit is higher, because reads and replies can disagree for several
+// seconds during a leader election.
 func (a *appendOp) maxContradictions() int {
 	if a.s.initial.Replicas <= 1 {
 		return 1
@@ -58,8 +59,9 @@ func (a *appendOp) maxContradictions() int {
 	return 120 // each retry waits up to 250 ms
 }
 
-// resolvePending resolves an earlier append whose outcome is unknown. If the outcome cannot be
-// determined yet, it returns an error, and the new entry must not be published (L4).
+// resolvePending tries to determine the outcome of an earlier append that is still pending. If the
+// outcome cannot be determined yet, it returns an error, and the caller must not publish the new
+// entry (invariant L4).
 func (a *appendOp) resolvePending(ctx context.Context) error {
 	p := a.s.pending
 	switch {
@@ -69,8 +71,8 @@ func (a *appendOp) resolvePending(ctx context.Context) error {
 		a.sent = true
 		return nil
 	case p.Seq < a.entry.Seq:
-		// Dropping the pending append is safe, because the new entry can be stored only if the
-		// pending entry's sequence is already occupied.
+		// It is safe to forget the pending append. The new entry has a higher sequence number, so
+		// it can be stored only if an entry already exists at the pending append's sequence number.
 		a.s.pending = nil
 		return nil
 	}
@@ -104,8 +106,9 @@ func (a *appendOp) recordCause(ctx context.Context, err error) {
 	}
 }
 
-// giveUp abandons an unresolved append. It includes the cause as text instead of wrapping it,
-// because an unknown append must not match a sentinel that means "not stored".
+// giveUp abandons an unresolved append and returns the error to report. If the entry may have been
+// stored, the cause is included as text instead of being wrapped, so that [errors.Is] cannot match
+// a sentinel error that means "not stored".
 func (a *appendOp) giveUp(err error) error {
 	if a.cause != nil {
 		err = fmt.Errorf("%w: last attempt: %s", err, a.cause.Error())
@@ -125,10 +128,12 @@ func (a *appendOp) resolve(err error) error {
 	return err
 }
 
-// attempt makes one attempt and reports whether it resolved the append.
+// attempt tries once to append the entry, and reports whether the outcome of the append is now
+// known.
 func (a *appendOp) attempt(ctx context.Context) (resolved bool, err error) {
-	// After a reconnect, the server may have restarted on damaged files and truncated the log while
-	// keeping its sequence counter. The expected-sequence header alone would not detect that.
+	// After a reconnect, inspect the log before publishing. The server may have restarted with
+	// damaged files and truncated the log without resetting its sequence counter, which the
+	// expected-sequence header would not detect.
 	reconnects := a.s.nc.Stats().Reconnects
 	if reconnects != a.s.verified || a.sent {
 		if resolved, free, err := a.inspect(ctx); resolved || !free {
@@ -156,8 +161,8 @@ func (a *appendOp) attempt(ctx context.Context) (resolved bool, err error) {
 		return true, err
 	}
 	if answer == publishWrongSequence && free {
-		// The server reports a different last sequence, but reading shows that the log ends just
-		// before this entry.
+		// The server rejected the expected sequence number, even though a read shows that the log
+		// ends just before this entry.
 		return a.countContradiction(a.entry.Seq, "the stream reports that the entry exists, but does not return it")
 	}
 	if free {
@@ -166,8 +171,8 @@ func (a *appendOp) attempt(ctx context.Context) (resolved bool, err error) {
 	return false, nil
 }
 
-// inspect reads the log to try to resolve the append. The `free` result reports that the log ends
-// with the previous entry, so the entry may be sent or resent.
+// inspect reads the log to try to determine the outcome of the append. If `free` is true, the log
+// ends with the previous entry, so it is safe to send or resend the new entry.
 func (a *appendOp) inspect(ctx context.Context) (resolved, free bool, err error) {
 	found, err := a.s.checkSlot(ctx, a.entry)
 	var d *Distrust
@@ -187,15 +192,16 @@ func (a *appendOp) inspect(ctx context.Context) (resolved, free bool, err error)
 		return true, false, distrust(a.entry.Seq-1, "the entry differs from the one previously stored at this sequence")
 	case slotPrevMissing:
 		resolved, err = a.countContradiction(a.entry.Seq-1, "missing")
-		// The replica may just be lagging. In a cluster, publish anyway and let the server check
-		// the expected sequence.
+		// The replica that served the read may simply be lagging. In a cluster, publish the entry
+		// anyway and let the server check the expected sequence number.
 		return resolved, a.s.initial.Replicas > 1, err
 	}
 	return false, true, nil
 }
 
-// countContradiction counts an inconsistency that could be caused by either damage or a leader
-// election. It reports damage once there have been too many.
+// countContradiction records an inconsistency that could be caused either by damage to the log or
+// by a leader election. If there have been too many in a row, it returns an error that reports the
+// log as damaged.
 func (a *appendOp) countContradiction(seq uint64, reason string) (bool, error) {
 	if a.contradictions++; a.contradictions <= a.maxContradictions() {
 		return false, nil
@@ -203,19 +209,21 @@ func (a *appendOp) countContradiction(seq uint64, reason string) (bool, error) {
 	return true, distrust(seq, "%s", reason)
 }
 
-// slotState describes the log at the sequence where an entry is to be appended.
+// slotState describes what the log contains at the sequence number where an entry is about to be
+// appended.
 type slotState int
 
 const (
 	slotFree        slotState = iota // the log ends with the previous entry
 	slotOurs                         // the entry is already stored
-	slotTaken                        // a different entry is stored
+	slotTaken                        // a different entry is stored at this sequence number
 	slotPrevMissing                  // the previous entry is missing
-	slotPrevDiffers                  // the previous entry has a different digest
+	slotPrevDiffers                  // the previous entry's digest differs from the expected one
 )
 
-// checkSlot reads the log at e's sequence number and the preceding one. Any replica can prove that
-// e is stored, but only the stream leader can prove any other state.
+// checkSlot reads the log at e's sequence number and at the preceding one, and returns the state of
+// e's slot. A reply from any replica is enough to prove that e is stored, but all other states must
+// be confirmed by the stream leader.
 func (s *Stream) checkSlot(ctx context.Context, e events.Stored) (slotState, error) {
 	first := max(e.Seq, 2) - 1
 	msgs, err := s.fetch(ctx, first, int(e.Seq-first)+1)

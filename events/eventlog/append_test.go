@@ -33,14 +33,16 @@ func newProxiedStream(t *testing.T, cfg Config) (s *Stream, p *proxy, direct *St
 	return s, p, direct
 }
 
-// awaitEntry waits until another connection sees the entry stored.
+// awaitEntry waits until the entry with the given sequence number can be read from l, which should
+// use a different connection than the writer.
 func awaitEntry(t *testing.T, l Log, seq uint64) {
 	t.Helper()
 	_, err := collect(testContext(t), l, seq, "", seq)
 	wantError(t, err, errEnough)
 }
 
-// L2: the entry is stored, but the connection drops before its acknowledgement arrives.
+// Append succeeds if the entry is stored but the connection drops before the acknowledgement
+// arrives (invariant L2).
 func TestAppendResolvesAfterDisconnectLosesAck(t *testing.T) {
 	s, p, direct := newProxiedStream(t, Config{AckWait: time.Hour})
 	list := entries(4, "a", 0)
@@ -58,8 +60,9 @@ func TestAppendResolvesAfterDisconnectLosesAck(t *testing.T) {
 	wantEntries(t, mustReadAll(t, direct), list)
 }
 
-// L2, L4: if the acknowledgement is lost and the server stays silent, the append is unknown. Only
-// the same entry may be published next.
+// If the acknowledgement is lost and the server stops replying, the outcome of the append is
+// unknown. The writer may then publish the same entry again, but not a different one (invariants L2
+// and L4).
 func TestAppendWithLostAckIsUnknown(t *testing.T) {
 	s, p, direct := newProxiedStream(t, Config{AckWait: 20 * time.Millisecond})
 	list := entries(4, "a", 0)
@@ -87,7 +90,8 @@ func TestAppendWithLostAckIsUnknown(t *testing.T) {
 	wantEntries(t, mustReadAll(t, direct), list)
 }
 
-// L4: if the entry is lost in transit, no other entry may be published until it has been resent.
+// If an entry is lost in transit, the writer must resend it before publishing any other entry
+// (invariant L4).
 func TestAppendLostInTransitIsUnknown(t *testing.T) {
 	s, p, direct := newProxiedStream(t, Config{AckWait: 20 * time.Millisecond})
 	list := entries(3, "a", 0)
@@ -107,7 +111,8 @@ func TestAppendLostInTransitIsUnknown(t *testing.T) {
 	wantEntries(t, mustReadAll(t, direct), list)
 }
 
-// L3: finding another writer's entry after a lost reply is a conflict.
+// If a reply is lost and the writer then finds another writer's entry at the same sequence number,
+// Append reports a conflict (invariant L3).
 func TestUnresolvedAppendDetectsConflict(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	direct := create(t, srv.ClientURL(), Config{LedgerID: ledger})
@@ -119,7 +124,7 @@ func TestUnresolvedAppendDetectsConflict(t *testing.T) {
 	list := entries(3, "a", 0)
 	appendAll(t, s, list[:2])
 	foreign := entry(&list[1], "b", 0)
-	s.pending = &list[2] // as if an attempt had been sent and never arrived
+	s.pending = &list[2] // simulate an attempt that was sent but never arrived
 	appendAll(t, direct, []events.Stored{foreign})
 	wantError(t, s.Append(testContext(t), list[2]), ErrConflict)
 	appendAll(t, s, []events.Stored{entry(&foreign, "a", 0)})
@@ -128,7 +133,8 @@ func TestUnresolvedAppendDetectsConflict(t *testing.T) {
 	}
 }
 
-// L4: an unresolved append is dropped once its sequence is occupied.
+// The writer forgets an unresolved append once an entry has been stored at that append's sequence
+// number (invariant L4).
 func TestAppendDropsSupersededPendingEntry(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
@@ -150,7 +156,8 @@ func attachStream(t *testing.T, url string) *Stream {
 	return s
 }
 
-// L1, L3: exactly one of several racing writers wins each sequence.
+// When several writers race to append, exactly one of them succeeds for each sequence number
+// (invariants L1 and L3).
 func TestWritersRace(t *testing.T) {
 	const writers, last = 4, 120
 	srv := startServer(t, t.TempDir())
@@ -201,8 +208,9 @@ func raceAppends(ctx context.Context, s *Stream, by string, last uint64, won *[1
 	}
 }
 
-// L1, L2: the server is killed while entries are appended, tailed and delivered. Every acknowledged
-// entry is stored once, and readers resume.
+// This test kills the server while entries are being appended, tailed and delivered. Every
+// acknowledged entry must be stored exactly once, and the readers must resume (invariants L1 and
+// L2).
 func TestServerIsKilled(t *testing.T) {
 	t.Parallel()
 	const last = 400
@@ -262,12 +270,13 @@ func deliverUpTo(ctx context.Context, l Log, last int) error {
 			return err
 		}
 		seen[got.Seq] = true
-		_ = got.Ack() // fails if the connection is lost
+		_ = got.Ack() // ignore the error, which is expected when the connection is lost
 	}
 	return nil
 }
 
-// L3: a full log returns ErrFull and keeps its existing entries.
+// Appending to a full log fails with [ErrFull] and leaves the existing entries intact (invariant
+// L3).
 func TestAppendToAFullLog(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger, MaxBytes: 20_000})
@@ -281,13 +290,14 @@ func TestAppendToAFullLog(t *testing.T) {
 	wantEntries(t, mustReadAll(t, s), list[:n-1])
 }
 
-// L3: other cases in which the entry is provably not stored.
+// Append returns [ErrUnavailable] in several cases where it is certain that the entry was not
+// stored (invariant L3).
 func TestAppendUnavailable(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
 	list := entries(2, "a", 0)
 	appendAll(t, s, list[:1])
-	// above the payload limit of the server
+	// This entry exceeds the server's maximum payload size.
 	wantError(t, s.Append(testContext(t), entry(&list[0], "a", 2<<20)), ErrUnavailable)
 	wantError(t, s.Append(testContext(t), events.Stored{}), ErrUnavailable)
 	broken := list[1].Entry
@@ -308,7 +318,8 @@ func TestAppendUnavailable(t *testing.T) {
 	wantError(t, err, ErrClosed)
 }
 
-// L3: a duplicate acknowledgement for another sequence does not count as stored.
+// If the server acknowledges an entry as a duplicate of a message with a different sequence number,
+// the entry is not treated as stored (invariant L3).
 func TestDuplicateAckDoesNotCountAsStored(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
@@ -320,7 +331,8 @@ func TestDuplicateAckDoesNotCountAsStored(t *testing.T) {
 	wantEntries(t, mustReadAll(t, s), list)
 }
 
-// Another stream that captures the subject is not mistaken for the log.
+// If another stream captures the log's subject, an acknowledgement from that stream is not mistaken
+// for one from the log.
 func TestAckFromAnotherStreamIsRejected(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})

@@ -15,15 +15,17 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// ErrArchive is returned, together with [ErrUnavailable], when an archived entry cannot be read. It
-// does not match [ErrUntrusted], because the stream is intact and the file can be restored.
+// ErrArchive is returned when an archived entry cannot be read. The returned error also matches
+// [ErrUnavailable]. It does not match [ErrUntrusted], because the stream is intact and the archive
+// file can be restored.
 var ErrArchive = errors.New("cannot read the archive")
 
 // An Archive serves the entries that have been purged from the stream.
 type Archive interface {
-	// Bodies returns the stored bytes of between 1 and `limit` consecutive entries, starting at
-	// sequence number `from`, which is at most newest.Last. The implementation must verify the
-	// entries against the `newest` event.
+	// Bodies returns the stored bytes of consecutive entries, starting at sequence number `from`.
+	// It returns at least one entry and at most `limit`. The caller ensures that `from` does not
+	// exceed newest.Last. The implementation must verify the entries against `newest`, which is the
+	// most recent `archived` event.
 	Bodies(newest events.Archived, from uint64, limit int) ([][]byte, error)
 }
 
@@ -57,13 +59,14 @@ func Purgeable(c jetstream.StreamConfig, ledger events.LedgerID) jetstream.Strea
 
 // A purgedPrefix is the initial part of the log that is known to have been purged from the stream.
 type purgedPrefix struct {
-	first  uint64          // the stream's first sequence
-	newest events.Archived // covers all entries before `first`
+	first  uint64          // the first sequence number that is still in the stream
+	newest events.Archived // the newest `archived` event, which covers all entries before `first`
 }
 
-// prefixCache tracks the purged prefix, which only grows.
+// prefixCache remembers which entries have been purged from the start of the stream. The purged
+// prefix can grow but never shrinks.
 type prefixCache struct {
-	known    atomic.Pointer[purgedPrefix] // nil while the stream is not known to have been purged
+	known    atomic.Pointer[purgedPrefix] // nil until a purge has been observed
 	scanning sync.Mutex
 }
 
@@ -74,15 +77,15 @@ func (c *prefixCache) load() purgedPrefix {
 	return purgedPrefix{first: 1}
 }
 
-// First returns the sequence number of the first entry that is not known to have been purged. It
-// does not contact the server.
+// First returns the sequence number of the first entry in the stream, based on the purges that have
+// been observed so far. It does not contact the server.
 func (s *Stream) First() uint64 { return s.prefix.load().first }
 
 // mayBePurged reports whether archived entries may have been purged from this stream.
 func (s *Stream) mayBePurged() bool { return s.initial.Purgeable || s.cfg.Copy != "" }
 
-// verifyPrefix verifies that an `archived` event covers all entries before the stream's first
-// sequence number (L7).
+// verifyPrefix verifies that all entries before the stream's first sequence number are covered by
+// an `archived` event (invariant L7).
 func (s *Stream) verifyPrefix(ctx context.Context, state jetstream.StreamState) (purgedPrefix, error) {
 	s.prefix.scanning.Lock()
 	defer s.prefix.scanning.Unlock()
@@ -98,8 +101,8 @@ func (s *Stream) verifyPrefix(ctx context.Context, state jetstream.StreamState) 
 		if state.FirstSeq <= p.newest.Last+1 {
 			break
 		}
-		// A concurrent purge may have removed the event, in which case a later event covers the
-		// prefix.
+		// A concurrent purge may have removed the `archived` event during the scan. In that case, a
+		// later `archived` event covers the purged entries.
 		info, err := s.info(ctx)
 		if err != nil {
 			return p, err
@@ -124,8 +127,9 @@ func (s *Stream) currentPrefix(ctx context.Context) (purgedPrefix, error) {
 	return s.verifyPrefix(ctx, info.State)
 }
 
-// maxScanWindow is the maximum number of entries that findArchived scans in one backward step. The
-// window starts small, because the event is usually near the end of the stream.
+// maxScanWindow is the maximum number of entries that findArchived reads at a time as it scans the
+// stream backward. The window starts small, because the newest `archived` event is usually near the
+// end of the stream.
 const maxScanWindow = 256
 
 // findArchived returns the newest `archived` event in the stream, or the zero value if there is
@@ -143,7 +147,8 @@ func (s *Stream) findArchived(ctx context.Context, state jetstream.StreamState) 
 					newest = found
 				}
 			}
-			next += uint64(max(len(msgs), 1)) // skip a missing entry here; reads will report it
+			// skip over a missing entry, which a normal read will report
+			next += uint64(max(len(msgs), 1))
 		}
 		end = begin - 1
 	}
@@ -156,7 +161,7 @@ func ArchivedIn(body []byte) (found events.Archived, ok bool) {
 	if !bytes.Contains(body, []byte(`"type":"`+events.TypeArchived+`"`)) {
 		return found, false
 	}
-	e, _ := events.Open(body) // an entry that does not decode has no events
+	e, _ := events.Open(body) // if decoding fails, e has no events and nothing is found
 	for i := range e.Events {
 		if d, is := e.Events[i].Data.(events.Archived); is {
 			found, ok = d, true
@@ -204,7 +209,8 @@ func (s *Stream) Bodies(ctx context.Context, from uint64) (bodies [][]byte, err 
 	return bodies, nil
 }
 
-// errPurged is returned when the first entry of a read may have been purged from the stream.
+// errPurged is returned when the first entry that a read requests may have been purged from the
+// stream.
 var errPurged = errors.New("the entry may have been archived")
 
 // readAnywhere reads from either the archive or the stream. It retries if a concurrent purge
@@ -228,10 +234,11 @@ func (s *Stream) readAnywhere(ctx context.Context, from uint64, limit int, every
 		current, failed := s.currentPrefix(ctx)
 		switch {
 		case errors.Is(failed, ErrUntrusted) && from == s.initial.FirstSeq && from > p.first:
-			// The damage may include the archived event. Salvage still reads what remains.
+			// The `archived` event itself may be damaged or missing. Read the entries that remain
+			// anyway, so that [Salvage] can recover them.
 			return s.readFirst(ctx, purgedPrefix{first: from}, limit, everything)
 		case errors.Is(failed, ErrUntrusted) && from > s.initial.FirstSeq:
-			current = p // Salvage reads the entries after the damage
+			current = p // allow [Salvage] to read the entries that follow the damage
 		case failed != nil:
 			return nil, failed
 		}
@@ -242,7 +249,8 @@ func (s *Stream) readAnywhere(ctx context.Context, from uint64, limit int, every
 	}
 }
 
-// readFirst reads from the stream's first entry, whose predecessor is archived.
+// readFirst reads entries starting with the first one in the stream. This is a special case because
+// the preceding entry has been archived.
 func (s *Stream) readFirst(ctx context.Context, p purgedPrefix, limit int, everything bool) ([]events.Stored, error) {
 	msgs, err := s.readConsecutive(ctx, p.first, limit)
 	if err != nil {
@@ -253,7 +261,7 @@ func (s *Stream) readFirst(ctx context.Context, p purgedPrefix, limit int, every
 			return nil, distrust(p.first, "missing")
 		}
 	}
-	var prev events.Digest // unknown while the purge of the newest segment is pending
+	var prev events.Digest // stays empty if the newest archived segment has not been purged yet
 	if p.newest.Last+1 == p.first {
 		prev = p.newest.LastSHA256
 	}
@@ -271,7 +279,7 @@ func (s *Stream) firstFromReplicas(ctx context.Context, first uint64) (found []m
 	if err != nil || s.cfg.Poll > 0 || s.cfg.Copy != "" || s.initial.Replicas <= 1 || info.State.FirstSeq != first {
 		return nil
 	}
-	// the caller reports the gap
+	// The error can be ignored, because the caller reports a gap if no message is found.
 	_ = s.visitReplicas(ctx, currentServers(info), first, func(_ string, consumer jetstream.Consumer) bool {
 		if msgs, err := s.pull(ctx, consumer, 0, 1); err == nil && len(msgs) > 0 && msgs[0].seq == first {
 			found = msgs
@@ -302,8 +310,8 @@ func (s *Stream) readArchived(p purgedPrefix, from uint64, limit int, everything
 }
 
 // checkArchivedSlot is like [Stream.checkSlot], but for an entry whose predecessor is not in the
-// stream. A writer that was paused may find that another entry was stored at its sequence number
-// and archived long ago.
+// stream. This can happen when a writer resumes after a long pause, during which another entry was
+// stored at the same sequence number and then archived.
 func (s *Stream) checkArchivedSlot(ctx context.Context, e events.Stored) (slotState, error) {
 	p, err := s.currentPrefix(ctx)
 	switch {
@@ -319,7 +327,8 @@ func (s *Stream) checkArchivedSlot(ctx context.Context, e events.Stored) (slotSt
 	return slotTaken, err
 }
 
-// validate is like `check`, but accepts a missing prefix that the log records as archived (L7).
+// validate is like `check`, but allows entries to be missing from the start of the stream if the
+// log records that they were archived (invariant L7).
 func (s *Stream) validate(ctx context.Context, info *jetstream.StreamInfo) error {
 	first := info.State.FirstSeq
 	if first <= 1 || !s.mayBePurged() {
@@ -330,7 +339,8 @@ func (s *Stream) validate(ctx context.Context, info *jetstream.StreamInfo) error
 	}
 	whole := *info
 	whole.State.FirstSeq, whole.State.Msgs = 1, info.State.Msgs+first-1
-	// a server that is killed during a purge may report the purged messages as lost
+	// A server that was killed during a purge may report the purged messages as lost, so ignore
+	// those messages.
 	if lost := info.State.Lost; lost != nil {
 		whole.State.Lost = &jetstream.LostStreamData{Msgs: slices.DeleteFunc(slices.Clone(lost.Msgs), func(seq uint64) bool { return seq < first })}
 	}
@@ -351,8 +361,8 @@ func (s *Stream) Archived(ctx context.Context) (events.Archived, error) {
 const purgeTimeout = 20 * time.Second
 
 // Purge removes all entries up to and including the given sequence number from the stream. It fails
-// unless the stream contains an `archived` event that covers those entries (L7). The caller must
-// have verified the archive segments first.
+// unless the stream contains an `archived` event that covers those entries (invariant L7). The
+// caller must verify the archive segments before calling Purge.
 func (s *Stream) Purge(ctx context.Context, last uint64) error {
 	if err := s.Check(ctx); err != nil {
 		return err
@@ -368,7 +378,8 @@ func (s *Stream) Purge(ctx context.Context, last uint64) error {
 		return fmt.Errorf("cannot purge the log up to entry %d: only the entries up to %d are recorded as archived", last, newest.Last)
 	}
 	s.prefix.scanning.Lock()
-	if p := s.prefix.load(); newest.Last > p.newest.Last { // saves a scan on the next read
+	// cache the event, so the next read need not scan
+	if p := s.prefix.load(); newest.Last > p.newest.Last {
 		s.prefix.known.Store(&purgedPrefix{p.first, newest})
 	}
 	s.prefix.scanning.Unlock()

@@ -12,15 +12,15 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// fakeArchive serves a log from memory.
+// fakeArchive is an [Archive] that serves entries from memory.
 type fakeArchive struct{ log []events.Stored }
 
 func (a *fakeArchive) Bodies(_ events.Archived, from uint64, _ int) ([][]byte, error) {
 	return [][]byte{a.log[from-1].Body}, nil
 }
 
-// archivedLog returns n entries. Every tenth entry, at sequence number s, records entries up to s−3
-// as archived.
+// archivedLog returns a log of n entries in which every tenth entry is an `archived` event. The
+// event at sequence number s covers the entries up to s-3.
 func archivedLog(n int) []events.Stored {
 	log := entries(1, "w", 0)
 	for first := uint64(1); len(log) < n; {
@@ -34,7 +34,8 @@ func archivedLog(n int) []events.Stored {
 	return log
 }
 
-// L7: reads can span the archive and the stream during concurrent purges, and never report damage.
+// Reads that span both the archive and the stream succeed during concurrent purges, and never
+// report the log as damaged (invariant L7).
 func TestReadsDuringPurges(t *testing.T) {
 	test := func(t *testing.T, url string, replicas int) {
 		log, ctx := archivedLog(80), testContext(t)
@@ -89,8 +90,9 @@ func TestReadsDuringPurges(t *testing.T) {
 	t.Run("cluster", func(t *testing.T) { tiertest.Soak(t); test(t, startCluster(t).urls(), 3) })
 }
 
-// A writer that was paused can resolve an append whose sequence number has since been archived.
-// Purging entries that were not archived counts as damage.
+// A writer that was paused can still determine the outcome of an append whose sequence number has
+// since been archived. If entries are purged without having been archived, the log is reported as
+// damaged.
 func TestPurgedPrefix(t *testing.T) {
 	url, log, ctx := startServer(t, t.TempDir()).ClientURL(), archivedLog(12), testContext(t)
 	cfg := Config{Purgeable: true, Archive: &fakeArchive{log}}

@@ -14,8 +14,8 @@ import (
 
 var sizes = map[string]int{"1KB": 700, "200KB": 200 << 10}
 
-// BenchmarkAppend appends entries sequentially with fsync. BenchmarkPublish measures a bare publish
-// for comparison.
+// BenchmarkAppend measures sequential appends with fsync enabled. Compare it with BenchmarkPublish,
+// which measures a plain JetStream publish.
 func BenchmarkAppend(b *testing.B) {
 	for name, pad := range sizes {
 		b.Run(name, func(b *testing.B) {
@@ -50,7 +50,8 @@ func BenchmarkPublish(b *testing.B) {
 	}
 }
 
-// BenchmarkTail measures the latency from Append to delivery to a reader in the same process.
+// BenchmarkTail measures how long it takes for an appended entry to reach a reader in the same
+// process.
 func BenchmarkTail(b *testing.B) {
 	for name, pad := range sizes {
 		b.Run(name, func(b *testing.B) {
@@ -81,7 +82,7 @@ func BenchmarkTail(b *testing.B) {
 	}
 }
 
-// BenchmarkRead reads and decodes entries that this process has not seen.
+// BenchmarkRead measures reading and decoding entries that are not in the cache.
 func BenchmarkRead(b *testing.B) {
 	for name, pad := range sizes {
 		b.Run(name, func(b *testing.B) {

@@ -9,7 +9,7 @@ import (
 
 const (
 	cacheEntries = 256
-	cacheBytes   = 6 << 20 // total size of the bodies; decoded entries use several times as much
+	cacheBytes   = 6 << 20 // counts only the encoded bodies; decoded entries use several times more
 	// bulkMessages is the number of messages above which a read counts as a bulk read. Entries from
 	// a bulk read are not cached, because no other reader is likely to need them soon.
 	bulkMessages = 16
@@ -38,7 +38,8 @@ func (c *cache) get(sum events.Digest) (events.Stored, bool) {
 	return s, ok
 }
 
-// lookup returns the cached entry with the same bytes as m. Comparing is much faster than hashing.
+// lookup returns the cached entry that has the same bytes as m. It compares the bytes directly,
+// which is much faster than computing m's digest.
 func (c *cache) lookup(m message) (events.Stored, bool) {
 	c.mu.Lock()
 	s, ok := c.known[c.at[m.seq]]

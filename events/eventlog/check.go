@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// check validates the stream's configuration and state, and returns a *Distrust that lists every
-// violation. It cannot detect whether the server calls fsync.
+// check validates the stream's configuration and state. If it finds any problems, it returns a
+// [*Distrust] error that lists all of them. It cannot detect whether the server calls fsync.
 func check(info *jetstream.StreamInfo, want Config) error {
 	problems := reportedDamage(statusOf(info))
 	if want.Copy == "" {

@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// L6: a missing stream is distrusted, not created.
+// If the stream is missing, Attach returns [ErrUntrusted] instead of creating the stream (invariant
+// L6).
 func TestAttachNeverCreates(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	js := connect(t, srv.ClientURL())

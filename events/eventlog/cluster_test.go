@@ -91,7 +91,8 @@ func (c *cluster) leader(t *testing.T) int {
 	return found
 }
 
-// L1, L2, L3 on three replicas: writers race while the leader is restarted.
+// This test restarts the leader of a three-replica stream while several writers race to append, and
+// checks that invariants L1, L2 and L3 still hold.
 func TestClusterLosesItsLeader(t *testing.T) {
 	tiertest.System(t)
 	const last = 120

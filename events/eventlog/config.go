@@ -15,8 +15,8 @@ import (
 // Config specifies how to create a log and the requirements that an existing log must meet. Zero
 // values select defaults.
 type Config struct {
-	// LedgerID is the ledger that all entries must belong to. If empty, the ID is taken from the
-	// first entry that is read.
+	// LedgerID is the ID of the ledger that all entries must belong to. If it is empty, the ID is
+	// taken from the first entry that is read.
 	LedgerID events.LedgerID
 	// Replicas is the minimum number of replicas (default 1).
 	Replicas int
@@ -46,8 +46,8 @@ const (
 	defaultMaxBytes = 1 << 30
 	defaultAckWait  = 2 * time.Second
 
-	// A longer window would only waste server memory on event ids, because the expected sequence
-	// already prevents duplicates.
+	// The server's deduplication window can be short, because the expected sequence number already
+	// prevents duplicates. A longer window would only waste server memory on storing event IDs.
 	duplicateWindow    = 5 * time.Second
 	maxDuplicateWindow = 2 * time.Minute
 )
@@ -88,7 +88,8 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// ledgerIDKey is the stream metadata key for the id of the ledger that the stream was created for.
+// ledgerIDKey is the stream metadata key that records which ledger the stream was created for. Its
+// value is the ledger ID.
 const ledgerIDKey = "effectd_ledger_id"
 
 // StreamConfig returns the configuration that Create uses. The owner of an external server can use

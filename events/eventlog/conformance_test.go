@@ -17,7 +17,7 @@ import (
 // A fixture is a log under test, with functions that tamper with it.
 type fixture struct {
 	log    Log
-	put    func(body []byte) // appends arbitrary bytes, as a foreign writer could
+	put    func(body []byte) // appends arbitrary bytes, bypassing the log's validation
 	remove func(seq uint64)  // deletes a message
 }
 
@@ -109,7 +109,7 @@ func testEmptyLog(t *testing.T, r fixture) {
 	}
 }
 
-// L1: an entry is stored at exactly the sequence that it specifies.
+// An entry is stored at exactly the sequence number that it specifies (invariant L1).
 func testAppendAndRead(t *testing.T, r fixture) {
 	list := entries(20, "a", 10)
 	appendAll(t, r.log, list)
@@ -124,7 +124,8 @@ func testAppendAndRead(t *testing.T, r fixture) {
 	wantEntries(t, part, list[4:7])
 }
 
-// L2: appending the same bytes at the same sequence is idempotent.
+// Appending the same entry again at the same sequence number succeeds and does not change the log
+// (invariant L2).
 func testAppendIsIdempotent(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
@@ -136,7 +137,8 @@ func testAppendIsIdempotent(t *testing.T, r fixture) {
 	wantEntries(t, mustReadAll(t, r.log), list)
 }
 
-// L3: appending a different entry at an occupied sequence is a conflict.
+// Appending a different entry at a sequence number that is already in use fails with [ErrConflict]
+// (invariant L3).
 func testAppendConflict(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
@@ -233,7 +235,7 @@ func testTailWhileAppending(t *testing.T, r fixture) {
 	}
 }
 
-// The remaining checks in this file mostly cover L5.
+// Most of the remaining tests in this file check invariant L5.
 func testTailOnAnotherChain(t *testing.T, r fixture) {
 	list := entries(5, "a", 0)
 	appendAll(t, r.log, list)
@@ -242,8 +244,8 @@ func testTailOnAnotherChain(t *testing.T, r fixture) {
 	wantEntries(t, got, nil)
 }
 
-// wantDistrustAt checks that Read and Tail return the entries before seq, and then a Distrust for
-// seq. A read that starts at seq must fail too.
+// wantDistrustAt checks that Read and Tail return the entries before `seq` and then fail with a
+// [Distrust] error for `seq`. It also checks that a read that starts at `seq` fails.
 func wantDistrustAt(t *testing.T, r fixture, seq uint64, before []events.Stored) {
 	t.Helper()
 	got, err := readAll(testContext(t), r.log, 0)
@@ -351,7 +353,8 @@ func testRedelivery(t *testing.T, r fixture) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for seen := map[uint64]bool{}; len(seen) < 3; { // a slow machine may already see a redelivery
+	// on a slow machine, an entry may be redelivered during this loop
+	for seen := map[uint64]bool{}; len(seen) < 3; {
 		got, err := d.Next(testContext(t))
 		if err != nil {
 			t.Fatal(err)

@@ -25,7 +25,7 @@ func startDamagedServer(t *testing.T, list []events.Stored, damage func(t *testi
 	return connect(t, startServer(t, store).ClientURL())
 }
 
-// flipBit flips one bit in the middle of a stored entry.
+// flipBit returns a function that flips one bit in the middle of e's stored bytes.
 func flipBit(e events.Stored) func(t *testing.T, dir string) {
 	return func(t *testing.T, dir string) {
 		t.Helper()
@@ -40,7 +40,8 @@ func flipBit(e events.Stored) func(t *testing.T, dir string) {
 	}
 }
 
-// truncateMidEntry truncates a block file in the middle of an entry.
+// truncateMidEntry returns a function that truncates a block file in the middle of e's stored
+// bytes.
 func truncateMidEntry(e events.Stored) func(t *testing.T, dir string) {
 	return func(t *testing.T, dir string) {
 		t.Helper()
@@ -51,7 +52,8 @@ func truncateMidEntry(e events.Stored) func(t *testing.T, dir string) {
 	}
 }
 
-// editBlockFile rewrites the single block file for which the callback returns true.
+// editBlockFile calls `change` with the contents of each block file, and rewrites the first file
+// for which it returns true.
 func editBlockFile(t *testing.T, dir string, change func([]byte) ([]byte, bool)) {
 	t.Helper()
 	for _, name := range blockFiles(t, dir) {
@@ -92,7 +94,8 @@ func combineDamage(first, second func(t *testing.T, dir string)) func(t *testing
 	}
 }
 
-// L5: an entry that the server silently skips is reported.
+// If the server silently skips a corrupted entry, the reader reports the entry as missing
+// (invariant L5).
 func TestFlippedBit(t *testing.T) {
 	list := entries(20, "a", 100)
 	for name, at := range map[string]int{"first": 1, "middle": 10, "last": 20} {
@@ -110,7 +113,7 @@ func TestFlippedBit(t *testing.T) {
 	}
 }
 
-// A log whose only entry is unreadable is not an empty log.
+// A log whose only entry is unreadable is not mistaken for an empty log.
 func TestUnreadableOnlyEntryIsNotEmptyLog(t *testing.T) {
 	list := entries(1, "a", 100)
 	s, err := Attach(testContext(t), startDamagedServer(t, list, flipBit(list[0])), Config{LedgerID: ledger})
@@ -121,8 +124,8 @@ func TestUnreadableOnlyEntryIsNotEmptyLog(t *testing.T) {
 	wantDistrust(t, s.Append(testContext(t), list[0]), 1)
 }
 
-// Without its index, the server truncates the log at the damage. The anchor detects the truncation,
-// as does any reader that has seen a later entry.
+// If the server's index file is missing, the server truncates the log at the corrupted entry. The
+// truncation can be detected by the anchor, or by any reader that has already seen a later entry.
 func TestFlippedBitWithoutIndex(t *testing.T) {
 	list := entries(20, "a", 100)
 	checkTruncated(t, list, combineDamage(flipBit(list[9]), dropIndex))
@@ -137,7 +140,8 @@ func TestTornTail(t *testing.T) {
 	}
 }
 
-// checkTruncated checks that damage is detected by Attach, or as a log that ends early.
+// checkTruncated applies the given damage, and checks that either Attach fails or later operations
+// detect that the log has been truncated.
 func checkTruncated(t *testing.T, list []events.Stored, damage func(*testing.T, string)) {
 	t.Helper()
 	js := startDamagedServer(t, list, damage)
@@ -175,8 +179,8 @@ func checkTruncated(t *testing.T, list []events.Stored, damage func(*testing.T, 
 	wantDistrust(t, err, 21)
 }
 
-// If the server restarts with a truncated log and another writer refills it, the first writer does
-// not append to the forked log.
+// Suppose that the server restarts with a truncated log, and another writer then appends different
+// entries. The original writer must refuse to append to the forked log.
 func TestLogIsReplacedWhileConnected(t *testing.T) {
 	store := t.TempDir()
 	port := porttest.Free(t)
@@ -206,7 +210,7 @@ func TestLogIsReplacedWhileConnected(t *testing.T) {
 }
 
 func TestMissingBlock(t *testing.T) {
-	list := entries(30, "a", 400<<10) // more than one block
+	list := entries(30, "a", 400<<10) // large enough to span several block files
 	js := startDamagedServer(t, list, func(t *testing.T, dir string) {
 		names := blockFiles(t, dir)
 		if len(names) < 2 {

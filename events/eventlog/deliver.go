@@ -48,7 +48,8 @@ func ConsumerConfig(durable string, from uint64) jetstream.ConsumerConfig {
 		DeliverPolicy: jetstream.DeliverByStartSequencePolicy,
 		OptStartSeq:   max(from, 1),
 		AckPolicy:     jetstream.AckExplicitPolicy,
-		// With a delivery limit, the server would silently stop redelivering an entry.
+		// Allow unlimited deliveries, because the server silently stops redelivering an entry once
+		// it reaches the limit.
 		MaxDeliver:    -1,
 		MaxAckPending: maxAckPending,
 		AckWait:       redeliveryDelay,

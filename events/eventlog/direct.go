@@ -14,18 +14,20 @@ import (
 
 const (
 	fetchMessages = 512
-	fetchBytes    = 2 << 20 // fits more than two maximum-size entries
+	fetchBytes    = 2 << 20 // enough for more than two entries of the maximum size
 )
 
 var errGetTimeout = errors.New("direct get: timed out")
 
-// fetch reads a batch of messages with one direct get, starting at the given sequence number. The
-// server silently skips messages that it cannot read, so the caller must check the sequence
-// numbers.
+// fetch reads a batch of messages with a single direct get request, starting at the given sequence
+// number. The server silently skips messages that it cannot read, so the caller must check the
+// sequence numbers.
 //
-// A short or empty result proves neither the end of the log nor a gap, because the reply is limited
-// to fetchBytes and may come from a lagging replica or mirror. fetch requests a batch even for one
-// message, because only then does the server limit its reply to committed messages.
+// A short or empty result does not prove that the log ends there or has a gap, because the reply is
+// limited to fetchBytes and may come from a lagging replica or mirror.
+//
+// fetch makes a batch request even when it needs only one message, because other direct get
+// requests can return messages that have not been committed.
 func (s *Stream) fetch(ctx context.Context, from uint64, limit int) ([]message, error) {
 	limit = min(limit, fetchMessages)
 	replies := make(chan *nats.Msg, limit+1)

@@ -1,5 +1,5 @@
-// Package eventlog implements the ledger's log as a JetStream stream with one entry per message,
-// and as an in-memory log for tests. Both pass the same conformance suite.
+// Package eventlog implements the ledger's log as a JetStream stream with one entry per message. It
+// also provides an in-memory log for tests. Both implementations pass the same conformance suite.
 //
 //	writer ──Append(entry at N+1)──▶ publish, expected last sequence N ──▶ EFFECTS
 //	            │  ▲                                                           │
@@ -12,32 +12,35 @@
 //	           with a single writer: directly from Append                      │
 //	dispatcher ◀── Deliveries (durable consumer, explicit ack) ◀───────────────┘
 //
-// Invariants:
+// The package maintains the following invariants:
 //
-//	L1  An entry is stored durably at exactly the sequence that it specifies.
-//	L2  Append returns nil only if the log contains the same bytes at that sequence. The proof
-//	    is a non-duplicate acknowledgement with the right stream and sequence, or a read.
-//	L3  Append returns ErrConflict only after reading another entry at that sequence. It
-//	    returns ErrFull or ErrUnavailable only if the entry is provably not stored and no
-//	    message in flight can store it later. A rejection proves nothing about an earlier
-//	    attempt that got no reply.
-//	L4  While an append is unresolved, only the same bytes with the same expected sequence are
-//	    published, even across calls.
-//	L5  A reader never skips an entry. It returns a Distrust with the sequence for a gap, a
-//	    missing, lost or deleted message, a broken chain, or an entry that does not decode,
-//	    has the wrong sequence or belongs to another ledger. A timeout is not distrusted.
-//	    Neither is a short reply, because a direct get has a size limit and may be served by a
-//	    lagging replica or mirror. Only the stream leader can prove that an entry is missing,
-//	    and only if no other replica returns it. [Stream.CheckReplicas] finds the server whose
-//	    files are damaged.
-//	L6  Only Create creates the stream. A stream that is missing or configured more weakly than
-//	    required is distrusted, never created or changed.
-//	L7  Entries may leave only a stream that was created as purgeable, only from its beginning,
-//	    and only if an archived event in the stream covers them. Any other missing prefix is
-//	    distrusted. Read serves the removed entries from an [Archive], verified against that
-//	    event. An unreadable archive is [ErrArchive], never the end of the log.
+//	L1  An entry is stored durably at exactly the sequence number that it specifies.
+//	L2  Append returns nil only if the log contains the same bytes at that sequence number. It
+//	    confirms this either by reading the entry, or by receiving an acknowledgement that has
+//	    the right stream and sequence number and is not marked as a duplicate.
+//	L3  Append returns ErrConflict only after reading a different entry at that sequence number.
+//	    It returns ErrFull or ErrUnavailable only if it is certain that the entry is not stored
+//	    and that no message in flight can store it later. If the server rejects one attempt, an
+//	    earlier attempt that received no reply may still have succeeded.
+//	L4  While the outcome of an append is unknown, the writer publishes only the same bytes with
+//	    the same expected sequence number, even in later calls to Append.
+//	L5  A reader never skips an entry. It returns a Distrust error with the sequence number if it
+//	    finds a gap, a missing, lost or deleted message, or a broken hash chain. It does the same
+//	    if an entry cannot be decoded, has the wrong sequence number or belongs to another ledger.
+//	    A timeout is not treated as damage. Neither is a short reply, because a direct get has a
+//	    size limit and may be served by a lagging replica or mirror. An entry counts as missing
+//	    only if the stream leader confirms it and no other replica returns the entry.
+//	    [Stream.CheckReplicas] finds the server whose files are damaged.
+//	L6  Only Create creates the stream. If the stream is missing, or its configuration is weaker
+//	    than required, the package reports a Distrust error instead of creating or changing it.
+//	L7  Entries can be removed only from the beginning of a stream that was created as purgeable,
+//	    and only if an "archived" event in the stream covers them. Any other missing prefix
+//	    causes a Distrust error. Read serves the removed entries from an [Archive], and they are
+//	    verified against that event. If the archive is unreadable, Read returns [ErrArchive]
+//	    rather than reporting the end of the log.
 //
-// A writer should open its connection with nats.ReconnectBufSize(-1). A publish during a disconnect
-// is then known not to have been sent, and nothing is flushed late. Without that option L4 still
-// preserves the invariants, but more appends end as unknown.
+// A writer should open its connection with nats.ReconnectBufSize(-1). With this option, a message
+// that is published while the client is disconnected is known not to have been sent, and is not
+// flushed after a reconnect. Without the option, invariant L4 still keeps appends safe, but more of
+// them end with an unknown outcome.
 package eventlog

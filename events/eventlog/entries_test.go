@@ -12,8 +12,9 @@ import (
 
 const ledger events.LedgerID = "01LEDGER"
 
-// entry seals an entry that follows prev, or the first entry if prev is nil. The `by` argument
-// distinguishes writers that append at the same sequence, and `pad` sets the entry's size.
+// entry returns a sealed entry that follows `prev`, or the first entry of a log if `prev` is nil.
+// The `by` argument names the writer, so that different writers produce different entries for the
+// same sequence number. The `pad` argument controls the entry's size.
 func entry(prev *events.Stored, by string, pad int) events.Stored {
 	seq, digest := uint64(1), events.ZeroDigest
 	if prev != nil {
@@ -48,7 +49,7 @@ func appendAll(t testing.TB, l Log, list []events.Stored) {
 	}
 }
 
-// readAll reads the whole log, at most step entries at a time.
+// readAll reads the whole log in batches of at most `step` entries.
 func readAll(ctx context.Context, l Log, step int) ([]events.Stored, error) {
 	var all []events.Stored
 	for {

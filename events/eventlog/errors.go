@@ -15,17 +15,18 @@ var (
 	ErrConflict = errors.New("another entry already exists at this sequence number")
 	// ErrFull is returned when the log or its disk is full. The entry was not stored.
 	ErrFull = errors.New("log is full")
-	// ErrUnavailable is returned when an entry is known not to have been stored, or a read got no
-	// reply. The caller should retry with backoff.
+	// ErrUnavailable is returned when an append is known to have failed without storing the entry,
+	// or when a read receives no reply. The caller should retry with backoff.
 	ErrUnavailable = errors.New("log is unavailable")
 	// ErrTooLarge is returned, together with [ErrUnavailable], when the entry exceeds the server's
 	// maximum payload. The entry was not stored.
 	ErrTooLarge = errors.New("the entry exceeds the NATS server's max_payload")
-	// ErrAppendUnknown is returned when it is unknown whether this append, or an earlier one, was
-	// stored. The caller must append the same entry again, or read the log, until the outcome is
-	// known. The error does not match any other sentinel.
+	// ErrAppendUnknown is returned when the outcome of this append, or of an earlier one, could not
+	// be determined, so the entry may or may not have been stored. The caller must append the same
+	// entry again, or read the log, until the outcome is known. The error does not match any of the
+	// other sentinel errors.
 	ErrAppendUnknown = errors.New("outcome of the append is unknown")
-	// ErrUntrusted matches every [Distrust].
+	// ErrUntrusted is the sentinel that every [Distrust] error matches with [errors.Is].
 	ErrUntrusted = errors.New("log is not trustworthy")
 	// ErrExists is returned by Create if the stream already exists.
 	ErrExists = errors.New("stream exists")
@@ -33,8 +34,10 @@ var (
 	ErrClosed = errors.New("log is closed")
 )
 
-// A Distrust is an error that reports why and where the log is unsafe to use for decisions. Callers
-// must stop, and must never skip the entry. Seq is 0 if the problem is not specific to an entry.
+// A Distrust is an error that reports that the log cannot be trusted as a basis for decisions.
+// Reason describes the problem. Seq is the sequence number of the affected entry, or 0 if the
+// problem is not specific to one entry. Callers must stop when they get this error, and must never
+// skip the entry.
 type Distrust struct {
 	Reason string
 	Seq    uint64
@@ -56,18 +59,20 @@ func (d *Distrust) Error() string {
 	return fmt.Sprintf("%s: entry %d: %s", ErrUntrusted, d.Seq, d.Reason)
 }
 
-// Is reports whether target is [ErrUntrusted], or [events.ErrNewer] if Newer is set.
+// Is reports whether target is [ErrUntrusted]. If d.Newer is set, it also matches
+// [events.ErrNewer].
 func (d *Distrust) Is(target error) bool {
 	return target == ErrUntrusted || d.Newer && target == events.ErrNewer
 }
 
-// Unread returns the Distrust for an entry that failed to decode.
+// Unread returns a [Distrust] error for an entry that could not be decoded.
 func Unread(seq uint64, err error) *Distrust {
 	return &Distrust{Reason: err.Error(), Seq: seq, Newer: errors.Is(err, events.ErrNewer)}
 }
 
-// Refusal returns the error with which to refuse requests while the log is distrusted for the given
-// reason. A log written by a newer version is reported as unavailable instead of untrusted.
+// Refusal returns the error to send to clients while the log cannot be trusted for the given
+// reason. If the log was written by a newer version of effectd, the error reports the ledger as
+// unavailable rather than untrusted.
 func Refusal(reason string) *wire.Error {
 	if SaysNewer(reason) {
 		return wire.NewError(wire.LedgerUnavailable, reason)

@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Grow raises the stream's size limit, which is the only way other than archiving to make room in a
-// full log. It never lowers the limit or changes any other setting.
+// Grow raises the stream's size limit. Apart from archiving, this is the only way to make room in a
+// full log. Grow never lowers the limit or changes any other setting.
 func (s *Stream) Grow(ctx context.Context, bytes int64) error {
 	info, err := s.info(ctx)
 	if err != nil || info.Config.MaxBytes >= bytes {
@@ -19,8 +19,9 @@ func (s *Stream) Grow(ctx context.Context, bytes int64) error {
 	return s.update(ctx, larger, "raise the log's size limit")
 }
 
-// Compress sets the compression for the log's full blocks, and reports whether the setting changed.
-// The setting takes effect when the server restarts, and does not affect existing blocks.
+// Compress sets the algorithm that the server uses to compress the log's storage blocks once they
+// are full, and reports whether the setting changed. The new setting takes effect when the server
+// restarts, and does not affect existing blocks.
 func (s *Stream) Compress(ctx context.Context, how jetstream.StoreCompression) (changed bool, err error) {
 	info, err := s.info(ctx)
 	if err != nil || info.Config.Compression == how {

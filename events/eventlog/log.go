@@ -10,51 +10,63 @@ import (
 // Log is the interface implemented by [Stream] and [Memory]. Its methods are safe for concurrent
 // use. Returned entries are shared and must not be modified.
 type Log interface {
-	// Append stores s at s.Seq, provided that the log ends at s.Seq−1 with the entry whose digest
-	// is s.Prev. It returns nil if the log contains these bytes at s.Seq, even if they were already
-	// there. ErrConflict, ErrFull, ErrUnavailable and ErrClosed (before anything was sent) mean
-	// that s was not stored. A *Distrust means that the previous entry is missing or different. If
-	// there is no reply, Append retries the same bytes until ctx is done, and then returns
-	// ErrAppendUnknown.
+	// Append stores s at sequence number s.Seq, provided that the log's last entry has sequence
+	// number s.Seq-1 and digest s.Prev. It returns nil if the log contains the bytes of s at s.Seq,
+	// even if they were stored by an earlier call.
+	//
+	// The errors [ErrConflict], [ErrFull] and [ErrUnavailable] mean that s was not stored. So does
+	// [ErrClosed], which is returned only if nothing was sent. A [*Distrust] error means that the
+	// previous entry is missing or has a different digest.
+	//
+	// If the server does not reply, Append resends the same bytes until ctx is done, and then
+	// returns [ErrAppendUnknown].
 	Append(ctx context.Context, s events.Stored) error
 
-	// Read returns at most `max` consecutive entries, starting at the requested sequence number.
-	// Sequence 0 means 1, and a `max` of 0 selects a default. Read may return fewer entries than
-	// exist, but returns none only if the stream leader reports that the log ends before the
-	// requested sequence. It returns a *Distrust if the preceding entry, or an entry that the log
-	// counts, is missing. Use [Seen] to read an entry that is known to exist.
+	// Read returns up to `max` consecutive entries, starting at sequence number `from`. If `from`
+	// is 0, Read starts at the first entry. If `max` is 0, Read uses a default limit.
+	//
+	// Read may return fewer entries than are available. However, it returns an empty result only if
+	// the stream leader confirms that the log ends before `from`. To read an entry that is known to
+	// exist, use [Seen].
+	//
+	// Read returns a [*Distrust] error if the entry before `from` is missing, or if the log reports
+	// that an entry exists but cannot return it.
 	Read(ctx context.Context, from uint64, max int) ([]events.Stored, error)
 
-	// Last returns the sequence of the last entry, or 0 if the log is empty. In a cluster the
-	// result may be stale, so decisions must rely on Append instead.
+	// Last returns the sequence number of the last entry, or 0 if the log is empty. In a cluster,
+	// the result may be stale. Callers that need to know whether they are up to date must rely on
+	// the result of Append instead.
 	Last(ctx context.Context) (uint64, error)
 
 	// Status returns the log's status without validating it.
 	Status(ctx context.Context) (Status, error)
 
-	// Tail calls fn for each entry in order, starting at the requested sequence number, and
-	// continues with new entries as they are committed. `prev` is the digest of the preceding
-	// entry, ZeroDigest for the first entry, or empty to skip that check. Tail survives lost
-	// connections and consumers. It returns fn's error, ctx's error, ErrClosed or a *Distrust, and
-	// never nil.
+	// Tail calls fn for each entry in order, starting at sequence number `from`, and then continues
+	// with new entries as they are committed. The first entry must follow the entry whose digest is
+	// `prev`. Pass [events.ZeroDigest] when starting at the beginning of the log, or an empty
+	// digest to skip this check.
+	//
+	// Tail recovers automatically if it loses its connection or its consumer. It always returns a
+	// non-nil error: the error from fn, the context's error, [ErrClosed] or a [*Distrust].
 	Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error
 
-	// Deliveries opens the named durable consumer. If the consumer does not exist, it is created at
-	// the given sequence number (0 means 1).
+	// Deliveries opens the named durable consumer. If the consumer does not exist, Deliveries
+	// creates one that starts at sequence number `from`, or at the first entry if `from` is 0.
 	Deliveries(ctx context.Context, durable string, from uint64) (Deliveries, error)
 }
 
-// Deliveries delivers each entry at least once, in no particular order, until it is acknowledged.
-// Next must not be called concurrently.
+// Deliveries delivers log entries at least once, in no particular order. Each entry is redelivered
+// until it has been acknowledged. Next must not be called concurrently.
 type Deliveries interface {
-	// Next blocks until an entry is available, even across reconnects. It returns ctx's error,
-	// ErrClosed or a *Distrust on failure.
+	// Next blocks until an entry is available, and keeps waiting if the connection has to be
+	// reestablished. On failure, it returns the context's error, [ErrClosed] or a [*Distrust].
 	Next(ctx context.Context) (Delivery, error)
 	// Stop stops prefetching. Unacknowledged entries are redelivered later.
 	Stop()
 }
 
-// A Delivery is one delivery of an entry.
+// A Delivery is an entry returned by [Deliveries.Next]. Call [Delivery.Ack] once the entry has been
+// processed.
 type Delivery struct {
 	events.Stored
 	Times uint64 // delivery count, including this delivery
@@ -62,10 +74,10 @@ type Delivery struct {
 	ack func() error
 }
 
-// Ack acknowledges the entry. A lost acknowledgement only causes a redelivery.
+// Ack acknowledges the entry. If the acknowledgement is lost, the entry is simply delivered again.
 func (d Delivery) Ack() error { return d.ack() }
 
-// Status is the state that a log reports.
+// Status describes the current state of a log, as reported by its store.
 type Status struct {
 	Stream   string
 	Created  time.Time
@@ -75,8 +87,8 @@ type Status struct {
 	Messages uint64
 	Bytes    uint64
 	MaxBytes int64
-	Deleted  int // number of missing messages between the first and last
-	Lost     int // messages that the store reports as lost
+	Deleted  int // number of messages missing between FirstSeq and LastSeq
+	Lost     int // number of messages that the store reports as lost
 	// Quorum is set if a majority of the stream's servers are online, so the stream can accept
 	// entries.
 	Quorum bool
@@ -84,12 +96,14 @@ type Status struct {
 	Purgeable bool
 }
 
-// Fingerprint returns the digest that identifies the ledger's store (SPEC 3).
+// Fingerprint returns a digest that identifies the stream in which the ledger is stored (see SPEC
+// 3).
 func (s Status) Fingerprint(ledger events.LedgerID) events.Digest {
 	return Fingerprint(ledger, s.Stream, s.Created)
 }
 
-// Fingerprint returns the digest of a ledger id, a stream name and the stream's creation time.
+// Fingerprint returns a digest computed from a ledger ID, a stream name and the stream's creation
+// time.
 func Fingerprint(ledger events.LedgerID, stream string, created time.Time) events.Digest {
 	return events.DigestOf(struct {
 		V        int             `json:"v"`

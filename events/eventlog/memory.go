@@ -17,8 +17,8 @@ type Memory struct {
 	// Before, if set, is called before an entry is stored. If the hook fails, Append returns the
 	// hook's error and stores nothing. The hook may append a competing entry.
 	Before func(events.Stored) error
-	// After, if set, is called after an entry is stored. Append returns the hook's error, to
-	// simulate a lost acknowledgement.
+	// After, if set, is called after an entry has been stored. If the hook returns an error, Append
+	// returns that error, which lets tests simulate a lost acknowledgement.
 	After func(events.Stored) error
 
 	opener  *entryDecoder
@@ -117,7 +117,7 @@ func (m *Memory) Read(ctx context.Context, from uint64, limit int) ([]events.Sto
 	msgs, last := m.messages(from, limit)
 	out, gap, err := m.opener.openChain(from, msgs, false)
 	if next := from + uint64(len(out)); gap == 0 && next <= last {
-		gap = next // a hole at the end
+		gap = next // the last entry in the requested range is missing
 	}
 	if err == nil && gap != 0 {
 		err = distrust(gap, "missing")
@@ -125,8 +125,8 @@ func (m *Memory) Read(ctx context.Context, from uint64, limit int) ([]events.Sto
 	return out, err
 }
 
-// messages returns a batch of messages, starting with the predecessor of the requested sequence.
-// Like a server, it skips missing messages.
+// messages returns a batch of messages, starting with the one just before sequence number `from`.
+// It silently skips missing messages, as a real server does.
 func (m *Memory) messages(from uint64, limit int) (msgs []message, last uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 // entries that have been delivered but not acknowledged.
 type memoryConsumer struct {
 	next    uint64
-	waiting map[uint64]uint64 // delivery count by sequence
+	waiting map[uint64]uint64 // delivery counts of unacknowledged entries, by sequence number
 }
 
 // Deliveries implements [Log]. Reopening a consumer redelivers its unacknowledged entries.
@@ -57,7 +57,8 @@ func (d *memoryDeliveries) Next(ctx context.Context) (Delivery, error) {
 	}
 }
 
-// take picks the next sequence to deliver, skipping holes as a consumer does.
+// take returns the sequence number of the next entry to deliver. It skips missing entries, as a
+// JetStream consumer does.
 func (d *memoryDeliveries) take() (uint64, bool) {
 	if n := len(d.again); n > 0 {
 		seq := d.again[n-1]

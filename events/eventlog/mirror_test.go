@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// startEmptyMirror creates a mirror that expires its messages quickly but still serves direct gets,
-// like a lagging mirror. It waits until the mirror has served a direct get.
+// startEmptyMirror simulates a lagging mirror by creating a mirror that serves direct get requests
+// but expires its messages almost immediately. It returns once the mirror has served a request.
 func startEmptyMirror(t *testing.T, js jetstream.JetStream) {
 	t.Helper()
 	_, err := js.CreateStream(testContext(t), jetstream.StreamConfig{Name: "COPY", AllowDirect: true, MirrorDirect: true,
@@ -29,8 +29,8 @@ func startEmptyMirror(t *testing.T, js jetstream.JetStream) {
 	})
 }
 
-// L3, L5: only the stream leader can prove that an entry is missing. An empty reply from a possibly
-// lagging server is inconclusive.
+// An empty reply from a server that may be lagging is inconclusive, because only the stream leader
+// can prove that an entry is missing (invariants L3 and L5).
 func TestLaggingMirrorProvesNothing(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})

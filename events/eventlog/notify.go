@@ -40,9 +40,9 @@ func (a *appendNotifier) subscribe() (entries chan events.Stored, leave func()) 
 func (a *appendNotifier) notify(e events.Stored) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for to := range a.subscribers { // notify is the only sender
+	for to := range a.subscribers { // sends cannot block, because notify is the only sender
 		switch cap(to) - len(to) {
-		case 0: // the last queued value is already missedEntries
+		case 0: // the channel is full, and its last value is already missedEntries
 		case 1:
 			to <- missedEntries
 		default:
@@ -51,8 +51,8 @@ func (a *appendNotifier) notify(e events.Stored) {
 	}
 }
 
-// lostAckInterval is how often Tail, with [Config.Alone] set, checks the log for an entry that was
-// stored but whose acknowledgement was lost.
+// lostAckInterval is how often Tail polls the log when [Config.Alone] is set. Polling finds entries
+// that were stored even though their acknowledgement was lost.
 const lostAckInterval = time.Second
 
 // followLocal delivers locally appended entries until it detects a gap.

@@ -14,19 +14,21 @@ type message struct {
 	body []byte
 }
 
-// An entryDecoder decodes stored messages into entries and enforces L5.
+// An entryDecoder decodes stored messages into entries, and verifies that no entry is missing,
+// invalid or out of place (invariant L5).
 type entryDecoder struct {
 	cache *cache
 
 	mu     sync.Mutex
-	ledger events.LedgerID // empty until the first entry
+	ledger events.LedgerID // if initially empty, taken from the first entry that is decoded
 }
 
 func newEntryDecoder(ledger events.LedgerID) *entryDecoder {
 	return &entryDecoder{cache: newCache(), ledger: ledger}
 }
 
-// open decodes a message, or finds it in the cache, and caches the entry for other readers.
+// open decodes a message and adds the entry to the cache for other readers. If the entry is already
+// cached, open skips the decoding.
 func (o *entryDecoder) open(m message) (events.Stored, error) {
 	s, err := o.openUncached(m)
 	if err == nil {
@@ -62,10 +64,13 @@ func (o *entryDecoder) matchesLedger(ledger events.LedgerID) bool {
 	return o.ledger == ledger
 }
 
-// openChain decodes consecutive messages and verifies their hash chain. The messages start with the
-// predecessor of the requested entry, if there is one. The `gap` result is the first missing
-// sequence number, or 0. The caller must determine the cause of a gap. Entries returned before a
-// gap or an error are valid. If `parallel` is true, bulk reads are decoded on all CPUs.
+// openChain decodes consecutive messages and verifies their hash chain. Unless `from` is 1, the
+// messages must start with the entry just before `from`. If `parallel` is true, bulk reads are
+// decoded on all CPUs.
+//
+// The `gap` result is the first missing sequence number, or 0 if none is missing. It is up to the
+// caller to determine the cause of a gap. Any entries that are returned are valid, even if there is
+// also a gap or an error.
 func (o *entryDecoder) openChain(from uint64, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
 	prev := events.ZeroDigest
 	if from > 1 {
@@ -114,15 +119,16 @@ func isBulkRead(msgs []message) bool {
 	return len(msgs) > bulkMessages || len(msgs) > 1 && size > bulkBytes
 }
 
-// openAll decodes msgs in parallel, because decoding dominates the cost of reading a log. It
-// returns a function that gives the result for each index.
+// openAll decodes the messages in parallel, because decoding accounts for most of the cost of
+// reading a log. It returns a function that looks up the result for msgs[i].
 func (o *entryDecoder) openAll(msgs []message) func(i int) (events.Stored, error) {
 	type result struct {
 		events.Stored
 		err error
 	}
 	all := make([]result, len(msgs))
-	all[0].Stored, all[0].err = o.openUncached(msgs[0]) // the first entry may set the ledger id
+	// decode this one first, since it may set the ledger ID
+	all[0].Stored, all[0].err = o.openUncached(msgs[0])
 	var working sync.WaitGroup
 	var taken atomic.Int64
 	for range min(runtime.GOMAXPROCS(0), len(msgs)) {

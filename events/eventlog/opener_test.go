@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// L5: parallel decoding returns the same entries and the same first error as sequential decoding.
+// Parallel decoding returns the same entries and the same first error as sequential decoding
+// (invariant L5).
 func TestOpenAll(t *testing.T) {
 	good := make([]message, 100)
 	for i, e := range entries(len(good), "a", 0) {
@@ -38,8 +39,8 @@ func TestOpenAll(t *testing.T) {
 	}
 }
 
-// Reading history does not evict the newest entry from the cache, even in small batches of large
-// entries.
+// Reading old entries does not evict the newest entry from the cache, even if each batch consists
+// of just a few large entries.
 func TestBulkReadsAreNotCached(t *testing.T) {
 	var msgs []message
 	for _, e := range entries(2*cacheBytes/(bulkBytes/2), "a", bulkBytes/2) {
@@ -55,7 +56,8 @@ func TestBulkReadsAreNotCached(t *testing.T) {
 	}
 }
 
-// L5: the cache matches on the exact bytes, not just on the sequence.
+// A message matches a cached entry only if their bytes are identical. Having the same sequence
+// number is not enough (invariant L5).
 func TestCacheComparesBodies(t *testing.T) {
 	offered, stored := entry(nil, "a", 0), entry(nil, "b", 0)
 	o := newEntryDecoder("")

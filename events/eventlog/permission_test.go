@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// An auditor can read with only get and info permissions. Its append fails with an error that
-// mentions the permission.
+// An auditor can read the log with only the permissions to get messages and stream info. If the
+// auditor tries to append, the error mentions the permission violation.
 func TestAuditorCanReadButNotAppend(t *testing.T) {
 	srv := startServer(t, t.TempDir(),
 		&server.User{Username: "owner", Password: "p"},

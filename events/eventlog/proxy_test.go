@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// A proxy forwards traffic between a client and the server. Once armed, it waits for the next log
-// publish, and then drops either all replies or all requests until the connection is cut.
+// A proxy forwards traffic between a client and the server. After `arm` is called, the proxy waits
+// until the client next publishes to the log. It then drops either all replies or all requests
+// until `cut` is called.
 type proxy struct {
 	listener net.Listener
 	server   string

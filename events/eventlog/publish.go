@@ -19,7 +19,7 @@ type publishResult int
 
 const (
 	publishUnknown publishResult = iota // the attempt's outcome is unknown
-	publishStored                       // the entry is durable at its sequence
+	publishStored                       // the entry is durably stored at its sequence number
 	// publishRejected means that the attempt stored nothing, and that an immediate retry would fail
 	// too.
 	publishRejected
@@ -74,8 +74,8 @@ var (
 	errNoAck   = errors.New("timed out waiting for the acknowledgement")
 )
 
-// request is like nats.Conn.RequestMsg, but fails immediately on a disconnect, and does no
-// per-request setup.
+// request is like [nats.Conn.RequestMsg], but it fails as soon as the connection is lost, and it
+// avoids the cost of setting up each request separately.
 func (s *Stream) request(ctx context.Context, msg *nats.Msg) (*nats.Msg, error) {
 	if err := s.subscribeToAcks(); err != nil {
 		return nil, err
@@ -128,14 +128,16 @@ func (s *Stream) classifyPublishError(err error) (publishResult, error) {
 		errors.Is(err, nats.ErrConnectionClosed), errors.Is(err, nats.ErrNoResponders):
 		return publishNotSent, err
 	}
-	// A denied publish gets no reply, only an asynchronous error.
+	// If the client lacks permission to publish, the server does not reply. It only reports an
+	// asynchronous error on the connection.
 	if last := s.nc.LastError(); errors.Is(last, nats.ErrPermissionViolation) {
 		err = fmt.Errorf("%w (%w)", err, last)
 	}
 	return publishUnknown, err
 }
 
-// JetStream error codes that can prove that an attempt stored nothing.
+// These JetStream error codes can indicate that a publish attempt definitely did not store the
+// entry.
 const (
 	codeAccountLimit          = 10002
 	codeInsufficient          = 10023

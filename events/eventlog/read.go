@@ -28,10 +28,12 @@ func (s *Stream) Read(ctx context.Context, from uint64, limit int) (out []events
 	return out, err
 }
 
-// readOnce starts reading at the predecessor of the requested entry. This verifies the chain, and
-// distinguishes the end of the log from a truncated log.
+// readOnce makes a single attempt to read entries, starting at sequence number `from`. It also
+// fetches the preceding entry, so that it can verify the hash chain and distinguish the end of the
+// log from a truncated log.
 //
-// If mayBePurged is set, it returns errPurged instead of investigating a missing first message.
+// If the first message is missing and `mayBePurged` is true, readOnce returns errPurged instead of
+// checking with the stream leader.
 func (s *Stream) readOnce(ctx context.Context, from uint64, limit int, everything, mayBePurged bool) ([]events.Stored, error) {
 	first := from
 	if from > 1 {
@@ -51,18 +53,20 @@ func (s *Stream) readOnce(ctx context.Context, from uint64, limit int, everythin
 	if err != nil || from == 1 || len(msgs) == 0 || msgs[0].seq != first {
 		return s.readAtLeader(ctx, from, nil)
 	}
-	// The replica that replied has a gap, and any further messages come after that gap.
+	// The replica that replied is missing the requested entry. Keep only the preceding entry,
+	// because any other messages come after the gap.
 	return s.readAtLeader(ctx, from, msgs[:1])
 }
 
-// replicaReadInterval is the number of failed reads from the stream leader between attempts to read
-// from the other replicas.
+// replicaReadInterval controls how often a failing read falls back to the other replicas. They are
+// tried once for every replicaReadInterval failed reads from the stream leader.
 const replicaReadInterval = 8
 
-// readAtLeader queries the stream leader after a direct get returned nothing usable. It returns the
-// requested entry, or no entries at the end of the log. The caller passes the preceding message if
-// the direct get returned that message. If the entry is known to be missing, the error is a
-// *Distrust.
+// readAtLeader reads from the stream leader after a direct get has failed to return anything
+// usable. It returns the requested entry, or an empty result at the end of the log. If the entry is
+// confirmed to be missing, it returns a [*Distrust] error.
+//
+// If the direct get did return the preceding message, the caller passes that message in `before`.
 func (s *Stream) readAtLeader(ctx context.Context, from uint64, before []message) ([]events.Stored, error) {
 	for n := 1; ; n++ {
 		msgs, ends, err := s.fetchFromLeader(ctx, from, before)
@@ -74,7 +78,7 @@ func (s *Stream) readAtLeader(ctx context.Context, from uint64, before []message
 			return out, err
 		}
 		if gap == 0 {
-			gap = from // the server counts the entry but does not return it
+			gap = from // the server claims to have the entry but does not return it
 		}
 		if s.initial.Replicas <= 1 || n == beside.Looks {
 			return nil, distrust(gap, "missing")
@@ -105,7 +109,7 @@ func (s *Stream) fetchFromLeader(ctx context.Context, from uint64, before []mess
 		}
 		msgs = []message{m}
 	}
-	if last < from { // entries appended in the meantime are left to the next read
+	if last < from { // any entries appended in the meantime are returned by the next read
 		return nil, true, nil
 	}
 	m, there, err := s.getFromLeader(ctx, from)
@@ -115,8 +119,9 @@ func (s *Stream) fetchFromLeader(ctx context.Context, from uint64, before []mess
 	return msgs, false, err
 }
 
-// getFromLeader reads the message at seq from the stream leader. It uses a next-by-subject request,
-// which is the only kind that is restricted to committed messages.
+// getFromLeader reads the message with the given sequence number from the stream leader. It uses a
+// next-by-subject request, because other kinds of request can return messages that have not been
+// committed.
 func (s *Stream) getFromLeader(ctx context.Context, seq uint64) (m message, there bool, err error) {
 	within, cancel := context.WithTimeout(ctx, s.cfg.AckWait)
 	defer cancel()
@@ -145,8 +150,8 @@ func Seen(ctx context.Context, log interface {
 		if len(entries) > 0 {
 			return entries[0], nil
 		}
-		// The log ends before seq. Reading seq+1 makes Read check its predecessor, which proves
-		// whether entry seq is missing.
+		// Read reported that the log ends before `seq`. To confirm that the entry is missing, read
+		// from seq+1, because Read always checks the entry before the requested one.
 		if err == nil {
 			_, err = log.Read(ctx, seq+1, 1)
 		}

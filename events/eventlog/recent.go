@@ -20,8 +20,9 @@ type Tip struct {
 	SHA256 events.Digest
 }
 
-// Since is like Read, but returns only entries up to the given tip. It avoids rereading cached
-// entries by following the hash chain backward from the tip.
+// Since is like [Log.Read], but it does not return any entries after the given tip. To avoid
+// reading entries that are already cached, it follows the hash chain backward from the tip and
+// looks up each entry in the cache.
 func Since(ctx context.Context, log interface {
 	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 	Recent(events.Digest) (events.Stored, bool)

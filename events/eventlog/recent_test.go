@@ -32,8 +32,8 @@ func (p *partlyCachedLog) Recent(sum events.Digest) (events.Stored, bool) {
 	return events.Stored{}, false
 }
 
-// Since returns all entries in order regardless of which are cached, and does not read a cached
-// suffix from the log.
+// Since returns all entries in order, no matter which of them are cached. If the most recent
+// entries are cached, it does not read them from the log.
 func TestSince(t *testing.T) {
 	log := entries(cacheEntries+40, "a", 0)
 	last := log[len(log)-1]

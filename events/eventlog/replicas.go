@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// maxPlacementTries is the maximum number of consumers that visitReplicas creates per replica
-	// while trying to get a consumer placed on every server.
+	// maxPlacementTries limits how many consumers visitReplicas creates per replica. The consumers
+	// are placed on random servers, so it can take several tries to get one on every server.
 	maxPlacementTries = 20
-	// replicaBatchSize is the number of messages in one pull from a replica.
+	// replicaBatchSize is the maximum number of messages to fetch from a replica at a time.
 	replicaBatchSize = 32
 )
 
@@ -32,17 +32,19 @@ type Replica struct {
 
 // ReplicaCheck configures [Stream.CheckReplicas].
 type ReplicaCheck struct {
-	// Contents makes the check read every entry from every server. By default, a server's entries
-	// are read only if that server reports fewer entries than the leader, so damage that the server
-	// has not noticed goes undetected.
+	// Contents, if true, makes the check read every entry from every server. By default, a server's
+	// entries are read only if it reports fewer entries than the leader. The default therefore
+	// misses any damage that the server itself has not noticed.
 	Contents bool
-	// Pace, if not nil, is called after each batch, and may sleep.
+	// Pace, if not nil, is called after each batch of entries. It can sleep to throttle the check.
 	Pace func()
 }
 
-// CheckReplicas checks that each server stores the whole log as an unbroken chain. NATS does not
-// compare replicas itself, and reports a server with damaged files as current. CheckReplicas
-// returns the results sorted by server name, or no results if the log has a single replica. The
+// CheckReplicas verifies that each server stores the whole log with an unbroken hash chain. This is
+// needed because NATS does not compare replicas, and reports a server as up to date even if its
+// files are damaged.
+//
+// The results are sorted by server name. If the log has only one replica, there are no results. The
 // client must have permission to create consumers.
 func (s *Stream) CheckReplicas(ctx context.Context, c ReplicaCheck) ([]Replica, error) {
 	info, err := s.info(ctx)
@@ -67,7 +69,8 @@ func (s *Stream) CheckReplicas(ctx context.Context, c ReplicaCheck) ([]Replica, 
 		if c.Contents || consumer.CachedInfo().NumPending < info.State.LastSeq-first+1 {
 			r.Damage, failed = s.findDamage(ctx, server, consumer, first, info.State.LastSeq, c.Pace)
 		}
-		if r.Damage != "" && isPurgeable(info.Config) { // a concurrent purge looks like damage
+		// rule out a concurrent purge, which looks like damage
+		if r.Damage != "" && isPurgeable(info.Config) {
 			if now, err := s.info(ctx); err != nil || now.State.FirstSeq != info.State.FirstSeq {
 				r.Damage, failed = "", errPurged
 			}
@@ -95,11 +98,12 @@ func currentServers(info *jetstream.StreamInfo) []string {
 	return servers
 }
 
-// visitReplicas calls the callback with a consumer on each of the given servers, until the callback
-// returns false. The consumers start at the given sequence number.
+// visitReplicas creates a consumer on each of the given servers and passes it to `visit`. It stops
+// early if `visit` returns false. The consumers start at sequence number `from`.
 //
-// NATS has no request that addresses one replica. However, it places an unreplicated consumer on a
-// random server of the stream, and that consumer reads the server's own files.
+// NATS does not provide a way to send a request to a specific replica. However, it places an
+// unreplicated consumer on one of the stream's servers at random, and that consumer reads from the
+// server's local files.
 func (s *Stream) visitReplicas(ctx context.Context, servers []string, from uint64, visit func(server string, c jetstream.Consumer) bool) error {
 	for tries := maxPlacementTries * len(servers); tries > 0 && len(servers) > 0; tries-- {
 		consumer, err := s.createConsumer(ctx, transientConsumer(from))
@@ -151,7 +155,7 @@ func (s *Stream) pull(ctx context.Context, consumer jetstream.Consumer, delivere
 func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstream.Consumer, first, end uint64, pace func()) (damage string, err error) {
 	last, prev := first-1, events.ZeroDigest
 	if first > 1 {
-		prev = "" // the predecessor is archived
+		prev = "" // the preceding entry is archived, so skip the digest check
 	}
 	for empty := 0; last < end; {
 		msgs, err := s.pull(ctx, consumer, last-first+1, end-last)
@@ -171,7 +175,7 @@ func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstre
 			case m.seq != last+1:
 				return fmt.Sprintf("is missing entries %d to %d", last+1, m.seq-1), nil
 			case !bytes.Contains(m.body, []byte(prev)):
-				// an entry contains its predecessor's digest
+				// Every intact entry contains the digest of the entry before it.
 				return fmt.Sprintf("has a broken hash chain at entry %d", m.seq), nil
 			}
 			last, prev = m.seq, events.DigestBytes(m.body)
@@ -183,8 +187,9 @@ func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstre
 	return "", nil
 }
 
-// explainStall determines why a consumer has stopped delivering. It reports damage only if the
-// server responds, has sent nothing more, and is current according to the leader.
+// explainStall determines why a consumer has stopped delivering messages. It reports damage only if
+// the server is responsive, has not sent any messages beyond those already received, and is up to
+// date according to the leader.
 func (s *Stream) explainStall(ctx context.Context, server string, consumer jetstream.Consumer, first, last uint64) (damage string, err error) {
 	within, cancel := context.WithTimeout(ctx, s.cfg.AckWait)
 	defer cancel()

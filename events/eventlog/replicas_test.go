@@ -16,9 +16,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A gap in one server's direct get reply does not make the log untrusted if another server has the
-// entry, even if the damaged server is the leader. CheckReplicas identifies the damaged server
-// (L5).
+// If one server is missing an entry but another server has it, the log is still trusted, even if
+// the damaged server is the leader. CheckReplicas identifies the damaged server (invariant L5).
 func TestDamagedReplica(t *testing.T) {
 	tiertest.Soak(t)
 	const last, damaged = 60, 30

@@ -7,8 +7,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Salvage opens a damaged log read-only, ignoring any loss that the server reports. Read still
-// returns only consecutive entries, and fails at the damage.
+// Salvage opens a damaged log for reading only, ignoring any data loss that the server reports. As
+// usual, Read returns only consecutive entries, and fails when it reaches a damaged or missing
+// entry.
 func Salvage(ctx context.Context, js jetstream.JetStream, cfg Config) (*Stream, error) {
 	cfg.Copy = cfg.stream()
 	stream, err := js.Stream(ctx, cfg.Copy)

@@ -33,7 +33,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// serveUntilKilled runs a server in a child process, so that it can be killed without cleaning up.
+// serveUntilKilled runs a NATS server until the process is killed. It is called in a child process,
+// so that tests can simulate a server crash.
 func serveUntilKilled(store, port string) {
 	n, _ := strconv.Atoi(port)
 	srv, err := newServer(store, n)
@@ -60,7 +61,8 @@ func newServer(store string, port int, users ...*server.User) (*server.Server, e
 	return srv, nil
 }
 
-// startServer runs a server with fsync on every message until the test ends.
+// startServer starts a NATS server that calls fsync after every message. The server is stopped when
+// the test ends.
 func startServer(t testing.TB, store string, users ...*server.User) *server.Server {
 	t.Helper()
 	srv, err := newServer(store, -1, users...)
@@ -108,7 +110,7 @@ func testContext(t testing.TB) context.Context {
 	return ctx
 }
 
-// serverProcess is a server process.
+// A serverProcess is a NATS server that runs in a child process, so that a test can kill it.
 type serverProcess struct {
 	url string
 	cmd *exec.Cmd
@@ -153,7 +155,7 @@ func messageDir(store string) string {
 	return filepath.Join(store, "jetstream", "$G", "streams", wire.LogStream, "msgs")
 }
 
-// await polls until a condition holds, or fails the test.
+// await polls until the condition is true, and fails the test if that takes too long.
 func await(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	ctx := testContext(t)

@@ -43,8 +43,9 @@ type tip struct {
 
 var _ Log = (*Stream)(nil)
 
-// Create creates the stream and attaches to it, or returns ErrExists. Only `init` may call it,
-// because recreating a stream whose data is merely unreadable would delete that data.
+// Create creates the stream and attaches to it. It returns [ErrExists] if the stream already
+// exists. Call Create only to initialize or recover a ledger, because a stream can appear to be
+// missing when its data is merely unreadable, and recreating the stream would delete that data.
 func Create(ctx context.Context, js jetstream.JetStream, cfg Config) (*Stream, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -123,8 +124,9 @@ func (s *Stream) Last(ctx context.Context) (uint64, error) {
 	return st.LastSeq, err
 }
 
-// Check repeats the checks of Attach, and also detects a replaced stream. It returns nil, a
-// *Distrust, or ErrUnavailable.
+// Check repeats the validation that [Attach] performs, and also verifies that the stream has not
+// been replaced by another one. Any error that it returns is either a [*Distrust] or
+// [ErrUnavailable].
 func (s *Stream) Check(ctx context.Context) error {
 	info, err := s.info(ctx)
 	if err != nil {
@@ -136,12 +138,14 @@ func (s *Stream) Check(ctx context.Context) error {
 	return s.validate(ctx, info)
 }
 
-// maxReadAttempts is the maximum number of attempts for a read-only request that times out. A
-// stalled machine can miss a reply from a healthy server.
+// maxReadAttempts is the maximum number of attempts for a read-only request that times out.
+// Retrying is worthwhile because a request can time out if the local machine stalls, even though
+// the server is healthy.
 const maxReadAttempts = 3
 
 func (s *Stream) info(ctx context.Context) (*jetstream.StreamInfo, error) {
-	// Use a new handle, because s.stream.Info updates its cache without a lock.
+	// Look up the stream again instead of calling s.stream.Info, which updates the handle's cached
+	// info without holding a lock.
 	stream, err := findStream(ctx, s.js, s.cfg)
 	if err != nil {
 		return nil, infoError(s.cfg.stream(), err)
@@ -177,7 +181,8 @@ func infoError(name string, err error) error {
 	return fmt.Errorf("%w: %w", ErrUnavailable, err)
 }
 
-// explainNoReply returns a *Distrust if the stream is gone, and ErrUnavailable otherwise.
+// explainNoReply returns the error for a request that received no reply: a [*Distrust] if the
+// stream no longer exists, or [ErrUnavailable] otherwise.
 func (s *Stream) explainNoReply(ctx context.Context, cause error) error {
 	var d *Distrust
 	if _, err := s.info(ctx); errors.As(err, &d) {

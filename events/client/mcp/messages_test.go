@@ -38,8 +38,8 @@ func sampleEffects() (out []wire.Effect) {
 	return out
 }
 
-// T4: an effect that may have happened is not an error, and a new step is suggested only if nothing
-// happened.
+// An effect that may have happened is not reported as a tool error, and a result suggests using a
+// new step name only if nothing happened (invariant T4).
 func TestMessagesAreTruthful(t *testing.T) {
 	schema := compileSchema(t, resultSchema)
 	check := func(r Result, x *wire.Effect) {
@@ -69,7 +69,7 @@ func TestMessagesAreTruthful(t *testing.T) {
 			t.Errorf("%q is wrong for %+v", r.summary, x)
 		}
 		if r.Code == wire.BindingMismatch && (!strings.HasPrefix(r.summary, "This call was NOT done") || r.State != "" || r.Outcome != "" ||
-			r.EffectID != "" || x != nil && r.Earlier.State != x.State) { // T7
+			r.EffectID != "" || x != nil && r.Earlier.State != x.State) { // see invariant T7
 			t.Errorf("%+v", r)
 		}
 		over := x != nil && (x.State == wire.StateRefused || x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0)
@@ -98,7 +98,8 @@ func TestMessagesAreTruthful(t *testing.T) {
 	check(unreachableResult("pay-anna"), nil)
 }
 
-// An attempt is reported under its step's name, with instructions for retrying.
+// A retryable attempt is reported under the step name that the agent chose, along with instructions
+// for retrying it.
 func TestRetryableAttempt(t *testing.T) {
 	r := describe(&wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, CausalID: "pay#2#2", RetryNumber: 2, Retryable: true, RetryAfterMS: 1500})
 	if r.Step != "pay#2" || !r.Retryable || !strings.Contains(r.Next, "wait 2 s") || !strings.Contains(r.Next, "retry: true") {
@@ -126,7 +127,8 @@ func compileSchema(t *testing.T, text string) *jsonschema.Schema {
 	return s
 }
 
-// A contract's schema accepts the same payloads when it is embedded in a tool schema.
+// A contract's input schema still accepts the same payloads after it has been embedded in a tool's
+// schema.
 func TestInputSchema(t *testing.T) {
 	const payload = `{"type": "object", "required": ["to"], "properties": {"to": {"$ref": "#/$defs/person"}, "$ref": {"const": {"$ref": "#/x"}}},
 		"$defs": {"person": {"type": "object", "properties": {"name": {"type": "string", "x-mcp-header": "Name"}, "boss": {"$ref": "#/$defs/person"}}, "additionalProperties": false}}}`
@@ -154,15 +156,17 @@ func TestInputSchema(t *testing.T) {
 	}
 }
 
-// The default runs of two users can collide, such as user shop with task eu-march and user shop-eu
-// with task march. The second user must not be told to retry forever.
+// Two users can end up with the same default run ID, for example user "shop" with task "eu-march"
+// and user "shop-eu" with task "march". The second user must not be told to retry, because retrying
+// would never succeed.
 func TestRunOwnedByAnotherUser(t *testing.T) {
 	if next := refusedResult("pay-anna", wire.NoSuchRun()).Next; !strings.Contains(next, "--run-id") || strings.Contains(next, "again") {
 		t.Error(next)
 	}
 }
 
-// Tool names are unique and never collide with a read-only tool.
+// Each operation gets a unique tool name, which never collides with the name of a built-in
+// read-only tool.
 func TestToolNames(t *testing.T) {
 	var names []string
 	for _, o := range []events.OperationName{"charge", "budget", "effect_status", "operation_budget", "operation_charge", "operation_operation_budget"} {
@@ -177,7 +181,8 @@ func TestToolNames(t *testing.T) {
 	}
 }
 
-// A portable schema has no references, stays small, and accepts every valid payload.
+// The schema that [portableSchema] returns contains no references, is limited in size, and accepts
+// every payload that the original schema accepts.
 func TestPortableSchema(t *testing.T) {
 	doubling := `"d40": {"type": "integer"}`
 	for i := range 40 {

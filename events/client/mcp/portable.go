@@ -12,13 +12,14 @@ import (
 // replaced by a schema that accepts any value. The ledger still validates the payload against the
 // operation's original schema.
 const (
-	maxExpansions = 3    // nested expansions of the same reference
-	maxSubschemas = 2000 // total number of subschemas
+	maxExpansions = 3    // maximum depth to which a recursive reference is expanded
+	maxSubschemas = 2000 // maximum total number of subschemas
 )
 
-// portableSchema returns a copy of a JSON Schema that model APIs accept inside a tool's schema. The
-// copy has no references or boolean subschemas, and every object has `properties` and every array
-// has `items`. The copy accepts every value that the original accepts.
+// portableSchema returns a copy of a JSON Schema in a form that LLM APIs accept as part of a tool's
+// schema. The copy does not contain references or boolean subschemas. In addition, every object
+// schema has a `properties` keyword, and every array schema has an `items` keyword. The copy
+// accepts every value that the original accepts.
 func portableSchema(root any) any {
 	return (&schemaInliner{root: root, open: map[string]int{}}).schema(root)
 }
@@ -26,8 +27,8 @@ func portableSchema(root any) any {
 type schemaInliner struct {
 	root      any
 	open      map[string]int // current expansion depth of each reference
-	count     int            // subschemas so far
-	truncated int            // subschemas that were replaced by one that accepts anything
+	count     int            // number of subschemas visited so far
+	truncated int            // number of subschemas replaced by a schema that accepts any value
 }
 
 func (n *schemaInliner) schema(v any) object {
@@ -53,8 +54,8 @@ func (n *schemaInliner) schema(v any) object {
 	if _, ok := s["$dynamicRef"]; ok {
 		n.truncated++
 	}
-	// A truncated subschema no longer declares its fields, so drop the keywords that would reject
-	// those fields.
+	// If a subschema was truncated, the fields and items that it declared are now undeclared.
+	// Remove the keywords that would reject them.
 	if n.truncated > before {
 		delete(out, "unevaluatedProperties")
 		delete(out, "unevaluatedItems")
@@ -68,7 +69,7 @@ func (n *schemaInliner) schema(v any) object {
 	return out
 }
 
-// keyword copies one keyword into out.
+// keyword copies a schema keyword and its value into `out`, inlining any subschemas in the value.
 func (n *schemaInliner) keyword(out object, keyword string, v any) {
 	before := n.truncated
 	switch keyword {
@@ -98,7 +99,8 @@ func (n *schemaInliner) keyword(out object, keyword string, v any) {
 	case "items", "contains", "not", "if", "then", "else", "propertyNames", "contentSchema":
 		v = n.schema(v)
 	}
-	// Loosening a subschema would make these keywords stricter.
+	// Truncation makes a subschema accept more values. Under the keywords below, that could cause
+	// the enclosing schema to reject valid values, so the keyword is relaxed or dropped.
 	switch loosened := n.truncated > before; {
 	case loosened && keyword == "oneOf" && out["anyOf"] == nil:
 		out["anyOf"] = v
@@ -108,7 +110,7 @@ func (n *schemaInliner) keyword(out object, keyword string, v any) {
 	}
 }
 
-// expand returns the inlined target of a reference.
+// expand returns the schema that `ref` points to, with its own references inlined.
 func (n *schemaInliner) expand(ref string) object {
 	target, found := n.resolve(ref)
 	if !found || n.open[ref] == maxExpansions {
@@ -120,7 +122,8 @@ func (n *schemaInliner) expand(ref string) object {
 	return n.schema(target)
 }
 
-// resolve finds the target of a reference that is a JSON Pointer into the root.
+// resolve returns the value that `ref` points to. It only supports references that are JSON
+// Pointers into the root schema.
 func (n *schemaInliner) resolve(ref string) (any, bool) {
 	pointer, err := url.PathUnescape(ref)
 	if err != nil || pointer != "#" && !strings.HasPrefix(pointer, "#/") {

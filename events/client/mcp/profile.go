@@ -13,18 +13,19 @@ type Profile string
 
 // Supported profiles.
 const (
-	// Strict serves only read_only operations and operations whose contracts can resolve every
-	// unknown outcome. Such a contract must have a finite cost, outcome rules, an idempotency key
-	// that the service enforces, and a query.
+	// Strict serves an operation only if it is `read_only` or if its contract makes it possible to
+	// resolve every unknown outcome. For that, the contract must specify a finite cost, outcome
+	// rules, an idempotency key that the service enforces, and a query.
 	Strict Profile = "strict"
-	// Ordinary serves all operations, and lists the missing guarantees in each tool's description.
+	// Ordinary serves all operations. If an operation lacks any of the guarantees that [Strict]
+	// requires, its tool description lists them.
 	Ordinary Profile = "ordinary"
 )
 
-// missingGuarantees lists the requirements of [Strict] that o does not meet, each with the contract
-// field that would satisfy the requirement.
+// missingGuarantees returns the requirements of the [Strict] profile that the operation does not
+// meet. Each item also mentions the contract field that would satisfy the requirement.
 func missingGuarantees(o *wire.Operation) (out []string) {
-	if o.ReadOnly { // reads do not require reconciliation
+	if o.ReadOnly { // read-only operations never need to be reconciled
 		return nil
 	}
 	for _, p := range []struct {

@@ -13,8 +13,9 @@ import (
 // progressInterval is the time between progress notifications.
 const progressInterval = time.Second
 
-// beginCall limits ctx to [AnswerWithin], attaches the client's trace, and starts progress
-// notifications if the client requested them. Call the returned function before replying.
+// beginCall returns a context for a tool call that expires within [AnswerWithin] and carries the
+// client's trace context. It also starts sending progress notifications if the client requested
+// them. The caller must call the returned function before replying.
 func (s *Server) beginCall(ctx context.Context, r *sdk.CallToolRequest, message string) (context.Context, func()) {
 	if parent, ok := r.Params.Meta["traceparent"].(string); ok {
 		state, _ := r.Params.Meta["tracestate"].(string)

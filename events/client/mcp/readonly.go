@@ -8,12 +8,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// readStepPrefix is the prefix of the step names that are generated for reads.
+// readStepPrefix is the prefix of the step names that the server generates for calls to read-only
+// operations.
 const readStepPrefix = "read-"
 
-// read handles a call to a read_only operation by submitting a new effect with a generated step
-// name. The request pins the operation's version, so a generated step name is never used with a
-// later version that has side effects (T9).
+// read handles a call to a `read_only` operation by submitting a new effect under a generated step
+// name. The request pins the operation's version, because a later version might have side effects
+// and must never be called with a generated step name (invariant T9).
 func (s *Server) read(ctx context.Context, o catalogEntry, arguments []byte) Result {
 	a, argErr := wire.Decode[struct {
 		Payload      events.Raw `json:"payload"`
@@ -33,8 +34,8 @@ func (s *Server) read(ctx context.Context, o catalogEntry, arguments []byte) Res
 	return r
 }
 
-// asRead adapts a result for a read_only operation, by replacing any advice that assumes a named
-// step and a lasting effect.
+// asRead adapts a result for a `read_only` operation. The usual advice assumes that the agent named
+// the step and that the call changed something, so asRead replaces that advice.
 func (r Result) asRead() Result {
 	const again = "This tool does not change anything, so it is safe to call it again."
 	switch {

@@ -21,7 +21,7 @@ type Budget struct {
 	Open      bool                        `json:"open"`
 	ExpiresAt events.Instant              `json:"expires_at,omitzero"`
 	Budgets   map[events.Unit]wire.Budget `json:"budgets"`
-	// Limits lists the limits of the task and of its ancestors.
+	// Limits lists the spending limits that are set on the task and on its ancestor tasks.
 	Limits []wire.LimitStatus `json:"limits,omitempty"`
 }
 
@@ -60,7 +60,7 @@ func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 	if a.Step == "" {
 		x, err := s.cfg.Client.Get(ctx, wire.GetRequest{EffectID: a.EffectID})
 		if err == nil && x.RunID != s.cfg.Run {
-			err = wire.NoSuchEffect() // other runs belong to other agents
+			err = wire.NoSuchEffect() // do not reveal effects from other agents' runs
 		}
 		if err != nil {
 			return readFailure(err)
@@ -72,12 +72,13 @@ func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 		return readFailure(err)
 	}
 	result := s.report(ctx, a.Step, current, nil)
-	result.failed = current.Snapshot() == nil // reading a refused effect is not an error
+	// looking up an effect that was refused is not a tool error
+	result.failed = current.Snapshot() == nil
 	return result.toolResult()
 }
 
-// readFailure returns the tool result for a failed read. The failure gives no information about any
-// effect's outcome.
+// readFailure returns the tool result for a failed read from the ledger. Such a failure does not
+// imply anything about the outcome of an effect.
 func readFailure(err error) (*sdk.CallToolResult, error) {
 	var refusal *wire.Error
 	if errors.As(err, &refusal) {
@@ -96,7 +97,8 @@ func (s *Server) budget(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 	t, err := s.task(ctx)
 	if err != nil {
 		r, err := readFailure(err)
-		r.StructuredContent, r.IsError = nil, true // the content would not match the budget schema
+		// an error result would not match this tool's output schema
+		r.StructuredContent, r.IsError = nil, true
 		return r, err
 	}
 	b := Budget{Task: t.TaskID, Open: t.Closed == nil, ExpiresAt: t.ExpiresAt, Budgets: t.Budgets, Limits: slices.Concat(t.Limits, t.InheritedLimits)}

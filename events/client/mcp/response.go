@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An operationVersion identifies a contract.
+// An operationVersion identifies one version of an operation's contract.
 type operationVersion struct {
 	name    events.OperationName
 	version int64
@@ -24,8 +24,8 @@ type operationVersion struct {
 // contract.
 func (s *Server) report(ctx context.Context, step events.CausalID, answer client.Result, err error) Result {
 	r := resultFrom(step, answer, err)
-	// EffectID is also empty after a binding mismatch, because that effect belongs to another
-	// request (T7).
+	// EffectID is also empty after a binding mismatch, because the existing effect belongs to a
+	// different request (invariant T7).
 	if r.EffectID == "" {
 		return r
 	}
@@ -39,8 +39,8 @@ func (s *Server) report(ctx context.Context, step events.CausalID, answer client
 	return r
 }
 
-// contractOf returns the operation version that an effect is bound to, or the zero value if the
-// operation cannot be read.
+// contractOf returns the version of the operation that an effect was submitted against. It returns
+// the zero value if that version cannot be read from the ledger.
 func (s *Server) contractOf(ctx context.Context, x *wire.Effect) wire.Operation {
 	lookUp := func() (wire.Operation, bool) {
 		s.mu.Lock()
@@ -55,7 +55,8 @@ func (s *Server) contractOf(ctx context.Context, x *wire.Effect) wire.Operation 
 	return o
 }
 
-// addResponse adds the service's stored response to r. It never changes the reported outcome (T8).
+// addResponse adds the service's stored response to r. It never changes the outcome that r reports
+// (invariant T8).
 func (s *Server) addResponse(ctx context.Context, r *Result, adapter string) {
 	kept, err := s.cfg.Client.Response(ctx, wire.ResponseRequest{EffectID: r.EffectID})
 	var refusal *wire.Error

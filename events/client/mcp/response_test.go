@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// T8, T9: a stored response never changes the reported outcome, and each call to a read_only
-// operation is a new effect.
+// A stored response never changes the reported outcome (invariant T8), and each call to a
+// `read_only` operation creates a new effect (invariant T9).
 func TestReadsAndKeptResponses(t *testing.T) {
 	session, ledger := newSessionWithLedger(t)
 	look := wire.Operation{Name: "look", Version: 3, Adapter: "mcp", ReadOnly: true, ReturnResponse: true, Input: events.Raw(`{"type":"object"}`)}

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Result is the structured result of a tool call, which describes an effect's state to a model. The
-// same information is also sent as text.
+// Result is the structured result of a tool call. It describes the state of an effect to the model.
+// The same information is also sent as text.
 type Result struct {
 	// State is omitted if there is no effect, or if the effect's state could not be read.
 	State      wire.State      `json:"state,omitzero"`
@@ -23,21 +23,22 @@ type Result struct {
 	Means      events.Means    `json:"means,omitzero"`
 	EffectID   events.EffectID `json:"effect_id,omitzero"`
 	Step       events.CausalID `json:"step,omitzero"`
-	Repeat     bool            `json:"repeat"` // the step had already been submitted
+	Repeat     bool            `json:"repeat"` // whether the step had already been submitted
 	Reference  string          `json:"reference,omitzero"`
 	Cost       events.Amounts  `json:"cost,omitempty"`
 	WaitingFor *Decision       `json:"waiting_for,omitzero"`
 	Code       wire.Code       `json:"code,omitzero"`
 	Field      string          `json:"field,omitzero"`
 	Message    string          `json:"message,omitzero"`
-	Next       string          `json:"next"` // advice on the next step
+	Next       string          `json:"next"` // advice on what the agent should do next
 
-	Resource string  `json:"resource,omitzero"`
-	Earlier  *Result `json:"earlier,omitzero"` // the step's earlier call, on binding_mismatch
-	// set when effect_status is called without arguments
+	Resource string `json:"resource,omitzero"`
+	// on `binding_mismatch`, the result of the earlier call for this step
+	Earlier *Result `json:"earlier,omitzero"`
+	// Steps is set only when the `effect_status` tool is called without arguments.
 	Steps []Result `json:"steps,omitzero"`
 
-	Result       events.Raw  `json:"result,omitzero"` // from the service's response
+	Result       events.Raw  `json:"result,omitzero"` // extracted from the service's response
 	Retryable    bool        `json:"retryable,omitzero"`
 	RetryAfterMS int64       `json:"retry_after_ms,omitzero"`
 	RetryNumber  int         `json:"retry_number,omitzero"`
@@ -49,12 +50,13 @@ type Result struct {
 	// Response is the text of the service's stored response, for clients that show only structured
 	// content.
 	Response     string        `json:"response,omitzero"`
-	responseNote string        // text that precedes `content` or explains its absence
+	responseNote string        // text that introduces `content`, or explains why there is none
 	content      []sdk.Content // the service's stored response
-	reason       string        // why the effect ended, in parentheses; may be empty
+	reason       string        // why the effect ended, formatted in parentheses; may be empty
 
 	summary string // human-readable description of the state
-	// report a tool error, because nothing happened and nothing will until another call
+	// failed marks the result as a tool error. It means that nothing has happened, and that nothing
+	// will happen unless the agent makes another call.
 	failed bool
 }
 
@@ -82,7 +84,7 @@ func newToolResult(structured any, words string, failed bool) (*sdk.CallToolResu
 	return &sdk.CallToolResult{Content: []sdk.Content{&sdk.TextContent{Text: words}}, StructuredContent: jsontext.Value(text), IsError: failed}, nil
 }
 
-// describe returns the result for the current state of x.
+// describe returns a [Result] that describes the current state of an effect.
 func describe(x *wire.Effect) Result {
 	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: baseStepName(x), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
 		Resource: x.Resource, Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
@@ -112,8 +114,8 @@ func describe(x *wire.Effect) Result {
 	return r
 }
 
-// baseStepName returns the step name that the agent submitted for an attempt, without the "#n"
-// suffix that the ledger appends for attempt n.
+// baseStepName returns an effect's step name as the agent submitted it, without the "#n" suffix
+// that the ledger appends to the names of retries.
 func baseStepName(x *wire.Effect) events.CausalID {
 	if x.RetryNumber == 0 {
 		return x.CausalID
@@ -121,7 +123,7 @@ func baseStepName(x *wire.Effect) events.CausalID {
 	return events.CausalID(strings.TrimSuffix(string(x.CausalID), "#"+strconv.Itoa(x.RetryNumber)))
 }
 
-// waitingResult reports that a person must approve the effect.
+// waitingResult returns the result for an effect that is waiting for a person's approval.
 func waitingResult(w client.Waiting) Result {
 	r := describe(&w.Effect)
 	r.WaitingFor = &Decision{Who: w.Who, Until: w.ExpiresAt}
@@ -136,8 +138,8 @@ func waitingResult(w client.Waiting) Result {
 	return r
 }
 
-// unreachableResult returns the result for a call that did not reach the ledger. An earlier call
-// for the same step may have reached it.
+// unreachableResult returns the result for a call that did not reach the ledger. The result warns
+// that an earlier call for the same step may still have taken effect.
 func unreachableResult(step events.CausalID) Result {
 	r := unansweredResult(step)
 	r.Code, r.summary = wire.LedgerUnavailable, "The ledger is not available, so this call has sent nothing. Earlier calls "+
@@ -145,9 +147,11 @@ func unreachableResult(step events.CausalID) Result {
 	return r
 }
 
-// mismatchResult reports a call whose step is already bound to another request. The earlier effect
-// is nil if it could not be read. That effect never appears at the top level of the result, where a
-// model would mistake it for the outcome of this call (T7).
+// mismatchResult returns the result for a call whose step name was already used for a different
+// request. The earlier request's effect, e.Effect, is nil if it could not be read.
+//
+// The earlier effect is never described in the top-level fields of the result, because a model
+// would mistake it for the outcome of this call (invariant T7).
 func mismatchResult(step events.CausalID, e *wire.Error) Result {
 	r := Result{Step: step, Code: e.Code, Field: e.Field, Message: e.Message}
 	r.summary = "This call was NOT done, and nothing was sent for it. The step " + strconv.Quote(string(step)) + " was already used with different arguments or under a different task."
@@ -161,14 +165,16 @@ func mismatchResult(step events.CausalID, e *wire.Error) Result {
 	return r
 }
 
-// unansweredResult reports a call that the ledger may or may not have processed.
+// unansweredResult returns the result for a call that received no reply. The ledger may or may not
+// have processed the call.
 func unansweredResult(step events.CausalID) Result {
 	return Result{Step: step, Code: wire.CommitUnknown, summary: "The ledger did not reply in time. It may have accepted the request.",
 		Next: "Call the tool again with the same step and the same payload. This is safe, because a step is never done " +
 			"twice. Do not use another step."}
 }
 
-// refusedResult reports that the ledger refused the request, and why.
+// refusedResult returns the result for a request that the ledger refused, including the reason for
+// the refusal.
 func refusedResult(step events.CausalID, e *wire.Error) Result {
 	if e.Code == wire.BindingMismatch {
 		return mismatchResult(step, e)
@@ -203,7 +209,8 @@ func refusedResult(step events.CausalID, e *wire.Error) Result {
 	return r
 }
 
-// wasAdmitted reports whether an effect in state s has been or may still be sent.
+// wasAdmitted reports whether an effect in state s has been admitted, which means that it has
+// either been sent already or may still be sent.
 func wasAdmitted(s wire.State) bool {
 	return s == wire.StateAdmitted || s == wire.StateDispatched || s == wire.StateUnknown || s == wire.StateSettled
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// stepDescription describes the step argument to a model.
+// stepDescription explains the `step` argument to the model.
 const stepDescription = "A name for this step of your plan, such as pay-invoice-17. Reuse the name when you retry: the same step is " +
 	"never executed twice. A new name creates a new effect."
 
@@ -15,7 +15,7 @@ const stepDescription = "A name for this step of your plan, such as pay-invoice-
 const retryDescription = "Set this to true to retry a step that an earlier result reported as retryable, and pass the same step and payload as before. A retry " +
 	"never repeats an action that may have happened."
 
-// preconditionDescription describes the precondition argument to a model.
+// preconditionDescription explains the `precondition` argument to the model.
 const preconditionDescription = "The state of the resource when you last read it, such as a version or ETag. The service " +
 	"acts only if that state has not changed."
 
@@ -26,7 +26,7 @@ type object = map[string]any
 func inputSchema(o *wire.Operation) object {
 	var payload any
 	if err := json.Unmarshal(o.Input, &payload); err != nil {
-		payload = object{} // the ledger validates the payload
+		payload = object{} // accept any payload and leave validation to the ledger
 	}
 	required := []string{"step", "payload"}
 	properties := object{

@@ -16,26 +16,28 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// AnswerWithin is the maximum duration of a tool call. Some clients time out after five seconds.
+// AnswerWithin is the maximum duration of a tool call. It is kept short because some clients time
+// out after five seconds.
 const AnswerWithin = 4 * time.Second
 
 // Config configures a [Server].
 type Config struct {
-	Client  *client.Client // connected as the agent's principal
-	Task    events.TaskID  // the task that pays for the effects
+	Client  *client.Client // must be authenticated as the agent's principal
+	Task    events.TaskID  // the task whose budget the effects are charged to
 	Run     events.RunID   // the run that the effects belong to; see [RunOf]
 	Profile Profile        // defaults to [Strict]
 	Version string         // program version reported to clients
 	Logger  *slog.Logger   // if nil, nothing is logged
 }
 
-// RunOf returns the default run id for a principal's agent on a task. It is deterministic, so a
-// restarted server continues the same run.
+// RunOf returns the default run ID for an agent that works on the given task as principal p. The ID
+// is deterministic, so a restarted server continues the same run.
 func RunOf(p events.Principal, task events.TaskID) events.RunID {
 	return events.RunID("mcp-" + string(p) + "-" + string(task))
 }
 
-// Server serves the tools of one task. It is safe for concurrent use by many sessions.
+// Server is an MCP server that exposes the ledger's operations as tools for a single task. It is
+// safe for concurrent use by multiple sessions.
 type Server struct {
 	cfg Config
 	mcp *sdk.Server
@@ -44,11 +46,12 @@ type Server struct {
 
 	refreshSeq atomic.Uint64 // number of refreshes started
 	mu         sync.Mutex
-	appliedSeq uint64                  // sequence number of the refresh that set `operations`
+	// sequence number of the refresh that last updated `operations`
+	appliedSeq uint64
 	operations map[string]catalogEntry // the ledger's operations by tool name
 	listed     map[string]catalogEntry // the operations that are currently in the tool list
 
-	versions map[operationVersion]wire.Operation // every registered contract
+	versions map[operationVersion]wire.Operation // all registered versions of each operation
 }
 
 // New returns a server. It does not contact the ledger.
@@ -64,7 +67,8 @@ func New(c Config) (*Server, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	// Discard the SDK's log, because it warns whenever a client disconnects.
+	// Unless debug logging is enabled, discard the SDK's log output, because the SDK logs a warning
+	// every time a client disconnects.
 	protocol := slog.New(slog.DiscardHandler)
 	if c.Logger.Enabled(context.Background(), slog.LevelDebug) {
 		protocol = c.Logger
@@ -98,7 +102,7 @@ func (s *Server) Serve(ctx context.Context, t sdk.Transport) error {
 	defer stop()
 	begin, cancel := context.WithTimeout(ctx, AnswerWithin/2)
 	defer cancel()
-	_ = s.refresh(begin) // load the tools first, so that they are not announced as a change
+	_ = s.refresh(begin) // load the tools first, so the client gets no needless change notification
 	following.Go(func() { s.Follow(ctx) })
 	if err := s.mcp.Run(ctx, t); err != nil && ctx.Err() == nil {
 		return fmt.Errorf("mcp session: %w", err)
@@ -106,12 +110,12 @@ func (s *Server) Serve(ctx context.Context, t sdk.Transport) error {
 	return nil
 }
 
-// pollInterval is the time between refreshes of the tool list. The server must poll because a
-// producer can read neither the log nor the feed.
+// pollInterval is the time between refreshes of the tool list. The server has to poll for changes
+// because it connects as a producer, and producers are not allowed to read the log or the feed.
 const pollInterval = 5 * time.Second
 
-// Check verifies that the task can be read. It returns a [*wire.Error] if the task does not exist
-// or the principal does not hold it.
+// Check verifies that the server's task can be read from the ledger. It returns a [*wire.Error] if
+// the task does not exist or if the principal is not a holder of the task.
 func (s *Server) Check(ctx context.Context) error {
 	_, err := s.task(ctx)
 	return err
@@ -139,8 +143,8 @@ func (s *Server) Follow(ctx context.Context) {
 	}
 }
 
-// syncTools is middleware that refreshes the tool list before serving it, and handles calls to
-// unlisted tools.
+// syncTools is middleware that refreshes the tool list whenever a client requests it. It also
+// handles calls to tools that are not in the list.
 func (s *Server) syncTools(next sdk.MethodHandler) sdk.MethodHandler {
 	return func(ctx context.Context, method string, r sdk.Request) (sdk.Result, error) {
 		switch r := r.(type) {
@@ -163,8 +167,8 @@ func (s *Server) syncTools(next sdk.MethodHandler) sdk.MethodHandler {
 			case ok:
 				return s.call(ctx, r, o)
 			case err != nil:
-				// The tool may exist, and an earlier server process may already have submitted this
-				// step.
+				// The refresh failed, so the tool may well exist, and an earlier server process may
+				// already have submitted this step.
 				var a toolArgs
 				if argErr := a.parse(r.Params.Arguments); argErr != nil {
 					return refusedResult(a.Step, argErr).toolResult()
@@ -176,7 +180,7 @@ func (s *Server) syncTools(next sdk.MethodHandler) sdk.MethodHandler {
 	}
 }
 
-// task reads the task with its budgets.
+// task fetches the server's task, including its budgets, from the ledger.
 func (s *Server) task(ctx context.Context) (wire.Task, error) {
 	return s.cfg.Client.TaskGet(ctx, wire.TaskGetRequest{TaskID: s.cfg.Task})
 }

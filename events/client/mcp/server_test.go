@@ -25,14 +25,15 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// fakeLedger is a scripted ledger on a real NATS server.
+// fakeLedger serves scripted ledger replies over a real NATS server.
 type fakeLedger struct {
 	operations atomic.Pointer[[]wire.Operation]
-	submitted  sync.Map // by causal id
+	submitted  sync.Map // submitted requests, keyed by causal ID
 	silent     atomic.Bool
 	hasReads   atomic.Bool
-	response   atomic.Pointer[wire.Response] // returned for every effect
-	// delay is called after the next operation list is built and before it is sent.
+	response   atomic.Pointer[wire.Response] // the stored response to return for every effect
+	// delay, if set, is called once, after the next list of operations has been built but before
+	// that list is sent.
 	delay atomic.Pointer[func()]
 }
 
@@ -47,7 +48,7 @@ func (l *fakeLedger) serve(ctx context.Context, r endpoint.Request) (any, *wire.
 	case wire.TaskGet:
 		return wire.Task{TaskID: "t", Budgets: map[events.Unit]wire.Budget{"usd_cents": {Max: 5, Available: 5}}}, nil
 	case wire.EffectList:
-		// The first page contains only reads.
+		// The first page contains only effects of read-only operations.
 		if req, _ := wire.Decode[wire.ListRequest](r.Body); req.Cursor == "" && l.hasReads.Load() {
 			read := wire.Effect{EffectID: "R", CausalID: readStepPrefix + "1", Operation: "look", Version: 1, State: wire.StateSettled}
 			return wire.List[wire.Effect]{Items: slices.Repeat([]wire.Effect{read}, maxListedEffects), Cursor: "older"}, nil
@@ -76,7 +77,7 @@ func (l *fakeLedger) serve(ctx context.Context, r endpoint.Request) (any, *wire.
 	return nil, wire.NoSuchEffect()
 }
 
-// strictOperation returns an operation that the strict profile serves.
+// strictOperation returns an operation that meets the requirements of the [Strict] profile.
 func strictOperation(name events.OperationName, version int64) wire.Operation {
 	return wire.Operation{Name: name, Version: version, Outcomes: true, Units: []events.Unit{"usd_cents"}, Input: events.Raw(`{"type":"object"}`),
 		Supports: map[string]bool{"finite_cost": true, "key_enforced": true, "query": true}}
@@ -97,8 +98,8 @@ func startNATS(t *testing.T) (url string) {
 	return srv.ClientURL()
 }
 
-// newSessionWithLedger returns a client session with a new MCP server, and the fake ledger behind
-// it.
+// newSessionWithLedger starts a fake ledger and an MCP server that uses it. It returns a client
+// session that is connected to the MCP server, along with the ledger.
 func newSessionWithLedger(t *testing.T) (*sdk.ClientSession, *fakeLedger) {
 	t.Helper()
 	url := startNATS(t)
@@ -144,7 +145,7 @@ func newServerOn(t *testing.T, url string) *Server {
 	return s
 }
 
-// newSession returns a client session with a new MCP server.
+// newSession starts an MCP server and returns a client session that is connected to it.
 func newSession(t *testing.T, url string) *sdk.ClientSession {
 	t.Helper()
 	s := newServerOn(t, url)
@@ -168,7 +169,7 @@ func chargeParams(step string) *sdk.CallToolParams {
 	return &sdk.CallToolParams{Name: "charge", Arguments: map[string]any{"step": step, "payload": map[string]any{}}}
 }
 
-// Tool calls work while contracts change concurrently.
+// Tool calls succeed even while the operations' contracts are being updated concurrently.
 func TestCallsWhileContractsChange(t *testing.T) {
 	session, ledger := newSessionWithLedger(t)
 	var all sync.WaitGroup
@@ -189,7 +190,8 @@ func TestCallsWhileContractsChange(t *testing.T) {
 	all.Wait()
 }
 
-// T5: a stale reply does not restore an older contract with stronger guarantees.
+// If the reply to an earlier refresh arrives late, it does not bring back an older contract that
+// had stronger guarantees (invariant T5).
 func TestStaleRefreshIsIgnored(t *testing.T) {
 	url := startNATS(t)
 	ledger, s := startFakeLedger(t, url), newServerOn(t, url)
@@ -205,7 +207,8 @@ func TestStaleRefreshIsIgnored(t *testing.T) {
 	}
 }
 
-// T6: every call has a deadline that leaves time to reply within [AnswerWithin].
+// Every call has a deadline that leaves enough time to reply before [AnswerWithin] has elapsed
+// (invariant T6).
 func TestCallDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
@@ -218,7 +221,7 @@ func TestCallDeadline(t *testing.T) {
 	})
 }
 
-// T4: a ledger that does not reply is not reported as an error.
+// If the ledger does not reply, the result is not marked as a tool error (invariant T4).
 func TestLedgerTimeoutIsNotToolError(t *testing.T) {
 	t.Parallel()
 	session, ledger := newSessionWithLedger(t)
@@ -232,8 +235,9 @@ func TestLedgerTimeoutIsNotToolError(t *testing.T) {
 	}
 }
 
-// T4: a server that restarts while the ledger is down has no tool list, but must allow for the step
-// having been submitted before the restart.
+// A server that restarts while the ledger is down cannot load its tool list. When a tool is called,
+// the server must still report that the step may have been submitted before the restart (invariant
+// T4).
 func TestCallBeforeToolsAreKnown(t *testing.T) {
 	t.Parallel()
 	r, err := newSession(t, startNATS(t)).CallTool(t.Context(), chargeParams("pay-anna"))
@@ -245,15 +249,16 @@ func TestCallBeforeToolsAreKnown(t *testing.T) {
 	}
 }
 
-// T4: a key revoked before the reply arrives does not prove that nothing happened.
+// If the client's key is revoked before the reply arrives, the resulting denial does not prove that
+// nothing happened (invariant T4).
 func TestDenialAfterLostReplyProvesNothing(t *testing.T) {
 	if r := resultFrom("pay-anna", nil, fmt.Errorf("%w: %w", client.ErrNoAnswer, client.ErrDenied)); r.failed || r.Next != unansweredResult("").Next {
 		t.Errorf("%+v", r)
 	}
 }
 
-// Nothing is submitted for a weak contract under the strict profile (T5), or with extra arguments
-// (T3).
+// A call is not submitted to the ledger if the operation's contract does not satisfy the strict
+// profile (invariant T5), or if the call has unexpected arguments (invariant T3).
 func TestRefusedCallsSubmitNothing(t *testing.T) {
 	session, ledger := newSessionWithLedger(t)
 	weak := strictOperation("charge", 2)
@@ -306,7 +311,7 @@ func TestPrecondition(t *testing.T) {
 	}
 }
 
-// A restarted agent can list its steps, each by its latest attempt.
+// An agent that has restarted can list its steps, and sees the latest attempt of each one.
 func TestStatusListsLatestAttempts(t *testing.T) {
 	t.Parallel()
 	session, ledger := newSessionWithLedger(t)

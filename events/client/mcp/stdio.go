@@ -35,12 +35,12 @@ func (l *lockedWriter) Write(p []byte) (int, error) {
 
 func (*lockedWriter) Close() error { return nil }
 
-// lineFilter passes on only the lines that the SDK can decode.
+// lineFilter is a reader that forwards only the lines that the SDK can decode.
 type lineFilter struct {
 	in      *bufio.Reader
 	out     io.Writer
 	pending []byte
-	batches bool // the client's protocol version supports batches
+	batches bool // whether the client's protocol version supports batches
 }
 
 func (f *lineFilter) Read(p []byte) (int, error) {
@@ -87,7 +87,8 @@ func (f *lineFilter) readLine() (line []byte, tooLong bool, err error) {
 	}
 }
 
-// isDecodable reports whether a JSON value is a message, or a batch that the session allows.
+// isDecodable reports whether a JSON value is either a single JSON-RPC message or a batch of
+// messages that is allowed in this session.
 func (f *lineFilter) isDecodable(value []byte) bool {
 	messages := []json.RawMessage{value}
 	if value[0] == '[' {

@@ -14,8 +14,8 @@ import (
 const (
 	// maxListedEffects is the maximum number of effects that effect_status lists.
 	maxListedEffects = 50
-	// maxListPages is the maximum number of pages that effect_status reads while skipping read_only
-	// effects.
+	// maxListPages is the maximum number of pages that the `effect_status` tool reads. It may need
+	// several pages because it skips the effects of `read_only` operations.
 	maxListPages = 100
 )
 
@@ -48,8 +48,9 @@ func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
 	return list.toolResult()
 }
 
-// latestSteps returns the newest effects of the run. It omits read_only effects, because the agent
-// did not name their steps and because they would crowd out the steps that must not be repeated.
+// latestSteps returns the run's most recent effects. It omits the effects of `read_only`
+// operations, because their step names were not chosen by the agent, and because they would crowd
+// out the steps that must not be repeated.
 func (s *Server) latestSteps(ctx context.Context) (effects []wire.Effect, more bool, err error) {
 	cursor := ""
 	for range maxListPages {
@@ -82,8 +83,9 @@ func (s *Server) listEffects(ctx context.Context, run events.RunID, cursor strin
 	return s.cfg.Client.List(ctx, wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: run}, Limit: maxListedEffects, Cursor: cursor})
 }
 
-// warnOfNewRun logs a warning if the server starts a new default run for a principal who has used
-// another run. A step that finished in the earlier run would be performed again in the new run.
+// warnOfNewRun logs a warning if the server is starting a new run under the default run ID, even
+// though the principal has used a different run before. In that case, a step that finished in the
+// earlier run would be performed again if it were submitted in the new run.
 func (s *Server) warnOfNewRun(ctx context.Context) error {
 	own, err := s.listEffects(ctx, s.cfg.Run, "")
 	if err != nil || len(own.Items) > 0 {
