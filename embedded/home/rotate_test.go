@@ -36,7 +36,7 @@ func TestInterruptedRotationKeepsAKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	has(first)
-	if _, err := h.Rotate("main", "producer", ""); err != nil { // never finished
+	if _, err := h.Rotate("main", "producer", ""); err != nil { // This rotation is left unfinished.
 		t.Fatal(err)
 	}
 	last, err := h.Rotate("main", "producer", "")
@@ -66,7 +66,8 @@ func TestInterruptedRotationKeepsAKey(t *testing.T) {
 	}
 }
 
-// Rotating to a supplied public key deletes the local seed.
+// When a user's key is rotated to a public key that the caller supplies, the user's old seed file
+// is deleted.
 func TestRotateToSuppliedKey(t *testing.T) {
 	h := initHome(t)
 	former, err := h.KeyFile("main", "producer")

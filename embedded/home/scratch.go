@@ -20,8 +20,9 @@ type Scratch struct {
 	lock *Lock
 }
 
-// NewScratch creates an empty directory under the system's temporary directory. The directory gets
-// its final name only after it is locked, so that no other process treats it as abandoned.
+// NewScratch creates an empty directory under the system's temporary directory. It locks the
+// directory before giving it its final name, so that another process cannot mistake it for an
+// abandoned directory and remove it.
 func NewScratch() (*Scratch, error) {
 	removeAbandoned()
 	tmp, err := os.MkdirTemp("", "effectd-new-")
@@ -38,8 +39,8 @@ func NewScratch() (*Scratch, error) {
 	return s, nil
 }
 
-// ScratchStore returns a temporary store, backed by a [Scratch], that holds the records evicted
-// while the whole log is folded.
+// ScratchStore returns a temporary store that is backed by a [Scratch] directory. The store holds
+// the records that are evicted from memory while the whole log is being folded.
 func ScratchStore() *projector.Scratch {
 	return projector.NewScratch(func() (projector.Directory, error) { return NewScratch() })
 }

@@ -60,8 +60,8 @@ func parseSecret(saved []byte) (string, error) {
 }
 
 // trimPasted removes invisible characters, such as U+00A0 and U+200B, that can surround a secret
-// copied from a web page or chat. ASCII-only padding is kept, because a password may contain
-// spaces.
+// copied from a web page or a chat message. Leading or trailing whitespace that consists only of
+// ASCII characters is preserved, because spaces can be part of a password.
 func trimPasted(secret string) string {
 	if !utf8.ValidString(secret) {
 		return secret
@@ -91,9 +91,12 @@ func Credential(name string) (string, error) {
 	return ReadSecret(filepath.Join(dir, name))
 }
 
-// Secret looks up an operation's secret in the environment, then as a [Credential], and then in the
-// given directory, if any. An empty value counts as missing. Nothing is cached. During a rotation,
-// callers also look up NAME.previous and NAME_PREVIOUS.
+// Secret returns the value of an operation's secret. It looks first in the environment, then for a
+// [Credential], and finally in dir, unless dir is empty. An empty value is treated as missing, and
+// values are never cached.
+//
+// While a secret is being rotated, callers also look up its previous value, under the names
+// `NAME.previous` and `NAME_PREVIOUS`.
 func Secret(dir, name string) (string, error) {
 	if secret, err := parseSecret([]byte(os.Getenv(name))); err == nil {
 		return secret, nil

@@ -29,7 +29,8 @@ func TestReadSecret(t *testing.T) {
 	}
 }
 
-// Secrets from the environment and from credentials are trimmed like secrets from files.
+// Secrets that come from the environment or from systemd credentials are trimmed in the same way as
+// secrets that are read from files.
 func TestSecretIsTrimmedFromEverySource(t *testing.T) {
 	dir, credentials := t.TempDir(), t.TempDir()
 	for file, text := range map[string]string{filepath.Join(dir, "FILE"): "\ufefffile\n\n", filepath.Join(credentials, "HANDED"): "handed\r\n\r\n", filepath.Join(dir, "LATIN"): "caf\xe9\n"} {
@@ -47,8 +48,8 @@ func TestSecretIsTrimmedFromEverySource(t *testing.T) {
 	}
 }
 
-// Keys, tokens and policies survive a byte-order mark and CRLF. UTF-16 is reported with the file
-// name.
+// Key, token and policy files can still be read after an editor adds a byte-order mark and CRLF
+// line endings. A file saved as UTF-16 causes an error that includes the file name.
 func TestFilesSurviveEditorEncodings(t *testing.T) {
 	h := initHome(t)
 	saved := func(file string, change func(string) string) {
@@ -98,7 +99,8 @@ func TestFilesSurviveEditorEncodings(t *testing.T) {
 	}
 }
 
-// A secret can have several lines, and its previous value is found under either name.
+// A secret can span several lines. During a rotation, its previous value can be stored as either
+// `NAME.previous` or `NAME_PREVIOUS`.
 func TestPreviousSecretIsFoundDuringRotation(t *testing.T) {
 	const pem = "-----BEGIN PRIVATE KEY-----\nAAAA\nBBBB\n-----END PRIVATE KEY-----"
 	dir, credentials := t.TempDir(), t.TempDir()

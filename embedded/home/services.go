@@ -13,8 +13,8 @@ import (
 )
 
 // ServerConfig returns the configuration for an external NATS server. It includes the ledger's
-// users, the service keys derived from keyFile, and the TLS certificate. If store is empty, the
-// owner must set store_dir.
+// users, the service keys derived from keyFile, and the TLS certificate. If the `store` argument is
+// empty, the ledger's owner must set `store_dir` in the result.
 func (h *Home) ServerConfig(keyFile, store string) (string, error) {
 	l, err := h.ServerLayout(keyFile)
 	if err != nil {
@@ -45,8 +45,8 @@ func (h *Home) ServerLayout(keyFile string) (l natsserver.Layout, err error) {
 	return natsserver.Layout{Users: users, Services: public, NextServices: next, Certificate: c.TLS.Cert, Key: c.TLS.Key}, nil
 }
 
-// KeyFiles returns the absolute path of each user's key file. A user whose seed is stored elsewhere
-// gets an unused path.
+// KeyFiles returns the absolute path of each user's key file. If a user's seed is not stored in
+// this directory, the user is mapped to a placeholder path.
 func (h *Home) KeyFiles(users []events.User) (map[events.Actor]string, error) {
 	files := map[events.Actor]string{}
 	for _, u := range users {

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// ServiceSettings returns an effectd.yaml for the service profile, which lets the log use half of
-// the free disk space. If `free` is 0, the default log size is used.
+// ServiceSettings returns the contents of an effectd.yaml file that selects the `service` profile
+// and allows the log to use half of the free disk space. If `free` is 0, the default log size is
+// used.
 func ServiceSettings(free int64) string {
 	limits := "limits:\n  profile: service\n"
 	if size := min(free/2, 1*tib) / gib; size > 1 {
@@ -16,8 +17,8 @@ func ServiceSettings(free int64) string {
 	return head + limits + "# All available limits, with the defaults of the local profile:\n" + rest
 }
 
-// ConfigTemplate is the effectd.yaml that init writes. It lists every key with its default,
-// commented out.
+// ConfigTemplate is the effectd.yaml file that `effectd init` writes. It lists every key with its
+// default value, commented out.
 const ConfigTemplate = `# effectd configuration. Every key is optional; the commented-out values are the defaults.
 # Changes to limits and permit_ttl take effect when you run effectd policy apply. All other changes,
 # and an increase of log_bytes, take effect after a restart.

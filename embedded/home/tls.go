@@ -9,11 +9,13 @@ import (
 	"time"
 )
 
-// TLSConfig specifies PEM files, relative to the configuration directory.
+// TLSConfig specifies the PEM files to use for TLS. The paths are relative to the configuration
+// directory.
 type TLSConfig struct {
 	Cert string `yaml:"cert"` // the embedded server's certificate chain; if empty, TLS is off
 	Key  string `yaml:"key"`
-	// CA contains the roots for verifying an external NATS server (default: the system roots).
+	// CA is the file of root certificates used to verify an external NATS server. If it is empty,
+	// the system roots are used.
 	CA string `yaml:"ca"`
 }
 
@@ -56,8 +58,9 @@ func (c *Certificate) PEM() string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Leaf.Raw}))
 }
 
-// Trust returns a TLS client configuration that uses the PEM certificates as roots and expects the
-// given server name. If the name is empty, the URL's host is expected.
+// Trust returns a TLS client configuration that trusts the given PEM certificates as root CAs and
+// verifies the server against the given name. If the name is empty, the server is verified against
+// the host name in its URL.
 func Trust(certificates []byte, name string) (*tls.Config, error) {
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(certificates) {
@@ -66,8 +69,8 @@ func Trust(certificates []byte, name string) (*tls.Config, error) {
 	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: pool, ServerName: name}, nil
 }
 
-// TrustFile is like [Trust], but reads the certificates from a file and always expects the URL's
-// host as the server name.
+// TrustFile is like [Trust], but it reads the certificates from a file and always verifies the
+// server against the host name in its URL.
 func TrustFile(file string) (*tls.Config, error) {
 	text, err := ReadText(file)
 	if err != nil {

@@ -17,13 +17,13 @@ func (h *Home) IssueToken(u events.User, expiresAt events.Instant) (token string
 	return token, t, h.QueueToken(wire.TokenChange{Token: t, UserID: u.Identity()})
 }
 
-// RevokeToken queues a token for the node to remove from the log.
+// RevokeToken queues the revocation of a token, which the node later records in the log.
 func (h *Home) RevokeToken(user events.Actor, id string) error {
 	return h.QueueToken(wire.TokenChange{Token: events.Token{ID: id, User: user}, Remove: true})
 }
 
-// QueueToken queues a token change for the node to record. A revocation cancels a queued addition
-// of the same token.
+// QueueToken queues a token change, which the node later records in the log. If the change revokes
+// a token that is still waiting to be added, the pending addition is canceled.
 func (h *Home) QueueToken(c wire.TokenChange) error {
 	return h.Rebase(func(b *Basis) {
 		same := func(o wire.TokenChange) bool { return o.Token.ID == c.Token.ID && o.Token.User == c.Token.User }

@@ -18,8 +18,8 @@ type UnitConfig struct {
 	// Currency is the currency's code, such as JPY.
 	Currency string `yaml:"currency"`
 	// Exponent is the number of decimal places in a stored amount, such as 2 for cents. If Exponent
-	// is nil, the unit's configuration is ignored, because the unit could be either the whole
-	// currency or a fraction of it.
+	// is nil, the unit's configuration is ignored, because there is no way to tell whether amounts
+	// are in major units (dollars) or minor units (cents).
 	Exponent *int `yaml:"exponent"`
 }
 
@@ -44,7 +44,7 @@ func (c *UnitsConfig) validate() (errs []error) {
 	return errs
 }
 
-// DisplayUnits returns the units whose currency and exponent the configuration declares.
+// DisplayUnits returns the units for which both a currency and an exponent are configured.
 func (c Config) DisplayUnits() words.Units {
 	if c.Units == nil {
 		return nil

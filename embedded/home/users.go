@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/natsconn"
 )
 
-// Errors that are returned when the user list is changed.
+// Errors returned by the methods that modify the user list.
 var (
 	// ErrUnknownUser is returned when the user does not exist.
 	ErrUnknownUser = errors.New("unknown user")
@@ -40,15 +40,15 @@ const usersHeader = `# The users of this ledger. Changes take effect when effect
 
 // NewUser describes a user to add.
 type NewUser struct {
-	Tenant     events.Tenant // default main
+	Tenant     events.Tenant // defaults to "main"
 	Principal  events.Principal
 	Role       events.Role
 	Operations []string       // operations that an executor may run
 	PublicKey  string         // if empty, a key is generated and written to keys/
-	ID         string         // stable identity, if the key is not the user's original key
+	ID         string         // the user's stable ID, if PublicKey is not the user's original key
 	NoLog      bool           // deny an auditor access to the log
 	ExpiresAt  events.Instant // if 0, the user never expires
-	Groups     []string       // groups that a policy's @approvers can require
+	Groups     []string       // the user's groups, which a policy can refer to in `@approvers`
 }
 
 type usersFile struct {
@@ -100,7 +100,8 @@ func (h *Home) Users() ([]events.User, error) {
 				return nil, fmt.Errorf("%s: %s/%s: former_until: %w", h.UsersFile(), r.Tenant, r.Principal, err)
 			}
 		}
-		// Writing the default value explicitly must not count as a change.
+		// Ignore an explicit `log: true`. It is the default, so it must not count as a change to
+		// the user.
 		if r.Log != nil && !*r.Log {
 			users[i].Log = r.Log
 		}
@@ -128,8 +129,10 @@ func compareUsers(a, b events.User) int {
 }
 
 // AddUser adds a user. Unless n specifies a public key, AddUser generates a key and returns the
-// path of the seed. The seed is written first, so a crash never leaves a user without a key. A
-// crash can leave an orphaned seed, which the next AddUser overwrites (H6).
+// path of its seed file.
+//
+// The seed is written before the user list, so a crash never leaves a user without a key. A crash
+// can leave an orphaned seed file behind, which the next call to AddUser overwrites (invariant H6).
 func (h *Home) AddUser(n NewUser) (u events.User, keyFile string, err error) {
 	if n.Tenant == "" {
 		n.Tenant = DefaultTenant
@@ -171,9 +174,9 @@ func (h *Home) AddUser(n NewUser) (u events.User, keyFile string, err error) {
 	return u, keyFile, h.writeUsers(after)
 }
 
-// RemoveUser removes a user and then deletes the user's seed, which no longer grants access. It
-// returns [ErrLastOperator] if the user is the last operator of the ledger, or of a tenant that has
-// other users.
+// RemoveUser removes a user from the list and then deletes the user's seed file. It returns
+// [ErrLastOperator] if the user is the ledger's last operator, or the last operator of a tenant
+// that still has other users.
 func (h *Home) RemoveUser(t events.Tenant, p events.Principal) error {
 	gone, err := h.TakeOut(t, p)
 	if err != nil {
@@ -268,8 +271,8 @@ func (h *Home) DeleteKey(removed events.User) error {
 	return nil
 }
 
-// hasOperator reports whether the list contains at least one operator, and tenant t either has an
-// operator or has no users.
+// hasOperator reports whether the list has the operators that it needs. There must be at least one
+// operator overall, and if tenant t has any users, one of them must be an operator.
 func hasOperator(users []events.User, t events.Tenant) bool {
 	inTenant := slices.DeleteFunc(slices.Clone(users), func(u events.User) bool { return u.Tenant != t })
 	operates := func(u events.User) bool { return u.Role == events.RoleOperator }
@@ -296,7 +299,8 @@ func (h *Home) writeUsers(users []events.User) error {
 	return atomicfile.Write(h.UsersFile(), append([]byte(usersHeader), text...), fileMode)
 }
 
-// freeKeyFile returns the first seed path for u that does not contain another user's key.
+// freeKeyFile chooses the path of u's seed file. It returns the first candidate path that is not
+// already being used for another user's key.
 func (h *Home) freeKeyFile(u events.User, users []events.User) string {
 	files := h.keyFiles(u.Tenant, u.Principal)
 	pub, err := PublicKeyOf(files[0])

@@ -35,7 +35,7 @@ func TestAddAndRemoveUser(t *testing.T) {
 	if pub, err := PublicKeyOf(file); err != nil || pub != u.PublicKey {
 		t.Error("a refused user changed the key")
 	}
-	// The same name in another tenant gets a separate key.
+	// A user with the same name in another tenant gets a separate key.
 	v, other, err := h.AddUser(NewUser{Tenant: "acme", Principal: "alice", Role: events.RoleProducer})
 	if err != nil || other != filepath.Join(h.KeysDir(), "acme.alice.nk") || v.PublicKey == u.PublicKey {
 		t.Errorf("other tenant: %s %v", other, err)
@@ -61,14 +61,15 @@ func TestAddAndRemoveUser(t *testing.T) {
 	if _, err := h.KeyFile("main", "alice"); !errors.Is(err, ErrUnknownUser) {
 		t.Errorf("key of a removed user: %v", err)
 	}
-	// H6: a user who is added again under the same name gets a new key.
+	// A user who is added again under the same name gets a new key (invariant H6).
 	w, _, err := h.AddUser(NewUser{Principal: "alice", Role: events.RoleProducer})
 	if err != nil || w.PublicKey == u.PublicKey {
 		t.Errorf("the old key was reused: %v", err)
 	}
 }
 
-// H6: an orphaned key, left by a crash or a removed user, is replaced.
+// AddUser replaces an orphaned key file that was left behind by a crash or by a removed user
+// (invariant H6).
 func TestOrphanKeyIsReplaced(t *testing.T) {
 	h := initHome(t)
 	seed, pub, err := newSeed()
@@ -79,7 +80,8 @@ func TestOrphanKeyIsReplaced(t *testing.T) {
 	if err := writeSeed(file, seed); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(file+".tmp", nil, 0o644); err != nil { // left by a crash
+	// Simulate a temporary file left by a crash.
+	if err := os.WriteFile(file+".tmp", nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	u, got, err := h.AddUser(NewUser{Principal: "bob", Role: events.RoleProducer})
@@ -159,7 +161,7 @@ func TestUsersAreSerialized(t *testing.T) {
 	}
 }
 
-// H5: the error for an invalid key file includes its path but not its content.
+// The error for an invalid key file includes the file's path but not its contents (invariant H5).
 func TestLoadKey(t *testing.T) {
 	h := initHome(t)
 	file := filepath.Join(t.TempDir(), "key")
@@ -189,7 +191,8 @@ func TestLoadKey(t *testing.T) {
 	}
 }
 
-// The last operator of the ledger, or of a tenant with other users, cannot be removed.
+// The ledger's last operator cannot be removed, and neither can the last operator of a tenant that
+// still has other users.
 func TestLastOperatorCannotBeRemoved(t *testing.T) {
 	h := initHome(t)
 	remove := func(tenant events.Tenant, name events.Principal, want error) {
@@ -206,14 +209,14 @@ func TestLastOperatorCannotBeRemoved(t *testing.T) {
 	}
 	remove("main", "operator", ErrLastOperator)
 	add("other", "boss", events.RoleOperator)
-	remove("main", "operator", ErrLastOperator) // main has a producer
+	remove("main", "operator", ErrLastOperator) // tenant "main" still has a producer
 	add("main", "second", events.RoleOperator)
 	remove("main", "operator", nil)
 	remove("main", "second", ErrLastOperator)
 	add("other", "worker", events.RoleProducer)
 	remove("other", "boss", ErrLastOperator)
 	remove("other", "worker", nil)
-	remove("other", "boss", nil) // the tenant's last user
+	remove("other", "boss", nil) // allowed, because the tenant has no other users
 	if file, err := h.KeyFile("main", "second"); err != nil || !exists(file) {
 		t.Error(file, err)
 	}

@@ -17,9 +17,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// ParseYAML strictly decodes a single YAML document. Errors include the file, line and column.
-// Unknown keys are ignored only in a file of a newer format. Ambiguous values, such as 010 or an
-// empty expires_at, are rejected.
+// ParseYAML strictly decodes a single YAML document. Errors include the file name, line and column.
+// Unknown keys are an error unless the file declares a newer format version. Ambiguous values, such
+// as `010` or an empty `expires_at`, are also rejected.
 func ParseYAML(file string, text []byte, into any) error {
 	return parseYAML(file, text, into, true)
 }
@@ -67,7 +67,7 @@ func withYAMLPosition(file string, text []byte, err error) error {
 	return fmt.Errorf("%s: %w", file, err)
 }
 
-// Duration is a duration with a unit, such as 300s, 5m or 24h.
+// Duration is a [time.Duration] that is written in YAML with a unit, such as 300s, 5m or 24h.
 type Duration time.Duration
 
 // UnmarshalYAML parses a duration.

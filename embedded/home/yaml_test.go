@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// A document that would expand excessively is rejected before decoding, with the error's position.
+// A document that is nested too deeply or would expand to a huge value is rejected before it is
+// decoded. The error includes the position of the problem.
 func TestParseRejectsExcessiveExpansion(t *testing.T) {
 	laughs := "a0: &a0 [lol, lol, lol, lol, lol, lol, lol, lol, lol]\n"
 	for i := 1; i < 30; i++ {

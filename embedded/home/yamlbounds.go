@@ -13,10 +13,11 @@ import (
 // Limits that keep a small document from expanding into a huge value.
 const (
 	maxNesting        = 100
-	maxAliasExpansion = 1 << 20 // total bytes that aliases expand to
+	maxAliasExpansion = 1 << 20 // maximum total size of all expanded aliases, in bytes
 )
 
-// checkExpansion rejects a document that is nested too deeply or whose aliases expand too far.
+// checkExpansion returns an error if a YAML document is nested too deeply or if its aliases would
+// expand to too many bytes.
 func checkExpansion(file string, text []byte) error {
 	if line, column, deeper := operation.Nested(string(text), maxNesting); deeper {
 		return fmt.Errorf("%s:%d:%d: the YAML is nested more than %d levels deep", file, line, column, maxNesting)
@@ -76,7 +77,7 @@ func (c *aliasCounter) Visit(n ast.Node) ast.Visitor {
 		}
 		return nil
 	}
-	c.total += 8 // overhead of an empty value
+	c.total += 8 // fixed overhead per value, even if it is empty
 	if t := n.GetToken(); t != nil {
 		c.total += len(t.Value)
 	}

@@ -17,9 +17,10 @@ var (
 	unmarshalerType = reflect.TypeFor[yaml.NodeUnmarshaler]()
 )
 
-// checkValues returns a [yaml.Error] for the first value that is ambiguous, or that the YAML
-// library would convert or reject when decoding into the given type. Syntax errors and unknown keys
-// are left to the decoder.
+// checkValues checks the values in a YAML document against type t. It returns a [yaml.Error] for
+// the first value that is ambiguous, or that the YAML library would either coerce to another type
+// or reject. It does not check for syntax errors or unknown keys, because the decoder reports
+// those.
 func checkValues(text []byte, t reflect.Type) error {
 	file, _ := parser.ParseBytes(text, 0)
 	if file == nil {
@@ -84,9 +85,9 @@ func checkMapping(n *ast.MappingNode, t reflect.Type) error {
 		if pair.Key.IsMergeKey() && pair.Value.Type() != ast.SequenceType {
 			field = t
 		}
-		// effectd never writes an `omitempty` key without a value. An empty value therefore comes
-		// from a person or a script that meant to set the key, and must not be interpreted as
-		// "never".
+		// effectd never writes an `omitempty` key without a value, so an empty value must come from
+		// a person or a script that meant to set one. Reject it rather than treat the key as unset.
+		// For example, an empty `expires_at` must not mean "never expires".
 		text, isText := pair.Value.(*ast.StringNode)
 		if omitsEmpty && (pair.Value.Type() == ast.NullType || isText && text.Value == "") {
 			return valueError(pair.Key, key+" is empty; set a value or remove the key")
@@ -98,8 +99,8 @@ func checkMapping(n *ast.MappingNode, t reflect.Type) error {
 	return nil
 }
 
-// fieldOf returns the type of the value under a YAML key of a struct or map, or anyType if there is
-// none.
+// fieldOf returns the Go type that the value of a YAML key is decoded into, given the type t of the
+// enclosing struct or map. It returns `anyType` if t does not have a matching field.
 func fieldOf(t reflect.Type, key string) (field reflect.Type, omitsEmpty bool) {
 	if t.Kind() == reflect.Map {
 		return t.Elem(), false
@@ -115,7 +116,8 @@ func fieldOf(t reflect.Type, key string) (field reflect.Type, omitsEmpty bool) {
 	return anyType, false
 }
 
-// describeTypeMismatch explains why n is not a value of type t, or returns "".
+// describeTypeMismatch explains why the YAML node n is not a valid value of type t. It returns ""
+// if the node is valid.
 func describeTypeMismatch(n ast.Node, t reflect.Type) string {
 	if n.Type() == ast.NullType || reflect.PointerTo(t).Implements(unmarshalerType) {
 		return ""

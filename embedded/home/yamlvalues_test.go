@@ -45,7 +45,8 @@ func TestAmbiguousValues(t *testing.T) {
 	}
 }
 
-// A file that an earlier version accepted keeps its meaning until it is edited.
+// If an earlier version of effectd accepted a file with an ambiguous value, the file is still
+// interpreted in the same way until someone edits it.
 func TestInheritedFilesKeepMeaningUntilEdited(t *testing.T) {
 	h := initHome(t)
 	write := func(text string) {
@@ -78,7 +79,8 @@ func TestInheritedFilesKeepMeaningUntilEdited(t *testing.T) {
 	}
 }
 
-// users.yaml quotes every name that YAML would otherwise parse as another type.
+// When users.yaml is written, any name that YAML would otherwise parse as a number, a boolean or
+// null is quoted.
 func TestNumericLookingNamesAreQuoted(t *testing.T) {
 	h := initHome(t)
 	for _, name := range []events.Principal{"007", "08", "1_000", "1e3", "0x10", "0b1", "-01", "0_1", "null", "true", "12"} {

@@ -2,16 +2,16 @@
 //
 //	POST /v1/VERB ─▶ authenticate ─▶ read the body ─▶ the node's request path, as for NATS ─▶ reply
 //
-// The package knows no verb by name. The node's routes and the table of roles decide what a user
-// may do.
+// The package does not contain any logic for specific verbs. The node's routes and the role table
+// determine what a user is allowed to do.
 //
 // Invariants:
 //
-//	A1  Only the bearer token in the Authorization header identifies the caller. Cookies and the
-//	    URL never do, so a page of another site cannot act as a user.
-//	A2  The token leaves this package only as its digest. It is never logged or echoed.
-//	A3  No body is read before its caller is authenticated. Reading and writing are bounded in size
-//	    and time.
-//	A4  Every response body is the JSON that the verb returns over NATS, and the status of a
-//	    refusal is the number of its code.
+//	A1  The caller is identified only by the bearer token in the Authorization header, never by
+//	    cookies or the URL, so a page on another site cannot act on behalf of a user.
+//	A2  Only the token's digest leaves this package. The token itself is never logged or echoed.
+//	A3  A request body is not read until the caller has been authenticated. All reads and writes
+//	    have a size limit and a timeout.
+//	A4  Every response body is the same JSON that the verb returns over NATS. The HTTP status of a
+//	    refusal is the number associated with its error code.
 package httpapi

@@ -23,10 +23,11 @@ const TransferTimeout = 10 * time.Second
 
 // A Node serves the requests of authenticated users.
 type Node interface {
-	// Authenticate returns a refusal unless the token with this digest is valid.
+	// Authenticate checks the token that has the given digest. It returns nil if the token is
+	// valid, and a refusal otherwise.
 	Authenticate(ctx context.Context, token events.Digest) *wire.Error
-	// Serve serves a request on behalf of the token's owner, and sets the request's caller. The
-	// context is canceled when the client disconnects.
+	// Serve handles a request on behalf of the user who owns the token, and records that user as
+	// the request's caller. The context is canceled when the client disconnects.
 	Serve(ctx context.Context, token events.Digest, r endpoint.Request) (any, *wire.Error)
 }
 
@@ -61,7 +62,8 @@ func Handler(node Node) http.Handler {
 	})
 }
 
-// bearerDigest returns the digest of a request's token (A1, A2).
+// bearerDigest returns the digest of the bearer token in a request's Authorization header
+// (invariants A1 and A2).
 func bearerDigest(h http.Header) (events.Digest, *wire.Error) {
 	scheme, token, _ := strings.Cut(h.Get("Authorization"), " ")
 	if token = strings.TrimSpace(token); len(h["Authorization"]) != 1 || !strings.EqualFold(scheme, "Bearer") || token == "" {
@@ -72,7 +74,8 @@ func bearerDigest(h http.Header) (events.Digest, *wire.Error) {
 	return events.DigestBytes(events.WithoutMark([]byte(token))), nil
 }
 
-// traceHeaders returns the trace headers, which are the only headers passed on to the node (A2).
+// traceHeaders returns a request's trace context headers. No other headers are passed on to the
+// node (invariant A2).
 func traceHeaders(h http.Header) map[string][]string {
 	parent := h["Traceparent"]
 	if parent == nil {
@@ -81,8 +84,9 @@ func traceHeaders(h http.Header) map[string][]string {
 	return map[string][]string{tracecontext.Header: parent, tracecontext.StateHeader: h["Tracestate"]}
 }
 
-// ReadBody reads a request body of at most limit bytes within [TransferTimeout] (A3). If it returns
-// a refusal, the caller should respond with [RefuseUnread].
+// ReadBody reads a request body, which must be no longer than limit bytes and must arrive within
+// [TransferTimeout] (invariant A3). If ReadBody returns a refusal, the caller should send it with
+// [RefuseUnread].
 func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, *wire.Error) {
 	if r.ContentLength > limit {
 		return nil, tooLargeError(limit)
@@ -101,7 +105,8 @@ func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, *wir
 	case int64(len(body)) > limit:
 		return nil, tooLargeError(limit)
 	}
-	_ = conn.SetReadDeadline(time.Time{}) // an expired deadline would cancel a waiting request
+	// Clear the deadline so that it cannot cancel a long-running request.
+	_ = conn.SetReadDeadline(time.Time{})
 	return body, nil
 }
 
@@ -131,7 +136,8 @@ func RefuseUnread(w http.ResponseWriter, r *http.Request, refusal *wire.Error) {
 	}
 }
 
-// Respond writes a reply, or the refusal if it is not nil (A4).
+// Respond writes an HTTP response that contains the refusal if there is one, and the reply
+// otherwise (invariant A4).
 func Respond(w http.ResponseWriter, reply any, refusal *wire.Error) {
 	body, refusal := Encode(reply, refusal)
 	h, status := w.Header(), http.StatusOK
@@ -148,11 +154,12 @@ func Respond(w http.ResponseWriter, reply any, refusal *wire.Error) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(TransferTimeout))
 	w.WriteHeader(status)
-	_, _ = w.Write(body) // a client that misses the response retries the request
+	_, _ = w.Write(body) // If the write fails, the client retries the request.
 }
 
-// Encode returns the JSON encoding of a reply or a refusal. If the result encodes a refusal, Encode
-// also returns that refusal. A reply of type [events.Raw] is treated as already encoded.
+// Encode returns the JSON encoding of the refusal if there is one, and of the reply otherwise. A
+// reply of type [events.Raw] is treated as already encoded. A reply that cannot be encoded or is
+// too large is replaced with a refusal. The second result is the refusal that was encoded, if any.
 func Encode(reply any, refusal *wire.Error) ([]byte, *wire.Error) {
 	if refusal == nil {
 		body, err := endpoint.EncodeReply(make([]byte, 0, 2<<10), reply)

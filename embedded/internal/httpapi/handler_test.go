@@ -17,7 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// fakeNode accepts the token "good", and replies after a minute.
+// fakeNode is a [Node] that accepts only the token "good" and takes a minute to reply to each
+// request.
 type fakeNode struct{ served []endpoint.Request }
 
 func (*fakeNode) Authenticate(_ context.Context, token events.Digest) *wire.Error {
@@ -49,8 +50,8 @@ func (l pipeListener) Accept() (net.Conn, error) {
 func (l pipeListener) Close() error   { close(l); return nil }
 func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// Invalid, oversized and slow requests are refused in bounded time, and never reach the node. A
-// valid request may wait for longer than the transfer timeout (A1, A2, A3).
+// Invalid, oversized and slow requests are refused within a bounded time and never reach the node.
+// A valid request is allowed to take longer than the transfer timeout (invariants A1, A2 and A3).
 func TestRequestsAreBounded(t *testing.T) {
 	const post, good = "POST /v1/task.get", "Authorization: Bearer good\r\n"
 	huge := fmt.Sprintf("%x\r\n%s", 2*wire.MaxHTTPBody, strings.Repeat(" ", wire.MaxHTTPBody+1<<16))

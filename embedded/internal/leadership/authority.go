@@ -12,10 +12,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An Authority routes a node's commands to the ledger: to the local writer while the node leads,
-// and to the leader otherwise. It is safe for concurrent use.
+// An Authority routes a node's commands to the ledger. Commands go to the local writer while this
+// node is the leader, and are forwarded to the leader otherwise. An Authority is safe for
+// concurrent use.
 //
-// Until it is passed to [New], only Now, Instant, Folded and the predicates may be called.
+// Until the Authority has been passed to [New], only `Now`, `Instant`, `Folded` and the `Is` and
+// `Has` methods may be called.
 type Authority struct {
 	read      func() ledger.Reading
 	origin    events.Instant // wall time at which the monotonic clock read zero
@@ -38,7 +40,7 @@ func NewAuthority(read func() ledger.Reading, onDecided Observer) *Authority {
 	return &Authority{read: read, origin: r.Wall.Add(-r.Mono), onDecided: onDecided}
 }
 
-// useRemote routes all further commands to the leader.
+// useRemote forwards all subsequent commands to the leader through the given remote.
 func (a *Authority) useRemote(remote *peer.Remote) {
 	before := a.writer.Load()
 	a.remote.Store(remote)
@@ -52,8 +54,10 @@ func (a *Authority) useWriter(writer *ledger.Ledger) {
 	a.propagateDistrust(a.remote.Load().Distrusted())
 }
 
-// propagateDistrust passes distrust on to the new writer or remote (L6). It must be called after
-// the switch, so that a concurrent call to Distrust either reaches the new target or is seen here.
+// propagateDistrust marks the new writer or remote as untrusted if the node already distrusted the
+// log before its role changed (invariant L6). Call it after the new writer or remote has been
+// installed. That way, a concurrent call to [Authority.Distrust] is never lost, because it either
+// reaches the new target directly or is observed here.
 func (a *Authority) propagateDistrust(reason string) {
 	if first := a.distrust.Load(); first != nil {
 		reason = *first
@@ -69,7 +73,8 @@ func (a *Authority) Writer() *ledger.Ledger { return a.writer.Load() }
 // HasWriter reports whether this node is the leader, or is starting as the leader.
 func (a *Authority) HasWriter() bool { return a.Writer() != nil }
 
-// HasTakenOver reports whether this node has opened the ledger and may decide user commands.
+// HasTakenOver reports whether this node has finished taking over as the leader, which means that
+// it has opened the ledger and is allowed to process user commands.
 func (a *Authority) HasTakenOver() bool { return a.takenOver.Load() }
 
 // IsLeader reports whether this node believes that it is the leader. Another node may already have
@@ -122,8 +127,8 @@ func (a *Authority) Adopted() <-chan struct{} {
 	return nil
 }
 
-// Folded returns the state after the entry with the given digest if the local writer has it, and
-// nil otherwise.
+// Folded returns the state that resulted from applying the entry with the given digest. It returns
+// nil if that state is not available from the local writer.
 func (a *Authority) Folded(entry events.Digest) *aggregate.State {
 	if w := a.Writer(); w != nil {
 		return w.Folded(entry)
@@ -144,13 +149,13 @@ func (a *Authority) Now() (at events.Instant, trusted bool) {
 }
 
 // standbyTime returns the ledger time on a standby, which is never earlier than the last entry's
-// timestamp. It uses the earlier of the wall clock and the monotonic clock, so that a clock step
-// cannot make the standby report an expiry before the leader has recorded that expiry.
+// timestamp. It uses the earlier of the wall clock and the monotonic clock, so that a jump in the
+// wall clock cannot make the standby report an expiry before the leader has recorded it.
 func standbyTime(origin events.Instant, r ledger.Reading, last events.Instant) events.Instant {
 	return max(min(r.Wall, origin.Add(r.Mono)), last)
 }
 
-// Instant returns ledger time, even if the clock is not trusted.
+// Instant returns the current ledger time, whether or not the clock is trusted.
 func (a *Authority) Instant() events.Instant {
 	at, _ := a.Now()
 	return at
@@ -179,7 +184,8 @@ func (a *Authority) Appended() int64 {
 	return 0
 }
 
-// Distrust permanently stops this node from writing and from submitting commands.
+// Distrust marks the log as untrusted, which permanently stops this node from writing to the log
+// and from submitting commands.
 func (a *Authority) Distrust(reason string) {
 	a.distrust.CompareAndSwap(nil, &reason)
 	if w := a.Writer(); w != nil {

@@ -24,7 +24,8 @@ func idleWriter() *ledger.Ledger {
 }
 func idleRemote() *peer.Remote { return peer.NewRemote(peer.Config{}, nil, nil, aggregate.New()) }
 
-// L6: distrust survives every change of role.
+// Once a node distrusts the log, it continues to do so after switching between leader and standby
+// (invariant L6).
 func TestDistrustOutlivesTheWriter(t *testing.T) {
 	for name, distrust := range map[string]func(*Authority){
 		"by the node":   func(a *Authority) { a.Distrust("why") },
@@ -44,8 +45,8 @@ func TestDistrustOutlivesTheWriter(t *testing.T) {
 	}
 }
 
-// A clock step does not make a standby report expiries early, and its time is never before the
-// last entry.
+// A jump in the wall clock does not make a standby report expiries early, and the standby's time is
+// never earlier than the timestamp of the last entry.
 func TestStandbyTime(t *testing.T) {
 	origin := events.InstantOf(processStart)
 	for name, c := range map[string]struct{ step, last, want time.Duration }{

@@ -20,17 +20,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxReplyTime is the longest that a request may wait for its reply (L5).
+// maxReplyTime is the longest that a request is allowed to wait for its reply (invariant L5).
 const maxReplyTime = 5 * time.Second
 
-// baseLedger is the history that every cluster starts from.
+// baseLedger returns the initial ledger that every test cluster starts from.
 var baseLedger = sync.OnceValue(rehearsal.New)
 
 // A cluster simulates a set of processes and one client in fake time. It fails the test if a
 // superseded leader writes, an acknowledged command is lost, or a healthy leader is deposed.
 type cluster struct {
 	t       *testing.T
-	rng     *rand.Rand // only the test's goroutine uses it
+	rng     *rand.Rand // used only by the test goroutine
 	began   time.Time
 	timers  Timers
 	net     *network
@@ -43,10 +43,11 @@ type cluster struct {
 	mu        sync.Mutex
 	trace     []string
 	started   int
-	leader    events.Incarnation // according to the log
+	leader    events.Incarnation // the current leader according to the log
 	takeOvers int
 	lastEntry uint64
-	replaceBy map[events.Incarnation]time.Time // deadline for a justified takeover from each leader
+	// for each leader, the time until which it can legitimately be replaced
+	replaceBy map[events.Incarnation]time.Time
 	// invited is the process that an operator has told to take over.
 	invited    events.Incarnation
 	sent       int
@@ -54,7 +55,8 @@ type cluster struct {
 	onTakeOver func()
 }
 
-// inCluster runs test in a synctest bubble, on a ledger that has no processes yet.
+// inCluster creates a cluster with no running processes and passes it to the test function, all
+// within a synctest bubble.
 func inCluster(t *testing.T, seed uint64, test func(*cluster)) {
 	t.Helper()
 	base := baseLedger()
@@ -85,7 +87,8 @@ func (c *cluster) addTraceLocked(format string, args ...any) {
 	c.trace = append(c.trace, fmt.Sprintf("%8.3fs ", time.Since(c.began).Seconds())+fmt.Sprintf(format, args...))
 }
 
-// checkEntry checks each entry as it is appended (L1, L3, L4).
+// checkEntry is called for each entry that is appended to the log. It checks that the entry was
+// written by the current leader and that any takeover was justified (invariants L1, L3 and L4).
 func (c *cluster) checkEntry(entry events.Stored) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -111,7 +114,8 @@ func (c *cluster) checkEntry(entry events.Stored) error {
 	return nil
 }
 
-// allowTakeOver declares that a takeover from p is justified during the next duration d.
+// allowTakeOver permits another node to take over from p within the duration d without failing the
+// test.
 func (c *cluster) allowTakeOver(p *process, d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,7 +131,7 @@ func (c *cluster) newProcess(node string) (p *process, start func()) {
 	c.started++
 	p = &process{link: &link{net: c.net, latency: c.randomDuration(100*time.Microsecond, 5*time.Millisecond)}, loadTime: c.randomDuration(0, time.Second),
 		self: Identity{LedgerID: rehearsal.LedgerID, Node: node, Incarnation: events.Incarnation(fmt.Sprintf("%s%02d", node, c.started)), Program: "test"}}
-	// clocks differ between machines
+	// Add a random offset to simulate clock skew between machines.
 	origin := baseLedger().At.Add(c.randomDuration(0, 200*time.Millisecond))
 	c.nodes[node] = p
 	return p, func() {
@@ -136,7 +140,7 @@ func (c *cluster) newProcess(node string) (p *process, start func()) {
 			return ledger.Reading{Wall: origin.Add(time.Since(c.began)), Mono: time.Since(c.began)}
 		}, c.timers)
 		if err != nil {
-			panic(err) // the process cannot be cleaned up
+			panic(err) // A process that failed to start cannot be cleaned up.
 		}
 	}
 }
@@ -189,8 +193,9 @@ func (c *cluster) partition(p *process, d time.Duration) {
 	c.isolate(p, "partitioned", &p.link.partitioned, d)
 }
 
-// isolate enables a fault on p for the duration d, and returns immediately. A takeover is justified
-// only if the fault lasts for three probes, and only until the last of those probes has timed out.
+// isolate pauses or partitions p for the duration d, and returns without waiting. If the fault
+// lasts long enough for p to miss three probes, another node is allowed to take over until the last
+// probe sent during the fault has timed out.
 func (c *cluster) isolate(p *process, name string, fault *bool, d time.Duration) {
 	c.addTrace("%s is %s for %s", p.self.Incarnation, name, d)
 	if probe := c.timers.withDefaults().ProbeTimeout; d >= (maxMissedProbes-1)*probe {
@@ -209,7 +214,8 @@ func (c *cluster) setFor(fault *bool, d time.Duration) {
 	time.AfterFunc(d, func() { c.net.update(func() { *fault = false }) })
 }
 
-// request sends a command or a read. It reports false if there is no reply within maxReplyTime.
+// request sends a command or a read request. The `answered` result is false if no reply arrives
+// within `maxReplyTime`.
 func (c *cluster) request(isCommand bool) (code wire.Code, answered bool) {
 	var id events.TaskID
 	if isCommand {
@@ -237,7 +243,7 @@ type expectation int
 
 const (
 	expectNothing expectation = iota
-	expectReply               // a reply within maxReplyTime; reads succeed
+	expectReply               // every request gets a reply within `maxReplyTime`, and reads succeed
 	expectSuccess
 )
 
@@ -264,8 +270,8 @@ func (c *cluster) withTraffic(want expectation, f func()) {
 	f()
 }
 
-// checkSettled checks that exactly one process is the leader and commits commands, and returns that
-// process.
+// checkSettled checks that exactly one process is the leader and that it can commit a command. It
+// returns that process.
 func (c *cluster) checkSettled() (leader *process) {
 	c.t.Helper()
 	for _, p := range c.nodes {
@@ -285,12 +291,13 @@ func (c *cluster) checkSettled() (leader *process) {
 	return leader
 }
 
-// shutDown kills all processes, and compares the replies with the log.
+// shutDown kills all processes and then checks that the replies the client received are consistent
+// with the log.
 func (c *cluster) shutDown() {
 	for _, p := range c.nodes {
 		c.kill(p)
 	}
-	time.Sleep(time.Hour) // lets faults end and requests time out
+	time.Sleep(time.Hour) // Wait for faults to end and for requests to time out.
 	reader := ledger.New(ledger.Config{Read: readClocks}, c.net.log, baseLedger().State.Branch())
 	if err := reader.CatchUp(context.Background()); err != nil {
 		c.t.Error(err)

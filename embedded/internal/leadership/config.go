@@ -27,12 +27,13 @@ type Identity struct {
 // are optional.
 type Config struct {
 	Self Identity
-	// Peers is nil if no other node can share the log.
+	// Peers connects this node to the other nodes. It is nil if the log cannot be shared with other
+	// nodes.
 	Peers      Peers
 	Log        Log
 	Projection Projection
-	// Writer configures each writer that the member creates. The member sets Writer, Shared,
-	// AnswerTimeout, Snapshot and Logger.
+	// Writer is the configuration for each writer that the member creates. The member fills in its
+	// `Writer`, `Shared`, `AnswerTimeout`, `Snapshot` and `Logger` fields.
 	Writer     ledger.Config
 	Opener     Opener
 	Rules      Rules
@@ -62,9 +63,9 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Peers is the message bus between the nodes of a ledger. Messages may be lost, but a message that
-// could not be sent is never sent later. A subscription is in effect before any later append to
-// the [Log].
+// Peers is the message bus between the nodes of a ledger. Messages can be lost, but a message that
+// fails to send is never buffered and delivered later. If a node subscribes and then appends to the
+// [Log], the subscription is guaranteed to be active before the append takes effect.
 type Peers interface {
 	PublishMsg(*nats.Msg) error
 	// RequestWithContext fails with [nats.ErrNoResponders] if the subject has no subscriber.
@@ -72,7 +73,8 @@ type Peers interface {
 	Subscribe(subject string, handle func(*nats.Msg)) (unsubscribe func(), err error)
 }
 
-// NATS returns the [Peers] that are reachable on conn, which must also carry the log's appends.
+// NATS returns an implementation of [Peers] that uses conn. The same connection must be used to
+// append to the log.
 func NATS(conn *nats.Conn) Peers { return natsPeers{conn} }
 
 type natsPeers struct{ *nats.Conn }
@@ -94,8 +96,9 @@ type Log interface {
 	Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error
 }
 
-// A Projection follows the log in every role. An idle writer does not read the log, so a leader
-// learns from the projection that it was superseded.
+// A Projection follows the log whether the node is the leader or a standby. A writer does not read
+// the log while it is idle, so the leader relies on the projection to find out that it has been
+// superseded.
 type Projection interface {
 	State() *aggregate.State
 	Snapshot() aggregate.Snapshot
@@ -104,28 +107,30 @@ type Projection interface {
 
 // An Opener records the node as the leader.
 type Opener interface {
-	// Open submits [aggregate.OpenLedger] to writer, followed by any commands that must precede the
-	// first request. If upgrade is true, the log continues in the newest format.
+	// Open submits [aggregate.OpenLedger] to writer, followed by any commands that must run before
+	// the first request is served. If upgrade is true, Open also upgrades the log to the newest
+	// format.
 	Open(ctx context.Context, writer *ledger.Ledger, upgrade bool) error
 }
 
 // Rules loads the node's configuration files into the log when the node starts as the leader.
 type Rules interface {
-	// LoadAtStart returns an error if the node must not start.
+	// LoadAtStart loads the files during startup. If it returns an error, the node must not start.
 	LoadAtStart(context.Context) error
 	// LoadLate is called instead of LoadAtStart if the node is already serving. If the files are
 	// rejected, the rules in the log stay in effect.
 	LoadLate(context.Context)
 }
 
-// A Dispatcher sends effects. It must first settle the claims of earlier incarnations.
+// A Dispatcher sends effects. Before it sends any, it must settle the claims that earlier
+// incarnations left behind.
 type Dispatcher interface {
 	// Replay submits the results that earlier incarnations left in the spool.
 	Replay(context.Context) error
-	// Recover replays the spool and ends orphaned claims, with retries. Only the leader calls it.
-	// It returns false if ctx is canceled or the log is distrusted.
+	// Recover replays the spool and resolves orphaned claims, retrying on failure. It returns false
+	// if ctx is canceled or the log becomes untrusted. Only the leader calls Recover.
 	Recover(context.Context) bool
-	// Enable allows sending. It may be called more than once.
+	// Enable allows the dispatcher to start sending effects. It is safe to call more than once.
 	Enable()
 }
 
@@ -148,19 +153,22 @@ type Timers struct {
 	// Each standby waits a random 75% to 100% of this time, so that the standbys do not all take
 	// over at once.
 	LeaderTimeout time.Duration
-	// ProbeTimeout is how long a probe waits for a busy leader (1 s).
+	// ProbeTimeout is how long a probe waits for the leader, which may be busy, to reply (default 1
+	// s).
 	ProbeTimeout time.Duration
-	// HandOverTimeout is how long a leader waits for its chosen successor (3 s).
+	// HandOverTimeout is how long a leader waits for its chosen successor to take over (default 3
+	// s).
 	HandOverTimeout time.Duration
-	// DrainTimeout is how long a leader waits for commands in flight before it hands over (1 s).
+	// DrainTimeout is how long a leader waits for in-flight commands to finish before it hands over
+	// leadership (default 1 s).
 	DrainTimeout time.Duration
-	// AnswerTimeout is how long a command waits for the log (4 s). By default the caller gets a
-	// reply before stock NATS clients time out.
+	// AnswerTimeout is how long a command waits for the log to respond. The default of 4 s ensures
+	// that the caller gets a reply before a standard NATS client would time out.
 	AnswerTimeout time.Duration
-	// ProbeInterval is how often a standby probes the leader (300 ms).
+	// ProbeInterval is how often a standby probes the leader (default 300 ms).
 	ProbeInterval time.Duration
-	// PollInterval is how often a node polls the log and the roster (100 ms). The node sends a
-	// heartbeat on every second poll.
+	// PollInterval is how often a node polls the log and the roster (default 100 ms). The node
+	// sends a heartbeat on every other poll.
 	PollInterval time.Duration
 }
 

@@ -1,8 +1,8 @@
-// Package leadership decides when a node leads its ledger and when it is a standby.
+// Package leadership decides when a node is the leader of its ledger and when it is a standby.
 //
-// There is no election. The leader is the incarnation that last recorded ledger-opened in the log,
-// and the log's expected sequence number fences every earlier writer. The timers therefore affect
-// only availability, never safety.
+// There is no election. The leader is the incarnation that most recently recorded a `ledger-opened`
+// event in the log. Every append specifies the sequence number that it expects, which fences off
+// all earlier writers. The timers therefore affect only availability, never safety.
 //
 //	start ──▶ no leader replies to the probe ──▶ take over ──▶ leader ──┐
 //	  │                                              ▲                  │ the log shows
@@ -14,19 +14,21 @@
 // [Authority], which routes them to the local writer or to the leader. Package roster chooses the
 // node that replies to each request.
 //
-// The owner of a Member calls [New], [Member.Start], [Member.Listen], [Member.Join] and
-// [Member.Run], in this order. To stop, it calls [Member.HandOver], cancels Run, and calls
+// To start a Member, call [New], [Member.Start], [Member.Listen], [Member.Join] and [Member.Run],
+// in that order. To stop it, call [Member.HandOver], cancel Run's context, and then call
 // [Member.Leave] and [Member.Stop].
 //
 // Invariants:
 //
-//	L1  A leader that was superseded appends nothing until it takes over again, and steps down as
-//	    soon as it reads the later opening.
-//	L2  A node replies to probes from before its opening is in the log until it stops leading.
-//	L3  A standby takes over unasked only if the leader missed several probes in a row, and the
-//	    standby could reach the log before the last of them.
-//	L4  Such a takeover, and the one at a start, replaces only the leader that was found silent.
-//	L5  While one node at a time fails and another one is serving, every request gets a reply
-//	    within 5 seconds, with the default timers.
-//	L6  Distrust is permanent. It survives every change of role.
+//	L1  A leader that has been superseded does not append anything until it takes over again. It
+//	    steps down as soon as it reads the new leader's ledger-opened event.
+//	L2  A node starts replying to probes before its ledger-opened event is in the log, and keeps
+//	    replying until it is no longer the leader.
+//	L3  A standby takes over on its own initiative only if the leader has missed several probes in
+//	    a row, and the standby was able to reach the log before the last of those probes.
+//	L4  An automatic takeover, whether by a standby or at startup, can replace only the leader that
+//	    failed to reply.
+//	L5  With the default timers, every request gets a reply within 5 seconds, provided that only one
+//	    node fails at a time and another node is serving requests.
+//	L6  Once a node distrusts the log, it does so permanently, even if its role changes.
 package leadership

@@ -11,11 +11,12 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// settleTime is enough for a failover with the default timers.
+// settleTime is long enough for a failover to complete with the default timers.
 const settleTime = 5 * time.Second
 
-// eachSchedule runs test with the given number of seeds, in clusters of two and of three nodes.
-// To repeat a schedule, set EFFECTD_TEST_SEED and select its subtest.
+// eachSchedule runs the test function on the given number of random schedules, alternating between
+// two-node and three-node clusters. To reproduce a schedule, set `EFFECTD_TEST_SEED` and run the
+// corresponding subtest.
 func eachSchedule(t *testing.T, schedules int, test func(c *cluster, nodes []string)) {
 	seed := tiertest.Seed(t)
 	for i := range schedules {
@@ -29,8 +30,9 @@ func eachSchedule(t *testing.T, schedules int, test func(c *cluster, nodes []str
 	}
 }
 
-// L1 to L5: as long as faults occur one at a time, every request gets a reply within 5 seconds, and
-// no request fails because of a planned leader change. The cluster checks the other invariants.
+// As long as faults occur one at a time, every request gets a reply within 5 seconds, and no
+// request fails because of a planned leader change. Together with the checks built into the test
+// cluster, this covers invariants L1 to L5.
 func TestFailoverSchedules(t *testing.T) {
 	eachSchedule(t, tiertest.Pick(40, 100, 3000), func(c *cluster, nodes []string) {
 		for range 6 {
@@ -61,8 +63,9 @@ func TestFailoverSchedules(t *testing.T) {
 	})
 }
 
-// L1: when faults overlap, requests may go unanswered. Even so, no superseded leader writes, no
-// acknowledged command is lost, and one leader remains once the faults have ended.
+// When faults overlap, requests may go unanswered. Even so, a superseded leader never writes
+// (invariant L1), no acknowledged command is lost, and exactly one leader remains once the faults
+// have ended.
 func TestOverlappingFaults(t *testing.T) {
 	eachSchedule(t, tiertest.Pick(20, 50, 1500), func(c *cluster, nodes []string) {
 		const longest = 7 * time.Second
@@ -87,8 +90,8 @@ func TestOverlappingFaults(t *testing.T) {
 	})
 }
 
-// L1: a command that was in flight when the leader was partitioned is not written after another
-// node has taken over.
+// A command that was in flight when the leader was partitioned is not written after another node
+// has taken over (invariant L1).
 func TestFormerLeaderDoesNotWrite(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		nodes := c.startAll("a", "b")
@@ -105,7 +108,8 @@ func TestFormerLeaderDoesNotWrite(t *testing.T) {
 	})
 }
 
-// L2: a node that starts just as another one takes over finds that leader.
+// A node that starts at the same moment that another node takes over still discovers the new leader
+// (invariant L2).
 func TestStartingNodeFindsNewLeader(t *testing.T) {
 	for name, takeOver := range map[string]func(*cluster) *process{
 		"at a start": func(c *cluster) *process {
@@ -123,7 +127,8 @@ func TestStartingNodeFindsNewLeader(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, 1, func(c *cluster) {
 				late, start := c.newProcess("c")
-				// the node probes before the append is acknowledged
+				// Use a low latency so that this node's probe arrives before the new leader's
+				// append is acknowledged.
 				late.link.latency = time.Microsecond
 				started := make(chan struct{})
 				c.onTakeOver = func() {
@@ -142,7 +147,8 @@ func TestStartingNodeFindsNewLeader(t *testing.T) {
 	}
 }
 
-// L4: of several nodes that find no leader at the same time, only one takes over.
+// If several nodes find at the same time that there is no leader, only one of them takes over
+// (invariant L4).
 func TestOnlyOneSimultaneousTakeOverSucceeds(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		var starting sync.WaitGroup
@@ -161,9 +167,9 @@ func TestOnlyOneSimultaneousTakeOverSucceeds(t *testing.T) {
 	})
 }
 
-// A third node that learns of a hand-over late leaves commands to the new leader. It must not
-// report that there is no leader, because that would wrongly imply that the command was not
-// committed.
+// If a third node is slow to learn of a handover, it still lets the new leader reply to commands.
+// It must not report that there is no leader, because that would wrongly imply that the command was
+// not committed.
 func TestHandOverWithThirdNode(t *testing.T) {
 	eachSchedule(t, 12, func(c *cluster, _ []string) {
 		c.start("late")
@@ -195,8 +201,8 @@ func TestHandOverDoesNotWaitForStoppedNode(t *testing.T) {
 	})
 }
 
-// A leader that stops just after a standby has started is replaced without waiting for the timeout,
-// even if the leader has not received a heartbeat from that standby.
+// If the leader stops just after a standby has started, the standby takes over without waiting for
+// the leader timeout, even if the leader has not received a heartbeat from it yet.
 func TestStopAfterStandbyStarts(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		c.timers = Timers{LeaderTimeout: time.Minute}
@@ -210,7 +216,8 @@ func TestStopAfterStandbyStarts(t *testing.T) {
 	})
 }
 
-// L3: a partitioned standby does not depose the leader when it reconnects, regardless of timing.
+// A partitioned standby does not depose the leader when it reconnects, no matter how long the
+// partition lasted (invariant L3).
 func TestPartitionedStandbyDoesNotDeposeLeader(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		standby := c.startAll("a", "b")[1]
@@ -224,7 +231,8 @@ func TestPartitionedStandbyDoesNotDeposeLeader(t *testing.T) {
 	})
 }
 
-// A longer LeaderTimeout tolerates a longer stall, and still replaces a leader that has crashed.
+// With a longer `LeaderTimeout`, the cluster tolerates a longer stall of the leader, but a leader
+// that has crashed is still replaced.
 func TestLongLeaderTimeout(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		c.timers = Timers{LeaderTimeout: time.Minute}
@@ -245,7 +253,8 @@ func TestLongLeaderTimeout(t *testing.T) {
 	})
 }
 
-// A node that starts finds the leader, and notices if the leader runs under the same name.
+// A starting node discovers the current leader, and detects when that leader has the same node name
+// as itself.
 func TestStartingNodeFindsLeader(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		check := func(node string, wantFound bool, wantErr error) {

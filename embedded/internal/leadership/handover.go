@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// HandOver makes another node the leader, if this node leads and a standby is available. Call it
-// before the node stops.
+// HandOver transfers leadership to another node if this node is the leader and a standby is
+// available. Call it before stopping the node.
 func (m *Member) HandOver(ctx context.Context) {
 	for _, successor := range m.roster.Successors() {
 		if m.handOverTo(ctx, successor) {
@@ -60,7 +60,8 @@ func (m *Member) handOverTo(ctx context.Context, to events.Incarnation) bool {
 	return true
 }
 
-// onHandOver takes over if the leader has chosen this node.
+// onHandOver handles a handover message from the leader. If the leader has chosen this node as its
+// successor, this node takes over.
 func (m *Member) onHandOver(ctx context.Context, msg *nats.Msg) {
 	request, refusal := wire.Decode[wire.HandOver](msg.Data)
 	if refusal != nil || !hasInbox(msg) || !m.isTrusted() {

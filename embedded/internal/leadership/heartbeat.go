@@ -16,8 +16,9 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// leaveGracePeriod is how long a stopping node waits for its in-flight requests. It does not scale
-// with the other timeouts, because any long poll would delay shutdown by the full grace period.
+// leaveGracePeriod is how long a stopping node waits for its in-flight requests to finish. Unlike
+// the other timeouts, it does not scale with [Timers.LeaderTimeout], because a single long-polling
+// request is enough to delay shutdown by the whole grace period.
 const leaveGracePeriod = time.Second
 
 // Listen subscribes to messages from the other nodes for as long as the connection is open. Call
@@ -60,10 +61,12 @@ func (m *Member) Heartbeats(ctx context.Context) {
 	}
 }
 
-// checkVacancy determines whether the ledger has no leader. It runs only on a distrusted node. Such
-// a node never takes over, so without this check it would keep reporting unknown outcomes while
-// there is no leader. Only a "no responders" reply proves that there is no leader, because a
-// stalled leader is still subscribed (L2).
+// checkVacancy checks whether the ledger currently has a leader. The check is needed only on a node
+// that distrusts the log. Such a node never takes over, so it would otherwise keep reporting
+// unknown outcomes for as long as there is no leader.
+//
+// A timeout does not prove that the leader is gone, because a stalled leader is still subscribed to
+// probes (invariant L2). Only a "no responders" reply does.
 func (m *Member) checkVacancy(ctx context.Context) {
 	if !m.isTrusted() {
 		m.vacant.Store(m.isVacant(ctx))
@@ -114,9 +117,10 @@ func (m *Member) updateRoster() {
 	case m.ledger.State().Head().Nodes[self.Node].Incarnation == self.Incarnation:
 		m.recorded.Store(true)
 	case m.recorded.Load():
-		m.ledger.Distrust(ErrTwin.Error()) // the log has a later incarnation of this node
+		m.ledger.Distrust(ErrTwin.Error()) // The log contains a newer incarnation of this node.
 	}
-	// A node that has opened the ledger cannot serve commands until its writer is in place.
+	// If the log shows this node as the leader, wait until its writer has been installed before
+	// telling the roster, because the node cannot serve commands until then.
 	if leader := m.leader().Incarnation; leader != self.Incarnation || m.ledger.HasWriter() {
 		m.roster.SetLeader(leader)
 	}
@@ -151,8 +155,8 @@ func (m *Member) afterStall() {
 	m.roster.Awake()
 }
 
-// Router returns the router that selects the requests to which this node replies. Any node may
-// serve a verb for which isRead returns true. All other verbs are served only by the leader.
+// Router returns a router that determines which requests this node replies to. Verbs for which
+// isRead returns true can be served by any node. All other verbs are served only by the leader.
 func (m *Member) Router(isRead func(wire.Verb) bool) endpoint.Shared { return router{m, isRead} }
 
 type router struct {
@@ -167,7 +171,9 @@ func (r router) Hear(reply string, verb wire.Verb, act func(*wire.Error)) {
 				act(refusalForDuty(d, r.member.ledger))
 				return
 			}
-			go func() { // a leader that has connected since the last probe may commit the request
+			// Probe again, in case a leader has connected since the last probe and can commit the
+			// request.
+			go func() {
 				if !r.member.isVacant(context.Background()) {
 					d = roster.Unknown
 				}
@@ -178,8 +184,8 @@ func (r router) Hear(reply string, verb wire.Verb, act func(*wire.Error)) {
 
 func (r router) Answered(reply string) { r.member.roster.Answered(roster.IDOf(reply)) }
 
-// refusalForDuty returns the refusal to send for a request with the given duty, or nil if this node
-// may serve the request.
+// refusalForDuty converts the duty that the roster assigned for a request into the refusal to send.
+// It returns nil if this node is allowed to serve the request.
 func refusalForDuty(d roster.Duty, a *Authority) *wire.Error {
 	switch d {
 	case roster.Serve:

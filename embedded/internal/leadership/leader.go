@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// sweepInterval is how often the leader records expiries.
+// sweepInterval is how often the leader checks for expirations and records them in the log.
 const sweepInterval = 250 * time.Millisecond
 
 // lead runs the leader's tasks until ctx is canceled, another node has taken over, or the log is
@@ -22,7 +22,8 @@ func (m *Member) lead(ctx context.Context, tasks []func(context.Context)) {
 	if !m.completeTakeOver(ctx) {
 		return
 	}
-	// Recover cannot succeed once another node leads, so it must not delay stepping down.
+	// Run `Recover` in the background. It cannot succeed once another node has become the leader,
+	// so waiting for it would prevent this node from stepping down.
 	running.Go(func() {
 		if !m.cfg.Dispatcher.Recover(ctx) {
 			return
@@ -54,8 +55,8 @@ func (m *Member) waitUntilSuperseded(ctx context.Context) {
 		switch namesake, leader := head.Nodes[self.Node], head.Writer(); {
 		case leader.Incarnation == self.Incarnation:
 		case namesake.Incarnation != self.Incarnation && namesake.Follows(opened):
-			// Another process with this node's name has taken over. That process started too early
-			// to detect this one.
+			// Another process with the same node name has taken over. It started before it could
+			// have detected that this process was running.
 			m.ledger.Distrust(ErrTwin.Error())
 		case leader.Follows(opened):
 			m.cfg.Logger.Info("another node has taken over; this node is now a standby", "leader", leader.Incarnation)
@@ -64,7 +65,8 @@ func (m *Member) waitUntilSuperseded(ctx context.Context) {
 	}
 }
 
-// stepDown makes this node a standby. In-flight sends and requests continue.
+// stepDown turns this node into a standby. Sends and requests that are already in flight are not
+// interrupted.
 func (m *Member) stepDown() {
 	m.roster.SetLeader(m.leader().Incarnation)
 	m.recordLeaderContact()

@@ -26,24 +26,27 @@ type Member struct {
 	roster *roster.Roster
 
 	// These fields belong to the goroutine that calls Start, Run or Stop.
-	stopDeciding  func()         // stops the writer, or the remote's fold of the log
+	stopDeciding  func()         // stops the writer or, on a standby, stops following the log
 	stopAnswering func()         // stops replying to probes; nil if the node is not replying
-	firstLog      *fencedLog     // the log of the writer that New created
+	firstLog      *fencedLog     // the log used by the initial writer, which [New] creates
 	newestLeader  aggregate.Life // the latest leader seen during a takeover attempt
 
-	// takeover requests; the value is nil unless a leader is handing over
+	// takeOvers carries requests for this node to take over. Each value is the leader's handover
+	// request, or nil if the leader did not initiate the takeover.
 	takeOvers   chan *wire.HandOver
-	handingOver chan struct{} // a semaphore with one slot
+	handingOver chan struct{} // a semaphore that allows one handover at a time
 
-	joined      atomic.Bool // the node serves requests and sends heartbeats
-	vacant      atomic.Bool // this node is distrusted, and its last probe found no leader
-	recorded    atomic.Bool // the log has recorded this incarnation
+	joined atomic.Bool // true once the node is serving requests and sending heartbeats
+	// true if this node distrusts the log and its last probe found no leader
+	vacant      atomic.Bool
+	recorded    atomic.Bool // true once this incarnation has been recorded in the log
 	twin        atomic.Bool // another process is running under this node's name
 	leaderHeard atomic.Pointer[time.Time]
 }
 
 // New probes for a leader and chooses the node's initial role, but does not start the node. If
-// `distrust` is not nil, the node never writes.
+// `distrust` is not nil, it is the reason why the log is not trusted, and the node never writes to
+// the log.
 func New(ctx context.Context, cfg Config, authority *Authority, distrust error) *Member {
 	cfg = cfg.withDefaults()
 	m := &Member{cfg: cfg, ledger: authority, takeOvers: make(chan *wire.HandOver), handingOver: make(chan struct{}, 1)}
@@ -97,7 +100,7 @@ func (m *Member) Run(ctx context.Context, leaderTasks []func(context.Context)) {
 	}
 }
 
-// Stop stops the writer, which refuses the commands that are still queued. Call it after
+// Stop stops the writer, and any commands that are still queued are refused. Call Stop after
 // [Member.Run] has returned.
 func (m *Member) Stop() {
 	m.stopAnsweringProbes()
@@ -156,9 +159,11 @@ func (m *Member) subject(verb wire.NodeVerb) string {
 	return wire.NodeSubject(m.cfg.Self.LedgerID, verb)
 }
 
-// spawn runs a function in a new goroutine, and returns a stop function that cancels the goroutine
-// and waits for it. The goroutine's error is dropped, because writers and remotes fail only when
-// the log is distrusted, and they record that themselves.
+// spawn runs a function in a new goroutine. It returns a stop function that cancels the goroutine's
+// context and waits for it to exit.
+//
+// The function's error is ignored, because a writer or remote fails only when the log cannot be
+// trusted, and in that case it has already recorded the reason.
 func spawn(run func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})

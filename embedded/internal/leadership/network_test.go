@@ -59,8 +59,8 @@ func (n *network) await(ctx context.Context, ready func() bool) error {
 
 // A link is one process's connection to the network. It implements [Peers], [Log] and [Clock].
 //
-// A goroutine cannot be frozen, so a paused process blocks whenever it uses the link. Its timeouts
-// expire in the meantime, as they would in a process that receives SIGSTOP.
+// Goroutines cannot be suspended, so a pause is simulated by blocking the process whenever it uses
+// the link. The process's timers keep running during the pause, as they would after a real SIGSTOP.
 type link struct {
 	net     *network
 	latency time.Duration // one-way latency
@@ -72,7 +72,8 @@ type link struct {
 
 // resume blocks while the process is paused.
 func (l *link) resume() {
-	_ = l.net.await(context.Background(), func() bool { return !l.paused }) // never canceled
+	// cannot fail, because the context is never canceled
+	_ = l.net.await(context.Background(), func() bool { return !l.paused })
 }
 
 func (l *link) Now() time.Time { return time.Now() }
@@ -199,7 +200,8 @@ func (l *link) RequestWithContext(ctx context.Context, subject string, body []by
 	return reply, nil
 }
 
-// travel simulates one trip between the process and the log. It blocks until the log is reachable.
+// travel simulates the network delay in one direction between the process and the log. It blocks
+// until the log is reachable.
 func (l *link) travel(ctx context.Context) error {
 	time.Sleep(l.latency)
 	closed := false

@@ -17,16 +17,17 @@ import (
 // reply.
 const maxMissedProbes = 3
 
-// A header in the probe reply indicates whether the leader is serving requests yet. This
-// information cannot go in the body, because earlier versions reject unknown fields. Those versions
-// do not send the header.
+// A header in the probe reply indicates whether the leader has started serving requests. A header
+// is used because earlier versions of effectd reject unknown fields in the body. Leaders that run
+// those versions do not send the header.
 const (
 	phaseHeader   = "Effectd-Phase"
 	phaseStarting = "starting"
 	phaseServing  = "serving"
 
-	// probeBody marks a probe whose sender understands the phase header. Earlier versions send an
-	// empty probe. They would assign commands to any leader that replies, even one that is not
+	// probeBody is the body of a probe, and signals that the sender understands the phase header.
+	// Earlier versions of effectd send an empty body instead. The leader has to be able to
+	// recognize them, because they assign commands to any leader that replies, even if it is not
 	// receiving requests yet.
 	probeBody = "{}"
 )
@@ -71,10 +72,11 @@ func HasLeader(ctx context.Context, peers Peers, self Identity, timers Timers) (
 	return found, nil
 }
 
-// findLeader reports whether another node leads. It retries probes that time out.
+// findLeader reports whether another node is the leader. It retries probes that time out.
 func (m *Member) findLeader(ctx context.Context) bool { return m.probeLeader(ctx, maxMissedProbes) }
 
-// probeLeader reports whether a leader replies, and records the reply.
+// probeLeader probes the leader up to the given number of times and reports whether it replied. If
+// it did, the member's state is updated from the reply.
 func (m *Member) probeLeader(ctx context.Context, attempts int) bool {
 	reply, found := probe(ctx, m.cfg.Peers, m.cfg.Self.LedgerID, m.cfg.Timers, attempts)
 	if !found {
@@ -85,7 +87,7 @@ func (m *Member) probeLeader(ctx context.Context, attempts int) bool {
 	}
 	m.recordLeaderContact()
 	switch reply.phase {
-	case phaseStarting: // not receiving requests yet, so do not assign any to this leader
+	case phaseStarting: // The leader is not receiving requests yet, so do not assign any to it.
 	case phaseServing:
 		m.roster.RecordHeartbeat(wire.NodeBeat{Incarnation: reply.leader.Incarnation})
 	default:
@@ -94,8 +96,9 @@ func (m *Member) probeLeader(ctx context.Context, attempts int) bool {
 	return true
 }
 
-// answerProbes starts replying to probes (L2). The subscription does not use a queue group, because
-// a frozen previous leader would stay in the group and swallow its share of the probes.
+// answerProbes starts replying to probes (invariant L2). The subscription does not use a queue
+// group, because a stalled former leader would remain in the group, and the probes routed to it
+// would go unanswered.
 func (m *Member) answerProbes() error {
 	if !m.isShared() || m.stopAnswering != nil {
 		return nil
@@ -107,7 +110,7 @@ func (m *Member) answerProbes() error {
 			phase = phaseServing
 		}
 		if hasInbox(request) && m.isTrusted() && (phase == phaseServing || len(request.Data) > 0) {
-			// A standby that misses the reply probes again.
+			// Ignore the error, because a standby that does not get a reply sends another probe.
 			_ = m.cfg.Peers.PublishMsg(&nats.Msg{Subject: request.Reply, Header: nats.Header{phaseHeader: {phase}}, Data: body})
 		}
 	})

@@ -120,13 +120,14 @@ func (p *process) openTask(id events.TaskID) wire.Code {
 	if !errors.As(err, &refusal) {
 		return ""
 	}
-	if refusal.Code == wire.LedgerUnavailable { // another node may have committed it
+	if refusal.Code == wire.LedgerUnavailable { // Another node may have committed the command.
 		return wire.CommitUnknown
 	}
 	return refusal.Code
 }
 
-// recordStandbys replaces [peer.Serve], which needs a real connection.
+// recordStandbys handles requests from standbys to be recorded in the log. It stands in for
+// [peer.Serve], which requires a real NATS connection.
 func (p *process) recordStandbys(ctx context.Context) {
 	writer := p.authority.Writer()
 	unsubscribe, err := p.link.Subscribe(wire.NodeSubject(p.self.LedgerID, wire.NodeEnter), func(msg *nats.Msg) {
@@ -155,7 +156,7 @@ func (p *process) Replay(context.Context) error          { return nil }
 func (p *process) Recover(context.Context) bool          { return true }
 func (p *process) Enable()                               {}
 
-// projection is an in-memory fold of the log.
+// projection is an in-memory implementation of [Projection].
 type projection struct{ *peer.Remote }
 
 func (projection) Snapshot() aggregate.Snapshot { return nil }

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// waitForTakeOver follows the leader until the leader falls silent (L3) or this node is asked to
-// take over. It returns false if ctx is canceled or the log is distrusted first.
+// waitForTakeOver monitors the leader until it stops responding (invariant L3) or this node is
+// asked to take over. It returns false if ctx is canceled or the log becomes untrusted before then.
 func (m *Member) waitForTakeOver(ctx context.Context) (takeOver, bool) {
 	var entering sync.WaitGroup
 	defer entering.Wait()
@@ -20,8 +20,8 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOver, bool) {
 	entering.Go(func() { m.enterStandby(ctx) })
 
 	timers, clock := m.cfg.Timers, m.cfg.Clock
-	// Derive the jitter from the random incarnation id, so that standbys time out at different
-	// times.
+	// Derive the jitter from the incarnation ID, which is random, so that standbys time out at
+	// different times.
 	jitter := time.Duration(crc32.ChecksumIEEE([]byte(m.cfg.Self.Incarnation)) % 256)
 	patience := timers.LeaderTimeout - timers.LeaderTimeout*jitter/1024
 	leader, heard, missed := laterLeader(m.leader(), m.newestLeader), clock.Now(), 0
@@ -71,9 +71,9 @@ func (m *Member) enterStandby(ctx context.Context) {
 	}
 }
 
-// recordStandby asks the leader to record this incarnation, and reports whether the incarnation is
-// in the log. Log format 1 cannot record a standby, so with that format the node dispatches anyway
-// and is recorded after the upgrade.
+// recordStandby asks the leader to record this incarnation in the log, and reports whether it has
+// been recorded. Version 1 of the log format cannot record standbys. With that format, the node
+// enables its dispatcher anyway and is recorded once the log has been upgraded.
 func (m *Member) recordStandby(ctx context.Context) bool {
 	if m.recorded.Load() {
 		return true

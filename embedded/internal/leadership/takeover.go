@@ -17,21 +17,22 @@ import (
 // errOvertaken is returned when a takeover is abandoned because another node took over first.
 var errOvertaken = errors.New("another node became the leader first")
 
-// takeOver describes why a standby tries to become the leader. It is the zero value if an operator
-// requested the takeover.
+// takeOver describes why a standby is trying to become the leader. The zero value means that an
+// operator requested the takeover.
 type takeOver struct {
 	silent   *aggregate.Life // the leader that stopped replying
-	handOver *wire.HandOver  // the request of a leader that is handing over
+	handOver *wire.HandOver  // the leader's handover request, if any
 }
 
 // fencedLog wraps the log for one writer, so that a takeover succeeds only if the leader being
-// replaced is still the current leader (L4). The check cannot race, because an append succeeds only
-// if the writer's state is at the end of the log.
+// replaced is still the current leader (invariant L4). The check is free of races, because an
+// append succeeds only if the writer has already read every entry in the log.
 type fencedLog struct {
 	Log
-	writer   *ledger.Ledger
-	self     events.Incarnation
-	replaces atomic.Pointer[aggregate.Life] // if nil, every append is allowed
+	writer *ledger.Ledger
+	self   events.Incarnation
+	// the leader being replaced; if nil, all appends are allowed
+	replaces atomic.Pointer[aggregate.Life]
 }
 
 // isOvertaken reports whether the writer has read a ledger-opened event from an unexpected leader.
@@ -66,7 +67,8 @@ func (m *Member) openLedger(ctx context.Context, log *fencedLog, replaces *aggre
 	if log.isOvertaken() {
 		return errOvertaken
 	}
-	if err := m.answerProbes(); err != nil { // L2
+	// Reply to probes before opening the ledger (invariant L2).
+	if err := m.answerProbes(); err != nil {
 		return err
 	}
 	if err = m.cfg.Opener.Open(ctx, log.writer, upgrade); err == nil {
@@ -82,8 +84,9 @@ func (m *Member) openLedger(ctx context.Context, log *fencedLog, replaces *aggre
 // openWithFirstWriter opens the ledger with the writer that New created. It returns false and a nil
 // error if the log or the clock is not trusted.
 func (m *Member) openWithFirstWriter(ctx context.Context, replaces *aggregate.Life) (opened bool, err error) {
-	// With several nodes an operator chooses when to upgrade, because nodes that still run an
-	// earlier version cannot read the new format.
+	// Upgrade the log format automatically only on a single node. In a cluster, an operator decides
+	// when to upgrade, because nodes that are still running an earlier version cannot read the new
+	// format.
 	err = m.openLedger(ctx, m.firstLog, replaces, !m.isShared())
 	switch {
 	case errors.Is(err, eventlog.ErrUntrusted):
@@ -95,12 +98,13 @@ func (m *Member) openWithFirstWriter(ctx context.Context, replaces *aggregate.Li
 	return err == nil, err
 }
 
-// takeOverAtStart opens the ledger and loads the configuration files. User commands wait for both
-// steps, because the files may reassign a name to another user.
+// takeOverAtStart opens the ledger and loads the configuration files. User commands are blocked
+// until both steps have finished, because the files might reassign a user name to a different user.
 func (m *Member) takeOverAtStart(ctx context.Context) error {
 	var replaces *aggregate.Life
 	if m.isShared() {
-		// This is the leader that New probed, because the writer has not read the log since then.
+		// The writer has not read the log since [New] sent its probe, so the leader in the writer's
+		// state is the one that was probed.
 		probed := m.ledger.State().Head().Writer()
 		replaces = &probed
 	}
@@ -165,7 +169,7 @@ func (m *Member) becomeLeader(ctx context.Context, t takeOver) {
 // the leader does not respond.
 func (m *Member) TakeOver(ctx context.Context) error {
 	if m.ledger.HasWriter() && (!m.isShared() || !m.ledger.IsLeader()) {
-		return nil // the node is alone, or is still starting
+		return nil // This is the only node, or it is already starting up as the leader.
 	}
 	timeout := m.cfg.Timers.DrainTimeout + m.cfg.Timers.HandOverTimeout
 	if !m.ledger.HasWriter() && m.requestHandOver(ctx) && m.waitUntilLeader(ctx, timeout) {
@@ -193,7 +197,7 @@ func (m *Member) forceTakeOver(ctx context.Context, handOver *wire.HandOver) err
 		}
 		select {
 		case m.takeOvers <- handOver:
-			// Wait for the takeover, and retry after one probe interval.
+			// Give the takeover one probe interval to complete before retrying.
 			m.waitUntilLeader(ctx, m.cfg.Timers.ProbeInterval)
 		case <-time.After(m.cfg.Timers.PollInterval / 5):
 		}

@@ -6,9 +6,11 @@ import (
 	"time"
 )
 
-// Appends detects problems from the outcomes of the writer's appends (O4), because a log can
-// respond to every status request and still fail to store entries. The zero value is ready for use.
-// Appends is safe for concurrent use.
+// Appends tracks the results of the writer's appends in order to detect problems (invariant O4).
+// Status requests are not enough for this, because the log can respond to all of them and still
+// fail to store entries.
+//
+// The zero value is ready for use. Appends is safe for concurrent use.
 type Appends struct {
 	mu      sync.Mutex
 	pending time.Time // when the append in flight began; zero if there is none
@@ -24,7 +26,7 @@ func (a *Appends) Begin() {
 	a.pending = time.Now()
 }
 
-// End records the outcome of the append of entry seq.
+// End records the result of appending the entry with sequence number seq.
 func (a *Appends) End(seq uint64, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -48,8 +50,8 @@ func (a *Appends) Problems(last uint64) []Problem {
 	case !a.pending.IsZero() && waited > maxLogSilence:
 		cause = "an append has been waiting for an acknowledgement for " + formatDuration(waited)
 	case a.cause != nil && last < a.seq && time.Since(a.failed) < refusalTTL:
-		// The failure expires after refusalTTL, because an unready node gets no requests and so
-		// would never have a successful append to clear it.
+		// Stop reporting the failure after `refusalTTL`. A node that is not ready does not receive
+		// requests, so it would never get the successful append that would clear the failure.
 		cause = fmt.Sprintf("the last append failed at %s (%v)", formatTime(a.failed), a.cause)
 	default:
 		return nil

@@ -10,7 +10,8 @@ import (
 var unknownReasons = []events.Reason{events.ReasonResponseLost, events.ReasonTimeout, events.ReasonAdapterError,
 	events.ReasonDispatcherLost, events.ReasonUnclassified, events.ReasonShutdown, events.ReasonHistoryMissing}
 
-// provenReasons can accompany any outcome. unsentReasons accompany only no_effect.
+// These are the label values for settled effects. The reasons in `provenReasons` can occur with any
+// outcome, whereas those in `unsentReasons` occur only with `no_effect`.
 var (
 	outcomes      = []events.Outcome{events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect}
 	provenReasons = []events.Reason{events.ReasonClassified, events.ReasonReconciled, events.ReasonOperatorEstablished}

@@ -1,5 +1,5 @@
-// Package monitor reports a node's activity and health, as Prometheus metrics and as readable
-// findings.
+// Package monitor reports a node's activity and health, both as Prometheus metrics and as
+// human-readable findings.
 //
 //	log entries ─▶ Monitor.Entry ─┐
 //	refusals, durations ──────────┼─▶ Handler: /metrics ─▶ alert rules
@@ -8,11 +8,11 @@
 //
 // Invariants:
 //
-//	O1  A scrape blocks nothing and changes nothing.
-//	O2  No label identifies an effect, a run or a user, so the owner's configuration bounds the
-//	    number of series.
-//	O3  Problems are detected in one place. A finding exists exactly when its alert's expression
-//	    is true for the metrics of the same view.
-//	O4  Appends and requests that fail for a reason that an operator must fix lead to a finding,
-//	    even if no other finding explains their cause.
+//	O1  Scraping the metrics never blocks other work and never changes any state.
+//	O2  Labels never identify an effect, a run or a user, so the number of series is bounded by the
+//	    owner's configuration.
+//	O3  Problems are detected in one place. For any given view, a finding is reported if and only
+//	    if the corresponding alert expression is true for that view's metrics.
+//	O4  If appends or requests fail for a reason that an operator must fix, a finding is reported,
+//	    even when no other finding explains the cause.
 package monitor

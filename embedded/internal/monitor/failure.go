@@ -15,7 +15,7 @@ type Failure struct {
 	Operation events.OperationName
 	Sends     int64 // consecutive failed sends
 	Since     events.Instant
-	Detail    string // detail of the last failure
+	Detail    string // description of the most recent failure
 }
 
 // Failing returns the operations whose recent sends have all failed, according to the log. The

@@ -13,25 +13,28 @@ import (
 type Finding struct {
 	Alert     string // name of the corresponding alert, if any
 	Message   string // the problem and its remedy
-	Warning   bool   // nothing has stopped yet
+	Warning   bool   // true if the problem has not interrupted service yet
 	Unready   bool   // the problem makes this node unready
 	Dedicated bool   // ledger.status has a dedicated field for the problem
 	Local     bool   // only this node can observe the problem
-	Listed    bool   // concerns effects or operations that the console already lists
+	Listed    bool   // true if the console already lists the affected effects or operations
 }
 
 // Thresholds for findings. The alert rules use the same values.
 const (
-	nearLimitRatio    = 0.8                 // fraction of a limit
-	maxLogSilence     = 5 * time.Second     // no reply from the log
-	maxSendDelay      = time.Minute         // an admitted effect is unsent
-	maxFeedDelay      = time.Minute         // an event has not reached the feed
-	maxUnknownAge     = time.Hour           // an effect stays unknown
-	maxApprovalWait   = 5 * time.Minute     // half of an effect's default expiry
-	certRenewalWindow = 14 * 24 * time.Hour // before a certificate expires
+	nearLimitRatio = 0.8             // fraction of a limit at which to warn
+	maxLogSilence  = 5 * time.Second // how long the log can go without replying
+	maxSendDelay   = time.Minute     // how long an admitted effect can wait to be sent
+	// how long an event can wait to be published to the feed
+	maxFeedDelay    = time.Minute
+	maxUnknownAge   = time.Hour       // how long an effect's outcome can remain unknown
+	maxApprovalWait = 5 * time.Minute // half of an effect's default lifetime
+	// how long before a certificate expires to start warning
+	certRenewalWindow = 14 * 24 * time.Hour
 )
 
-// Findings returns all current problems. Every health report is derived from them (O3).
+// Findings returns all current problems. Every health report is derived from these findings
+// (invariant O3).
 func (v *View) Findings() []Finding {
 	all := v.nodeFindings()
 	for i := range all {
@@ -57,7 +60,8 @@ func (v *View) Findings() []Finding {
 	return append(all, v.effectFindings()...)
 }
 
-// Ready reports whether no finding makes the node unready.
+// Ready reports whether the node is ready, which is the case unless one of its findings has
+// [Finding.Unready] set.
 func (v *View) Ready() bool {
 	for _, f := range v.Findings() {
 		if f.Unready {
@@ -135,8 +139,8 @@ func (v *View) limitFindings() (all []Finding) {
 	return all
 }
 
-// remedy returns advice on raising a limit. Ledger limits take effect as soon as they are applied,
-// whereas other limits require a restart.
+// remedy returns advice on how to raise the limit. The advice depends on the limit, because ledger
+// limits take effect with `effectd policy apply`, whereas other limits require a restart.
 func (l Limit) remedy() string {
 	switch l.Name {
 	case "effect_records", "live_bytes", "prepared_per_principal":

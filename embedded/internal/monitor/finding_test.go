@@ -21,8 +21,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// O3: for each finding, the metrics of the same view fire the corresponding alert and no other.
-// Just below the threshold, there is no finding and no alert fires.
+// Whenever a view produces a finding, the view's metrics trigger the corresponding alert and no
+// other (invariant O3). Just below the threshold, there is no finding and no alert fires.
 func TestEachFindingFiresItsAlert(t *testing.T) {
 	tiertest.System(t)
 	promtool, err := exec.LookPath("promtool")
@@ -36,8 +36,8 @@ func TestEachFindingFiresItsAlert(t *testing.T) {
 	dir := t.TempDir()
 	var cases strings.Builder
 	cases.WriteString("rule_files: [rules.yaml]\nevaluation_interval: 1m\ntests:\n")
-	// These alerts have no finding, because a node cannot report that it is down, and budgets
-	// belong to tasks.
+	// These two alerts do not have a corresponding finding. A node cannot report that it is down,
+	// and a nearly spent budget concerns a task rather than the node.
 	tried := map[string]bool{"EffectdDown": true, "EffectdBudgetNearlySpent": true}
 	for _, c := range conditions() {
 		tried[c.alert] = true
@@ -105,11 +105,11 @@ func TestEachFindingFiresItsAlert(t *testing.T) {
 	}
 }
 
-// A condition sets up the problem for one alert.
+// A condition describes how to set up the problem that triggers one alert.
 type condition struct {
 	alert     string
 	setupLog  func(w *monitoredLedger, wrong bool)
-	age       time.Duration // time until the problem becomes a finding
+	age       time.Duration // how long the problem must last before it is reported
 	setupView func(v *monitor.View, wrong bool)
 }
 
@@ -136,7 +136,7 @@ func conditions() []condition {
 			}
 		}},
 		{alert: "EffectdClockNotTrusted", setupView: func(v *monitor.View, wrong bool) {
-			if wrong { // as at node startup
+			if wrong { // Simulate a node whose clock is untrusted at startup.
 				v.ClockTrusted, v.Dispatching, v.Leads, v.Leaderless = false, false, false, true
 			}
 		}},

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A Monitor collects a node's metrics, starting from zero at startup. It is safe for concurrent
-// use.
+// A Monitor collects a node's metrics. Its counters are reset to zero whenever the node restarts.
+// It is safe for concurrent use.
 type Monitor struct {
 	Problems
 	Appends  Appends
@@ -43,7 +43,8 @@ type claimedEffect struct {
 	at        events.Instant
 }
 
-// durationBuckets are the histogram buckets in seconds. They cover fast writes and slow services.
+// durationBuckets are the histogram buckets, in seconds. The range is wide enough for both fast log
+// writes and slow external services.
 var durationBuckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300}
 
 // New returns a monitor that calls view on each scrape.
@@ -77,13 +78,13 @@ func (m *Monitor) Handler() http.Handler {
 	})
 }
 
-// TookOver counts a takeover by this node.
+// TookOver records that this node has taken over as the leader.
 func (m *Monitor) TookOver() { m.takeovers.Inc() }
 
-// Refused counts a refusal.
+// Refused records that a request was refused with the given code.
 func (m *Monitor) Refused(code wire.Code) { m.refused.WithLabelValues(string(code)).Inc() }
 
-// Webhook counts a webhook.
+// Webhook records the result of an incoming webhook for the given operation.
 func (m *Monitor) Webhook(name events.OperationName, result webhook.Result) {
 	m.webhooks.WithLabelValues(string(name), string(result)).Inc()
 }
@@ -124,15 +125,15 @@ func (m *Monitor) observeEvent(ev *events.Event) {
 	}
 }
 
-// countDuplicate increments the duplicates counter if ev ended an effect because the effect was a
-// duplicate.
+// countDuplicate increments the duplicates counter if the reason indicates that the event's effect
+// was refused as a duplicate.
 func (m *Monitor) countDuplicate(ev *events.Event, reason events.Reason) {
 	if reason == events.ReasonDuplicate {
 		m.duplicates.WithLabelValues(string(ev.Operation), "refused").Inc()
 	}
 }
 
-// observeSend records the duration of the send that ev completes, if any.
+// observeSend records how long an effect took to send, if ev marks the end of a send.
 func (m *Monitor) observeSend(ev *events.Event) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

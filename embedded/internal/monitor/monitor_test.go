@@ -19,7 +19,7 @@ import (
 
 const payload = `{"account":"acct-1","amount":100}`
 
-// A monitoredLedger is a rehearsal whose entries feed a monitor.
+// A monitoredLedger is a simulated ledger that passes each new entry to a monitor.
 type monitoredLedger struct {
 	*testing.T
 	*rehearsal.World
@@ -97,7 +97,7 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-// scrape reads every series.
+// scrape fetches the metrics and returns the value of each series.
 func (l *monitoredLedger) scrape() map[string]string {
 	l.Helper()
 	r := httptest.NewRecorder()
@@ -114,8 +114,8 @@ func (l *monitoredLedger) scrape() map[string]string {
 	return all
 }
 
-// An operation is failing after several consecutive unexpected responses. A declined card is an
-// expected response.
+// An operation is reported as failing after several unexpected responses in a row. A declined card
+// does not count, because it is an expected response.
 func TestConsecutiveFailuresMarkOperationFailing(t *testing.T) {
 	w := newMonitoredLedger(t)
 	failing := func(when string, want ...int64) {

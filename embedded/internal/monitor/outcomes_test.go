@@ -98,7 +98,8 @@ func TestReplicasReportsLaggingServer(t *testing.T) {
 			}
 			return nil
 		}
-		for last := uint64(100); last <= 500; last += 100 { // a busy follower
+		// A busy follower that lags slightly is not a problem.
+		for last := uint64(100); last <= 500; last += 100 {
 			checkProblem(t, observe(last, jetstream.PeerInfo{Lag: 3}), "")
 		}
 		checkProblem(t, observe(600, jetstream.PeerInfo{Lag: 103}), "")

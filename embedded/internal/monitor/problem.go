@@ -7,15 +7,17 @@ import (
 	"time"
 )
 
-// A Problem is a failure that a component of the node has observed. It is reported as a [Finding],
-// in the metric effectd_problem, and by the alert EffectdTrouble or EffectdWarning.
+// A Problem is a failure that a component of the node has observed. It is reported as a [Finding]
+// and in the `effectd_problem` metric, which triggers the `EffectdTrouble` or `EffectdWarning`
+// alert.
 type Problem struct {
 	// Check identifies the failing activity, such as "append". It is used as a metric label, so it
-	// must come from a fixed set (O2).
+	// must come from a fixed set of values (invariant O2).
 	Check string
-	// Message gives the cause and the next step.
+	// Message explains what caused the problem and what to do about it.
 	Message string
-	// Warning is true if nothing has stopped yet. A warning changes no exit code.
+	// Warning is true if the problem has not interrupted service yet. Warnings do not affect the
+	// exit code of any command.
 	Warning bool
 	// Unready is true if the problem makes this node unready.
 	Unready bool
@@ -23,8 +25,8 @@ type Problem struct {
 	After time.Duration
 }
 
-// Problems contains the current problem of each check. The zero value is ready for use, and is
-// safe for concurrent use.
+// Problems tracks the current problem, if any, for each health check. The zero value is ready for
+// use. Problems is safe for concurrent use.
 type Problems struct {
 	mu     sync.Mutex
 	raised map[string]raisedProblem

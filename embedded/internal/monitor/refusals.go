@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// refusalTTL is how long a refusal is reported, unless a later request shows that its cause is
-	// gone.
+	// refusalTTL is how long a refusal continues to be reported as a problem, unless a later
+	// request shows that the cause has been resolved.
 	refusalTTL = 5 * time.Minute
-	// minUnservedRequests is the number of consecutive failed requests at which a problem is
-	// reported. A normal failover can cause a smaller number of failures.
+	// minUnservedRequests is the number of consecutive requests that must fail before a problem is
+	// reported. Shorter runs of failures are expected during a normal failover.
 	minUnservedRequests = 3
 	// suppressionPeriod is how long refusals are ignored after a call to [Refusals.Explain]. It is
 	// longer than the interval between such calls.
@@ -26,14 +26,18 @@ const (
 	maxOperations = 32
 )
 
-// Refusals detects problems from the replies to real requests, regardless of the underlying cause
-// (O4). It ignores refusals that are caused by caller errors. The zero value is ready for use.
-// Refusals is safe for concurrent use.
+// Refusals tracks the replies to real requests, so that it can report a problem whenever requests
+// are being refused, whatever the underlying cause (invariant O4). It ignores refusals that are the
+// caller's fault.
+//
+// The zero value is ready for use. Refusals is safe for concurrent use.
 type Refusals struct {
-	mu        sync.Mutex
-	unserved  map[wire.Verb]streak
-	full      map[events.OperationName]streak // "" for requests that specify no operation
-	explained time.Time                       // until this time, another finding reports the cause
+	mu       sync.Mutex
+	unserved map[wire.Verb]streak
+	// the key is "" for requests that do not specify an operation
+	full map[events.OperationName]streak
+	// ignore refusals until this time, as another finding explains them
+	explained time.Time
 }
 
 // A streak is a series of consecutive refusals with no success in between.
@@ -90,7 +94,7 @@ func (r *Refusals) Accepted(operation events.OperationName) {
 	delete(r.full, "")
 }
 
-// Forget drops all refusals, because the conditions that caused them have changed.
+// Forget discards all recorded refusals. Call it when the conditions that caused them have changed.
 func (r *Refusals) Forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -108,7 +112,8 @@ func (r *Refusals) Explain() {
 	r.Forget()
 }
 
-// Problems returns at most one problem for exhausted capacity, and one for unserved requests.
+// Problems returns up to two problems: one if requests are being refused for lack of capacity, and
+// one if the ledger is failing to serve requests.
 func (r *Refusals) Problems() (all []Problem) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -124,8 +129,8 @@ func (r *Refusals) Problems() (all []Problem) {
 	return all
 }
 
-// firstStreak returns the current streak with the lowest key, considering only streaks of at least
-// the given length.
+// firstStreak looks for streaks that have not expired and contain at least `length` refusals, and
+// returns the one whose key sorts first.
 func firstStreak[K ~string](streaks map[K]streak, length int) (K, streak, bool) {
 	for _, key := range slices.Sorted(maps.Keys(streaks)) {
 		if s := streaks[key]; s.isCurrent() && s.count >= length {

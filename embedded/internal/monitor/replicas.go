@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// maxReplicaSilence is how long a server may be silent. Servers send a heartbeat every second.
+	// maxReplicaSilence is how long a NATS server can be silent before it is considered offline. A
+	// healthy server sends a heartbeat every second.
 	maxReplicaSilence = 10 * time.Second
 	// maxReplicaLag is how long a follower may take to replicate an entry from the stream's leader.
 	maxReplicaLag = 15 * time.Second
@@ -32,7 +33,7 @@ type replicaLag struct {
 // current.
 func (r *Replicas) Observe(info *jetstream.StreamInfo) (Problem, bool) {
 	if info.Config.Replicas <= 1 || info.Cluster == nil || info.Cluster.Leader == "" {
-		return Problem{}, false // only the stream's leader knows its followers
+		return Problem{}, false // Replica status is available only from the stream's leader.
 	}
 	var problems []string
 	behind, last := map[string]replicaLag{}, info.State.LastSeq
@@ -44,8 +45,8 @@ func (r *Replicas) Observe(info *jetstream.StreamInfo) (Problem, bool) {
 		if server.Current {
 			continue
 		}
-		// Under load, a healthy follower always lags slightly, but soon catches up to any given
-		// entry.
+		// Under load, even a healthy follower is always slightly behind. So instead of checking the
+		// size of the lag, measure how long the follower takes to reach a specific entry.
 		b, known := r.behind[server.Name]
 		if !known || server.Lag > 0 && last >= b.seq+server.Lag {
 			b = replicaLag{last, time.Now()}

@@ -19,7 +19,7 @@ type taskLimit struct {
 }
 
 // taskLimits returns the most heavily used limits of open root tasks. It omits per-resource and
-// per-principal limits, which would require one series per subject.
+// per-principal limits, which would require a separate series for every resource or principal.
 func (v *View) taskLimits() (all []taskLimit) {
 	state := v.State.Reading()
 	state.EachOpenTask(v.Now, func(t *aggregate.Task) bool {
@@ -33,7 +33,8 @@ func (v *View) taskLimits() (all []taskLimit) {
 		}
 		return true
 	})
-	if state.Unread() != nil { // an unreadable counter would appear unused
+	// Report nothing, because a counter that could not be read would show as zero usage.
+	if state.Unread() != nil {
 		return nil
 	}
 	slices.SortStableFunc(all, func(a, b taskLimit) int { return cmp.Compare(b.ratio, a.ratio) })

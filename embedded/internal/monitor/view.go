@@ -19,13 +19,13 @@ type View struct {
 	Distrusted   string // why the log is not trusted; empty if it is trusted
 	ClockTrusted bool
 	Leads        bool
-	Leaderless   bool // this node knows of no leader
+	Leaderless   bool // true if this node is not aware of any leader
 	Dispatching  bool
 	Held         string // why sends are blocked even though the log and clock are trusted
 	LogBytes     int64
 	LogSilent    time.Duration // time since the log's last reply
 	Feed         wire.Feed
-	FeedLate     time.Duration // how long the feed has been missing an event
+	FeedLate     time.Duration // how long the oldest unpublished event has been waiting
 	Limits       []Limit
 	Problems     []Problem
 	Backup       error         // why the backup cannot be written
@@ -52,7 +52,7 @@ func (l Limit) Ratio() float64 {
 	return float64(l.Used) / float64(l.Bound)
 }
 
-// maxBudgetTasks limits the number of root tasks with budget metrics.
+// maxBudgetTasks is the maximum number of root tasks for which budget metrics are exported.
 const maxBudgetTasks = 100
 
 // viewCollector exports a [View] as gauges on each scrape.
@@ -165,8 +165,9 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// oldestAge returns the longest time that any effect has been in a state, or 0. It ignores unknown
-// effects that an operator has acknowledged, and admitted effects that are paused.
+// oldestAge returns the longest time that any effect has been in the given state, or 0 if there is
+// no such effect. It ignores unknown effects that an operator has acknowledged, and admitted
+// effects that are paused.
 func (v *View) oldestAge(in wire.State) (age time.Duration) {
 	v.State.Longest(in, func(e *aggregate.Effect, since events.Instant) bool {
 		if e.Acknowledged != nil || in == wire.StateAdmitted && v.State.PauseOf(e) != nil {
@@ -178,7 +179,7 @@ func (v *View) oldestAge(in wire.State) (age time.Duration) {
 	return age
 }
 
-// budget is a task's usage of one unit.
+// budget records what fraction of its budget for one unit a task has used.
 type budget struct {
 	task  string
 	unit  events.Unit

@@ -13,17 +13,19 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// These constants limit the rate of notifications (N5). Each kind of notification gets at most
-// maxSingles individual messages per singlesWindow. Further effects are collected into a burst. A
-// summary of the burst is sent when no effect has arrived for burstPause, when the burst is
-// burstAge old, or when it has maxBurst effects.
+// These constants limit the rate of notifications (invariant N5). For each kind of notification, at
+// most `maxSingles` individual messages are sent per `singlesWindow`. Any further effects are
+// collected into a burst, which is reported in a single summary. The summary is sent when no new
+// effect has arrived for `burstPause`, when the burst is older than `burstAge`, or when it contains
+// `maxBurst` effects.
 const (
 	maxSingles    = 5
 	singlesWindow = time.Minute
 	burstPause    = 3 * time.Second
 	burstAge      = 15 * time.Second
 	maxBurst      = 1000
-	// maxListedOperations is the number of operations that a summary's text lists.
+	// maxListedOperations is the maximum number of operations that are listed in the text of a
+	// summary.
 	maxListedOperations = 10
 )
 
@@ -55,17 +57,19 @@ func (b *burst) isDue() bool {
 	return len(b.waiting) > 0 && (time.Since(b.last) >= burstPause || time.Since(b.first) >= burstAge || len(b.waiting) >= maxBurst)
 }
 
-// outbox posts the notifications about effects, and acknowledges their deliveries afterwards (N1).
+// outbox posts notifications about effects. It acknowledges a feed message only after the
+// corresponding notification has been posted (invariant N1).
 type outbox struct {
-	// noticeFor returns the notice for a delivery, or how long to wait before retrying. It returns
-	// neither if the effect no longer needs attention.
+	// noticeFor returns either the notice to post for a delivery or the time to wait before trying
+	// again. If the effect no longer needs attention, it returns a nil notice and a zero duration.
 	noticeFor func(delivery) (*Notice, time.Duration)
 	post      func(context.Context, *Notice) error
 	link      func(path string) string
 	bursts    map[string]*burst
 }
 
-// add posts the notice for a delivery, or keeps the delivery for a summary.
+// add either posts the notice for a delivery immediately or queues the delivery to be included in a
+// summary.
 func (o *outbox) add(ctx context.Context, p pendingDelivery) error {
 	notice, err := o.noticeOf(p)
 	if notice == nil {
@@ -90,8 +94,8 @@ func (o *outbox) add(ctx context.Context, p pendingDelivery) error {
 	return ackOrRedeliver(result, p)
 }
 
-// noticeOf returns the notice for a delivery. If no notice is due, it postpones or acknowledges the
-// delivery.
+// noticeOf returns the notice to post for a delivery. If there is nothing to post, it returns nil
+// and either schedules the message for redelivery or acknowledges it.
 func (o *outbox) noticeOf(p pendingDelivery) (*Notice, error) {
 	switch notice, after := o.noticeFor(p.delivery); {
 	case after > 0:
@@ -128,14 +132,15 @@ func (o *outbox) flush(ctx context.Context) error {
 // release returns the pending deliveries to the feed for redelivery.
 func (o *outbox) release() {
 	for _, b := range o.bursts {
-		// If this fails, the deliveries are redelivered after ackWait anyway.
+		// If this fails, the messages are still redelivered once `ackWait` has elapsed.
 		_ = ackOrRedeliver(errBackoff, b.waiting...)
 		b.waiting = nil
 	}
 }
 
-// ackOrRedeliver acknowledges the deliveries if their post succeeded, and requests redelivery
-// otherwise. A rejected message gets a longer delay, so that it cannot block other messages.
+// ackOrRedeliver acknowledges the deliveries if their notification was posted successfully, and
+// requests redelivery otherwise. If the receiver rejected the notification, redelivery is delayed
+// for longer so that it does not hold up other notifications.
 func ackOrRedeliver(result error, all ...pendingDelivery) error {
 	var errs []error
 	for _, p := range all {

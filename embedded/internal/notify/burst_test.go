@@ -24,8 +24,8 @@ func (d *fakeDelivery) Data() []byte                     { return []byte(d.id) }
 func (d *fakeDelivery) Ack() error                       { d.acked = true; return nil }
 func (d *fakeDelivery) NakWithDelay(time.Duration) error { d.naked = true; return nil }
 
-// N1, N5: a burst produces a few messages and one summary, and only delivered notices are
-// acknowledged.
+// A burst of effects produces a few individual messages followed by one summary. Feed messages are
+// acknowledged only if their notification was delivered (invariants N1 and N5).
 func TestBurstIsSummarized(t *testing.T) {
 	for _, failure := range []error{nil, errors.New("down")} {
 		synctest.Test(t, func(t *testing.T) {
@@ -67,7 +67,8 @@ type roundTripper func() *http.Response
 
 func (f roundTripper) RoundTrip(*http.Request) (*http.Response, error) { return f(), nil }
 
-// N4: all messages wait for Retry-After, and a receiver that keeps failing is reported.
+// No message is posted until the `Retry-After` delay has passed (invariant N4), and a receiver that
+// keeps failing is reported as a problem.
 func TestReceiverBacksOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		posts, status := 0, http.StatusTooManyRequests

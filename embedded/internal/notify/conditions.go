@@ -20,9 +20,10 @@ import (
 )
 
 const (
-	repeatInterval = 24 * time.Hour // for an ongoing condition (N2)
-	// notifyFailing is the notice kind for a failing operation. It is enabled together with
-	// "unknown".
+	// time between reminders about an ongoing condition (invariant N2)
+	repeatInterval = 24 * time.Hour
+	// notifyFailing is the kind of notice that reports a failing operation. These notices are sent
+	// whenever "unknown" notifications are enabled.
 	notifyFailing = "failing"
 )
 
@@ -88,7 +89,8 @@ func (n *Notifier) currentConditions() map[string]*Notice {
 		return all
 	}
 	if n.Leads() && slices.Contains(n.On, home.NotifyUnknown) {
-		// Omit each failure's detail, because it may contain a resource name (N3).
+		// Leave out the failure's details, because they might contain a resource name (invariant
+		// N3).
 		for _, f := range monitor.Failing(n.State(), n.Now()) {
 			since := f.Since.Time().Format("2006-01-02 15:04 UTC")
 			sends := fmt.Sprintf("The last %d sends of %s got no usable response, starting at %s.", f.Sends, f.Operation, since)

@@ -6,9 +6,11 @@
 // Invariants:
 //
 //	N1  Notifications are delivered at least once, even across restarts. A feed message is
-//	    acknowledged, and a condition is recorded, only after the receiver has accepted the post.
-//	N2  An ongoing condition is notified again after a day, and not before.
-//	N3  No notification contains a payload, a resource, a secret or a means of approval.
-//	N4  After a failed post, no message is posted until the backoff or Retry-After has passed.
-//	N5  A burst of effects leads to a few separate messages, and then to summaries.
+//	    acknowledged, or a condition is marked as reported, only after the receiver has accepted
+//	    the notification.
+//	N2  The notification for an ongoing condition is repeated after a day, but no sooner.
+//	N3  A notification never contains a payload, a resource name, a secret or anything that could
+//	    be used to approve an effect.
+//	N4  After a failed post, nothing is posted until the backoff or Retry-After delay has passed.
+//	N5  A burst of effects produces a few individual messages, followed by summaries.
 package notify

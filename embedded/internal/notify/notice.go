@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Notice is one notification. It never includes a payload or a resource (N3).
+// A Notice is a single notification. It never includes an effect's payload or resource name
+// (invariant N3).
 type Notice struct {
 	On        string               `json:"on"`
 	Title     string               `json:"title"`
