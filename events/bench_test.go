@@ -4,7 +4,8 @@ import "testing"
 
 var sink Stored
 
-// These benchmarks use the five events of a typical effect, as on the hot path.
+// These benchmarks use an entry with the five events of a typical effect, because that is what the
+// hot path processes.
 func BenchmarkSeal(b *testing.B) {
 	e := typicalEntry()
 	b.SetBytes(int64(len(Seal(e).Body)))

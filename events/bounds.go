@@ -7,10 +7,12 @@ import (
 	"strconv"
 )
 
-// findBoundsViolation describes the first value that exceeds the nesting limit, or the first number
-// that a double cannot represent precisely enough to hash. It returns "" if there is no violation.
-// It does not check syntax, so the result is meaningless for malformed input, which the parser
-// rejects anyway.
+// findBoundsViolation scans JSON for a value that is nested too deeply, or a number that a float64
+// cannot represent precisely enough to be hashed. It returns a description and the offset of the
+// first such problem, or "" if there is none.
+//
+// It does not check the syntax, so its result is meaningless for malformed input. The parser
+// rejects such input anyway.
 func findBoundsViolation(raw []byte, depth int) (problem string, offset int) {
 	for i, level := 0, 0; i < len(raw); {
 		switch c := raw[i]; {

@@ -13,8 +13,8 @@ import (
 
 // Accounts specifies how effectd's accounts fit into an existing NATS installation.
 type Accounts struct {
-	Ledger string // name of the account with the streams; default [LedgerAccount]
-	Users  string // name of the account with the users; default Ledger with the suffix _USERS
+	Ledger string // account that contains the streams; defaults to [LedgerAccount]
+	Users  string // account that contains the users; defaults to Ledger + "_USERS"
 	Domain string // JetStream domain of the servers, if they have one
 }
 
@@ -85,12 +85,12 @@ type member struct {
 	publicKey   string
 	permissions Permissions
 	user        events.Actor // empty for a service
-	grant       string       // the user's properties that determine the permissions
-	former      bool         // the user's previous key
+	grant       string       // the user properties from which the permissions are derived
+	former      bool         // whether publicKey is the user's previous key
 }
 
-// members validates l, and returns its keys with their permissions. [Ledger] comes first. Every
-// output format is generated from this list.
+// members validates the layout and returns all of its keys with their permissions, starting with
+// the key of the [Ledger] service. Every configuration format is generated from this list.
 func (l Layout) members() (all []member, err error) {
 	if err := cmp.Or(CheckUsers(l.Users), l.Accounts.Validate()); err != nil {
 		return nil, err

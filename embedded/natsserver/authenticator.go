@@ -14,8 +14,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// authenticator checks every connection against a key table that is replaced atomically (N1, N7).
-// It is needed because the server's built-in user reload races with traffic.
+// An authenticator checks every connection against a table of keys, which can be replaced
+// atomically (invariants N1 and N7). We cannot use the server's built-in way of reloading users,
+// because it has a race with client traffic.
 type authenticator struct {
 	table      atomic.Pointer[keyTable]
 	loaded     chan struct{} // closed once the user list has been loaded
@@ -56,7 +57,7 @@ type identity struct {
 	account     *server.Account
 	permissions *server.Permissions
 	user        events.User    // zero for a service
-	until       events.Instant // expiry of the key, or 0
+	until       events.Instant // when the key expires, or 0 if it never does
 	local       bool           // accepted only on in-process connections
 }
 
@@ -78,8 +79,8 @@ func (a *authenticator) Check(c server.ClientAuthentication) bool {
 			return false
 		}
 	}
-	// Set the permissions first, because RegisterUser does not report a failure to join the
-	// account.
+	// Set the permissions in a separate, earlier call. `RegisterUser` does not report an error if
+	// it fails to add the client to the account, and the permissions must apply even then.
 	c.RegisterUser(&server.User{Permissions: id.permissions})
 	c.RegisterUser(&server.User{Permissions: id.permissions, Account: id.account, ConnectionDeadline: deadline})
 	return true
@@ -99,7 +100,8 @@ func (id *identity) verify(nonce []byte, sig string) bool {
 	return id.key.Verify(nonce, raw) == nil
 }
 
-// set publishes a new table and returns the previous table, or nil on the first call.
+// set builds a key table for the given users and makes it the current table. It returns the
+// previous table, or nil on the first call.
 func (a *authenticator) set(users []events.User) (before keyTable, err error) {
 	if err := CheckUsers(users); err != nil {
 		return nil, err
@@ -152,11 +154,13 @@ func (a *authenticator) users() (users []events.User) {
 	return users
 }
 
-// SetUsers replaces the user list. It disconnects users who were removed or changed, and leaves
-// other connections alone. If the list is invalid, it returns all errors and changes nothing.
+// SetUsers replaces the user list. It disconnects the users who were removed or changed, and does
+// not affect other connections. If the list is invalid, it returns all of the errors and changes
+// nothing.
 //
-// The table is swapped before the connections are listed. A connection that was checked against the
-// old table already has its nkey recorded, so the listing includes it.
+// SetUsers swaps the key table before it lists the connections, so it cannot miss a client that is
+// just connecting. Any connection that was checked against the old table already has its nkey
+// recorded, and therefore appears in the list.
 func (s *Server) SetUsers(users []events.User) error {
 	s.authenticator.mu.Lock()
 	defer s.authenticator.mu.Unlock()

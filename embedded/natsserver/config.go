@@ -15,20 +15,20 @@ const (
 	UsersAccount  = "EFFECTD_USERS"
 )
 
-// MaxPayload is the maximum message size in bytes. It is large enough for a 512 KiB entry, and for
-// a reply that includes the entry's effects.
+// MaxPayload is the maximum size of a NATS message, in bytes. It is large enough for a 512 KiB log
+// entry, and for a reply that contains all of the effects in such an entry.
 const MaxPayload = 2 << 20
 
-// connectionTypes lists the allowed connection types. Leaf node connections are excluded, because
-// on those a server does not check queue groups or cross-account reply subjects.
+// connectionTypes lists the allowed connection types. Leaf node connections are excluded because
+// the server does not check their queue groups or their cross-account reply subjects.
 const connectionTypes = "STANDARD,WEBSOCKET"
 
 // Layout is the input from which [Config] generates an external server's configuration.
 type Layout struct {
 	Users    []events.User
 	Services map[Service]string // public keys
-	// NextServices are additional public keys that are accepted during a key rotation. It may be
-	// nil.
+	// NextServices holds additional public keys that the server accepts while the service keys are
+	// being rotated. It may be nil.
 	NextServices map[Service]string
 	StoreDir     string // if empty, the owner must set store_dir
 	// Certificate and Key are paths of PEM files on the server's machine. If they are empty, the
@@ -66,16 +66,16 @@ func Config(l Layout) (string, error) {
 type serviceExport struct {
 	subject   string
 	stream    bool   // allows more than one reply
-	threshold string // response threshold; if empty, the server's default of two minutes
+	threshold string // response threshold; if empty, the server's two-minute default applies
 }
 
-// exports returns the services that users can reach in the ledger's account. Each user's
-// permissions restrict them further.
+// exports returns the services that the ledger's account exports to users. A user's permissions
+// further restrict which of these services that user can call.
 func exports() []serviceExport {
 	out := []serviceExport{
 		// A reply may be delayed until the effect is terminal.
 		{subject: "effects.api.>", threshold: "24h"},
-		{subject: wire.AuthorityPattern},    // executors check their authority
+		{subject: wire.AuthorityPattern},    // lets executors check that they are still authorized
 		{subject: wire.RequestPrefix + ">"}, // the intake stream stores these requests
 		{subject: monitorSubject, stream: true},
 		{subject: jetStreamAPI + "INFO"},
@@ -96,8 +96,9 @@ func exports() []serviceExport {
 	return append(out, consumerExports(wire.DenialStream)...)
 }
 
-// streamExports lists the subjects in the ledger's account that users may subscribe to. Messages
-// flow one way, so a user's publish on these subjects never reaches that account.
+// streamExports lists the subjects in the ledger's account that users can subscribe to. The export
+// is one-way, so a message that a user publishes on one of these subjects never reaches the
+// ledger's account.
 var streamExports = []string{eventSubjects}
 
 // consumerExports returns the exports needed to read a stream through its consumers.
@@ -118,12 +119,13 @@ func tlsText(l Layout) string {
 	return fmt.Sprintf("tls {\n  cert_file: %s\n  key_file: %s\n}\n\n", strconv.Quote(l.Certificate), strconv.Quote(l.Key))
 }
 
-// accountsBlock returns the accounts block. The embedded server uses it with no members.
+// accountsBlock returns the `accounts` block of a server configuration. The embedded server calls
+// it with an empty list of members.
 func (l Layout) accountsBlock(members []member) string {
 	return "accounts {\n" + l.accountsText(members) + "}\n"
 }
 
-// accountsText returns the content of the accounts block.
+// accountsText returns the account definitions that go inside the `accounts` block.
 func (l Layout) accountsText(members []member) string {
 	ledger, users := l.Accounts.names()
 	var b strings.Builder

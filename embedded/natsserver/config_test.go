@@ -60,8 +60,8 @@ func runConfig(t *testing.T, l Layout) *server.Server {
 	return s
 }
 
-// The generated configuration behaves like the embedded server for services, requests, denials and
-// forged replies.
+// A server that runs the generated configuration handles services, requests, denials and forged
+// replies in the same way as the embedded server.
 func TestConfigRuns(t *testing.T) {
 	people := everyRole(t)
 	keys, pubs := serviceKeys(t)
@@ -120,7 +120,8 @@ func TestConfigRuns(t *testing.T) {
 	}
 }
 
-// Every user and service has exactly the same permissions as on the embedded server.
+// The generated configuration gives every user and service exactly the same permissions as the
+// embedded server does.
 func TestConfigHasTheSamePermissions(t *testing.T) {
 	_, pubs := serviceKeys(t)
 	want := map[string]*server.Permissions{}
@@ -180,7 +181,7 @@ func TestEmptyPermissionsDenyAll(t *testing.T) {
 	}
 }
 
-// Service keys differ from each other and are the same for the same seed.
+// Each service gets a different key, and the same seed always produces the same keys.
 func TestServiceKeys(t *testing.T) {
 	seed, err := newTestUser(t, "main", "x", events.RoleProducer).key.Seed()
 	if err != nil {

@@ -25,8 +25,8 @@ func (s *Server) Conn(ctx context.Context, svc Service, opts ...nats.Option) (*n
 	return dial(ctx, "", svc, key, s.log, append([]nats.Option{nats.InProcessServer(s)}, opts...))
 }
 
-// InProcessConn implements [nats.InProcessConnProvider]. It also serves reconnects after
-// [Server.Reopen].
+// InProcessConn implements [nats.InProcessConnProvider]. Clients also call it to reconnect after
+// [Server.Reopen] has restarted the server.
 func (s *Server) InProcessConn() (net.Conn, error) {
 	if running := s.nats.Load(); running != nil {
 		return running.InProcessConn()
@@ -39,10 +39,11 @@ func Dial(ctx context.Context, url string, svc Service, key nkeys.KeyPair, log *
 	return dial(ctx, url, svc, key, log, opts)
 }
 
-// Credentials returns a [Dial] option that presents the key's JWT from a credentials file. It fails
-// if the file does not contain a JWT for the key. The file is reread on each connection attempt. If
-// the JWT is missing at that point, as it can be during a ledger key rotation, the previous JWT is
-// used.
+// Credentials returns a [Dial] option that authenticates with the key's JWT, which it reads from a
+// credentials file. It returns an error if the file does not contain a JWT for the key.
+//
+// The file is read again on each connection attempt. If the JWT is missing at that point, which can
+// happen while the ledger's key is being rotated, the previous JWT is used.
 func Credentials(file string, key nkeys.KeyPair) (nats.Option, error) {
 	public, err := key.PublicKey()
 	if err != nil {
@@ -65,8 +66,8 @@ func Credentials(file string, key nkeys.KeyPair) (nats.Option, error) {
 	}, nil
 }
 
-// dial connects with the service's own inbox prefix. It disables the reconnect buffer, because a
-// message that could not be sent must never be sent later (SPEC 8).
+// dial opens a connection that uses the service's own inbox prefix. It disables the reconnect
+// buffer, because a message that could not be sent must never be sent later (see SPEC 8).
 func dial(ctx context.Context, url string, svc Service, key nkeys.KeyPair, log *slog.Logger, extra []nats.Option) (*nats.Conn, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("nats connection: service %s: %w", svc, err)

@@ -8,24 +8,25 @@
 //	  executor ◀─ effects.exec.main.charge ─┐    ledger ─ effects.log
 //	  dispatch ─────────────────────────────┘
 //
-// There are two accounts because NATS permissions check a message's subject but never its reply
-// subject, and JetStream publishes to any reply subject. With a single account, a producer could
-// set "Reply: effects.log" on an intake message to store the server's acknowledgement in the log,
-// and an auditor could use a read to store arbitrary data there. With two accounts, a reply goes to
-// the requester's account, which has no streams.
+// Two accounts are needed because NATS checks permissions only for a message's subject, not for its
+// reply subject, and JetStream publishes its reply to whichever subject the client names. With a
+// single account, a producer could set "Reply: effects.log" on a queued request, and the server's
+// acknowledgement would be stored in the log. An auditor could do the same with a read request to
+// store arbitrary data there. With two accounts, the reply goes to the requester's account, which
+// does not have any streams.
 //
 // Invariants:
 //
-//	N1  Every connection must authenticate with the signature of a known nkey.
-//	N2  A connection may use only the subjects granted to its user or service. allow_responses
-//	    is never used.
+//	N1  Every connection must authenticate with a signature from a known nkey.
+//	N2  A connection can use only the subjects granted to its user or service. The NATS
+//	    `allow_responses` permission is never used.
 //	N3  No user can publish to effects.log, effects.event, effects.denied or effects.node,
 //	    either directly or through a reply subject.
 //	N4  No user can create, change or delete a stream or a consumer.
 //	N5  No user can read another user's inbox.
-//	N6  The connection that replies to users cannot write the log, and the connection that
-//	    writes the log cannot read users' subjects.
-//	N7  The user list changes under traffic without a server reload. Removed or changed users
-//	    are disconnected.
-//	N8  An acknowledged message is fsynced.
+//	N6  The connection that replies to users cannot write to the log, and the connection that
+//	    writes to the log cannot subscribe to users' subjects.
+//	N7  The user list can be changed while the server is handling traffic, without reloading the
+//	    server. Users who are removed or changed are disconnected.
+//	N8  A message is fsynced before it is acknowledged.
 package natsserver

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Executors can serve only their own operations, in a single queue group, and reply to the
-// dispatcher.
+// An executor can subscribe only to its own operations, and only in the shared queue group. It is
+// allowed to reply to the dispatcher.
 func TestExecutor(t *testing.T) {
 	one := newTestUser(t, "main", "one", events.RoleExecutor, "charge", "refund")
 	every := newTestUser(t, "main", "every", events.RoleExecutor, AllOperations)
@@ -63,7 +63,8 @@ func TestExecutor(t *testing.T) {
 		_, err := e.QueueSubscribe("effects.exec.other.delete", wire.ExecQueue, answer)
 		return err
 	})
-	// Wildcard and single-operation executors share one queue group.
+	// An executor for all operations shares a queue group with an executor for specific operations,
+	// so each request is delivered only once.
 	asked.Store(0)
 	for range 50 {
 		if _, err := dispatch.Request("effects.exec.main.refund", []byte("id"), waitTimeout); err != nil {
@@ -76,7 +77,8 @@ func TestExecutor(t *testing.T) {
 	}
 }
 
-// Standard micro clients can discover the service across accounts.
+// A standard NATS `micro` client can discover the service, even though the client is in a different
+// account.
 func TestMicroMonitoring(t *testing.T) {
 	p := newTestUser(t, "main", "producer", events.RoleProducer)
 	s := startServer(t, p)

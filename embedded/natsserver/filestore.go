@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// blockCacheExpiry is how long a stream caches an idle block. With the server's default of ten
-// seconds, each stream with a reader caches ten seconds of writes, which is more memory than the
-// rest of a busy node uses.
+// blockCacheExpiry is how long a stream keeps an idle block in its cache. The server's default is
+// ten seconds, which makes every stream that has a reader cache ten seconds' worth of writes. On a
+// busy node, those caches would use more memory than everything else combined.
 const blockCacheExpiry = 500 * time.Millisecond
 
 var errNoFileStoreSettings = errors.New("cannot access the file store settings in this version of the NATS server")
@@ -29,8 +29,8 @@ func (s *Server) BoundCaches() {
 	}
 }
 
-// Compress turns S2 compression on or off for a stream's future full blocks. The server otherwise
-// applies a stream's compression setting only at startup.
+// Compress turns S2 compression on or off for the blocks that a stream fills in the future. It is
+// needed because the server itself applies a stream's compression setting only at startup.
 func (s *Server) Compress(stream string, s2 bool) error {
 	running := s.nats.Load()
 	if running == nil {
@@ -47,10 +47,12 @@ func (s *Server) Compress(stream string, s2 bool) error {
 	})
 }
 
-// eachStore calls f with the configuration of each file-backed stream, holding the store's lock.
+// eachStore calls f with the configuration of each file-backed stream, while holding the lock of
+// that stream's store.
 //
-// The server does not expose [server.FileStoreConfig], so eachStore reaches it through unexported
-// fields. It checks each field's name and type, and reads the field under its lock.
+// The server does not expose a stream's [server.FileStoreConfig], so eachStore uses reflection to
+// access it through unexported fields. It checks the name and type of each field, and holds the
+// mutex that guards the field while reading it.
 func eachStore(running *server.Server, f func(*server.FileStoreConfig)) error {
 	account, err := running.LookupAccount(LedgerAccount)
 	if err != nil {

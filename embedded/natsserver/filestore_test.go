@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// The cache setting is reachable in the linked server version, including for streams recovered at
-// startup.
+// BoundCaches can access the cache setting in the version of the NATS server that we build with,
+// even for streams that were recovered at startup.
 func TestBoundCaches(t *testing.T) {
 	s := startServer(t)
 	nc, err := s.Conn(t.Context(), Ledger)

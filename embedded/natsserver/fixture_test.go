@@ -101,7 +101,7 @@ func dialAs(t testing.TB, url string, p testUser, opts ...nats.Option) *userConn
 	return c
 }
 
-// assertForbidden fails the test unless act causes a permission violation.
+// assertForbidden fails the test unless calling `act` causes a permission violation.
 func (c *userConn) assertForbidden(t testing.TB, what string, act func() error) {
 	t.Helper()
 	if err := act(); err != nil {
@@ -149,7 +149,8 @@ func serveAPI(t testing.TB, nc *nats.Conn) {
 	}
 }
 
-// makeStreams creates a ledger's streams, seeds the log and the feed, and returns the log.
+// makeStreams creates a ledger's streams, publishes initial messages to the log and the feed, and
+// returns the log's stream.
 func makeStreams(t testing.TB, nc *nats.Conn) jetstream.Stream {
 	t.Helper()
 	js, err := jetstream.New(nc)

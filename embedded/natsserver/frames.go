@@ -19,10 +19,10 @@ type Frames struct {
 	conn    net.Conn
 	in      *bufio.Reader
 	ended   chan struct{}
-	refusal error // the server's -ERR message, if any; valid once ended is closed
+	refusal error // the server's -ERR message, if any; valid once `ended` is closed
 }
 
-// ioTimeout limits each write and the handshake.
+// ioTimeout is the timeout for the handshake and for each write.
 const ioTimeout = 10 * time.Second
 
 // Frames opens a [Frames] connection for a service. The caller must close it.
@@ -49,7 +49,8 @@ func (f *Frames) Write(frames []byte) (n int, err error) {
 	return n, err
 }
 
-// send sets a fresh deadline for each write, because an expired deadline would fail the write.
+// send writes b to the connection. It sets a new deadline first, because the deadline of an earlier
+// write may have expired and would make this write fail.
 func (f *Frames) send(b []byte) (int, error) {
 	if err := f.conn.SetWriteDeadline(time.Now().Add(ioTimeout)); err != nil {
 		return 0, err
@@ -106,7 +107,8 @@ func (s *Server) handshake(svc Service, f *Frames) error {
 	return f.conn.SetDeadline(time.Time{})
 }
 
-// readLoop replies to the server's pings until the connection closes. A protocol error closes it.
+// readLoop replies to the server's pings until the connection is closed. If the server reports a
+// protocol error, readLoop closes the connection.
 func (f *Frames) readLoop() {
 	defer close(f.ended)
 	defer func() { _ = f.conn.Close() }()

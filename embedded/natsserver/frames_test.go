@@ -56,7 +56,8 @@ func TestFrames(t *testing.T) {
 	}
 }
 
-// N2: frames are subject to the service's permissions, and a violation closes the connection.
+// Frames are subject to the service's permissions, and a permission violation closes the connection
+// (invariant N2).
 func TestFramesEnforcePermissions(t *testing.T) {
 	f := openFrames(t, startServer(t), Answer)
 	if _, err := fmt.Fprintf(f, "PUB %s 0\r\n\r\n", wire.LogSubject); err != nil {

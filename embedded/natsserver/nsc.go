@@ -10,25 +10,27 @@ import (
 	"github.com/effectd/effectd/events/natsconn"
 )
 
-// nscFunctions defines the shell functions that the commands from [NSCScript] call.
+// nscFunctions contains the shell functions used by the script that [NSCScript] generates.
 //
 //go:embed nsc.sh
 var nscFunctions string
 
-// defaultControlLine is the server's default max_control_line, which limits the size of a JWT.
+// defaultControlLine is the default value of the server's `max_control_line` setting, which limits
+// the size of a JWT.
 const defaultControlLine = 4096
 
-// KeyFiles specifies where the script from [NSCScript] finds seeds. The script writes each
-// credentials file next to the corresponding seed file.
+// KeyFiles specifies the paths of the seed files for the script that [NSCScript] generates. The
+// script writes each credentials file next to the corresponding seed file.
 type KeyFiles struct {
 	Ledger string
 	Users  map[events.Actor]string // the files need not exist
 }
 
-// NSCScript returns a POSIX shell script of nsc commands for a server in operator mode. The script
-// creates the same accounts, users and permissions as [Config], and revokes users that an earlier
-// run created but that are no longer in the layout. The script does not contain secrets, and passes
-// only public keys to nsc.
+// NSCScript returns a POSIX shell script that uses nsc to configure a server in operator mode. The
+// script creates the same accounts, users and permissions as [Config]. It also revokes any user
+// that an earlier run created, if that user is missing from the layout.
+//
+// The script does not contain any secrets, and passes only public keys to nsc.
 func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 	members, err := l.members()
 	if err != nil {
@@ -114,9 +116,10 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 	return b.String(), nil
 }
 
-// nscName returns the member's name in nsc. The name changes whenever the member's key or grant
-// changes, so that the script revokes previously issued JWTs. The name does not depend on a role's
-// verbs, so upgrading effectd does not revoke any JWTs.
+// nscName returns the name under which the member is registered in nsc. The name changes whenever
+// the member's key or `grant` changes, which causes the script to revoke the JWTs issued under the
+// old name. It does not depend on which API verbs a role can call, so upgrading effectd does not
+// revoke any JWTs.
 func (m member) nscName() string { return nscName(m.name, m.publicKey+" "+m.grant) }
 
 // nscName appends a digest of `identity` to a name. The result does not need shell quoting.

@@ -10,7 +10,7 @@ import (
 // AllOperations is the wildcard that lets an executor run every operation of its tenant.
 const AllOperations = "*"
 
-// Subjects that package wire does not define.
+// These subjects are defined here because the `wire` package does not define them.
 const (
 	eventSubjects      = wire.FeedPrefix + ">"
 	deniedSubjects     = wire.DeniedPrefix + ">"
@@ -24,8 +24,8 @@ const (
 // auditedStreams are the streams that an auditor may read, across all tenants.
 var auditedStreams = []string{wire.LogStream, wire.FeedStream, wire.HeadStream}
 
-// AuditedBy returns the streams that an auditor may read. An auditor without log access gets only
-// the signed heads, because entries and events contain payloads.
+// AuditedBy returns the streams that an auditor is allowed to read. An auditor without access to
+// the log can read only the signed heads, because log entries and feed events contain payloads.
 func AuditedBy(u events.User) []string {
 	if u.ReadsLog() {
 		return auditedStreams
@@ -40,8 +40,8 @@ type Permissions struct {
 	Subscribe []string
 }
 
-// PermissionsOf returns a user's NATS permissions (SPEC 6, 12). A user with an unknown role has
-// none.
+// PermissionsOf returns a user's NATS permissions (see SPEC 6 and 12). A user with an unknown role
+// does not have any permissions.
 func PermissionsOf(u events.User) Permissions {
 	allowed := Verbs(u.Role)
 	if len(allowed) == 0 {
@@ -68,8 +68,9 @@ func PermissionsOf(u events.User) Permissions {
 	case events.RoleExecutor:
 		p.Publish = append(p.Publish, serviceInbox(Dispatch)+".>")
 		for _, op := range u.Operations {
-			// Require one queue group. Two plain subscribers, or two groups, would each execute the
-			// effect.
+			// Require all executors to use the same queue group. Otherwise, two plain subscribers
+			// or two different groups would both receive the request, and the effect would be
+			// executed twice.
 			p.Subscribe = append(p.Subscribe, wire.ExecSubject(u.Tenant, events.OperationName(op))+" "+wire.ExecQueue)
 			p.Publish = append(p.Publish, wire.AuthoritySubject(u.Tenant, events.OperationName(op)))
 		}
@@ -77,7 +78,8 @@ func PermissionsOf(u events.User) Permissions {
 	return p
 }
 
-// Name prefixes of the consumers that effectd creates and deletes along with their users.
+// These are the name prefixes of the per-user consumers. effectd creates such a consumer when its
+// user is added, and deletes it when the user is removed.
 const (
 	AuditConsumers  = "audit-"
 	DenialConsumers = "denials-"
@@ -89,9 +91,9 @@ func AuditConsumer(t events.Tenant, p events.Principal) string {
 	return AuditConsumers + wire.NameOf(t, p)
 }
 
-// DenialConsumer returns the name of the durable consumer that effectd creates for an operator or
-// auditor on the denial stream. The consumer filters by the user's tenant, so users have no other
-// access to that stream.
+// DenialConsumer returns the name of the durable consumer that effectd creates on the denial stream
+// for an operator or auditor. The consumer shows only the denials of the user's tenant. To enforce
+// that filter, users are not given any other way to read the stream.
 func DenialConsumer(t events.Tenant, p events.Principal) string {
 	return DenialConsumers + wire.NameOf(t, p)
 }

@@ -15,9 +15,9 @@ import (
 
 var everyVerb = wire.Verbs()
 
-// roleMatrix lists the roles that may call each verb: P (producer), O (operator), A (approver), U
-// (auditor) and E (executor). It is written by hand, so that it is independent of the
-// implementation.
+// roleMatrix lists the roles that are allowed to call each verb: P (producer), O (operator), A
+// (approver), U (auditor) and E (executor). It is spelled out here, rather than derived from the
+// implementation, so that it serves as an independent check.
 var roleMatrix = map[wire.Verb]string{
 	wire.TaskOpen: "PO", wire.TaskAmend: "PO", wire.TaskCloseVerb: "PO", wire.TaskGet: "POU", wire.TaskList: "POU",
 	wire.EffectPrepare: "P", wire.EffectAdmit: "P", wire.EffectSubmit: "P", wire.EffectWithdraw: "P",
@@ -55,7 +55,7 @@ func startWithAllRoles(t *testing.T) (s *Server, people map[byte]testUser, log j
 	return s, people, makeStreams(t, serviceConn(t, s, Ledger))
 }
 
-// N2: each role can call exactly the verbs in roleMatrix.
+// Each role can call the verbs that `roleMatrix` lists for it, and no others (invariant N2).
 func TestEveryVerbByEveryRole(t *testing.T) {
 	for _, v := range everyVerb {
 		if roleMatrix[v] == "" {
@@ -94,7 +94,8 @@ func TestEveryVerbByEveryRole(t *testing.T) {
 	}
 }
 
-// N3, N4: no user can modify the streams, and only auditors can use the JetStream read API.
+// No user can modify the streams, and only auditors can use the JetStream read API (invariants N3
+// and N4).
 func TestUsersCannotModifyStreams(t *testing.T) {
 	s, people, log := startWithAllRoles(t)
 	consumer := AuditConsumer("main", "auditor")
@@ -174,7 +175,7 @@ func TestUsersCannotModifyStreams(t *testing.T) {
 	}
 }
 
-// N5: users can subscribe only to their own inbox, and not to the ledger's subjects.
+// Users can subscribe only to their own inbox, and not to the ledger's subjects (invariant N5).
 func TestUsersSubscribeOnlyToOwnInbox(t *testing.T) {
 	s, people, _ := startWithAllRoles(t)
 	for _, letter := range []byte("POAUE") {
@@ -236,7 +237,8 @@ func TestAuditorReceivesFeed(t *testing.T) {
 	}
 }
 
-// N3: a forged reply subject never reaches a stream, whichever component replies.
+// No matter which component replies to a request, a forged reply subject never causes the reply to
+// be stored in a stream (invariant N3).
 func TestForgedReplySubject(t *testing.T) {
 	s, people, log := startWithAllRoles(t)
 	if _, err := log.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: AuditConsumer("main", "auditor"), AckPolicy: jetstream.AckExplicitPolicy}); err != nil {
@@ -265,7 +267,8 @@ func TestForgedReplySubject(t *testing.T) {
 			}
 		}
 	}
-	// Replies are ordered, so a later reply proves that the forged requests were processed.
+	// Replies arrive in order, so the reply to one more request proves that the forged requests
+	// have been processed.
 	for _, c := range []*userConn{producer, auditor} {
 		if err := c.Flush(); err != nil {
 			t.Fatal(err)
@@ -298,7 +301,8 @@ func TestForgedReplySubject(t *testing.T) {
 	}
 }
 
-// A trace destination acts like a reply subject, and must not reach a stream either.
+// The server publishes to a message's trace destination just as it does to a reply subject, so a
+// forged trace destination must not cause a write to a stream either.
 func TestForgedTraceDestinationReachesNoStream(t *testing.T) {
 	s, people, log := startWithAllRoles(t)
 	producer := dialAs(t, s.ClientURL(), people['P'])
@@ -315,7 +319,8 @@ func TestForgedTraceDestinationReachesNoStream(t *testing.T) {
 	}
 }
 
-// N6: the service connections have separate permissions.
+// Each service's connection has its own permissions, and cannot use the subjects of the other
+// services (invariant N6).
 func TestServicesAreIsolated(t *testing.T) {
 	s := startServer(t)
 	for svc, forbidden := range map[Service][]string{
@@ -345,7 +350,8 @@ func TestServicesAreIsolated(t *testing.T) {
 	}
 }
 
-// An auditor can read the log with a standard client, by direct get and through its own consumer.
+// An auditor can read the log with a standard NATS client, both with direct get requests and
+// through the auditor's own consumer.
 func TestAuditorCanReadLog(t *testing.T) {
 	s, people, log := startWithAllRoles(t)
 	name := AuditConsumer("main", "auditor")

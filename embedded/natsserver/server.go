@@ -20,21 +20,23 @@ import (
 
 // Options configures the server. Zero values select the defaults.
 type Options struct {
-	StoreDir   string        // JetStream storage directory; required
-	Host       string        // default 127.0.0.1
-	Port       int           // if 0, a free port is chosen
-	ServerName string        // default effectd
-	MaxStore   int64         // total bytes of all streams; by default only per-stream limits apply
-	MaxMemory  int64         // total bytes of memory streams; default 64 MiB
-	Users      []events.User // initial user list
-	// UsersLater delays connections until the first call to SetUsers, because clients treat a
-	// rejection as final.
+	StoreDir   string // JetStream storage directory; required
+	Host       string // default 127.0.0.1
+	Port       int    // if 0, a free port is chosen
+	ServerName string // defaults to "effectd"
+	// MaxStore limits the total size of all streams, in bytes. By default, only the limits of the
+	// individual streams apply.
+	MaxStore  int64
+	MaxMemory int64         // size limit for all in-memory streams, in bytes; defaults to 64 MiB
+	Users     []events.User // initial user list
+	// UsersLater makes incoming user connections wait until [Server.SetUsers] is first called. They
+	// must not be rejected, because a rejected client stops trying to connect.
 	UsersLater bool
 	TLS        *tls.Config   // if nil, TLS is off
 	Logger     *slog.Logger  // default slog.Default()
 	ReadyIn    time.Duration // startup timeout; default 30 s
-	// Unsynced acknowledges writes before they are fsynced. Use it only to bulk-load a store that
-	// is synced as a whole before use.
+	// Unsynced makes the server acknowledge writes before they are fsynced. Use it only to
+	// bulk-load a store, and sync the whole store before using it.
 	Unsynced bool
 }
 
@@ -53,7 +55,7 @@ const (
 	authTimeoutSeconds = 10
 )
 
-// Validate checks the options and returns all errors joined.
+// Validate checks the options. It joins all of the problems that it finds into a single error.
 func (o Options) Validate() error {
 	var errs []error
 	if o.StoreDir == "" {
@@ -82,7 +84,7 @@ type Server struct {
 	keys          map[Service]nkeys.KeyPair
 	log           *slog.Logger
 	serverLog     *serverLogger
-	port          int // port at the last Reopen; guarded by authenticator.mu
+	port          int // port to reuse in Reopen; guarded by authenticator.mu
 }
 
 // Start starts the server and returns once JetStream is ready. The server runs until
@@ -122,9 +124,9 @@ func (s *Server) run(ctx context.Context, port int, users []events.User) error {
 	return nil
 }
 
-// Reopen restarts the server on its store after a write failure, with the same port, users and
-// keys. All connections drop, and service connections reconnect automatically. If Reopen fails, the
-// server stays stopped and the caller should retry.
+// Reopen restarts the server after a write failure, using the same store, port, users and keys. All
+// connections are dropped, and the services reconnect automatically. If Reopen fails, the server
+// remains stopped and the caller should retry.
 func (s *Server) Reopen(ctx context.Context) error {
 	s.authenticator.mu.Lock()
 	defer s.authenticator.mu.Unlock()
@@ -224,8 +226,8 @@ func generateServiceKeys() (map[Service]nkeys.KeyPair, error) {
 	return ServiceKeys(seed)
 }
 
-// waitReady waits until clients can connect and JetStream replies. The server reports JetStream as
-// enabled before it can reply.
+// waitReady waits until clients can connect and JetStream responds to requests. It sends a real
+// request, because the server reports JetStream as enabled before JetStream is able to respond.
 func (s *Server) waitReady(ctx context.Context) error {
 	deadline, _ := ctx.Deadline()
 	if !s.nats.Load().ReadyForConnections(time.Until(deadline)) {

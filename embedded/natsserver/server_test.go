@@ -27,7 +27,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// N1: every connection must be signed with a known nkey.
+// Every connection must authenticate with a signature from a known nkey (invariant N1).
 func TestConnectionsNeedAKnownKey(t *testing.T) {
 	known, stranger := newTestUser(t, "main", "p", events.RoleProducer), newTestUser(t, "main", "p", events.RoleProducer)
 	s := startServer(t, known)
@@ -56,8 +56,8 @@ func TestConnectionsNeedAKnownKey(t *testing.T) {
 	dialAs(t, s.ClientURL(), known).assertAllowed(t, "known key")
 }
 
-// A connection waits until the user list is loaded, because a client gives up permanently after two
-// rejections.
+// The server makes a connection wait until the user list has been loaded instead of rejecting it,
+// because a client gives up permanently after being rejected twice.
 func TestConnectWaitsForUserList(t *testing.T) {
 	user, stranger := newTestUser(t, "main", "p", events.RoleProducer), newTestUser(t, "main", "p", events.RoleProducer)
 	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), UsersLater: true, Logger: slog.New(slog.DiscardHandler)})
@@ -94,7 +94,7 @@ func TestConnectWaitsForUserList(t *testing.T) {
 	}
 }
 
-// N7: users can be added, removed and changed while other users send requests.
+// Users can be added, removed and changed while other users are sending requests (invariant N7).
 func TestUsersChangeUnderTraffic(t *testing.T) {
 	stays, goes := newTestUser(t, "main", "stays", events.RoleProducer), newTestUser(t, "main", "goes", events.RoleProducer)
 	comes, changes := newTestUser(t, "main", "comes", events.RoleProducer), newTestUser(t, "main", "changes", events.RoleProducer)
@@ -155,7 +155,8 @@ func TestUsersChangeUnderTraffic(t *testing.T) {
 	stayer.assertAllowed(t, "undisturbed user")
 }
 
-// An invalid user list is rejected with all its errors, and changes nothing.
+// SetUsers rejects an invalid user list, reports every error in it, and leaves the current users
+// unchanged.
 func TestSetUsersRejectsInvalidList(t *testing.T) {
 	good := newTestUser(t, "main", "p", events.RoleProducer)
 	s := startServer(t, good)
@@ -206,7 +207,7 @@ func TestSetUsersRejectsInvalidList(t *testing.T) {
 	c.assertAllowed(t, "previous user list")
 }
 
-// The server starts with fsync enabled (N8) and the default limits.
+// The server starts with the default limits and with fsync enabled (invariant N8).
 func TestStartAppliesDefaults(t *testing.T) {
 	s := startServer(t)
 	js := s.nats.Load().JetStreamConfig()
@@ -261,7 +262,7 @@ func TestStreamsSurviveARestart(t *testing.T) {
 	}
 }
 
-// A server that cannot start returns the cause instead of exiting the process.
+// If the server cannot start, Start returns the cause as an error instead of exiting the process.
 func TestStartFailureReturnsCause(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 // permissions and inbox.
 type Service string
 
-// The services that a node connects as.
+// A node opens a separate connection for each of these services.
 const (
 	// Ledger writes the log and reads streams. It cannot subscribe to users' subjects.
 	Ledger Service = "ledger"
@@ -50,8 +50,8 @@ func PermissionsOfService(s Service) Permissions {
 	return Permissions{}
 }
 
-// account returns the service's NATS account. Dispatch shares the users' account with the
-// executors.
+// account returns the name of the service's NATS account. The [Dispatch] service belongs to the
+// users' account, because the executors are in that account.
 func (s Service) account() string {
 	if s == Dispatch {
 		return UsersAccount
@@ -61,8 +61,8 @@ func (s Service) account() string {
 
 func serviceInbox(s Service) string { return wire.Inbox(events.SystemTenant, events.Principal(s)) }
 
-// ServiceKeys derives all service keys from the user seed of [Ledger], so that the owner needs only
-// one key file. The caller must wipe the seed.
+// ServiceKeys derives the keys of all services from the nkey seed of the [Ledger] service, so that
+// the owner needs only one key file. The caller is responsible for wiping the seed from memory.
 func ServiceKeys(seed []byte) (map[Service]nkeys.KeyPair, error) {
 	prefix, raw, err := nkeys.DecodeSeed(seed)
 	if err != nil || prefix != nkeys.PrefixByteUser {
@@ -84,7 +84,8 @@ func ServiceKeys(seed []byte) (map[Service]nkeys.KeyPair, error) {
 	return keys, nil
 }
 
-// ServicePublicKeys returns the public keys for the result of [ServiceKeys], for use with [Config].
+// ServicePublicKeys returns the public keys of the key pairs returned by [ServiceKeys], in the form
+// that [Config] expects.
 func ServicePublicKeys(keys map[Service]nkeys.KeyPair) (map[Service]string, error) {
 	out := make(map[Service]string, len(keys))
 	for s, k := range keys {

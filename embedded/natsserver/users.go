@@ -11,7 +11,7 @@ import (
 )
 
 // CheckUsers validates the names, roles and keys in a user list, and checks for reserved names and
-// duplicates. It returns all errors joined.
+// duplicates. It joins all of the problems that it finds into a single error.
 func CheckUsers(users []events.User) error {
 	var errs []error
 	names, keys, ids := map[events.Actor]bool{}, map[string]bool{}, map[string]bool{}

@@ -1,5 +1,6 @@
-// Package payments implements a fake HTTP payment service for demos and fault injection. Its
-// records are the ground truth, regardless of which responses were delivered.
+// Package payments implements a fake HTTP payment service for demos and fault injection. The
+// service records every charge that it makes, even if the response is never delivered, so its
+// records show what really happened.
 package payments
 
 import (
@@ -27,7 +28,7 @@ type charge struct {
 // Service is a fake payment service that charges once per idempotency key. It is safe for
 // concurrent use.
 type Service struct {
-	URL    string // POST creates a charge, and GET with ?key= looks it up
+	URL    string // POST to this URL to create a charge, or GET it with ?key= to look one up
 	token  string
 	server *http.Server
 	ended  chan error
@@ -120,7 +121,7 @@ func (s *Service) Charges() (all, sentAgain int) {
 	return len(s.charges), sentAgain
 }
 
-// Questions returns the number of lookups.
+// Questions returns the number of lookup requests that the service has received.
 func (s *Service) Questions() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -179,7 +180,7 @@ func (s *Service) charge(wanted charge) (done charge, status int, lose bool) {
 	return wanted, http.StatusCreated, lose
 }
 
-// get lists the charges with the given key.
+// get handles a lookup request by listing the charges that have the requested idempotency key.
 func (s *Service) get(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	s.lookups++
@@ -201,7 +202,8 @@ func reply(w http.ResponseWriter, status int, body any) {
 	_ = json.MarshalWrite(w, body)
 }
 
-// Token is the name of the secret that [Contract] sends to the service.
+// Token is the name of the secret that holds the service's bearer token. The operation returned by
+// [Contract] sends this token with its requests.
 const Token = "EFFECTD_DEMO_TOKEN"
 
 // Contract returns the contract of the "charge" operation for a service at url.

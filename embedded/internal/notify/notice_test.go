@@ -18,8 +18,9 @@ import (
 // rendered is a notice as the recipient sees it.
 type rendered struct{ title, text, link string }
 
-// parseNtfyMessage parses a message like an ntfy server. Headers must be ASCII or RFC 2047 encoded
-// words, and a body over 4,096 bytes becomes an attachment.
+// parseNtfyMessage parses a message the way an ntfy server would. The server requires each header
+// to be ASCII or a sequence of RFC 2047 encoded words, and it turns a body of more than 4,096 bytes
+// into an attachment.
 func parseNtfyMessage(t *testing.T, r *http.Request, body string) rendered {
 	t.Helper()
 	for name, values := range r.Header {
@@ -41,8 +42,8 @@ func parseNtfyMessage(t *testing.T, r *http.Request, body string) rendered {
 
 var slackLink = regexp.MustCompile(`<(https?://[^<>|]+)\|[^<>|]+>`)
 
-// parseSlackMessage parses a message like a Slack incoming webhook. Text between < and > is a link
-// or a command, and a message over 4,000 characters is split.
+// parseSlackMessage parses a message the way a Slack incoming webhook would. Slack treats text
+// between < and > as a link or a command, and it splits a message of more than 4,000 characters.
 func parseSlackMessage(t *testing.T, r *http.Request, body string) rendered {
 	t.Helper()
 	var m struct {

@@ -23,15 +23,15 @@ type Config struct {
 	URL    string
 	Format string        // see [home.NotifyConfig]
 	On     []string      // a subset of [home.NotifyKinds]
-	MinAge time.Duration // how long an effect must have waited
-	File   string        // records when each condition was last notified
+	MinAge time.Duration // how long an effect must wait before it triggers a notification
+	File   string        // path of the file that records when each condition was last reported
 
 	JetStream  jetstream.JetStream
 	State      func() *aggregate.State // this node's current state
 	Now        func() events.Instant
-	Distrusted func() string // why the ledger is not trusted, or "" if it is trusted
+	Distrusted func() string // returns why the ledger is untrusted, or "" if it is trusted
 	Leads      func() bool
-	Link       func(path string) string // returns a console URL, or "" without a console
+	Link       func(path string) string // returns a console URL, or "" if there is no console
 	Problems   *monitor.Problems
 	Logger     *slog.Logger
 }
@@ -40,7 +40,8 @@ type Config struct {
 type Notifier struct {
 	Config
 	to *receiver
-	// firstEvent is the feed sequence at which a new consumer starts, or 0 for the next event.
+	// firstEvent is the sequence number of the feed event at which a new consumer starts. If it is
+	// 0, the consumer starts at the next event that is published.
 	firstEvent uint64
 }
 
@@ -60,25 +61,26 @@ const (
 	checkFeed     = "notify_feed"
 )
 
-// errAckPendingLimit is the server's error for a consumer that exceeds its max_ack_pending.
+// errAckPendingLimit is the error code that the server returns if a consumer's `max_ack_pending`
+// setting is higher than the server allows.
 const errAckPendingLimit jetstream.ErrorCode = 10121
 
 const (
 	fetchBatch   = 256
-	ackWait      = 30 * time.Second // before an unacknowledged message is redelivered
+	ackWait      = 30 * time.Second // delay before an unacknowledged message is redelivered
 	minBackoff   = time.Second      // initial backoff after a failure
-	pollInterval = 5 * time.Second  // between checks of the conditions
-	fetchWait    = time.Second      // longest wait for events before bursts are checked
-	// maxAckPending limits how many effects can be waiting for min_age to elapse or for the
-	// receiver to accept a post.
+	pollInterval = 5 * time.Second  // how often the conditions are checked
+	fetchWait    = time.Second      // how long to wait for events before checking on bursts
+	// maxAckPending limits the number of effects with a pending notification. A notification is
+	// pending until `min_age` has elapsed and the receiver has accepted it.
 	maxAckPending = 1 << 16
 	// feedGrace is how long the feed may be unavailable before a problem is reported. Short outages
 	// are normal in a new ledger and during a failover.
 	feedGrace = 10 * time.Second
 )
 
-// Effects sends notifications about effects from the feed until ctx is canceled. Only the leader
-// runs it.
+// Effects reads the feed and sends notifications about effects until ctx is canceled. It runs only
+// on the leader.
 func (n *Notifier) Effects(ctx context.Context) {
 	var subjects []string
 	for kind, event := range triggerEvents {
@@ -108,8 +110,9 @@ func (n *Notifier) Effects(ctx context.Context) {
 	}
 }
 
-// openConsumer creates or updates the consumer, keeping max_ack_pending within the server's limit.
-// A new consumer skips events from before this node became the leader.
+// openConsumer creates or updates the feed consumer, lowering `max_ack_pending` if the server's
+// limit requires it. A newly created consumer skips the events that were recorded before this node
+// became the leader.
 func (n *Notifier) openConsumer(ctx context.Context, subjects []string) (jetstream.Consumer, error) {
 	cfg := jetstream.ConsumerConfig{Durable: consumerName, FilterSubjects: subjects, DeliverPolicy: jetstream.DeliverNewPolicy,
 		AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxDeliver: -1}
@@ -131,7 +134,8 @@ func (n *Notifier) openConsumer(ctx context.Context, subjects []string) (jetstre
 	}
 }
 
-// follow passes the feed's events to out, until ctx is canceled or the feed fails.
+// follow reads events from the feed and adds them to the outbox, until ctx is canceled or the feed
+// cannot be read.
 func (n *Notifier) follow(ctx context.Context, subjects []string, out *outbox) error {
 	defer out.release()
 	c, err := n.openConsumer(ctx, subjects)
@@ -150,8 +154,8 @@ func (n *Notifier) follow(ctx context.Context, subjects []string, out *outbox) e
 			return err
 		}
 		var failed error
-		// Stop posting after this time, because the server could redeliver a message while it is
-		// being posted.
+		// Stop posting this batch after half of `ackWait` has elapsed. Any later, the server could
+		// redeliver a message while we are still posting it.
 		late := time.Now().Add(ackWait / 2)
 		for m := range batch.Messages() {
 			if failed != nil || ctx.Err() != nil || time.Now().After(late) {
@@ -197,8 +201,9 @@ func (n *Notifier) noticeForDelivery(d delivery) (*Notice, time.Duration) {
 	return n.noticeForEvent(&ev)
 }
 
-// noticeForEvent returns the notice for an event, or how long to wait before checking again. It
-// returns neither if the effect no longer needs attention.
+// noticeForEvent returns the notice for an event. If it is too early to decide, it returns how long
+// to wait before trying again instead. If the effect no longer needs attention, it returns nil and
+// 0.
 func (n *Notifier) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
 	if d, ok := ev.Data.(events.Paused); ok {
 		return n.noticeForPause(ev, d), 0

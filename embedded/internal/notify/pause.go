@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// noticeForPause returns the notice for a pause, even if the pause has been lifted since.
+// noticeForPause returns the notice for a `paused` event, even if sending has already been resumed.
 func (n *Notifier) noticeForPause(ev *events.Event, d events.Paused) *Notice {
 	scope := wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}
 	by := string(ev.Actor)

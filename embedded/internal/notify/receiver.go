@@ -16,14 +16,15 @@ const (
 	postTimeout   = 10 * time.Second
 	maxBackoff    = time.Minute
 	maxRetryAfter = time.Hour
-	// minFailures is the number of consecutive failed posts at which a problem is reported.
+	// minFailures is how many posts must fail in a row before a problem is reported.
 	minFailures = 2
 )
 
-// errBackoff is returned instead of posting to a receiver that has failed recently.
+// errBackoff is returned when a post is skipped because the receiver has failed recently.
 var errBackoff = errors.New("the receiver failed recently; waiting before the next delivery attempt")
 
-// receiver posts messages to one URL, one at a time. All messages share its backoff (N4).
+// A receiver posts messages to a single URL, one at a time. After a failure, the backoff applies to
+// all messages, not just the one that failed (invariant N4).
 type receiver struct {
 	url, format string
 	client      *http.Client
@@ -84,7 +85,8 @@ func (r *receiver) post(ctx context.Context, n *Notice) error {
 	return err
 }
 
-// send makes one request. The URL may contain a secret, so errors contain only the host.
+// send makes a single HTTP request to the receiver. Because the URL may contain a secret, the
+// returned errors mention only its host.
 func (r *receiver) send(ctx context.Context, n *Notice) (retryAfter time.Duration, err error) {
 	body, headers := n.body(r.format)
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, r.url, bytes.NewReader(body))

@@ -1,20 +1,22 @@
-// Package roster chooses which node replies to a request, since all nodes of a ledger receive it.
+// Package roster chooses which node replies to a request. This choice is needed because every node
+// of a ledger receives every request.
 //
-//	request ──▶ every node ──▶ Receive ──▶ assigned to this node? act : keep it
+//	request ──▶ every node ──▶ Receive ──▶ assigned to this node? act on it : buffer it
 //	                                                 │
-//	heartbeats, and the leader from the log ─────────┴──▶ its node is gone or missed it: reassign
+//	heartbeats, and the leader from the log ─────────┴──▶ assignee is gone or missed it: reassign
 //
-// A queue group is not enough, because it would also deliver requests to a stalled node.
+// A NATS queue group would not be enough, because it would keep delivering requests to a stalled
+// node.
 //
 // Invariants:
 //
-//	Q1  Nodes that know the same heartbeats and the same leader assign a request to the same node.
-//	    While they disagree, a request may get two replies, but never none.
-//	Q2  Only the leader serves a command. The log determines the leader.
-//	Q3  If a leader may have decided a command and does not reply, the reply is "unknown". Another
-//	    leader serves the command only after a hand-over. A node reports that nothing was decided
-//	    only if the leader has left or is known to be disconnected, and no other node could have
-//	    replaced it.
-//	Q4  Of the requests that arrived while this process was stalled, it serves only reads, because
-//	    other nodes may already have replied to the commands.
+//	Q1  Nodes that have seen the same heartbeats and agree on the leader assign a request to the
+//	    same node. While they disagree, a request may get two replies, but it always gets one.
+//	Q2  Only the leader serves commands. The log determines which node is the leader.
+//	Q3  If a leader may have decided a command but does not reply, another node replies "unknown".
+//	    A different leader serves the command only after a handover. A node reports that nothing
+//	    was decided only if the leader has left or is known to be disconnected, and no other node
+//	    could have replaced the leader.
+//	Q4  When this process resumes after a stall, it serves the reads that arrived during the stall.
+//	    It does not serve the commands, because other nodes may already have replied to them.
 package roster

@@ -36,7 +36,7 @@ func (r *Roster) Tick() {
 			continue
 		}
 		if q.Command && q.duty == Serve {
-			q.duty = Unknown // Q3
+			q.duty = Unknown // The leader may have decided the command (invariant Q3).
 		}
 		q.assignee, q.assignedAt, q.taken = r.pickNode(id, q.assignee), now, false
 		if q.assignee == r.self {
@@ -59,8 +59,9 @@ func (r *Roster) claim(q *bufferedRequest) assignment {
 	return assignment{q.Act, q.duty}
 }
 
-// detectStall checks whether this process has stalled. If so, it extends all timeouts, because
-// silence during a stall proves nothing about the other nodes.
+// detectStall checks whether this process has stalled. If so, it extends all timeouts, because this
+// process could not receive heartbeats during the stall and would otherwise assume that the other
+// nodes had failed.
 func (r *Roster) detectStall() {
 	now := r.now()
 	gap := now.Sub(r.lastTick)
@@ -143,8 +144,8 @@ func (r *Roster) forget(id ID) {
 	delete(r.kept, id)
 }
 
-// Alive records the presence of a node that may not send heartbeats, such as one running version
-// 0.1.0.
+// Alive records that node i is running, even if it does not send heartbeats. For example, nodes
+// that run version 0.1.0 never send them.
 func (r *Roster) Alive(i events.Incarnation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -154,8 +155,8 @@ func (r *Roster) Alive(i events.Incarnation) {
 	}
 }
 
-// SendHeartbeat calls `send` with the next heartbeat. If the send fails, the heartbeat's content is
-// carried over to the following one.
+// SendHeartbeat calls `send` with the next heartbeat. If `send` fails, the unsent information is
+// included in the following heartbeat.
 func (r *Roster) SendHeartbeat(send func(wire.NodeBeat) error) error {
 	r.mu.Lock()
 	beat := r.nextBeat
@@ -175,22 +176,23 @@ func (r *Roster) SendHeartbeat(send func(wire.NodeBeat) error) error {
 	return err
 }
 
-// Join makes this node start taking its share of the requests and sending heartbeats.
+// Join marks this node as a member of the roster, so that it starts to send heartbeats and to take
+// its share of the requests.
 func (r *Roster) Join() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.absent = r.left
 }
 
-// Leave stops this node from taking new requests, as long as other nodes are present. The next
-// heartbeat announces the change.
+// Leave stops this node from taking new requests, unless it is the only node left. The other nodes
+// learn that it is leaving from its next heartbeat.
 func (r *Roster) Leave() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.absent, r.left, r.nextBeat.Leaving = true, true, true
 }
 
-// SetLeader sets the leader, according to the log.
+// SetLeader records which node the log identifies as the leader.
 func (r *Roster) SetLeader(i events.Incarnation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -207,7 +209,7 @@ func (r *Roster) SetVacant(vacant bool) {
 	r.vacant = vacant
 }
 
-// Successors returns the nodes that this node can hand over to.
+// Successors returns the nodes to which this node can hand over leadership.
 func (r *Roster) Successors() []events.Incarnation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -228,8 +230,8 @@ func (r *Roster) HasLeft(i events.Incarnation) bool {
 	return i == r.gone
 }
 
-// Cede assigns new commands to another node. It returns the requests that this node has already
-// accepted and will still reply to.
+// Cede starts a handover by assigning all new commands to the node `to`. It returns the IDs of the
+// requests that this node has already accepted and remains responsible for replying to.
 func (r *Roster) Cede(to events.Incarnation) []ID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -251,8 +253,8 @@ func (r *Roster) HandingOver(from, to events.Incarnation) {
 	}
 }
 
-// CancelCede cancels [Roster.Cede]. This node then serves the commands that it had left to the
-// other node.
+// CancelCede cancels the handover that [Roster.Cede] started. This node then serves the commands
+// that it had assigned to its intended successor.
 func (r *Roster) CancelCede() {
 	r.mu.Lock()
 	to := r.successor
@@ -273,8 +275,8 @@ func (r *Roster) TakeOver(from events.Incarnation, taken []ID) {
 	runAssignments(mine)
 }
 
-// takeOverCommands claims the commands that were assigned to another node, but that the other node
-// has not taken.
+// takeOverCommands claims the commands that were assigned to the node `from`, except for those that
+// it has already taken.
 func (r *Roster) takeOverCommands(from events.Incarnation) []assignment {
 	var mine []assignment
 	for _, q := range r.kept {

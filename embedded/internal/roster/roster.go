@@ -14,8 +14,8 @@ type Duty int
 
 const (
 	Serve   Duty = iota // serve the request
-	Refuse              // refuse it, because no node leads
-	Late                // refuse it, because it arrived while this process was stalled
+	Refuse              // refuse the request, because there is no leader
+	Late                // refuse the request, because it arrived while this process was stalled
 	Unknown             // report an unknown outcome, because the leader has not replied
 )
 
@@ -23,7 +23,7 @@ const (
 // bits so that it fits in a JSON number.
 type ID = int64
 
-// IDOf returns the id of the request with the given reply subject.
+// IDOf returns the ID of the request with the given reply subject.
 func IDOf(reply string) ID { return ID(digest(reply) >> 11) }
 
 func digest(s string) uint64 {
@@ -35,7 +35,7 @@ func digest(s string) uint64 {
 // A Request is one request that a node has received. Act is called at most once, with no lock held.
 type Request struct {
 	ID      ID
-	Command bool // only the leader serves it
+	Command bool // whether the request is a command, which only the leader can serve
 	Act     func(Duty)
 }
 
@@ -44,11 +44,11 @@ const maxBufferedRequests = 1 << 14
 
 // timers contains a roster's timeouts, all of which are derived from the `silence` timeout.
 type timers struct {
-	silence time.Duration // a node without a heartbeat for this long is gone
-	// missed is how long a live node may take to report a request before it is assumed to have
-	// missed that request.
+	silence time.Duration // a node is considered gone after this long without a heartbeat
+	// missed is how long to wait for a live node to report that it has taken a request. After that,
+	// the node is assumed not to have received the request.
 	missed   time.Duration
-	stall    time.Duration // other nodes may notice a stall of this length
+	stall    time.Duration // the shortest stall of this process that other nodes might notice
 	keep     time.Duration // how long a request assigned to another node is buffered
 	remember time.Duration // how long to remember that another node took a request
 }
@@ -65,26 +65,27 @@ type Roster struct {
 	onStallEnd func() // called in a new goroutine after this process has stalled
 
 	mu            sync.Mutex
-	absent        bool // this node replies only if no other node is present
+	absent        bool // if set, this node replies only when no other node is present
 	left          bool // this node has left permanently
-	vacant        bool // the server has confirmed that no process leads
+	vacant        bool // the NATS server has confirmed that there is no leader
 	leader        events.Incarnation
 	gone          events.Incarnation // the last node that announced that it is leaving
-	successor     events.Incarnation // the node that this node, as the leader, is handing over to
-	heir          events.Incarnation // the node that another leader is handing over to
+	successor     events.Incarnation // the next leader, if this node is handing over leadership
+	heir          events.Incarnation // the next leader, if another node is handing over leadership
 	nodes         map[events.Incarnation]node
 	kept          map[ID]*bufferedRequest
-	takenByOthers map[ID]time.Time // requests that others have taken, and when they reported it
-	own           map[ID]struct{}  // requests that this node has taken and not replied to
+	takenByOthers map[ID]time.Time // when other nodes reported that they had taken each request
+	own           map[ID]struct{}  // requests that this node has taken but not yet replied to
 	nextBeat      wire.NodeBeat    // the next heartbeat
 	lastTick      time.Time        // when this process last ran
-	draining      bool             // requests from a stall may still be unread
+	// requests that arrived during a stall may not have been read yet
+	draining bool
 }
 
 // node holds the roster's information about another node.
 type node struct {
 	lastSeen     time.Time
-	noHeartbeats bool // the node does not send heartbeats, as in version 0.1.0
+	noHeartbeats bool // the node does not send heartbeats (for example, it runs version 0.1.0)
 }
 
 // A bufferedRequest is a request that is assigned to another node, and is kept in case that node
@@ -135,16 +136,19 @@ func (r *Roster) assign(q Request) (events.Incarnation, Duty) {
 		return r.pickNode(q.ID, ""), Serve
 	case r.successor != "":
 		return r.successor, Serve
-	case r.leader == r.self && r.draining && len(r.nodes) > 0: // Q4
+	case r.leader == r.self && r.draining && len(r.nodes) > 0:
+		// The command may have arrived during a stall (invariant Q4).
 		return r.self, Late
 	case r.leader == r.self || r.isAlive(r.leader):
 		return r.leader, Serve
 	}
-	// The leader has handed over, but this node has not yet seen the new leader in the log.
+	// The old leader has handed over leadership, but this node has not yet seen the new leader in
+	// the log.
 	if r.leader == r.gone && r.isAlive(r.heir) {
 		return r.heir, Serve
 	}
-	// A silent leader may still receive the request, and another standby may have just taken over.
+	// The outcome is unknown if another node could decide the command. A leader that has stopped
+	// sending heartbeats may still receive it, or another standby may have just taken over.
 	if r.leader != "" && r.leader != r.gone && !r.vacant || r.hasPeers() {
 		return r.pickNode(q.ID, ""), Unknown
 	}

@@ -84,8 +84,8 @@ func (c *cluster) assertActs(id ID, want ...string) {
 	}
 }
 
-// Q1, Q2: each request gets one reply. Commands go to the leader, and reads are spread across
-// nodes.
+// Each request gets exactly one reply. Commands go to the leader, and reads are spread across the
+// nodes (invariants Q1 and Q2).
 func TestExactlyOneNodeReplies(t *testing.T) {
 	w := newCluster(t, "a", "b", "c")
 	w.assertActs(w.deliver("command", true), fmt.Sprint("a", Serve))
@@ -113,8 +113,9 @@ func TestExactlyOneNodeReplies(t *testing.T) {
 	}
 }
 
-// Q3: another node replies to requests that were assigned to a stalled leader. When the leader
-// resumes, it refuses the commands that arrived during the stall (Q4).
+// If the leader stalls, another node replies to the requests that were assigned to it (invariant
+// Q3). When the leader resumes, it refuses the commands that arrived during the stall (invariant
+// Q4).
 func TestOtherNodeRepliesForStalledLeader(t *testing.T) {
 	w := newCluster(t, "a", "b")
 	w.stalled["a"] = true
@@ -138,8 +139,9 @@ func TestMissedRequestIsReassigned(t *testing.T) {
 	w.assertActs(command, fmt.Sprint("b", Unknown))
 }
 
-// During a hand-over, the old leader replies to the requests that it has taken and the new leader
-// to the rest, each exactly once. The same is true if the hand-over is canceled.
+// During a handover, the old leader replies to the requests that it has already taken, and the new
+// leader replies to the rest. Each request gets exactly one reply, even if the handover is
+// canceled.
 func TestHandOver(t *testing.T) {
 	w := newCluster(t, "a", "b")
 	slow := IDOf("slow")
@@ -163,7 +165,7 @@ func TestHandOver(t *testing.T) {
 	w.assertActs(kept, fmt.Sprint("b", Serve))
 }
 
-// A leaving node takes no new requests.
+// A node that is leaving does not take any new requests.
 func TestLeavingNodeTakesNoRequests(t *testing.T) {
 	w := newCluster(t, "a", "b")
 	w.nodes["b"].Leave()
@@ -179,7 +181,8 @@ func TestLeavingNodeTakesNoRequests(t *testing.T) {
 	}
 }
 
-// A message that arrives after a node has left does not make that node a successor again.
+// Once a node has left, a delayed message from it does not make it eligible to become the leader
+// again.
 func TestLateHeartbeatDoesNotReviveNode(t *testing.T) {
 	r := newCluster(t, "a", "b").nodes["a"]
 	r.RecordHeartbeat(wire.NodeBeat{Incarnation: "b", Leaving: true})

@@ -13,8 +13,8 @@ import (
 // could not be created yet.
 var errNoConsumers = errors.New("the users were recorded in the log, but their stream consumers cannot be created yet")
 
-// authorize gives the users in the log access to the server and the streams. The caller
-// must hold s.mu.
+// authorize grants the users that are recorded in the log access to the NATS server and its
+// streams. The caller must hold s.mu.
 func (s *Syncer) authorize(ctx context.Context) error {
 	users := s.cfg.Ledger.State().Users()
 	if !s.isShared() {
@@ -35,9 +35,10 @@ func (s *Syncer) authorizeUsersInLog(ctx context.Context) error {
 	return s.authorize(ctx)
 }
 
-// AuthorizeUnchanged authorizes only the users that are identical in the files and in the log. Call
-// it before the files are loaded, because until then a new user who reuses a name would act as the
-// name's previous owner.
+// AuthorizeUnchanged authorizes only the users that are identical in the configuration files and in
+// the log. Call it before the files have been loaded. Until they are loaded, a new user who reuses
+// an existing name must not be authorized, because the ledger would treat them as the previous
+// owner of that name.
 func (s *Syncer) AuthorizeUnchanged() error {
 	if s.isShared() {
 		return nil
@@ -53,8 +54,8 @@ func (s *Syncer) AuthorizeUnchanged() error {
 	return s.cfg.Server.SetUsers(unchangedUsers(users, s.cfg.Ledger.State(), basis.Rotated))
 }
 
-// FollowUsers authorizes the users that other nodes load into the log, until ctx is canceled. Only
-// the leader runs it.
+// FollowUsers watches for users that other nodes load into the log, and authorizes them, until ctx
+// is canceled. It runs only on the leader.
 func (s *Syncer) FollowUsers(ctx context.Context) {
 	for known := int64(-1); ctx.Err() == nil; {
 		if now := s.cfg.Ledger.State().AccessRevision(); now != known {

@@ -14,16 +14,20 @@ import (
 	"github.com/effectd/effectd/projector/heads"
 )
 
-// ownerMetadataKey is the metadata key that stores the identity of a consumer's user. A later user
-// with the same name gets a new consumer, instead of resuming at the previous user's position.
+// ownerMetadataKey is the consumer metadata key that identifies the user who owns the consumer. It
+// ensures that a new user who reuses a name gets a new consumer, instead of resuming where the
+// previous user left off.
 const ownerMetadataKey = "effectd-user"
 
-// syncConsumers creates the durable consumers through which users read streams, and deletes those
-// of removed users. Users may not create consumers themselves. Auditors read the log, the feed and
-// the signed heads. Operators and auditors read the denials of their tenant.
+// syncConsumers creates the durable consumers through which users read streams, because users are
+// not allowed to create consumers themselves. It also deletes the consumers of users who have been
+// removed.
+//
+// Auditors get consumers for the log, the feed and the signed heads. Both operators and auditors
+// get a consumer for their tenant's denials.
 func (s *Syncer) syncConsumers(ctx context.Context, users []events.User) error {
 	js := s.cfg.JetStream
-	var audits, readers, denials []jetstream.ConsumerConfig // readers read the log and the feed
+	var audits, readers, denials []jetstream.ConsumerConfig // `readers` is for the log and the feed
 	for _, u := range users {
 		var owner map[string]string
 		if s.cfg.Ledger.State().Format() >= 2 {
@@ -79,12 +83,15 @@ func deletePreviousUserConsumer(ctx context.Context, js jetstream.JetStream, str
 // By default, a server allows 1,000 consumers per stream, and the nodes use some of those.
 const (
 	manyConsumers = 500
-	maxConsumers  = 100_000 // more than a user list can contain
+	maxConsumers  = 100_000 // more than the largest possible number of users
 )
 
-// allowManyConsumers sets a high consumer limit on a stream that has none, to override the server's
-// default limit. It ignores errors. Older servers reject the change, but they have no default
-// limit. On newer servers, the limit is reported later if creating a consumer fails.
+// allowManyConsumers overrides the server's default consumer limit by setting a high limit on the
+// stream, unless the stream already has its own limit.
+//
+// It is safe to ignore errors here. Older servers reject the change, but they do not have a default
+// limit. If the change fails on a newer server, the error is reported later, when creating a
+// consumer exceeds the limit.
 func allowManyConsumers(ctx context.Context, js jetstream.JetStream, stream string) {
 	s, err := js.Stream(ctx, stream)
 	if err != nil {
@@ -96,8 +103,8 @@ func allowManyConsumers(ctx context.Context, js jetstream.JetStream, stream stri
 	}
 }
 
-// setConsumers creates the wanted consumers of a stream, and deletes all others with the given name
-// prefix.
+// setConsumers creates the consumers in `want` on a stream, and deletes any other consumer whose
+// name starts with `prefix`.
 func setConsumers(ctx context.Context, js jetstream.JetStream, stream, prefix string, want []jetstream.ConsumerConfig) error {
 	if len(want) > manyConsumers {
 		allowManyConsumers(ctx, js, stream)

@@ -37,9 +37,11 @@ func LoadContracts(h *home.Home, registered Registry) ([]*operation.Contract, er
 	return slices.DeleteFunc(contracts, func(c *operation.Contract) bool { return c == nil }), errors.Join(errs...)
 }
 
-// loadContract compiles an operation file as a new contract or, failing that, as an already
-// registered contract. It tolerates line endings that an editor has changed since registration.
-// Line endings matter because they can be part of a YAML value.
+// loadContract compiles an operation file as a new contract. If that fails, it tries to match the
+// file to a contract that is already registered.
+//
+// The file still matches if an editor has changed its line endings since it was registered. This
+// needs special handling because a line ending can be part of a YAML value.
 func loadContract(file string, registered Registry) (*operation.Contract, error) {
 	text, err := home.ReadText(file)
 	if err != nil {
@@ -61,8 +63,9 @@ func loadContract(file string, registered Registry) (*operation.Contract, error)
 	return c, err
 }
 
-// LoadRetired reads the list of retired versions. It refuses a version that is neither registered
-// nor in contracts, because a misspelled name would leave the intended version active.
+// LoadRetired reads the list of retired operation versions. It returns an error if a listed version
+// is neither registered nor in `contracts`, because otherwise a typo would silently leave the
+// intended version active.
 func LoadRetired(h *home.Home, contracts []*operation.Contract, registered Registry) ([]home.Retired, error) {
 	all, err := h.Retired()
 	if err != nil {
@@ -78,8 +81,9 @@ func LoadRetired(h *home.Home, contracts []*operation.Contract, registered Regis
 	return all, errors.Join(errs...)
 }
 
-// CheckVersions returns an error if a contract has the same version as, but a different digest
-// from, a registered contract or a contract in another file.
+// CheckVersions returns an error if two contracts have the same name and version but different
+// digests. It compares each contract with the registered contracts and with those in the other
+// files.
 func CheckVersions(contracts []*operation.Contract, registered Registry) error {
 	type version struct {
 		name   events.OperationName

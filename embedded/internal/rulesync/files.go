@@ -45,7 +45,7 @@ func (s *Syncer) readFiles() (p proposal, err error) {
 	p.contracts, err = LoadContracts(s.cfg.Home, s.registeredDigest)
 	known := s.policyOperations(p.contracts)
 	if err != nil {
-		known = nil // The set of operations that the policy may refer to is unknown.
+		known = nil // We cannot tell which operations the policy is allowed to refer to.
 	} else {
 		err = CheckVersions(p.contracts, s.registeredDigest)
 	}
@@ -65,8 +65,9 @@ func (s *Syncer) readFiles() (p proposal, err error) {
 	return p, errors.Join(errs...)
 }
 
-// checkContracts logs any contract warnings, and validates the contracts' certificates and keys.
-// For a registered version, an invalid secret is only a warning, so that it cannot prevent startup.
+// checkContracts logs the contracts' warnings and validates their certificates and keys. If a
+// version is already registered, an invalid certificate or key causes only a warning, so that it
+// cannot prevent the node from starting.
 func (s *Syncer) checkContracts(contracts []*operation.Contract) error {
 	var errs []error
 	for _, c := range contracts {
@@ -111,7 +112,7 @@ func (s *Syncer) checkOperatorRemains(users []events.User) error {
 	return nil
 }
 
-// registeredDigest implements [Registry] with the operations in the log.
+// registeredDigest is a [Registry] that looks up the operations recorded in the log.
 func (s *Syncer) registeredDigest(name events.OperationName, version int64) events.Digest {
 	if known := s.cfg.Ledger.State().Operation(name, version); known != nil {
 		return known.Contract.Digest
@@ -128,7 +129,8 @@ func (s *Syncer) policyOperations(contracts []*operation.Contract) []policy.Oper
 	return policyVocabulary(contracts)
 }
 
-// policyVocabulary returns the names and attributes of contracts that a policy may refer to.
+// policyVocabulary returns, for each contract, the operation name and the attributes that a policy
+// can refer to.
 func policyVocabulary(contracts []*operation.Contract) []policy.Operation {
 	out := make([]policy.Operation, len(contracts))
 	for i, c := range contracts {
@@ -151,7 +153,8 @@ func ReadPolicy(contracts []*operation.Contract, file string) (*policy.Policy, e
 	return p, err
 }
 
-// loadPolicy returns the source of a policy file after validating it against operations.
+// loadPolicy reads a policy file, validates it against the given operations and returns its
+// contents.
 func loadPolicy(file string, operations []policy.Operation) ([]byte, error) {
 	text, err := home.ReadPolicy(file)
 	if err != nil {

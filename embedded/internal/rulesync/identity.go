@@ -8,9 +8,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// identifyUsers returns users with the identity of each row filled in. The first of these applies:
-//   - the user that the row specifies with user_id
-//   - the user with that name in the log, if the row has that user's key or a rotation of it
+// identifyUsers returns a copy of `users` with each row's identity filled in. A row is matched to
+// the first of the following that exists:
+//   - the user that the row specifies with `user_id`
+//   - the user of the same name in the log, if the row has that user's key or a key rotated from it
 //   - any user who has ever had the row's key
 //   - a new user
 func identifyUsers(users []events.User, s *aggregate.State, rotated map[string]string) []events.User {
@@ -36,8 +37,8 @@ func identifyUsers(users []events.User, s *aggregate.State, rotated map[string]s
 	return out
 }
 
-// unchangedUsers returns the rows whose identity, name and rights are the same in the log. If the
-// log has no users yet, it returns all rows.
+// unchangedUsers returns the users whose identity, name and permissions match those recorded in the
+// log. If the log does not have any users yet, it returns all of the given users.
 func unchangedUsers(users []events.User, s *aggregate.State, rotated map[string]string) []events.User {
 	if s.AccessRevision() == 0 {
 		return users
@@ -49,8 +50,8 @@ func unchangedUsers(users []events.User, s *aggregate.State, rotated map[string]
 	})
 }
 
-// reassignedNames returns the names that the new user list assigns to a different user than the log
-// does.
+// reassignedNames returns the names that belong to one user in the log and to a different user in
+// the new user list.
 func reassignedNames(s *aggregate.State, table []events.User) (names []events.Actor) {
 	for _, u := range table {
 		name := events.ActorOf(u.Tenant, u.Principal)
@@ -61,7 +62,8 @@ func reassignedNames(s *aggregate.State, table []events.User) (names []events.Ac
 	return names
 }
 
-// descendsFrom reports whether `key` equals `former`, or replaced it through a chain of rotations.
+// descendsFrom reports whether `key` is the same as `former`, or has replaced `former` through one
+// or more key rotations.
 func descendsFrom(rotated map[string]string, key, former string) bool {
 	for range len(rotated) + 1 {
 		if key == former {

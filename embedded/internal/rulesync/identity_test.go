@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A row that is removed and later restored refers to the same user, even after a key rotation. A
-// key identifies its user regardless of the user's name.
+// If a row of the user list is removed and later restored, it still refers to the same user, even
+// after a key rotation. This is because a key identifies its user regardless of the user's name.
 func TestFormerKeyIdentifiesUser(t *testing.T) {
 	key := func(name events.Principal) string {
 		public, err := rehearsal.Key(aggregate.Caller{Tenant: "main", Principal: name}).PublicKey()

@@ -13,10 +13,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// load validates all files (S1), and then loads them into the log (S2). The caller must hold s.mu.
+// load validates all configuration files (invariant S1), and then loads them into the log
+// (invariant S2). The caller must hold s.mu.
 func (s *Syncer) load(ctx context.Context) error {
 	s.result.AlsoChanged = nil
-	if !s.cfg.Ledger.HasWriter() { // a standby may lag behind the leader's rules
+	if !s.cfg.Ledger.HasWriter() { // a standby may not have the leader's latest rules yet
 		if err := s.cfg.Ledger.DoSystem(ctx, aggregate.ReadBarrier{}); err != nil {
 			return err
 		}
@@ -84,8 +85,8 @@ func (s *Syncer) load(ctx context.Context) error {
 	return s.authorize(ctx)
 }
 
-// loadLimits applies the limits in effectd.yaml. With a format 1 log, only the leader can change
-// limits.
+// loadLimits applies the limits in effectd.yaml. If the log uses format 1, only the leader can
+// change the limits.
 func (s *Syncer) loadLimits(ctx context.Context, limits events.Limits, file source) error {
 	switch {
 	case s.cfg.Ledger.State().Format() >= 2:
@@ -106,8 +107,9 @@ func (s *Syncer) loadLimits(ctx context.Context, limits events.Limits, file sour
 	return nil
 }
 
-// loadOperations registers and retires operation versions. Neither can be undone, so an operation
-// file is never outdated.
+// loadOperations registers and retires operation versions. Because neither action can be undone, an
+// old operation file cannot revert a later change, so there is no need to check whether it is
+// outdated.
 func (s *Syncer) loadOperations(ctx context.Context, p proposal) error {
 	if err := s.register(ctx, p.contracts); err != nil {
 		return err
@@ -123,11 +125,12 @@ func (s *Syncer) loadOperations(ctx context.Context, p proposal) error {
 	return nil
 }
 
-// maxRegistrations limits concurrent registrations. Concurrent commands share a log entry, which
-// matters because the cost of each entry grows with the size of the rules.
+// maxRegistrations is the maximum number of operations that are registered concurrently. Concurrent
+// commands are batched into one log entry. This saves work, because each entry takes longer to
+// process as the rules grow.
 const maxRegistrations = 256
 
-// register registers the contracts that the log does not have yet, in any order.
+// register registers the contracts that are not in the log yet, in no particular order.
 func (s *Syncer) register(ctx context.Context, contracts []*operation.Contract) error {
 	var all errgroup.Group
 	all.SetLimit(maxRegistrations)
@@ -145,8 +148,9 @@ func (s *Syncer) register(ctx context.Context, contracts []*operation.Contract) 
 	return all.Wait()
 }
 
-// saveBases records in basis.json which revision each file now matches. If the node crashes before
-// this step, each file either matches the log or is treated as outdated.
+// saveBases records in basis.json which revision in the log each file matches. It is safe for the
+// node to crash before this step, because each file then either matches the log or is treated as
+// outdated.
 func (s *Syncer) saveBases(files sources) error {
 	state := s.cfg.Ledger.State()
 	_, _, revision := state.Policy()

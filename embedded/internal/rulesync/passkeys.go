@@ -31,8 +31,8 @@ func (s *Syncer) AddPasskey(ctx context.Context, i home.Invitation, p events.Pas
 	return nil
 }
 
-// removeLostPasskeys removes the passkeys that the owner has reported as lost. It does not depend
-// on the other files being valid.
+// removeLostPasskeys removes the passkeys that the owner has reported as lost. It works even if the
+// other configuration files are invalid.
 func (s *Syncer) removeLostPasskeys(ctx context.Context) error {
 	basis, err := s.cfg.Home.Basis()
 	if err != nil || len(basis.LostPasskeys) == 0 {

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrOutdated is returned when a changed file is based on an older revision than the one in the
-// log. Loading the file would undo a later change (S3).
+// log, so loading the file would undo a later change (invariant S3).
 var ErrOutdated = errors.New("the file is based on an outdated revision")
 
 // A source pairs a configuration file with its counterpart in the log.
@@ -25,11 +25,12 @@ type source struct {
 	base     home.Revision // the revision that the file is based on
 	lines    func() (logged, file []string)
 	fetch    string        // instructions for updating the file from the log
-	table    []events.User // for the users file, its rows with their identities
-	copied   bool          // the file is not in the directory that was loaded last
+	table    []events.User // the users and their identities; set only for the users file
+	copied   bool          // the file is outside the most recently loaded directory
 }
 
-// sources holds the configuration files whose content replaces a revision in the log.
+// sources holds the configuration files that are versioned in the log. Loading one of these files
+// replaces its previous revision.
 type sources struct{ users, policy, limits source }
 
 // isChanged reports whether the file proposes a change.
@@ -41,8 +42,9 @@ func (s source) isBehind() bool {
 	return s.digest != s.logged && s.digest == s.base.SHA256 && s.base.Number < s.revision
 }
 
-// checkBase returns [ErrOutdated] if the file would undo a revision that its author has not seen.
-// The base may be ahead of the log, because a recovered log can have lost revisions.
+// checkBase returns [ErrOutdated] if loading the file would undo a revision that the file's author
+// has not seen. The file's base revision is allowed to be newer than the log's, because a log can
+// lose revisions when it is recovered.
 func (s source) checkBase() error {
 	if !s.isChanged() || s.revision == 0 || s.base.Number >= s.revision {
 		return nil
@@ -55,7 +57,8 @@ func (s source) checkBase() error {
 		s.file, ErrOutdated, s.revision, from, formatDiff(s.lines()), s.fetch)
 }
 
-// sources compares the files with the log.
+// sources pairs the users, policy and limits files with their current revisions in the log, and
+// determines which revision each file is based on.
 func (s *Syncer) sources(ctx context.Context, p proposal) (files sources, err error) {
 	state := s.cfg.Ledger.State()
 	head := state.Head()
@@ -102,9 +105,10 @@ func policyDigest(policy string) events.Digest {
 	return events.DigestBytes(events.SavedAnew([]byte(policy)))
 }
 
-// findBases searches the log for the base revision of each file that basis.json does not cover, as
-// in a directory from version 0.1.0. With a single node, every revision came from these files, so
-// content that is not in the log is treated as an edit of the current revision.
+// findBases searches the log for the base revision of each file that is missing from basis.json, as
+// happens in a directory created by version 0.1.0. If the ledger has only one node, every revision
+// must have come from these files, so a file that differs from the log is treated as an edit of the
+// current revision.
 func (s *Syncer) findBases(ctx context.Context, of *sources) error {
 	var open []*source
 	for _, f := range []*source{&of.users, &of.policy, &of.limits} {
@@ -126,7 +130,8 @@ func (s *Syncer) findBases(ctx context.Context, of *sources) error {
 		case digest == f.digest:
 			f.base = home.Revision{Number: revision, SHA256: digest}
 		case !f.copied && nodes[e.Writer] == s.cfg.Self.Node && e.Writer != s.cfg.Self.Incarnation && revision == f.revision:
-			// An earlier incarnation loaded this revision from this file, which has since changed.
+			// A previous run of this node loaded the revision from this file, and the file has been
+			// edited since then.
 			f.base = home.Revision{Number: revision}
 		}
 	}
@@ -135,7 +140,7 @@ func (s *Syncer) findBases(ctx context.Context, of *sources) error {
 			switch d := ev.Data.(type) {
 			case events.LedgerOpened:
 				nodes[d.Writer] = d.Node
-				// This ledger-opened event set the limits.
+				// In these cases, the `LedgerOpened` event is the event that set the limits.
 				if digest := events.DigestOf(d.Limits); d.Format < 2 || e.Seq == 1 {
 					match(&of.limits, e, of.limits.revisionOf(digest), digest)
 				}
@@ -157,8 +162,9 @@ func (s *Syncer) findBases(ctx context.Context, of *sources) error {
 	return err
 }
 
-// revisionOf returns the current revision if the digest matches it, and 0 otherwise. Limits that
-// were set by a ledger-opened event have no revision number.
+// revisionOf returns the number of the current revision if that revision has the given digest, and
+// 0 otherwise. It is needed because a `LedgerOpened` event sets limits without giving them a
+// revision number.
 func (s source) revisionOf(digest events.Digest) int64 {
 	if digest == s.logged {
 		return s.revision
@@ -166,7 +172,7 @@ func (s source) revisionOf(digest events.Digest) int64 {
 	return 0
 }
 
-// eachEntry calls f for each log entry, up to the last entry that this node's state includes.
+// eachEntry calls f for each log entry, up to the last one that this node has applied to its state.
 func (s *Syncer) eachEntry(ctx context.Context, f func(*events.Stored)) error {
 	for next, last := uint64(1), s.cfg.Ledger.State().Seq(); next <= last; {
 		entries, err := s.cfg.Log.Read(ctx, next, int(min(last-next+1, 256)))
@@ -192,7 +198,7 @@ func userLines(users []events.User) []string {
 	return out
 }
 
-// limitLines formats limits as effectd.yaml does.
+// limitLines formats limits as they would appear in effectd.yaml, one per line.
 func limitLines(l events.Limits) []string {
 	out := []string{"profile: " + l.Profile}
 	for _, n := range []struct {
@@ -210,7 +216,8 @@ func limitLines(l events.Limits) []string {
 // maxDiffLines limits the lines that an error shows for each side of a diff.
 const maxDiffLines = 12
 
-// formatDiff formats the lines between the common prefix and the common suffix of two texts.
+// formatDiff formats a simple diff of two lists of lines. It omits the leading and trailing lines
+// that the lists have in common, and shows the lines in between.
 func formatDiff(logged, file []string) string {
 	for len(logged) > 0 && len(file) > 0 && logged[0] == file[0] {
 		logged, file = logged[1:], file[1:]

@@ -48,7 +48,8 @@ type Config struct {
 // Ledger submits commands to the leader, which may be this node.
 type Ledger interface {
 	State() *aggregate.State
-	// DoSystem submits a system command, and returns any refusal as an error.
+	// DoSystem submits a system command. If the ledger refuses the command, DoSystem returns the
+	// refusal as an error.
 	DoSystem(context.Context, aggregate.Command) error
 	Now() (at events.Instant, trusted bool)
 	Distrusted() string
@@ -60,7 +61,7 @@ type Log interface {
 	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 }
 
-// Queue is the request queue and its stream of denials.
+// Queue provides information about the request queue and the stream that records its denials.
 type Queue interface {
 	// HasDenials reports whether the stream of denials is available.
 	HasDenials() bool
@@ -76,16 +77,16 @@ type Server interface {
 type Syncer struct {
 	cfg Config
 
-	mu     sync.Mutex      // held while files are loaded or users are authorized
+	mu     sync.Mutex      // held while loading files or authorizing users
 	result nodefile.Reload // the result of the last load
 }
 
-// New returns a Syncer. It loads nothing yet.
+// New returns a Syncer. It does not load any files.
 func New(cfg Config) *Syncer { return &Syncer{cfg: cfg} }
 
 func (s *Syncer) isShared() bool { return s.cfg.Server == nil }
 
-// Reload loads the files of a running node, and announces the result.
+// Reload loads the configuration files while the node is running, and announces the result.
 func (s *Syncer) Reload(ctx context.Context) error {
 	if !s.cfg.Home.HoldsFiles() {
 		return fmt.Errorf("%s: this node has no configuration files; reload the configuration on the node that has them", s.cfg.Home.Dir())
@@ -104,8 +105,8 @@ func (s *Syncer) Reload(ctx context.Context) error {
 	return errors.Join(err, s.cfg.Announce(s.result))
 }
 
-// checkWritable returns an error if the ledger cannot accept any changes, regardless of the files'
-// content.
+// checkWritable returns an error if the ledger cannot accept any changes at the moment, no matter
+// what the files contain.
 func (s *Syncer) checkWritable() error {
 	if reason := s.cfg.Ledger.Distrusted(); reason != "" {
 		return wire.NewError(wire.LedgerUntrusted, reason)
@@ -117,9 +118,9 @@ func (s *Syncer) checkWritable() error {
 	return nil
 }
 
-// LoadAtStart loads the configuration files once, if this node has them. It is not an error if the
-// files are outdated, have a newer format or list too many users. In those cases the node serves
-// with the rules that are in the log.
+// LoadAtStart loads the configuration files at startup, if this node has any. It does not return an
+// error if the files are outdated, use a newer format or list too many users. In those cases, the
+// node runs with the rules that are already in the log.
 func (s *Syncer) LoadAtStart(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,8 +146,9 @@ func (s *Syncer) LoadAtStart(ctx context.Context) error {
 	return s.addTokens(ctx)
 }
 
-// LoadLate is [Syncer.LoadAtStart] for a leader that is already serving. If the files cannot be
-// loaded, it announces the error and authorizes the users in the log.
+// LoadLate is like [Syncer.LoadAtStart], but for a leader that is already serving requests. If the
+// files cannot be loaded, it announces the error and authorizes the users that are already in the
+// log.
 func (s *Syncer) LoadLate(ctx context.Context) {
 	err := s.LoadAtStart(ctx)
 	if err == nil {
@@ -181,7 +183,8 @@ func (s *Syncer) Announce() error {
 	return s.cfg.Announce(s.result)
 }
 
-// announceStart publishes the result of the first load, which failed if err is not nil.
+// announceStart publishes the result of the initial load. The `err` argument is the error from that
+// load, or nil if it succeeded.
 func (s *Syncer) announceStart(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -199,10 +202,12 @@ func (s *Syncer) recordRefusal(err error) {
 	s.result.Refused = err.Error()
 }
 
-// submitTimeout is how long a command is retried. It is long enough for another node to take over.
+// submitTimeout is how long to keep retrying a command. It allows enough time for another node to
+// take over as the leader.
 const submitTimeout = 10 * time.Second
 
-// submit sends a command to the leader, and retries while the outcome is unknown (S4).
+// submit sends a command to the leader, and retries for as long as the outcome is unknown. Retrying
+// is safe because the commands are idempotent (invariant S4).
 func (s *Syncer) submit(ctx context.Context, c aggregate.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()

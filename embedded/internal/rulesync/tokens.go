@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxTokenResults is the number of recent results that node.json reports.
+// maxTokenResults is the maximum number of recent token changes whose results are reported in
+// node.json.
 const maxTokenResults = 256
 
 // revokeTokens removes the tokens that the owner has revoked, even if the other files are invalid.
@@ -33,9 +34,9 @@ func (s *Syncer) revokeTokens(ctx context.Context) error {
 	})
 }
 
-// addTokens registers the tokens that the owner has issued. Each is dequeued before it is
-// submitted, so that a crash can lose a token but never restore a revoked one (S5). The caller must
-// hold s.mu.
+// addTokens registers the tokens that the owner has issued. It removes each token from the queue
+// before submitting it. As a result, a crash can lose a token, but can never bring back one that
+// has been revoked (invariant S5). The caller must hold s.mu.
 func (s *Syncer) addTokens(ctx context.Context) error {
 	return s.forEachTokenChange(false, func(c wire.TokenChange) error {
 		if queued, err := s.cfg.Home.DequeueToken(c); err != nil || !queued {
@@ -53,7 +54,8 @@ func (s *Syncer) addTokens(ctx context.Context) error {
 	})
 }
 
-// forEachTokenChange calls apply for each queued revocation, or for each queued addition.
+// forEachTokenChange calls `apply` for each queued token revocation if `remove` is true, and for
+// each queued token addition otherwise.
 func (s *Syncer) forEachTokenChange(remove bool, apply func(wire.TokenChange) error) error {
 	basis, err := s.cfg.Home.Basis()
 	for _, c := range basis.Tokens {

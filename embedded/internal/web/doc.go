@@ -6,6 +6,7 @@
 // Invariants:
 //
 //	W1  No handler in this package changes the ledger or blocks on it.
-//	W2  Another site that is open in a local browser cannot read trusted data, because its
-//	    requests have a different Host or come through a proxy.
+//	W2  A page from another website cannot read the data that is reserved for trusted clients, even
+//	    if it is open in a browser on this machine. Its requests either have a different Host
+//	    header or come through a proxy, so they are not treated as local.
 package web

@@ -19,10 +19,10 @@ import (
 
 // Config configures a [Server].
 type Config struct {
-	Purpose   string // names the listener in errors; default: health and metrics
+	Purpose   string // describes the listener in errors; defaults to "health and metrics"
 	Listen    string // HOST:PORT
 	AnyPort   bool   // fall back to a free port if the port is in use
-	TokenFile string // bearer token for remote clients; created if missing
+	TokenFile string // file that holds the bearer token for remote clients; created if missing
 	TLS       *tls.Config
 	Logger    *slog.Logger
 }
@@ -94,8 +94,8 @@ func (s *Server) Trusted(r *http.Request) bool {
 	return ok && subtle.ConstantTimeCompare(shown, []byte(s.token)) == 1 || !ok && isLocal(r)
 }
 
-// isLocal reports whether r comes directly from this machine and its Host header is a loopback
-// name. A page from another site cannot produce such a Host header.
+// isLocal reports whether r comes directly from this machine and has a loopback host in its Host
+// header. A browser never sends such a header for a page that belongs to another website.
 func isLocal(r *http.Request) bool {
 	from, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil || isProxied(r) {
@@ -108,8 +108,9 @@ func isLocal(r *http.Request) bool {
 	return isLoopback(from) && (host == "localhost" || isLoopback(host))
 }
 
-// isProxied reports whether r came through a proxy. It checks for forwarding headers and for
-// HTTP/1.0, which nginx uses by default and local clients do not.
+// isProxied reports whether r came through a proxy. It looks for forwarding headers. It also treats
+// HTTP/1.0 as a sign of a proxy, because nginx uses that version by default and local clients do
+// not.
 func isProxied(r *http.Request) bool {
 	if !r.ProtoAtLeast(1, 1) {
 		return true
@@ -127,7 +128,7 @@ func isLoopback(host string) bool {
 	return ip != nil && ip.IsLoopback()
 }
 
-// Only restricts h to trusted requests, and responds to others with 401.
+// Only wraps h so that it serves only trusted requests. All other requests get a 401 response.
 func (s *Server) Only(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !s.Trusted(r) {

@@ -50,8 +50,8 @@ func get(t *testing.T, url string, headers ...string) (status int, body string) 
 	return answer.StatusCode, strings.TrimSpace(string(text))
 }
 
-// Anyone can see the health status. Only local clients and token holders can see reasons and
-// metrics (W2).
+// Anyone can see whether the node is healthy, but only local clients and clients with the token can
+// see the metrics and the reasons why it is not ready (invariant W2).
 func TestDetailsRequireTrust(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "metrics.token")
 	s := start(t, web.Config{Listen: "127.0.0.1:0", TokenFile: file})
@@ -100,7 +100,8 @@ func TestDetailsRequireTrust(t *testing.T) {
 	}
 }
 
-// A proxy without forwarding headers, such as nginx with its defaults, does not expose the metrics.
+// The metrics cannot be read through a proxy that does not add forwarding headers, such as nginx in
+// its default configuration.
 func TestHTTP10ProxyIsUntrusted(t *testing.T) {
 	s := start(t, web.Config{Listen: "127.0.0.1:0", TokenFile: filepath.Join(t.TempDir(), "token")})
 	s.Handle("GET /metrics", s.Only(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "numbers") })))
@@ -118,7 +119,7 @@ func TestHTTP10ProxyIsUntrusted(t *testing.T) {
 	}
 }
 
-// If the port is in use, the server falls back to another port only with AnyPort.
+// If the port is in use, the server falls back to another port only if `AnyPort` is set.
 func TestPortFallbackNeedsAnyPort(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

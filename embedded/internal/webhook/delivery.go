@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// sendGracePeriod is how long a webhook waits if it arrives before the response to the
-	// corresponding send. Waiting is worthwhile, because most services redeliver a webhook only
-	// after several minutes.
+	// sendGracePeriod is how long the handler waits if a webhook arrives while the dispatcher is
+	// still waiting for the service's response to the original request. It is better to wait than
+	// to ask for redelivery, because most services take several minutes to redeliver a webhook.
 	sendGracePeriod = time.Second
 	pollInterval    = 20 * time.Millisecond
 )
@@ -60,9 +60,11 @@ func (h *Handler) record(ctx context.Context, d *delivery) (Result, error) {
 	return Recorded, nil
 }
 
-// awaitEffect returns the effect that a delivery refers to and its contract, or nil if there is no
-// such effect (K4). It waits briefly for sends in flight, because a response may supply the
-// provider reference or more detail than the webhook.
+// awaitEffect returns the effect that a delivery refers to, along with the effect's contract. It
+// returns nil if there is no such effect (invariant K4).
+//
+// If requests to the service are still in flight, it waits briefly for them to finish, because a
+// response may contain the provider reference, or more detail than the webhook has.
 func (h *Handler) awaitEffect(ctx context.Context, d *delivery) (*aggregate.Effect, *operation.Contract, error) {
 	state, err := h.cfg.Current(ctx)
 	if err != nil {
@@ -124,8 +126,9 @@ func isAnyRunning(s *aggregate.State, ids []events.EffectID) bool {
 	return slices.ContainsFunc(ids, func(id events.EffectID) bool { return isRunning(s.Effect(id)) }) || s.Unread() != nil
 }
 
-// findEffect returns the effect that the delivery identifies under the rules of that effect's
-// contract version (K2). It fails if this node cannot check the signature for that version.
+// findEffect returns the effect that a delivery refers to. An effect matches only if the webhook
+// rules of its own contract version identify it (invariant K2). It returns an error if this node
+// cannot verify the signature for that version.
 func (h *Handler) findEffect(s *aggregate.State, d *delivery) (*aggregate.Effect, *operation.Contract, error) {
 	s = s.Reading()
 	var unverifiable error
@@ -178,7 +181,7 @@ func (h *Handler) classify(ctx context.Context, d *delivery, e *aggregate.Effect
 	if errors.Is(err, sealed.ErrAway) || err != nil && e.State != wire.StateSettled {
 		return r, false, err
 	}
-	if err != nil { // without the payload, its values cannot be scrubbed from the evidence
+	if err != nil { // Without the payload, we cannot scrub the payload's values from the evidence.
 		h.cfg.Logger.Warn("ignoring a webhook for an effect whose payload is no longer available", "effect_id", e.ID, "error", err)
 		return r, false, nil
 	}

@@ -21,7 +21,8 @@ const Prefix = "/hooks/"
 
 const (
 	maxBody = 1 << 20
-	// maxInFlight bounds the memory that unauthenticated requests can occupy.
+	// maxInFlight limits the number of concurrent requests, which bounds the memory that
+	// unauthenticated clients can consume.
 	maxInFlight = 256
 	// processTimeout limits the time spent processing a webhook. On timeout, the service is asked
 	// to redeliver the webhook.
@@ -52,9 +53,11 @@ type Config struct {
 	// Current returns a state that includes every entry in the log. After it returns, EffectOfKey
 	// must also reflect those entries.
 	Current func(context.Context) (*aggregate.State, error)
-	// EffectOfKey returns the attempt that an idempotency key identifies, or "".
+	// EffectOfKey returns the ID of the effect that an idempotency key identifies, or "" if there
+	// is no such effect.
 	EffectOfKey func(events.IdempotencyKey) (events.EffectID, error)
-	// Payloads opens protected payloads, and seals their results.
+	// Payloads decrypts protected payloads, and encrypts the results of the effects that they
+	// belong to.
 	Payloads interface {
 		Open(context.Context, *aggregate.Effect) (operation.Payload, error)
 		ResultSealer(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
@@ -120,7 +123,7 @@ func resultOf(refusal *wire.Error) Result {
 }
 
 // webhookVersions returns the versions of an operation that declare a webhook, newest first. It
-// includes retired versions, because their effects may still be unknown.
+// includes retired versions, because they may still have effects whose outcome is unknown.
 func webhookVersions(s *aggregate.State, name events.OperationName) (versions []*operation.Contract) {
 	for _, op := range slices.Backward(s.Operations()) {
 		if op.Contract.Name == name && op.Contract.Webhook != nil {
@@ -161,8 +164,8 @@ func (h *Handler) receive(ctx context.Context, versions []*operation.Contract, h
 	return result, nil
 }
 
-// authenticate checks the signature with the secret of a contract version. During a rotation, it
-// also tries the previous secret.
+// authenticate verifies a webhook's signature using the secret of contract c. While that secret is
+// being rotated, it also tries the previous secret.
 func (h *Handler) authenticate(c *operation.Contract, header http.Header, body []byte) *wire.Error {
 	signature := c.Webhook.Verify
 	names := []string{signature.Secret, signature.Secret + ".previous"}

@@ -27,7 +27,8 @@ var (
 
 // verify returns nil if the request was signed with one of the keys.
 func verify(s operation.WebhookSignature, keys [][]byte, h http.Header, body []byte, now time.Time) error {
-	var timestamp, signed string // `signed` is the prefix of the signed message, before the body
+	// `signed` is the text that precedes the body in the signed message
+	var timestamp, signed string
 	var signatures []string
 	decode := hex.DecodeString
 	switch s.Scheme {
