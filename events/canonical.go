@@ -16,17 +16,19 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// MaxDepth is the maximum nesting depth of arrays and objects in input.
+// MaxDepth is the maximum nesting depth of arrays and objects that is accepted in JSON input.
 const MaxDepth = 64
 
-// ErrInvalidJSON matches every error returned by [Canonicalize].
+// ErrInvalidJSON is the sentinel error for rejected JSON input. Every error returned by
+// [Canonicalize] matches it under [errors.Is].
 var ErrInvalidJSON = errors.New("invalid JSON")
 
-// InvalidJSON describes why and where input was rejected. The error may include member names from
-// the input, but never values.
+// InvalidJSON is an error that describes why JSON input was rejected and where the problem is. It
+// may include member names from the input, but it never includes values.
 type InvalidJSON struct {
-	What string           // such as "duplicate name"
-	At   jsontext.Pointer // RFC 6901 pointer; empty at the top level or if unknown
+	What string // description of the problem, such as "duplicate name"
+	// RFC 6901 pointer to the problem; empty if it is at the top level or its location is unknown
+	At jsontext.Pointer
 	// Line and Column give the 1-based location of a syntax error. They are 0 if the input is
 	// well-formed but rejected for another reason.
 	Line, Column int
@@ -68,8 +70,8 @@ func Canonicalize(raw []byte) (Raw, error) {
 	return out, nil
 }
 
-// errorAtOffset returns an error that points to the member at a byte offset. A syntax error before
-// that offset takes precedence.
+// errorAtOffset returns an error that reports problem for the JSON member at the given byte offset
+// in raw. If raw has a syntax error before that offset, it returns the syntax error instead.
 func errorAtOffset(raw []byte, problem string, offset int) error {
 	dec := jsontext.NewDecoder(strings.NewReader(string(raw)))
 	for dec.InputOffset() <= int64(offset) && dec.StackDepth() <= MaxDepth {
@@ -78,7 +80,8 @@ func errorAtOffset(raw []byte, problem string, offset int) error {
 		}
 	}
 	if dec.StackDepth() > MaxDepth {
-		return &InvalidJSON{What: problem} // the pointer would be too long to be useful
+		// omit the JSON pointer, which would be too long to be useful
+		return &InvalidJSON{What: problem}
 	}
 	return &InvalidJSON{What: problem, At: dec.StackPointer()}
 }
@@ -90,7 +93,7 @@ func syntaxError(raw []byte, err error) error {
 		return &InvalidJSON{What: "the input is truncated or malformed"}
 	}
 	before := raw[:min(int(syntax.ByteOffset), len(raw))]
-	// back up to the start of the malformed word
+	// If the error is in the middle of a word, report the position where the word starts.
 	before = bytes.TrimRightFunc(before, unicode.IsLetter)
 	f := &InvalidJSON{What: describeSyntaxError(before, raw[len(before):]), At: syntax.JSONPointer, Line: 1 + bytes.Count(before, []byte("\n"))}
 	f.Column = 1 + utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:])
@@ -105,9 +108,9 @@ func syntaxError(raw []byte, err error) error {
 	return f
 }
 
-// canonicalValueOptions contains the options for marshaling a Go value in canonical form. Invalid
-// UTF-8, such as a service's malformed header stored as evidence, is replaced with U+FFFD so that
-// encoding does not fail and block the log writer.
+// canonicalValueOptions holds the options for marshaling a Go value in canonical form. A value can
+// contain invalid UTF-8, for example when a malformed response header is stored as evidence. Such
+// bytes are replaced with U+FFFD, because an encoding error would block the log writer.
 var canonicalValueOptions = json.JoinOptions(exactIntOptions, json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
 
 // exactIntOptions is like canonicalOptions, but does not round integers that a double cannot
@@ -138,18 +141,21 @@ func appendWithJSONLibrary(dst []byte, v any) ([]byte, error) {
 	return jsontext.AppendFormat(dst, b, exactIntOptions)
 }
 
-// bufferPool pools encoding buffers.
+// bufferPool holds reusable buffers for encoding.
 var bufferPool = sync.Pool{New: func() any { return new([]byte) }}
 
-// CanonicalOf returns the canonical form of a trusted value. It panics if the value cannot be
-// encoded as JSON, which indicates a bug. Integers in events must be within ±(2^53−1). Sums of such
-// integers may exceed that range, and are written without rounding.
+// CanonicalOf returns the canonical JSON encoding of a trusted value. It panics if the value cannot
+// be encoded as JSON, which indicates a bug.
+//
+// Integers in events must be within ±(2^53−1). A sum of such integers can exceed that range, in
+// which case CanonicalOf writes it exactly, without rounding.
 func CanonicalOf(v any) (form Raw) {
 	UseCanonical(v, func(b []byte) { form = bytes.Clone(b) })
 	return form
 }
 
-// AppendCanonical appends the canonical form of v to dst, like [CanonicalOf].
+// AppendCanonical is like [CanonicalOf], but appends the encoding to dst and returns the extended
+// slice.
 func AppendCanonical(dst []byte, v any) []byte {
 	dst, err := appendCanonical(dst, v)
 	if err != nil {

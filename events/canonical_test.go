@@ -10,7 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Checks the examples and edge cases of RFC 8785 that SPEC 3 allows.
+// Canonicalize produces the expected output for the examples and edge cases from RFC 8785, limited
+// to those that section 3 of the specification allows as input.
 func TestCanonicalize(t *testing.T) {
 	for _, c := range []struct{ in, want string }{
 		{`{"numbers":[333333333.33333329,4.50,2e-3,0.000000000000000000000000001],"string":"\u20ac$\u000F\u000aA'\u0042\u0022\u005c\\\"\/","literals":[null,true,false]}`,
@@ -33,7 +34,7 @@ func TestCanonicalize(t *testing.T) {
 
 func nestedArrays(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
 
-// SPEC 3: invalid input is rejected, and the error gives its location.
+// Invalid input is rejected with an error that reports where the problem is (SPEC 3).
 func TestCanonicalizeRejectsInvalidInput(t *testing.T) {
 	for _, c := range []struct{ in, what, at string }{
 		{`{"a":{"b":1,"b":2}}`, "duplicate name", "/a/b"},
@@ -72,8 +73,8 @@ func TestCanonicalizeRejectsInvalidInput(t *testing.T) {
 	}
 }
 
-// For any valid input, the canonical form matches an independent implementation and is a fixed
-// point.
+// For any valid input, Canonicalize produces the same output as an independent implementation, and
+// canonicalizing that output again does not change it.
 func TestCanonicalizeAgreesWithIndependentImplementation(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		raw := []byte(randomJSON(t, 4))
@@ -145,14 +146,16 @@ func hex4(r rune) string {
 	return strings.Repeat("0", 4-len(s)) + s
 }
 
-// Invalid UTF-8 in a trusted value must not make encoding fail, which would block the log writer.
+// A trusted value that contains invalid UTF-8 must still be encoded successfully, because an
+// encoding error would block the log writer.
 func TestCanonicalOfReplacesInvalidUTF8(t *testing.T) {
 	if got := CanonicalOf(Evidence{Source: "a\xffb"}); string(got) != `{"source":"a`+"\ufffd"+`b"}` {
 		t.Errorf("%s", got)
 	}
 }
 
-// Input that passes the fast path is unchanged by the JSON library's canonicalization.
+// Any input that isPlainJSON accepts must already be canonical, so canonicalizing it with the JSON
+// library must not change it.
 func TestIsPlainJSON(t *testing.T) {
 	for _, text := range []string{`{}`, `[]`, `""`, `0`, `-1`, `999999999999999`, `true`, `null`, `{"":0,"a":[1,"~ ",{"b":false}],"aa":{}}`, "\"\x7f\"",
 		strings.Repeat("[", MaxDepth) + strings.Repeat("]", MaxDepth)} {

@@ -11,24 +11,24 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// ErrCorrupt is wrapped by decoding errors for bytes that are not a valid entry in this or any
-// earlier version. Callers must never skip a corrupt entry.
+// ErrCorrupt indicates that the bytes being decoded are not a valid entry in this version of
+// effectd or any earlier one. Decoding errors wrap it. Callers must never skip a corrupt entry.
 var ErrCorrupt = errors.New("corrupt entry")
 
-// ErrNewer is wrapped by errors for an entry format, event type or event version that requires a
-// newer version of effectd. The entry is not damaged, but this version must not skip the entry or
-// append after it.
+// ErrNewer indicates that an entry uses a log format, event type or event version that only a newer
+// version of effectd can read. Decoding errors wrap it. The entry is not damaged, but this version
+// must neither skip it nor append anything after it.
 var ErrNewer = errors.New("written by a newer version of effectd")
 
-// ErrUnknownVersion is wrapped together with [ErrCorrupt] for a version number that no release of
-// effectd can write.
+// ErrUnknownVersion indicates a version number that no release of effectd can write. An error that
+// wraps it also wraps [ErrCorrupt].
 var ErrUnknownVersion = errors.New("unknown version")
 
 // Stored is an entry together with its encoding.
 type Stored struct {
 	Entry
 	Body   []byte // canonical JSON, as stored
-	SHA256 Digest // digest of Body, which is the next entry's Prev
+	SHA256 Digest // digest of Body; the next entry stores it in its Prev field
 	Sizes  []int  // encoded size of each event
 }
 
@@ -41,7 +41,7 @@ func (s *Stored) Encoded(i int) []byte {
 	return s.Body[at : at+s.Sizes[i] : at+s.Sizes[i]]
 }
 
-// Seal encodes an entry.
+// Seal encodes an entry as canonical JSON and computes its digest.
 func Seal(e Entry) Stored {
 	encoded := make([][]byte, len(e.Events))
 	for i := range e.Events {
@@ -50,13 +50,15 @@ func Seal(e Entry) Stored {
 	return SealEncoded(e, encoded)
 }
 
-// SealEncoded is like [Seal], but takes the events already encoded, in order.
+// SealEncoded is like [Seal], but uses events that the caller has already encoded. They must be in
+// the same order as e.Events.
 func SealEncoded(e Entry, encoded [][]byte) Stored {
 	size := 256
 	for _, b := range encoded {
 		size += len(b) + 1
 	}
-	// Members in canonical order: events, ledger_id, prev, seq, time, v, writer.
+	// Write the members in canonical order: `events`, `ledger_id`, `prev`, `seq`, `time`, `v`,
+	// `writer`.
 	body := append(make([]byte, 0, size), `{"events":[`...)
 	sizes := make([]int, len(encoded))
 	for i, b := range encoded {
@@ -76,20 +78,22 @@ func SealEncoded(e Entry, encoded [][]byte) Stored {
 	return Stored{Entry: e, Body: body, SHA256: DigestBytes(body), Sizes: sizes}
 }
 
-// storedEvent is an event whose data stays raw until its type is known.
+// storedEvent is a partially decoded event. Its data is kept as raw JSON until the event's type is
+// known.
 type storedEvent struct {
 	Event
 	Data jsontext.Value `json:"data"`
 }
 
-// strictOptions rejects unknown members. Duplicate members need no separate check, because
-// re-encoding would not reproduce the input.
+// strictOptions makes the JSON decoder reject unknown members. It does not check for duplicate
+// members, because those are detected later, when the re-encoded entry fails to match the input.
 var strictOptions = json.JoinOptions(json.RejectUnknownMembers(true), jsontext.AllowDuplicateNames(true))
 
 // Open decodes a stored entry. The result retains body, so the caller must not modify the slice.
-// Open accepts only the exact output of [Seal]. The error wraps [ErrNewer] for an unknown version
-// or event type, and [ErrCorrupt] otherwise, for example for an unknown member or a non-canonical
-// encoding. Errors never include payload values.
+//
+// Open accepts only bytes that are exactly what [Seal] would produce. If the entry has an unknown
+// version or event type, the error wraps [ErrNewer]. For any other problem, such as an unknown
+// member or a non-canonical encoding, it wraps [ErrCorrupt]. Errors never include payload values.
 func Open(body []byte) (Stored, error) { return OpenHashed(body, DigestBytes(body)) }
 
 // OpenHashed is like [Open], but takes the precomputed digest of body.
@@ -106,7 +110,8 @@ func OpenHashed(body []byte, sum Digest) (Stored, error) {
 	return s, err
 }
 
-// checkNewer returns an [ErrNewer] if the entry uses a format or event from a newer version.
+// checkNewer returns an error wrapping [ErrNewer] if the entry uses a log format or contains an
+// event that was introduced by a newer version of effectd.
 func checkNewer(body []byte) error {
 	var e struct {
 		Events []struct {
@@ -118,7 +123,7 @@ func checkNewer(body []byte) error {
 	if !jsontext.Value(body).IsValid() {
 		return nil
 	}
-	_ = json.Unmarshal(body, &e) // best effort: every format has these members
+	_ = json.Unmarshal(body, &e) // best effort; these members exist in every log format
 	if e.V > NewestLogFormat {
 		return fmt.Errorf("%w: the entry uses log format %d", ErrNewer, e.V)
 	}
@@ -130,7 +135,7 @@ func checkNewer(body []byte) error {
 	return nil
 }
 
-// openGeneric decodes an entry with the JSON library.
+// openGeneric decodes an entry using the general-purpose JSON library instead of the fast path.
 func openGeneric(body []byte) (Stored, error) {
 	var raw struct {
 		Events   []storedEvent `json:"events"`
@@ -198,7 +203,7 @@ func corruptError(err error) error {
 	return fmt.Errorf("%w: malformed JSON", ErrCorrupt)
 }
 
-// Types returns the zero value of the data of every event type.
+// Types returns one zero [Data] value for each event type.
 func Types() []Data {
 	return []Data{
 		LedgerOpened{}, LedgerRecovered{}, OperationRegistered{}, OperationRetired{}, PolicyChanged{}, AccessChanged{},
@@ -212,8 +217,8 @@ func Types() []Data {
 	}
 }
 
-// dataDecoder decodes the data of one event type, with a fast path and a fallback to the JSON
-// library.
+// A dataDecoder decodes the data of one event type. It has a fast path, and a fallback that uses
+// the JSON library.
 type dataDecoder struct {
 	fast    func(*reader) (Data, bool)
 	generic func(jsontext.Value) (Data, error)

@@ -27,7 +27,7 @@ func sealRaw(encoded ...string) []byte {
 	return SealEncoded(sampleEntry(), raw).Body
 }
 
-// E2: every event type is listed in Types and has a decoder and a sample.
+// Every event type is listed in [Types], and has both a decoder and a sample value (invariant E2).
 func TestTypes(t *testing.T) {
 	listed := map[Type]bool{}
 	for _, d := range Types() {
@@ -62,7 +62,7 @@ func TestTypes(t *testing.T) {
 	}
 }
 
-// E1: encoding and then decoding the zero value of every event type returns the same value.
+// The zero value of every event type is unchanged after being encoded and decoded (invariant E1).
 func TestSealOpenIsIdentity(t *testing.T) {
 	for i, d := range Types() {
 		s := Seal(Entry{V: Format, LedgerID: "L", Seq: uint64(i + 1), Prev: ZeroDigest, Time: 1, Writer: "W",
@@ -77,8 +77,8 @@ func TestSealOpenIsIdentity(t *testing.T) {
 	}
 }
 
-// Every golden event of every format still decodes to the same digest, and the current code
-// reproduces the current golden files.
+// The golden events of every format version must decode and keep their digests. In addition,
+// encoding the sample events must reproduce the golden files of the current format.
 func TestGolden(t *testing.T) {
 	zero := sampleEntry()
 	for i, d := range Types()[:len(sampleData)] {
@@ -130,7 +130,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// E2: unknown content and non-canonical encodings are errors.
+// Open rejects an entry that has unknown content or is not in canonical form (invariant E2).
 func TestOpenRejectsInvalidEntries(t *testing.T) {
 	event := string(CanonicalOf(sampleEvent(TaskClosed{Reason: "x"})))
 	good := string(sealRaw(event))
@@ -175,8 +175,8 @@ func TestOpenRejectsInvalidEntries(t *testing.T) {
 	}
 }
 
-// E1: decode(encode(x)) == x for arbitrary events, and the independent implementation agrees that
-// the bytes are canonical.
+// Randomly generated events are unchanged after being encoded and decoded (invariant E1). An
+// independent implementation confirms that the encoded bytes are canonical.
 func TestSealOpenRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		e := Entry{V: Format, LedgerID: LedgerID(rapid.String().Draw(t, "ledger")), Seq: rapid.Uint64Range(0, uint64(MaxAmount)).Draw(t, "seq"),

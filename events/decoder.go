@@ -10,23 +10,27 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Decoding log records costs as much as encoding them, so every type with a specialized encoder
-// also has a specialized decoder. The decoder works in one pass and accepts only the canonical form
-// that the encoder writes. Any other input is passed to the JSON library, which decodes it or
-// reports an error. A test checks that the specialized decoders agree with the library.
+// Decoding log records is as expensive as encoding them, so every type that has a specialized
+// encoder also has a specialized decoder. A specialized decoder makes a single pass and accepts
+// only the canonical form that the encoder writes. Any other input falls back to the JSON library,
+// which either decodes it or reports an error. A test checks that the specialized decoders agree
+// with the library.
 
-// A decoder decodes the canonical form of one type into the zero value at p, and reports whether it
-// succeeded.
+// A decoder reads one canonical JSON value from r, stores it at p, and reports whether it
+// succeeded. Each decoder handles a single Go type, and p must point to a zero value of that type.
 type decoder func(r *reader, p unsafe.Pointer) bool
 
-// A reader holds the remaining input and the caches for decoders.
+// A reader holds the state of a decoding operation: the input that has not been read yet, and the
+// caches that the decoders share.
 type reader struct {
 	rest   []byte
 	data   []byte  // raw data of the current event, kept until its type is known
 	events []Event // events of the current entry
-	// interned caches recent strings by hash, because an effect's ids and digests recur many times.
+	// interned is a cache of recently decoded strings, indexed by hash. It avoids allocations,
+	// because an effect's IDs and digests appear many times in the log.
 	interned [1 << internBits]string
-	// times caches recent timestamps by hash, because the events of an entry share a few values.
+	// times is a cache of recently parsed timestamps, indexed by hash. The events in an entry
+	// typically use only a few distinct timestamps.
 	times [1 << timesBits]struct {
 		text string
 		at   Instant
@@ -47,7 +51,7 @@ func makeDecoder(t reflect.Type, within layout) decoder {
 	case rawType:
 		return decodeRaw
 	case dataType:
-		if !within.event { // only [reader.event] can finish decoding Data
+		if !within.event { // a Data field can be decoded only as part of [reader.event]
 			return nil
 		}
 		return decodeData
@@ -124,8 +128,8 @@ func (r *reader) intern(b []byte) string {
 	return *known
 }
 
-// quickHash hashes the middle and the end of b. The high bits of the result have the best
-// distribution.
+// quickHash computes a cheap hash of b from only its middle and last bytes. Callers should use the
+// high bits of the result, which are the most evenly distributed.
 func quickHash(b []byte) uint64 {
 	const odd = 0x9E3779B97F4A7C15
 	var x uint64
@@ -361,7 +365,8 @@ func structDecoder(t reflect.Type, within layout) decoder {
 	}
 }
 
-// member consumes the given delimiter, followed by a member name and a colon, if they come next.
+// member consumes the delimiter `before` followed by `opener`, which is a quoted member name and a
+// colon. If the input does not start with them, it consumes nothing and returns false.
 func (r *reader) member(before byte, opener string) bool {
 	n := 1 + len(opener)
 	if len(r.rest) < n || r.rest[0] != before || string(r.rest[1:n]) != opener {

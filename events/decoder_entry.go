@@ -7,8 +7,9 @@ import (
 	"unsafe"
 )
 
-// openFast decodes an entry in the exact form that [SealEncoded] writes. If decoding fails, the
-// caller falls back to [openGeneric]. The `sum` argument is the digest of the body.
+// openFast decodes an entry that is in the exact form that [SealEncoded] writes, and reports
+// whether it succeeded. If it fails, the caller falls back to [openGeneric]. The `sum` argument
+// must be the digest of body.
 func openFast(body []byte, sum Digest) (Stored, bool) {
 	r := readerPool.Get().(*reader)
 	defer readerPool.Put(r)
@@ -61,8 +62,9 @@ func readText[T ~string](r *reader, to *T) bool {
 
 var eventDecoder = sync.OnceValue(func() decoder { return makeDecoder(reflect.TypeFor[Event](), layout{event: true}) })
 
-// event decodes an event. In the encoding, the data comes before the type, so the data is decoded
-// with a guessed type first, and decoded again if the guess was wrong.
+// event decodes one event into e. The `data` member precedes the `type` member in the encoding, so
+// the decoder has to guess the type when it first reads the data. If the guess turns out to be
+// wrong, it decodes the data again.
 func (r *reader) event(e *Event) bool {
 	if !eventDecoder()(r, unsafe.Pointer(e)) || e.V != Format {
 		return false
@@ -83,8 +85,8 @@ func (r *reader) event(e *Event) bool {
 	return ok
 }
 
-// commonPrefixes lists the encoded data prefixes of the five most common event types. It is set in
-// init to avoid an initialization cycle with dataDecoders.
+// commonPrefixes lists the prefixes that the encoded data of the five most common event types
+// starts with. It is set in `init` to avoid an initialization cycle with [dataDecoders].
 var commonPrefixes []prefixGuess
 
 type prefixGuess struct {
@@ -99,8 +101,9 @@ func init() {
 	}
 }
 
-// decodeData guesses the event type from the data's prefix, which avoids a separate pass to find
-// the end of the data. It always keeps the raw bytes in case the guess is wrong.
+// decodeData decodes an event's data before the event's type is known. It guesses the type from the
+// first bytes of the data, which avoids a separate pass to find where the data ends. It always
+// saves the raw bytes in r.data, in case the guess is wrong.
 func decodeData(r *reader, p unsafe.Pointer) bool {
 	all := r.rest
 	for _, g := range commonPrefixes {
@@ -121,7 +124,8 @@ func decodeData(r *reader, p unsafe.Pointer) bool {
 func fastDataDecoder[T Data]() func(*reader) (Data, bool) {
 	decode := sync.OnceValue(func() decoder { return makeDecoder(reflect.TypeFor[T](), layout{}) })
 	var zero T
-	// Values can be pooled, because the conversion to Data copies them.
+	// It is safe to reuse the values in this pool, because converting a value to the Data interface
+	// copies it.
 	pool := sync.Pool{New: func() any { return new(T) }}
 	return func(r *reader) (Data, bool) {
 		d := pool.Get().(*T)

@@ -33,7 +33,7 @@ func decodersAgree(t rapid.TB, body []byte) (taken bool) {
 	return true
 }
 
-// E6: the fast decoder accepts every golden entry.
+// The fast decoder accepts every entry in the golden files (invariant E6).
 func TestFastDecoderAcceptsGoldenEntries(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join("testdata", "golden", "*.json"))
 	if err != nil || len(files) == 0 {
@@ -73,7 +73,8 @@ func TestDecoderAgreesWithLibrary(t *testing.T) {
 	})
 }
 
-// Slightly damaged entries are the most likely input on which the decoders could disagree.
+// The fast decoder and the JSON library must agree on slightly corrupted entries, which are the
+// inputs most likely to reveal a difference between them.
 func TestDecodersAgreeOnDamagedEntries(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	pieces := []string{"", " ", `"`, `\`, `\u00e4`, `\n`, "\xff", "ä", "0", "-0", "-", "1", "00", ".0", "e1", "9007199254740992", "null", "true", "false", "{}", "[]", `""`,
@@ -96,7 +97,8 @@ func TestDecodersAgreeOnDamagedEntries(t *testing.T) {
 	}
 }
 
-// A decoded entry is unaffected by later decoding, and does not alias its input.
+// A decoded entry does not share memory with its input, and it does not change when other entries
+// are decoded later.
 func TestDecodedEntryDoesNotAlias(t *testing.T) {
 	body := Seal(sampleEntry()).Body
 	s, err := Open(bytes.Clone(body))
@@ -114,7 +116,8 @@ func TestDecodedEntryDoesNotAlias(t *testing.T) {
 	}
 }
 
-// An empty string must not match an empty slot of the timestamp cache.
+// The decoder rejects an empty string as a timestamp. It must not mistake an unused slot in the
+// timestamp cache for a cache hit.
 func TestDecoderRejectsEmptyTime(t *testing.T) {
 	r := reader{rest: []byte(`""`)}
 	if at := Instant(7); r.instant(&at) {

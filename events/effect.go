@@ -1,10 +1,11 @@
 package events
 
-// This file defines an effect's events up to and including the permit. Later events are in
-// outcome.go.
+// This file defines the events in an effect's life cycle up to the point where its permit is
+// issued. The events that follow are defined in outcome.go.
 
-// Context records the origin of a request. The identity comes from the user list in the log, and
-// the provenance comes from the request. A Context never contains credentials.
+// Context records who made a request and where it came from. The caller's identity is taken from
+// the user list in the log, while the provenance fields are supplied by the request itself. A
+// Context never contains credentials.
 type Context struct {
 	Auth        Auth      `json:"auth"`
 	CausalID    CausalID  `json:"causal_id"`
@@ -23,8 +24,8 @@ type Context struct {
 
 // Auth records how the principal was authenticated.
 type Auth struct {
-	Source   string `json:"source"`   // "nkey"
-	Strength string `json:"strength"` // "signature"
+	Source   string `json:"source"`   // source of the identity, such as "nkey"
+	Strength string `json:"strength"` // strength of the authentication, such as "signature"
 	UserID   string `json:"user_id,omitzero"`
 }
 
@@ -37,8 +38,9 @@ type Adapter struct {
 // Binding is the immutable description of a requested effect. The binding's digest excludes
 // transport request IDs, secrets and the digest itself.
 type Binding struct {
-	Adapter          Adapter        `json:"adapter"`
-	BusinessKey      string         `json:"business_key,omitzero"` // normalized; log format 3
+	Adapter Adapter `json:"adapter"`
+	// in normalized form; added in log format 3
+	BusinessKey      string         `json:"business_key,omitzero"`
 	ContextSHA256    Digest         `json:"context_sha256"`
 	EffectID         EffectID       `json:"effect_id"`
 	ExpiresAt        Instant        `json:"expires_at"`
@@ -50,9 +52,10 @@ type Binding struct {
 	PayloadSHA256    Digest         `json:"payload_sha256"`
 	PolicyRevision   int64          `json:"policy_revision"`
 	Precondition     Raw            `json:"precondition,omitzero"`
-	References       References     `json:"references,omitempty"` // since log format 3
+	References       References     `json:"references,omitempty"` // added in log format 3
 	Resource         string         `json:"resource"`
-	// Retry is nil in a step's first attempt. It was added in log format 3.
+	// Retry links the effect to earlier attempts of the same step, and is nil for the first
+	// attempt. It was added in log format 3.
 	Retry  *Retry `json:"retry,omitzero"`
 	TaskID TaskID `json:"task_id"`
 	V      int    `json:"v"`
@@ -62,23 +65,25 @@ type Binding struct {
 // have had no effect.
 type Retry struct {
 	FirstCausalID CausalID `json:"first_causal_id"`
-	// FirstClaimAt is the time of the step's first claim. The service's retention period for the
-	// idempotency key starts at this time. It is zero if no earlier attempt was claimed.
+	// FirstClaimAt is the time at which an attempt of this step was first claimed, or zero if no
+	// earlier attempt was claimed. The period for which the service retains the idempotency key is
+	// measured from this time.
 	FirstClaimAt  Instant  `json:"first_claim_at,omitzero"`
 	FirstEffectID EffectID `json:"first_effect_id"`
-	Number        int      `json:"number"` // 2 for the first retry
+	Number        int      `json:"number"` // attempt number; the first retry is attempt 2
 	Previous      EffectID `json:"previous"`
 }
 
 // MaxStepAttempts is the maximum number of attempts per step, including the first.
 const MaxStepAttempts = 10
 
-// References maps each payload field that refers to another effect to the values that expressions
-// can read from that effect. The values are captured when the referring effect is prepared.
+// References describes the other effects that a payload refers to. Each key is the name of a
+// payload field, and its value holds the data that expressions can read from the referenced effect.
+// This data is captured when the referring effect is prepared.
 type References map[string]Reference
 
-// Reference contains the values of one referenced effect. A value is omitted if the effect does not
-// have it or the contract does not use it.
+// Reference holds the data captured from one referenced effect. A field is omitted if that effect
+// has no value for it or if the contract does not use it.
 type Reference struct {
 	EffectID    EffectID `json:"effect_id"`
 	ProviderRef string   `json:"provider_ref,omitzero"`
@@ -94,7 +99,8 @@ const (
 	OnPermitAdmit OnPermit = "admit"
 )
 
-// Prepared records that an effect and its exact binding exist. It grants no authority.
+// Prepared records that an effect has been created with a specific binding. It does not authorize
+// the effect to be sent.
 type Prepared struct {
 	Binding       Binding `json:"binding"`
 	BindingDigest Digest  `json:"binding_digest"`
@@ -108,39 +114,41 @@ type Prepared struct {
 	// Previewed describes how the preview was obtained, or why it failed.
 	Previewed     *Previewed `json:"previewed,omitzero"`
 	RequestSHA256 Digest     `json:"request_sha256"`
-	// Require lists the guarantees that the contract must provide for this request and its tasks.
-	// Added in log format 2.
+	// Require lists the guarantees that this request and its tasks require the contract to provide.
+	// It was added in log format 2.
 	Require []Guarantee `json:"require,omitempty"`
-	// Traceparent identifies the request's span in W3C Trace Context format. Since log format 2.
+	// Traceparent identifies the request's span, in W3C Trace Context format. It was added in log
+	// format 2.
 	Traceparent string `json:"traceparent,omitzero"`
 	// Tracestate is the W3C tracestate that accompanied Traceparent. Added in log format 3.
 	Tracestate string `json:"tracestate,omitzero"`
 }
 
-// Previewed describes how reliable a preview is. A preview is not part of the binding, and proves
-// only what the service reported at the time.
+// Previewed records when an effect's preview was obtained and how far it can be relied on. A
+// preview is not part of the binding, and it shows only what the service reported at that time.
 type Previewed struct {
 	At Instant `json:"at"`
-	// CheckedAgain is the contract's description of the checks that the service repeats at send
-	// time.
+	// CheckedAgain describes what is checked again when the effect is sent, and by whom. The text
+	// is copied from the contract.
 	CheckedAgain string `json:"checked_again,omitzero"`
-	Failed       string `json:"failed,omitzero"` // why there is no preview
+	Failed       string `json:"failed,omitzero"` // reason the preview could not be obtained
 	// Guarantees is the contract's description of what the preview guarantees.
 	Guarantees string `json:"guarantees,omitzero"`
 	SHA256     Digest `json:"sha256,omitzero"` // digest of the service's response body
 }
 
-// PolicyError describes a policy that could not be evaluated. A `forbid` policy that fails counts
-// as a match.
+// PolicyError describes a policy that could not be evaluated. If a `forbid` policy cannot be
+// evaluated, it is treated as if it had matched.
 type PolicyError struct {
-	Policy string `json:"policy"` // the policy's @id
-	Says   string `json:"says"`   // the error message; mentions fields, never values
+	Policy string `json:"policy"` // the policy's `@id` annotation
+	Says   string `json:"says"`   // error message; may include field names, but never their values
 }
 
 // Authorization is a snapshot of the decision that authorized a permit.
 type Authorization struct {
-	// Approvals lists the statement digests of the effect's earlier [Approved] events that were
-	// still valid when Approver gave the final required approval. Added in log format 3.
+	// Approvals identifies the earlier approvals that counted toward this decision. It lists the
+	// statement digests of the effect's [Approved] events that were still valid when Approver gave
+	// the last required approval. It was added in log format 3.
 	Approvals    []Digest      `json:"approvals,omitempty"`
 	Approver     Actor         `json:"approver,omitzero"`
 	CedarRequest Raw           `json:"cedar_request"`
@@ -148,7 +156,8 @@ type Authorization struct {
 	Determining  []string      `json:"determining"`
 	Errors       []PolicyError `json:"errors,omitzero"` // policies that could not be evaluated
 	Kind         string        `json:"kind"`            // "policy" or "approval"
-	// Lifts lists the controls that the signed approval overrides. It was added in log format 3.
+	// Lifts lists the soft limits and the business key, if any, that the signed approval overrides.
+	// It was added in log format 3.
 	Lifts           *Lifts `json:"lifts,omitzero"`
 	PolicyRevision  int64  `json:"policy_revision"`
 	PolicySHA256    Digest `json:"policy_sha256"`
@@ -165,24 +174,26 @@ const (
 // A Permit is a single-use authorization for exactly one effect and binding.
 type Permit struct {
 	Authorization Authorization `json:"authorization"`
-	// Batch is the batch statement that a passkey signed, if the approval covered several effects.
+	// Batch is set when an approver approved several effects at once with a passkey. It holds the
+	// statement that was signed for the whole batch.
 	Batch         string `json:"batch,omitzero"`
 	BindingDigest Digest `json:"binding_digest"`
-	// CredentialSHA256 is a keyed digest of the secrets that the send may use. It was added in log
-	// format 2.
-	CredentialSHA256 Digest    `json:"credential_sha256,omitzero"`
-	EffectID         EffectID  `json:"effect_id"`
-	ExpiresAt        Instant   `json:"expires_at"`
-	ID               PermitID  `json:"id"`
-	MaxCost          Amounts   `json:"max_cost"`
-	PublicKey        string    `json:"public_key,omitzero"`
-	Signature        string    `json:"signature,omitzero"` // base64
-	Statement        string    `json:"statement,omitzero"` // the canonical text that was signed
-	V                int       `json:"v"`
-	WebAuthn         *WebAuthn `json:"webauthn,omitzero"` // alternative to Signature
+	// CredentialSHA256 is a keyed digest of the secrets that may be used to send the effect. It was
+	// added in log format 2.
+	CredentialSHA256 Digest   `json:"credential_sha256,omitzero"`
+	EffectID         EffectID `json:"effect_id"`
+	ExpiresAt        Instant  `json:"expires_at"`
+	ID               PermitID `json:"id"`
+	MaxCost          Amounts  `json:"max_cost"`
+	PublicKey        string   `json:"public_key,omitzero"`
+	Signature        string   `json:"signature,omitzero"` // base64-encoded
+	Statement        string   `json:"statement,omitzero"` // the canonical text that was signed
+	V                int      `json:"v"`
+	// passkey signature, used instead of Signature
+	WebAuthn *WebAuthn `json:"webauthn,omitzero"`
 }
 
-// Permitted records that the single-use permit was issued.
+// Permitted records that a single-use permit was issued for an effect.
 type Permitted struct {
 	Permit Permit `json:"permit"`
 }
@@ -190,7 +201,8 @@ type Permitted struct {
 // A Reason explains why an effect ended, or why its outcome is unknown.
 type Reason string
 
-// Reasons for a refusal, or for a no_effect outcome decided at the claim.
+// Reasons why an effect was refused, or was settled as `no_effect` when a dispatcher tried to claim
+// it.
 const (
 	ReasonPolicyDenied     Reason = "policy_denied"
 	ReasonApprovalDenied   Reason = "approval_denied"
@@ -206,8 +218,9 @@ const (
 	ReasonContextMismatch   Reason = "effect_context_mismatch"
 )
 
-// ReasonContradicted means that an unclaimed attempt was terminated because the outcome of an
-// earlier attempt of the same step was contradicted. Added in log format 3.
+// ReasonContradicted means that an attempt was terminated before it was claimed, because new
+// evidence contradicted the outcome of an earlier attempt of the same step. It was added in log
+// format 3.
 const ReasonContradicted Reason = "contradicted"
 
 // ReasonDuplicate means that an unclaimed effect was terminated because another effect holds the
@@ -217,21 +230,23 @@ const ReasonDuplicate Reason = "duplicate_effect"
 // ReasonRunFinished is reported only to executors. It means that the effect's run has finished.
 const ReasonRunFinished Reason = "run_finished"
 
-// Reasons for a settled effect.
+// Reasons that can be recorded when an effect is settled.
 const (
-	// ReasonClassified means that a rule of the contract matched the response.
+	// ReasonClassified means that the outcome was determined by a rule in the contract that matched
+	// the service's response.
 	ReasonClassified Reason = "classified"
 	// ReasonNotSent means that the adapter proved that no part of the request was sent.
 	ReasonNotSent Reason = "not_sent"
 	// ReasonReconciled means that a reconciliation attempt determined the outcome.
-	ReasonReconciled          Reason = "reconciled"
-	ReasonOperatorEstablished Reason = "operator_established" // stated by an operator with evidence
+	ReasonReconciled Reason = "reconciled"
+	// an operator supplied the outcome, along with evidence
+	ReasonOperatorEstablished Reason = "operator_established"
 	// ReasonUnsendable means that the effect ended before it was claimed, because a secret is
 	// missing or the request cannot be built.
 	ReasonUnsendable Reason = "unsendable"
 )
 
-// Reasons for an unknown effect.
+// Reasons why an effect's outcome is unknown.
 const (
 	ReasonResponseLost   Reason = "response_lost"
 	ReasonTimeout        Reason = "timeout"
@@ -246,26 +261,27 @@ const (
 
 // Refused records that an effect ended before admission. Its permit, if any, is revoked.
 type Refused struct {
-	Batch  string `json:"batch,omitzero"` // as in [Permit]
+	Batch  string `json:"batch,omitzero"` // see [Permit.Batch]
 	By     Actor  `json:"by,omitzero"`    // the user who denied, revoked or withdrew the effect
 	Detail string `json:"detail,omitzero"`
 	// Errors lists the policies that could not be evaluated, if Reason is policy_denied. The field
 	// is a pointer so that Refused remains comparable.
 	Errors *[]PolicyError `json:"errors,omitzero"`
-	// PublicKey, Signature and Statement prove a signed denial.
+	// PublicKey, Signature and Statement are set when an approver signed the denial, and allow that
+	// signature to be verified.
 	PublicKey string `json:"public_key,omitzero"`
 	Reason    Reason `json:"reason"`
-	// Refusal lists any policies that forbid the effect, if Reason is policy_denied. Added in log
-	// format 3.
+	// Refusal lists the policies that forbid the effect, if there are any. It is set only when
+	// Reason is `policy_denied`, and was added in log format 3.
 	Refusal   *Refusal  `json:"refusal,omitzero"`
 	Signature string    `json:"signature,omitzero"`
 	Statement string    `json:"statement,omitzero"`
-	WebAuthn  *WebAuthn `json:"webauthn,omitzero"` // alternative to Signature
+	WebAuthn  *WebAuthn `json:"webauthn,omitzero"` // passkey signature, used instead of Signature
 }
 
 // A Refusal explains why the policy or an approver refused an effect.
 type Refusal struct {
-	Policies []string `json:"policies"` // the sorted ids of the forbid policies that matched
+	Policies []string `json:"policies"` // sorted IDs of the `forbid` policies that matched
 	// Reason contains the @reason annotations of the matching policies, or the reason that the
 	// approver gave.
 	Reason string `json:"reason,omitzero"`

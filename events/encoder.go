@@ -13,33 +13,37 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// The ledger spends half of its time encoding records. Each record type therefore gets a
-// specialized encoder, built once from its fields sorted by name, that appends the canonical form
-// in one pass. A test checks that the output matches the JSON library's two-pass output. Types with
-// unsupported features fall back to the library.
+// The ledger spends half of its time encoding records, so each record type has a specialized
+// encoder. The encoder is built once, from the type's fields sorted by name, and writes the
+// canonical form in a single pass, whereas the JSON library needs two. A test checks that both
+// produce the same output. Types that use unsupported features fall back to the library.
 //
-// Reflection runs once per type. After that, values are read through their address and field
-// offsets, so an encoder must only be passed the address of a value of its own type.
+// Reflection is used only once per type, to build the encoder. The encoder itself reads fields
+// through unsafe pointers and offsets, so it must only be given a pointer to a value of the type
+// that it was built for.
 
 // An encoder appends the canonical form of the value at p.
 type encoder func(dst []byte, p unsafe.Pointer) ([]byte, error)
 
-// layout is the context in which an encoder or decoder is built.
+// layout holds the options and state that are passed down while an encoder or decoder is being
+// built for a type.
 type layout struct {
-	enclosing []reflect.Type // enclosing types, to detect recursion
-	event     bool           // the type is decoded as an event of an entry
-	declared  bool           // members are in declaration order instead of name order
+	enclosing []reflect.Type // types that contain the current one, used to detect recursive types
+	event     bool           // whether the decoder is for an event within an entry
+	declared  bool           // whether to order members as declared instead of by name
 }
 
-// enter returns the layout for the contents of t. It returns false if t requires the JSON library.
+// enter returns the layout to use for the fields or elements of t. It returns false if t must be
+// handled by the JSON library.
 func (l layout) enter(t reflect.Type) (layout, bool) {
 	known := !slices.Contains(l.enclosing, t) && !hasCustomCodec(t)
 	l.enclosing = append(slices.Clip(l.enclosing), t)
 	return l, known
 }
 
-// addressOf returns a pointer to the value in v. It reuses the interface's own pointer for values
-// larger than a word, and copies smaller values.
+// addressOf returns a pointer to the value stored in the interface v. If the value is larger than a
+// machine word, the interface already holds a pointer to it, and that pointer is returned. Smaller
+// values are copied first.
 func addressOf(v any, t reflect.Type) unsafe.Pointer {
 	if t.Size() > unsafe.Sizeof(uintptr(0)) {
 		return (*[2]unsafe.Pointer)(unsafe.Pointer(&v))[1]
@@ -141,7 +145,8 @@ func encodeRaw(dst []byte, p unsafe.Pointer) ([]byte, error) {
 	return jsontext.AppendFormat(dst, raw, canonicalOptions, jsontext.AllowInvalidUTF8(true))
 }
 
-// encodeAmounts is a reflection-free equivalent of the map encoder.
+// encodeAmounts encodes an [Amounts] map. It produces the same output as the general map encoder,
+// but does not use reflection.
 func encodeAmounts(dst []byte, p unsafe.Pointer) ([]byte, error) {
 	return appendMap(dst, *(*Amounts)(p), func(dst []byte, n int64) ([]byte, error) { return strconv.AppendInt(dst, n, 10), nil })
 }
@@ -156,7 +161,8 @@ func appendMap[K ~string, V any](dst []byte, m map[K]V, value func([]byte, V) ([
 	members := few[:0]
 	for name, v := range m {
 		if members = append(members, member{string(name), v}); len(members) == len(m) {
-			break // skip the final iteration step, which costs as much as finding a member
+			// exit early, because detecting the end of a map costs as much as another iteration
+			break
 		}
 	}
 	if len(members) > 1 {

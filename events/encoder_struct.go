@@ -11,8 +11,10 @@ import (
 type member struct {
 	prefix string // the quoted name and colon
 	offset uintptr
-	text   bool                      // fast path for strings, the most common kind
-	absent func(unsafe.Pointer) bool // reports whether to omit the field; nil means never
+	// whether the field is a string; strings are the most common and have a fast path
+	text bool
+	// reports whether to omit the field; if nil, the field is never omitted
+	absent func(unsafe.Pointer) bool
 	encode encoder
 	name   string
 	typ    reflect.Type
@@ -66,15 +68,15 @@ func orderedMembers(t reflect.Type, within layout) ([]member, bool) {
 	return sorted, ok
 }
 
-// membersOf returns the members of a struct that is embedded at the given offset. It returns false
-// if any member requires the JSON library.
+// membersOf returns the members of the struct type t, adding `at` to each member's offset so that t
+// can be embedded in another struct. It returns false if any member requires the JSON library.
 func membersOf(t reflect.Type, at uintptr, within layout) (all []member, ok bool) {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		offset := at + f.Offset
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		switch {
-		case !f.IsExported() && !f.Anonymous && f.Tag == "": // not encoded
+		case !f.IsExported() && !f.Anonymous && f.Tag == "": // unexported fields are not encoded
 			continue
 		case f.Anonymous && name == "" && f.Type.Kind() == reflect.Struct && !hasCustomCodec(f.Type):
 			inner, ok := membersOf(f.Type, offset, within)
@@ -103,7 +105,8 @@ func omitPredicate(t reflect.Type, options string) (absent func(unsafe.Pointer) 
 	switch kind := t.Kind(); {
 	case options == "":
 		return nil, true
-	case options == "omitzero": // our IsZero methods are true only for the zero value
+	case options == "omitzero":
+		// the IsZero methods of our types return true only for the zero value
 		return zeroPredicate(t), true
 	case options == "omitempty" && kind == reflect.Slice:
 		return func(p unsafe.Pointer) bool { return (*sliceHeader)(p).len == 0 }, t != rawType

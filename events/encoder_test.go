@@ -10,7 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// encodeWithLibrary returns the canonical form that the JSON library writes in two passes.
+// encodeWithLibrary returns the canonical form of v as produced by the JSON library, which first
+// marshals the value and then canonicalizes the result.
 func encodeWithLibrary(t rapid.TB, v any) string {
 	b, err := json.Marshal(v, canonicalValueOptions)
 	if err == nil {
@@ -47,7 +48,8 @@ type Inner struct {
 	At   Position `json:"at"`
 }
 
-// Every log type has a specialized encoder whose output matches the library's.
+// Every type that is stored in the log has a specialized encoder, and that encoder produces the
+// same output as the JSON library.
 func TestEncoderAgreesWithLibrary(t *testing.T) {
 	types := []reflect.Type{reflect.TypeFor[Event](), reflect.TypeFor[Binding](), reflect.TypeFor[Receipt]()}
 	for _, d := range Types() {
@@ -99,7 +101,7 @@ func TestEncoderHandlesAllFieldKinds(t *testing.T) {
 	}
 }
 
-// Dynamically typed values are encoded in the same way as by the JSON library.
+// The specialized encoder produces the same output as the JSON library for values of type `any`.
 func TestEncoderHandlesDynamicValues(t *testing.T) {
 	v := map[string]any{"\ufb33": 1.5, "😀": Raw(`{"b":1,"a":2}`), "nothing": nil, "no list": []any(nil), "int": 7, "largest": MaxAmount,
 		"list": []any{int64(-1), true, "\x01\xff", map[string]any{"b": "", "a": 1e21}, map[string]any(nil), Inner{}}}
@@ -111,7 +113,7 @@ func TestEncoderHandlesDynamicValues(t *testing.T) {
 	}
 }
 
-// Unsupported types fall back to the library.
+// Types that the specialized encoders do not support are encoded by the JSON library instead.
 func TestUnsupportedTypesUseLibrary(t *testing.T) {
 	type cycle struct {
 		Next *cycle `json:"next,omitzero"`
@@ -142,7 +144,8 @@ func TestUnsupportedTypesUseLibrary(t *testing.T) {
 	}
 }
 
-// Names sort in the same order as in the independent implementation.
+// compareNames sorts member names in the same order as the independent RFC 8785 implementation that
+// the tests use.
 func TestCompareNames(t *testing.T) {
 	names := []string{"", "a", "aa", "b", "\u007f", "\u0080", "ä", "\u07ff", "\u0800", "\ud7ff", "😀", "\U0010ffff", "\ue000", "\uf8ff", "\uffff", "a😀", "a\ue000"}
 	for _, a := range names {

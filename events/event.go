@@ -1,7 +1,7 @@
 package events
 
-// Format is the event format version, and the default version for hashed bodies. Readers reject
-// other versions.
+// Format is the version of the event format. It is also the default version of the other JSON
+// documents that are hashed. Readers reject any other version.
 const Format = 1
 
 // NewestLogFormat is the newest entry format that this version reads and writes. The format
@@ -15,10 +15,10 @@ const NewestLogFormat = 3
 // Deprecated: use [NewestLogFormat].
 const LogFormat = 2
 
-// Type is the name of an event, in the past tense.
+// Type identifies a kind of event. Its values are in the past tense, such as "task-opened".
 type Type string
 
-// The closed set of event types (SPEC 4).
+// The complete set of event types, as defined in section 4 of the specification.
 const (
 	TypeLedgerOpened        Type = "ledger-opened"
 	TypeLedgerRecovered     Type = "ledger-recovered"
@@ -42,21 +42,21 @@ const (
 	TypeRunCancelled        Type = "run-cancelled"
 	TypeRunFinished         Type = "run-finished"
 	TypeCollected           Type = "collected"
-	TypePaused              Type = "paused"            // since format 3
-	TypeResumed             Type = "resumed"           // since format 3
-	TypeApproved            Type = "approved"          // since format 3
-	TypeAdmissionRefused    Type = "admission-refused" // since format 2
-	TypeCompleted           Type = "completed"         // since format 2
-	TypeLimitsChanged       Type = "limits-changed"    // since format 2
-	TypeKeyChanged          Type = "key-changed"       // since format 2
-	TypeSpooled             Type = "spooled"           // since format 2
-	TypePasskeysChanged     Type = "passkeys-changed"  // since format 2
-	TypeTaskAmended         Type = "task-amended"      // since format 3
+	TypePaused              Type = "paused"            // added in log format 3
+	TypeResumed             Type = "resumed"           // added in log format 3
+	TypeApproved            Type = "approved"          // added in log format 3
+	TypeAdmissionRefused    Type = "admission-refused" // added in log format 2
+	TypeCompleted           Type = "completed"         // added in log format 2
+	TypeLimitsChanged       Type = "limits-changed"    // added in log format 2
+	TypeKeyChanged          Type = "key-changed"       // added in log format 2
+	TypeSpooled             Type = "spooled"           // added in log format 2
+	TypePasskeysChanged     Type = "passkeys-changed"  // added in log format 2
+	TypeTaskAmended         Type = "task-amended"      // added in log format 3
 
-	TypeTokenAdded   Type = "token-added"   // since format 3
-	TypeTokenRemoved Type = "token-removed" // since format 3
+	TypeTokenAdded   Type = "token-added"   // added in log format 3
+	TypeTokenRemoved Type = "token-removed" // added in log format 3
 
-	TypeArchived Type = "archived" // since format 3
+	TypeArchived Type = "archived" // added in log format 3
 )
 
 // Data is the type-specific part of an event.
@@ -68,7 +68,8 @@ type Data interface {
 	isData()
 }
 
-// An Event is one fact in the log. Members that do not apply are omitted.
+// An Event is a single fact recorded in the log. Fields that do not apply to the event's type are
+// omitted from its encoding.
 type Event struct {
 	Actor        Actor         `json:"actor"`
 	CausalID     CausalID      `json:"causal_id,omitzero"`
@@ -85,7 +86,7 @@ type Event struct {
 	V            int           `json:"v"`
 }
 
-// Effects returns the ids of the effects that the event refers to.
+// Effects returns the IDs of the effects that the event refers to.
 func (e *Event) Effects() []EffectID {
 	if d, ok := e.Data.(Collected); ok {
 		return d.Effects

@@ -1,6 +1,7 @@
 package events
 
-// Fill sets a value to random contents. It is exported for tests of types from other packages.
+// Fill sets its argument to a random value. It is exported so that external tests can use it on
+// types from other packages.
 var Fill = fill
 
 // ReadsItself reports whether the codec decodes text without falling back to the library.

@@ -9,8 +9,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// A Codec encodes and decodes one type like the JSON library, with members in declaration order,
-// but several times faster. It is safe for concurrent use.
+// A Codec encodes and decodes values of type T. It behaves like the JSON library, writing members
+// in declaration order, but is several times faster. It is safe for concurrent use.
 type Codec[T any] struct {
 	encode encoder
 	decode decoder
@@ -22,7 +22,8 @@ func NewCodec[T any]() Codec[T] {
 	return Codec[T]{makeEncoder(t, declared), makeDecoder(t, declared)}
 }
 
-// Append appends the encoding of v, which must not be nil. Invalid UTF-8 becomes U+FFFD.
+// Append appends the JSON encoding of v to dst, replacing any invalid UTF-8 with U+FFFD. The
+// pointer v must not be nil.
 func (c Codec[T]) Append(dst []byte, v *T) ([]byte, error) {
 	if c.encode != nil {
 		return c.encode(dst, unsafe.Pointer(v))
@@ -31,7 +32,7 @@ func (c Codec[T]) Append(dst []byte, v *T) ([]byte, error) {
 	return append(dst, text...), err
 }
 
-// Read decodes text into v, which must be zero. It ignores unknown members.
+// Read decodes text into v, which must point to a zero value. It ignores unknown members.
 func (c Codec[T]) Read(text []byte, v *T) error {
 	if readWhole(c.decode, text, v) {
 		return nil
@@ -41,8 +42,8 @@ func (c Codec[T]) Read(text []byte, v *T) error {
 
 var decoders sync.Map // reflect.Type → decoder; nil if the type requires the JSON library
 
-// ReadCanonical decodes the output of [CanonicalOf] into v, which must be zero. It rejects unknown
-// members. Non-canonical input is accepted, but is slower.
+// ReadCanonical decodes the output of [CanonicalOf] into v, which must point to a zero value. It
+// rejects unknown members. It also accepts non-canonical input, but decodes it more slowly.
 func ReadCanonical[T any](text []byte, v *T) error {
 	t := reflect.TypeFor[T]()
 	decode, known := decoders.Load(t)

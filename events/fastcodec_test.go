@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// checkDecoding compares a decoder with the JSON library, both on the input and on a copy with one
-// byte changed.
+// checkDecoding checks that `read` and the JSON library give the same result, first for text and
+// then for a copy of text with one byte changed.
 func checkDecoding[T any](t *rapid.T, text []byte, read func([]byte, *T) error, options ...json.Options) {
 	damaged := slices.Clone(text)
 	damaged[rapid.IntRange(0, len(text)-1).Draw(t, "at")] = rapid.SampledFrom([]byte(`x0 "{}[],:-\`)).Draw(t, "byte")
@@ -29,7 +29,7 @@ func checkDecoding[T any](t *rapid.T, text []byte, read func([]byte, *T) error, 
 	}
 }
 
-// The codec writes a reply with exactly the same bytes as the library.
+// A Codec encodes a reply to exactly the same bytes as the JSON library does.
 func TestCodecAgreesWithLibrary(t *testing.T) {
 	codec := events.NewCodec[wire.Effect]()
 	rapid.Check(t, func(t *rapid.T) {

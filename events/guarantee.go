@@ -3,26 +3,28 @@ package events
 // A Guarantee is a property that a contract declares for its operation (SPEC 13).
 type Guarantee string
 
-// The guarantees.
+// The guarantees that a contract can declare.
 const (
-	// GuaranteeAudit means that the log records every detail that the contract requires a
-	// successful effect to report.
+	// GuaranteeAudit means that the contract requires a successful effect to report certain
+	// details, and that the log records all of them.
 	GuaranteeAudit Guarantee = "audit"
-	// GuaranteeCleanup means that a completed success implies that the required cleanup has
-	// finished.
+	// GuaranteeCleanup means that once an effect has completed successfully, any required cleanup
+	// has also finished.
 	GuaranteeCleanup Guarantee = "cleanup"
-	// GuaranteeCompletion means that a response can prove completion, not only acceptance.
+	// GuaranteeCompletion means that the service's response can prove that the action was
+	// completed, and not merely accepted.
 	GuaranteeCompletion Guarantee = "completion"
 	// GuaranteeConclusiveAbsence means that a "not found" result proves that nothing happened.
 	GuaranteeConclusiveAbsence Guarantee = "conclusive_absence"
-	// GuaranteeConditionalWrite means that the service acts only if the observed state is
-	// unchanged.
+	// GuaranteeConditionalWrite means that the service acts only if the target has not changed
+	// since the producer observed it.
 	GuaranteeConditionalWrite Guarantee = "conditional_write"
 	// GuaranteeFiniteCost means that the contract specifies a maximum cost.
 	GuaranteeFiniteCost Guarantee = "finite_cost"
 	// GuaranteeIdempotency means that the service uses the effect's idempotency key.
 	GuaranteeIdempotency Guarantee = "idempotency"
-	// GuaranteeKeyEnforced means that the service acts at most once per key, for a stated time.
+	// GuaranteeKeyEnforced means that the service acts at most once for each idempotency key,
+	// within a period that the contract specifies.
 	GuaranteeKeyEnforced Guarantee = "key_enforced"
 	// GuaranteePrecondition means that a request may carry a precondition.
 	GuaranteePrecondition Guarantee = "precondition"

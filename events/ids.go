@@ -3,21 +3,23 @@ package events
 // Named identifier types. All are opaque strings, and knowing an identifier does not grant any
 // access.
 type (
-	// LedgerID is the ULID of a ledger, fixed at creation.
+	// LedgerID is the ULID that is assigned to a ledger when it is created. It never changes.
 	LedgerID string
 	// EventID is the ULID of one event.
 	EventID string
-	// EffectID is the ULID of one intended external action, issued by the ledger.
+	// EffectID is the ULID that the ledger assigns to an effect, which is one intended external
+	// action.
 	EffectID string
 	// TaskID identifies a task in a task tree. The ID is chosen by the user who opens the task.
 	TaskID string
-	// RunID identifies the group of effects from one invocation. The ID is chosen by the producer.
+	// RunID identifies a run, which is the group of effects from one invocation of a program or
+	// agent. The ID is chosen by the producer.
 	RunID string
 	// CausalID identifies one step of a run. The ID is chosen by the producer.
 	CausalID string
 	// PermitID is the ULID of a permit.
 	PermitID string
-	// ReservationID is the ULID of one admission's budget reservation.
+	// ReservationID is the ULID of the budget reservation that is made when an effect is admitted.
 	ReservationID string
 	// ReceiptID is "rc_" followed by the digest of the receipt's other fields.
 	ReceiptID string
@@ -36,7 +38,7 @@ type (
 	Digest string
 	// IdempotencyKey is "ek_" followed by a digest derived from the effect.
 	IdempotencyKey string
-	// Incarnation is the ULID of one run of a node's process, from start to exit.
+	// Incarnation is a ULID that identifies one lifetime of a node's process, from startup to exit.
 	Incarnation string
 	// Actor identifies the user who caused an event, as "<tenant>/<principal>".
 	Actor string
@@ -65,8 +67,9 @@ type Amounts map[Unit]int64
 // ActorOf returns the actor for a principal, as used in events and task holder lists.
 func ActorOf(t Tenant, p Principal) Actor { return Actor(string(t) + "/" + string(p)) }
 
-// ValidToken reports whether s is a valid subject token: 1 to 64 characters of a-z 0-9 - _, and not
-// the reserved "_".
+// ValidToken reports whether s is a valid NATS subject token for use as a name. A valid token
+// consists of 1 to 64 lowercase letters (a-z), digits, hyphens or underscores. The token "_" is
+// reserved, so it is not valid.
 func ValidToken(s string) bool {
 	if len(s) == 0 || len(s) > 64 || s == string(SystemTenant) {
 		return false

@@ -31,8 +31,8 @@ func (i Instant) String() string { return string(i.append(make([]byte, 0, 32))) 
 // AppendText appends i in RFC 3339 format, in UTC.
 func (i Instant) AppendText(dst []byte) ([]byte, error) { return i.append(dst), nil }
 
-// append formats i as [time.RFC3339Nano], three times faster than package time. It relies on every
-// instant having a four-digit year.
+// append appends i to dst in the [time.RFC3339Nano] format. It is three times faster than the
+// `time` package, and relies on the fact that every Instant has a four-digit year.
 func (i Instant) append(dst []byte) []byte {
 	t := i.Time()
 	year, month, day := t.Date()

@@ -5,8 +5,9 @@ import (
 	"unicode"
 )
 
-// blankRunes lists characters that render as empty although no Unicode property marks them: the
-// blank Braille pattern, script-specific fillers and blanks, and the null notehead.
+// blankRunes lists characters that render as blank space but cannot be detected by any Unicode
+// property. They are the blank Braille pattern, the fillers and blanks of certain scripts, and the
+// musical symbol "null notehead".
 var blankRunes = []rune{0x2800, 0x13441, 0x13442, 0x16fe4, 0x1d159}
 
 // IsInvisible reports whether r is a control, format, ignorable or blank character. It returns

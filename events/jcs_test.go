@@ -9,8 +9,8 @@ import (
 	"unicode/utf16"
 )
 
-// jcs is an independent implementation of RFC 8785, built on encoding/json, to compare with
-// [Canonicalize]. It requires valid input.
+// jcs is an independent implementation of RFC 8785, built on `encoding/json`. Tests compare its
+// output with that of [Canonicalize]. The input must be valid JSON.
 func jcs(raw []byte) (string, error) {
 	var v any
 	if err := json.Unmarshal(raw, &v); err != nil {
@@ -59,7 +59,8 @@ func writeJCS(b *strings.Builder, v any) {
 	}
 }
 
-// lessUTF16 implements the order of section 3.2.3.
+// lessUTF16 reports whether s sorts before t when they are compared by UTF-16 code units, as
+// specified in section 3.2.3 of RFC 8785.
 func lessUTF16(s, t string) bool {
 	a, b := utf16.Encode([]rune(s)), utf16.Encode([]rune(t))
 	for i := 0; i < len(a) && i < len(b); i++ {
@@ -70,7 +71,7 @@ func lessUTF16(s, t string) bool {
 	return len(a) < len(b)
 }
 
-// writeJCSString implements section 3.2.2.2.
+// writeJCSString writes s as a JSON string, escaped as specified in section 3.2.2.2 of RFC 8785.
 func writeJCSString(b *strings.Builder, s string) {
 	short := map[rune]string{'\b': `\b`, '\t': `\t`, '\n': `\n`, '\f': `\f`, '\r': `\r`, '"': `\"`, '\\': `\\`}
 	b.WriteByte('"')
@@ -89,8 +90,9 @@ func writeJCSString(b *strings.Builder, s string) {
 	b.WriteByte('"')
 }
 
-// es6Number implements Number::toString of ECMA-262 (section 3.2.2.3). For the value 0.d1…dk ×
-// 10^n, it chooses among five layouts by k and n.
+// es6Number formats f using the Number::toString algorithm of ECMA-262, as section 3.2.2.3 of RFC
+// 8785 requires. The algorithm expresses f as 0.d1…dk × 10^n, and then selects one of five
+// notations based on the digit count k and the exponent n.
 func es6Number(f float64) string {
 	if f == 0 {
 		return "0"

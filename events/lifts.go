@@ -2,9 +2,9 @@ package events
 
 import "slices"
 
-// Lifts lists the controls that an approval overrides for one effect. The list is part of the
-// signed statement, so an approval never overrides a control that the approver was not shown. Added
-// in log format 3.
+// Lifts lists the controls that an approval overrides for one effect, such as soft limits. The list
+// is part of the signed statement, so an approval can never override a control that the approver
+// was not shown. It was added in log format 3.
 type Lifts struct {
 	// DuplicateOf is an earlier effect with the same business key. The approved effect may be
 	// admitted even though it duplicates that effect.
@@ -19,8 +19,9 @@ type LiftedLimit struct {
 	TaskID TaskID `json:"task_id"`
 }
 
-// HasLimit reports whether l lifts a task's limit. A hard limit is never lifted. A soft limit stays
-// lifted if an amendment changes only its maximum.
+// HasLimit reports whether l overrides the given limit of the given task. Hard limits can never be
+// overridden. The override of a soft limit still applies after the task is amended, provided that
+// only the limit's maximum has changed.
 func (l Lifts) HasLimit(task TaskID, limit TaskLimit) bool {
 	return limit.IsSoft() && slices.ContainsFunc(l.Limits, func(x LiftedLimit) bool { return x.TaskID == task && x.SameCounter(limit) })
 }

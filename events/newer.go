@@ -6,9 +6,9 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// Newer returns an error that wraps [ErrNewer] if the "v" member of a JSON object is greater than
-// the known version, and nil otherwise. Call it after a decoding failure, before reporting the data
-// as corrupt.
+// Newer checks whether the JSON object in body was written by a newer version of effectd. It
+// returns an error wrapping [ErrNewer] if the object's "v" member is greater than `known`, and nil
+// otherwise. Call it when decoding fails, before reporting the data as corrupt.
 func Newer(body []byte, known int) error {
 	var o struct {
 		V int `json:"v"`

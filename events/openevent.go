@@ -2,7 +2,7 @@ package events
 
 import "fmt"
 
-// OpenEvent decodes one stored event, as strictly as [Open] decodes an entry.
+// OpenEvent decodes a single stored event. It applies the same strict checks as [Open].
 func OpenEvent(body []byte) (Event, error) {
 	s, err := Open(SealEncoded(Entry{V: NewestLogFormat, Prev: ZeroDigest, Time: 1}, [][]byte{body}).Body)
 	if err != nil {

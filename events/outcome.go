@@ -1,6 +1,6 @@
 package events
 
-// This file defines an effect's events from admission to outcome.
+// This file defines the events in an effect's life cycle from its admission to its outcome.
 
 // A ReservationLine is the amount of one unit that an admission reserves in one task.
 type ReservationLine struct {
@@ -51,7 +51,7 @@ type Receipt struct {
 	V                int       `json:"v"`
 }
 
-// Dispatcher identifies the node and incarnation that made a claim.
+// Dispatcher identifies the node that claimed an effect, and the incarnation of that node.
 type Dispatcher struct {
 	Incarnation Incarnation `json:"incarnation"`
 	Node        string      `json:"node"`
@@ -71,7 +71,7 @@ type Dispatched struct {
 // Outcome is the proven result of an effect. The zero value means that no outcome is proven.
 type Outcome string
 
-// The outcomes.
+// The possible outcomes of an effect.
 const (
 	OutcomeUnknown   Outcome = ""
 	OutcomeSucceeded Outcome = "succeeded"
@@ -80,7 +80,8 @@ const (
 	OutcomeNoEffect  Outcome = "no_effect"
 )
 
-// Means specifies whether success means that the job was accepted or that it was completed.
+// Means specifies what a successful outcome represents: either that the service accepted the job,
+// or that it completed the job.
 type Means string
 
 // Values of [Means].
@@ -89,30 +90,32 @@ const (
 	MeansCompleted Means = "completed" // the service finished the job
 )
 
-// Evidence is the proof of an outcome, with its source. The Named field is limited to 8 KiB, and
-// the whole encoding to 10 KiB. Secrets are scrubbed before the evidence is built.
+// Evidence holds the proof of an outcome and records where that proof came from. The Named field is
+// limited to 8 KiB, and the whole encoded value to 10 KiB. Secrets are removed before an Evidence
+// value is built.
 type Evidence struct {
 	At      Instant  `json:"at,omitzero"`
-	Cleanup *Cleanup `json:"cleanup,omitzero"` // for the exec adapter; since log format 2
+	Cleanup *Cleanup `json:"cleanup,omitzero"` // set by the exec adapter; added in log format 2
 	Detail  string   `json:"detail,omitzero"`  // human-readable description
 	Named   Raw      `json:"named,omitzero"`   // the values that the matched rule refers to
-	// document, ticket or statement cited by an operator
+	// Reference identifies the document, ticket or statement that an operator cited.
 	Reference string `json:"reference,omitzero"`
 	// Result is the value of the matched rule's result expression. It is limited to [MaxResult]
 	// bytes, which do not count toward the size limit of the other fields. It was added in log
 	// format 3.
 	Result Raw `json:"result,omitzero"`
-	// ResultSealed replaces Result if the payload is protected. It is the encrypted result in
-	// base64, at most [MaxSealedResult] bytes. Shredding the payload also destroys the result's
-	// key.
+	// ResultSealed is used instead of Result if the payload is protected. It holds the encrypted
+	// result, encoded in base64, and is limited to [MaxSealedResult] bytes. Shredding the payload
+	// also destroys the key that decrypts the result.
 	ResultSealed string `json:"result_sealed,omitzero"`
 	// Rule identifies the contract rule that matched, such as "outcomes[0]".
 	Rule   string `json:"rule,omitzero"`
 	SHA256 Digest `json:"sha256,omitzero"` // digest of the response body
 	// Source is one of "adapter", "query", "resubmission", "webhook", "operator" and "ledger".
 	Source string `json:"source"`
-	Status int64  `json:"status,omitzero"` // the service's status: HTTP code, exit code
-	Who    Actor  `json:"who,omitzero"`
+	// status from the service, such as an HTTP status or an exit code
+	Status int64 `json:"status,omitzero"`
+	Who    Actor `json:"who,omitzero"`
 }
 
 // The size limits of [Evidence.Result] and [Evidence.ResultSealed], in bytes.
@@ -121,12 +124,13 @@ const (
 	MaxSealedResult = 11 << 10
 )
 
-// Cleanup reports how the processes started by one run of a program ended.
+// Cleanup reports what happened to the processes that a program started, after the program itself
+// exited.
 type Cleanup struct {
 	By string `json:"by"` // the containment mechanism: "cgroup" or "subreaper"
 	// Killed is the number of processes that were still running when the program exited.
 	Killed int  `json:"killed,omitzero"`
-	Over   bool `json:"over"` // all processes are known to have exited
+	Over   bool `json:"over"` // whether all of the processes are known to have exited
 }
 
 // Settled records the proven outcome of an effect.
@@ -134,25 +138,27 @@ type Settled struct {
 	AttemptID AttemptID `json:"attempt_id,omitzero"`
 	// AuditIncomplete is set if the result was spooled while the ledger was unavailable.
 	AuditIncomplete bool `json:"audit_incomplete,omitzero"`
-	// Cost is the cost per unit. It is zero for no_effect, except that a read may be charged in the
-	// "effects" unit.
+	// Cost is the amount charged in each unit. It is zero if the outcome is `no_effect`, except
+	// that a read-only effect may still be charged in the "effects" unit.
 	Cost        Amounts  `json:"cost"`
 	CostInvalid bool     `json:"cost_invalid,omitzero"`
 	Evidence    Evidence `json:"evidence"`
 	Late        bool     `json:"late,omitzero"`
 	Means       Means    `json:"means,omitzero"`
 	Outcome     Outcome  `json:"outcome"`
-	Overrun     Amounts  `json:"overrun,omitempty"` // the part of cost above the reservation
+	Overrun     Amounts  `json:"overrun,omitempty"` // amount by which Cost exceeds the reservation
 	ProviderRef string   `json:"provider_ref,omitzero"`
 	PublicKey   string   `json:"public_key,omitzero"`
 	Reason      Reason   `json:"reason"`
-	// Retry is set if the rule that proved no_effect allows another attempt. RetryAfterMS is the
-	// delay that the service requested. Both fields were added in log format 3.
-	Retry        bool      `json:"retry,omitzero"`
-	RetryAfterMS int64     `json:"retry_after_ms,omitzero"`
-	Signature    string    `json:"signature,omitzero"`
-	Statement    string    `json:"statement,omitzero"`
-	WebAuthn     *WebAuthn `json:"webauthn,omitzero"` // alternative to Signature
+	// Retry is set if the contract rule that proved the `no_effect` outcome allows another attempt.
+	// RetryAfterMS is how long the service asked the caller to wait before retrying. Both fields
+	// were added in log format 3.
+	Retry        bool   `json:"retry,omitzero"`
+	RetryAfterMS int64  `json:"retry_after_ms,omitzero"`
+	Signature    string `json:"signature,omitzero"`
+	Statement    string `json:"statement,omitzero"`
+	// passkey signature, used instead of Signature
+	WebAuthn *WebAuthn `json:"webauthn,omitzero"`
 }
 
 // Unknown records that the effect may have been sent and that its outcome is not proven.
@@ -163,9 +169,9 @@ type Unknown struct {
 	// Reservation is the budget that this event reserves. It is set only if the effect's admission
 	// is missing from this log.
 	Reservation *Reservation `json:"reservation,omitzero"`
-	// SendEnded is set if the incarnation that claimed the effect has recorded the end of its send,
-	// or is proven to have exited. In that case no request from this claim can still reach the
-	// service.
+	// SendEnded is set if the process that claimed the effect has either recorded that it finished
+	// sending or is proven to have exited. In both cases, no request made under this claim can
+	// still reach the service.
 	SendEnded bool `json:"send_ended,omitzero"`
 }
 
@@ -190,7 +196,7 @@ type ReconcileStarted struct {
 // AttemptResult is the result of a reconciliation attempt.
 type AttemptResult string
 
-// The results of an attempt.
+// The possible results of a reconciliation attempt.
 const (
 	AttemptConclusive   AttemptResult = "conclusive"
 	AttemptInconclusive AttemptResult = "inconclusive"
@@ -224,36 +230,37 @@ type Contradicted struct {
 }
 
 // AdmissionRefused records that a permitted effect was not admitted because of a budget, exposure
-// or capacity limit. The effect stays permitted. A refusal is recorded only if its reason differs
-// from that of the previous refusal.
+// or capacity limit. The effect remains in the `permitted` state. If the effect is refused
+// repeatedly, a new event is recorded only when the reason differs from the previous one.
 type AdmissionRefused struct {
-	Code    string `json:"code"`           // as in the reply, such as "budget_exceeded"
+	Code    string `json:"code"`           // error code of the reply, such as "budget_exceeded"
 	Field   string `json:"field,omitzero"` // the unit with insufficient budget
 	Message string `json:"message"`
 }
 
-// Completed records the end of a job that the service had only accepted. The settled outcome is
-// unchanged, and any additional cost is charged as overrun.
+// Completed records the final result of a job that the service had accepted but not yet finished
+// when the effect was settled. It does not change the effect's outcome. Any additional cost is
+// charged as an overrun.
 type Completed struct {
 	AttemptID   AttemptID `json:"attempt_id,omitzero"`
-	Cost        Amounts   `json:"cost"` // additional cost per unit
+	Cost        Amounts   `json:"cost"` // additional amount charged in each unit
 	CostInvalid bool      `json:"cost_invalid,omitzero"`
 	Evidence    Evidence  `json:"evidence"`
 	Outcome     Outcome   `json:"outcome"`
 	ProviderRef string    `json:"provider_ref,omitzero"`
 	PublicKey   string    `json:"public_key,omitzero"`
-	Reason      Reason    `json:"reason"` // reconciled or operator_established
+	Reason      Reason    `json:"reason"` // ReasonReconciled or ReasonOperatorEstablished
 	Signature   string    `json:"signature,omitzero"`
 	Statement   string    `json:"statement,omitzero"`
-	WebAuthn    *WebAuthn `json:"webauthn,omitzero"` // alternative to Signature
-	// ZeroCost is set if a job with a business key failed with a final cost of zero, which releases
-	// the key. The amount that was charged when the job was accepted is not refunded. The field was
-	// added in log format 3.
+	WebAuthn    *WebAuthn `json:"webauthn,omitzero"` // passkey signature, used instead of Signature
+	// ZeroCost is set if the job has a business key and failed with a final cost of zero. In that
+	// case the key is released, but the amount that was charged when the job was accepted is not
+	// refunded. The field was added in log format 3.
 	ZeroCost bool `json:"zero_cost,omitzero"`
 }
 
-// Spooled records a send result that was delayed in the spool and arrived too late to change the
-// effect's state. The event marks the effect's audit record as incomplete.
+// Spooled records the result of a send that was held in the spool and reached the log too late to
+// change the effect's state. The event marks the effect's audit record as incomplete.
 type Spooled struct {
 	Evidence Evidence `json:"evidence"`
 	Outcome  Outcome  `json:"outcome,omitzero"` // the outcome that the result proved, if any

@@ -4,22 +4,23 @@ package events
 // origin.
 type Passkey struct {
 	AddedAt Instant `json:"added_at"`
-	ID      string  `json:"credential_id"` // base64url
+	ID      string  `json:"credential_id"` // base64url-encoded
 	// InvitedBy describes who invited the user to register the passkey.
 	InvitedBy string `json:"invited_by,omitzero"`
 	Origin    string `json:"origin"`     // such as "https://ledger.example.org"
-	PublicKey string `json:"public_key"` // SubjectPublicKeyInfo of RFC 5280, base64url
-	RPID      string `json:"rp_id"`      // the host of the origin
+	PublicKey string `json:"public_key"` // base64url-encoded SubjectPublicKeyInfo (RFC 5280)
+	RPID      string `json:"rp_id"`      // relying party ID, which is the host name in Origin
 }
 
-// PasskeysChanged records a user's complete new set of passkeys. Since log format 2.
+// PasskeysChanged records a change to a user's passkeys, and lists all of the passkeys that the
+// user has after the change. It was added in log format 2.
 type PasskeysChanged struct {
 	Passkeys []Passkey `json:"passkeys"`
 	User     Actor     `json:"user"`
 }
 
-// WebAuthn is a passkey assertion, with the member names and base64url encoding of the WebAuthn
-// standard. Its challenge is the SHA-256 of the signed statement.
+// WebAuthn is a passkey assertion. Its member names and base64url encoding follow the WebAuthn
+// standard. The assertion's challenge is the SHA-256 of the statement being signed.
 type WebAuthn struct {
 	AuthenticatorData string `json:"authenticator_data"`
 	ClientDataJSON    string `json:"client_data_json"`

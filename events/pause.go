@@ -1,8 +1,11 @@
 package events
 
-// Paused records that no effect in a scope may be prepared, claimed or resubmitted until there is a
-// [Resumed] event with the same scope. The scope is the event's tenant, optionally narrowed by one
-// of the following: the event's operation, the event's task, or Principal. Added in log format 3.
+// Paused records the start of a pause. No effect within the pause's scope may be prepared, claimed
+// or resubmitted until a [Resumed] event with the same scope is recorded.
+//
+// The scope is the event's tenant. It can be narrowed to one operation or one task, which is
+// specified in the event's envelope, or to one principal, which is specified in Principal. This
+// event was added in log format 3.
 type Paused struct {
 	// AfterUnknown is the number of consecutive unknown outcomes that caused the ledger to pause an
 	// operation. It is zero for a pause requested by an operator.
@@ -11,7 +14,8 @@ type Paused struct {
 	Reason       string    `json:"reason"`
 }
 
-// Resumed lifts the pause that has exactly the same scope; see [Paused]. Since log format 3.
+// Resumed records the end of a pause. It applies only to the pause whose scope matches its own
+// exactly; see [Paused]. It was added in log format 3.
 type Resumed struct {
 	Principal Principal `json:"principal,omitzero"`
 	Reason    string    `json:"reason,omitzero"`

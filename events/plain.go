@@ -2,9 +2,10 @@ package events
 
 import "bytes"
 
-// isPlainJSON reports whether b is a single JSON value that is obviously canonical: it has no white
-// space, only ASCII strings without escapes, and only integers of at most 15 digits. A false result
-// is inconclusive. The check costs a tenth of reformatting, and most values pass it.
+// isPlainJSON is a quick check for JSON that is already canonical. It reports whether b is a single
+// canonical value without white space, in which all strings are unescaped ASCII and all numbers are
+// integers of at most 15 digits. If it returns false, b may still be canonical. The check is ten
+// times faster than reformatting b, and most values pass it.
 func isPlainJSON(b []byte) bool {
 	rest, ok := skipPlainValue(b, MaxDepth)
 	return ok && len(rest) == 0

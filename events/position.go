@@ -40,7 +40,8 @@ func (p *Position) UnmarshalText(b []byte) error {
 	return err
 }
 
-// ParsePosition parses "seq.index", or "seq" for the first event of an entry.
+// ParsePosition parses a position in the form "seq.index". It also accepts a bare "seq", which
+// refers to the first event of that entry.
 func ParsePosition(s string) (Position, error) {
 	seq, index, dotted := strings.Cut(s, ".")
 	if !dotted {

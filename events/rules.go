@@ -5,8 +5,8 @@ import "github.com/go-json-experiment/json/jsontext"
 // This file defines the events that create the ledger and change its rules.
 
 // LedgerOpened records that the ledger was created or that a node became the leader. If Standby is
-// set, the event instead records that a node started while another node was the leader. In every
-// case, the node's earlier incarnations have ended.
+// set, it instead records that a node started while another node was the leader. In each case, the
+// event also implies that all earlier incarnations of the node have ended.
 type LedgerOpened struct {
 	// Format is the log format used from this entry onward. Zero means format 1.
 	Format   int      `json:"format,omitzero"`
@@ -42,29 +42,31 @@ type Sync string
 
 // Values of [Sync].
 const (
-	SyncAlways Sync = "always" // before the acknowledgement
+	SyncAlways Sync = "always" // an entry is flushed before it is acknowledged
 	SyncServer Sync = "server" // depends on the servers' configuration, which clients cannot query
 )
 
-// Limits are a ledger's resource limits (SPEC 14). Zero fields are replaced with the profile's
-// defaults before the limits are written to the log.
+// Limits holds a ledger's resource limits (SPEC 14). Before the limits are written to the log, any
+// field that is zero is set to the default for the selected profile.
 type Limits struct {
-	EffectRecords int64 `json:"effect_records"` // retained effect records
+	EffectRecords int64 `json:"effect_records"` // maximum number of effect records to retain
 	// LiveBytes limits the total encoded size of the records in the state.
 	LiveBytes   int64 `json:"live_bytes"`
-	LogBytes    int64 `json:"log_bytes"`     // size of the whole log
+	LogBytes    int64 `json:"log_bytes"`     // maximum size of the whole log
 	PermitTTLMS int64 `json:"permit_ttl_ms"` // lifetime of a permit
 	// PreparedPerPrincipal limits the number of prepared effects that one principal can have at a
 	// time.
 	PreparedPerPrincipal int64  `json:"prepared_per_principal"`
 	Profile              string `json:"profile"`
 	// RecordBytes limits the encoded size of one event, including its envelope.
-	RecordBytes      int64 `json:"record_bytes"`
-	RequestsInFlight int64 `json:"requests_in_flight"` // concurrent requests per principal
+	RecordBytes int64 `json:"record_bytes"`
+	// maximum number of concurrent requests per principal
+	RequestsInFlight int64 `json:"requests_in_flight"`
 }
 
-// LimitsChanged records the ledger's complete new set of limits. It was added in log format 2. In
-// format 1, the latest [LedgerOpened] event sets the limits.
+// LimitsChanged records a change to the ledger's limits, and contains all of the limits that apply
+// after the change. It was added in log format 2. In format 1, the limits come from the most recent
+// [LedgerOpened] event.
 type LimitsChanged struct {
 	Limits   Limits `json:"limits"`
 	Revision int64  `json:"revision"` // the initial limits are revision 1
@@ -75,8 +77,9 @@ type LimitsChanged struct {
 type LedgerRecovered struct {
 	Confirmed *PlaceConfirmed `json:"confirmed,omitzero"`
 	From      string          `json:"from"`
-	// HistoryMissing is set if the ledger may have continued elsewhere after LastGood, or may have
-	// lost later entries. Nothing is written or sent until an operator confirms.
+	// HistoryMissing is set if this log may be missing entries after LastGood, either because they
+	// were lost or because the ledger continued to run elsewhere. The ledger then writes and sends
+	// nothing until an operator confirms that it may continue.
 	HistoryMissing bool     `json:"history_missing,omitzero"`
 	LastGood       Position `json:"last_good"`
 	NewFingerprint Digest   `json:"new_fingerprint"`
@@ -87,11 +90,12 @@ type LedgerRecovered struct {
 // PlaceConfirmed is the owner's confirmation that the ledger may continue to run at a given
 // location.
 type PlaceConfirmed struct {
-	// Allowed lists the operations that accept new effects even though their service might repeat
-	// an effect from the missing history.
+	// Allowed lists the operations that are allowed to accept new effects, despite the risk that
+	// their service repeats an effect that was already sent during the missing part of the history.
 	Allowed []OperationName `json:"allowed,omitempty"`
-	// HeadKey is the public key that verifies heads from this point on. The key is rotated because
-	// the previous key may have signed the missing history.
+	// HeadKey is the public key that verifies signed heads from this event onward. The key is
+	// rotated because the previous key may have been used to sign heads for the missing part of the
+	// history.
 	HeadKey string `json:"head_key,omitzero"`
 	Node    string `json:"node"`
 	Place   string `json:"place"`
@@ -103,8 +107,8 @@ type KeyChanged struct {
 	Former    string    `json:"former"` // the previous public key
 	Key       LedgerKey `json:"key"`
 	PublicKey string    `json:"public_key"`
-	// Statement is set only for [KeyOfHeads]. It is signed by the previous key, and designates the
-	// new key as the successor.
+	// Statement is a declaration, signed with the previous key, that the new key is its successor.
+	// It is set only if Key is [KeyOfHeads].
 	Statement string `json:"statement,omitzero"`
 }
 
@@ -114,7 +118,7 @@ type LedgerKey string
 // The keys of a ledger.
 const (
 	KeyOfHeads    LedgerKey = "heads"    // signs heads and proofs
-	KeyOfPayloads LedgerKey = "payloads" // seals protected payloads
+	KeyOfPayloads LedgerKey = "payloads" // encrypts protected payloads
 	KeyOfLedger   LedgerKey = "ledger"   // authenticates effectd to NATS servers
 )
 
@@ -126,22 +130,23 @@ type OperationRegistered struct {
 	Version  int64  `json:"version"`
 }
 
-// OperationRetired records that an operation version accepts no new effects.
+// OperationRetired records that a version of an operation was retired, so it does not accept any
+// new effects.
 type OperationRetired struct {
 	Version int64 `json:"version"`
 }
 
-// PolicyChanged records the complete new Cedar policy.
+// PolicyChanged records a change to the Cedar policy, and contains the full text of the new policy.
 type PolicyChanged struct {
 	Policy       string `json:"policy"`
 	PolicySHA256 Digest `json:"policy_sha256"`
 	Revision     int64  `json:"revision"` // starts at 1
 }
 
-// A Role determines what a principal may do (SPEC 6, 12).
+// A Role determines what a principal is allowed to do. See sections 6 and 12 of the specification.
 type Role string
 
-// The roles.
+// The roles that a user can have.
 const (
 	RoleProducer Role = "producer"
 	RoleApprover Role = "approver"
@@ -152,7 +157,8 @@ const (
 
 // A User is one entry in the ledger's user list.
 type User struct {
-	// ID is the user's original public key, if the key has been rotated. Since log format 2.
+	// ID is the user's original public key. It is set only if the key has been rotated, and was
+	// added in log format 2.
 	ID string `json:"user_id,omitzero"`
 	// ExpiresAt is when the user and the user's key expire. Zero means never. Added in log format
 	// 2.
@@ -161,15 +167,15 @@ type User struct {
 	// until FormerUntil. Added in log format 2.
 	FormerKey   string  `json:"former_key,omitzero"`
 	FormerUntil Instant `json:"former_until,omitzero"`
-	// Groups lists the user's groups, which a policy's @approvers annotation can require. Added in
-	// log format 3.
+	// Groups lists the groups that the user belongs to. A policy can use the `@approvers`
+	// annotation to require approval from members of a group. The field was added in log format 3.
 	Groups []string `json:"groups,omitempty"`
 	// Log specifies whether an auditor may read the log and the feed. The default is true.
 	Log *bool `json:"log,omitzero"`
 	// Operations lists the operations that an executor serves.
 	Operations []string  `json:"operations,omitempty"`
 	Principal  Principal `json:"principal"`
-	PublicKey  string    `json:"public_key"` // nkey, "U…"
+	PublicKey  string    `json:"public_key"` // public user nkey, which starts with "U"
 	Role       Role      `json:"role"`
 	Tenant     Tenant    `json:"tenant"`
 }
@@ -177,8 +183,9 @@ type User struct {
 // Expired reports whether the user has expired at the given time.
 func (u User) Expired(at Instant) bool { return u.ExpiresAt != 0 && at >= u.ExpiresAt }
 
-// KeyNamed returns the key to use for verifying a signature that specifies the given public key. It
-// returns FormerKey if that key matches and is still valid, and the current key otherwise.
+// KeyNamed returns the public key with which to verify a signature that claims to have been made
+// with the key `name`. It returns FormerKey if `name` equals FormerKey and that key is still valid
+// at the given time. Otherwise it returns the user's current key.
 func (u User) KeyNamed(name string, at Instant) string {
 	if u.FormerKey != "" && name == u.FormerKey && at < u.FormerUntil {
 		return name
@@ -195,10 +202,12 @@ func (u User) Identity() string {
 	return u.PublicKey
 }
 
-// ReadsLog reports whether the user, if an auditor, may read the whole log.
+// ReadsLog reports whether the user is allowed to read the whole log. The result is meaningful only
+// for auditors.
 func (u User) ReadsLog() bool { return u.Log == nil || *u.Log }
 
-// AccessChanged records the complete new user list, sorted by tenant and principal.
+// AccessChanged records a change to the ledger's users. It contains the full user list after the
+// change, sorted by tenant and principal.
 type AccessChanged struct {
 	Revision int64  `json:"revision"` // starts at 1
 	Users    []User `json:"users"`
@@ -208,8 +217,8 @@ type AccessChanged struct {
 type TaskOpened struct {
 	Budgets   Amounts `json:"budgets"`
 	ExpiresAt Instant `json:"expires_at"`
-	// ExpiresInMS is the requested lifetime, if the request gave one instead of ExpiresAt. Since
-	// log format 2.
+	// ExpiresInMS is the task's requested lifetime. It is set if the request specified a duration
+	// instead of an expiry time, and was added in log format 2.
 	ExpiresInMS int64   `json:"expires_in_ms,omitzero"`
 	Exposure    Amounts `json:"exposure,omitempty"`
 	Holders     []Actor `json:"holders"`
@@ -217,7 +226,8 @@ type TaskOpened struct {
 	// Require lists the guarantees that every contract used in the task or its descendants must
 	// provide. It was added in log format 2.
 	Require []Guarantee `json:"require,omitempty"`
-	// Limits and Zone were added in log format 3.
+	// Limits lists the task's limits over time, and Zone is the time zone of their calendar
+	// windows. Both fields were added in log format 3.
 	Limits []TaskLimit `json:"limits,omitempty"`
 	Zone   *Zone       `json:"zone,omitzero"`
 }
@@ -228,8 +238,9 @@ type TaskClosed struct {
 	Reason string `json:"reason,omitzero"`
 }
 
-// RunCancelled records that a run was canceled and admits no further effects. The outcome is always
-// [RunOutcomeCancelled], although the oldest logs omit that field.
+// RunCancelled records that a run was canceled, after which none of its effects can be admitted.
+// The run's outcome is always [RunOutcomeCancelled], although the oldest logs omit the Outcome
+// field.
 type RunCancelled struct {
 	Outcome   RunOutcome `json:"outcome,omitzero"`
 	Principal Principal  `json:"principal"`
@@ -260,7 +271,7 @@ type Collected struct {
 	Horizon Instant    `json:"horizon"`
 }
 
-// Raw is JSON in canonical form, exactly as it was hashed.
+// Raw holds an encoded JSON value in canonical form. Its bytes are exactly those that were hashed.
 type Raw = jsontext.Value
 
 func (LedgerOpened) Type() Type        { return TypeLedgerOpened }

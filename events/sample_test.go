@@ -2,8 +2,8 @@ package events
 
 import "strings"
 
-// This file contains realistic values of every event, for the golden files, benchmarks and fuzz
-// seeds.
+// This file defines a realistic sample of every event type. The samples are used for golden files,
+// benchmarks and fuzz seeds.
 
 func digest(of string) Digest { return DigestBytes([]byte(of)) }
 
@@ -68,7 +68,7 @@ var (
 	sampleDispatcher = Dispatcher{Node: "node-a", Incarnation: sampleWriter}
 )
 
-// sampleData contains a fully populated value of every event type of format 1.
+// sampleData contains a fully populated value of every event type that exists in log format 1.
 var sampleData = []Data{
 	LedgerOpened{
 		LedgerID: sampleLedger, Writer: sampleWriter, Node: "node-a", Program: "effectd/1.0.0", StoreFingerprint: digest("store"),
@@ -148,8 +148,9 @@ var (
 
 var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30", CredentialID: "Y3JlZGVudGlhbA", Signature: "c2ln"}
 
-// extendedData contains samples of members that were added to existing event types, keyed by golden
-// file name. The golden files of sampleData never change.
+// extendedData contains samples that use fields added to an event type after it was first defined,
+// keyed by golden file name. They are kept separate from sampleData because the golden files for
+// sampleData must never change.
 var extendedData = map[string]Data{
 	"task-opened.limits": TaskOpened{Budgets: Amounts{"usd_cents": 90_000}, Holders: []Actor{"main/producer"}, ExpiresAt: mustParseInstant("2026-04-13T09:26:53Z"),
 		Limits: sampleLimits, Zone: sampleZone},
@@ -266,7 +267,8 @@ var extendedData = map[string]Data{
 	},
 }
 
-// retryBinding returns a binding with the members of format 3.
+// retryBinding returns a sample binding that sets References and Retry, which were added in log
+// format 3.
 func retryBinding() Binding {
 	b := sampleBinding
 	b.References = References{
@@ -278,7 +280,7 @@ func retryBinding() Binding {
 	return b
 }
 
-// sampleEvent wraps data in a full envelope.
+// sampleEvent returns an event that carries d and has all of its envelope fields set.
 func sampleEvent(d Data) Event {
 	return Event{
 		V: Format, ID: "01JZ8M6BBB" + EventID(strings.Repeat("0", 16)), Type: d.Type(), Time: mustParseInstant("2026-03-14T09:26:53.589793238Z"),
@@ -296,7 +298,8 @@ func sampleEntry() Entry {
 	return e
 }
 
-// typicalEntry returns an entry with the events of one effect, as the hot path writes them.
+// typicalEntry returns an entry that contains the events of a single effect, like those that the
+// ledger writes for a typical request.
 func typicalEntry() Entry {
 	e := sampleEntry()
 	e.Events = nil

@@ -6,8 +6,9 @@ import (
 	"unicode/utf8"
 )
 
-// describeSyntaxError explains a JSON syntax error in terms of common editing mistakes. It quotes
-// only punctuation from the input.
+// describeSyntaxError returns a description of a JSON syntax error, identifying the common editing
+// mistake that probably caused it. The description may quote punctuation from the input, but
+// nothing else.
 func describeSyntaxError(before, rest []byte) string {
 	const space = " \t\r\n"
 	before, rest = bytes.TrimRight(before, space), bytes.TrimLeft(rest, space)

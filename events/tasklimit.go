@@ -9,8 +9,8 @@ import (
 // MaxTaskLimits is the maximum number of limits on one task.
 const MaxTaskLimits = 16
 
-// A TaskLimit bounds the amount of one unit that a task and its descendants use within a window.
-// Since log format 3.
+// A TaskLimit caps the amount of one unit that a task and its descendants can use within a time
+// window. It was added in log format 3.
 type TaskLimit struct {
 	Max    int64      `json:"max"`
 	Over   LimitOver  `json:"over,omitzero"`
@@ -40,7 +40,8 @@ const (
 // IsSoft reports whether an approval can lift the limit.
 func (l TaskLimit) IsSoft() bool { return l.Over == OverApproval }
 
-// SameCounter reports whether two limits differ at most in their maximum.
+// SameCounter reports whether l and other count the same usage, which means that they are identical
+// except possibly for Max.
 func (l TaskLimit) SameCounter(other TaskLimit) bool {
 	length, rolls := l.Window.Rolling()
 	otherLength, _ := other.Window.Rolling()
@@ -56,7 +57,8 @@ func (l TaskLimit) String() string {
 	return text
 }
 
-// A Window is a calendar period, or the length of a rolling window such as "90s" or "30d".
+// A Window is the time period that a limit applies to. It is either a calendar period, such as
+// "day", or the length of a rolling window, such as "90s" or "30d".
 type Window string
 
 // The calendar windows. A week starts on Monday.
@@ -67,7 +69,8 @@ const (
 	WindowMonth Window = "month"
 )
 
-// The minimum and maximum length of a rolling window, and the number of buckets per window.
+// The minimum and maximum lengths of a rolling window, and the number of buckets that such a window
+// is divided into.
 const (
 	MinRollingWindow = time.Second
 	MaxRollingWindow = 90 * 24 * time.Hour
@@ -107,9 +110,9 @@ func (w Window) Rolling() (length time.Duration, ok bool) {
 	return length, true
 }
 
-// A Zone is a time zone, with the UTC offsets that apply during a task's lifetime. The offsets
-// determine every calendar boundary, so log readers do not need a time zone database. A nil Zone is
-// UTC.
+// A Zone is a time zone, stored together with the UTC offsets that apply during a task's lifetime.
+// All calendar boundaries are computed from these offsets, so readers of the log do not need a time
+// zone database. A nil Zone means UTC.
 type Zone struct {
 	Name string `json:"name"`
 	// Offsets are sorted by start time. The first offset also applies to all earlier times.
@@ -130,16 +133,18 @@ func (z *Zone) String() string {
 	return z.Name
 }
 
-// TaskAmended records a change to a task's terms. It contains only the terms that changed. Since
-// log format 3.
+// TaskAmended records a change to a task's terms, such as its budgets or expiry. Only the fields
+// that changed are set. It was added in log format 3.
 type TaskAmended struct {
-	Budgets   Amounts      `json:"budgets,omitempty"` // other units keep their maximum
-	ExpiresAt Instant      `json:"expires_at,omitzero"`
-	Exposure  Amounts      `json:"exposure,omitempty"` // other units keep their cap
-	Holders   []Actor      `json:"holders,omitempty"`  // the complete new list
-	Limits    *[]TaskLimit `json:"limits,omitzero"`    // the complete new list
-	Revision  int64        `json:"revision"`           // a task is opened at revision 1
-	Zone      *Zone        `json:"zone,omitzero"`
+	// budgets for units that are not listed are unchanged
+	Budgets   Amounts `json:"budgets,omitempty"`
+	ExpiresAt Instant `json:"expires_at,omitzero"`
+	// exposure limits for units that are not listed are unchanged
+	Exposure Amounts      `json:"exposure,omitempty"`
+	Holders  []Actor      `json:"holders,omitempty"` // if set, replaces all of the task's holders
+	Limits   *[]TaskLimit `json:"limits,omitzero"`   // if set, replaces all of the task's limits
+	Revision int64        `json:"revision"`          // a newly opened task has revision 1
+	Zone     *Zone        `json:"zone,omitzero"`
 }
 
 func (TaskAmended) Type() Type { return TypeTaskAmended }

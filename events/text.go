@@ -8,7 +8,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// appendText appends a JSON string; invalid UTF-8 becomes U+FFFD.
+// appendText appends s to dst as a quoted JSON string, replacing any invalid UTF-8 with U+FFFD.
 func appendText(dst []byte, s string) []byte {
 	if plainPrefixLen(unsafe.Slice(unsafe.StringData(s), len(s))) == len(s) {
 		return append(append(append(dst, '"'), s...), '"')
@@ -17,9 +17,9 @@ func appendText(dst []byte, s string) []byte {
 	return dst
 }
 
-// plainPrefixLen returns the length of the longest prefix of b without quotes, backslashes, control
-// characters or non-ASCII bytes. It scans eight bytes at a time, because most strings in the ledger
-// are long ids and digests.
+// plainPrefixLen returns the length of the longest prefix of b that contains no quotes,
+// backslashes, control characters or non-ASCII bytes. It scans eight bytes at a time, because most
+// strings in the ledger are long IDs and digests.
 func plainPrefixLen(b []byte) int {
 	if len(b) < 8 {
 		for i, c := range b {
@@ -37,9 +37,10 @@ func plainPrefixLen(b []byte) int {
 	return len(b) - 8 + bits.TrailingZeros64(specialMask(b[len(b)-8:]))/8
 }
 
-// specialMask scans the first eight bytes of b for bytes that plainPrefixLen stops at. The lowest
-// set bit of the result marks the first such byte, which either has its high bit set or causes a
-// borrow in one of the subtractions.
+// specialMask checks the first eight bytes of b for a quote, backslash, control character or
+// non-ASCII byte. It returns a mask whose lowest set bit lies in the first such byte, or 0 if there
+// is none. This works because every such byte either has its high bit set or causes a borrow in one
+// of the subtractions below.
 func specialMask(b []byte) uint64 {
 	const each = 0x0101010101010101
 	x := binary.LittleEndian.Uint64(b)

@@ -8,8 +8,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// For every byte value at every offset, appendText matches the JSON library, and plainPrefixLen
-// stops at the byte if and only if the byte needs special handling.
+// The test places every possible byte value at every offset in a string. In each case, appendText
+// must produce the same output as the JSON library, and plainPrefixLen must stop at the byte if and
+// only if it needs special handling.
 func TestAppendTextMatchesLibrary(t *testing.T) {
 	for length := range 20 {
 		for at := range length {

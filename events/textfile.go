@@ -11,7 +11,8 @@ import (
 // ErrUTF16 is returned for a file that is encoded as UTF-16.
 var ErrUTF16 = errors.New("the file is encoded as UTF-16; save it as UTF-8")
 
-// A NotUTF8Error reports invalid UTF-8, typically non-ASCII characters in a legacy encoding.
+// A NotUTF8Error reports that a file contains invalid UTF-8. The usual cause is a non-ASCII
+// character that was saved in a legacy encoding.
 type NotUTF8Error struct{ Line int }
 
 func (e *NotUTF8Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Says()) }
@@ -65,8 +66,9 @@ func firstInvalidLine(text []byte) int {
 // UnixLines converts CRLF line endings to LF.
 func UnixLines(text []byte) []byte { return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")) }
 
-// SavedAnew normalizes the differences that editors introduce when saving a file. In the result,
-// every line ends with LF, and there are no trailing blank lines.
+// SavedAnew normalizes text so that it is unaffected by the white space changes that editors make
+// when saving a file. In the result, every line ends with LF, and there are no trailing blank
+// lines.
 func SavedAnew(text []byte) []byte {
 	text = bytes.TrimRight(UnixLines(text), " \t\n")
 	if len(text) == 0 {
@@ -84,8 +86,11 @@ var lookalikes = map[rune]string{
 
 const plainSpace, invisible = " ", ""
 
-// Lookalike describes the first character in text that only resembles a syntax character, for use
-// in a syntax error: "“ (U+201C) is used instead of \"". It returns "" if there is none.
+// Lookalike finds the first character in text that looks like a syntax character but is not one,
+// such as a curly quote. It returns a description to include in a syntax error, or "" if there is
+// no such character. For example:
+//
+//	“ (U+201C) is used instead of "
 func Lookalike(text string) string {
 	for _, r := range text {
 		meant, known := lookalikes[r]
@@ -102,7 +107,9 @@ func Lookalike(text string) string {
 	return ""
 }
 
-// WithLookalike appends to message the result of [Lookalike] for the given line of text.
+// WithLookalike checks the given line of text for a lookalike character (see [Lookalike]). If it
+// finds one, it returns message with a description of that character appended. Otherwise it returns
+// message unchanged.
 func WithLookalike(message, text string, line int) string {
 	lines := strings.SplitN(text, "\n", line+1)
 	if line < 1 || line > len(lines) {

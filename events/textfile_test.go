@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// PlainText returns the text as typed, or an error that identifies the encoding.
+// PlainText returns the text of a UTF-8 file without its byte-order mark. For a file in another
+// encoding, it returns an error that identifies the problem.
 func TestPlainText(t *testing.T) {
 	for saved, want := range map[string]string{"a: ä": "a: ä", "\ufeffa: 1": "a: 1", "": "", "ab\x00\x00": "ab\x00\x00"} {
 		if got, err := PlainText([]byte(saved)); string(got) != want || err != nil {
@@ -24,7 +25,8 @@ func TestPlainText(t *testing.T) {
 	}
 }
 
-// Common editing mistakes in JSON get a specific message and location.
+// For each common mistake in hand-edited JSON, the error describes the specific mistake and reports
+// its location.
 func TestSyntaxErrorMessages(t *testing.T) {
 	for text, wantText := range map[string]string{
 		"":                 "the input is empty",

@@ -20,7 +20,7 @@ type TokenAdded struct {
 	Token Token `json:"token"`
 }
 
-// TokenRemoved records that a token was revoked. Since log format 3.
+// TokenRemoved records that a token was revoked. It was added in log format 3.
 type TokenRemoved struct {
 	ID   string `json:"id"`
 	User Actor  `json:"user"`

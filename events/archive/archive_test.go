@@ -21,7 +21,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// newTestLog returns a chain of n entries of about the given size.
+// newTestLog returns a hash-chained log of n entries, each roughly `size` bytes long.
 func newTestLog(ledger events.LedgerID, n, size int) (log []events.Stored) {
 	prev := events.ZeroDigest
 	for i := range n {
@@ -34,7 +34,8 @@ func newTestLog(ledger events.LedgerID, n, size int) (log []events.Stored) {
 	return log
 }
 
-// smallMemberBytes is the uncompressed member size in these tests.
+// smallMemberBytes is the amount of uncompressed data that these tests put in each gzip member or
+// zstd frame.
 const smallMemberBytes = 64 << 10
 
 func writeExport(t *testing.T, file string, entries ...events.Stored) {
@@ -54,7 +55,8 @@ func writeExport(t *testing.T, file string, entries ...events.Stored) {
 	}
 }
 
-// readExport returns all entries of an export, up to the first error.
+// readExport reads the entries of an export file. If it encounters an error, it returns the error
+// along with the entries read so far.
 func readExport(t *testing.T, file string) (out []events.Stored, err error) {
 	t.Helper()
 	r, err := Open(file)
@@ -92,7 +94,8 @@ func checkEntries(t *testing.T, got, want []events.Stored) {
 
 var fileNames = []string{"log.jsonl", "log.jsonl.gz", "log.jsonl.zst"}
 
-// R1: an export round-trips in every compression format, even if it was written in parts.
+// In every compression format, reading an export returns exactly the entries that were written,
+// even if they were appended in several batches (invariant R1).
 func TestRoundTrip(t *testing.T) {
 	log := newTestLog("L", 50, 300)
 	for _, name := range fileNames {
@@ -110,15 +113,16 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// R3, R4: a file truncated at any offset is never mistaken for a shorter log, and resuming it
-// restores the full export.
+// An export that is truncated at any offset is never mistaken for a shorter log, and resuming the
+// export produces a complete file (invariants R3 and R4).
 func TestResumeAfterTruncation(t *testing.T) {
 	log := newTestLog("L", 3, 4)
 	for _, name := range fileNames {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			whole := filepath.Join(dir, name)
-			ends := map[int]int{} // number of entries by file size
+			// maps a file size to the number of entries in the file at that size
+			ends := map[int]int{}
 			for i := range log {
 				writeExport(t, whole, log[i])
 				info, err := os.Stat(whole)
@@ -164,7 +168,8 @@ func TestResumeAfterTruncation(t *testing.T) {
 	}
 }
 
-// A long export is split into compressed members, so a torn last member loses only a few entries.
+// A long export is compressed as a series of independent members, so only a few entries are lost if
+// the last member is partially written.
 func TestTornMemberLosesLittle(t *testing.T) {
 	log := newTestLog("L", 40, smallMemberBytes/16)
 	for _, name := range fileNames[1:] {
@@ -190,7 +195,8 @@ func TestTornMemberLosesLittle(t *testing.T) {
 	}
 }
 
-// A broken chain is reported with its position, and the entries before it are returned.
+// If an export's hash chain is broken, the reader returns the entries before the break, and then an
+// error that reports where the break is.
 func TestBrokenExportIsDistrusted(t *testing.T) {
 	log, other := newTestLog("L", 5, 20), newTestLog("M", 5, 20)
 	fork := newTestLog("L", 5, 22)
@@ -247,7 +253,7 @@ func TestAppendRejectsForeignFiles(t *testing.T) {
 	log := newTestLog("L", 2, 10)
 	var member bytes.Buffer
 	z := gzip.NewWriter(&member)
-	_, _ = z.Write(log[0].Body[:40]) // torn inside a whole member
+	_, _ = z.Write(log[0].Body[:40]) // a complete gzip member that contains a truncated entry
 	_ = z.Close()
 	for name, text := range map[string]string{"notes.txt": "dear diary\n", "log.gz": string(log[0].Body) + "\n", "log": string(log[0].Body) + "\nx\n", "member.gz": member.String()} {
 		file := filepath.Join(dir, name)
@@ -271,8 +277,8 @@ func TestAppendRejectsForeignFiles(t *testing.T) {
 	}
 }
 
-// writeBackup writes a backup in the server's format. The `last` argument is the last sequence
-// number that the server reports.
+// writeBackup writes a stream backup in the NATS server's format, and returns its directory. The
+// backup reports `last` as the stream's last sequence number.
 func writeBackup(t *testing.T, log []events.Stored, last int, ended bool) string {
 	t.Helper()
 	return writeBackupWithState(t, fmt.Sprintf(`{"messages":%d,"first_seq":1,"last_seq":%d}`, len(log), last), log, ended)
@@ -310,7 +316,8 @@ func writeBackupWithState(t *testing.T, state string, log []events.Stored, ended
 
 func errOf(_ int, err error) error { return err }
 
-// R3 for backups: the end marker must be present, and the messages must match the server's count.
+// A backup is accepted only if it has an end marker and contains as many messages as the server
+// reported, so an incomplete backup is never mistaken for a shorter log (invariant R3).
 func TestBackup(t *testing.T) {
 	log := newTestLog("L", 5, 50)
 	for name, c := range map[string]struct {
@@ -341,8 +348,8 @@ func TestBackup(t *testing.T) {
 	}
 }
 
-// R5: resuming does not read the middle of the file. If it did, the garbage that this test puts
-// there would cause an error or truncate the rest of the file.
+// Resuming an export does not read the middle of the file (invariant R5). The test puts garbage
+// there, which would either cause an error or get the rest of the file truncated if it were read.
 func TestResumeSkipsMiddleOfFile(t *testing.T) {
 	log := newTestLog("L", 5, 2000)
 	for _, name := range fileNames {
@@ -368,7 +375,9 @@ func TestResumeSkipsMiddleOfFile(t *testing.T) {
 	}
 }
 
-// R4: a magic number inside a torn member is discarded with that member.
+// If a partially written member happens to contain a gzip or zstd magic number, those bytes are not
+// mistaken for the start of another member. They are discarded along with the rest of the partial
+// member (invariant R4).
 func TestMagicNumberInTornMemberIsDiscarded(t *testing.T) {
 	log := newTestLog("L", 3, 2000)
 	for name, magic := range map[string][]byte{fileNames[1]: gzipMagic, fileNames[2]: zstdMagic} {
@@ -390,7 +399,8 @@ func TestMagicNumberInTornMemberIsDiscarded(t *testing.T) {
 	}
 }
 
-// R1: concurrently compressed members are written in log order.
+// Although the members of an export are compressed concurrently, they are written to the file in
+// log order (invariant R1).
 func TestMembersKeepTheirOrder(t *testing.T) {
 	log := newTestLog("L", 100, smallMemberBytes/8)
 	for _, name := range fileNames[1:] {
@@ -426,7 +436,7 @@ func readFile(t *testing.T, file string) []byte {
 	return text
 }
 
-// nextSeqOfExport returns the sequence number of the first entry that is missing from an export.
+// nextSeqOfExport returns the sequence number of the next entry to be appended to an export.
 func nextSeqOfExport(t *testing.T, file string) uint64 {
 	t.Helper()
 	w, err := Append(file)
@@ -437,7 +447,8 @@ func nextSeqOfExport(t *testing.T, file string) uint64 {
 	return w.Next()
 }
 
-// failOnceWriter simulates a disk that is full for one write.
+// failOnceWriter simulates a disk that is temporarily full. The first write fails, and later writes
+// succeed.
 type failOnceWriter struct {
 	io.Writer
 	failed bool
@@ -452,7 +463,8 @@ func (f *failOnceWriter) Write(p []byte) (int, error) {
 	return n, syscall.ENOSPC
 }
 
-// R4: nothing is written after a failed member, and the next export resumes before it.
+// If writing a member fails because the disk is full, the writer writes nothing further, and the
+// next export resumes from the point before the failed member (invariant R4).
 func TestFullDisk(t *testing.T) {
 	log := newTestLog("L", 40, smallMemberBytes/8)
 	for _, name := range fileNames {
@@ -468,7 +480,7 @@ func TestFullDisk(t *testing.T) {
 		w.memberBytes = smallMemberBytes
 		w.out.Reset(&failOnceWriter{Writer: w.file})
 		for _, s := range log[1:] {
-			_, _ = w.Write(s.Body) // Close returns the error too
+			_, _ = w.Write(s.Body) // the error is checked below, when Close returns it again
 		}
 		if err := w.Close(); !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("%s: %v", name, err)

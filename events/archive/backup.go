@@ -16,7 +16,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Names of the files in a backup. NATS servers before version 2.15 wrote raw store files instead.
+// The names of the data file in a backup directory. NATS servers before version 2.15 used the
+// legacy name, and wrote raw store files into it.
 const (
 	backupFile       = "stream.arc.s2"
 	legacyBackupFile = "stream.tar.s2"
@@ -25,8 +26,8 @@ const (
 // OpenBackup opens a backup of the log created by "nats backup stream".
 func OpenBackup(dir string) (*Reader, error) { return OpenBackupWith(dir, NewSegments("")) }
 
-// OpenBackupWith is like [OpenBackup], but takes the archive that contains the entries that were
-// purged from the stream before the backup was created.
+// OpenBackupWith is like [OpenBackup], but also takes the ledger's archive. Entries that had
+// already been purged from the stream when the backup was created are read from the archive.
 func OpenBackupWith(dir string, archived *Segments) (*Reader, error) {
 	first, newest, err := findPrefix(dir)
 	if err != nil {
@@ -46,9 +47,10 @@ func OpenBackupWith(dir string, archived *Segments) (*Reader, error) {
 	return r, nil
 }
 
-// findPrefix returns the sequence number of the first entry in a backup, and the `archived` event
-// that covers all earlier entries. If there is no such event, it returns 1, so that the reader
-// reports the earlier entries as missing.
+// findPrefix returns the sequence number of the first entry in a backup, along with the `archived`
+// event which shows that all earlier entries were moved to the archive. If the backup has no such
+// event, findPrefix returns sequence number 1, so that the reader will report the earlier entries
+// as missing.
 func findPrefix(dir string) (first uint64, newest events.Archived, err error) {
 	r, b, err := openBackup(dir, 0)
 	if err != nil {
@@ -93,7 +95,7 @@ func openBackup(dir string, first uint64) (*Reader, *backupReader, error) {
 // backupReader reads the messages in a stream backup.
 type backupReader struct {
 	in       *natsarchive.Reader
-	last     uint64 // sequence of the previous message
+	last     uint64 // sequence number of the last message that was read
 	anyFirst bool
 	state    struct {
 		FirstSeq uint64 `json:"first_seq"`
@@ -101,9 +103,9 @@ type backupReader struct {
 	}
 }
 
-// next returns the body of the next message. The server silently omits messages that it cannot
-// read, so this method detects gaps by comparing against the last sequence number, which is
-// recorded at the start of the backup.
+// next returns the body of the next message. When the server creates a backup, it silently omits
+// any messages that it cannot read. To detect this, next checks the sequence numbers that it reads
+// against the stream's last sequence number, which is recorded at the start of the backup.
 func (b *backupReader) next() ([]byte, error) {
 	for {
 		h, err := b.in.Next()

@@ -23,7 +23,7 @@ const (
 	zstandard
 )
 
-// compressionForName returns the compression that a file's extension specifies.
+// compressionForName returns the compression format that corresponds to a file's extension.
 func compressionForName(file string) compression {
 	switch filepath.Ext(file) {
 	case ".gz":
@@ -43,7 +43,7 @@ var (
 	zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
 )
 
-// detectCompression determines the compression from the first bytes of in.
+// detectCompression determines the input's compression format by peeking at its first few bytes.
 func detectCompression(in *bufio.Reader) compression {
 	magic, _ := in.Peek(magicSize)
 	switch {
@@ -72,8 +72,9 @@ func compress(text []byte, f compression) (_ []byte, err error) {
 // maxDecoderWindow limits the memory that a compressed file can make the decoder allocate.
 const maxDecoderWindow = 64 << 20
 
-// decompress returns a reader for the concatenated contents of all members. Reading a truncated
-// file ends with io.ErrUnexpectedEOF.
+// decompress returns a reader that yields the decompressed contents of all the gzip members or zstd
+// frames in the input, in order. If the input is truncated, the reader returns
+// [io.ErrUnexpectedEOF].
 func decompress(in io.Reader, f compression) (io.Reader, func(), error) {
 	switch f {
 	case gzipped:

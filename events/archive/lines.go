@@ -17,10 +17,11 @@ const maxLineBytes = 16 << 20
 // errTornLine is returned if the last line has no newline and is not a complete entry.
 var errTornLine = errors.New("the last line is truncated")
 
-// errTornMember is returned if a compressed file ends inside a member.
+// errTornMember is returned if a compressed file ends in the middle of a gzip member or zstd frame.
 var errTornMember = errors.New("the compressed file is truncated")
 
-// Errors for changes that text editors make to an export.
+// These errors are returned when an export has been modified in a way that is typical of text
+// editors.
 var (
 	errCRLF = errors.New("this copy of the export was converted to CRLF line endings; use the original file, or " +
 		"convert the line endings back to LF")
@@ -41,8 +42,9 @@ type lineReader struct {
 
 func newLineReader(r io.Reader) *lineReader { return &lineReader{in: bufio.NewReaderSize(r, 1<<16)} }
 
-// next returns a new slice with the next line, without its \n. An unterminated last line is
-// accepted if it is a complete entry, because some editors strip the final \n.
+// next returns the next line in a newly allocated slice, without the trailing newline. Because some
+// editors strip the final newline from a file, the last line does not need one as long as it is a
+// complete entry.
 func (l *lineReader) next() ([]byte, error) {
 	line := make([]byte, 0, l.lastLen+l.lastLen/8)
 	defer func() { l.lastLen = len(line) }()
