@@ -17,13 +17,14 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
-// A Manifest describes one segment, and commits to the manifests before it (S2).
+// A Manifest describes one segment of the archive. Each manifest contains the digest of the
+// previous one, so the manifests form a hash chain (invariant S2).
 type Manifest struct {
 	V          int             `json:"v"`
 	LedgerID   events.LedgerID `json:"ledger_id"`
 	First      uint64          `json:"first"`
 	Last       uint64          `json:"last"`
-	LastSHA256 events.Digest   `json:"last_sha256"` // digest of entry Last
+	LastSHA256 events.Digest   `json:"last_sha256"` // digest of the segment's last entry
 	// PreviousFirst and PreviousSHA256 identify the previous manifest. Both are zero in the first
 	// manifest.
 	PreviousFirst  uint64        `json:"previous_first,omitzero"`
@@ -42,7 +43,7 @@ type Manifest struct {
 // A Frame is one zstd frame of a segment. It contains whole entries, and can be verified and read
 // without the other frames.
 type Frame struct {
-	Last   uint64        `json:"last"`   // the frame's last entry
+	Last   uint64        `json:"last"`   // sequence number of the frame's last entry
 	Bytes  int64         `json:"bytes"`  // compressed size
 	SHA256 events.Digest `json:"sha256"` // digest of the compressed bytes
 }
@@ -62,8 +63,8 @@ func manifestPath(dir string, first uint64) string {
 	return filepath.Join(dir, namePrefix(first)+manifestSuffix)
 }
 
-// File returns the name of the segment's file. The name depends on the content, so concurrent
-// writers cannot replace each other's segments with different bytes (S1).
+// File returns the name of the segment file. The name includes a digest of the contents, so
+// concurrent writers cannot overwrite each other's segments with different data (invariant S1).
 func (m *Manifest) File() string {
 	return fmt.Sprintf("%s-%012d.%s%s", namePrefix(m.First), m.Last, events.DigestOf(m.Frames)[:12], segmentSuffix)
 }
@@ -76,7 +77,8 @@ func (m *Manifest) Bytes() (size int64) {
 	return size
 }
 
-// Event returns the event that records the segment.
+// Event returns the [events.Archived] event that records in the log that the segment has been
+// archived in dir.
 func (m *Manifest) Event(dir string) events.Archived {
 	return events.Archived{Dir: dir, First: m.First, Last: m.Last, LastSHA256: m.LastSHA256, ManifestSHA256: m.sha256}
 }
@@ -212,8 +214,8 @@ func (e missingError) Error() string {
 
 func (missingError) Unwrap() error { return os.ErrNotExist }
 
-// ErrAltered is matched by the error for a segment or manifest that has changed since it was
-// written.
+// ErrAltered indicates that a segment or manifest has been modified since it was written. Use
+// [errors.Is] to check for it.
 var ErrAltered = errors.New("was altered")
 
 func alteredError(what, path string) error {

@@ -13,7 +13,8 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// A Message is a message stored in an auxiliary stream.
+// A Message is a copy of a JetStream message from one of the auxiliary streams that exist alongside
+// the log.
 type Message struct {
 	Seq     uint64              `json:"seq"`
 	Time    events.Instant      `json:"time"`
@@ -22,7 +23,7 @@ type Message struct {
 	Data    []byte              `json:"data"`
 }
 
-// ErrDamaged is returned for a line that is not a message.
+// ErrDamaged is returned when a line of the file cannot be decoded as a [Message].
 var ErrDamaged = errors.New("the line is damaged")
 
 // ReadMessages passes each message in a file to the callback, in order, and returns the offset
@@ -71,7 +72,8 @@ func AppendMessages(name string, end int64, messages []Message) (int64, error) {
 		return end, err
 	}
 	info, err := f.Stat()
-	if err == nil && info.Size() < end { // writing would leave a hole of zero bytes
+	// If the file has shrunk, writing at `end` would leave a hole of zero bytes.
+	if err == nil && info.Size() < end {
 		err = fmt.Errorf("%s is only %d bytes long, although %d bytes were previously written to it", name, info.Size(), end)
 	}
 	if err == nil {

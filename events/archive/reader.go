@@ -14,13 +14,13 @@ import (
 // A Reader reads the entries of an export or a backup in file order. It is not safe for concurrent
 // use.
 type Reader struct {
-	next  func() ([]byte, error) // returns a new slice, or io.EOF at the end
+	next  func() ([]byte, error) // returns the next entry in a newly allocated slice, or io.EOF
 	close func()
 	file  *os.File
 	read  *countingReader
 	size  int64
 
-	last   events.Stored // the previous entry; Seq is 0 before the first
+	last   events.Stored // the most recently read entry; Seq is 0 until one has been read
 	bodies uint64
 }
 
@@ -81,8 +81,9 @@ func (r *Reader) nextSeq() uint64 {
 	return r.bodies + 1
 }
 
-// Body returns the next stored bytes without validating them. The caller may retain the slice. It
-// returns io.EOF at the end, and a *eventlog.Distrust if the file cannot be read further.
+// Body returns the raw bytes of the next entry without validating them. The caller may retain the
+// slice. Body returns [io.EOF] at the end of the file, and a [*eventlog.Distrust] error if the rest
+// of the file cannot be read.
 func (r *Reader) Body() ([]byte, error) {
 	body, err := r.next()
 	if err == nil {
@@ -91,9 +92,9 @@ func (r *Reader) Body() ([]byte, error) {
 	return body, err
 }
 
-// Entry returns the next entry, or io.EOF at the end. Like a reader of the live log, it returns a
-// *eventlog.Distrust for an entry that does not follow the previous entry. The first entry may have
-// any sequence number.
+// Entry returns the next entry, or [io.EOF] at the end of the file. Like a reader of the live log,
+// it returns a [*eventlog.Distrust] error if an entry is not the successor of the previous one. The
+// first entry in the file can have any sequence number.
 func (r *Reader) Entry() (events.Stored, error) {
 	body, err := r.Body()
 	if err != nil {

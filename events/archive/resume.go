@@ -18,8 +18,8 @@ import (
 // errNotExport is returned to avoid overwriting an unrelated file.
 var errNotExport = errors.New("the file already exists and is not a log export")
 
-// findResumePoint determines where to resume an existing export. It reads only the start and the
-// end of the file (R5).
+// findResumePoint determines where to resume writing an existing export. It reads only the
+// beginning and the end of the file (invariant R5).
 func (w *Writer) findResumePoint() error {
 	info, err := w.file.Stat()
 	if err != nil || info.Size() == 0 {
@@ -37,7 +37,8 @@ func (w *Writer) findResumePoint() error {
 	return w.resumePlain(info.Size())
 }
 
-// checkHeader returns an error unless the file starts like an export, which may be truncated.
+// checkHeader returns an error if the file does not begin the way an export does. It accepts an
+// export that has been truncated.
 func (w *Writer) checkHeader(size int64) error {
 	in := bufio.NewReader(io.NewSectionReader(w.file, 0, size))
 	if w.compression != plain && size < magicSize {
@@ -48,7 +49,7 @@ func (w *Writer) checkHeader(size int64) error {
 	}
 	text, release, err := decompress(in, w.compression)
 	if err != nil {
-		return nil // truncated within its first bytes
+		return nil // the file was truncated within the compression header
 	}
 	defer release()
 	const begins = `{"events":[`
@@ -100,11 +101,12 @@ func lastIndex(r io.ReaderAt, before int64, pattern []byte) (int64, error) {
 	return -1, nil
 }
 
-// tail describes the end of a sequence of lines.
+// A tail describes how a stream of JSON Lines ends: its last complete entry, and what comes after
+// that entry.
 type tail struct {
 	last events.Stored // the last entry; Seq is 0 if there is none
 	end  int64         // offset after the last complete line
-	torn bool          // an incomplete line follows
+	torn bool          // whether the input ends with an incomplete line
 	err  error         // the error that stopped reading early
 }
 
@@ -122,7 +124,7 @@ func tailOf(r io.Reader) (t tail) {
 			break
 		}
 		if in.end == t.end {
-			t.torn = true // a complete entry without a newline is rewritten
+			t.torn = true // an entry that is missing only its newline also has to be written again
 			break
 		}
 		line, t.end = next, in.end
@@ -131,11 +133,13 @@ func tailOf(r io.Reader) (t tail) {
 	return t
 }
 
-// A memberReader is a function that reads the compressed member at the given offset. It returns the
-// tail of the member's contents, the member's end offset, and whether the member is complete.
+// A memberReader reads the member (a gzip member or a zstd frame) that starts at the given offset
+// in a compressed file. It returns a description of how the decompressed data ends, the offset at
+// which the member ends, and whether the member is complete.
 type memberReader func(at, size int64) (t tail, end int64, whole bool)
 
-// resumeCompressed finds the resume point by reading from the last complete member with an entry.
+// resumeCompressed determines where to resume writing a compressed export. It finds the last
+// complete gzip member or zstd frame that contains an entry, and reads forward from there.
 func (w *Writer) resumeCompressed(size int64, magic []byte, read memberReader) error {
 	at, err := w.lastMember(size, magic, read)
 	for err == nil && at < size {
@@ -154,10 +158,13 @@ func (w *Writer) resumeCompressed(size int64, magic []byte, read memberReader) e
 	return err
 }
 
-// lastMember returns the offset of the last complete member that contains an entry, or 0 if there
-// is none. Compressed data may contain the magic number by chance, but such a match is not followed
-// by a valid checksum and entry. An entry cannot embed a member, because JSON never contains either
-// magic number.
+// lastMember returns the offset of the last complete gzip member or zstd frame that contains an
+// entry, or 0 if there is none.
+//
+// It searches backward for the format's magic number. Compressed data can contain that number by
+// chance, but a false match is rejected because it does not decode to an entry with a valid
+// checksum. A fake member cannot be hidden inside an entry either, because neither format's magic
+// number can occur in JSON.
 func (w *Writer) lastMember(size int64, magic []byte, read memberReader) (int64, error) {
 	for before := size; ; {
 		at, err := lastIndex(w.file, before, magic)
@@ -175,7 +182,8 @@ func (w *Writer) gzipMember(at, size int64) (t tail, end int64, whole bool) {
 	in := &byteCounter{r: bufio.NewReader(io.NewSectionReader(w.file, at, size-at))}
 	z, err := gzip.NewReader(in)
 	if err != nil {
-		return t, size, false // a torn header is discarded like a torn member
+		// A truncated header is discarded, just like any other incomplete member.
+		return t, size, false
 	}
 	z.Multistream(false)
 	t = tailOf(z)
@@ -230,7 +238,7 @@ func frameEnd(r io.ReaderAt, at, size int64) (int64, bool) {
 		}
 		block := binary.LittleEndian.Uint32(b[:])
 		length := int64(block >> 3)
-		if block>>1&3 == 1 { // run-length block
+		if block>>1&3 == 1 { // an RLE block stores a single byte
 			length = 1
 		}
 		if at += 3 + length; block&1 == 0 {

@@ -22,14 +22,15 @@ const (
 	// frameBytes is the target uncompressed size of a frame. Reading a single entry requires
 	// decompressing the whole frame.
 	frameBytes = 1 << 20
-	// maxFrameBytes is the maximum uncompressed size of a frame, whose last entry may extend past
-	// the target size.
+	// maxFrameBytes is the maximum uncompressed size of a frame. It is larger than the target size
+	// because a frame always includes the whole of its last entry.
 	maxFrameBytes = frameBytes + maxLineBytes
 	// SegmentBytes is the uncompressed size at which a segment is full.
 	SegmentBytes = 32 << 20
 )
 
-// The options are valid, so the constructors cannot fail.
+// The zstd encoder and decoder are created on first use and shared. Errors from their constructors
+// are ignored because the options are known to be valid.
 var (
 	frameEncoder = sync.OnceValue(func() *zstd.Encoder {
 		z, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(frameBytes))
@@ -49,10 +50,11 @@ type Header struct {
 	Time     events.Instant  `json:"time"`
 }
 
-// HeaderOf reads the header from an entry's stored bytes, without decoding the events. The header
-// is zero if the bytes are malformed.
+// HeaderOf parses the header of an encoded entry without decoding the entry's events. It returns
+// the zero Header if the entry is malformed.
 func HeaderOf(body []byte) (h Header) {
-	at := bytes.LastIndex(body, []byte(`],"ledger_id":`)) // the events come first
+	// The header fields follow the events array.
+	at := bytes.LastIndex(body, []byte(`],"ledger_id":`))
 	if at < 0 || json.Unmarshal(append([]byte{'{'}, body[at+2:]...), &h) != nil {
 		return Header{}
 	}
@@ -65,7 +67,7 @@ type SegmentWriter struct {
 	dir      string
 	file     *os.File
 	manifest Manifest
-	text     []byte // lines of the next frame
+	text     []byte // uncompressed lines buffered for the current frame
 	frame    []byte // buffer for the compressed frame
 	bytes    int    // uncompressed size of all entries
 }
@@ -79,8 +81,9 @@ func NewSegment(dir string, ledger events.LedgerID, newest events.Archived) (*Se
 	if newest.Last == 0 {
 		w.manifest.LastSHA256 = events.ZeroDigest
 	}
-	// Remove temporary files left by a crash, which could fill the disk. If a file belongs to a
-	// concurrent writer, that writer fails.
+	// Remove any temporary files left behind by a crash, so that they do not fill up the disk. If
+	// one of the files is still in use by a concurrent writer, removing it causes that writer to
+	// fail.
 	if err := removeUnpublished(dir, w.manifest.First, func(name string) bool { return strings.HasSuffix(name, temporarySuffix) }); err != nil {
 		return nil, err
 	}
@@ -91,8 +94,8 @@ func NewSegment(dir string, ledger events.LedgerID, newest events.Archived) (*Se
 
 const temporarySuffix = ".tmp"
 
-// createTemporary creates a file that the directory's group may read, because nodes and auditors
-// may run as different users.
+// createTemporary creates a temporary file in dir. The file is group-readable because nodes and
+// auditors may run as different users.
 func createTemporary(dir string, first uint64) (*os.File, error) {
 	f, err := os.CreateTemp(dir, namePrefix(first)+"-*"+temporarySuffix)
 	if err == nil {
@@ -162,8 +165,9 @@ func (w *SegmentWriter) Store(ctx context.Context) error {
 	return VerifySegment(ctx, w.dir, &w.manifest)
 }
 
-// Publish signs and writes the manifest for a stored segment, and then reads the manifest back. It
-// returns an error if another writer has published a manifest for the same first entry (S1).
+// Publish signs and writes the manifest of a segment that has been stored, and then reads the
+// manifest back to verify it. It returns an error if another writer has already published a segment
+// that starts at the same entry (invariant S1).
 func (w *SegmentWriter) Publish(key *checkpoint.Key, successors []string) (_ *Manifest, err error) {
 	m := w.manifest
 	m.Successors = successors
@@ -199,10 +203,11 @@ func linkIfAbsent(file, name string) error {
 	return os.Rename(file, name)
 }
 
-// Close removes the temporary file of a segment that was not stored.
+// Close closes the writer. If [SegmentWriter.Store] has not stored the segment, Close also removes
+// the temporary file.
 func (w *SegmentWriter) Close() {
 	_ = w.file.Close()           // if the segment was stored, Store has already checked for errors
-	_ = os.Remove(w.file.Name()) // on failure, the next attempt removes the file
+	_ = os.Remove(w.file.Name()) // if this fails, the next NewSegment call removes the file
 }
 
 // RemoveAttempts removes the files left by other attempts to write a segment. Call it only after
@@ -230,7 +235,8 @@ func openSegment(dir string, m *Manifest) (segment, error) {
 	return segment{f, m}, err
 }
 
-// frame verifies the digest of frame i (S3) and returns the frame's entries.
+// frame reads frame i, verifies its digest (invariant S3), and returns the entries that it
+// contains.
 func (s segment) frame(i int) (bodies [][]byte, err error) {
 	offset, first := int64(0), s.manifest.First
 	for _, f := range s.manifest.Frames[:i] {

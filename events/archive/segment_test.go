@@ -43,7 +43,8 @@ func storeSegment(t *testing.T, dir string, newest events.Archived, entries []ev
 	return w
 }
 
-// writeArchive writes a log as segments that end at the given entries.
+// writeArchive splits a log into segments and writes them to a new archive. Each value in `ends` is
+// the sequence number of the last entry in one segment.
 func writeArchive(t *testing.T, key *checkpoint.Key, log []events.Stored, ends ...uint64) (newest events.Archived) {
 	t.Helper()
 	dir := t.TempDir()
@@ -94,8 +95,9 @@ func TestSegmentsRoundTrip(t *testing.T) {
 	}
 }
 
-// S2, S3: any change to any file is detected, whether the archive is verified against the log or
-// the key, and the error identifies the segment.
+// Any change to a file in the archive is detected, and the error identifies the damaged segment.
+// This is true whether the archive is verified against the log or against the ledger's public key
+// (invariants S2 and S3).
 func TestErrorIdentifiesDamagedSegment(t *testing.T) {
 	key := newKey(t)
 	newest := writeArchive(t, key, newTestLog("L", 6, 10), 2, 4, 6)
@@ -127,15 +129,16 @@ func TestErrorIdentifiesDamagedSegment(t *testing.T) {
 			}
 		}
 	}
-	// A different history does not match the log's `archived` event, even with a valid signature.
+	// An archive of a different log is rejected even though its signature is valid, because it does
+	// not match this log's `archived` event.
 	other := writeArchive(t, key, newTestLog("L", 6, 20), 2, 4, 6)
 	if _, err := NewSegments(other.Dir).Bodies(newest, 1, 1); !errors.Is(err, ErrAltered) {
 		t.Error(err)
 	}
 }
 
-// S1: only one of two concurrent writers publishes the segment, and files from other attempts are
-// removed.
+// When two writers write the same segment concurrently, only one of them can publish it, and the
+// files left by the other attempts are removed (invariant S1).
 func TestOneWriterPublishes(t *testing.T) {
 	key, log, dir := newKey(t), newTestLog("L", 5, 10), t.TempDir()
 	crashed, err := NewSegment(dir, "L", events.Archived{})
@@ -162,8 +165,8 @@ func TestOneWriterPublishes(t *testing.T) {
 	}
 }
 
-// Reading a backup of a purged stream starts from the archive, but only if an `archived` event
-// covers the purged prefix.
+// If the oldest entries were purged from the stream before it was backed up, the backup reader gets
+// them from the archive. It does so only if an `archived` event covers all of the purged entries.
 func TestBackupOfPurgedStream(t *testing.T) {
 	log := newTestLog("L", 5, 10)
 	next := log[4].Entry

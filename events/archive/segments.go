@@ -21,10 +21,11 @@ type Segments struct {
 	dir string
 
 	mu sync.Mutex
-	// pins contains the digests of the manifests that are known to be authentic, sorted by their
-	// first entry.
+	// pins contains the digests of the manifests that are known to be authentic. It is sorted by
+	// the sequence number at which each segment starts.
 	pins []manifestPin
-	// failed holds the sequence numbers of some failed reads, which [Segments.Recheck] retries.
+	// failed holds the sequence numbers of up to maxFailedReads entries that could not be read, so
+	// that [Segments.Recheck] can retry them.
 	failed []uint64
 	// recent caches the most recently read frame, because most reads are sequential.
 	recent struct {
@@ -94,14 +95,15 @@ func (s *Segments) read(newest events.Archived, from uint64, limit int) ([][]byt
 	found := r.bodies[from-r.first:]
 	found = slices.Clone(found[:min(len(found), limit)])
 	for i := range found {
-		// copy, so that a retained entry does not keep the whole frame in memory
+		// Copy the entry, so that a caller who retains it does not keep the whole frame in memory.
 		found[i] = bytes.Clone(found[i])
 	}
 	return found, nil
 }
 
-// findManifest returns the verified manifest of the segment that contains the given entry. It
-// follows the chain back from the nearest later manifest whose digest is known (S3).
+// findManifest returns the verified manifest of the segment that contains the given entry. To
+// verify the manifest, it starts at the closest later manifest whose digest is already known, and
+// follows the hash chain backward (invariant S3).
 func (s *Segments) findManifest(newest events.Archived, seq uint64) (*Manifest, error) {
 	if seq == 0 || seq > newest.Last {
 		return nil, fmt.Errorf("entry %d is not archived", seq)
@@ -177,9 +179,10 @@ func Measure(dir string, newest events.Archived) (segments, size int64, err erro
 	return segments, size, cmp.Or(err, damage)
 }
 
-// OpenSegments opens a whole archive without its log. The newest manifest, which commits to all the
-// others, must be signed by one of the given keys or their successors. Without the log, there is no
-// way to detect that later segments are missing.
+// OpenSegments returns a reader for an entire archive, without using the log. The newest manifest
+// must be signed by one of the given keys or by one of their successors. The older manifests are
+// authenticated through the hash chain. Without the log, it is not possible to detect that the most
+// recent segments are missing.
 func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 	m, err := Newest(dir)
 	if err != nil {
@@ -201,7 +204,7 @@ func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 	r := &Reader{read: &countingReader{}, size: int64(m.Last)}
 	next := NewSegments(dir).entryIterator(m.Event(dir), m.Last)
 	r.next = func() ([]byte, error) {
-		r.read.n++ // progress is counted in entries
+		r.read.n++ // for an archive, progress is measured in entries rather than bytes
 		return next()
 	}
 	return r, nil

@@ -14,11 +14,13 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// memberBytes is the uncompressed size of each gzip member or zstd frame. Members that are lost in
-// a crash are rewritten by the next export.
+// memberBytes is the amount of uncompressed data in each independently compressed part of an export
+// (a gzip member or a zstd frame). If a crash loses some of these parts, the next export writes
+// them again.
 const memberBytes = 8 << 20
 
-// maxCompressors limits the number of members compressed concurrently.
+// maxCompressors is the maximum number of gzip members or zstd frames that are compressed
+// concurrently.
 const maxCompressors = 8
 
 // member is the result of compressing a group of lines.
@@ -29,25 +31,27 @@ type member struct {
 
 // Writer appends entries to an export. It is not safe for concurrent use.
 type Writer struct {
-	file         *os.File
-	compression  compression
-	last         events.Stored // the last complete entry in the file, even if it will be rewritten
-	resumeOffset int64         // offset at which writing resumes
-	next         uint64        // sequence of the first entry to write
+	file        *os.File
+	compression compression
+	// last is the last complete entry in the file, even if it has to be written again.
+	last         events.Stored
+	resumeOffset int64  // offset at which writing resumes
+	next         uint64 // sequence number of the first entry to write
 
-	memberBytes int // defaults to the constant; smaller in tests
+	memberBytes int // uncompressed size of each member; tests use a smaller value
 
-	out         *bufio.Writer // nil until the first entry
-	text        []byte        // lines of the next member
-	compressing []chan member // unwritten members, oldest first
-	// the first error from a member; later members must not be written, or the file would have a
-	// gap
+	out         *bufio.Writer // nil until the first entry is written
+	text        []byte        // lines that are buffered but not yet being compressed
+	compressing []chan member // pending compression results, oldest first
+	// failed is the first error from compressing or writing a member. Once it is set, no more
+	// members are written, because that would leave a gap in the file.
 	failed error
 }
 
-// Append opens or creates an export. The extension .gz or .zst selects compression. The file is
-// unchanged until the first Write (R4). Append fails if another process is writing the file, or if
-// the file is not an export.
+// Append opens an export file for appending, and creates it if necessary. The export is compressed
+// if the file name ends in .gz or .zst. An existing file is not modified until the first call to
+// Write (invariant R4). Append fails if another process is writing to the file, or if the file is
+// not an export.
 func Append(name string) (*Writer, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -66,11 +70,13 @@ func Append(name string) (*Writer, error) {
 	return w, nil
 }
 
-// Last returns the last complete entry in the file, or an entry with Seq 0 for a new file. The
-// caller may append only from a log that contains this entry.
+// Last returns the last complete entry in the file. For a new file, it returns an entry whose Seq
+// is 0. Before appending to an existing export, the caller must make sure that the source log
+// contains this entry.
 func (w *Writer) Last() events.Stored { return w.last }
 
-// Next returns the sequence of the first entry to write, which is 1 for a new file.
+// Next returns the sequence number of the first entry that the caller should write. For a new file,
+// it returns 1.
 func (w *Writer) Next() uint64 { return w.next }
 
 // begin truncates the file to the resume point before the first write.
@@ -88,8 +94,8 @@ func (w *Writer) begin() error {
 	return nil
 }
 
-// Write appends the stored bytes of an entry. Members are compressed concurrently, so an error may
-// concern an earlier entry.
+// Write appends one encoded entry to the export. Compression runs in the background, so the
+// returned error may have been caused by an earlier entry.
 func (w *Writer) Write(body []byte) (int, error) {
 	if err := w.begin(); err != nil {
 		return 0, err
@@ -125,8 +131,9 @@ func (w *Writer) endMember() {
 	}()
 }
 
-// writeMembers writes the oldest members until at most the given number remain. Each member is
-// synced before the next is written, so a power loss can damage only the last member (R5).
+// writeMembers writes compressed members to the file, oldest first, until no more than `left` are
+// pending. It syncs the file after each member, so a power failure can damage only the last one
+// (invariant R5).
 func (w *Writer) writeMembers(left int) {
 	for ; len(w.compressing) > left; w.compressing = w.compressing[1:] {
 		m := <-w.compressing[0]

@@ -30,7 +30,8 @@ func headOf(f *Frontier) Head {
 	return Head{LedgerID: ledger, Size: f.Size(), Root: f.Root(), Position: events.Position{Seq: 7, Index: 2}, Entry: events.ZeroDigest, Time: 1e18}
 }
 
-// T1, T2: a head is valid only if it is unmodified, signed by the key, and for the key's ledger.
+// A signed head is valid only if it has not been modified, was signed with the expected key, and
+// belongs to that key's ledger (invariants T1 and T2).
 func TestHead(t *testing.T) {
 	k := newKey(t, ledger)
 	var f Frontier
@@ -85,7 +86,8 @@ func TestHead(t *testing.T) {
 
 func errOf[T any](_ T, err error) error { return err }
 
-// T1: a head has exactly one encoding.
+// A head has exactly one valid text encoding, so ParseText rejects every variation of it (invariant
+// T1).
 func TestHeadText(t *testing.T) {
 	var f Frontier
 	f.Add([]byte("a"))
@@ -102,7 +104,8 @@ func TestHeadText(t *testing.T) {
 	}
 }
 
-// T3: roots and stored hashes match package tlog, and its proofs verify.
+// A Frontier computes the same root hashes and stored hashes as package tlog, and the proofs that
+// tlog builds from those hashes are valid (invariant T3).
 func TestFrontier(t *testing.T) {
 	var f Frontier
 	var stored []tlog.Hash
@@ -164,7 +167,8 @@ func TestFrontier(t *testing.T) {
 	}
 }
 
-// The leaves of an entry are its events as stored.
+// The Merkle tree leaves for an entry are the exact bytes that the log stores for each of the
+// entry's events.
 func TestBodies(t *testing.T) {
 	e := events.Seal(events.Entry{V: 1, LedgerID: ledger, Seq: 1, Prev: events.ZeroDigest, Time: 1, Events: []events.Event{
 		{V: 1, ID: "a", Data: events.TaskClosed{Reason: "x"}}, {V: 1, ID: "b", Data: events.RunFinished{}}}})

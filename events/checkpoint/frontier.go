@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Bodies returns the leaves of an entry, which are the stored bytes of its events in order.
+// Bodies returns the stored bytes of each event in an entry, in order. These are the leaves that
+// the entry adds to the Merkle tree.
 func Bodies(s *events.Stored) [][]byte {
 	out := make([][]byte, len(s.Sizes))
 	at := len(`{"events":[`)
@@ -23,8 +24,8 @@ func Bodies(s *events.Stored) [][]byte {
 	return out
 }
 
-// A Frontier is the right edge of a Merkle tree, which suffices to append leaves and compute the
-// root. The zero Frontier is the empty tree.
+// A Frontier holds the hashes along the right edge of a Merkle tree. Those hashes are all that is
+// needed to append leaves and compute the root. The zero value represents an empty tree.
 type Frontier struct {
 	size  int64
 	peaks []tlog.Hash // roots of the complete subtrees, the largest first
@@ -73,7 +74,8 @@ func (f Frontier) MarshalText() ([]byte, error) {
 	return text, nil
 }
 
-// UnmarshalText accepts exactly the output of [Frontier.MarshalText].
+// UnmarshalText implements [encoding.TextUnmarshaler]. It accepts only the format that
+// [Frontier.MarshalText] produces.
 func (f *Frontier) UnmarshalText(text []byte) (err error) {
 	parts := strings.Split(string(text), " ")
 	if f.size, err = strconv.ParseInt(parts[0], 10, 64); err != nil || f.size < 0 || bits.OnesCount64(uint64(f.size)) != len(parts)-1 {

@@ -11,14 +11,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// ErrInvalid is wrapped by every error for a head, proof or document that fails verification.
+// ErrInvalid indicates that a head, proof or document failed verification. All verification errors
+// in this package wrap it.
 var ErrInvalid = errors.New("not proven")
 
-// MaxSize is the maximum number of events in a log. It equals the limit that applies to all
-// integers.
+// MaxSize is the maximum number of events in a log. It equals [events.MaxAmount], the upper bound
+// on every integer that the ledger stores.
 const MaxSize = events.MaxAmount
 
-// A Head identifies the end of a log. Its root commits to every event up to that point.
+// A Head describes a log as of a particular event. Its Merkle root covers every event from the
+// start of the log up to and including that one.
 type Head struct {
 	LedgerID events.LedgerID `json:"ledger_id"`
 	Size     int64           `json:"size"`     // number of events
@@ -30,15 +32,17 @@ type Head struct {
 
 const originPrefix = "effectd/"
 
-// Origin returns the checkpoint origin of a ledger, which is also the name of its key.
+// Origin returns the origin line that identifies a ledger in its signed heads. The same string is
+// used as the name of the ledger's key.
 func Origin(id events.LedgerID) string { return originPrefix + string(id) }
 
-// Text returns the text that is signed.
+// Text returns the canonical text encoding of h, which is the message that the ledger's key signs.
 func (h Head) Text() string {
 	return fmt.Sprintf("%s\n%d\n%s\nposition %s\nentry %s\ntime %s\n", Origin(h.LedgerID), h.Size, h.Root, h.Position, h.Entry, h.Time)
 }
 
-// ParseText accepts exactly the output of [Head.Text] (T1).
+// ParseText parses the text encoding of a head. It accepts only the canonical form that [Head.Text]
+// produces (invariant T1).
 func ParseText(text string) (Head, error) {
 	lines := strings.Split(text, "\n")
 	bad := func(what string) (Head, error) { return Head{}, fmt.Errorf("%w: head: %s", ErrInvalid, what) }
@@ -72,8 +76,8 @@ func ParseText(text string) (Head, error) {
 	return h, nil
 }
 
-// Contains verifies a proof that the head's log contains the given event body at the 0-based index
-// `leaf`.
+// Contains verifies an inclusion proof. It returns nil if the proof shows that `body` is the event
+// at index `leaf`, counting from 0, in the log that h describes.
 func (h Head) Contains(leaf int64, body []byte, proof tlog.RecordProof) error {
 	if leaf < 0 || leaf >= h.Size {
 		return fmt.Errorf("%w: leaf %d is outside the range that the signed head covers", ErrInvalid, leaf)
@@ -84,7 +88,8 @@ func (h Head) Contains(leaf int64, body []byte, proof tlog.RecordProof) error {
 	return nil
 }
 
-// Continues verifies a proof that an earlier head's log is a prefix of h's log.
+// Continues verifies a consistency proof. It returns nil if the proof shows that the log described
+// by `earlier` is a prefix of the log described by h.
 func (h Head) Continues(earlier Head, proof tlog.TreeProof) error {
 	switch {
 	case h.LedgerID != earlier.LedgerID:

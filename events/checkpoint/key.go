@@ -18,7 +18,8 @@ type Key struct {
 	Verifier Verifier
 }
 
-// A Verifier verifies the signatures of a [Key]. Its string form is all that an auditor needs.
+// A Verifier is the public half of a [Key], and verifies that key's signatures. Auditors need only
+// its string form in order to check them.
 type Verifier struct {
 	text   string
 	known  note.Verifier
@@ -122,8 +123,9 @@ func (v Verifier) open(signed string) (string, error) {
 	return n.Text, nil
 }
 
-// documentText returns the text to sign for a document. The text can never be parsed as a head,
-// because its first line is not a ledger origin and its digest is not a valid tree size (T2).
+// documentText returns the text to sign for a document. The text can never be mistaken for a head
+// (invariant T2), because its first line is not a ledger origin and its second line, the digest, is
+// not a valid tree size.
 func documentText(id events.LedgerID, what string, digest events.Digest) string {
 	return Origin(id) + " " + what + "\n" + string(digest) + "\n"
 }
@@ -142,9 +144,9 @@ func (v Verifier) CheckDocument(signed, what string, digest events.Digest) error
 	return err
 }
 
-// successorText returns the text to sign in order to designate the given key as the signing key's
-// successor. The text cannot be parsed as a head or a document, because a public key is not a
-// digest (T2).
+// successorText returns the statement that a key signs to designate `next` as its successor. The
+// statement contains a public key where a document would have a digest, so it cannot be mistaken
+// for a document or a head (invariant T2).
 func successorText(next Verifier) string {
 	return Origin(next.Ledger) + " successor\n" + next.String() + "\n"
 }
@@ -172,7 +174,8 @@ func (v Verifier) Successor(statement string) (Verifier, error) {
 	return next, nil
 }
 
-// Follow returns v and its chain of successors, up to the last key that the statements prove.
+// Follow follows a chain of key rotations, starting at v. It returns v followed by each successor
+// key for which there is a validly signed statement, oldest first.
 func (v Verifier) Follow(statements []string) []Verifier {
 	keys := []Verifier{v}
 	for _, s := range statements {

@@ -6,19 +6,21 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A Witness remembers the last signed head that it accepted, and accepts only heads that continue
-// it. Run it on another machine than the ledger, to detect a fork or a rollback of the whole disk.
+// A Witness remembers the last signed head that it accepted, and accepts a new head only if it
+// extends that one. When run on a different machine from the ledger, it can detect that the log has
+// been forked, or that the ledger's entire disk has been rolled back.
 //
-// A Witness is an immutable value and does no I/O. In each round, the caller requests
-// proof.consistency with [Witness.Request], passes the reply to [Witness.Check], stores the reply
-// durably if [Decision.MustStore] is set, and only then continues with [Decision.Next].
+// A Witness is an immutable value and performs no I/O. To check the ledger, the caller sends the
+// result of [Witness.Request] as a `proof.consistency` request, and passes the reply to
+// [Witness.Check]. If [Decision.MustStore] is set, the caller must store the reply durably before
+// it uses [Decision.Next] for the next check.
 type Witness struct {
-	key      Verifier // the current signing key
-	accepted Head     // Size is 0 before the first head
+	key      Verifier // the ledger's current public key
+	accepted Head     // the last accepted head; Size is 0 if there is none
 }
 
-// NewWitness returns a witness that has accepted no head. The key must come from the ledger's
-// owner, not from the ledger.
+// NewWitness returns a witness that has not accepted any head yet. Obtain the public key from the
+// ledger's owner, rather than trusting the ledger to report its own key.
 func NewWitness(key Verifier) Witness { return Witness{key: key} }
 
 // ResumeWitness restores a witness from a stored reply. The key must be the witness's initial key
@@ -33,7 +35,8 @@ func ResumeWitness(key Verifier, stored wire.Consistency) (Witness, error) {
 	return Witness{key: keys[len(keys)-1], accepted: head}, nil
 }
 
-// Key returns the key that must sign the next head, unless that key designates a successor.
+// Key returns the public key that the witness currently trusts. The next head must be signed with
+// this key, or with its successor if the key has been rotated.
 func (w Witness) Key() Verifier { return w.key }
 
 // Request returns the request for the ledger's latest head and its consistency proof.
@@ -44,9 +47,10 @@ func (w Witness) Request() wire.ConsistencyRequest {
 // A Verdict is the result of comparing a head with the last accepted head.
 type Verdict string
 
-// The verdicts of a witness.
+// These are the verdicts that [Witness.Check] can return.
 const (
-	VerdictFirst        Verdict = "first"        // no head was accepted before
+	// VerdictFirst means that this is the first head that the witness has accepted.
+	VerdictFirst        Verdict = "first"
 	VerdictSame         Verdict = "same"         // the log has not grown
 	VerdictContinues    Verdict = "continues"    // the log has grown and extends the earlier log
 	VerdictContradicted Verdict = "contradicted" // the signature or the proof is invalid
@@ -58,8 +62,8 @@ type Decision struct {
 	Head       Head    // the head in the reply, if its signature is valid
 	Err        error   // why the verdict is [VerdictContradicted]
 	KeyChanged bool    // the head was signed by a newly accepted successor key
-	MustStore  bool    // Next differs from the current witness, so the reply must be stored
-	Next       Witness // the witness for the next round; unchanged after a contradiction
+	MustStore  bool    // the witness's state has changed, so the reply must be stored
+	Next       Witness // the witness to use for the next check; unchanged if the head was rejected
 }
 
 // Check verifies the reply to [Witness.Request]. Once a key has designated a successor, any head

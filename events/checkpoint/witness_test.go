@@ -41,8 +41,8 @@ func signedLog(t *testing.T, k *Key, log string, earlier int64, successors ...st
 	return reply
 }
 
-// T4: a witness accepts only a log that extends the previous head, signed by the key or its
-// designated successor.
+// A witness accepts a head only if it extends the previous head and is signed by the trusted key or
+// that key's designated successor (invariant T4).
 func TestWitness(t *testing.T) {
 	k, next := newKey(t, ledger), newKey(t, ledger)
 	succession, err := k.Succeed(next.Verifier)

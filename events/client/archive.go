@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ArchiveRun moves old entries from the stream to the archive. Each call works for only a few
-// seconds, so repeat the call while the reply has More set.
+// ArchiveRun moves old entries from the stream to the archive. The server spends only a few seconds
+// on each call, so keep calling ArchiveRun until the reply's More field is false.
 func (c *Client) ArchiveRun(ctx context.Context, r wire.ArchiveRunRequest) (wire.Archive, error) {
 	return Call[wire.ArchiveRunRequest, wire.Archive](ctx, c, wire.ArchiveRun, r)
 }

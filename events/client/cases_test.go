@@ -25,7 +25,7 @@ import (
 //go:embed testdata/cases/cases.json
 var casesFile []byte
 
-// caseArgs contains the arguments that a case passes to a client.
+// caseArgs contains the arguments with which a conformance test case calls the client.
 type caseArgs struct {
 	Task, Run, Step, Operation string
 	Payload                    events.Raw
@@ -48,7 +48,7 @@ func (a *caseArgs) request() Request {
 	return r
 }
 
-// A clientCase is one case of cases.json.
+// A clientCase is one of the conformance test cases in cases.json.
 type clientCase struct {
 	Name        string
 	Ask         *caseArgs
@@ -66,7 +66,8 @@ type clientCase struct {
 	Result map[string]any
 }
 
-// Runs the conformance cases shared by all clients, with a fake clock.
+// TestConformanceCases runs the conformance cases that all of the client libraries share. It uses a
+// fake clock.
 func TestConformanceCases(t *testing.T) {
 	for _, c := range clientCases(t) {
 		t.Run(c.Name, func(t *testing.T) {
@@ -78,13 +79,14 @@ func TestConformanceCases(t *testing.T) {
 	}
 }
 
-// Runs the same cases on a NATS server.
+// TestConformanceCasesOnNATS runs the shared client conformance cases against a real NATS server.
 func TestConformanceCasesOnNATS(t *testing.T) {
 	tiertest.System(t)
 	for _, c := range clientCases(t) {
 		t.Run(c.Name, func(t *testing.T) {
 			if c.WithinMS <= 1000 {
-				tiertest.Soak(t) // a stall of 250 ms would change the expected result
+				// This case is timing-sensitive: a 250 ms stall would change its result.
+				tiertest.Soak(t)
 			}
 			t.Parallel()
 			s := &script{t: t, of: &c}
@@ -120,8 +122,8 @@ func clientCases(t *testing.T) []clientCase {
 	return list.Cases
 }
 
-// connect returns a client that is connected to a NATS server on which the script acts as the
-// ledger.
+// connect starts a NATS server and returns a client that is connected to it. The script s replies
+// to the client's requests in place of a real ledger.
 func (c clientCase) connect(t *testing.T, s *script) *Client {
 	url := startBareServer(t)
 	ledger, err := nats.Connect(url, nats.Timeout(time.Minute))
@@ -186,7 +188,7 @@ func (s *script) replies(m *nats.Msg) []*nats.Msg {
 	s.check(m.Data)
 	n := min(s.requests, len(s.of.Ledger))
 	if n == 0 || s.requests > n && !s.of.Ledger[n-1].Always {
-		return nil // run reports the unexpected request
+		return nil // clientCase.run fails the test if there are extra requests
 	}
 	switch a := s.of.Ledger[n-1]; {
 	case a.Silence:
@@ -206,7 +208,8 @@ func (s *script) replies(m *nats.Msg) []*nats.Msg {
 	}
 }
 
-// check verifies that body matches the case's request, apart from the wait and timeout.
+// check verifies that the request body is the one that the test case expects. The `wait` and
+// `timeout_ms` fields are excluded from the comparison.
 func (s *script) check(body []byte) {
 	var members map[string]events.Raw
 	if err := json.Unmarshal(body, &members); err != nil {
@@ -225,8 +228,8 @@ func (s *script) check(body []byte) {
 	}
 }
 
-// summarize converts a result to the format of cases.json, limited to the members that the case
-// checks.
+// summarize converts a result to the format used in cases.json. It includes only the fields that
+// the test case checks.
 func summarize(r Result, err error, asked map[string]any) map[string]any {
 	all := map[string]any{}
 	var refusal *wire.Error

@@ -36,18 +36,19 @@ var (
 
 // A Client is one principal's connection to a ledger. It is safe for concurrent use.
 type Client struct {
-	conn      *nats.Conn // nil for the HTTP API
-	link      transport  // conn, an *httpTransport, or a fake in tests
+	conn      *nats.Conn // nil if the client uses the HTTP API
+	link      transport  // sends requests: the NATS connection, an *httpTransport, or a test fake
 	tenant    events.Tenant
 	principal events.Principal
 
-	inFlight chan struct{} // semaphore that limits the concurrent requests of stepCalls
+	inFlight chan struct{} // semaphore that limits concurrent requests from Do, Step and Wait
 
 	mu    sync.Mutex
 	calls map[*call]struct{}
 }
 
-// A transport is the subset of [nats.Conn] that requests use.
+// A transport sends requests to the ledger. Its methods are the subset of [nats.Conn] that the
+// client needs for that purpose.
 type transport interface {
 	RequestMsgWithContext(context.Context, *nats.Msg) (*nats.Msg, error)
 	IsClosed() bool
@@ -58,12 +59,12 @@ type transport interface {
 // A call is a request in flight.
 type call struct {
 	subject    string
-	resendable bool // the caller resends the request, so a disconnect cancels the call
+	resendable bool // if true, a disconnect cancels the call so that the caller can resend it
 	cancel     context.CancelCauseFunc
 }
 
-// errConnectionLost is the cancellation cause for a resendable call that is interrupted by a
-// disconnect.
+// errConnectionLost is the cause with which a resendable call's context is canceled when the
+// connection drops.
 var errConnectionLost = errors.New("connection lost before the reply arrived")
 
 // Dial connects to NATS as principal p of tenant t. The URL may be a comma-separated list of
@@ -144,8 +145,9 @@ func (c *Client) Close() {
 // User returns the user that the client acts as.
 func (c *Client) User() events.Actor { return events.ActorOf(c.tenant, c.principal) }
 
-// cancelDenied cancels the calls affected by a permission violation. The server reports a denied
-// publish or inbox subscription asynchronously, so those calls would otherwise time out.
+// cancelDenied cancels the calls that are affected by a NATS permission violation. When the server
+// denies a publish or an inbox subscription, it reports the error asynchronously rather than as a
+// reply, so those calls would otherwise wait until they time out.
 func (c *Client) cancelDenied(err error) {
 	if !errors.Is(err, nats.ErrPermissionViolation) {
 		return
@@ -159,7 +161,8 @@ func (c *Client) cancelDenied(err error) {
 	}
 }
 
-// connectionLost cancels all resendable calls, because replies in flight are lost on a disconnect.
+// connectionLost is called when the connection drops. It cancels every call that can be resent,
+// because any replies that were in flight have been lost.
 func (c *Client) connectionLost() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -170,8 +173,8 @@ func (c *Client) connectionLost() {
 	}
 }
 
-// Call sends one request for a verb and decodes the reply. If the ledger refuses the request, the
-// error is a [*wire.Error].
+// Call sends a single request to the API endpoint named by `verb`, and decodes the reply. If the
+// ledger refuses the request, the error is a [*wire.Error].
 func Call[Req, Reply any](ctx context.Context, c *Client, verb wire.Verb, req Req) (Reply, error) {
 	return callSubject[Req, Reply](ctx, c, string(verb), wire.APISubject(c.tenant, c.principal, verb), req)
 }
@@ -263,8 +266,9 @@ func timeoutFor(req any) time.Duration {
 	return Patience + time.Duration(ms)*time.Millisecond
 }
 
-// notConnectedError replaces the NATS client's error message, which mentions a reconnect buffer.
-// This client disables that buffer.
+// notConnectedError wraps the error that nats.go returns for a request made while disconnected. The
+// original message refers to a reconnect buffer, which would be confusing because this client
+// disables that buffer.
 type notConnectedError struct{ error }
 
 func (notConnectedError) Error() string   { return "not connected to the NATS server" }

@@ -17,8 +17,8 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// ledger is a NATS server with a fake service and the user main/producer, who may send only effect
-// and status requests.
+// A ledger is a test NATS server on which a fake service answers API requests. Its user
+// main/producer is allowed to send only `effect.*` and `ledger.status` requests.
 type ledger struct {
 	url, seedFile string
 	server        *server.Server
@@ -58,7 +58,7 @@ func start(t *testing.T) ledger {
 	}
 	for _, v := range wire.Verbs() {
 		if v == wire.EffectList {
-			continue // left without a responder
+			continue // tests use this verb to check the "no responders" case
 		}
 		if err := s.Add(v, serve); err != nil {
 			t.Fatal(err)
@@ -81,7 +81,7 @@ func serve(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	case wire.EffectWithdraw:
 		return nil, &wire.Error{Code: wire.TooLate, Message: "it is admitted", Effect: &wire.Effect{EffectID: "E", State: wire.StateAdmitted}}
 	case wire.EffectSubmit:
-		<-ctx.Done() // never replies in time
+		<-ctx.Done() // block until the request times out
 	}
 	return struct{}{}, nil
 }
@@ -147,7 +147,8 @@ func TestReplyAndRefusal(t *testing.T) {
 	}
 }
 
-// A denied publish gets no reply, but the call fails immediately instead of timing out.
+// When the NATS server denies permission to publish a request, the call fails immediately instead
+// of waiting for a reply that will never arrive.
 func TestDeniedPublishFailsImmediately(t *testing.T) {
 	l := start(t)
 	c := dial(t, l)
@@ -157,7 +158,7 @@ func TestDeniedPublishFailsImmediately(t *testing.T) {
 	if _, err := c.Get(t.Context(), wire.GetRequest{EffectID: "E"}); err != nil {
 		t.Errorf("after a denial: %v", err)
 	}
-	// the producer's key with another user's name
+	// Connect with the producer's key, but claim to be the operator.
 	other, err := Dial(l.url, l.seedFile, "main", "operator")
 	if err != nil {
 		t.Fatal(err)

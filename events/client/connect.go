@@ -8,12 +8,14 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// maxConnectAttempts limits the connection attempts after timeouts. Client and server each allow
-// two seconds for the handshake, and a busy machine can stall for longer.
+// maxConnectAttempts is the maximum number of times to try connecting when the handshake keeps
+// timing out. Retries are needed because the client and the server each allow only two seconds for
+// the handshake, and a busy machine can stall for longer than that.
 const maxConnectAttempts = 5
 
-// Connect calls the given function, and retries if the handshake times out on either side. Any
-// other error, such as a rejected key or a refused connection, is returned immediately.
+// Connect calls `try` to establish a NATS connection, and retries if the client or the server times
+// out during the handshake. Any other error, such as a rejected key or a refused connection, is
+// returned immediately.
 func Connect(try func() (*nats.Conn, error)) (nc *nats.Conn, err error) {
 	for range maxConnectAttempts {
 		if nc, err = try(); err == nil || !isHandshakeTimeout(err) {

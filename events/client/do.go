@@ -8,18 +8,19 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Do submits an effect and waits until it is terminal or unknown, until it needs human approval, or
-// until ctx is done. If a reply is lost, Do resends the identical request for as long as ctx
-// allows. The effect happens at most once, even if the program is killed and calls Do again with
-// the same run and step. If ctx has no deadline, Do waits indefinitely for an unavailable ledger.
+// Do submits an effect and waits for the result. It returns when the effect is terminal or
+// `unknown`, when the effect needs human approval, or when ctx is done. If a reply is lost, Do
+// resends the identical request for as long as ctx allows, so without a deadline it waits
+// indefinitely for an unavailable ledger.
 //
-// With [Request.Retry], Do also starts new attempts of a step that provably did not happen.
+// The effect happens at most once, even if the program is killed and then calls Do again with the
+// same run and step. If [Request.Retry] is set, Do also starts a new attempt when the previous
+// attempt provably did not happen. The result always describes the step's latest attempt.
 //
-// The result describes the step's latest attempt. An error means that the ledger did not reply with
-// a decision:
+// An error means that no decision was received from the ledger:
 //
 //	ErrInvalid      the request is invalid and was not sent
-//	ErrDenied       the server rejects the key or token, or does not let it submit effects
+//	ErrDenied       the server rejected the key or token, or the user may not submit effects
 //	ErrUnreachable  no node decided the request in time, so this call had no effect
 //	ErrNoAnswer     (also matches ErrUnreachable) the effect may have happened; retry with
 //	                the same run and step, never with different ones
@@ -41,8 +42,8 @@ func (c *Client) Do(ctx context.Context, r Request) (Result, error) {
 	return submit()
 }
 
-// Step returns the current state of a step's latest attempt. A step that was never submitted, or
-// that belongs to another user, is [Refused] with the code "unknown_effect".
+// Step returns the current state of a step's latest attempt. If the step was never submitted, or
+// belongs to another user, the result is [Refused] with the code "unknown_effect".
 func (c *Client) Step(ctx context.Context, run, step string) (Result, error) {
 	q := stepCall{client: c, verb: wire.EffectGet, run: run, step: step, once: true, body: func(int64) any {
 		return &wire.GetRequest{RunID: events.RunID(run), CausalID: events.CausalID(step)}

@@ -33,7 +33,8 @@ func resultAs[R client.Result](t *testing.T, r client.Result, err error) R {
 	return of
 }
 
-// Repeating a call charges once, and reusing its step for another request is refused.
+// Calling Do several times with the same request charges the account only once. Reusing the step
+// name for a different request is refused.
 func TestDoIsIdempotent(t *testing.T) {
 	c, ctx := openClient(t, "producer"), testContext(t)
 	for range 3 {
@@ -106,8 +107,8 @@ func TestDoWaitsForApproval(t *testing.T) {
 	resultAs[client.Settled](t, r, err)
 }
 
-// Do returns Underway if ctx is canceled while the service is processing the request, and repeating
-// the call resumes waiting.
+// If ctx is canceled while the service is still processing the request, Do returns Underway.
+// Calling Do again resumes waiting for the same effect.
 func TestDoReturnsUnderwayOnCancel(t *testing.T) {
 	tiertest.System(t)
 	c, ship := openClient(t, "producer"), parcelRequest("slow")
@@ -116,7 +117,8 @@ func TestDoReturnsUnderwayOnCancel(t *testing.T) {
 		<-may
 		return map[string]string{"parcel": "p-1"}, nil
 	})
-	// Cancel only after the ledger has reported the effect, however slow the machine is.
+	// Wait until the ledger has replied with the effect's state before canceling, so that the test
+	// does not depend on the speed of the machine.
 	ctx, cancel := context.WithCancel(testContext(t))
 	defer cancel()
 	var timeouts atomic.Int64

@@ -1,4 +1,5 @@
-// Package client submits effects to a ledger: payments, deletions and other irreversible actions.
+// Package client is the Go client for effectd. Use it to submit effects, such as payments,
+// deletions and other irreversible actions, to a ledger.
 //
 //	c, err := client.Open(ctx, client.Config{Data: "effectd-data", User: "producer"})
 //	result, err := c.Do(ctx, client.Request{
@@ -9,22 +10,23 @@
 //	case client.Settled:  // the outcome is proven
 //	case client.Waiting:  // a person has to approve it
 //	case client.Unknown:  // it may have happened; never redo it in another way
-//	case client.Refused:  // the ledger refused it; r.Next gives the next step
+//	case client.Refused:  // the ledger refused it; r.Next explains what to do
 //	case client.Underway: // ctx was done first; retry with the same run and step
 //	}
 //
-// [Client.Do] resends the request after a lost reply, until a reply arrives or its context is done.
-// [Client.Serve] runs an executor, which performs effects for the ledger. Both need a connection
-// from [Open].
+// If a reply is lost, [Client.Do] resends the request until a reply arrives or its context is done.
+// [Client.Serve] runs an executor, which performs effects on behalf of the ledger. Both methods
+// require a client that was created with [Open].
 //
-// # One method for each request
+// # Low-level methods
 //
-// Every other request has a method that uses the wire types (SPEC 6) and works on a connection from
-// [Open] or [Dial]. These methods send the request once:
+// Every other API request has a corresponding method that uses the wire types (SPEC 6). These
+// methods work on a client created with either [Open] or [Dial], and they send the request only
+// once:
 //
 //	Submit(ctx, request) ─▶ effects.api.<tenant>.<principal>.effect.submit ─▶ reply, or
 //	    *wire.Error      the ledger refused the request; the codes "commit_unknown" and
-//	                     "wait_timeout" are not refusals, and call for a retry
+//	                     "wait_timeout" are not refusals, and mean that you should retry
 //	    ErrDenied        the NATS server does not allow this principal to send the request
 //	    ErrUnreachable   no node received the request, so it had no effect
 //	    ErrNoAnswer      (also matches ErrUnreachable) the request may have been processed;
@@ -32,18 +34,18 @@
 //
 // # The HTTP API
 //
-// With [Config.APIURL], the same methods use the HTTP API and return the same errors. A role that
-// lacks a verb is refused with the code "forbidden", and a rejected token matches ErrDenied. The
-// code "token_invalidated" means that the request may have been processed. The request queue and
-// executors need NATS.
+// If [Config.APIURL] is set, the same methods use the HTTP API and return the same errors. A
+// request that the user's role does not allow is refused with the code "forbidden", and the error
+// for a rejected token matches [ErrDenied]. The code "token_invalidated" means that the request may
+// have been processed. The request queue and executors are available only over NATS.
 //
 // # Invariants
 //
 //	C1  A request is sent immediately or not at all. It is never buffered for later.
-//	C2  A single-request method sends its request once. Only connecting is retried, and only
-//	    after a timeout.
-//	C3  Do resends a request only with the same ids and content. If an earlier reply may have
+//	C2  A low-level method sends its request once. Only the connection attempt is retried, and
+//	    only after a timeout.
+//	C3  Do resends a request only with the same IDs and content. If an earlier reply may have
 //	    been lost, Do ignores refusals that the ledger issues before it looks up the step.
 //	C4  Only the ledger decides whether a step may be retried, and the client never renames a step.
-//	C5  A result describes the latest attempt of a step, never one that has a successor.
+//	C5  A result describes the latest attempt of a step, never one that has been superseded.
 package client

@@ -15,7 +15,8 @@ type Charge struct {
 	Amount  int64  `json:"amount"` // cents
 }
 
-// The salary is paid at most once, even if a reply is lost or a process crashes.
+// This example pays a salary. The payment is made at most once, even if a reply is lost or a
+// process crashes.
 func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -48,7 +49,8 @@ func Example() {
 	// Output: succeeded 250000
 }
 
-// Any process can read the state of a step by its run and step.
+// This example looks up the state of a step. Any process can do so if it knows the run ID and the
+// step name.
 func ExampleClient_Step() {
 	ctx := context.Background()
 	c, err := client.Open(ctx, client.Config{Data: "effectd-data", User: "producer"})
@@ -75,7 +77,7 @@ func ExampleClient_Serve() {
 	err = c.Serve(ctx, "ship", func(ctx context.Context, job client.Job) (any, error) {
 		var order struct{ Order string }
 		if err := job.Payload(&order); err != nil {
-			return nil, err // nothing was done
+			return nil, err // the payload could not be decoded, so nothing was shipped
 		}
 		if order.Order == "" {
 			return nil, fmt.Errorf("%w: the order has no number", client.ErrNothingDone)

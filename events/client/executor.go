@@ -15,14 +15,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Execute runs an executor for an operation that uses the nats adapter. It returns after ctx is
-// done and all started requests have finished, or with [ErrUnreachable] when the connection is
-// closed permanently.
+// Execute runs an executor for an operation that uses the `nats` adapter. When ctx is done, Execute
+// waits for the requests in progress to finish, and then returns. It returns [ErrUnreachable] if
+// the connection is closed permanently.
 //
-// Each request runs in its own goroutine, with a context that expires at the request's deadline and
-// continues the trace of the send. A request that arrives after its deadline is dropped. The ledger
-// sends each effect once, unless the contract allows resubmission. In that case the handler must
-// deduplicate by idempotency key.
+// Each request is handled in its own goroutine. The handler's context expires at the request's
+// deadline, and carries the sender's trace context. A request that arrives after its deadline is
+// dropped.
+//
+// The ledger sends each effect only once, unless the operation's contract allows resubmission. In
+// that case, the handler must use the idempotency key to detect duplicates.
 func (c *Client) Execute(ctx context.Context, o events.OperationName, do func(context.Context, wire.ExecRequest) wire.ExecReply) error {
 	return c.execute(ctx, o, func(ctx context.Context, r wire.ExecRequest) any {
 		reply := do(ctx, r)
@@ -31,7 +33,7 @@ func (c *Client) Execute(ctx context.Context, o events.OperationName, do func(co
 	})
 }
 
-// execute implements [Client.Execute] for any reply type. The reply must include the effect id.
+// execute implements [Client.Execute] for any reply type. The reply must include the effect ID.
 func (c *Client) execute(ctx context.Context, o events.OperationName, do func(context.Context, wire.ExecRequest) any) error {
 	if c.conn == nil {
 		return fmt.Errorf("execute %s: %w", o, ErrNeedsNATS)
@@ -75,11 +77,13 @@ func (c *Client) execute(ctx context.Context, o events.OperationName, do func(co
 	return nil
 }
 
-// Authority checks whether a running effect is still authorized. The effect's task or run may have
-// been closed since the send, or the ledger may have stopped waiting. The check is cheap and does
-// not undo anything, so call it before each irreversible step. With an external NATS server,
-// [ErrDenied] means that the server's configuration is too old to permit this request. Regenerate
-// the configuration with `effectd nats-config`.
+// Authority checks whether an effect that is being executed is still authorized. Since the effect
+// was sent, its task or run may have been closed, or the ledger may have stopped waiting for the
+// result. The check is cheap, but it cannot undo work that has already been done, so call it before
+// each irreversible step.
+//
+// If you use an external NATS server, [ErrDenied] means that the server's configuration is too old
+// to permit this request. Regenerate the configuration with `effectd nats-config`.
 func (c *Client) Authority(ctx context.Context, r wire.ExecRequest) (wire.Authority, error) {
 	a, err := callSubject[wire.AuthorityRequest, wire.Authority](ctx, c, string(wire.ExecutorAuthority), wire.AuthoritySubject(r.Context.Tenant, r.Binding.Operation),
 		wire.AuthorityRequest{EffectID: r.EffectID, Claim: r.Claim})
@@ -102,7 +106,7 @@ func executeOne(ctx context.Context, m *nats.Msg, do func(context.Context, wire.
 	}
 	body, err := json.Marshal(do(ctx, r))
 	if err != nil {
-		return // the result is not valid JSON, so the effect stays unknown
+		return // the result cannot be encoded, so the ledger treats the effect as `unknown`
 	}
-	_ = m.Respond(body) // a lost reply leaves the effect unknown
+	_ = m.Respond(body) // if the reply is lost, the ledger treats the effect as `unknown`
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// FollowNode returns an option that reads node.json in a data directory before each connection
-// attempt, so that the client finds a node that has restarted on another port. If `trust` is true,
-// the client also trusts the certificate that node.json currently specifies. With this option, the
-// URL may be empty if the node has not started yet.
+// FollowNode returns an option that rereads the data directory's node.json before each connection
+// attempt, so that the client can find a node that has restarted on a different port. If `trust` is
+// true, the client also trusts the certificate that node.json specifies at that time. When this
+// option is used, the URL can be left empty if the node has not started yet.
 func FollowNode(dir string, trust bool) nats.Option {
 	return func(o *nats.Options) error {
 		dialer := &nodeDialer{dir: dir, firstURL: strings.Join(o.Servers, ","), Dialer: net.Dialer{Timeout: o.Timeout}, hasCert: o.TLSCertCB != nil}
@@ -33,10 +33,10 @@ type nodeDialer struct {
 	dir      string
 	firstURL string
 	attempts int
-	hasCert  bool // an earlier option supplies the client certificate
-	// tls is nil if the caller supplied a TLS configuration. Dial can safely modify this
-	// configuration, because nats.go holds the connection's lock while dialing and uses a clone for
-	// the handshake.
+	hasCert  bool // whether another option has already set the client certificate
+	// tls is the TLS configuration that Dial updates from node.json, or nil if the caller supplied
+	// its own. Modifying it in Dial is safe, because nats.go holds the connection's lock while
+	// dialing and clones the configuration for the handshake.
 	tls *tls.Config
 }
 
@@ -46,7 +46,8 @@ func (d *nodeDialer) Dial(network, address string) (net.Conn, error) {
 	switch {
 	case err != nil && d.firstURL == "":
 		return nil, err
-	case err != nil: // An external NATS server keeps running even if this node has stopped.
+	case err != nil:
+		// Dial the original address, because an external NATS server can outlive the node.
 		return d.Dialer.Dial(network, address)
 	}
 	host := ""

@@ -24,7 +24,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ErrNeedsNATS is returned when an HTTP API client is used for the request queue or as an executor.
+// ErrNeedsNATS is returned when a client that is connected over HTTP tries to use the request queue
+// or to run an executor. Both features require a NATS connection.
 var ErrNeedsNATS = errors.New("this feature is not available over the HTTP API; connect with a NATS URL and a key instead")
 
 const (
@@ -37,16 +38,17 @@ const (
 
 // An httpTransport sends requests to the HTTP API.
 //
-// net/http repeats a POST only if it wrote none of its bytes, unless the request has an
-// Idempotency-Key header. This transport never sets that header, follows no redirect, and uses only
-// HTTP/1.1, so each request reaches a server at most once (C2).
+// Each request must reach a server at most once (invariant C2). Package net/http automatically
+// retries a POST in only two cases: when none of the request has been written, or when the request
+// has an Idempotency-Key header. This transport therefore never sets that header. It also does not
+// follow redirects, and uses only HTTP/1.1.
 type httpTransport struct {
-	base      string // the URL prefix that precedes the verb
-	subjects  string // the prefix of the user's subjects
+	base      string // base URL to which the API verb is appended
+	subjects  string // prefix of this user's NATS API subjects
 	token     string
 	tokenFile string
 	pool      *http.Transport
-	closed    context.Context // canceled by close
+	closed    context.Context // canceled when the transport is closed
 	cancel    context.CancelFunc
 }
 
@@ -84,7 +86,8 @@ func openHTTP(cfg Config) (*Client, error) {
 	return &Client{link: t, tenant: tenant, principal: name, calls: map[*call]struct{}{}, inFlight: make(chan struct{}, maxInFlight)}, nil
 }
 
-// readToken reads a token, tolerating the encodings and white space that editors introduce.
+// readToken reads a bearer token from a file. It ignores surrounding white space, and accepts the
+// text encodings in which editors commonly save files.
 func readToken(file string) (string, error) {
 	text, err := os.ReadFile(file)
 	if err == nil {
@@ -102,15 +105,16 @@ func (t *httpTransport) currentToken() string {
 	if t.tokenFile == "" {
 		return t.token
 	}
-	token, _ := readToken(t.tokenFile) // empty after an error
+	token, _ := readToken(t.tokenFile) // on error the token is empty, and fails the check below
 	if tenant, name, ok := wire.UserOfToken(token); !ok || wire.APISubject(tenant, name, "") != t.subjects {
 		return t.token
 	}
 	return token
 }
 
-// RequestMsgWithContext sends m as an HTTP request. The returned errors are already classified, so
-// they indicate whether the request may have been processed.
+// RequestMsgWithContext sends m as an HTTP request. Its errors already wrap the sentinel error that
+// indicates whether the request may have been processed, so the caller does not need to classify
+// them.
 func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (*nats.Msg, error) {
 	verb, isVerb := strings.CutPrefix(m.Subject, t.subjects)
 	switch {
@@ -124,7 +128,7 @@ func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.closed, cancel)()
-	var connected atomic.Bool // the request is not written until a connection is established
+	var connected atomic.Bool // until this is true, no part of the request can have been sent
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, t.base+verb, bytes.NewReader(m.Data))
 	if err != nil {
@@ -155,7 +159,8 @@ func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) 
 // the request.
 func parseResponse(to *url.URL, r *http.Response, body []byte) (*nats.Msg, error) {
 	isJSON := strings.HasPrefix(r.Header.Get("Content-Type"), "application/json")
-	// A body without a Content-Length that is not valid JSON may be truncated.
+	// Without a Content-Length header, the only way to tell that the body is complete is to check
+	// that it is valid JSON.
 	isFramed := r.ContentLength >= 0 || events.Raw(body).IsValid()
 	if r.StatusCode == http.StatusOK && isJSON && isFramed && len(body) <= wire.MaxHTTPBody {
 		return &nats.Msg{Data: body}, nil
@@ -163,9 +168,10 @@ func parseResponse(to *url.URL, r *http.Response, body []byte) (*nats.Msg, error
 	var reply wire.ErrorReply
 	if json.Unmarshal(body, &reply) == nil && reply.Error != nil {
 		code := reply.Error.Code
-		// Recognize a refusal by its known code and status, or else by the error header. A proxy
-		// may strip that header, so it cannot be the only check, but it is the only way to
-		// recognize codes from newer versions.
+		// Treat the response as a refusal from the ledger if it has a known error code and the
+		// matching HTTP status, or if the code matches the error header. Both checks are needed: a
+		// proxy may strip the header, but only the header can confirm a code that was added in a
+		// newer version.
 		if wire.Codes()[code] == r.StatusCode || code != "" && string(code) == r.Header.Get(wire.HTTPHeaderError) {
 			if code == wire.Unauthenticated {
 				return nil, tokenRejectedError{reply.Error}

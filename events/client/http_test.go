@@ -43,8 +43,9 @@ func closeAfter(written string) http.HandlerFunc {
 	}
 }
 
-// A request is sent only once, even on a reused connection, where net/http would retry an
-// idempotent request. Only a response from the ledger itself determines the outcome (C2).
+// The client sends each request only once (invariant C2), even on a reused connection, where
+// net/http would retry an idempotent request. Unless the response comes from the ledger itself, the
+// client does not draw any conclusion about the outcome.
 func TestHTTPSendsOnce(t *testing.T) {
 	const ok = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n"
 	for name, c := range map[string]struct {
@@ -79,7 +80,8 @@ func TestHTTPSendsOnce(t *testing.T) {
 	}
 }
 
-// If no connection can be established, the request has no effect.
+// If the client cannot connect, it returns ErrUnreachable rather than ErrNoAnswer, because the
+// request cannot have been processed.
 func TestHTTPUnreachable(t *testing.T) {
 	l, server := openMockAPI(t, Config{Token: testToken}, nil)
 	server.Close()
@@ -94,7 +96,8 @@ func TestHTTPUnreachable(t *testing.T) {
 	}
 }
 
-// A rejected token does not rule out that an earlier request in the same call was processed (C3).
+// If the token is rejected when Do resends a request, Do must still report that the first request
+// may have been processed (invariant C3).
 func TestHTTPTokenRevokedDuringDo(t *testing.T) {
 	for _, first := range []http.HandlerFunc{closeAfter(""), respondJSON(401, `{"error":{"code":"token_invalidated","message":"m"}}`)} {
 		var requests atomic.Int64
@@ -115,7 +118,8 @@ func TestHTTPTokenRevokedDuringDo(t *testing.T) {
 	}
 }
 
-// A replaced token file takes effect, unless it would change the user.
+// The client picks up a new token from the token file, unless the new token belongs to a different
+// user.
 func TestHTTPTokenFileIsReread(t *testing.T) {
 	file, sent := filepath.Join(t.TempDir(), "token"), make(chan string, 1)
 	os.WriteFile(file, []byte(testToken+"\r\n"), 0o600)

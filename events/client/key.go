@@ -13,8 +13,9 @@ import (
 	"github.com/effectd/effectd/events/natsconn"
 )
 
-// ReadKey reads a user's nkey seed from a key file or a credentials file, tolerating the encodings
-// and white space that editors introduce. The caller should wipe the key pair after use.
+// ReadKey reads a user's nkey seed from a key file or a credentials file. It ignores surrounding
+// white space, and accepts the text encodings in which editors commonly save files. The caller
+// should wipe the key pair after use.
 func ReadKey(file string) (nkeys.KeyPair, error) {
 	saved, err := os.ReadFile(file)
 	if err != nil {
@@ -57,9 +58,9 @@ func nkeyOption(file string, conn *atomic.Pointer[nats.Conn]) (nats.Option, erro
 			return nil, err
 		}
 		defer key.Wipe()
-		// nats.go has no callback for the public key, so update the key here, while the connection
-		// is locked. nats.go has already read the old public key for this attempt. After a key
-		// rotation, this attempt therefore fails and the next attempt uses the new key.
+		// nats.go does not provide a callback for the public key, so update the public key here,
+		// while the connection is locked. By this point nats.go has already read the old value, so
+		// the first attempt after a key rotation fails, and the next one uses the new key.
 		if current, err := key.PublicKey(); err == nil && conn.Load() != nil {
 			conn.Load().Opts.Nkey = current
 		}

@@ -77,7 +77,7 @@ func TestDoPaysOnceAcrossNodeKills(t *testing.T) {
 		})
 	}
 	for range kills {
-		held := s.HoldNext() // the service charges, but withholds its response
+		held := s.HoldNext() // the service makes the next charge, but does not respond
 		for range payees / kills {
 			names = append(names, fmt.Sprintf("payee-%d", len(names)))
 			queue <- names[len(names)-1]
@@ -104,7 +104,8 @@ func TestDoPaysOnceAcrossNodeKills(t *testing.T) {
 	}
 }
 
-// payUntilSettled retries a payment until it succeeds. The operator reconciles unknown outcomes.
+// payUntilSettled retries a payment until it succeeds. Whenever the outcome is unknown, it uses the
+// operator's client to reconcile the effect.
 func payUntilSettled(ctx context.Context, producer, operator *client.Client, to string) error {
 	request := client.Request{Task: "march", Run: "salaries", Step: to, Operation: "charge", Payload: Charge{Account: to, Amount: 7}}
 	for {
@@ -119,7 +120,8 @@ func payUntilSettled(ctx context.Context, producer, operator *client.Client, to 
 			}
 			return fmt.Errorf("%v", r)
 		case client.Unknown:
-			// If this reply is lost too, the next Do finds the outcome.
+			// The result can be ignored: even if this reply is also lost, the next call to Do
+			// reports the outcome.
 			attempt, done := context.WithTimeout(ctx, 5*time.Second)
 			_, _ = operator.Reconcile(attempt, wire.ReconcileRequest{EffectID: r.EffectID, Method: events.MethodResubmitSameKey})
 			done()

@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// testTimeout limits every wait in these tests.
+// testTimeout is the longest that these tests wait for any operation to complete.
 const testTimeout = 3 * time.Minute
 
 // dataDir is the data directory of the node shared by examples and tests. The path is relative, as
@@ -24,7 +24,7 @@ const testTimeout = 3 * time.Minute
 const dataDir = "effectd-data"
 
 var (
-	service *payments.Service // the service behind the operation "charge"
+	service *payments.Service // the payment service that the "charge" operation calls
 	source  string            // the directory of this package
 )
 
@@ -60,8 +60,8 @@ forbid (principal, action == Action::"commit", resource == Operation::"charge")
 when { context.payload.amount > 1000000 };
 `
 
-// withNode runs f in an empty directory with a ledger, a node that serves it, a payment service
-// and the task "march".
+// withNode runs f with a test environment in a new working directory. The environment consists of a
+// ledger, a running node, a payment service, and an open task named "march".
 func withNode(f func() int) (code int, err error) {
 	if source, err = os.Getwd(); err != nil {
 		return 1, err
@@ -93,8 +93,8 @@ func withNode(f func() int) (code int, err error) {
 	return f(), nil
 }
 
-// createLedger creates a ledger with the operations "charge", backed by a payment service, and
-// "ship".
+// createLedger creates a ledger with two operations: "charge", which calls the given payment
+// service, and "ship".
 func createLedger(ctx context.Context, dir string, s *payments.Service) error {
 	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: dir}); err != nil {
 		return err

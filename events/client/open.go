@@ -17,11 +17,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Config specifies the ledger to connect to and the user to connect as. Set URL and KeyFile for
-// NATS, Data for a node on this machine, or APIURL and a token for the HTTP API.
+// Config specifies which ledger to connect to, and as which user. There are three ways to connect:
+//   - To connect over NATS, set URL and KeyFile.
+//   - To connect to a node on this machine, set Data.
+//   - To use the HTTP API, set APIURL and either Token or TokenFile.
 type Config struct {
-	URL     string // NATS server URL, or a comma-separated list
-	KeyFile string // path of the user's nkey seed, as written by effectd init or effectd user add
+	URL string // NATS server URL, or a comma-separated list
+	// KeyFile is the path to the user's nkey seed, written by `effectd init` or `effectd user add`.
+	KeyFile string
 	// CredsFile is the path of the user's credentials file, for a server in operator mode. If the
 	// file contains the seed, KeyFile is not needed.
 	CredsFile string

@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Errors from Open give the cause and the next step.
+// When Open fails, the error explains what went wrong and how to fix it.
 func TestOpenErrors(t *testing.T) {
 	nobody := fmt.Sprintf("nats://127.0.0.1:%d", porttest.Free(t))
 	key := filepath.Join(dataDir, "keys", "producer.nk")
@@ -54,7 +54,8 @@ func TestOpenErrors(t *testing.T) {
 	}
 }
 
-// A TLS node's data directory provides the URL, the certificate and each user's key.
+// Given only the data directory of a node that uses TLS, Open finds the node's URL, its certificate
+// and the user's key.
 func TestOpenByDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	if err := createLedger(t.Context(), dir, service); err != nil {
@@ -74,7 +75,8 @@ func TestOpenByDirectory(t *testing.T) {
 		}
 	}
 	copied := filepath.Join(t.TempDir(), "copy")
-	// copy before starting, because a running node creates and removes files
+	// Copy the directory before starting the node, because a running node creates and removes
+	// files.
 	if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +96,7 @@ func TestOpenByDirectory(t *testing.T) {
 			continue
 		}
 		defer c.Close()
-		// the task does not exist in this ledger
+		// This ledger does not have the task, so a refusal shows that the request reached the node.
 		r, err := c.Do(testContext(t), paymentRequest("x", 1))
 		if s := resultAs[client.Refused](t, r, err); s.Code != wire.UnknownTask || !s.Again {
 			t.Errorf("%s: %v", user, s)
@@ -112,7 +114,8 @@ func TestOpenByDirectory(t *testing.T) {
 	}
 }
 
-// Do is denied for a producer's key under another user's name, and for a role that may not submit.
+// Do returns ErrDenied if the client uses the producer's key but claims to be another user, or if
+// the user's role is not allowed to submit effects.
 func TestDoDenied(t *testing.T) {
 	for name, config := range map[string]client.Config{
 		"another name": {Data: dataDir, User: "operator", KeyFile: filepath.Join(dataDir, "keys", "producer.nk")},
@@ -129,7 +132,8 @@ func TestDoDenied(t *testing.T) {
 	}
 }
 
-// If the node is gone, the error gives the cause and correctly reports that the call had no effect.
+// If the node has stopped, Do returns an error that explains the cause and correctly reports that
+// the call had no effect.
 func TestDoWithoutNode(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	if err := createLedger(t.Context(), dir, service); err != nil {
@@ -148,7 +152,8 @@ func TestDoWithoutNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	patient := testContext(t)
-	// a request sent before the disconnect is noticed would count as possibly processed
+	// Wait for the client to notice the disconnect. If it sent the request before then, it would
+	// have to assume that the request may have been processed.
 	for c.Conn().IsConnected() {
 		select {
 		case <-time.After(time.Millisecond):

@@ -6,9 +6,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Pause stops new requests, claims and resubmissions for a scope within the operator's tenant.
-// After Pause returns successfully, the ledger grants no more claims in that scope. Sends that were
-// already claimed still finish.
+// Pause pauses the given scope within the operator's tenant. While a scope is paused, the ledger
+// refuses new requests in that scope, and does not start or resubmit any sends. The pause is in
+// force as soon as Pause returns successfully, but effects that a dispatcher has already claimed
+// are still sent.
 func (c *Client) Pause(ctx context.Context, r wire.PauseRequest) (wire.PauseReply, error) {
 	return Call[wire.PauseRequest, wire.PauseReply](ctx, c, wire.LedgerPause, r)
 }

@@ -15,10 +15,12 @@ import (
 // effect.
 var ErrNoIntake = fmt.Errorf("%w: the ledger has no request queue", ErrUnreachable)
 
-// Queue publishes a request to the intake queue and returns once the request is stored. The ledger
-// processes it later, so look up the effect or denial by run ID and causal ID. The request's wait
-// time is ignored. After [ErrNoAnswer], queue the same request again. Doing so cannot create a
-// second effect.
+// Queue publishes a request to the ledger's request queue, and returns as soon as the request has
+// been stored. It ignores the request's wait time. The ledger processes the request later, so use
+// the run ID and causal ID to look up the resulting effect or denial.
+//
+// If Queue returns [ErrNoAnswer], call it again with the same request. This is safe, because
+// repeating a request cannot create a second effect.
 func (c *Client) Queue(ctx context.Context, r wire.SubmitRequest) (wire.Queued, error) {
 	body, err := json.Marshal(r)
 	if err != nil {

@@ -6,15 +6,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// preLookupCodes lists the refusals that the ledger may issue before looking up the step. These
-// refusals give no information about earlier requests for that step.
+// preLookupCodes contains the error codes with which the ledger can refuse a request before it has
+// looked up the step. Such a refusal does not reveal whether an earlier request for the same step
+// took effect.
 var preLookupCodes = map[wire.Code]bool{
 	wire.QuotaExceeded: true, wire.CapacityExhausted: true, wire.Forbidden: true, wire.LedgerUntrusted: true, wire.ClockUntrusted: true, wire.NotDispatching: true,
 	wire.UnknownVerb: true, wire.MethodNotAllowed: true,
 }
 
-// adviceByCode maps each refusal that created no effect to advice for the caller. The advice never
-// suggests a new step if the original step may have taken effect.
+// adviceByCode maps an error code to advice for the caller. It is used for refusals that did not
+// create an effect. The advice never suggests using a new step if the original step may have taken
+// effect.
 var adviceByCode = map[wire.Code]string{
 	wire.InvalidRequest:       "correct the request and retry the same step",
 	wire.InvalidPayload:       "correct the payload and retry the same step",
@@ -71,8 +73,8 @@ var adviceByCode = map[wire.Code]string{
 		"the step was already submitted",
 }
 
-// stepConsumedCodes lists the refusals that create no effect but still rule out reusing the run and
-// step.
+// stepConsumedCodes contains the error codes after which the caller cannot reuse the same run and
+// step, even though the refused request did not create an effect.
 var stepConsumedCodes = map[wire.Code]bool{wire.BindingMismatch: true, wire.UnknownRun: true, wire.RunCancelled: true, wire.RunFinished: true}
 
 // refusedResult converts the ledger's refusal into a result that includes advice on what to do

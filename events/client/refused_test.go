@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// No refusal suggests a new step for an effect that may have happened or may still happen.
+// The advice in a refusal never suggests using a new step if the effect may have happened or could
+// still happen.
 func TestRefusedNeverRepeatsAnEffect(t *testing.T) {
 	for code := range wire.Codes() {
 		for _, e := range []*wire.Effect{

@@ -19,21 +19,21 @@ import (
 var ErrInvalid = errors.New("the request is invalid, so nothing was sent")
 
 // A Request describes one effect, which is identified by Run and Step. All requests with the same
-// run and step refer to the same effect, whichever process sends them. Derive both values from the
-// work itself, such as the month and the invoice number, and never from random data. Keep the
-// values until the outcome is known.
+// run and step refer to the same effect, no matter which process sends them. Derive both values
+// from the work being done (for example, from the month and the invoice number) rather than
+// generating them randomly, and do not change them until the outcome is known.
 type Request struct {
 	Task      string // the task whose budget pays for the effect
-	Run       string // the invocation, such as "salaries-2026-03"
+	Run       string // identifies this run of the program, such as "salaries-2026-03"
 	Step      string // the step within the run, such as "pay-anna"
-	Operation string // a registered operation
+	Operation string // the name of a registered operation
 	Payload   any    // the operation's input; any value that encoding/json can marshal
 
 	// The remaining fields are optional.
 
 	Version int64 // operation version; 0 selects the latest
-	// MaxCost is the maximum cost by unit. The request is refused if the operation's cost bound is
-	// higher.
+	// MaxCost is the most that the caller is willing to spend, in each unit. The request is refused
+	// if the operation's maximum cost is higher.
 	MaxCost map[string]int64
 	Require []string // guarantees that the operation must provide, such as "query"
 	// Precondition is checked at send time, if the operation supports preconditions.
@@ -44,16 +44,17 @@ type Request struct {
 	// and to approvers.
 	Subject string
 
-	// Retry starts another attempt whenever the ledger reports the step as retryable, for example
-	// after a rate limit. [Client.Do] waits between attempts, at least as long as the service
-	// requested, and returns the last result if there is no time for another attempt before the
-	// context's deadline.
+	// Retry makes [Client.Do] start another attempt whenever the ledger reports that the step is
+	// retryable, for example after the service has applied a rate limit. Between attempts, Do waits
+	// at least as long as the service requested. If there is not enough time for another attempt
+	// before the context's deadline, Do returns the last result.
 	Retry bool
 	// MaxAttempts limits the number of attempts per call when Retry is set. If it is 0, the call is
 	// limited only by the context and by the ledger's maximum of ten attempts per step.
 	MaxAttempts int
 
-	// The origin of the request, recorded in the log. Retries must use the same values.
+	// These fields describe where the request came from, and are recorded in the log. Retries must
+	// use the same values.
 
 	Service, Session, Process, HostBinding string
 }

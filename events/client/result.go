@@ -24,12 +24,17 @@ type Result interface {
 }
 
 type (
-	// Settled means that the outcome is proven and final. Outcome is "succeeded", "failed" (the
-	// service declined), "partial" or "no_effect" (nothing happened; if Retryable is set, submit
-	// the same step with [Request.Retry] to try again). Cost is the amount charged to the task, by
-	// unit. ProviderRef is the service's identifier for the effect, and Evidence is the proof of
-	// the outcome. If Means is "accepted", the service has accepted the job, and Completion is
-	// nil until the job's own outcome is known.
+	// Settled means that the effect's outcome is proven and final. Outcome is one of the following:
+	//   - "succeeded": the service performed the action.
+	//   - "failed": the service declined the action.
+	//   - "partial": the service performed part of the action.
+	//   - "no_effect": nothing happened. If Retryable is set, you can try again by submitting the
+	//     same step with [Request.Retry].
+	//
+	// Cost is the amount that was charged to the task, in each unit. ProviderRef is the service's
+	// identifier for the effect, and Evidence is the proof of the outcome. If Means is "accepted",
+	// the service has accepted a job that it may finish later, and Completion is nil until the
+	// result of that job is known.
 	Settled struct{ wire.Effect }
 
 	// Waiting means that the effect needs human approval and has not been sent. The effect is sent
@@ -57,17 +62,18 @@ type (
 		// Code is the error code, such as "budget_exceeded". It is empty if the ledger no longer
 		// stores the reason.
 		Code wire.Code
-		// Field is the wire name of the offending field, such as "payload.amount", or "causal_id"
-		// for the step.
+		// Field is the JSON name of the field that caused the refusal, such as "payload.amount".
+		// [Request.Step] is reported as "causal_id".
 		Field   string
 		Message string
-		Next    string // human-readable advice on the next step
+		Next    string // human-readable advice on what to do next
 		// Again reports whether the run and step can be reused, either to retry later or for a
 		// corrected request. If it is false, Next explains what to check first.
 		Again  bool
 		Effect *wire.Effect // nil if no effect was created
-		// Limit is the exceeded limit if Code is limit_exceeded. RetryAfter is the time until the
-		// limit would allow the effect, or zero if waiting alone is not enough.
+		// If Code is "limit_exceeded", Limit describes the limit that was exceeded, and RetryAfter
+		// is how long to wait before that limit would allow the effect. RetryAfter is zero if
+		// waiting alone would not be enough.
 		Limit      *wire.LimitStatus
 		RetryAfter time.Duration
 	}
@@ -159,8 +165,8 @@ func resultOf(e *wire.Effect) Result {
 	return Underway{*e}
 }
 
-// refusalOf returns the reason why e was refused. The ledger stores no reason for a collected
-// effect.
+// refusalOf returns an error that explains why e was refused. If the effect's record has been
+// collected, the ledger does not have the reason, so the error has only a generic message.
 func refusalOf(e *wire.Effect) *wire.Error {
 	refusal := &wire.Error{Message: "the effect was refused; the ledger no longer stores the reason"}
 	if e.Reason != "" {
@@ -174,7 +180,8 @@ func waitingResult(e *wire.Effect) Waiting {
 	return Waiting{Effect: *e, Who: describeApprovers(e), Until: e.ExpiresAt.Time()}
 }
 
-// describeApprovers describes who may approve e. Older ledgers do not list the approvers.
+// describeApprovers returns a human-readable description of who can approve e. It falls back to a
+// general description if the ledger is running an older version that does not list the approvers.
 func describeApprovers(e *wire.Effect) string {
 	if e.Permit != nil && e.Permit.Approvers != nil {
 		names := make([]string, len(*e.Permit.Approvers))

@@ -8,15 +8,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The backoff between the attempts of a step. The ledger allows ten attempts, and the nine delays
-// between them add up to at least two minutes.
+// These constants control the exponential backoff between attempts of a step. They are chosen so
+// that the ten attempts that the ledger allows are spread over at least two minutes.
 const (
 	firstRetryDelay = 500 * time.Millisecond
 	maxRetryDelay   = 30 * time.Second
 )
 
-// withRetries calls submit until the result is not retryable, maxAttempts is reached (0 means no
-// limit), or the deadline of ctx is too close for another attempt (C4).
+// withRetries calls submit repeatedly, with backoff, for as long as the ledger reports that the
+// result is retryable (invariant C4). It stops early after maxAttempts calls, or when there is not
+// enough time for another attempt before the deadline of ctx. A maxAttempts of 0 means no limit.
 func withRetries(ctx context.Context, maxAttempts int, submit func() (Result, error)) (Result, error) {
 	var previous *wire.Effect
 	for attempt, backoff := 1, firstRetryDelay; ; attempt, backoff = attempt+1, min(2*backoff, maxRetryDelay) {
@@ -25,7 +26,8 @@ func withRetries(ctx context.Context, maxAttempts int, submit func() (Result, er
 			return result, err
 		}
 		e := result.Snapshot()
-		if previous != nil && previous.EffectID == e.EffectID { // the ledger created no new attempt
+		// Stop if the ledger did not start a new attempt.
+		if previous != nil && previous.EffectID == e.EffectID {
 			return result, nil
 		}
 		previous = e
@@ -41,9 +43,9 @@ func withRetries(ctx context.Context, maxAttempts int, submit func() (Result, er
 	}
 }
 
-// isRetryable reports whether a result is a finished attempt that may be retried. If the ledger
-// refused the request itself, the result is never retryable, even if it includes a retryable
-// attempt.
+// isRetryable reports whether r describes an attempt that has finished and can be retried. It
+// returns false if the ledger refused the request itself, even if the refusal refers to an earlier
+// attempt that is retryable.
 func isRetryable(r Result) bool {
 	if refusal, ok := r.(Refused); ok && refusal.Code != wire.Expired {
 		return false

@@ -28,7 +28,8 @@ func refusalReply(code, effect string) string {
 	return fmt.Sprintf(`{"error":{"code":%q,"message":"m","effect":%s}}`, code, effect)
 }
 
-// C4, C5: checks the sequence and timing of the requests that Do sends for given replies.
+// For each scripted sequence of replies, Do sends the expected requests with the expected delays
+// between them (invariants C4 and C5).
 func TestRetry(t *testing.T) {
 	for _, c := range []struct {
 		name        string
@@ -86,8 +87,8 @@ func TestRetry(t *testing.T) {
 	}
 }
 
-// C5: if a step has a later attempt, the first attempt's no_effect is never returned as the step's
-// result, even if the later attempt cannot be read.
+// Once a step has been retried, Step never returns the first attempt's `no_effect` outcome as the
+// result, even if the later attempt cannot be read (invariant C5).
 func TestStepFollowsLatestAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		latest := replyWith(attemptReply(2, succeeded))

@@ -13,35 +13,41 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Errors that a job handler returns to report a definite outcome. Any other error leaves the effect
-// unknown, regardless of the contract's rules.
+// A job handler returns one of these errors to report a definite outcome. If it returns any other
+// error, the effect becomes `unknown`, regardless of the rules in the operation's contract.
 var (
-	// ErrNothingDone reports that the job had no effect and never will. The contract sees status 2.
+	// ErrNothingDone reports that the job had no effect and never will. The contract's outcome
+	// rules see a `response.status` of 2 ([StatusNothingDone]).
 	ErrNothingDone = errors.New("nothing was done")
-	// ErrDeclined reports that the service declined the job, for example a rejected card. The
-	// contract sees status 1 and the result returned with the error.
+	// ErrDeclined reports that the service declined the job, for example because a card was
+	// rejected. The contract's outcome rules see a `response.status` of 1 ([StatusDeclined]), along
+	// with any result that the handler returned with the error.
 	ErrDeclined = errors.New("the service declined the job")
 )
 
-// Values of `response.status` that a contract's rules see for a job handled by [Client.Serve].
+// These are the status codes that [Client.Serve] reports for a job. A contract's outcome rules can
+// read the code from `response.status`.
 const (
 	StatusDone        = 0
 	StatusDeclined    = 1
 	StatusNothingDone = 2
 )
 
-// A Job is one effect for an executor to perform once.
+// A Job is a request for an executor to perform one effect. The executor must not perform it more
+// than once.
 type Job struct {
 	// Key is the effect's idempotency key. A service that receives the same key twice must return
 	// the earlier outcome instead of acting again.
 	Key string
-	// Request is the ledger's full request, with the effect's id, payload, context and binding.
+	// Request is the full request from the ledger, including the effect's ID, payload, context and
+	// binding.
 	Request wire.ExecRequest
 
 	client *Client
 }
 
-// Payload unmarshals the job's payload like encoding/json. Any error matches [ErrNothingDone].
+// Payload decodes the job's JSON payload into the given value, following the rules of
+// encoding/json. If decoding fails, the error wraps [ErrNothingDone].
 func (j Job) Payload(into any) error {
 	if err := json.Unmarshal(j.Request.Payload, into, jsonv1.DefaultOptionsV1()); err != nil {
 		return fmt.Errorf("%w: decode payload: %w", ErrNothingDone, err)
@@ -70,8 +76,8 @@ func (c *Client) Serve(ctx context.Context, operation string, do func(context.Co
 	})
 }
 
-// jobReply is a [wire.ExecReply] with an optional status. A reply without a status leaves the
-// outcome unknown, regardless of the contract.
+// jobReply is like [wire.ExecReply], except that the status is optional. If the status is omitted,
+// the effect becomes `unknown`, regardless of the rules in the operation's contract.
 type jobReply struct {
 	EffectID events.EffectID `json:"effect_id"`
 	Status   *int            `json:"status,omitzero"`

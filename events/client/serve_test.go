@@ -37,7 +37,7 @@ func startExecutorOn(t *testing.T, c *client.Client, do func(context.Context, cl
 	awaitSubscribed(t, c, before, ended)
 }
 
-// awaitSubscribed waits until the server has registered a new subscription of c.
+// awaitSubscribed waits until c has added a subscription and the server has registered it.
 func awaitSubscribed(t *testing.T, c *client.Client, before int, ended <-chan error) {
 	t.Helper()
 	for c.Conn().NumSubscriptions() == before {
@@ -52,8 +52,9 @@ func awaitSubscribed(t *testing.T, c *client.Client, before int, ended <-chan er
 	}
 }
 
-// Each kind of job result leads to the right outcome. The contract maps every status except 0 and 1
-// to no_effect, but an unclassified error must still be unknown.
+// Serve maps each kind of handler result to the correct outcome. In particular, an arbitrary error
+// must make the effect `unknown`, even though the test's contract maps every status other than 0
+// and 1 to `no_effect`.
 func TestServe(t *testing.T) {
 	type ended struct {
 		result any
@@ -95,7 +96,7 @@ func TestServe(t *testing.T) {
 	}
 }
 
-// A job whose payload cannot be decoded has no effect.
+// If the handler cannot decode the job's payload, the effect is settled as `no_effect`.
 func TestServeUndecodablePayload(t *testing.T) {
 	startExecutor(t, func(_ context.Context, job client.Job) (any, error) {
 		var order struct{ Order int }
@@ -139,13 +140,14 @@ func TestServeAfterRestart(t *testing.T) {
 	if err := node.Stop(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	leave() // while there is no server
+	leave() // stop this executor while the server is down
 	if err := <-left; err != nil {
 		t.Error(err)
 	}
 	node = startNode(t, options)
 	ctx := testContext(t)
-	for n := 0; ; n++ { // no_effect means that the executor has not reconnected yet
+	// Retry until the executor has reconnected. Until then, the outcome is `no_effect`.
+	for n := 0; ; n++ {
 		r, err := producer.Do(ctx, parcelRequest(fmt.Sprint("again-", n)))
 		if s := resultAs[client.Settled](t, r, err); s.Outcome == events.OutcomeSucceeded {
 			return
@@ -164,8 +166,8 @@ func startNode(t *testing.T, options embedded.Options) *embedded.Node {
 	return node
 }
 
-// Serve is denied for a user who is not an executor. An earlier, unrelated denial does not block a
-// real executor.
+// Serve returns ErrDenied if the user is not an executor. A real executor can still call Serve
+// after the server has denied one of its unrelated requests.
 func TestServeDenied(t *testing.T) {
 	if err := openClient(t, "producer").Serve(testContext(t), "ship", nil); !errors.Is(err, client.ErrDenied) {
 		t.Error(err)

@@ -14,27 +14,32 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Timeouts, limits and backoff for a stepCall's requests.
+// These constants control the timeouts, concurrency and backoff of the requests that a stepCall
+// sends.
 const (
 	// firstWait is the server-side wait time for the first request. It is short so that the caller
 	// quickly learns whether an approval is needed.
 	firstWait = 2 * time.Second
 	maxWait   = 20 * time.Second
-	// minWait is the shortest wait that justifies another poll once the step's state is known.
+	// minWait is the shortest server-side wait that is worth requesting. If less time than this
+	// remains and the step's state is already known, the client returns that state instead of
+	// polling again.
 	minWait = 50 * time.Millisecond
-	// replyGrace is the time allowed for a reply beyond the requested wait. A failover between
-	// nodes takes at most 5 s.
+	// replyGrace is how much longer than the requested wait time the client waits for a reply. It
+	// is long enough to cover a failover between nodes, which takes at most 5 seconds.
 	replyGrace = 5500 * time.Millisecond
-	// deadlineMargin is reserved before the caller's deadline so that the ledger's reply arrives in
-	// time.
+	// deadlineMargin is subtracted from the time remaining until the caller's deadline, so that the
+	// ledger's reply has time to arrive.
 	deadlineMargin = 500 * time.Millisecond
-	// minResendTime is the minimum time that must remain before the deadline for a request to be
-	// resent. It is capped at a quarter of the caller's timeout. A request sent any later would
-	// probably time out, turning a known "nothing happened" into an unknown outcome.
+	// minResendTime is how much time must remain before the deadline for the client to resend a
+	// request. A request sent any later would probably time out, and the client would then have to
+	// report an unknown outcome instead of reporting that nothing happened. If a quarter of the
+	// caller's timeout is shorter, that is used instead.
 	minResendTime = 250 * time.Millisecond
 
-	// maxInFlight limits the concurrent requests of a client, because the ledger refuses a user
-	// with 1,024 requests in flight. Further requests are queued.
+	// maxInFlight is the maximum number of requests that a client sends concurrently. Additional
+	// requests wait for a free slot. The limit is needed because the ledger refuses requests from a
+	// user who already has 1,024 in flight.
 	maxInFlight = 512
 
 	minBackoff = 20 * time.Millisecond
@@ -46,21 +51,25 @@ const (
 	maxKeyRefusals = 10
 )
 
-// A stepCall submits or reads one step, and resends its request until it has a result (C3).
+// A stepCall holds the state of one call that submits or reads a step. It keeps resending the same
+// request until it gets a result (invariant C3).
 type stepCall struct {
-	client        *Client
-	verb          wire.Verb
-	run, step     string
-	body          func(timeoutMS int64) any // builds the request; only the timeout varies
-	once          bool                      // return the first reply, whatever the effect's state
-	awaitApproval bool                      // keep waiting while the effect needs approval
-	retry         bool                      // the request may start a new attempt
+	client    *Client
+	verb      wire.Verb
+	run, step string
+	body      func(timeoutMS int64) any // builds the request; only the timeout varies
+	// once makes the call return after the first reply, even if the effect is still in progress.
+	once          bool
+	awaitApproval bool // keep waiting while the effect needs approval
+	// retry reports whether the request is allowed to start a new attempt of the step.
+	retry bool
 
-	// attempt, if set, is the request to poll with instead of resending the original request.
+	// attempt is a read request for one specific attempt of the step. If it is set, the call polls
+	// with this request instead of resending the original one.
 	attempt        *wire.GetRequest
 	maybeProcessed bool         // an earlier request may have been processed
 	known          *wire.Effect // the effect in the most recent reply
-	lastErr        error        // the reason why there is no result yet
+	lastErr        error        // why the most recent request did not produce a result
 	keyRefusals    int          // consecutive rejections of the user's key
 }
 
@@ -99,7 +108,8 @@ func (sc *stepCall) do(ctx context.Context) (Result, error) {
 // errClosed is returned for requests made after Close.
 var errClosed = fmt.Errorf("%w: the client is closed", ErrUnreachable)
 
-// request sends the request once. The ledger-side wait is capped to fit the caller's deadline.
+// request sends the request once. It shortens the server-side wait time if necessary, so that the
+// reply can arrive before the caller's deadline.
 func (sc *stepCall) request(ctx context.Context, wait time.Duration) (*wire.Effect, error) {
 	c := sc.client
 	select {
@@ -154,7 +164,8 @@ func (sc *stepCall) interpret(e *wire.Effect, err error) (Result, error) {
 		return nil, fmt.Errorf("%s: %w: the request exceeds the server's maximum payload size: %w", sc.label(), ErrInvalid, err)
 	}
 	sc.lastErr = err
-	// The current connection error proves nothing about requests that were sent earlier.
+	// Even if this request was never delivered, an earlier one may have been processed, so never
+	// reset the flag.
 	sc.maybeProcessed = sc.maybeProcessed || errors.Is(err, ErrNoAnswer) || !errors.Is(err, ErrUnreachable) && !errors.Is(err, ErrDenied)
 	switch {
 	case errors.Is(err, ErrDenied), errors.Is(err, errClosed), errors.Is(err, nats.ErrConnectionClosed):
@@ -173,16 +184,18 @@ func (sc *stepCall) interpret(e *wire.Effect, err error) (Result, error) {
 // handleEffect returns the result for e, or nil if the call should keep waiting.
 func (sc *stepCall) handleEffect(e *wire.Effect) Result {
 	sc.maybeProcessed = true
-	if e.LatestAttempt != "" && e.LatestAttempt != e.EffectID { // C5
+	// If the step has a newer attempt, report that attempt instead (invariant C5).
+	if e.LatestAttempt != "" && e.LatestAttempt != e.EffectID {
 		sc.known, sc.attempt = nil, &wire.GetRequest{EffectID: e.LatestAttempt, MinPosition: e.Position.String()}
 		return nil
 	}
-	// Poll with a read, because resending the request would start the next attempt without any
-	// backoff.
+	// From here on, poll with a read request. Resending the original request would start the next
+	// attempt without any backoff.
 	if sc.retry {
 		sc.attempt = &wire.GetRequest{EffectID: e.EffectID, MinPosition: e.Position.String()}
 	}
-	// do not report the call as a repeat just because it polled
+	// The ledger marks every resent request as a repeat, including this call's own polls, so keep
+	// the Repeat value from the first reply.
 	if sc.known != nil && sc.known.EffectID == e.EffectID {
 		e.Repeat = sc.known.Repeat
 	}
@@ -203,8 +216,9 @@ func (sc *stepCall) handleEffect(e *wire.Effect) Result {
 	}
 }
 
-// handleRefusal returns the result for a refusal. It returns nil if the error code calls for a
-// retry, or if an earlier request may have been processed and the refusal does not rule that out.
+// handleRefusal converts a refusal into a result, or returns nil if the request should be resent. A
+// request is resent if the error code indicates a retry, or if the refusal leaves open whether an
+// earlier request was processed.
 func (sc *stepCall) handleRefusal(e *wire.Error) Result {
 	if e.Code == wire.WaitTimeout {
 		if e.Effect != nil {

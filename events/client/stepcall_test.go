@@ -50,7 +50,7 @@ func testRequest(step string) Request {
 	return Request{Task: "t", Run: "r", Step: step, Operation: "o", Payload: struct{}{}}
 }
 
-// fakeTransport is a connection for tests with a fake clock.
+// fakeTransport is an in-memory transport for tests that use a fake clock.
 type fakeTransport struct {
 	servedFrom time.Time
 	replies    func(*nats.Msg) []*nats.Msg
@@ -88,7 +88,8 @@ func replyWith(body string) []*nats.Msg {
 	return []*nats.Msg{reply}
 }
 
-// A request is not repeated when its reply could no longer arrive in time.
+// The client does not resend a request if too little time remains for the reply to arrive before
+// the deadline.
 func TestNoResendNearDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const patience = 2 * time.Second
@@ -107,8 +108,8 @@ func TestNoResendNearDeadline(t *testing.T) {
 	})
 }
 
-// The client waits until the caller's deadline. The first wait is short, so that the caller soon
-// learns of a required approval.
+// The client keeps waiting until the caller's deadline. Its first request uses a short wait time,
+// so that the caller finds out quickly if an approval is required.
 func TestWaitFollowsContextDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var waits []int64
@@ -135,7 +136,7 @@ func TestWaitFollowsContextDeadline(t *testing.T) {
 	})
 }
 
-// Callers beyond the concurrency limit are queued.
+// Once the concurrency limit is reached, additional calls wait until an earlier call has finished.
 func TestConcurrentCallsAreLimited(t *testing.T) {
 	const callers = 3 * maxInFlight
 	var (
@@ -156,7 +157,8 @@ func TestConcurrentCallsAreLimited(t *testing.T) {
 			t.Errorf("%d concurrent requests", n)
 		}
 		c.mu.Unlock()
-		for _, m := range open { // the limit is reached, so reply to all
+		// The concurrency limit has been reached, so reply to all pending requests.
+		for _, m := range open {
 			replySettled(m)
 		}
 		answered, open = answered+len(open), nil
@@ -182,7 +184,8 @@ func TestConcurrentCallsAreLimited(t *testing.T) {
 	}
 }
 
-// A client whose key is revoked while it is connected gets ErrDenied before its deadline.
+// If a client's key is revoked while the client is connected, its call fails with ErrDenied instead
+// of waiting for the deadline.
 func TestKeyRevokedWhileConnected(t *testing.T) {
 	port, mine, other := porttest.Free(t), newKey(t), newKey(t)
 	serve := func(known string) *server.Server {

@@ -17,8 +17,8 @@ func WithTrace(ctx context.Context, traceparent string) context.Context {
 	return context.WithValue(ctx, traceKey{}, traceparent)
 }
 
-// traceHeaders returns the trace headers for a request. Without [WithTrace], it uses the
-// OpenTelemetry span in ctx, if there is one.
+// traceHeaders returns the trace headers to send with a request. It uses the traceparent that was
+// set with [WithTrace], and otherwise falls back to the OpenTelemetry span in ctx, if there is one.
 func traceHeaders(ctx context.Context) nats.Header {
 	parent, given := ctx.Value(traceKey{}).(string)
 	if !given {

@@ -6,9 +6,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file has one method for each verb of SPEC 6. Each is a typed wrapper around [Call].
+// This file defines one method for each API request in section 6 of the specification. Each method
+// is a typed wrapper around [Call].
 
-// TaskOpen opens a root task, or a child of a task that the principal holds.
+// TaskOpen opens a new task. The task can be a root task, or a child of a task that the caller
+// holds.
 func (c *Client) TaskOpen(ctx context.Context, r wire.TaskOpenRequest) (wire.Task, error) {
 	return Call[wire.TaskOpenRequest, wire.Task](ctx, c, wire.TaskOpen, r)
 }
@@ -27,7 +29,8 @@ func (c *Client) TaskAmend(ctx context.Context, r wire.TaskAmendRequest) (wire.T
 	return Call[wire.TaskAmendRequest, wire.Task](ctx, c, wire.TaskAmend, r)
 }
 
-// TaskClose closes a task and its descendants, which revokes their authority.
+// TaskClose closes a task and all of its descendants, so that they cannot authorize any more
+// effects.
 func (c *Client) TaskClose(ctx context.Context, r wire.TaskCloseRequest) (wire.Task, error) {
 	return Call[wire.TaskCloseRequest, wire.Task](ctx, c, wire.TaskCloseVerb, r)
 }
@@ -37,12 +40,13 @@ func (c *Client) TaskGet(ctx context.Context, r wire.TaskGetRequest) (wire.Task,
 	return Call[wire.TaskGetRequest, wire.Task](ctx, c, wire.TaskGet, r)
 }
 
-// TaskList returns a page of tasks, ordered by id.
+// TaskList returns a page of tasks, ordered by ID.
 func (c *Client) TaskList(ctx context.Context, r wire.TaskListRequest) (wire.List[wire.Task], error) {
 	return Call[wire.TaskListRequest, wire.List[wire.Task]](ctx, c, wire.TaskList, r)
 }
 
-// Prepare creates an effect with an exact binding, but does not admit it.
+// Prepare creates an effect and its immutable binding, without admitting the effect. Call
+// [Client.Admit] to admit it later.
 func (c *Client) Prepare(ctx context.Context, r wire.PrepareRequest) (wire.Effect, error) {
 	return Call[wire.PrepareRequest, wire.Effect](ctx, c, wire.EffectPrepare, r)
 }
@@ -62,7 +66,7 @@ func (c *Client) Denials(ctx context.Context, r wire.DenialListRequest) (wire.Li
 	return Call[wire.DenialListRequest, wire.List[wire.Denial]](ctx, c, wire.DenialsRead, r)
 }
 
-// Get reads an effect.
+// Get returns the current state of an effect.
 func (c *Client) Get(ctx context.Context, r wire.GetRequest) (wire.Effect, error) {
 	return Call[wire.GetRequest, wire.Effect](ctx, c, wire.EffectGet, r)
 }
@@ -72,7 +76,7 @@ func (c *Client) Response(ctx context.Context, r wire.ResponseRequest) (wire.Res
 	return Call[wire.ResponseRequest, wire.Response](ctx, c, wire.EffectResponse, r)
 }
 
-// List reads a page of effects.
+// List returns a page of effects.
 func (c *Client) List(ctx context.Context, r wire.ListRequest) (wire.List[wire.Effect], error) {
 	return Call[wire.ListRequest, wire.List[wire.Effect]](ctx, c, wire.EffectList, r)
 }
@@ -82,7 +86,8 @@ func (c *Client) Withdraw(ctx context.Context, r wire.EffectReasonRequest) (wire
 	return Call[wire.EffectReasonRequest, wire.Effect](ctx, c, wire.EffectWithdraw, r)
 }
 
-// Pending returns a page of the effects that await approval, with statements ready to sign.
+// Pending returns a page of the effects that are waiting for approval, along with the statements
+// that an approver signs to approve or deny them.
 func (c *Client) Pending(ctx context.Context, r wire.PendingRequest) (wire.PendingList, error) {
 	return Call[wire.PendingRequest, wire.PendingList](ctx, c, wire.PermitPending, r)
 }
@@ -123,18 +128,21 @@ func (c *Client) Settle(ctx context.Context, r wire.SettleRequest) (wire.Effect,
 	return Call[wire.SettleRequest, wire.Effect](ctx, c, wire.EffectSettle, r)
 }
 
-// Acknowledge accepts the risk of an unknown effect.
+// Acknowledge records that an operator accepts the risk of an effect whose outcome is unknown. The
+// effect remains `unknown` and keeps its reservation.
 func (c *Client) Acknowledge(ctx context.Context, r wire.EffectReasonRequest) (wire.Effect, error) {
 	return Call[wire.EffectReasonRequest, wire.Effect](ctx, c, wire.EffectAcknowledge, r)
 }
 
-// Usage reports the ledger's retained records, their owners and their retention times.
+// Usage reports which records the ledger is retaining, who owns them, and how long they are
+// retained.
 func (c *Client) Usage(ctx context.Context) (wire.UsageReply, error) {
 	return Call[wire.EmptyRequest, wire.UsageReply](ctx, c, wire.LedgerUsage, wire.EmptyRequest{})
 }
 
-// Shred overwrites an effect's stored responses and, if the effect is terminal, its protected
-// payload. The reply has Repeat set if a protected effect had nothing left to overwrite.
+// Shred permanently erases the service responses that are stored for an effect. If the effect is
+// terminal, Shred also erases its protected payload. For an effect with a protected payload, the
+// reply's Repeat field is true if there was nothing left to erase.
 func (c *Client) Shred(ctx context.Context, r wire.EffectReasonRequest) (wire.Effect, error) {
 	return Call[wire.EffectReasonRequest, wire.Effect](ctx, c, wire.PayloadShred, r)
 }
@@ -149,7 +157,7 @@ func (c *Client) RunFinish(ctx context.Context, r wire.RunRequest) (wire.Run, er
 	return Call[wire.RunRequest, wire.Run](ctx, c, wire.RunFinish, r)
 }
 
-// RunGet reads a run.
+// RunGet returns the current state of a run.
 func (c *Client) RunGet(ctx context.Context, r wire.RunRequest) (wire.Run, error) {
 	return Call[wire.RunRequest, wire.Run](ctx, c, wire.RunGet, r)
 }

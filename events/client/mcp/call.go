@@ -14,7 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// toolArgs contains the arguments of an operation's tool. Any other argument is rejected (T3).
+// toolArgs contains the arguments that a model can pass when it calls an operation's tool. Any
+// other argument is rejected (invariant T3).
 type toolArgs struct {
 	Step    events.CausalID `json:"step"`
 	Payload events.Raw      `json:"payload"`
@@ -36,8 +37,8 @@ func (a *toolArgs) parse(arguments []byte) (argErr *wire.Error) {
 	return argErr
 }
 
-// call handles a tool call. It submits the effect and reports the effect's state before the reply
-// deadline.
+// call handles a tool call by submitting the effect. It replies with the effect's current state
+// within [AnswerWithin], even if the effect has not finished.
 func (s *Server) call(ctx context.Context, r *sdk.CallToolRequest, o catalogEntry) (*sdk.CallToolResult, error) {
 	ctx, done := s.beginCall(ctx, r, "submitting "+string(o.Name))
 	defer done()
@@ -63,9 +64,9 @@ func (s *Server) call(ctx context.Context, r *sdk.CallToolRequest, o catalogEntr
 	return s.submit(ctx, o.Name, &a).toolResult()
 }
 
-// handleUnsupported handles a call to an operation whose contract cannot resolve an unknown
-// outcome. It submits nothing new, but still reports an effect that the step created under an
-// earlier, stronger contract.
+// handleUnsupported handles a call to an operation whose contract does not provide a way to resolve
+// an unknown outcome. It never submits a new effect. However, if the step already created an effect
+// under an earlier version of the contract that had stronger guarantees, it reports that effect.
 func (s *Server) handleUnsupported(ctx context.Context, o catalogEntry, a *toolArgs) Result {
 	before, err := s.cfg.Client.Step(ctx, string(s.cfg.Run), string(a.Step))
 	if err != nil {
@@ -75,14 +76,15 @@ func (s *Server) handleUnsupported(ctx context.Context, o catalogEntry, a *toolA
 	case x == nil, x.Retryable && a.Retry:
 		return refusedResult(a.Step, wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not guarantee "+strings.Join(o.lacks, "; nor does it guarantee ")))
 	case wasAdmitted(x.State):
-		a.Retry = false // Without the retry flag, repeating the request cannot send anything.
+		a.Retry = false // with Retry cleared, resubmitting only reads the existing effect
 		return s.submit(ctx, o.Name, a)
 	}
 	return resultFrom(a.Step, before, nil)
 }
 
-// reload returns the current version of an operation, which may have weaker guarantees than the
-// listed version (T5). It returns false if the ledger does not reply before ctx is done.
+// reload fetches the current version of an operation, because that version may offer weaker
+// guarantees than the one in the tool list (invariant T5). It returns false if the ledger does not
+// reply before ctx is done.
 func (s *Server) reload(ctx context.Context, o catalogEntry) (now catalogEntry, known bool) {
 	for s.refresh(ctx) != nil {
 		select {
@@ -93,7 +95,8 @@ func (s *Server) reload(ctx context.Context, o catalogEntry) (now catalogEntry, 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.operations[toolName(o.Name)], true // contracts are never deleted
+	// The lookup cannot fail, because operations are never deleted.
+	return s.operations[toolName(o.Name)], true
 }
 
 // submit submits the step, or returns its outcome if it was already submitted.

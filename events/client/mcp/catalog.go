@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A catalogEntry is a registered operation, plus any guarantees required by [Strict] that the
-// operation does not provide.
+// A catalogEntry describes a registered operation. It also lists the guarantees that the [Strict]
+// profile requires but that the operation does not provide.
 type catalogEntry struct {
 	wire.Operation
 	lacks []string
@@ -42,9 +42,9 @@ func toolName(o events.OperationName) string {
 	return string(o)
 }
 
-// buildCatalog maps each tool name to the latest unretired version of the operation. Operations
-// whose versions are all retired are included too, so that earlier steps for those operations can
-// be repeated.
+// buildCatalog maps each tool name to the latest version of its operation that has not been
+// retired. If every version of an operation has been retired, the operation is still included, so
+// that a model can repeat a step that it submitted earlier.
 func buildCatalog(all []wire.Operation) map[string]catalogEntry {
 	out := map[string]catalogEntry{}
 	for _, o := range all {
@@ -99,8 +99,9 @@ func (s *Server) refresh(ctx context.Context) error {
 	return nil
 }
 
-// findUnlisted looks up an operation that is not in the tool list, in order to explain why the
-// operation is unavailable. After an error, it is unknown whether the operation exists.
+// findUnlisted looks up an operation that is not in the tool list, so that the server can explain
+// why the operation is unavailable. If it returns an error, the caller must not conclude that the
+// operation does not exist.
 func (s *Server) findUnlisted(ctx context.Context, name string) (o catalogEntry, found bool, err error) {
 	if name == toolBudget || name == toolStatus {
 		return o, false, nil
@@ -184,7 +185,7 @@ func (s *Server) withBudgets(ctx context.Context, r *sdk.ListToolsResult) *sdk.L
 		}
 		s.mu.Lock()
 		units := s.operations[t.Name].Units
-		if len(units) == 0 { // every call consumes one of these units
+		if len(units) == 0 { // fall back to the built-in "effects" unit, which every call consumes
 			units = []events.Unit{"effects"}
 		}
 		s.mu.Unlock()
@@ -207,7 +208,7 @@ func remainingText(t *wire.Task, units []events.Unit) string {
 	return "Remaining budget: " + strings.Join(left, ", ") + "."
 }
 
-// formatAmounts formats a as, for example, "calls 1, usd_cents 500".
+// formatAmounts formats amounts as a comma-separated list, such as "calls 1, usd_cents 500".
 func formatAmounts(a events.Amounts) string {
 	parts := make([]string, 0, len(a))
 	for _, u := range slices.Sorted(maps.Keys(a)) {

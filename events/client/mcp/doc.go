@@ -1,24 +1,27 @@
-// Package mcp implements a Model Context Protocol (MCP) server. A model uses it to submit effects
-// as one principal, within one task and one run.
+// Package mcp implements a Model Context Protocol (MCP) server through which a language model can
+// submit effects. Each server acts as a single principal, within a single task and run.
 //
 //	model ── tools/call charge {step, payload} ──▶ Server ── Do {task, run, step, operation, payload} ──▶ ledger
 //	      ◀── {state, outcome, next} and text ───┘
 //
-// Invariants:
+// The package maintains the following invariants:
 //
 //	T1  The server has no special authority. It submits the same requests as any other client
 //	    of the principal, so the same run, step and payload refer to the same effect.
-//	T2  A step is the causal id of an effect. The effect happens at most once, regardless of
-//	    repeated calls and killed processes.
-//	T3  No input from a client or a model counts as an approval. A tool accepts step, payload,
-//	    retry and precondition, and refuses every other argument.
+//	T2  The step name is used as the effect's causal ID. The effect therefore happens at most
+//	    once, even if the call is repeated or a process is killed.
+//	T3  No input from a client or a model counts as an approval. A tool accepts the arguments
+//	    `step`, `payload`, `retry` and `precondition`, and rejects all others.
 //	T4  An effect that may have happened is never reported as an error, because models react to
 //	    errors by trying another way. A new step is suggested only if it is proven that nothing
 //	    happened.
-//	T5  Under [Strict], no effect is submitted whose contract cannot resolve an unknown outcome.
+//	T5  Under [Strict], an effect is submitted only if its contract provides a way to resolve an
+//	    unknown outcome.
 //	T6  Every call returns within [AnswerWithin].
-//	T7  The state and outcome at the top level of a result belong to the request in this call,
-//	    never to another request that used the same step.
-//	T8  A kept response follows the server's own verdict, and never changes it.
-//	T9  Only a read_only operation is called without a step, and each such call is a new effect.
+//	T7  The top-level state and outcome in a result always describe this call's request, never
+//	    a different request that used the same step.
+//	T8  When a result includes the service's kept response, the response comes after the server's
+//	    own verdict, and never changes that verdict.
+//	T9  Only a `read_only` operation can be called without a step, and each such call creates a
+//	    new effect.
 package mcp

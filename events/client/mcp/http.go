@@ -70,7 +70,8 @@ func isAllowedOrigin(origins, hosts []string) bool {
 	})
 }
 
-// isAuthorized checks the bearer token in constant time. An empty token allows every request.
+// isAuthorized reports whether the Authorization header contains the expected bearer token. The
+// comparison takes constant time. If the expected token is empty, every request is authorized.
 func isAuthorized(authorization, token string) bool {
 	scheme, shown, _ := strings.Cut(authorization, " ")
 	return token == "" || strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare(events.WithoutMark([]byte(strings.TrimLeft(shown, " "))), []byte(token)) == 1

@@ -8,27 +8,31 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// These constants contain advice for models. When a request is refused, a model tends to look for
-// another way to reach its goal, so every message about an effect that may have happened tells the
-// model not to try another way. A new step is suggested only if nothing happened.
+// These constants contain advice that is shown to the model. When a request is refused, a model
+// tends to look for another way to reach its goal. For that reason, every message about an effect
+// that may have happened warns the model not to try an alternative. A message suggests using a new
+// step only if nothing happened.
 
 const (
 	continuePlan = "Continue with the next step of your plan."
 	tellUser     = "Tell your user."
 	newStep      = "If the action is still needed, call the tool with a new step name."
 
-	// If the effect has expired in the meantime, the repeated call reports it as retryable.
+	// This advice is safe even if the effect expires in the meantime, because the repeated call
+	// then reports that the step is retryable.
 	sameStepLater = " After that, call the tool again with the same step and the same payload."
 
 	alreadyRequested = "This action was already requested. Do not request it again, even under another step or with a " +
 		"changed payload. " + tellUser
 
-	// The run id must stay the same, because steps are recognized only within their run.
+	// The restarted server must use the same run ID, because the ledger recognizes a repeated step
+	// only within the same run.
 	continueElsewhere = " To continue, an operator must open another task and restart this server with the new task and the same run " +
 		"ID (effectd mcp --run-id)."
 )
 
-// describeSettled describes a settled effect.
+// describeSettled returns two messages for the model about a settled effect: what happened, and
+// what to do next.
 func describeSettled(x *wire.Effect) (what, next string) {
 	name := string(x.Operation)
 	if name == "" {
@@ -98,7 +102,8 @@ func describeInFlight(x *wire.Effect) (what, next string) {
 	return what, "Call effect_status for this step. Do not request the action under another step, because it would happen twice."
 }
 
-// describeIdentity returns the sentences that identify an effect, for clients that show only text.
+// describeIdentity returns a few sentences that identify an effect by its resource and ID. They are
+// intended for MCP clients that show only the text of a result, and not its structured content.
 func describeIdentity(x *wire.Effect) (text string) {
 	if x.Resource != "" {
 		text = " Resource: " + strconv.Quote(x.Resource) + "."
@@ -110,8 +115,8 @@ func describeIdentity(x *wire.Effect) (text string) {
 	return text
 }
 
-// adviceAfterMismatch returns the advice for a call whose step is already bound to the earlier
-// effect x.
+// adviceAfterMismatch returns advice for a call that reused a step name with a different request.
+// The argument is the effect that the earlier request created.
 func adviceAfterMismatch(x *wire.Effect) string {
 	const other = " If you meant a different action, give it a different step name."
 	switch {
@@ -148,7 +153,8 @@ func describeUnknown(x *wire.Effect) (what, next string) {
 			"Continue with work that does not depend on this action, and tell your user that its outcome is unresolved. The effect_status tool will report the outcome once it is known."
 }
 
-// reservedBy returns the amounts that x has reserved in its own task.
+// reservedBy returns the amounts that x has reserved from its own task's budget. It omits the
+// reservations in ancestor tasks and the built-in "effects" unit.
 func reservedBy(x *wire.Effect) events.Amounts {
 	out := events.Amounts{}
 	for _, line := range x.Reservation {
@@ -171,7 +177,8 @@ func describeRefusal(x *wire.Effect, shown string) string {
 	return ""
 }
 
-// adviceAfterRefusal returns the next step for an effect that was refused before it was sent.
+// adviceAfterRefusal returns advice on what to do about an effect that was refused before it was
+// sent.
 func adviceAfterRefusal(why events.Reason) string {
 	switch why {
 	case events.ReasonApprovalDenied:
@@ -186,7 +193,8 @@ func adviceAfterRefusal(why events.Reason) string {
 	return newStep
 }
 
-// adviceForCode returns the advice for a refusal that left no effect in progress.
+// adviceForCode returns advice for a request that was refused with the given error code. It applies
+// only when the refusal did not leave an effect in progress.
 func adviceForCode(c wire.Code) string {
 	switch c {
 	case wire.InputSchemaViolation, wire.InvalidPayload, wire.InvalidRequest, wire.CostUnbounded, wire.RecordTooLarge:
