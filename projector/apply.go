@@ -9,16 +9,18 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// Apply folds the next entry, publishes the new state and wakes any waiters. The changes are
-// persisted later. If the entry is out of order, Apply returns a *[eventlog.Distrust] and applies
-// nothing (P5). Apply does not return store failures: [Projection.Fault] reports them, and the
-// in-memory state keeps advancing.
+// Apply folds the next entry into the state, publishes the new state and wakes any waiters. The
+// changes are written to the store later. If the entry is out of order, Apply returns a
+// *[eventlog.Distrust] and leaves the state unchanged (invariant P5).
+//
+// If the store fails, Apply does not return an error and keeps updating the in-memory state. Use
+// [Projection.Fault] to check for such a failure.
 func (p *Projection) Apply(ctx context.Context, e events.Stored) error {
 	return p.ApplyMany(ctx, []events.Stored{e})
 }
 
-// ApplyMany is like [Projection.Apply] for consecutive entries. It stops at the first out-of-order
-// entry.
+// ApplyMany is like [Projection.Apply], but applies several consecutive entries. It stops at the
+// first entry that is out of order.
 func (p *Projection) ApplyMany(ctx context.Context, entries []events.Stored) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -30,8 +32,8 @@ func (p *Projection) ApplyMany(ctx context.Context, entries []events.Stored) err
 	return err
 }
 
-// fold applies entries and publishes the state. It reports whether the backlog is full, in which
-// case the backlog must be stored before the next fold (P9).
+// fold applies the entries and publishes the new state. It reports whether the backlog is full. If
+// so, the caller must store the backlog before calling fold again (invariant P9).
 func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
 	p.applying.Lock()
 	defer p.applying.Unlock()
@@ -45,8 +47,8 @@ func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
 		return false, err
 	}
 	if v := p.latest.Load(); v != nil {
-		// Use twice the limit, because the writer has already evicted records from the states that
-		// it shares.
+		// Allow twice the usual number of records in memory here, because the states that we reuse
+		// from the writer have already been through eviction.
 		p.base.Evict(v, 2*p.opts.Resident)
 	}
 	p.state.Store(p.base.Branch())
@@ -57,7 +59,8 @@ func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
 	return p.backlog.full(), err
 }
 
-// applyEntries applies entries and records their traces, stopping at the first out-of-order entry.
+// applyEntries applies the entries in order and records the trace after each one. It stops at the
+// first entry that is out of order, and returns the entries that it applied.
 func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, error) {
 	savedTrace, savedBacklog := p.trace, p.backlog
 	for i := range entries {
@@ -65,7 +68,8 @@ func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, err
 		touched, err := p.applyNext(&entries[i])
 		charged := appendCharged(append(p.backlog.charged, last...), p.base, touched)
 		if unread = cmp.Or(unread, p.base.Unread()); unread != nil {
-			// roll back; the touched records are written again later
+			// A stored record could not be read, so undo everything that this call has applied. The
+			// records that these entries touched will be written again later.
 			p.base, p.trace, p.backlog = p.State().Branch(), savedTrace, savedBacklog
 			return nil, unread
 		}
@@ -79,8 +83,8 @@ func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, err
 }
 
 // applyNext advances the state and the trace by one entry. If the writer has already computed the
-// resulting state, applyNext reuses it, because folding the same bytes always gives the same state
-// (P2).
+// resulting state, applyNext reuses that state. This is safe because folding the same entries
+// always produces the same state (invariant P2).
 func (p *Projection) applyNext(e *events.Stored) (touched []aggregate.Key, err error) {
 	if aggregate.Follows(p.base, e) == nil {
 		if s := p.opts.Folded(e.SHA256); s != nil {

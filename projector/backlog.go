@@ -8,23 +8,28 @@ import (
 )
 
 const (
-	// The backlog is written to the store once it reaches storeEvents events or storeBytes bytes,
-	// unless a read forces an earlier write. Larger values write fewer versions of each record, but
-	// add latency (about 10 ms) to the next read of rows. The backlog is full at twice this size.
+	// The backlog is written to the store once it reaches `storeEvents` events or `storeBytes`
+	// bytes, or earlier if a read needs the rows. The backlog is considered full at twice these
+	// thresholds.
+	//
+	// With higher thresholds, fewer versions of each record are written, but the next read that
+	// needs rows has to wait longer (about 10 ms).
 	storeEvents = 4 << 10
 	storeBytes  = 4 << 20
 	// batchBytes is the typical total size of the rows for storeEvents events. Preallocating this
 	// much avoids copying the batch as it grows.
 	batchBytes = 2 << 20
-	// flushEvents limits the number of stored but unflushed events, which a crash would lose.
-	// Replaying that many events takes about a second.
+	// flushEvents is the number of events that can be written to the store before it is flushed to
+	// disk. A crash loses any unflushed events, and replaying this many from the log takes about a
+	// second.
 	flushEvents = 32 << 10
-	// catchUpWindow is the amount of row data, in bytes, to accumulate during catch-up (about
-	// 130,000 events). An effect that is created and collected within one window does not require a
-	// record or list rows. The trade-off is that a window is held in memory and can be lost in a
-	// crash.
+	// catchUpWindow is the number of bytes of rows (about 130,000 events) to accumulate during
+	// catch-up before writing them to the store. A large window saves work: if an effect is created
+	// and collected within one window, its record and list index rows are never written. The
+	// drawback is that the window is held in memory and can be lost in a crash.
 	catchUpWindow = 8 << 20
-	// A batch of at least catchUpWindow/ingestDivisor bytes is ingested as sstables.
+	// A batch that contains at least `catchUpWindow/ingestDivisor` bytes is ingested into Pebble as
+	// sstables instead of being committed normally.
 	ingestDivisor = 8
 )
 
@@ -35,10 +40,12 @@ type backlog struct {
 	touched map[aggregate.Key]struct{} // the set of changed records
 	// prepared is the set of effects created by the backlog's entries.
 	prepared map[events.EffectID]struct{}
-	// charged lists, in log order, the changed effect records that may carry a charge.
+	// charged lists the effect records that have changed and may have spending to report, in log
+	// order.
 	charged []*aggregate.Effect
 	events  int
-	bytes   int // total size of the bodies; decoded entries use several times as much
+	// total size of the entry bodies; the decoded entries take several times more memory
+	bytes int
 }
 
 func (b *backlog) add(e *events.Stored, t aggregate.Trace, touched []aggregate.Key) {
@@ -64,8 +71,8 @@ func (b *backlog) due() bool { return b.events >= storeEvents || b.bytes >= stor
 
 func (b *backlog) full() bool { return b.events >= 2*storeEvents || b.bytes >= 2*storeBytes }
 
-// takeBacklog removes and returns the backlog, along with the state that results from the backlog's
-// entries.
+// takeBacklog empties the backlog and returns its previous contents, along with the state after the
+// last entry in it.
 func (p *Projection) takeBacklog() (*aggregate.State, backlog) {
 	p.applying.Lock()
 	defer p.applying.Unlock()
@@ -74,15 +81,17 @@ func (p *Projection) takeBacklog() (*aggregate.State, backlog) {
 	return p.State(), pending
 }
 
-// drain stores the backlog, or discards it if the store has failed (P6).
+// drain writes the backlog to the store. If the store has failed, drain discards the backlog
+// instead (invariant P6).
 func (p *Projection) drain() {
 	if p.read(p.spillBacklog) != nil {
 		p.takeBacklog()
 	}
 }
 
-// spillBacklog empties the backlog by writing it to the store. During catch-up, it only adds the
-// backlog to the pending batch until that batch reaches the window size.
+// spillBacklog empties the backlog by writing it to the store. During catch-up, the backlog is
+// moved into the pending batch instead, and the batch is not written until it has grown to p.window
+// bytes.
 func (p *Projection) spillBacklog(db *pebble.DB) error {
 	p.storing.Lock()
 	defer p.storing.Unlock()
@@ -94,8 +103,8 @@ func (p *Projection) spillBacklog(db *pebble.DB) error {
 	return p.storeLocked(db)
 }
 
-// store brings the rows up to date with the published state. On error, the store is marked as
-// failed.
+// store writes all pending changes to db, so that the rows match the published state. If the write
+// fails, the store is marked as failed.
 func (p *Projection) store(db *pebble.DB) error {
 	p.storing.Lock()
 	defer p.storing.Unlock()

@@ -56,7 +56,8 @@ func TestChangedRecordIsStoredOnce(t *testing.T) {
 	}
 }
 
-// P8: a waiter is woken as soon as the entry is folded, without any row being read or written.
+// A waiter is woken as soon as the entry is folded, without any rows being read or written
+// (invariant P8).
 func TestAwaitDoesNotNeedStore(t *testing.T) {
 	w := newWorld(t)
 	p := newTestProjection(t)
@@ -79,7 +80,8 @@ func TestAwaitDoesNotNeedStore(t *testing.T) {
 	}
 }
 
-// P4: a snapshot's state and rows are at the same position, even while entries are applied.
+// A snapshot's state and rows always reflect the same log position, even while new entries are
+// being applied (invariant P4).
 func TestStateAndRowsAgree(t *testing.T) {
 	w := newWorld(t)
 	opened := len(w.entries)
@@ -116,7 +118,8 @@ func TestStateAndRowsAgree(t *testing.T) {
 	<-done
 }
 
-// checkRecord compares a record of the state with its row.
+// checkRecord verifies that the record with key k is the same in the snapshot's state and in its
+// stored rows.
 func (s snapshot) checkRecord(k recordName) error {
 	want, _ := s.state.Record(k)
 	got, err := newDictionaries().get(s.rows, recordKey(k))
@@ -143,7 +146,7 @@ func (s snapshot) checkAll() error {
 	return errors.Join(append(errs, checkConsistency(s.rows, s.state))...)
 }
 
-// P1: a crash loses the whole backlog, never part of it.
+// A crash loses the whole backlog, never just part of it (invariant P1).
 func TestCrashLosesWholeBacklog(t *testing.T) {
 	w := newWorld(t).growTo(30, 5)
 	for n := 0; n < len(w.entries); n += 7 {
@@ -158,7 +161,8 @@ func TestCrashLosesWholeBacklog(t *testing.T) {
 			if at := checkRecovery(t, w, simulateCrash(disk, unsynced, 1)); at != uint64(n) {
 				t.Errorf("stored at entry %d, after the crash at %d", n, at)
 			}
-			// A crash also loses entries that are stored but not flushed.
+			// A crash also loses entries that have been written to the store but not yet flushed to
+			// disk.
 			digest(t, p)
 			if at := checkRecovery(t, w, simulateCrash(disk, unsynced, 1)); at != uint64(n) {
 				t.Errorf("durable at entry %d, after the crash at %d", n, at)
@@ -168,7 +172,8 @@ func TestCrashLosesWholeBacklog(t *testing.T) {
 	}
 }
 
-// P9: the backlog stays bounded without a background store loop, and after the store has failed.
+// The backlog stays bounded even if no background loop is storing it, and even after the store has
+// failed (invariant P9).
 func TestBacklogIsBounded(t *testing.T) {
 	w := newWorld(t)
 	w.fill(190, 33)

@@ -8,9 +8,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// batchBacklog moves the backlog's rows into the pending batch, and returns the resulting state.
-// Only the keys of changed records are tracked at this stage, because the records may change again.
-// The caller must hold p.storing.
+// batchBacklog moves the backlog into the pending batch, and returns the state after the backlog's
+// last entry. Changed records are not encoded yet, because they may change again before the batch
+// is written, so only their keys are remembered. The caller must hold p.storing.
 func (p *Projection) batchBacklog() (*aggregate.State, error) {
 	state, pending := p.takeBacklog()
 	if p.gathered == 0 {
@@ -27,7 +27,8 @@ func (p *Projection) batchBacklog() (*aggregate.State, error) {
 	}
 	for k := range pending.touched {
 		if k.Kind == aggregate.KindEffect && p.isFresh(k) && state.Effect(events.EffectID(k.ID)) == nil {
-			delete(p.changed, k) // created and collected within this batch, so it has no rows
+			// the effect was created and collected in this batch, so it has no rows
+			delete(p.changed, k)
 			continue
 		}
 		p.changed[k] = struct{}{}
@@ -39,9 +40,9 @@ func (p *Projection) batchBacklog() (*aggregate.State, error) {
 	return state, err
 }
 
-// storeLocked implements [Projection.store]. It writes all changes atomically (P1). Batches are not
-// synced, so after a crash the store is at an earlier position and the log is replayed from there.
-// The caller must hold p.storing.
+// storeLocked implements [Projection.store]. It writes all changes atomically (invariant P1). The
+// write is not synced to disk, so a crash can leave the store at an earlier position, in which case
+// the log is replayed from that position. The caller must hold p.storing.
 func (p *Projection) storeLocked(db *pebble.DB) error {
 	state, err := p.batchBacklog()
 	if err != nil || p.gathered == 0 {
@@ -54,7 +55,7 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 	if err == nil && !tables {
 		err = p.writeRecords(b, to, changed)
 	}
-	// an unreadable record would result in incorrect rows
+	// If any record could not be read, the rows would be incorrect, so do not write them.
 	if err = errors.Join(err, from.Unread(), to.Unread()); err != nil {
 		p.monitor.set(err)
 		return err
@@ -87,8 +88,8 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 	return nil
 }
 
-// publishView publishes a view of the store, from which states can read their evicted records. The
-// caller must hold p.storing.
+// publishView publishes a new read-only view of the store. In-memory states use the view to read
+// back records that they have evicted. The caller must hold p.storing.
 func (p *Projection) publishView(db *pebble.DB) {
 	head := p.stored.Head()
 	p.latest.Store(p.views.take(db, p.monitor, head.Seq, head.SHA256))
@@ -113,8 +114,8 @@ func (p *Projection) flushAsync(db *pebble.DB) error {
 	return err
 }
 
-// writeEntries adds the state-independent rows for the pending entries to the batch, and collects
-// each effect's event positions.
+// writeEntries adds to b the rows that can be derived from the pending entries without consulting
+// the state. It also collects the positions of each effect's events in `named`.
 func writeEntries(b *pebble.Batch, pending *backlog, named positions) error {
 	for i := range pending.entries {
 		e := &pending.entries[i]

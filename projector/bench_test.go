@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// BenchmarkApply applies and stores 64 entries of 99 events: 33 effects, each
-// prepared, permitted and admitted.
+// BenchmarkApply applies and stores 64 entries. Each entry prepares, permits and admits 33 effects,
+// for a total of 99 events per entry.
 func BenchmarkApply(b *testing.B) {
 	w := newWorld(b)
 	setup := len(w.entries)
@@ -60,7 +60,7 @@ func BenchmarkList(b *testing.B) {
 	}
 }
 
-// BenchmarkOpen loads 2,000 effects.
+// BenchmarkOpen measures how long it takes to open a projection that contains 2,000 effects.
 func BenchmarkOpen(b *testing.B) {
 	w := newWorld(b)
 	w.fill(20, 100)

@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file maintains the rows from which reports are computed (P11).
+// This file maintains the spending rows from which reports are computed (invariant P11).
 
 // A period describes a table of pre-aggregated spending and the time span that each row covers.
 type period struct {
@@ -49,7 +49,7 @@ func (g group) append(b []byte) []byte {
 
 var errMalformedSpending = fmt.Errorf("%w: a spending row is malformed", pebble.ErrCorruption)
 
-// cutGroup removes an encoded group from the front of b.
+// cutGroup decodes the group at the start of b, and returns it along with the remaining bytes.
 func cutGroup(b []byte) (g group, rest []byte, err error) {
 	var names [3]string
 	for i := range names {
@@ -64,7 +64,7 @@ func cutGroup(b []byte) (g group, rest []byte, err error) {
 	return group{events.OperationName(names[0]), int64(version), events.TaskID(names[1]), events.Principal(names[2])}, b[size:], nil
 }
 
-// sums is the total spending of a set of effects, with one element per unit in sorted order.
+// sums is the total spending of a set of effects. It has one element per unit, sorted by unit.
 type sums []wire.Spending
 
 // add adds `other` to s, or subtracts it if sign is -1.
@@ -74,8 +74,8 @@ func (s sums) add(other sums, sign int64) sums {
 		if !found {
 			s = slices.Insert(s, i, wire.Spending{Unit: o.Unit})
 		}
-		// Only Spent saturates. Because Spent never decreases, the saturated result does not depend
-		// on the order of the additions (P2).
+		// Spent is the only field that is capped at the maximum amount. It never decreases, so the
+		// capped result does not depend on the order of the additions (invariant P2).
 		x := &s[i]
 		x.Count, x.Held, x.Unknown = x.Count+sign*o.Count, x.Held+sign*o.Held, x.Unknown+sign*o.Unknown
 		x.Spent = min(x.Spent+sign*o.Spent, events.MaxAmount)
@@ -122,7 +122,8 @@ func timeKey(table byte, tenant events.Tenant, at events.Instant) []byte {
 	return binary.BigEndian.AppendUint64(keyOf(table, string(tenant)), uint64(at))
 }
 
-// A charge is the spending of one effect.
+// A charge records the amounts that one effect has spent or reserved, and when and to which group
+// they were charged.
 type charge struct {
 	tenant events.Tenant
 	at     events.Instant
@@ -156,7 +157,7 @@ type bucket struct {
 
 func (b bucket) key() []byte { return b.group.append(timeKey(b.table, b.tenant, b.start)) }
 
-// addTo adds an amount to the charge's bucket in each period.
+// addTo adds `amount` to the daily and hourly buckets that the charge belongs to.
 func (c *charge) addTo(buckets map[bucket]sums, amount sums) {
 	for _, p := range periods {
 		b := bucket{p.table, c.tenant, p.start(c.at), c.group}
@@ -164,7 +165,7 @@ func (c *charge) addTo(buckets map[bucket]sums, amount sums) {
 	}
 }
 
-// appendCharged appends the touched effect records that may carry a charge.
+// appendCharged appends to `to` the record of each touched effect that may have spending to report.
 func appendCharged(to []*aggregate.Effect, s *aggregate.State, touched []aggregate.Key) []*aggregate.Effect {
 	for _, k := range touched {
 		if k.Kind != aggregate.KindEffect {
@@ -186,9 +187,9 @@ func latestRecordByEffect(records []*aggregate.Effect) map[events.EffectID]*aggr
 	return latest
 }
 
-// finalRecordsOfCollected returns the final records of effects that entry e both modifies and
-// garbage-collects. These records exist neither in s, the state before the entry, nor in the state
-// after the entry.
+// finalRecordsOfCollected returns the final records of the effects that entry e modifies and then
+// garbage-collects. They have to be computed separately, because they appear neither in s (the
+// state before the entry) nor in the state after the entry.
 func finalRecordsOfCollected(s *aggregate.State, e *events.Stored) (last []*aggregate.Effect, _ error) {
 	var branch *aggregate.State
 	applied := 0
@@ -266,7 +267,8 @@ func (p *Projection) writeCharges(rows pebble.Reader, b *pebble.Batch) error {
 	return nil
 }
 
-// readCharge decodes the row of a charge, and appends its sums to s.
+// readCharge decodes the value of a charge row. It returns the charge's group, and s with the
+// charge's amounts appended.
 func readCharge(s sums, value []byte) (group, sums, error) {
 	g, rest, err := cutGroup(value)
 	if err == nil {

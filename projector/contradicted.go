@@ -21,8 +21,9 @@ func (p *Projection) Contradicted(t events.Tenant) (ids []events.EffectID, err e
 
 func contradictedPrefix(t events.Tenant) []byte { return keyOf(tableContradicted, string(t)) }
 
-// updateContradictedRow updates an effect's row in the index of contradicted effects. The row is
-// kept until the effect is collected. Either record may be nil.
+// updateContradictedRow updates an effect's row in the index of contradicted effects, given the
+// effect's old and new records, either of which may be nil. Once added, the row stays in the index
+// until the effect is collected.
 func updateContradictedRow(b *pebble.Batch, old, now *aggregate.Effect) error {
 	switch {
 	case now != nil && len(now.Contradicted) > 0:

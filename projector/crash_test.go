@@ -15,12 +15,14 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// windows lists the catch-up window sizes to test. Zero disables batching, as when following a live
-// log. The other size holds a few entries, which are ingested as sstables.
+// windows lists the catch-up window sizes to test. A size of zero disables batching, which is how
+// the projection behaves when it follows a live log. The nonzero size is large enough for a few
+// entries, which are then ingested as sstables.
 var windows = []int{0, 4 << 10}
 
-// runScenario applies the log, interleaved with flushes and restarts. The projection must survive
-// any file error while it is open. runScenario returns the error from closing the projection.
+// runScenario applies the whole log to a projection, flushing and restarting the projection along
+// the way. It fails the test if the projection does not survive a file error that occurs while it
+// is open. It returns the error from closing the projection.
 func runScenario(t *testing.T, w *world, window int, files vfs.FS, opening func(bool)) error {
 	t.Helper()
 	opened := func() *Projection {
@@ -58,7 +60,7 @@ func runScenario(t *testing.T, w *world, window int, files vfs.FS, opening func(
 }
 
 // checkRecovery verifies that after a crash the store reflects a prefix of the log, and that
-// catching up from there gives the same result as a rebuild (P1, P2).
+// catching up from there gives the same result as a rebuild (invariants P1 and P2).
 func checkRecovery(t *testing.T, w *world, files vfs.FS) uint64 {
 	t.Helper()
 	p := open(t, "p", files)
@@ -95,8 +97,8 @@ func reset(t *testing.T, files vfs.FS) {
 	}
 }
 
-// writeInjector calls f for the k-th and every later file write. It ignores writes while a
-// projection is being opened.
+// writeInjector calls f on each file write, starting with the k-th write. It ignores writes that
+// happen while a projection is being opened.
 type writeInjector struct {
 	k       int64
 	f       func(n int64) error
@@ -120,7 +122,8 @@ func (w *writeInjector) MaybeError(op errorfs.Op) error {
 	return nil
 }
 
-// P1: simulates a power loss at every file write, keeping none, some or all of the unsynced data.
+// This test simulates a power loss at each file write, and checks that the store recovers whether
+// none, some or all of the unsynced data survives (invariant P1).
 func TestCrashAnywhere(t *testing.T) {
 	w := newWorld(t).growTo(25, 1)
 	for _, window := range windows {
@@ -146,7 +149,8 @@ func crashAnywhere(t *testing.T, w *world, window int) {
 		}
 		if reached = left[0] != nil; reached {
 			for i, files := range left {
-				if i == 1 { // directory entries may have survived out of order
+				// a newer directory entry may have survived the crash while an older one was lost
+				if i == 1 {
 					reset(t, files)
 				}
 				seen[checkRecovery(t, w, files)] = true
@@ -158,8 +162,8 @@ func crashAnywhere(t *testing.T, w *world, window int) {
 	}
 }
 
-// disk is a file system that can simulate a crash. It adds a lock because [vfs.MemFS] deadlocks if
-// it crashes during a link.
+// disk is a file system that can simulate a crash. It wraps [vfs.MemFS] with a lock, because MemFS
+// deadlocks if a crash is simulated during a call to Link.
 type disk struct {
 	*vfs.MemFS
 	linking sync.Mutex
@@ -183,8 +187,8 @@ func simulateCrash(d *disk, unsynced int, seed uint64) *vfs.MemFS {
 // with repeating write patterns.
 var step = tiertest.Pick[int64](23, 5, 5)
 
-// P6: a transient or permanent file error is reported. The projection keeps running, and the store
-// still reflects a prefix of the log.
+// When a file operation fails, either once or permanently, the projection reports the error and
+// keeps running, and the store still reflects a prefix of the log (invariant P6).
 func TestFileErrors(t *testing.T) {
 	w := newWorld(t).growTo(25, 1)
 	for _, window := range windows {

@@ -35,7 +35,7 @@ func checkRebuild(t *testing.T, w *world, dir string) {
 	}
 }
 
-// P6: Open detects missing and inconsistent rows.
+// Open detects missing and inconsistent rows (invariant P6).
 func TestOpenFindsMissingRows(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
@@ -100,7 +100,8 @@ func recordRow(t *testing.T, w *world, kind byte, id string) (key []byte, ok boo
 	return append([]byte{kind}, id...), ok
 }
 
-// P6: a flipped byte or a lost file is either reported or harmless.
+// If a byte of a store file is flipped or a file is deleted, either the damage is reported or it
+// has no effect on the data (invariant P6).
 func TestDamagedFiles(t *testing.T) {
 	w := newWorld(t).growTo(40, 2)
 	whole := t.TempDir()
@@ -137,7 +138,8 @@ func TestDamagedFiles(t *testing.T) {
 	}
 }
 
-// damageOffsets returns the offsets to flip, and -1 for deleting the file.
+// damageOffsets returns the offsets at which to flip a byte in a file of the given size. The result
+// includes the special offset -1, which means that the file should be deleted.
 func damageOffsets(size int64) []int64 {
 	out := []int64{-1}
 	for at := int64(0); at < size; at += 1 + size/tiertest.Pick[int64](2, 12, 12) {
@@ -196,7 +198,8 @@ func isHarmless(t *testing.T, w *world, dir string) bool {
 	return true
 }
 
-// P6: once corruption is detected in an open store, no reads are served from it.
+// Once corruption has been detected in an open store, the store does not serve any more reads
+// (invariant P6).
 func TestDamagedOpenStoreServesNoReads(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()

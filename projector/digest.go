@@ -8,9 +8,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Digest returns the SHA-256 of the logical contents of all rows in key order. Each key and value
-// is prefixed with its 8-byte big-endian length. Projections of the same log prefix have the same
-// digest (P2). Digest reads the whole store.
+// Digest returns a SHA-256 hash of the logical contents of all rows, which requires reading the
+// whole store. Two projections that have applied the same entries have the same digest (invariant
+// P2).
+//
+// The rows are hashed in key order, and each key and value is prefixed with its length as an 8-byte
+// big-endian integer.
 func (p *Projection) Digest() (events.Digest, error) {
 	sum := sha256.New()
 	var length [8]byte

@@ -28,8 +28,8 @@ func openEvicting(t *testing.T, files vfs.FS) *Projection {
 	return p
 }
 
-// P2: eviction does not change rows, state or replies, while entries are applied, after a restart
-// or after a repair.
+// Evicting records does not change the rows, the state or any reply (invariant P2). The test checks
+// this while entries are being applied, after a restart and after the store is repaired.
 func TestEvictionPreservesState(t *testing.T) {
 	w := newWorld(t).growTo(400, 6)
 	files := vfs.NewMem()
@@ -74,8 +74,9 @@ func TestEvictionPreservesState(t *testing.T) {
 	}
 }
 
-// P6: while the store is down, evicted records are reported as unavailable rather than missing.
-// After a repair, all records are readable again, including newer ones.
+// While the store is down, evicted records are reported as unavailable rather than missing
+// (invariant P6). Once the store has been repaired, all records are readable again, including those
+// created in the meantime.
 func TestEvictedRecordsAreUnavailableWithoutStore(t *testing.T) {
 	w := newWorld(t).growTo(100, 7)
 	id := w.settled()
@@ -117,7 +118,8 @@ func TestEvictedRecordsAreUnavailableWithoutStore(t *testing.T) {
 	mustClose(t, p)
 }
 
-// P6: if an old record is unreadable, the store fails instead of keeping stale index rows.
+// If the previous version of a record cannot be read, the store is marked as failed rather than
+// left with stale index rows (invariant P6).
 func TestUnreadableOldRecordFailsStore(t *testing.T) {
 	w := newWorld(t)
 	p := openEvicting(t, vfs.NewMem())
@@ -151,7 +153,7 @@ func TestUnreadableOldRecordFailsStore(t *testing.T) {
 	mustClose(t, p)
 }
 
-// Unreachable views are released.
+// A view of the store is released once nothing refers to it.
 func TestUnreachableViewsAreReleased(t *testing.T) {
 	w := newWorld(t)
 	p := newTestProjection(t)
@@ -184,7 +186,8 @@ func (p *Projection) forceView(db *pebble.DB) error {
 	return nil
 }
 
-// Effect records are kept in separate files, so compacting digests does not rewrite them.
+// Effect records are stored in different files from the rows that are keyed by digest, so
+// compacting those rows does not rewrite the records.
 func TestRecordsAreStoredInSeparateFiles(t *testing.T) {
 	p := newTestProjection(t)
 	apply(t, p, newWorld(t).growTo(50, 2).entries...)

@@ -18,7 +18,7 @@ var errFenced = errors.New("the store has failed and accepts no more writes")
 type fence struct {
 	vfs.FS
 
-	writing sync.RWMutex // read-locked during each write; guards closed and locks
+	writing sync.RWMutex // read-locked during each write; guards the `closed` and `locks` fields
 	closed  bool
 	locks   []io.Closer
 }

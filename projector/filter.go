@@ -22,7 +22,7 @@ type filter struct {
 	subtree      *subtree // if set, the task filter also matches descendants
 	unindexed    wire.EffectFilter
 	search       aggregate.Search
-	ownOnly      bool           // the caller sees only its own effects
+	ownOnly      bool           // if true, the caller can see only its own effects
 	since, until events.Instant // creation time range [since, until); zero means unbounded
 }
 
@@ -45,8 +45,8 @@ func filterOf(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error) {
 	return f, nil
 }
 
-// spans returns key ranges that contain every match before the cursor, using the most selective
-// index.
+// spans returns the key ranges to scan in order to find all matching effects that are older than
+// `before`. It uses the most selective index available.
 func (f *filter) spans(before events.EffectID) []span {
 	tenant := f.caller.Tenant
 	switch {
@@ -59,8 +59,8 @@ func (f *filter) spans(before events.EffectID) []span {
 	case f.task != "" && f.subtree == nil:
 		return []span{f.span(taskPrefix(tenant, f.task), before)}
 	case f.state == wire.StateRefused:
-		// prepared and permitted effects appear as refused as soon as they can no longer be
-		// admitted
+		// Also scan prepared and permitted effects, because they are listed as refused as soon as
+		// they can no longer be admitted.
 		return []span{f.span(statePrefix(tenant, wire.StateRefused), before), f.span(statePrefix(tenant, wire.StatePrepared), before),
 			f.span(statePrefix(tenant, wire.StatePermitted), before)}
 	case f.state != "":
@@ -84,7 +84,7 @@ func (f *filter) span(prefix []byte, before events.EffectID) span {
 		}
 	}
 	if s.to != "" && s.to < s.from {
-		s.to = s.from // empty range; the bounds must not cross
+		s.to = s.from // the range is empty; keep the upper bound from falling below the lower bound
 	}
 	return s
 }

@@ -13,9 +13,10 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// P2, P10: a projection that reuses the writer's states matches an independent fold after every
-// entry, even though those states read evicted records from the projection's views. This also holds
-// for entries that were decided before the store failed.
+// A projection that reuses the states computed by the writer matches an independent fold after
+// every entry (invariants P2 and P10). This must be true even though the writer's states read their
+// evicted records from the projection's store, and even for entries that the writer decided before
+// that store failed.
 func TestReusedWriterStatesMatchFold(t *testing.T) {
 	w, files := newWorld(t), vfs.NewMem()
 	w.folded = map[events.Digest]*aggregate.State{}
@@ -83,12 +84,13 @@ func TestReusedWriterStatesMatchFold(t *testing.T) {
 	}
 }
 
-// P6: reopening the store does not use states that read from the failed store.
+// When a failed store is reopened, the writer's cached states are not reused, because they still
+// read from the failed store (invariant P6).
 func TestReopenIgnoresWriterStates(t *testing.T) {
 	w, writes := newWorld(t), false
 	w.folded = map[events.Digest]*aggregate.State{}
 	p, err := Open("p", Options{FS: vfs.NewMem(), Resident: 1, Folded: func(sum events.Digest) *aggregate.State {
-		if !writes { // until the node becomes the leader
+		if !writes { // there are no cached states until the node becomes the leader
 			return nil
 		}
 		return w.folded[sum]

@@ -116,8 +116,8 @@ func (p *Projection) Run(ctx context.Context, l log) error {
 	return fmt.Errorf("projector: %w", err)
 }
 
-// applyWithRetry is like [Projection.Apply], but retries while a required record is unreadable,
-// until the store has been reopened.
+// applyWithRetry is like [Projection.Apply], but if the entry needs a record that cannot be read,
+// it keeps retrying until the store has been reopened.
 func (p *Projection) applyWithRetry(ctx context.Context, e events.Stored) error {
 	for {
 		err := p.Apply(ctx, e)
@@ -148,7 +148,7 @@ func (p *Projection) storeLoop(ctx context.Context, l log) {
 		case <-p.backlogDue:
 			p.drain()
 		case <-tick.C:
-			_ = p.read(p.flushAsync) // a failure is recorded in the monitor
+			_ = p.read(p.flushAsync) // the store's monitor records any error
 		case <-retry.C:
 			if l == nil || p.Fault() == nil || p.reopenStore(ctx, l) == nil {
 				wait = p.reopenDelay

@@ -63,7 +63,8 @@ func TestRunAppliesNewEntries(t *testing.T) {
 	}
 }
 
-// P5: damage in the log stops the projection at that entry, and reads keep working.
+// If an entry in the log is damaged, the projection stops at that entry but continues to serve
+// reads (invariant P5).
 func TestLogDamageStopsProjection(t *testing.T) {
 	for name, damage := range map[string]func(*world){
 		"missing":   func(w *world) { w.log.Damage(7, nil) },
@@ -91,7 +92,8 @@ func TestLogDamageStopsProjection(t *testing.T) {
 	}
 }
 
-// P5: CatchUp rejects a log that is shorter than the projection or differs at its position.
+// CatchUp rejects a log that ends before the projection's last applied entry, or that contains a
+// different entry at that position (invariant P5).
 func TestCatchUpRejectsShorterLog(t *testing.T) {
 	w := newWorld(t)
 	w.settled()
@@ -116,8 +118,8 @@ func TestCatchUpRejectsShorterLog(t *testing.T) {
 	}
 }
 
-// P6: after the store fails, the state, lists and waits keep working, but reads that need rows are
-// refused.
+// After the store fails, callers can still read the state, list effects and wait for changes, but
+// reads that need stored rows are refused (invariant P6).
 func TestStateReadsSurviveStoreFailure(t *testing.T) {
 	w := newWorld(t)
 	files := vfs.NewMem()
@@ -155,8 +157,9 @@ func TestStateReadsSurviveStoreFailure(t *testing.T) {
 	}
 }
 
-// P6: after a write failure, the store is reopened in the same process and catches up once disk
-// space is available. A damaged store is rebuilt.
+// After a write fails because the disk is full, the store is reopened without restarting the
+// process, and catches up once space is available. If the store is damaged, it is rebuilt instead
+// (invariant P6).
 func TestFailedStoreIsReopened(t *testing.T) {
 	for _, c := range []struct {
 		what  string

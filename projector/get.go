@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// get serves effect.get. If the request specifies a state to wait for, get blocks until the effect
-// reaches that state.
+// get handles `effect.get` requests. If the request specifies a state to wait for, get blocks until
+// the effect reaches that state.
 func (q *Queries) get(ctx context.Context, c aggregate.Caller, r wire.GetRequest) (any, *wire.Error) {
 	ctx, cancel := context.WithTimeout(ctx, wire.WaitFor(r.TimeoutMS))
 	defer cancel()
@@ -44,7 +44,7 @@ func (q *Queries) get(ctx context.Context, c aggregate.Caller, r wire.GetRequest
 	return nil, timeout
 }
 
-// resolveID returns the id of the effect that r identifies, or "" if there is none.
+// resolveID returns the ID of the effect that r identifies, or "" if there is none.
 func (q *Queries) resolveID(tenant events.Tenant, r wire.GetRequest) (events.EffectID, error) {
 	switch {
 	case r.EffectID != "":
@@ -60,7 +60,8 @@ func (q *Queries) resolveID(tenant events.Tenant, r wire.GetRequest) (events.Eff
 	return "", nil
 }
 
-// KeyOwner returns the attempt that an idempotency key identifies, or "" if there is none.
+// KeyOwner returns the ID of the effect that an idempotency key refers to, or "" if there is none.
+// If the step has been retried, that effect is one of the step's attempts.
 func (q *Queries) KeyOwner(key events.IdempotencyKey) (events.EffectID, error) {
 	first, err := q.projection.EffectOfIdempotencyKey(key)
 	if err != nil || first == "" {
@@ -78,7 +79,7 @@ func (q *Queries) KeyOwner(key events.IdempotencyKey) (events.EffectID, error) {
 }
 
 // visibleEffect returns the caller's view of an effect. If the caller is not allowed to see the
-// effect, the result is a not-found error (P7).
+// effect, visibleEffect returns a not-found error (invariant P7).
 func (q *Queries) visibleEffect(ctx context.Context, c aggregate.Caller, id events.EffectID) (*wire.Effect, *wire.Error) {
 	state := q.projection.State()
 	if e := state.Effect(id); e != nil {
@@ -107,8 +108,8 @@ func (q *Queries) visibleEffect(ctx context.Context, c aggregate.Caller, id even
 	return state.CollectedView(left), nil
 }
 
-// reconstructCollected rebuilds a collected effect from its prepared event, so that access checks
-// give the same result as before collection.
+// reconstructCollected rebuilds a collected effect from its `prepared` event, so that access checks
+// give the same result as they did before the effect was collected.
 func (q *Queries) reconstructCollected(ctx context.Context, id events.EffectID) (*aggregate.Effect, error) {
 	at, err := q.projection.Positions(id, events.Position{})
 	if err != nil {

@@ -11,10 +11,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// errEventMissing is returned when the log has no event at a position that the projection recorded.
+// errEventMissing is returned when the projection has recorded an event's position, but the log
+// does not contain an event at that position.
 var errEventMissing = errors.New("the event is missing from the log")
 
-// history serves effect.history. It returns the logged events of an effect, oldest first.
+// history handles `effect.history` requests. It returns an effect's events from the log, oldest
+// first.
 func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.HistoryRequest) (any, *wire.Error) {
 	if refusal := q.awaitMinPosition(ctx, r.MinPosition, 0); refusal != nil {
 		return nil, refusal
@@ -36,7 +38,8 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 	out := &wire.History{Position: v.Position}
 	size := 0
 	for _, at := range positions {
-		// this event was applied after the view was taken, so it belongs to a later reply (P4)
+		// Stop at the first event that was applied after v was computed, because the reply must be
+		// consistent with v's position (invariant P4).
 		if v.Position.Less(at) {
 			break
 		}
@@ -63,8 +66,9 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 	return out, nil
 }
 
-// withPermittedFields replaces an unprotected payload with just its exposed fields if the policy
-// restricts the caller to those fields. It reports whether the event was redacted.
+// withPermittedFields redacts an event's unprotected payload if the policy allows the caller to see
+// only the payload's exposed fields. It returns the event to show, and reports whether the event
+// was redacted.
 func withPermittedFields(s *aggregate.State, c aggregate.Caller, ev *events.Event) (shown *events.Event, less bool) {
 	d, ok := ev.Data.(events.Prepared)
 	if !ok || d.Payload == nil {
@@ -80,8 +84,9 @@ func withPermittedFields(s *aggregate.State, c aggregate.Caller, ev *events.Even
 	return &one, true
 }
 
-// withoutPayload redacts an event for a caller who may not read the log, and reports whether it
-// removed anything. The payload appears in the prepared event and in the permit's Cedar request.
+// withoutPayload removes the payload from an event, for a caller who is not allowed to read the
+// log. It reports whether it removed anything. The payload appears in two places: the `prepared`
+// event and the Cedar request in the permit.
 func withoutPayload(ev *events.Event) (shown *events.Event, less bool) {
 	one := *ev
 	switch d := ev.Data.(type) {
@@ -98,7 +103,8 @@ func withoutPayload(ev *events.Event) (shown *events.Event, less bool) {
 	return &one, less
 }
 
-// cursorPosition parses a history cursor, which is the last position of the previous page.
+// cursorPosition parses a history cursor, which is the position of the last event on the previous
+// page.
 func cursorPosition(cursor string) (events.Position, *wire.Error) {
 	if cursor == "" {
 		return events.Position{}, nil

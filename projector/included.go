@@ -11,8 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Included returns the events of an effect that c may see, with their log positions and the
-// admission receipt. The caller adds the proofs.
+// Included returns an effect's events, their log positions and the effect's admission receipt,
+// provided that c is allowed to see the effect. It does not compute the inclusion proofs, so the
+// calling code must add them.
 func (q *Queries) Included(ctx context.Context, c aggregate.Caller, r wire.InclusionRequest) (*wire.Inclusion, *wire.Error) {
 	before := q.projection.currentMissCount()
 	found, refusal := q.included(ctx, c, r)
@@ -51,7 +52,8 @@ func (q *Queries) included(ctx context.Context, c aggregate.Caller, r wire.Inclu
 			continue // skip the Collected event, because it also lists other effects
 		}
 		if d, claimed := e.Events[at.Index].Data.(events.Dispatched); claimed {
-			out.Receipt = &d.Receipt // available even if the effect was collected
+			// this copy of the receipt is available even after the effect is collected
+			out.Receipt = &d.Receipt
 		}
 		if _, admitted := e.Events[at.Index].Data.(events.Admitted); r.Receipt && !admitted {
 			continue

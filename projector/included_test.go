@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Included returns only the effect's own events and its receipt, even after it was collected
-// together with others.
+// Included returns only the effect's own events and its receipt, even if the effect has been
+// collected together with other effects.
 func TestIncluded(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()

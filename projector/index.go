@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// listRows returns a live effect's list index keys, in the order of listTables. All keys are nil if
-// e is nil.
+// listRows returns the key of a live effect in each list index, in the same order as `listTables`.
+// If e is nil, all of the keys are nil.
 func listRows(e *aggregate.Effect) [len(listTables)][]byte {
 	var rows [len(listTables)][]byte
 	if e == nil {
@@ -24,12 +24,12 @@ func listRows(e *aggregate.Effect) [len(listTables)][]byte {
 	return rows
 }
 
-// updateListRows replaces the list index rows of an effect's old record with those of its new
-// record.
+// updateListRows updates the list indexes when an effect's record changes from `old` to `now`.
 func updateListRows(b *pebble.Batch, old, now *aggregate.Effect) error {
 	from, to := listRows(old), listRows(now)
 	for i := range listTables {
-		// the summary in the value may have changed
+		// The row of a terminal effect in the creation-time index contains a summary of the effect.
+		// The summary may have changed, so rewrite that row even if its key is the same.
 		summed := listTables[i] == tableCreated && now != nil && now.State.Terminal()
 		if bytes.Equal(from[i], to[i]) && !summed {
 			continue
@@ -71,7 +71,8 @@ func updateSecondaryRows(b *pebble.Batch, old, now []aggregate.Key) error {
 	return nil
 }
 
-// writeRecord stores a changed record, or deletes a removed one.
+// writeRecord adds the record with key k to the batch. If the record does not exist in s,
+// writeRecord deletes its row instead.
 func writeRecord(b *pebble.Batch, s *aggregate.State, k aggregate.Key, d *dictionaries) error {
 	var err error
 	if !s.UseRecord(k, func(value []byte) {
@@ -82,7 +83,8 @@ func writeRecord(b *pebble.Batch, s *aggregate.State, k aggregate.Key, d *dictio
 	return err
 }
 
-// writeEvent stores the lookup rows that depend only on the event. Positions are stored separately.
+// writeEvent adds to b the lookup rows that can be derived from the event alone. The event's
+// position is stored separately.
 func writeEvent(b *pebble.Batch, ev *events.Event) error {
 	id := []byte(ev.EffectID)
 	switch d := ev.Data.(type) {
@@ -94,13 +96,14 @@ func writeEvent(b *pebble.Batch, ev *events.Event) error {
 		if err := b.Set(namedKey(ev.EffectID), name.value(), nil); err != nil {
 			return err
 		}
-		if d.Binding.Retry != nil { // the key keeps pointing to the first attempt
+		// on a retry, the idempotency key still points to the first attempt
+		if d.Binding.Retry != nil {
 			return nil
 		}
 		return b.Set(idempotencyKey(d.Binding.IdempotencyKey), id, nil)
 	case events.Admitted:
 		return b.Set(intentKey(ev.IntentSHA256), id, nil)
-	default: // other events need no lookup rows
+	default: // other events do not need lookup rows
 		return nil
 	}
 }

@@ -14,7 +14,7 @@ import (
 // Format versions of the key space and row encoding. A store with a different version is rebuilt.
 const (
 	format        = "8"
-	scratchFormat = "6" // a [Scratch] has only the records and their indexes
+	scratchFormat = "6" // for a [Scratch] store, which contains only records and their indexes
 )
 
 // Table prefixes for rows other than state records.
@@ -38,10 +38,12 @@ const (
 	tableUser         byte = 'X' // used only by [Scratch]
 )
 
-// listTables are the list indexes. Each has one row per live effect.
+// listTables contains the table prefixes of the indexes that serve list requests. Each index has
+// one row per live effect.
 var listTables = [...]byte{tableCreated, tableState, tableOperation, tableTask}
 
-// keyOf builds a key from a table and length-prefixed names.
+// keyOf builds a key that consists of the table byte followed by the names, each prefixed with its
+// length.
 func keyOf(table byte, names ...string) []byte {
 	size := 1
 	for _, n := range names {
@@ -57,7 +59,8 @@ func keyOf(table byte, names ...string) []byte {
 
 var errMalformedName = errors.New("a stored key or value contains a malformed length-prefixed name")
 
-// cutName removes one length-prefixed name from the front of b.
+// cutName decodes the length-prefixed name at the start of b, and returns it along with the
+// remaining bytes.
 func cutName(b []byte) (name string, rest []byte, err error) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > uint64(len(b)-size) {
@@ -66,7 +69,8 @@ func cutName(b []byte) (name string, rest []byte, err error) {
 	return string(b[size : size+int(n)]), b[size+int(n):], nil
 }
 
-// effectOf parses the effect id from a list index key, given without its table byte.
+// effectOf parses the effect ID from a list index key. `rest` is the part of the key that follows
+// the table byte.
 func effectOf(table byte, rest []byte) (events.EffectID, error) {
 	names := 2
 	if table == tableCreated {
@@ -126,8 +130,8 @@ func intentKey(d events.Digest) []byte { return keyOf(tableIntent, string(d)) }
 
 func idempotencyKey(k events.IdempotencyKey) []byte { return keyOf(tableIdempotency, string(k)) }
 
-// idempotencyPrefix returns the row prefix for all idempotency keys that start with head. It relies
-// on all keys having the same length.
+// idempotencyPrefix returns the row key prefix that matches every idempotency key beginning with
+// `head`. This works only because all idempotency keys have the same length.
 func idempotencyPrefix(head events.IdempotencyKey) []byte {
 	whole := idempotencyKey("ek_" + events.IdempotencyKey(events.ZeroDigest))
 	return append(whole[:len(whole)-len("ek_")-len(events.ZeroDigest)], head...)
@@ -168,7 +172,7 @@ var tableNames = map[byte]string{
 	byte(aggregate.KindBusinessKey): "business key", byte(aggregate.KindCounter): "limit counter",
 }
 
-// rowDifference returns a difference with a human-readable description of the key.
+// rowDifference returns a [RowDifference] that describes the given key in human-readable form.
 func rowDifference(key []byte, how string) RowDifference {
 	d := RowDifference{Table: tableNames[key[0]], How: how}
 	rest := key[1:]

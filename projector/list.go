@@ -13,12 +13,14 @@ import (
 const (
 	defaultPage = 50
 	maxPage     = 500
-	pageBytes   = 512 << 10 // total size of the effects' events, so that a reply fits in a message
-	pageScan    = 10_000    // effects scanned before a page ends with a cursor
+	// limits the total size of the listed effects' events, so that a reply fits in one message
+	pageBytes = 512 << 10
+	// maximum number of effects to scan before returning the page with a cursor
+	pageScan = 10_000
 )
 
-// list serves effect.list. It returns the effects that the caller may see, newest first. A short or
-// even empty page may still have a cursor.
+// list handles `effect.list` requests. It returns the effects that the caller is allowed to see,
+// newest first. A page can have a cursor to further results even if it is not full, or is empty.
 func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListRequest) (any, *wire.Error) {
 	limit, refusal := pageLimit(r.Limit, defaultPage)
 	if refusal != nil {
@@ -112,7 +114,8 @@ type page[T comparable] struct {
 	filter *filter
 	limit  int
 	state  *aggregate.State
-	// returns the zero item for an effect that does not match
+	// render converts an effect to a list item. It returns the zero value if the effect does not
+	// match the filter.
 	render  func(*aggregate.Effect) (item T, size int64)
 	scanned int
 	bytes   int64

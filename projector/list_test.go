@@ -17,7 +17,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// readAllPages reads all pages of a list, and calls the `between` callback between pages.
+// readAllPages reads every page of a list and returns all of the items. It calls `between` before
+// it requests each subsequent page.
 func readAllPages(t fataler, q *Queries, c aggregate.Caller, r wire.ListRequest, between func()) []*wire.Effect {
 	var all []*wire.Effect
 	for {
@@ -38,8 +39,8 @@ func readAllPages(t fataler, q *Queries, c aggregate.Caller, r wire.ListRequest,
 	}
 }
 
-// A list is complete, free of duplicates and newest first for any page size, with concurrent
-// changes, and with or without a store.
+// Paging through a list returns every matching effect exactly once, newest first. This is true for
+// any page size, even if effects change between pages or the store is unavailable.
 func TestListPages(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(t)
@@ -108,7 +109,8 @@ func expectedList(s *aggregate.State, c aggregate.Caller, r wire.ListRequest, at
 	return out
 }
 
-// Time bounds are exact, although ids have only millisecond precision.
+// The `since` and `until` filters are exact, even though the timestamps in effect IDs have only
+// millisecond precision.
 func TestListBounds(t *testing.T) {
 	w := newWorld(t)
 	start := w.at
@@ -142,7 +144,8 @@ func TestListBounds(t *testing.T) {
 	}
 }
 
-// A cursor is valid only for the same query and caller.
+// A cursor is valid only for the query that produced it, and only for the caller who made that
+// query.
 func TestCursorIsBoundToQueryAndCaller(t *testing.T) {
 	w := newWorld(t)
 	w.settled()
@@ -163,8 +166,8 @@ func TestCursorIsBoundToQueryAndCaller(t *testing.T) {
 	}
 }
 
-// Expired effects are listed as refused even before the log records the expiry, interleaved with
-// the logged refusals.
+// An expired effect is listed as refused even before the log records its expiry. It appears in the
+// correct order among the effects whose refusal has already been logged.
 func TestListShowsExpiry(t *testing.T) {
 	w := newWorld(t)
 	var ids []events.EffectID
@@ -229,7 +232,8 @@ func TestPageIsLimitedByMessageSize(t *testing.T) {
 	}
 }
 
-// P4: a list is consistent with one position, even while entries are applied.
+// Each list reply reflects a single log position, even while new entries are being applied
+// (invariant P4).
 func TestListWhileApplying(t *testing.T) {
 	w := newWorld(t)
 	p := newTestProjection(t)

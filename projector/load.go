@@ -9,9 +9,11 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// load reads the state from a store, or initializes an empty store. If the store is large, only
-// non-terminal records are loaded, and Pebble verifies the rest when they are first read. If the
-// store is small, load reads every row and verifies that the records and indexes agree (P6).
+// load reads the state from a store, or initializes the store if it is empty.
+//
+// If the store is small, load reads every row and verifies that the records and indexes agree
+// (invariant P6). If the store is large, load reads only the non-terminal records, and Pebble
+// verifies the remaining rows when they are first read.
 func load(db *pebble.DB, v *views, f *storeMonitor, resident int) (*aggregate.State, aggregate.Trace, error) {
 	var trace aggregate.Trace
 	state, err := loadState(db, v, f, resident)
@@ -134,7 +136,7 @@ func checkSecondaryRows(db pebble.Reader, s *aggregate.State) error {
 	return nil
 }
 
-// readTrace reads the stored trace after entry seq.
+// readTrace reads the trace that was stored for the entry with sequence number seq.
 func readTrace(db pebble.Reader, seq uint64) (t aggregate.Trace, err error) {
 	value, err := get(db, traceKey(seq))
 	if err == nil && len(value) != len(t) {

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// EffectOfName returns the effect with the given run and causal id, or "" if there is none. The
-// effect may have been collected.
+// EffectOfName returns the ID of the effect with the given run ID and causal ID, or "" if there is
+// none. It also finds effects that have been collected.
 func (p *Projection) EffectOfName(n Name) (events.EffectID, error) { return p.effect(nameKey(n)) }
 
 // EffectOfIntent returns the effect with the given intent digest, or "" if there is none.
@@ -18,8 +18,9 @@ func (p *Projection) EffectOfIntent(d events.Digest) (events.EffectID, error) {
 	return p.effect(intentKey(d))
 }
 
-// EffectOfIdempotencyKey returns the first attempt of the step from which the key was derived, or
-// "" if there is none. The key may be given in the format that was sent to the service.
+// EffectOfIdempotencyKey returns the ID of the first attempt of the step that an idempotency key
+// belongs to, or "" if there is none. It also accepts the key in the format in which it was sent to
+// the service.
 func (p *Projection) EffectOfIdempotencyKey(k events.IdempotencyKey) (found events.EffectID, err error) {
 	if found, err = p.effect(idempotencyKey(k)); found != "" || err != nil {
 		return found, err
@@ -46,8 +47,8 @@ func (p *Projection) effect(key []byte) (events.EffectID, error) {
 	return events.EffectID(id), err
 }
 
-// NameOf returns the producer's name for an effect, or the zero Name if there is no such effect.
-// The effect may have been collected.
+// NameOf returns the [Name] that the producer gave to an effect, or the zero Name if there is no
+// such effect. It also finds effects that have been collected.
 func (p *Projection) NameOf(id events.EffectID) (Name, error) {
 	value, err := p.row(namedKey(id))
 	if err != nil || value == nil {
@@ -68,7 +69,8 @@ func (p *Projection) row(key []byte) (value []byte, err error) {
 	return value, err
 }
 
-// Positions returns the positions of an effect's events after the given position, in log order.
+// Positions returns the log positions of an effect's events, in order. It includes only positions
+// that are later than `after`.
 func (p *Projection) Positions(id events.EffectID, after events.Position) ([]events.Position, error) {
 	var out []events.Position
 	err := p.snapshot(func(s snapshot) error {
@@ -85,8 +87,9 @@ func (p *Projection) Positions(id events.EffectID, after events.Position) ([]eve
 	return out, err
 }
 
-// collected returns the tombstone of a collected effect, or nil if the effect is live or does not
-// exist. If the store has failed, it scans all names in the state.
+// collected returns the small record that remains after an effect has been collected, or nil if the
+// effect is still live or does not exist. If the store has failed, collected falls back to scanning
+// all effect names in the state.
 func (p *Projection) collected(s *aggregate.State, id events.EffectID) (*aggregate.Causal, error) {
 	n, err := p.NameOf(id)
 	switch {

@@ -10,7 +10,7 @@ import (
 
 type recordName = aggregate.Key
 
-// Every identifier of an effect resolves to it, even after it is collected.
+// An effect can be looked up by any of its identifiers, even after it has been collected.
 func TestLookups(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()

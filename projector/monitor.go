@@ -45,9 +45,9 @@ func (m *storeMonitor) set(err error) {
 	}
 }
 
-// readFailed records that a read failed. Pebble does not report a truncated or missing file as
-// corruption, so the store is treated as damaged and rebuilt, unless the process merely ran out of
-// resources.
+// readFailed records a failed read. Unless the process merely ran out of file descriptors or
+// memory, the error is treated as corruption, so that the store is rebuilt. This is necessary
+// because Pebble does not report a truncated or missing file as corruption.
 func (m *storeMonitor) readFailed(err error) {
 	if !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) && !errors.Is(err, syscall.ENOMEM) && !pebble.IsCorruptionError(err) {
 		err = fmt.Errorf("%w: %w", pebble.ErrCorruption, err)
@@ -62,7 +62,7 @@ func isStoreError(err error) bool {
 		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, fs.ErrNotExist)
 }
 
-// markDead marks the store as failed so badly that it cannot even be closed.
+// markDead records a failure so severe that the store cannot even be closed.
 func (m *storeMonitor) markDead(err error) {
 	m.set(err)
 	m.mu.Lock()
@@ -91,7 +91,8 @@ func (m *storeMonitor) guard(work func() error) error {
 	}
 }
 
-// close closes the store. A dead store cannot be closed, so it is fenced off instead.
+// close closes the store. If the store has been marked dead, it cannot be closed safely, so close
+// blocks all further writes to its files instead.
 func (m *storeMonitor) close(db *pebble.DB) error {
 	err := m.guard(func() error {
 		select {
@@ -124,8 +125,9 @@ func (m *storeMonitor) Fatalf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// onBackgroundError is called on a Pebble goroutine when a flush or compaction fails. The goroutine
-// is terminated unless the failure was only a read of a corrupt file.
+// onBackgroundError is called on a Pebble goroutine when a flush or compaction fails. It marks the
+// store as failed. It also terminates the calling goroutine, unless the error came from reading a
+// corrupt file.
 func (m *storeMonitor) onBackgroundError(err error) {
 	if pebble.IsCorruptionError(err) {
 		m.set(err)

@@ -9,7 +9,7 @@ type Name struct {
 	CausalID events.CausalID
 }
 
-// value encodes n as the value of a row in table B.
+// value encodes n for storage in the table that maps effect IDs to names (table B).
 func (n Name) value() []byte {
 	return keyOf(tableNamed, string(n.Tenant), string(n.RunID), string(n.CausalID))[1:]
 }

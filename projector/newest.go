@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A span is a range of a list index: the rows with the prefix and an effect id in [from, to). An
-// empty bound means unbounded.
+// A span is a range of rows in a list index. It covers the rows whose key has the given prefix and
+// whose effect ID is in [from, to). If a bound is empty, the range is unbounded on that side.
 type span struct {
 	prefix   []byte
 	from, to string
@@ -24,8 +24,8 @@ func (s span) options() *pebble.IterOptions {
 	return o
 }
 
-// scanNewestFirst calls f with the effect ids of several spans, newest first, until f
-// returns false. It also passes the value of each row, which f must not retain.
+// scanNewestFirst merges the given spans and calls f for each row, newest effect first, until f
+// returns false. It passes f the effect ID and the row's value. f must not retain the value.
 func scanNewestFirst(rows pebble.Reader, spans []span, f func(events.EffectID, []byte) bool) (err error) {
 	its := make([]*pebble.Iterator, 0, len(spans))
 	defer func() {
@@ -33,7 +33,8 @@ func scanNewestFirst(rows pebble.Reader, spans []span, f func(events.EffectID, [
 			err = errors.Join(err, it.Error(), it.Close())
 		}
 	}()
-	heads := make([]string, len(spans)) // the current id of each iterator, or "" if it is exhausted
+	// the current effect ID of each iterator, or "" if the iterator is exhausted
+	heads := make([]string, len(spans))
 	for i, s := range spans {
 		it, err := rows.NewIter(s.options())
 		if err != nil {

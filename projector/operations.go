@@ -21,8 +21,9 @@ func operationCursor(o *aggregate.Operation) string {
 	return string(o.Contract.Name) + "/" + strconv.FormatInt(o.Contract.Version, 10)
 }
 
-// operations serves operation.list. It returns every registered version, and flags the versions
-// that the policy never allows the calling producer to use.
+// operations handles `operation.list` requests. It returns every registered version of every
+// operation. If the caller is a producer, it also flags the versions that the policy would never
+// allow that producer to use.
 func (q *Queries) operations(ctx context.Context, c aggregate.Caller, r wire.OperationListRequest) (any, *wire.Error) {
 	if refusal := q.Fresh(ctx); refusal != nil {
 		return nil, refusal

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A list that exceeds the message size is paged, and contains every operation once.
+// An operation list that does not fit in one message is split into pages, which together contain
+// each operation exactly once.
 func TestOperationPages(t *testing.T) {
 	w := newWorld(t)
 	for i := range 50 {

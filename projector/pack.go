@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// Effect records are long and very similar to each other. The store therefore keeps some records as
-// compression dictionaries, which shrink the others to about a sixth.
+// Effect records are long and very similar to each other. The store therefore uses a few of them as
+// compression dictionaries, which shrinks the other records to about a sixth of their size.
 
 const (
 	minPackBytes = 512 // minimum size of a record to compress
@@ -33,8 +33,8 @@ type dictionaries struct {
 	mu       sync.Mutex
 	known    map[uint64]*dictionary
 	last     uint64 // number of the newest dictionary, or 0 if there is none
-	in       int    // input bytes since the newest dictionary was added
-	out      int    // compressed size of those input bytes
+	in       int    // bytes passed to the compressor since the newest dictionary was added
+	out      int    // bytes produced by the compressor since the newest dictionary was added
 	cooldown int    // batches to wait before adding another dictionary
 }
 
@@ -171,7 +171,8 @@ func (d *dictionaries) load(rows pebble.Reader, n uint64) (*dictionary, error) {
 		return by, nil
 	}
 	text, err := get(rows, dictionaryKey(n))
-	if errors.Is(err, pebble.ErrNotFound) { // ErrNotFound would be mistaken for a missing record
+	// do not return ErrNotFound, which callers would take to mean that the record is missing
+	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, errors.New("the record's compression dictionary is missing")
 	}
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// recordSizes returns the stored and uncompressed size of all effect records, and the number of
-// dictionaries.
+// recordSizes returns the total size of all effect records, both as stored and uncompressed, and
+// the number of compression dictionaries.
 func recordSizes(t *testing.T, p *Projection) (stored, whole, dictionaries int) {
 	t.Helper()
 	err := p.snapshot(func(s snapshot) error {
@@ -32,8 +32,8 @@ func recordSizes(t *testing.T, p *Projection) (stored, whole, dictionaries int) 
 	return stored, whole, dictionaries
 }
 
-// P2: compression shrinks records without changing their contents, and dictionaries are reused
-// after a restart.
+// Compression shrinks records without changing their contents (invariant P2), and the dictionaries
+// are reused after a restart.
 func TestRecordsAreCompressed(t *testing.T) {
 	w, dir := newWorld(t), t.TempDir()
 	for range 40 {
@@ -85,12 +85,13 @@ func TestDamagedCompressedRecordIsReported(t *testing.T) {
 	}
 }
 
-// P6: a record whose dictionary is lost is reported as damaged, never as missing.
+// If a record's compression dictionary has been lost, the record is reported as damaged, never as
+// missing (invariant P6).
 func TestLostDictionaryIsReportedAsDamage(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
 	p := open(t, t.TempDir(), nil)
-	defer func() { _ = p.Close() }() // Close returns the store's failure
+	defer func() { _ = p.Close() }() // Close is expected to fail, because the store is damaged
 	apply(t, p, w.entries...)
 	if err := p.flush(); err != nil {
 		t.Fatal(err)

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// pending serves permit.pending. It returns the effects that the caller may approve, newest first.
-// A short page may still have a cursor.
+// pending handles `permit.pending` requests. It returns the effects that the caller is allowed to
+// approve, newest first. A page can have a cursor to further results even if it is not full.
 func (q *Queries) pending(ctx context.Context, c aggregate.Caller, r wire.PendingRequest) (any, *wire.Error) {
 	limit, refusal := pageLimit(r.Limit, maxPage)
 	if refusal != nil {

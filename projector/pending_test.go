@@ -19,7 +19,7 @@ func pendingFor(t fataler, q *Queries, c aggregate.Caller, body string) *wire.Pe
 func TestPendingScope(t *testing.T) {
 	w := newWorld(t)
 	w.must(w.openTask("later", 1000*time.Hour))
-	w.must(w.prepare(producer, "charge", "root", "r1", false)) // needs no approval
+	w.must(w.prepare(producer, "charge", "root", "r1", false)) // this effect does not need approval
 	ids := []events.EffectID{}
 	for range 5 {
 		ids = append(ids, w.must(w.prepare(producer, "pay", "root", "r1", true))[0].EffectID)
@@ -48,13 +48,15 @@ func TestPendingScope(t *testing.T) {
 			t.Errorf("%s is listed but is not pending", id)
 		}
 	}
-	w.at = w.at.Add(11 * time.Minute) // expiry is visible before the log records it
+	// expired effects must disappear even before the log records their expiry
+	w.at = w.at.Add(11 * time.Minute)
 	if got := pendingFor(t, q, approver, ``); len(got.Pending) != 0 {
 		t.Errorf("%d pending after expiry", len(got.Pending))
 	}
 }
 
-// A producer who becomes an approver does not see its own requests.
+// If a producer is later given the approver role, its own requests do not appear in its list of
+// pending approvals.
 func TestPendingOmitsOwnRequests(t *testing.T) {
 	w := newWorld(t)
 	w.must(aggregate.ChangePolicy{Text: `permit (principal, action == Action::"request_approval", resource);`})
@@ -73,15 +75,16 @@ func TestPendingOmitsOwnRequests(t *testing.T) {
 	}
 }
 
-// An item contains the request, the reason, the budget change and both statements for the calling
-// approver.
+// Each item in the pending list contains the request, the reason why it needs approval and its
+// impact on the budget. It also contains the statements that the calling approver would sign to
+// approve or deny it.
 func TestPendingItem(t *testing.T) {
 	w := newWorld(t)
 	w.must(aggregate.OpenTask{Caller: operator, ExpiresAt: w.at.Add(time.Hour), Request: wire.TaskOpenRequest{TaskID: "small", Parent: "root",
 		Budgets: events.Amounts{"usd_cents": 12, "effects": 3}, Holders: []events.Actor{producer.Actor()}}})
 	w.must(aggregate.OpenTask{Caller: operator, ExpiresAt: w.at.Add(time.Hour), Request: wire.TaskOpenRequest{TaskID: "wide", Parent: "small",
 		Budgets: events.Amounts{"usd_cents": 12, "effects": 2}, Holders: []events.Actor{producer.Actor()}}})
-	// reserves 5 of the parent task's budget of 12
+	// This effect reserves 5 of the 12 cents in the parent task's budget.
 	w.must(w.prepare(producer, "charge", "small", "r1", true))
 	id := w.must(w.prepare(producer, "pay", "wide", "r1", true))[0].EffectID
 	_, q := projectWorld(t, w)
@@ -103,7 +106,8 @@ func TestPendingItem(t *testing.T) {
 	}
 }
 
-// The reason comes from the deciding policies' annotations, or from their names.
+// The reason shown for a pending effect comes from the `@reason` annotations of the policies that
+// made the decision. If they do not have any, the reason names the policies instead.
 func TestPendingReason(t *testing.T) {
 	const asks = `@id("ask") %s permit (principal in Role::"producer", action == Action::"request_approval", resource == Operation::"pay");`
 	const forbid = `@id("small") permit (principal, action == Action::"commit", resource); @id("big") %s forbid (principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 4 };`

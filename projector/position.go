@@ -8,13 +8,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// positions collects each effect's event positions within a batch. An effect's positions share one
-// row, with the first position in the key and the rest in the value.
+// positions collects the log positions of each effect's events within one batch. They are stored as
+// one row per effect, with the first position in the key and the rest in the value.
 type positions map[events.EffectID]*positionList
 
 type positionList struct {
 	first, last events.Position
-	others      []byte // the later positions, each as a sequence delta and an index
+	// the positions after the first, each encoded as a sequence delta and an event index
+	others []byte
 }
 
 func (p positions) add(id events.EffectID, at events.Position) {
@@ -27,7 +28,7 @@ func (p positions) add(id events.EffectID, at events.Position) {
 	of.last = at
 }
 
-// store adds the rows to a batch.
+// store adds one row of positions per effect to b.
 func (p positions) store(b *pebble.Batch) error {
 	for id, of := range p {
 		if err := b.Set(positionKey(id, of.first), of.others, nil); err != nil {

@@ -32,12 +32,13 @@ var (
 // Options configures a projection. Zero values select defaults.
 type Options struct {
 	FS vfs.FS // defaults to the operating system's file system
-	// Now returns the ledger time at which views are computed. It defaults to the time of the last
-	// applied entry.
+	// Now returns the current ledger time, which is used to compute the views in replies. If Now is
+	// nil, the time of the last applied entry is used.
 	Now    func() events.Instant
 	Logger *slog.Logger
-	// Folded is an optional cache lookup. Given an entry's digest, it returns the resulting state,
-	// including the set of touched records, or nil if this process has not computed that state.
+	// Folded optionally lets the projection reuse states that this process has already computed.
+	// Given an entry's digest, it returns the state after that entry, including the set of records
+	// that the entry touched. It returns nil if that state is not available.
 	Folded func(events.Digest) *aggregate.State
 	// Resident is the number of terminal records to keep in memory (default [aggregate.Resident]).
 	Resident int
@@ -63,28 +64,30 @@ type Projection struct {
 
 	applying   sync.Mutex
 	base       *aggregate.State // the private state that the next entry is applied to
-	trace      aggregate.Trace  // the trace of base
+	trace      aggregate.Trace  // the trace that corresponds to the `base` state
 	backlog    backlog
 	backlogDue chan struct{} // signals that the backlog should be stored
 	catchingUp atomic.Bool   // set during CatchUp
 	state      atomic.Pointer[aggregate.State]
-	latest     atomic.Pointer[view] // the newest view for evicted records; nil until there is one
-	waiters    waiters
-	stopped    atomic.Bool // set when the log is distrusted and no more entries are applied
+	// the newest view from which evicted records are read; nil at first
+	latest  atomic.Pointer[view]
+	waiters waiters
+	// set once the log is found to be untrusted, which stops further entries from being applied
+	stopped atomic.Bool
 
-	storing  sync.Mutex                   // acquired before the `applying` mutex
+	storing  sync.Mutex                   // lock order: acquire before the `applying` mutex
 	stored   *aggregate.State             // the state that the stored rows reflect
 	batch    *pebble.Batch                // the pending batch, reused across writes
-	gathered int                          // events in the batch
+	gathered int                          // number of events in the pending batch
 	changed  map[aggregate.Key]struct{}   // records changed by the batch's events
 	fresh    map[events.EffectID]struct{} // effects created by the batch's events
-	// the latest charge of each effect changed in the batch
+	// charges contains the latest charge of each effect that has changed in the pending batch.
 	charges     map[events.EffectID]charge
 	positions   positions     // positions of the batch's events, by effect
 	window      int           // defaults to catchUpWindow; smaller in tests
 	reopenDelay time.Duration // defaults to minReopenDelay; shorter in tests
-	unflushed   int           // stored events that a crash would lose
-	unviewed    int           // stored events that are not yet in the latest view
+	unflushed   int           // number of events that have been stored but not yet flushed to disk
+	unviewed    int           // number of events stored since the latest view was published
 
 	reading sync.RWMutex // held while the store is in use; acquired before the `storing` mutex
 	db      *pebble.DB
@@ -93,8 +96,9 @@ type Projection struct {
 	closed  bool
 }
 
-// Open loads the projection in dir, or creates an empty one. It returns [ErrRebuild], [ErrInUse] or
-// a file system error.
+// Open loads the projection in dir, or creates an empty one. It returns [ErrRebuild] if the store
+// is damaged or has an unsupported format, and [ErrInUse] if the directory is already open. Any
+// other error comes from the file system.
 func Open(dir string, opts Options) (*Projection, error) {
 	opts = opts.withDefaults()
 	f := newStoreMonitor(opts)
@@ -116,8 +120,8 @@ func Open(dir string, opts Options) (*Projection, error) {
 // State returns the state at the projection's current position. The state is immutable.
 func (p *Projection) State() *aggregate.State { return p.state.Load() }
 
-// Snapshot returns a snapshot of the store, from which another fold of the same log can read back
-// evicted records. It returns nil if no snapshot exists yet.
+// Snapshot returns a snapshot of the store, or nil if none has been taken yet. Any other state that
+// is folded from the same log can use the snapshot to read back the records that it has evicted.
 func (p *Projection) Snapshot() aggregate.Snapshot {
 	if v := p.latest.Load(); v != nil {
 		return v
@@ -147,7 +151,7 @@ func (p *Projection) currentMissCount() missCount {
 	return missCount{p.monitor, p.monitor.missed.Load()}
 }
 
-// now returns the ledger time at which to compute views of s.
+// now returns the ledger time to use when computing replies from s.
 func (p *Projection) now(s *aggregate.State) events.Instant {
 	if p.opts.Now == nil {
 		return s.Head().Time
@@ -155,7 +159,8 @@ func (p *Projection) now(s *aggregate.State) events.Instant {
 	return p.opts.Now()
 }
 
-// read runs f on the store, unless the store has failed (P6).
+// read calls f with the store's database. If the store has failed, read returns that error without
+// calling f (invariant P6).
 func (p *Projection) read(f func(*pebble.DB) error) error {
 	p.reading.RLock()
 	defer p.reading.RUnlock()
@@ -196,7 +201,7 @@ func (p *Projection) Close() (err error) {
 
 func (p *Projection) close() error {
 	p.applying.Lock()
-	close(p.done) // stops Apply
+	close(p.done) // makes any further calls to Apply fail
 	p.applying.Unlock()
 	err := p.flush()
 	p.reading.Lock()

@@ -67,7 +67,8 @@ func rebuiltDigest(tb fataler, w *world, n uint64) events.Digest {
 	return digest(tb, p)
 }
 
-// P2: the projection equals the fold for any grouping of entries and any restarts.
+// The projection always equals the fold of the log, no matter how the entries are batched or when
+// the projection is restarted (invariant P2).
 func TestProjectionMatchesFold(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(t)
@@ -109,7 +110,7 @@ func TestGeneratorCoversEventTypes(t *testing.T) {
 		events.TypeCollected, events.TypeTaskClosed, events.TypeRunCancelled, events.TypeRunFinished} {
 		missing[want] = true
 	}
-	for range 10 { // the rarest types occur in a quarter of the runs
+	for range 10 { // repeat, because the rarest event types occur in only a quarter of the runs
 		rapid.Check(t, func(rt *rapid.T) {
 			w := newWorld(t)
 			w.grow(rt, 60)
@@ -129,7 +130,7 @@ func TestGeneratorCoversEventTypes(t *testing.T) {
 	t.Errorf("never seen: %v", missing)
 }
 
-// P5: an out-of-order entry is not applied.
+// An entry that arrives out of order is not applied (invariant P5).
 func TestApplyRejectsOutOfOrderEntries(t *testing.T) {
 	w := newWorld(t)
 	w.settled()
@@ -162,7 +163,7 @@ func withBrokenChain(e events.Stored) events.Stored {
 	return events.Seal(entry)
 }
 
-// A directory can be opened by only one projection.
+// A directory can be opened by only one projection at a time.
 func TestOpenRefusesDirectoryInUse(t *testing.T) {
 	dir := t.TempDir()
 	p := open(t, dir, nil)

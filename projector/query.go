@@ -20,7 +20,7 @@ type Standing struct {
 	Dispatching  bool
 	Node         string
 	Program      string
-	Standby      bool   // another node is the leader
+	Standby      bool   // true if another node is the leader
 	Troubles     string // current failures, one per line
 	Warnings     string // problems that need attention, one per line
 	LogBytes     int64
@@ -29,7 +29,8 @@ type Standing struct {
 	Feed         wire.Feed
 }
 
-// A node provides the local node's status and the last entry acknowledged to callers.
+// A node reports the local node's status, and the sequence number of the last entry that the node
+// has acknowledged to a caller.
 type node interface {
 	Standing() Standing
 	Acknowledged() uint64
@@ -78,9 +79,9 @@ func (q *Queries) failOnUnread(serve endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// freshTimeout limits how long a read waits for the projection to apply acknowledged entries.
-// [Queries.Fresh] waits up to twice, so that the projection can still catch up if the machine
-// stalls during the first wait.
+// freshTimeout limits how long a read waits for the projection to apply acknowledged entries. If
+// the wait times out, [Queries.Fresh] waits once more, so that the projection still has a chance to
+// catch up if the whole machine was stalled during the first wait.
 const freshTimeout = 2 * time.Second
 
 // awaitMinPosition blocks until the projection reaches the request's min_position. If min_position
@@ -104,10 +105,10 @@ func (q *Queries) awaitMinPosition(ctx context.Context, minPosition string, time
 	return unreadableError(err)
 }
 
-// Fresh waits until the projection contains everything that this node has acknowledged, so that
-// callers read their own writes. If the projection does not catch up in time, Fresh succeeds and
-// the reply carries the older position. If the request is canceled, Fresh fails instead of allowing
-// a stale reply.
+// Fresh waits until the projection has applied every entry that this node has acknowledged, so that
+// callers can read their own writes. If the projection does not catch up in time, Fresh still
+// returns nil, and the reply will show the older position. If the request is canceled, Fresh
+// returns an error rather than allowing a stale reply.
 func (q *Queries) Fresh(ctx context.Context) *wire.Error {
 	if q.projection.stopped.Load() {
 		return nil

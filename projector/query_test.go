@@ -16,7 +16,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// fakeNode is a healthy node that has acknowledged the given entry.
+// fakeNode is a fake node that is always healthy. Its value is the sequence number of the last
+// entry that it has acknowledged.
 type fakeNode uint64
 
 func (fakeNode) Distrust(string) {}
@@ -49,7 +50,8 @@ func mustRefuse(t fataler, q *Queries, c aggregate.Caller, v wire.Verb, body str
 	return refusal
 }
 
-// projectWorld returns a projection of the world's whole log, and its queries.
+// projectWorld applies all of w's entries to a new projection, and returns the projection and a
+// [Queries] that reads from it.
 func projectWorld(t *testing.T, w *world) (*Projection, *Queries) {
 	p := newTestProjection(t)
 	p.opts.Now = func() events.Instant { return w.at }
@@ -59,7 +61,8 @@ func projectWorld(t *testing.T, w *world) (*Projection, *Queries) {
 
 func byID(id events.EffectID) string { return fmt.Sprintf(`{"effect_id":%q}`, id) }
 
-// P7: an object that the caller may not see is indistinguishable from one that does not exist.
+// If the caller is not allowed to see an object, the reply is the same as if the object did not
+// exist (invariant P7).
 func TestHiddenObjectsAppearNonexistent(t *testing.T) {
 	w := newWorld(t)
 	charge, pay := w.settled(), w.must(w.prepare(producer, "pay", "root", "r1", false))[0].EffectID
@@ -114,8 +117,8 @@ func TestHiddenObjectsAppearNonexistent(t *testing.T) {
 	}
 }
 
-// After an effect is collected, its tombstone is visible to the same principals as before, and its
-// history is read from the log.
+// After an effect has been collected, its remaining record is visible to the same principals that
+// could see the effect, and its history can still be read from the log.
 func TestCollectedScope(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
@@ -178,7 +181,8 @@ func TestHistory(t *testing.T) {
 	}
 }
 
-// Reads can wait for a position or a state, and a timeout reports the current state.
+// A get request can wait for a log position or for the effect to reach a state. If the wait times
+// out, the error reports the effect's current state.
 func TestGetWaits(t *testing.T) {
 	w := newWorld(t)
 	id := w.admitted()
@@ -215,8 +219,8 @@ func TestGetWaits(t *testing.T) {
 	}
 }
 
-// A caller reads its own writes even if they are not applied yet. Reads do not wait once the
-// projection has stopped.
+// A read waits until the caller's own writes have been applied, so that the reply includes them.
+// Once the projection has stopped applying entries, reads do not wait.
 func TestReadsOwnWrites(t *testing.T) { synctest.Test(t, readsOwnWrites) }
 
 func readsOwnWrites(t *testing.T) {
@@ -252,7 +256,7 @@ func readsOwnWrites(t *testing.T) {
 		t.Errorf("%d of %d reads are answered", len(answered), len(reads))
 	}
 
-	// The status request replies even if the projection does not catch up.
+	// A status request gets a reply even if the projection never catches up.
 	began := time.Now()
 	mustCall[*wire.Status](t, NewQueries(p, w.log, fakeNode(len(w.entries)+1)), producer, wire.LedgerStatus, "{}")
 	if waited := time.Since(began); waited != statusTimeout {
@@ -328,7 +332,7 @@ func TestTaskRunAndStatus(t *testing.T) {
 	}
 }
 
-// Every verb decodes its request strictly.
+// Every verb rejects a request that contains an unknown field or an invalid value.
 func TestStrictRequests(t *testing.T) {
 	_, q := projectWorld(t, newWorld(t))
 	for verb := range q.Serve() {

@@ -22,7 +22,8 @@ func (w *world) grow(t *rapid.T, n int) {
 	}
 }
 
-// growTo extends the world to at least n entries, deterministically for a seed.
+// growTo runs random commands until the log has at least n entries. The same seed always produces
+// the same commands.
 func (w *world) growTo(n, seed int) *world {
 	rapid.Custom(func(t *rapid.T) int {
 		for len(w.entries) < n {
@@ -46,7 +47,9 @@ func (w *world) random(t *rapid.T) aggregate.Command {
 	case "task":
 		w.ids++
 		return w.openTask(events.TaskID(fmt.Sprintf("t%d", w.ids)), rapid.SampledFrom([]time.Duration{time.Minute, 3 * time.Hour}).Draw(t, "life"))
-	case "amend": // moves the task in the index of open tasks, and starts or keeps counters
+	case "amend":
+		// changes the task's key in the index of open tasks, and creates or keeps its limit
+		// counters
 		limits := []events.TaskLimit{{Unit: "usd_cents", Max: 100_000, Per: events.PerResource,
 			Window: rapid.SampledFrom([]events.Window{"day", "60s"}).Draw(t, "window")}}
 		return aggregate.AmendTask{Caller: operator, Request: wire.TaskAmendRequest{TaskID: task, Limits: &limits},
@@ -105,8 +108,8 @@ func (w *world) randomEffect(t *rapid.T) events.EffectID {
 	return rapid.SampledFrom(ids).Draw(t, "effect")
 }
 
-// otherThanRoot returns a task ID other than the root task's, because closing the root would stop
-// most activity.
+// otherThanRoot returns id, or the ID of a nonexistent task if id is the root task. It keeps tests
+// from closing the root task, which would make most later commands fail.
 func (w *world) otherThanRoot(id events.TaskID) events.TaskID {
 	if id == "root" {
 		return "none"

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// P6: every failed read marks the store as damaged, and the repair restores the records.
+// Any failed read marks the store as damaged, and repairing the store restores the records
+// (invariant P6).
 func TestReadErrorLeadsToRepair(t *testing.T) {
 	for name, read := range map[string]func(p *Projection, effect, name aggregate.Key) error{
 		"truncated file under a view": func(p *Projection, _, _ aggregate.Key) error {

@@ -24,16 +24,17 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// BenchmarkRebuild rebuilds a projection from the log on an embedded server, and measures three
-// baselines in the same loop:
+// BenchmarkRebuild measures how long it takes to rebuild a projection from a log on an embedded
+// server. For comparison, it measures three baselines in the same loop:
 //
-//	consumed   an ordered consumer with default settings that ignores the messages
-//	checked    a read that decodes every entry and verifies its encoding and chain
-//	published  one event-sized message per event, into a stream configured like the feed
+//	consumed   receiving the log with a default ordered consumer, and ignoring the messages
+//	checked    reading and decoding every entry, and verifying its encoding and hash chain
+//	published  publishing one event-sized message per event to a stream configured like the feed
 //
-// For each it reports events/s and CPU time per event. It also reports the rebuild's speed relative
-// to the first two, and the peak heap size including the server. EFFECTD_REBUILD_EVENTS sets the
-// size of the log (default 200,000).
+// It reports the events per second and the CPU time per event for each measurement. It also reports
+// the speed of the rebuild relative to the first two baselines, and the peak heap size, which
+// includes the server. Set EFFECTD_REBUILD_EVENTS to change the number of events in the log
+// (default 200,000).
 func BenchmarkRebuild(b *testing.B) {
 	size, err := strconv.Atoi(os.Getenv("EFFECTD_REBUILD_EVENTS"))
 	if err != nil {
@@ -62,7 +63,8 @@ func BenchmarkRebuild(b *testing.B) {
 	b.ReportMetric(float64(heap)/(1<<20), "heap-MiB")
 }
 
-// cost is elapsed time and CPU time. CPU time is less affected by other programs on the machine.
+// cost accumulates the wall-clock time and CPU time that a piece of work takes. CPU time is less
+// affected by other programs on the machine.
 type cost struct{ time, busy time.Duration }
 
 func (c *cost) add(f func()) {
@@ -83,8 +85,8 @@ func rebuild(tb testing.TB, js jetstream.JetStream, last uint64) {
 	}
 }
 
-// P2: a batched rebuild from a real server yields the same rows as applying entries one by one,
-// even with collected effects.
+// Rebuilding in batches from a real server produces the same rows as applying the entries one by
+// one, even if some effects have been collected (invariant P2).
 func TestRebuildIsIdentical(t *testing.T) {
 	js := jetStream(t)
 	written := busyLog(t, js, 3000, 250)
@@ -103,7 +105,8 @@ func TestRebuildIsIdentical(t *testing.T) {
 	if rebuilt.State().Seq() != written || digest(t, rebuilt) != digest(t, followed) {
 		t.Errorf("entry %d of %d: the rows differ", rebuilt.State().Seq(), written)
 	}
-	// The rows must also match when they are ingested as tables, as they are for a long log.
+	// The rows must also match when they are ingested as sstables, which is what happens when the
+	// log is long.
 	gathered.catchingUp.Store(true)
 	gathered.window = 32 << 10
 	for next := uint64(1); next <= written; next = gathered.State().Seq() + 1 {
@@ -148,8 +151,8 @@ func jetStream(tb testing.TB) jetstream.JetStream {
 	return js
 }
 
-// busyLog writes a log of at least `size` events, and returns its last sequence. It collects
-// terminal effects whenever more than `live` effects exist.
+// busyLog writes a log of at least `size` events, and returns the sequence number of its last
+// entry. Whenever there are more than `live` effects, it collects the terminal ones.
 func busyLog(tb testing.TB, js jetstream.JetStream, size, live int) uint64 {
 	log, err := eventlog.Create(tb.Context(), js, eventlog.Config{LedgerID: rehearsal.LedgerID, MaxBytes: 4 << 30})
 	if err != nil {
@@ -175,7 +178,7 @@ func busyLog(tb testing.TB, js jetstream.JetStream, size, live int) uint64 {
 	}
 	do()
 	const together, pause = 32, 30 * time.Second
-	rounds := live / together // rounds needed to create `live` effects
+	rounds := live / together // number of loop iterations needed to create `live` effects
 	shared := max(rounds/15, 1)
 	for round := 0; written < size; round++ {
 		if round%shared == 0 {
@@ -255,8 +258,9 @@ func consume(tb testing.TB, js jetstream.JetStream, last uint64) {
 	}
 }
 
-// publish writes `count` messages of the given size to a new stream configured like the feed. It
-// requests an acknowledgement only for every 512th message, and keeps publishing while waiting.
+// publish writes `count` messages of the given size to a new stream that is configured like the
+// feed. It requests an acknowledgement only for every 512th message, and continues publishing while
+// that acknowledgement is outstanding.
 func publish(tb testing.TB, js jetstream.JetStream, count int, bytes uint64) {
 	cfg := feed.Config{LedgerID: rehearsal.LedgerID}.StreamConfig("measured")
 	if _, err := js.CreateStream(tb.Context(), cfg); err != nil {

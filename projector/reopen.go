@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// minReopenDelay and maxReopenDelay bound the backoff before a failed store is reopened. Disk
-	// problems take time to clear.
+	// minReopenDelay and maxReopenDelay are the bounds of the backoff between attempts to reopen a
+	// failed store. We back off because disk problems usually take a while to resolve.
 	minReopenDelay = time.Second
 	maxReopenDelay = 30 * time.Second
 	// swapTimeout limits how long reads are blocked while the new store is swapped in.
 	swapTimeout = 5 * time.Second
 )
 
-// reopenStore reopens a failed store, rebuilding it if necessary. The new store is brought up to
-// date with the current state and then swapped in (P6).
+// reopenStore reopens a failed store, rebuilding it if necessary. The reopened store first catches
+// up with the in-memory state, and then replaces the failed store (invariant P6).
 func (p *Projection) reopenStore(ctx context.Context, l log) error {
 	damaged, opts := p.abandon(), p.opts
 	opts.Folded = nil // the cached states would read from the failed store
@@ -55,7 +55,7 @@ func (p *Projection) abandon() (damaged bool) {
 	p.reading.Lock()
 	defer p.reading.Unlock()
 	if p.db != nil {
-		// the failure is already recorded
+		// Ignore errors while closing, because the store has already been marked as failed.
 		_ = errors.Join(p.monitor.guard(p.views.close), p.monitor.close(p.db))
 		p.db = nil
 		p.latest.Store(nil) // stop evicting to the failed store
@@ -90,7 +90,8 @@ func (p *Projection) swapStore(ctx context.Context, l log, next *Projection) err
 	p.batch, p.gathered, p.changed, p.fresh, p.positions, p.unflushed = next.batch, next.gathered, next.changed, next.fresh, next.positions, next.unflushed
 	p.charges = next.charges
 	p.publishView(p.db)
-	p.base.Evict(p.latest.Load(), p.opts.Resident) // the previous view is closed
+	// switch to the new view, because the previous one has been closed
+	p.base.Evict(p.latest.Load(), p.opts.Resident)
 	p.state.Store(p.base.Branch())
 	return nil
 }

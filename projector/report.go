@@ -18,7 +18,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// report serves ledger.report (P11).
+// report handles `ledger.report` requests, which return spending totals (invariant P11).
 func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportRequest) (any, *wire.Error) {
 	period, refusal := filterOf(c, wire.ListRequest{Since: r.Since, Until: r.Until})
 	if refusal != nil {
@@ -77,7 +77,8 @@ type reportScan struct {
 
 	chains    map[events.TaskID][]events.TaskID // cached results of the chain method
 	coverages map[group]policy.Coverage         // cached results of the coverage method
-	// set if at least one group requires a per-effect policy decision
+	// undecided is true if there is at least one group whose effects have to be checked against the
+	// policy individually.
 	undecided bool
 }
 
@@ -86,7 +87,8 @@ func (rs *reportScan) addPeriod(ctx context.Context, from, to events.Instant) er
 	if err := rs.addSums(ctx, periods[:], from, to); err != nil || !rs.undecided {
 		return err
 	}
-	// Evaluating the policy requires the effect's record, so collected effects stay hidden.
+	// Check the effects of the undecided groups one by one. The policy cannot be evaluated without
+	// an effect's record, so collected effects are left out of the report.
 	return rs.scan(ctx, tableCharge, from, to, func(at events.Instant, g group, s sums, id []byte) {
 		if rs.isSelected(g) && rs.coverage(g) == policy.CoversSome && rs.state.MaySee(rs.caller, rs.state.Effect(events.EffectID(id))) {
 			rs.add(at, g, s)
@@ -94,9 +96,9 @@ func (rs *reportScan) addPeriod(ctx context.Context, from, to events.Instant) er
 	})
 }
 
-// addSums adds the spending of the groups whose effects are all visible to the caller. It covers as
-// much of [from, to) as possible with the longest period, and the rest with shorter periods and
-// individual charges.
+// addSums adds the spending in [from, to) of each group whose effects are all visible to the
+// caller. It reads the rows of the longest period (such as whole days) for as much of the range as
+// possible, and fills in both ends from shorter periods and individual charges.
 func (rs *reportScan) addSums(ctx context.Context, left []period, from, to events.Instant) error {
 	add := func(at events.Instant, g group, s sums, _ []byte) {
 		if !rs.isSelected(g) {
@@ -176,8 +178,9 @@ func (rs *reportScan) chain(id events.TaskID) []events.TaskID {
 	return chain
 }
 
-// coverage determines which of a group's effects the caller may see. Most policies do not depend on
-// the task, so coverage first tries to reach a single decision for all tasks.
+// coverage determines whether the caller is allowed to see all, some or none of a group's effects.
+// Most policies do not depend on the task, so it first tries to get a single decision that applies
+// to all tasks.
 func (rs *reportScan) coverage(g group) (c policy.Coverage) {
 	for _, task := range [...]events.TaskID{"", g.task} {
 		key := group{operation: g.operation, version: g.version, task: task}
@@ -193,9 +196,9 @@ func (rs *reportScan) coverage(g group) (c policy.Coverage) {
 	return c
 }
 
-// restrictedOperations returns the operations for which the policy may hide effects from the
-// caller. The result depends only on the rules, so it does not reveal whether hidden effects exist
-// (P7).
+// restrictedOperations returns the operations whose effects the policy might hide from the caller.
+// The result depends only on the rules, so it does not reveal whether any hidden effects actually
+// exist (invariant P7).
 func (rs *reportScan) restrictedOperations() (names []events.OperationName) {
 	for _, o := range rs.state.Operations() {
 		if rs.coverage(group{operation: o.Contract.Name, version: o.Contract.Version}) != policy.CoversAll {
@@ -229,11 +232,11 @@ type reportTable struct {
 	digest string // ties a cursor to this query
 	// Each row is identified and ordered by a key made of the row's labels and unit.
 	after  string // the last key of the previous page
-	before string // if set, the rows from this key on belong to later pages
+	before string // if set, rows with this key or a greater one belong to later pages
 	rows   map[string]*wire.ReportRow
 	totals map[events.Unit]*wire.Spending
 
-	key  []byte         // reused by add
+	key  []byte         // scratch buffer reused by the add method
 	day  events.Instant // the day for which `date` is cached
 	date string
 }
@@ -264,7 +267,8 @@ func (t *reportTable) addTotals(s sums) {
 	}
 }
 
-// add adds s to the rows whose labels match the given row and whose date matches the given time.
+// add adds the spending s to the matching rows of the report, one row per unit. The rows are
+// selected by the labels in `of` and by the date of `at`.
 func (t *reportTable) add(at events.Instant, of wire.ReportRow, s sums) {
 	if day := periods[0].start(at); day != t.day || t.date == "" {
 		t.day, t.date = day, at.Time().Format(time.DateOnly)
@@ -284,7 +288,8 @@ func (t *reportTable) add(at events.Instant, of wire.ReportRow, s sums) {
 		case wire.ByPrincipal:
 			row.Principal = of.Principal
 		}
-		t.key = append(append(t.key, row.Label(d)...), 0) // labels contain no control characters
+		// NUL is a safe separator, because labels never contain control characters
+		t.key = append(append(t.key, row.Label(d)...), 0)
 	}
 	labels := len(t.key)
 	for _, x := range s {
@@ -318,7 +323,8 @@ func (t *reportTable) trim() []string {
 	return keys[:t.limit]
 }
 
-// maxReportBytes limits the encoded rows of a page, so that the reply fits in a message.
+// maxReportBytes limits the total encoded size of the rows on a page, so that the reply fits in one
+// message.
 const maxReportBytes = 1 << 20
 
 func (t *reportTable) page() *wire.Report {

@@ -30,7 +30,8 @@ type loggedCharge struct {
 	unknown     bool
 }
 
-// countLog returns the admitted effects of the log, and the parent of each task.
+// countLog scans the log, and returns the charge of each admitted effect and the parent of each
+// task.
 func (w *world) countLog() (map[events.EffectID]*loggedCharge, map[events.TaskID]events.TaskID) {
 	all, parents := map[events.EffectID]*loggedCharge{}, map[events.TaskID]events.TaskID{}
 	for _, entry := range w.entries {
@@ -69,7 +70,8 @@ func (w *world) countLog() (map[events.EffectID]*loggedCharge, map[events.TaskID
 	return all, parents
 }
 
-// expectedReport computes the rows and totals of a report in the main tenant from the log.
+// expectedReport uses the log to compute the rows and totals that a report for the main tenant
+// should contain.
 func (w *world) expectedReport(r wire.ReportRequest) (rows []wire.ReportRow, totals []wire.Spending) {
 	all, parents := w.countLog()
 	since, _ := events.ParseTime(r.Since)
@@ -167,7 +169,8 @@ func TestListsContradictedEffects(t *testing.T) {
 	}
 }
 
-// createSpendingSamples returns a completed, a contradicted, an overrun and an unknown effect.
+// createSpendingSamples creates four effects and returns their IDs. The first has completed, the
+// second has been contradicted, the third has overrun its reservation and the fourth is unknown.
 func (w *world) createSpendingSamples() (ids []events.EffectID) {
 	for _, task := range []events.TaskID{"a-deep", "a", "alone", "a-deep"} {
 		ids = append(ids, w.must(w.prepare(producer, "charge", task, "producer", true))[0].EffectID)
@@ -209,7 +212,8 @@ func (w *world) spendRandomly(t *rapid.T, n int) {
 	}
 }
 
-// newTreeWorld returns a world shortly before the end of a month, with a tree of tasks.
+// newTreeWorld returns a test fixture that contains a tree of tasks, with its clock set to shortly
+// before the end of a month.
 func newTreeWorld(tb testing.TB) *world {
 	w := newWorld(tb)
 	w.must(w.prepare(foreign, "charge", "root", "r1", true))
@@ -222,9 +226,9 @@ func newTreeWorld(tb testing.TB) *world {
 	return w
 }
 
-// P11: reports match both totals computed independently from the log and the tasks' accounts. This
-// holds for any period, grouping and page size, regardless of when the backlog was stored, and
-// after effects are collected.
+// A report matches the totals that the test computes independently from the log, and also matches
+// the tasks' budget accounts (invariant P11). This must be true for any period, grouping and page
+// size, no matter when the backlog was stored, and even after effects have been collected.
 func TestReportMatchesLog(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newTreeWorld(t)
@@ -269,7 +273,8 @@ func TestReportMatchesLog(t *testing.T) {
 	})
 }
 
-// checkAgainstTasks compares the report by task with the accounts of every task.
+// checkAgainstTasks verifies that a report grouped by task matches the amounts in each task's
+// budgets.
 func checkAgainstTasks(t fataler, q *Queries, w *world) {
 	rows := wholeReport(t, q, operator, wire.ReportRequest{By: []wire.Dimension{wire.ByTask}}).Items
 	w.state.TasksAfter("main", "", func(task *aggregate.Task) bool {
@@ -286,8 +291,8 @@ func checkAgainstTasks(t fataler, q *Queries, w *world) {
 	})
 }
 
-// P11: a cost is counted even if the same entry collects the effect, and sums saturate at the
-// maximum amount.
+// An effect's cost is counted even if the effect is charged and collected in the same entry, and
+// totals are capped at the maximum amount (invariant P11).
 func TestReportEdgeCases(t *testing.T) {
 	w := newWorld(t)
 	ids := []events.EffectID{w.admitted(), w.admitted(), w.admitted()}
@@ -322,8 +327,8 @@ func TestReportEdgeCases(t *testing.T) {
 	}
 }
 
-// P11: an effect that may have been admitted by another copy of the ledger is counted once it
-// becomes unknown.
+// If part of the log's history is missing, another copy of the ledger may have admitted an effect.
+// Reports count such an effect once it has been marked unknown (invariant P11).
 func TestReportAfterMissingHistory(t *testing.T) {
 	w := newWorld(t)
 	id := w.must(w.prepare(producer, "charge", "root", "r1", false))[0].EffectID
@@ -344,7 +349,7 @@ func TestReportAfterMissingHistory(t *testing.T) {
 	checkAgainstTasks(t, q, w)
 }
 
-// P7: a report counts only effects that its caller may see.
+// A report counts only the effects that the caller is allowed to see (invariant P7).
 func TestReportScope(t *testing.T) {
 	w := newTreeWorld(t)
 	for _, task := range []events.TaskID{"top", "a", "a", "alone"} {
@@ -418,7 +423,7 @@ func TestReportScope(t *testing.T) {
 	}
 }
 
-// A search finds effects in memory and evicted effects alike.
+// A search finds effects whether they are in memory or have been evicted.
 func TestSearch(t *testing.T) {
 	w := newWorld(t)
 	var ids []events.EffectID

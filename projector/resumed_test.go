@@ -51,8 +51,8 @@ func (ra *resumableAudit) saveAndResume() {
 	}
 }
 
-// A repeatedly resumed audit of a valid log reaches the same state and reports no findings, even
-// after gaps in the history.
+// An audit of a valid log that is repeatedly saved and resumed reaches the same state as the ledger
+// and does not report any findings, even if the ledger's history has gaps.
 func TestAuditResumesFromScratchStore(t *testing.T) {
 	for seed := range tiertest.Pick[uint64](2, 12, 50) {
 		pick := rand.New(rand.NewPCG(seed, 77)).IntN

@@ -13,9 +13,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Each causal id identifies one attempt, and the idempotency key identifies the latest claimed
-// attempt. Both lookups still work after the attempts have been evicted from memory, and after they
-// have been collected.
+// Each causal ID identifies one attempt, and the idempotency key identifies the most recently
+// claimed attempt. Both lookups still work after the attempts have been evicted from memory, and
+// after they have been collected.
 func TestGetAttempts(t *testing.T) {
 	w := newWorld(t)
 	submit := w.prepare(producer, "charge", "root", "r1", true).(aggregate.Prepare)

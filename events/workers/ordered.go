@@ -9,9 +9,9 @@ import (
 // maxLookahead limits the number of results that [InOrder] buffers, regardless of the CPU count.
 const maxLookahead = 16
 
-// InOrder applies f to each input in parallel and yields the results in input order. The inputs are
-// consumed on another goroutine, a bounded distance ahead of the caller. By the time the caller's
-// loop exits, input iteration and all calls to f have finished.
+// InOrder applies f to each input in parallel and yields the results in input order. It reads the
+// inputs on a separate goroutine, which stays at most a fixed number of inputs ahead of the caller.
+// By the time the caller's loop exits, that goroutine and all calls to f have finished.
 func InOrder[In, Out any](inputs iter.Seq[In], f func(In) Out) iter.Seq[Out] {
 	return func(yield func(Out) bool) {
 		results := make(chan chan Out, min(2*runtime.GOMAXPROCS(0), maxLookahead))

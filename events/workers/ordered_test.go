@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// The first call waits for the second, so they must run concurrently.
+// The call for the first input blocks until the call for the second input runs, so the test can
+// pass only if the calls run concurrently.
 func TestInOrderKeepsTheOrderOfConcurrentCalls(t *testing.T) {
 	second := make(chan struct{})
 	got := slices.Collect(InOrder(slices.Values([]int{0, 1, 2, 3}), func(n int) int {

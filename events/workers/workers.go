@@ -7,13 +7,14 @@ package workers
 
 import "sync"
 
-// maxIdle is the maximum number of idle goroutines. The runtime shrinks their stacks over time.
+// maxIdle is the maximum number of idle goroutines to keep for reuse. The runtime gradually shrinks
+// the stack of a goroutine that stays idle.
 const maxIdle = 1024
 
 // Workers is a goroutine pool. The zero value is ready to use, and it is safe for concurrent use.
 type Workers struct {
 	mu     sync.Mutex
-	idle   []chan func() // the task channels of idle goroutines
+	idle   []chan func() // one channel per idle goroutine, on which it receives its next task
 	closed bool
 	count  int           // number of goroutines
 	ended  chan struct{} // closed when count reaches zero; nil unless Close is waiting
@@ -57,8 +58,8 @@ func (w *Workers) park(next chan func()) bool {
 	return true
 }
 
-// workerExited accounts for an exiting goroutine. A [sync.WaitGroup] would not work, because Go may
-// be called while Close waits.
+// workerExited decrements the goroutine count, and wakes Close if the count reaches zero. We cannot
+// use a [sync.WaitGroup] for this, because [Workers.Go] may be called while Close is waiting.
 func (w *Workers) workerExited() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

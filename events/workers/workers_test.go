@@ -46,7 +46,7 @@ func TestGoConcurrentWithClose(t *testing.T) {
 		var submitters sync.WaitGroup
 		w.Go(func() { done.Add(1) })
 		submitters.Go(func() {
-			runtime.Gosched() // usually lets Close start waiting first
+			runtime.Gosched() // yield, so that Close usually starts waiting first
 			w.Go(func() { done.Add(1) })
 		})
 		w.Close()
@@ -83,7 +83,7 @@ func TestGoroutinesAreReused(t *testing.T) {
 	}
 }
 
-// useDeepStack needs a stack of some 15 KB.
+// useDeepStack calls itself recursively in order to use about 15 KB of stack.
 //
 //go:noinline
 func useDeepStack(n int) int {
