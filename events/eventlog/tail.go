@@ -53,12 +53,12 @@ func (s *Stream) Tail(ctx context.Context, from uint64, prev events.Digest, fn f
 	}
 }
 
-// errSkipped is returned when a consumer skips a sequence. A read then determines whether the entry
-// exists.
+// errSkipped is returned when a consumer skips a sequence number. The tailer then reads the log
+// directly to find out whether the skipped entry exists.
 var errSkipped = errors.New("the consumer skipped a sequence number")
 
-// A tailer holds the state of one Tail call: the next sequence number to deliver, and the preceding
-// entry's digest, which is empty if unknown.
+// A tailer holds the state of one call to Tail: the next sequence number to deliver and the digest
+// of the preceding entry. The digest is empty if it is not known.
 type tailer struct {
 	s    *Stream
 	next uint64
@@ -68,7 +68,7 @@ type tailer struct {
 	local chan events.Stored // locally appended entries; nil if there may be other writers
 }
 
-// fatalError wraps an error that stops a Tail instead of being retried.
+// A fatalError wraps an error that makes Tail return instead of retrying.
 type fatalError struct{ err error }
 
 func (e *fatalError) Error() string { return e.err.Error() }
@@ -87,8 +87,8 @@ func (t *tailer) catchUp(ctx context.Context) error {
 		case errors.As(err, &d):
 			return &fatalError{d}
 		case errors.Is(err, ErrArchive) && t.s.cfg.Poll > 0:
-			// stop here; a node can retry until the archive is readable, but a CLI command must not
-			// hang
+			// Only CLI commands poll. A node can keep retrying until the archive is readable, but a
+			// command must not hang, so the error is fatal.
 			return &fatalError{err}
 		case err != nil || len(entries) == 0:
 			return err
@@ -110,8 +110,8 @@ func (t *tailer) deliver(e events.Stored) error {
 	return nil
 }
 
-// wait waits for new entries, and may deliver some itself. It returns when the caller needs to
-// catch up by reading the log. The error is nil unless something failed.
+// wait blocks until the caller needs to read the log again to catch up. While it is waiting, it may
+// pass newly appended entries to the callback itself.
 func (t *tailer) wait(ctx context.Context) error {
 	switch {
 	case t.s.cfg.Poll > 0:
@@ -123,8 +123,8 @@ func (t *tailer) wait(ctx context.Context) error {
 	return t.follow(ctx)
 }
 
-// follow delivers entries from a dedicated consumer until the connection is lost, the consumer is
-// deleted, or a sequence is skipped.
+// follow creates a dedicated consumer and delivers its entries until the connection is lost, the
+// consumer is deleted, or the consumer skips a sequence number.
 func (t *tailer) follow(ctx context.Context) error {
 	consumer, err := t.s.createConsumer(ctx, transientConsumer(t.next))
 	if err != nil {

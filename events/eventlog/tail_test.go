@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// L5: a consumer silently skips a missing entry, and Tail detects the gap.
+// If an entry is missing from the stream, a consumer silently skips it, so Tail must detect the gap
+// itself (invariant L5).
 func TestTailDetectsSkippedEntry(t *testing.T) {
 	r := streamFixture(Config{})(t)
 	list := entries(1+3*prefetchMessages, "a", 0)
@@ -32,14 +33,14 @@ func TestTailDetectsSkippedEntry(t *testing.T) {
 	appendAll(t, r.log, list[:1])
 	<-following
 	appendAll(t, r.log, list[1:])
-	r.remove(2 * prefetchMessages) // not prefetched yet
+	r.remove(2 * prefetchMessages) // the consumer has not prefetched this entry yet
 	close(filled)
 	wantDistrust(t, <-done, 2*prefetchMessages)
 	wantEntries(t, delivered, list[:2*prefetchMessages-1])
 }
 
-// L5: a subscriber whose buffer overflowed notices immediately, without waiting for the periodic
-// check.
+// When a subscriber's buffer overflows, the subscriber notices immediately instead of waiting for
+// the next periodic check (invariant L5).
 func TestLocalTailDetectsOverflow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var a appendNotifier
@@ -62,8 +63,9 @@ func TestLocalTailDetectsOverflow(t *testing.T) {
 	})
 }
 
-// L2, L5: a tail that follows local appends delivers every entry once, including an entry whose
-// acknowledgement was lost, an entry from another writer, and the entries after them.
+// A tail that follows local appends delivers every entry exactly once. This includes an entry whose
+// acknowledgement was lost, an entry from another writer, and the entries that follow them
+// (invariants L2 and L5).
 func TestLocalTailDeliversUnacknowledgedEntries(t *testing.T) {
 	s, p, direct := newProxiedStream(t, Config{AckWait: 20 * time.Millisecond, Alone: true})
 	list := entries(6, "a", 0)

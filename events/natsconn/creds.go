@@ -20,8 +20,9 @@ func CredsFile(keyFile string) string {
 	return strings.TrimSuffix(strings.TrimSuffix(keyFile, ".next"), ".nk") + ".creds"
 }
 
-// ReadJWT returns the JWT for a public key from a credentials file. A node's file contains one JWT
-// for each of the node's keys. ReadJWT leaves verifying the JWT to the server.
+// ReadJWT returns the JWT for publicKey from a credentials file. The file can contain several JWTs,
+// because a node has one for each of its keys. ReadJWT does not verify the JWT; the server does
+// that.
 func ReadJWT(file, publicKey string) (string, error) {
 	text, err := readText(file)
 	if errors.Is(err, os.ErrNotExist) {

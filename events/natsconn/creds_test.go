@@ -26,7 +26,7 @@ func TestReadJWT(t *testing.T) {
 			t.Errorf("ReadJWT(%s) = %q, %v", key, got, err)
 		}
 	}
-	// the error must not contain the file's contents (C3)
+	// The error must not reveal the file's contents (invariant C3).
 	if _, err := ReadJWT(file, "UC"); !errors.Is(err, ErrNoJWT) || strings.Contains(err.Error(), "SUSECRET") {
 		t.Errorf("another key: %v", err)
 	}

@@ -1,13 +1,14 @@
-// Package natsconn has the settings that nodes, commands and clients share for connecting to an
+// Package natsconn provides the settings that nodes, commands and clients use to connect to an
 // existing NATS installation.
 //
 // Invariants:
 //
 //	C1  Every file is read again for each connection attempt, so a renewed certificate or JWT takes
 //	    effect at the next reconnect.
-//	C2  A JWT only admits a key to the server. The key alone identifies the user, signs approvals
-//	    and derives other keys, so a new JWT for the same key changes none of these.
-//	C3  No error contains the content of a credentials file or key file.
+//	C2  A JWT only allows a key to connect to the server. It is the key that identifies the user,
+//	    signs approvals and derives other keys, so issuing a new JWT for the same key does not
+//	    affect any of these.
+//	C3  Errors never include the contents of a credentials file or key file.
 package natsconn
 
 import (
@@ -25,7 +26,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Settings specify what a server requires in addition to an nkey. Every field is optional.
+// Settings holds the connection settings that a NATS server may require in addition to an nkey.
+// Every field is optional.
 type Settings struct {
 	Creds  string // credentials file, for a server in operator mode
 	CA     string // PEM file with the root CAs for verifying the server
@@ -64,8 +66,9 @@ func JetStream(nc *nats.Conn, domain string) (jetstream.JetStream, error) {
 	return jetstream.NewWithDomain(nc, domain)
 }
 
-// TLSOption returns an option that applies CA, Cert and Key on top of earlier options, and requires
-// TLS if any of the three is set. The option returns an error if a file cannot be loaded.
+// TLSOption returns a NATS option that adds CA, Cert and Key to the TLS configuration set by
+// earlier options. If any of the three is set, the option also makes TLS mandatory. The option
+// returns an error if a file cannot be loaded.
 func (s Settings) TLSOption() nats.Option {
 	return func(o *nats.Options) (err error) {
 		if s.CA == "" && s.Cert == "" && s.Key == "" {
@@ -85,8 +88,8 @@ func (s Settings) TLSOption() nats.Option {
 	}
 }
 
-// TLS returns a copy of base, which may be nil, with CA, Cert and Key applied. The client
-// certificate is reloaded for each handshake, but the root CAs are loaded only once.
+// TLS returns a copy of base with CA, Cert and Key applied. base may be nil. The client certificate
+// is reloaded for each handshake, but the root CAs are loaded only once.
 func (s Settings) TLS(base *tls.Config) (c *tls.Config, err error) {
 	if err := s.Validate(); err != nil {
 		return nil, err
@@ -109,7 +112,8 @@ func (s Settings) TLS(base *tls.Config) (c *tls.Config, err error) {
 	return c, nil
 }
 
-// ClientCertificate reads Cert and Key. It implements [tls.Config.GetClientCertificate].
+// ClientCertificate loads the client certificate from the Cert and Key files. It can be used as
+// [tls.Config.GetClientCertificate].
 func (s Settings) ClientCertificate(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	c, err := s.certificate()
 	return &c, err

@@ -1,5 +1,6 @@
 // Package nodefile reads and writes node.json, which a running node keeps in its data directory.
-// The file tells local commands and clients how to reach the node, and reports the last reload.
+// The file tells local commands and clients how to connect to the node, and records the result of
+// the most recent configuration reload.
 package nodefile
 
 import (
@@ -31,20 +32,20 @@ type Info struct {
 	LedgerID string `json:"ledger_id"`
 	Config   string `json:"config"`               // configuration directory
 	Data     string `json:"data"`                 // data directory, used to detect copies
-	Waits    bool   `json:"waits,omitzero"`       // the node is waiting for confirm-place
+	Waits    bool   `json:"waits,omitzero"`       // awaiting `ledger confirm-place`
 	Standby  bool   `json:"standby,omitzero"`     // the node was a standby when it wrote the file
 	External bool   `json:"external,omitzero"`    // the node uses an external NATS server
 	TLSCA    string `json:"tls_ca,omitzero"`      // CA file for the external server
 	TLSCert  string `json:"tls_cert,omitzero"`    // the embedded server's certificate, as PEM
-	TLSName  string `json:"tls_name,omitzero"`    // host name in that certificate
+	TLSName  string `json:"tls_name,omitzero"`    // host name in TLSCert
 	Secrets  string `json:"credentials,omitzero"` // the service manager's credentials directory
-	// Passkeys lists the registered passkeys of each user who has any.
+	// Passkeys maps each user to their registered passkeys. Users without passkeys are omitted.
 	Passkeys map[events.Actor][]events.Passkey `json:"passkeys,omitempty"`
 	// Tokens lists the bearer tokens of all users.
 	Tokens []events.Token `json:"tokens,omitempty"`
 	APIURL string         `json:"api_url,omitzero"` // base URL of the HTTP API
-	// The following fields are the node's settings for an external server, if any. Files are given
-	// as paths.
+	// The following fields are set only if the node connects to an external NATS server. Creds,
+	// ClientCert and ClientKey are file paths.
 	Creds      string `json:"nats_creds,omitzero"` // if set, users need a credentials file too
 	ClientCert string `json:"tls_client_cert,omitzero"`
 	ClientKey  string `json:"tls_client_key,omitzero"`
@@ -60,16 +61,17 @@ func (i Info) Settings() natsconn.Settings {
 // Reload is the result of the node's most recent configuration load.
 type Reload struct {
 	Reloads        int64         `json:"reloads"`          // number of reloads since startup
-	Refused        string        `json:"refused,omitzero"` // why the files were refused
+	Refused        string        `json:"refused,omitzero"` // why the reload was rejected
 	Later          []string      `json:"later,omitempty"`  // changed settings that need a restart
-	UsersSHA256    events.Digest `json:"users_sha256"`     // digest of the users that were read
-	PolicySHA256   events.Digest `json:"policy_sha256"`    // digest of the policy that was read
-	PolicyRevision int64         `json:"policy_revision"`  // revision in the log
-	UsersRevision  int64         `json:"users_revision"`   // revision in the log
-	LimitsRevision int64         `json:"limits_revision"`  // revision in the log
-	RetiredSHA256  events.Digest `json:"retired_sha256"`   // digest of the retired versions
+	UsersSHA256    events.Digest `json:"users_sha256"`     // digest of the loaded user list
+	PolicySHA256   events.Digest `json:"policy_sha256"`    // digest of the loaded policy
+	PolicyRevision int64         `json:"policy_revision"`  // policy revision in the log
+	UsersRevision  int64         `json:"users_revision"`   // user list revision in the log
+	LimitsRevision int64         `json:"limits_revision"`  // limits revision in the log
+	RetiredSHA256  events.Digest `json:"retired_sha256"`   // digest of retired operation versions
 
-	// AlsoChanged lists "limits" and "users" if the reload changed them in the log.
+	// AlsoChanged contains "limits" if the reload recorded new limits in the log, and "users" if it
+	// recorded a new user list.
 	AlsoChanged []string `json:"also_changed,omitempty"`
 	// TokenResults lists the results of the most recent token changes, oldest first.
 	TokenResults []TokenResult `json:"token_results,omitempty"`
@@ -83,7 +85,8 @@ type TokenResult struct {
 	Refusal *wire.Error `json:"refusal,omitzero"` // nil if the change was recorded in the log
 }
 
-// A CopyError is returned for a file that was copied along with its data directory.
+// A CopyError is returned by [Read] when node.json was written in a different data directory and
+// then copied along with that directory.
 type CopyError struct {
 	Original string // the directory of the node that wrote the file
 }
@@ -106,8 +109,8 @@ func Read(dir string) (Info, error) {
 	if err := json.Unmarshal(text, &info); err != nil {
 		return Info{}, fmt.Errorf("parse %s: %w", filepath.Join(dir, Name), err)
 	}
-	// If info.Data does not exist here, it may be the node's own path for this directory, as in a
-	// container.
+	// If info.Data does not exist, do not assume that dir is a copy. The node may see the same
+	// directory under a different path, for example when it runs in a container.
 	if original, err := os.Stat(info.Data); err == nil {
 		if own, err := os.Stat(dir); err == nil && !os.SameFile(original, own) {
 			return Info{}, &CopyError{Original: info.Data}

@@ -26,7 +26,7 @@ func TestRead(t *testing.T) {
 	if _, err := Read(copied); !errors.Is(err, os.ErrNotExist) || !errors.As(err, &isCopy) || isCopy.Original != dir {
 		t.Errorf("in a copy: %v", err)
 	}
-	// Earlier versions read the members of Reload at the top level.
+	// Older versions of effectd expect the fields of Reload at the top level of the JSON object.
 	if text, err := os.ReadFile(dir + "/" + Name); err != nil || !strings.Contains(string(text), `","reloads":2,`) {
 		t.Errorf("the file contains %s, %v", text, err)
 	}

@@ -30,7 +30,8 @@ func TestFree(t *testing.T) {
 		c.Close()
 		l.Close()
 	}
-	for range tiertest.Pick(500, 20_000, 20_000) { // 20,000 exceeds the ephemeral ports
+	// 20,000 is more than the number of ephemeral ports
+	for range tiertest.Pick(500, 20_000, 20_000) {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)

@@ -49,7 +49,8 @@ func ref(path ...string) object {
 	return object{"$ref": "#/" + strings.Join(path, "/")}
 }
 
-// addMessage adds a message whose payload schema has the same name.
+// addMessage adds a message to the document. The message's payload refers to the schema that has
+// the same name as the message.
 func (d *document) addMessage(name string, headers object) {
 	m := object{"name": name, "payload": ref("components", "schemas", name)}
 	if headers != nil {
@@ -58,8 +59,8 @@ func (d *document) addMessage(name string, headers object) {
 	d.messages[name] = m
 }
 
-// addChannel adds a channel for previously added messages. An empty address denotes a reply
-// subject, which the requester chooses.
+// addChannel adds a channel that carries the given messages, which must already have been added.
+// Pass an empty address for a reply channel, because the requester chooses the reply subject.
 func (d *document) addChannel(name, address, description string, messages ...string) {
 	c, refs := object{"description": description, "address": nil}, object{}
 	for _, m := range messages {
@@ -126,8 +127,8 @@ func (d *document) addAPI() {
 	}
 }
 
-// addStreams adds the channels backed by streams: the request queue, the log, the heads, the
-// denials and the feed.
+// addStreams adds the channels that are backed by JetStream streams: the request queue, the log,
+// the signed log heads, the denials and the event feed.
 func (d *document) addStreams() {
 	d.addChannel("requests", wire.RequestsSubject("{tenant}", "{principal}"),
 		"The work queue for submitted effects, stored in the stream "+wire.RequestStream+". Publish with JetStream, and retry if no acknowledgement arrives.", "request."+string(wire.EffectSubmit))

@@ -44,7 +44,8 @@ func TestAsyncAPIIsValid(t *testing.T) {
 	}
 }
 
-// Every reference resolves, and every verb has an operation and a reply.
+// Every `$ref` in the AsyncAPI document resolves, and the document has an operation and a reply for
+// every API verb.
 func TestAsyncAPIIsComplete(t *testing.T) {
 	var document map[string]any
 	if err := json.Unmarshal(AsyncAPI("1.0.0"), &document); err != nil {

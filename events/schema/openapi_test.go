@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// openAPIValidator checks a document against the published OpenAPI schema, and resolves its
-// references. .ci/tools installs it.
+// openAPIValidator is the path of a program that checks a document against the published OpenAPI
+// schema and resolves the document's references. The program is installed by .ci/tools.
 const openAPIValidator = "../../bin/node_modules/.bin/validate-api"
 
 func TestOpenAPIIsValid(t *testing.T) {
@@ -40,7 +40,8 @@ func TestOpenAPIIsValid(t *testing.T) {
 	}
 }
 
-// Every verb has a path, with the schemas that describe it over NATS.
+// The OpenAPI document has a path for every API verb, and uses the same schemas as the AsyncAPI
+// document.
 func TestOpenAPIIsComplete(t *testing.T) {
 	type components struct {
 		Schemas map[string]any `json:"schemas"`

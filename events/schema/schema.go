@@ -49,8 +49,8 @@ var requestTypes = map[wire.Verb]reflect.Type{
 	wire.ProofConsistency:  reflect.TypeFor[wire.ConsistencyRequest](),
 }
 
-// requiredFieldsByVerb lists, for each verb, the required fields that are optional in the shared
-// request type.
+// requiredFieldsByVerb lists the additional fields that a verb requires. The Go request type
+// declares these fields as optional, because it is shared with verbs that do not require them.
 var requiredFieldsByVerb = map[wire.Verb][]string{
 	wire.EffectPrepare: {"causal_id", "run_id"},
 	wire.EffectSubmit:  {"causal_id", "run_id"},

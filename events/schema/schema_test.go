@@ -35,7 +35,7 @@ func compile(t *testing.T, name string) *jsonschema.Schema {
 	return s
 }
 
-// schemas generates all schemas once.
+// schemas returns the result of [All], which it computes only once.
 var schemas = sync.OnceValue(All)
 
 func validate(t *testing.T, s *jsonschema.Schema, body string) error {
@@ -47,7 +47,7 @@ func validate(t *testing.T, s *jsonschema.Schema, body string) error {
 	return s.Validate(v)
 }
 
-// Every schema compiles, and every message has one.
+// Every generated schema compiles, and every kind of message has a schema.
 func TestAllCompile(t *testing.T) {
 	all := All()
 	for name := range all {
@@ -79,8 +79,8 @@ func TestMetaSchema(t *testing.T) {
 	}
 }
 
-// S1, S2: every golden event is valid under its own schema and no other. It becomes invalid if a
-// field is added or removed at any level.
+// Every golden event validates against the schema for its own type, and against no other event
+// schema. Adding or removing a field at any depth makes the event invalid (invariants S1 and S2).
 func TestGoldenEvents(t *testing.T) {
 	for _, d := range events.Types() {
 		body := readGolden(t, string(d.Type()))
@@ -145,7 +145,8 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-// S1 for replies: encoded zero values are valid, and replies may gain members.
+// Encoded replies validate against their schemas, even if they contain zero values (invariant S1).
+// The reply schemas also accept unknown members, so that fields can be added later.
 func TestReplies(t *testing.T) {
 	effect := string(events.CanonicalOf(wire.Effect{EffectID: "E", State: wire.StateSettled, Outcome: events.OutcomeFailed, Cost: events.Amounts{"usd": 1},
 		Permit: &wire.Permit{State: wire.PermitConsumed}, Unknown: &wire.Unknown{Reason: events.ReasonTimeout, Since: 1}}))

@@ -81,7 +81,8 @@ func schemaOf(t reflect.Type) object {
 	panic("schema: cannot generate a schema for type " + t.String())
 }
 
-// closedSchema is like schemaOf, but rejects unknown members at every depth.
+// closedSchema is like schemaOf, but the schema that it returns rejects unknown JSON members at
+// every level of nesting.
 func closedSchema(t reflect.Type) object {
 	if _, ok := customSchemas[t]; ok {
 		return schemaOf(t)

@@ -48,7 +48,8 @@ type declarations struct {
 	of    map[string]reflect.Type
 }
 
-// aliases maps non-struct types that are declared by name to their TypeScript definitions.
+// aliases maps each Go type that is emitted as a TypeScript type alias to the definition of that
+// alias.
 var aliases = map[reflect.Type]string{reflect.TypeFor[events.Amounts](): "Record<string, number>"}
 
 // name returns the TypeScript name for t, and declares the type if necessary.
@@ -77,7 +78,8 @@ func (d *declarations) name(t reflect.Type) string {
 	case reflect.Slice:
 		return d.name(t.Elem()) + "[]"
 	case reflect.Map:
-		if key := d.name(t.Key()); key != "string" { // not every enum value is present
+		// the key is an enum, and a map need not contain all of its values
+		if key := d.name(t.Key()); key != "string" {
 			return fmt.Sprintf("Partial<Record<%s, %s>>", key, d.name(t.Elem()))
 		}
 		return fmt.Sprintf("Record<string, %s>", d.name(t.Elem()))
@@ -101,7 +103,8 @@ func (d *declarations) declare(t reflect.Type, text func() string) string {
 	return name
 }
 
-// plainName returns the name of t. A generic list is named after its element, as in EffectList.
+// plainName returns the TypeScript name of t. A generic list type is named after its element type,
+// so List[Effect] becomes EffectList.
 func plainName(t reflect.Type) string {
 	if _, generic, ok := strings.Cut(t.Name(), "["); ok {
 		of := strings.TrimSuffix(generic, "]")

@@ -2,4 +2,4 @@
 
 package tiertest
 
-const current = defaultTier
+const currentTier = defaultTier

@@ -2,4 +2,4 @@
 
 package tiertest
 
-const current = soakTier
+const currentTier = soakTier

@@ -2,4 +2,4 @@
 
 package tiertest
 
-const current = systemTier
+const currentTier = systemTier

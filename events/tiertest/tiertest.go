@@ -1,13 +1,14 @@
-// Package tiertest assigns tests to the tiers that CONTRIBUTING.md describes.
+// Package tiertest assigns tests to the tiers that are described in CONTRIBUTING.md.
 //
-// A build tag selects the tier, and each tier includes the earlier ones:
+// A build tag selects the tier, and each tier also runs the tests of the tiers listed before it:
 //
 //	go test ./...               default: fast, fixed seeds, needs only Go
 //	go test -tags system ./...  system: processes, third-party programs, real timers
 //	go test -tags soak ./...    soak: long runs and fresh seeds
 //
-// A test that belongs to a later tier calls [System] or [Soak] in its first statement, where the
-// check of docs/concepts/guarantees.md looks for it.
+// A test that belongs to the system or soak tier must call [System] or [Soak] as its first
+// statement. The check that validates docs/concepts/guarantees.md relies on this to determine each
+// test's tier.
 package tiertest
 
 import (
@@ -29,7 +30,7 @@ const (
 // System skips the test in the default tier.
 func System(t testing.TB) {
 	t.Helper()
-	if current < systemTier {
+	if currentTier < systemTier {
 		t.Skip("skipping system test; run with -tags system to enable it")
 	}
 }
@@ -37,15 +38,15 @@ func System(t testing.TB) {
 // Soak skips the test in the default and system tiers.
 func Soak(t testing.TB) {
 	t.Helper()
-	if current < soakTier {
+	if currentTier < soakTier {
 		t.Skip("skipping soak test; run with -tags soak to enable it")
 	}
 }
 
-// Pick returns the value for the current tier. Use it to run a smaller version of a large test in
-// the earlier tiers.
+// Pick returns the argument that corresponds to the current test tier. Use it to scale a large test
+// down for the faster tiers.
 func Pick[T any](byDefault, system, soak T) T {
-	return [...]T{byDefault, system, soak}[current]
+	return [...]T{byDefault, system, soak}[currentTier]
 }
 
 // Seed returns the seed for a randomized test, and logs it. The seed is fixed except in the soak

@@ -8,12 +8,14 @@ import (
 	"strconv"
 )
 
-// Tune prepares the process for tests that start many nodes. Call it in TestMain before m.Run,
-// and call cleanup afterwards. The -parallel flag and GOGC still override it.
+// Tune configures the process for tests that start many nodes. Call it in TestMain before m.Run,
+// and call cleanup afterwards. An explicit -parallel flag or GOGC variable takes precedence over
+// the values that Tune sets.
 //
-// In the default tier, Tune moves temporary directories to memory if the machine allows it. A node
-// syncs hundreds of files when it starts, and on a busy disk one sync can outlast a timeout. The
-// later tiers use the real disk.
+// In the default tier, Tune also puts temporary directories on an in-memory file system, if a
+// suitable one is available. This is because a node syncs hundreds of files at startup, and on a
+// busy disk a single sync can take long enough to cause a timeout. The system and soak tiers use
+// the real disk.
 func Tune() (cleanup func()) {
 	// These tests spend much of their time waiting, so run more tests in parallel than there are
 	// processors.
@@ -24,7 +26,7 @@ func Tune() (cleanup func()) {
 		debug.SetGCPercent(400)
 	}
 	parent := memoryDir()
-	if current != defaultTier || parent == "" || os.Getenv("TMPDIR") != "" {
+	if currentTier != defaultTier || parent == "" || os.Getenv("TMPDIR") != "" {
 		return func() {}
 	}
 	dir, err := os.MkdirTemp(parent, "effectd-test-")

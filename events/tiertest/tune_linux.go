@@ -2,8 +2,9 @@ package tiertest
 
 import "syscall"
 
-// memoryDir returns a memory-backed directory that is suitable for ledgers and test programs, or ""
-// if there is none. Containers often mount /dev/shm with only 64 MiB and noexec.
+// memoryDir returns a memory-backed directory in which tests can store ledgers and run binaries, or
+// "" if there is none. It checks the free space and the mount flags, because containers often limit
+// /dev/shm to 64 MiB and mount it with noexec.
 func memoryDir() string {
 	const dir, minFree = "/dev/shm", 3 << 30
 	var fs syscall.Statfs_t

@@ -9,7 +9,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// StateHeader carries vendor-specific data about the trace that [Header] identifies.
+// StateHeader is the name of the header that carries vendor-specific trace data. It accompanies the
+// traceparent header (see [Header]).
 const StateHeader = "tracestate"
 
 // maxStateBytes is the maximum size of a tracestate. W3C Trace Context recommends propagating at
@@ -28,7 +29,8 @@ func Value(header map[string][]string, name string) string {
 	return strings.Join(slices.Compact(values), ",")
 }
 
-// Extract returns ctx with the trace context, if any, from a NATS message's headers.
+// Extract returns a copy of ctx that carries the trace context from a NATS message's headers. If
+// the headers do not contain a trace context, it returns ctx unchanged.
 func Extract(ctx context.Context, header map[string][]string) context.Context {
 	if len(header) == 0 {
 		return ctx
@@ -45,7 +47,7 @@ func WithState(ctx context.Context, parent, state string) context.Context {
 	if state == "" || !Valid(parent) {
 		return With(ctx, parent)
 	}
-	parsed, _ := trace.ParseTraceState(state) // empty after an error
+	parsed, _ := trace.ParseTraceState(state) // an invalid tracestate parses as empty
 	return trace.ContextWithRemoteSpanContext(ctx, trace.SpanContextFromContext(With(ctx, parent)).WithTraceState(parsed))
 }
 

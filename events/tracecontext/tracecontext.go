@@ -1,6 +1,6 @@
-// Package tracecontext propagates W3C Trace Context between messages and Go contexts. A traceparent
-// identifies a trace and the sender's span. The package copies no other part of a message, and
-// drops values that it cannot parse.
+// Package tracecontext propagates W3C Trace Context between message headers and Go contexts. The
+// traceparent header identifies a trace and the sender's span within that trace. The package copies
+// only the trace context from a message, and ignores header values that it cannot parse.
 package tracecontext
 
 import (
@@ -13,8 +13,8 @@ import (
 // Header is the NATS and HTTP header that identifies the sender's span.
 const Header = "traceparent"
 
-// With returns a context with the span that a traceparent identifies. If the traceparent is
-// invalid, it returns ctx unchanged.
+// With returns a copy of ctx that carries the span identified by parent, which is a W3C traceparent
+// value. If parent is invalid, With returns ctx unchanged.
 func With(ctx context.Context, parent string) context.Context {
 	if parent == "" {
 		return ctx

@@ -2,7 +2,7 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// The archive verbs (SPEC 16).
+// API verbs for managing the log archive (SPEC 16).
 const (
 	// ArchiveRun moves old entries from the stream to the archive. It requires log format 3.
 	ArchiveRun Verb = "archive.run"
@@ -32,18 +32,20 @@ type Archive struct {
 	Enabled bool   `json:"enabled"`
 	Dir     string `json:"dir,omitzero"`
 	KeepMS  int64  `json:"keep_ms"`
-	// Reason explains why nothing is being removed from the stream, or names a damaged segment.
+	// Reason explains why entries are not being removed from the stream, or identifies an archive
+	// segment that is damaged.
 	Reason   string `json:"reason,omitzero"`
 	Segments int64  `json:"segments"`
 	Bytes    int64  `json:"bytes"`    // size of the segments and their manifests
-	Archived uint64 `json:"archived"` // the last archived entry, or 0
+	Archived uint64 `json:"archived"` // sequence number of the last archived entry, or 0
 	// FirstSeq, LastSeq and StreamBytes describe the entries that are in the stream.
 	FirstSeq    uint64 `json:"first_seq"`
 	LastSeq     uint64 `json:"last_seq"`
 	StreamBytes int64  `json:"stream_bytes"`
 	// Removed is the number of entries that this run removed from the stream.
 	Removed uint64 `json:"removed,omitzero"`
-	// More is set if the run stopped at its time limit, so the caller should repeat the request.
+	// More is set if the run reached its time limit before it had finished. The caller should then
+	// repeat the request.
 	More     bool            `json:"more,omitzero"`
 	Position events.Position `json:"position"`
 }

@@ -22,7 +22,8 @@ func CheckID[S ~string](field string, id S) *Error {
 	return CheckOptionalID(field, id)
 }
 
-// CheckOptionalID is like [CheckID], but accepts an empty identifier as absent.
+// CheckOptionalID is like [CheckID], but also accepts an empty identifier, which means that the
+// field is absent.
 func CheckOptionalID[S ~string](field string, id S) *Error {
 	if len(id) > events.MaxID {
 		return FieldError(InvalidRequest, field, fmt.Sprintf("must not be longer than %d bytes", events.MaxID))
@@ -111,7 +112,7 @@ func CheckOptionalTime(field, text string) *Error {
 	return CheckTime(field, text)
 }
 
-// CheckPosition checks that a string is a log position or empty.
+// CheckPosition checks that text is either empty or a valid log position.
 func CheckPosition(field, text string) *Error {
 	if text == "" {
 		return nil

@@ -11,10 +11,12 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Decode strictly decodes and validates a request body. JSON that SPEC 3 rejects yields
-// invalid_payload. An unknown field, a wrong type or a malformed value yields invalid_request with
-// the field's name. An empty body is treated as {}, and a null field as absent. Raw JSON fields in
-// the result are in canonical form.
+// Decode strictly decodes and validates a request body. An empty body is treated as {}, and a null
+// field is treated as absent. Raw JSON fields in the result are in canonical form.
+//
+// If the body violates the JSON rules in SPEC 3, Decode returns an [InvalidPayload] error. If a
+// field is unknown, has the wrong type or has a malformed value, Decode returns an [InvalidRequest]
+// error that includes the field's name.
 func Decode[T any](raw []byte) (T, *Error) {
 	var req T
 	if len(bytes.TrimSpace(raw)) == 0 {
@@ -42,7 +44,8 @@ func Decode[T any](raw []byte) (T, *Error) {
 // request is implemented by requests that normalize and validate themselves.
 type request interface{ check() *Error }
 
-// strictOptions rejects unknown members. Canonicalize has already rejected duplicates.
+// strictOptions makes the decoder reject unknown members. It turns off the check for duplicate
+// names, because [events.Canonicalize] has already rejected those.
 var strictOptions = json.JoinOptions(json.RejectUnknownMembers(true), jsontext.AllowDuplicateNames(true))
 
 func invalidJSON(err error) *Error {
@@ -85,7 +88,8 @@ func describeType(t reflect.Type) string {
 	return "of a different type"
 }
 
-// maxFieldPathLen limits the length of a field path that an error copies from a request.
+// maxFieldPathLen is the maximum length of a field path in an error. The path needs a limit because
+// it is copied from the request.
 const maxFieldPathLen = 128
 
 // fieldPath converts a JSON pointer into a field path such as "max_cost.usd_cents".
@@ -103,8 +107,9 @@ func fieldPath(p jsontext.Pointer) string {
 	return path.String()
 }
 
-// rejectExplicitZero rejects fields that are explicitly set to their Go zero value, because such
-// fields would be hashed as if they were absent.
+// rejectExplicitZero returns an error if the request explicitly sets one of the fields below to its
+// Go zero value. Such a request would otherwise have the same digest as a request that omits the
+// field.
 func rejectExplicitZero(body []byte) *Error {
 	for _, m := range [...]struct{ text, field string }{{`"expires_at":""`, "expires_at"}, {`"expires_in_ms":0`, "expires_in_ms"}, {`"version":0`, "version"},
 		{`"revision":0`, "revision"}} {
@@ -115,8 +120,8 @@ func rejectExplicitZero(body []byte) *Error {
 	return nil
 }
 
-// hasMember reports whether a canonical JSON object contains exactly the given member at the top
-// level.
+// hasMember reports whether the canonical JSON object in body has the given top-level member. The
+// member is given as `"name":value`, and must match exactly.
 func hasMember(body []byte, member string) bool {
 	dec := jsontext.NewDecoder(bytes.NewReader(body))
 	_, _ = dec.ReadToken()

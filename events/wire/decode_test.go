@@ -29,8 +29,8 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-// SPEC 21: errors identify the malformed or unknown field and never include a value. JSON that SPEC
-// 3 rejects has a separate code.
+// A decoding error identifies the malformed or unknown field, but never includes the field's value
+// (SPEC 21). A body that violates the JSON rules in SPEC 3 is rejected with a different error code.
 func TestDecodeRejectsInvalidRequests(t *testing.T) {
 	long := strings.Repeat("x", events.MaxID+1)
 	secret := "s3cr3t"
@@ -114,7 +114,8 @@ func decodeError[T any](body []byte) *Error {
 	return r
 }
 
-// SPEC 3: request_sha256 covers exactly the members that were sent, with null meaning absent.
+// The request digest (`request_sha256`) covers exactly the JSON members that were sent, and treats
+// a null member as absent (SPEC 3).
 func TestRequestDigest(t *testing.T) {
 	digest := func(members string) events.Digest {
 		t.Helper()
@@ -189,7 +190,8 @@ func TestCallerOf(t *testing.T) {
 	}
 }
 
-// Decode never panics, and an accepted request is accepted with the same digest after re-encoding.
+// Decode never panics. If it accepts a request, then it also accepts the re-encoded request, and
+// both have the same digest.
 func FuzzWireDecode(f *testing.F) {
 	f.Add([]byte(submitBodyPrefix + `}`))
 	f.Add([]byte(submitBodyPrefix + `,"version":1,"max_cost":{"usd":1},"expires_at":"2026-01-01T00:00:00Z","service":"s","wait":"terminal","timeout_ms":5}`))

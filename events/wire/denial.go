@@ -2,8 +2,9 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// A Denial is a message in EFFECT_DENIALS. It records a denied request that left no event in the
-// log. It may mention field names, but never payload values.
+// A Denial is a message in the EFFECT_DENIALS stream. It records a request that was denied without
+// any event being written to the log. A Denial may contain field names, but never contains values
+// from the payload.
 type Denial struct {
 	V         int              `json:"v"`
 	Time      events.Instant   `json:"time"`
@@ -21,16 +22,16 @@ type Denial struct {
 	CausalID   events.CausalID `json:"causal_id,omitzero"`
 }
 
-// Queued identifies a request that is stored in the intake queue and not yet decided.
+// Queued identifies a request that is stored in the intake queue and has not been decided yet.
 type Queued struct {
 	Stream string `json:"stream"`
 	Seq    uint64 `json:"seq"`
 }
 
-// Intake is the status of the work queue.
+// Intake is the status of the work queue that holds submitted requests.
 type Intake struct {
 	Serving        bool   `json:"serving"`
 	Reason         string `json:"reason,omitzero"` // why the queue is not being served
 	Waiting        uint64 `json:"waiting"`
-	DenialsDropped uint64 `json:"denials_dropped"` // since the node started
+	DenialsDropped uint64 `json:"denials_dropped"` // denials dropped since the node started
 }

@@ -2,10 +2,12 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// Digest returns request_sha256 (SPEC 3), which determines whether two requests are the same. The
-// payload and precondition must be in canonical form, as they are after [Decode]. Absent fields are
-// hashed as null. An empty field is not the same as an absent field, so Decode rejects an empty
-// `expires_at` and a `version` of 0.
+// Digest returns the request's digest (`request_sha256` in SPEC 3), which the ledger uses to
+// determine whether two requests are identical. The payload and precondition must be in canonical
+// form, as they are after [Decode].
+//
+// Absent fields are hashed as null. An empty field must not be confused with an absent one, so
+// Decode rejects an empty `expires_at` and a `version` of 0.
 func (r *PrepareRequest) Digest() events.Digest { return r.DigestWith(events.DigestBytes(r.Payload)) }
 
 // DigestWith is like [PrepareRequest.Digest], but uses the given salted payload digest.

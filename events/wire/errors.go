@@ -5,7 +5,8 @@ import "github.com/effectd/effectd/events"
 // Code is a stable error code.
 type Code string
 
-// The error codes. [Code.Status] returns their HTTP-like status numbers.
+// These are the error codes that the ledger returns. Each has an HTTP-style status code, which
+// [Code.Status] returns.
 const (
 	InvalidRequest            Code = "invalid_request"
 	InvalidPayload            Code = "invalid_payload"
@@ -57,19 +58,19 @@ const (
 	WaitTimeout               Code = "wait_timeout"
 )
 
-// The error codes that only the HTTP API returns.
+// These error codes are returned only by the HTTP API.
 const (
 	// Unauthenticated is returned for a missing or invalid token. The request had no effect.
 	Unauthenticated Code = "unauthenticated"
-	// TokenInvalidated is returned if the token expired or was revoked during a command, which may
-	// have taken effect.
+	// TokenInvalidated is returned if the token expired or was revoked while a command was being
+	// processed. The command may still have taken effect.
 	TokenInvalidated Code = "token_invalidated"
 	UnknownVerb      Code = "unknown_verb"
 	MethodNotAllowed Code = "method_not_allowed"
 	RequestTimeout   Code = "request_timeout"
 )
 
-// statusByCode maps each code to its status number.
+// statusByCode maps each error code to its HTTP-style status code.
 var statusByCode = map[Code]int{
 	InvalidRequest: 400, InvalidPayload: 400, InputSchemaViolation: 400, PreconditionUnsupported: 400,
 	ApprovalInvalid: 401,
@@ -89,7 +90,7 @@ var statusByCode = map[Code]int{
 	Unauthenticated: 401, TokenInvalidated: 401, UnknownVerb: 404, MethodNotAllowed: 405, RequestTimeout: 408,
 }
 
-// Status returns the code's HTTP-like status number, or 500 for an unknown code.
+// Status returns the HTTP-style status code for c, or 500 if c is not a known error code.
 func (c Code) Status() int {
 	if n, ok := statusByCode[c]; ok {
 		return n
@@ -97,7 +98,7 @@ func (c Code) Status() int {
 	return 500
 }
 
-// Codes returns every error code with its status number.
+// Codes returns a map from every error code to its HTTP-style status code.
 func Codes() map[Code]int {
 	out := make(map[Code]int, len(statusByCode))
 	for c, n := range statusByCode {
@@ -145,7 +146,8 @@ func FieldError(code Code, field, message string) *Error {
 // NoSuchEffect returns the error for a missing effect.
 func NoSuchEffect() *Error { return FieldError(UnknownEffect, "effect_id", "no such effect") }
 
-// NoSuchTask returns the error for a missing task, attributed to the given request field.
+// NoSuchTask returns the error for a task that does not exist. field is the name of the request
+// field that refers to the task.
 func NoSuchTask(field string) *Error { return FieldError(UnknownTask, field, "no such task") }
 
 // NoSuchRun returns the error for a missing run.
@@ -156,12 +158,12 @@ func NotInTable() *Error {
 	return NewError(Forbidden, "the ledger has no such user; the ledger's owner can add the user with effectd user add")
 }
 
-// UserExpired returns the error for a user who expired at the given time.
+// UserExpired returns the error for a user whose access expired at the given time.
 func UserExpired(at events.Instant) *Error {
 	return NewError(Forbidden, "the user expired at "+at.String()+"; the ledger's owner can extend the expiry time")
 }
 
-// ErrorReply is the body of a refusal.
+// ErrorReply is the body of the reply to a refused request.
 type ErrorReply struct {
 	Error *Error `json:"error"`
 }

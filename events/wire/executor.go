@@ -13,8 +13,8 @@ type ExecRequest struct {
 	Payload  events.Raw     `json:"payload"`
 	Context  events.Context `json:"context"`
 	Binding  events.Binding `json:"binding"`
-	// Claim is a per-request secret that allows its holder to send an [AuthorityRequest]. It is
-	// absent when the effect is resubmitted.
+	// Claim is a secret that is unique to this request. The executor needs it in order to send an
+	// [AuthorityRequest]. Claim is absent if the effect is being resubmitted.
 	Claim string `json:"claim,omitzero"`
 }
 
@@ -29,12 +29,13 @@ func (r *AuthorityRequest) check() *Error {
 	return firstError(CheckID("effect_id", r.EffectID), CheckID("claim", r.Claim))
 }
 
-// Authority reports whether a sent effect is still authorized as of Position. The reply is only
-// advisory, and the executor decides whether to continue.
+// Authority is the reply to an [AuthorityRequest]. It reports whether an effect that has been sent
+// is still authorized as of the log position in Position. The reply is only advisory, so it is up
+// to the executor whether to continue.
 type Authority struct {
 	EffectID events.EffectID `json:"effect_id"`
-	// Stands is true if the claim, the task and the run are open, and nothing else has revoked the
-	// effect's authority.
+	// Stands is true if the effect is still authorized, which means that its claim, task and run
+	// are all still open and nothing else has revoked its authority.
 	Stands bool          `json:"stands"`
 	Reason events.Reason `json:"reason,omitzero"` // why Stands is false
 	// Claim is true if the ledger is still waiting for the result. The ledger waits until Deadline.
@@ -47,8 +48,8 @@ type Authority struct {
 	Position events.Position `json:"position"`
 }
 
-// An ExecReply is an executor's reply. The contract's rules see the whole reply as response.json,
-// and Status as response.status.
+// An ExecReply is an executor's reply to an [ExecRequest]. The rules in the operation's contract
+// can access the whole reply as `response.json`, and its Status field as `response.status`.
 type ExecReply struct {
 	EffectID events.EffectID `json:"effect_id"`
 	Status   int64           `json:"status"`

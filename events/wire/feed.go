@@ -1,6 +1,6 @@
 package wire
 
-// Feed is the status of the feed.
+// Feed is the status of the event feed, which publishes the log's events to subscribers.
 type Feed struct {
 	Epoch  string `json:"epoch,omitzero"`  // changes when the feed is rebuilt from the first event
 	First  uint64 `json:"first"`           // number of the oldest retained event

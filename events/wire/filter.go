@@ -2,13 +2,13 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// EffectFilter contains the effect list filters that are not backed by an index. Empty fields match
-// everything.
+// EffectFilter contains the criteria for listing effects that cannot be looked up in an index. An
+// empty field matches every effect.
 type EffectFilter struct {
 	RunID    events.RunID   `json:"run_id,omitzero"`
 	Resource string         `json:"resource,omitzero"`
 	Outcome  events.Outcome `json:"outcome,omitzero"`
-	// Reason matches the reason of a refused, settled or unknown effect.
+	// Reason selects effects by the reason why they were refused, settled or marked `unknown`.
 	Reason    events.Reason    `json:"reason,omitzero"`
 	Principal events.Principal `json:"principal,omitzero"`
 	Subject   string           `json:"subject,omitzero"` // on whose behalf the effect was requested

@@ -20,9 +20,9 @@ const (
 
 const tokenPrefix = "effectd."
 
-// BearerToken returns a token of the form effectd.TENANT.NAME.SECRET. TENANT and NAME tell the
-// client which user the token belongs to. A node ignores both, and looks up the digest of the whole
-// token.
+// BearerToken returns a token of the form effectd.TENANT.NAME.SECRET. TENANT and NAME are included
+// only so that a client can tell which user the token belongs to. The node does not rely on them,
+// and authenticates the token by looking up the digest of the entire string.
 func BearerToken(t events.Tenant, p events.Principal, secret string) string {
 	return tokenPrefix + string(t) + "." + string(p) + "." + secret
 }
@@ -38,7 +38,8 @@ func UserOfToken(token string) (events.Tenant, events.Principal, bool) {
 	return events.Tenant(parts[0]), events.Principal(parts[1]), true
 }
 
-// A TokenChange adds or revokes a bearer token. Revoking requires only the token's ID and User.
+// A TokenChange adds or revokes a bearer token. To revoke a token, only Token.ID and Token.User
+// need to be set.
 type TokenChange struct {
 	Token  events.Token `json:"token"`
 	UserID string       `json:"user_id,omitzero"` // identity of the token's owner

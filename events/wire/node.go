@@ -2,18 +2,20 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// A NodeVerb is a request or broadcast between effectd nodes (SPEC 6). Users may neither publish
-// nor subscribe on these subjects.
+// A NodeVerb identifies a kind of request or broadcast that effectd nodes send to each other (SPEC
+// 6). Users are not allowed to publish or subscribe to the subjects of these verbs.
 type NodeVerb string
 
-// Requests to the leader from a dispatcher, or from a node that has the configuration files.
+// These verbs are requests to the leader. They are sent by a dispatcher, or by a node that has the
+// configuration files.
 const (
 	NodeClaim   NodeVerb = "claim"
 	NodeResult  NodeVerb = "result"
 	NodeAbandon NodeVerb = "abandon"
 	NodePropose NodeVerb = "propose"
 	NodeWebhook NodeVerb = "webhook"
-	// NodeEnter registers a new incarnation of a standby, so that it may claim effects.
+	// NodeEnter registers a new incarnation of a standby node, which allows that node to claim
+	// effects.
 	NodeEnter NodeVerb = "enter"
 )
 
@@ -45,11 +47,11 @@ const (
 	NodeCede NodeVerb = "cede"
 )
 
-// NodeAsk forwards a request from a user of a standby's console to the leader.
+// NodeAsk is the verb that a standby uses to forward a console user's request to the leader.
 const NodeAsk NodeVerb = "ask"
 
-// An AskRequest is a console request that a standby forwards to the leader. UserID is the user's
-// identity as of when the standby authenticated the user.
+// An AskRequest is a console request that a standby forwards to the leader. UserID is the identity
+// that the user had when the standby authenticated them.
 type AskRequest struct {
 	V         int              `json:"v"`
 	LedgerID  events.LedgerID  `json:"ledger_id"`
@@ -67,16 +69,16 @@ func (r *AskRequest) check() *Error {
 	return firstError(CheckID("ledger_id", r.LedgerID), CheckID("tenant", r.Tenant), CheckID("principal", r.Principal), CheckID("user_id", r.UserID), CheckID("verb", r.Verb))
 }
 
-// An AskReply contains the reply or refusal for the user, and the log sequence number at the time
-// of the reply.
+// An AskReply is the leader's reply to an [AskRequest]. It contains the reply or refusal to pass on
+// to the user, along with the log's sequence number at the time that the leader replied.
 type AskReply struct {
 	Seq     uint64     `json:"seq"`
 	Reply   events.Raw `json:"reply,omitzero"`
 	Refusal *Error     `json:"refusal,omitzero"`
 }
 
-// A NodeBeat is a heartbeat, which each node publishes several times a second. In a heartbeat, each
-// request is identified by a 53-bit hash of its reply subject.
+// A NodeBeat is the heartbeat that each node publishes several times a second. Its Taken and
+// Answered fields identify each request by a 53-bit hash of the request's reply subject.
 type NodeBeat struct {
 	Node        string             `json:"node"`
 	Incarnation events.Incarnation `json:"incarnation"`
@@ -101,14 +103,16 @@ type HandOver struct {
 
 func (r *HandOver) check() *Error { return CheckID("from", r.From) }
 
-// NodeSubject returns the subject for a node verb of a ledger.
+// NodeSubject returns the NATS subject on which the nodes of ledger l send messages with the verb
+// v.
 func NodeSubject(l events.LedgerID, v NodeVerb) string {
 	return NodePrefix + string(l) + "." + string(v)
 }
 
 // Requests from dispatchers to the leader.
 type (
-	// NodeEffect is the common header of node requests about an admitted effect.
+	// NodeEffect contains the fields that are common to all node-to-node requests about an admitted
+	// effect.
 	NodeEffect struct {
 		V            int             `json:"v"`
 		LedgerID     events.LedgerID `json:"ledger_id"`
@@ -123,14 +127,15 @@ type (
 		DeadlineMS       int64             `json:"deadline_ms"`
 		CredentialSHA256 events.Digest     `json:"credential_sha256,omitzero"`
 	}
-	// A ResultRequest reports the result of a claimed send. Nonce is the claim's secret.
+	// A ResultRequest reports the result of sending a claimed effect. Nonce is the secret that
+	// proves that the sender holds the claim.
 	ResultRequest struct {
 		NodeEffect
 		Nonce           string     `json:"nonce"`
 		Result          SendResult `json:"result"`
 		AuditIncomplete bool       `json:"audit_incomplete,omitzero"`
 	}
-	// SendResult is the result of a send. An empty outcome means that no outcome was proven.
+	// SendResult is the result of sending an effect. If Outcome is empty, no outcome was proven.
 	SendResult struct {
 		Outcome      events.Outcome  `json:"outcome"`
 		Means        events.Means    `json:"means,omitzero"`
@@ -139,8 +144,8 @@ type (
 		Cost         events.Amounts  `json:"cost,omitempty"`
 		CostInvalid  bool            `json:"cost_invalid,omitzero"`
 		ProviderRef  string          `json:"provider_ref,omitzero"`
-		Retry        bool            `json:"retry,omitzero"`          // log format 3
-		RetryAfterMS int64           `json:"retry_after_ms,omitzero"` // log format 3
+		Retry        bool            `json:"retry,omitzero"`          // requires log format 3
+		RetryAfterMS int64           `json:"retry_after_ms,omitzero"` // requires log format 3
 	}
 	// An EnterRequest announces a new incarnation of a node, which supersedes the node's earlier
 	// incarnations.
@@ -150,7 +155,7 @@ type (
 		Dispatcher events.Dispatcher `json:"dispatcher"`
 		Program    string            `json:"program"`
 	}
-	// A WebhookRequest reports the result that a verified webhook proves.
+	// A WebhookRequest reports an effect's result after a verified webhook has proven it.
 	WebhookRequest struct {
 		V        int             `json:"v"`
 		LedgerID events.LedgerID `json:"ledger_id"`
@@ -167,15 +172,18 @@ type (
 // A PasskeyChange adds or removes a user's passkey.
 type PasskeyChange struct {
 	User events.Actor `json:"user"`
-	// UserID is the user's identity at the time of the invitation.
+	// UserID is the identity that the user had when they were invited to register the passkey.
 	UserID string          `json:"user_id,omitzero"`
 	Add    *events.Passkey `json:"add,omitzero"`
-	Remove string          `json:"remove,omitzero"` // credential id of the passkey to remove
+	Remove string          `json:"remove,omitzero"` // credential ID of the passkey to remove
 }
 
-// A ProposeRequest proposes one change to the rules: a user list, a policy, a contract, a
-// retirement, limits, a passkey or a token. Replaces is the revision of the user list, policy or
-// limits that the proposal is based on, or 0 for the current revision.
+// A ProposeRequest proposes exactly one change to the ledger's rules. It can set the user list, the
+// policy or the limits, register a contract, retire an operation version, or add or remove a
+// passkey or token.
+//
+// For a change to the user list, policy or limits, Replaces is the revision that the proposal is
+// based on. Zero means the current revision.
 type ProposeRequest struct {
 	V        int                  `json:"v"`
 	LedgerID events.LedgerID      `json:"ledger_id"`
@@ -207,8 +215,9 @@ func (r *ProposeRequest) check() *Error {
 	return CheckID("ledger_id", r.LedgerID)
 }
 
-// A DecisionReply reports the leader's decision. The decision is in the log at or before entry Seq,
-// whose digest is SHA256. Refusal is set if the rules refused the request.
+// A DecisionReply reports the leader's decision on a request from another node. The decision is
+// recorded in the log at or before the entry with sequence number Seq, and SHA256 is that entry's
+// digest. Refusal is set if the request was refused under the ledger's rules.
 type DecisionReply struct {
 	Claimed  bool            `json:"claimed"`
 	Repeat   bool            `json:"repeat"`
@@ -247,7 +256,8 @@ func (r *ClaimRequest) check() *Error {
 		checkDigest("nonce_sha256", r.NonceSHA256), CheckMS("deadline_ms", r.DeadlineMS))
 }
 
-// check does not validate the cost, because the rules charge the maximum for an invalid amount.
+// check validates the request, except for the cost. An invalid cost is not a reason to reject the
+// result, because the ledger charges the maximum cost in that case.
 func (r *ResultRequest) check() *Error {
 	if r.Result.Means != "" {
 		if refusal := CheckOneOf("result.means", r.Result.Means, events.MeansAccepted, events.MeansCompleted); refusal != nil {

@@ -1,6 +1,6 @@
 package wire
 
-// NodeStatus describes one node of a ledger on an external server.
+// NodeStatus describes one of the nodes of a ledger that uses an external NATS server.
 type NodeStatus struct {
 	Node string `json:"node"`
 	// Reporting is false if the node is stopped, is unreachable, or runs a version older than

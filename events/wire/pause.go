@@ -21,8 +21,8 @@ type PauseScope struct {
 	Principal events.Principal `json:"principal,omitzero"`
 }
 
-// Selector returns "operation", "task" or "principal" and the selected name. For the whole tenant,
-// it returns "tenant" and "".
+// Selector returns the kind of scope ("operation", "task" or "principal") and the name of the
+// object that it selects. If the scope is the whole tenant, kind is "tenant" and name is empty.
 func (s PauseScope) Selector() (kind, name string) {
 	switch {
 	case s.Operation != "":
@@ -43,7 +43,8 @@ func (s PauseScope) Describe() string {
 	return "the whole tenant"
 }
 
-// PauseRequest pauses or resumes a scope of the caller's tenant. A pause requires a reason.
+// A PauseRequest pauses or resumes the effects in one scope within the caller's tenant. Reason is
+// required when pausing.
 type PauseRequest struct {
 	PauseScope
 	Reason string `json:"reason,omitzero"`
@@ -67,8 +68,8 @@ type Pause struct {
 	Reason string         `json:"reason"`
 	By     events.Actor   `json:"by"`
 	Since  events.Instant `json:"since"`
-	// AfterUnknown is the number of consecutive unknown outcomes that caused the ledger to pause
-	// the operation, if the pause was automatic.
+	// AfterUnknown is set if the ledger paused the operation automatically. It is the number of
+	// consecutive `unknown` outcomes that triggered the pause.
 	AfterUnknown int64 `json:"after_unknown,omitzero"`
 }
 
@@ -78,6 +79,7 @@ type PauseReply struct {
 	// first.
 	Pauses   []Pause         `json:"pauses"`
 	Position events.Position `json:"position"`
-	// Repeat reports that the scope was already paused or, for a resume, was not paused.
+	// Repeat is true if the request changed nothing, because the scope was already paused (for
+	// ledger.pause) or was not paused (for ledger.resume).
 	Repeat bool `json:"repeat"`
 }

@@ -2,20 +2,20 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// Requests for proofs that can be verified with only the ledger's public key (SPEC 17). Hashes are
-// in base64, as in a signed head.
+// These types request proofs, which can be verified using only the ledger's public key (SPEC 17).
+// Hashes are encoded in base64, as they are in a signed log head.
 
 type (
-	// An InclusionRequest requests a proof for all of an effect's events, or only for the admission
-	// if Receipt is set.
+	// An InclusionRequest requests a proof that all of an effect's events are in the log. If
+	// Receipt is set, the proof covers only the effect's admission.
 	InclusionRequest struct {
 		EffectID events.EffectID `json:"effect_id"`
 		Receipt  bool            `json:"receipt,omitzero"`
 		// TimeoutMS is how long to wait for a signed head that covers the events.
 		TimeoutMS int64 `json:"timeout_ms,omitzero"`
 	}
-	// A ConsistencyRequest requests a proof that the latest head extends an earlier head. Without a
-	// size, the reply contains only the latest head.
+	// A ConsistencyRequest requests a proof that the latest signed log head extends an earlier one.
+	// If Size is zero, the reply contains only the latest head, without a proof.
 	ConsistencyRequest struct {
 		Size int64 `json:"size,omitzero"` // number of events in the earlier head
 	}
@@ -27,15 +27,16 @@ func (r *InclusionRequest) check() *Error {
 
 func (r *ConsistencyRequest) check() *Error { return CheckAmount("size", r.Size) }
 
-// An Inclusion proves that an effect's events are in the log. The Merkle tree proves the events and
-// their order, and Signature proves their log positions. The signature covers the digest of all
-// other fields, and is created with the key that signed the head.
+// An Inclusion proves that an effect's events are in the log. The Merkle tree hashes prove that the
+// events are present and in the given order, while Signature attests to their log positions.
+// Signature covers the digest of all the other fields, and is created with the same key that signed
+// the log head.
 type Inclusion struct {
 	V        int             `json:"v"`
 	LedgerID events.LedgerID `json:"ledger_id"`
 	EffectID events.EffectID `json:"effect_id"`
 	Key      string          `json:"key"`  // name and hash of the public key
-	Head     string          `json:"head"` // signed note
+	Head     string          `json:"head"` // the log head, as a signed note
 	// Successors is the chain of key rotation statements that leads from the ledger's earlier keys
 	// to Key. Each statement is signed by the preceding key.
 	Successors []string `json:"successors,omitempty"`
@@ -44,10 +45,10 @@ type Inclusion struct {
 	Complete  bool            `json:"complete,omitzero"`
 	Receipt   *events.Receipt `json:"receipt,omitzero"`
 	Events    []Included      `json:"events"`
-	Signature string          `json:"signature,omitzero"` // signed note
+	Signature string          `json:"signature,omitzero"` // in signed note format
 }
 
-// InclusionDocument is the document kind under which an [Inclusion] is signed.
+// InclusionDocument is the document type that identifies an [Inclusion] in its signature.
 const InclusionDocument = "inclusion"
 
 // Digest returns the digest that Signature covers.
@@ -71,24 +72,24 @@ type Consistency struct {
 	Head   string   `json:"head"`
 	Size   int64    `json:"size"` // size of the earlier head, or 0 if none was given
 	Hashes []string `json:"hashes"`
-	// Successors is the key chain, as in [Inclusion].
+	// Successors is the chain of key rotation statements. See [Inclusion.Successors].
 	Successors []string `json:"successors,omitempty"`
 }
 
-// Heads is the status of head signing.
+// Heads reports whether the node is signing log heads, and describes the latest signed head.
 type Heads struct {
 	Signing bool   `json:"signing"`
 	Reason  string `json:"reason,omitzero"` // why this node is not signing
-	// Key is the ledger's public key. A verifier must not trust this value, and must get the key
-	// from the ledger's owner.
+	// Key is the ledger's public key. Do not trust this value for verification. A verifier must get
+	// the key from the ledger's owner instead.
 	Key      string          `json:"key,omitzero"`
 	Size     int64           `json:"size,omitzero"` // number of events in the latest head
 	Position events.Position `json:"position"`      // position of the head's last event
 	Time     events.Instant  `json:"time,omitzero"` // time of the head's last entry
 }
 
-// A Passport contains all events of one effect, in a file that anyone can verify with the ledger's
-// public key. A passport with only the admission is a receipt.
+// A Passport is a file that contains all of an effect's events, and that anyone can verify with the
+// ledger's public key. A passport that contains only the admission event is called a receipt.
 type Passport struct {
 	V      int           `json:"v"`
 	Events []HistoryItem `json:"events"`

@@ -31,8 +31,9 @@ func RefusalError(r events.Reason) *Error {
 	return NewError(IllegalTransition, "the effect ended before it was admitted")
 }
 
-// RefusalError returns the error for e, which must be a refused effect. The message includes the
-// policy's reason or the effect that e duplicates, if available.
+// RefusalError returns the error for e, which must be a refused effect. Where available, the
+// message includes the reason given by the policy, or the ID of the earlier effect that e
+// duplicates.
 func (e *Effect) RefusalError() *Error {
 	err := RefusalError(e.Reason)
 	err.Effect = e

@@ -7,9 +7,10 @@ import "github.com/effectd/effectd/events"
 type Replay struct {
 	LedgerID         events.LedgerID `json:"ledger_id"`
 	StoreFingerprint events.Digest   `json:"store_fingerprint"`
-	// Position is the position of the last folded event, or 0.0 if there is none.
+	// Position is the position of the last event that was applied to the state, or 0.0 if no events
+	// were applied.
 	Position events.Position `json:"position"`
-	// Time is the ledger time of the state. It is absent before the first entry.
+	// Time is the ledger time at Position. It is absent if no log entries have been applied.
 	Time events.Instant `json:"time,omitzero"`
 	// Digest is the digest of the whole state, even if the output is filtered.
 	Digest        events.Digest        `json:"digest"`
@@ -27,7 +28,7 @@ type Replay struct {
 	Effects       []*Effect            `json:"effects"` // newest first
 }
 
-// Damage identifies the first entry of a log that could not be read.
+// Damage identifies the first log entry that could not be read, and gives the reason.
 type Damage struct {
 	Seq    uint64 `json:"seq"`
 	Reason string `json:"reason"`
@@ -48,7 +49,7 @@ type TenantRun struct {
 // An Instance identifies a log position and the digest of the state at that position.
 type Instance struct {
 	Position events.Position `json:"position"`
-	Time     events.Instant  `json:"time,omitzero"` // absent before the first entry
+	Time     events.Instant  `json:"time,omitzero"` // absent if no log entries have been applied
 	Digest   events.Digest   `json:"digest"`
 }
 
@@ -73,10 +74,12 @@ type Difference struct {
 	Effects    []Change[Effect]              `json:"effects"` // newest first
 }
 
-// A Verdict is a policy's decision when an effect is prepared.
+// A Verdict is the decision that a policy makes about an effect at the time that the effect is
+// prepared.
 type Verdict struct {
-	Decision    string   `json:"decision"`    // commit, request_approval or deny
-	Determining []string `json:"determining"` // policy IDs; empty if no policy permits the effect
+	Decision string `json:"decision"` // "commit", "request_approval" or "deny"
+	// IDs of the deciding policies; empty if denied by default
+	Determining []string `json:"determining"`
 	// Quorums lists the approvals that a request_approval decision needs. It is empty if a single
 	// approval from any approver is enough.
 	Quorums []Quorum `json:"quorums,omitempty"`
@@ -90,18 +93,19 @@ type Retrial struct {
 	Damage       *Damage         `json:"damage,omitzero"`
 	PolicySHA256 events.Digest   `json:"policy_sha256"` // digest of the alternative policy
 	Judged       int64           `json:"judged"`
-	Otherwise    []Otherwise     `json:"otherwise"` // in the order of the log
-	// Errors lists each distinct evaluation error once per policy. A `permit` policy that failed to
-	// evaluate was ignored, and a `forbid` policy that failed was treated as a match.
+	Otherwise    []Otherwise     `json:"otherwise"` // in log order
+	// Errors lists the errors that occurred while evaluating the policies, with each distinct error
+	// listed once per policy. A `permit` policy that fails to evaluate is ignored, whereas a
+	// `forbid` policy that fails to evaluate is treated as if it had matched.
 	Errors []events.PolicyError `json:"errors,omitzero"`
 }
 
 // Otherwise describes an effect for which the alternative policy disagrees with the policy that was
 // in force when the effect was prepared.
 type Otherwise struct {
-	Position events.Position `json:"position"` // position of the prepared event
+	Position events.Position `json:"position"` // position of the effect's `prepared` event
 	Logged   Verdict         `json:"logged"`
-	Revision int64           `json:"revision"` // revision of the logged policy
+	Revision int64           `json:"revision"` // revision of the policy that was in force
 	Other    Verdict         `json:"other"`
 	Effect   *Effect         `json:"effect"` // the effect's actual state
 }

@@ -5,7 +5,7 @@ import "github.com/effectd/effectd/events"
 // State is the lifecycle state of an effect (SPEC 5).
 type State string
 
-// The states.
+// These are the lifecycle states of an effect.
 const (
 	StatePrepared   State = "prepared"
 	StatePermitted  State = "permitted"
@@ -27,7 +27,7 @@ func (s State) Terminal() bool { return s == StateRefused || s == StateSettled }
 // PermitState is the state of an effect's permit.
 type PermitState string
 
-// The permit states.
+// These are the possible states of a permit.
 const (
 	PermitPendingState PermitState = "pending"
 	PermitIssued       PermitState = "issued"
@@ -54,10 +54,11 @@ type Effect struct {
 	BindingDigest  events.Digest         `json:"binding_digest,omitzero"`
 	IntentSHA256   events.Digest         `json:"intent_sha256,omitzero"`
 	IdempotencyKey events.IdempotencyKey `json:"idempotency_key,omitzero"`
-	// BusinessKey is the normalized value of the contract's unique.key.
+	// BusinessKey is the normalized result of evaluating the contract's `unique.key` for this
+	// effect.
 	BusinessKey string `json:"business_key,omitzero"`
-	// DuplicateOf is the earlier effect with the same business key, if there is one and the caller
-	// may see it.
+	// DuplicateOf is the ID of an earlier effect that has the same business key. It is set only if
+	// such an effect exists and the caller is allowed to see it.
 	DuplicateOf events.EffectID `json:"duplicate_of,omitzero"`
 	// Refusal explains why the policy or an approver refused the effect.
 	Refusal *events.Refusal `json:"refusal,omitzero"`
@@ -65,7 +66,8 @@ type Effect struct {
 	KeySent string         `json:"key_sent,omitzero"`
 	Permit  *Permit        `json:"permit,omitzero"`
 	MaxCost events.Amounts `json:"max_cost,omitempty"`
-	// Require lists the guarantees that the request and its tasks require.
+	// Require lists the guarantees that the operation's contract must provide. They come from the
+	// request, from the effect's task and from that task's ancestors.
 	Require     []events.Guarantee       `json:"require,omitempty"`
 	Reservation []events.ReservationLine `json:"reservation"`
 	// Preview is the service's preview of the effect.
@@ -80,20 +82,23 @@ type Effect struct {
 	Detail      string           `json:"detail,omitzero"`
 	Evidence    *events.Evidence `json:"evidence,omitzero"`
 	ProviderRef string           `json:"provider_ref,omitzero"`
-	// Result is the value of the matched rule's result expression.
+	// Result is the value of the `result` expression in the contract rule that matched the
+	// service's response.
 	Result events.Raw `json:"result,omitzero"`
 	// Retryable is set if resubmitting the step with `retry` would create another attempt.
 	Retryable bool `json:"retryable,omitzero"`
 	// RetryAfterMS is the delay that the service requested before a retry.
 	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
-	// RetryNumber is 2 for the first retry. It is absent in a step's first attempt.
+	// RetryNumber numbers the attempts of a step, so it is 2 for the first retry. It is absent for
+	// the step's first attempt.
 	RetryNumber int `json:"retry_number,omitzero"`
-	// LatestAttempt is set if the step has a later attempt.
+	// LatestAttempt is the effect ID of the step's most recent attempt. It is set only if the step
+	// was retried after this attempt.
 	LatestAttempt events.EffectID `json:"latest_attempt,omitzero"`
 	// HeldBy is the reason why an admitted effect has not been sent yet.
 	HeldBy          HeldBy         `json:"held_by,omitzero"`
-	HeldUntil       events.Instant `json:"held_until,omitzero"`  // as in [Held]
-	HeldDetail      string         `json:"held_detail,omitzero"` // as in [Held]
+	HeldUntil       events.Instant `json:"held_until,omitzero"`  // see [Held.Until]
+	HeldDetail      string         `json:"held_detail,omitzero"` // see [Held.Detail]
 	Cost            events.Amounts `json:"cost,omitempty"`
 	Overrun         events.Amounts `json:"overrun,omitempty"`
 	CostInvalid     bool           `json:"cost_invalid,omitzero"`
@@ -102,7 +107,8 @@ type Effect struct {
 	Unknown         *Unknown       `json:"unknown,omitzero"`
 	Attempts        []Attempt      `json:"attempts"`
 	Acknowledged    *Acknowledged  `json:"acknowledged,omitzero"`
-	// Completion is the final result of a job that the service had initially only accepted.
+	// Completion is the final result of an asynchronous job. It applies when the service's initial
+	// response confirmed only that the job had been accepted.
 	Completion       *Completion           `json:"completion,omitzero"`
 	Contradicted     []events.Contradicted `json:"contradicted,omitempty"`
 	AdmitError       *AdmitError           `json:"admit_error,omitzero"`
@@ -125,14 +131,15 @@ type Permit struct {
 	// listed. The field is a pointer so that Permit remains comparable.
 	Approvers *[]events.Actor `json:"approvers,omitzero"`
 	// Approvals lists the users who have signed an approval, oldest first. While the permit is
-	// pending, approvals that are no longer valid are omitted. The field is nil for a permit issued
-	// by policy, and in log formats before 3.
+	// pending, the list omits approvals that are no longer valid. Approvals is nil if the permit
+	// was issued by policy, or if the log uses format 1 or 2.
 	Approvals *[]events.Actor `json:"approvals,omitzero"`
-	// Needed is the total number of approvals required, including those in Approvals. If several
-	// groups must approve, Needed decreases when a user who belongs to more than one of those
-	// groups signs.
+	// Needed is the total number of approvals required, including the ones already in Approvals.
+	// When several groups must approve, Needed can decrease, because an approval from a user who
+	// belongs to more than one of those groups counts toward each of them.
 	Needed int `json:"needed,omitzero"`
-	// Quorums lists the policies with @approvals or @approvers that apply to a pending effect.
+	// Quorums lists the approval requirements of a pending effect. There is one for each applicable
+	// policy that has an `@approvals` or `@approvers` annotation.
 	Quorums *[]Quorum `json:"quorums,omitzero"`
 }
 
@@ -156,8 +163,9 @@ type Attempt struct {
 	Unanswered bool `json:"unanswered,omitzero"`
 }
 
-// Completion is the final result of a job that the service had accepted. Cost is any additional
-// amount beyond what was charged when the job was accepted.
+// Completion is the final result of an asynchronous job that the service accepted earlier. Cost is
+// the amount charged on completion, in addition to the amount that was charged when the job was
+// accepted.
 type Completion struct {
 	Outcome     events.Outcome  `json:"outcome"`
 	Reason      events.Reason   `json:"reason"`
@@ -183,9 +191,9 @@ type AdmitError struct {
 	Message string         `json:"message"`
 }
 
-// Budget is a task's balance in one unit. Unknown is the part of Reserved that is held by effects
-// with unknown outcomes. Available is max − reserved − spent, capped by the available budget of the
-// task's ancestors.
+// Budget is a task's balance in one unit. Unknown is the portion of Reserved that is held by
+// effects whose outcome is `unknown`. Available is Max minus Reserved and Spent, but is never more
+// than the budget available to any of the task's ancestors.
 type Budget struct {
 	Max       int64 `json:"max"`
 	Reserved  int64 `json:"reserved"`
@@ -206,12 +214,13 @@ type Task struct {
 	// Require lists the guarantees that every contract used in the task or its descendants must
 	// provide.
 	Require []events.Guarantee `json:"require,omitempty"`
-	// Revision is 1 plus the number of amendments.
+	// Revision starts at 1 and is incremented each time the task is amended.
 	Revision int64         `json:"revision"`
 	Limits   []LimitStatus `json:"limits,omitempty"`
 	// InheritedLimits lists the limits of the task's ancestors, which also apply to the task.
 	InheritedLimits []LimitStatus `json:"inherited_limits,omitempty"`
-	// Timezone is the time zone of the task's calendar windows. If it is absent, UTC is used.
+	// Timezone is the time zone that the task's limits use for calendar windows, such as a day or a
+	// month. If it is absent, UTC is used.
 	Timezone string          `json:"timezone,omitzero"`
 	Position events.Position `json:"position"`
 	Repeat   bool            `json:"repeat"`
@@ -233,10 +242,12 @@ type Run struct {
 	Effects   map[State]int64   `json:"effects"`
 	// Outcomes counts the settled effects by outcome.
 	Outcomes map[events.Outcome]int64 `json:"outcomes,omitempty"`
-	// AuditIncomplete counts the effects whose result was spooled.
+	// AuditIncomplete is the number of effects whose result could not be written to the log at
+	// first, and was saved to the spool instead.
 	AuditIncomplete int64 `json:"audit_incomplete,omitzero"`
-	// Accepted counts the settled effects whose job was accepted but is not known to have finished.
-	// Completions counts the finished jobs by outcome.
+	// Accepted is the number of settled effects for which the service accepted an asynchronous job
+	// that is not yet known to have finished. Completions counts the jobs that have finished, by
+	// outcome.
 	Accepted    int64                    `json:"accepted,omitzero"`
 	Completions map[events.Outcome]int64 `json:"completions,omitempty"`
 	Position    events.Position          `json:"position"`
@@ -250,14 +261,16 @@ type List[T any] struct {
 	Position events.Position `json:"position"`
 }
 
-// Decided is the result for one effect in a batch. Error is set if the decision was refused. Effect
-// is nil if no effect with that ID is visible to the caller.
+// Decided is the result of approving or denying one effect in a batch. Error is set if the ledger
+// refused the approval or denial. Effect is nil if the effect does not exist or the caller is not
+// allowed to see it.
 type Decided struct {
 	*Effect
 	Error *Error `json:"error,omitzero"`
 }
 
-// Decisions is the reply to a batch [ApprovalRequest], in request order.
+// Decisions is the reply to a batch [ApprovalRequest]. Its items are in the same order as the
+// effects in the request.
 type Decisions struct {
 	Items []Decided `json:"items"`
 }
@@ -266,8 +279,9 @@ type Decisions struct {
 type HistoryItem struct {
 	Position events.Position `json:"position"`
 	Event    events.Raw      `json:"event"`
-	// Redacted is set if the payload was removed because the caller may not read the log. The
-	// digest of Event then differs from the logged event's digest.
+	// Redacted is set if the payload was removed from Event because the caller is not allowed to
+	// read the log. In that case, the digest of Event does not match the digest of the event in the
+	// log.
 	Redacted bool `json:"redacted,omitzero"`
 }
 
@@ -287,27 +301,28 @@ type Operation struct {
 	// Cost contains the contract's maximum-cost expression for each unit.
 	Cost     map[events.Unit]string `json:"cost,omitempty"`
 	Outcomes bool                   `json:"outcomes,omitzero"` // the contract has outcome rules
-	// Supports maps the name of each guarantee to whether the contract provides it.
+	// Supports reports, for each guarantee name, whether the contract provides that guarantee.
 	Supports map[string]bool `json:"supports"`
-	// Unique is the contract's declaration of a business key.
+	// Unique describes the operation's business key, if the contract declares one.
 	Unique *Unique `json:"unique,omitzero"`
 	// ReadOnly is set if the owner has declared that the operation has no side effects.
 	ReadOnly bool `json:"read_only,omitzero"`
 	// ReturnResponse is set if the producer of an effect may read the service's response.
 	ReturnResponse bool `json:"return_response,omitzero"`
-	// Refused is set if policy denies this operation to the calling producer, whatever the payload.
+	// Refused is set if the policy does not allow the calling producer to use this operation,
+	// regardless of the payload.
 	Refused bool `json:"refused,omitzero"`
-	// Until is the time after which the operation stops accepting new effects, unless the owner
-	// explicitly allows them. The field is set if part of the ledger's history is missing, because
-	// the service could then repeat an effect from the missing part.
+	// Until is set if part of the ledger's history is missing. After this time, the operation stops
+	// accepting new effects unless the owner explicitly allows them, because the service could then
+	// repeat an effect from the missing history.
 	Until events.Instant `json:"until,omitzero"`
 }
 
 // Unique describes an operation's business key, which identifies duplicate requests.
 type Unique struct {
 	Key string `json:"key"` // the template of the business key
-	// WithinMS is how long a successful effect holds the key. If WithinMS is absent, the key is
-	// never released.
+	// WithinMS is how long the business key remains reserved after an effect succeeds, in
+	// milliseconds. If WithinMS is absent, the key is never released.
 	WithinMS  int64  `json:"within_ms,omitzero"`
 	Duplicate string `json:"duplicate"` // "refuse" or "approval"
 }
@@ -322,14 +337,16 @@ type Pending struct {
 	// Subject is the person on whose behalf the requester claims to act.
 	Subject string     `json:"subject,omitzero"`
 	Exposed events.Raw `json:"exposed"` // the payload fields that approvers see
-	// BusinessKey is the normalized value of the contract's unique.key.
+	// BusinessKey is the normalized result of evaluating the contract's `unique.key` for this
+	// effect.
 	BusinessKey string `json:"business_key,omitzero"`
 	// Duplicate describes the earlier effect that holds the same business key, if there is one.
 	Duplicate *Duplicate `json:"duplicate,omitzero"`
-	// Lifts lists the controls that an approval would override. Statement contains the same list.
+	// Lifts lists the controls that would be overridden if the effect were approved. The same list
+	// appears in Statement, so the approver's signature covers it.
 	Lifts *events.Lifts `json:"lifts,omitzero"`
-	// Limits lists the hard and soft limits that the effect would exceed now. Their usage does not
-	// include this effect.
+	// Limits lists the hard and soft limits that the effect would exceed if it were admitted now.
+	// The usage reported for each limit does not include this effect.
 	Limits []LimitStatus `json:"limits,omitempty"`
 	// References lists the effects that the payload refers to.
 	References    []Referenced                 `json:"references,omitempty"`
@@ -341,7 +358,7 @@ type Pending struct {
 	Statement     string                       `json:"statement"`
 	DenyStatement string                       `json:"deny_statement"`
 
-	// Approvals, Needed and Quorums are as in [Permit].
+	// Approvals, Needed and Quorums have the same meaning as the corresponding fields of [Permit].
 	Approvals []events.Actor `json:"approvals,omitempty"`
 	Needed    int            `json:"needed,omitzero"`
 	Quorums   []Quorum       `json:"quorums,omitempty"`
@@ -350,20 +367,22 @@ type Pending struct {
 	Signed bool `json:"signed,omitzero"`
 }
 
-// Duplicate describes the first effect that holds the business key of a pending effect.
+// Duplicate describes the earliest effect that already holds the same business key as a pending
+// effect.
 type Duplicate struct {
 	EffectID  events.EffectID  `json:"effect_id"`
 	Principal events.Principal `json:"principal"`
 	State     State            `json:"state,omitzero"` // absent if Collected is set
 	Collected bool             `json:"collected,omitzero"`
-	// Unsettled is set if this effect, or another effect with the same key, has no final outcome
-	// yet and so may still happen.
+	// Unsettled is set if this effect, or another effect with the same business key, does not have
+	// a final outcome yet, which means that it could still take place.
 	Unsettled bool `json:"unsettled"`
 	Others    int  `json:"others,omitzero"` // number of other effects that hold the key
-	// Approvable is false if the contract refuses duplicates. In that case, an approval terminates
-	// the pending effect instead of sending it.
+	// Approvable is false if the contract does not allow duplicates. In that case, approving the
+	// pending effect causes it to be refused rather than sent.
 	Approvable bool `json:"approvable"`
-	// Effect and Exposed are absent if the effect was collected or the approver may not observe it.
+	// Effect and Exposed are absent if the earlier effect has been garbage-collected, or if the
+	// approver is not allowed to see it.
 	Effect  *Effect    `json:"effect,omitzero"`
 	Exposed events.Raw `json:"exposed,omitzero"`
 }
@@ -380,8 +399,9 @@ type Referenced struct {
 	ProviderRef string               `json:"provider_ref,omitzero"`
 }
 
-// BudgetChange is the budget available in the effect's task and its ancestors before and after
-// admission. After is negative if the budget is insufficient.
+// BudgetChange shows the budget that is available before and after an effect is admitted, taking
+// into account both the effect's task and that task's ancestors. After is negative if the budget is
+// insufficient.
 type BudgetChange struct {
 	Before int64 `json:"before"`
 	After  int64 `json:"after"`
@@ -404,7 +424,7 @@ type Status struct {
 	Position         events.Position `json:"position"`
 	Seq              uint64          `json:"seq"`
 	Trusted          bool            `json:"trusted"`
-	// Reason explains why the log is distrusted, and at which position.
+	// Reason is set if the log is not trusted. It explains what is wrong and at which log position.
 	Reason       string `json:"reason,omitzero"`
 	ClockTrusted bool   `json:"clock_trusted"`
 	// Newer is set if the log is intact, but was written by a newer version of effectd.
@@ -422,7 +442,8 @@ type Status struct {
 	Intake         Intake          `json:"intake"`
 	Heads          Heads           `json:"heads"`
 	Feed           Feed            `json:"feed"`
-	// Nodes lists the nodes of a ledger on an external server, sorted by name.
+	// Nodes lists the ledger's nodes, sorted by name. It is set only if the ledger uses an external
+	// NATS server.
 	Nodes []NodeStatus `json:"nodes,omitempty"`
 	// Pauses lists the active pauses in the caller's tenant, oldest first.
 	Pauses []Pause `json:"pauses,omitempty"`
@@ -437,36 +458,39 @@ type Status struct {
 	Time     events.Instant `json:"time"`
 }
 
-// Usage is the current consumption of the ledger's limits.
+// Usage reports how much of each of the ledger's storage limits is currently in use.
 type Usage struct {
 	EffectRecords int64 `json:"effect_records"`
 	LiveBytes     int64 `json:"live_bytes"`
 	LogBytes      int64 `json:"log_bytes"`
 }
 
-// UsageReply reports the retained records, their owners and their retention times. Sizes are in
-// bytes.
+// UsageReply is the reply to ledger.usage. It reports how many records the ledger retains, who they
+// belong to, and when they can be garbage-collected. Sizes are in bytes.
 type UsageReply struct {
 	Limits events.Limits `json:"limits"`
 	Usage  Usage         `json:"usage"`
-	// LiveKept is the space reserved in the live state for non-terminal effects. Together with
-	// usage.live_bytes, it counts against limits.live_bytes.
+	// LiveKept is the space that is reserved in the live state for effects that have not reached a
+	// terminal state. The sum of LiveKept and Usage.LiveBytes counts against Limits.LiveBytes.
 	LiveKept int64 `json:"live_kept"`
 	// LogKept is the log space reserved for unsettled effects. LogFree is the space that remains
 	// for new effects.
 	LogKept int64 `json:"log_kept"`
 	LogFree int64 `json:"log_free"`
-	// Items lists the usage in the caller's tenant, largest first. The item with no principal or
-	// operation is the total for all other tenants.
+	// Items breaks down the usage of the caller's tenant by principal and operation, largest first.
+	// An item that has neither a principal nor an operation is the combined usage of all other
+	// tenants.
 	Items []Holding `json:"items"`
-	// Collectable lists, for a series of times, the cumulative number of records that can be
-	// garbage-collected by then. Non-terminal effects are excluded.
+	// Collectable forecasts garbage collection. Each element gives a time and the cumulative number
+	// of records that can be collected by that time. Effects that have not reached a terminal state
+	// are not counted.
 	Collectable []Collectable   `json:"collectable"`
 	Payloads    Payloads        `json:"payloads"`
 	Position    events.Position `json:"position"`
 }
 
-// Holding is the storage used by the effects of one principal and operation.
+// Holding reports the storage used by the effects that one principal has requested for one
+// operation.
 type Holding struct {
 	Principal events.Principal     `json:"principal,omitzero"`
 	Operation events.OperationName `json:"operation,omitzero"`
@@ -484,7 +508,7 @@ type Collectable struct {
 	Records int64          `json:"records"`
 }
 
-// Payloads is the status of the stream of protected payloads.
+// Payloads is the status of the stream that stores protected payloads.
 type Payloads struct {
 	Reason string `json:"reason,omitzero"` // why the stream is unavailable
 	Count  int64  `json:"count"`
@@ -497,7 +521,8 @@ type UpgradeReply struct {
 	Format int `json:"format"`
 }
 
-// ClockReply reports the ledger time.
+// ClockReply is the reply to ledger.confirm-clock. It reports the current ledger time and whether
+// the clock is trusted.
 type ClockReply struct {
 	Time         events.Instant `json:"time"`
 	ClockTrusted bool           `json:"clock_trusted"`

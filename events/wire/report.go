@@ -13,7 +13,7 @@ const LedgerReport Verb = "ledger.report"
 // A Dimension is an attribute by which a report groups effects.
 type Dimension string
 
-// The dimensions. Days and months are in UTC.
+// These are the dimensions by which a report can be grouped. Days and months are in UTC.
 const (
 	ByDay       Dimension = "day"
 	ByMonth     Dimension = "month"
@@ -25,7 +25,8 @@ const (
 // MaxReportRows is the maximum and default number of rows in a page of a report.
 const MaxReportRows = 5000
 
-// ReportRequest selects the effects that were admitted in [Since, Until), and groups them.
+// A ReportRequest requests a spending report for the effects that were admitted in the interval
+// [Since, Until), grouped by the dimensions in By.
 type ReportRequest struct {
 	Since       string        `json:"since,omitzero"`
 	Until       string        `json:"until,omitzero"`
@@ -60,7 +61,7 @@ type Spending struct {
 	Count   int64 `json:"count"`
 	Spent   int64 `json:"spent"`
 	Held    int64 `json:"held"`    // reserved by unsettled effects
-	Unknown int64 `json:"unknown"` // the part of Held reserved by unknown effects
+	Unknown int64 `json:"unknown"` // portion of Held for `unknown` effects
 }
 
 // Add adds the amounts in `other` to s.
@@ -76,7 +77,8 @@ func (s *Spending) Add(other Spending) {
 type ReportRow struct {
 	Day   string `json:"day,omitzero"`   // such as 2026-01-31
 	Month string `json:"month,omitzero"` // such as 2026-01
-	// A task's row includes the task's descendants, which also have their own rows.
+	// TaskID is the task that the row summarizes. The row's totals include the task's descendants,
+	// although each descendant also has its own row.
 	TaskID    events.TaskID        `json:"task_id,omitzero"`
 	Parent    events.TaskID        `json:"parent,omitzero"` // absent for the report's topmost tasks
 	Operation events.OperationName `json:"operation,omitzero"`
@@ -84,7 +86,7 @@ type ReportRow struct {
 	Spending
 }
 
-// Label returns the row's value in a dimension.
+// Label returns the row's value for dimension d, such as its day or its task ID.
 func (r *ReportRow) Label(d Dimension) string {
 	switch d {
 	case ByDay:
@@ -101,7 +103,8 @@ func (r *ReportRow) Label(d Dimension) string {
 	return ""
 }
 
-// A Currency specifies how to display a unit. An amount n is worth n / 10^Exponent of the currency.
+// A Currency specifies how to display a budget unit as money. An amount of n units is displayed as
+// n / 10^Exponent in that currency.
 type Currency struct {
 	Code     string `json:"currency"`
 	Exponent int    `json:"exponent"`

@@ -2,10 +2,11 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// A Verb identifies a request type, such as "effect.submit". It forms the end of the subject.
+// A Verb identifies a type of request, such as "effect.submit". The verb is the last part of the
+// request's NATS subject.
 type Verb string
 
-// The verbs (SPEC 6).
+// These are the verbs of the ledger's API (SPEC 6).
 const (
 	TaskOpen      Verb = "task.open"
 	TaskCloseVerb Verb = "task.close"
@@ -19,7 +20,7 @@ const (
 	EffectHistory Verb = "effect.history"
 	// EffectResponse returns the stored service response for an effect, if one was retained.
 	EffectResponse Verb = "effect.response"
-	// LedgerConfirm lets an operator confirm the current wall clock.
+	// LedgerConfirm lets an operator confirm that the node's wall clock is correct.
 	LedgerConfirm     Verb = "ledger.confirm-clock"
 	EffectWithdraw    Verb = "effect.withdraw"
 	PermitPending     Verb = "permit.pending"
@@ -36,15 +37,17 @@ const (
 	LedgerStatus      Verb = "ledger.status"
 	// DenialsRead returns the tenant's denials, newest first.
 	DenialsRead Verb = "denial.list"
-	// TaskList returns the tasks that the caller may read, ordered by id.
+	// TaskList returns the tasks that the caller is allowed to read, ordered by ID.
 	TaskList Verb = "task.list"
 	// PayloadShred overwrites the protected payload of a terminal effect.
 	PayloadShred Verb = "payload.shred"
 	// ProofInclusion proves that the events of an effect are in the log.
 	ProofInclusion Verb = "proof.inclusion"
-	// ProofConsistency proves that the log has only been appended to since an earlier head.
+	// ProofConsistency proves that the current log extends an earlier signed head, which means that
+	// entries have only been appended since then.
 	ProofConsistency Verb = "proof.consistency"
-	// LedgerUsage returns the retained records, their owners and their retention times.
+	// LedgerUsage reports how many records the ledger retains, who they belong to, and when they
+	// can be garbage-collected.
 	LedgerUsage Verb = "ledger.usage"
 	// LedgerUpgrade switches the log to the newest format.
 	LedgerUpgrade Verb = "ledger.upgrade"
@@ -66,10 +69,10 @@ func Verbs() []Verb {
 	}
 }
 
-// Request bodies. Times are RFC 3339 strings. In a request that is hashed, omitting a field changes
-// the digest.
+// These types are the request bodies. Times are RFC 3339 strings. For requests that are hashed, the
+// digest depends on which fields are present, so omitting a field changes it.
 type (
-	// TaskOpenRequest opens a root task (operator) or a child (producer).
+	// A TaskOpenRequest opens a task. Operators open root tasks, and producers open child tasks.
 	TaskOpenRequest struct {
 		TaskID    events.TaskID  `json:"task_id"`
 		Parent    events.TaskID  `json:"parent,omitzero"`
@@ -77,14 +80,16 @@ type (
 		Exposure  events.Amounts `json:"exposure,omitempty"`
 		Holders   []events.Actor `json:"holders,omitempty"`
 		ExpiresAt string         `json:"expires_at,omitzero"`
-		// ExpiresInMS is an alternative to ExpiresAt. The lifetime is measured from when the task
-		// is opened, so the request can be retried unchanged.
+		// ExpiresInMS is an alternative to ExpiresAt that specifies the task's lifetime in
+		// milliseconds. The lifetime is measured from when the task is opened, so the request can
+		// be retried unchanged.
 		ExpiresInMS int64 `json:"expires_in_ms,omitzero"`
 		// Require lists the guarantees required of every contract used in the task or its
 		// descendants.
 		Require []events.Guarantee `json:"require,omitempty"`
 		Limits  []events.TaskLimit `json:"limits,omitempty"`
-		// Timezone is the IANA time zone for calendar windows. It defaults to UTC.
+		// Timezone is the IANA time zone that the task's limits use for calendar windows, such as a
+		// day or a month. It defaults to UTC.
 		Timezone string `json:"timezone,omitzero"`
 	}
 	// TaskCloseRequest closes a task and revokes the authority of its descendants.
@@ -101,16 +106,17 @@ type (
 		Resource  string           `json:"resource,omitzero"`
 		Principal events.Principal `json:"principal,omitzero"`
 	}
-	// TaskListRequest lists tasks ordered by id, optionally only the subtree rooted at Under.
-	// Cursor is the last id of the previous page.
+	// A TaskListRequest lists tasks in order of ID. If Under is set, only the subtree rooted at
+	// that task is listed. Cursor is the ID of the last task on the previous page.
 	TaskListRequest struct {
 		Under       events.TaskID `json:"under,omitzero"`
 		Limit       int64         `json:"limit,omitzero"`
 		Cursor      events.TaskID `json:"cursor,omitzero"`
 		MinPosition string        `json:"min_position,omitzero"`
 	}
-	// SealedContext contains the context fields of a request. An admit request must repeat them
-	// exactly, including which fields are absent.
+	// SealedContext contains the fields that describe the context in which an effect was requested.
+	// An [AdmitRequest] must repeat these fields exactly as they were when the effect was prepared,
+	// and must omit the fields that were omitted then.
 	SealedContext struct {
 		RunID       *events.RunID    `json:"run_id,omitzero"`
 		CausalID    *events.CausalID `json:"causal_id,omitzero"`
@@ -121,23 +127,26 @@ type (
 		// Subject is the person on whose behalf the effect is requested.
 		Subject *string `json:"subject,omitzero"`
 	}
-	// PrepareRequest creates an effect with an exact binding.
+	// A PrepareRequest creates an effect that is bound to this exact request, but does not admit
+	// it.
 	PrepareRequest struct {
 		TaskID       events.TaskID        `json:"task_id"`
 		Operation    events.OperationName `json:"operation"`
 		Version      int64                `json:"version,omitzero"`
 		Payload      events.Raw           `json:"payload"`
 		Precondition events.Raw           `json:"precondition,omitzero"`
-		MaxCost      events.Amounts       `json:"max_cost,omitzero"` // {} differs from absent
-		ExpiresAt    string               `json:"expires_at,omitzero"`
-		// ExpiresInMS is an alternative to ExpiresAt. It is measured from the first request.
+		// {} is not the same as omitting the field
+		MaxCost   events.Amounts `json:"max_cost,omitzero"`
+		ExpiresAt string         `json:"expires_at,omitzero"`
+		// ExpiresInMS is an alternative to ExpiresAt that specifies a lifetime in milliseconds. The
+		// lifetime is measured from the first request, so retrying the request does not extend it.
 		ExpiresInMS int64 `json:"expires_in_ms,omitzero"`
 		// Require lists the guarantees that the contract must provide.
 		Require []events.Guarantee `json:"require,omitempty"`
 		SealedContext
 	}
-	// SubmitRequest prepares and admits an effect. Wait is "none", "admitted" (the default) or
-	// "terminal".
+	// A SubmitRequest prepares and admits an effect in one step. Wait specifies which state to wait
+	// for before replying, and is "none", "admitted" (the default) or "terminal".
 	SubmitRequest struct {
 		PrepareRequest
 		Wait      string `json:"wait,omitzero"`
@@ -152,8 +161,8 @@ type (
 		BindingDigest events.Digest   `json:"binding_digest"`
 		SealedContext
 	}
-	// GetRequest reads an effect by its id, by its run and causal id, by its intent digest, or by
-	// its idempotency key.
+	// A GetRequest reads one effect. The effect can be identified by its ID, by its run ID and
+	// causal ID together, by its intent digest, or by its idempotency key.
 	GetRequest struct {
 		EffectID     events.EffectID `json:"effect_id,omitzero"`
 		RunID        events.RunID    `json:"run_id,omitzero"`
@@ -166,16 +175,16 @@ type (
 		TimeoutMS      int64  `json:"timeout_ms,omitzero"`
 		MinPosition    string `json:"min_position,omitzero"`
 	}
-	// ListRequest reads effects, newest first.
+	// A ListRequest lists effects, newest first.
 	ListRequest struct {
 		State     string               `json:"state,omitzero"`
 		Operation events.OperationName `json:"operation,omitzero"`
 		TaskID    events.TaskID        `json:"task_id,omitzero"`
-		// include the descendants of TaskID
+		// Subtasks extends the TaskID filter to include the task's descendants.
 		Subtasks bool `json:"subtasks,omitzero"`
 		EffectFilter
-		// Search selects the effects whose resource, causal id, run id, provider reference or
-		// business key contains this text, ignoring case.
+		// Search selects the effects whose resource, causal ID, run ID, provider reference or
+		// business key contains this string. The match is case-insensitive.
 		Search      string `json:"search,omitzero"`
 		Since       string `json:"since,omitzero"`
 		Until       string `json:"until,omitzero"`
@@ -189,13 +198,14 @@ type (
 		Cursor      string          `json:"cursor,omitzero"`
 		MinPosition string          `json:"min_position,omitzero"`
 	}
-	// EffectReasonRequest is the request for withdraw, revoke, acknowledge and shred.
+	// An EffectReasonRequest identifies an effect and gives a reason for acting on it. It is the
+	// body of the effect.withdraw, permit.revoke, effect.acknowledge and payload.shred requests.
 	EffectReasonRequest struct {
 		EffectID events.EffectID `json:"effect_id"`
 		Reason   string          `json:"reason,omitzero"`
 	}
-	// PendingRequest lists the effects that await approval, newest first. With EffectID, it returns
-	// only that effect, if it is pending.
+	// A PendingRequest lists the effects that are awaiting approval, newest first. If EffectID is
+	// set, the reply contains only that effect, provided that it is still pending.
 	PendingRequest struct {
 		EffectID    events.EffectID `json:"effect_id,omitzero"`
 		Limit       int64           `json:"limit,omitzero"`
@@ -210,13 +220,14 @@ type (
 		Signature string           `json:"signature,omitzero"`
 		PublicKey string           `json:"public_key,omitzero"`
 		WebAuthn  *events.WebAuthn `json:"webauthn,omitzero"`
-		// Effects replaces EffectID in a batch. Statement then lists the digest of each effect's
-		// statement, and must be signed with a passkey. Effects is a pointer so that
-		// ApprovalRequest remains comparable.
+		// Effects is used instead of EffectID to approve or deny several effects at once. In that
+		// case, Statement lists the digest of each effect's own statement, and must be signed with
+		// a passkey. The field is a pointer so that ApprovalRequest remains comparable.
 		Effects *[]Stated `json:"effects,omitzero"`
 		Reason  string    `json:"reason,omitzero"` // explanation for a denial; not signed
 	}
-	// Stated is one effect in a batch, with its statement.
+	// Stated pairs an effect in a batch [ApprovalRequest] with that effect's approval or denial
+	// statement.
 	Stated struct {
 		EffectID  events.EffectID `json:"effect_id"`
 		Statement string          `json:"statement"`
@@ -238,7 +249,7 @@ type (
 		// WebAuthn is a passkey signature, as an alternative to Signature and PublicKey.
 		WebAuthn *events.WebAuthn `json:"webauthn,omitzero"`
 	}
-	// RunRequest identifies a run. Outcome is used by run.finish.
+	// A RunRequest identifies a run. Outcome is used only by the run.finish verb.
 	RunRequest struct {
 		RunID   events.RunID      `json:"run_id"`
 		Outcome events.RunOutcome `json:"outcome,omitzero"`

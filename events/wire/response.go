@@ -13,7 +13,7 @@ type ResponseRequest struct {
 	MinPosition    string          `json:"min_position,omitzero"`
 }
 
-// GetRequest returns the request that reads the same effect.
+// GetRequest returns a [GetRequest] for the effect that r identifies.
 func (r ResponseRequest) GetRequest() GetRequest {
 	return GetRequest{EffectID: r.EffectID, RunID: r.RunID, CausalID: r.CausalID,
 		IntentSHA256: r.IntentSHA256, IdempotencyKey: r.IdempotencyKey, MinPosition: r.MinPosition}

@@ -7,7 +7,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Streams and subjects (SPEC 4, 6, 12).
+// These constants are the names of the NATS streams, subjects and headers that effectd uses (SPEC
+// 4, 6, 12).
 const (
 	LogStream      = "EFFECTS"
 	LogSubject     = "effects.log"
@@ -50,13 +51,14 @@ func RequestsSubject(t events.Tenant, p events.Principal) string {
 // DeniedSubject returns the subject for a tenant's denials with the given code.
 func DeniedSubject(t events.Tenant, c Code) string { return DeniedPrefix + string(t) + "." + string(c) }
 
-// PayloadSubject returns the subject of the sealed payload with the given salted digest. The log
-// refers to the payload by this subject.
+// PayloadSubject returns the subject under which an encrypted payload is stored, given the
+// payload's salted digest. The log uses this subject to refer to the payload.
 func PayloadSubject(t events.Tenant, sha events.Digest) string {
 	return PayloadPrefix + string(t) + "." + string(sha)
 }
 
-// FeedSubject returns the feed subject of an event. A missing tenant or operation becomes "_".
+// FeedSubject returns the subject on which e is published to the feed. If the event does not have a
+// tenant or an operation, "_" is used in its place.
 func FeedSubject(e *events.Event) string {
 	tenant, operation := string(e.Tenant), string(e.Operation)
 	tenant = cmp.Or(tenant, none)
@@ -96,13 +98,15 @@ func AskedOf(subject string) (events.Tenant, events.OperationName, bool) {
 	return events.Tenant(parts[0]), events.OperationName(parts[1]), true
 }
 
-// NameOf returns a string that is unique to a principal, for use in consumer names. Hyphens in the
-// tenant are replaced with "=".
+// NameOf returns a string that uniquely identifies a principal, for use in consumer names. It joins
+// the tenant and principal with a hyphen, after replacing any hyphens in the tenant with "=" to
+// keep the result unambiguous.
 func NameOf(t events.Tenant, p events.Principal) string {
 	return strings.ReplaceAll(string(t), "-", "=") + "-" + string(p)
 }
 
-// Inbox returns a principal's inbox prefix, for nats.CustomInboxPrefix and --inbox-prefix.
+// Inbox returns a principal's inbox prefix. Pass it to `nats.CustomInboxPrefix`, or to the NATS
+// CLI's `--inbox-prefix` flag.
 func Inbox(t events.Tenant, p events.Principal) string {
 	return InboxPrefix + string(t) + "." + string(p)
 }

@@ -15,13 +15,14 @@ const TaskAmend Verb = "task.amend"
 // left unchanged.
 type TaskAmendRequest struct {
 	TaskID events.TaskID `json:"task_id"`
-	// Budgets and Exposure set the listed units. Other units keep their values.
+	// Budgets and Exposure set new amounts for the units that they list. The amounts for all other
+	// units are left unchanged.
 	Budgets  events.Amounts `json:"budgets,omitempty"`
 	Exposure events.Amounts `json:"exposure,omitempty"`
 	// Limits replaces all of the task's limits, so an empty list removes them. A limit's usage
 	// counter is preserved if only the maximum changes.
 	Limits *[]events.TaskLimit `json:"limits,omitzero"`
-	// Holders replaces all holders.
+	// Holders, if set, replaces the task's entire list of holders.
 	Holders   []events.Actor `json:"holders,omitempty"`
 	ExpiresAt string         `json:"expires_at,omitzero"`
 	Timezone  string         `json:"timezone,omitzero"`
@@ -42,12 +43,13 @@ type LimitStatus struct {
 // LimitUse is the amount that counts against a limit at a given time.
 type LimitUse struct {
 	Used int64 `json:"used"`
-	// Held is the part of Used that is reserved by unsettled effects. It counts against the limit
-	// regardless of the window.
+	// Held is the portion of Used that is reserved by effects that have not settled yet. It counts
+	// against the limit even if those effects were admitted before the current time window.
 	Held      int64 `json:"held"`
 	Available int64 `json:"available"`
-	// ResetsAt is the end of a calendar window. For a rolling window it is the time at which the
-	// oldest settled amount leaves the window, or zero if there is none.
+	// ResetsAt depends on the kind of limit. For a calendar window, it is the time at which the
+	// window ends. For a rolling window, it is the time at which the oldest settled amount drops
+	// out of the window, or zero if the window does not contain any settled amounts.
 	ResetsAt events.Instant `json:"resets_at,omitzero"`
 }
 

@@ -9,11 +9,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// This file validates requests independently of the ledger's state. The ledger reports well-formed
-// but wrong values with specific codes, such as unknown_… for an id that does not exist and
-// binding_mismatch for a different digest.
+// This file contains the request validation that does not depend on the ledger's state. Values that
+// are well-formed but incorrect are rejected later by the ledger, with more specific error codes.
+// For example, it returns `unknown_effect` for an effect ID that does not exist, and
+// `binding_mismatch` for the wrong binding digest.
 
-// Values of the "wait" member.
+// These are the valid values of a request's `wait` field.
 const (
 	WaitNone     = "none"
 	WaitAdmitted = "admitted"
@@ -46,8 +47,8 @@ func (r *TaskListRequest) check() *Error {
 		CheckPosition("min_position", r.MinPosition))
 }
 
-// check validates the context. It rejects empty fields, because an empty field would be sealed as
-// if it were absent.
+// check validates the context. It rejects fields that are present but empty, because the sealed
+// context cannot distinguish an empty field from an absent one.
 func (c *SealedContext) check() *Error {
 	if c.RunID == nil {
 		return FieldError(InvalidRequest, "run_id", "is required")
@@ -83,7 +84,8 @@ func (r *PrepareRequest) check() *Error {
 		checkExpiry(r.ExpiresAt, r.ExpiresInMS, false), checkRequiredGuarantees(&r.Require), r.SealedContext.check())
 }
 
-// checkExpiry accepts a time or a duration, but not both.
+// checkExpiry validates an expiry, which can be specified either as an absolute time or as a
+// duration, but not as both.
 func checkExpiry(at string, inMS int64, needed bool) *Error {
 	switch {
 	case inMS == 0 && needed:
@@ -119,7 +121,9 @@ func (r *SubmitRequest) check() *Error {
 	return firstError(r.PrepareRequest.check(), checkWait(r.Wait, r.TimeoutMS))
 }
 
-// check does not validate the context, because the ledger compares it with the sealed context.
+// check validates the effect ID and the binding digest. It does not need to validate the context
+// fields, because the ledger compares them with the context that was sealed when the effect was
+// prepared.
 func (r *AdmitRequest) check() *Error {
 	return firstError(CheckID("effect_id", r.EffectID), CheckID("binding_digest", r.BindingDigest))
 }
@@ -167,8 +171,8 @@ func (r *PendingRequest) check() *Error {
 	return firstError(CheckOptionalID("effect_id", r.EffectID), CheckAmount("limit", r.Limit), CheckPosition("min_position", r.MinPosition))
 }
 
-// check does not validate the statement, signature or key. The ledger reports errors in those
-// fields as approval_invalid.
+// check validates the request, except for the statement, signature and public key. The ledger
+// checks those fields itself, and reports any problems with them as `approval_invalid`.
 func (r *ApprovalRequest) check() *Error {
 	if refusal := checkSingleSignature(r.WebAuthn, r.Signature, r.PublicKey); refusal != nil {
 		return refusal
@@ -196,7 +200,7 @@ func (r *ApprovalRequest) check() *Error {
 	return nil
 }
 
-// checkSingleSignature rejects a request with both a passkey and a key signature.
+// checkSingleSignature rejects a request that is signed with both a passkey and a user's key.
 func checkSingleSignature(by *events.WebAuthn, signature, publicKey string) *Error {
 	if by != nil && (signature != "" || publicKey != "") {
 		return FieldError(InvalidRequest, "webauthn", "cannot be combined with \"signature\" or \"public_key\"")

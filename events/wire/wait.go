@@ -9,9 +9,10 @@ const DefaultWait = 4 * time.Second
 // MaxWait is the maximum time that a request waits.
 const MaxWait = 10 * time.Minute
 
-// Awaited returns the predicate for a "wait" value. "none" is satisfied immediately, and "" means
-// "admitted". An unknown effect or a failed admission ends every wait, because the effect makes no
-// further progress automatically.
+// Awaited returns a function that reports whether an effect has satisfied the given `wait` value.
+// The value "none" is always satisfied, and "" is equivalent to "admitted". Any wait is also
+// satisfied if the effect becomes `unknown` or its admission fails, because the effect will not
+// make further progress automatically.
 func Awaited(wait string) func(*Effect) bool {
 	return func(e *Effect) bool {
 		switch {
@@ -24,7 +25,8 @@ func Awaited(wait string) func(*Effect) bool {
 	}
 }
 
-// WaitFor returns the wait duration for a timeout_ms value.
+// WaitFor converts a request's `timeout_ms` value to a duration. It returns [DefaultWait] if ms is
+// not positive, and never returns more than [MaxWait].
 func WaitFor(ms int64) time.Duration {
 	if ms <= 0 {
 		return DefaultWait

@@ -21,10 +21,11 @@ type Availability struct {
 
 	mu     sync.Mutex
 	reason string
-	retry  <-chan time.Time // nil if the result is final
+	retry  <-chan time.Time // fires when the next check is due; nil if no retry is needed
 }
 
-// Attach checks a stream and returns its availability.
+// Attach checks that a stream exists and has the desired configuration, and returns an
+// [Availability] that tracks whether the stream is usable.
 func Attach(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConfig, log *slog.Logger) *Availability {
 	ctx = context.WithoutCancel(ctx)
 	a := &Availability{probe: func() error { _, err := Open(ctx, js, want, log); return err }}

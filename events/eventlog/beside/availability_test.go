@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// An unresponsive stream is rechecked at most once per interval. Any other result is final.
+// A stream that does not respond is checked again at most once per retry interval. Once the stream
+// has responded, it is not checked again, whether or not it passed the check.
 func TestAvailabilityRetriesOnlyTimeouts(t *testing.T) {
 	timeout := fmt.Errorf("the stream %w", ErrAway)
 	for _, c := range []struct {

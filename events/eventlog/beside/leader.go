@@ -17,7 +17,7 @@ type Request struct {
 	Seq uint64 `json:"seq,omitzero"`
 	// NextFor selects the first message on this subject at or after Seq.
 	NextFor string `json:"next_by_subj,omitzero"`
-	LastFor string `json:"last_by_subj,omitzero"` // the latest message on this subject
+	LastFor string `json:"last_by_subj,omitzero"` // selects the last message on this subject
 }
 
 // AtLeader reads a message from the stream leader, or returns [jetstream.ErrMsgNotFound]. A direct
@@ -53,16 +53,17 @@ func AtLeader(ctx context.Context, js jetstream.JetStream, stream string, r Requ
 	}
 	m := &jetstream.RawStreamMsg{Subject: answer.Message.Subject, Sequence: answer.Message.Seq, Data: answer.Message.Data, Time: answer.Message.Time}
 	if len(answer.Message.Header) > 0 {
-		// Ignore the error, because the server stores malformed headers from producers, and such a
-		// header must not block the queue or a backup.
+		// Ignore the decoding error. The server stores a producer's headers even if they are
+		// malformed, and one such message must not block the request queue or a backup.
 		m.Header, _ = nats.DecodeHeadersMsg(answer.Message.Header)
 	}
 	return m, nil
 }
 
-// In a cluster, proving that a message is absent requires [Looks] reads, spaced [Interval] apart. A
-// leader needs several seconds to notice that it lost its followers, and a new leader may not have
-// applied all its entries yet.
+// In a cluster, a message is considered absent only after [Looks] reads, spaced [Interval] apart,
+// have all failed to find it. One read is not enough, because a leader takes several seconds to
+// notice that it has lost its followers, and a new leader may not have applied all of its entries
+// yet.
 const (
 	Looks    = 12
 	Interval = time.Second

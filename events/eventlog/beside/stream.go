@@ -1,5 +1,5 @@
-// Package beside attaches to the ledger's auxiliary streams. Like the log, they must never lose
-// messages silently, and only init creates them.
+// Package beside opens the ledger's auxiliary JetStream streams. Like the log itself, these streams
+// must never lose messages silently, and they are created only by `effectd init`.
 package beside
 
 import (
@@ -16,8 +16,8 @@ import (
 
 const apiTimeout = 5 * time.Second
 
-// AsItIs is a MaxBytes value that leaves a stream's existing limits unchanged, because another node
-// manages them.
+// AsItIs is a special MaxBytes value that tells [Open] to leave the stream's limits unchanged. Use
+// it when another node manages the limits.
 const AsItIs = -1
 
 // ErrAway is returned when the stream does not respond. It does not imply that the stream is

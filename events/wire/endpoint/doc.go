@@ -1,4 +1,4 @@
-// Package endpoint serves the ledger's verbs over NATS request/reply, as the micro service
+// Package endpoint serves the ledger's verbs over NATS request/reply, as a NATS micro service named
 // "effectd" (SPEC 6, 12).
 //
 //	effects.api.<tenant>.<principal>.<verb> ─▶ Service ─▶ Serve, one goroutine each ─▶ reply inbox
@@ -9,9 +9,9 @@
 //
 //	N1  The caller's identity comes from the subject, which the NATS server authorizes, and
 //	    never from the body.
-//	N2  Replies go only to inboxes. A request with any other reply subject, such as the log's
-//	    subject, is dropped.
-//	N3  Every other request gets exactly one reply, whatever Serve does. If several services
-//	    share their requests, exactly one of them replies.
-//	N4  After Stop returns, no Serve is running and none will start.
+//	N2  Replies are sent only to inbox subjects. A request with any other reply subject, such
+//	    as the log's subject, is dropped.
+//	N3  Every request that is not dropped gets exactly one reply, regardless of how its handler
+//	    behaves. If several services receive the same request, exactly one of them replies.
+//	N4  After Stop returns, no handler is running and no new handler will be started.
 package endpoint

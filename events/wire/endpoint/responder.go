@@ -14,9 +14,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A responder sends the single reply to a request. It does not use micro's Respond method, because
-// micro reads the state that Respond writes as soon as the handler returns, which would be a data
-// race.
+// A responder sends exactly one reply to a request. It does not use the Respond method of the NATS
+// micro package, because that would cause a data race. Respond modifies the request, and micro
+// reads the request as soon as its handler returns, which can be before the reply is sent.
 type responder struct {
 	service *Service
 	name    string // endpoint name
@@ -31,8 +31,8 @@ var effectCodec = sync.OnceValue(events.NewCodec[wire.Effect])
 // contents.
 var replyBufferPool = sync.Pool{New: func() any { return new([2 << 10]byte) }}
 
-// EncodeReply marshals a reply. An effect, which is the most common reply, is encoded into the
-// given buffer if it fits.
+// EncodeReply marshals a reply as JSON. Effects are the most common kind of reply, so they are
+// encoded into the given buffer, if they fit, to avoid an allocation.
 func EncodeReply(buffer []byte, reply any) ([]byte, error) {
 	if e, is := reply.(*wire.Effect); is && e != nil {
 		return effectCodec().Append(buffer[:0], e)

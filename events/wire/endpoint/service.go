@@ -25,7 +25,7 @@ type Caller struct {
 	Principal events.Principal
 }
 
-// A Request is one call of a verb. Body has not been validated.
+// A Request is a single API request for a verb. Its Body has not been validated yet.
 type Request struct {
 	Caller
 	Verb    wire.Verb
@@ -59,24 +59,24 @@ type Service struct {
 	conn   *nats.Conn
 	log    *slog.Logger
 	micro  micro.Service
-	errors sync.Map // endpoint name → *atomic.Int64
+	errors sync.Map // refusal counts (*atomic.Int64), keyed by endpoint name
 	shared Shared   // if nil, this service replies to every request that it receives
 
-	listening []*nats.Subscription // subscriptions outside the micro service
+	listening []*nats.Subscription // subscriptions that [Service.Listen] created
 
 	limit   int
 	workers workers.Workers
 	running sync.WaitGroup
-	mu      sync.Mutex // guards the fields below, and running.Add against Stop
+	mu      sync.Mutex // guards the fields below, and keeps running.Add from racing with Stop
 	count   int
 	stopped bool
 }
 
 // Shared decides which service replies when several services receive the same request.
 type Shared interface {
-	// Hear arranges for the callback to be called at most once, now or later, if this service
-	// should reply. The callback receives a refusal to send, or nil to serve the request. Hear does
-	// not block.
+	// Hear is called for each incoming request, and must not block. If this service is the one that
+	// should reply, Hear arranges for act to be called at most once, either immediately or later.
+	// The argument to act is a refusal to send, or nil if the request should be served.
 	Hear(reply string, verb wire.Verb, act func(*wire.Error))
 	// Answered is called after every reply.
 	Answered(reply string)
@@ -97,11 +97,12 @@ func New(ctx context.Context, conn *nats.Conn, version string, log *slog.Logger)
 	return s, nil
 }
 
-// Share makes the service receive every request, without a queue group, and reply only to the
-// requests that the given [Shared] assigns to it. Call it before [Service.Add].
+// Share makes the service subscribe without a queue group, so that it receives every request. The
+// service then replies only to the requests that the given [Shared] assigns to it. Share must be
+// called before [Service.Add].
 func (s *Service) Share(with Shared) { s.shared = with }
 
-// Add registers the handler for a verb, for all principals.
+// Add registers the handler for a verb. The handler serves requests from all principals.
 func (s *Service) Add(verb wire.Verb, serve Serve) error {
 	name := strings.ReplaceAll(string(verb), ".", "-")
 	s.errors.Store(name, new(atomic.Int64))
@@ -118,9 +119,9 @@ func (s *Service) Add(verb wire.Verb, serve Serve) error {
 	return nil
 }
 
-// Listen registers a read-only handler for subjects outside the API. The handler is not a micro
-// endpoint, so the other verbs keep working even if the server's configuration denies these
-// subjects.
+// Listen registers a read-only handler for subjects that are not part of the API. It uses a plain
+// subscription rather than a micro endpoint, so that the API verbs keep working even if the NATS
+// server does not allow subscribing to these subjects.
 func (s *Service) Listen(name wire.Verb, subjects string, serve Serve) error {
 	s.errors.Store(string(name), new(atomic.Int64))
 	sub, err := s.conn.Subscribe(subjects, func(m *nats.Msg) {
@@ -136,7 +137,7 @@ func (s *Service) Listen(name wire.Verb, subjects string, serve Serve) error {
 // accept starts handling a request. It must not block, because it is called sequentially for all
 // requests with the same verb.
 func (s *Service) accept(name string, serve Serve, reply string, r Request) {
-	// Reply only to inboxes (N2).
+	// Send replies only to inbox subjects (invariant N2).
 	if !strings.HasPrefix(reply, wire.InboxPrefix) && !strings.HasPrefix(reply, wire.CrossAccountPrefix) {
 		s.log.Warn("dropping request whose reply subject is not an inbox", "verb", r.Verb, "subject", r.Subject)
 		return
@@ -166,7 +167,8 @@ func (s *Service) accept(name string, serve Serve, reply string, r Request) {
 	s.shared.Hear(a.to, r.Verb, act)
 }
 
-// Ask serves an in-process request, under the same limits as requests from the connection.
+// Ask serves a request that originates in this process. The request is subject to the same limits
+// as requests that arrive over NATS.
 func (s *Service) Ask(serve Serve, r Request) (any, *wire.Error) {
 	if refusal := s.begin(); refusal != nil {
 		return nil, refusal
@@ -175,8 +177,8 @@ func (s *Service) Ask(serve Serve, r Request) (any, *wire.Error) {
 	return s.call(serve, r)
 }
 
-// call runs the handler. A panic is reported as an internal failure, not as a problem with the
-// request.
+// call runs the handler. If the handler panics, call returns a refusal that reports an internal
+// failure rather than a problem with the request.
 func (s *Service) call(serve Serve, r Request) (reply any, refusal *wire.Error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -226,8 +228,9 @@ func (s *Service) Stop() error {
 	return nil
 }
 
-// stats returns the custom data for "nats micro stats". Requests are handled after the micro
-// handler returns, so micro cannot count refusals itself.
+// stats returns the custom statistics that `nats micro stats` displays. The micro package cannot
+// count refusals itself, because requests are processed asynchronously, after the micro handler has
+// returned.
 func (s *Service) stats(e *micro.Endpoint) any {
 	s.mu.Lock()
 	defer s.mu.Unlock()

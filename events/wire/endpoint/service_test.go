@@ -21,7 +21,7 @@ import (
 
 const testTimeout = 3 * time.Minute
 
-// fixture is a service and a client on a real server.
+// A fixture holds a service and a client that are both connected to a real NATS server.
 type fixture struct {
 	*Service
 	client *nats.Conn
@@ -96,7 +96,8 @@ func (f fixture) request(t *testing.T, body string) *nats.Msg {
 	return m
 }
 
-// N3: the reply body is the returned value. N1: the caller comes from the subject.
+// The value that the handler returns is sent as the reply body (invariant N3), and the caller's
+// identity is taken from the request's subject (invariant N1).
 func TestReply(t *testing.T) {
 	f := start(t)
 	got := make(chan Request, 1)
@@ -129,7 +130,7 @@ func checkRefusal(t *testing.T, m *nats.Msg, code wire.Code, status string) wire
 	return body
 }
 
-// SPEC 6: a refusal has the specified headers and body.
+// A refusal is sent with the headers and body that SPEC 6 specifies.
 func TestRefusal(t *testing.T) {
 	f := start(t)
 	f.add(t, func(context.Context, Request) (any, *wire.Error) {
@@ -141,7 +142,8 @@ func TestRefusal(t *testing.T) {
 	}
 }
 
-// N2: a request with a forged reply subject is not served and gets no reply.
+// A request whose reply subject is not an inbox is dropped without being served or answered
+// (invariant N2).
 func TestForgedReplySubject(t *testing.T) {
 	f := start(t)
 	var served atomic.Int64
@@ -155,7 +157,7 @@ func TestForgedReplySubject(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	f.request(t, "") // processed after the forged requests, on the same subscription
+	f.request(t, "") // once this is answered, the forged requests have been processed
 	if n := served.Load(); n != 1 {
 		t.Errorf("%d requests served, want 1", n)
 	}
@@ -167,7 +169,8 @@ func TestForgedReplySubject(t *testing.T) {
 	}
 }
 
-// N1: the reserved tenant is not a valid caller.
+// A request whose subject uses the reserved tenant "_" is refused, because that tenant does not
+// identify a valid caller (invariant N1).
 func TestReservedTenantIsRejected(t *testing.T) {
 	f := start(t)
 	f.add(t, func(context.Context, Request) (any, *wire.Error) { return struct{}{}, nil })
@@ -178,7 +181,8 @@ func TestReservedTenantIsRejected(t *testing.T) {
 	checkRefusal(t, m, wire.Forbidden, "403")
 }
 
-// A blocked request does not delay others. At the limit, requests are refused until a slot is free.
+// A blocked request does not delay other requests. Once the in-flight limit is reached, new
+// requests are refused until a slot becomes free.
 func TestRequestsBeyondInFlightLimitAreRefused(t *testing.T) {
 	f := start(t)
 	f.limit = 3
@@ -195,7 +199,8 @@ func TestRequestsBeyondInFlightLimitAreRefused(t *testing.T) {
 	block := func() {
 		waiting.Go(func() {
 			m, err := f.client.Request(getSubject, []byte("wait"), testTimeout)
-			for err == nil && full(m) { // a reply is sent before its slot is freed
+			// retry, because a slot is freed only after the reply is sent
+			for err == nil && full(m) {
 				m, err = f.client.Request(getSubject, []byte("wait"), testTimeout)
 			}
 			if err != nil || string(m.Data) != `"wait"` {
@@ -222,8 +227,8 @@ func TestRequestsBeyondInFlightLimitAreRefused(t *testing.T) {
 	}
 }
 
-// N3: a panic produces an error reply and is logged without the panic value. The service keeps
-// running.
+// If a handler panics, the caller gets an error reply and the service keeps running (invariant N3).
+// The panic is logged, but the log message does not include the panic value.
 func TestPanicProducesErrorReply(t *testing.T) {
 	f := start(t)
 	f.add(t, func(_ context.Context, r Request) (any, *wire.Error) {
@@ -241,7 +246,8 @@ func TestPanicProducesErrorReply(t *testing.T) {
 	}
 }
 
-// N3: a request still gets exactly one reply if its original reply cannot be sent.
+// If a handler's reply is too large or cannot be encoded, the service sends a refusal instead, so
+// the request still gets exactly one reply (invariant N3).
 func TestUnsendableReplyBecomesRefusal(t *testing.T) {
 	f := start(t)
 	f.add(t, func(_ context.Context, r Request) (any, *wire.Error) {
@@ -254,7 +260,8 @@ func TestUnsendableReplyBecomesRefusal(t *testing.T) {
 	checkRefusal(t, f.request(t, ""), wire.LedgerUnavailable, "503")
 }
 
-// N4: Stop waits for running requests to be answered, and does not start new requests.
+// Stop waits until the running requests have been answered, and no new requests are started after
+// it is called (invariant N4).
 func TestStop(t *testing.T) {
 	f := start(t)
 	entered, release := make(chan struct{}), make(chan struct{})
@@ -278,7 +285,7 @@ func TestStop(t *testing.T) {
 		stopping = f.stopped
 		f.mu.Unlock()
 	}
-	for { // until the server has removed the subscription
+	for { // retry until the server has removed the subscription
 		m, err := f.client.Request(getSubject, nil, testTimeout)
 		if errors.Is(err, nats.ErrNoResponders) {
 			break
@@ -305,7 +312,7 @@ func TestStop(t *testing.T) {
 	}
 }
 
-// SPEC 6: the verbs appear as one micro service.
+// NATS service discovery lists the verbs as endpoints of a single micro service (SPEC 6).
 func TestMicroInfo(t *testing.T) {
 	f := start(t)
 	f.add(t, func(context.Context, Request) (any, *wire.Error) {
