@@ -8,8 +8,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A rowIterator iterates over the logical rows of a store. It decompresses records and expands rows
-// with several positions, so the result does not depend on the physical encoding.
+// A rowIterator iterates over the logical rows of a store. It decompresses records, and it expands
+// a row that contains several log positions into one row per position, so the result does not
+// depend on how the rows are physically encoded.
 type rowIterator struct {
 	rows  pebble.Reader
 	dicts *dictionaries
@@ -17,8 +18,9 @@ type rowIterator struct {
 
 	valid      bool // the iterator is positioned at a row
 	key, value []byte
-	more       []events.Position // remaining positions of the current physical row
-	err        error
+	// positions in the current physical row that have not been returned yet
+	more []events.Position
+	err  error
 }
 
 // newRowIterator returns an iterator positioned at the first row. The caller must close it.
@@ -58,14 +60,15 @@ func (r *rowIterator) load(there bool) {
 		return
 	}
 	if _, rest, err := cutName(r.key[1:]); err == nil {
-		// a malformed row is returned unchanged
+		// If the row is malformed, return it unchanged.
 		if all, err := decodePositions(rest, r.value); err == nil {
 			r.value, r.more = nil, all[1:]
 		}
 	}
 }
 
-// effectID returns the effect ID of the current row, which must be a position row.
+// effectID returns the effect ID in the current row's key. The row must be one that stores an
+// effect's log positions.
 func (r *rowIterator) effectID() events.EffectID {
 	id, _, _ := cutName(r.key[1:])
 	return events.EffectID(id)

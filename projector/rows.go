@@ -7,9 +7,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Rows is a Pebble store for log-derived data that is not part of the projection. Like the
-// projection's store, Rows has no write-ahead log, and a failure neither exits the process nor
-// blocks callers. Rows is safe for concurrent use.
+// Rows is a Pebble store for data that is derived from the log but is not part of the projection.
+// Like the projection's store, it does not use a write-ahead log, and a storage failure never
+// terminates the process or leaves callers blocked. Rows is safe for concurrent use.
 type Rows struct {
 	monitor *storeMonitor
 
@@ -18,8 +18,8 @@ type Rows struct {
 	closed bool
 }
 
-// OpenRows opens the store in dir, or creates an empty one. It returns [ErrRebuild], [ErrInUse] or
-// a file system error.
+// OpenRows opens the store in dir, creating an empty store if none exists. On failure, it returns
+// [ErrRebuild], [ErrInUse] or a file system error.
 func OpenRows(dir string, opts Options) (*Rows, error) {
 	opts = opts.withDefaults()
 	f := newStoreMonitor(opts)
@@ -30,8 +30,8 @@ func OpenRows(dir string, opts Options) (*Rows, error) {
 	return &Rows{monitor: f, db: db}, nil
 }
 
-// Use runs work on the store. If the store has failed, Use returns the store's error without
-// running work.
+// Use calls `work` with the underlying database. If the store has already failed, Use returns the
+// error that caused the failure and does not call `work`.
 func (r *Rows) Use(work func(*pebble.DB) error) error {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

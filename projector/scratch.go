@@ -21,14 +21,15 @@ import (
 // not grow with the log. Its temporary directory is created lazily and removed by Close. A Scratch
 // must be used from a single goroutine, except that Close may be called from any goroutine.
 type Scratch struct {
-	mu      sync.Mutex // held by every method, but not by the background write
+	// held by every method, but not by the goroutine that writes in the background
+	mu      sync.Mutex
 	closed  bool
 	newDir  func() (Directory, error)
 	dir     Directory // nil until the first write
 	monitor *storeMonitor
 	db      *pebble.DB
 	views   *views
-	stored  *aggregate.State           // the state that the stored rows reflect
+	stored  *aggregate.State           // the state as of the last completed write
 	dirty   map[aggregate.Key]struct{} // records changed since the last write
 	puts    *pebble.Batch              // uncommitted writes from Put, or nil
 	// storing receives the result of the background write. It is nil if no write is running.
@@ -50,8 +51,8 @@ func NewScratch(in func() (Directory, error)) *Scratch {
 	return &Scratch{newDir: in, monitor: newStoreMonitor(Options{}.withDefaults()), views: newViews(), stored: aggregate.New(), dirty: map[aggregate.Key]struct{}{}, writeThreshold: scratchRecords, resident: aggregate.Resident}
 }
 
-// scratchRecords is the number of changed records that triggers a background write. The fold blocks
-// if twice that many records change before the write finishes.
+// scratchRecords is the number of changed records that triggers a background write. If twice that
+// many records change while a write is in progress, the replay blocks until the write finishes.
 const scratchRecords = storeEvents
 
 // Relieve evicts terminal records from the state to the scratch store, from which the state reads
@@ -99,13 +100,14 @@ func (s *Scratch) wait(state *aggregate.State) error {
 	return nil
 }
 
-// store writes the changed records of state.
+// store writes the records listed in `changed` to the scratch store, taking their values from
+// `state`.
 func (s *Scratch) store(state *aggregate.State, changed map[aggregate.Key]struct{}) error {
 	b := s.db.NewBatchWithSize(2 * batchBytes)
 	if err := s.views.dicts.maybeAddDictionary(b, state, changed); err != nil {
 		return err
 	}
-	// sorted for locality in memory and in the store
+	// Visit the keys in ID order to improve locality, both in memory and in the store.
 	for _, k := range slices.SortedFunc(maps.Keys(changed), func(a, b aggregate.Key) int { return strings.Compare(a.ID, b.ID) }) {
 		err := errors.Join(updateSecondaryRows(b, s.storedSecondaryKeys(state, k), state.Leads(k)), writeRecord(b, state, k, s.views.dicts), writeNameRow(b, state, k))
 		if err != nil {
@@ -115,8 +117,9 @@ func (s *Scratch) store(state *aggregate.State, changed map[aggregate.Key]struct
 	return errors.Join(s.stored.Unread(), state.Unread(), s.commit(b))
 }
 
-// storedSecondaryKeys returns the secondary index keys for the stored version of a record. The
-// lookup is skipped for effects created after the last write.
+// storedSecondaryKeys returns the secondary index keys of the version of a record that is currently
+// on disk. It skips the lookup for an effect that was created after the last write, because such an
+// effect has not been stored yet.
 func (s *Scratch) storedSecondaryKeys(state *aggregate.State, k aggregate.Key) []aggregate.Key {
 	if k.Kind == aggregate.KindEffect {
 		if e := state.Effect(events.EffectID(k.ID)); e != nil && e.CreatedAt > s.stored.Head().Time && !s.stored.InMemory(e.ID) {
@@ -126,7 +129,8 @@ func (s *Scratch) storedSecondaryKeys(state *aggregate.State, k aggregate.Key) [
 	return s.stored.Leads(k)
 }
 
-// writeNameRow adds the index row that maps a name to an evicted or collected effect.
+// writeNameRow adds the index row that maps an effect's [Name] to its ID, so that the effect can be
+// found by name after it has been evicted or collected.
 func writeNameRow(b *pebble.Batch, s *aggregate.State, k aggregate.Key) error {
 	switch k.Kind {
 	case aggregate.KindEffect:
@@ -139,7 +143,7 @@ func writeNameRow(b *pebble.Batch, s *aggregate.State, k aggregate.Key) error {
 		if c := s.Causal(events.Tenant(n[0]), events.RunID(n[1]), events.CausalID(n[2])); c != nil {
 			return b.Set(keyOf(tableName, n...), []byte(c.EffectID), nil)
 		}
-	default: // other records are found by their id
+	default: // other kinds of records are looked up by ID
 	}
 	return nil
 }
@@ -220,7 +224,8 @@ func (s *Scratch) Get(key string) ([]byte, error) {
 	return value, err
 }
 
-// Leave writes the whole state and closes the store, so that [OpenScratch] can resume from it.
+// Leave writes the entire state to disk and closes the store, so that a later call to [OpenScratch]
+// can resume from that state.
 func (s *Scratch) Leave(state *aggregate.State) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -242,7 +247,8 @@ func (s *Scratch) Leave(state *aggregate.State) error {
 	return s.closeStore()
 }
 
-// OpenScratch reopens a store that [Scratch.Leave] wrote, and returns its state.
+// OpenScratch reopens a store that was saved by [Scratch.Leave], and returns the store together
+// with the saved state.
 func OpenScratch(in Directory) (*Scratch, *aggregate.State, error) {
 	s := NewScratch(func() (Directory, error) { return in, nil })
 	if err := s.open(); err != nil {
@@ -266,8 +272,8 @@ func OpenScratch(in Directory) (*Scratch, *aggregate.State, error) {
 	return s, state, nil
 }
 
-// CloneScratch copies a store that [Scratch.Leave] wrote to another directory. It hard-links the
-// immutable files if the file system allows it.
+// CloneScratch copies a store that was saved by [Scratch.Leave] to another directory. Immutable
+// files are hard-linked instead of copied if the file system supports hard links.
 func CloneScratch(to, from string) error {
 	files, err := os.ReadDir(from)
 	if err == nil {
@@ -289,8 +295,8 @@ func CloneScratch(to, from string) error {
 	return err
 }
 
-// Close removes the temporary directory. Afterward, states can no longer read their evicted
-// records. Close is idempotent.
+// Close removes the temporary directory. After that, a state can no longer read the records that
+// were evicted to this store. Close is idempotent.
 func (s *Scratch) Close() (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -23,8 +23,8 @@ func newTempDirectory() (Directory, error) {
 	return tempDirectory(dir), err
 }
 
-// An audit gives the same findings and state whether or not terminal records are evicted to a
-// scratch store.
+// An audit produces the same findings and the same final state whether or not terminal records are
+// evicted to a scratch store.
 func TestScratch(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	for seed := range tiertest.Pick[uint64](3, 8, 8) {
@@ -103,7 +103,8 @@ func TestUnwritableScratchFailsAudit(t *testing.T) {
 	}
 }
 
-// Closing a scratch store during a fold is safe, and makes the fold fail with ErrClosed.
+// It is safe to close a scratch store while the log is being replayed into it. The replay then
+// fails with ErrClosed.
 func TestClosingScratchFailsFold(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = rand.New(rand.NewPCG(1, 1)).IntN

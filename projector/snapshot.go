@@ -7,14 +7,15 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// A snapshot pairs a state with the stored rows at the same position (P4). It is valid only during
-// the [Projection.snapshot] callback.
+// A snapshot holds a state and the stored rows, both as of the same log position (invariant P4). It
+// is valid only until the callback passed to [Projection.snapshot] returns.
 type snapshot struct {
 	state *aggregate.State
 	rows  *pebble.Snapshot
 }
 
-// snapshot calls f with the published state, or a later one, and the matching rows.
+// snapshot calls f with a consistent snapshot of the state and the stored rows. The snapshot is at
+// least as recent as the currently published state.
 func (p *Projection) snapshot(f func(snapshot) error) error {
 	return p.read(func(db *pebble.DB) (err error) {
 		s, err := p.takeSnapshot(db)
@@ -26,7 +27,8 @@ func (p *Projection) snapshot(f func(snapshot) error) error {
 	})
 }
 
-// takeSnapshot stores the backlog so that the rows match the state, and returns both.
+// takeSnapshot writes any pending changes to the store so that the rows match the state, and then
+// returns a snapshot of both.
 func (p *Projection) takeSnapshot(db *pebble.DB) (snapshot, error) {
 	p.storing.Lock()
 	defer p.storing.Unlock()

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// status serves ledger.status. It counts the effects of the caller's tenant by their logged state,
-// and reports usage for the whole ledger.
+// status handles a `ledger.status` request. It counts the effects in the caller's tenant, grouped
+// by the state that is recorded in the log, and reports the resource usage of the whole ledger.
 func (q *Queries) status(ctx context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
 	q.tryFresh(ctx)
 	state := q.projection.State()
@@ -43,15 +43,16 @@ func (q *Queries) status(ctx context.Context, c aggregate.Caller, _ wire.EmptyRe
 	return out, nil
 }
 
-// statusTimeout limits how long a status request waits for the projection. The timeout is short
-// because operators need the status most when the log or the projection is stuck.
+// statusTimeout limits how long a status request waits for the projection to catch up. The timeout
+// is short because the status is most useful to operators when the log or the projection is stuck.
 const statusTimeout = time.Second
 
 // tryFresh is like [Queries.Fresh], but gives up after statusTimeout and never fails.
 func (q *Queries) tryFresh(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	// Fresh runs in a goroutine, because its request to the log has a separate timeout.
+	// Call Fresh in a goroutine, because the request that it sends to the log has its own timeout,
+	// which is independent of ctx.
 	go func() { defer cancel(); _ = q.Fresh(ctx) }()
 	<-ctx.Done()
 }

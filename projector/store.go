@@ -21,33 +21,34 @@ var levelOptions = func() (all [7]pebble.LevelOptions) {
 	return all
 }()
 
-// storeConfig specifies a store's memory budget in bytes and the key boundaries at which sstables
-// are split.
+// storeConfig specifies a store's memory budget in bytes and the key boundaries at which its
+// sstables are split.
 type storeConfig struct {
 	memTable uint64
 	cache    int64 // block cache size, including the memtables
-	// borders lists, in ascending order, the table prefix bytes at which sstables are split. No
-	// sstable spans a border.
+	// borders lists the one-byte key prefixes at which sstables are split, in ascending order. An
+	// sstable never contains keys from both sides of a border.
 	borders      []byte
 	uncompressed bool // disables file compression
 }
 
 var (
 	// Records are written in key order, but digests, business keys and counters have random keys.
-	// An sstable containing both kinds would overlap every older sstable, so each compaction would
-	// rewrite the whole store.
+	// The borders keep the two kinds in separate sstables. An sstable that mixed them would overlap
+	// every older sstable, so each compaction would rewrite the whole store.
 	projectionConfig = storeConfig{memTable: 8 << 20, cache: 32 << 20,
 		borders: []byte{tableNamed, tableIntent, tableName, tableOperation, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1,
 			byte(aggregate.KindBusinessKey), byte(aggregate.KindBusinessKey) + 1, byte(aggregate.KindCounter), byte(aggregate.KindCounter) + 1}}
-	// A scratch store is written as fast as the log can be read, and its long rows are already
-	// compressed.
+	// A scratch store does not compress its files, because it is written as fast as the log can be
+	// read and its large rows are already compressed.
 	scratchConfig = storeConfig{memTable: 16 << 20, cache: 44 << 20, uncompressed: true,
 		borders: []byte{byte(aggregate.KindHorizon), tableName, tableUser, tableUser + 1, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1}}
-	// keep the Merkle tree's hashes in separate files
+	// The borders keep the Merkle tree's hashes in their own sstables.
 	rowsConfig = storeConfig{memTable: 1 << 20, cache: 3 << 20, borders: []byte{'h', 'h' + 1}}
 )
 
-// span is a [pebble.SpanPolicyFunc] that ends a file at the next border.
+// span implements [pebble.SpanPolicyFunc]. It tells Pebble to end the current sstable at the next
+// key prefix listed in `borders`.
 func (s storeConfig) span(first []byte) (policy pebble.SpanPolicy, end []byte, err error) {
 	for _, border := range s.borders {
 		if len(first) == 0 || first[0] < border {
@@ -79,7 +80,7 @@ func openStore(dir string, f *storeMonitor, size storeConfig) (*pebble.DB, error
 		f.fence.close()
 		return nil, f.get()
 	default:
-		// an open store holds its own reference to the lock
+		// It is safe to close the lock here, because an open store holds its own reference to it.
 		return <-opened, errors.Join(err, lock.Close())
 	}
 }
@@ -93,19 +94,19 @@ func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *storeMonitor, si
 	o := &pebble.Options{
 		FS:   files,
 		Lock: lock,
-		// The ledger's log already serves as the write-ahead log. A second one would double the
-		// writes, and Pebble exits the process if it cannot write its WAL.
+		// The ledger's log already serves as the write-ahead log. Enabling Pebble's WAL would
+		// double the number of writes, and Pebble exits the process if it cannot write to its WAL.
 		DisableWAL:                  true,
 		FormatMajorVersion:          pebble.FormatValueSeparation,
 		MemTableSize:                size.memTable,
 		MemTableStopWritesThreshold: 2,
 		CacheSize:                   size.cache,
-		// most lookups are for names that do not exist yet
+		// Use Bloom filters, because most lookups are for effect names that do not exist yet.
 		Levels: levelOptions,
-		// rows are written once and rarely read, so frequent compaction gains little
+		// Rows are written once and rarely read, so there is little benefit in compacting often.
 		L0CompactionThreshold: 24,
 		L0StopWritesThreshold: 64,
-		// limits the data rewritten when new digests are compacted
+		// Limit the amount of data that is rewritten when newly added digests are compacted.
 		LBaseMaxBytes: 16 << 20,
 		Logger:        f,
 		EventListener: &pebble.EventListener{BackgroundError: f.onBackgroundError, DataCorruption: f.onCorruption},
@@ -123,8 +124,8 @@ func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *storeMonitor, si
 	return nil, fmt.Errorf("%w: %w", ErrRebuild, err)
 }
 
-// Reset deletes a projection, which can be rebuilt from the log. It fails if the projection is in
-// use.
+// Reset deletes the projection in dir. This is safe because a projection can be rebuilt from the
+// log. Reset fails if the projection is in use.
 func Reset(dir string, opts Options) error {
 	opts = opts.withDefaults()
 	if _, err := opts.FS.Stat(dir); errors.Is(err, fs.ErrNotExist) {

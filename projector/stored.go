@@ -26,11 +26,11 @@ type Stored struct {
 	seq     uint64
 }
 
-// maxCopyAttempts limits the attempts to copy a store that keeps changing.
+// maxCopyAttempts is the maximum number of times to try copying a store whose files keep changing.
 const maxCopyAttempts = 20
 
-// ReadStored copies and opens the rows of the projection in a directory. Close
-// removes the copy.
+// ReadStored makes a temporary copy of the projection in dir and opens the copy. Call
+// [Stored.Close] to remove the copy.
 func ReadStored(dir string) (*Stored, error) {
 	for n := 1; ; n++ {
 		before, err := filepath.Glob(filepath.Join(dir, "*"))
@@ -85,8 +85,9 @@ func (s *Stored) open(dir string) error {
 	})
 }
 
-// copyStore copies a store's files. It copies the manifest before the sstables, which are immutable
-// but may be added or deleted concurrently.
+// copyStore copies a store's files to another directory. It copies the manifest first and the
+// sstables last. An sstable is never modified, but sstables can be added or deleted while the copy
+// is in progress.
 func copyStore(to, from string) error {
 	files, err := os.ReadDir(from)
 	if err != nil {
@@ -94,7 +95,7 @@ func copyStore(to, from string) error {
 	}
 	sort.SliceStable(files, func(i, j int) bool { return !isTable(files[i]) && isTable(files[j]) })
 	for _, f := range files {
-		// temporary files are incomplete
+		// Skip the lock file, directories, and temporary files, which are incomplete.
 		if f.Name() == "LOCK" || f.IsDir() || filepath.Ext(f.Name()) == filepath.Ext(rowsTable) {
 			continue
 		}
@@ -102,7 +103,8 @@ func copyStore(to, from string) error {
 		if err == nil {
 			err = os.WriteFile(filepath.Join(to, f.Name()), body, 0o600)
 		}
-		// if a missing sstable is still needed, opening the copy will fail
+		// Ignore an sstable that has been deleted in the meantime. If it is still needed, opening
+		// the copy will fail.
 		if err != nil && !(isTable(f) && errors.Is(err, fs.ErrNotExist)) {
 			return err
 		}
@@ -145,9 +147,9 @@ func (s *Stored) Replayed(log Entries) (parted uint64, err error) {
 	return parted, err
 }
 
-// Beside compares s with another projection of the same log, up to the last position that both have
-// reached. It returns the sequence number of the first entry at which they diverge, or 0 if they
-// match.
+// Beside compares s with another projection of the same log, up to the last entry that both have
+// stored. It returns the sequence number of the first entry at which the two projections diverge,
+// or 0 if they match.
 func (s *Stored) Beside(other *Stored) (parted uint64, err error) {
 	both := min(s.seq, other.seq)
 	n := sort.Search(int(both), func(i int) bool {
@@ -165,7 +167,8 @@ func (s *Stored) Beside(other *Stored) (parted uint64, err error) {
 // Entries passes each entry of a log to the callback in order, until the callback returns false.
 type Entries func(use func(*events.Stored) (more bool, err error)) error
 
-// forEachStoredEntry passes each entry of the log to the callback, up to the last stored entry.
+// forEachStoredEntry calls `use` for each log entry, up to and including the last entry that the
+// projection has stored.
 func (s *Stored) forEachStoredEntry(log Entries, use func(*events.Stored) (bool, error)) error {
 	var last uint64
 	enough := s.seq == 0
@@ -188,11 +191,12 @@ func (s *Stored) forEachStoredEntry(log Entries, use func(*events.Stored) (bool,
 type RowDifference struct {
 	Table string `json:"table"`
 	ID    string `json:"id"`
-	How   string `json:"how"` // missing, unfounded, or different
+	// "missing", "unfounded" (only in the stored projection) or "different"
+	How string `json:"how"`
 }
 
-// Compare rebuilds a projection from the log up to the last stored entry, and calls the callback
-// for every row that differs.
+// Compare rebuilds a projection from the log, up to the last entry that s has stored, and calls
+// `found` for every row that differs between s and the rebuilt projection.
 func (s *Stored) Compare(ctx context.Context, log Entries, found func(RowDifference)) (err error) {
 	dir, err := os.MkdirTemp("", "effectd-projection-")
 	if err != nil {
@@ -214,7 +218,7 @@ func (s *Stored) Compare(ctx context.Context, log Entries, found func(RowDiffere
 	return p.snapshot(func(fresh snapshot) error { return compareRows(s.db, fresh.rows, found) })
 }
 
-// compareRows iterates over two stores in parallel and reports their differences.
+// compareRows iterates over two stores in lockstep and calls `found` for every row that differs.
 func compareRows(stored, fresh pebble.Reader, found func(RowDifference)) (err error) {
 	a, err := newRowIterator(stored)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// each calls use for every entry of the world's log.
+// each calls `use` for every entry in the simulated ledger's log.
 func (w *world) each(use func(*events.Stored) (bool, error)) error {
 	for i := range w.entries {
 		if more, err := use(&w.entries[i]); err != nil || !more {
@@ -19,8 +19,8 @@ func (w *world) each(use func(*events.Stored) (bool, error)) error {
 	return nil
 }
 
-// withCostRemoved simulates a bug in the fold. It returns e with the cost of its first settled
-// effect removed.
+// withCostRemoved returns a copy of e in which the first `settled` event does not have a cost.
+// Tests use it to simulate a bug in the code that applies events.
 func withCostRemoved(t *testing.T, e events.Stored) events.Stored {
 	t.Helper()
 	e.Events = slices.Clone(e.Events)
@@ -49,8 +49,9 @@ func mustReadStored(t *testing.T, dir string) *Stored {
 	return s
 }
 
-// P10: the first diverging entry is found by replaying the log or by comparing with another
-// projection, and the differing rows are reported.
+// The first entry at which a projection diverges can be found either by replaying the log or by
+// comparing the projection with another one. The rows that differ are reported as well (invariant
+// P10).
 func TestDivergenceIsFound(t *testing.T) {
 	w := newWorld(t)
 	for range 5 {
@@ -64,7 +65,7 @@ func TestDivergenceIsFound(t *testing.T) {
 	p, q := open(t, good, nil), open(t, bad, nil)
 	defer mustClose(t, p)
 	apply(t, p, w.entries...)
-	if err := p.flush(); err != nil { // left open, as in a running node
+	if err := p.flush(); err != nil { // leave p open, as it would be in a running node
 		t.Fatal(err)
 	}
 	for _, e := range w.entries {

@@ -5,25 +5,27 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A subtree is a task and its descendants. A nil subtree contains no task.
+// A subtree is a task together with all of its descendants. A nil subtree is empty.
 type subtree struct {
 	tenant events.Tenant
 	root   events.TaskID
 	state  *aggregate.State
-	// tasks lists every task in the subtree, so that a list query can merge the per-task indexes.
-	// The slice is nil if enumerating the subtree would be too expensive, in which case the query
-	// scans a different index.
+	// tasks lists every task in the subtree, so that a list query can merge the indexes of those
+	// tasks. It is nil if enumerating the subtree would be too expensive. In that case, the query
+	// scans a different index instead.
 	tasks  []events.TaskID
 	inside map[events.TaskID]bool // cached results of the contains method
 }
 
-// Limits on enumerating a subtree, which requires a scan because tasks are not indexed by parent.
+// These constants limit the cost of enumerating a subtree. Tasks are not indexed by parent, so
+// finding a task's descendants requires a scan.
 const (
 	maxMergedTasks  = 64
 	maxScannedTasks = pageScan
 )
 
-// load binds the subtree to the state that a page is read from.
+// load initializes the subtree from s, which is the state that the current page of results is read
+// from.
 func (t *subtree) load(s *aggregate.State) {
 	if t == nil {
 		return

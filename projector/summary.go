@@ -10,9 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// summaryOf encodes a terminal effect's filterable fields as a summary, which is much cheaper to
-// read than the full record. It returns nil for non-terminal effects, because their fields can
-// change over time.
+// summaryOf encodes the fields of a terminal effect that queries can filter on. This summary is
+// much cheaper to read than the full record. summaryOf returns nil for a non-terminal effect,
+// because that effect's fields can still change over time.
 func summaryOf(e *aggregate.Effect) []byte {
 	if !e.State.Terminal() {
 		return nil
@@ -54,8 +54,9 @@ func readSummary(b []byte) (*wire.Effect, error) {
 		CausalID: events.CausalID(all[10]), BusinessKey: all[11], ProviderRef: all[12], Completion: &wire.Completion{ProviderRef: all[13]}}, nil
 }
 
-// rulesOut reports whether an effect's summary proves that the effect does not match the filter. If
-// value is empty, it reads the summary from the store.
+// rulesOut reports whether an effect's summary is enough to prove that the effect does not match
+// the filter. The `value` argument is the encoded summary. If it is empty, the summary is read from
+// the store.
 func (f *filter) rulesOut(rows pebble.Reader, id events.EffectID, value []byte) (_ bool, err error) {
 	if len(value) == 0 {
 		if value, err = getOptional(rows, append(createdPrefix(f.caller.Tenant), id...)); len(value) == 0 {

@@ -24,12 +24,15 @@ const (
 	recordsTable = "temporary.000001.dbtmp"
 )
 
-// storeTables is equivalent to committing `rows` and the changed records in one batch. It writes
-// two sstables and ingests them atomically (P1). Pebble orders the ingestion after earlier commits,
-// because both write the head record. Ingestion is much cheaper for many rows, because they are
-// sorted only once and no record is buffered.
+// storeTables has the same effect as committing `rows` and the changed records in a single batch,
+// but it writes them to two sstables and ingests both atomically (invariant P1). When there are
+// many rows, this is much cheaper than a batch, because the rows are sorted only once and the
+// records are not buffered.
+//
+// Pebble orders the ingestion after all earlier commits, because the ingestion and the commits both
+// write the head record.
 func (p *Projection) storeTables(db *pebble.DB, rows *pebble.Batch, state *aggregate.State, changed map[aggregate.Key]struct{}) error {
-	// a new store's format row may not be durable yet
+	// Write the format row again, because in a new store it may not be durable yet.
 	if err := rows.Set(formatKey(), []byte(format), nil); err != nil {
 		return err
 	}

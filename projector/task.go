@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// task serves task.get.
+// task handles a `task.get` request.
 func (q *Queries) task(ctx context.Context, c aggregate.Caller, r wire.TaskGetRequest) (any, *wire.Error) {
 	if refusal := q.awaitMinPosition(ctx, r.MinPosition, 0); refusal != nil {
 		return nil, refusal
@@ -24,7 +24,8 @@ func (q *Queries) task(ctx context.Context, c aggregate.Caller, r wire.TaskGetRe
 	return state.TaskViewAt(t, q.projection.now(state), scope), nil
 }
 
-// tasks serves task.list. It returns the tasks that the caller may read, ordered by id.
+// tasks handles a `task.list` request. It returns the tasks that the caller is allowed to read,
+// ordered by ID.
 func (q *Queries) tasks(ctx context.Context, c aggregate.Caller, r wire.TaskListRequest) (any, *wire.Error) {
 	limit, refusal := pageLimit(r.Limit, defaultPage)
 	if refusal != nil {
@@ -48,7 +49,7 @@ func (q *Queries) tasks(ctx context.Context, c aggregate.Caller, r wire.TaskList
 		v := state.TaskViewAt(t, q.projection.now(state), state.ScopeOf(c))
 		bytes += len(events.CanonicalOf(v))
 		if n := len(list.Items); n == limit || n > 0 && bytes > pageBytes {
-			// use a visible task as the cursor, to avoid leaking a hidden task's ID
+			// Use a visible task as the cursor, to avoid leaking the ID of a hidden task.
 			list.Cursor = string(list.Items[n-1].TaskID)
 			return false
 		}

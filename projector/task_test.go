@@ -15,7 +15,8 @@ func (w *world) openChild(id, parent events.TaskID, holders ...events.Actor) agg
 		Budgets: events.Amounts{"usd_cents": 10, "effects": 1}, Holders: holders}}
 }
 
-// P7 for task lists: each caller sees exactly the tasks that task.get allows, at any page size.
+// Regardless of the page size, a task list contains exactly the tasks that the caller is allowed to
+// read with `task.get` (invariant P7).
 func TestTaskList(t *testing.T) {
 	w := newWorld(t)
 	w.must(w.openChild("a", "root", otherProducer.Actor()), w.openChild("a-deep", "a", otherProducer.Actor(), producer.Actor()),
@@ -55,8 +56,8 @@ func TestTaskList(t *testing.T) {
 	}
 }
 
-// A task list with `under` set contains the given task and its descendants. If the caller may not
-// read that task, the request fails as if the task did not exist.
+// When `under` is set, a task list contains the given task and its descendants. If the caller is
+// not allowed to read that task, the request fails as if the task did not exist.
 func TestTaskListUnder(t *testing.T) {
 	w := newWorld(t)
 	w.must(w.openChild("a", "root", otherProducer.Actor()), w.openChild("a-deep", "a", otherProducer.Actor()), w.openChild("b", "root", producer.Actor()))

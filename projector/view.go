@@ -21,13 +21,14 @@ type view struct {
 	seq    uint64
 	sha256 events.Digest
 	*viewRows
-	// absent caches the last key of each kind that was not found. The cache helps because deciding
-	// and applying a command look up the same name, business key and counter several times.
+	// absent caches, for each kind of record, the most recent key that was not found. This saves
+	// reads, because the same effect name, business key and counter are looked up several times
+	// while a command is decided and applied.
 	absent [math.MaxUint8 + 1]atomic.Pointer[aggregate.Key]
 }
 
-// viewRows reads the rows of a view. It has no reference to the view, so that the view can be
-// garbage-collected.
+// viewRows reads the rows of a view. It does not hold a reference to the view, so that the view can
+// be garbage-collected.
 type viewRows struct {
 	monitor *storeMonitor
 	dicts   *dictionaries
@@ -35,8 +36,8 @@ type viewRows struct {
 	rows    *pebble.Snapshot
 }
 
-// views tracks the open views of one store. Each view pins old data in Pebble, so it is released
-// once it is unreachable.
+// views tracks the open views of one store. An open view prevents Pebble from deleting old data, so
+// each view is released as soon as it becomes unreachable.
 type views struct {
 	dicts    *dictionaries
 	mu       sync.Mutex
@@ -46,7 +47,8 @@ type views struct {
 
 func newViews() *views { return &views{dicts: newDictionaries()} }
 
-// take returns a view of the store, which must be at the given entry.
+// take returns a new view of the store. The caller must ensure that the last entry written to the
+// store has the given sequence number and digest.
 func (v *views) take(db *pebble.DB, f *storeMonitor, seq uint64, sha256 events.Digest) *view {
 	r := &viewRows{monitor: f, dicts: v.dicts, rows: db.NewSnapshot()}
 	v.mu.Lock()
@@ -146,8 +148,9 @@ func (v *view) Record(k aggregate.Key) (value []byte, err error) {
 	return value, v.recordReadError(err)
 }
 
-// checkNameTarget fails if a name refers to neither an effect nor the tombstone of a collected
-// effect. The state would treat such a name as unused, and would send the effect again.
+// checkNameTarget returns an error if an effect name refers to neither an effect nor the tombstone
+// of a collected effect. Without this check, the name would appear to be unused, and the effect
+// would be sent again.
 func checkNameTarget(rows pebble.Reader, name, effect string) error {
 	for _, k := range []aggregate.Key{{Kind: aggregate.KindEffect, ID: effect}, {Kind: aggregate.KindCausal, ID: name}} {
 		_, closer, err := rows.Get(recordKey(k))

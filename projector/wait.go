@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// waiters tracks the goroutines that are waiting for effects or log positions. Each waiter has a
-// channel with capacity 1.
+// waiters tracks the goroutines that are waiting for an effect to change or for a log position to
+// be applied. Each waiter is notified through a channel with capacity 1.
 type waiters struct {
 	mu        sync.Mutex
 	effects   map[events.EffectID]map[chan struct{}]struct{}
@@ -51,8 +51,8 @@ func (w *waiters) forEntry(seq uint64) (woken <-chan struct{}, leave func()) {
 	}
 }
 
-// wake signals the waiters for the given entries and for the effects that they refer to (P8). The
-// new state must already be published.
+// wake notifies the goroutines that are waiting for the given entries, or for the effects that
+// those entries refer to (invariant P8). The caller must have published the new state first.
 func (w *waiters) wake(entries []events.Stored) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -86,9 +86,9 @@ func signal(ch chan struct{}) {
 	}
 }
 
-// Await blocks until an effect satisfies `done`. The `seen` argument is an earlier view of the
-// effect, obtained from the projection or the writer, and the result is never older than `seen`. If
-// ctx is done first, Await returns the current view along with the context's error.
+// Await blocks until `done` returns true for an effect. The `seen` argument is an earlier view of
+// that effect, obtained from the projection or the writer, and the result is never older than
+// `seen`. If ctx is done first, Await returns the current view along with the context's error.
 func (p *Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error) {
 	woken, leave := p.waiters.forEffect(seen.EffectID)
 	defer leave()
@@ -114,8 +114,9 @@ func (p *Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wi
 	}
 }
 
-// isUnchanged reports whether a view of an admitted effect is still current. The view of an
-// admitted effect changes only with new events, not with time.
+// isUnchanged reports whether `seen` is an up-to-date view of an admitted effect. Comparing
+// positions is enough, because the view of an admitted effect changes only when a new event is
+// applied, and not as time passes.
 func (p *Projection) isUnchanged(seen *wire.Effect) bool {
 	state := p.State()
 	if seen.State != wire.StateAdmitted || !state.InMemory(seen.EffectID) {
@@ -125,8 +126,8 @@ func (p *Projection) isUnchanged(seen *wire.Effect) bool {
 	return e != nil && !seen.Position.Less(e.Position)
 }
 
-// view returns the current view of an effect, or `seen` if the projection has not reached that
-// view's position yet. It reads rows only if the effect has been collected.
+// view returns the current view of an effect. If the projection has not caught up with `seen` yet,
+// it returns `seen` instead. The store's rows are read only if the effect has been collected.
 func (p *Projection) view(seen *wire.Effect) (*wire.Effect, error) {
 	state := p.State()
 	if state.Head().Last.Less(seen.Position) {
@@ -158,7 +159,7 @@ func (p *Projection) AwaitPosition(ctx context.Context, at events.Position) erro
 	case <-p.done:
 		return ErrClosed
 	case <-ctx.Done():
-		if p.State().Seq() >= at.Seq { // the entry arrived just as ctx was done
+		if p.State().Seq() >= at.Seq { // the entry was applied just as ctx ended
 			return nil
 		}
 		return ctx.Err()

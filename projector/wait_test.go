@@ -23,13 +23,14 @@ func startAwait(ctx context.Context, p *Projection, seen *wire.Effect, done func
 
 func terminal(v *wire.Effect) bool { return v.State.Terminal() }
 
-// seenAt returns the writer's view of an effect at the given entry.
+// seenAt returns a view of a prepared effect, as the writer would report it at the entry with the
+// given sequence number.
 func seenAt(id events.EffectID, seq int) *wire.Effect {
 	return &wire.Effect{EffectID: id, State: wire.StatePrepared, Position: events.Position{Seq: uint64(seq)}}
 }
 
-// Await can be called before the effect has been applied, and returns the first state that
-// satisfies the condition.
+// Await can be called before the projection has applied the effect's first event. It returns the
+// first view of the effect that satisfies the condition.
 func TestAwaitWakes(t *testing.T) {
 	w := newWorld(t)
 	p := newTestProjection(t)
@@ -76,7 +77,8 @@ func TestAwaitReturnsWhenContextIsDone(t *testing.T) {
 	}
 }
 
-// P8: an entry wakes only the waiters for its effects and its position.
+// Applying an entry wakes only the goroutines that are waiting for that entry's position or for one
+// of its effects (invariant P8).
 func TestWakesOnlyAffectedWaiters(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.admitted(), w.admitted()
@@ -94,13 +96,14 @@ func TestWakesOnlyAffectedWaiters(t *testing.T) {
 	}
 }
 
-// An effect can be collected while a caller waits for it.
+// Await still returns a result if the effect is collected while the caller is waiting.
 func TestAwaitCollected(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
 	p := newTestProjection(t)
 	apply(t, p, w.entries...)
-	// Check only the view, because the live state may have advanced.
+	// The condition inspects only the view that it is given, because the live state may already
+	// have advanced further.
 	collected := func(v *wire.Effect) bool { return v.Operation == "" }
 	got := startAwait(context.Background(), p, seenAt(id, len(w.entries)), collected)
 	w.at = w.at.Add(200 * time.Hour)

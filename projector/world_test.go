@@ -37,8 +37,8 @@ reconcile:
     - {when: response.status == 200, outcome: succeeded}
 `
 
-// In policyText, the operation "charge" is committed directly and the operation "pay" needs
-// approval. Auditors may not observe "pay".
+// policyText lets producers commit the "charge" operation directly, but requires approval for the
+// "pay" operation. Auditors are not allowed to observe "pay".
 const policyText = `
 permit (principal in Role::"producer", action == Action::"commit", resource == Operation::"charge");
 permit (principal in Role::"producer", action == Action::"request_approval", resource == Operation::"pay");
@@ -63,7 +63,8 @@ var (
 
 var dispatcher = events.Dispatcher{Node: "n1", Incarnation: "01WRITER"}
 
-// world is a simulated ledger with a manual clock. It decides commands and records the log.
+// world is a simulated ledger whose clock is advanced manually. It decides commands and appends the
+// resulting events to an in-memory log.
 type world struct {
 	tb      testing.TB
 	state   *aggregate.State
@@ -72,8 +73,8 @@ type world struct {
 	at      events.Instant
 	ids     uint64
 
-	// If snapshot is set, it is called before each decision, and the state evicts its records to
-	// the returned snapshot.
+	// snapshot, if not nil, is called before each command is decided. The state then evicts its
+	// records to the snapshot that the function returns.
 	snapshot func() aggregate.Snapshot
 	folded   map[events.Digest]*aggregate.State
 }
@@ -134,7 +135,7 @@ func (w *world) report(id events.EffectID, o events.Outcome) aggregate.Command {
 		Result: aggregate.Result{Outcome: o, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter", Detail: string(o), At: w.at}}}
 }
 
-// do decides commands and appends the resulting events as one entry.
+// do decides the given commands and appends the resulting events to the log as a single entry.
 func (w *world) do(commands ...aggregate.Command) []aggregate.Decision {
 	w.tb.Helper()
 	branch := w.state.Branch()
@@ -167,7 +168,7 @@ func (w *world) do(commands ...aggregate.Command) []aggregate.Decision {
 	return out
 }
 
-// id returns the next deterministic, increasing base id for a decision.
+// id returns the base ID for the next decision. The IDs are deterministic and increasing.
 func (w *world) id() ulid.ULID {
 	w.ids++
 	var id ulid.ULID
@@ -190,13 +191,13 @@ func (w *world) must(commands ...aggregate.Command) []aggregate.Decision {
 	return out
 }
 
-// admitted creates an admitted effect.
+// admitted creates an admitted effect and returns its ID.
 func (w *world) admitted() events.EffectID {
 	w.tb.Helper()
 	return w.must(w.prepare(producer, "charge", "root", "r1", true))[0].EffectID
 }
 
-// settled creates an effect that is settled as succeeded.
+// settled creates an effect, settles it with the outcome `succeeded`, and returns its ID.
 func (w *world) settled() events.EffectID {
 	w.tb.Helper()
 	id := w.admitted()
@@ -205,7 +206,7 @@ func (w *world) settled() events.EffectID {
 	return id
 }
 
-// fold returns the state after folding the first n entries.
+// fold returns the state that results from applying the first n entries of the log.
 func (w *world) fold(n uint64) *aggregate.State {
 	s := aggregate.New()
 	for i := range w.entries[:n] {

@@ -20,9 +20,9 @@ type runningAttempt struct {
 	deadline time.Time
 }
 
-// attempt queries the service or resubmits the request, and classifies the response. The result is
-// inconclusive unless a rule proves an outcome. An unanswered attempt does not count toward the
-// limit (R8).
+// attempt queries the service or resubmits the request, and then classifies the response. The
+// result is inconclusive unless one of the contract's rules proves an outcome. If the service does
+// not answer, the attempt does not count toward the attempt limit (see invariant R8).
 func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggregate.Attempt) (result aggregate.Result, notFound, unanswered bool) {
 	evidence, isQuery := events.Evidence{Source: string(a.Method)}, a.Method == events.MethodQuery
 	c := r.contract(e)
@@ -51,7 +51,8 @@ func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggreg
 	return result.Kept(c, q.input.Payload, q.secrets.Values()).Sealed(c, q.seal), notFound, unanswered
 }
 
-// loadInput loads the payload and collects the other values that expressions can read.
+// loadInput fills in `q.input` with the effect's payload and the other values that the contract's
+// expressions can refer to.
 func (r *Reconciler) loadInput(ctx context.Context, q *runningAttempt) error {
 	e, b := q.effect, &q.effect.Prepared.Binding
 	payload, err := r.cfg.Payload(ctx, e)
@@ -68,8 +69,8 @@ func (r *Reconciler) loadInput(ctx context.Context, q *runningAttempt) error {
 	return nil
 }
 
-// query reads the pages of the contract's query. Before each page, it checks that the attempt is
-// still authorized (R7).
+// query runs the contract's query, one page at a time. Before requesting each page, it checks that
+// the attempt is still authorized (invariant R7).
 func (r *Reconciler) query(ctx context.Context, q *runningAttempt) (operation.Finding, error) {
 	rendered := false
 	found, err := q.contract.RunQuery(q.input, func(call operation.Call) (operation.Response, error) {
@@ -85,7 +86,7 @@ func (r *Reconciler) query(ctx context.Context, q *runningAttempt) (operation.Fi
 	return found, err
 }
 
-// resubmit resends the original request with the same idempotency key (R4).
+// resubmit resends the original request with the same idempotency key (invariant R4).
 func (r *Reconciler) resubmit(ctx context.Context, q *runningAttempt) (found operation.Finding, err error) {
 	e, c := q.effect, q.contract
 	if r.credentialFingerprint(e, c, q.secrets.Value) != e.Claim.CredentialSHA256 {
@@ -145,8 +146,8 @@ func (r *Reconciler) keepResponse(q *runningAttempt, response operation.Response
 	}, truncated)
 }
 
-// checkAuthority checks, just before the service is contacted, that the attempt is still running
-// and authorized (R7).
+// checkAuthority verifies that the attempt is still running and still authorized. It is called
+// immediately before the service is contacted (invariant R7).
 func (r *Reconciler) checkAuthority(e *aggregate.Effect) error {
 	state := r.ledger.State().Reading()
 	at, _ := r.ledger.Now()
@@ -157,7 +158,8 @@ func (r *Reconciler) checkAuthority(e *aggregate.Effect) error {
 	if why := state.Revoked(now, at); why != "" {
 		return aggregate.NotSent("nothing was sent: " + why)
 	}
-	if state.Unread() != nil { // after a failed read, a canceled run would look like an open run
+	// if a read failed, a canceled run could have been mistaken for an open one
+	if state.Unread() != nil {
 		return aggregate.NotSent("nothing was sent, because a record that is needed to check whether the attempt is still " +
 			"authorized could not be read")
 	}

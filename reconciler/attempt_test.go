@@ -34,7 +34,7 @@ reconcile:
   settling_window: 1ms
 `
 
-// R9: a paged query is conclusive only if it finds the effect or reads all pages.
+// A paginated query is conclusive only if it finds the effect or reads every page (invariant R9).
 func TestPagedQuery(t *testing.T) {
 	for name, tc := range map[string]struct {
 		lastPage, asks int
@@ -85,8 +85,8 @@ func (f *fixture) startAttempt(t *testing.T, method events.Method) {
 	f.attempt = o.AttemptID
 }
 
-// R4: during a secret rotation, queries and resubmissions use the secret value that the effect was
-// sent with.
+// While a secret is being rotated, queries and resubmissions use the value that the effect was
+// originally sent with (invariant R4).
 func TestRotation(t *testing.T) {
 	rotated := operation.Held{"TOKEN": "newer-secret", "TOKEN.previous": "very-secret"}
 	for _, method := range []events.Method{events.MethodQuery, events.MethodResubmitSameKey} {
@@ -105,8 +105,8 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// The response to a resubmission is stored, even if it is partial. A resubmission that cannot
-// connect does not settle the effect.
+// The response to a resubmission is stored even if it is incomplete. If the resubmission cannot
+// connect to the service, the effect is not settled.
 func TestResubmissionKeepsResponse(t *testing.T) {
 	for want, err := range map[string]error{
 		`500 "[secret TOKEN]" false`: nil,
@@ -130,7 +130,8 @@ func TestResubmissionKeepsResponse(t *testing.T) {
 	}
 }
 
-// R5: with auto_for, an accepted job is polled by its provider_ref until it completes.
+// If the contract sets `auto_for`, an accepted job is polled by its `provider_ref` until the job
+// completes (invariant R5).
 func TestAcceptedJobIsPolled(t *testing.T) {
 	const job = `name: asked
 version: 1
@@ -168,7 +169,8 @@ reconcile:
 	})
 }
 
-// Queries and resubmissions use the binding's reference values.
+// If a payload refers to other effects, queries and resubmissions use the values that the binding
+// recorded for those references.
 func TestReferences(t *testing.T) {
 	c := rehearsal.Contract(strings.NewReplacer(
 		"input: {type: object}", "input: {type: object, properties: {charge: {type: string, format: effect-ref}}}\nexposes: [charge]",

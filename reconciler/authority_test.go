@@ -31,7 +31,8 @@ func (l unreadableLedger) State() *aggregate.State {
 	return s
 }
 
-// A run that cannot be read may have been cancelled, so nothing is resubmitted (R7).
+// If the record of the effect's run cannot be read, the run may have been canceled, so the request
+// is not resubmitted (invariant R7).
 func TestUnreadableRunBlocksResubmission(t *testing.T) {
 	b := newFixture(t, events.MethodResubmitSameKey)
 	b.Reconciler.ledger = unreadableLedger{b.ledger}

@@ -13,8 +13,8 @@ import (
 // maxConcurrentAutoAttempts limits the number of concurrent automatic attempts.
 const maxConcurrentAutoAttempts = 4
 
-// Run polls at the given interval and starts automatic attempts when they are due (R5), until ctx
-// is canceled.
+// Run starts automatic reconciliation attempts as they become due (invariant R5). It checks for due
+// attempts at the given interval until ctx is canceled.
 func (r *Reconciler) Run(ctx context.Context, every time.Duration) {
 	var running errgroup.Group
 	running.SetLimit(maxConcurrentAutoAttempts)
@@ -33,7 +33,8 @@ func (r *Reconciler) Run(ctx context.Context, every time.Duration) {
 				break // retry on the next tick
 			}
 			running.Go(func() error {
-				// if the result is not recorded, a sweep ends the attempt as interrupted
+				// The error can be ignored. If the result is not recorded, the ledger's sweep later
+				// ends the attempt as interrupted.
 				_, _ = r.Attempt(ctx, id, o.AttemptID)
 				return nil
 			})

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Preview fetches a contract's preview from the service (R6). On failure, the result contains the
-// reason.
+// Preview fetches the preview that the contract defines from the service (invariant R6). If that
+// fails, the `Failed` field of the result contains the reason.
 func (r *Reconciler) Preview(ctx context.Context, c *operation.Contract, p aggregate.Prepare) aggregate.Reading {
 	held := c.Hold(r.cfg.Secret)
 	ctx, cancel := context.WithTimeout(ctx, c.Preview.Timeout)

@@ -20,8 +20,8 @@ adapter: {kind: http, method: POST, url: "http://127.0.0.1:8099/things"}
 preview: {query: {url: "http://127.0.0.1:8099/things"}, show: response.json, guarantees: nothing, checked_again: nothing, timeout: 10s}
 `
 
-// Previews are limited by the operation's concurrency, and hidden payload fields that the service
-// echoes are scrubbed (R6).
+// Preview requests are subject to the operation's concurrency limit. If the service echoes a hidden
+// payload field, that field is scrubbed from the preview (invariant R6).
 func TestPreview(t *testing.T) {
 	b, c := newFixture(t, ""), rehearsal.Contract(previewContract)
 	p := rehearsal.Prepare(rehearsal.Producer, "looked", `{"text":"hush-hush"}`, "run", "2")

@@ -22,19 +22,22 @@ type Config struct {
 	// Secret returns the value of a secret. To support secret rotation, it is also called with the
 	// names NAME.previous and NAME_PREVIOUS.
 	Secret func(name string) (string, bool)
-	// CredentialKey is the key for fingerprinting secrets. All nodes of a ledger share it.
+	// CredentialKey is the key that is used to compute the fingerprints of secrets. All nodes of a
+	// ledger share the same key.
 	CredentialKey []byte
 	Asker         serviceClient
-	// Payload returns an effect's payload. If nil, only payloads in the log are available.
+	// Payload returns an effect's payload. If Payload is nil, the reconciler can use only payloads
+	// that are stored in the log.
 	Payload func(context.Context, *aggregate.Effect) (operation.Payload, error)
-	// ResultSealer returns the function that seals a protected effect's result. If nil, the results
-	// of protected effects are dropped.
+	// ResultSealer returns a function that encrypts the result of an effect with a protected
+	// payload. If ResultSealer is nil, the results of such effects are dropped.
 	ResultSealer func(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
-	// KeepResponse is called for the response to a resubmission if the contract retains it, before
-	// the attempt ends. `outcome` is empty if the outcome is unknown, and `size` is the length of
-	// the body. The `scrub` callback returns the response without secrets. KeepResponse must not
-	// block, so it should call `scrub`, which is slow for a large body, in the background. If
-	// KeepResponse is nil, no response is stored.
+	// KeepResponse stores the response to a resubmission. It is called before the attempt ends, and
+	// only if the contract retains responses. If KeepResponse is nil, responses are not stored.
+	//
+	// The `outcome` argument is empty if the outcome is unknown, and `size` is the length of the
+	// body. The `scrub` callback returns the response with its secrets removed. Scrubbing a large
+	// body is slow and KeepResponse must not block, so it should call `scrub` in the background.
 	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool)
 	// Tracer creates spans for attempts. If nil, tracing is disabled.
 	Tracer trace.Tracer
@@ -66,7 +69,8 @@ type Reconciler struct {
 	cfg    Config
 	ledger ledgerClient
 	anchor anchorWriter
-	// previews maps each contract's digest to a semaphore sized by the contract's concurrency.
+	// previews maps each contract's digest to a semaphore that limits concurrent preview requests
+	// to the contract's concurrency setting.
 	previews sync.Map
 }
 
@@ -81,13 +85,14 @@ func New(cfg Config, l ledgerClient, m anchorWriter) *Reconciler {
 	return &Reconciler{cfg: cfg, ledger: l, anchor: m}
 }
 
-// Fingerprint returns the fingerprint of the secrets that a send under the contract would use now.
-// The ledger records this fingerprint in the permit.
+// Fingerprint returns the fingerprint of the secrets that would be used if an effect were sent
+// under contract c right now. The ledger records this fingerprint in the effect's permit.
 func (r *Reconciler) Fingerprint(c *operation.Contract) events.Digest {
 	return c.Fingerprint(r.cfg.CredentialKey, r.cfg.Secret)
 }
 
-// Credential returns the fingerprint of the secrets that a resubmission of an effect would use now.
+// Credential returns the fingerprint of the secrets that would be used if the given effect were
+// resubmitted right now.
 func (r *Reconciler) Credential(id events.EffectID) events.Digest {
 	if e := r.ledger.State().Effect(id); e != nil && e.Claim != nil {
 		if c := r.contract(e); c != nil {
@@ -97,9 +102,10 @@ func (r *Reconciler) Credential(id events.EffectID) events.Digest {
 	return ""
 }
 
-// secrets returns the secret values that the effect was sent with. For an effect that was never
-// claimed, it returns the values that the permit was issued for. During a rotation these may be the
-// previous values. If the original values are no longer available, it returns the current values.
+// secrets returns the secret values that the effect was sent with or, if the effect was never
+// claimed, the values that its permit was issued for. While a secret is being rotated, these can be
+// the secret's previous values. If the original values are no longer available, the current values
+// are returned instead.
 func (r *Reconciler) secrets(e *aggregate.Effect, c *operation.Contract) operation.Held {
 	var bound events.Digest
 	if e.Claim != nil {
@@ -111,8 +117,9 @@ func (r *Reconciler) secrets(e *aggregate.Effect, c *operation.Contract) operati
 	return held
 }
 
-// credentialFingerprint returns the secrets' fingerprint in the form that the effect's claim used.
-// Claims in log format 1 use an unkeyed fingerprint.
+// credentialFingerprint returns the fingerprint of the given secrets, computed in the same way as
+// the fingerprint in the effect's claim. The method varies because claims in log format 1 use an
+// unkeyed fingerprint.
 func (r *Reconciler) credentialFingerprint(e *aggregate.Effect, c *operation.Contract, secret func(string) (string, bool)) events.Digest {
 	if first := c.Credential(secret); first == e.Claim.CredentialSHA256 {
 		return first
@@ -120,15 +127,16 @@ func (r *Reconciler) credentialFingerprint(e *aggregate.Effect, c *operation.Con
 	return c.Fingerprint(r.cfg.CredentialKey, secret)
 }
 
-// usesSameAccount reports whether a query uses the secrets that the effect was sent or permitted
-// with. A different account would have no record of the effect.
+// usesSameAccount reports whether a query would use the same secrets that the effect was sent with,
+// or that its permit was issued for. This matters because other secrets could belong to a different
+// account, which would have no record of the effect.
 func (r *Reconciler) usesSameAccount(e *aggregate.Effect, c *operation.Contract, held operation.Held) bool {
 	switch {
 	case !c.AsksWithSecrets():
 		return true
 	case e.Claim != nil:
 		return r.credentialFingerprint(e, c, held.Value) == e.Claim.CredentialSHA256
-	default: // another copy of the ledger may have sent the effect
+	default: // not claimed here, but another copy of the ledger may have sent the effect
 		return e.Permit == nil || e.Permit.CredentialSHA256 == "" || e.Permit.CredentialSHA256 == c.Fingerprint(r.cfg.CredentialKey, held.Value)
 	}
 }
@@ -143,8 +151,8 @@ func (r *Reconciler) contract(e *aggregate.Effect) *operation.Contract {
 	return nil
 }
 
-// Attempt runs an attempt that has already been recorded as started in the log, and returns the
-// updated effect.
+// Attempt runs a reconciliation attempt and returns the updated effect. The start of the attempt
+// must already have been recorded in the log.
 func (r *Reconciler) Attempt(ctx context.Context, id events.EffectID, attempt events.AttemptID) (*wire.Effect, error) {
 	e := r.ledger.State().Effect(id)
 	end := aggregate.EndAttempt{EffectID: id, AttemptID: attempt}
@@ -173,8 +181,8 @@ func (r *Reconciler) Attempt(ctx context.Context, id events.EffectID, attempt ev
 	return v, nil
 }
 
-// addEvidence adds an inconclusive attempt's evidence to the reply, in case the ledger's state does
-// not retain the evidence.
+// addEvidence adds the evidence from an inconclusive attempt to the reply, in case the ledger's
+// state has not retained that evidence.
 func addEvidence(v *wire.Effect, end *aggregate.EndAttempt) {
 	for i := range v.Attempts {
 		if a := &v.Attempts[i]; a.AttemptID == end.AttemptID && a.Result == events.AttemptInconclusive && a.Evidence == nil {

@@ -39,8 +39,8 @@ reconcile:
   auto: true
 `
 
-// fixture is a reconciler on a ledger with one unknown effect and a running attempt. It also fakes
-// the service and the anchor.
+// fixture wraps a reconciler whose ledger has one `unknown` effect with a running attempt. The
+// fixture also acts as a fake service and a fake anchor.
 type fixture struct {
 	*Reconciler
 	world   *rehearsal.World
@@ -52,11 +52,11 @@ type fixture struct {
 	respond func(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error)
 	queries int
 	sends   int
-	marked  uint64 // position in the anchor
+	marked  uint64 // the last sequence number written to the anchor
 	anchor  error
 	secret  string
 	start   events.Instant // initial ledger time
-	elapsed atomic.Int64   // time elapsed since start
+	elapsed atomic.Int64   // time elapsed since `start`
 }
 
 func (f *fixture) readClock() ledger.Reading {
@@ -79,19 +79,19 @@ func (f *fixture) Again(ctx context.Context, e *aggregate.Effect, _ operation.Pa
 	return f.respond(ctx, operation.Call{Method: "AGAIN"}, deadline)
 }
 
-// Mark fakes the anchor.
+// Mark fakes a write to the anchor.
 func (f *fixture) Mark(_ context.Context, seq uint64, _ events.Digest) error {
 	f.marked = seq
 	return f.anchor
 }
 
-// newFixture returns a fixture with a running attempt of the given method, or with none if method
-// is empty.
+// newFixture returns a fixture in which an attempt with the given method is running. If method is
+// empty, no attempt is started.
 func newFixture(t *testing.T, method events.Method) *fixture {
 	return newFixtureWith(t, queryContract, method)
 }
 
-// newFixtureWith is like newFixture, with a different contract for the operation "asked".
+// newFixtureWith is like newFixture, but it uses the given contract for the "asked" operation.
 func newFixtureWith(t *testing.T, contract string, method events.Method) *fixture {
 	t.Helper()
 	w := rehearsal.New()
@@ -141,7 +141,8 @@ func (f *fixture) respondWith(status int64, body string) {
 	}
 }
 
-// runAttempt runs the attempt, and checks that the secret is not in the log.
+// runAttempt runs the fixture's attempt, and then checks that the secret has not leaked into the
+// log.
 func (f *fixture) runAttempt(t *testing.T) *wire.Effect {
 	t.Helper()
 	v, err := f.Attempt(t.Context(), f.effect, f.attempt)
@@ -167,8 +168,9 @@ func wantInconclusive(t *testing.T, v *wire.Effect) {
 	}
 }
 
-// An attempt queries once, by the effect's key and with the logged deadline. A response that
-// matches a rule settles the effect (R1, R2).
+// An attempt sends a single query, using the effect's idempotency key and the deadline that is
+// recorded in the log. If the response matches a rule, the effect is settled (invariants R1 and
+// R2).
 func TestAttemptQueriesOnceAndSettles(t *testing.T) {
 	b := newFixture(t, events.MethodQuery)
 	key := string(b.ledger.State().Effect(b.effect).Prepared.Binding.IdempotencyKey)
@@ -188,12 +190,14 @@ func TestAttemptQueriesOnceAndSettles(t *testing.T) {
 	if !strings.HasPrefix(v.ProviderRef, "of ") {
 		t.Fatalf("%q", v.ProviderRef)
 	}
-	if b.runAttempt(t); b.queries != 1 { // the attempt has ended
+	// the attempt has already ended, so it must not query again
+	if b.runAttempt(t); b.queries != 1 {
 		t.Fatalf("queried %d times", b.queries)
 	}
 }
 
-// Only the running attempt is executed (R1).
+// Attempt does not contact the service unless the given ID identifies the effect's running attempt
+// (invariant R1).
 func TestOnlyRunningAttemptIsExecuted(t *testing.T) {
 	b := newFixture(t, events.MethodQuery)
 	before := b.ledger.State().Seq()
@@ -206,7 +210,8 @@ func TestOnlyRunningAttemptIsExecuted(t *testing.T) {
 	}
 }
 
-// An unmatched response, a lost response and a premature "not found" are all inconclusive (R2).
+// An attempt is inconclusive if the response does not match any rule, if the response is lost, or
+// if the service reports "not found" too early (invariant R2).
 func TestUnprovenResponsesAreInconclusive(t *testing.T) {
 	for name, answer := range map[string]func(*fixture){
 		"no rule":   func(b *fixture) { b.respondWith(500, `{}`) },
@@ -225,7 +230,8 @@ func TestUnprovenResponsesAreInconclusive(t *testing.T) {
 	}
 }
 
-// "Not found" from a different account proves nothing.
+// If a query uses a different secret than the original request, it may reach a different account,
+// so a "not found" response proves nothing.
 func TestQueryWithDifferentSecretProvesNothing(t *testing.T) {
 	b := newFixture(t, events.MethodQuery)
 	b.secret = "another"
@@ -243,8 +249,9 @@ func TestQueryWithDifferentSecretProvesNothing(t *testing.T) {
 	}
 }
 
-// An unanswered query does not count toward the attempt limit, and the reply explains why. A valid
-// response that matches no rule does count (R8).
+// A query that the service does not answer does not count toward the attempt limit, and the reply
+// explains what went wrong. A valid response that does not match any rule does count toward the
+// limit (invariant R8).
 func TestUnansweredQueryDoesNotCount(t *testing.T) {
 	for _, c := range []struct {
 		status     int64
@@ -283,7 +290,7 @@ func TestUnansweredQueryDoesNotCount(t *testing.T) {
 	}
 }
 
-// The end of an attempt is recorded even if its caller cancels (R3).
+// The end of an attempt is recorded even if the caller's context is canceled (invariant R3).
 func TestCanceledAttemptIsRecorded(t *testing.T) {
 	b := newFixture(t, events.MethodQuery)
 	ctx, leave := context.WithCancel(t.Context())
@@ -299,8 +306,9 @@ func TestCanceledAttemptIsRecorded(t *testing.T) {
 	wantInconclusive(t, v)
 }
 
-// A resubmission uses the claim's credential and is sent only after the attempt's start is recorded
-// in the anchor. The response settles the effect (R4).
+// A resubmission uses the credential that the effect was claimed with, and is sent only after the
+// start of the attempt has been recorded in the anchor. The service's response then settles the
+// effect (invariant R4).
 func TestResubmissionSettles(t *testing.T) {
 	b := newFixture(t, events.MethodResubmitSameKey)
 	b.respondWith(200, `{}`)
@@ -310,7 +318,7 @@ func TestResubmissionSettles(t *testing.T) {
 	}
 }
 
-// mustDo submits a command to the ledger.
+// mustDo submits a command to the ledger, and fails the test if the command does not succeed.
 func (f *fixture) mustDo(t *testing.T, c aggregate.Command) {
 	t.Helper()
 	if o, err := f.ledger.Do(t.Context(), events.SystemActor, c); err != nil || o.Refusal != nil {
@@ -318,8 +326,8 @@ func (f *fixture) mustDo(t *testing.T, c aggregate.Command) {
 	}
 }
 
-// The owner can revoke an attempt's authority after the attempt starts but before the request is
-// sent (R7).
+// If the owner revokes the operator's access after an attempt has started but before its request is
+// sent, the service is not contacted (invariant R7).
 func TestRevokedAuthorityStopsAttempt(t *testing.T) {
 	for _, method := range []events.Method{events.MethodQuery, events.MethodResubmitSameKey} {
 		b := newFixture(t, method)
@@ -340,7 +348,8 @@ func TestRevokedAuthorityStopsAttempt(t *testing.T) {
 	}
 }
 
-// Nothing is resubmitted with a different credential, or if the anchor fails (R4).
+// The request is not resubmitted if the credential has changed or if the anchor cannot be written
+// (invariant R4).
 func TestResubmissionNeedsCredentialAndAnchor(t *testing.T) {
 	for says, hold := range map[string]func(*fixture){
 		"credential": func(b *fixture) { b.secret = "another" },
@@ -356,15 +365,16 @@ func TestResubmissionNeedsCredentialAndAnchor(t *testing.T) {
 	}
 }
 
-// A response that the resubmission rules do not match is inconclusive, even if the send rules would
-// match it. The result of the second request does not prove the outcome of the first (R4).
+// If a response does not match any of the resubmission rules, the attempt is inconclusive, even if
+// the rules for the original request would match it. This is because the result of the second
+// request does not prove the outcome of the first (invariant R4).
 func TestUnmatchedResubmissionIsInconclusive(t *testing.T) {
 	b := newFixture(t, events.MethodResubmitSameKey)
 	b.respondWith(409, `{}`)
 	wantInconclusive(t, b.runAttempt(t))
 }
 
-// An attempt that another process started is not executed here (R1).
+// A process does not execute an attempt that was started by another process (invariant R1).
 func TestOtherProcessAttemptIsNotExecuted(t *testing.T) {
 	b := newFixture(t, events.MethodQuery)
 	b.cfg.Self.Incarnation = "another"
@@ -375,7 +385,7 @@ func TestOtherProcessAttemptIsNotExecuted(t *testing.T) {
 	}
 }
 
-// An automatic attempt runs when it is due (R5).
+// An automatic attempt runs once it becomes due, and not before (invariant R5).
 func TestAutomaticAttemptRunsWhenDue(t *testing.T) {
 	b := newFixture(t, "")
 	b.respondWith(200, `{"id":"1"}`)

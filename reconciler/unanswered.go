@@ -7,8 +7,9 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 )
 
-// isUnanswered reports whether a response that matched no rule failed to answer the query. It
-// returns true for any non-2xx status, and for a non-JSON body if the rules expect JSON.
+// isUnanswered reports whether a response that did not match any rule should be treated as if the
+// service had not answered the query. That is the case if the status is not 2xx, or if the rules
+// expect JSON and the body is not JSON.
 func isUnanswered(status int64, v operation.Verdict) bool {
 	return status < 200 || status > 299 || v.Garbled
 }

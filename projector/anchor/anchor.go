@@ -14,11 +14,12 @@ import (
 var (
 	// ErrMissing is returned when the anchor file does not exist.
 	ErrMissing = errors.New("the anchor is missing")
-	// ErrDamaged is returned when the anchor file has no intact slot.
+	// ErrDamaged is returned when neither of the two slots in the anchor file is intact.
 	ErrDamaged = errors.New("the anchor is damaged")
 	// ErrExists is returned by [Create] when the anchor file already exists.
 	ErrExists = errors.New("the anchor already exists")
-	// ErrOther is returned for a mark that belongs to a different log than the anchor.
+	// ErrOther is returned when a [Mark] belongs to a different log than the one that the anchor
+	// records.
 	ErrOther = errors.New("the log does not match the anchor")
 )
 
@@ -32,7 +33,7 @@ type Anchor struct {
 	mu        sync.Mutex
 	durable   record
 	slot      int    // the slot that contains the durable mark
-	nextRound *round // the round that new callers join
+	nextRound *round // the next group of callers that will share a write
 }
 
 // Create durably creates the anchor for a new ledger. It fails if an anchor already exists, even a
@@ -85,8 +86,8 @@ func writeAtomically(fs vfs.FS, dir, path string, content []byte) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// Read returns the last mark. It is safe while another process has the anchor open. It returns
-// [ErrMissing], [ErrDamaged] or a file system error.
+// Read returns the most recent [Mark] in the anchor file. It is safe to call while another process
+// has the anchor open. On failure, it returns [ErrMissing], [ErrDamaged] or a file system error.
 func Read(fs vfs.FS, dir string) (Mark, error) {
 	f, err := fs.Open(fs.PathJoin(dir, fileName))
 	if errors.Is(err, os.ErrNotExist) {
@@ -99,11 +100,12 @@ func Read(fs vfs.FS, dir string) (Mark, error) {
 	return last.Mark, errors.Join(err, f.Close())
 }
 
-// Open opens the anchor for writing. It returns [ErrMissing], [ErrDamaged] or a file system error.
+// Open opens the anchor for writing. On failure, it returns [ErrMissing], [ErrDamaged] or a file
+// system error.
 //
-// Open rewrites the newest slot in place. After a failed sync, a file system may return content
-// that is not on disk. Trusting that content would make the next write overwrite the only durable
-// slot (K2).
+// Open rewrites the newest slot in place, because after a failed sync, a file system can return
+// data that never reached the disk. If Open trusted that data, the next write would overwrite the
+// only durable slot (invariant K2).
 func Open(fs vfs.FS, dir string) (*Anchor, error) {
 	path := fs.PathJoin(dir, fileName)
 	if _, err := fs.Stat(path); errors.Is(err, os.ErrNotExist) {
@@ -126,8 +128,8 @@ func Open(fs vfs.FS, dir string) (*Anchor, error) {
 	return a, nil
 }
 
-// newestSlot returns the newest intact slot. Slots that are missing from a truncated file are
-// skipped.
+// newestSlot returns the record in the newest intact slot, along with that slot's index. If the
+// file has been truncated, the missing slots are skipped.
 func newestSlot(f io.ReaderAt) (last record, at int, err error) {
 	at = -1
 	for i := range 2 {

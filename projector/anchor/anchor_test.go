@@ -52,12 +52,12 @@ func TestCreateAndOpen(t *testing.T) {
 	}
 }
 
-// K2: if one slot is damaged the other is used, and if both are damaged the error is ErrDamaged. A
-// wrong mark is never returned.
+// If one slot is damaged, the other slot is used. If both are damaged, the error is ErrDamaged. An
+// incorrect mark is never returned (invariant K2).
 func TestDamage(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, fileName)
-	a, err := createAnchorWithMarks(dir, 1, 2, 3) // slots: 3, 2
+	a, err := createAnchorWithMarks(dir, 1, 2, 3) // the slots end up holding marks 3 and 2
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +168,7 @@ func TestReadErrorIsNotDamage(t *testing.T) {
 	}
 }
 
-// A mark that does not fit is refused before anything is written.
+// A mark that is too large for a slot is rejected before anything is written.
 func TestMarkTooLarge(t *testing.T) {
 	m := markAt(2)
 	for range 8 {

@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// runWorkload creates and advances an anchor, reopening it in between. It returns the highest
-// sequence for which Create or Ensure succeeded, or 0.
+// runWorkload creates an anchor and advances it repeatedly, reopening it every few writes. It
+// returns the highest sequence number for which Create or Ensure succeeded, or 0 if none did.
 func runWorkload(t *testing.T, fs vfs.FS) (promised uint64) {
 	if err := fs.MkdirAll("anchor", 0o755); err != nil {
 		return 0
@@ -36,7 +36,7 @@ func runWorkload(t *testing.T, fs vfs.FS) (promised uint64) {
 	return promised
 }
 
-// recoveredSeq returns the anchor's sequence after a crash.
+// recoveredSeq reopens the anchor after a crash and returns the sequence number that it records.
 func recoveredSeq(fs vfs.FS) (uint64, error) {
 	a, err := Open(fs, "anchor")
 	if err != nil {
@@ -76,8 +76,8 @@ func newCrashableFS(t *testing.T) *vfs.MemFS {
 	return fs
 }
 
-// K1, K2: the power fails before the k-th operation, and a random part of the unsynced data
-// survives.
+// This test simulates a power failure before each file system operation in turn, keeping a random
+// part of the unsynced data. Every acknowledged mark must survive (invariants K1 and K2).
 func TestCrashBeforeEveryOperation(t *testing.T) {
 	for k := 0; ; k++ {
 		var clones []*vfs.MemFS
@@ -105,7 +105,8 @@ func TestCrashBeforeEveryOperation(t *testing.T) {
 	}
 }
 
-// K1, K2: only the k-th operation fails, and the power fails at the end.
+// This test makes each file system operation fail in turn while all the others succeed, and then
+// simulates a power failure. Every acknowledged mark must survive (invariants K1 and K2).
 func TestEveryOperationFailsOnce(t *testing.T) {
 	for k := 0; ; k++ {
 		mem, n := newCrashableFS(t), 0
@@ -128,8 +129,8 @@ func TestEveryOperationFailsOnce(t *testing.T) {
 	}
 }
 
-// lostSyncFS is a file system on which one sync fails and drops the written data, while reads still
-// return it. Linux behaves this way after a writeback error.
+// lostSyncFS is a file system on which one sync fails. The unsynced data never reaches the disk,
+// but reads still return it. Linux behaves this way after a writeback error.
 type lostSyncFS struct {
 	vfs.FS
 	state *lostState
@@ -170,8 +171,8 @@ func (f lostFile) SyncData() error {
 	return nil
 }
 
-// K2 after a failed sync: the durable mark survives a torn next write, with or without a restart in
-// between.
+// If a sync fails and the next write is torn, the durable mark still survives, whether or not the
+// process restarts between the two (invariant K2).
 func TestFailedSyncThenTornWrite(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		for lose := 1; lose < 8; lose++ {
@@ -206,7 +207,7 @@ func TestFailedSyncThenTornWrite(t *testing.T) {
 				if a == nil {
 					continue
 				}
-				// The next write reaches the disk only in part.
+				// Only part of the next write reaches the disk.
 				tear(t, a, st)
 				disk := vfs.NewMem()
 				if err := writeFrom(disk, st.disk[:]); err != nil {
@@ -248,7 +249,8 @@ func writeFrom(fs vfs.FS, p []byte) error {
 	return writeAtomically(fs, "anchor", "anchor/anchor", append([]byte(nil), p...))
 }
 
-// K1 with concurrent callers: every mark that was acknowledged before the crash survives it.
+// Even with concurrent callers, every mark that was acknowledged before a crash survives the crash
+// (invariant K1).
 func TestCrashUnderConcurrency(t *testing.T) {
 	for k := range 30 {
 		mem := newCrashableFS(t)

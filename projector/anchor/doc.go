@@ -1,13 +1,14 @@
-// Package anchor records the log's last sequence, entry hash and fingerprint outside the log, in a
-// separate file that no rebuild deletes (SPEC 16). It detects a damaged store that silently
-// truncates the log, skips entries or reuses sequences.
+// Package anchor records the log's last sequence number, entry hash and fingerprint, which together
+// are called a [Mark]. The mark is stored outside the log, in a separate file that is never deleted
+// by a rebuild (SPEC 16). This makes it possible to detect a damaged store that silently truncates
+// the log, skips entries or reuses sequence numbers.
 //
 //	file: │ slot 0: checksum, mark │ slot 1: checksum, mark │   written alternately,
 //	      0                     4096                     8192   one fdatasync each
 //
-//	Ensure(7) ─▶ round 1 ── write slot 0 ── sync ──▶ 7 is durable
+//	Ensure(7) ─▶ group 1 ── write slot 0 ── sync ──▶ 7 is durable
 //	Ensure(8) ─┐
-//	Ensure(9) ─┴▶ round 2 ── waits ── write slot 1 ── sync ──▶ 8 and 9 are durable
+//	Ensure(9) ─┴▶ group 2 ── waits ── write slot 1 ── sync ──▶ 8 and 9 are durable
 //
 // Invariants:
 //

@@ -5,26 +5,29 @@ import (
 	"fmt"
 )
 
-// A round is the group of callers that share one write.
+// A round is a group of concurrent callers that share a single write and sync.
 type round struct {
-	mark Mark          // the latest mark requested in this round
-	turn chan struct{} // receives the write token when it is this round's turn
+	mark Mark          // the latest mark requested by any caller in the group
+	turn chan struct{} // receives the write token when the group is allowed to write
 	done chan struct{} // closed when the write has finished
 	err  error         // result of the write; valid after done is closed
 }
 
 func newRound() *round { return &round{turn: make(chan struct{}, 1), done: make(chan struct{})} }
 
-// Ensure returns nil once m or a later mark is durable. It returns [ErrOther] for a mark of another
-// log. After any other error, m may or may not be durable, earlier marks are unaffected, and the
-// next Ensure retries. Canceling ctx stops the wait, but not a running write.
+// Ensure blocks until m or a later mark is durable. It returns [ErrOther] if m belongs to a
+// different log.
+//
+// After any other error, m may or may not be durable. Earlier marks are unaffected, and the next
+// call to Ensure retries the write. If ctx is canceled, Ensure stops waiting, but a write that is
+// already in progress continues.
 func (a *Anchor) Ensure(ctx context.Context, m Mark) error {
 	r, err := a.join(m)
 	if r == nil || err != nil {
 		return err
 	}
 	select {
-	case <-r.turn: // one caller writes for the whole round
+	case <-r.turn: // one caller writes on behalf of the whole group
 		return a.commitRound(r, nil)
 	case <-r.done:
 		return r.err
@@ -33,7 +36,8 @@ func (a *Anchor) Ensure(ctx context.Context, m Mark) error {
 	}
 }
 
-// join adds m to the next round. It returns nil if m is already durable.
+// join adds m to the group that will be written next, and returns that group. It returns nil if m
+// is already durable.
 func (a *Anchor) join(m Mark) (*round, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -56,9 +60,9 @@ func (a *Anchor) join(m Mark) (*round, error) {
 	return r, nil
 }
 
-// Replace sets the mark to m unconditionally, even if m is older or belongs to another store. Use
-// it only after an operator has recovered the log (SPEC 16). Callers waiting for a mark of the
-// previous log get [ErrOther].
+// Replace sets the anchor's mark to m unconditionally, even if m is older than the current mark or
+// belongs to a different store. Use it only after an operator has recovered the log (SPEC 16). Any
+// caller that is still waiting for a mark from the previous log receives [ErrOther].
 func (a *Anchor) Replace(ctx context.Context, m Mark) error {
 	for {
 		a.mu.Lock()
@@ -67,15 +71,15 @@ func (a *Anchor) Replace(ctx context.Context, m Mark) error {
 		select {
 		case <-r.turn:
 			return a.commitRound(r, &m)
-		case <-r.done: // the token has moved to the next round
+		case <-r.done: // another caller got the write token, so try again with the next group
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// commitRound writes the round's mark, or the override if one is given, and passes the write token
-// to the next round. The caller must hold the token.
+// commitRound writes the group's mark, or `instead` if it is not nil, and then passes the write
+// token to the next group. The caller must hold the token.
 func (a *Anchor) commitRound(r *round, instead *Mark) error {
 	a.mu.Lock()
 	a.nextRound = newRound()
@@ -83,7 +87,8 @@ func (a *Anchor) commitRound(r *round, instead *Mark) error {
 	if instead != nil {
 		mark, r.err = *instead, ErrOther
 	} else {
-		r.err = a.durable.checkSameLog(mark) // Replace may have run since the round began
+		// Replace may have been called since the group was formed
+		r.err = a.durable.checkSameLog(mark)
 	}
 	err := r.err
 	last, slot := a.durable, a.slot

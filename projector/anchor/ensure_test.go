@@ -58,7 +58,7 @@ func TestWaitingCallersShareOneSync(t *testing.T) {
 		a, g := openGated(t)
 		done := make(chan error, 200)
 		go func() { done <- a.Ensure(t.Context(), markAt(2)) }()
-		synctest.Wait() // the first write waits for its sync
+		synctest.Wait() // the first write is blocked in its sync
 		for i := range 100 {
 			go func() { done <- a.Ensure(t.Context(), markAt(uint64(3+i))) }()
 		}
@@ -81,7 +81,8 @@ func TestWaitingCallersShareOneSync(t *testing.T) {
 	})
 }
 
-// A caller that cancels does not block the others, even if it would have written next.
+// A caller whose context is canceled does not block the other callers, even if it would have
+// performed the next write.
 func TestCancelDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, g := openGated(t)
@@ -112,7 +113,7 @@ func TestCancelDoesNotBlockOthers(t *testing.T) {
 	})
 }
 
-// K3: the mark never moves backward or to another log.
+// Ensure never moves the mark backward or switches it to a different log (invariant K3).
 func TestMarkIsMonotonic(t *testing.T) {
 	a, err := createAnchor(vfs.NewMem(), 5)
 	if err != nil {
@@ -137,7 +138,7 @@ func TestMarkIsMonotonic(t *testing.T) {
 	}
 }
 
-// Two different marks for the same entry cannot join the same round.
+// Two conflicting marks for the same entry cannot be grouped into the same write.
 func TestConflictingMarksCannotShareRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, g := openGated(t)
@@ -160,7 +161,8 @@ func TestConflictingMarksCannotShareRound(t *testing.T) {
 	})
 }
 
-// Replace sets the operator's mark, and callers waiting for the old log get ErrOther.
+// Replace sets the mark that the operator chose, and callers that are still waiting for a mark from
+// the old log receive ErrOther.
 func TestReplace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, g := openGated(t)
@@ -171,12 +173,12 @@ func TestReplace(t *testing.T) {
 		synctest.Wait()
 		go func() { replaced <- a.Replace(t.Context(), recovered) }()
 		synctest.Wait()
-		g.gate <- struct{}{} // release the write of mark 5
+		g.gate <- struct{}{} // let the write of mark 5 finish
 		if err := <-writing; err != nil {
 			t.Error(err)
 		}
 		synctest.Wait()
-		go func() { late <- a.Ensure(t.Context(), markAt(6)) }() // while Replace writes
+		go func() { late <- a.Ensure(t.Context(), markAt(6)) }() // arrives while Replace is writing
 		synctest.Wait()
 		g.gate <- struct{}{}
 		if err := <-replaced; err != nil {
@@ -198,10 +200,11 @@ func TestReplace(t *testing.T) {
 	})
 }
 
-// A caller in the round that Replace takes over is not told that its mark is durable.
+// If Replace takes over a write that another caller was waiting for, that caller must not be told
+// that its mark is durable.
 func TestReplacePreemptsRound(t *testing.T) {
 	taken := false
-	for i := 0; i < 200 && !taken; i++ { // either caller may get the write token
+	for i := 0; i < 200 && !taken; i++ { // repeat, because either caller can get the write token
 		synctest.Test(t, func(t *testing.T) {
 			a, g := openGated(t)
 			recovered := markAt(2)

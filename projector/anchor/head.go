@@ -13,8 +13,8 @@ import (
 )
 
 // headName is the name of the file in the anchor directory that stores the last signed head. Like
-// the anchor, this file must survive rebuilds, because later heads must never contradict the stored
-// one.
+// the anchor, this file must survive rebuilds, because a newly signed head must never contradict an
+// earlier one.
 const headName = "signed-head"
 
 // SaveHead durably replaces the last signed head.
@@ -26,8 +26,8 @@ func SaveHead(fs vfs.FS, dir, signed string) error {
 	return nil
 }
 
-// ForgetHead deletes the last signed head, so that it no longer constrains the next head. Use it
-// after the owner has confirmed that the log's history has changed.
+// ForgetHead deletes the last signed head, so that the next head does not have to be consistent
+// with it. Call it after the owner has confirmed that the log's history has changed.
 func ForgetHead(fs vfs.FS, dir string) error {
 	if err := fs.Remove(fs.PathJoin(dir, headName)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("delete the signed head: %w", err)

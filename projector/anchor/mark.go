@@ -14,7 +14,7 @@ type Mark struct {
 	LedgerID    events.LedgerID `json:"ledger_id"`
 	Fingerprint events.Digest   `json:"fingerprint"` // fingerprint of the store
 	Seq         uint64          `json:"seq"`
-	SHA256      events.Digest   `json:"sha256"` // digest of entry Seq
+	SHA256      events.Digest   `json:"sha256"` // digest of the entry with sequence number Seq
 	Time        events.Instant  `json:"time"`
 }
 
@@ -32,13 +32,14 @@ func (m Mark) checkSameLog(o Mark) error {
 }
 
 const (
-	// slotSize is the largest common sector and page size, so a torn write to one slot cannot
-	// damage the other.
+	// slotSize is the largest sector or page size in common use, so that a torn write to one slot
+	// cannot damage the other slot.
 	slotSize = 4096
 	sumSize  = sha256.Size
 )
 
-// A record is the content of a slot. The record with the higher count is newer.
+// A record is the decoded content of one slot in the anchor file. Of the two records, the one with
+// the higher Count is newer.
 type record struct {
 	V     int    `json:"v"`
 	Count uint64 `json:"count"`
@@ -62,8 +63,9 @@ func (r record) encode() ([]byte, error) {
 	return slot, nil
 }
 
-// decode parses a slot and reports whether it is intact. It returns [events.ErrNewer] for a slot
-// written by a newer version, because that slot may contain the latest mark.
+// decode parses a slot and reports whether it is intact. If the slot was written by a newer version
+// of effectd, decode returns [events.ErrNewer]. Such a slot must not be skipped, because it may
+// contain the latest mark.
 func decode(slot []byte) (r record, intact bool, err error) {
 	if sum := sha256.Sum256(slot[sumSize:]); string(sum[:]) != string(slot[:sumSize]) {
 		return r, false, nil

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A slot from a newer version may contain the latest mark, so the older slot is not used instead.
+// A slot that was written by a newer version of effectd may contain the latest mark, so the anchor
+// must not fall back to the other slot.
 func TestNewerSlotIsNotSkipped(t *testing.T) {
 	fs := vfs.NewMem()
 	if err := Create(fs, "anchor", markAt(5)); err != nil {

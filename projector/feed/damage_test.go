@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// F1, F3: several feeds can write concurrently without conflict.
+// Several feeds can publish to the same stream concurrently without conflicting (invariants F1 and
+// F3).
 func TestConcurrentFeedsDoNotConflict(t *testing.T) {
 	s := newFixture(t)
 	s.appendEntries(100)
@@ -27,7 +28,8 @@ func TestConcurrentFeedsDoNotConflict(t *testing.T) {
 	}
 }
 
-// F2, F3: the feed recovers from any damage to the stream, while it runs or while it is stopped.
+// The feed recovers from any damage to its stream, whether the damage occurs while the feed is
+// running or while it is stopped (invariants F2 and F3).
 func TestRecoversFromStreamDamage(t *testing.T) {
 	purged := func(s *fixture) error {
 		stream, err := s.js.Stream(s.Context(), wire.FeedStream)
@@ -35,7 +37,8 @@ func TestRecoversFromStreamDamage(t *testing.T) {
 			return err
 		}
 		cfg := stream.CachedInfo().Config
-		cfg.MaxAge = 100 * time.Millisecond // expire the messages, because the stream denies purges
+		// let the messages expire, because the stream does not allow purging
+		cfg.MaxAge = 100 * time.Millisecond
 		if _, err := s.js.UpdateStream(s.Context(), cfg); err != nil {
 			return err
 		}
@@ -54,7 +57,7 @@ func TestRecoversFromStreamDamage(t *testing.T) {
 		name        string
 		damage      func(*fixture) error
 		rebuilds    bool
-		stoppedOnly bool // applies only while the feed is stopped
+		stoppedOnly bool // the damage is inflicted only while the feed is stopped
 	}{
 		{name: "nothing", damage: func(*fixture) error { return nil }},
 		{name: "deleted", rebuilds: true, damage: func(s *fixture) error { return s.js.DeleteStream(s.Context(), wire.FeedStream) }},
@@ -64,7 +67,8 @@ func TestRecoversFromStreamDamage(t *testing.T) {
 			if err := foreign(s); err != nil {
 				return err
 			}
-			// Follow it with the message that would have had the next number.
+			// After the foreign message, publish the valid message that belongs at the next
+			// sequence number.
 			s.appendEntries(2)
 			m := newMessageBuilder().build(&s.last, 1)
 			_, err := s.js.PublishMsg(s.Context(), m)
@@ -113,7 +117,8 @@ func TestRecoversFromStreamDamage(t *testing.T) {
 	}
 }
 
-// F3: a stream that is deleted while the log is idle is rebuilt without waiting for the next event.
+// If the stream is deleted while the log is idle, the feed rebuilds it without waiting for the next
+// event (invariant F3).
 func TestDeletedStreamIsRebuiltWhileIdle(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -127,7 +132,8 @@ func TestDeletedStreamIsRebuiltWhileIdle(t *testing.T) {
 	s.awaitStatus(f, func(now wire.Feed) bool { return now.Epoch != "" && now.Epoch != epoch && now.Behind == 0 })
 }
 
-// F3: foreign messages in the stream only cause a rebuild with a new epoch.
+// If another client publishes messages to the stream, the only consequence is that the feed is
+// rebuilt with a new epoch (invariant F3).
 func TestForeignMessagesCauseRebuild(t *testing.T) {
 	s := newFixture(t)
 	f, stop := s.startFeed()
@@ -143,7 +149,7 @@ func TestForeignMessagesCauseRebuild(t *testing.T) {
 	s.awaitStatus(f, func(now wire.Feed) bool { return now.Behind == 0 })
 	stop()
 	f, _ = s.startFeed()
-	for { // a trailing foreign message may not have been detected yet
+	for { // a foreign message at the end of the stream may not have been detected yet
 		stream, err := f.attach(t.Context())
 		if err == nil {
 			_, err = f.resume(t.Context(), stream)
@@ -157,8 +163,8 @@ func TestForeignMessagesCauseRebuild(t *testing.T) {
 	}
 }
 
-// F3: a paused or partitioned node may have seen fewer events than the stream contains. This must
-// not trigger a rebuild of the feed.
+// A paused or partitioned node may have seen fewer events than the stream contains. That must not
+// cause the feed to be rebuilt (invariant F3).
 func TestLaggingNodeKeepsFeed(t *testing.T) {
 	s := newFixture(t)
 	s.cfg.Wait = 500 * time.Millisecond
@@ -185,8 +191,8 @@ func TestLaggingNodeKeepsFeed(t *testing.T) {
 	}
 }
 
-// F4: a stream that effectd did not create is left untouched. The feed reports the conflict, and
-// resumes once that stream is deleted.
+// If a stream with the feed's name exists but was not created by effectd, it is left untouched. The
+// feed reports the conflict, and resumes once that stream has been deleted (invariant F4).
 func TestForeignStreamIsNotModified(t *testing.T) {
 	s := newFixture(t)
 	s.appendEntries(4)

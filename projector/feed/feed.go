@@ -31,29 +31,30 @@ type log interface {
 type End struct {
 	Seq, Events uint64
 	SHA256      events.Digest
-	Archived    uint64 // the last archived entry, or 0
+	Archived    uint64 // sequence number of the last archived entry, or 0 if there is none
 }
 
 // Config configures a feed and its stream. Zero values select defaults.
 type Config struct {
 	LedgerID events.LedgerID
 	Replicas int // defaults to 1
-	// size limit, above which the oldest messages are dropped; 0 means no limit
+	// MaxBytes is the stream's size limit. When it is exceeded, the oldest messages are dropped.
+	// Zero means no limit.
 	MaxBytes int64
 	MaxAge   time.Duration // 0 means no limit
 	Domain   string        // the JetStream domain, if any
-	// If KeepLimits is set, MaxBytes and MaxAge are applied only when the stream is created.
-	// Another node manages the limits of an existing stream.
+	// If KeepLimits is set, MaxBytes and MaxAge are applied only when the stream is created. The
+	// limits of an existing stream are left unchanged, because another node manages them.
 	KeepLimits bool
-	// End returns the known end of the log without blocking. The result covers every entry for
-	// which Await has returned.
+	// End returns the known end of the log without blocking. Once Await has returned for an entry,
+	// the result of End includes that entry.
 	End func() End
-	// Await waits until the log is known to contain entry seq.
+	// Await blocks until the log is known to contain the entry with the given sequence number.
 	Await func(ctx context.Context, seq uint64) error
-	// Frames opens a connection that accepts raw NATS protocol frames. If it is nil, the feed
-	// publishes through the client library, which is slower.
+	// Frames opens a connection to which the feed can write raw NATS protocol frames. If Frames is
+	// nil, the feed publishes through the NATS client library, which is slower.
 	Frames func() (io.WriteCloser, error)
-	// NewEpoch returns a unique epoch id.
+	// NewEpoch returns a unique epoch ID.
 	NewEpoch func() string
 	// Traces provides the trace contexts of requests.
 	Traces *Traces
@@ -66,9 +67,10 @@ type Config struct {
 
 const (
 	defaultWait = 5 * time.Second
-	// The feed pauses after each batch so that new events are published together. At up to 5,000
-	// events per second, the pause is minimal to keep latency low. At higher rates the pause grows
-	// to its maximum, because large batches cost about 25% less per event.
+	// The feed pauses after each batch so that new events accumulate and can be published together.
+	// At rates of up to 5,000 events per second, it uses the minimum pause to keep latency low. At
+	// higher rates the pause grows to the maximum, because large batches cost about 25% less per
+	// event.
 	minPause      = 5 * time.Millisecond
 	maxPause      = 40 * time.Millisecond
 	pausePerEvent = time.Second / 5000
@@ -79,7 +81,8 @@ const (
 	pollInterval = 5 * time.Second // how often the stream is checked while the log is idle
 )
 
-// A Feed publishes the log's events while Run is running. It is safe for concurrent use.
+// A Feed publishes the log's events to the feed stream for as long as [Feed.Run] is running. It is
+// safe for concurrent use.
 type Feed struct {
 	cfg         Config
 	js          jetstream.JetStream
@@ -89,8 +92,8 @@ type Feed struct {
 	backoff     time.Duration          // Run's current retry delay
 }
 
-// New returns a feed. nc must be a dedicated connection, so that the feed's traffic cannot delay
-// the log (F4).
+// New returns a new Feed. The connection nc must not be used for anything else, so that the feed's
+// traffic cannot delay the log (invariant F4).
 func New(nc *nats.Conn, l log, c Config) (*Feed, error) {
 	c.Wait = cmp.Or(c.Wait, defaultWait)
 	c.Traces = cmp.Or(c.Traces, &Traces{})
@@ -129,10 +132,12 @@ func (f *Feed) Run(ctx context.Context) {
 	}
 }
 
-// errResync is returned when the feed must determine its resume position again.
+// errResync is returned when the feed has to inspect the stream again to find out where to resume
+// publishing.
 var errResync = errors.New("the feed stream changed unexpectedly")
 
-// follow resumes at the end of the stream and publishes until an error occurs.
+// follow opens the stream, continues after its last message, and publishes new events until an
+// error occurs.
 func (f *Feed) follow(ctx context.Context) error {
 	stream, err := f.attach(ctx)
 	if err == nil {
@@ -161,7 +166,7 @@ func (f *Feed) follow(ctx context.Context) error {
 			return err
 		}
 		f.stallReason.Store(nil)
-		// a full batch is already waiting (F5)
+		// Skip the pause if a full batch of events is already waiting (invariant F5).
 		if f.cfg.End().Events >= at.number+publishWindow && at.number > first {
 			continue
 		}
@@ -176,9 +181,9 @@ func (f *Feed) follow(ctx context.Context) error {
 	}
 }
 
-// await blocks until the log has an event at the cursor. While waiting, it periodically checks that
-// the stream has not been deleted or truncated, which would otherwise go unnoticed until the next
-// event.
+// await blocks until the log contains the event that the cursor points to. While waiting, it
+// periodically checks that the stream has not been deleted or truncated, since that would otherwise
+// go unnoticed until the next event is published.
 func (f *Feed) await(ctx context.Context, at cursor) error {
 	for {
 		waiting, cancel := context.WithTimeout(ctx, pollInterval)
@@ -194,16 +199,18 @@ func (f *Feed) await(ctx context.Context, at cursor) error {
 	}
 }
 
-// batchPause returns the pause after a batch of the given number of events.
+// batchPause returns how long to pause after publishing a batch with the given number of events.
 func batchPause(fed uint64) time.Duration {
 	return min(max(time.Duration(fed)*pausePerEvent, minPause), maxPause)
 }
 
-// publishAvailable publishes up to the current end of the log, and returns the next cursor.
+// publishAvailable publishes all events from the cursor to the current end of the log, and returns
+// a cursor that points to the next event.
 func (f *Feed) publishAvailable(ctx context.Context, p *publisher, at cursor) (cursor, error) {
 	for end := f.cfg.End(); at.seq <= end.Seq; {
 		entries, err := eventlog.Since(ctx, f.log, at.seq, eventlog.Tip{Seq: end.Seq, SHA256: end.SHA256}, readBatch)
-		if err != nil || len(entries) == 0 { // the server that replied may be lagging
+		// the result can be empty if the server that replied is lagging
+		if err != nil || len(entries) == 0 {
 			return at, err
 		}
 		for i := range entries {
@@ -215,15 +222,16 @@ func (f *Feed) publishAvailable(ctx context.Context, p *publisher, at cursor) (c
 	return at, nil
 }
 
-// A cursor identifies an event by its feed number, entry and index.
+// A cursor identifies an event both by its sequence number in the feed and by its position in the
+// log, which consists of an entry and an index within that entry.
 type cursor struct {
 	number uint64 // starts at 1
 	seq    uint64
 	index  int
 }
 
-// publish publishes the remaining events of an entry and returns the next cursor. If `last` is
-// true, it waits until all of them are stored.
+// publish publishes the events of entry e, starting at the cursor, and returns a cursor that points
+// to the next entry. If `last` is true, it waits until the server has stored all of the messages.
 func (f *Feed) publish(ctx context.Context, p *publisher, e *events.Stored, at cursor, last bool) (cursor, error) {
 	for ; at.index < len(e.Events); at.index++ {
 		if err := p.put(ctx, e, at.index, at.number, last && at.index == len(e.Events)-1); err != nil {

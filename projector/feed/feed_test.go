@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// F5: cached entries are not read again, and uncached entries are still published.
+// The feed does not read cached entries from the log again, but it still publishes entries that are
+// not cached (invariant F5).
 func TestCachedEntriesAreNotRead(t *testing.T) {
 	s := newFixture(t)
 	s.cfg.Wait = testTimeout // a timeout would cause a resync, which reads the log
@@ -27,8 +28,9 @@ func TestCachedEntriesAreNotRead(t *testing.T) {
 	s.awaitCaughtUp(f)
 }
 
-// F1: entries of all sizes are published once across a restart. The second run uses the client
-// library, as with an external server.
+// Every event is published exactly once, regardless of the size of its entry and even if the feed
+// restarts (invariant F1). After the restart, the feed publishes through the client library, as it
+// would with an external NATS server.
 func TestEveryEventIsPublishedOnce(t *testing.T) {
 	s := newFixture(t)
 	s.appendEntries(1, 3, 256)
@@ -47,7 +49,8 @@ func TestEveryEventIsPublishedOnce(t *testing.T) {
 	}
 }
 
-// F2: the feed finds its resume position even if each read returns only a few entries.
+// The feed finds the position to resume from even if each read of the log returns only a few
+// entries (invariant F2).
 func TestResumeWorksWithSmallReads(t *testing.T) {
 	s := newFixture(t)
 	s.limit = 3
@@ -62,7 +65,7 @@ func TestResumeWorksWithSmallReads(t *testing.T) {
 	}
 }
 
-// F4: the retry delay is reset whenever the feed makes progress.
+// The retry delay is reset whenever the feed makes progress (invariant F4).
 func TestBackoffResetsAfterProgress(t *testing.T) {
 	s := newFixture(t)
 	frames := s.cfg.Frames
@@ -97,7 +100,8 @@ func (c *oneShotConn) Write(b []byte) (int, error) {
 	return c.WriteCloser.Write(b)
 }
 
-// At the size limit, the oldest messages are dropped and the rest are unchanged.
+// When the stream reaches its size limit, the oldest messages are dropped and the remaining
+// messages are unchanged.
 func TestSizeLimitDropsOldest(t *testing.T) {
 	s := newFixture(t)
 	s.cfg.MaxBytes = 1 << 20
@@ -145,7 +149,8 @@ func TestTraces(t *testing.T) {
 	}
 }
 
-// Asked is called only for effects whose prepared event the feed has not seen.
+// The [Traces.Asked] callback is called for an effect only if the feed has not seen that effect's
+// `prepared` event.
 func TestTraceLookupOnlyOnCacheMiss(t *testing.T) {
 	var asked []events.EffectID
 	known := Traces{Asked: func(id events.EffectID) string { asked = append(asked, id); return "" }}

@@ -47,7 +47,8 @@ func newFixture(t *testing.T) *fixture {
 	return newParallelFixture(t)
 }
 
-// newParallelFixture is like newFixture without the goroutine leak check, for parallel tests.
+// newParallelFixture is like newFixture, but it omits the goroutine leak check so that it can be
+// used in parallel tests.
 func newParallelFixture(t testing.TB) *fixture {
 	t.Helper()
 	server, err := natsserver.Start(t.Context(), natsserver.Options{StoreDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
@@ -87,7 +88,8 @@ func newParallelFixture(t testing.TB) *fixture {
 	return s
 }
 
-// resetLog replaces the log with an empty one. Each distinct actor produces a different history.
+// resetLog replaces the log with an empty one. Passing a different actor makes the new log's
+// entries differ from the previous ones, which simulates a different history.
 func (fx *fixture) resetLog(by events.Actor) {
 	fx.mu.Lock()
 	defer fx.mu.Unlock()
@@ -95,7 +97,8 @@ func (fx *fixture) resetLog(by events.Actor) {
 	fx.last.Writer = events.Incarnation(by)
 }
 
-// appendEntries appends one entry for each size, with that many events.
+// appendEntries appends one log entry for each argument. Each argument specifies the number of
+// events in its entry.
 func (fx *fixture) appendEntries(sizes ...int) {
 	fx.Helper()
 	for _, size := range sizes {
@@ -114,7 +117,8 @@ func (fx *fixture) appendEntries(sizes ...int) {
 	}
 }
 
-// countingLog counts reads and limits their size, like a server with a reply size limit.
+// countingLog is a log that counts reads and limits the number of entries that each read returns,
+// like a server that limits the size of its replies.
 type countingLog struct {
 	*eventlog.Memory
 	read  *atomic.Int64
@@ -158,7 +162,8 @@ func (fx *fixture) awaitStatus(f *Feed, holds func(wire.Feed) bool) wire.Feed {
 	}
 }
 
-// awaitCaughtUp waits until the feed has every event, and compares its messages with the log.
+// awaitCaughtUp waits until the feed has published every event, and then checks that the published
+// messages match the log.
 func (fx *fixture) awaitCaughtUp(f *Feed) wire.Feed {
 	fx.Helper()
 	now := fx.awaitStatus(f, func(now wire.Feed) bool { return now.Behind == 0 && now.Reason == "" && now.Last == fx.end.Events })

@@ -10,22 +10,25 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Headers of a feed message. The CloudEvents headers use binary mode, so the body is just the
-// event.
+// These are the effectd-specific headers of a feed message. The message also has CloudEvents
+// headers. It uses the CloudEvents binary mode, so the body contains only the event.
 const (
 	HeaderPosition    = "Effectd-Position"     // position of the event in the log
 	HeaderEntrySHA256 = "Effectd-Entry-Sha256" // digest of the entry that contains the event
 )
 
-// A messageBuilder builds feed messages in a reused buffer, so each result is valid only until the
-// next call. Allocating headers would otherwise be half of the feed's cost.
+// A messageBuilder builds feed messages in a reusable buffer, so each message is valid only until
+// the next one is built. Without this reuse, allocating headers would account for half of the
+// feed's cost.
 type messageBuilder struct {
-	// The headers of msg are set only by [messageBuilder.message].
+	// msg is the message being built. Its headers are not filled in until [messageBuilder.message]
+	// is called.
 	msg nats.Msg
-	// in wire order
+	// headers lists the message's headers in the order in which they are sent.
 	headers []header
 	ledger  events.LedgerID
-	// each slice aliases the value of one header, so that it can be updated in place
+	// Each of these slices aliases the value of one header, so that the value can be updated in
+	// place.
 	id, lastSeq, lastID, position, entry, typ, source, subject, time, trace []string
 }
 
@@ -51,8 +54,8 @@ func newMessageBuilder() *messageBuilder {
 	return l
 }
 
-// setEvent loads event i of entry e into the builder. Headers that depend on the feed number are
-// not set.
+// setEvent loads event i of entry e into the builder. It does not set the headers that depend on
+// the message's sequence number in the feed.
 func (mb *messageBuilder) setEvent(e *events.Stored, i int) {
 	ev := &e.Events[i]
 	if mb.ledger != e.LedgerID {
@@ -65,7 +68,7 @@ func (mb *messageBuilder) setEvent(e *events.Stored, i int) {
 	mb.msg.Subject, mb.msg.Reply, mb.msg.Data = wire.FeedSubject(ev), "", e.Encoded(i)
 }
 
-// build returns the message for event i of e.
+// build returns the feed message for event i of entry e.
 func (mb *messageBuilder) build(e *events.Stored, i int) *nats.Msg {
 	mb.setEvent(e, i)
 	return mb.message()
@@ -82,12 +85,13 @@ func (mb *messageBuilder) message() *nats.Msg {
 	return &mb.msg
 }
 
-// frame appends the current message to b as a NATS protocol frame. Header values never contain line
-// breaks, because IDs, names and digests cannot contain them and ce-subject is escaped.
+// frame appends the current message to b as a NATS protocol frame. It is safe to write header
+// values verbatim, because they never contain line breaks: IDs, names and digests cannot contain
+// any, and the `ce-subject` header is escaped.
 func (mb *messageBuilder) frame(b []byte) []byte {
-	// The first header stops the server from searching for a trace header, which saves about 15% of
-	// the cost per event. Older servers would treat its value as a subject and reject the message,
-	// but only the embedded server receives frames.
+	// Putting `Nats-Trace-Dest` first stops the server from searching the other headers for a trace
+	// header, which saves about 15% of the cost per event. Older servers would treat the value as a
+	// subject and reject the message, but raw frames are only ever sent to the embedded server.
 	const version = "NATS/1.0\r\nNats-Trace-Dest: trace disabled\r\n"
 	size := len(version) + len("\r\n")
 	for _, h := range mb.headers {
@@ -109,7 +113,8 @@ func (mb *messageBuilder) frame(b []byte) []byte {
 	return append(append(append(b, "\r\n"...), mb.msg.Data...), "\r\n"...)
 }
 
-// cloudEventSubject returns the effect or task of an event, or "" if it has neither.
+// cloudEventSubject returns the value of the `ce-subject` header for an event. This is the event's
+// effect ID if it has one, and otherwise its task ID. It returns "" if the event has neither.
 func cloudEventSubject(ev *events.Event) string {
 	if ev.EffectID != "" {
 		return string(ev.EffectID)
@@ -117,8 +122,8 @@ func cloudEventSubject(ev *events.Event) string {
 	return percentEncode(string(ev.TaskID))
 }
 
-// percentEncode escapes a header value as CloudEvents requires: the characters " and %, and
-// everything except visible ASCII.
+// percentEncode escapes a header value as CloudEvents requires. It percent-encodes double quotes,
+// percent signs, and every byte that is not a visible ASCII character.
 func percentEncode(s string) string {
 	plain := func(c byte) bool { return c > ' ' && c < 0x7f && c != '"' && c != '%' }
 	var b strings.Builder

@@ -18,16 +18,17 @@ import (
 // publishWindow is the maximum number of unacknowledged messages.
 const publishWindow = 256
 
-// A publisher publishes messages one window at a time. The first message of a window carries its
-// expected sequence number.
+// A publisher publishes messages in windows of up to [publishWindow] messages. The first message in
+// a window carries the sequence number that the server must check before storing it.
 //
-// On an unreplicated stream, each further message carries the id of its expected predecessor, so
-// the last acknowledgement confirms the whole window. Replicas can disagree about the last message
-// id during a restart, so on a replicated stream every message carries an expected sequence number
-// and is acknowledged.
+// On an unreplicated stream, each subsequent message carries the ID of the message that must
+// precede it, so a single acknowledgement of the last message confirms the whole window. That does
+// not work on a replicated stream, because replicas can disagree about the last message ID during a
+// restart. There, every message carries an expected sequence number and is acknowledged
+// individually.
 type publisher struct {
 	f       *Feed
-	ackEach bool // every message is acknowledged
+	ackEach bool // whether to request an acknowledgement for every message
 	inbox   string
 	acks    chan *nats.Msg
 	sub     *nats.Subscription
@@ -37,7 +38,7 @@ type publisher struct {
 	buffer []byte         // frames not yet written
 
 	builder     *messageBuilder
-	prevID      string // id of the previous message in this window
+	prevID      string // ID of the previous message in this window
 	inFlight    int    // number of messages in this window
 	pendingAcks int    // number of outstanding acknowledgements
 }
@@ -79,8 +80,9 @@ func (p *publisher) close() {
 	}
 }
 
-// put publishes event i of an entry under the given feed number, which must be the next in
-// sequence. If `last` is true or the window is full, put blocks until all messages are stored.
+// put publishes event i of entry e as the feed message with the given sequence number, which must
+// directly follow the previous message's. If `last` is true or the window is full, put blocks until
+// the server has stored all outstanding messages.
 func (p *publisher) put(ctx context.Context, e *events.Stored, i int, number uint64, last bool) error {
 	p.builder.setEvent(e, i)
 	p.builder.lastSeq[0], p.builder.lastID[0] = "", p.prevID
@@ -104,7 +106,8 @@ func (p *publisher) put(ctx context.Context, e *events.Stored, i int, number uin
 	return p.awaitAcks(ctx, number)
 }
 
-// flushBytes is the write size for buffered frames, chosen to match the server's read buffer.
+// flushBytes is the buffer size at which pending frames are written to the connection. It is chosen
+// to match the size of the server's read buffer.
 const flushBytes = 60 << 10
 
 // send sends the builder's message. Frames are buffered until `last` is true or the buffer is full.
@@ -120,7 +123,7 @@ func (p *publisher) send(last bool) error {
 	return err
 }
 
-// awaitAcks waits until every message up to the given feed number is stored.
+// awaitAcks waits until the server has acknowledged every message up to the given sequence number.
 func (p *publisher) awaitAcks(ctx context.Context, last uint64) error {
 	first := last - uint64(p.pendingAcks) + 1
 	ctx, cancel := context.WithTimeoutCause(ctx, p.f.cfg.Wait, errors.New("timed out waiting for an acknowledgement from stream "+wire.FeedStream))

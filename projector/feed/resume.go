@@ -21,10 +21,12 @@ import (
 var errShortRead = errors.New("a read of the log returned fewer entries than expected")
 
 // compareCount is the number of messages at the end of the stream that are compared with the log.
-// The count covers all messages that a crashed writer may have had in flight, plus a margin.
+// It is large enough to cover every message that a publisher could have had in flight when it
+// crashed, plus a safety margin.
 const compareCount = 2 * publishWindow
 
-// resume verifies the last messages of the stream and returns the cursor after them (F2, F3).
+// resume verifies the last messages in the stream against the log, and returns a cursor that points
+// to the next event to publish (invariants F2 and F3).
 func (f *Feed) resume(ctx context.Context, stream jetstream.Stream) (cursor, error) {
 	state := stream.CachedInfo().State
 	if state.LastSeq == 0 {
@@ -44,9 +46,9 @@ func (f *Feed) resume(ctx context.Context, stream jetstream.Stream) (cursor, err
 	return f.compare(ctx, stream, at, state.LastSeq)
 }
 
-// awaitLogEvents blocks until this node has read at least as many log events as the stream has
-// messages. Another node may have written both the log and the stream, so a shorter log does not
-// prove a mismatch: this node may simply be lagging.
+// awaitLogEvents blocks until this node has read at least as many events from the log as the stream
+// has messages. Seeing fewer events does not prove a mismatch, because another node may have
+// written both the log and the stream, and this node may simply be lagging.
 func (f *Feed) awaitLogEvents(ctx context.Context, last uint64) error {
 	timeout := time.NewTimer(2 * f.cfg.Wait)
 	defer timeout.Stop()
@@ -64,8 +66,9 @@ func (f *Feed) awaitLogEvents(ctx context.Context, last uint64) error {
 	return nil
 }
 
-// explainShortLog handles a log that appears to have fewer events than the stream. It returns
-// errMismatch only if the stream's newest event provably does not match this log.
+// explainShortLog determines why the log appears to have fewer events than the stream has messages.
+// It returns [errMismatch] only if it can prove that the stream's newest event does not match this
+// log.
 func (f *Feed) explainShortLog(ctx context.Context, last uint64) error {
 	end, err := f.log.Last(ctx)
 	if err != nil {
@@ -91,16 +94,18 @@ func (f *Feed) explainShortLog(ctx context.Context, last uint64) error {
 	case err != nil:
 		return fmt.Errorf("cannot determine the end of the log: %w", err)
 	case f.cfg.End().Seq >= at.Seq:
-		return errMismatch // the stream and the log disagree on this event's number
+		// the event has a different sequence number in the stream than the log implies
+		return errMismatch
 	}
 	return fmt.Errorf("the log has not been read up to entry %d yet", at.Seq)
 }
 
-// find returns the cursor for an event number. It counts back from the end of the log, so the
-// number of entries read is proportional to the feed's lag.
+// find returns the cursor for the event with the given sequence number in the feed. It counts
+// backward from the end of the log, so the number of entries that it reads is proportional to the
+// feed's lag.
 //
-// The `last` argument is the feed's last event number. If the feed already contains all archived
-// events, the search stops at the archive boundary.
+// The `last` argument is the sequence number of the feed's last message. If the feed already
+// contains all archived events, the search stops where the archived part of the log ends.
 func (f *Feed) find(ctx context.Context, number, last uint64) (cursor, error) {
 	end := f.cfg.End()
 	if number > end.Events {
@@ -148,8 +153,8 @@ func (f *Feed) eventCounts(ctx context.Context, from, to uint64) (sizes []uint64
 	return sizes, nil
 }
 
-// compare verifies the stream against the log, from the cursor up to the given feed number. It
-// returns the cursor after that message.
+// compare checks that the stream's messages match the log, from the cursor up to and including
+// sequence number `last`. It returns a cursor that points to the following event.
 func (f *Feed) compare(ctx context.Context, stream jetstream.Stream, at cursor, last uint64) (cursor, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*f.cfg.Wait)
 	defer cancel()
@@ -199,8 +204,8 @@ func (f *Feed) compare(ctx context.Context, stream jetstream.Stream, at cursor, 
 	return at, nil
 }
 
-// explainMissing determines whether a missing message is an error, since the message may simply
-// have been dropped by the stream's retention limits.
+// explainMissing determines why a message is missing from the stream. It returns [errResync] if the
+// stream's retention limits may have dropped the message, and [errMismatch] otherwise.
 func (f *Feed) explainMissing(ctx context.Context, number uint64) error {
 	stream, err := f.js.Stream(ctx, wire.FeedStream)
 	if err != nil || stream.CachedInfo().State.FirstSeq > number {

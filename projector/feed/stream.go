@@ -16,7 +16,7 @@ import (
 
 // Stream metadata keys.
 const (
-	MadeFor = "effectd_ledger_id" // the ledger id, as in the log's stream
+	MadeFor = "effectd_ledger_id" // the ledger ID, under the same key as in the log's stream
 	Epoch   = "effectd_epoch"     // changes when the feed is rebuilt from the first event
 )
 
@@ -29,13 +29,14 @@ func (c Config) StreamConfig(epoch string) jetstream.StreamConfig {
 		Subjects: []string{wire.FeedPrefix + "*.*.*"},
 		Storage:  jetstream.FileStorage, Replicas: max(c.Replicas, 1), Retention: jetstream.LimitsPolicy,
 		Discard: jetstream.DiscardOld, MaxBytes: c.MaxBytes, MaxAge: c.MaxAge, MaxMsgs: -1, MaxMsgSize: -1,
-		Duplicates: minDuplicateWindow, // the expected sequence already prevents duplicates
+		// the expected sequence number check already prevents duplicates
+		Duplicates: minDuplicateWindow,
 		DenyDelete: true, DenyPurge: true, AllowDirect: true,
 		Metadata: map[string]string{MadeFor: string(c.LedgerID), Epoch: epoch},
 	}
 	if s.Replicas == 1 {
-		// Avoid an fsync per event on the log's disk. Messages lost in a crash are republished
-		// (F2).
+		// Persist asynchronously, to avoid an fsync for every event on the disk that also stores
+		// the log. Any messages that are lost in a crash are published again (invariant F2).
 		s.PersistMode = jetstream.AsyncPersistMode
 	}
 	return s
@@ -71,15 +72,15 @@ func (f *Feed) attach(ctx context.Context) (jetstream.Stream, error) {
 	}
 	have.MaxBytes, have.MaxAge = want.MaxBytes, want.MaxAge
 	bounded, err := f.js.UpdateStream(ctx, have)
-	if err != nil { // for example, an external server's account limits reject the update
+	if err != nil { // for example, the new limits exceed the account's limits on an external server
 		f.cfg.Logger.Warn("cannot update the limits of a stream", "stream", wire.FeedStream, "error", err)
 		return s, nil
 	}
 	return bounded, nil
 }
 
-// Newest returns the log position and entry digest of the feed's last event. It returns
-// [jetstream.ErrMsgNotFound] if there is none.
+// Newest returns the log position of the feed's last event and the digest of the entry that
+// contains it. It returns [jetstream.ErrMsgNotFound] if there is no such event.
 func Newest(ctx context.Context, js jetstream.JetStream) (at events.Position, entry events.Digest, err error) {
 	m, err := beside.AtLeader(ctx, js, wire.FeedStream, beside.Request{LastFor: wire.FeedPrefix + ">"})
 	if err != nil {
@@ -92,8 +93,8 @@ func Newest(ctx context.Context, js jetstream.JetStream) (at events.Position, en
 	return at, entry, nil
 }
 
-// isIncompatible reports whether a stream belongs to another ledger, or was reconfigured so that it
-// could accept or drop messages unexpectedly.
+// isIncompatible reports whether a stream belongs to another ledger, or has been reconfigured in a
+// way that could make it accept or drop messages unexpectedly.
 func isIncompatible(have, want jetstream.StreamConfig) bool {
 	return have.Metadata[MadeFor] != want.Metadata[MadeFor] || !slices.Equal(have.Subjects, want.Subjects) ||
 		have.Retention != want.Retention || have.Discard != want.Discard || have.Replicas < want.Replicas ||
@@ -115,7 +116,8 @@ func (f *Feed) create(ctx context.Context) (jetstream.Stream, error) {
 	return s, nil
 }
 
-// discard deletes a stream that does not match the log (F3).
+// discard deletes the feed's stream. It is called when the stream does not match the log (invariant
+// F3).
 func (f *Feed) discard(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.Wait)
 	defer cancel()

@@ -13,7 +13,8 @@ const maxTraces = 4096
 // traceparent matches a version 00 W3C Trace Context header.
 var traceparent = regexp.MustCompile(`^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$`)
 
-// step is the cache key for a trace. All events of an effect have the same key.
+// step identifies a producer's step, and serves as the key of the trace cache. All events of an
+// effect belong to the same step.
 type step struct {
 	tenant events.Tenant
 	run    events.RunID
@@ -21,17 +22,20 @@ type step struct {
 }
 
 // Traces caches the trace context of the request that created each effect. Log format 1 does not
-// store trace contexts, so with that format a context is lost on eviction or restart. The zero
-// value is ready to use and safe for concurrent use.
+// store trace contexts, so on a ledger that uses that format, a context is lost when it is evicted
+// from the cache or the node restarts. The zero value is ready to use, and Traces is safe for
+// concurrent use.
 type Traces struct {
-	// Asked, if not nil, returns the logged traceparent of an effect that is not cached.
+	// Asked, if not nil, is called on a cache miss. It returns the traceparent that is recorded in
+	// the log for the given effect.
 	Asked func(events.EffectID) string
 
 	mu     sync.Mutex
 	byStep map[step]string
 	order  []step // ring buffer; `next` is the index of the oldest entry
 	next   int
-	// untraced contains the open effects that are known to have no trace, to avoid calling Asked.
+	// untraced contains the open effects that are known not to have a trace context, so that the
+	// Asked callback does not have to be called for them.
 	untraced map[events.EffectID]struct{}
 }
 

@@ -1,4 +1,5 @@
-// Package heads signs and publishes the heads of the log (SPEC 17).
+// Package heads signs and publishes the log's heads (SPEC 17). A head is a statement of the size
+// and Merkle root of the log's events.
 //
 //	tree ──root──▶ does it extend the last signed head? ──▶ sign ──▶ save ──▶ publish
 //	                        │ no                            (key)   (fsync)   (EFFECT_HEADS)
@@ -7,9 +8,9 @@
 //
 // Invariants:
 //
-//	J1  Heads of the same size that are signed here have the same root, and every head extends
-//	    all earlier heads. Each head is saved durably before it becomes visible.
+//	J1  If this node signs two heads of the same size, they have the same root. Every head
+//	    extends all earlier heads, and is saved durably before it becomes visible.
 //	J2  A head that was saved but not published is published after a restart.
-//	J3  The stream is derived data, and is recreated if it is missing. The sizes of its heads
-//	    never decrease, whichever node signed them.
+//	J3  The stream contains only derived data, and is recreated if it is missing. The sizes of
+//	    the heads in the stream never decrease, regardless of which node signed them.
 package heads

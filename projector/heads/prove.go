@@ -7,18 +7,18 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// prover is the Merkle tree that provides proofs.
+// prover is the subset of the Merkle tree's methods that is needed to build proofs.
 type prover interface {
 	Leaf(at events.Position) (int64, error)
 	Inclusion(size, leaf int64) (tlog.RecordProof, error)
 	Consistency(size, earlier int64) (tlog.TreeProof, error)
 }
 
-// Prove adds the inclusion proofs, the latest head and the signature to p. The latest head must
-// cover all events in p.
+// Prove fills in p with an inclusion proof for each of its events and with the latest head, and
+// then signs p. The latest head must cover all of the events in p.
 func (s *Signer) Prove(t prover, p *wire.Inclusion) error {
 	head, key := s.Last(), s.key.Load()
-	// fails if the key has just been rotated
+	// This check fails if the key has just been rotated and the head has not been signed again yet.
 	if _, err := key.Verifier.Open(head.Note); err != nil {
 		return err
 	}

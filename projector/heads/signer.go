@@ -14,8 +14,9 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// ErrContradicted is returned when the tree does not extend a signed head. If the tree matches the
-// log, the log has changed since that head was signed.
+// ErrContradicted is returned when the Merkle tree is not an extension of a previously signed head.
+// Assuming that the tree matches the log, this means that the log's history has changed since that
+// head was signed.
 var ErrContradicted = errors.New("the log does not match a previously signed head")
 
 // Signed pairs a head with its signed text in the checkpoint note format.
@@ -40,7 +41,8 @@ type Signer struct {
 	signing sync.Mutex
 	mu      sync.Mutex // guards last
 	last    Signed
-	// caches the result of Own's last signature check, because Own is called ten times per second
+	// own caches the result of the last signature check in [Signer.Own], because that method is
+	// called ten times per second.
 	own atomic.Pointer[signedBy]
 }
 
@@ -50,8 +52,8 @@ type signedBy struct {
 	key  *checkpoint.Key
 }
 
-// NewSigner returns a signer that has loaded the last saved head. It returns [anchor.ErrDamaged] or
-// a file system error.
+// NewSigner loads the last saved head from dir and returns a Signer that continues from it. On
+// failure, it returns [anchor.ErrDamaged] or a file system error.
 func NewSigner(key *checkpoint.Key, fs vfs.FS, dir string) (*Signer, error) {
 	note, err := anchor.LoadHead(fs, dir)
 	if err != nil {
@@ -60,7 +62,8 @@ func NewSigner(key *checkpoint.Key, fs vfs.FS, dir string) (*Signer, error) {
 	s := &Signer{fs: fs, dir: dir}
 	s.key.Store(key)
 	if note != "" {
-		h, err := Read(note) // a head signed with an earlier key must not be contradicted either
+		// skip the signature check, because a head signed with an earlier key is still binding
+		h, err := Read(note)
 		if err != nil || h.LedgerID != key.Verifier.Ledger {
 			return nil, fmt.Errorf("last signed head: %w", anchor.ErrDamaged)
 		}
@@ -69,8 +72,8 @@ func NewSigner(key *checkpoint.Key, fs vfs.FS, dir string) (*Signer, error) {
 	return s, nil
 }
 
-// Last returns the last head that this node signed or received through Adopt. If there is none, the
-// result has size 0.
+// Last returns the most recent head that this node has signed or has received through
+// [Signer.Adopt]. If there is none, it returns a head whose Size is 0.
 func (s *Signer) Last() Signed {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,11 +83,12 @@ func (s *Signer) Last() Signed {
 // Verifier returns the current public key.
 func (s *Signer) Verifier() checkpoint.Verifier { return s.key.Load().Verifier }
 
-// Renew switches to a new key. The next Sign re-signs the last head if necessary, so verifiers need
-// only the new key.
+// Renew switches to a new signing key. If necessary, the next call to [Signer.Sign] signs the last
+// head again with that key, so that verifiers do not need the old key.
 func (s *Signer) Renew(key *checkpoint.Key) { s.key.Store(key) }
 
-// Own reports whether the last head, if there is one, is signed with the current key.
+// Own reports whether the last head is signed with the current key. It also returns true if no head
+// has been signed yet.
 func (s *Signer) Own() bool {
 	last := s.Last()
 	current := signedBy{last.Note, s.key.Load()}
@@ -98,9 +102,9 @@ func (s *Signer) Own() bool {
 	return err == nil
 }
 
-// Sign signs the tree's current head if the tree has grown or the key has changed (J1). Before
-// signing, Sign calls `seen`, which must durably record that the log contained the head's last
-// entry.
+// Sign signs the tree's current head if the tree has grown or the key has changed (invariant J1).
+// Before signing, it calls the `seen` callback, which must durably record that the log contained
+// the last entry covered by the head.
 func (s *Signer) Sign(t tree, seen func(checkpoint.Head) error) error {
 	s.signing.Lock()
 	defer s.signing.Unlock()
@@ -122,8 +126,8 @@ func (s *Signer) Sign(t tree, seen func(checkpoint.Head) error) error {
 	return s.save(Signed{h, note})
 }
 
-// checkExtends verifies that the tree extends an earlier head. It is not an error if the tree has
-// not reached that head's size yet.
+// checkExtends verifies that the tree is an extension of a previously signed head. It returns nil
+// if the tree has not caught up with that head yet.
 func checkExtends(t tree, now, earlier checkpoint.Head) error {
 	if earlier.Size == 0 || now.Size < earlier.Size && now.Position.Less(earlier.Position) {
 		return nil

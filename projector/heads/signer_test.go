@@ -64,8 +64,8 @@ func treeOf(t *testing.T, log entries) *tree.Tree {
 
 func ignoreSeen(checkpoint.Head) error { return nil }
 
-// J1: every signed head extends the earlier ones, even after a restart, with another key, or if
-// another node signed them.
+// Every signed head extends all earlier heads. This holds after a restart, after a key change, and
+// when the earlier heads were signed by another node (invariant J1).
 func TestSigner(t *testing.T) {
 	key, log, other := newTestKey(t), buildLog("a"), buildLog("b")
 	dir := t.TempDir()

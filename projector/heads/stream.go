@@ -37,7 +37,7 @@ type Stream struct {
 	js       jetstream.JetStream
 	replicas int
 	known    bool   // whether `seq` and `newest` are up to date
-	seq      uint64 // sequence of the last message
+	seq      uint64 // sequence number of the last message
 	newest   string
 }
 
@@ -46,7 +46,8 @@ func NewStream(js jetstream.JetStream, replicas int) *Stream {
 	return &Stream{js: js, replicas: replicas}
 }
 
-// Newest returns the last head in the stream. It creates the stream if it is missing (J3).
+// Newest returns the last head in the stream, creating the stream first if it does not exist
+// (invariant J3).
 func (s *Stream) Newest(ctx context.Context) (string, error) {
 	if s.known {
 		return s.newest, nil
@@ -88,8 +89,9 @@ func Newest(ctx context.Context, js jetstream.JetStream) (string, error) {
 	return string(m.Data), nil
 }
 
-// Publish appends a head after the one that [Stream.Newest] returned. After an error, the head may
-// or may not be stored, so call Newest again.
+// Publish appends a head to the stream, directly after the head that [Stream.Newest] last returned.
+// If Publish returns an error, the head may or may not have been stored, so the caller must call
+// Newest again.
 func (s *Stream) Publish(ctx context.Context, note string) error {
 	ctx, cancel := context.WithTimeout(ctx, apiWait)
 	defer cancel()

@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// wholeLog returns all remaining entries in one read, like a log that is far ahead.
+// wholeLog is a fake log that returns all remaining entries in a single read. It simulates a log
+// that is far ahead of the tree.
 type wholeLog entries
 
 func (l wholeLog) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {

@@ -16,8 +16,8 @@ import (
 
 const (
 	hashesPerChunk = 256 // hashes per row
-	// flushLeaves is the number of leaves between flushes. Leaves lost in a crash are recomputed
-	// from the log.
+	// flushLeaves is the number of leaves that are added between two flushes of the store. Any
+	// leaves that are lost in a crash are recomputed from the log.
 	flushLeaves = 64 << 10
 )
 
@@ -27,8 +27,8 @@ func hashKey(chunk int64) []byte          { return numberedKey('h', uint64(chunk
 func entryKey(seq uint64) []byte          { return numberedKey('e', seq) }
 func numberedKey(t byte, n uint64) []byte { return binary.BigEndian.AppendUint64([]byte{t}, n) }
 
-// load reads the tree's position and right-edge hashes from the store. An empty store yields an
-// empty tree.
+// load reads the tree's log position and the hashes along its right edge from the store. If the
+// store is empty, the result is an empty tree.
 func (t *Tree) load() error {
 	t.tip, t.frontier, t.partial = tip{}, checkpoint.Frontier{}, nil
 	text, err := t.get(tipKey)
@@ -57,7 +57,8 @@ func (t *Tree) load() error {
 	return nil
 }
 
-// add appends entries in one batch (G2). The caller must hold t.growing.
+// add appends the events of the given entries to the tree in a single batch (invariant G2). The
+// caller must hold `t.growing`.
 func (t *Tree) add(entries []events.Stored) error {
 	frontier, at := t.frontier.Clone(), t.at()
 	last := tlog.StoredHashCount(at.Size) / hashesPerChunk
@@ -66,7 +67,7 @@ func (t *Tree) add(entries []events.Stored) error {
 	for i := range entries {
 		leaves += len(entries[i].Events)
 	}
-	// a leaf adds two hashes on average
+	// On average, each leaf adds two hashes.
 	hashes := append(make([]byte, 0, len(t.partial)+(2*leaves+64)*tlog.HashSize), t.partial...)
 	err := t.rows.Use(func(db *pebble.DB) error {
 		b := db.NewBatch()
@@ -126,8 +127,8 @@ func (t *Tree) Leaf(at events.Position) (int64, error) {
 	return int64(binary.BigEndian.Uint64(first)) + int64(at.Index), nil
 }
 
-// ReadHashes implements [tlog.HashReader]. Stored hashes never change, so it is safe while the tree
-// grows (G4).
+// ReadHashes implements [tlog.HashReader]. Stored hashes never change, so ReadHashes is safe to
+// call while the tree is growing (invariant G4).
 func (t *Tree) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// ErrAbsent is returned for an event or a size that is beyond the end of the tree.
+// ErrAbsent is returned when the requested event or tree size is beyond the end of the tree.
 var ErrAbsent = errors.New("the Merkle tree does not include that log position yet")
 
 // A Tree is an open Merkle tree store. It is safe for concurrent use.
@@ -27,7 +27,7 @@ type Tree struct {
 	frontier checkpoint.Frontier
 	partial  []byte // the last chunk of hashes, if it is not full
 
-	mu   sync.RWMutex // guards rows and tip; acquired after the `growing` mutex
+	mu   sync.RWMutex // guards `rows` and `tip`; must be locked after `growing`
 	rows *projector.Rows
 	tip  tip
 }
@@ -41,7 +41,8 @@ type tip struct {
 	Time     events.Instant  `json:"time"`
 }
 
-// Open opens the tree in dir. An unusable tree is deleted, to be rebuilt by [Tree.Follow].
+// Open opens the tree in dir. If the stored tree is unusable, Open deletes it, and the next call to
+// [Tree.Follow] rebuilds it.
 func Open(dir string, opts projector.Options) (*Tree, error) {
 	t := &Tree{dir: dir, opts: opts}
 	err := t.open()
@@ -67,7 +68,7 @@ func (t *Tree) open() error {
 	return nil
 }
 
-// reset replaces the tree with an empty one (G1).
+// reset deletes the stored tree and opens an empty one in its place (invariant G1).
 func (t *Tree) reset() error {
 	if t.rows != nil {
 		_ = t.rows.Close() // the store is about to be deleted
@@ -112,9 +113,11 @@ type reader interface {
 	Recent(events.Digest) (events.Stored, bool)
 }
 
-// Follow extends the tree up to the entry with the given sequence number and digest. It reopens a
-// failed store. If the tree does not match the log, or still cannot be written, Follow rebuilds it
-// once. Any remaining error comes from the log or from an unwritable disk.
+// Follow extends the tree up to the entry with the given sequence number and digest.
+//
+// If the store has failed, Follow reopens it. If the store still cannot be written, or if the tree
+// does not match the log, Follow makes one attempt to rebuild the tree. An error therefore means
+// that the log could not be read or the disk could not be written.
 func (t *Tree) Follow(ctx context.Context, log reader, end uint64, sha events.Digest) error {
 	err := t.follow(ctx, log, end, sha)
 	if err == nil || errors.Is(err, errLog) {
@@ -140,7 +143,7 @@ func (t *Tree) reopen() error {
 	defer t.growing.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	_ = t.rows.Close() // the failure is already recorded
+	_ = t.rows.Close() // ignore the error, because the store is already known to have failed
 	err := t.open()
 	if errors.Is(err, projector.ErrRebuild) {
 		err = t.reset()

@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// entries is a log that is read in pages.
+// entries is a fake log that returns only a few entries per read.
 type entries []events.Stored
 
 func (l entries) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {
@@ -56,7 +56,8 @@ func open(t *testing.T, dir string) *Tree {
 	return tree
 }
 
-// checkAgainst follows log, and verifies the head and all proofs against it.
+// checkAgainst extends the tree to the end of the given log, and then verifies the tree's head and
+// all of its proofs against that log.
 func (tree *Tree) checkAgainst(t *testing.T, log entries) {
 	t.Helper()
 	last := log[len(log)-1]
@@ -108,8 +109,8 @@ func (tree *Tree) checkAgainst(t *testing.T, log entries) {
 	}
 }
 
-// G1, G2: the tree matches the log after any interruption, regardless of the directory's previous
-// contents.
+// The tree matches the log after any interruption, regardless of what its directory contained
+// before (invariants G1 and G2).
 func TestTree(t *testing.T) {
 	log, other := buildLog(150, "a"), buildLog(60, "b")
 	dir := filepath.Join(t.TempDir(), "tree")
