@@ -24,7 +24,7 @@ func (t *draft) refuseAdmission(e *Effect, why *wire.Error) *wire.Error {
 	if t.s.Format() < 2 || last != nil && (last.Times >= MaxAdmissionRefusals || last.Code == string(why.Code) && last.Field == why.Field) {
 		return why
 	}
-	t.emitFor(e, events.SystemActor, events.AdmissionRefused{Code: string(why.Code), Field: why.Field, Message: why.Message})
+	t.emitEffectEvent(e, events.SystemActor, events.AdmissionRefused{Code: string(why.Code), Field: why.Field, Message: why.Message})
 	t.d.Repeat = false
 	return why
 }

@@ -11,20 +11,20 @@ import (
 // do not produce that many lines.
 const maxUncheckedLines = 6
 
-// decide consumes the permit of a prepared effect (SPEC 7).
+// decide consumes the permit of a prepared effect (specification section 7).
 func (c Admit) decide(t *draft) *wire.Error {
-	if _, refusal := t.user(c.Caller, events.RoleProducer); refusal != nil {
+	if _, refusal := t.requireUser(c.Caller, events.RoleProducer); refusal != nil {
 		return refusal
 	}
-	e, refusal := t.ownEffect(c.Caller, c.Request.EffectID)
+	e, refusal := t.findOwnEffect(c.Caller, c.Request.EffectID)
 	if refusal != nil {
 		return refusal
 	}
 	t.d.Repeat = true
 	waiting := e.isBeforeAdmission()
-	if !sealedEqual(&e.Prepared.Context, c.Request.SealedContext) {
+	if !matchesSealedContext(&e.Prepared.Context, c.Request.SealedContext) {
 		if waiting {
-			t.end(e, events.SystemActor, events.ReasonContextMismatch)
+			t.terminateEffect(e, events.SystemActor, events.ReasonContextMismatch)
 			return RefusalError(events.ReasonContextMismatch)
 		}
 		if e.State != wire.StateRefused {
@@ -57,7 +57,7 @@ func (t *draft) recordLapse(e *Effect) *Effect {
 		return e
 	}
 	if reason := t.s.lapseReason(e, t.in.At); reason != "" {
-		return t.end(e, events.SystemActor, reason)
+		return t.terminateEffect(e, events.SystemActor, reason)
 	}
 	return e
 }
@@ -67,7 +67,7 @@ func (t *draft) recordLapse(e *Effect) *Effect {
 // authorized is refused.
 func (t *draft) admit(e *Effect) *wire.Error {
 	if reason := t.s.endReason(e, t.in.At); reason != "" {
-		t.end(e, events.SystemActor, reason)
+		t.terminateEffect(e, events.SystemActor, reason)
 		return RefusalError(reason)
 	}
 	if refusal := pausedError(t.s.PauseOf(e)); refusal != nil {
@@ -83,28 +83,28 @@ func (t *draft) admit(e *Effect) *wire.Error {
 // only one permit, and this effect's permit does not cover a duplicate.
 func (t *draft) consumePermit(e *Effect) *wire.Error {
 	if t.s.isUnapprovedDuplicate(e, t.in.At) {
-		t.end(e, events.SystemActor, events.ReasonDuplicate)
+		t.terminateEffect(e, events.SystemActor, events.ReasonDuplicate)
 		return RefusalError(events.ReasonDuplicate)
 	}
-	admitted, refusal := t.admission(e)
+	admitted, refusal := t.buildAdmittedEvent(e)
 	if refusal != nil {
 		return t.refuseAdmission(e, refusal)
 	}
-	t.emitFor(e, e.Actor(), admitted)
+	t.emitEffectEvent(e, e.Actor(), admitted)
 	t.d.Repeat = false
 	return nil
 }
 
-// admission builds the event that admits a permitted effect, without emitting it.
+// buildAdmittedEvent builds the event that admits a permitted effect, without emitting it.
 //
 // Do not reword the errors that this method and [draft.reserve] return for log format 1. When a
 // format 1 log is replayed, these errors are recomputed and stored in [Effect.AdmitError], so their
 // text is part of the state digest.
-func (t *draft) admission(e *Effect) (admitted events.Admitted, refusal *wire.Error) {
+func (t *draft) buildAdmittedEvent(e *Effect) (admitted events.Admitted, refusal *wire.Error) {
 	if run := t.s.Run(e.Tenant, e.Prepared.Context.RunID); run != nil && run.Outcome != "" {
 		return admitted, wire.FieldError(wire.RunFinished, "run_id", t.refusalText("the run has its outcome", "the run has already finished"))
 	}
-	chain := t.s.ancestry(e.Tenant, e.TaskID())
+	chain := t.s.taskWithAncestors(e.Tenant, e.TaskID())
 	lines, refusal := t.reserve(e, chain)
 	if refusal != nil {
 		return admitted, refusal
@@ -120,7 +120,7 @@ func (t *draft) admission(e *Effect) (admitted events.Admitted, refusal *wire.Er
 			IdempotencyKey: e.Prepared.Binding.IdempotencyKey, Reservation: reservation},
 		ReservationID: reservation.ReservationID, Reservation: lines,
 	}
-	if len(lines) > maxUncheckedLines && t.exceedsRecordLimit(t.size(subject{actor: e.Actor(), effect: e}, admitted)) {
+	if len(lines) > maxUncheckedLines && t.exceedsRecordLimit(t.maxEventSize(eventEnvelope{actor: e.Actor(), effect: e}, admitted)) {
 		return admitted, wire.NewError(wire.RecordTooLarge, t.refusalText(
 			"the reservation in task and ancestors exceeds the record limit of the ledger",
 			"the record that reserves budget in the task and its ancestors would exceed the ledger's record size limit"))
@@ -129,7 +129,8 @@ func (t *draft) admission(e *Effect) (admitted events.Admitted, refusal *wire.Er
 }
 
 // endReason returns the reason why an unclaimed effect is no longer authorized, or "" if the effect
-// is still authorized. It performs the checks of SPEC 7, except for the budget check.
+// is still authorized. It performs the checks of specification section 7, except for the budget
+// check.
 func (s *State) endReason(e *Effect, at events.Instant) events.Reason {
 	if reason := s.lapseReason(e, at); reason != "" {
 		return reason
@@ -184,8 +185,8 @@ func (s *State) lapseReason(e *Effect, at events.Instant) events.Reason {
 // closeReason returns the reason why the effect's task, operation or run no longer authorizes the
 // effect, or "" if all three still do. It ignores the effect's own expiry.
 func (s *State) closeReason(e *Effect, at events.Instant) events.Reason {
-	chain := s.ancestry(e.Tenant, e.TaskID())
-	if len(chain) == 0 || !chain[0].Holds(e.Actor()) || isRemovedAfter(chain, e.Actor(), e.PreparedIn) {
+	chain := s.taskWithAncestors(e.Tenant, e.TaskID())
+	if len(chain) == 0 || !chain[0].Holds(e.Actor()) || wasHolderRemovedAfter(chain, e.Actor(), e.PreparedIn) {
 		return events.ReasonTaskClosed
 	}
 	if reason := s.taskEndReason(chain, at); reason != "" {

@@ -53,6 +53,6 @@ func (s *State) Longest(in wire.State, f func(e *Effect, since events.Instant) b
 		if !strings.HasPrefix(key, prefix) {
 			return false
 		}
-		return f(s.Effect(id), indexKeyInstant(key[len(prefix):]))
+		return f(s.Effect(id), decodeIndexKeyTime(key[len(prefix):]))
 	})
 }

@@ -44,14 +44,14 @@ func (t *Task) Revision() int64 {
 // decide amends a task. A request that changes nothing is treated as a repeat, even if it specifies
 // an outdated revision.
 func (c AmendTask) decide(t *draft) *wire.Error {
-	user, refusal := t.user(c.Caller, events.RoleOperator, events.RoleProducer)
+	user, refusal := t.requireUser(c.Caller, events.RoleOperator, events.RoleProducer)
 	if refusal != nil {
 		return refusal
 	}
 	if refusal := t.requireFormat3(""); refusal != nil {
 		return refusal
 	}
-	chain := t.s.ancestry(c.Tenant, c.Request.TaskID)
+	chain := t.s.taskWithAncestors(c.Tenant, c.Request.TaskID)
 	if len(chain) == 0 || !t.s.MaySeeTask(c.Caller, chain[0]) {
 		return wire.NoSuchTask("task_id")
 	}
@@ -64,7 +64,7 @@ func (c AmendTask) decide(t *draft) *wire.Error {
 	if refusal := t.checkTaskOpen(chain, "task_id"); refusal != nil {
 		return refusal
 	}
-	amended, changes := c.changes(t, chain)
+	amended, changes := c.diffTerms(t, chain)
 	t.d.TaskID = task.ID
 	if !changes {
 		t.d.Repeat = true
@@ -78,8 +78,8 @@ func (c AmendTask) decide(t *draft) *wire.Error {
 	if refusal := c.check(t, user, chain, &amended); refusal != nil {
 		return refusal
 	}
-	about := subject{tenant: c.Tenant, actor: c.Actor(), task: task.ID}
-	if t.exceedsRecordLimit(t.size(about, amended) + int64(encodedSize(task.Accounts)+encodedSize(task.Exposure))) {
+	about := eventEnvelope{tenant: c.Tenant, actor: c.Actor(), task: task.ID}
+	if t.exceedsRecordLimit(t.maxEventSize(about, amended) + int64(encodedSize(task.Accounts)+encodedSize(task.Exposure))) {
 		return wire.NewError(wire.RecordTooLarge, "the amended task exceeds the ledger's record size limit")
 	}
 	t.emit(about, amended)
@@ -100,9 +100,9 @@ func (c AmendTask) checkProducer(t *draft, chain []*Task) *wire.Error {
 	return nil
 }
 
-// changes returns the requested terms that differ from the task's current terms, and reports
+// diffTerms returns the requested terms that differ from the task's current terms, and reports
 // whether any differ.
-func (c AmendTask) changes(t *draft, chain []*Task) (d events.TaskAmended, changes bool) {
+func (c AmendTask) diffTerms(t *draft, chain []*Task) (d events.TaskAmended, changes bool) {
 	r, task := &c.Request, chain[0]
 	d.Revision, d.Budgets, d.Exposure = task.Revision()+1, maps.Clone(r.Budgets), maps.Clone(r.Exposure)
 	maps.DeleteFunc(d.Budgets, func(u events.Unit, n int64) bool { return n == task.Accounts[u].Max })
@@ -110,11 +110,11 @@ func (c AmendTask) changes(t *draft, chain []*Task) (d events.TaskAmended, chang
 		limit, capped := task.Exposure[u]
 		return capped && n == limit
 	})
-	if r.Limits != nil && !slices.Equal(*r.Limits, task.limitTerms()) {
+	if r.Limits != nil && !slices.Equal(*r.Limits, task.limitDefinitions()) {
 		d.Limits = r.Limits
 	}
 	holders := slices.Compact(slices.Sorted(slices.Values(r.Holders)))
-	if len(holders) > 0 && (!slices.Equal(holders, task.Holders) || !slices.Equal(holders, t.s.holders(task))) {
+	if len(holders) > 0 && (!slices.Equal(holders, task.Holders) || !slices.Equal(holders, t.s.activeHolders(task))) {
 		d.Holders = holders
 	}
 	expires := c.ExpiresAt
@@ -127,17 +127,17 @@ func (c AmendTask) changes(t *draft, chain []*Task) (d events.TaskAmended, chang
 		d.ExpiresAt = expires
 	}
 	if c.Location != nil && (r.Timezone != "" || d.ExpiresAt != 0) {
-		if zone := zoneOffsets(c.Location, t.in.At, expires); !sameZone(zone, task.Zone, t.in.At) {
+		if zone := buildZone(c.Location, t.in.At, expires); !isSameZone(zone, task.Zone, t.in.At) {
 			d.Zone = zone
 		}
 	}
 	return d, len(d.Budgets)+len(d.Exposure)+len(d.Holders) > 0 || d.Limits != nil || d.ExpiresAt != 0 || d.Zone != nil
 }
 
-// sameZone reports whether two time zones have the same name and, from the given time onward, the
+// isSameZone reports whether two time zones have the same name and, from the given time onward, the
 // same offsets.
-func sameZone(a, b *events.Zone, at events.Instant) bool {
-	x, y := offsetsFrom(a, at), offsetsFrom(b, at)
+func isSameZone(a, b *events.Zone, at events.Instant) bool {
+	x, y := currentAndLaterOffsets(a, at), currentAndLaterOffsets(b, at)
 	return a.String() == b.String() && x[0].Seconds == y[0].Seconds && slices.Equal(x[1:], y[1:])
 }
 
@@ -167,8 +167,8 @@ func (c AmendTask) check(t *draft, user events.User, chain []*Task, d *events.Ta
 // amendTask applies a TaskAmended event to the state.
 func (s *State) amendTask(ev *events.Event, pos events.Position, d events.TaskAmended) {
 	var added []Limit
-	s.changeTask(ev.Tenant, ev.TaskID, func(t *Task) {
-		a := Amendments{Original: t.original()}
+	s.updateTask(ev.Tenant, ev.TaskID, func(t *Task) {
+		a := Amendments{Original: t.originalTerms()}
 		if t.Amended != nil {
 			a = *t.Amended
 		}
@@ -218,8 +218,8 @@ func withPosition(positions map[events.Actor]events.Position, names []events.Act
 	return next
 }
 
-// original returns the terms with which the task was opened.
-func (t *Task) original() events.TaskOpened {
+// originalTerms returns the terms with which the task was opened.
+func (t *Task) originalTerms() events.TaskOpened {
 	if t.Amended != nil {
 		return t.Amended.Original
 	}
@@ -228,11 +228,11 @@ func (t *Task) original() events.TaskOpened {
 		budgets[u] = a.Max
 	}
 	return events.TaskOpened{Budgets: budgets, ExpiresAt: t.ExpiresAt, ExpiresInMS: t.LivesMS, Exposure: t.Exposure, Holders: t.Holders,
-		Limits: t.limitTerms(), Parent: t.Parent, Require: t.Require, Zone: t.Zone}
+		Limits: t.limitDefinitions(), Parent: t.Parent, Require: t.Require, Zone: t.Zone}
 }
 
-// grantedAt returns the log position at which the named user became a holder of the task.
-func (t *Task) grantedAt(name events.Actor) events.Position {
+// grantPosition returns the log position at which the named user became a holder of the task.
+func (t *Task) grantPosition(name events.Actor) events.Position {
 	if t.Amended != nil {
 		if pos, ok := t.Amended.Granted[name]; ok {
 			return pos
@@ -241,9 +241,9 @@ func (t *Task) grantedAt(name events.Actor) events.Position {
 	return t.Opened
 }
 
-// isRemovedAfter reports whether a name was removed from the holders of any task in a chain after
-// the given log position. A removal also applies to the task's descendants, because a producer
-// could otherwise keep spending through a child task that it had opened.
-func isRemovedAfter(chain []*Task, name events.Actor, pos events.Position) bool {
+// wasHolderRemovedAfter reports whether a name was removed from the holders of any task in a chain
+// after the given log position. A removal also applies to the task's descendants, because a
+// producer could otherwise keep spending through a child task that it had opened.
+func wasHolderRemovedAfter(chain []*Task, name events.Actor, pos events.Position) bool {
 	return slices.ContainsFunc(chain, func(t *Task) bool { return t.Amended != nil && pos.Less(t.Amended.Removed[name]) })
 }

@@ -11,13 +11,13 @@ import (
 )
 
 func TestAmendBudget(t *testing.T) {
-	s := newTaskWorld(t)
+	s := newTaskFixture(t)
 	s.pay("t", 6000)
 	mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 3000))
 	short := s.submit(rehearsal.Producer, "t", "a", 2000)
 	wantRefusal(t, short, wire.BudgetExceeded)
 	set := func(cents, revision int64) aggregate.Decision {
-		return s.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Budgets: usd(cents), Revision: revision})
+		return s.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Budgets: usdCents(cents), Revision: revision})
 	}
 	wantRefusal(t, set(8999, 1), wire.BudgetExceeded)
 	mustSucceed(t, set(9000, 1))
@@ -35,23 +35,23 @@ func TestAmendBudget(t *testing.T) {
 // If the budget is topped up after the permit has expired, retrying the same step pays exactly
 // once.
 func TestRetryAfterLateTopUpPaysOnce(t *testing.T) {
-	s := newTaskWorld(t)
+	s := newTaskFixture(t)
 	step := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":12000}`, "run", "bill")
 	wantRefusal(t, s.Do(step), wire.BudgetExceeded)
 	s.Tick(time.Hour)
-	mustSucceed(t, s.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Budgets: usd(30_000)}))
+	mustSucceed(t, s.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Budgets: usdCents(30_000)}))
 	step.Retry = true
-	id := s.send(s.Do(step), events.OutcomeSucceeded, nil)
+	id := s.claimAndReport(s.Do(step), events.OutcomeSucceeded, nil)
 	if again := s.Do(step); !again.Repeat || again.EffectID != id {
 		t.Errorf("%+v", again)
 	}
 }
 
 func TestAmendRequiresAuthority(t *testing.T) {
-	s := newTaskWorld(t)
-	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "t", usd(100), rehearsal.Producer, rehearsal.Other)))
+	s := newTaskFixture(t)
+	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "t", usdCents(100), rehearsal.Producer, rehearsal.Other)))
 	set := func(who aggregate.Caller, task events.TaskID, cents int64) aggregate.Decision {
-		return s.amend(who, wire.TaskAmendRequest{TaskID: task, Budgets: usd(cents)})
+		return s.amend(who, wire.TaskAmendRequest{TaskID: task, Budgets: usdCents(cents)})
 	}
 	wantRefusal(t, set(rehearsal.Producer, "t", 20_000), wire.Forbidden)
 	wantRefusal(t, set(rehearsal.Other, "child", 200), wire.Forbidden)
@@ -67,12 +67,12 @@ func TestAmendRequiresAuthority(t *testing.T) {
 
 // A repeated request to open a task is still recognized as a repeat after the task and its parent
 // have been amended.
-func TestOpenIsRepeatedAfterAmendments(t *testing.T) {
-	s := newTaskWorld(t)
+func TestRepeatedOpenIsRecognizedAfterAmendment(t *testing.T) {
+	s := newTaskFixture(t)
 	opens := []aggregate.OpenTask{s.OpenTask(rehearsal.Operator, "root", "", events.Amounts{"usd_cents": 100, "effects": 5}, rehearsal.Producer)}
 	mustSucceed(t, s.Do(opens[0]))
 	for i, id := range []events.TaskID{"first", "second"} {
-		child := s.OpenTask(rehearsal.Producer, id, "root", usd(10))
+		child := s.OpenTask(rehearsal.Producer, id, "root", usdCents(10))
 		child.ExpiresAt = s.At.Add(1000 * time.Hour) // the parent task's expiry caps this value
 		mustSucceed(t, s.Do(child))
 		opens = append(opens, child)
@@ -91,7 +91,7 @@ func TestOpenIsRepeatedAfterAmendments(t *testing.T) {
 }
 
 func TestAmendExpiry(t *testing.T) {
-	s := newTaskWorld(t)
+	s := newTaskFixture(t)
 	s.pay("t", 1)
 	expire := func(in time.Duration) aggregate.Decision {
 		return s.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", ExpiresAt: s.At.Add(in).String()})
@@ -106,8 +106,8 @@ func TestAmendExpiry(t *testing.T) {
 
 	// The open-task index contains the new expiry, so the task is loaded after a restart.
 	stored := map[aggregate.Key]string{}
-	storeRecords(s.State, keysOf(s.State), stored)
-	back, err := aggregate.Restore(snapshotOf(s.State, stored), 0)
+	storeRecords(s.State, recordKeys(s.State), stored)
+	back, err := aggregate.Restore(newMemSnapshot(s.State, stored), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,16 +131,16 @@ func TestAmendExpiry(t *testing.T) {
 // A holder who is removed from a task can no longer use the task's children. Effects that were
 // ended by the removal stay ended even if the holder is added again.
 func TestRemovedHolderLosesAuthority(t *testing.T) {
-	s := newTaskWorld(t)
+	s := newTaskFixture(t)
 	hold := func(who aggregate.Caller, task events.TaskID, holders ...events.Actor) aggregate.Decision {
 		return s.amend(who, wire.TaskAmendRequest{TaskID: task, Holders: holders})
 	}
-	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "t", usd(100))))
+	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "t", usdCents(100))))
 	admitted := mustSucceed(t, s.submit(rehearsal.Producer, "child", "a", 1)).EffectID
 	mustSucceed(t, hold(rehearsal.Operator, "t", "main/other"))
 	wantRefusal(t, s.submit(rehearsal.Producer, "t", "a", 1), wire.UnknownTask)
 	wantRefusal(t, s.submit(rehearsal.Producer, "child", "a", 1), wire.UnknownTask)
-	wantRefusal(t, s.Do(s.OpenTask(rehearsal.Producer, "grandchild", "child", usd(1))), wire.UnknownTask)
+	wantRefusal(t, s.Do(s.OpenTask(rehearsal.Producer, "grandchild", "child", usdCents(1))), wire.UnknownTask)
 	wantRefusal(t, hold(rehearsal.Producer, "child", "main/producer"), wire.Forbidden)
 	wantRefusal(t, hold(rehearsal.Operator, "t", "side/producer"), wire.InvalidRequest)
 
@@ -154,10 +154,10 @@ func TestRemovedHolderLosesAuthority(t *testing.T) {
 
 // A producer may delegate a task to a user who does not exist yet, and the audit accepts the
 // delegation.
-func TestHolderMayPrecedeItsUser(t *testing.T) {
-	s := newTaskWorld(t)
+func TestTaskCanBeDelegatedToFutureUser(t *testing.T) {
+	s := newTaskFixture(t)
 	future := aggregate.Caller{Tenant: "main", Principal: "future"}
-	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Operator, "root", "", usd(100), rehearsal.Producer, future)))
-	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "root", usd(100), rehearsal.Producer, future)))
+	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Operator, "root", "", usdCents(100), rehearsal.Producer, future)))
+	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "root", usdCents(100), rehearsal.Producer, future)))
 	mustSucceed(t, s.amend(rehearsal.Producer, wire.TaskAmendRequest{TaskID: "child", Holders: []events.Actor{future.Actor()}}))
 }

@@ -9,7 +9,7 @@ import (
 // decide records an approval of a waiting effect, and issues the permit once all required approvals
 // are present. The signature must cover exactly the effect's binding.
 func (c Approve) decide(t *draft) *wire.Error {
-	e, user, refusal := t.approvableEffect(c.Caller, c.EffectID)
+	e, user, refusal := t.findApprovableEffect(c.Caller, c.EffectID)
 	if refusal != nil {
 		return refusal
 	}
@@ -30,13 +30,13 @@ func (c Approve) decide(t *draft) *wire.Error {
 		return notWaitingError()
 	}
 	if reason := t.s.endReason(e, t.in.At); reason != "" {
-		t.end(e, events.SystemActor, reason)
+		t.terminateEffect(e, events.SystemActor, reason)
 		return RefusalError(reason)
 	}
 	if refusal := t.checkLifts(e, statement); refusal != nil {
 		return refusal
 	}
-	votes := t.s.ballotLifting(e, t.in.At, statement.Lifts.OrZero())
+	votes := t.s.ballotWithLifts(e, t.in.At, statement.Lifts.OrZero())
 	if refusal := votes.checkEligible(user); refusal != nil {
 		return refusal
 	}
@@ -47,31 +47,31 @@ func (c Approve) decide(t *draft) *wire.Error {
 	if t.requestCredential(c.Credential, t.s.contract(&e.Prepared.Binding).Contract) {
 		return nil
 	}
-	permit := t.approvalPermit(e, c, statement)
-	permit.Authorization.Approvals = votes.digestsExcept(user)
-	e = t.emitFor(e, c.Actor(), events.Permitted{Permit: *permit})
+	permit := t.buildApprovalPermit(e, c, statement)
+	permit.Authorization.Approvals = votes.otherStatementDigests(user)
+	e = t.emitEffectEvent(e, c.Actor(), events.Permitted{Permit: *permit})
 	if e.Prepared.OnPermit == events.OnPermitAdmit {
 		_ = t.consumePermit(e) // if admission is refused, consumePermit records the refusal
 	}
 	return nil
 }
 
-// admitError returns the reason why an approved effect cannot be admitted, or nil if it can. Log
-// format 1 does not record the reason, so the reason is recomputed whenever the permit is applied
-// to the state.
-func (s *State) admitError(e *Effect) *wire.AdmitError {
+// computeAdmitError returns the reason why an approved effect cannot be admitted, or nil if it can.
+// Log format 1 does not record the reason, so the reason is recomputed whenever the permit is
+// applied to the state.
+func (s *State) computeAdmitError(e *Effect) *wire.AdmitError {
 	if e.Permit.Authorization.Kind != events.AuthorizationApproval || e.Prepared.OnPermit != events.OnPermitAdmit {
 		return nil
 	}
-	_, refusal := (&draft{s: s}).admission(e)
+	_, refusal := (&draft{s: s}).buildAdmittedEvent(e)
 	if refusal == nil {
 		return nil
 	}
 	return &wire.AdmitError{Code: refusal.Code, Message: prefixField(refusal.Field, refusal.Message)}
 }
 
-// approvalPermit builds the permit for a verified approval.
-func (t *draft) approvalPermit(e *Effect, c Approve, statement policy.Statement) *events.Permit {
+// buildApprovalPermit builds the permit for a verified approval.
+func (t *draft) buildApprovalPermit(e *Effect, c Approve, statement policy.Statement) *events.Permit {
 	producer, _ := t.s.User(e.Actor())
 	contract := t.s.contract(&e.Prepared.Binding).Contract
 	seen := t.s.policyContext(e, contract)
@@ -79,7 +79,7 @@ func (t *draft) approvalPermit(e *Effect, c Approve, statement policy.Statement)
 	if !decision.Allow { // the policy has changed and allows the commit without approval
 		decision, request = t.s.authorize(policy.ActionCommit, producer, contract, seen)
 	}
-	permit := t.permit(e, t.s.ancestry(e.Tenant, e.TaskID()), c.Credential, events.Authorization{
+	permit := t.buildPermit(e, t.s.taskWithAncestors(e.Tenant, e.TaskID()), c.Credential, events.Authorization{
 		V: events.Format, Kind: events.AuthorizationApproval, PolicyRevision: t.s.rules.revision, PolicySHA256: t.s.rules.digest,
 		CedarRequest: request.JSON(), Determining: decision.Determining, Decision: "allow", Errors: t.s.policyErrors(e),
 		Approver: c.Actor(), StatementSHA256: statement.SHA256(), Lifts: statement.Lifts,
@@ -94,7 +94,7 @@ func (t *draft) approvalPermit(e *Effect, c Approve, statement policy.Statement)
 
 // decide handles an approver's denial by refusing the effect, which must be waiting for approval.
 func (c Deny) decide(t *draft) *wire.Error {
-	e, user, refusal := t.approvableEffect(c.Caller, c.EffectID)
+	e, user, refusal := t.findApprovableEffect(c.Caller, c.EffectID)
 	if refusal != nil {
 		return refusal
 	}
@@ -118,7 +118,7 @@ func (c Deny) decide(t *draft) *wire.Error {
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	t.emitFor(e, c.Actor(), events.Refused{Reason: events.ReasonApprovalDenied, Detail: c.Reason, By: c.Actor(),
+	t.emitEffectEvent(e, c.Actor(), events.Refused{Reason: events.ReasonApprovalDenied, Detail: c.Reason, By: c.Actor(),
 		Statement: c.Signed.Statement, Signature: c.Signed.Signature, PublicKey: c.Signed.PublicKey,
 		WebAuthn: c.Signed.WebAuthn, Batch: c.Signed.Batch})
 	return nil
@@ -127,12 +127,12 @@ func (c Deny) decide(t *draft) *wire.Error {
 // maxApprovers limits the number of approvers that a reply lists.
 const maxApprovers = 16
 
-// approvers returns the users who can provide an approval that the effect is waiting for. It
-// returns at most maxApprovers users.
-func (s *State) approvers(e *Effect, b ballot, at events.Instant) (out []events.Actor) {
+// eligibleApprovers returns the users who can provide an approval that the effect is waiting for.
+// It returns at most maxApprovers users.
+func (s *State) eligibleApprovers(e *Effect, b ballot, at events.Instant) (out []events.Actor) {
 	for _, u := range s.Users() {
-		if u.Role == events.RoleApprover && u.Tenant == e.Tenant && !u.Expired(at) && !e.ownedBy(u) && len(out) < maxApprovers &&
-			b.isEligible(u) && !b.waitsForOthers(u) {
+		if u.Role == events.RoleApprover && u.Tenant == e.Tenant && !u.Expired(at) && !e.isOwnedBy(u) && len(out) < maxApprovers &&
+			b.isEligible(u) && !b.isWaitingForOthers(u) {
 			out = append(out, events.ActorOf(u.Tenant, u.Principal))
 		}
 	}
@@ -143,13 +143,13 @@ func notWaitingError() *wire.Error {
 	return wire.NewError(wire.IllegalTransition, "the effect is not waiting for approval")
 }
 
-func (t *draft) approvableEffect(c Caller, id events.EffectID) (*Effect, events.User, *wire.Error) {
-	user, refusal := t.user(c, events.RoleApprover)
+func (t *draft) findApprovableEffect(c Caller, id events.EffectID) (*Effect, events.User, *wire.Error) {
+	user, refusal := t.requireUser(c, events.RoleApprover)
 	if refusal != nil {
 		return nil, user, refusal
 	}
-	e, refusal := t.tenantEffect(c, id)
-	if refusal == nil && e.ownedBy(user) {
+	e, refusal := t.findTenantEffect(c, id)
+	if refusal == nil && e.isOwnedBy(user) {
 		refusal = wire.NewError(wire.SelfApproval, "you cannot approve or deny your own effect")
 	}
 	return e, user, refusal
@@ -158,7 +158,7 @@ func (t *draft) approvableEffect(c Caller, id events.EffectID) (*Effect, events.
 // verifyStatement checks a signed decision against the effect, field by field. The statement must
 // not predate the effect.
 func (t *draft) verifyStatement(c Caller, user events.User, e *Effect, signed policy.Signed, decision string) (policy.Statement, *wire.Error) {
-	got, err := policy.Verify(signed, t.signingKeys(user, signed), t.s.approvalStatement(e, decision, c.Actor(), t.in.At), e.CreatedAt)
+	got, err := policy.Verify(signed, t.signingKeys(user, signed), t.s.buildApprovalStatement(e, decision, c.Actor(), t.in.At), e.CreatedAt)
 	if err != nil {
 		return got, wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
 	}
@@ -169,8 +169,8 @@ func (t *draft) verifyStatement(c Caller, user events.User, e *Effect, signed po
 	return got, nil
 }
 
-// approvalStatement builds the statement that an approver signs.
-func (s *State) approvalStatement(e *Effect, decision string, approver events.Actor, issued events.Instant) policy.Statement {
+// buildApprovalStatement builds the statement that an approver signs.
+func (s *State) buildApprovalStatement(e *Effect, decision string, approver events.Actor, issued events.Instant) policy.Statement {
 	b := &e.Prepared.Binding
 	return policy.Statement{V: events.Format, LedgerID: s.head.LedgerID, EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest,
 		Operation: b.Operation, Resource: b.Resource, MaxCost: b.MaxCost, ExpiresAt: b.ExpiresAt, Decision: decision, Approver: approver, IssuedAt: issued}

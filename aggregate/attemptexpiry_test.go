@@ -11,7 +11,7 @@ import (
 
 func TestAttemptDeadlineIsCappedByOperatorExpiry(t *testing.T) {
 	w := rehearsal.New()
-	id := mustSucceed(t, w.Do(charge("1"))).EffectID
+	id := mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 	mustSucceed(t, w.Do(w.Claim(id)))
 	mustSucceed(t, w.Do(w.Report(id, events.OutcomeUnknown, nil)))
 	users, expires := rehearsal.Users(), w.At.Add(time.Minute)

@@ -12,7 +12,7 @@ func (s *State) Authority(t events.Tenant, o events.OperationName, r wire.Author
 	if e == nil || e.Claim == nil || e.Tenant != t || e.Operation() != o || DigestNonce(r.Claim) != e.Claim.NonceSHA256 {
 		return nil, wire.NoSuchEffect()
 	}
-	chain, run := s.ancestry(t, e.TaskID()), s.Run(t, e.Prepared.Context.RunID)
+	chain, run := s.taskWithAncestors(t, e.TaskID()), s.Run(t, e.Prepared.Context.RunID)
 	a := &wire.Authority{EffectID: e.ID, Deadline: e.Claim.deadline(), Position: s.head.Last,
 		Claim: e.State == wire.StateDispatched && at < e.Claim.deadline(),
 		Task:  len(chain) > 0 && s.taskEndReason(chain, at) == "",

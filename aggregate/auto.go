@@ -16,7 +16,7 @@ var autoAttemptDelays = [...]time.Duration{time.Second, 30 * time.Second, 5 * ti
 const MaxAutoAttempts = len(autoAttemptDelays)
 
 // AutoAttempt is the command that starts an effect's next automatic reconciliation attempt. The
-// effect's contract must allow automatic attempts (SPEC 9).
+// effect's contract must allow automatic attempts (specification section 9).
 type AutoAttempt struct {
 	EffectID   events.EffectID
 	Dispatcher events.Dispatcher
@@ -25,7 +25,7 @@ type AutoAttempt struct {
 func (c AutoAttempt) decide(t *draft) *wire.Error {
 	e := t.s.Effect(c.EffectID)
 	t.d.EffectID = c.EffectID
-	if due := t.s.nextAutoAttemptAt(e); due == 0 || due > t.in.At {
+	if due := t.s.nextAutoAttemptTime(e); due == 0 || due > t.in.At {
 		t.d.Repeat = true
 		return nil
 	}
@@ -37,12 +37,12 @@ func (c AutoAttempt) decide(t *draft) *wire.Error {
 // It returns zero values if no attempt is scheduled.
 func (s *State) NextAuto() (events.EffectID, events.Instant) {
 	_, id, _ := s.auto.Min()
-	return id, earliestInIndex(s.auto)
+	return id, earliestTimeInIndex(s.auto)
 }
 
-// nextAutoAttemptAt returns the time of an effect's next automatic attempt, or zero if there is
+// nextAutoAttemptTime returns the time of an effect's next automatic attempt, or zero if there is
 // none.
-func (s *State) nextAutoAttemptAt(e *Effect) events.Instant {
+func (s *State) nextAutoAttemptTime(e *Effect) events.Instant {
 	switch {
 	case e == nil || e.Running() != nil:
 		return 0

@@ -10,19 +10,19 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// unknownCharge creates a charge in the `unknown` state and returns its effect ID. The charge's
-// contract allows automatic reconciliation attempts after a settling window of 5 seconds.
-func unknownCharge(t *testing.T, w *rehearsal.World, causal string) events.EffectID {
+// createUnknownCharge creates a charge in the `unknown` state and returns its effect ID. The
+// charge's contract allows automatic reconciliation attempts after a settling window of 5 seconds.
+func createUnknownCharge(t *testing.T, w *rehearsal.World, causal string) events.EffectID {
 	t.Helper()
-	id := mustSucceed(t, w.Do(charge(causal))).EffectID
+	id := mustSucceed(t, w.Do(submitCharge(causal))).EffectID
 	mustSucceed(t, w.Do(w.Claim(id)))
 	mustSucceed(t, w.Do(w.Report(id, events.OutcomeUnknown, nil)))
 	return id
 }
 
-// autoAttempt starts the next automatic attempt at its due time, after checking that the attempt is
-// refused one nanosecond earlier.
-func autoAttempt(t *testing.T, w *rehearsal.World, id events.EffectID) aggregate.Decision {
+// startAutoAttempt starts the next automatic attempt at its due time, after checking that the
+// attempt is refused one nanosecond earlier.
+func startAutoAttempt(t *testing.T, w *rehearsal.World, id events.EffectID) aggregate.Decision {
 	t.Helper()
 	next, due := w.State.NextAuto()
 	if next != id {
@@ -45,13 +45,13 @@ func autoAttempt(t *testing.T, w *rehearsal.World, id events.EffectID) aggregate
 // operators.
 func TestAutoAttemptsBackOff(t *testing.T) {
 	w := rehearsal.New()
-	id := unknownCharge(t, w, "1")
+	id := createUnknownCharge(t, w, "1")
 	from := w.State.Effect(id).Unknown.Since.Add(5 * time.Second) // the settling window
 	for _, after := range []time.Duration{time.Second, 30 * time.Second, 5 * time.Minute, 30 * time.Minute} {
 		if _, due := w.State.NextAuto(); due != from.Add(after) {
 			t.Fatalf("due %s after the previous attempt, want %s", due.Sub(from), after)
 		}
-		autoAttempt(t, w, id)
+		startAutoAttempt(t, w, id)
 		if next, _ := w.State.NextAuto(); next != "" {
 			t.Fatal("an attempt is due while another is running")
 		}
@@ -73,10 +73,10 @@ func TestAutoAttemptsBackOff(t *testing.T) {
 
 // An automatic attempt treats "not found" as conclusive under the same conditions as a manual
 // attempt: the contract must declare it conclusive, and the settling window must have passed.
-func TestAutoAttemptSettles(t *testing.T) {
+func TestAutoAttemptSettlesOnConclusiveNotFound(t *testing.T) {
 	w := rehearsal.New()
-	id := unknownCharge(t, w, "1")
-	autoAttempt(t, w, id)
+	id := createUnknownCharge(t, w, "1")
+	startAutoAttempt(t, w, id)
 	mustSucceed(t, w.Do(w.End(id, events.OutcomeUnknown, true)))
 	if e := w.State.Effect(id); e.State != wire.StateSettled || e.Settled.Outcome != events.OutcomeNoEffect {
 		t.Fatalf("%s", e.State)
@@ -88,9 +88,9 @@ func TestAutoAttemptSettles(t *testing.T) {
 
 // The schedule of automatic attempts survives a restart. No attempt is scheduled unless the
 // contract allows automatic attempts.
-func TestAutoAttemptsNeedContractAndSurviveRestart(t *testing.T) {
+func TestAutoAttemptsAreOptInAndSurviveRestart(t *testing.T) {
 	w := rehearsal.New()
-	id := unknownCharge(t, w, "1")
+	id := createUnknownCharge(t, w, "1")
 	fresh := aggregate.New()
 	w.State.EachRecord(func(k aggregate.Key, b []byte) {
 		if err := fresh.Load(k, b); err != nil {
@@ -115,7 +115,7 @@ func TestAutoAttemptsNeedContractAndSurviveRestart(t *testing.T) {
 }
 
 // A resubmission is allowed only if the service retains the key until a minute after the attempt's
-// deadline (SPEC 9).
+// deadline (specification section 9).
 func TestResubmitRequiresKeyRetention(t *testing.T) {
 	for left, allowed := range map[time.Duration]bool{
 		time.Minute + 10*time.Second + 1: true,
@@ -124,7 +124,7 @@ func TestResubmitRequiresKeyRetention(t *testing.T) {
 		-time.Hour:                       false,
 	} {
 		w := rehearsal.New()
-		id := unknownCharge(t, w, "1")
+		id := createUnknownCharge(t, w, "1")
 		until := w.State.Effect(id).Claim.IdempotencyUntil
 		start := w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey)
 		start.DeadlineMS = 10_000

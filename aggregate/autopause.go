@@ -8,14 +8,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// unknownsKey returns the key under which [Head.Unknowns] counts the consecutive unknown outcomes
-// of a tenant's operation. The ledger pauses the operation when this count reaches the contract's
-// `pause_after_unknown` setting.
+// unknownCountKey returns the key under which [Head.Unknowns] counts the consecutive unknown
+// outcomes of a tenant's operation. The ledger pauses the operation when this count reaches the
+// contract's `pause_after_unknown` setting.
 //
 // Only the first result of each send is counted. A later reconciliation does not reset the count,
 // because reconciling an old send does not show that new sends would work.
 
-func unknownsKey(t events.Tenant, o events.OperationName) string { return string(t) + "/" + string(o) }
+func unknownCountKey(t events.Tenant, o events.OperationName) string {
+	return string(t) + "/" + string(o)
+}
 
 // pauseThreshold returns the pause_after_unknown setting of the effect's contract, or 0 if unset.
 func (s *State) pauseThreshold(e *Effect) int64 {
@@ -34,7 +36,7 @@ func (s *State) countUnknown(was *Effect, reason events.Reason) {
 	// copy the map, because other branches of the state share it
 	counts := make(map[string]int64, len(s.head.Unknowns)+1)
 	maps.Copy(counts, s.head.Unknowns)
-	counts[unknownsKey(was.Tenant, was.Operation())]++
+	counts[unknownCountKey(was.Tenant, was.Operation())]++
 	s.head.Unknowns = counts
 }
 
@@ -42,12 +44,12 @@ func (s *State) countUnknown(was *Effect, reason events.Reason) {
 // before the event.
 func (h *Head) countSettled(was *Effect) {
 	if len(h.Unknowns) > 0 && was.State == wire.StateDispatched {
-		h.resetUnknowns(was.Tenant, was.Operation())
+		h.resetUnknownCount(was.Tenant, was.Operation())
 	}
 }
 
-func (h *Head) resetUnknowns(t events.Tenant, o events.OperationName) {
-	if key := unknownsKey(t, o); h.Unknowns[key] > 0 {
+func (h *Head) resetUnknownCount(t events.Tenant, o events.OperationName) {
+	if key := unknownCountKey(t, o); h.Unknowns[key] > 0 {
 		h.Unknowns = maps.Clone(h.Unknowns)
 		delete(h.Unknowns, key)
 	}
@@ -57,8 +59,8 @@ func (h *Head) resetUnknowns(t events.Tenant, o events.OperationName) {
 // outcomes reaches the contract's threshold, it also pauses the operation in the same entry, so
 // that no effect can be claimed between the two events.
 func (t *draft) markUnknown(e *Effect, d events.Unknown) {
-	t.emitFor(e, events.SystemActor, d)
-	threshold, count := t.s.pauseThreshold(e), t.s.head.Unknowns[unknownsKey(e.Tenant, e.Operation())]
+	t.emitEffectEvent(e, events.SystemActor, d)
+	threshold, count := t.s.pauseThreshold(e), t.s.head.Unknowns[unknownCountKey(e.Tenant, e.Operation())]
 	key := pauseKey{e.Tenant, wire.PauseScope{Operation: e.Operation()}}
 	if threshold == 0 || count < threshold || t.s.rules.pauses[key] != nil {
 		return

@@ -2,13 +2,13 @@ package aggregate
 
 import "github.com/effectd/effectd/events"
 
-// smallBacklog is the largest backlog that counts as small. A principal with at most this many
+// maxSmallBacklog is the largest backlog that counts as small. A principal with at most this many
 // unsettled effects is allowed to use the reserved capacity; see [State.BacklogReserve].
-const smallBacklog = 32
+const maxSmallBacklog = 32
 
-// countBacklog updates a principal's count of unsettled effects when an effect changes. Either
-// before or after may be nil.
-func (s *State) countBacklog(before, after *Effect) {
+// updateBacklogCount updates a principal's count of unsettled effects when an effect changes.
+// Either before or after may be nil.
+func (s *State) updateBacklogCount(before, after *Effect) {
 	wasOpen, isOpen := before.isBeforeAdmission() || before.holdsReservation(), after.isBeforeAdmission() || after.holdsReservation()
 	if wasOpen == isOpen {
 		return
@@ -29,7 +29,7 @@ func (s *State) countBacklog(before, after *Effect) {
 // principals, and so are unavailable to the given principal's new effects. Without this reserve, a
 // single producer that calls a slow service could use up the ledger's entire capacity.
 func (s *State) backlogReserve(principal events.Actor) int64 {
-	if count, _ := s.backlog.Get(string(principal)); count <= smallBacklog || s.Format() < 3 {
+	if count, _ := s.backlog.Get(string(principal)); count <= maxSmallBacklog || s.Format() < 3 {
 		return 0
 	}
 	return s.head.Limits.LiveBytes / 8

@@ -15,7 +15,7 @@ func TestBacklogLeavesCapacityForOtherPrincipals(t *testing.T) {
 	w := rehearsal.NewLimited(limits)
 	mustSucceed(t, w.Do(w.OpenTask(rehearsal.Operator, "shared", "", events.Amounts{"effects": 1000}, rehearsal.Producer, rehearsal.Other)))
 	submit := func(step int, byOther bool) *wire.Error {
-		c := note(fmt.Sprint(step), 0)
+		c := prepareNote(fmt.Sprint(step), 0)
 		c.Admit, c.Request.TaskID = true, "shared"
 		if byOther {
 			c.Caller, c.Request.SealedContext = rehearsal.Other, rehearsal.Sealed("other", "1")

@@ -16,14 +16,14 @@ import (
 //
 // Tasks are checked from the effect's own task up to the root, and each task's units are checked in
 // order of name. For each unit, the budget is checked before the exposure cap. See
-// [draft.admission] before rewording the error messages.
+// [draft.buildAdmittedEvent] before rewording the error messages.
 func (t *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wire.Error) {
 	lines := linesInChainOrder(e, chain)
 	for i, task := range chain {
 		each := len(lines) / len(chain)
 		for _, l := range lines[i*each:][:each] {
 			u, want, account := l.Unit, l.Amount, task.Accounts[l.Unit]
-			if want > account.free() {
+			if want > account.available() {
 				return nil, task.budgetExceededError(u, want)
 			}
 			if limit, capped := task.Exposure[u]; capped && want+account.Reserved > limit {
@@ -67,7 +67,7 @@ func sortLines(lines []events.ReservationLine) []events.ReservationLine {
 // budgetExceededError returns the error for an effect that the task's budget cannot cover.
 func (t *Task) budgetExceededError(u events.Unit, want int64) *wire.Error {
 	account, budgeted := t.Accounts[u]
-	text := fmt.Sprintf("task %s has %d left and the effect may cost %d", t.ID, account.free(), want)
+	text := fmt.Sprintf("task %s has %d left and the effect may cost %d", t.ID, account.available(), want)
 	if !budgeted {
 		text = fmt.Sprintf("task %s has no budget in this unit, only in %s", t.ID, t.describeUnits())
 	}
@@ -103,7 +103,7 @@ func requiredAmounts(e *Effect) events.Amounts {
 func availableBudget(chain []*Task, u events.Unit) int64 {
 	left := events.MaxAmount
 	for _, t := range chain {
-		left = min(left, t.Accounts[u].free())
+		left = min(left, t.Accounts[u].available())
 	}
 	return max(0, left)
 }
@@ -156,15 +156,15 @@ func spentAmounts(o events.Outcome, cost events.Amounts) events.Amounts {
 
 // addReserved adds a reservation to the accounts, or releases it if sign is -1.
 func (s *State) addReserved(tenant events.Tenant, lines []events.ReservationLine, sign int64) {
-	s.eachLine(tenant, lines, func(a *Account, amount int64) { a.Reserved += sign * amount })
+	s.forEachReservationLine(tenant, lines, func(a *Account, amount int64) { a.Reserved += sign * amount })
 }
 
 // addUnknown adds a reservation to the accounts' Unknown amounts, or subtracts it if sign is -1.
 func (s *State) addUnknown(tenant events.Tenant, lines []events.ReservationLine, sign int64) {
-	s.eachLine(tenant, lines, func(a *Account, amount int64) { a.Unknown += sign * amount })
+	s.forEachReservationLine(tenant, lines, func(a *Account, amount int64) { a.Unknown += sign * amount })
 }
 
-func (s *State) eachLine(tenant events.Tenant, lines []events.ReservationLine, f func(*Account, int64)) {
+func (s *State) forEachReservationLine(tenant events.Tenant, lines []events.ReservationLine, f func(*Account, int64)) {
 	for len(lines) > 0 {
 		n := 1
 		for n < len(lines) && lines[n].TaskID == lines[0].TaskID {
@@ -172,7 +172,7 @@ func (s *State) eachLine(tenant events.Tenant, lines []events.ReservationLine, f
 		}
 		task := lines[:n]
 		lines = lines[n:]
-		s.changeTask(tenant, task[0].TaskID, func(t *Task) {
+		s.updateTask(tenant, task[0].TaskID, func(t *Task) {
 			for _, l := range task {
 				a := t.Accounts[l.Unit]
 				f(&a, l.Amount)
@@ -184,8 +184,8 @@ func (s *State) eachLine(tenant events.Tenant, lines []events.ReservationLine, f
 
 // spend charges a cost to the task and every ancestor.
 func (s *State) spend(tenant events.Tenant, id events.TaskID, cost, overrun events.Amounts) {
-	for _, task := range s.ancestry(tenant, id) {
-		s.changeTask(tenant, task.ID, func(t *Task) {
+	for _, task := range s.taskWithAncestors(tenant, id) {
+		s.updateTask(tenant, task.ID, func(t *Task) {
 			for u, amount := range cost {
 				a := t.Accounts[u]
 				a.Spent = clampAmount(a.Spent + amount)
@@ -200,8 +200,8 @@ func (s *State) spend(tenant events.Tenant, id events.TaskID, cost, overrun even
 // huge costs could overflow an account, which would then appear to have free budget.
 func clampAmount(sum int64) int64 { return min(sum, events.MaxAmount) }
 
-// changeTask replaces a task's record with a copy modified by f.
-func (s *State) changeTask(tenant events.Tenant, id events.TaskID, f func(*Task)) {
+// updateTask replaces a task's record with a copy modified by f.
+func (s *State) updateTask(tenant events.Tenant, id events.TaskID, f func(*Task)) {
 	old := s.Task(tenant, id)
 	if old == nil {
 		return

@@ -33,7 +33,7 @@ type keyHolder struct {
 	UserID string         `json:"user_id"`
 }
 
-func (h keyHolder) holdsAt(at events.Instant) bool { return h.Until == 0 || at < h.Until }
+func (h keyHolder) isActive(at events.Instant) bool { return h.Until == 0 || at < h.Until }
 
 // Duplicate identifies the earlier effect that a later effect duplicates. The earlier effect is the
 // one that held the business key when the later effect was either refused as a duplicate or
@@ -61,7 +61,7 @@ func (s *State) otherHolders(e *Effect, at events.Instant) (others []keyHolder) 
 	}
 	if k := findRecord(s, s.keys, KindBusinessKey, e.keyRecordID()); k != nil {
 		for _, h := range k.Holders {
-			if h.EffectID != e.ID && h.holdsAt(at) {
+			if h.EffectID != e.ID && h.isActive(at) {
 				others = append(others, h)
 			}
 		}
@@ -79,7 +79,7 @@ func (s *State) allowsDuplicates(e *Effect) bool {
 // not allow e to duplicate any of the holders.
 func (s *State) isUnapprovedDuplicate(e *Effect, at events.Instant) bool {
 	others := s.otherHolders(e, at)
-	return len(others) > 0 && !slices.ContainsFunc(others, func(h keyHolder) bool { return h.EffectID == e.lifted().DuplicateOf })
+	return len(others) > 0 && !slices.ContainsFunc(others, func(h keyHolder) bool { return h.EffectID == e.liftedControls().DuplicateOf })
 }
 
 // isKeyReacquired reports whether another effect has reacquired e's business key since e was
@@ -97,7 +97,7 @@ func (s *State) foldBusinessKey(e *Effect, ev *events.Event, pos events.Position
 	}
 	switch d := ev.Data.(type) {
 	case events.Permitted:
-		if named := e.lifted().DuplicateOf; named != "" {
+		if named := e.liftedControls().DuplicateOf; named != "" {
 			s.recordDuplicate(e, named, ev.Time)
 		}
 	case events.Refused:
@@ -139,7 +139,7 @@ func (s *State) recordDuplicate(e *Effect, named events.EffectID, at events.Inst
 func (s *State) updateHolder(e *Effect, at events.Instant, contradicted events.Position) {
 	id, next := e.keyRecordID(), &businessKey{changed: s.head.Last.Seq}
 	if old := findRecord(s, s.keys, KindBusinessKey, id); old != nil {
-		next.Holders = slices.DeleteFunc(slices.Clone(old.Holders), func(h keyHolder) bool { return !h.holdsAt(at) })
+		next.Holders = slices.DeleteFunc(slices.Clone(old.Holders), func(h keyHolder) bool { return !h.isActive(at) })
 	}
 	i := slices.IndexFunc(next.Holders, func(h keyHolder) bool { return h.EffectID == e.ID })
 	if i < 0 {
@@ -153,7 +153,7 @@ func (s *State) updateHolder(e *Effect, at events.Instant, contradicted events.P
 	h.Until = 0
 	if within := s.keyRetention(e); e.releasesKey() {
 		next.Holders = slices.Delete(next.Holders, i, i+1)
-	} else if within > 0 && e.hasSuccess() {
+	} else if within > 0 && e.hasSucceeded() {
 		h.Until = at.Add(within)
 	}
 	s.keys.Set(id, next)
@@ -200,12 +200,12 @@ func (e *Effect) releasesKey() bool {
 		return e.Completion.Outcome == events.OutcomeNoEffect || e.Completion.ZeroCost
 	}
 	d := e.Settled
-	return d.Outcome == events.OutcomeNoEffect || d.Outcome == events.OutcomeFailed && !d.CostInvalid && isZero(d.Cost)
+	return d.Outcome == events.OutcomeNoEffect || d.Outcome == events.OutcomeFailed && !d.CostInvalid && isZeroCost(d.Cost)
 }
 
-// hasSuccess reports whether e has a final outcome and succeeded according to either that outcome
+// hasSucceeded reports whether e has a final outcome and succeeded according to either that outcome
 // or contradicting evidence.
-func (e *Effect) hasSuccess() bool {
+func (e *Effect) hasSucceeded() bool {
 	switch {
 	case e.Settled == nil || e.Accepted():
 		return false
@@ -224,13 +224,13 @@ func (e *Effect) failedAtZeroCost(r Result) bool {
 	if e.BusinessKey() == "" || r.Outcome != events.OutcomeFailed || r.CostInvalid {
 		return false
 	}
-	cost := e.spent()
+	cost := e.totalSpent()
 	maps.Copy(cost, r.Cost)
 	delete(cost, UnitEffects)
-	return isZero(cost)
+	return isZeroCost(cost)
 }
 
-func isZero(cost events.Amounts) bool {
+func isZeroCost(cost events.Amounts) bool {
 	for _, amount := range cost {
 		if amount != 0 {
 			return false
@@ -243,7 +243,7 @@ func isZero(cost events.Amounts) bool {
 // effect or the caller is not allowed to read it. If e is waiting for approval, the result is the
 // effect that currently holds e's business key.
 func (s *State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.EffectID {
-	d := s.duplicate(e, at)
+	d := s.findDuplicate(e, at)
 	switch {
 	case d == nil:
 		return ""
@@ -257,7 +257,7 @@ func (s *State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.Effec
 	return ""
 }
 
-func (s *State) duplicate(e *Effect, at events.Instant) *Duplicate {
+func (s *State) findDuplicate(e *Effect, at events.Instant) *Duplicate {
 	if e.State != wire.StatePrepared || e.BusinessKey() == "" {
 		return e.Duplicate
 	}

@@ -15,29 +15,29 @@ import (
 
 // These constants identify the versions of the [rehearsal.Bill] contract.
 const (
-	refusingBill = iota + 1
-	askingBill
-	permanentBill
+	billRefusesDuplicates = iota + 1
+	billRequiresDuplicateApproval
+	billHoldsKeyForever
 )
 
-// billWorld is a test ledger in which the "bill" operation is registered. All of its requests use
+// billFixture is a test ledger in which the "bill" operation is registered. All of its requests use
 // the same account, and thus the same business key.
-type billWorld struct {
-	retryWorld
+type billFixture struct {
+	retryFixture
 	steps int
 }
 
-func newBillWorld(t *testing.T) *billWorld {
-	w := &billWorld{retryWorld: newRetryWorld(t)}
+func newBillFixture(t *testing.T) *billFixture {
+	w := &billFixture{retryFixture: newRetryFixture(t)}
 	for version := range int64(3) {
-		w.must(aggregate.RegisterOperation{Contract: rehearsal.Bill(version + 1)})
+		w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Bill(version + 1)})
 	}
-	w.must(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
 	return w
 }
 
-// bill returns a submit command with a new run and step.
-func (w *billWorld) bill(c aggregate.Caller, version int64, amount int) aggregate.Prepare {
+// newBillCommand returns a submit command with a new run and step.
+func (w *billFixture) newBillCommand(c aggregate.Caller, version int64, amount int) aggregate.Prepare {
 	w.steps++
 	name := fmt.Sprint("step-", w.steps)
 	cmd := rehearsal.PrepareAs(c, wire.PrepareRequest{TaskID: "t", Operation: "bill", Version: version,
@@ -46,78 +46,78 @@ func (w *billWorld) bill(c aggregate.Caller, version int64, amount int) aggregat
 	return cmd
 }
 
-func (w *billWorld) sent(version int64) events.EffectID {
+func (w *billFixture) submitAndClaim(version int64) events.EffectID {
 	w.t.Helper()
-	return w.must(w.Claim(w.must(w.bill(rehearsal.Producer, version, 5))))
+	return w.mustDo(w.Claim(w.mustDo(w.newBillCommand(rehearsal.Producer, version, 5))))
 }
 
-func (w *billWorld) isHeld() bool {
+func (w *billFixture) isKeyHeld() bool {
 	w.t.Helper()
-	cmd := w.bill(rehearsal.Other, refusingBill, 5)
+	cmd := w.newBillCommand(rehearsal.Other, billRefusesDuplicates, 5)
 	cmd.Admit = false
-	return w.view(w.must(cmd)).Reason == events.ReasonDuplicate
+	return w.view(w.mustDo(cmd)).Reason == events.ReasonDuplicate
 }
 
-func (w *billWorld) pending(id events.EffectID) *wire.Pending {
+func (w *billFixture) pendingApproval(id events.EffectID) *wire.Pending {
 	return w.State.Pending(rehearsal.Approver, w.State.Effect(id), w.At)
 }
 
 func TestOutcomeDeterminesBusinessKeyRelease(t *testing.T) {
 	free, paid := events.Amounts{"usd_cents": 0}, events.Amounts{"usd_cents": 5}
-	result := func(o events.Outcome, cost events.Amounts) func(*billWorld, events.EffectID) {
-		return func(w *billWorld, id events.EffectID) { w.must(w.Report(id, o, cost)) }
+	result := func(o events.Outcome, cost events.Amounts) func(*billFixture, events.EffectID) {
+		return func(w *billFixture, id events.EffectID) { w.mustDo(w.Report(id, o, cost)) }
 	}
-	job := func(o events.Outcome, cost events.Amounts) func(*billWorld, events.EffectID) {
-		return func(w *billWorld, id events.EffectID) {
+	job := func(o events.Outcome, cost events.Amounts) func(*billFixture, events.EffectID) {
+		return func(w *billFixture, id events.EffectID) {
 			accepted := w.Report(id, events.OutcomeSucceeded, nil)
 			accepted.Result.Means = events.MeansAccepted
-			w.must(accepted)
+			w.mustDo(accepted)
 			if w.Tick(time.Hour); o != "" {
-				w.must(w.Start(rehearsal.Operator, id, events.MethodQuery))
+				w.mustDo(w.Start(rehearsal.Operator, id, events.MethodQuery))
 				end := w.End(id, o, false)
 				end.Result.Cost = cost
-				w.must(end)
+				w.mustDo(end)
 			}
 		}
 	}
-	contradicted := func(o events.Outcome) func(*billWorld, events.EffectID) {
-		return func(w *billWorld, id events.EffectID) {
-			w.must(w.Report(id, events.OutcomeNoEffect, nil))
+	contradicted := func(o events.Outcome) func(*billFixture, events.EffectID) {
+		return func(w *billFixture, id events.EffectID) {
+			w.mustDo(w.Report(id, events.OutcomeNoEffect, nil))
 			w.Tick(time.Hour)
-			w.must(w.Report(id, o, nil))
+			w.mustDo(w.Report(id, o, nil))
 		}
 	}
 	for _, c := range []struct {
 		name    string
 		version int64
-		end     func(*billWorld, events.EffectID)
+		end     func(*billFixture, events.EffectID)
 		// held is whether the key is still held after the effect ends, and heldWithin is whether it
 		// is still held once the contract's `within` period has passed.
 		held, heldWithin bool
 	}{
-		{"unknown", refusingBill, result("", nil), true, true},
-		{"no effect", refusingBill, result(events.OutcomeNoEffect, nil), false, false},
-		{"failed at zero cost", refusingBill, result(events.OutcomeFailed, free), false, false},
-		{"failed at a cost", refusingBill, result(events.OutcomeFailed, paid), true, true},
-		{"failed at an unmeasured cost", refusingBill, result(events.OutcomeFailed, nil), true, true},
-		{"partial", refusingBill, result(events.OutcomePartial, free), true, true},
-		{"succeeded", refusingBill, result(events.OutcomeSucceeded, nil), true, false},
-		{"succeeded without within", permanentBill, result(events.OutcomeSucceeded, nil), true, true},
-		{"job accepted", refusingBill, job("", nil), true, true},
-		{"job succeeded", refusingBill, job(events.OutcomeSucceeded, nil), true, false},
-		{"job had no effect", refusingBill, job(events.OutcomeNoEffect, nil), false, false},
-		{"job failed at zero cost", refusingBill, job(events.OutcomeFailed, free), false, false},
-		{"job failed at an unmeasured cost", refusingBill, job(events.OutcomeFailed, nil), true, true},
-		{"contradicted by a success", refusingBill, contradicted(events.OutcomeSucceeded), true, false},
-		{"contradicted by a failure", refusingBill, contradicted(events.OutcomeFailed), true, true},
+		{"unknown", billRefusesDuplicates, result("", nil), true, true},
+		{"no effect", billRefusesDuplicates, result(events.OutcomeNoEffect, nil), false, false},
+		{"failed at zero cost", billRefusesDuplicates, result(events.OutcomeFailed, free), false, false},
+		{"failed at a cost", billRefusesDuplicates, result(events.OutcomeFailed, paid), true, true},
+		{"failed at an unmeasured cost", billRefusesDuplicates, result(events.OutcomeFailed, nil), true, true},
+		{"partial", billRefusesDuplicates, result(events.OutcomePartial, free), true, true},
+		{"succeeded", billRefusesDuplicates, result(events.OutcomeSucceeded, nil), true, false},
+		{"succeeded without within", billHoldsKeyForever, result(events.OutcomeSucceeded, nil), true, true},
+		{"job accepted", billRefusesDuplicates, job("", nil), true, true},
+		{"job succeeded", billRefusesDuplicates, job(events.OutcomeSucceeded, nil), true, false},
+		{"job had no effect", billRefusesDuplicates, job(events.OutcomeNoEffect, nil), false, false},
+		{"job failed at zero cost", billRefusesDuplicates, job(events.OutcomeFailed, free), false, false},
+		{"job failed at an unmeasured cost", billRefusesDuplicates, job(events.OutcomeFailed, nil), true, true},
+		{"contradicted by a success", billRefusesDuplicates, contradicted(events.OutcomeSucceeded), true, false},
+		{"contradicted by a failure", billRefusesDuplicates, contradicted(events.OutcomeFailed), true, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := newBillWorld(t)
-			c.end(w, w.sent(c.version))
+			w := newBillFixture(t)
+			c.end(w, w.submitAndClaim(c.version))
 			ended := w.At
 			// each command advances the clock by 1 ms
 			w.At = ended.Add(rehearsal.BillWithin - 2*time.Millisecond)
-			if held, heldWithin := w.isHeld(), w.isHeld(); held != c.held || heldWithin != c.heldWithin {
+			if held, heldWithin := w.isKeyHeld(), w.isKeyHeld(); held != c.held || heldWithin != c.heldWithin {
 				t.Errorf("held just before and at the end of within: %v, %v; want %v, %v", held, heldWithin, c.held, c.heldWithin)
 			}
 		})
@@ -125,11 +125,11 @@ func TestOutcomeDeterminesBusinessKeyRelease(t *testing.T) {
 }
 
 func TestDuplicateRevealsOriginalOnlyToAuthorizedCallers(t *testing.T) {
-	w := newBillWorld(t)
-	first := w.sent(refusingBill)
+	w := newBillFixture(t)
+	first := w.submitAndClaim(billRefusesDuplicates)
 	for producer, want := range map[aggregate.Caller]events.EffectID{rehearsal.Producer: first, rehearsal.Other: ""} {
 		// The duplicate is refused immediately, even though the policy would require approval.
-		d := w.Do(w.bill(producer, permanentBill, 101))
+		d := w.Do(w.newBillCommand(producer, billHoldsKeyForever, 101))
 		wantRefusal(t, d, wire.DuplicateEffect)
 		e, v := w.State.Effect(d.EffectID), w.view(d.EffectID)
 		if v.DuplicateOf != want || w.State.DuplicateOf(producer, e, w.At) != want || v.BusinessKey != "account/secret-7" || e.Permit != nil ||
@@ -143,27 +143,27 @@ func TestDuplicateRevealsOriginalOnlyToAuthorizedCallers(t *testing.T) {
 }
 
 func TestBusinessKeyIsAcquiredAtAdmission(t *testing.T) {
-	w := newBillWorld(t)
-	held := w.bill(rehearsal.Producer, askingBill, 5)
+	w := newBillFixture(t)
+	held := w.newBillCommand(rehearsal.Producer, billRequiresDuplicateApproval, 5)
 	held.Admit = false
-	permitted, waiting := w.must(held), w.must(w.bill(rehearsal.Producer, refusingBill, 101))
-	w.sent(refusingBill)
+	permitted, waiting := w.mustDo(held), w.mustDo(w.newBillCommand(rehearsal.Producer, billRefusesDuplicates, 101))
+	w.submitAndClaim(billRefusesDuplicates)
 	wantRefusal(t, w.Do(w.Admit(rehearsal.Producer, permitted)), wire.DuplicateEffect)
-	if p := w.pending(waiting); p.Duplicate == nil || p.Duplicate.Approvable || p.Lifts != nil {
+	if p := w.pendingApproval(waiting); p.Duplicate == nil || p.Duplicate.Approvable || p.Lifts != nil {
 		t.Errorf("pending: %+v", p)
 	}
 	wantRefusal(t, w.Do(w.Approve(rehearsal.Approver, waiting)), wire.DuplicateEffect)
 }
 
 func TestDuplicateApprovalIdentifiesOriginal(t *testing.T) {
-	w := newBillWorld(t)
-	early := w.must(w.bill(rehearsal.Other, askingBill, 101))
+	w := newBillFixture(t)
+	early := w.mustDo(w.newBillCommand(rehearsal.Other, billRequiresDuplicateApproval, 101))
 	stale := w.Approve(rehearsal.Approver, early)
-	first := w.sent(refusingBill)
+	first := w.submitAndClaim(billRefusesDuplicates)
 	wantRefusal(t, w.Do(stale), wire.ApprovalInvalid)
 
-	second := w.must(w.bill(rehearsal.Other, askingBill, 5))
-	p := w.pending(second)
+	second := w.mustDo(w.newBillCommand(rehearsal.Other, billRequiresDuplicateApproval, 5))
+	p := w.pendingApproval(second)
 	if d := p.Duplicate; d.EffectID != first || !d.Unsettled || d.Effect.State != wire.StateDispatched ||
 		!strings.Contains(p.Statement, `"lifts":{"duplicate_of":"`+string(first)+`"}`) || !strings.HasPrefix(p.Reason, "an earlier effect is unsettled") {
 		t.Errorf("pending: %+v", p)
@@ -172,39 +172,39 @@ func TestDuplicateApprovalIdentifiesOriginal(t *testing.T) {
 		signed := w.Signed(rehearsal.Approver, second, "approve", func(s map[string]any) { s["lifts"] = lifts })
 		wantRefusal(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: second, Signed: signed}), wire.ApprovalInvalid)
 	}
-	w.must(w.Claim(w.must(w.Approve(rehearsal.Approver, second))))
-	w.must(w.Report(first, events.OutcomeNoEffect, nil))
-	if !w.isHeld() {
+	w.mustDo(w.Claim(w.mustDo(w.Approve(rehearsal.Approver, second))))
+	w.mustDo(w.Report(first, events.OutcomeNoEffect, nil))
+	if !w.isKeyHeld() {
 		t.Error("the approved duplicate does not hold the key")
 	}
 }
 
-func TestPolicyDecidesWhetherADuplicateMayWait(t *testing.T) {
+func TestPolicyControlsDuplicateApproval(t *testing.T) {
 	const commit = `permit(principal, action == Action::"commit", resource);`
-	w := newBillWorld(t)
-	w.must(aggregate.ChangePolicy{Text: commit})
-	w.sent(askingBill)
-	second := w.must(w.bill(rehearsal.Producer, askingBill, 5))
-	w.must(aggregate.Sweep{Limit: 10, Recheck: true})
-	if p := w.pending(second); p.Duplicate.Effect != nil || p.Duplicate.Exposed != nil {
+	w := newBillFixture(t)
+	w.mustDo(aggregate.ChangePolicy{Text: commit})
+	w.submitAndClaim(billRequiresDuplicateApproval)
+	second := w.mustDo(w.newBillCommand(rehearsal.Producer, billRequiresDuplicateApproval, 5))
+	w.mustDo(aggregate.Sweep{Limit: 10, Recheck: true})
+	if p := w.pendingApproval(second); p.Duplicate.Effect != nil || p.Duplicate.Exposed != nil {
 		t.Errorf("an approver who may not observe sees %+v", p.Duplicate)
 	}
-	w.must(w.Claim(w.must(w.Approve(rehearsal.Approver, second))))
-	w.must(aggregate.ChangePolicy{Text: commit + `forbid(principal, action == Action::"request_approval", resource);`})
-	wantRefusal(t, w.Do(w.bill(rehearsal.Producer, askingBill, 5)), wire.DuplicateEffect)
+	w.mustDo(w.Claim(w.mustDo(w.Approve(rehearsal.Approver, second))))
+	w.mustDo(aggregate.ChangePolicy{Text: commit + `forbid(principal, action == Action::"request_approval", resource);`})
+	wantRefusal(t, w.Do(w.newBillCommand(rehearsal.Producer, billRequiresDuplicateApproval, 5)), wire.DuplicateEffect)
 }
 
 func TestContradictionEndsUnclaimedDuplicates(t *testing.T) {
-	w := newBillWorld(t)
-	first := w.sent(refusingBill)
-	w.must(w.Report(first, events.OutcomeNoEffect, nil))
-	waiting, admitted := w.must(w.bill(rehearsal.Producer, askingBill, 101)), w.must(w.bill(rehearsal.Producer, refusingBill, 5))
+	w := newBillFixture(t)
+	first := w.submitAndClaim(billRefusesDuplicates)
+	w.mustDo(w.Report(first, events.OutcomeNoEffect, nil))
+	waiting, admitted := w.mustDo(w.newBillCommand(rehearsal.Producer, billRequiresDuplicateApproval, 101)), w.mustDo(w.newBillCommand(rehearsal.Producer, billRefusesDuplicates, 5))
 	retractions := w.State.Head().Retractions
-	w.must(w.Report(first, events.OutcomeSucceeded, nil))
+	w.mustDo(w.Report(first, events.OutcomeSucceeded, nil))
 	if w.Do(w.Claim(admitted)).Claimed || w.State.Head().Retractions == retractions {
 		t.Fatal("the duplicate was claimed, or no sweep is requested")
 	}
-	w.must(aggregate.Sweep{Limit: 10, Recheck: true})
+	w.mustDo(aggregate.Sweep{Limit: 10, Recheck: true})
 	for _, id := range []events.EffectID{waiting, admitted} {
 		if v := w.view(id); v.Reason != events.ReasonDuplicate || v.Retryable {
 			t.Errorf("%+v", v)
@@ -213,27 +213,27 @@ func TestContradictionEndsUnclaimedDuplicates(t *testing.T) {
 }
 
 func TestKeySurvivesCollectionAndEviction(t *testing.T) {
-	w := newBillWorld(t)
-	first := w.sent(permanentBill)
-	w.must(w.Report(first, events.OutcomeSucceeded, nil))
+	w := newBillFixture(t)
+	first := w.submitAndClaim(billHoldsKeyForever)
+	w.mustDo(w.Report(first, events.OutcomeSucceeded, nil))
 	w.Tick(48 * time.Hour)
-	w.must(aggregate.Collect{Limit: 10})
+	w.mustDo(aggregate.Collect{Limit: 10})
 	w.openTask("later", time.Hour)
 	stored := map[aggregate.Key]string{}
-	storeRecords(w.State, keysOf(w.State), stored)
-	snapshot := snapshotOf(w.State, stored)
+	storeRecords(w.State, recordKeys(w.State), stored)
+	snapshot := newMemSnapshot(w.State, stored)
 	w.State.Evict(snapshot, 0)
 
-	r := w.bill(rehearsal.Producer, askingBill, 5).Request
+	r := w.newBillCommand(rehearsal.Producer, billRequiresDuplicateApproval, 5).Request
 	r.TaskID = "later"
-	second := w.must(rehearsal.PrepareAs(rehearsal.Producer, r))
-	if d := w.pending(second).Duplicate; d == nil || d.EffectID != first || !d.Collected {
+	second := w.mustDo(rehearsal.PrepareAs(rehearsal.Producer, r))
+	if d := w.pendingApproval(second).Duplicate; d == nil || d.EffectID != first || !d.Collected {
 		t.Fatalf("%+v", d)
 	}
 	for k := range snapshot.all {
 		if k.Kind == aggregate.KindBusinessKey {
 			snapshot.all[k] = "{}"
-			if w.pending(second).Duplicate != nil {
+			if w.pendingApproval(second).Duplicate != nil {
 				t.Error("the key is still in memory")
 			}
 			snapshot.all[k] = stored[k]
@@ -242,8 +242,8 @@ func TestKeySurvivesCollectionAndEviction(t *testing.T) {
 }
 
 func TestLostKeyRecordIsDetected(t *testing.T) {
-	w := newBillWorld(t)
-	w.sent(refusingBill)
+	w := newBillFixture(t)
+	w.submitAndClaim(billRefusesDuplicates)
 	damaged := aggregate.New()
 	w.State.EachRecord(func(k aggregate.Key, value []byte) {
 		if k.Kind == aggregate.KindBusinessKey {
@@ -259,14 +259,14 @@ func TestLostKeyRecordIsDetected(t *testing.T) {
 }
 
 func TestMissingHistoryRestrictsBusinessKeys(t *testing.T) {
-	w := newBillWorld(t)
+	w := newBillFixture(t)
 	// The lost copy of the ledger may have approved this effect.
-	w.must(w.bill(rehearsal.Producer, refusingBill, 101))
+	w.mustDo(w.newBillCommand(rehearsal.Producer, billRefusesDuplicates, 101))
 	w.Restore(len(w.Entries))
-	wantRefusal(t, w.Do(w.bill(rehearsal.Producer, refusingBill, 5)), wire.Unsupported)
-	w.must(charge("the service recognizes this one"))
-	w.must(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Allowed: []events.OperationName{"bill"}}})
-	if !w.isHeld() {
+	wantRefusal(t, w.Do(w.newBillCommand(rehearsal.Producer, billRefusesDuplicates, 5)), wire.Unsupported)
+	w.mustDo(submitCharge("the service recognizes this one"))
+	w.mustDo(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Allowed: []events.OperationName{"bill"}}})
+	if !w.isKeyHeld() {
 		t.Error("the history_missing effect does not hold its key")
 	}
 }
@@ -275,17 +275,17 @@ func TestRefusalListsPoliciesAndReasons(t *testing.T) {
 	const policy = `permit(principal, action, resource);
 @id("large") @reason("too large") forbid(principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 50 };
 @id("huge") @reason("nobody may approve it") forbid(principal, action == Action::"request_approval", resource) when { context.max_cost.usd_cents > 500 };`
-	w := newRetryWorld(t)
+	w := newRetryFixture(t)
 	submit := func(amount int) events.EffectID {
 		return w.Do(rehearsal.Submit(rehearsal.Producer, "charge", fmt.Sprintf(`{"account":"a","amount":%d}`, amount), "run", events.CausalID(fmt.Sprint(amount)))).EffectID
 	}
-	permitted := w.must(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":99}`, "run", "held"))
-	w.must(aggregate.ChangePolicy{Text: policy})
-	w.must(aggregate.Sweep{Limit: 10, Recheck: true})
+	permitted := w.mustDo(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":99}`, "run", "held"))
+	w.mustDo(aggregate.ChangePolicy{Text: policy})
+	w.mustDo(aggregate.Sweep{Limit: 10, Recheck: true})
 	forbidden, deny := submit(501), w.Deny(rehearsal.Approver, submit(51))
 	deny.Reason = "wrong account"
-	denied := w.must(deny)
-	w.must(aggregate.ChangePolicy{Text: rehearsal.DenyAll})
+	denied := w.mustDo(deny)
+	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.DenyAll})
 	for id, want := range map[events.EffectID]*events.Refusal{
 		permitted: {Policies: []string{"large"}, Reason: "too large"},
 		forbidden: {Policies: []string{"huge", "large"}, Reason: "nobody may approve it; too large"},
@@ -308,17 +308,17 @@ func TestRefusalListsPoliciesAndReasons(t *testing.T) {
 // all. The resubmission could be the duplicate's first request to reach the service, in which case
 // the action would be performed twice.
 func TestContradictionStopsResubmissionOfADuplicate(t *testing.T) {
-	w := newBillWorld(t)
-	first := w.sent(refusingBill)
-	w.must(w.Report(first, events.OutcomeNoEffect, nil))
-	second := w.sent(refusingBill)
-	w.must(w.Report(second, events.OutcomeUnknown, nil))
-	w.must(w.Start(rehearsal.Operator, second, events.MethodResubmitSameKey))
-	w.must(w.Report(first, events.OutcomeSucceeded, nil))
+	w := newBillFixture(t)
+	first := w.submitAndClaim(billRefusesDuplicates)
+	w.mustDo(w.Report(first, events.OutcomeNoEffect, nil))
+	second := w.submitAndClaim(billRefusesDuplicates)
+	w.mustDo(w.Report(second, events.OutcomeUnknown, nil))
+	w.mustDo(w.Start(rehearsal.Operator, second, events.MethodResubmitSameKey))
+	w.mustDo(w.Report(first, events.OutcomeSucceeded, nil))
 	if w.State.Revoked(w.State.Effect(second), w.At) == "" {
 		t.Error("a resubmission that was started before the contradiction may still be sent")
 	}
-	w.must(aggregate.Sweep{Limit: 10, Recheck: true})
+	w.mustDo(aggregate.Sweep{Limit: 10, Recheck: true})
 	wantRefusal(t, w.Do(w.Start(rehearsal.Operator, second, events.MethodResubmitSameKey)), wire.DuplicateEffect)
-	w.must(w.Start(rehearsal.Operator, second, events.MethodQuery))
+	w.mustDo(w.Start(rehearsal.Operator, second, events.MethodQuery))
 }

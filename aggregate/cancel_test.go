@@ -16,7 +16,7 @@ func TestCancelAfterFinishPreventsClaims(t *testing.T) {
 	cancel := aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "run"}
 
 	w := rehearsal.New()
-	id := mustSucceed(t, w.Do(charge("1"))).EffectID
+	id := mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 	mustSucceed(t, w.Do(finish))
 	mustSucceed(t, w.Do(cancel))
 	if d := w.Do(w.Claim(id)); d.Claimed || w.State.Effect(id).Settled.Reason != events.ReasonRunCancelled {
@@ -24,7 +24,7 @@ func TestCancelAfterFinishPreventsClaims(t *testing.T) {
 	}
 
 	w = rehearsal.NewInFormat(2)
-	id = mustSucceed(t, w.Do(charge("1"))).EffectID
+	id = mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 	mustSucceed(t, w.Do(finish))
 	wantRefusal(t, w.Do(cancel), wire.RunFinished)
 	mustSucceed(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))

@@ -12,13 +12,19 @@ import (
 // events, assuming that every event has its maximum size (invariant A9). No space is reserved in
 // log format 1.
 const (
-	endBytes        = 4 << 10                 // a refusal before admission, with its reason
-	claimBytes      = 2 << 10                 // a claim
-	unknownBytes    = 1<<10 + maxUnknownProof // an Unknown event, or the event that ends an attempt
-	settledBytes    = 2<<10 + maxSettledProof // a settlement, or the completion of an accepted job
-	costBytes       = 200                     // the cost in one measured unit
-	maxUnknownProof = 3 << 10                 // maximum encoded size of inconclusive evidence
-	maxSettledProof = MaxEvidence + (2 << 10) // maximum encoded size of conclusive evidence
+	// a refusal before admission, with its reason
+	refusedEventBytes = 4 << 10
+	claimBytes        = 2 << 10 // a claim
+	// an Unknown event, or the event that ends an attempt
+	unknownEventBytes = 1<<10 + maxInconclusiveEvidenceBytes
+	// a settlement, or the completion of an accepted job
+	settledEventBytes = 2<<10 + maxConclusiveEvidenceBytes
+	// the cost in one measured unit
+	costBytesPerUnit = 200
+	// maximum encoded size of inconclusive evidence
+	maxInconclusiveEvidenceBytes = 3 << 10
+	// maximum encoded size of conclusive evidence
+	maxConclusiveEvidenceBytes = MaxEvidence + (2 << 10)
 )
 
 // reservedSpace returns the number of bytes that the effect's future events may need.
@@ -29,18 +35,18 @@ func (e *Effect) reservedSpace() int64 {
 	c := &e.Prepared.Context
 	// doubled, because escaping a quote takes two bytes
 	ids := 2 * int64(len(c.RunID)+len(c.CausalID)+len(e.TaskID()))
-	settled := settledBytes + ids + costBytes*int64(len(e.Prepared.Binding.MaxCost)) + e.resultSpace()
+	settled := settledEventBytes + ids + costBytesPerUnit*int64(len(e.Prepared.Binding.MaxCost)) + e.resultSpace()
 	running := int64(0)
 	if e.Running() != nil {
-		running = unknownBytes + ids
+		running = unknownEventBytes + ids
 	}
 	switch e.State {
 	case wire.StatePrepared, wire.StatePermitted:
-		return endBytes + ids
+		return refusedEventBytes + ids
 	case wire.StateAdmitted:
-		return claimBytes + 2*ids + unknownBytes + ids + settled
+		return claimBytes + 2*ids + unknownEventBytes + ids + settled
 	case wire.StateDispatched:
-		return unknownBytes + ids + settled
+		return unknownEventBytes + ids + settled
 	case wire.StateUnknown:
 		return running + settled
 	case wire.StateSettled:
@@ -72,10 +78,10 @@ func (s *State) Held() int64 {
 	return s.head.LiveBytes + s.reservedSpace
 }
 
-// maxHeld returns the value that [State.Held] must not exceed after command c increases it.
+// maxHeldBytes returns the value that [State.Held] must not exceed after command c increases it.
 // Commands that add new work must leave 1/16 of the capacity free. That space is kept for attempts,
 // acknowledgements and contradictions, because the number of those events is unpredictable.
-func (s *State) maxHeld(c Command) int64 {
+func (s *State) maxHeldBytes(c Command) int64 {
 	limit := s.head.Limits.LiveBytes
 	if limit <= 0 || s.Format() < 2 {
 		return math.MaxInt64
@@ -85,7 +91,8 @@ func (s *State) maxHeld(c Command) int64 {
 		return limit - limit/16
 	case Sweep, Orphaned, ReadBarrier, Collect, LoseTrack: // these commands only end existing work
 		return math.MaxInt64
-	case Report, EndAttempt, ReportWebhook: // a service's response is never dropped (SPEC 5)
+	case Report, EndAttempt, ReportWebhook:
+		// a service's response is never dropped (specification section 5)
 		return math.MaxInt64
 	default:
 		return limit
@@ -98,8 +105,8 @@ func (s *State) isNearCapacity() bool {
 	if record <= 0 {
 		record = math.MaxInt64 / 8
 	}
-	most := s.maxHeld(Prepare{})
-	return most != math.MaxInt64 && s.Held() > most-4*record-4*(maxSettledProof+events.MaxSealedResult)
+	most := s.maxHeldBytes(Prepare{})
+	return most != math.MaxInt64 && s.Held() > most-4*record-4*(maxConclusiveEvidenceBytes+events.MaxSealedResult)
 }
 
 // decideWithinCapacity decides a command. If the result would exceed the capacity, it rolls back
@@ -107,7 +114,7 @@ func (s *State) isNearCapacity() bool {
 func (s *State) decideWithinCapacity(c Command, in Input) Decision {
 	before := s.fork()
 	d := s.decide(c, in)
-	if held := s.Held(); held <= before.Held() || held <= s.maxHeld(c) {
+	if held := s.Held(); held <= before.Held() || held <= s.maxHeldBytes(c) {
 		return d
 	}
 	*s = before
@@ -137,14 +144,14 @@ func (s *State) fork() State {
 	return before
 }
 
-// bounded returns a copy of r that is safe to write to the log. It omits the parts of r that are
-// too large or are not allowed to be recorded for this effect.
-func (s *State) bounded(e *Effect, r Result) Result {
+// sanitizeResult returns a copy of r that is safe to write to the log. It omits the parts of r that
+// are too large or are not allowed to be recorded for this effect.
+func (s *State) sanitizeResult(e *Effect, r Result) Result {
 	result, sealed := r.Evidence.Result, r.Evidence.ResultSealed
 	// these two fields are checked against their own size limits below
 	r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
-	if r = r.bounded(); s.Format() >= 2 {
-		r = r.trimmedTo(maxSettledProof)
+	if r = r.truncateEvidence(); s.Format() >= 2 {
+		r = r.trimToSize(maxConclusiveEvidenceBytes)
 	}
 	switch {
 	case !e.ExpectsResult:
@@ -162,15 +169,16 @@ func (s *State) trimInconclusive(r Result) Result {
 		return r
 	}
 	r.ProviderRef = ""
-	return r.trimmedTo(maxUnknownProof)
+	return r.trimToSize(maxInconclusiveEvidenceBytes)
 }
 
-// trimPolicyErrors drops policy errors from the end of a refusal until the event fits in endBytes.
+// trimPolicyErrors drops policy errors from the end of a refusal until the event fits in
+// refusedEventBytes.
 func trimPolicyErrors(d events.Refused) events.Refused {
 	// envelopeBytes is the size of the rest of the event. It excludes the IDs, because space for
 	// them is reserved separately.
 	const envelopeBytes = 1 << 10
-	for d.Errors != nil && encodedSize(&d) > endBytes-envelopeBytes {
+	for d.Errors != nil && encodedSize(&d) > refusedEventBytes-envelopeBytes {
 		kept := (*d.Errors)[:len(*d.Errors)-1]
 		if d.Errors = &kept; len(kept) == 0 {
 			d.Errors = nil
@@ -185,9 +193,9 @@ func encodedSize(v any) (size int) {
 	return size
 }
 
-// trimmedTo returns a copy of r whose evidence and provider reference encode to at most limit
+// trimToSize returns a copy of r whose evidence and provider reference encode to at most limit
 // bytes, dropping parts of them as necessary. The outcome is always preserved.
-func (r Result) trimmedTo(limit int) Result {
+func (r Result) trimToSize(limit int) Result {
 	e := &r.Evidence
 	for _, shorten := range []func(){
 		func() { e.Result, e.ResultSealed = nil, "" },

@@ -44,13 +44,13 @@ func checkWithinLimit(t rapid.TB, s *aggregate.State, limit int64) {
 // TestLiveBytesStayWithinLimit runs random commands with large evidence and checks that the live
 // state stays within its size limit. The only exceptions are contradictions and late spooled
 // results, because they must never be dropped. The test also checks that every admitted effect can
-// still be settled (SPEC 5, 14).
+// still be settled (specification sections 5, 14).
 func TestLiveBytesStayWithinLimit(t *testing.T) {
 	full := 0
 	rapid.Check(t, func(t *rapid.T) {
 		limits := tightLimits()
 		w := rehearsal.Walker{World: rehearsal.NewLimited(limits), Calm: true}
-		w.Pick = uniformPicker(t)
+		w.Pick = newUniformPicker(t)
 		for range 50 + w.Pick(250) {
 			c := w.Random()
 			switch x := c.(type) {
@@ -131,7 +131,7 @@ func TestFullLedgerRefusesNewWork(t *testing.T) {
 	w := rehearsal.NewLimited(limits)
 	var held []events.EffectID
 	for _, causal := range []string{"a", "b", "c"} {
-		held = append(held, mustSucceed(t, w.Do(note(causal, 0))).EffectID)
+		held = append(held, mustSucceed(t, w.Do(prepareNote(causal, 0))).EffectID)
 	}
 	admitted := fillLedger(t, w)
 	for len(held) > 0 {
@@ -158,7 +158,7 @@ func TestFullLedgerRefusesNewWork(t *testing.T) {
 // Oversized evidence is trimmed, but the outcome is kept.
 func TestOversizedEvidenceIsTrimmed(t *testing.T) {
 	w := rehearsal.New()
-	id := mustSucceed(t, w.Do(charge("1"))).EffectID
+	id := mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 	mustSucceed(t, w.Do(w.Claim(id)))
 	report := w.Report(id, events.OutcomeSucceeded, events.Amounts{"usd_cents": 3})
 	escaped := strings.Repeat("\x01", 1000) // JSON escaping makes this string six times as long
@@ -188,7 +188,7 @@ func TestResultsAreRecordedOverTheLimit(t *testing.T) {
 		r.AuditIncomplete = true
 		return r
 	}
-	id := mustSucceed(t, w.Do(charge("c"))).EffectID
+	id := mustSucceed(t, w.Do(submitCharge("c"))).EffectID
 	mustSucceed(t, w.Do(w.Claim(id)))
 	w.Tick(time.Minute)
 	mustSucceed(t, w.Do(aggregate.Sweep{Limit: 10}))
@@ -203,5 +203,5 @@ func TestResultsAreRecordedOverTheLimit(t *testing.T) {
 	if len(w.State.Effect(id).Contradicted) != 1 {
 		t.Error("the contradiction is not recorded")
 	}
-	wantRefusal(t, w.Do(charge("d")), wire.CapacityExhausted)
+	wantRefusal(t, w.Do(submitCharge("d")), wire.CapacityExhausted)
 }

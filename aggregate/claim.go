@@ -21,21 +21,21 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 		t.d.Repeat = true
 		return nil
 	}
-	if t.s.incarnationEnded(c.Dispatcher) {
+	if t.s.hasIncarnationEnded(c.Dispatcher) {
 		// A claim by this dispatcher would be treated as orphaned immediately, even though the node
 		// would still be sending the effect.
 		return wire.NewError(wire.NotDispatching, "this node's process has not been recorded in the log yet, or has been "+
 			"superseded by a newer process")
 	}
 	if reason := t.s.endReason(e, t.in.At); reason != "" {
-		t.end(e, events.SystemActor, reason)
+		t.terminateEffect(e, events.SystemActor, reason)
 		return nil
 	}
 	if refusal := pausedError(t.s.PauseOf(e)); refusal != nil {
 		return refusal
 	}
 	if e.hasDifferentCredential(c.CredentialSHA256) {
-		t.endWithDetail(e, events.SystemActor, events.ReasonCredentialChanged, "a secret of the operation changed after the "+
+		t.terminateEffectWithDetail(e, events.SystemActor, events.ReasonCredentialChanged, "a secret of the operation changed after the "+
 			"permit was issued; a new request gets a permit for the new secret")
 		return nil
 	}
@@ -48,7 +48,7 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 		}
 		claim.IdempotencyUntil = firstClaim.Add(i.Retention)
 	}
-	t.emitFor(e, events.SystemActor, claim)
+	t.emitEffectEvent(e, events.SystemActor, claim)
 	t.d.Claimed = true
 	return nil
 }
@@ -63,7 +63,7 @@ func (c Abandon) decide(t *draft) *wire.Error {
 	if e.State != wire.StateAdmitted {
 		return nil
 	}
-	t.emitFor(e, events.SystemActor, events.Settled{Outcome: events.OutcomeNoEffect, Reason: events.ReasonUnsendable,
+	t.emitEffectEvent(e, events.SystemActor, events.Settled{Outcome: events.OutcomeNoEffect, Reason: events.ReasonUnsendable,
 		Evidence: events.Evidence{Source: "ledger", At: t.in.At, Detail: c.Detail}, Cost: events.Amounts{}})
 	t.d.Repeat = false
 	return nil
@@ -83,7 +83,7 @@ func (c Report) decide(t *draft) *wire.Error {
 	if t.s.Format() < 2 {
 		c.Result.Evidence.Cleanup = nil
 	}
-	c.Result = t.enforceRequiredEvidence(e, t.s.bounded(e, c.Result))
+	c.Result = t.enforceRequiredEvidence(e, t.s.sanitizeResult(e, c.Result))
 	passing := t.s.trimInconclusive(c.Result).Evidence
 	known := e.hasEvidence(c.Result.Evidence) || e.hasEvidence(passing)
 	switch {
@@ -116,7 +116,7 @@ const maxConfirmDelay = 5 * time.Second
 // does not follow if the dispatcher has restarted, because it may simply have failed to delete the
 // spooled copy.
 func (t *draft) wasStoredLate(e *Effect, r Result) bool {
-	return t.s.Format() >= 3 && !t.s.incarnationEnded(e.Claim.Dispatcher) && t.in.At.Sub(r.Evidence.At) >= maxConfirmDelay
+	return t.s.Format() >= 3 && !t.s.hasIncarnationEnded(e.Claim.Dispatcher) && t.in.At.Sub(r.Evidence.At) >= maxConfirmDelay
 }
 
 // markSpooled records that an effect's result had to be stored in the local spool before it reached
@@ -125,16 +125,16 @@ func (t *draft) markSpooled(e *Effect, o events.Outcome, evidence events.Evidenc
 	if t.s.Format() < 2 || e.AuditIncomplete() {
 		return
 	}
-	t.emitFor(e, events.SystemActor, events.Spooled{Outcome: o, Evidence: evidence})
+	t.emitEffectEvent(e, events.SystemActor, events.Spooled{Outcome: o, Evidence: evidence})
 	t.d.Repeat = false
 }
 
 // hasEvidence reports whether the log already contains the evidence, in which case a spooled result
 // is only a duplicate.
 func (e *Effect) hasEvidence(evidence events.Evidence) bool {
-	return e.Unknown != nil && e.Unknown.Evidence != nil && sameEvidence(*e.Unknown.Evidence, evidence) ||
-		e.Settled != nil && sameEvidence(e.Settled.Evidence, evidence) ||
-		slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return sameEvidence(c.Evidence, evidence) })
+	return e.Unknown != nil && e.Unknown.Evidence != nil && isSameEvidence(*e.Unknown.Evidence, evidence) ||
+		e.Settled != nil && isSameEvidence(e.Settled.Evidence, evidence) ||
+		slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return isSameEvidence(c.Evidence, evidence) })
 }
 
 // settleOptions describes how the evidence for a settlement arrived.
@@ -154,7 +154,7 @@ func (t *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as s
 		return
 	}
 	if a := e.Running(); a != nil && a.AttemptID != as.attempt {
-		e = t.emitFor(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
+		e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
 	}
 	cost, overrun, invalid := chargedCost(e, r)
 	if r.Outcome == events.OutcomeNoEffect && e.Claim != nil && t.s.isReadOnly(e) {
@@ -170,7 +170,7 @@ func (t *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as s
 		settled.Statement, settled.Signature, settled.PublicKey = as.signed.Statement, as.signed.Signature, as.signed.PublicKey
 		settled.WebAuthn = as.signed.WebAuthn
 	}
-	t.emitFor(e, actor, settled)
+	t.emitEffectEvent(e, actor, settled)
 	t.d.Repeat = false
 }
 
@@ -182,13 +182,13 @@ func (t *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
 		return
 	}
 	for _, c := range e.Contradicted {
-		if c.Outcome == r.Outcome && sameEvidence(c.Evidence, r.Evidence) {
+		if c.Outcome == r.Outcome && isSameEvidence(c.Evidence, r.Evidence) {
 			return // the same evidence, delivered again
 		}
 	}
 	var extra events.Amounts
 	cost, _, _ := chargedCost(e, r)
-	charged := e.spent()
+	charged := e.totalSpent()
 	for u, amount := range spentAmounts(r.Outcome, cost) {
 		if more := amount - charged[u]; more > 0 {
 			if extra == nil {
@@ -197,13 +197,13 @@ func (t *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
 			extra[u] = more
 		}
 	}
-	t.emitFor(e, actor, events.Contradicted{Outcome: r.Outcome, Evidence: r.Evidence, Cost: extra})
+	t.emitEffectEvent(e, actor, events.Contradicted{Outcome: r.Outcome, Evidence: r.Evidence, Cost: extra})
 	t.d.Repeat = false
 	t.endUnclaimedAttempt(e)
 }
 
-// spent returns the total amounts charged so far for a settled effect.
-func (e *Effect) spent() events.Amounts {
+// totalSpent returns the total amounts charged so far for a settled effect.
+func (e *Effect) totalSpent() events.Amounts {
 	total := events.Amounts{}
 	maps.Copy(total, spentAmounts(e.Settled.Outcome, e.Settled.Cost))
 	for _, c := range e.Contradicted {
@@ -219,9 +219,9 @@ func (e *Effect) spent() events.Amounts {
 	return total
 }
 
-// sameEvidence reports whether a and b are equal. The timestamp of operator evidence is ignored,
+// isSameEvidence reports whether a and b are equal. The timestamp of operator evidence is ignored,
 // because it is only the submission time.
-func sameEvidence(a, b events.Evidence) bool {
+func isSameEvidence(a, b events.Evidence) bool {
 	if a.Source == sourceOperator && b.Source == sourceOperator {
 		a.At, b.At = 0, 0
 	}
@@ -230,7 +230,7 @@ func sameEvidence(a, b events.Evidence) bool {
 
 // markLost marks an effect as unknown because its dispatcher will not report a result in time.
 func (t *draft) markLost(e *Effect) {
-	ended := t.s.incarnationEnded(e.Claim.Dispatcher)
+	ended := t.s.hasIncarnationEnded(e.Claim.Dispatcher)
 	detail := "the dispatcher did not report a result before the deadline"
 	if ended {
 		detail = "the process that claimed the effect has exited"
@@ -243,17 +243,17 @@ func (t *draft) markLost(e *Effect) {
 	t.markUnknown(e, events.Unknown{Reason: events.ReasonDispatcherLost, SendEnded: ended, Evidence: &evidence})
 }
 
-// incarnationEnded reports whether the log contains a later incarnation of the dispatcher's node.
-// Only one process at a time can use a data directory, so a later incarnation proves that the
+// hasIncarnationEnded reports whether the log contains a later incarnation of the dispatcher's
+// node. Only one process at a time can use a data directory, so a later incarnation proves that the
 // dispatcher has exited.
-func (s *State) incarnationEnded(d events.Dispatcher) bool {
-	_, ended := s.endedAt(d)
+func (s *State) hasIncarnationEnded(d events.Dispatcher) bool {
+	_, ended := s.incarnationEndTime(d)
 	return ended
 }
 
-// endedAt returns the time by which an incarnation had provably exited. It returns false if the log
-// contains no proof of the exit.
-func (s *State) endedAt(d events.Dispatcher) (events.Instant, bool) {
+// incarnationEndTime returns the time by which an incarnation had provably exited. It returns false
+// if the log contains no proof of the exit.
+func (s *State) incarnationEndTime(d events.Dispatcher) (events.Instant, bool) {
 	now, known := s.head.Nodes[d.Node]
 	return now.Since, known && now.Incarnation != d.Incarnation
 }

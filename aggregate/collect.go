@@ -11,19 +11,19 @@ import (
 // decision fast and the resulting event small.
 const MaxCollected = 256
 
-// decide removes terminal records whose retention period has ended (see [State.horizon]), starting
-// with the oldest. Open and unknown effects are never removed.
+// decide removes terminal records whose retention period has ended (see [State.retentionHorizon]),
+// starting with the oldest. Open and unknown effects are never removed.
 func (c Collect) decide(t *draft) *wire.Error {
 	about := systemSubject
 	if c.Caller != (Caller{}) {
-		if _, refusal := t.user(c.Caller, events.RoleOperator); refusal != nil {
+		if _, refusal := t.requireUser(c.Caller, events.RoleOperator); refusal != nil {
 			return refusal
 		}
 		about.actor = c.Actor()
 	}
 	var gone []events.EffectID
 	end := dueKey(t.in.At, "")
-	for k, id := range t.s.byHorizon() {
+	for k, id := range t.s.effectsByHorizon() {
 		if k >= end || len(gone) == min(c.Limit, MaxCollected) {
 			break
 		}
@@ -35,13 +35,13 @@ func (c Collect) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// horizon returns the time after which a terminal record can be removed. By then nothing can refer
-// to the record, because its binding and task have expired and the service has discarded the
-// idempotency key. It returns zero for a non-terminal record.
+// retentionHorizon returns the time after which a terminal record can be removed. By then nothing
+// can refer to the record, because its binding and task have expired and the service has discarded
+// the idempotency key. It returns zero for a non-terminal record.
 //
 // The computation uses the expiry that the task had when the effect was prepared, so that amending
 // the task does not invalidate the horizon index.
-func (s *State) horizon(e *Effect) events.Instant {
+func (s *State) retentionHorizon(e *Effect) events.Instant {
 	if e == nil || !e.isFinished() {
 		return 0
 	}
@@ -60,13 +60,13 @@ func (s *State) horizon(e *Effect) events.Instant {
 	return at
 }
 
-// byHorizon returns an iterator over the terminal effects, ordered by the time at which they can be
-// collected. It yields each effect's key in the time index and the effect's ID.
-func (s *State) byHorizon() iter.Seq2[string, events.EffectID] {
+// effectsByHorizon returns an iterator over the terminal effects, ordered by the time at which they
+// can be collected. It yields each effect's key in the time index and the effect's ID.
+func (s *State) effectsByHorizon() iter.Seq2[string, events.EffectID] {
 	return func(yield func(string, events.EffectID) bool) {
 		it := s.horizons.Iter()
 		more := it.First()
-		for r := range s.rows(KindHorizon, "") {
+		for r := range s.scanRows(KindHorizon, "") {
 			id := events.EffectID(r.ID[8:])
 			// Skip effects that are in memory, because the in-memory index already includes them.
 			if _, held := s.effects.Get(string(id)); held {
@@ -92,8 +92,8 @@ func (s *State) byHorizon() iter.Seq2[string, events.EffectID] {
 // NextCollectable returns the earliest time at which a terminal record can be collected, or zero if
 // there are no terminal records.
 func (s *State) NextCollectable() events.Instant {
-	for k := range s.byHorizon() {
-		return indexKeyInstant(k)
+	for k := range s.effectsByHorizon() {
+		return decodeIndexKeyTime(k)
 	}
 	return 0
 }
@@ -107,11 +107,11 @@ func (s *State) Collectable(at events.Instant) (n int64) { return s.CollectableA
 func (s *State) CollectableAt(at ...events.Instant) []int64 {
 	n := make([]int64, len(at))
 	last := dueKey(at[len(at)-1], "")
-	for k := range s.byHorizon() {
+	for k := range s.effectsByHorizon() {
 		if k >= last {
 			break
 		}
-		horizon := indexKeyInstant(k)
+		horizon := decodeIndexKeyTime(k)
 		for i := range at {
 			if horizon < at[i] {
 				n[i]++

@@ -264,7 +264,7 @@ type (
 		EffectID  events.EffectID
 		AttemptID events.AttemptID
 		// NotFound reports that the service has no record of the effect. Such a result settles the
-		// effect only under the conditions of SPEC 9.
+		// effect only under the conditions of specification section 9.
 		NotFound bool
 		// Unanswered reports that the service gave no usable response, so the attempt does not
 		// count toward [MaxAttempts].

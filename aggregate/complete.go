@@ -43,7 +43,7 @@ func (e *Effect) isConsistentWith(r Result) bool {
 // effect's outcome does not change, and nothing is refunded.
 func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptions) {
 	if a := e.Running(); a != nil && a.AttemptID != as.attempt {
-		e = t.emitFor(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
+		e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
 	}
 	completed := events.Completed{AttemptID: as.attempt, Cost: additionalCost(e, r), CostInvalid: r.CostInvalid, Evidence: r.Evidence, Outcome: r.Outcome,
 		ProviderRef: r.ProviderRef, Reason: r.Reason, ZeroCost: e.failedAtZeroCost(r)}
@@ -51,7 +51,7 @@ func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptio
 		completed.Statement, completed.Signature, completed.PublicKey = as.signed.Statement, as.signed.Signature, as.signed.PublicKey
 		completed.WebAuthn = as.signed.WebAuthn
 	}
-	t.emitFor(e, actor, completed)
+	t.emitEffectEvent(e, actor, completed)
 	t.d.Repeat = false
 }
 
@@ -63,7 +63,7 @@ func additionalCost(e *Effect, r Result) events.Amounts {
 	if r.CostInvalid {
 		cost, _, _ = chargedCost(e, r)
 	}
-	out, charged := events.Amounts{}, e.spent()
+	out, charged := events.Amounts{}, e.totalSpent()
 	if r.Outcome == events.OutcomeNoEffect {
 		return out
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// parcelContract returns a version of the operation "note" whose payload and cost are interpreted
-// differently in different log formats.
-func parcelContract(version string) *operation.Contract {
+// newFormatDependentContract returns a version of the operation "note" whose payload and cost are
+// interpreted differently in different log formats.
+func newFormatDependentContract(version string) *operation.Contract {
 	return rehearsal.Contract(strings.NewReplacer("VERSION", version).Replace(`name: note
 version: VERSION
 input: {type: object, properties: {to: {type: string, format: email}, pages: {type: number}}}
@@ -29,7 +29,7 @@ adapter: {kind: nats}
 // after the log has been upgraded (invariant O11).
 func TestContractKeepsItsRegistrationFormat(t *testing.T) {
 	w := rehearsal.NewInFormat1()
-	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: parcelContract("2")}))
+	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: newFormatDependentContract("2")}))
 	// This contract needs a later log format.
 	unread := rehearsal.Contract(strings.Replace(evidenceContract, "version: 2", "version: 9", 1))
 	if d := w.Do(aggregate.RegisterOperation{Contract: unread}); d.Refusal == nil || d.Refusal.Code != wire.Unsupported || !strings.Contains(d.Refusal.Message, "audit: unknown key") {
@@ -38,7 +38,7 @@ func TestContractKeepsItsRegistrationFormat(t *testing.T) {
 	open := w.Takeover().(aggregate.OpenLedger)
 	open.Upgrade = true
 	mustSucceed(t, w.Do(open))
-	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: parcelContract("3")}))
+	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: newFormatDependentContract("3")}))
 
 	submit := func(version int64, causal events.CausalID, payload string) aggregate.Decision {
 		cmd := rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: "t", Operation: "note", Version: version,
@@ -89,7 +89,7 @@ outcomes:
 
 // A success from any source is recorded only if it has the evidence that the contract requires. The
 // audit detects a log that violates this rule.
-func TestSuccessRequiresDemandedEvidence(t *testing.T) {
+func TestSuccessRequiresMandatoryEvidence(t *testing.T) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(evidenceContract)}))
 	wantRefusal(t, w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{}`, "run", "0")), wire.PreconditionRequired)

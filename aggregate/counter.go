@@ -27,10 +27,10 @@ type LimitScope struct {
 
 func (e *Effect) limitScope() LimitScope { return LimitScope{e.Prepared.Binding.Resource, e.Principal} }
 
-// subject returns the name of the resource or principal that selects the limit's counter, or "" if
-// the limit has only one counter. Resource names are normalized, because a service may accept
+// counterSubject returns the name of the resource or principal that selects the limit's counter, or
+// "" if the limit has only one counter. Resource names are normalized, because a service may accept
 // several spellings of the same resource.
-func (l *Limit) subject(of LimitScope) string {
+func (l *Limit) counterSubject(of LimitScope) string {
 	switch l.Per {
 	case events.PerResource:
 		return operation.NormalizeKey(of.Resource)
@@ -55,8 +55,8 @@ type bucket struct {
 	Amount int64          `json:"amount"`
 }
 
-// current returns the buckets that are still within the limit's window at the given time.
-func (c *counter) current(at events.Instant) []bucket {
+// activeBuckets returns the buckets that are still within the limit's window at the given time.
+func (c *counter) activeBuckets(at events.Instant) []bucket {
 	buckets := c.Buckets
 	for len(buckets) > 0 && buckets[0].Until <= at {
 		buckets = buckets[1:]
@@ -67,20 +67,20 @@ func (c *counter) current(at events.Instant) []bucket {
 // used returns the amount that counts against the limit at the given time.
 func (c *counter) used(at events.Instant) int64 {
 	sum := c.Held
-	for _, b := range c.current(at) {
+	for _, b := range c.activeBuckets(at) {
 		sum = clampAmount(sum + b.Amount)
 	}
 	return clampAmount(sum)
 }
 
-// usageFallsTo returns the time at which the usage drops to the given amount or below, assuming
+// usageDropTime returns the time at which the usage drops to the given amount or below, assuming
 // that no effect is admitted or settled before then. It returns zero if the amount held by
 // unsettled effects already exceeds the given amount.
-func (c *counter) usageFallsTo(amount int64, at events.Instant) events.Instant {
+func (c *counter) usageDropTime(amount int64, at events.Instant) events.Instant {
 	if amount -= c.Held; amount < 0 {
 		return 0
 	}
-	for _, b := range slices.Backward(c.current(at)) {
+	for _, b := range slices.Backward(c.activeBuckets(at)) {
 		if amount -= b.Amount; amount < 0 {
 			return b.Until
 		}
@@ -91,7 +91,7 @@ func (c *counter) usageFallsTo(amount int64, at events.Instant) events.Instant {
 // add adds a settled cost to the counter, and drops the buckets that are no longer within the
 // limit's window.
 func (c *counter) add(cost bucket, at events.Instant) {
-	c.Buckets = slices.Clone(c.current(at))
+	c.Buckets = slices.Clone(c.activeBuckets(at))
 	if cost.Amount <= 0 || cost.Until <= at {
 		return
 	}
@@ -107,7 +107,7 @@ func (c *counter) add(cost bucket, at events.Instant) {
 }
 
 func counterKey(t *Task, l *Limit, of LimitScope) string {
-	return taskKey(t.Tenant, t.ID) + "\x00" + strconv.FormatInt(l.ID, 10) + "\x00" + l.subject(of)
+	return taskKey(t.Tenant, t.ID) + "\x00" + strconv.FormatInt(l.ID, 10) + "\x00" + l.counterSubject(of)
 }
 
 // counter returns a copy of a counter, which is empty if nothing has been counted.
@@ -118,8 +118,8 @@ func (s *State) counter(key string) counter {
 	return counter{}
 }
 
-// changeCounter replaces a counter with a copy modified by f.
-func (s *State) changeCounter(key string, f func(*counter)) {
+// updateCounter replaces a counter with a copy modified by f.
+func (s *State) updateCounter(key string, f func(*counter)) {
 	c := s.counter(key)
 	f(&c)
 	c.key, c.changed = key, s.head.Last.Seq
@@ -143,10 +143,10 @@ func (e *Effect) heldAmount(u events.Unit) int64 {
 	return e.maxAmount(u)
 }
 
-// admittedAt returns the time from which the effect's cost counts against limits, which is normally
-// the time of admission. If this log contains no admission but another copy of the ledger may have
-// admitted the effect, it returns the time at which the outcome became unknown.
-func (e *Effect) admittedAt() events.Instant {
+// admissionTime returns the time from which the effect's cost counts against limits, which is
+// normally the time of admission. If this log contains no admission but another copy of the ledger
+// may have admitted the effect, it returns the time at which the outcome became unknown.
+func (e *Effect) admissionTime() events.Instant {
 	switch {
 	case e.Admission != nil:
 		return e.Admission.Receipt.CommittedAt
@@ -156,9 +156,9 @@ func (e *Effect) admittedAt() events.Instant {
 	return e.CreatedAt
 }
 
-// countEvent updates the counters of an effect's task and its ancestors after an event. `old` and
-// `e` are the effect's records before and after the event.
-func (s *State) countEvent(old, e *Effect, data events.Data) {
+// updateLimitCounters updates the counters of an effect's task and its ancestors after an event.
+// `old` and `e` are the effect's records before and after the event.
+func (s *State) updateLimitCounters(old, e *Effect, data events.Data) {
 	var cost events.Amounts
 	switch d := data.(type) {
 	case events.Admitted, events.Unknown:
@@ -188,9 +188,9 @@ func (s *State) countEvent(old, e *Effect, data events.Data) {
 			if held == 0 && spent == 0 {
 				continue
 			}
-			s.changeCounter(counterKey(task, l, e.limitScope()), func(c *counter) {
+			s.updateCounter(counterKey(task, l, e.limitScope()), func(c *counter) {
 				if c.Held += held; held <= 0 {
-					c.add(bucket{countsUntil(l.Window, task.Zone, e.admittedAt()), spent}, e.UpdatedAt)
+					c.add(bucket{usageExpiryTime(l.Window, task.Zone, e.admissionTime()), spent}, e.UpdatedAt)
 				}
 			})
 		}
@@ -211,7 +211,7 @@ func (s *State) countUnsettled(task *Task, added []Limit) {
 			}
 			for i := range added {
 				if held := e.heldAmount(added[i].Unit); held > 0 {
-					s.changeCounter(counterKey(task, &added[i], e.limitScope()), func(c *counter) { c.Held += held })
+					s.updateCounter(counterKey(task, &added[i], e.limitScope()), func(c *counter) { c.Held += held })
 				}
 			}
 			return true
@@ -233,7 +233,7 @@ func (s *State) checkCounters() (errs []error) {
 		return nil
 	}
 	s.EachEffect(func(e *Effect) bool {
-		for _, t := range s.ancestry(e.Tenant, e.TaskID()) {
+		for _, t := range s.taskWithAncestors(e.Tenant, e.TaskID()) {
 			for i := range t.Limits {
 				if held := e.heldAmount(t.Limits[i].Unit); held > 0 {
 					want[counterKey(t, &t.Limits[i], e.limitScope())] += held
@@ -242,7 +242,7 @@ func (s *State) checkCounters() (errs []error) {
 		}
 		return true
 	})
-	for key, c := range mergedRecords(s, s.counters, KindCounter, "") {
+	for key, c := range scanMergedRecords(s, s.counters, KindCounter, "") {
 		parts := strings.SplitAfterN(key, "\x00", 4) // tenant, task, limit and subject
 		if current[strings.TrimSuffix(key, parts[len(parts)-1])] {
 			want[key] -= c.Held

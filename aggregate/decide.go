@@ -104,8 +104,9 @@ func (t *draft) nextID() string {
 	return t.d.ID.String()
 }
 
-// A subject contains the envelope fields that all events share, such as the tenant and the actor.
-type subject struct {
+// A eventEnvelope contains the envelope fields that all events share, such as the tenant and the
+// actor.
+type eventEnvelope struct {
 	tenant    events.Tenant
 	actor     events.Actor
 	effect    *Effect
@@ -115,7 +116,7 @@ type subject struct {
 }
 
 // emit appends an event to the decision and applies it to the state.
-func (t *draft) emit(about subject, data events.Data) {
+func (t *draft) emit(about eventEnvelope, data events.Data) {
 	t.push(t.encodeEvent(about, data))
 }
 
@@ -127,8 +128,8 @@ type encodedEvent struct {
 }
 
 // encodeEvent encodes an event, so that its size can be checked before it is emitted.
-func (t *draft) encodeEvent(about subject, data events.Data) encodedEvent {
-	ev := t.event(about, data)
+func (t *draft) encodeEvent(about eventEnvelope, data events.Data) encodedEvent {
+	ev := t.newEvent(about, data)
 	ev.ID = events.EventID(t.nextID())
 	if t.in.Buffer == nil {
 		return encodedEvent{ev, events.CanonicalOf(&ev)}
@@ -138,8 +139,8 @@ func (t *draft) encodeEvent(about subject, data events.Data) encodedEvent {
 	return encodedEvent{ev, slices.Clip((*t.in.Buffer)[begin:])}
 }
 
-// event builds an event without assigning it an ID.
-func (t *draft) event(about subject, data events.Data) events.Event {
+// newEvent builds an event without assigning it an ID.
+func (t *draft) newEvent(about eventEnvelope, data events.Data) events.Event {
 	ev := events.Event{V: events.Format, Type: data.Type(), Time: t.in.At, Tenant: about.tenant, Actor: about.actor, Operation: about.operation, TaskID: about.task, RunID: about.run, Data: data}
 	if e := about.effect; e != nil {
 		ev.Tenant, ev.EffectID, ev.Operation, ev.TaskID = e.Tenant, e.ID, e.Operation(), e.TaskID()
@@ -151,9 +152,9 @@ func (t *draft) event(about subject, data events.Data) events.Event {
 	return ev
 }
 
-// size returns an upper bound on the encoded size of an event, including its envelope.
-func (t *draft) size(about subject, data events.Data) int64 {
-	ev := t.event(about, data)
+// maxEventSize returns an upper bound on the encoded size of an event, including its envelope.
+func (t *draft) maxEventSize(about eventEnvelope, data events.Data) int64 {
+	ev := t.newEvent(about, data)
 	ev.ID, ev.Time = "00000000000000000000000000", 1<<62+1
 	return int64(encodedSize(&ev))
 }
@@ -172,15 +173,15 @@ func (t *draft) push(c encodedEvent) {
 	t.s.evolve(&c.event, pos, t.in.At, len(c.encoded))
 }
 
-// emitFor emits an event for an effect and returns the effect's new record.
-func (t *draft) emitFor(e *Effect, actor events.Actor, data events.Data) *Effect {
-	t.emit(subject{actor: actor, effect: e}, data)
+// emitEffectEvent emits an event for an effect and returns the effect's new record.
+func (t *draft) emitEffectEvent(e *Effect, actor events.Actor, data events.Data) *Effect {
+	t.emit(eventEnvelope{actor: actor, effect: e}, data)
 	return t.s.Effect(e.ID)
 }
 
-// user returns the caller's entry in the user list. It returns an error if the caller is unknown,
-// has expired or has none of the given roles.
-func (t *draft) user(c Caller, roles ...events.Role) (events.User, *wire.Error) {
+// requireUser returns the caller's entry in the user list. It returns an error if the caller is
+// unknown, has expired or has none of the given roles.
+func (t *draft) requireUser(c Caller, roles ...events.Role) (events.User, *wire.Error) {
 	u, ok := t.s.User(c.Actor())
 	if !ok {
 		return u, wire.NotInTable()
@@ -196,9 +197,9 @@ func (t *draft) user(c Caller, roles ...events.Role) (events.User, *wire.Error) 
 	return u, wire.NewError(wire.Forbidden, "the "+string(u.Role)+" role is not allowed to make this request")
 }
 
-// ownEffect returns the effect with the given ID if it belongs to the caller. An effect that
+// findOwnEffect returns the effect with the given ID if it belongs to the caller. An effect that
 // belongs to anyone else is reported as nonexistent.
-func (t *draft) ownEffect(c Caller, id events.EffectID) (*Effect, *wire.Error) {
+func (t *draft) findOwnEffect(c Caller, id events.EffectID) (*Effect, *wire.Error) {
 	e := t.s.Effect(id)
 	if e == nil || e.Tenant != c.Tenant || e.Principal != c.Principal || !t.s.Owned(e) {
 		return nil, wire.NoSuchEffect()
@@ -207,8 +208,8 @@ func (t *draft) ownEffect(c Caller, id events.EffectID) (*Effect, *wire.Error) {
 	return e, nil
 }
 
-// tenantEffect returns the effect with the given ID if it belongs to the caller's tenant.
-func (t *draft) tenantEffect(c Caller, id events.EffectID) (*Effect, *wire.Error) {
+// findTenantEffect returns the effect with the given ID if it belongs to the caller's tenant.
+func (t *draft) findTenantEffect(c Caller, id events.EffectID) (*Effect, *wire.Error) {
 	e := t.s.Effect(id)
 	if e == nil || e.Tenant != c.Tenant {
 		return nil, wire.NoSuchEffect()

@@ -213,8 +213,9 @@ func (e *Effect) isRevocable() bool {
 	return e.isBeforeClaim() || e != nil && e.Running() != nil
 }
 
-// dueAt returns the time at which the ledger must sweep the effect, or zero if no sweep is needed.
-func (e *Effect) dueAt() events.Instant {
+// sweepDueTime returns the time at which the ledger must sweep the effect, or zero if no sweep is
+// needed.
+func (e *Effect) sweepDueTime() events.Instant {
 	if e == nil {
 		return 0
 	}
@@ -261,8 +262,8 @@ type Causal struct {
 	changed      uint64
 }
 
-// causal builds the [Causal] record for an effect that has not been collected.
-func (e *Effect) causal() *Causal {
+// causalRecord builds the [Causal] record for an effect that has not been collected.
+func (e *Effect) causalRecord() *Causal {
 	c := &e.Prepared.Context
 	return &Causal{Tenant: e.Tenant, RunID: c.RunID, CausalID: c.CausalID, EffectID: e.ID, Principal: e.Principal, RequestSHA256: e.Prepared.RequestSHA256,
 		Retry: e.Prepared.Binding.Retry}

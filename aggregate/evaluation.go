@@ -107,7 +107,7 @@ func (c Prepare) validate(contract *operation.Contract) *wire.Error {
 
 // computeTerms computes the resource, the business key and the cost bound of a valid payload.
 func (c Prepare) computeTerms(contract *operation.Contract, references events.References) *contractTerms {
-	if x := c.cachedEvaluation(contract); x != nil && x.terms != nil && sameReferences(x.references, references) {
+	if x := c.cachedEvaluation(contract); x != nil && x.terms != nil && equalReferences(x.references, references) {
 		return x.terms
 	}
 	payload := c.Payload
@@ -132,7 +132,7 @@ func (c Prepare) computeTerms(contract *operation.Contract, references events.Re
 	return &contractTerms{resource: resource, key: key, bound: bound}
 }
 
-func sameReferences(a, b events.References) bool {
+func equalReferences(a, b events.References) bool {
 	return maps.EqualFunc(a, b, func(x, y events.Reference) bool {
 		return x.EffectID == y.EffectID && x.ProviderRef == y.ProviderRef && bytes.Equal(x.Result, y.Result)
 	})
@@ -141,7 +141,7 @@ func sameReferences(a, b events.References) bool {
 // evaluatePolicy evaluates the policy for e, the effect that c prepares.
 func (c Prepare) evaluatePolicy(s *State, user events.User, e *Effect, contract *operation.Contract) *verdict {
 	if x := c.cachedEvaluation(contract); x != nil && x.verdict != nil && x.rules == s.rules && x.format == s.Format() &&
-		sameReferences(x.references, e.Prepared.Binding.References) {
+		equalReferences(x.references, e.Prepared.Binding.References) {
 		return x.verdict
 	}
 	seen := s.policyContext(e, contract)

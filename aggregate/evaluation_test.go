@@ -14,7 +14,7 @@ import (
 
 // Evaluating a command in advance does not change the decision, even if the state changes after the
 // evaluation.
-func TestEvaluationChangesNoDecision(t *testing.T) {
+func TestPreEvaluationDoesNotChangeDecision(t *testing.T) {
 	stricter := rehearsal.Contract(strings.Replace(rehearsal.Charge(2).Text, "{type: integer}", "{type: integer, maximum: 1}", 1))
 	for name, change := range map[string]aggregate.Command{
 		"nothing":  aggregate.ChangePolicy{Text: rehearsal.Policy},
@@ -58,7 +58,7 @@ adapter: {kind: nats}
 		pairs = append(pairs, fmt.Sprintf("[%d,%d]", i, 9000-i))
 	}
 	for i, payload := range []string{`{"text":"` + strings.Repeat("a", 60_000) + `"}`, `{"pairs":[` + strings.Join(pairs, ",") + `]}`} {
-		batch := w.Batch(rehearsal.Submit(rehearsal.Other, "search", payload, "other", "c"), charge(fmt.Sprint("c", i)))
+		batch := w.Batch(rehearsal.Submit(rehearsal.Other, "search", payload, "other", "c"), submitCharge(fmt.Sprint("c", i)))
 		wantRefusal(t, batch[0], wire.InvalidPayload)
 		mustSucceed(t, batch[1])
 	}

@@ -61,7 +61,7 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	case events.OperationRegistered:
 		s.setRules(s.rules.withOperation(s.Format(), ev.Operation, d))
 	case events.OperationRetired:
-		s.setRules(s.rules.retire(ev.Operation, d.Version))
+		s.setRules(s.rules.withRetiredVersion(ev.Operation, d.Version))
 		s.head.Retractions++
 	case events.PolicyChanged:
 		s.setRules(s.rules.withPolicy(d, s.Format() >= 3))
@@ -84,26 +84,26 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	case events.TaskAmended:
 		s.amendTask(ev, pos, d)
 	case events.TaskClosed:
-		s.changeTask(ev.Tenant, ev.TaskID, func(t *Task) {
+		s.updateTask(ev.Tenant, ev.TaskID, func(t *Task) {
 			t.Closed = &wire.TaskClosure{At: ev.Time, By: ev.Actor, Reason: d.Reason}
 			t.Position = pos
 		})
 		s.head.Retractions++
 	case events.Paused:
-		s.pause(ev, d)
+		s.applyPaused(ev, d)
 	case events.Resumed:
-		s.resume(ev, d)
+		s.applyResumed(ev, d)
 	case events.RunCancelled:
-		s.changeRun(ev, pos, d.Principal, func(r *Run) { r.Cancelled = true })
+		s.updateRun(ev, pos, d.Principal, func(r *Run) { r.Cancelled = true })
 		s.head.Retractions++
 	case events.RunFinished:
-		s.changeRun(ev, pos, d.Principal, func(r *Run) { r.Outcome = d.Outcome })
+		s.updateRun(ev, pos, d.Principal, func(r *Run) { r.Outcome = d.Outcome })
 	case events.Collected:
 		s.collect(d.Effects)
 	case events.Prepared:
-		s.prepare(ev, pos, d, size)
+		s.applyPrepared(ev, pos, d, size)
 	default:
-		s.changeEffect(ev, pos, entryTime, size)
+		s.applyEffectEvent(ev, pos, entryTime, size)
 	}
 }
 
@@ -125,7 +125,7 @@ func (s *State) openTask(ev *events.Event, pos events.Position, d events.TaskOpe
 	s.touch(KindTask, taskKey(ev.Tenant, ev.TaskID))
 }
 
-func (s *State) changeRun(ev *events.Event, pos events.Position, p events.Principal, f func(*Run)) {
+func (s *State) updateRun(ev *events.Event, pos events.Position, p events.Principal, f func(*Run)) {
 	key := runKey(ev.Tenant, ev.RunID)
 	r := Run{Tenant: ev.Tenant, ID: ev.RunID, Principal: p, Opened: s.identityPosition(pos), hints: newRunHints()}
 	if old := s.Run(ev.Tenant, ev.RunID); old != nil {
@@ -137,7 +137,7 @@ func (s *State) changeRun(ev *events.Event, pos events.Position, p events.Princi
 	s.touch(KindRun, key)
 }
 
-func (s *State) prepare(ev *events.Event, pos events.Position, d events.Prepared, size int) {
+func (s *State) applyPrepared(ev *events.Event, pos events.Position, d events.Prepared, size int) {
 	e := &Effect{ID: ev.EffectID, Tenant: ev.Tenant, Principal: d.Context.Principal, State: wire.StatePrepared, Prepared: &d,
 		CreatedAt: ev.Time, UpdatedAt: ev.Time, Position: pos}
 	if s.Format() >= 3 {
@@ -148,9 +148,9 @@ func (s *State) prepare(ev *events.Event, pos events.Position, d events.Prepared
 	if task := s.Task(e.Tenant, e.TaskID()); task != nil && task.Amended != nil {
 		e.TaskExpiresAt = task.ExpiresAt
 	}
-	s.causal.Set(e.causalKey(), e.causal())
+	s.causal.Set(e.causalKey(), e.causalRecord())
 	if old := s.Run(ev.Tenant, d.Context.RunID); old == nil {
-		s.changeRun(ev, pos, e.Principal, func(r *Run) { r.hints.markUsed(d.Context.CausalID, pos.Seq) })
+		s.updateRun(ev, pos, e.Principal, func(r *Run) { r.hints.markUsed(d.Context.CausalID, pos.Seq) })
 	} else { // only the in-memory hints change, so the stored record does not need to be rewritten
 		run := *old
 		run.hints.markUsed(d.Context.CausalID, pos.Seq)
@@ -159,8 +159,8 @@ func (s *State) prepare(ev *events.Event, pos events.Position, d events.Prepared
 	s.replaceEffect(nil, e, size)
 }
 
-// changeEffect applies an event to the existing effect that the event refers to.
-func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime events.Instant, size int) {
+// applyEffectEvent applies an event to the existing effect that the event refers to.
+func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTime events.Instant, size int) {
 	old := s.loadForUpdate(ev.EffectID)
 	if old == nil {
 		return
@@ -171,7 +171,7 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 	case events.Permitted:
 		e.State, e.Permit, e.PermitSHA256 = wire.StatePermitted, &d.Permit, events.DigestOf(&d.Permit)
 		if s.Format() < 2 { // later formats record the refusal in an event
-			e.AdmitError = s.admitError(&e)
+			e.AdmitError = s.computeAdmitError(&e)
 		}
 	case events.Approved:
 		e.addApproval(ev.Actor, d)
@@ -179,13 +179,13 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 		e.State, e.Refused = wire.StateRefused, &d
 	case events.Admitted:
 		e.State = wire.StateAdmitted
-		e.Admission = &Admission{Position: pos, IntentSHA256: ev.IntentSHA256, Intent: d.Intent, Receipt: s.receipt(ev, pos, entryTime)}
+		e.Admission = &Admission{Position: pos, IntentSHA256: ev.IntentSHA256, Intent: d.Intent, Receipt: s.newReceipt(ev, pos, entryTime)}
 		s.addReserved(e.Tenant, d.Reservation, +1)
 	case events.Dispatched:
 		e.State, e.Claim = wire.StateDispatched, &Claim{Dispatched: d, Position: pos, At: ev.Time}
 	case events.Settled:
 		s.settle(old, &e, d)
-		e.Polling = s.startPolling(&e, ev.Time)
+		e.Polling = s.newPollingSchedule(&e, ev.Time)
 		s.head.trackFailure(old, ev, d.Reason, &d.Evidence)
 		s.head.countSettled(old)
 	case events.Unknown:
@@ -200,7 +200,7 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 		a := Attempt{ReconcileStarted: d, StartedAt: ev.Time, Started: s.identityPosition(pos), Completing: e.State == wire.StateSettled}
 		e.Attempts = append(slices.Clone(e.Attempts), a)
 		if a.isPoll() {
-			e.Polling = e.Polling.afterPoll(ev.Time)
+			e.Polling = e.Polling.advance(ev.Time)
 		}
 	case events.ReconcileEnded:
 		s.endAttempt(&e, d)
@@ -220,7 +220,7 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 		return
 	}
 	s.foldBusinessKey(&e, ev, pos)
-	s.countEvent(old, &e, ev.Data)
+	s.updateLimitCounters(old, &e, ev.Data)
 	s.replaceEffect(old, &e, size)
 }
 
@@ -250,9 +250,9 @@ func (e *Effect) reservation() []events.ReservationLine {
 	return nil
 }
 
-// receipt builds the receipt for an admission. The receipt proves the admission by referring to its
-// position in the log.
-func (s *State) receipt(ev *events.Event, pos events.Position, committed events.Instant) events.Receipt {
+// newReceipt builds the receipt for an admission. The receipt proves the admission by referring to
+// its position in the log.
+func (s *State) newReceipt(ev *events.Event, pos events.Position, committed events.Instant) events.Receipt {
 	r := events.Receipt{V: events.Format, EffectID: ev.EffectID, IntentSHA256: ev.IntentSHA256, RunID: ev.RunID, CausalID: ev.CausalID,
 		Stream: wire.LogStream, DurablePosition: pos, StoreFingerprint: s.head.Fingerprint, CommittedAt: committed}
 	r.ReceiptID = events.ReceiptID("rc_" + string(events.DigestOf(&r)))
@@ -266,16 +266,16 @@ func (s *State) replaceEffect(old, e *Effect, size int) {
 	s.effects.Set(string(e.ID), e)
 	s.reindex(old, e)
 	s.updateTotals(old, e)
-	s.updateTally(e, old.ending(), e.ending())
+	s.updateTally(e, old.terminalStatus(), e.terminalStatus())
 	s.touch(KindEffect, string(e.ID))
 }
 
 // reindex updates the derived indexes for a changed effect. before is nil for a new effect, and
 // after is nil for a collected effect.
 func (s *State) reindex(before, after *Effect) {
-	moveIndexEntry(s.due, before, before.dueAt(), after, after.dueAt())
-	moveIndexEntry(s.horizons, before, s.horizon(before), after, s.horizon(after))
-	moveIndexEntry(s.auto, before, s.nextAutoAttemptAt(before), after, s.nextAutoAttemptAt(after))
+	moveIndexEntry(s.due, before, before.sweepDueTime(), after, after.sweepDueTime())
+	moveIndexEntry(s.horizons, before, s.retentionHorizon(before), after, s.retentionHorizon(after))
+	moveIndexEntry(s.auto, before, s.nextAutoAttemptTime(before), after, s.nextAutoAttemptTime(after))
 	if from, to := before.isRevocable(), after.isRevocable(); from && !to {
 		s.open.Delete(string(before.ID))
 	} else if to && !from {
@@ -291,11 +291,11 @@ func (s *State) reindex(before, after *Effect) {
 		s.holding++
 		s.resultSpace += after.resultSpace()
 	}
-	s.countBacklog(before, after)
+	s.updateBacklogCount(before, after)
 	if from, to := before.isBeforeAdmission(), after.isBeforeAdmission(); from && !to {
-		s.countPrepared(before, -1)
+		s.addPreparedCount(before, -1)
 	} else if to && !from {
-		s.countPrepared(after, +1)
+		s.addPreparedCount(after, +1)
 	}
 }
 
@@ -313,7 +313,7 @@ func moveIndexEntry(index *btree.Map[string, events.EffectID], before *Effect, f
 	}
 }
 
-func (s *State) countPrepared(e *Effect, n int64) {
+func (s *State) addPreparedCount(e *Effect, n int64) {
 	key := string(e.Actor())
 	count, _ := s.prepared.Get(key)
 	s.prepared.Set(key, count+n)
@@ -335,9 +335,9 @@ func (s *State) collect(ids []events.EffectID) {
 		}
 		s.head.LiveBytes -= e.Size
 		s.touch(KindEffect, string(id))
-		left := e.ending().afterCollection(s.Format())
-		s.updateTally(e, e.ending(), left)
-		c := e.causal()
+		left := e.terminalStatus().withRetainedFields(s.Format())
+		s.updateTally(e, e.terminalStatus(), left)
+		c := e.causalRecord()
 		c.State, c.Outcome, c.Completion, c.Accepted, c.AuditIncomplete = left.State, left.Outcome, left.Completion, left.Accepted, left.AuditIncomplete
 		c.Collected, c.changed = true, s.head.Last.Seq
 		if e.PreparedIn != (events.Position{}) {

@@ -29,7 +29,7 @@ reconcile:
 
 // A send by the exec adapter does not count as ended while any of the program's child processes are
 // still running. This applies in every log format.
-func TestSurvivingProcessesKeepSendOpen(t *testing.T) {
+func TestSendDoesNotEndWhileChildProcessesRun(t *testing.T) {
 	for name, w := range map[string]*rehearsal.World{"format 1": rehearsal.NewInFormat1(), "format 2": rehearsal.New()} {
 		for _, over := range []bool{true, false} {
 			id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":1}`, "run", events.CausalID(strconv.FormatBool(over))))).EffectID
@@ -46,7 +46,7 @@ func TestSurvivingProcessesKeepSendOpen(t *testing.T) {
 
 // A program started by the exec adapter can keep running after its node dies. A "not found" result
 // is therefore conclusive only after the program's exit has been reported.
-func TestProgramOutlivesItsNode(t *testing.T) {
+func TestNotFoundIsInconclusiveUntilProgramExits(t *testing.T) {
 	for name, c := range map[string]struct {
 		before func(*rehearsal.World, events.EffectID)
 		proves bool

@@ -24,21 +24,21 @@ func withUserExpiry(who aggregate.Caller, at events.Instant) aggregate.ChangeAcc
 
 // After a user expires, the user's effects are not sent and new requests are refused, even if the
 // expiry was set after the effects were requested.
-func TestUserExpires(t *testing.T) {
+func TestUserExpiryStopsEffectsAndRequests(t *testing.T) {
 	w := rehearsal.New()
-	early := mustSucceed(t, w.Do(charge("early"))).EffectID
+	early := mustSucceed(t, w.Do(submitCharge("early"))).EffectID
 	ends := w.At.Add(30 * time.Second)
 	mustSucceed(t, w.Do(withUserExpiry(rehearsal.Producer, ends)))
-	hold := charge("held")
+	hold := submitCharge("held")
 	hold.Admit = false
-	held, late := mustSucceed(t, w.Do(hold)).EffectID, mustSucceed(t, w.Do(charge("late"))).EffectID
+	held, late := mustSucceed(t, w.Do(hold)).EffectID, mustSucceed(t, w.Do(submitCharge("late"))).EffectID
 	for _, id := range []events.EffectID{held, late} {
 		if e := w.State.Effect(id); e.ExpiresAt() > ends || e.Permit != nil && e.Permit.ExpiresAt > ends {
 			t.Errorf("%s expires at %s, after its user", id, e.ExpiresAt())
 		}
 	}
 	w.At = ends
-	wantRefusal(t, w.Do(charge("after")), wire.Forbidden)
+	wantRefusal(t, w.Do(submitCharge("after")), wire.Forbidden)
 	wantRefusal(t, w.Do(w.Admit(rehearsal.Producer, held)), wire.Forbidden)
 	for _, id := range []events.EffectID{early, late} {
 		if d := w.Do(w.Claim(id)); d.Claimed {
@@ -52,7 +52,7 @@ func TestUserExpires(t *testing.T) {
 		}
 	}
 	mustSucceed(t, w.Do(withUserExpiry(rehearsal.Producer, ends.Add(time.Hour))))
-	mustSucceed(t, w.Do(charge("after")))
+	mustSucceed(t, w.Do(submitCharge("after")))
 	a := audit.New()
 	for _, s := range w.Entries {
 		a.Entry(s)
@@ -66,7 +66,7 @@ func TestUserExpires(t *testing.T) {
 func TestOperatorExpiryRevokesAttempt(t *testing.T) {
 	for _, method := range []events.Method{events.MethodQuery, events.MethodResubmitSameKey} {
 		w := rehearsal.New()
-		id := unknownCharge(t, w, "1")
+		id := createUnknownCharge(t, w, "1")
 		ends := w.At.Add(5 * time.Second)
 		mustSucceed(t, w.Do(withUserExpiry(rehearsal.Operator, ends)))
 		mustSucceed(t, w.Do(w.Start(rehearsal.Operator, id, method)))

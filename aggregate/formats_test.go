@@ -16,9 +16,9 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// releasedSchemas returns the event schemas printed by the release that introduced the given log
-// format.
-func releasedSchemas(t *testing.T, format int) map[events.Type]*jsonschema.Schema {
+// loadReleasedSchemas returns the event schemas printed by the release that introduced the given
+// log format.
+func loadReleasedSchemas(t *testing.T, format int) map[events.Type]*jsonschema.Schema {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", fmt.Sprintf("format%d.schemas.json", format)))
 	if err != nil {
@@ -56,7 +56,7 @@ func TestFormat2StaysReadable(t *testing.T) {
 // schemas. The logs must cover every event type except those in `absent`, which no random command
 // produces.
 func checkFormatStaysReadable(t *testing.T, format int, absent ...events.Type) {
-	known, seen := releasedSchemas(t, format), map[events.Type]bool{}
+	known, seen := loadReleasedSchemas(t, format), map[events.Type]bool{}
 	all := len(known) - len(absent)
 	want := tiertest.Pick(all-6, all, all) // the rarest event types need hundreds of runs to appear
 	walk := func(t interface{ Fatalf(string, ...any) }, pick func(int) int) {
@@ -86,7 +86,7 @@ func checkFormatStaysReadable(t *testing.T, format int, absent ...events.Type) {
 			}
 		}
 	}
-	rapid.Check(t, func(t *rapid.T) { walk(t, uniformPicker(t)) })
+	rapid.Check(t, func(t *rapid.T) { walk(t, newUniformPicker(t)) })
 	// A small number of random walks may miss the rare event types, so run more until enough types
 	// have been seen.
 	for seed := uint64(1); len(seen) < want && seed < 1000; seed++ {

@@ -11,7 +11,7 @@ import (
 )
 
 // Gap describes a period of history that is missing from the log, either because another copy of
-// the ledger may have kept running or because part of the log was lost (invariant A9).
+// the ledger may have kept running or because part of the log was lost.
 type Gap struct {
 	// Position is the position of the event that records the gap. Effects that were open at that
 	// point may have been sent.
@@ -60,7 +60,7 @@ func (s *State) applyRecovered(ev *events.Event, pos events.Position, d *events.
 	}
 	gap := s.head.Gap
 	if d.HistoryMissing {
-		gap = s.gapSince(d.Since)
+		gap = s.newGap(d.Since)
 		gap.Position, gap.Store = pos, d.NewFingerprint
 	}
 	if gap == nil {
@@ -79,9 +79,9 @@ func (s *State) applyRecovered(ev *events.Event, pos events.Position, d *events.
 	s.head.Gap = &next
 }
 
-// gapSince returns a Gap for the history that is missing since the given time. If the previous gap
+// newGap returns a Gap for the history that is missing since the given time. If the previous gap
 // is unconfirmed, the two are merged, because nothing was written after the previous gap.
-func (s *State) gapSince(from events.Instant) *Gap {
+func (s *State) newGap(from events.Instant) *Gap {
 	gap := &Gap{From: from, Before: s.head.Gap}
 	if last := s.head.Gap; last != nil {
 		if !last.Confirmed {
@@ -106,7 +106,7 @@ func (s *State) needsAmendment(e *Effect) bool {
 		return false
 	}
 	amounts := requiredAmounts(e)
-	for _, task := range s.ancestry(e.Tenant, e.TaskID()) {
+	for _, task := range s.taskWithAncestors(e.Tenant, e.TaskID()) {
 		for unit, want := range amounts {
 			// Another copy may have admitted the effect before it learned of an overrun.
 			account := task.Accounts[unit]
@@ -148,10 +148,10 @@ func (c LoseTrack) decide(t *draft) *wire.Error {
 		if e.Admission == nil {
 			unknown.Reservation = &events.Reservation{ReservationID: events.ReservationID(t.nextID())}
 			if !t.s.needsAmendment(e) {
-				unknown.Reservation.Lines = reservationLines(e, t.s.ancestry(e.Tenant, e.TaskID()))
+				unknown.Reservation.Lines = reservationLines(e, t.s.taskWithAncestors(e.Tenant, e.TaskID()))
 			}
 		}
-		t.emitFor(e, events.SystemActor, unknown)
+		t.emitEffectEvent(e, events.SystemActor, unknown)
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func (s *State) Recognized(c *operation.Contract) events.Instant {
 // WouldRecognize returns the value that [State.Recognized] would return if history were missing
 // since the given time and the given operations were allowed.
 func (s *State) WouldRecognize(c *operation.Contract, since events.Instant, allowed []events.OperationName) events.Instant {
-	gap := s.gapSince(since)
+	gap := s.newGap(since)
 	gap.Allowed = allowed
 	return gap.deduplicatedUntil(c, Never)
 }

@@ -14,7 +14,7 @@ import (
 // After a gap in the history, an effect that is too expensive to have been admitted without
 // amending its task becomes unknown, but does not reserve any budget. Topping up the budget later
 // does not cause the effect to be sent. Each charge in this test has a maximum cost of 100.
-func TestGapHoldsOnlyAdmissibleEffects(t *testing.T) {
+func TestGapReservesBudgetOnlyForAdmissibleEffects(t *testing.T) {
 	t.Parallel()
 	cents := func(n int64) events.Amounts { return events.Amounts{"usd_cents": n} }
 	for name, c := range map[string]struct {

@@ -17,7 +17,7 @@ import (
 
 // An effect that was open when a gap in the history began may have been sent by another copy of the
 // ledger. The effect therefore becomes unknown, reserves its maximum cost and is never claimed. New
-// requests are accepted only if the service would deduplicate them (invariant A9).
+// requests are accepted only if the service would deduplicate them.
 func TestGapMakesOpenEffectsUnknown(t *testing.T) {
 	w := rehearsal.New()
 	submit := func(operation events.OperationName, causal events.CausalID) events.EffectID {
@@ -28,7 +28,7 @@ func TestGapMakesOpenEffectsUnknown(t *testing.T) {
 	mustSucceed(t, w.Do(w.Claim(finished)))
 	mustSucceed(t, w.Do(w.Report(finished, events.OutcomeSucceeded, nil)))
 	waiting, admitted, sent := submit("wire", "waiting"), submit("charge", "admitted"), submit("charge", "sent")
-	hold := charge("held")
+	hold := submitCharge("held")
 	hold.Admit = false
 	held := mustSucceed(t, w.Do(hold)).EffectID
 	mustSucceed(t, w.Do(w.Claim(sent)))
@@ -92,9 +92,9 @@ func checkAuditAndDigest(t rapid.TB, w *rehearsal.World) {
 	}
 }
 
-// confirmGap returns a command by which the owner confirms that the history since the given time is
-// missing.
-func confirmGap(since events.Instant, allow ...events.OperationName) aggregate.ConfirmPlace {
+// newConfirmGapCommand returns a command by which the owner confirms that the history since the
+// given time is missing.
+func newConfirmGapCommand(since events.Instant, allow ...events.OperationName) aggregate.ConfirmPlace {
 	return aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: allow}, HistoryMissing: true, Since: since}
 }
 
@@ -108,12 +108,12 @@ func TestGapInFormat1BlocksNewEffects(t *testing.T) {
 	up := w.Takeover().(aggregate.OpenLedger)
 	up.Upgrade = true
 	mustSucceed(t, w.Do(up))
-	mustSucceed(t, w.Do(confirmGap(since)))
-	wantRefusal(t, w.Do(charge("c")), wire.Unsupported)
-	mustSucceed(t, w.Do(confirmGap(w.State.Head().Time)))
-	wantRefusal(t, w.Do(charge("c")), wire.Unsupported)
+	mustSucceed(t, w.Do(newConfirmGapCommand(since)))
+	wantRefusal(t, w.Do(submitCharge("c")), wire.Unsupported)
+	mustSucceed(t, w.Do(newConfirmGapCommand(w.State.Head().Time)))
+	wantRefusal(t, w.Do(submitCharge("c")), wire.Unsupported)
 	mustSucceed(t, w.Do(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: []events.OperationName{"charge"}}}))
-	mustSucceed(t, w.Do(charge("c")))
+	mustSucceed(t, w.Do(submitCharge("c")))
 	checkAuditAndDigest(t, w)
 
 	w = rehearsal.NewInFormat1()
@@ -121,8 +121,8 @@ func TestGapInFormat1BlocksNewEffects(t *testing.T) {
 	up.Upgrade = true
 	mustSucceed(t, w.Do(up))
 	w.Tick(time.Minute)
-	mustSucceed(t, w.Do(confirmGap(w.State.Head().Time)))
-	mustSucceed(t, w.Do(charge("c"))) // the missing history used the current key format
+	mustSucceed(t, w.Do(newConfirmGapCommand(w.State.Head().Time)))
+	mustSucceed(t, w.Do(submitCharge("c"))) // the missing history used the current key format
 	checkAuditAndDigest(t, w)
 }
 
@@ -140,7 +140,7 @@ func TestRequestQueuedBeforeGapNeedsDeduplication(t *testing.T) {
 	before := w.At
 	w.Tick(time.Minute)
 	mustSucceed(t, w.Restart())
-	mustSucceed(t, w.Do(confirmGap(w.State.Head().Time, "note")))
+	mustSucceed(t, w.Do(newConfirmGapCommand(w.State.Head().Time, "note")))
 	wantRefusal(t, w.Do(queued("note", "old", before)), wire.Unsupported)
 	mustSucceed(t, w.Do(queued("charge", "old", before)))
 	w.Tick(time.Minute)
@@ -150,12 +150,12 @@ func TestRequestQueuedBeforeGapNeedsDeduplication(t *testing.T) {
 
 // A later gap does not supersede an earlier one. Requests stay refused once the service has
 // forgotten the keys from the earlier gap.
-func TestLaterGapKeepsEarlierGap(t *testing.T) {
+func TestLaterGapDoesNotSupersedeEarlierGap(t *testing.T) {
 	w := rehearsal.New()
 	since := w.State.Head().Time
 	w.Tick(30 * time.Hour) // the service remembers keys for 24 hours
 	mustSucceed(t, w.Restart())
-	mustSucceed(t, w.Do(confirmGap(since)))
+	mustSucceed(t, w.Do(newConfirmGapCommand(since)))
 	open := w.OpenTask(rehearsal.Operator, "t2", "", events.Amounts{"usd_cents": 10_000}, rehearsal.Producer)
 	open.ExpiresAt = w.At.Add(24 * time.Hour)
 	mustSucceed(t, w.Do(open))
@@ -164,7 +164,7 @@ func TestLaterGapKeepsEarlierGap(t *testing.T) {
 	wantRefusal(t, w.Do(lost), wire.Unsupported)
 	w.Tick(time.Minute)
 	mustSucceed(t, w.Restart())
-	mustSucceed(t, w.Do(confirmGap(w.State.Head().Time)))
+	mustSucceed(t, w.Do(newConfirmGapCommand(w.State.Head().Time)))
 	wantRefusal(t, w.Do(lost), wire.Unsupported)
 	mustSucceed(t, w.Do(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: []events.OperationName{"charge"}}}))
 	mustSucceed(t, w.Do(lost))
@@ -175,11 +175,11 @@ func TestLaterGapKeepsEarlierGap(t *testing.T) {
 // gaps that already exist, and not any later ones.
 func TestAllowDoesNotCoverLaterGaps(t *testing.T) {
 	w := rehearsal.New()
-	mustSucceed(t, w.Do(confirmGap(w.State.Head().Time, "note")))
+	mustSucceed(t, w.Do(newConfirmGapCommand(w.State.Head().Time, "note")))
 	mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "note", plainPayload, "run", "first")))
 	w.Tick(time.Hour)
 	mustSucceed(t, w.Restart())
-	mustSucceed(t, w.Do(confirmGap(w.State.Head().Time)))
+	mustSucceed(t, w.Do(newConfirmGapCommand(w.State.Head().Time)))
 	wantRefusal(t, w.Do(rehearsal.Submit(rehearsal.Producer, "note", plainPayload, "run", "second")), wire.Unsupported)
 	checkAuditAndDigest(t, w)
 }
@@ -193,7 +193,7 @@ func TestGapBlocksEffectsAfterKeyRetention(t *testing.T) {
 	since := w.State.Head().Time
 	w.Tick(time.Minute)
 	mustSucceed(t, w.Restart())
-	mustSucceed(t, w.Do(confirmGap(since)))
+	mustSucceed(t, w.Do(newConfirmGapCommand(since)))
 	contract := w.State.Operation("charge", 0).Contract
 	until := w.State.Recognized(contract)
 	if want := since.Add(contract.Idempotency.Retention - contract.Timeout - time.Minute); until != want {

@@ -22,9 +22,9 @@ func requiredGuarantees(request []events.Guarantee, chain []*Task) []events.Guar
 	return slices.Compact(all)
 }
 
-// describeMissing lists the required guarantees that a contract does not provide, and the tasks
-// that require them.
-func describeMissing(c *operation.Contract, lacks []events.Guarantee, chain []*Task) string {
+// describeMissingGuarantees lists the required guarantees that a contract does not provide, and the
+// tasks that require them.
+func describeMissingGuarantees(c *operation.Contract, lacks []events.Guarantee, chain []*Task) string {
 	parts := make([]string, len(lacks))
 	for i, g := range lacks {
 		parts[i] = string(g)

@@ -22,7 +22,7 @@ func (g guaranteeSet) has(x events.Guarantee) bool {
 		events.GuaranteeKeyEnforced: g.key, events.GuaranteeFiniteCost: g.cost}[x]
 }
 
-func (g guaranteeSet) contract(name string) aggregate.RegisterOperation {
+func (g guaranteeSet) newRegisterCommand(name string) aggregate.RegisterOperation {
 	text := "name: " + name + "\nversion: 1\ninput: {type: object}\nresource: " + name + "\nadapter: {kind: http, method: POST, url: \"http://127.0.0.1:8099/x\"}\n"
 	if g.cost {
 		text += "cost: {}\n"
@@ -54,7 +54,7 @@ const strictTask events.TaskID = "strict"
 func TestRequiredGuarantees(t *testing.T) {
 	admitted, withheld := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
-		w, pick := rehearsal.New(), uniformPicker(t)
+		w, pick := rehearsal.New(), newUniformPicker(t)
 		some := func() (out []events.Guarantee) {
 			for _, g := range []events.Guarantee{events.GuaranteeConclusiveAbsence, events.GuaranteeFiniteCost, events.GuaranteeKeyEnforced, events.GuaranteeQuery} {
 				if pick(6) == 0 {
@@ -77,7 +77,7 @@ func TestRequiredGuarantees(t *testing.T) {
 				name := fmt.Sprintf("op-%d", len(contracts))
 				g := guaranteeSet{query: pick(3) > 0, key: pick(2) == 0, cost: pick(2) == 0}
 				g.absence = g.query && pick(2) == 0
-				if d := w.Do(g.contract(name)); d.Refusal != nil {
+				if d := w.Do(g.newRegisterCommand(name)); d.Refusal != nil {
 					t.Fatal(d.Refusal)
 				}
 				contracts[events.OperationName(name)] = g

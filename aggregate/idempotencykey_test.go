@@ -9,12 +9,12 @@ import (
 )
 
 // A ledger that has lost its record of a request creates a new effect for the repeated request, but
-// reuses the same idempotency key (SPEC 3).
+// reuses the same idempotency key (specification section 3).
 func TestIdempotencyKeyIsStableAcrossRestores(t *testing.T) {
 	submit := func(causal string, age time.Duration) *events.Binding {
 		w := rehearsal.New()
 		w.Tick(age)
-		return &w.State.Effect(mustSucceed(t, w.Do(charge(causal))).EffectID).Prepared.Binding
+		return &w.State.Effect(mustSucceed(t, w.Do(submitCharge(causal))).EffectID).Prepared.Binding
 	}
 	first, again, other := submit("1", 0), submit("1", time.Hour), submit("2", 0)
 	if first.EffectID == again.EffectID {

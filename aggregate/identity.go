@@ -67,20 +67,20 @@ func (s *State) Owned(e *Effect) bool {
 	return known && s.isOwnerSince(e.Actor(), events.Position{})
 }
 
-// ownedBy reports whether u prepared the effect, under any name.
-func (e *Effect) ownedBy(u events.User) bool {
+// isOwnedBy reports whether u prepared the effect, under any name.
+func (e *Effect) isOwnedBy(u events.User) bool {
 	return e.Tenant == u.Tenant && (e.Principal == u.Principal || e.Prepared.Context.Auth.UserID == u.Identity())
 }
 
 // Holds reports whether the user who currently has the given name is allowed to use the task.
 func (s *State) Holds(t *Task, name events.Actor) bool {
-	granted := t.grantedAt(name)
-	return t.Holds(name) && s.isOwnerSince(name, granted) && !isRemovedAfter(s.ancestry(t.Tenant, t.Parent), name, granted)
+	granted := t.grantPosition(name)
+	return t.Holds(name) && s.isOwnerSince(name, granted) && !wasHolderRemovedAfter(s.taskWithAncestors(t.Tenant, t.Parent), name, granted)
 }
 
-// holders returns the names of the task's holders, omitting any name whose current user is not
-// allowed to use the task.
-func (s *State) holders(t *Task) []events.Actor {
+// activeHolders returns the names of the task's holders, omitting any name whose current user is
+// not allowed to use the task.
+func (s *State) activeHolders(t *Task) []events.Actor {
 	return slices.DeleteFunc(slices.Clone(t.Holders), func(h events.Actor) bool { return !s.Holds(t, h) })
 }
 

@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// withKey returns a command that changes the user list so that the user `who` has the given user ID
-// and the public key of the test caller `key`.
-func withKey(who, key aggregate.Caller, id string) aggregate.ChangeAccess {
+// changeUserKey returns a command that changes the user list so that the user `who` has the given
+// user ID and the public key of the test caller `key`.
+func changeUserKey(who, key aggregate.Caller, id string) aggregate.ChangeAccess {
 	users := rehearsal.Users()
 	for i := range users {
 		if events.ActorOf(users[i].Tenant, users[i].Principal) == who.Actor() {
@@ -40,16 +40,16 @@ var userListSequences = map[string]struct {
 	tables []aggregate.ChangeAccess
 	same   bool
 }{
-	"same user with a new key": {[]aggregate.ChangeAccess{withKey(rehearsal.Producer, secondKey, publicKey(rehearsal.Producer)),
-		withKey(rehearsal.Producer, thirdKey, publicKey(rehearsal.Producer))}, true},
-	"new user":                 {[]aggregate.ChangeAccess{withKey(rehearsal.Producer, secondKey, "")}, false},
-	"removed, then a new user": {[]aggregate.ChangeAccess{withoutUsers(rehearsal.Producer), withKey(rehearsal.Producer, secondKey, "")}, false},
-	"removed":                  {[]aggregate.ChangeAccess{withoutUsers(rehearsal.Producer)}, false},
-	"removed, then restored":   {[]aggregate.ChangeAccess{withoutUsers(rehearsal.Producer), {Users: rehearsal.Users()}}, true},
-	"restored after other users": {[]aggregate.ChangeAccess{withKey(rehearsal.Producer, secondKey, ""), withoutUsers(rehearsal.Producer),
-		withKey(rehearsal.Producer, thirdKey, ""), {Users: rehearsal.Users()}}, true},
-	"restored, then replaced again": {[]aggregate.ChangeAccess{withKey(rehearsal.Producer, secondKey, ""), {Users: rehearsal.Users()},
-		withKey(rehearsal.Producer, secondKey, "")}, false},
+	"same user with a new key": {[]aggregate.ChangeAccess{changeUserKey(rehearsal.Producer, secondKey, publicKey(rehearsal.Producer)),
+		changeUserKey(rehearsal.Producer, thirdKey, publicKey(rehearsal.Producer))}, true},
+	"new user":                 {[]aggregate.ChangeAccess{changeUserKey(rehearsal.Producer, secondKey, "")}, false},
+	"removed, then a new user": {[]aggregate.ChangeAccess{removeUsers(rehearsal.Producer), changeUserKey(rehearsal.Producer, secondKey, "")}, false},
+	"removed":                  {[]aggregate.ChangeAccess{removeUsers(rehearsal.Producer)}, false},
+	"removed, then restored":   {[]aggregate.ChangeAccess{removeUsers(rehearsal.Producer), {Users: rehearsal.Users()}}, true},
+	"restored after other users": {[]aggregate.ChangeAccess{changeUserKey(rehearsal.Producer, secondKey, ""), removeUsers(rehearsal.Producer),
+		changeUserKey(rehearsal.Producer, thirdKey, ""), {Users: rehearsal.Users()}}, true},
+	"restored, then replaced again": {[]aggregate.ChangeAccess{changeUserKey(rehearsal.Producer, secondKey, ""), {Users: rehearsal.Users()},
+		changeUserKey(rehearsal.Producer, secondKey, "")}, false},
 }
 
 // When a name is reassigned, the new user inherits none of the previous user's tasks, runs or
@@ -110,9 +110,9 @@ func TestRemovingApproverRevokesApprovals(t *testing.T) {
 		table  aggregate.ChangeAccess
 		stands bool
 	}{
-		"same user with a new key": {withKey(rehearsal.Approver, secondKey, publicKey(rehearsal.Approver)), true},
-		"another user":             {withKey(rehearsal.Approver, secondKey, ""), false},
-		"removed":                  {withoutUsers(rehearsal.Approver), false},
+		"same user with a new key": {changeUserKey(rehearsal.Approver, secondKey, publicKey(rehearsal.Approver)), true},
+		"another user":             {changeUserKey(rehearsal.Approver, secondKey, ""), false},
+		"removed":                  {removeUsers(rehearsal.Approver), false},
 		"another role":             {aggregate.ChangeAccess{Users: other}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -159,7 +159,7 @@ func TestRequestQueuedByFormerUserIsRefused(t *testing.T) {
 	w := rehearsal.New()
 	asked := w.At
 	w.Tick(1)
-	mustSucceed(t, w.Do(withKey(rehearsal.Producer, secondKey, "")))
+	mustSucceed(t, w.Do(changeUserKey(rehearsal.Producer, secondKey, "")))
 	mustSucceed(t, w.Do(w.OpenTask(rehearsal.Operator, "fresh", "", nil, rehearsal.Producer)))
 	w.Tick(1)
 	cmd := rehearsal.Submit(rehearsal.Producer, "note", `{}`, "run", "1")
@@ -175,13 +175,13 @@ func TestRequestQueuedByFormerUserIsRefused(t *testing.T) {
 // operator's name is then given to another user.
 func TestReplacingOperatorRevokesAttempt(t *testing.T) {
 	w := rehearsal.New()
-	id := unknownCharge(t, w, "1")
+	id := createUnknownCharge(t, w, "1")
 	mustSucceed(t, w.Do(w.Start(rehearsal.Operator, id, events.MethodQuery)))
-	mustSucceed(t, w.Do(withKey(rehearsal.Operator, secondKey, publicKey(rehearsal.Operator))))
+	mustSucceed(t, w.Do(changeUserKey(rehearsal.Operator, secondKey, publicKey(rehearsal.Operator))))
 	if why := w.State.Revoked(w.State.Effect(id), w.At); why != "" {
 		t.Fatalf("revoked after a key rotation: %s", why)
 	}
-	mustSucceed(t, w.Do(withKey(rehearsal.Operator, thirdKey, "")))
+	mustSucceed(t, w.Do(changeUserKey(rehearsal.Operator, thirdKey, "")))
 	if w.State.Revoked(w.State.Effect(id), w.At) == "" {
 		t.Fatal("the attempt was not revoked")
 	}
@@ -193,7 +193,7 @@ func TestReopeningTaskDoesNotTransferIt(t *testing.T) {
 	w := rehearsal.New()
 	open := w.OpenTask(rehearsal.Operator, "shop", "", nil, rehearsal.Producer)
 	mustSucceed(t, w.Do(open))
-	mustSucceed(t, w.Do(withKey(rehearsal.Producer, secondKey, "")))
+	mustSucceed(t, w.Do(changeUserKey(rehearsal.Producer, secondKey, "")))
 	wantRefusal(t, w.Do(open), wire.TaskExists)
 	if v := w.State.TaskView(w.State.Task("main", "shop")); len(v.Holders) != 0 {
 		t.Errorf("held by %v", v.Holders)
@@ -208,8 +208,8 @@ func TestReopeningTaskDoesNotTransferIt(t *testing.T) {
 // Two names cannot share one identity, and a retired key cannot be given to another user.
 func TestNamesCannotShareIdentity(t *testing.T) {
 	w := rehearsal.New()
-	mustSucceed(t, w.Do(withKey(rehearsal.Producer, secondKey, publicKey(rehearsal.Producer))))
-	table := withKey(rehearsal.Producer, secondKey, publicKey(rehearsal.Producer))
+	mustSucceed(t, w.Do(changeUserKey(rehearsal.Producer, secondKey, publicKey(rehearsal.Producer))))
+	table := changeUserKey(rehearsal.Producer, secondKey, publicKey(rehearsal.Producer))
 	for i := range table.Users {
 		if table.Users[i].Principal == rehearsal.Other.Principal {
 			table.Users[i].PublicKey = publicKey(rehearsal.Producer)
@@ -242,11 +242,11 @@ func TestKeyCannotMoveBetweenUsers(t *testing.T) {
 		// If `between` is true, the key is retired by an intermediate user list.
 		for _, between := range []bool{false, true} {
 			w := rehearsal.New()
-			table := withKey(rehearsal.Producer, secondKey, first)
+			table := changeUserKey(rehearsal.Producer, secondKey, first)
 			mustSucceed(t, w.Do(table))
 			if between {
-				mustSucceed(t, w.Do(withKey(rehearsal.Producer, thirdKey, first)))
-				mustSucceed(t, w.Do(withoutUsers(rehearsal.Producer)))
+				mustSucceed(t, w.Do(changeUserKey(rehearsal.Producer, thirdKey, first)))
+				mustSucceed(t, w.Do(removeUsers(rehearsal.Producer)))
 			}
 			next := aggregate.ChangeAccess{Users: slices.Clone(table.Users)}
 			c.change(findUser(next.Users, rehearsal.Producer), findUser(next.Users, rehearsal.Approver))
@@ -265,21 +265,21 @@ func findUser(users []events.User, who aggregate.Caller) *events.User {
 // Log format 1 identifies users only by name. After an upgrade, the user who has a name at that
 // time keeps the effects and tasks recorded under it, but a user who is given the name later does
 // not inherit them.
-func TestUserIdentityAcrossFormat1Upgrade(t *testing.T) {
+func TestOnlyCurrentUserKeepsFormat1Records(t *testing.T) {
 	for name, c := range map[string]struct {
 		next aggregate.ChangeAccess
 		same bool
 	}{
-		"the same user":    {withKey(rehearsal.Producer, thirdKey, publicKey(secondKey)), true},
-		"a different user": {withKey(rehearsal.Producer, thirdKey, ""), false},
+		"the same user":    {changeUserKey(rehearsal.Producer, thirdKey, publicKey(secondKey)), true},
+		"a different user": {changeUserKey(rehearsal.Producer, thirdKey, ""), false},
 	} {
 		w := rehearsal.NewInFormat1()
-		wantRefusal(t, w.Do(withKey(rehearsal.Producer, secondKey, publicKey(rehearsal.Producer))), wire.Unsupported)
+		wantRefusal(t, w.Do(changeUserKey(rehearsal.Producer, secondKey, publicKey(rehearsal.Producer))), wire.Unsupported)
 		var held []events.EffectID
 		for _, id := range []events.CausalID{"1", "2", "3"} {
 			held = append(held, mustSucceed(t, w.Do(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", id))).EffectID)
 		}
-		mustSucceed(t, w.Do(withKey(rehearsal.Producer, secondKey, "")))
+		mustSucceed(t, w.Do(changeUserKey(rehearsal.Producer, secondKey, "")))
 		mustSucceed(t, w.Do(w.Admit(rehearsal.Producer, held[0])))
 		upgrade := w.Takeover().(aggregate.OpenLedger)
 		upgrade.Upgrade = true
@@ -311,7 +311,7 @@ func TestRenamedUserCannotApproveOwnEffect(t *testing.T) {
 		w := rehearsal.New()
 		renamed := aggregate.Caller{Tenant: "main", Principal: "renamed"}
 		id := mustSucceed(t, w.Do(rehearsal.Prepare(rehearsal.Producer, "wire", plainPayload, "run", "1"))).EffectID
-		table := withoutUsers(rehearsal.Producer)
+		table := removeUsers(rehearsal.Producer)
 		table.Users = append(table.Users, events.User{Tenant: "main", Principal: renamed.Principal, Role: role, PublicKey: publicKey(rehearsal.Producer)})
 		mustSucceed(t, w.Do(table))
 		want := map[events.Role]wire.Code{events.RoleApprover: wire.SelfApproval, events.RoleOperator: wire.Forbidden}[role]

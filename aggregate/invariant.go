@@ -20,12 +20,12 @@ func (s *State) Check() []error {
 	var errs []error
 	want := map[string]map[events.Unit]Account{}
 	collected := false
-	for _, c := range mergedRecords(s, s.causal, KindCausal, "") {
+	for _, c := range scanMergedRecords(s, s.causal, KindCausal, "") {
 		collected = collected || c.Collected
 	}
 	counted := New()
 	s.EachEffect(func(e *Effect) bool {
-		s.addExpected(want, e)
+		s.addToExpectedAccounts(want, e)
 		if !s.hasKeyRecord(e) {
 			errs = append(errs, fmt.Errorf("effect %s is missing from the record of its business key", e.ID))
 		}
@@ -57,9 +57,9 @@ func (s *State) Check() []error {
 	return append(errs, s.checkCounters()...)
 }
 
-// addExpected adds an effect's reserved and spent amounts to the expected accounts in `want`, for
-// the effect's task and each of that task's ancestors.
-func (s *State) addExpected(want map[string]map[events.Unit]Account, e *Effect) {
+// addToExpectedAccounts adds an effect's reserved and spent amounts to the expected accounts in
+// `want`, for the effect's task and each of that task's ancestors.
+func (s *State) addToExpectedAccounts(want map[string]map[events.Unit]Account, e *Effect) {
 	add := func(id events.TaskID, u events.Unit, f func(*Account)) {
 		key := taskKey(e.Tenant, id)
 		if want[key] == nil {
@@ -82,8 +82,8 @@ func (s *State) addExpected(want map[string]map[events.Unit]Account, e *Effect) 
 	if e.Settled == nil {
 		return
 	}
-	for _, t := range s.ancestry(e.Tenant, e.TaskID()) {
-		for u, amount := range e.spent() {
+	for _, t := range s.taskWithAncestors(e.Tenant, e.TaskID()) {
+		for u, amount := range e.totalSpent() {
 			add(t.ID, u, func(a *Account) { a.Spent = clampAmount(a.Spent + amount) })
 		}
 	}

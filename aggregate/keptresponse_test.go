@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-func TestKeptResponseOfTruncatedBody(t *testing.T) {
+func TestKeptResponseDropsTruncatedSecret(t *testing.T) {
 	const token = `t0k/en+é <&>`
 	c := &operation.Contract{ResponseKeep: operation.DefaultResponseKeep}
 	for _, form := range []string{token, url.QueryEscape(token), `t0k\/en+\u00e9 \u003c&>`} {

@@ -12,7 +12,7 @@ import (
 )
 
 // systemSubject is the subject of events that the ledger itself emits.
-var systemSubject = subject{tenant: events.SystemTenant, actor: events.SystemActor}
+var systemSubject = eventEnvelope{tenant: events.SystemTenant, actor: events.SystemActor}
 
 // decide creates the ledger, or records that a new writer has taken over.
 func (c OpenLedger) decide(t *draft) *wire.Error {
@@ -104,7 +104,7 @@ func (c RegisterOperation) decide(t *draft) *wire.Error {
 	}
 	about := systemSubject
 	about.operation = name
-	return t.emitRules(about, "operation", events.OperationRegistered{Version: version, Digest: c.Contract.Digest, Contract: c.Contract.Text})
+	return t.emitRuleChange(about, "operation", events.OperationRegistered{Version: version, Digest: c.Contract.Digest, Contract: c.Contract.Text})
 }
 
 // decide retires a version of an operation. It emits a single event, regardless of how many effects
@@ -149,7 +149,7 @@ func (c ChangePolicy) decide(t *draft) *wire.Error {
 	if refusal := checkRevision(t.s.rules.revision, c.Replaces, "policy"); refusal != nil {
 		return refusal
 	}
-	return t.emitRules(systemSubject, "policy", events.PolicyChanged{Revision: t.s.rules.revision + 1, PolicySHA256: digest, Policy: c.Text})
+	return t.emitRuleChange(systemSubject, "policy", events.PolicyChanged{Revision: t.s.rules.revision + 1, PolicySHA256: digest, Policy: c.Text})
 }
 
 // checkRevision refuses a change that is based on a superseded revision.
@@ -165,8 +165,9 @@ func checkRevision(current, replaces int64, field string) *wire.Error {
 // contract. The enclosing entry must fit in one 2 MiB NATS message.
 const MaxRules = 2<<20 - 4<<10
 
-// emitRules emits a rule change event, or returns an error if the event is larger than [MaxRules].
-func (t *draft) emitRules(about subject, field string, d events.Data) *wire.Error {
+// emitRuleChange emits a rule change event, or returns an error if the event is larger than
+// [MaxRules].
+func (t *draft) emitRuleChange(about eventEnvelope, field string, d events.Data) *wire.Error {
 	c := t.encodeEvent(about, d)
 	if size := len(c.encoded); size > MaxRules {
 		return wire.FieldError(wire.RecordTooLarge, field, fmt.Sprintf(
@@ -199,7 +200,7 @@ func (c ChangeAccess) decide(t *draft) *wire.Error {
 	if refusal := checkRevision(t.s.rules.access.Revision, c.Replaces, "users"); refusal != nil {
 		return refusal
 	}
-	return t.emitRules(systemSubject, "users", events.AccessChanged{Revision: t.s.rules.access.Revision + 1, Users: users})
+	return t.emitRuleChange(systemSubject, "users", events.AccessChanged{Revision: t.s.rules.access.Revision + 1, Users: users})
 }
 
 // checkUsers returns an error if the user list contains an invalid name, an unknown role or a

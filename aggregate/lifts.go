@@ -31,33 +31,33 @@ type controlsResult struct {
 // effect.
 func (t *draft) applyControls(e *Effect, producer events.User) controlsResult {
 	if len(t.s.otherHolders(e, t.in.At)) == 0 {
-		return controlsResult{waits: len(t.s.liftableLimits(e, t.in.At)) > 0}
+		return controlsResult{waits: len(t.s.findLiftableLimits(e, t.in.At)) > 0}
 	}
 	// If the contract allows duplicates, the duplicate waits for approval, unless a policy
 	// explicitly forbids requesting approval for it.
-	if asked, _ := t.s.requestApproval(e, producer); !t.s.allowsDuplicates(e) || !asked.Allow && len(asked.Determining) > 0 {
+	if asked, _ := t.s.evaluateApprovalRequest(e, producer); !t.s.allowsDuplicates(e) || !asked.Allow && len(asked.Determining) > 0 {
 		return controlsResult{refusal: events.ReasonDuplicate}
 	}
 	return controlsResult{waits: true}
 }
 
-// requestApproval evaluates the policy for the action request_approval.
-func (s *State) requestApproval(e *Effect, producer events.User) (policy.Decision, policy.Request) {
+// evaluateApprovalRequest evaluates the policy for the action request_approval.
+func (s *State) evaluateApprovalRequest(e *Effect, producer events.User) (policy.Decision, policy.Request) {
 	contract := s.contract(&e.Prepared.Binding).Contract
 	return s.authorize(policy.ActionRequestApproval, producer, contract, s.policyContext(e, contract))
 }
 
-// liftsFor returns the controls that an approval of e must override at the given time.
-func (s *State) liftsFor(e *Effect, at events.Instant) (needed events.Lifts) {
+// requiredLifts returns the controls that an approval of e must override at the given time.
+func (s *State) requiredLifts(e *Effect, at events.Instant) (needed events.Lifts) {
 	if others := s.otherHolders(e, at); len(others) > 0 && s.allowsDuplicates(e) {
 		needed.DuplicateOf = others[0].EffectID
 	}
-	needed.Limits = s.liftableLimits(e, at)
+	needed.Limits = s.findLiftableLimits(e, at)
 	return needed
 }
 
-// lifted returns the controls that the effect's permit overrides.
-func (e *Effect) lifted() events.Lifts {
+// liftedControls returns the controls that the effect's permit overrides.
+func (e *Effect) liftedControls() events.Lifts {
 	if e.Permit == nil {
 		return events.Lifts{}
 	}
@@ -86,24 +86,24 @@ func (s *State) isLiftable(e *Effect, signed policy.Statement) bool {
 // for approval.
 func (t *draft) checkLifts(e *Effect, signed policy.Statement) *wire.Error {
 	if !t.s.allowsDuplicates(e) && t.s.isUnapprovedDuplicate(e, t.in.At) {
-		t.end(e, events.SystemActor, events.ReasonDuplicate)
+		t.terminateEffect(e, events.SystemActor, events.ReasonDuplicate)
 		return RefusalError(events.ReasonDuplicate)
 	}
-	if len(signed.Lifts.OrZero().Limits) > 0 && !t.s.mayRequestApproval(e) {
+	if len(signed.Lifts.OrZero().Limits) > 0 && !t.s.canRequestApproval(e) {
 		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement overrides a soft limit, but the policy does "+
 			"not allow the \"request_approval\" action for this effect; review the pending effect again and sign its "+
 			"current statement")
 	}
-	if !signed.Lifts.OrZero().Covers(t.s.liftsFor(e, t.in.At)) {
+	if !signed.Lifts.OrZero().Covers(t.s.requiredLifts(e, t.in.At)) {
 		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement does not list every limit or duplicate "+
 			"check that this approval must override; review the pending effect again and sign its current statement")
 	}
 	return nil
 }
 
-// liftReason explains why a duplicate needs an approval, or returns "" if the effect is not a
-// duplicate. The text must not contain a semicolon, which separates the reasons for an approval.
-func liftReason(p *wire.Pending) string {
+// describeDuplicate explains why a duplicate needs an approval, or returns "" if the effect is not
+// a duplicate. The text must not contain a semicolon, which separates the reasons for an approval.
+func describeDuplicate(p *wire.Pending) string {
 	d := p.Duplicate
 	if d == nil {
 		return ""

@@ -133,7 +133,7 @@ func formatCell(d aggregate.Decision) string {
 
 // TestEveryCommandInEveryState checks every cell of the matrix, and checks that no cell is missing.
 func TestEveryCommandInEveryState(t *testing.T) {
-	states, commands := worldsByState(), matrixCommands()
+	states, commands := fixturesByState(), matrixCommands()
 	seen := map[string]bool{}
 	for block := range strings.SplitSeq(strings.TrimSpace(matrix), "\n\n") {
 		lines := strings.Split(block, "\n")
@@ -145,7 +145,7 @@ func TestEveryCommandInEveryState(t *testing.T) {
 			}
 			for i, name := range names {
 				seen[fields[0]+" "+name] = true
-				if got := decideCell(states[fields[0]], commands[name]); got != fields[i+1] {
+				if got := evaluateCell(states[fields[0]], commands[name]); got != fields[i+1] {
 					t.Errorf("%s in state %s: %s, want %s", name, fields[0], got, fields[i+1])
 				}
 			}
@@ -160,23 +160,23 @@ func TestEveryCommandInEveryState(t *testing.T) {
 	}
 }
 
-// matrixWorld is a test ledger that contains one effect in a given state.
-type matrixWorld struct {
+// matrixFixture is a test ledger that contains one effect in a given state.
+type matrixFixture struct {
 	rehearsal.World
 	id events.EffectID
 }
 
-func decideCell(from matrixWorld, command func(*matrixWorld) aggregate.Command) string {
+func evaluateCell(from matrixFixture, command func(*matrixFixture) aggregate.Command) string {
 	w := from // A shallow copy is enough, because commands never modify the original state.
 	return formatCell(w.Do(command(&w)))
 }
 
 const plainPayload, otherPayload = `{"account":"a","amount":100}`, `{"account":"a","amount":101}`
 
-// worldsByState returns a test ledger for each effect state in the matrix, keyed by state name.
-func worldsByState() map[string]matrixWorld {
-	none := matrixWorld{World: *rehearsal.New(), id: "01K000000000000000000NEVER"}
-	after := func(from matrixWorld, command func(*matrixWorld) aggregate.Command) matrixWorld {
+// fixturesByState returns a test ledger for each effect state in the matrix, keyed by state name.
+func fixturesByState() map[string]matrixFixture {
+	none := matrixFixture{World: *rehearsal.New(), id: "01K000000000000000000NEVER"}
+	after := func(from matrixFixture, command func(*matrixFixture) aggregate.Command) matrixFixture {
 		w := from
 		d := w.Do(command(&w))
 		if d.Refusal != nil {
@@ -188,10 +188,10 @@ func worldsByState() map[string]matrixWorld {
 		return w
 	}
 	c := matrixCommands()
-	settled := func(o events.Outcome, from matrixWorld) matrixWorld {
-		return after(from, func(w *matrixWorld) aggregate.Command { return w.Report(w.id, o, nil) })
+	settled := func(o events.Outcome, from matrixFixture) matrixFixture {
+		return after(from, func(w *matrixFixture) aggregate.Command { return w.Report(w.id, o, nil) })
 	}
-	waiting := after(none, func(*matrixWorld) aggregate.Command {
+	waiting := after(none, func(*matrixFixture) aggregate.Command {
 		return rehearsal.Prepare(rehearsal.Producer, "wire", plainPayload, "run", "step")
 	})
 	permitted := after(none, c["prepare"])
@@ -199,7 +199,7 @@ func worldsByState() map[string]matrixWorld {
 	dispatched := after(admitted, c["claim"])
 	unknown := settled(events.OutcomeUnknown, dispatched)
 	succeeded := settled(events.OutcomeSucceeded, dispatched)
-	accepted := after(dispatched, func(w *matrixWorld) aggregate.Command {
+	accepted := after(dispatched, func(w *matrixFixture) aggregate.Command {
 		report := w.Report(w.id, events.OutcomeSucceeded, nil)
 		report.Result.Means = events.MeansAccepted
 		return report
@@ -207,7 +207,7 @@ func worldsByState() map[string]matrixWorld {
 	completing := after(accepted, c["query"])
 	collected := succeeded
 	collected.Tick(25 * time.Hour)
-	return map[string]matrixWorld{
+	return map[string]matrixFixture{
 		"none": none, "waiting": waiting, "permitted": permitted, "admitted": admitted, "dispatched": dispatched, "unknown": unknown,
 		"attempt": after(unknown, c["query"]), "succeeded": succeeded, "failed": settled(events.OutcomeFailed, dispatched),
 		"partial": settled(events.OutcomePartial, dispatched), "no_effect": settled(events.OutcomeNoEffect, dispatched),
@@ -218,86 +218,88 @@ func worldsByState() map[string]matrixWorld {
 
 // operation returns the operation name of the effect under test, or "charge" if that effect does
 // not exist yet.
-func (w *matrixWorld) operation() events.OperationName {
+func (w *matrixFixture) operation() events.OperationName {
 	if e := w.State.Effect(w.id); e != nil {
 		return e.Operation()
 	}
 	return "charge"
 }
 
-func matrixCommands() map[string]func(*matrixWorld) aggregate.Command {
+func matrixCommands() map[string]func(*matrixFixture) aggregate.Command {
 	producer, operator, approver := rehearsal.Producer, rehearsal.Operator, rehearsal.Approver
-	unchanged := func(w *matrixWorld) aggregate.Command { return aggregate.Sweep{Limit: 10, Recheck: true} }
-	return map[string]func(*matrixWorld) aggregate.Command{
-		"prepare": func(w *matrixWorld) aggregate.Command {
+	unchanged := func(w *matrixFixture) aggregate.Command { return aggregate.Sweep{Limit: 10, Recheck: true} }
+	return map[string]func(*matrixFixture) aggregate.Command{
+		"prepare": func(w *matrixFixture) aggregate.Command {
 			return rehearsal.Prepare(producer, w.operation(), plainPayload, "run", "step")
 		},
-		"prepare*": func(w *matrixWorld) aggregate.Command {
+		"prepare*": func(w *matrixFixture) aggregate.Command {
 			return rehearsal.Prepare(producer, w.operation(), otherPayload, "run", "step")
 		},
-		"submit": func(w *matrixWorld) aggregate.Command {
+		"submit": func(w *matrixFixture) aggregate.Command {
 			return rehearsal.Submit(producer, w.operation(), plainPayload, "run", "step")
 		},
-		"admit": func(w *matrixWorld) aggregate.Command { return w.Admit(producer, w.id) },
-		"admit/ctx": func(w *matrixWorld) aggregate.Command {
+		"admit": func(w *matrixFixture) aggregate.Command { return w.Admit(producer, w.id) },
+		"admit/ctx": func(w *matrixFixture) aggregate.Command {
 			cmd, service := w.Admit(producer, w.id), "another"
 			cmd.Request.Service = &service
 			return cmd
 		},
-		"admit/dig": func(w *matrixWorld) aggregate.Command {
+		"admit/dig": func(w *matrixFixture) aggregate.Command {
 			cmd := w.Admit(producer, w.id)
 			cmd.Request.BindingDigest = events.ZeroDigest
 			return cmd
 		},
-		"withdraw": func(w *matrixWorld) aggregate.Command { return aggregate.Withdraw{Caller: producer, EffectID: w.id} },
-		"cancel":   func(*matrixWorld) aggregate.Command { return aggregate.CancelRun{Caller: producer, RunID: "run"} },
-		"finish": func(*matrixWorld) aggregate.Command {
+		"withdraw": func(w *matrixFixture) aggregate.Command { return aggregate.Withdraw{Caller: producer, EffectID: w.id} },
+		"cancel":   func(*matrixFixture) aggregate.Command { return aggregate.CancelRun{Caller: producer, RunID: "run"} },
+		"finish": func(*matrixFixture) aggregate.Command {
 			return aggregate.FinishRun{Caller: producer, RunID: "run", Outcome: events.RunSucceeded}
 		},
-		"approve":     func(w *matrixWorld) aggregate.Command { return w.Approve(approver, w.id) },
-		"deny":        func(w *matrixWorld) aggregate.Command { return w.Deny(approver, w.id) },
-		"revoke":      func(w *matrixWorld) aggregate.Command { return aggregate.Revoke{Caller: operator, EffectID: w.id} },
-		"query":       func(w *matrixWorld) aggregate.Command { return w.Start(operator, w.id, events.MethodQuery) },
-		"resubmit":    func(w *matrixWorld) aggregate.Command { return w.Start(operator, w.id, events.MethodResubmitSameKey) },
-		"settle+":     func(w *matrixWorld) aggregate.Command { return w.Settle(operator, w.id, events.OutcomeSucceeded) },
-		"settle-":     func(w *matrixWorld) aggregate.Command { return w.Settle(operator, w.id, events.OutcomeNoEffect) },
-		"acknowledge": func(w *matrixWorld) aggregate.Command { return aggregate.Acknowledge{Caller: operator, EffectID: w.id} },
-		"claim":       func(w *matrixWorld) aggregate.Command { return w.Claim(w.id) },
-		"claim/dead": func(w *matrixWorld) aggregate.Command {
+		"approve":  func(w *matrixFixture) aggregate.Command { return w.Approve(approver, w.id) },
+		"deny":     func(w *matrixFixture) aggregate.Command { return w.Deny(approver, w.id) },
+		"revoke":   func(w *matrixFixture) aggregate.Command { return aggregate.Revoke{Caller: operator, EffectID: w.id} },
+		"query":    func(w *matrixFixture) aggregate.Command { return w.Start(operator, w.id, events.MethodQuery) },
+		"resubmit": func(w *matrixFixture) aggregate.Command { return w.Start(operator, w.id, events.MethodResubmitSameKey) },
+		"settle+":  func(w *matrixFixture) aggregate.Command { return w.Settle(operator, w.id, events.OutcomeSucceeded) },
+		"settle-":  func(w *matrixFixture) aggregate.Command { return w.Settle(operator, w.id, events.OutcomeNoEffect) },
+		"acknowledge": func(w *matrixFixture) aggregate.Command {
+			return aggregate.Acknowledge{Caller: operator, EffectID: w.id}
+		},
+		"claim": func(w *matrixFixture) aggregate.Command { return w.Claim(w.id) },
+		"claim/dead": func(w *matrixFixture) aggregate.Command {
 			cmd := w.Claim(w.id)
 			w.Restart()
 			return cmd
 		},
-		"abandon": func(w *matrixWorld) aggregate.Command { return w.Abandon(w.id) },
-		"report+": func(w *matrixWorld) aggregate.Command { return w.Report(w.id, events.OutcomeSucceeded, nil) },
-		"report-": func(w *matrixWorld) aggregate.Command { return w.Report(w.id, events.OutcomeNoEffect, nil) },
-		"report?": func(w *matrixWorld) aggregate.Command { return w.Report(w.id, events.OutcomeUnknown, nil) },
-		"forged": func(w *matrixWorld) aggregate.Command {
+		"abandon": func(w *matrixFixture) aggregate.Command { return w.Abandon(w.id) },
+		"report+": func(w *matrixFixture) aggregate.Command { return w.Report(w.id, events.OutcomeSucceeded, nil) },
+		"report-": func(w *matrixFixture) aggregate.Command { return w.Report(w.id, events.OutcomeNoEffect, nil) },
+		"report?": func(w *matrixFixture) aggregate.Command { return w.Report(w.id, events.OutcomeUnknown, nil) },
+		"forged": func(w *matrixFixture) aggregate.Command {
 			cmd := w.Report(w.id, events.OutcomeSucceeded, nil)
 			cmd.Nonce = "guessed"
 			return cmd
 		},
-		"end+":     func(w *matrixWorld) aggregate.Command { return w.End(w.id, events.OutcomeSucceeded, false) },
-		"end?":     func(w *matrixWorld) aggregate.Command { return w.End(w.id, events.OutcomeUnknown, false) },
-		"end/none": func(w *matrixWorld) aggregate.Command { return w.End(w.id, events.OutcomeUnknown, true) },
+		"end+":     func(w *matrixFixture) aggregate.Command { return w.End(w.id, events.OutcomeSucceeded, false) },
+		"end?":     func(w *matrixFixture) aggregate.Command { return w.End(w.id, events.OutcomeUnknown, false) },
+		"end/none": func(w *matrixFixture) aggregate.Command { return w.End(w.id, events.OutcomeUnknown, true) },
 		"sweep":    unchanged,
-		"overdue": func(w *matrixWorld) aggregate.Command {
+		"overdue": func(w *matrixFixture) aggregate.Command {
 			w.Tick(2 * time.Hour)
 			return aggregate.Sweep{Limit: 10}
 		},
-		"denied": func(w *matrixWorld) aggregate.Command {
+		"denied": func(w *matrixFixture) aggregate.Command {
 			w.Do(aggregate.ChangePolicy{Text: rehearsal.DenyAll})
 			return unchanged(w)
 		},
-		"closed": func(w *matrixWorld) aggregate.Command {
+		"closed": func(w *matrixFixture) aggregate.Command {
 			w.Do(aggregate.CloseTask{Caller: operator, TaskID: "t"})
 			return unchanged(w)
 		},
-		"orphaned": func(w *matrixWorld) aggregate.Command {
+		"orphaned": func(w *matrixFixture) aggregate.Command {
 			w.Restart()
 			return aggregate.Orphaned{EffectID: w.id}
 		},
-		"collect": func(w *matrixWorld) aggregate.Command {
+		"collect": func(w *matrixFixture) aggregate.Command {
 			w.Tick(25 * time.Hour)
 			return aggregate.Collect{Limit: 10}
 		},

@@ -14,7 +14,7 @@ import (
 // decide opens a task. Only an operator may open a root task. To open a child task, the caller must
 // hold the parent.
 func (c OpenTask) decide(t *draft) *wire.Error {
-	user, refusal := t.user(c.Caller, events.RoleOperator, events.RoleProducer)
+	user, refusal := t.requireUser(c.Caller, events.RoleOperator, events.RoleProducer)
 	if refusal != nil {
 		return refusal
 	}
@@ -40,21 +40,21 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	known := t.s.Task(c.Tenant, r.TaskID)
-	caps := capsFor(t.s.Task(c.Tenant, r.Parent), known)
+	caps := capsFromParent(t.s.Task(c.Tenant, r.Parent), known)
 	if _, named := opened.Budgets[UnitEffects]; !named {
 		opened.Budgets[UnitEffects] = min(DefaultEffects, caps.Effects)
 	}
 	opened.ExpiresAt = min(opened.ExpiresAt, caps.ExpiresAt)
 	if c.Location != nil && c.Location != time.UTC {
-		opened.Zone = zoneOffsets(c.Location, t.in.At, opened.ExpiresAt)
+		opened.Zone = buildZone(c.Location, t.in.At, opened.ExpiresAt)
 	}
 	if len(opened.Limits) > 0 || opened.Zone != nil {
 		if refusal := t.requireFormat3("limits"); refusal != nil {
 			return refusal
 		}
 	}
-	if known != nil && known.wasOpenedAs(&opened) && (user.Role == events.RoleOperator || t.s.isOpener(known, c.Actor()) || t.s.Holds(known, c.Actor())) {
-		if slices.ContainsFunc(known.Holders, func(h events.Actor) bool { return !t.s.isOwnerSince(h, known.grantedAt(h)) }) {
+	if known != nil && known.matchesOriginalTerms(&opened) && (user.Role == events.RoleOperator || t.s.isOpener(known, c.Actor()) || t.s.Holds(known, c.Actor())) {
+		if slices.ContainsFunc(known.Holders, func(h events.Actor) bool { return !t.s.isOwnerSince(h, known.grantPosition(h)) }) {
 			return wire.FieldError(wire.TaskExists, "holders", "the task was opened for a former user with the same name; "+
 				"for the current user, open a new task with a different \"task_id\"")
 		}
@@ -70,8 +70,8 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	if c.ExpiresAt <= t.in.At {
 		return wire.FieldError(wire.Expired, "expires_at", "must be later than the current ledger time")
 	}
-	about := subject{tenant: c.Tenant, actor: c.Actor(), task: r.TaskID}
-	if t.exceedsRecordLimit(t.size(about, opened)) {
+	about := eventEnvelope{tenant: c.Tenant, actor: c.Actor(), task: r.TaskID}
+	if t.exceedsRecordLimit(t.maxEventSize(about, opened)) {
 		return wire.NewError(wire.RecordTooLarge, "the encoded record exceeds the ledger's record size limit")
 	}
 	t.d.TaskID = r.TaskID
@@ -85,7 +85,7 @@ func (c OpenTask) checkParent(t *draft, user events.User, opened *events.TaskOpe
 	if c.Request.Parent == "" {
 		return nil
 	}
-	chain := t.s.ancestry(c.Tenant, c.Request.Parent)
+	chain := t.s.taskWithAncestors(c.Tenant, c.Request.Parent)
 	if len(chain) == 0 || user.Role == events.RoleProducer && !t.s.Holds(chain[0], c.Actor()) {
 		return wire.NoSuchTask("parent")
 	}
@@ -123,10 +123,11 @@ func checkHolderTenants(want events.Tenant, holders []events.Actor) *wire.Error 
 	return nil
 }
 
-// capsFor returns the upper bounds that a parent task imposes on a child task's expiry and number
-// of effects. The parent may be nil. If the child already exists, capsFor returns the bounds that
-// applied when the child was opened, so that a repeated request to open the child still matches it.
-func capsFor(parent, child *Task) *ChildCaps {
+// capsFromParent returns the upper bounds that a parent task imposes on a child task's expiry and
+// number of effects. The parent may be nil. If the child already exists, capsFromParent returns the
+// bounds that applied when the child was opened, so that a repeated request to open the child still
+// matches it.
+func capsFromParent(parent, child *Task) *ChildCaps {
 	switch {
 	case parent == nil:
 		return &ChildCaps{Never, DefaultEffects}
@@ -138,9 +139,10 @@ func capsFor(parent, child *Task) *ChildCaps {
 	return &ChildCaps{parent.Amended.Original.ExpiresAt, parent.Amended.Original.Budgets[UnitEffects]}
 }
 
-// wasOpenedAs reports whether o has the same terms that the task was originally opened with.
-func (t *Task) wasOpenedAs(o *events.TaskOpened) bool {
-	was := t.original()
+// matchesOriginalTerms reports whether o has the same terms that the task was originally opened
+// with.
+func (t *Task) matchesOriginalTerms(o *events.TaskOpened) bool {
+	was := t.originalTerms()
 	same := was.ExpiresAt == o.ExpiresAt
 	if o.ExpiresInMS != 0 {
 		same = was.ExpiresInMS == o.ExpiresInMS
@@ -165,7 +167,7 @@ func (t *Task) wasOpenedAs(o *events.TaskOpened) bool {
 // decide closes a task and its descendants. It emits a single event, regardless of how many effects
 // belong to those tasks.
 func (c CloseTask) decide(t *draft) *wire.Error {
-	user, refusal := t.user(c.Caller, events.RoleOperator, events.RoleProducer)
+	user, refusal := t.requireUser(c.Caller, events.RoleOperator, events.RoleProducer)
 	if refusal != nil {
 		return refusal
 	}
@@ -184,6 +186,6 @@ func (c CloseTask) decide(t *draft) *wire.Error {
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	t.emit(subject{tenant: c.Tenant, actor: c.Actor(), task: task.ID}, events.TaskClosed{Reason: c.Reason})
+	t.emit(eventEnvelope{tenant: c.Tenant, actor: c.Actor(), task: task.ID}, events.TaskClosed{Reason: c.Reason})
 	return nil
 }

@@ -10,11 +10,11 @@ import (
 
 // decide settles an effect with the outcome and evidence that an operator provides.
 func (c SettleByOperator) decide(t *draft) *wire.Error {
-	user, refusal := t.user(c.Caller, events.RoleOperator)
+	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
 	if refusal != nil {
 		return refusal
 	}
-	e, refusal := t.operatorEffect(c.Caller, user, c.EffectID, policy.ActionSettle)
+	e, refusal := t.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionSettle)
 	if refusal != nil {
 		return refusal
 	}
@@ -35,7 +35,7 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 				"and use its location as the reference",
 			n, MaxEvidence))
 	}
-	if len(events.CanonicalOf(evidence)) > maxSettledProof {
+	if len(events.CanonicalOf(evidence)) > maxConclusiveEvidenceBytes {
 		return wire.FieldError(wire.RecordTooLarge, "evidence.reference", "the reference is too long to be stored together "+
 			"with the evidence document")
 	}
@@ -90,11 +90,11 @@ func (c SettleByOperator) verifySignature(t *draft, user events.User, e *Effect,
 // decide records that an operator accepts the risk of an unknown outcome. It neither settles the
 // effect nor releases any budget.
 func (c Acknowledge) decide(t *draft) *wire.Error {
-	user, refusal := t.user(c.Caller, events.RoleOperator)
+	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
 	if refusal != nil {
 		return refusal
 	}
-	e, refusal := t.operatorEffect(c.Caller, user, c.EffectID, policy.ActionAcknowledge)
+	e, refusal := t.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionAcknowledge)
 	if refusal != nil {
 		return refusal
 	}
@@ -108,6 +108,6 @@ func (c Acknowledge) decide(t *draft) *wire.Error {
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	t.emitFor(e, c.Actor(), events.Acknowledged{By: c.Actor(), Reason: c.Reason})
+	t.emitEffectEvent(e, c.Actor(), events.Acknowledged{By: c.Actor(), Reason: c.Reason})
 	return nil
 }

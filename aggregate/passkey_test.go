@@ -15,9 +15,9 @@ const consoleOrigin = "https://ledger.example.org"
 
 var phone = rehearsal.NewDevice("phone", consoleOrigin)
 
-// newWorldWithPasskey returns a test ledger in which the approver has registered a passkey that is
+// newLedgerWithPasskey returns a test ledger in which the approver has registered a passkey that is
 // stored on `phone`.
-func newWorldWithPasskey(t *testing.T) *rehearsal.World {
+func newLedgerWithPasskey(t *testing.T) *rehearsal.World {
 	t.Helper()
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(w.AddPasskey(rehearsal.Approver, phone)))
@@ -33,7 +33,7 @@ func newWorldWithPasskey(t *testing.T) *rehearsal.World {
 	return w
 }
 
-func submitWire(t *testing.T, w *rehearsal.World, step string) events.EffectID {
+func submitWireTransfer(t *testing.T, w *rehearsal.World, step string) events.EffectID {
 	t.Helper()
 	d := w.Do(rehearsal.Submit(rehearsal.Producer, "wire", `{"account":"a","amount":100}`, "run", events.CausalID(step)))
 	mustSucceed(t, d)
@@ -43,8 +43,8 @@ func submitWire(t *testing.T, w *rehearsal.World, step string) events.EffectID {
 // A passkey signature approves only the effect that it was created for. Invalid signatures are
 // refused.
 func TestApproveWithPasskey(t *testing.T) {
-	w := newWorldWithPasskey(t)
-	id, other := submitWire(t, w, "1"), submitWire(t, w, "2")
+	w := newLedgerWithPasskey(t)
+	id, other := submitWireTransfer(t, w, "1"), submitWireTransfer(t, w, "2")
 	good := w.SignedBy(phone, rehearsal.Approver, id, "approve")
 	approve := func(of events.EffectID, s policy.Signed) aggregate.Decision {
 		return w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: of, Signed: s})
@@ -78,9 +78,9 @@ func TestApproveWithPasskey(t *testing.T) {
 }
 
 // A batch signature covers exactly the effects in its batch.
-func TestBatchApproval(t *testing.T) {
-	w := newWorldWithPasskey(t)
-	a, b, c := submitWire(t, w, "a"), submitWire(t, w, "b"), submitWire(t, w, "c")
+func TestBatchSignatureCoversOnlyItsBatch(t *testing.T) {
+	w := newLedgerWithPasskey(t)
+	a, b, c := submitWireTransfer(t, w, "a"), submitWireTransfer(t, w, "b"), submitWireTransfer(t, w, "c")
 	signed := w.SignedTogether(phone, rehearsal.Approver, "approve", a, b)
 	for i, id := range []events.EffectID{a, b} {
 		mustSucceed(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id, Signed: signed[i]}))
@@ -94,7 +94,7 @@ func TestBatchApproval(t *testing.T) {
 
 // When the user list changes, only the passkeys of the remaining users are kept.
 func TestPasskeyLifecycle(t *testing.T) {
-	w := newWorldWithPasskey(t)
+	w := newLedgerWithPasskey(t)
 	has := func() int {
 		u, _ := w.State.User(rehearsal.Approver.Actor())
 		return len(w.State.Passkeys(u))
@@ -113,7 +113,7 @@ func TestPasskeyLifecycle(t *testing.T) {
 	if has() != 1 {
 		t.Error("a new user list removed the passkey")
 	}
-	id := submitWire(t, w, "1")
+	id := submitWireTransfer(t, w, "1")
 	signed := w.SignedBy(phone, rehearsal.Approver, id, "approve")
 	mustSucceed(t, w.Do(aggregate.RemovePasskey{User: "main/approver", ID: phone.ID}))
 	wantRefusal(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id, Signed: signed}), wire.ApprovalInvalid)

@@ -37,7 +37,7 @@ type pauseKey struct {
 
 // decide records a pause. A scope that is already paused keeps its original reason.
 func (c Pause) decide(t *draft) *wire.Error {
-	key, refusal := t.pauseKey(c.Caller, c.Scope, c.Reason)
+	key, refusal := t.validatePauseRequest(c.Caller, c.Scope, c.Reason)
 	if refusal != nil {
 		return refusal
 	}
@@ -62,7 +62,7 @@ func (c Pause) decide(t *draft) *wire.Error {
 
 // decide lifts a pause. It is a no-op if the scope exists but is not paused.
 func (c Resume) decide(t *draft) *wire.Error {
-	key, refusal := t.pauseKey(c.Caller, c.Scope, c.Reason)
+	key, refusal := t.validatePauseRequest(c.Caller, c.Scope, c.Reason)
 	if refusal != nil {
 		return refusal
 	}
@@ -73,9 +73,10 @@ func (c Resume) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// pauseKey validates a pause or resume request and returns the key of the requested scope.
-func (t *draft) pauseKey(c Caller, scope wire.PauseScope, reason string) (pauseKey, *wire.Error) {
-	if _, refusal := t.user(c, events.RoleOperator); refusal != nil {
+// validatePauseRequest validates a pause or resume request and returns the key of the requested
+// scope.
+func (t *draft) validatePauseRequest(c Caller, scope wire.PauseScope, reason string) (pauseKey, *wire.Error) {
+	if _, refusal := t.requireUser(c, events.RoleOperator); refusal != nil {
 		return pauseKey{}, refusal
 	}
 	if t.s.Format() < 3 {
@@ -85,8 +86,8 @@ func (t *draft) pauseKey(c Caller, scope wire.PauseScope, reason string) (pauseK
 	return pauseKey{c.Tenant, scope}, checkReason(reason)
 }
 
-func (k pauseKey) subject(actor events.Actor) subject {
-	return subject{tenant: k.tenant, actor: actor, operation: k.scope.Operation, task: k.scope.TaskID}
+func (k pauseKey) subject(actor events.Actor) eventEnvelope {
+	return eventEnvelope{tenant: k.tenant, actor: actor, operation: k.scope.Operation, task: k.scope.TaskID}
 }
 
 // checkScopeExists refuses a scope that does not exist, because a pause with a misspelled name
@@ -103,9 +104,9 @@ func (s *State) checkScopeExists(k pauseKey) *wire.Error {
 	return nil
 }
 
-// coveringPause returns a pause that applies to the caller, the operation or the task, or nil if
-// there is none.
-func (s *State) coveringPause(c Caller, o events.OperationName, task events.TaskID) *wire.Pause {
+// findApplicablePause returns a pause that applies to the caller, the operation or the task, or nil
+// if there is none.
+func (s *State) findApplicablePause(c Caller, o events.OperationName, task events.TaskID) *wire.Pause {
 	pauses := s.rules.pauses
 	if len(pauses) == 0 {
 		return nil
@@ -115,7 +116,7 @@ func (s *State) coveringPause(c Caller, o events.OperationName, task events.Task
 			return p
 		}
 	}
-	for _, t := range s.ancestry(c.Tenant, task) {
+	for _, t := range s.taskWithAncestors(c.Tenant, task) {
 		if p := pauses[pauseKey{c.Tenant, wire.PauseScope{TaskID: t.ID}}]; p != nil {
 			return p
 		}
@@ -126,7 +127,7 @@ func (s *State) coveringPause(c Caller, o events.OperationName, task events.Task
 // PauseOf returns a pause that applies to the effect, or nil. The caller must not modify the
 // result.
 func (s *State) PauseOf(e *Effect) *wire.Pause {
-	return s.coveringPause(Caller{e.Tenant, e.Principal}, e.Operation(), e.TaskID())
+	return s.findApplicablePause(Caller{e.Tenant, e.Principal}, e.Operation(), e.TaskID())
 }
 
 // pausedError returns the error for a request that is blocked by p, or nil if p is nil.
@@ -197,20 +198,20 @@ func (s *State) PausedBacklog(tenant events.Tenant) (all []wire.Held) {
 	return all
 }
 
-// pause applies a Paused event to the state.
-func (s *State) pause(ev *events.Event, d events.Paused) {
+// applyPaused applies a Paused event to the state.
+func (s *State) applyPaused(ev *events.Event, d events.Paused) {
 	scope := wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}
 	s.setRules(s.rules.withPauses(wire.Pause{Tenant: ev.Tenant, PauseScope: scope, Reason: d.Reason, By: ev.Actor, Since: ev.Time,
 		AfterUnknown: d.AfterUnknown}))
 }
 
-// resume applies a Resumed event to the state. Resuming an operation also resets its count of
+// applyResumed applies a Resumed event to the state. Resuming an operation also resets its count of
 // unknown outcomes.
-func (s *State) resume(ev *events.Event, d events.Resumed) {
+func (s *State) applyResumed(ev *events.Event, d events.Resumed) {
 	n := s.rules.withPauses()
 	delete(n.pauses, pauseKey{ev.Tenant, wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}})
 	s.setRules(n)
-	s.head.resetUnknowns(ev.Tenant, ev.Operation)
+	s.head.resetUnknownCount(ev.Tenant, ev.Operation)
 }
 
 // withPauses returns a copy of the rules with the given pauses added. The copy does not share the

@@ -12,20 +12,20 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// controlsWorld is a test fixture for pauses and for approvals that require several approvers.
-type controlsWorld struct {
+// controlsFixture is a test fixture for pauses and for approvals that require several approvers.
+type controlsFixture struct {
 	*testing.T
 	*rehearsal.World
 	steps int
 }
 
-func newControlsWorld(t *testing.T) *controlsWorld {
-	return &controlsWorld{T: t, World: rehearsal.New().AddControls()}
+func newControlsFixture(t *testing.T) *controlsFixture {
+	return &controlsFixture{T: t, World: rehearsal.New().AddControls()}
 }
 
-// want runs a command and checks that it is refused with the given code. If code is empty, want
-// checks that the command succeeds instead.
-func (w *controlsWorld) want(code wire.Code, c aggregate.Command) aggregate.Decision {
+// runAndExpect runs a command and checks that it is refused with the given code. If code is empty,
+// want checks that the command succeeds instead.
+func (w *controlsFixture) runAndExpect(code wire.Code, c aggregate.Command) aggregate.Decision {
 	w.Helper()
 	d := w.Do(c)
 	if d.Refusal == nil && code != "" || d.Refusal != nil && d.Refusal.Code != code {
@@ -34,8 +34,8 @@ func (w *controlsWorld) want(code wire.Code, c aggregate.Command) aggregate.Deci
 	return d
 }
 
-// request returns a submit command for a new step.
-func (w *controlsWorld) request(c aggregate.Caller, o events.OperationName, task events.TaskID, account string) aggregate.Prepare {
+// newSubmitCommand returns a submit command for a new step.
+func (w *controlsFixture) newSubmitCommand(c aggregate.Caller, o events.OperationName, task events.TaskID, account string) aggregate.Prepare {
 	w.steps++
 	cmd := rehearsal.PrepareAs(c, wire.PrepareRequest{TaskID: task, Operation: o, Payload: events.Raw(`{"account":"` + account + `","amount":1}`),
 		SealedContext: rehearsal.Sealed(events.RunID(c.Principal), events.CausalID(fmt.Sprint(w.steps)))})
@@ -43,20 +43,20 @@ func (w *controlsWorld) request(c aggregate.Caller, o events.OperationName, task
 	return cmd
 }
 
-func (w *controlsWorld) submit(o events.OperationName, account string) events.EffectID {
+func (w *controlsFixture) submit(o events.OperationName, account string) events.EffectID {
 	w.Helper()
-	return w.want("", w.request(rehearsal.Producer, o, "t", account)).EffectID
+	return w.runAndExpect("", w.newSubmitCommand(rehearsal.Producer, o, "t", account)).EffectID
 }
 
-func (w *controlsWorld) send(outcome events.Outcome) events.EffectID {
+func (w *controlsFixture) sendCharge(outcome events.Outcome) events.EffectID {
 	w.Helper()
 	id := w.submit("charge", "a")
-	w.want("", w.Claim(id))
-	w.want("", w.Report(id, outcome, nil))
+	w.runAndExpect("", w.Claim(id))
+	w.runAndExpect("", w.Report(id, outcome, nil))
 	return id
 }
 
-func (w *controlsWorld) view(id events.EffectID) *wire.Effect {
+func (w *controlsFixture) view(id events.EffectID) *wire.Effect {
 	return w.State.View(w.State.Effect(id), w.At)
 }
 
@@ -72,103 +72,103 @@ func resumeCommand(s wire.PauseScope) aggregate.Resume {
 // A14).
 func TestPauseStopsOnlyEffectsInScope(t *testing.T) {
 	for _, scope := range []wire.PauseScope{{}, {Operation: "charge"}, {TaskID: "child"}, {Principal: "producer"}, {Principal: "main/producer"}} {
-		w := newControlsWorld(t)
-		w.want("", w.OpenTask(rehearsal.Operator, "child", "t", events.Amounts{"usd_cents": 100}, rehearsal.Producer))
-		w.want("", w.OpenTask(rehearsal.Producer, "grandchild", "child", events.Amounts{"usd_cents": 100}))
-		w.want("", w.OpenTask(rehearsal.Foreman, "child", "", events.Amounts{"usd_cents": 100}, rehearsal.Stranger))
-		first := w.request(rehearsal.Producer, "charge", "grandchild", "a")
-		id := w.want("", first).EffectID
-		w.want("", pauseCommand(scope))
+		w := newControlsFixture(t)
+		w.runAndExpect("", w.OpenTask(rehearsal.Operator, "child", "t", events.Amounts{"usd_cents": 100}, rehearsal.Producer))
+		w.runAndExpect("", w.OpenTask(rehearsal.Producer, "grandchild", "child", events.Amounts{"usd_cents": 100}))
+		w.runAndExpect("", w.OpenTask(rehearsal.Foreman, "child", "", events.Amounts{"usd_cents": 100}, rehearsal.Stranger))
+		first := w.newSubmitCommand(rehearsal.Producer, "charge", "grandchild", "a")
+		id := w.runAndExpect("", first).EffectID
+		w.runAndExpect("", pauseCommand(scope))
 
-		for _, c := range []aggregate.Command{w.Claim(id), w.request(rehearsal.Producer, "charge", "grandchild", "a")} {
-			if d := w.want(wire.Paused, c); len(d.Events) > 0 || !strings.Contains(d.Refusal.Message, "outage") {
+		for _, c := range []aggregate.Command{w.Claim(id), w.newSubmitCommand(rehearsal.Producer, "charge", "grandchild", "a")} {
+			if d := w.runAndExpect(wire.Paused, c); len(d.Events) > 0 || !strings.Contains(d.Refusal.Message, "outage") {
 				t.Errorf("%+v: %T: %+v", scope, c, d)
 			}
 		}
-		if !w.want("", first).Repeat || !w.want("", pauseCommand(scope)).Repeat || w.view(id).HeldBy != wire.HeldByPause {
+		if !w.runAndExpect("", first).Repeat || !w.runAndExpect("", pauseCommand(scope)).Repeat || w.view(id).HeldBy != wire.HeldByPause {
 			t.Errorf("%+v: a repeat changed something, or the effect is not held: %+v", scope, w.view(id))
 		}
-		w.want("", w.request(rehearsal.Stranger, "charge", "child", "a"))
+		w.runAndExpect("", w.newSubmitCommand(rehearsal.Stranger, "charge", "child", "a"))
 		if scope != (wire.PauseScope{}) {
-			w.want("", w.request(rehearsal.Other, "note", "t", "a"))
+			w.runAndExpect("", w.newSubmitCommand(rehearsal.Other, "note", "t", "a"))
 		}
-		if !w.want("", resumeCommand(wire.PauseScope{TaskID: "grandchild"})).Repeat {
+		if !w.runAndExpect("", resumeCommand(wire.PauseScope{TaskID: "grandchild"})).Repeat {
 			t.Errorf("%+v: resuming another scope changed something", scope)
 		}
-		w.want(wire.Paused, w.Claim(id))
-		w.want("", resumeCommand(scope))
-		if !w.want("", w.Claim(id)).Claimed {
+		w.runAndExpect(wire.Paused, w.Claim(id))
+		w.runAndExpect("", resumeCommand(scope))
+		if !w.runAndExpect("", w.Claim(id)).Claimed {
 			t.Errorf("%+v: the effect was not claimed after the resume", scope)
 		}
 	}
 }
 
-func TestPauseRefusals(t *testing.T) {
-	w := newControlsWorld(t)
-	w.want(wire.Forbidden, aggregate.Pause{Caller: rehearsal.Producer, Reason: "why"})
-	w.want(wire.Forbidden, aggregate.Resume{Caller: rehearsal.Approver})
-	w.want(wire.InvalidRequest, aggregate.Pause{Caller: rehearsal.Operator, Reason: " "})
+func TestInvalidPauseRequestsAreRefused(t *testing.T) {
+	w := newControlsFixture(t)
+	w.runAndExpect(wire.Forbidden, aggregate.Pause{Caller: rehearsal.Producer, Reason: "why"})
+	w.runAndExpect(wire.Forbidden, aggregate.Resume{Caller: rehearsal.Approver})
+	w.runAndExpect(wire.InvalidRequest, aggregate.Pause{Caller: rehearsal.Operator, Reason: " "})
 	for scope, code := range map[wire.PauseScope]wire.Code{{Operation: "chrage"}: wire.UnknownOperation, {TaskID: "none"}: wire.UnknownTask,
 		{Principal: "approver"}: wire.InvalidRequest, {Principal: "side/producer"}: wire.InvalidRequest} {
-		w.want(code, pauseCommand(scope))
-		w.want(code, resumeCommand(scope))
+		w.runAndExpect(code, pauseCommand(scope))
+		w.runAndExpect(code, resumeCommand(scope))
 	}
 	w.World = rehearsal.NewInFormat(2)
-	w.want(wire.Unsupported, pauseCommand(wire.PauseScope{}))
+	w.runAndExpect(wire.Unsupported, pauseCommand(wire.PauseScope{}))
 }
 
 // During a pause, in-flight work finishes as usual, but no new request reaches a service.
 func TestPauseLetsInFlightWorkFinish(t *testing.T) {
-	w := newControlsWorld(t)
-	lost, sent, admitted, waiting := w.send(events.OutcomeUnknown), w.submit("charge", "a"), w.submit("charge", "a"), w.submit("wire", "a")
-	permitted := w.want("", rehearsal.Prepare(rehearsal.Producer, "note", `{}`, "run", "held")).EffectID
-	w.want("", w.Claim(sent))
-	w.want("", w.Start(rehearsal.Operator, lost, events.MethodResubmitSameKey))
-	w.want("", pauseCommand(wire.PauseScope{}))
+	w := newControlsFixture(t)
+	lost, sent, admitted, waiting := w.sendCharge(events.OutcomeUnknown), w.submit("charge", "a"), w.submit("charge", "a"), w.submit("wire", "a")
+	permitted := w.runAndExpect("", rehearsal.Prepare(rehearsal.Producer, "note", `{}`, "run", "held")).EffectID
+	w.runAndExpect("", w.Claim(sent))
+	w.runAndExpect("", w.Start(rehearsal.Operator, lost, events.MethodResubmitSameKey))
+	w.runAndExpect("", pauseCommand(wire.PauseScope{}))
 
 	if w.State.Revoked(w.State.Effect(lost), w.At) == "" {
 		t.Error("a resubmission that was started before the pause may still be sent")
 	}
-	w.want("", w.End(lost, events.OutcomeUnknown, false))
-	w.want(wire.Paused, w.Start(rehearsal.Operator, lost, events.MethodResubmitSameKey))
-	w.want("", w.Start(rehearsal.Operator, lost, events.MethodQuery))
-	w.want("", w.End(lost, events.OutcomeSucceeded, false))
-	w.want("", w.Report(sent, events.OutcomeSucceeded, nil))
-	w.want(wire.Paused, w.Admit(rehearsal.Producer, permitted))
-	w.want("", w.Approve(rehearsal.Ann, waiting))
-	w.want("", w.Approve(rehearsal.Ben, waiting))
-	w.want(wire.Paused, w.Claim(waiting))
+	w.runAndExpect("", w.End(lost, events.OutcomeUnknown, false))
+	w.runAndExpect(wire.Paused, w.Start(rehearsal.Operator, lost, events.MethodResubmitSameKey))
+	w.runAndExpect("", w.Start(rehearsal.Operator, lost, events.MethodQuery))
+	w.runAndExpect("", w.End(lost, events.OutcomeSucceeded, false))
+	w.runAndExpect("", w.Report(sent, events.OutcomeSucceeded, nil))
+	w.runAndExpect(wire.Paused, w.Admit(rehearsal.Producer, permitted))
+	w.runAndExpect("", w.Approve(rehearsal.Ann, waiting))
+	w.runAndExpect("", w.Approve(rehearsal.Ben, waiting))
+	w.runAndExpect(wire.Paused, w.Claim(waiting))
 
 	w.Tick(6 * time.Minute)
-	w.want("", aggregate.Sweep{Limit: 10})
+	w.runAndExpect("", aggregate.Sweep{Limit: 10})
 	if v := w.view(admitted); v.Outcome != events.OutcomeNoEffect || v.Reason != events.ReasonExpired || v.HeldBy != "" {
 		t.Errorf("%+v", v)
 	}
 }
 
 func TestConsecutiveUnknownsPauseOperation(t *testing.T) {
-	w := newControlsWorld(t)
+	w := newControlsFixture(t)
 	wantPauses := func(n int) {
 		t.Helper()
 		if got := w.State.AllPauses(); len(got) != n || n == 1 && (got[0].AfterUnknown != 2 || got[0].Operation != "charge") {
 			t.Fatalf("pauses %+v, want %d", got, n)
 		}
 	}
-	w.send(events.OutcomeUnknown)
-	w.send(events.OutcomeFailed)
-	reconciled := w.send(events.OutcomeUnknown)
-	w.want("", w.Settle(rehearsal.Operator, reconciled, events.OutcomeSucceeded))
+	w.sendCharge(events.OutcomeUnknown)
+	w.sendCharge(events.OutcomeFailed)
+	reconciled := w.sendCharge(events.OutcomeUnknown)
+	w.runAndExpect("", w.Settle(rehearsal.Operator, reconciled, events.OutcomeSucceeded))
 	wantPauses(0)
-	w.send(events.OutcomeUnknown)
+	w.sendCharge(events.OutcomeUnknown)
 	wantPauses(1)
-	w.want(wire.Paused, w.request(rehearsal.Producer, "charge", "t", "a"))
+	w.runAndExpect(wire.Paused, w.newSubmitCommand(rehearsal.Producer, "charge", "t", "a"))
 
-	w.want("", resumeCommand(wire.PauseScope{Operation: "charge"}))
-	w.send(events.OutcomeUnknown)
+	w.runAndExpect("", resumeCommand(wire.PauseScope{Operation: "charge"}))
+	w.sendCharge(events.OutcomeUnknown)
 	wantPauses(0)
-	w.want("", w.Claim(w.submit("charge", "a")))
+	w.runAndExpect("", w.Claim(w.submit("charge", "a")))
 	w.Tick(time.Minute)
 	// The sweep treats the effect as lost, so it becomes unknown.
-	w.want("", aggregate.Sweep{Limit: 10})
+	w.runAndExpect("", aggregate.Sweep{Limit: 10})
 	wantPauses(1)
 }

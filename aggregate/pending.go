@@ -16,7 +16,7 @@ import (
 // effect is waiting for approval and the caller is eligible to approve it.
 func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	approver, known := s.User(c.Actor())
-	if e == nil || e.State != wire.StatePrepared || e.Tenant != c.Tenant || !known || e.ownedBy(approver) || s.endReason(e, at) != "" {
+	if e == nil || e.State != wire.StatePrepared || e.Tenant != c.Tenant || !known || e.isOwnedBy(approver) || s.endReason(e, at) != "" {
 		return nil
 	}
 	votes := s.ballot(e, at)
@@ -26,16 +26,16 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	producer, _ := s.User(e.Actor())
 	contract := s.contract(&e.Prepared.Binding).Contract
 	seen := s.policyContext(e, contract)
-	approval := s.approvalStatement(e, policy.DecisionApprove, c.Actor(), at)
-	approval.Lifts = s.liftsFor(e, at).OrNil()
+	approval := s.buildApprovalStatement(e, policy.DecisionApprove, c.Actor(), at)
+	approval.Lifts = s.requiredLifts(e, at).OrNil()
 	p := &wire.Pending{EffectID: e.ID, Operation: e.Operation(), Resource: e.Prepared.Binding.Resource, Principal: e.Principal, Subject: e.Prepared.Context.Subject, Exposed: exposedFields(seen),
-		Approvals: approversOf(votes.approvals), Needed: votes.needed(), Quorums: votes.progress(), Signed: votes.waitsForOthers(approver),
+		Approvals: approverNames(votes.approvals), Needed: votes.approvalsNeeded(), Quorums: votes.progress(), Signed: votes.isWaitingForOthers(approver),
 		References: s.referencedViews(e, contract, at), Preview: e.Prepared.Preview, Previewed: e.Prepared.Previewed,
-		BusinessKey: e.BusinessKey(), Duplicate: s.pendingDuplicate(c, e, at), Lifts: approval.Lifts, Limits: s.exceededLimits(e, at),
+		BusinessKey: e.BusinessKey(), Duplicate: s.pendingDuplicate(c, e, at), Lifts: approval.Lifts, Limits: s.describeExceededLimits(e, at),
 		Budget: s.budgetChange(e), ExpiresAt: e.ExpiresAt(),
 		Statement:     approval.Text(),
-		DenyStatement: s.approvalStatement(e, policy.DecisionDeny, c.Actor(), at).Text()}
-	reasons := slices.DeleteFunc([]string{liftReason(p), limitReason(p), s.approvalReason(producer, contract, seen)}, func(r string) bool { return r == "" })
+		DenyStatement: s.buildApprovalStatement(e, policy.DecisionDeny, c.Actor(), at).Text()}
+	reasons := slices.DeleteFunc([]string{describeDuplicate(p), formatExceededLimits(p), s.approvalReason(producer, contract, seen)}, func(r string) bool { return r == "" })
 	p.Reason = cmp.Or(strings.Join(reasons, "; "), "the current policy allows this effect without approval")
 	return p
 }
@@ -64,13 +64,13 @@ func (s *State) approvalReason(producer events.User, contract *operation.Contrac
 		return reason
 	}
 	if len(commit.Determining) > 0 {
-		return "approval is required by " + policyNames(commit.Determining)
+		return "approval is required by " + formatPolicyNames(commit.Determining)
 	}
-	return "the request for approval is allowed by " + policyNames(approval.Determining)
+	return "the request for approval is allowed by " + formatPolicyNames(approval.Determining)
 }
 
-// policyNames formats policy IDs so that they cannot be mistaken for approver names.
-func policyNames(ids []string) string {
+// formatPolicyNames formats policy IDs so that they cannot be mistaken for approver names.
+func formatPolicyNames(ids []string) string {
 	if len(ids) == 0 {
 		return "no policy"
 	}
@@ -92,7 +92,7 @@ func ErrorWords(errors []events.PolicyError) string {
 
 // budgetChange returns the task's available budget before and after the effect is admitted.
 func (s *State) budgetChange(e *Effect) map[events.Unit]wire.BudgetChange {
-	chain, out := s.ancestry(e.Tenant, e.TaskID()), map[events.Unit]wire.BudgetChange{}
+	chain, out := s.taskWithAncestors(e.Tenant, e.TaskID()), map[events.Unit]wire.BudgetChange{}
 	for u, amount := range requiredAmounts(e) {
 		before := availableBudget(chain, u)
 		out[u] = wire.BudgetChange{Before: before, After: before - amount}

@@ -8,21 +8,21 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// policyPermit returns a permit for a new effect if the policy allows the effect to be committed.
-// Otherwise it returns nil.
-func (t *draft) policyPermit(e *Effect, chain []*Task, secrets Credential) *events.Permit {
+// issuePolicyPermit returns a permit for a new effect if the policy allows the effect to be
+// committed. Otherwise it returns nil.
+func (t *draft) issuePolicyPermit(e *Effect, chain []*Task, secrets Credential) *events.Permit {
 	decision := t.verdict.commit
 	if !decision.Allow {
 		return nil
 	}
-	return t.permit(e, chain, secrets, events.Authorization{
+	return t.buildPermit(e, chain, secrets, events.Authorization{
 		V: events.Format, Kind: events.AuthorizationPolicy, PolicyRevision: t.s.rules.revision, PolicySHA256: t.s.rules.digest,
 		CedarRequest: t.verdict.request, Determining: decision.Determining, Decision: "allow", Errors: t.s.loggableErrors(decision.Failed),
 	})
 }
 
-// permit builds a single-use permit that is valid only for the given effect and its binding.
-func (t *draft) permit(e *Effect, chain []*Task, secrets Credential, a events.Authorization) *events.Permit {
+// buildPermit builds a single-use permit that is valid only for the given effect and its binding.
+func (t *draft) buildPermit(e *Effect, chain []*Task, secrets Credential, a events.Authorization) *events.Permit {
 	expires := e.Prepared.Binding.ExpiresAt
 	if ttl := t.s.head.Limits.PermitTTLMS; ttl > 0 {
 		expires = min(expires, t.in.At.Add(time.Duration(ttl)*time.Millisecond))

@@ -21,6 +21,6 @@ func TestLargePolicyNeedsNewerFormat(t *testing.T) {
 	wantRefusal(t, rehearsal.NewInFormat(2).Do(change), wire.Unsupported)
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(change))
-	mustSucceed(t, w.Do(charge("c")))
+	mustSucceed(t, w.Do(submitCharge("c")))
 	checkAudit(t, w)
 }

@@ -21,9 +21,9 @@ const maxPollDelay = time.Hour
 // job's acceptance and the first poll.
 func PollDelay(n int) time.Duration { return min(time.Second<<min(n, 12), maxPollDelay) }
 
-// startPolling returns the initial polling schedule for an effect that was settled at the given
-// time, or nil if the effect does not need to be polled.
-func (s *State) startPolling(e *Effect, at events.Instant) *Polling {
+// newPollingSchedule returns the initial polling schedule for an effect that was settled at the
+// given time, or nil if the effect does not need to be polled.
+func (s *State) newPollingSchedule(e *Effect, at events.Instant) *Polling {
 	if !e.Accepted() {
 		return nil
 	}
@@ -35,10 +35,10 @@ func (s *State) startPolling(e *Effect, at events.Instant) *Polling {
 	return &Polling{Next: min(at.Add(PollDelay(0)), until), Until: until}
 }
 
-// afterPoll returns the schedule that remains after a poll has started at the given time, or nil if
+// advance returns the schedule that remains after a poll has started at the given time, or nil if
 // that poll is the last one. The last poll is the first one that starts at or after `Until`, so a
 // node that was down at the deadline still polls one more time.
-func (p *Polling) afterPoll(at events.Instant) *Polling {
+func (p *Polling) advance(at events.Instant) *Polling {
 	if p == nil || at >= p.Until {
 		return nil
 	}

@@ -10,24 +10,24 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// accepted submits the step and reports that the service accepted the request as a job.
-func (w retryWorld) accepted() events.EffectID {
-	report := w.Report(w.claimed(), events.OutcomeSucceeded, nil)
+// submitAcceptedJob submits the step and reports that the service accepted the request as a job.
+func (w retryFixture) submitAcceptedJob() events.EffectID {
+	report := w.Report(w.submitAndClaim(), events.OutcomeSucceeded, nil)
 	report.Result.Means, report.Result.ProviderRef = events.MeansAccepted, "job_7"
 	report.Result.Evidence.Result = events.Raw(`{"status":"queued"}`)
-	return w.must(report)
+	return w.mustDo(report)
 }
 
 func TestAcceptedJobIsPolledWithBackoff(t *testing.T) {
-	w := newRetryWorld(t)
-	id := w.accepted()
+	w := newRetryFixture(t)
+	id := w.submitAcceptedJob()
 	var seconds []int
 	for since := w.At; w.State.Effect(id).Polling != nil; {
-		autoAttempt(t, w.World, id)
+		startAutoAttempt(t, w.World, id)
 		seconds = append(seconds, int(w.At.Sub(since)/time.Second))
 		end := w.End(id, events.OutcomeSucceeded, false)
 		end.Result.Means = events.MeansAccepted
-		w.must(end)
+		w.mustDo(end)
 	}
 	if want := []int{1, 3, 7, 15, 31, 63, 127, 255, 511, 600}; !slices.Equal(seconds, want) {
 		t.Errorf("polled after %v seconds, want %v", seconds, want)
@@ -44,13 +44,13 @@ func TestAcceptedJobIsPolledWithBackoff(t *testing.T) {
 }
 
 func TestPollingSurvivesEvictionAndEndsAtCompletion(t *testing.T) {
-	w := newRetryWorld(t)
-	id := w.accepted()
+	w := newRetryFixture(t)
+	id := w.submitAcceptedJob()
 	w.Tick(48 * time.Hour) // Simulate two days of downtime.
-	w.must(aggregate.Collect{Limit: 10})
+	w.mustDo(aggregate.Collect{Limit: 10})
 	stored := map[aggregate.Key]string{}
-	storeRecords(w.State, keysOf(w.State), stored)
-	snapshot := snapshotOf(w.State, stored)
+	storeRecords(w.State, recordKeys(w.State), stored)
+	snapshot := newMemSnapshot(w.State, stored)
 	restarted, err := aggregate.Restore(snapshot, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -62,22 +62,22 @@ func TestPollingSurvivesEvictionAndEndsAtCompletion(t *testing.T) {
 			t.Fatalf("the next poll is for %q", next)
 		}
 	}
-	w.must(aggregate.AutoAttempt{EffectID: id, Dispatcher: w.Dispatcher()})
+	w.mustDo(aggregate.AutoAttempt{EffectID: id, Dispatcher: w.Dispatcher()})
 	end := w.End(id, events.OutcomeFailed, false)
 	end.Result.Evidence.Result = events.Raw(`{"status":"bounced"}`)
-	w.must(end)
+	w.mustDo(end)
 	if v := w.view(id); v.Completion == nil || string(v.Result) != `{"status":"bounced"}` {
 		t.Errorf("%+v", v)
 	}
 	w.Tick(time.Second)
-	if w.must(aggregate.Collect{Limit: 10}); w.State.Effect(id) != nil {
+	if w.mustDo(aggregate.Collect{Limit: 10}); w.State.Effect(id) != nil {
 		t.Error("the completed job is not collected")
 	}
 }
 
 func TestCompletionStopsPolling(t *testing.T) {
-	w := newRetryWorld(t)
-	id := w.must(w.Settle(rehearsal.Operator, w.accepted(), events.OutcomeSucceeded))
+	w := newRetryFixture(t)
+	id := w.mustDo(w.Settle(rehearsal.Operator, w.submitAcceptedJob(), events.OutcomeSucceeded))
 	if next, _ := w.State.NextAuto(); next != "" || string(w.view(id).Result) != `{"status":"queued"}` {
 		t.Errorf("next poll %q, result %s", next, w.view(id).Result)
 	}

@@ -14,7 +14,7 @@ import (
 // decide creates the effect's binding and evaluates the policy to issue a permit. If Admit is set,
 // it also admits the effect.
 func (c Prepare) decide(t *draft) *wire.Error {
-	user, refusal := t.user(c.Caller, events.RoleProducer)
+	user, refusal := t.requireUser(c.Caller, events.RoleProducer)
 	if refusal != nil {
 		return refusal
 	}
@@ -53,14 +53,14 @@ func (c Prepare) create(t *draft, user events.User) *wire.Error {
 	if refusal := t.checkRunOpen(c.Caller, *c.Request.RunID); refusal != nil {
 		return refusal
 	}
-	chain, refusal := t.heldTask(c.Caller, c.Request.TaskID)
+	chain, refusal := t.lookupUsableTask(c.Caller, c.Request.TaskID)
 	if refusal != nil {
 		return refusal
 	}
-	if refusal := pausedError(t.s.coveringPause(c.Caller, c.Request.Operation, c.Request.TaskID)); refusal != nil {
+	if refusal := pausedError(t.s.findApplicablePause(c.Caller, c.Request.Operation, c.Request.TaskID)); refusal != nil {
 		return refusal
 	}
-	prepared, refusal := c.bind(t, user, chain)
+	prepared, refusal := c.buildBinding(t, user, chain)
 	if refusal != nil || t.d.Seal {
 		return refusal
 	}
@@ -79,7 +79,7 @@ func (c Prepare) replyToRepeat(t *draft, latest *Causal) *wire.Error {
 		return nil
 	}
 	c.Request.CausalID = &latest.CausalID
-	if t.d.Frozen = !t.s.Owned(e) || !sealedEqual(&e.Prepared.Context, c.Request.SealedContext); t.d.Frozen {
+	if t.d.Frozen = !t.s.Owned(e) || !matchesSealedContext(&e.Prepared.Context, c.Request.SealedContext); t.d.Frozen {
 		return nil
 	}
 	switch e = t.recordLapse(e); e.State {
@@ -107,9 +107,10 @@ func (t *draft) checkRunOpen(c Caller, id events.RunID) *wire.Error {
 	return nil
 }
 
-// heldTask returns a task and its ancestors, provided that the caller may currently use the task.
-func (t *draft) heldTask(c Caller, id events.TaskID) ([]*Task, *wire.Error) {
-	chain := t.s.ancestry(c.Tenant, id)
+// lookupUsableTask returns a task and its ancestors, provided that the caller may currently use the
+// task.
+func (t *draft) lookupUsableTask(c Caller, id events.TaskID) ([]*Task, *wire.Error) {
+	chain := t.s.taskWithAncestors(c.Tenant, id)
 	if len(chain) == 0 || !t.s.Holds(chain[0], c.Actor()) {
 		return nil, wire.NoSuchTask("task_id")
 	}
@@ -143,8 +144,8 @@ func (s *State) taskEndReason(chain []*Task, at events.Instant) events.Reason {
 	return ""
 }
 
-// bind builds the binding, or returns an error that identifies the offending request field.
-func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepared, *wire.Error) {
+// buildBinding builds the binding, or returns an error that identifies the offending request field.
+func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*events.Prepared, *wire.Error) {
 	r := &c.Request
 	op := t.s.Operation(r.Operation, r.Version)
 	switch {
@@ -180,7 +181,7 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 		return nil, refusal
 	}
 	if lacks := contract.Withholds(wanted); len(lacks) > 0 {
-		return nil, wire.FieldError(wire.Unsupported, "operation", describeMissing(contract, lacks, chain))
+		return nil, wire.FieldError(wire.Unsupported, "operation", describeMissingGuarantees(contract, lacks, chain))
 	}
 	if t.d.Seal = contract.Payload == operation.PayloadProtected && c.Sealing.PayloadSHA256 == ""; t.d.Seal {
 		return nil, nil
@@ -261,7 +262,7 @@ func (c Prepare) expiry(t *draft, user events.User, longest time.Duration, chain
 func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *events.Prepared) *wire.Error {
 	about := &Effect{ID: p.Binding.EffectID, Tenant: c.Tenant, Principal: c.Principal, Prepared: p}
 	t.verdict = c.evaluatePolicy(t.s, user, about, t.s.contract(&p.Binding).Contract)
-	permit, approvalRequest := t.policyPermit(about, chain, c.Credential), t.verdict.approvalRequest
+	permit, approvalRequest := t.issuePolicyPermit(about, chain, c.Credential), t.verdict.approvalRequest
 	// `ends` is the reason for refusing the effect if it neither gets a permit nor waits for
 	// approval.
 	ends := events.ReasonPolicyDenied
@@ -269,7 +270,7 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 		if passage := t.applyControls(about, user); passage.refusal != "" {
 			permit, approvalRequest, ends = nil, nil, passage.refusal
 		} else if passage.waits {
-			_, request := t.s.requestApproval(about, user)
+			_, request := t.s.evaluateApprovalRequest(about, user)
 			permit, approvalRequest = nil, &request
 		}
 	}
@@ -278,9 +279,9 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 	if approvalRequest != nil || permit != nil && !c.Admit {
 		needsPreview = c.attachPreview(t, user, about)
 	}
-	prepared, permitted := t.encodeEvent(subject{actor: c.Actor(), effect: about}, *p), encodedEvent{}
+	prepared, permitted := t.encodeEvent(eventEnvelope{actor: c.Actor(), effect: about}, *p), encodedEvent{}
 	if permit != nil {
-		permitted = t.encodeEvent(subject{actor: events.SystemActor, effect: about}, events.Permitted{Permit: *permit})
+		permitted = t.encodeEvent(eventEnvelope{actor: events.SystemActor, effect: about}, events.Permitted{Permit: *permit})
 	}
 	if refusal := t.checkCapacity(about, int64(len(prepared.encoded)), int64(len(permitted.encoded)), approvalRequest); refusal != nil {
 		return refusal
@@ -308,7 +309,7 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 	case approvalRequest != nil:
 		return nil
 	case permit == nil:
-		t.end(e, events.SystemActor, ends)
+		t.terminateEffect(e, events.SystemActor, ends)
 		if c.Admit {
 			return RefusalError(ends)
 		}
@@ -331,9 +332,9 @@ func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequ
 	// Estimate the size of the approval record, which will contain the policy request and an
 	// escaped copy of the approver's statement.
 	if approvalRequest != nil {
-		statement := t.s.approvalStatement(e, policy.DecisionApprove, "", 0).Text()
+		statement := t.s.buildApprovalStatement(e, policy.DecisionApprove, "", 0).Text()
 		size := len(approvalRequest.JSON()) + 2*len(statement) + 8192
-		if limits := t.s.liftableLimits(e, t.in.At); len(limits) > 0 {
+		if limits := t.s.findLiftableLimits(e, t.in.At); len(limits) > 0 {
 			// The lifted limits appear in both the statement and the authorization.
 			size += 3 * encodedSize(limits)
 		}
@@ -376,10 +377,10 @@ func (s *State) sealContext(u events.User, c wire.SealedContext) events.Context 
 	return ctx
 }
 
-// sealedEqual reports whether every field of the request's context c is identical to the
+// matchesSealedContext reports whether every field of the request's context c is identical to the
 // corresponding field of the sealed context ctx. A field that is present in only one of them counts
 // as a difference.
-func sealedEqual(ctx *events.Context, c wire.SealedContext) bool {
+func matchesSealedContext(ctx *events.Context, c wire.SealedContext) bool {
 	same := func(sealed string, given *string) bool {
 		return given == nil && sealed == "" || given != nil && sealed != "" && *given == sealed
 	}

@@ -6,9 +6,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Reading contains a service's preview of an effect that is being prepared (SPEC 13). If the effect
-// passes all other checks and will be reviewed before it is committed, [State.Decide] sets
-// [Decision.Preview] to ask its caller to fetch the preview.
+// Reading contains a service's preview of an effect that is being prepared (specification section
+// 13). If the effect passes all other checks and will be reviewed before it is committed,
+// [State.Decide] sets [Decision.Preview] to ask its caller to fetch the preview.
 type Reading struct {
 	By     events.Digest // digest of the contract that defines the preview
 	At     events.Instant

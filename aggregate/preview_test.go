@@ -11,16 +11,16 @@ import (
 
 const approvalPolicy = `permit(principal, action in [Action::"request_approval", Action::"preview"], resource);`
 
-func transfer(causal string) aggregate.Prepare {
+func prepareTransfer(causal string) aggregate.Prepare {
 	return rehearsal.Prepare(rehearsal.Producer, "transfer", `{"from":"a-1"}`, "run", events.CausalID(causal))
 }
 
 // If an effect will be reviewed before it is committed, a preview is fetched first. The preview is
-// stored with the binding and shown to the producer and to approvers (SPEC 13).
-func TestPreview(t *testing.T) {
+// stored with the binding and shown to the producer and to approvers (specification section 13).
+func TestReviewedEffectGetsPreview(t *testing.T) {
 	for name, policy := range map[string]string{"reviewed by the producer": `permit(principal, action, resource);`, "reviewed by an approver": approvalPolicy} {
 		w := rehearsal.TransferWorld(policy)
-		cmd := transfer("1")
+		cmd := prepareTransfer("1")
 		cmd.Admit = policy == approvalPolicy
 		d := mustSucceed(t, w.Do(cmd))
 		if d.Preview == nil || len(d.Events) > 0 || d.EffectID != "" {
@@ -42,7 +42,7 @@ func TestPreview(t *testing.T) {
 				t.Errorf("the approver sees %+v", p)
 			}
 		}
-		if r := mustSucceed(t, w.Do(transfer("1"))); !r.Repeat || r.Preview != nil {
+		if r := mustSucceed(t, w.Do(prepareTransfer("1"))); !r.Repeat || r.Preview != nil {
 			t.Errorf("%s: a repeat requested another preview: %+v", name, r)
 		}
 	}
@@ -51,19 +51,19 @@ func TestPreview(t *testing.T) {
 // No preview is fetched if the effect will not be reviewed or the policy forbids the preview.
 func TestPreviewIsSkippedUnlessReviewedAndPermitted(t *testing.T) {
 	w := rehearsal.TransferWorld(`permit(principal, action, resource);`)
-	cmd := transfer("1")
+	cmd := prepareTransfer("1")
 	cmd.Admit = true
 	d := mustSucceed(t, w.Do(cmd))
 	if e := w.State.Effect(d.EffectID); d.Preview != nil || e.State != wire.StateAdmitted || e.Prepared.Previewed != nil {
 		t.Errorf("committed at once: %+v", d)
 	}
 	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action == Action::"request_approval", resource);`}))
-	d = mustSucceed(t, w.Do(transfer("2")))
+	d = mustSucceed(t, w.Do(prepareTransfer("2")))
 	if e := w.State.Effect(d.EffectID); d.Preview != nil || e.Prepared.Preview != nil || e.Prepared.Previewed.Failed != aggregate.NotPreviewed {
 		t.Errorf("forbidden: %+v", d)
 	}
 	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action == Action::"preview", resource);`}))
-	d = mustSucceed(t, w.Do(transfer("3")))
+	d = mustSucceed(t, w.Do(prepareTransfer("3")))
 	if e := w.State.Effect(d.EffectID); d.Preview != nil || e.State != wire.StateRefused || e.Prepared.Previewed != nil {
 		t.Errorf("denied: %+v", d)
 	}

@@ -10,16 +10,17 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// TestAllControlsHoldTogether combines limits, business keys, pauses and multiple approvers in one
-// random walk, with crashes, takeovers, restores, clock steps and eviction. The independent checker
-// for each of the four controls must accept the resulting log, and so must the audit.
-func TestAllControlsHoldTogether(t *testing.T) {
+// TestCombinedControlsHoldUnderRandomCommands combines limits, business keys, pauses and multiple
+// approvers in one random walk, with crashes, takeovers, restores, clock steps and eviction. The
+// independent checker for each of the four controls must accept the resulting log, and so must the
+// audit.
+func TestCombinedControlsHoldUnderRandomCommands(t *testing.T) {
 	t.Parallel()
 	base, keys, controls, nearLimit := tiertest.Seed(t), map[string]int{}, map[string]int{}, 0
 	for n := range tiertest.Pick[uint64](4, 20, 1000) {
 		w := rehearsal.Walker{World: rehearsal.New().AddControls(), Controls: true, Calm: true, Pick: rand.New(rand.NewPCG(base, n)).IntN}
 		stored := map[aggregate.Key]string{}
-		storeRecords(w.State, keysOf(w.State), stored)
+		storeRecords(w.State, recordKeys(w.State), stored)
 		for range 500 {
 			known := len(w.Entries)
 			// When history is missing, a real node first marks the effects that another copy may
@@ -27,7 +28,7 @@ func TestAllControlsHoldTogether(t *testing.T) {
 			if w.Pick(2) == 0 && len(w.State.Astray(1)) == 0 {
 				w.Do(w.Billing())
 			} else {
-				randomStep(t, &w, stored)
+				runRandomStep(t, &w, stored)
 			}
 			if len(w.Entries) > known {
 				storeRecords(w.State, w.Touched, stored)

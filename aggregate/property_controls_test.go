@@ -15,16 +15,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// TestPausesAndQuorumsHold runs random commands that involve pauses and multiple approvers,
+// TestPauseAndQuorumInvariantsHold runs random commands that involve pauses and multiple approvers,
 // interleaved with crashes, takeovers, restores and clock jumps. The state caches only one record.
 // The test then checks that the log satisfies invariants A14 and A15 and passes the audit.
-func TestPausesAndQuorumsHold(t *testing.T) {
+func TestPauseAndQuorumInvariantsHold(t *testing.T) {
 	seen := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
-		w := rehearsal.Walker{World: rehearsal.New().AddControls(), Controls: true, Pick: uniformPicker(t)}
+		w := rehearsal.Walker{World: rehearsal.New().AddControls(), Controls: true, Pick: newUniformPicker(t)}
 		w.Calm = w.Pick(4) > 0
 		oldest, stored := len(w.Entries), map[aggregate.Key]string{}
-		storeRecords(w.State, keysOf(w.State), stored)
+		storeRecords(w.State, recordKeys(w.State), stored)
 		for range 300 {
 			known := len(w.Entries)
 			switch w.Pick(100) {
@@ -33,11 +33,11 @@ func TestPausesAndQuorumsHold(t *testing.T) {
 				newControlsChecker(seen).checkEntries(t, w.Entries)
 				w.Restore(max(oldest, known-w.Pick(20)))
 				oldest, stored = len(w.Entries), map[aggregate.Key]string{}
-				storeRecords(w.State, keysOf(w.State), stored)
+				storeRecords(w.State, recordKeys(w.State), stored)
 				continue
 			case 1, 2: // after a crash, only the stored records are left
 				var err error
-				if w.State, err = aggregate.Restore(snapshotOf(w.State, stored), 1); err != nil {
+				if w.State, err = aggregate.Restore(newMemSnapshot(w.State, stored), 1); err != nil {
 					t.Fatal(err)
 				}
 				w.Restart()
@@ -45,7 +45,7 @@ func TestPausesAndQuorumsHold(t *testing.T) {
 				w.Tick(time.Duration(w.Pick(600)) * time.Second)
 			case 4, 5, 6, 7:
 				w.State = w.State.Branch()
-				w.State.Evict(snapshotOf(w.State, stored), 1)
+				w.State.Evict(newMemSnapshot(w.State, stored), 1)
 			default:
 				w.Step()
 			}

@@ -17,14 +17,14 @@ import (
 // keyChecker checks the business key invariant (A11) using only the logged events. It derives each
 // effect's business key from the payload, and reads approvals from the signed statements.
 type keyChecker struct {
-	bills map[events.EffectID]*checkedBill
+	bills map[events.EffectID]*trackedBill
 	// part of the log's history is missing, and the "bill" operation has not been allowed again
 	blocked bool
 	clock   int // number of events so far
 	seen    map[string]int
 }
 
-type checkedBill struct {
+type trackedBill struct {
 	business   string
 	version    int64
 	preparedAt int
@@ -37,7 +37,7 @@ type checkedBill struct {
 }
 
 func newKeyChecker(seen map[string]int) *keyChecker {
-	return &keyChecker{bills: map[events.EffectID]*checkedBill{}, seen: seen}
+	return &keyChecker{bills: map[events.EffectID]*trackedBill{}, seen: seen}
 }
 
 func (k *keyChecker) checkEntries(t rapid.TB, entries []events.Stored) {
@@ -50,8 +50,8 @@ func (k *keyChecker) checkEntries(t rapid.TB, entries []events.Stored) {
 }
 
 // otherKeyHolders returns the other effects that hold the same business key as b at the given time.
-func (k *keyChecker) otherKeyHolders(b *checkedBill, at events.Instant) map[events.EffectID]*checkedBill {
-	all := map[events.EffectID]*checkedBill{}
+func (k *keyChecker) otherKeyHolders(b *trackedBill, at events.Instant) map[events.EffectID]*trackedBill {
+	all := map[events.EffectID]*trackedBill{}
 	for id, other := range k.bills {
 		if other != b && other.business == b.business && other.possible && (other.until == 0 || at < other.until) {
 			all[id] = other
@@ -75,7 +75,7 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 			t.Fatalf("%s is prepared; missing history: %v; payload: %v", ev.EffectID, k.blocked, err)
 		}
 		account := strings.ToLower(strings.TrimSpace(strings.ReplaceAll(payload.Account, "ａ", "a")))
-		k.bills[ev.EffectID] = &checkedBill{business: fmt.Sprint(ev.Tenant, " ", account), version: d.Binding.OperationVersion, preparedAt: k.clock}
+		k.bills[ev.EffectID] = &trackedBill{business: fmt.Sprint(ev.Tenant, " ", account), version: d.Binding.OperationVersion, preparedAt: k.clock}
 	case events.Permitted:
 		b.statement = d.Permit.Statement
 	case events.Admitted:
@@ -110,7 +110,7 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 	}
 }
 
-func (k *keyChecker) checkAdmission(t rapid.TB, ev *events.Event, b *checkedBill) {
+func (k *keyChecker) checkAdmission(t rapid.TB, ev *events.Event, b *trackedBill) {
 	rivals := k.otherKeyHolders(b, ev.Time)
 	if b.possible = true; len(rivals) == 0 {
 		for _, other := range k.bills {
@@ -129,7 +129,7 @@ func (k *keyChecker) checkAdmission(t rapid.TB, ev *events.Event, b *checkedBill
 	t.Fatalf("%s is admitted although %d effects for %q may have happened", ev.EffectID, len(rivals), b.business)
 }
 
-func (b *checkedBill) recordOutcome(at events.Instant, o events.Outcome, free bool) {
+func (b *trackedBill) recordOutcome(at events.Instant, o events.Outcome, free bool) {
 	if b.pending {
 		return
 	}
@@ -147,9 +147,9 @@ func (b *checkedBill) recordOutcome(at events.Instant, o events.Outcome, free bo
 func TestBusinessKeyAllowsOnlyOneEffect(t *testing.T) {
 	seen := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
-		w := rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: uniformPicker(t)}
+		w := rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: newUniformPicker(t)}
 		keys, stored, oldest := newKeyChecker(seen), map[aggregate.Key]string{}, len(w.Entries)
-		storeRecords(w.State, keysOf(w.State), stored)
+		storeRecords(w.State, recordKeys(w.State), stored)
 		for range 200 {
 			known := len(w.Entries)
 			switch n := w.Pick(200); {
@@ -157,13 +157,13 @@ func TestBusinessKeyAllowsOnlyOneEffect(t *testing.T) {
 				w.Restore(max(oldest, known-w.Pick(30)))
 				keys, known, oldest = newKeyChecker(seen), 0, len(w.Entries)
 				clear(stored)
-				w.Touched = keysOf(w.State)
+				w.Touched = recordKeys(w.State)
 			case n < 3:
 				w.Restart()
 			case n < 6:
 				w.Tick(rehearsal.BillWithin)
 			case n < 8: // Simulate a crash by reloading the state from its stored records.
-				restored, err := aggregate.Restore(snapshotOf(w.State, stored), 1)
+				restored, err := aggregate.Restore(newMemSnapshot(w.State, stored), 1)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -179,7 +179,7 @@ func TestBusinessKeyAllowsOnlyOneEffect(t *testing.T) {
 			}
 			if w.Pick(16) == 0 {
 				w.State = w.State.Branch()
-				w.State.Evict(snapshotOf(w.State, stored), 0)
+				w.State.Evict(newMemSnapshot(w.State, stored), 0)
 			}
 		}
 		checkAuditAndDigest(t, w.World)

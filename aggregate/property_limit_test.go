@@ -29,10 +29,10 @@ func TestLimitsHoldUnderRandomCommands(t *testing.T) {
 			w.Do(aggregate.ChangePolicy{Text: requestApprovalPolicy})
 		}
 		stored := map[aggregate.Key]string{}
-		storeRecords(w.State, keysOf(w.State), stored)
+		storeRecords(w.State, recordKeys(w.State), stored)
 		for range 300 {
 			known := len(w.Entries)
-			randomStep(t, &w, stored)
+			runRandomStep(t, &w, stored)
 			if len(w.Entries) > known {
 				storeRecords(w.State, w.Touched, stored)
 			}
@@ -60,8 +60,8 @@ func TestLimitsHoldUnderRandomCommands(t *testing.T) {
 	}
 }
 
-// randomStep performs one step of a random walk, which appends at most one entry to the log.
-func randomStep(t *testing.T, w *rehearsal.Walker, stored map[aggregate.Key]string) {
+// runRandomStep performs one step of a random walk, which appends at most one entry to the log.
+func runRandomStep(t *testing.T, w *rehearsal.Walker, stored map[aggregate.Key]string) {
 	switch pick := w.Pick(200); {
 	case len(w.State.Astray(1)) > 0:
 		w.Do(aggregate.LoseTrack{Limit: 3})
@@ -70,12 +70,12 @@ func randomStep(t *testing.T, w *rehearsal.Walker, stored map[aggregate.Key]stri
 			Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: []events.OperationName{"charge", "note", "wire"}}})
 	case pick < 4: // Simulate a crash by restarting from the stored records.
 		var err error
-		if w.State, err = aggregate.Restore(snapshotOf(w.State, stored), 1); err != nil {
+		if w.State, err = aggregate.Restore(newMemSnapshot(w.State, stored), 1); err != nil {
 			t.Fatal(err)
 		}
 		w.Restart()
 	case pick < 12:
-		snapshot := snapshotOf(w.State, stored)
+		snapshot := newMemSnapshot(w.State, stored)
 		w.State = w.State.Branch()
 		w.State.Evict(snapshot, w.Pick(2))
 	case pick < 14:
@@ -179,14 +179,14 @@ func (o *limitOracle) amend(task *oracleTask, d events.TaskAmended) {
 	}
 }
 
-func (e *oracleEffect) maximum(u events.Unit) int64 {
+func (e *oracleEffect) maxCost(u events.Unit) int64 {
 	if u == "effects" {
 		return 1
 	}
 	return e.prepared.Binding.MaxCost[u]
 }
 
-func (e *oracleEffect) lifts(id events.TaskID, l oracleLimit) bool {
+func (e *oracleEffect) isLimitLifted(id events.TaskID, l oracleLimit) bool {
 	return l.Over == "approval" && slices.ContainsFunc(e.lifted, func(x events.LiftedLimit) bool {
 		x.Max = l.Max
 		return x.TaskID == id && x.TaskLimit == l.TaskLimit
@@ -211,7 +211,7 @@ func (o *limitOracle) usage(id events.TaskID, l oracleLimit, e *oracleEffect, co
 			continue
 		}
 		if other.holds {
-			sum += other.maximum(l.Unit)
+			sum += other.maxCost(l.Unit)
 		}
 		for _, cost := range other.costs {
 			if cost.event > l.since && counts(other, cost) {
@@ -237,7 +237,7 @@ func (o *limitOracle) checkAdmission(e *oracleEffect, now events.Instant) error 
 	for _, id := range o.taskAncestry(e) {
 		task := o.tasks[id]
 		for _, l := range task.limits {
-			if e.maximum(l.Unit) == 0 || e.lifts(id, l) {
+			if e.maxCost(l.Unit) == 0 || e.isLimitLifted(id, l) {
 				continue
 			}
 			used := o.usage(id, l, e, func(other *oracleEffect, cost oracleCost) bool {
@@ -265,7 +265,7 @@ func (o *limitOracle) checkRefusal(e *oracleEffect, now events.Instant) error {
 			used := o.usage(id, l, e, func(other *oracleEffect, cost oracleCost) bool {
 				return task.inWindow(l, other.admitted, now, 1) || cost.event < task.zoneSince && l.Window.IsCalendar()
 			})
-			if want := e.maximum(l.Unit); want > 0 && !e.lifts(id, l) && used+want > l.Max {
+			if want := e.maxCost(l.Unit); want > 0 && !e.isLimitLifted(id, l) && used+want > l.Max {
 				return nil
 			}
 		}

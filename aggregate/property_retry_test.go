@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// stepName identifies a step in a way that is the same across all copies of a ledger.
-type stepName struct {
+// stepIdentity identifies a step in a way that is the same across all copies of a ledger.
+type stepIdentity struct {
 	tenant events.Tenant
 	run    events.RunID
 	first  events.CausalID
@@ -23,7 +23,7 @@ type sendChecker struct {
 	prepared map[events.EffectID]events.Prepared
 	// `possible` maps each step to its attempts that may have taken effect. The map is kept across
 	// a restore, because restoring the ledger does not undo anything at the service.
-	possible map[stepName]map[events.EffectID]bool
+	possible map[stepIdentity]map[events.EffectID]bool
 	// `known` is the set of effects that appear in the current log.
 	known map[events.EffectID]bool
 
@@ -32,12 +32,12 @@ type sendChecker struct {
 }
 
 func newSendChecker() *sendChecker {
-	return &sendChecker{prepared: map[events.EffectID]events.Prepared{}, possible: map[stepName]map[events.EffectID]bool{}, known: map[events.EffectID]bool{}}
+	return &sendChecker{prepared: map[events.EffectID]events.Prepared{}, possible: map[stepIdentity]map[events.EffectID]bool{}, known: map[events.EffectID]bool{}}
 }
 
-func (s *sendChecker) nameOf(id events.EffectID) stepName {
+func (s *sendChecker) identifyStep(id events.EffectID) stepIdentity {
 	p := s.prepared[id]
-	name := stepName{p.Context.Tenant, p.Context.RunID, p.Context.CausalID}
+	name := stepIdentity{p.Context.Tenant, p.Context.RunID, p.Context.CausalID}
 	if r := p.Binding.Retry; r != nil {
 		name.first = r.FirstCausalID
 	}
@@ -54,18 +54,18 @@ func (s *sendChecker) checkEntries(t *rapid.T, entries []events.Stored) {
 				s.checkClaim(t, ev.EffectID)
 			case events.Settled:
 				if d.Outcome == events.OutcomeNoEffect {
-					delete(s.possible[s.nameOf(ev.EffectID)], ev.EffectID)
+					delete(s.possible[s.identifyStep(ev.EffectID)], ev.EffectID)
 				}
 			case events.Contradicted:
-				s.markPossible(ev.EffectID)
+				s.markPossiblyExecuted(ev.EffectID)
 			default:
 			}
 		}
 	}
 }
 
-func (s *sendChecker) markPossible(id events.EffectID) {
-	name := s.nameOf(id)
+func (s *sendChecker) markPossiblyExecuted(id events.EffectID) {
+	name := s.identifyStep(id)
 	if s.possible[name] == nil {
 		s.possible[name] = map[events.EffectID]bool{}
 	}
@@ -77,7 +77,7 @@ func (s *sendChecker) markPossible(id events.EffectID) {
 // idempotency key.
 func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 	b := s.prepared[id].Binding
-	for other := range s.possible[s.nameOf(id)] {
+	for other := range s.possible[s.identifyStep(id)] {
 		lost := s.prepared[other].Binding
 		first := other
 		if lost.Retry != nil {
@@ -98,7 +98,7 @@ func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 			t.Fatalf("%s sends a different request than the first attempt", id)
 		}
 	}
-	s.markPossible(id)
+	s.markPossiblyExecuted(id)
 }
 
 // forgetLostEffects forgets the effects that are no longer in the log.
@@ -111,12 +111,12 @@ func (s *sendChecker) forgetLostEffects(log []events.Stored) {
 	}
 }
 
-// TestAtMostOneAttemptHappens runs random commands that mostly involve retries, and occasionally
-// restores the ledger to an earlier point in the log.
-func TestAtMostOneAttemptHappens(t *testing.T) {
+// TestAtMostOneAttemptTakesEffect runs random commands that mostly involve retries, and
+// occasionally restores the ledger to an earlier point in the log.
+func TestAtMostOneAttemptTakesEffect(t *testing.T) {
 	retries, resent := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
-		w := rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: uniformPicker(t)}
+		w := rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: newUniformPicker(t)}
 		seen, oldest := newSendChecker(), len(w.Entries)
 		for range 400 {
 			known := len(w.Entries)

@@ -22,10 +22,10 @@ func TestRulesHoldUnderRandomCommands(t *testing.T) {
 
 func checkRandomWalk(t *rapid.T, evicts bool) {
 	w := rehearsal.Walker{World: rehearsal.New()}
-	w.Pick = uniformPicker(t)
+	w.Pick = newUniformPicker(t)
 	w.Calm = w.Pick(4) > 0
 	once, stored := newUniquenessChecker(), map[aggregate.Key]string{}
-	storeRecords(w.State, keysOf(w.State), stored)
+	storeRecords(w.State, recordKeys(w.State), stored)
 	attempts := newSendChecker()
 	// The snapshot is refreshed only occasionally, so it lags behind the state.
 	var snapshot *memSnapshot
@@ -55,7 +55,7 @@ func checkRandomWalk(t *rapid.T, evicts bool) {
 		}
 		if evicts && len(w.Entries) > known {
 			if w.Pick(8) == 0 {
-				snapshot = snapshotOf(w.State, stored)
+				snapshot = newMemSnapshot(w.State, stored)
 			}
 			if snapshot != nil && step >= whole {
 				w.State = w.State.Branch()
@@ -71,7 +71,7 @@ func checkRandomWalk(t *rapid.T, evicts bool) {
 		}
 	}
 	all := map[aggregate.Key]string{}
-	storeRecords(w.State, keysOf(w.State), all)
+	storeRecords(w.State, recordKeys(w.State), all)
 	if !reflect.DeepEqual(all, stored) {
 		t.Fatal("the touched records differ from the changed records")
 	}
@@ -87,7 +87,7 @@ func checkRandomWalk(t *rapid.T, evicts bool) {
 func TestDecisionsAreDeterministic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New()}
-		w.Pick = uniformPicker(t)
+		w.Pick = newUniformPicker(t)
 		for range 20 + w.Pick(60) {
 			w.Step()
 		}
@@ -103,7 +103,7 @@ func TestDecisionsAreDeterministic(t *testing.T) {
 	})
 }
 
-func keysOf(s *aggregate.State) (keys []aggregate.Key) {
+func recordKeys(s *aggregate.State) (keys []aggregate.Key) {
 	s.EachRecord(func(k aggregate.Key, _ []byte) { keys = append(keys, k) })
 	return keys
 }
@@ -121,9 +121,9 @@ func storeRecords(s *aggregate.State, keys []aggregate.Key, into map[aggregate.K
 	}
 }
 
-// uniformPicker returns a uniform random source seeded by rapid. Rapid's own draws favor small
+// newUniformPicker returns a uniform random source seeded by rapid. Rapid's own draws favor small
 // numbers, so a walk that used them would mostly repeat the first kind of command.
-func uniformPicker(t *rapid.T) func(n int) int {
+func newUniformPicker(t *rapid.T) func(n int) int {
 	seed, drawn := rapid.Uint64().Draw(t, "seed"), uint64(0)
 	return func(n int) int {
 		drawn++

@@ -62,15 +62,15 @@ type ballot struct {
 // which is stored in the permit.
 func (s *State) ballot(e *Effect, at events.Instant) ballot {
 	if e.Permit != nil || len(e.Approvals) == 0 {
-		return s.ballotLifting(e, at, e.lifted())
+		return s.ballotWithLifts(e, at, e.liftedControls())
 	}
-	return s.ballotLifting(e, at, s.liftsFor(e, at))
+	return s.ballotWithLifts(e, at, s.requiredLifts(e, at))
 }
 
-// ballotLifting returns an effect's ballot, assuming that its permit will override the given
+// ballotWithLifts returns an effect's ballot, assuming that its permit will override the given
 // controls. An approval counts only if its statement lists all of those controls, because an
 // approver cannot consent to an override without having seen it.
-func (s *State) ballotLifting(e *Effect, at events.Instant, lifts events.Lifts) ballot {
+func (s *State) ballotWithLifts(e *Effect, at events.Instant, lifts events.Lifts) ballot {
 	b := ballot{quorums: s.quorums(e)}
 	for _, a := range e.Approvals {
 		u, known := s.User(a.Approver)
@@ -110,14 +110,14 @@ func (b ballot) isCompleteWith(u events.User) bool {
 	return !slices.ContainsFunc(b.quorums, func(q policy.Quorum) bool { return b.count(q) < q.Count })
 }
 
-// waitsForOthers reports whether u has already approved and the effect still needs other approvers.
-// It returns false if the quorums have since been lowered enough that a new signature from u would
-// complete them.
-func (b ballot) waitsForOthers(u events.User) bool { return b.hasSigned(u) && !b.isCompleteWith(u) }
+// isWaitingForOthers reports whether u has already approved and the effect still needs other
+// approvers. It returns false if the quorums have since been lowered enough that a new signature
+// from u would complete them.
+func (b ballot) isWaitingForOthers(u events.User) bool { return b.hasSigned(u) && !b.isCompleteWith(u) }
 
-// needed returns the total number of approvals that the effect needs, including the valid approvals
-// so far. It assumes that each future approver belongs to only one of the groups.
-func (b ballot) needed() int {
+// approvalsNeeded returns the total number of approvals that the effect needs, including the valid
+// approvals so far. It assumes that each future approver belongs to only one of the groups.
+func (b ballot) approvalsNeeded() int {
 	missing := map[string]int{}
 	for _, q := range b.quorums {
 		missing[q.Group] = max(missing[q.Group], q.Count-b.count(q))
@@ -131,8 +131,8 @@ func (b ballot) needed() int {
 	return len(b.signers) + max(inGroups, missing[""], 1)
 }
 
-// digestsExcept returns the statement digests of the approvals by users other than u.
-func (b ballot) digestsExcept(u events.User) (all []events.Digest) {
+// otherStatementDigests returns the statement digests of the approvals by users other than u.
+func (b ballot) otherStatementDigests(u events.User) (all []events.Digest) {
 	for _, a := range b.approvals {
 		if a.UserID != u.Identity() {
 			all = append(all, a.StatementSHA256)
@@ -148,7 +148,7 @@ func (b ballot) progress() (all []wire.Quorum) {
 	return all
 }
 
-func approversOf(approvals []Approval) []events.Actor {
+func approverNames(approvals []Approval) []events.Actor {
 	names := make([]events.Actor, len(approvals))
 	for i, a := range approvals {
 		names[i] = a.Approver
@@ -175,7 +175,7 @@ func (s *State) lacksQuorum(e *Effect, approver events.User, at events.Instant) 
 // afterwards.
 func (t *draft) recordApproval(e *Effect, c Approve, u events.User, b ballot) {
 	if t.d.Repeat = b.hasSigned(u); !t.d.Repeat {
-		t.emitFor(e, c.Actor(), events.Approved{UserID: u.Identity(), Statement: c.Signed.Statement, Signature: c.Signed.Signature,
+		t.emitEffectEvent(e, c.Actor(), events.Approved{UserID: u.Identity(), Statement: c.Signed.Statement, Signature: c.Signed.Signature,
 			PublicKey: c.Signed.PublicKey, WebAuthn: c.Signed.WebAuthn, Batch: c.Signed.Batch})
 	}
 }
@@ -187,20 +187,20 @@ func (s *State) addApprovalsToView(e *Effect, p *wire.Permit, at events.Instant)
 	switch {
 	case p.State == wire.PermitPendingState:
 		b := s.ballot(e, at)
-		if who := s.approvers(e, b, at); len(who) > 0 {
+		if who := s.eligibleApprovers(e, b, at); len(who) > 0 {
 			p.Approvers = &who
 		}
 		if quorums := b.progress(); quorums != nil {
 			p.Quorums = &quorums
 		}
-		signed, p.Needed = approversOf(b.approvals), b.needed()
+		signed, p.Needed = approverNames(b.approvals), b.approvalsNeeded()
 	case p.Kind == events.AuthorizationApproval:
 		counted := slices.DeleteFunc(slices.Clone(e.Approvals), func(a Approval) bool {
 			return !slices.Contains(e.Permit.Authorization.Approvals, a.StatementSHA256)
 		})
-		signed, p.Needed = append(approversOf(counted), p.Approver), len(counted)+1
+		signed, p.Needed = append(approverNames(counted), p.Approver), len(counted)+1
 	case len(e.Approvals) > 0:
-		signed = approversOf(e.Approvals)
+		signed = approverNames(e.Approvals)
 	default:
 		return
 	}

@@ -2,7 +2,8 @@ package aggregate
 
 import "github.com/effectd/effectd/events"
 
-// isReadOnly reports whether the effect's contract declares the operation read-only (SPEC 13).
+// isReadOnly reports whether the effect's contract declares the operation read-only (specification
+// section 13).
 func (s *State) isReadOnly(e *Effect) bool {
 	op := s.contract(&e.Prepared.Binding)
 	return op != nil && op.Contract.ReadOnly

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Limits on reconciliation (SPEC 9).
+// Limits on reconciliation (specification section 9).
 const (
 	MaxAttempts            = 8
 	DefaultAttemptDeadline = 30 * time.Second
@@ -26,15 +26,15 @@ const MaxEvidence = 8 << 10
 // decide authorizes a single, time-limited reconciliation attempt for an effect whose outcome is
 // unknown.
 func (c StartAttempt) decide(t *draft) *wire.Error {
-	user, refusal := t.user(c.Caller, events.RoleOperator)
+	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
 	if refusal != nil {
 		return refusal
 	}
-	e, refusal := t.operatorEffect(c.Caller, user, c.EffectID, policy.ActionReconcile)
+	e, refusal := t.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionReconcile)
 	if refusal != nil {
 		return refusal
 	}
-	completes := t.queriesCompletion(e, c.Method)
+	completes := t.isCompletionQuery(e, c.Method)
 	switch {
 	case e.State == wire.StateSettled && !completes:
 		t.d.Repeat = true
@@ -75,7 +75,7 @@ func (c StartAttempt) decide(t *draft) *wire.Error {
 		if refusal := t.s.checkResubmitAuthority(e, user, t.in.At); refusal != nil {
 			return refusal
 		}
-		for _, task := range t.s.ancestry(e.Tenant, e.TaskID()) {
+		for _, task := range t.s.taskWithAncestors(e.Tenant, e.TaskID()) {
 			end = min(end, task.ExpiresAt)
 		}
 	default:
@@ -85,10 +85,10 @@ func (c StartAttempt) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// queriesCompletion reports whether a reconciliation attempt with method m is a query for the final
+// isCompletionQuery reports whether a reconciliation attempt with method m is a query for the final
 // result of an accepted job. It returns false for a resubmission, because an accepted job is never
 // resubmitted.
-func (t *draft) queriesCompletion(e *Effect, m events.Method) bool {
+func (t *draft) isCompletionQuery(e *Effect, m events.Method) bool {
 	op := t.s.contract(&e.Prepared.Binding)
 	return t.s.isCompletable(e) && m != events.MethodResubmitSameKey && op != nil && op.Contract.Supports()["query"]
 }
@@ -97,18 +97,18 @@ func (t *draft) queriesCompletion(e *Effect, m events.Method) bool {
 // have been authorized.
 func (t *draft) emitAttemptStart(e *Effect, by events.Actor, m events.Method, d events.Dispatcher, deadline events.Instant) {
 	t.d.AttemptID = events.AttemptID(t.nextID())
-	t.emitFor(e, by, events.ReconcileStarted{AttemptID: t.d.AttemptID, Method: m, AuthorizedBy: by, Dispatcher: d, Deadline: deadline})
+	t.emitEffectEvent(e, by, events.ReconcileStarted{AttemptID: t.d.AttemptID, Method: m, AuthorizedBy: by, Dispatcher: d, Deadline: deadline})
 }
 
-// operatorEffect looks up the effect that an operator wants to act on, within the operator's
-// tenant. It returns an error if the policy does not allow the action, or if the operator is the
-// user who requested the effect.
-func (t *draft) operatorEffect(c Caller, user events.User, id events.EffectID, action string) (*Effect, *wire.Error) {
-	e, refusal := t.tenantEffect(c, id)
+// lookupEffectForOperator looks up the effect that an operator wants to act on, within the
+// operator's tenant. It returns an error if the policy does not allow the action, or if the
+// operator is the user who requested the effect.
+func (t *draft) lookupEffectForOperator(c Caller, user events.User, id events.EffectID, action string) (*Effect, *wire.Error) {
+	e, refusal := t.findTenantEffect(c, id)
 	if refusal != nil {
 		return nil, refusal
 	}
-	if e.ownedBy(user) {
+	if e.isOwnedBy(user) {
 		return nil, wire.NewError(wire.Forbidden, "you cannot perform this action on your own effect")
 	}
 	if op := t.s.contract(&e.Prepared.Binding); op != nil {
@@ -126,7 +126,7 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 		return wire.NoSuchEffect()
 	}
 	t.d.EffectID, t.d.AttemptID, t.d.Repeat = e.ID, c.AttemptID, true
-	c.Result = t.enforceRequiredEvidence(e, t.s.bounded(e, c.Result))
+	c.Result = t.enforceRequiredEvidence(e, t.s.sanitizeResult(e, c.Result))
 	running := e.Running()
 	if running == nil || running.AttemptID != c.AttemptID {
 		t.recordLateResult(e, c)
@@ -140,12 +140,12 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 	// The service's result is stored only in the `settled` event.
 	evidence.Result, evidence.ResultSealed = nil, ""
 	if result.Outcome == events.OutcomeUnknown || settled && !result.isFinal() {
-		t.emitFor(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
+		t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
 			Unanswered: c.Unanswered && t.s.Format() >= 2})
 		t.d.Repeat = false
 		return nil
 	}
-	e = t.emitFor(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptConclusive, Evidence: &evidence})
+	e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptConclusive, Evidence: &evidence})
 	if settled {
 		t.complete(e, actor, result, settleOptions{attempt: c.AttemptID})
 		return nil
@@ -186,29 +186,29 @@ func (t *draft) isNotFoundConclusive(e *Effect) bool {
 	if op == nil || op.Contract.Reconcile == nil || !op.Contract.Reconcile.NotFoundIsConclusive {
 		return false
 	}
-	over, known := t.s.sendsEndedAt(e)
+	over, known := t.s.sendCutoffTime(e)
 	return known && t.in.At >= over.Add(op.Contract.Reconcile.SettlingWindow)
 }
 
-// sendsEndedAt returns the time after which neither the original send nor a resubmission can reach
-// the service. It returns false if that time is not known yet.
-func (s *State) sendsEndedAt(e *Effect) (over events.Instant, known bool) {
+// sendCutoffTime returns the time after which neither the original send nor a resubmission can
+// reach the service. It returns false if that time is not known yet.
+func (s *State) sendCutoffTime(e *Effect) (over events.Instant, known bool) {
 	if e.Unknown.Reason == events.ReasonHistoryMissing {
-		return s.copiesEndedAt(e)
+		return s.copySendCutoffTime(e)
 	}
 	if e.Prepared.Binding.Adapter.Kind == operation.KindExec && !hasProgramExited(e) {
 		return 0, false
 	}
 	if e.Unknown.SendEnded {
 		over = e.Unknown.Since
-	} else if over, known = s.endedAt(e.Claim.Dispatcher); !known {
+	} else if over, known = s.incarnationEndTime(e.Claim.Dispatcher); !known {
 		return 0, false
 	}
 	for _, a := range e.Attempts {
 		if a.Method != events.MethodResubmitSameKey {
 			continue
 		}
-		ended, known := s.endedAt(a.Dispatcher)
+		ended, known := s.incarnationEndTime(a.Dispatcher)
 		if !known {
 			return 0, false
 		}
@@ -217,9 +217,9 @@ func (s *State) sendsEndedAt(e *Effect) (over events.Instant, known bool) {
 	return over, true
 }
 
-// copiesEndedAt returns the time after which no other copy of the ledger can send an effect,
+// copySendCutoffTime returns the time after which no other copy of the ledger can send an effect,
 // because the effect has expired in every copy.
-func (s *State) copiesEndedAt(e *Effect) (over events.Instant, known bool) {
+func (s *State) copySendCutoffTime(e *Effect) (over events.Instant, known bool) {
 	op := s.contract(&e.Prepared.Binding)
 	if op == nil || op.Contract.Kind == operation.KindExec || op.Contract.Supports()["resubmit_same_key"] {
 		return 0, false

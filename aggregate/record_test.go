@@ -14,10 +14,10 @@ import (
 )
 
 // A command to claim an effect, abandon it or report its result is refused unless it identifies the
-// exact intent that was admitted (SPEC 3).
+// exact intent that was admitted (specification section 3).
 func TestCommandsRequireAdmittedIntent(t *testing.T) {
 	w := rehearsal.New()
-	id := mustSucceed(t, w.Do(charge("1"))).EffectID
+	id := mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 	unknown := func(c aggregate.Command) {
 		t.Helper()
 		d := w.Do(c)
@@ -37,11 +37,11 @@ func TestCommandsRequireAdmittedIntent(t *testing.T) {
 }
 
 // If a result had to be spooled, the effect records that fact even when the result is inconclusive
-// (SPEC 8).
+// (specification section 8).
 func TestInconclusiveSpooledResultMarksEffect(t *testing.T) {
 	for _, spooled := range []bool{true, false} {
 		w := rehearsal.New()
-		id := mustSucceed(t, w.Do(charge("1"))).EffectID
+		id := mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 		mustSucceed(t, w.Do(w.Claim(id)))
 		report := w.Report(id, events.OutcomeUnknown, nil)
 		report.AuditIncomplete = spooled
@@ -54,11 +54,11 @@ func TestInconclusiveSpooledResultMarksEffect(t *testing.T) {
 }
 
 // However large a reported result is, its evidence is trimmed to fit in a record and its outcome is
-// preserved (SPEC 13, 14).
+// preserved (specification sections 13, 14).
 func TestEvidenceIsBounded(t *testing.T) {
 	for _, outcome := range []events.Outcome{events.OutcomeSucceeded, events.OutcomeUnknown} {
 		w := rehearsal.New()
-		id := mustSucceed(t, w.Do(charge("1"))).EffectID
+		id := mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 		mustSucceed(t, w.Do(w.Claim(id)))
 		report := w.Report(id, outcome, nil)
 		large := strings.Repeat("ä", 1<<20)
@@ -83,7 +83,7 @@ func TestEvidenceIsBounded(t *testing.T) {
 func TestFollowsAcceptsOnlyNextEntry(t *testing.T) {
 	w := rehearsal.New()
 	before := w.State
-	mustSucceed(t, w.Do(charge("1")))
+	mustSucceed(t, w.Do(submitCharge("1")))
 	next := w.Entries[len(w.Entries)-1]
 	if err := aggregate.Follows(before, &next); err != nil {
 		t.Fatal(err)
@@ -105,11 +105,11 @@ func TestFollowsAcceptsOnlyNextEntry(t *testing.T) {
 	}
 }
 
-// A producer that becomes an operator cannot reconcile, settle or acknowledge its own effect (SPEC
-// 9).
+// A producer that becomes an operator cannot reconcile, settle or acknowledge its own effect
+// (specification section 9).
 func TestOperatorCannotActOnOwnEffect(t *testing.T) {
 	w := rehearsal.New()
-	id := mustSucceed(t, w.Do(charge("1"))).EffectID
+	id := mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 	mustSucceed(t, w.Do(w.Claim(id)))
 	mustSucceed(t, w.Do(w.Report(id, events.OutcomeUnknown, nil)))
 	users := rehearsal.Users()
@@ -125,7 +125,8 @@ func TestOperatorCannotActOnOwnEffect(t *testing.T) {
 	mustSucceed(t, w.Do(w.Start(rehearsal.Operator, id, "")))
 }
 
-// A producer that becomes an approver cannot approve or deny its own effect (SPEC 11).
+// A producer that becomes an approver cannot approve or deny its own effect (specification section
+// 11).
 func TestApproverCannotApproveOwnEffect(t *testing.T) {
 	w := rehearsal.New()
 	id := mustSucceed(t, w.Do(rehearsal.Prepare(rehearsal.Producer, "wire", plainPayload, "run", "1"))).EffectID
@@ -143,7 +144,7 @@ func TestApproverCannotApproveOwnEffect(t *testing.T) {
 // A claim or attempt is orphaned only after a later incarnation of its node has opened the ledger.
 func TestOrphansRequireLaterIncarnation(t *testing.T) {
 	w := rehearsal.New()
-	id := mustSucceed(t, w.Do(charge("1"))).EffectID
+	id := mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 	nothing := func() {
 		t.Helper()
 		if d := mustSucceed(t, w.Do(aggregate.Orphaned{EffectID: id})); len(d.Events) > 0 || len(w.State.Orphans()) > 0 {
@@ -165,12 +166,12 @@ func TestOrphansRequireLaterIncarnation(t *testing.T) {
 	}
 }
 
-// A record is not collected while the service may still retain the effect's idempotency key (SPEC
-// 14).
+// A record is not collected while the service may still retain the effect's idempotency key
+// (specification section 14).
 func TestCollectWaitsForKeyRetention(t *testing.T) {
 	w := rehearsal.New()
 	w.Tick(time.Hour)
-	id := mustSucceed(t, w.Do(charge("1"))).EffectID
+	id := mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 	mustSucceed(t, w.Do(w.Claim(id)))
 	mustSucceed(t, w.Do(w.Report(id, events.OutcomeSucceeded, nil)))
 	until := w.State.Effect(id).Claim.IdempotencyUntil
@@ -189,10 +190,10 @@ func TestCollectWaitsForKeyRetention(t *testing.T) {
 
 // When a policy change invalidates more effects than one sweep can handle, each sweep resumes where
 // the previous one stopped, until all of those effects have been ended.
-func TestRecheckResumes(t *testing.T) {
+func TestRecheckResumesAcrossSweeps(t *testing.T) {
 	w := rehearsal.New()
 	for _, causal := range []string{"1", "2", "3", "4", "5"} {
-		mustSucceed(t, w.Do(charge(causal)))
+		mustSucceed(t, w.Do(submitCharge(causal)))
 	}
 	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: rehearsal.DenyAll}))
 	var rounds int
@@ -216,7 +217,7 @@ func TestRecheckResumes(t *testing.T) {
 func TestRecheckIsBounded(t *testing.T) {
 	w := rehearsal.New()
 	for i := range 40 {
-		mustSucceed(t, w.Do(charge(strconv.Itoa(i))))
+		mustSucceed(t, w.Do(submitCharge(strconv.Itoa(i))))
 	}
 	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: rehearsal.Policy + "\n// as before"}))
 	rounds, next := 1, events.EffectID("")

@@ -113,35 +113,35 @@ func (s *State) Record(k Key) (value []byte, held bool) {
 func (s *State) UseRecord(k Key, use func([]byte)) bool {
 	switch k.Kind {
 	case KindHead:
-		return useRecord(&s.head, use)
+		return withEncodedRecord(&s.head, use)
 	case KindRules:
 		rules := s.rulesRecord()
-		return useRecord(&rules, use)
+		return withEncodedRecord(&rules, use)
 	case KindTask:
-		return useRecord(findRecord(s, s.tasks, k.Kind, k.ID), use)
+		return withEncodedRecord(findRecord(s, s.tasks, k.Kind, k.ID), use)
 	case KindCounter:
-		return useRecord(findRecord(s, s.counters, k.Kind, k.ID), use)
+		return withEncodedRecord(findRecord(s, s.counters, k.Kind, k.ID), use)
 	case KindRun:
-		return useRecord(findRecord(s, s.runs, k.Kind, k.ID), use)
+		return withEncodedRecord(findRecord(s, s.runs, k.Kind, k.ID), use)
 	case KindCausal:
 		if c := findRecord(s, s.causal, k.Kind, k.ID); c != nil && c.Collected {
-			return useRecord(c, use)
+			return withEncodedRecord(c, use)
 		}
 	case KindEffect:
-		return useRecord(s.Effect(events.EffectID(k.ID)), use)
+		return withEncodedRecord(s.Effect(events.EffectID(k.ID)), use)
 	case KindBusinessKey:
-		return useRecord(findRecord(s, s.keys, k.Kind, k.ID), use)
+		return withEncodedRecord(findRecord(s, s.keys, k.Kind, k.ID), use)
 	case KindTotal:
 		t, _ := s.totals.Get(k.ID)
-		return useRecord(t, use)
+		return withEncodedRecord(t, use)
 	case KindTally:
-		return useRecord(findRecord(s, s.tallies, k.Kind, k.ID), use)
+		return withEncodedRecord(findRecord(s, s.tallies, k.Kind, k.ID), use)
 	default: // Any other kind is an index row, not a record.
 	}
 	return false
 }
 
-func useRecord[T any](v *T, use func([]byte)) bool {
+func withEncodedRecord[T any](v *T, use func([]byte)) bool {
 	if v != nil {
 		events.UseCanonical(v, use)
 	}
@@ -156,7 +156,7 @@ func (s *State) Leads(k Key) (all []Key) {
 		if e == nil {
 			return nil
 		}
-		if at := s.horizon(e); at != 0 {
+		if at := s.retentionHorizon(e); at != 0 {
 			all = append(all, Key{KindHorizon, dueKey(at, e.ID)})
 		} else {
 			all = append(all, Key{KindOpen, k.ID})
@@ -164,7 +164,7 @@ func (s *State) Leads(k Key) (all []Key) {
 		if ref := e.Prepared.PayloadRef; ref != "" {
 			all = append(all, Key{KindSealed, ref + "\x00" + k.ID})
 		}
-		if row := e.referenceRow(); row != "" {
+		if row := e.referenceRowID(); row != "" {
 			all = append(all, Key{KindReference, row})
 		}
 	case KindTask:
@@ -232,7 +232,7 @@ func (s *State) Load(k Key, value []byte) error {
 
 func (s *State) loadEffect(e *Effect) {
 	s.effects.Set(string(e.ID), e)
-	s.causal.Set(e.causalKey(), e.causal())
+	s.causal.Set(e.causalKey(), e.causalRecord())
 	s.reindex(nil, e)
 }
 
@@ -250,7 +250,7 @@ func (s *State) loadRules(value []byte) error {
 		for _, o := range l.Operations {
 			s.rules = s.rules.withOperation(max(o.Format, 1), o.Name, o.OperationRegistered)
 			if o.Retired {
-				s.rules = s.rules.retire(o.Name, o.Version)
+				s.rules = s.rules.withRetiredVersion(o.Name, o.Version)
 			}
 		}
 	})
@@ -307,7 +307,7 @@ func (s *State) eachRecord(f func(Key, []byte)) {
 func visitRecords[T any](s *State, held *btree.Map[string, *T], kind Kind, visit func(Key), f func(Key, []byte)) {
 	it := held.Iter()
 	more := it.First()
-	for r := range s.allRows(kind) {
+	for r := range s.scanRowsWithPrefetch(kind) {
 		for ; more && it.Key() < r.ID; more = it.Next() {
 			visit(Key{kind, it.Key()})
 		}
@@ -326,7 +326,7 @@ func visitRecords[T any](s *State, held *btree.Map[string, *T], kind Kind, visit
 // parallel.
 func (s *State) Digest() events.Digest {
 	all := sha256.New()
-	for lines := range workers.InOrder(s.digestBatches, digestLines) {
+	for lines := range workers.InOrder(s.digestBatches, buildDigestInput) {
 		all.Write(lines)
 	}
 	return events.Digest(hex.EncodeToString(all.Sum(nil)))
@@ -364,9 +364,9 @@ func (s *State) digestBatches(yield func(encodedRecords) bool) {
 	}
 }
 
-// digestLines returns the bytes that a batch of records contributes to the state digest: each
+// buildDigestInput returns the bytes that a batch of records contributes to the state digest: each
 // record's key, followed by the digest of its value.
-func digestLines(part encodedRecords) (lines []byte) {
+func buildDigestInput(part encodedRecords) (lines []byte) {
 	begin := 0
 	for i, k := range part.keys {
 		lines = append(append(append(lines, byte(k.Kind)), k.ID...), 0)

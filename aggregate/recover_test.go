@@ -14,7 +14,7 @@ import (
 // can be opened only on that store, earlier receipts remain valid, and the audit finds no problems.
 func TestRecoveryPinsNewStore(t *testing.T) {
 	w := rehearsal.New()
-	before := mustSucceed(t, w.Do(charge("1"))).EffectID
+	before := mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 	last, old := w.State.Head().Last, w.State.Head().Fingerprint
 	recovery := aggregate.RecoverLedger{From: "backup", Fingerprint: events.DigestBytes([]byte("another store"))}
 	wantRefusal(t, rehearsal.Empty().Do(recovery), wire.LedgerUntrusted)
@@ -28,7 +28,7 @@ func TestRecoveryPinsNewStore(t *testing.T) {
 	wantRefusal(t, w.Do(open), wire.LedgerUntrusted)
 	open.Fingerprint = recovery.Fingerprint
 	mustSucceed(t, w.Do(open))
-	after := mustSucceed(t, w.Do(charge("2"))).EffectID
+	after := mustSucceed(t, w.Do(submitCharge("2"))).EffectID
 	for id, store := range map[events.EffectID]events.Digest{before: old, after: recovery.Fingerprint} {
 		if got := w.State.Effect(id).Admission.Receipt.StoreFingerprint; got != store || !w.State.Head().Pinned(got) {
 			t.Errorf("the receipt of %s has store %s, want %s", id, got, store)

@@ -27,10 +27,10 @@ outcomes: [{when: response.status == 201, outcome: succeeded}]
 
 // A payload can refer to another effect only if the caller is allowed to see that effect. Approvers
 // are shown the referenced effect.
-func TestReference(t *testing.T) {
+func TestPayloadCanReferOnlyToVisibleEffects(t *testing.T) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(refundContract)}))
-	charged := mustSucceed(t, w.Do(charge("paid"))).EffectID
+	charged := mustSucceed(t, w.Do(submitCharge("paid"))).EffectID
 	mustSucceed(t, w.Do(w.Claim(charged)))
 	mustSucceed(t, w.Do(w.Report(charged, events.OutcomeSucceeded, nil)))
 	prepareRefund := func(by aggregate.Caller, causal events.CausalID, id string) aggregate.Decision {

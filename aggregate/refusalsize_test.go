@@ -13,7 +13,7 @@ import (
 // The largest possible policy refusal fits in the space reserved for a waiting effect.
 func TestRefusalFitsItsReservedSpace(t *testing.T) {
 	for _, char := range []string{"x", `\"`, `\u{1}`} {
-		s := newTaskWorld(t)
+		s := newTaskFixture(t)
 		mustSucceed(t, s.Do(aggregate.ChangePolicy{Text: `permit (principal, action == Action::"request_approval", resource);`}))
 		id := s.submit(rehearsal.Producer, "t", "a", 1).EffectID
 		var text strings.Builder

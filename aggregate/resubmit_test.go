@@ -12,16 +12,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// withoutUsers returns a command that replaces the user list with the default test users, minus the
+// removeUsers returns a command that replaces the user list with the default test users, minus the
 // given ones.
-func withoutUsers(gone ...aggregate.Caller) aggregate.ChangeAccess {
+func removeUsers(gone ...aggregate.Caller) aggregate.ChangeAccess {
 	return aggregate.ChangeAccess{Users: slices.DeleteFunc(rehearsal.Users(), func(u events.User) bool {
 		return slices.Contains(gone, aggregate.Caller{Tenant: u.Tenant, Principal: u.Principal})
 	})}
 }
 
-// revocations returns the commands that revoke the authority to resubmit an effect.
-func revocations() map[string]struct {
+// revocationCommands returns the commands that revoke the authority to resubmit an effect.
+func revocationCommands() map[string]struct {
 	by   aggregate.Command
 	code wire.Code
 } {
@@ -41,17 +41,17 @@ func revocations() map[string]struct {
 		"resubmit not permitted": {aggregate.ChangePolicy{Text: strings.Replace(rehearsal.Policy, `permit(principal in Role::"operator", action, resource)`,
 			`permit(principal in Role::"operator", action == Action::"reconcile", resource)`, 1)}, wire.PolicyDenied},
 		"operation retired": {aggregate.RetireOperation{Name: "charge", Version: 1}, wire.OperationRetired},
-		"producer removed":  {withoutUsers(rehearsal.Producer), wire.PolicyDenied},
+		"producer removed":  {removeUsers(rehearsal.Producer), wire.PolicyDenied},
 	}
 }
 
 // A resubmission may be the first request to reach the service, so it requires the same
 // authorization as a claim. A query does not require that authorization.
-func TestResubmitNeedsAuthority(t *testing.T) {
-	for name, ending := range revocations() {
+func TestResubmitRequiresAuthorization(t *testing.T) {
+	for name, ending := range revocationCommands() {
 		t.Run(name, func(t *testing.T) {
 			w := rehearsal.New()
-			id := unknownCharge(t, w, "1")
+			id := createUnknownCharge(t, w, "1")
 			mustSucceed(t, w.Do(ending.by))
 			wantRefusal(t, w.Do(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey)), ending.code)
 			mustSucceed(t, w.Do(w.Start(rehearsal.Operator, id, events.MethodQuery)))
@@ -62,17 +62,17 @@ func TestResubmitNeedsAuthority(t *testing.T) {
 // A running resubmission ends when its authorization is revoked, and any reconciliation attempt
 // ends when the operator who started it is removed. A result that arrives after that is still
 // recorded.
-func TestAttemptEndsWithAuthority(t *testing.T) {
-	all := revocations()
+func TestAttemptEndsWhenAuthorizationIsRevoked(t *testing.T) {
+	all := revocationCommands()
 	all["operator removed"] = struct {
 		by   aggregate.Command
 		code wire.Code
-	}{by: withoutUsers(rehearsal.Operator)}
+	}{by: removeUsers(rehearsal.Operator)}
 	for name, ending := range all {
 		for _, method := range []events.Method{events.MethodResubmitSameKey, events.MethodQuery} {
 			t.Run(name+" "+string(method), func(t *testing.T) {
 				w := rehearsal.New()
-				id := unknownCharge(t, w, "1")
+				id := createUnknownCharge(t, w, "1")
 				mustSucceed(t, w.Do(w.Start(rehearsal.Operator, id, method)))
 				if why := w.State.Revoked(w.State.Effect(id), w.At); why != "" {
 					t.Fatal(why)

@@ -118,9 +118,10 @@ func scrubJSON(raw events.Raw, quoted string) events.Raw {
 // maxEvidenceString is the maximum length in bytes of each string in a result's evidence.
 const maxEvidenceString = 1 << 10
 
-// bounded returns a copy of the result whose evidence is truncated to fit in a record, so that an
-// admitted effect can always be settled (SPEC 13, 14). The outcome is never changed.
-func (r Result) bounded() Result {
+// truncateEvidence returns a copy of the result whose evidence is truncated to fit in a record, so
+// that an admitted effect can always be settled (specification sections 13, 14). The outcome is
+// never changed.
+func (r Result) truncateEvidence() Result {
 	for _, text := range []*string{&r.Evidence.Detail, &r.Evidence.Reference, &r.Evidence.Rule, &r.Evidence.Source} {
 		if len(*text) > maxEvidenceString {
 			*text = strings.ToValidUTF8((*text)[:maxEvidenceString], "")

@@ -16,14 +16,14 @@ func resultOfSize(n int) events.Raw { return events.CanonicalOf(strings.Repeat("
 // The largest result and the largest evidence together fit in the space reserved at admission.
 func TestResultIsRecordedForEveryOutcome(t *testing.T) {
 	for _, outcome := range []events.Outcome{events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect} {
-		w := newRetryWorld(t)
-		report := w.Report(w.claimed(), outcome, nil)
+		w := newRetryFixture(t)
+		report := w.Report(w.submitAndClaim(), outcome, nil)
 		report.Result.Evidence.Result, report.Result.Evidence.Named = resultOfSize(events.MaxResult), resultOfSize(aggregate.MaxEvidence)
 		held := w.State.Held()
 		if w.State.ResultSpace() < events.MaxResult {
 			t.Errorf("the log reserves %d bytes for the result", w.State.ResultSpace())
 		}
-		v := w.view(w.must(report))
+		v := w.view(w.mustDo(report))
 		if len(v.Result) != events.MaxResult || len(v.Evidence.Named) != aggregate.MaxEvidence {
 			t.Errorf("%s: result of %d bytes, evidence of %d", outcome, len(v.Result), len(v.Evidence.Named))
 		}
@@ -56,35 +56,35 @@ func TestInvalidResultKeepsOutcome(t *testing.T) {
 		"nested too deeply":          {"charge", events.Evidence{Result: deepResult}},
 		"not declared":               {"note", events.Evidence{Result: resultOfSize(10)}},
 	} {
-		w := newRetryWorld(t)
-		id := w.must(w.Claim(w.must(rehearsal.Submit(rehearsal.Producer, c.operation, plainPayload, "run", "step"))))
+		w := newRetryFixture(t)
+		id := w.mustDo(w.Claim(w.mustDo(rehearsal.Submit(rehearsal.Producer, c.operation, plainPayload, "run", "step"))))
 		report := w.Report(id, events.OutcomeSucceeded, nil)
 		report.Result.Evidence.Result, report.Result.Evidence.ResultSealed = c.evidence.Result, c.evidence.ResultSealed
-		if v := w.view(w.must(report)); v.Outcome != events.OutcomeSucceeded || v.Result != nil || w.State.Effect(id).SealedResult() != "" {
+		if v := w.view(w.mustDo(report)); v.Outcome != events.OutcomeSucceeded || v.Result != nil || w.State.Effect(id).SealedResult() != "" {
 			t.Errorf("%s: %+v", name, v)
 		}
 	}
 }
 
 func TestReferencesAreFixedAtPrepare(t *testing.T) {
-	w := newRetryWorld(t)
+	w := newRetryFixture(t)
 	text := strings.NewReplacer("resource: refund/${payload.charge}", "resource: refund/${references.charge.provider_ref}",
 		`refunds"}`, `refunds", body: references.charge.result}`).Replace(refundContract)
-	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(text)})
-	w.must(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(text)})
+	w.mustDo(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
 	request := func(charge events.EffectID) aggregate.Prepare {
 		return withRetry(rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(charge)+`"}`, "run", "refund"))
 	}
 	// The request is refused because the referenced effect does not have a result yet.
 	wantRefusal(t, w.Do(request(w.submit())), wire.InputSchemaViolation)
 
-	charged := w.accepted()
-	first := w.must(w.Abandon(w.must(request(charged))))
-	autoAttempt(t, w.World, charged)
+	charged := w.submitAcceptedJob()
+	first := w.mustDo(w.Abandon(w.mustDo(request(charged))))
+	startAutoAttempt(t, w.World, charged)
 	end := w.End(charged, events.OutcomeSucceeded, false)
 	end.Result.Evidence.Result = events.Raw(`{"status":"paid"}`)
-	w.must(end)
-	second := w.must(request(charged))
+	w.mustDo(end)
+	second := w.mustDo(request(charged))
 	for _, id := range []events.EffectID{first, second} {
 		p := w.State.Effect(id).Prepared
 		got := p.Binding.References["charge"]
@@ -98,24 +98,24 @@ func TestReferencesAreFixedAtPrepare(t *testing.T) {
 	}
 }
 
-func TestSealedResultIsNotReferenced(t *testing.T) {
-	w := newRetryWorld(t)
+func TestSealedResultCannotBeReferenced(t *testing.T) {
+	w := newRetryFixture(t)
 	protected := strings.Replace(rehearsal.RetryingCharge().Text, "version: 3", "version: 4\npayload: protected", 1)
-	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(protected)})
-	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(refundContract, `refunds"}`, `refunds", body: references.charge.result}`, 1))})
-	pay, digest := charge("pay"), events.DigestBytes([]byte("keyed"))
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(protected)})
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(refundContract, `refunds"}`, `refunds", body: references.charge.result}`, 1))})
+	pay, digest := submitCharge("pay"), events.DigestBytes([]byte("keyed"))
 	pay.Sealing = aggregate.Sealing{PayloadSHA256: digest, RequestSHA256: pay.Request.DigestWith(digest), Stored: true}
-	report := w.Report(w.must(w.Claim(w.must(pay))), events.OutcomeSucceeded, nil)
+	report := w.Report(w.mustDo(w.Claim(w.mustDo(pay))), events.OutcomeSucceeded, nil)
 	report.Result.Evidence.Result, report.Result.Evidence.ResultSealed = events.Raw(`{"card":"4242"}`), "c2VhbGVk"
-	wantRefusal(t, w.Do(rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(w.must(report))+`"}`, "run", "refund")), wire.InputSchemaViolation)
+	wantRefusal(t, w.Do(rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(w.mustDo(report))+`"}`, "run", "refund")), wire.InputSchemaViolation)
 }
 
 func TestBlankPreconditionIsRefused(t *testing.T) {
-	w := newRetryWorld(t)
+	w := newRetryFixture(t)
 	required := strings.NewReplacer("version: 3", "version: 4", "precondition.etag}", "precondition.etag, required: true}").Replace(rehearsal.RetryingCharge().Text)
-	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(required)})
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(required)})
 	for _, etag := range []string{" ", "\t", "*"} {
-		d := w.Do(changedRetry(func(r *wire.PrepareRequest) { r.Precondition = events.CanonicalOf(map[string]string{"etag": etag}) }))
+		d := w.Do(newModifiedRetry(func(r *wire.PrepareRequest) { r.Precondition = events.CanonicalOf(map[string]string{"etag": etag}) }))
 		if d.Refusal == nil || d.Refusal.Field != "precondition" {
 			t.Errorf("%q: %v", etag, d.Refusal)
 		}

@@ -65,9 +65,9 @@ func (s *State) KeyOwner(c *Causal) events.EffectID {
 	return p.latest().EffectID
 }
 
-// endedRetryably reports whether e ended in a way that allows another attempt. An expired effect
-// qualifies even if the log has not recorded the expiry yet.
-func (s *State) endedRetryably(e *Effect, at events.Instant) bool {
+// hasRetryableOutcome reports whether e ended in a way that allows another attempt. An expired
+// effect qualifies even if the log has not recorded the expiry yet.
+func (s *State) hasRetryableOutcome(e *Effect, at events.Instant) bool {
 	switch {
 	case e.PreparedIn == (events.Position{}), s.isReadOnly(e):
 		return false
@@ -96,7 +96,7 @@ func (e *Effect) wasResubmitted() bool {
 
 // isRetryable reports whether attempt e of step p may be retried.
 func (s *State) isRetryable(p step, e *Effect, at events.Instant) bool {
-	if p.latest().EffectID != e.ID || len(p) == events.MaxStepAttempts || !s.endedRetryably(e, at) {
+	if p.latest().EffectID != e.ID || len(p) == events.MaxStepAttempts || !s.hasRetryableOutcome(e, at) {
 		return false
 	}
 	// An attempt that was prepared before a gap in the log's history is never retried. Checking e
@@ -116,10 +116,10 @@ func (s *State) addRetryFields(e *Effect, v *wire.Effect, at events.Instant) {
 		v.RetryNumber = r.Number
 	}
 	// The effect cannot be retried, so it cannot have a later attempt.
-	if !s.endedRetryably(e, at) {
+	if !s.hasRetryableOutcome(e, at) {
 		return
 	}
-	p := s.step(e.causal())
+	p := s.step(e.causalRecord())
 	if latest := p.latest(); latest.EffectID != e.ID {
 		v.LatestAttempt = latest.EffectID
 	}
@@ -155,7 +155,7 @@ func (s *State) attemptToRetry(c Prepare, p step, at events.Instant) *Effect {
 // has to describe the same action, and may specify a different task and expiry than the earlier
 // attempts.
 func (c Prepare) matches(s *State, p step) bool {
-	if slices.ContainsFunc(p, c.hasDigestOf) {
+	if slices.ContainsFunc(p, c.matchesRequestDigest) {
 		return true
 	}
 	e := s.Effect(p.latest().EffectID)
@@ -171,7 +171,7 @@ func (c Prepare) matches(s *State, p step) bool {
 		slices.Contains(payloads, b.PayloadSHA256) && bytes.Equal(r.Precondition, b.Precondition)
 }
 
-func (c Prepare) hasDigestOf(known *Causal) bool {
+func (c Prepare) matchesRequestDigest(known *Causal) bool {
 	d := known.RequestSHA256
 	return d == c.RequestSHA256 || d == c.Sealing.RequestSHA256 || slices.Contains(c.Sealing.Former, d)
 }
@@ -213,12 +213,12 @@ func (e *Effect) nextRetry() *events.Retry {
 // claimed. It is called when new evidence contradicts e's recorded outcome. Only the latest attempt
 // is affected, because all earlier attempts have already ended.
 func (t *draft) endUnclaimedAttempt(e *Effect) {
-	latest := t.s.Effect(t.s.step(e.causal()).latest().EffectID)
+	latest := t.s.Effect(t.s.step(e.causalRecord()).latest().EffectID)
 	if latest.isBeforeClaim() {
 		latest = t.recordLapse(latest)
 	}
 	if latest.isBeforeClaim() {
-		t.end(latest, events.SystemActor, events.ReasonContradicted)
+		t.terminateEffect(latest, events.SystemActor, events.ReasonContradicted)
 	}
 }
 
@@ -229,7 +229,7 @@ func (s *State) evidenceOwner(e *Effect, r Result) *Effect {
 	if r.Outcome == events.OutcomeNoEffect {
 		return e
 	}
-	if c := s.latestClaimed(s.step(e.causal())); c != nil {
+	if c := s.latestClaimed(s.step(e.causalRecord())); c != nil {
 		if owner := s.Effect(c.EffectID); owner != nil && e.PreparedIn.Less(owner.PreparedIn) {
 			return owner
 		}

@@ -93,7 +93,7 @@ func (r *rules) withUsers(d events.AccessChanged) *rules {
 	for _, u := range d.Users {
 		n.users[events.ActorOf(u.Tenant, u.Principal)] = u
 	}
-	return n.withoutOrphanedPasskeys().withoutTokensOfFormerUsers(r)
+	return n.withoutOrphanedPasskeys().withoutOrphanedTokens(r)
 }
 
 // withPolicy returns a copy of the rules with a new policy. The log is authoritative, so the new
@@ -127,7 +127,7 @@ func contractName(name events.OperationName, version int64) string {
 	return fmt.Sprintf("%s/%d", name, version)
 }
 
-func (r *rules) retire(name events.OperationName, version int64) *rules {
+func (r *rules) withRetiredVersion(name events.OperationName, version int64) *rules {
 	n := *r
 	n.versions = maps.Clone(r.versions)
 	vs := slices.Clone(n.versions[name])

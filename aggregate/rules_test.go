@@ -27,11 +27,12 @@ func mustSucceed(t *testing.T, d aggregate.Decision) aggregate.Decision {
 	return d
 }
 
-func charge(causal string) aggregate.Prepare {
+func submitCharge(causal string) aggregate.Prepare {
 	return rehearsal.Submit(rehearsal.Producer, "charge", plainPayload, "run", events.CausalID(causal))
 }
 
-// When a limit is reached, new effects are refused and existing effects are kept (SPEC 12, 14).
+// When a limit is reached, new effects are refused and existing effects are kept (specification
+// sections 12, 14).
 func TestLimitsRefuseNewEffects(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -49,7 +50,7 @@ func TestLimitsRefuseNewEffects(t *testing.T) {
 			w := rehearsal.NewLimited(limits)
 			var last aggregate.Decision
 			for i := range 8 {
-				cmd := charge(fmt.Sprint(i))
+				cmd := submitCharge(fmt.Sprint(i))
 				cmd.Admit = false
 				if last = w.Do(cmd); last.Refusal != nil {
 					break
@@ -109,7 +110,7 @@ func TestRecordsAreBounded(t *testing.T) {
 
 // If the ledger lets an effect wait for approval, the approval is guaranteed to fit in a record
 // when it arrives.
-func TestApprovalFitsARecord(t *testing.T) {
+func TestApprovalAlwaysFitsInRecord(t *testing.T) {
 	w := rehearsal.New()
 	for n := 50_000; n < 64_000; n += 500 {
 		payload := fmt.Sprintf(`{"account":"b","amount":1,"memo":%q}`, strings.Repeat("x", n))
@@ -127,7 +128,7 @@ func TestApprovalFitsARecord(t *testing.T) {
 }
 
 // An admission that reserves budget in many nested tasks is checked against the record size limit.
-func TestDeepReservationFitsARecord(t *testing.T) {
+func TestNestedTaskAdmissionRespectsRecordLimit(t *testing.T) {
 	limits := rehearsal.Limits
 	limits.RecordBytes = 12_000
 	w := rehearsal.NewLimited(limits)
@@ -138,7 +139,7 @@ func TestDeepReservationFitsARecord(t *testing.T) {
 		parent = id
 	}
 	wantRefusal(t, w.Do(w.OpenTask(rehearsal.Producer, "deeper", parent, nil)), wire.InvalidRequest)
-	cmd := charge("1")
+	cmd := submitCharge("1")
 	cmd.Request.TaskID = parent
 	d := w.Do(cmd)
 	wantRefusal(t, d, wire.RecordTooLarge)
@@ -147,7 +148,7 @@ func TestDeepReservationFitsARecord(t *testing.T) {
 	}
 }
 
-// A permit expires at the earliest of all applicable expiry times (SPEC 11).
+// A permit expires at the earliest of all applicable expiry times (specification section 11).
 func TestPermitExpiresAtEarliestBound(t *testing.T) {
 	w := rehearsal.New()
 	text := strings.ReplaceAll(rehearsal.Charge(1).Text, "retention: 24h", "retention: 90s")
@@ -157,35 +158,35 @@ func TestPermitExpiresAtEarliestBound(t *testing.T) {
 		e := w.State.Effect(mustSucceed(t, w.Do(cmd)).EffectID)
 		return e.Permit.ExpiresAt.Sub(e.CreatedAt)
 	}
-	cmd := charge("1")
+	cmd := submitCharge("1")
 	if got := permitted(cmd); got != 90*time.Second {
 		t.Errorf("the permit is valid for %s, want the key retention of 90 s", got)
 	}
-	cmd = charge("2")
+	cmd = submitCharge("2")
 	cmd.Request.Version = 1
 	if got := permitted(cmd); got != 300*time.Second {
 		t.Errorf("the permit is valid for %s, want 300 s", got)
 	}
 	seen := rehearsal.Contract(strings.NewReplacer("version: 1", "version: 3", "from: precondition.etag}", "from: precondition.etag, validity: 20s}").Replace(rehearsal.Charge(1).Text))
 	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: seen}))
-	cmd = charge("4")
+	cmd = submitCharge("4")
 	cmd.Request.Version, cmd.Request.Precondition = 3, events.Raw(`{"etag":"x"}`)
 	if got := permitted(cmd); got != 20*time.Second {
 		t.Errorf("the permit is valid for %s, want the precondition's validity of 20 s", got)
 	}
-	cmd = charge("5")
+	cmd = submitCharge("5")
 	cmd.Request.Version = 3
 	if got := permitted(cmd); got != 300*time.Second {
 		t.Errorf("without a precondition the permit is valid for %s, want 300 s", got)
 	}
-	cmd = charge("3")
+	cmd = submitCharge("3")
 	cmd.Request.Version, cmd.ExpiresAt = 1, w.At.Add(10*time.Second)
 	if got := permitted(cmd); got > 10*time.Second {
 		t.Errorf("the permit is valid for %s, want at most the binding's 10 s", got)
 	}
 }
 
-// Every refusal reason maps to its error code (SPEC 7).
+// Every refusal reason maps to its error code (specification section 7).
 func TestRefusalReasonsMapToErrorCodes(t *testing.T) {
 	for reason, code := range map[events.Reason]wire.Code{
 		events.ReasonPolicyDenied: wire.PolicyDenied, events.ReasonApprovalDenied: wire.PolicyDenied, events.ReasonExpired: wire.Expired,
@@ -199,10 +200,10 @@ func TestRefusalReasonsMapToErrorCodes(t *testing.T) {
 	}
 }
 
-// Callers cannot see effects and tasks outside their scope (SPEC 12).
+// Callers cannot see effects and tasks outside their scope (specification section 12).
 func TestReadsAreScoped(t *testing.T) {
 	w := rehearsal.New()
-	id := mustSucceed(t, w.Do(charge("1"))).EffectID
+	id := mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 	e, task := w.State.Effect(id), w.State.Task("main", "t")
 	for _, c := range []struct {
 		who          aggregate.Caller
@@ -263,7 +264,7 @@ func TestOpenRefusesForeignLedgerOrStore(t *testing.T) {
 
 // The state reports the revision and digest of the logged policy, and the digest of each registered
 // contract.
-func TestRevisionsAndDigests(t *testing.T) {
+func TestStateReportsRevisionsAndDigests(t *testing.T) {
 	w := rehearsal.New()
 	text, digest, revision := w.State.Policy()
 	if text != rehearsal.Policy || digest != events.DigestBytes([]byte(text)) || revision != 1 {

@@ -10,12 +10,12 @@ import (
 
 // decide cancels a run, so that no more of its effects can be admitted.
 func (c CancelRun) decide(t *draft) *wire.Error {
-	run, refusal := t.ownRun(c.Caller, c.RunID)
+	run, refusal := t.lookupCallerRun(c.Caller, c.RunID)
 	if refusal != nil {
 		return refusal
 	}
 	switch {
-	case !run.Cancelled && run.Outcome == events.RunOutcomeCancelled && t.s.hasUnclaimed(c.Tenant, c.RunID, t.in.At):
+	case !run.Cancelled && run.Outcome == events.RunOutcomeCancelled && t.s.hasUnclaimedEffects(c.Tenant, c.RunID, t.in.At):
 		// Before format 3, finishing a run as cancelled did not end its admitted effects.
 		return wire.FieldError(wire.RunFinished, "run_id", "the run has already finished without being cancelled, so its "+
 			"admitted effects can still be sent; withdraw each of them individually")
@@ -28,20 +28,20 @@ func (c CancelRun) decide(t *draft) *wire.Error {
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	t.emit(subject{tenant: c.Tenant, actor: c.Actor(), run: c.RunID}, events.RunCancelled{Outcome: events.RunOutcomeCancelled, Principal: c.Principal, Reason: c.Reason})
+	t.emit(eventEnvelope{tenant: c.Tenant, actor: c.Actor(), run: c.RunID}, events.RunCancelled{Outcome: events.RunOutcomeCancelled, Principal: c.Principal, Reason: c.Reason})
 	return nil
 }
 
-// hasUnclaimed reports whether a run has an admitted effect that has not been claimed yet.
-func (s *State) hasUnclaimed(tenant events.Tenant, run events.RunID, at events.Instant) bool {
-	return slices.ContainsFunc(s.countEndings(tenant, run, at), func(e Ending) bool { return e.State == wire.StateAdmitted && e.Effects > 0 })
+// hasUnclaimedEffects reports whether a run has an admitted effect that has not been claimed yet.
+func (s *State) hasUnclaimedEffects(tenant events.Tenant, run events.RunID, at events.Instant) bool {
+	return slices.ContainsFunc(s.countEffectsByOutcome(tenant, run, at), func(e Ending) bool { return e.State == wire.StateAdmitted && e.Effects > 0 })
 }
 
 // decide records the run's final outcome, which cannot be changed later. Since log format 3, the
 // outcome "cancelled" also cancels the run, so that none of the run's effects is claimed
 // afterwards.
 func (c FinishRun) decide(t *draft) *wire.Error {
-	run, refusal := t.ownRun(c.Caller, c.RunID)
+	run, refusal := t.lookupCallerRun(c.Caller, c.RunID)
 	if refusal != nil {
 		return refusal
 	}
@@ -59,7 +59,7 @@ func (c FinishRun) decide(t *draft) *wire.Error {
 	if refusal := t.checkRunOutcome(c); refusal != nil {
 		return refusal
 	}
-	about := subject{tenant: c.Tenant, actor: c.Actor(), run: c.RunID}
+	about := eventEnvelope{tenant: c.Tenant, actor: c.Actor(), run: c.RunID}
 	if c.Outcome == events.RunOutcomeCancelled && !run.Cancelled && t.s.Format() >= 3 {
 		t.emit(about, events.RunCancelled{Outcome: events.RunOutcomeCancelled, Principal: c.Principal})
 	}
@@ -67,8 +67,8 @@ func (c FinishRun) decide(t *draft) *wire.Error {
 	return nil
 }
 
-func (t *draft) ownRun(c Caller, id events.RunID) (*Run, *wire.Error) {
-	if _, refusal := t.user(c, events.RoleProducer); refusal != nil {
+func (t *draft) lookupCallerRun(c Caller, id events.RunID) (*Run, *wire.Error) {
+	if _, refusal := t.requireUser(c, events.RoleProducer); refusal != nil {
 		return nil, refusal
 	}
 	run := t.s.Run(c.Tenant, id)
@@ -83,7 +83,7 @@ func (t *draft) ownRun(c Caller, id events.RunID) (*Run, *wire.Error) {
 // outcome.
 func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
 	run := runSummary{ends: map[events.Outcome]int64{}}
-	for _, e := range t.s.countEndings(c.Tenant, c.RunID, t.in.At) {
+	for _, e := range t.s.countEffectsByOutcome(c.Tenant, c.RunID, t.in.At) {
 		run.add(e)
 	}
 	against := func(code wire.Code, message string) *wire.Error { return wire.FieldError(code, "outcome", message) }
@@ -128,10 +128,10 @@ func (r *runSummary) add(e Ending) {
 	r.ends[e.finalOutcome()] += e.Effects
 }
 
-// countEndings counts a run's effects by state and outcome at the given ledger time. An effect that
-// has lapsed, for example by expiring, is counted as refused even if the log has not recorded the
-// refusal yet.
-func (s *State) countEndings(tenant events.Tenant, run events.RunID, at events.Instant) []Ending {
+// countEffectsByOutcome counts a run's effects by state and outcome at the given ledger time. An
+// effect that has lapsed, for example by expiring, is counted as refused even if the log has not
+// recorded the refusal yet.
+func (s *State) countEffectsByOutcome(tenant events.Tenant, run events.RunID, at events.Instant) []Ending {
 	var all Tally
 	if t := findRecord(s, s.tallies, KindTally, runKey(tenant, run)); t != nil {
 		all.Endings = slices.Clone(t.Endings)
@@ -146,7 +146,7 @@ func (s *State) countEndings(tenant events.Tenant, run events.RunID, at events.I
 			if e.isBeforeAdmission() && s.lapseReason(e, at) != "" {
 				is.State = wire.StateRefused
 			}
-			all.count(is, 1)
+			all.addEffects(is, 1)
 		}
 		return true
 	})

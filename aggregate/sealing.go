@@ -10,7 +10,7 @@ import (
 )
 
 // Sealing describes a protected payload, which the ledger evaluates but does not write to the log
-// (SPEC 14).
+// (specification section 14).
 //
 // [State.Decide] sets [Decision.Seal] to ask its caller to seal the payload, and does so in two
 // steps. In the first step, the caller computes the digests. In the second step, which happens only

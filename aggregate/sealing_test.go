@@ -10,15 +10,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func letter(text, causal string) aggregate.Prepare {
+func submitLetter(text, causal string) aggregate.Prepare {
 	return rehearsal.Submit(rehearsal.Producer, "letter", `{"to":"bob","text":"`+text+`"}`, "run", events.CausalID(causal))
 }
 
 // A protected payload is sealed in two steps, and is stored durably only in the second step. The
-// log contains only the salted digest, the reference and the exposed fields (SPEC 14).
-func TestProtectedPayload(t *testing.T) {
+// log contains only the salted digest, the reference and the exposed fields (specification section
+// 14).
+func TestProtectedPayloadStaysOutOfLog(t *testing.T) {
 	w := rehearsal.LetterWorld()
-	cmd := letter("hush", "1")
+	cmd := submitLetter("hush", "1")
 	wantSealRequest := func(step string) {
 		t.Helper()
 		if d := mustSucceed(t, w.Do(cmd)); !d.Seal || len(d.Events) > 0 || d.EffectID != "" {
@@ -46,14 +47,14 @@ func TestProtectedPayload(t *testing.T) {
 
 	// A repeated request needs only the payload's digests, and the ledger asks for them if they are
 	// missing.
-	again := letter("hush", "1")
+	again := submitLetter("hush", "1")
 	cmd = again
 	wantSealRequest("a repeat without digests")
 	again.Sealing = rehearsal.Sealing(&again.Request)
 	if r := mustSucceed(t, w.Do(again)); !r.Repeat || r.EffectID != d.EffectID || r.Seal {
 		t.Errorf("%+v", r)
 	}
-	other := letter("loud", "1")
+	other := submitLetter("loud", "1")
 	other.Sealing = rehearsal.Sealing(&other.Request)
 	wantRefusal(t, w.Do(other), wire.BindingMismatch)
 }
@@ -62,7 +63,7 @@ func TestProtectedPayload(t *testing.T) {
 func TestDeniedPayloadIsNotStored(t *testing.T) {
 	w := rehearsal.LetterWorld()
 	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: rehearsal.DenyAll}))
-	cmd := letter("hush", "1")
+	cmd := submitLetter("hush", "1")
 	cmd.Sealing = rehearsal.Sealing(&cmd.Request)
 	d := w.Do(cmd)
 	wantRefusal(t, d, wire.PolicyDenied)
@@ -81,7 +82,7 @@ func TestRefusedPayloadIsNotStored(t *testing.T) {
 	}{
 		"schema":    {rehearsal.Submit(rehearsal.Producer, "letter", `{"to":"bob"}`, "run", "1"), wire.InputSchemaViolation},
 		"task":      {rehearsal.Submit(rehearsal.Stranger, "letter", `{"to":"bob","text":"x"}`, "run", "1"), wire.UnknownTask},
-		"too large": {letter(strings.Repeat("x", int(limits.RecordBytes)), "1"), wire.RecordTooLarge},
+		"too large": {submitLetter(strings.Repeat("x", int(limits.RecordBytes)), "1"), wire.RecordTooLarge},
 	} {
 		c.cmd.Sealing = rehearsal.Sealing(&c.cmd.Request)
 		d := w.Do(c.cmd)

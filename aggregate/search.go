@@ -20,8 +20,10 @@ func (s Search) String() string { return s.term }
 
 // Matches reports whether any searchable field of x contains the search text.
 func (s Search) Matches(x *wire.Effect) bool {
-	return s.term == "" || s.isIn(x.Resource) || s.isIn(string(x.CausalID)) || s.isIn(string(x.RunID)) || s.isIn(x.ProviderRef) ||
-		s.isIn(x.BusinessKey) || x.Completion != nil && s.isIn(x.Completion.ProviderRef)
+	return s.term == "" || s.occursIn(x.Resource) || s.occursIn(string(x.CausalID)) || s.occursIn(string(x.RunID)) || s.occursIn(x.ProviderRef) ||
+		s.occursIn(x.BusinessKey) || x.Completion != nil && s.occursIn(x.Completion.ProviderRef)
 }
 
-func (s Search) isIn(text string) bool { return strings.Contains(operation.NormalizeKey(text), s.term) }
+func (s Search) occursIn(text string) bool {
+	return strings.Contains(operation.NormalizeKey(text), s.term)
+}

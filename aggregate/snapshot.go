@@ -53,7 +53,7 @@ func (s *State) Evict(to Snapshot, limit int) {
 		}
 		s.snapshot = to
 	}
-	if s.resident()-s.floor <= limit {
+	if s.countResidentRecords()-s.floor <= limit {
 		return
 	}
 	// The snapshot may still contain effects that were collected after it was taken, so hide them
@@ -93,7 +93,7 @@ func (s *State) Evict(to Snapshot, limit int) {
 	for _, t := range selectRecords(s.tasks, func(t *Task) bool { return (t.Closed != nil || t.ExpiresAt <= s.head.Time) && t.changed <= seq }) {
 		s.tasks.Delete(taskKey(t.Tenant, t.ID))
 	}
-	s.floor, s.evicted = s.resident(), seq
+	s.floor, s.evicted = s.countResidentRecords(), seq
 }
 
 // addTombstone marks an effect as collected, so that lookups do not return the stale record that
@@ -127,7 +127,9 @@ func (s *State) InMemory(id events.EffectID) bool {
 }
 
 // Any reports whether the state contains any record other than the head.
-func (s *State) Any() bool { return s.resident() > 0 || s.records > 0 || len(s.rules.users) > 0 }
+func (s *State) Any() bool {
+	return s.countResidentRecords() > 0 || s.records > 0 || len(s.rules.users) > 0
+}
 
 // loadForUpdate is like [State.Effect], but also loads an evicted effect back into memory.
 func (s *State) loadForUpdate(id events.EffectID) *Effect {
@@ -141,8 +143,8 @@ func (s *State) loadForUpdate(id events.EffectID) *Effect {
 	return e
 }
 
-// resident returns the number of evictable records in memory.
-func (s *State) resident() int {
+// countResidentRecords returns the number of evictable records in memory.
+func (s *State) countResidentRecords() int {
 	return s.effects.Len() + s.runs.Len() + s.tallies.Len() + s.tasks.Len() + s.causal.Len() + s.keys.Len() + s.counters.Len()
 }
 
@@ -213,8 +215,9 @@ func decodeRecord[T any](s *State, value []byte) *T {
 
 const rowsPerPage = 256
 
-// rows returns an iterator over the snapshot's rows of the given kind, starting at the given ID.
-func (s *State) rows(kind Kind, from string) iter.Seq[Row] {
+// scanRows returns an iterator over the snapshot's rows of the given kind, starting at the given
+// ID.
+func (s *State) scanRows(kind Kind, from string) iter.Seq[Row] {
 	return func(yield func(Row) bool) {
 		for more := s.snapshot != nil; more; {
 			rows, err := s.snapshot.Rows(kind, from, rowsPerPage)
@@ -233,9 +236,9 @@ func (s *State) rows(kind Kind, from string) iter.Seq[Row] {
 	}
 }
 
-// allRows returns an iterator over all of the snapshot's rows of the given kind. It fetches the
-// next page in the background while the caller processes the current one.
-func (s *State) allRows(kind Kind) iter.Seq[Row] {
+// scanRowsWithPrefetch returns an iterator over all of the snapshot's rows of the given kind. It
+// fetches the next page in the background while the caller processes the current one.
+func (s *State) scanRowsWithPrefetch(kind Kind) iter.Seq[Row] {
 	type page struct {
 		rows []Row
 		err  error
@@ -270,13 +273,13 @@ func (s *State) allRows(kind Kind) iter.Seq[Row] {
 	}
 }
 
-// mergedRecords returns an iterator that merges the in-memory records of the given kind with those
-// in the snapshot. It yields the records in ID order, starting at the given ID.
-func mergedRecords[T any](s *State, held *btree.Map[string, *T], kind Kind, from string) iter.Seq2[string, *T] {
+// scanMergedRecords returns an iterator that merges the in-memory records of the given kind with
+// those in the snapshot. It yields the records in ID order, starting at the given ID.
+func scanMergedRecords[T any](s *State, held *btree.Map[string, *T], kind Kind, from string) iter.Seq2[string, *T] {
 	return func(yield func(string, *T) bool) {
 		it := held.Iter()
 		more := it.Seek(from)
-		for r := range s.rows(kind, from) {
+		for r := range s.scanRows(kind, from) {
 			for ; more && it.Key() < r.ID; more = it.Next() {
 				if !yield(it.Key(), it.Value()) {
 					return
@@ -309,7 +312,7 @@ func (s *State) EachSealed(refs map[string]bool, f func(*Effect)) {
 		return true
 	})
 	for ref := range refs {
-		for r := range s.rows(KindSealed, ref+"\x00") {
+		for r := range s.scanRows(KindSealed, ref+"\x00") {
 			id, found := strings.CutPrefix(r.ID, ref+"\x00")
 			if !found {
 				break
@@ -345,7 +348,7 @@ func Restore(from Snapshot, limit int) (*State, error) {
 	}
 	s.snapshot = from
 	open := int64(0)
-	for r := range s.rows(KindOpen, "") {
+	for r := range s.scanRows(KindOpen, "") {
 		if e := decodeRecord[Effect](s, s.readSnapshot(Key{KindEffect, r.ID})); e != nil {
 			s.loadEffect(e)
 			if !e.State.Terminal() {
@@ -358,20 +361,20 @@ func Restore(from Snapshot, limit int) (*State, error) {
 	if open != 0 && s.Unread() == nil {
 		return nil, errors.New("the snapshot is missing records of open effects")
 	}
-	for r := range s.rows(KindOpenTask, dueKey(s.head.Time, "")) {
+	for r := range s.scanRows(KindOpenTask, dueKey(s.head.Time, "")) {
 		id := r.ID[8:]
 		if t := decodeRecord[Task](s, s.readSnapshot(Key{KindTask, id})); t != nil {
 			s.tasks.Set(id, t)
 		}
 	}
-	s.floor = s.resident()
+	s.floor = s.countResidentRecords()
 	return s, s.Unread()
 }
 
 func (s *State) loadRows(from Snapshot, kind Kind) error {
 	all := *s
 	all.snapshot = from
-	for r := range all.rows(kind, "") {
+	for r := range all.scanRows(kind, "") {
 		if err := s.Load(Key{kind, r.ID}, r.Value); err != nil {
 			return err
 		}

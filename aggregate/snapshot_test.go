@@ -25,9 +25,9 @@ type memSnapshot struct {
 	err  error
 }
 
-// snapshotOf builds an in-memory snapshot from a state and its encoded records. The result has the
-// same contents that a projection would store.
-func snapshotOf(s *aggregate.State, stored map[aggregate.Key]string) *memSnapshot {
+// newMemSnapshot builds an in-memory snapshot from a state and its encoded records. The result has
+// the same contents that a projection would store.
+func newMemSnapshot(s *aggregate.State, stored map[aggregate.Key]string) *memSnapshot {
 	r := &memSnapshot{head: s.Head(), all: maps.Clone(stored)}
 	for k, v := range stored {
 		for _, lead := range s.Leads(k) {
@@ -65,7 +65,7 @@ func (r *memSnapshot) Rows(kind aggregate.Kind, from string, most int) (out []ag
 
 // A state that is restored with only its open records in memory is equivalent to a fully loaded
 // state.
-func TestRestoreOpenOnly(t *testing.T) {
+func TestPartiallyLoadedStateMatchesFullState(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New()}
 	n := uint64(1)
 	w.Pick = func(below int) int {
@@ -76,9 +76,9 @@ func TestRestoreOpenOnly(t *testing.T) {
 		w.Step()
 	}
 	stored := map[aggregate.Key]string{}
-	storeRecords(w.State, keysOf(w.State), stored)
+	storeRecords(w.State, recordKeys(w.State), stored)
 	for most, name := range map[int]string{0: "open only", 100_000: "whole"} {
-		back, err := aggregate.Restore(snapshotOf(w.State, stored), most)
+		back, err := aggregate.Restore(newMemSnapshot(w.State, stored), most)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -92,12 +92,12 @@ func TestRestoreOpenOnly(t *testing.T) {
 }
 
 // A record that cannot be read must not be mistaken for one that does not exist.
-func TestUnreadableRecordIsNotAbsent(t *testing.T) {
+func TestUnreadableRecordIsNotTreatedAsMissing(t *testing.T) {
 	w := rehearsal.New()
 	id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1"))).EffectID
 	stored := map[aggregate.Key]string{}
-	storeRecords(w.State, keysOf(w.State), stored)
-	from := snapshotOf(w.State, stored)
+	storeRecords(w.State, recordKeys(w.State), stored)
+	from := newMemSnapshot(w.State, stored)
 	s, err := aggregate.Restore(from, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -120,8 +120,8 @@ func TestRestoreDetectsMissingOpenEffect(t *testing.T) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")))
 	stored := map[aggregate.Key]string{}
-	storeRecords(w.State, keysOf(w.State), stored)
-	from := snapshotOf(w.State, stored)
+	storeRecords(w.State, recordKeys(w.State), stored)
+	from := newMemSnapshot(w.State, stored)
 	from.keys = slices.DeleteFunc(from.keys, func(k aggregate.Key) bool { return k.Kind == aggregate.KindOpen })
 	if _, err := aggregate.Restore(from, 0); err == nil {
 		t.Error("Restore succeeded although an open effect is missing")
@@ -130,13 +130,13 @@ func TestRestoreDetectsMissingOpenEffect(t *testing.T) {
 
 // If an effect is collected before the first eviction, it must not reappear when the state falls
 // back to an older snapshot.
-func TestCollectedBeforeEvicting(t *testing.T) {
+func TestCollectedEffectDoesNotReappearAfterEviction(t *testing.T) {
 	w := rehearsal.New()
 	id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1"))).EffectID
 	mustSucceed(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))
 	stored := map[aggregate.Key]string{}
-	storeRecords(w.State, keysOf(w.State), stored)
-	behind := snapshotOf(w.State, stored)
+	storeRecords(w.State, recordKeys(w.State), stored)
+	behind := newMemSnapshot(w.State, stored)
 	w.Tick(1000 * 24 * time.Hour)
 	collect := aggregate.Collect{Limit: 10}
 	if d := mustSucceed(t, w.Do(collect)); len(d.Events) != 1 {
@@ -160,7 +160,7 @@ func TestStepsAreFoundAfterEviction(t *testing.T) {
 	for _, forgetAt := range []int{-1, 0, 20} {
 		w := rehearsal.New()
 		stored := map[aggregate.Key]string{}
-		storeRecords(w.State, keysOf(w.State), stored)
+		storeRecords(w.State, recordKeys(w.State), stored)
 		var ids []events.EffectID
 		step := func(n int) events.CausalID { return events.CausalID(strconv.Itoa(n)) }
 		for n := range steps {
@@ -169,7 +169,7 @@ func TestStepsAreFoundAfterEviction(t *testing.T) {
 			mustSucceed(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))
 			storeRecords(w.State, w.Touched, stored)
 			ids = append(ids, id)
-			behind, most := snapshotOf(w.State, stored), 1
+			behind, most := newMemSnapshot(w.State, stored), 1
 			if n == forgetAt {
 				most = 0
 			}

@@ -29,7 +29,7 @@ func (e *Effect) ChargedAt() events.Instant {
 // task's ancestors. The result is sorted by unit.
 func (e *Effect) Spending() (all []wire.Spending) {
 	if e.Settled != nil {
-		for u, amount := range e.spent() {
+		for u, amount := range e.totalSpent() {
 			all = append(all, wire.Spending{Unit: u, Count: 1, Spent: clampAmount(amount)})
 		}
 	}

@@ -248,14 +248,14 @@ func (s *State) Causal(tenant events.Tenant, run events.RunID, causal events.Cau
 		return c
 	}
 	if e := s.Effect(events.EffectID(id)); e != nil {
-		return e.causal()
+		return e.causalRecord()
 	}
 	return nil
 }
 
 // EachEffect calls f for every live effect in ID order. It stops when f returns false.
 func (s *State) EachEffect(f func(*Effect) bool) {
-	for _, e := range mergedRecords(s, s.effects, KindEffect, "") {
+	for _, e := range scanMergedRecords(s, s.effects, KindEffect, "") {
 		if e.Prepared != nil && !f(e) {
 			return
 		}
@@ -264,7 +264,7 @@ func (s *State) EachEffect(f func(*Effect) bool) {
 
 // EachTask calls f for every task until f returns false.
 func (s *State) EachTask(f func(*Task) bool) {
-	for _, t := range mergedRecords(s, s.tasks, KindTask, "") {
+	for _, t := range scanMergedRecords(s, s.tasks, KindTask, "") {
 		if !f(t) {
 			return
 		}
@@ -279,7 +279,7 @@ func (s *State) EachOpenTask(at events.Instant, f func(*Task) bool) {
 
 // EachRun calls f for every run until f returns false.
 func (s *State) EachRun(f func(*Run) bool) {
-	for _, r := range mergedRecords(s, s.runs, KindRun, "") {
+	for _, r := range scanMergedRecords(s, s.runs, KindRun, "") {
 		if !f(r) {
 			return
 		}
@@ -289,7 +289,7 @@ func (s *State) EachRun(f func(*Run) bool) {
 // TasksAfter calls f for each of a tenant's tasks in ID order, starting after the given ID. It
 // stops when f returns false.
 func (s *State) TasksAfter(tenant events.Tenant, id events.TaskID, f func(*Task) bool) {
-	for _, t := range mergedRecords(s, s.tasks, KindTask, taskKey(tenant, id)) {
+	for _, t := range scanMergedRecords(s, s.tasks, KindTask, taskKey(tenant, id)) {
 		if t.Tenant != tenant || t.ID != id && !f(t) {
 			return
 		}
@@ -325,9 +325,9 @@ func causalKey(t events.Tenant, run events.RunID, causal events.CausalID) string
 // an effect that is not live requires a scan of all records.
 func (s *State) CausalOf(id events.EffectID) *Causal {
 	if e := s.Effect(id); e != nil {
-		return e.causal()
+		return e.causalRecord()
 	}
-	for _, c := range mergedRecords(s, s.causal, KindCausal, "") {
+	for _, c := range scanMergedRecords(s, s.causal, KindCausal, "") {
 		if c.EffectID == id {
 			return c
 		}

@@ -12,16 +12,16 @@ import (
 )
 
 // formatDecision prints a decision's events, one per line, followed by the reply.
-func (s *story) formatDecision(d aggregate.Decision) string {
-	if name := s.name(); d.EffectID != "" && s.names[name] == "" {
+func (s *scenarioRunner) formatDecision(d aggregate.Decision) string {
+	if name := s.nameArg(); d.EffectID != "" && s.names[name] == "" {
 		s.names[name] = d.EffectID
 	}
 	var b strings.Builder
 	for i := range d.Events {
-		fmt.Fprintf(&b, "%s\n", strings.TrimSpace(string(d.Events[i].Type)+" "+s.nameOf(d.Events[i].EffectID)+describeEvent(&d.Events[i])))
+		fmt.Fprintf(&b, "%s\n", strings.TrimSpace(string(d.Events[i].Type)+" "+s.effectName(d.Events[i].EffectID)+describeEvent(&d.Events[i])))
 		if c, ok := d.Events[i].Data.(events.Collected); ok {
 			for _, id := range c.Effects {
-				fmt.Fprintf(&b, "  %s\n", s.nameOf(id))
+				fmt.Fprintf(&b, "  %s\n", s.effectName(id))
 			}
 		}
 	}
@@ -38,8 +38,8 @@ func (s *story) formatDecision(d aggregate.Decision) string {
 	return b.String()
 }
 
-// nameOf returns the name by which the test script refers to an effect.
-func (s *story) nameOf(id events.EffectID) string {
+// effectName returns the name by which the test script refers to an effect.
+func (s *scenarioRunner) effectName(id events.EffectID) string {
 	for name, known := range s.names {
 		if known == id {
 			return name
@@ -132,10 +132,10 @@ func formatAmounts(a events.Amounts) string {
 }
 
 // showEffect formats the current state of an effect for the test output.
-func (s *story) showEffect() string {
-	e := s.State.Effect(s.id())
+func (s *scenarioRunner) showEffect() string {
+	e := s.State.Effect(s.effectID())
 	if e == nil {
-		c := s.State.CausalOf(s.id())
+		c := s.State.CausalOf(s.effectID())
 		if c == nil {
 			return "no effect"
 		}
@@ -178,8 +178,8 @@ func (s *story) showEffect() string {
 }
 
 // showTask prints the budgets of a task.
-func (s *story) showTask() string {
-	t := s.State.Task("main", events.TaskID(s.name()))
+func (s *scenarioRunner) showTask() string {
+	t := s.State.Task("main", events.TaskID(s.nameArg()))
 	if t == nil {
 		return "no task"
 	}
@@ -190,7 +190,7 @@ func (s *story) showTask() string {
 	}
 	for _, u := range slices.Sorted(maps.Keys(v.Budgets)) {
 		a := v.Budgets[u]
-		if a == (wire.Budget{Max: a.Max, Available: a.Max}) && s.name() == "t" {
+		if a == (wire.Budget{Max: a.Max, Available: a.Max}) && s.nameArg() == "t" {
 			continue // skip budgets that have not been used
 		}
 		fmt.Fprintf(&b, "%s: max=%d reserved=%d (unknown %d) spent=%d available=%d\n", u, a.Max, a.Reserved, a.Unknown, a.Spent, a.Available)
@@ -198,8 +198,8 @@ func (s *story) showTask() string {
 	return b.String()
 }
 
-func (s *story) showRun() string {
-	r := s.State.Run("main", events.RunID(s.name()))
+func (s *scenarioRunner) showRun() string {
+	r := s.State.Run("main", events.RunID(s.nameArg()))
 	if r == nil {
 		return "no run"
 	}

@@ -12,7 +12,7 @@ import (
 
 // The subject in a request's sealed context is visible both to the policy and to the audit. A
 // request that does not specify a subject does not get the permissions of any subject.
-func TestPolicyAndAuditSeeSubject(t *testing.T) {
+func TestSubjectIsVisibleToPolicyAndAudit(t *testing.T) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action == Action::"commit", resource) when { context.subject == "alice" };`}))
 	ask := func(causal events.CausalID, subject *string) aggregate.Decision {

@@ -10,20 +10,20 @@ import (
 
 // NextDue returns the earliest time at which a sweep is due, or zero if none is.
 func (s *State) NextDue() events.Instant {
-	return earliestInIndex(s.due)
+	return earliestTimeInIndex(s.due)
 }
 
-// earliestInIndex returns the earliest instant in a time index, or zero if the index is empty.
-func earliestInIndex(index *btree.Map[string, events.EffectID]) events.Instant {
+// earliestTimeInIndex returns the earliest instant in a time index, or zero if the index is empty.
+func earliestTimeInIndex(index *btree.Map[string, events.EffectID]) events.Instant {
 	k, _, ok := index.Min()
 	if !ok {
 		return 0
 	}
-	return indexKeyInstant(k)
+	return decodeIndexKeyTime(k)
 }
 
-// indexKeyInstant returns the instant that is encoded in a time-index key.
-func indexKeyInstant(k string) events.Instant {
+// decodeIndexKeyTime returns the instant that is encoded in a time-index key.
+func decodeIndexKeyTime(k string) events.Instant {
 	return events.Instant(binary.BigEndian.Uint64([]byte(k[:8])))
 }
 
@@ -45,9 +45,9 @@ func (s *State) isOrphaned(e *Effect) bool {
 	case e == nil:
 		return false
 	case e.State == wire.StateDispatched:
-		return s.incarnationEnded(e.Claim.Dispatcher)
+		return s.hasIncarnationEnded(e.Claim.Dispatcher)
 	case e.Running() != nil:
-		return s.incarnationEnded(e.Running().Dispatcher)
+		return s.hasIncarnationEnded(e.Running().Dispatcher)
 	}
 	return false
 }
@@ -61,7 +61,7 @@ const recheckScanFactor = 8
 // by a change to the rules.
 func (c Sweep) decide(t *draft) *wire.Error {
 	left := c.Limit
-	for _, id := range t.s.dueBy(t.in.At, left) {
+	for _, id := range t.s.findDueEffects(t.in.At, left) {
 		t.expire(t.s.Effect(id))
 		left--
 	}
@@ -78,11 +78,11 @@ func (c Sweep) decide(t *draft) *wire.Error {
 		e := t.s.Effect(id)
 		if e.Running() != nil {
 			if why := t.s.Revoked(e, t.in.At); why != "" {
-				t.interrupt(e, why)
+				t.interruptAttempt(e, why)
 				left--
 			}
 		} else if reason := t.s.endReason(e, t.in.At); reason != "" {
-			t.end(e, events.SystemActor, reason)
+			t.terminateEffect(e, events.SystemActor, reason)
 			left--
 		}
 		return true
@@ -90,8 +90,8 @@ func (c Sweep) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// dueBy returns at most limit effects that are due at the given time.
-func (s *State) dueBy(at events.Instant, limit int) []events.EffectID {
+// findDueEffects returns at most limit effects that are due at the given time.
+func (s *State) findDueEffects(at events.Instant, limit int) []events.EffectID {
 	var out []events.EffectID
 	end := dueKey(at, "\xff")
 	s.due.Scan(func(k string, id events.EffectID) bool {
@@ -108,20 +108,20 @@ func (s *State) dueBy(at events.Instant, limit int) []events.EffectID {
 func (t *draft) expire(e *Effect) {
 	switch e.State {
 	case wire.StatePrepared, wire.StatePermitted, wire.StateAdmitted:
-		t.end(e, events.SystemActor, events.ReasonExpired)
+		t.terminateEffect(e, events.SystemActor, events.ReasonExpired)
 	case wire.StateDispatched:
 		t.markLost(e)
 	case wire.StateUnknown, wire.StateSettled:
-		t.interrupt(e, "the attempt was interrupted")
+		t.interruptAttempt(e, "the attempt was interrupted")
 	}
 }
 
-// interrupt records an abandoned reconciliation attempt as inconclusive. An interrupted query does
-// not count toward the attempt limit, but an interrupted resubmission does, because its request may
-// have been sent.
-func (t *draft) interrupt(e *Effect, why string) {
+// interruptAttempt records an abandoned reconciliation attempt as inconclusive. An interrupted
+// query does not count toward the attempt limit, but an interrupted resubmission does, because its
+// request may have been sent.
+func (t *draft) interruptAttempt(e *Effect, why string) {
 	a := e.Running()
-	t.emitFor(e, events.SystemActor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptInconclusive,
+	t.emitEffectEvent(e, events.SystemActor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptInconclusive,
 		Unanswered: t.s.Format() >= 2 && a.Method == events.MethodQuery, Evidence: &events.Evidence{Source: "ledger", At: t.in.At, Detail: why}})
 }
 

@@ -68,8 +68,9 @@ type Account struct {
 	Overrun  int64 `json:"overrun,omitzero"`
 }
 
-// free returns the amount that can still be reserved. The result can be negative after an overrun.
-func (a Account) free() int64 { return a.Max - a.Reserved - a.Spent }
+// available returns the amount that can still be reserved. The result can be negative after an
+// overrun.
+func (a Account) available() int64 { return a.Max - a.Reserved - a.Spent }
 
 // Holds reports whether the given principal is one of the task's holders, and is therefore allowed
 // to use it.
@@ -84,11 +85,11 @@ func (t *Task) clone() *Task {
 
 // Under reports whether t is the task with the given ID or a descendant of that task.
 func (s *State) Under(t *Task, id events.TaskID) bool {
-	return slices.ContainsFunc(s.ancestry(t.Tenant, t.ID), func(a *Task) bool { return a.ID == id })
+	return slices.ContainsFunc(s.taskWithAncestors(t.Tenant, t.ID), func(a *Task) bool { return a.ID == id })
 }
 
-// ancestry returns a task followed by its ancestors, or nil if the task does not exist.
-func (s *State) ancestry(tenant events.Tenant, id events.TaskID) []*Task {
+// taskWithAncestors returns a task followed by its ancestors, or nil if the task does not exist.
+func (s *State) taskWithAncestors(tenant events.Tenant, id events.TaskID) []*Task {
 	var out []*Task
 	for id != "" && len(out) <= MaxTaskDepth {
 		t := s.Task(tenant, id)

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// excess describes a limit that would be exceeded if an effect were admitted.
-type excess struct {
+// limitViolation describes a limit that would be exceeded if an effect were admitted.
+type limitViolation struct {
 	wire.LimitStatus
 	want int64
 	// fitsAt is the earliest time at which the effect can be admitted without exceeding the limit.
@@ -20,9 +20,9 @@ type excess struct {
 	fitsAt events.Instant
 }
 
-// excesses returns the limits of a task and its ancestors that would be exceeded if the effect were
-// admitted. A limit is skipped if the effect cannot incur any cost in the limit's unit.
-func (s *State) excesses(e *Effect, chain []*Task, at events.Instant) (all []excess) {
+// findLimitViolations returns the limits of a task and its ancestors that would be exceeded if the
+// effect were admitted. A limit is skipped if the effect cannot incur any cost in the limit's unit.
+func (s *State) findLimitViolations(e *Effect, chain []*Task, at events.Instant) (all []limitViolation) {
 	for _, task := range chain {
 		for i := range task.Limits {
 			l := &task.Limits[i]
@@ -31,48 +31,48 @@ func (s *State) excesses(e *Effect, chain []*Task, at events.Instant) (all []exc
 				continue
 			}
 			if c := s.counter(counterKey(task, l, e.limitScope())); c.used(at)+want > l.Max {
-				all = append(all, excess{limitStatus(task, l, &c, at), want, c.usageFallsTo(l.Max-want, at)})
+				all = append(all, limitViolation{newLimitStatus(task, l, &c, at), want, c.usageDropTime(l.Max-want, at)})
 			}
 		}
 	}
 	return all
 }
 
-// exceededLimits describes the limits that admitting an effect would exceed.
-func (s *State) exceededLimits(e *Effect, at events.Instant) (all []wire.LimitStatus) {
-	for _, x := range s.excesses(e, s.ancestry(e.Tenant, e.TaskID()), at) {
+// describeExceededLimits describes the limits that admitting an effect would exceed.
+func (s *State) describeExceededLimits(e *Effect, at events.Instant) (all []wire.LimitStatus) {
+	for _, x := range s.findLimitViolations(e, s.taskWithAncestors(e.Tenant, e.TaskID()), at) {
 		all = append(all, x.LimitStatus)
 	}
 	return all
 }
 
-// liftableLimits returns the soft limits that the effect would exceed, and that an approval can
+// findLiftableLimits returns the soft limits that the effect would exceed, and that an approval can
 // override. It returns nil if the policy does not allow the producer to request approval, because
 // in that case the effect is refused at admission.
-func (s *State) liftableLimits(e *Effect, at events.Instant) (all []events.LiftedLimit) {
-	for _, l := range s.exceededLimits(e, at) {
+func (s *State) findLiftableLimits(e *Effect, at events.Instant) (all []events.LiftedLimit) {
+	for _, l := range s.describeExceededLimits(e, at) {
 		if l.IsSoft() {
 			all = append(all, events.LiftedLimit{TaskLimit: l.TaskLimit, TaskID: l.TaskID})
 		}
 	}
-	if len(all) == 0 || !s.mayRequestApproval(e) {
+	if len(all) == 0 || !s.canRequestApproval(e) {
 		return nil
 	}
 	return all
 }
 
-func (s *State) mayRequestApproval(e *Effect) bool {
+func (s *State) canRequestApproval(e *Effect) bool {
 	producer, _ := s.User(e.Actor())
-	asked, _ := s.requestApproval(e, producer)
+	asked, _ := s.evaluateApprovalRequest(e, producer)
 	return asked.Allow
 }
 
-// limitReason returns a message that tells approvers which limits the effect would exceed. It
-// returns "" if there are none.
-func limitReason(p *wire.Pending) string {
+// formatExceededLimits returns a message that tells approvers which limits the effect would exceed.
+// It returns "" if there are none.
+func formatExceededLimits(p *wire.Pending) string {
 	var reasons []string
 	for _, l := range p.Limits {
-		text := fmt.Sprintf("this effect would exceed %s, of which %d has already been used", limitName(&l), l.Used)
+		text := fmt.Sprintf("this effect would exceed %s, of which %d has already been used", formatLimitName(&l), l.Used)
 		if !p.Lifts.OrZero().HasLimit(l.TaskID, l.TaskLimit) {
 			text += ", and an approval does not override this limit"
 		}
@@ -81,7 +81,7 @@ func limitReason(p *wire.Pending) string {
 	return strings.Join(reasons, "; ")
 }
 
-func limitName(l *wire.LimitStatus) string {
+func formatLimitName(l *wire.LimitStatus) string {
 	kind := "limit"
 	if l.IsSoft() {
 		kind = "soft limit"
@@ -93,15 +93,15 @@ func limitName(l *wire.LimitStatus) string {
 // that limit (invariant A12). If several limits would be exceeded, it reports the one that requires
 // the longest wait, so that a retry after the reported delay can succeed.
 func (t *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
-	all := slices.DeleteFunc(t.s.excesses(e, chain, t.in.At), func(x excess) bool { return e.lifted().HasLimit(x.TaskID, x.TaskLimit) })
+	all := slices.DeleteFunc(t.s.findLimitViolations(e, chain, t.in.At), func(x limitViolation) bool { return e.liftedControls().HasLimit(x.TaskID, x.TaskLimit) })
 	if len(all) == 0 {
 		return nil
 	}
-	worst := slices.MaxFunc(all, func(a, b excess) int { return cmp.Compare(cmp.Or(a.fitsAt, Never), cmp.Or(b.fitsAt, Never)) })
-	refusal := worst.refusal(t.in.At)
+	worst := slices.MaxFunc(all, func(a, b limitViolation) int { return cmp.Compare(cmp.Or(a.fitsAt, Never), cmp.Or(b.fitsAt, Never)) })
+	refusal := worst.toError(t.in.At)
 	switch {
 	case !worst.IsSoft():
-	case t.s.mayRequestApproval(e):
+	case t.s.canRequestApproval(e):
 		refusal.Message += "; the effect already has its only permit, so it cannot wait for approval"
 	default:
 		refusal.Message += "; the policy does not permit request_approval for this effect, so it cannot wait for approval"
@@ -109,8 +109,8 @@ func (t *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
 	return refusal
 }
 
-func (x *excess) refusal(at events.Instant) *wire.Error {
-	text := fmt.Sprintf("%s has %d left and the effect may cost %d", limitName(&x.LimitStatus), x.Available, x.want)
+func (x *limitViolation) toError(at events.Instant) *wire.Error {
+	text := fmt.Sprintf("%s has %d left and the effect may cost %d", formatLimitName(&x.LimitStatus), x.Available, x.want)
 	refusal := &wire.Error{Code: wire.LimitExceeded, Field: string(x.Unit), Limit: &x.LimitStatus}
 	switch {
 	case x.fitsAt != 0:
@@ -125,18 +125,18 @@ func (x *excess) refusal(at events.Instant) *wire.Error {
 	return refusal
 }
 
-// limitStatus describes a limit. If c is not nil, the status includes the usage recorded in c.
-func limitStatus(task *Task, l *Limit, c *counter, at events.Instant) wire.LimitStatus {
+// newLimitStatus describes a limit. If c is not nil, the status includes the usage recorded in c.
+func newLimitStatus(task *Task, l *Limit, c *counter, at events.Instant) wire.LimitStatus {
 	status := wire.LimitStatus{TaskLimit: l.TaskLimit, TaskID: task.ID}
 	if c == nil {
 		return status
 	}
 	used := c.used(at)
 	status.LimitUse = &wire.LimitUse{Used: used, Held: clampAmount(c.Held), Available: max(0, l.Max-used)}
-	if buckets := c.current(at); len(buckets) > 0 {
+	if buckets := c.activeBuckets(at); len(buckets) > 0 {
 		status.ResetsAt = buckets[0].Until
 	} else if l.Window.IsCalendar() {
-		status.ResetsAt = countsUntil(l.Window, task.Zone, at)
+		status.ResetsAt = usageExpiryTime(l.Window, task.Zone, at)
 	}
 	return status
 }
@@ -147,18 +147,18 @@ func limitStatus(task *Task, l *Limit, c *counter, at events.Instant) wire.Limit
 func (s *State) LimitStatuses(task *Task, at events.Instant, of LimitScope) (all []wire.LimitStatus) {
 	for i := range task.Limits {
 		l := &task.Limits[i]
-		if l.Per != "" && l.subject(of) == "" {
-			all = append(all, limitStatus(task, l, nil, at))
+		if l.Per != "" && l.counterSubject(of) == "" {
+			all = append(all, newLimitStatus(task, l, nil, at))
 			continue
 		}
 		c := s.counter(counterKey(task, l, of))
-		all = append(all, limitStatus(task, l, &c, at))
+		all = append(all, newLimitStatus(task, l, &c, at))
 	}
 	return all
 }
 
-// limitTerms returns the task's limits in the form used by requests and events.
-func (t *Task) limitTerms() (terms []events.TaskLimit) {
+// limitDefinitions returns the task's limits in the form used by requests and events.
+func (t *Task) limitDefinitions() (terms []events.TaskLimit) {
 	for _, l := range t.Limits {
 		terms = append(terms, l.TaskLimit)
 	}

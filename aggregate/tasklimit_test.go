@@ -17,16 +17,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// taskWorld is a test fixture for task limits and amendments. It verifies the ledger's log when the
-// test finishes.
-type taskWorld struct {
+// taskFixture is a test fixture for task limits and amendments. It verifies the ledger's log when
+// the test finishes.
+type taskFixture struct {
 	*rehearsal.World
 	t     *testing.T
 	steps int
 }
 
-func newTaskWorld(t *testing.T) *taskWorld {
-	s := &taskWorld{World: rehearsal.New(), t: t}
+func newTaskFixture(t *testing.T) *taskFixture {
+	s := &taskFixture{World: rehearsal.New(), t: t}
 	t.Cleanup(func() {
 		a := audit.New()
 		for _, e := range s.Entries {
@@ -39,19 +39,19 @@ func newTaskWorld(t *testing.T) *taskWorld {
 	return s
 }
 
-func usd(n int64) events.Amounts { return events.Amounts{"usd_cents": n} }
+func usdCents(n int64) events.Amounts { return events.Amounts{"usd_cents": n} }
 
-func (w *taskWorld) amend(who aggregate.Caller, r wire.TaskAmendRequest) aggregate.Decision {
+func (w *taskFixture) amend(who aggregate.Caller, r wire.TaskAmendRequest) aggregate.Decision {
 	return w.Do(rehearsal.Amend(who, r))
 }
 
-func (w *taskWorld) limit(task events.TaskID, limits ...events.TaskLimit) {
+func (w *taskFixture) setLimits(task events.TaskID, limits ...events.TaskLimit) {
 	w.t.Helper()
 	mustSucceed(w.t, w.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: task, Limits: &limits}))
 }
 
 // submit submits a charge, using a new causal ID each time.
-func (w *taskWorld) submit(who aggregate.Caller, task events.TaskID, account string, cents int64) aggregate.Decision {
+func (w *taskFixture) submit(who aggregate.Caller, task events.TaskID, account string, cents int64) aggregate.Decision {
 	w.steps++
 	cmd := rehearsal.PrepareAs(who, wire.PrepareRequest{TaskID: task, Operation: "charge", Payload: events.Raw(fmt.Sprintf(`{"account":%q,"amount":%d}`, account, cents)),
 		SealedContext: rehearsal.Sealed(events.RunID(who.Principal), events.CausalID(strconv.Itoa(w.steps)))})
@@ -59,8 +59,8 @@ func (w *taskWorld) submit(who aggregate.Caller, task events.TaskID, account str
 	return w.Do(cmd)
 }
 
-// send claims an admitted effect and reports its outcome.
-func (w *taskWorld) send(d aggregate.Decision, o events.Outcome, cost events.Amounts) events.EffectID {
+// claimAndReport claims an admitted effect and reports its outcome.
+func (w *taskFixture) claimAndReport(d aggregate.Decision, o events.Outcome, cost events.Amounts) events.EffectID {
 	w.t.Helper()
 	id := mustSucceed(w.t, d).EffectID
 	mustSucceed(w.t, w.Do(w.Claim(id)))
@@ -68,12 +68,12 @@ func (w *taskWorld) send(d aggregate.Decision, o events.Outcome, cost events.Amo
 	return id
 }
 
-func (w *taskWorld) pay(task events.TaskID, cents int64) {
+func (w *taskFixture) pay(task events.TaskID, cents int64) {
 	w.t.Helper()
-	w.send(w.submit(rehearsal.Producer, task, "a", cents), events.OutcomeSucceeded, nil)
+	w.claimAndReport(w.submit(rehearsal.Producer, task, "a", cents), events.OutcomeSucceeded, nil)
 }
 
-func (w *taskWorld) wantUse(task events.TaskID, used, held int64) {
+func (w *taskFixture) checkLimitUsage(task events.TaskID, used, held int64) {
 	w.t.Helper()
 	l := w.State.TaskViewAt(w.State.Task("main", task), w.At, aggregate.LimitScope{Resource: "account/a"}).Limits[0]
 	if l.Used != used || l.Held != held {
@@ -82,12 +82,12 @@ func (w *taskWorld) wantUse(task events.TaskID, used, held int64) {
 }
 
 func TestLimitCountsCostsAndReservations(t *testing.T) {
-	s := newTaskWorld(t)
-	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 1000, Window: "60s"})
-	s.send(s.submit(rehearsal.Producer, "t", "a", 900), events.OutcomeNoEffect, nil)
-	s.send(s.submit(rehearsal.Producer, "t", "a", 900), events.OutcomeSucceeded, usd(300))
-	lost := s.send(s.submit(rehearsal.Producer, "t", "a", 400), events.OutcomeUnknown, nil)
-	s.wantUse("t", 700, 400)
+	s := newTaskFixture(t)
+	s.setLimits("t", events.TaskLimit{Unit: "usd_cents", Max: 1000, Window: "60s"})
+	s.claimAndReport(s.submit(rehearsal.Producer, "t", "a", 900), events.OutcomeNoEffect, nil)
+	s.claimAndReport(s.submit(rehearsal.Producer, "t", "a", 900), events.OutcomeSucceeded, usdCents(300))
+	lost := s.claimAndReport(s.submit(rehearsal.Producer, "t", "a", 400), events.OutcomeUnknown, nil)
+	s.checkLimitUsage("t", 700, 400)
 
 	d := s.submit(rehearsal.Producer, "t", "a", 301)
 	wantRefusal(t, d, wire.LimitExceeded)
@@ -100,18 +100,18 @@ func TestLimitCountsCostsAndReservations(t *testing.T) {
 	}
 	s.Tick(wait - 3*time.Millisecond) // each command advances the clock by 1ms
 	wantRefusal(t, s.Do(s.Admit(rehearsal.Producer, d.EffectID)), wire.LimitExceeded)
-	s.send(s.Do(s.Admit(rehearsal.Producer, d.EffectID)), events.OutcomeSucceeded, nil)
+	s.claimAndReport(s.Do(s.Admit(rehearsal.Producer, d.EffectID)), events.OutcomeSucceeded, nil)
 
 	s.Tick(time.Hour)
-	s.wantUse("t", 400, 400)
+	s.checkLimitUsage("t", 400, 400)
 	mustSucceed(t, s.Do(s.Settle(rehearsal.Operator, lost, events.OutcomeSucceeded)))
-	s.wantUse("t", 0, 0) // The cost counts in the window in which the effect was admitted.
+	s.checkLimitUsage("t", 0, 0) // The cost counts in the window in which the effect was admitted.
 }
 
-func TestLimitScopesAndAncestors(t *testing.T) {
-	s := newTaskWorld(t)
-	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "t", usd(5000))))
-	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 500, Window: "day", Per: events.PerResource},
+func TestLimitsApplyPerScopeAndToDescendants(t *testing.T) {
+	s := newTaskFixture(t)
+	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "t", usdCents(5000))))
+	s.setLimits("t", events.TaskLimit{Unit: "usd_cents", Max: 500, Window: "day", Per: events.PerResource},
 		events.TaskLimit{Unit: "effects", Max: 2, Window: "day", Per: events.PerPrincipal})
 	s.pay("child", 500)
 	wantRefusal(t, s.submit(rehearsal.Other, "t", "a", 1), wire.LimitExceeded)
@@ -122,34 +122,34 @@ func TestLimitScopesAndAncestors(t *testing.T) {
 	mustSucceed(t, s.submit(rehearsal.Other, "t", "c", 1))
 }
 
-func TestAmendedLimitsKeepOrStartTheirCount(t *testing.T) {
-	s := newTaskWorld(t)
+func TestAmendedLimitKeepsUsageButNewLimitStartsFresh(t *testing.T) {
+	s := newTaskFixture(t)
 	s.pay("t", 700)
 	open := s.submit(rehearsal.Producer, "t", "a", 200)
 	daily := events.TaskLimit{Unit: "usd_cents", Max: 500, Window: "24h", Per: events.PerResource}
-	s.limit("t", daily)
-	s.wantUse("t", 200, 200)
-	s.send(open, events.OutcomeSucceeded, usd(150))
+	s.setLimits("t", daily)
+	s.checkLimitUsage("t", 200, 200)
+	s.claimAndReport(open, events.OutcomeSucceeded, usdCents(150))
 	daily.Max, daily.Window = 100, "1d"
-	s.limit("t", daily)
-	s.wantUse("t", 150, 0)
+	s.setLimits("t", daily)
+	s.checkLimitUsage("t", 150, 0)
 	// a zero-cost charge is not subject to the limit
 	mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 0))
-	s.limit("t")
-	s.limit("t", daily)
-	s.wantUse("t", 0, 0)
+	s.setLimits("t")
+	s.setLimits("t", daily)
+	s.checkLimitUsage("t", 0, 0)
 }
 
 // A limit is still enforced after its counter has been evicted from memory. If the counter cannot
 // be read, it is never assumed to be zero.
-func TestCountersAreEvicted(t *testing.T) {
-	s := newTaskWorld(t)
-	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 100, Window: "day", Per: events.PerResource})
+func TestLimitIsEnforcedAfterCounterEviction(t *testing.T) {
+	s := newTaskFixture(t)
+	s.setLimits("t", events.TaskLimit{Unit: "usd_cents", Max: 100, Window: "day", Per: events.PerResource})
 	s.pay("t", 100)
 	mustSucceed(t, s.submit(rehearsal.Producer, "t", "b", 1))
 	stored := map[aggregate.Key]string{}
-	storeRecords(s.State, keysOf(s.State), stored)
-	snapshot := snapshotOf(s.State, stored)
+	storeRecords(s.State, recordKeys(s.State), stored)
+	snapshot := newMemSnapshot(s.State, stored)
 	s.State = s.State.Branch()
 	s.State.Evict(snapshot, 0)
 
@@ -195,8 +195,8 @@ func TestCalendarWindowEndsAtLocalBoundary(t *testing.T) {
 		t.Run(c.zone+" "+c.window+" "+c.at, func(t *testing.T) {
 			at, _ := events.ParseInstant(c.at)
 			end, _ := events.ParseInstant(c.end)
-			s := newTaskWorld(t)
-			open := s.OpenTask(rehearsal.Operator, "z", "", usd(1000), rehearsal.Producer)
+			s := newTaskFixture(t)
+			open := s.OpenTask(rehearsal.Operator, "z", "", usdCents(1000), rehearsal.Producer)
 			open.Request.Limits = []events.TaskLimit{{Unit: "usd_cents", Max: 100, Window: events.Window(c.window)}}
 			var err error
 			if open.Location, err = time.LoadLocation(c.zone); err != nil {
@@ -224,10 +224,10 @@ func TestCalendarWindowEndsAtLocalBoundary(t *testing.T) {
 const requestApprovalPolicy = rehearsal.Policy + `permit(principal in Role::"producer", action == Action::"request_approval", resource == Operation::"charge");`
 
 func TestSoftLimitRequiresApproval(t *testing.T) {
-	s := newTaskWorld(t)
+	s := newTaskFixture(t)
 	soft := events.TaskLimit{Unit: "usd_cents", Max: 200, Window: "day", Over: events.OverApproval}
 	hard := events.TaskLimit{Unit: "usd_cents", Max: 1000, Window: "day"}
-	s.limit("t", soft, hard)
+	s.setLimits("t", soft, hard)
 	// The policy does not allow requesting approval.
 	wantRefusal(t, s.submit(rehearsal.Producer, "t", "a", 201), wire.LimitExceeded)
 	mustSucceed(t, s.Do(aggregate.ChangePolicy{Text: requestApprovalPolicy}))
@@ -261,11 +261,11 @@ func TestSoftLimitRequiresApproval(t *testing.T) {
 	wantRefusal(t, lifting(), wire.ApprovalInvalid)
 	wantRefusal(t, lifting(soft, hard), wire.ApprovalInvalid)
 	count := events.TaskLimit{Unit: "effects", Max: 0, Window: "1h", Over: events.OverApproval}
-	s.limit("t", soft, hard, count)
+	s.setLimits("t", soft, hard, count)
 	wantRefusal(t, lifting(soft), wire.ApprovalInvalid) // the approver has not seen the new limit
 	mustSucceed(t, lifting(soft, count))
 	wantState(id, wire.StateAdmitted)
-	s.wantUse("t", 250, 100)
+	s.checkLimitUsage("t", 250, 100)
 
 	id = mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 751)).EffectID
 	mustSucceed(t, s.Do(s.Approve(rehearsal.Approver, id)))
@@ -275,17 +275,17 @@ func TestSoftLimitRequiresApproval(t *testing.T) {
 	}
 }
 
-func TestTaskTermsNeedFormat3(t *testing.T) {
+func TestAmendmentsAndLimitsRequireFormat3(t *testing.T) {
 	w := rehearsal.NewInFormat(2)
-	wantRefusal(t, w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Budgets: usd(1)})), wire.Unsupported)
-	open := w.OpenTask(rehearsal.Operator, "new", "", usd(1))
+	wantRefusal(t, w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Budgets: usdCents(1)})), wire.Unsupported)
+	open := w.OpenTask(rehearsal.Operator, "new", "", usdCents(1))
 	open.Request.Limits = []events.TaskLimit{{Unit: "effects", Max: 1, Window: "day"}}
 	wantRefusal(t, w.Do(open), wire.Unsupported)
 }
 
-func TestSoftLimitIsNotLiftedWithoutRequestApproval(t *testing.T) {
-	s := newTaskWorld(t)
-	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 200, Window: "day", Over: events.OverApproval})
+func TestSoftLimitOverrideRequiresPolicyPermission(t *testing.T) {
+	s := newTaskFixture(t)
+	s.setLimits("t", events.TaskLimit{Unit: "usd_cents", Max: 200, Window: "day", Over: events.OverApproval})
 	mustSucceed(t, s.Do(aggregate.ChangePolicy{Text: requestApprovalPolicy}))
 	id := mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 201)).EffectID
 	stale := s.Approve(rehearsal.Approver, id)
@@ -295,12 +295,12 @@ func TestSoftLimitIsNotLiftedWithoutRequestApproval(t *testing.T) {
 	wantRefusal(t, s.Do(s.Admit(rehearsal.Producer, id)), wire.LimitExceeded)
 }
 
-func TestSpellingsOfAResourceShareItsLimit(t *testing.T) {
-	s := newTaskWorld(t)
-	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 100, Window: "day", Per: events.PerResource})
+func TestEquivalentResourceNamesShareOneLimit(t *testing.T) {
+	s := newTaskFixture(t)
+	s.setLimits("t", events.TaskLimit{Unit: "usd_cents", Max: 100, Window: "day", Per: events.PerResource})
 	mustSucceed(t, s.submit(rehearsal.Producer, "t", "A", 40))
 	// U+FF41 is the fullwidth form of "a"
 	mustSucceed(t, s.submit(rehearsal.Producer, "t", "\uff41", 60))
 	wantRefusal(t, s.submit(rehearsal.Producer, "t", "a", 1), wire.LimitExceeded)
-	s.wantUse("t", 100, 100)
+	s.checkLimitUsage("t", 100, 100)
 }

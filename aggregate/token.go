@@ -128,9 +128,9 @@ func (r *rules) withoutTokens(match func(events.Token) bool) *rules {
 	return &n
 }
 
-// withoutTokensOfFormerUsers returns a copy of the rules that omits the tokens of former users. A
+// withoutOrphanedTokens returns a copy of the rules that omits the tokens of former users. A
 // user counts as former if, compared with the `before` rules, their name has been removed or
 // reassigned to someone else.
-func (r *rules) withoutTokensOfFormerUsers(before *rules) *rules {
+func (r *rules) withoutOrphanedTokens(before *rules) *rules {
 	return r.withoutTokens(func(t events.Token) bool { return r.users[t.User].Identity() != before.users[t.User].Identity() })
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func addToken(w *rehearsal.World, c aggregate.Caller, secret string, expiresAt events.Instant) aggregate.AddToken {
+func newAddTokenCommand(w *rehearsal.World, c aggregate.Caller, secret string, expiresAt events.Instant) aggregate.AddToken {
 	u, _ := w.State.User(c.Actor())
 	sha := events.DigestBytes([]byte(secret))
 	return aggregate.AddToken{UserID: u.Identity(), Token: events.Token{ExpiresAt: expiresAt, ID: events.TokenID(sha), SHA256: sha, User: c.Actor()}}
@@ -53,10 +53,10 @@ func TestTokenIsValidUntilRevokedOrExpired(t *testing.T) {
 		}
 		do(aggregate.ChangeAccess{Users: users})
 	}
-	revoked := addToken(w, p, "revoked", 0)
+	revoked := newAddTokenCommand(w, p, "revoked", 0)
 	do(revoked)
-	do(addToken(w, p, "brief", w.At.Add(time.Hour)))
-	do(addToken(w, p, "lasting", 0))
+	do(newAddTokenCommand(w, p, "brief", w.At.Add(time.Hour)))
+	do(newAddTokenCommand(w, p, "lasting", 0))
 	if !do(revoked).Repeat || !do(aggregate.RemoveToken{User: rehearsal.Operator.Actor(), ID: revoked.Token.ID}).Repeat {
 		t.Error("a repeat, or a revocation for another user, changed the ledger")
 	}
@@ -85,13 +85,13 @@ func TestTokenIsValidUntilRevokedOrExpired(t *testing.T) {
 	want("lasting", false)
 
 	for i := range aggregate.MaxTokens {
-		do(addToken(w, p, strconv.Itoa(i), w.At.Add(time.Hour)))
+		do(newAddTokenCommand(w, p, strconv.Itoa(i), w.At.Add(time.Hour)))
 	}
-	if w.Do(addToken(w, p, "too many", 0)).Refusal == nil {
+	if w.Do(newAddTokenCommand(w, p, "too many", 0)).Refusal == nil {
 		t.Error("the number of tokens is unlimited")
 	}
 	w.Tick(time.Hour)
-	do(addToken(w, p, "after the others expired", 0))
+	do(newAddTokenCommand(w, p, "after the others expired", 0))
 	if tokens := w.State.Tokens(); len(tokens) != 1 {
 		t.Errorf("%d tokens are kept", len(tokens))
 	}
@@ -104,9 +104,9 @@ func TestTokenIsValidUntilRevokedOrExpired(t *testing.T) {
 	}
 }
 
-func TestTokensNeedFormat3(t *testing.T) {
+func TestTokensRequireFormat3(t *testing.T) {
 	w := rehearsal.NewInFormat(2)
-	if d := w.Do(addToken(w, rehearsal.Producer, "token", 0)); d.Refusal == nil || d.Refusal.Code != wire.Unsupported {
+	if d := w.Do(newAddTokenCommand(w, rehearsal.Producer, "token", 0)); d.Refusal == nil || d.Refusal.Code != wire.Unsupported {
 		t.Errorf("%+v", d.Refusal)
 	}
 }

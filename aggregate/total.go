@@ -28,9 +28,9 @@ type Total struct {
 }
 
 // In returns the number of effects that are in the given state.
-func (t *Total) In(s wire.State) int64 { return *t.in(s) }
+func (t *Total) In(s wire.State) int64 { return *t.counterForState(s) }
 
-func (t *Total) in(s wire.State) *int64 {
+func (t *Total) counterForState(s wire.State) *int64 {
 	switch s {
 	case wire.StatePrepared:
 		return &t.Prepared
@@ -56,7 +56,7 @@ func (t *Total) Open() int64 { return t.Prepared + t.Permitted + t.Admitted + t.
 func (t *Total) Records() int64 { return t.Open() + t.Refused + t.Settled }
 
 func (t *Total) add(e *Effect, n int64) {
-	*t.in(e.State) += n
+	*t.counterForState(e.State) += n
 	t.Bytes += n * e.Size
 	if e.Prepared.PayloadRef != "" {
 		t.Protected += n
@@ -106,7 +106,7 @@ func (s *State) EachCount(f func(events.OperationName, wire.State, int64) bool) 
 			sums[t.Operation] = sum
 		}
 		for _, state := range wire.States() {
-			*sum.in(state) += *t.in(state)
+			*sum.counterForState(state) += *t.counterForState(state)
 		}
 		return true
 	})
@@ -156,18 +156,18 @@ func (e *Effect) status() Ending {
 	return is
 }
 
-// ending returns the effect's status if the effect is in a terminal state. Otherwise, it returns
-// the zero value.
-func (e *Effect) ending() Ending {
+// terminalStatus returns the effect's status if the effect is in a terminal state. Otherwise, it
+// returns the zero value.
+func (e *Effect) terminalStatus() Ending {
 	if e == nil || !e.State.Terminal() {
 		return Ending{}
 	}
 	return e.status()
 }
 
-// afterCollection returns a copy of e with only the fields that are retained after the effect has
-// been garbage-collected. Log format 1 does not retain Accepted or AuditIncomplete.
-func (e Ending) afterCollection(format int) Ending {
+// withRetainedFields returns a copy of e with only the fields that are retained after the effect
+// has been garbage-collected. Log format 1 does not retain Accepted or AuditIncomplete.
+func (e Ending) withRetainedFields(format int) Ending {
 	if format < 2 {
 		e.Accepted, e.AuditIncomplete = false, false
 	}
@@ -189,13 +189,13 @@ func (s *State) updateTally(e *Effect, before, now Ending) {
 	} else if t := findRecord(s, s.tallies, KindTally, key); t != nil {
 		next.Endings = slices.Clone(t.Endings)
 	}
-	next.count(before, -1)
-	next.count(now, +1)
+	next.addEffects(before, -1)
+	next.addEffects(now, +1)
 	s.tallies.Set(key, next)
 	s.touch(KindTally, key)
 }
 
-func (t *Tally) count(e Ending, n int64) {
+func (t *Tally) addEffects(e Ending, n int64) {
 	if e == (Ending{}) {
 		return
 	}

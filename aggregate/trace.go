@@ -22,39 +22,39 @@ type Trace [16]byte
 func (s *State) Trace(before Trace) (Trace, []Key) {
 	touched := s.Touched()
 	slices.SortFunc(touched, func(a, b Key) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID)) })
-	buf := sketchPool.Get().(*sketch)
+	buf := sketchPool.Get().(*traceBuffer)
 	defer sketchPool.Put(buf)
 	all := append((*buf)[:0], before[:]...)
 	for _, k := range touched {
 		if k.Kind == KindTotal || k.Kind == KindTally { // derived from the other records
 			continue
 		}
-		all = s.sketch(append(all, byte(k.Kind)).text(k.ID), k)
+		all = s.appendTraceRecord(append(all, byte(k.Kind)).appendString(k.ID), k)
 	}
 	*buf = all
 	sum := sha256.Sum256(all)
 	return Trace(sum[:len(before)]), touched
 }
 
-var sketchPool = sync.Pool{New: func() any { return new(sketch) }}
+var sketchPool = sync.Pool{New: func() any { return new(traceBuffer) }}
 
-// A sketch is a compact encoding of a record that is hashed into a [Trace]. Values that are
+// A traceBuffer is a compact encoding of a record that is hashed into a [Trace]. Values that are
 // computed while applying events are encoded directly, whereas data that is copied from events is
 // represented by its digest. Strings are length-prefixed.
-type sketch []byte
+type traceBuffer []byte
 
-func (b sketch) text(s string) sketch {
+func (b traceBuffer) appendString(s string) traceBuffer {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-func (b sketch) numbers(all ...int64) sketch {
+func (b traceBuffer) appendInts(all ...int64) traceBuffer {
 	for _, n := range all {
 		b = binary.AppendVarint(b, n)
 	}
 	return b
 }
 
-func (b sketch) flags(all ...bool) sketch {
+func (b traceBuffer) appendBools(all ...bool) traceBuffer {
 	for _, f := range all {
 		if f {
 			b = append(b, 1)
@@ -65,50 +65,52 @@ func (b sketch) flags(all ...bool) sketch {
 	return b
 }
 
-func (b sketch) at(p events.Position) sketch { return b.numbers(int64(p.Seq), int64(p.Index)) }
+func (b traceBuffer) appendPosition(p events.Position) traceBuffer {
+	return b.appendInts(int64(p.Seq), int64(p.Index))
+}
 
-func (b sketch) amounts(a events.Amounts) sketch {
-	b = b.numbers(int64(len(a)))
+func (b traceBuffer) appendAmounts(a events.Amounts) traceBuffer {
+	b = b.appendInts(int64(len(a)))
 	for _, u := range sortedUnits(a) {
-		b = b.text(string(u)).numbers(a[u])
+		b = b.appendString(string(u)).appendInts(a[u])
 	}
 	return b
 }
 
-// sketch appends the compact encoding of the record with key k to b. It appends nothing if the
-// record has been removed.
-func (s *State) sketch(b sketch, k Key) sketch {
+// appendTraceRecord appends the compact encoding of the record with key k to b. It appends nothing
+// if the record has been removed.
+func (s *State) appendTraceRecord(b traceBuffer, k Key) traceBuffer {
 	switch k.Kind {
 	case KindHead:
 		h := &s.head
-		return b.text(string(h.Fingerprint)).at(h.Last).numbers(int64(h.Time), h.Retractions, h.LiveBytes, int64(s.holding), s.records)
+		return b.appendString(string(h.Fingerprint)).appendPosition(h.Last).appendInts(int64(h.Time), h.Retractions, h.LiveBytes, int64(s.holding), s.records)
 	case KindTask:
 		if t := findRecord(s, s.tasks, k.Kind, k.ID); t != nil {
-			return b.task(t)
+			return b.appendTask(t)
 		}
 	case KindRun:
 		if r := findRecord(s, s.runs, k.Kind, k.ID); r != nil {
-			return b.text(string(r.Principal)).text(string(r.Outcome)).flags(r.Cancelled).at(r.Position)
+			return b.appendString(string(r.Principal)).appendString(string(r.Outcome)).appendBools(r.Cancelled).appendPosition(r.Position)
 		}
 	case KindEffect:
 		if e := s.Effect(events.EffectID(k.ID)); e != nil {
-			return b.effect(e)
+			return b.appendEffect(e)
 		}
 	case KindBusinessKey:
 		if key := findRecord(s, s.keys, k.Kind, k.ID); key != nil {
 			for _, h := range key.Holders {
-				b = b.text(string(h.EffectID)).numbers(int64(h.Until)).at(h.Contradicted)
+				b = b.appendString(string(h.EffectID)).appendInts(int64(h.Until)).appendPosition(h.Contradicted)
 			}
 		}
 	default: // rules and collected effects
 		record, _ := s.Record(k)
-		return b.text(string(record))
+		return b.appendString(string(record))
 	}
 	return b
 }
 
-func (b sketch) task(t *Task) sketch {
-	b = b.at(t.Position).numbers(int64(t.ExpiresAt), int64(t.Depth)).flags(t.Closed != nil).text(string(t.Parent))
+func (b traceBuffer) appendTask(t *Task) traceBuffer {
+	b = b.appendPosition(t.Position).appendInts(int64(t.ExpiresAt), int64(t.Depth)).appendBools(t.Closed != nil).appendString(string(t.Parent))
 	units := make([]events.Unit, 0, len(t.Accounts))
 	for u := range t.Accounts {
 		units = append(units, u)
@@ -116,48 +118,48 @@ func (b sketch) task(t *Task) sketch {
 	slices.Sort(units)
 	for _, u := range units {
 		a := t.Accounts[u]
-		b = b.text(string(u)).numbers(a.Max, a.Reserved, a.Spent, a.Unknown, a.Overrun)
+		b = b.appendString(string(u)).appendInts(a.Max, a.Reserved, a.Spent, a.Unknown, a.Overrun)
 	}
 	return b
 }
 
-func (b sketch) effect(e *Effect) sketch {
-	b = b.text(string(e.State)).text(string(e.Prepared.BindingDigest)).text(string(e.PermitSHA256)).at(e.Position)
-	b = b.numbers(int64(e.CreatedAt), int64(e.UpdatedAt), e.Size, int64(len(e.Attempts)), int64(len(e.Contradicted)))
-	b = b.flags(e.Permit != nil, e.AdmitError != nil, e.Admission != nil, e.Claim != nil, e.Unknown != nil, e.Refused != nil, e.Settled != nil, e.Acknowledged != nil)
+func (b traceBuffer) appendEffect(e *Effect) traceBuffer {
+	b = b.appendString(string(e.State)).appendString(string(e.Prepared.BindingDigest)).appendString(string(e.PermitSHA256)).appendPosition(e.Position)
+	b = b.appendInts(int64(e.CreatedAt), int64(e.UpdatedAt), e.Size, int64(len(e.Attempts)), int64(len(e.Contradicted)))
+	b = b.appendBools(e.Permit != nil, e.AdmitError != nil, e.Admission != nil, e.Claim != nil, e.Unknown != nil, e.Refused != nil, e.Settled != nil, e.Acknowledged != nil)
 	if a := e.Admission; a != nil {
-		b = b.text(string(a.IntentSHA256)).text(string(a.Receipt.ReceiptID)).at(a.Position)
+		b = b.appendString(string(a.IntentSHA256)).appendString(string(a.Receipt.ReceiptID)).appendPosition(a.Position)
 	}
 	if c := e.Claim; c != nil {
-		b = b.text(string(c.NonceSHA256)).at(c.Position)
+		b = b.appendString(string(c.NonceSHA256)).appendPosition(c.Position)
 	}
 	if u := e.Unknown; u != nil {
-		b = b.text(string(u.Reason)).numbers(int64(u.Since))
+		b = b.appendString(string(u.Reason)).appendInts(int64(u.Since))
 	}
 	for i := range e.Attempts {
-		b = b.text(string(e.Attempts[i].AttemptID)).text(string(e.Attempts[i].Result))
+		b = b.appendString(string(e.Attempts[i].AttemptID)).appendString(string(e.Attempts[i].Result))
 	}
 	if r := e.Refused; r != nil {
-		b = b.text(string(r.Reason))
+		b = b.appendString(string(r.Reason))
 	}
 	if d := e.Settled; d != nil {
-		b = b.text(string(d.Outcome)).text(string(d.Means)).text(string(d.Reason)).text(d.ProviderRef).amounts(d.Cost).amounts(d.Overrun)
-		b = b.flags(d.Late, d.CostInvalid, d.AuditIncomplete)
+		b = b.appendString(string(d.Outcome)).appendString(string(d.Means)).appendString(string(d.Reason)).appendString(d.ProviderRef).appendAmounts(d.Cost).appendAmounts(d.Overrun)
+		b = b.appendBools(d.Late, d.CostInvalid, d.AuditIncomplete)
 	}
 	if c := e.Completion; c != nil {
-		b = b.text("completion").text(string(c.Outcome)).amounts(c.Cost).numbers(int64(c.At))
+		b = b.appendString("completion").appendString(string(c.Outcome)).appendAmounts(c.Cost).appendInts(int64(c.At))
 	}
 	if p := e.Polling; p != nil {
-		b = b.text("polling").numbers(int64(p.Next), int64(p.Until), int64(p.Polls))
+		b = b.appendString("polling").appendInts(int64(p.Next), int64(p.Until), int64(p.Polls))
 	}
 	for _, a := range e.Approvals {
-		b = b.text("approval").text(string(a.StatementSHA256))
+		b = b.appendString("approval").appendString(string(a.StatementSHA256))
 	}
 	if e.Spooled {
-		b = b.text("spooled")
+		b = b.appendString("spooled")
 	}
 	if n := e.NotAdmitted; n != nil {
-		b = b.text("not admitted").text(n.Code).text(n.Field).numbers(int64(n.Times), int64(n.At))
+		b = b.appendString("not admitted").appendString(n.Code).appendString(n.Field).appendInts(int64(n.Times), int64(n.At))
 	}
 	return b
 }

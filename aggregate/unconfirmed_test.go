@@ -14,7 +14,7 @@ import (
 func TestResultStoredAfterOutageIsMarkedSpooled(t *testing.T) {
 	for _, crashed := range []bool{false, true} {
 		w := rehearsal.New()
-		id := mustSucceed(t, w.Do(charge("1"))).EffectID
+		id := mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 		mustSucceed(t, w.Do(w.Claim(id)))
 		report := w.Report(id, events.OutcomeSucceeded, nil)
 		mustSucceed(t, w.Do(report))

@@ -54,21 +54,21 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	}
 	v.Result, v.AuditIncomplete = e.resultEvidence().Result, e.AuditIncomplete()
 	v.BusinessKey = e.BusinessKey()
-	if d := s.duplicate(e, at); d != nil && d.SameProducer {
+	if d := s.findDuplicate(e, at); d != nil && d.SameProducer {
 		v.DuplicateOf = d.Of // for other producers, see [State.DuplicateOf]
 	}
-	s.addLapseToView(e, v, at)
+	s.markRefusedIfLapsed(e, v, at)
 	s.addPauseToView(e, v)
 	s.addRetryFields(e, v, at)
 	v.AdmitError = e.admitErrorView(v.State)
-	v.Permit = permitView(e, v)
+	v.Permit = newPermitView(e, v)
 	s.addApprovalsToView(e, v.Permit, at)
 	return v
 }
 
-// addLapseToView updates v to show the effect as refused if it has expired or otherwise lost its
-// authorization. This makes the refusal visible before the next sweep records it.
-func (s *State) addLapseToView(e *Effect, v *wire.Effect, at events.Instant) {
+// markRefusedIfLapsed updates v to show the effect as refused if it has expired or otherwise lost
+// its authorization. This makes the refusal visible before the next sweep records it.
+func (s *State) markRefusedIfLapsed(e *Effect, v *wire.Effect, at events.Instant) {
 	if !e.isBeforeAdmission() {
 		return
 	}
@@ -77,7 +77,7 @@ func (s *State) addLapseToView(e *Effect, v *wire.Effect, at events.Instant) {
 	}
 }
 
-func permitView(e *Effect, v *wire.Effect) *wire.Permit {
+func newPermitView(e *Effect, v *wire.Effect) *wire.Permit {
 	p := &wire.Permit{State: wire.PermitPendingState}
 	if e.Permit != nil {
 		a := &e.Permit.Authorization
@@ -125,12 +125,12 @@ func (s *State) ScopeOf(c Caller) LimitScope {
 // TaskViewAt returns the API representation of a task, including its limit usage at the given
 // ledger time.
 func (s *State) TaskViewAt(t *Task, at events.Instant, of LimitScope) *wire.Task {
-	v := &wire.Task{TaskID: t.ID, Parent: t.Parent, Holders: s.holders(t), ExpiresAt: t.ExpiresAt, Closed: t.Closed, Exposure: t.Exposure, Require: t.Require,
+	v := &wire.Task{TaskID: t.ID, Parent: t.Parent, Holders: s.activeHolders(t), ExpiresAt: t.ExpiresAt, Closed: t.Closed, Exposure: t.Exposure, Require: t.Require,
 		Budgets: map[events.Unit]wire.Budget{}, Revision: t.Revision(), Limits: s.LimitStatuses(t, at, of), Position: s.head.Last}
 	if t.Zone != nil {
 		v.Timezone = t.Zone.Name
 	}
-	chain := s.ancestry(t.Tenant, t.ID)
+	chain := s.taskWithAncestors(t.Tenant, t.ID)
 	for _, ancestor := range chain[min(1, len(chain)):] {
 		v.InheritedLimits = append(v.InheritedLimits, s.LimitStatuses(ancestor, at, of)...)
 	}
@@ -147,7 +147,7 @@ func (s *State) RunView(r *Run, at events.Instant) *wire.Run {
 	if r.Cancelled {
 		v.Outcome = events.RunOutcomeCancelled // a cancelled run cannot have any other outcome
 	}
-	for _, e := range s.countEndings(r.Tenant, r.ID, at) {
+	for _, e := range s.countEffectsByOutcome(r.Tenant, r.ID, at) {
 		v.Effects[e.State] += e.Effects
 		v.Outcomes = addCount(v.Outcomes, e.Outcome, e.Effects)
 		v.Completions = addCount(v.Completions, e.Completion, e.Effects)

@@ -29,7 +29,7 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 	}
 	t.d.EffectID, t.d.Repeat = e.ID, true
 	c.Result.Reason, c.Result.Evidence.Source, c.Result.Retry = events.ReasonReconciled, SourceWebhook, false
-	r := t.enforceRequiredEvidence(e, t.s.bounded(e, c.Result))
+	r := t.enforceRequiredEvidence(e, t.s.sanitizeResult(e, c.Result))
 	switch {
 	case r.Outcome == events.OutcomeUnknown:
 	case e.State == wire.StateDispatched && !r.isFinal():
@@ -61,9 +61,9 @@ func (e *Effect) isLateAcceptance(r Result) bool {
 		(r.Evidence.Source == SourceWebhook || e.Settled.Evidence.Source == SourceWebhook)
 }
 
-// referenceRow returns the ID of the row that indexes the effect by its provider reference (see
+// referenceRowID returns the ID of the row that indexes the effect by its provider reference (see
 // [KindReference]), or "" if there is no such row.
-func (e *Effect) referenceRow() string {
+func (e *Effect) referenceRowID() string {
 	if !e.FoundByReference || e.ProviderRef() == "" {
 		return ""
 	}
@@ -88,7 +88,7 @@ func (s *State) EffectsWithReference(name events.OperationName, reference string
 		return true
 	})
 	prefix := referencePrefix(name, reference)
-	for r := range s.rows(KindReference, prefix) {
+	for r := range s.scanRows(KindReference, prefix) {
 		id, ok := strings.CutPrefix(r.ID, prefix)
 		if !ok {
 			break

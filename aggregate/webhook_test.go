@@ -10,9 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// acceptedJob returns a test ledger and the ID of an effect that the service has accepted as a job.
-// Webhooks refer to that job as "job_1".
-func acceptedJob(t *testing.T) (*rehearsal.World, events.EffectID) {
+// newLedgerWithAcceptedJob returns a test ledger and the ID of an effect that the service has
+// accepted as a job. Webhooks refer to that job as "job_1".
+func newLedgerWithAcceptedJob(t *testing.T) (*rehearsal.World, events.EffectID) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.Charge(9).Text + `secrets: [HOOK]
 webhook:
@@ -20,7 +20,7 @@ webhook:
   provider_ref: request.json.id
   rules: [{when: request.json.paid, outcome: succeeded}]
 `)}))
-	id := mustSucceed(t, w.Do(charge("1"))).EffectID
+	id := mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 	wantRefusal(t, w.Do(aggregate.ReportWebhook{EffectID: id, Result: aggregate.Result{Outcome: events.OutcomeSucceeded}}), wire.UnknownEffect)
 	mustSucceed(t, w.Do(w.Claim(id)))
 	report := w.Report(id, events.OutcomeSucceeded, nil)
@@ -30,10 +30,10 @@ webhook:
 }
 
 func TestWebhookFindsEvictedEffectByReference(t *testing.T) {
-	w, id := acceptedJob(t)
+	w, id := newLedgerWithAcceptedJob(t)
 	stored := map[aggregate.Key]string{}
-	storeRecords(w.State, keysOf(w.State), stored)
-	snapshot := snapshotOf(w.State, stored)
+	storeRecords(w.State, recordKeys(w.State), stored)
+	snapshot := newMemSnapshot(w.State, stored)
 	w.State = w.State.Branch()
 	if w.State.Evict(snapshot, 0); w.State.InMemory(id) {
 		t.Fatal("the effect is still in memory, so the test is ineffective")
@@ -53,8 +53,8 @@ func TestWebhookFindsEvictedEffectByReference(t *testing.T) {
 	checkAudit(t, w)
 }
 
-func TestWebhookProvesOnlyDeclaredOutcomes(t *testing.T) {
-	w, id := acceptedJob(t)
+func TestWebhookWithUndeclaredOutcomeIsRejected(t *testing.T) {
+	w, id := newLedgerWithAcceptedJob(t)
 	for _, o := range []events.Outcome{events.OutcomeUnknown, events.OutcomeFailed, events.OutcomeNoEffect} {
 		wantRefusal(t, w.Do(aggregate.ReportWebhook{EffectID: id, Result: aggregate.Result{Outcome: o}}), wire.InvalidRequest)
 	}

@@ -7,17 +7,17 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// countsUntil returns the time at which an effect's cost stops counting against a limit, given the
-// time at which the effect was admitted. For a calendar window, this is the end of the calendar
+// usageExpiryTime returns the time at which an effect's cost stops counting against a limit, given
+// the time at which the effect was admitted. For a calendar window, this is the end of the calendar
 // period. A rolling window is divided into buckets, and the cost stops counting one window length
 // after the end of the bucket in which the effect was admitted.
-func countsUntil(w events.Window, zone *events.Zone, admitted events.Instant) events.Instant {
+func usageExpiryTime(w events.Window, zone *events.Zone, admitted events.Instant) events.Instant {
 	if length, rolls := w.Rolling(); rolls {
 		bucket := events.Instant(length / events.WindowBuckets)
 		return (admitted - admitted%bucket + bucket).Add(length)
 	}
-	offsets := offsetsFrom(zone, admitted)
-	next := nextWallBoundary(w, admitted.Add(offsetDuration(offsets[0])).Time())
+	offsets := currentAndLaterOffsets(zone, admitted)
+	next := nextCalendarBoundary(w, admitted.Add(offsetDuration(offsets[0])).Time())
 	// an hour that repeats when the clock is set back counts as two windows
 	if w == events.WindowHour {
 		return next.Add(-offsetDuration(offsets[0]))
@@ -33,9 +33,9 @@ func countsUntil(w events.Window, zone *events.Zone, admitted events.Instant) ev
 	return next.Add(-offsetDuration(offsets[0]))
 }
 
-// nextWallBoundary returns the start of the next calendar period. Both the argument and the result
-// are local wall-clock times represented as UTC.
-func nextWallBoundary(w events.Window, wall time.Time) events.Instant {
+// nextCalendarBoundary returns the start of the next calendar period. Both the argument and the
+// result are local wall-clock times represented as UTC.
+func nextCalendarBoundary(w events.Window, wall time.Time) events.Instant {
 	year, month, day := wall.Date()
 	hour := 0
 	switch w {
@@ -55,9 +55,9 @@ func offsetDuration(o events.ZoneOffset) time.Duration { return time.Duration(o.
 
 var utcOffsets = []events.ZoneOffset{{}}
 
-// offsetsFrom returns the UTC offset that is in effect in the zone at the given time, followed by
-// all of the zone's later offsets.
-func offsetsFrom(zone *events.Zone, at events.Instant) []events.ZoneOffset {
+// currentAndLaterOffsets returns the UTC offset that is in effect in the zone at the given time,
+// followed by all of the zone's later offsets.
+func currentAndLaterOffsets(zone *events.Zone, at events.Instant) []events.ZoneOffset {
 	if zone == nil || len(zone.Offsets) == 0 {
 		return utcOffsets
 	}
@@ -70,9 +70,9 @@ func offsetsFrom(zone *events.Zone, at events.Instant) []events.ZoneOffset {
 // completely.
 const zoneMargin = 32 * 24 * time.Hour
 
-// zoneOffsets returns a time zone that lists every UTC offset needed by a task in the given
+// buildZone returns a time zone that lists every UTC offset needed by a task in the given
 // location, where `from` and `until` are the start and end of the task's lifetime.
-func zoneOffsets(location *time.Location, from, until events.Instant) *events.Zone {
+func buildZone(location *time.Location, from, until events.Instant) *events.Zone {
 	const lastYear = 2200 // the log cannot store later times
 	zone := &events.Zone{Name: location.String()}
 	for at := max(from.Add(-zoneMargin), 1).Time().In(location); at.Before(until.Add(zoneMargin).Time()) && at.UTC().Year() <= lastYear; {

@@ -7,10 +7,10 @@ import (
 
 // decide withdraws one of the caller's own effects, provided that it has not been claimed yet.
 func (c Withdraw) decide(t *draft) *wire.Error {
-	if _, refusal := t.user(c.Caller, events.RoleProducer); refusal != nil {
+	if _, refusal := t.requireUser(c.Caller, events.RoleProducer); refusal != nil {
 		return refusal
 	}
-	e, refusal := t.ownEffect(c.Caller, c.EffectID)
+	e, refusal := t.findOwnEffect(c.Caller, c.EffectID)
 	if refusal != nil {
 		return refusal
 	}
@@ -19,10 +19,10 @@ func (c Withdraw) decide(t *draft) *wire.Error {
 
 // decide revokes an effect in the caller's tenant, provided that it has not been claimed yet.
 func (c Revoke) decide(t *draft) *wire.Error {
-	if _, refusal := t.user(c.Caller, events.RoleOperator); refusal != nil {
+	if _, refusal := t.requireUser(c.Caller, events.RoleOperator); refusal != nil {
 		return refusal
 	}
-	e, refusal := t.tenantEffect(c.Caller, c.EffectID)
+	e, refusal := t.findTenantEffect(c.Caller, c.EffectID)
 	if refusal != nil {
 		return refusal
 	}
@@ -44,18 +44,20 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 	case !e.isBeforeClaim():
 		return wire.NewError(wire.TooLate, "the effect has already been claimed for sending or has ended, so nothing was undone")
 	}
-	t.endWithDetail(e, actor, reason, why)
+	t.terminateEffectWithDetail(e, actor, reason, why)
 	return nil
 }
 
-// end terminates an effect that has not been claimed. If the effect has not been admitted yet, it
-// is refused. Otherwise, it is settled as `no_effect`, which releases its reservation.
-func (t *draft) end(e *Effect, actor events.Actor, reason events.Reason) *Effect {
-	return t.endWithDetail(e, actor, reason, "")
+// terminateEffect terminates an effect that has not been claimed. If the effect has not been
+// admitted yet, it is refused. Otherwise, it is settled as `no_effect`, which releases its
+// reservation.
+func (t *draft) terminateEffect(e *Effect, actor events.Actor, reason events.Reason) *Effect {
+	return t.terminateEffectWithDetail(e, actor, reason, "")
 }
 
-// endWithDetail is like [draft.end], and also records the actor's explanation.
-func (t *draft) endWithDetail(e *Effect, actor events.Actor, reason events.Reason, why string) *Effect {
+// terminateEffectWithDetail is like [draft.terminateEffect], and also records the actor's
+// explanation.
+func (t *draft) terminateEffectWithDetail(e *Effect, actor events.Actor, reason events.Reason, why string) *Effect {
 	if e.State != wire.StateAdmitted {
 		refused := events.Refused{Reason: reason, Detail: why, By: nonSystemActor(actor)}
 		if failed := t.denialErrors(e, reason); len(failed) > 0 {
@@ -64,13 +66,13 @@ func (t *draft) endWithDetail(e *Effect, actor events.Actor, reason events.Reaso
 		if reason == events.ReasonPolicyDenied {
 			refused.Refusal = t.policyRefusal(e)
 		}
-		return t.emitFor(e, actor, trimPolicyErrors(refused))
+		return t.emitEffectEvent(e, actor, trimPolicyErrors(refused))
 	}
 	detail := "never claimed, so never sent"
 	if why != "" {
 		detail += ": " + why
 	}
-	return t.emitFor(e, actor, events.Settled{Outcome: events.OutcomeNoEffect, Reason: reason,
+	return t.emitEffectEvent(e, actor, events.Settled{Outcome: events.OutcomeNoEffect, Reason: reason,
 		Evidence: events.Evidence{Source: "ledger", At: t.in.At, Detail: detail}, Cost: events.Amounts{}})
 }
 

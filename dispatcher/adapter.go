@@ -46,9 +46,9 @@ type Adapter interface {
 // ErrShutdown is the cancellation cause when a shutdown interrupts a send.
 var ErrShutdown = errors.New("dispatcher: shutdown")
 
-// firstID returns the effect ID of the step's first attempt. Every attempt sends this same ID to
-// the service.
-func (s Send) firstID() events.EffectID {
+// firstEffectID returns the effect ID of the step's first attempt. Every attempt sends this same ID
+// to the service.
+func (s Send) firstEffectID() events.EffectID {
 	if r := s.Binding.Retry; r != nil {
 		return r.FirstEffectID
 	}
@@ -58,5 +58,5 @@ func (s Send) firstID() events.EffectID {
 // input returns the values that the contract's expressions can read.
 func (s Send) input() operation.Input {
 	return operation.Input{Payload: s.Payload, Precondition: s.Binding.Precondition, Resource: s.Binding.Resource,
-		EffectID: s.firstID(), IdempotencyKey: s.IdempotencyKey, Secret: s.Secret}
+		EffectID: s.firstEffectID(), IdempotencyKey: s.IdempotencyKey, Secret: s.Secret}
 }

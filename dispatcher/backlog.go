@@ -13,7 +13,7 @@ import (
 // attempt to send it is due. The boolean result is false unless the effect has been admitted and is
 // still waiting. Effects of paced operations are queued only on the leader.
 func (d *Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
-	held, ok := d.scheduler.heldBy(id)
+	held, ok := d.scheduler.waitReason(id)
 	return held, ok && d.isWaiting(id)
 }
 
@@ -21,7 +21,7 @@ func (d *Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
 // reason.
 func (d *Dispatcher) Backlog() []wire.Held {
 	var groups []wire.Held
-	for _, id := range d.scheduler.ids() {
+	for _, id := range d.scheduler.effectIDs() {
 		held, ok := d.HeldBy(id)
 		if !ok {
 			continue
@@ -45,7 +45,7 @@ func (d *Dispatcher) isWaiting(id events.EffectID) bool {
 	return isClaimable(state, state.Effect(id))
 }
 
-func (sch *scheduler) ids() []events.EffectID {
+func (sch *scheduler) effectIDs() []events.EffectID {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
 	ids := make([]events.EffectID, 0, len(sch.known))
@@ -55,7 +55,7 @@ func (sch *scheduler) ids() []events.EffectID {
 	return ids
 }
 
-func (sch *scheduler) heldBy(id events.EffectID) (wire.Held, bool) {
+func (sch *scheduler) waitReason(id events.EffectID) (wire.Held, bool) {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
 	e := sch.known[id]

@@ -54,7 +54,7 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 	if d.cfg.Held() != "" {
 		return actionRetry
 	}
-	if err := verify(state, e); err != nil {
+	if err := verifyAdmission(state, e); err != nil {
 		d.ledger.Distrust(err.Error())
 		return actionDone
 	}
@@ -145,7 +145,7 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	if !isBound || ready.credential == "" {
 		ready.credential = d.credentialFingerprint(s, o.Contract, ready.secrets)
 	}
-	send := sendOf(e, ready.payload, o.Contract, ready.secrets.Value)
+	send := newSend(e, ready.payload, o.Contract, ready.secrets.Value)
 	send.Claim, ready.nonce = nonce, nonce
 	ready.Shot, err = adapter.Render(send)
 	return ready, err
@@ -189,7 +189,7 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 		return actionRetry
 	}
 	if won.Refusal != nil && won.Refusal.Code == wire.Paused {
-		return d.afterPausedClaim(e)
+		return d.chooseActionAfterPausedClaim(e)
 	}
 	if !won.Claimed {
 		return d.resolveOwnClaim(won.State.Effect(e.ID))
@@ -202,10 +202,10 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 		return actionDone
 	}
 	span.End() // only a successful claim is traced
-	d.awaitSendTurn(ctx, t, deadline)
+	d.waitForSendRateLimit(ctx, t, deadline)
 	x := d.send(ctx, e, ready, deadline)
-	d.slowDown(t, ready, x)
-	d.keepResponse(e, ready, x)
+	d.applyBackoff(t, ready, x)
+	d.storeResponse(e, ready, x)
 	d.report(e, nonce, ready.sanitizeResult(x.Result), slot)
 	return actionDone
 }
@@ -239,9 +239,9 @@ func (d *Dispatcher) send(ctx context.Context, e *aggregate.Effect, ready render
 	return Exchange{Result: ready.Fire(ctx, deadline)}
 }
 
-// scrubInput returns the payload and secrets that must be scrubbed from responses and error
+// valuesToScrub returns the payload and secrets that must be scrubbed from responses and error
 // messages.
-func (rs renderedSend) scrubInput() operation.Input {
+func (rs renderedSend) valuesToScrub() operation.Input {
 	return operation.Input{Payload: rs.payload, Secret: rs.secrets.Value}
 }
 
@@ -251,14 +251,14 @@ func (rs renderedSend) sanitizeResult(r aggregate.Result) aggregate.Result {
 	return r.Kept(rs.contract, rs.payload, append(rs.secrets.Values(), rs.nonce)).Sealed(rs.contract, rs.seal)
 }
 
-func (d *Dispatcher) keepResponse(e *aggregate.Effect, ready renderedSend, x Exchange) {
+func (d *Dispatcher) storeResponse(e *aggregate.Effect, ready renderedSend, x Exchange) {
 	response, truncated := cmp.Or(x.Answer, x.Partial), x.Answer == nil && !x.isWhole
 	if response == nil || d.cfg.KeepResponse == nil || ready.contract.ResponseLimit(x.Result.Outcome) == 0 {
 		return
 	}
 	response.Tokens = append(response.Tokens, ready.nonce) // an executor could echo the nonce
 	d.cfg.KeepResponse(e, ready.contract, x.Result.Outcome, len(response.Body), func() operation.Response {
-		kept, _ := aggregate.KeptResponse(ready.contract, *response, truncated, x.Result.Outcome, ready.scrubInput())
+		kept, _ := aggregate.KeptResponse(ready.contract, *response, truncated, x.Result.Outcome, ready.valuesToScrub())
 		return kept
 	}, truncated)
 }

@@ -20,7 +20,7 @@ import (
 
 // Before an effect is sent, its claim is written to the log and then recorded in the anchor
 // (invariant D1).
-func TestClaimThenAnchorThenSend(t *testing.T) {
+func TestClaimIsLoggedAndAnchoredBeforeSend(t *testing.T) {
 	b := newHarness(t)
 	b.anchor = func(ctx context.Context, seq uint64, sha events.Digest) error {
 		entries, err := b.log.Read(ctx, seq, 1)
@@ -76,7 +76,7 @@ func TestStopDoesNotCancelAnchorWrite(t *testing.T) {
 // anchor write counts toward it (invariant D3).
 func TestDeadlineStartsBeforeClaim(t *testing.T) {
 	b := newHarness(t)
-	start := b.time()
+	start := b.currentTime()
 	b.log.Before = func(e events.Stored) error {
 		if e.Events[0].Type == events.TypeDispatched {
 			b.advance(300 * time.Millisecond)
@@ -222,7 +222,7 @@ func TestChangedSecretPreventsSend(t *testing.T) {
 		var token atomic.Value
 		b.cfg.Secret = func(string) (string, bool) { return token.Load().(string), true }
 		b.cfg.Last = func() bool { return last }
-		warned := make(logMessages, 64)
+		warned := make(chanLogHandler, 64)
 		b.cfg.Logger = warned.logger()
 		token.Store("of one account")
 		id := b.submit("secretive", "1")
@@ -252,7 +252,7 @@ func TestChangedSecretPreventsSend(t *testing.T) {
 func TestFullSpoolBlocksClaims(t *testing.T) {
 	b := newHarness(t)
 	slots := b.fillSpool()
-	warned := make(logMessages, 64)
+	warned := make(chanLogHandler, 64)
 	b.cfg.Logger = warned.logger()
 	b.startDispatcher()
 	id := b.submit("charge", "1")
@@ -271,7 +271,7 @@ func TestFullSpoolBlocksClaims(t *testing.T) {
 
 // If another node wins the claim, this node does not send the effect or report a result, even if it
 // never learned the outcome of its own attempt to claim the effect (invariants D1 and D2).
-func TestAnotherNodeWinsClaim(t *testing.T) {
+func TestNoSendIfAnotherNodeWinsClaim(t *testing.T) {
 	b := newHarness(t)
 	other := b.startLedger("another")
 	var tries atomic.Int64
@@ -309,7 +309,7 @@ func TestAnotherNodeWinsClaim(t *testing.T) {
 func TestNoSendBeforeClaimIsAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newHarness(t)
-		acknowledged, acknowledge := b.gate()
+		acknowledged, acknowledge := b.newGate()
 		var appended atomic.Bool
 		b.log.After = func(e events.Stored) error {
 			if e.Events[0].Type == events.TypeDispatched {
@@ -329,10 +329,10 @@ func TestNoSendBeforeClaimIsAcknowledged(t *testing.T) {
 	})
 }
 
-// claimReplyLosingLedger is a ledger that commits each claim but reports the outcome as unknown.
-type claimReplyLosingLedger struct{ *ledger.Ledger }
+// lostClaimAckLedger is a ledger that commits each claim but reports the outcome as unknown.
+type lostClaimAckLedger struct{ *ledger.Ledger }
 
-func (l claimReplyLosingLedger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+func (l lostClaimAckLedger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
 	o, err := l.Ledger.Do(ctx, who, c)
 	if _, ok := c.(aggregate.ClaimEffect); ok {
 		return ledger.Outcome{}, errors.New("commit unknown")
@@ -344,11 +344,11 @@ func (l claimReplyLosingLedger) Do(ctx context.Context, who events.Actor, c aggr
 // paced (invariant D1).
 func TestLostAcknowledgmentSendsNothing(t *testing.T) {
 	for _, settings := range []string{"", "rate: 5/s"} {
-		runPaced(t, settings, func(t *testing.T, p *pacedHarness) {
-			p.client = claimReplyLosingLedger{p.ledger}
+		runWithPacedHarness(t, settings, func(t *testing.T, p *pacedHarness) {
+			p.client = lostClaimAckLedger{p.ledger}
 			p.startDispatcher()
 			got := p.awaitSettled(p.submitNotes("n", 1)[0])
-			if requests, _ := p.requestsAfter(time.Minute); len(requests) > 0 || got.Reason != events.ReasonNotSent {
+			if requests, _ := p.sleepAndGetRequests(time.Minute); len(requests) > 0 || got.Reason != events.ReasonNotSent {
 				t.Errorf("%d requests, settled %+v", len(requests), got)
 			}
 		})

@@ -102,7 +102,7 @@ type ledgerClient interface {
 }
 
 // An anchorWriter durably records a claim's log position in storage that is separate from the log's
-// stream (SPEC 16).
+// stream (specification section 16).
 type anchorWriter interface {
 	Mark(ctx context.Context, seq uint64, sha events.Digest) error
 }
@@ -145,9 +145,9 @@ func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) er
 	intake, stopIntake := context.WithCancel(ctx)
 	d.sendCtx, d.intake = sendCtx, intake
 	d.active.Store(true)
-	d.addAdmitted()
+	d.enqueueAdmittedEffects()
 	d.sends.Go(func() { d.scanPacedEffects(intake) })
-	err := d.follow(ctx, deliveries)
+	err := d.consumeDeliveries(ctx, deliveries)
 	d.active.Store(false)
 	stopIntake()
 	d.scheduler.stop()
@@ -159,9 +159,9 @@ func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) er
 	return err
 }
 
-// addAdmitted queues every admitted effect in the ledger's current state. This ensures that those
-// effects are sent even if the log consumer does not deliver their entries again.
-func (d *Dispatcher) addAdmitted() { d.LookAfter(math.MaxInt64) }
+// enqueueAdmittedEffects queues every admitted effect in the ledger's current state. This ensures
+// that those effects are sent even if the log consumer does not deliver their entries again.
+func (d *Dispatcher) enqueueAdmittedEffects() { d.LookAfter(math.MaxInt64) }
 
 // LookAfter queues the effects that were admitted before the given time and have not been claimed
 // yet. Without this, an effect would never be sent if its log entry was delivered to a process that
@@ -179,9 +179,9 @@ func (d *Dispatcher) LookAfter(before events.Instant) {
 	})
 }
 
-// follow queues the effects that are admitted in each delivered log entry, and then acknowledges
-// the entry.
-func (d *Dispatcher) follow(ctx context.Context, deliveries eventlog.Deliveries) error {
+// consumeDeliveries queues the effects that are admitted in each delivered log entry, and then
+// acknowledges the entry.
+func (d *Dispatcher) consumeDeliveries(ctx context.Context, deliveries eventlog.Deliveries) error {
 	for {
 		entry, err := deliveries.Next(ctx)
 		if err != nil {
@@ -199,7 +199,7 @@ func (d *Dispatcher) follow(ctx context.Context, deliveries eventlog.Deliveries)
 			case events.TypeAdmitted:
 				d.enqueue(state, state.Effect(ev.EffectID))
 			case events.TypeResumed:
-				d.addAdmitted()
+				d.enqueueAdmittedEffects()
 			}
 		}
 		if err := entry.Ack(); err != nil {
@@ -254,8 +254,8 @@ func (d *Dispatcher) awaitStateChange(ctx context.Context, changed <-chan struct
 	return false
 }
 
-// taskOf returns the [dispatchTask] that the scheduler uses to queue an admitted effect.
-func taskOf(s *aggregate.State, e *aggregate.Effect) dispatchTask {
+// newDispatchTask returns the [dispatchTask] that the scheduler uses to queue an admitted effect.
+func newDispatchTask(s *aggregate.State, e *aggregate.Effect) dispatchTask {
 	b, who := &e.Prepared.Binding, &e.Prepared.Context
 	t := dispatchTask{id: e.ID, operation: b.Operation, tenant: who.Tenant, principal: who.Principal, slots: 1}
 	t.route.version = b.OperationVersion

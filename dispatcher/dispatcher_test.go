@@ -16,15 +16,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// logMessages is a slog.Handler that sends each message to a channel.
-type logMessages chan string
+// chanLogHandler is a slog.Handler that sends each message to a channel.
+type chanLogHandler chan string
 
-func (m logMessages) logger() *slog.Logger { return slog.New(m) }
+func (m chanLogHandler) logger() *slog.Logger { return slog.New(m) }
 
-func (m logMessages) Enabled(context.Context, slog.Level) bool { return true }
-func (m logMessages) WithAttrs([]slog.Attr) slog.Handler       { return m }
-func (m logMessages) WithGroup(string) slog.Handler            { return m }
-func (m logMessages) Handle(_ context.Context, r slog.Record) error {
+func (m chanLogHandler) Enabled(context.Context, slog.Level) bool { return true }
+func (m chanLogHandler) WithAttrs([]slog.Attr) slog.Handler       { return m }
+func (m chanLogHandler) WithGroup(string) slog.Handler            { return m }
+func (m chanLogHandler) Handle(_ context.Context, r slog.Record) error {
 	select {
 	case m <- r.Message:
 	default: // drop the message if the channel is full
@@ -66,7 +66,7 @@ func (h *harness) rewritePrepared(f func(*events.Prepared)) {
 func TestStalledSendDoesNotBlockOthers(t *testing.T) {
 	b := newHarness(t)
 	arrived := make(chan struct{}, 2)
-	closed, release := b.gate()
+	closed, release := b.newGate()
 	b.fire = func(_ context.Context, s Send, _ time.Time) aggregate.Result {
 		if s.Binding.Operation == "charge" {
 			arrived <- struct{}{}
@@ -110,11 +110,11 @@ func TestContractLimitsConcurrentSends(t *testing.T) {
 // Once the dispatcher has been stopped, it does not claim any more effects, but it allows in-flight
 // sends to finish (invariant D7). The next dispatcher to start claims the remaining admitted
 // effects.
-func TestStopClaimsNothing(t *testing.T) {
+func TestStoppedDispatcherDoesNotClaimEffects(t *testing.T) {
 	single := strings.Replace(rehearsal.Charge(2).Text, "timeout: 2s", "timeout: 2s\nconcurrency: 1", 1)
 	b := newHarness(t, single)
 	arrived := make(chan context.Context, 1)
-	closed, release := b.gate()
+	closed, release := b.newGate()
 	b.fire = func(ctx context.Context, _ Send, _ time.Time) aggregate.Result {
 		arrived <- ctx
 		<-closed
@@ -155,7 +155,7 @@ func TestStopCancelsRetries(t *testing.T) {
 	b := newHarness(t)
 	fill := b.fillSpool()
 	b.cfg.Retry = 100 * time.Millisecond
-	warned := make(logMessages, 64)
+	warned := make(chanLogHandler, 64)
 	b.cfg.Logger = warned.logger()
 	d, stop := b.startDispatcher()
 	id := b.submit("charge", "1")
@@ -234,7 +234,7 @@ func (s barrierSpy) Do(ctx context.Context, who events.Actor, c aggregate.Comman
 // the entry's effects have been queued.
 func TestEarlyDeliveryWaitsForLedger(t *testing.T) {
 	b := newHarness(t)
-	closed, release := b.gate()
+	closed, release := b.newGate()
 	b.log.After = func(e events.Stored) error {
 		if e.Events[0].Type == events.TypePrepared {
 			<-closed
@@ -296,7 +296,7 @@ func TestDeliveriesAreAcknowledged(t *testing.T) {
 
 // If the consumer delivers a message that is not a valid entry, the dispatcher marks the log as
 // untrusted.
-func TestInvalidDeliveryDistrustsLog(t *testing.T) {
+func TestInvalidDeliveryMarksLogUntrusted(t *testing.T) {
 	b := newHarness(t)
 	_, stop := b.startDispatcher()
 	b.log.Put([]byte(`{"forged":true}`))

@@ -117,8 +117,8 @@ func newEndpoint(serviceURL string, t *operation.Transport, secrets operation.He
 		}
 		e.tokens = auth.NewTokenSource(auth.OAuth{
 			TokenURL: a.TokenURL, Scopes: a.Scopes,
-			ClientID: e.identity(a.ClientID), ClientSecret: secrets[a.ClientSecret], InBody: a.ClientAuth == operation.ClientAuthBody, Params: a.Params,
-			Issuer: e.identity(a.Issuer), Subject: a.Subject, Audience: a.Audience, PrivateKey: secrets[a.Key], KeyID: a.KeyID,
+			ClientID: e.resolveIdentity(a.ClientID), ClientSecret: secrets[a.ClientSecret], InBody: a.ClientAuth == operation.ClientAuthBody, Params: a.Params,
+			Issuer: e.resolveIdentity(a.Issuer), Subject: a.Subject, Audience: a.Audience, PrivateKey: secrets[a.Key], KeyID: a.KeyID,
 		}, tokenClient)
 	}
 	return e, nil
@@ -145,7 +145,7 @@ func urlOrigin(raw string) string {
 	return scheme + "://" + strings.ToLower(rest)
 }
 
-func (e *endpoint) identity(i operation.Identity) string {
+func (e *endpoint) resolveIdentity(i operation.Identity) string {
 	// [endpointCache.get] has already checked that the secret exists.
 	value, _ := i.Value(e.secrets.Value)
 	return value
@@ -159,7 +159,7 @@ func (e *endpoint) authorize(ctx context.Context, call httpcall.Call, token stri
 	case a == nil:
 		return call, "", nil
 	case a.Kind == operation.AuthBasic:
-		credentials := auth.Basic(e.identity(a.User), e.secrets[a.Password])
+		credentials := auth.Basic(e.resolveIdentity(a.User), e.secrets[a.Password])
 		return withHeader(call, "Authorization", "Basic "+credentials), credentials, nil
 	case a.Kind == operation.AuthSigV4:
 		signer := auth.SigV4{Service: a.Service, Region: a.Region,

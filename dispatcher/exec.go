@@ -39,7 +39,7 @@ func (x Exec) Render(s Send) (Shot, error) {
 		call.Env = append(programEnv(s, deadline), secrets...)
 		exchange := x.run(ctx, call, deadline)
 		if r := exchange.Answer; r != nil && len(secrets) > 0 && len(r.Headers["stderr"]) == execcall.MaxStderr {
-			r.Headers["stderr"] = trimSecretSuffix(r.Headers["stderr"], s.Contract.Hold(s.Secret))
+			r.Headers["stderr"] = trimLeadingSecretFragment(r.Headers["stderr"], s.Contract.Hold(s.Secret))
 		}
 		return exchange
 	}}, call.Validate()
@@ -64,10 +64,10 @@ func (x Exec) run(ctx context.Context, call execcall.Call, deadline time.Time) E
 	return lost
 }
 
-// trimSecretSuffix removes any fragment of a secret from the start of text. Such a fragment can
-// remain when the beginning of a program's output is cut off in the middle of a secret. Scrubbing
-// would miss it, because scrubbing recognizes only complete secrets.
-func trimSecretSuffix(text string, secrets operation.Held) string {
+// trimLeadingSecretFragment removes any fragment of a secret from the start of text. Such a
+// fragment can remain when the beginning of a program's output is cut off in the middle of a
+// secret. Scrubbing would miss it, because scrubbing recognizes only complete secrets.
+func trimLeadingSecretFragment(text string, secrets operation.Held) string {
 	longest := 0
 	for _, secret := range secrets {
 		for i := range len(secret) {
@@ -85,7 +85,7 @@ func programEnv(s Send, deadline time.Time) []string {
 	return []string{
 		"PATH=/usr/local/bin:/usr/bin:/bin",
 		"LANG=C.UTF-8",
-		"EFFECTD_EFFECT_ID=" + string(s.firstID()),
+		"EFFECTD_EFFECT_ID=" + string(s.firstEffectID()),
 		"EFFECTD_IDEMPOTENCY_KEY=" + string(s.IdempotencyKey),
 		"EFFECTD_OPERATION=" + string(s.Binding.Operation),
 		"EFFECTD_TENANT=" + string(s.Context.Tenant),

@@ -18,7 +18,7 @@ func (q *fairQueue) isEmpty() bool { return len(q.tenants.turns) == 0 }
 // push adds an entry to the queue. Each principal's entries are sorted by arrival order, so an
 // entry that is requeued returns to its original position.
 func (q *fairQueue) push(e *taskEntry) {
-	entries := q.tenants.at(e.tenant).at(e.principal)
+	entries := q.tenants.getOrCreate(e.tenant).getOrCreate(e.principal)
 	i, _ := slices.BinarySearchFunc(*entries, e, func(a, b *taskEntry) int { return cmp.Compare(a.arrival, b.arrival) })
 	*entries = slices.Insert(*entries, i, e)
 }
@@ -42,9 +42,9 @@ type roundRobin[K comparable, V any] struct {
 	values map[K]*V
 }
 
-// at returns a pointer to the value for key. If the key is not present, it is added to the end of
-// the rotation with a zero value.
-func (r *roundRobin[K, V]) at(key K) *V {
+// getOrCreate returns a pointer to the value for key. If the key is not present, it is added to the
+// end of the rotation with a zero value.
+func (r *roundRobin[K, V]) getOrCreate(key K) *V {
 	if r.values[key] == nil {
 		if r.values == nil {
 			r.values = map[K]*V{}

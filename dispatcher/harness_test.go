@@ -36,7 +36,7 @@ type harness struct {
 	cfg       Config
 
 	client ledgerClient // the dispatcher's ledger client, which tests may wrap
-	gates  []func()     // the release functions of the channels created by [harness.gate]
+	gates  []func()     // the release functions of the channels created by [harness.newGate]
 	anchor func(context.Context, uint64, events.Digest) error
 	fire   func(context.Context, Send, time.Time) aggregate.Result
 
@@ -69,7 +69,7 @@ func newHarness(t testing.TB, contracts ...string) *harness {
 	}
 	b.anchor = func(context.Context, uint64, events.Digest) error { return nil }
 	b.fire = func(context.Context, Send, time.Time) aggregate.Result { return successResult() }
-	b.cfg = Config{Self: events.Dispatcher{Node: rehearsal.Node, Incarnation: b.world.Life}, Now: b.time, Entropy: rand.Reader,
+	b.cfg = Config{Self: events.Dispatcher{Node: rehearsal.Node, Incarnation: b.world.Life}, Now: b.currentTime, Entropy: rand.Reader,
 		Adapters: map[string]Adapter{"http": b}, Retry: time.Millisecond, SpoolAfter: time.Hour, ShutdownBudget: testTimeout,
 		Secret: func(string) (string, bool) { return "", false }, CredentialKey: []byte("the key of the ledger")}
 	return b
@@ -78,7 +78,7 @@ func newHarness(t testing.TB, contracts ...string) *harness {
 // startLedger starts a ledger that uses the harness's log. The ledger runs until the test ends.
 func (h *harness) startLedger(incarnation events.Incarnation) *ledger.Ledger {
 	read := func() ledger.Reading {
-		now := h.time()
+		now := h.currentTime()
 		return ledger.Reading{Wall: events.InstantOf(now), Mono: now.Sub(rehearsal.Start.Time())}
 	}
 	l := ledger.New(ledger.Config{Writer: incarnation, Read: read, Entropy: rand.Reader, Shared: true}, h.log, h.world.State.Branch())
@@ -138,7 +138,7 @@ func (s fakeShot) Fire(ctx context.Context, deadline time.Time) aggregate.Result
 	return s.b.fire(ctx, s.send, deadline)
 }
 
-func (h *harness) time() time.Time {
+func (h *harness) currentTime() time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.epoch.IsZero() {
@@ -154,9 +154,9 @@ func (h *harness) advance(d time.Duration) {
 	h.now = h.now.Add(d)
 }
 
-// gate returns a channel and a function that closes it. Test cleanup closes the channel before
+// newGate returns a channel and a function that closes it. Test cleanup closes the channel before
 // stopping anything, so that a failed test does not leave goroutines blocked.
-func (h *harness) gate() (closed <-chan struct{}, release func()) {
+func (h *harness) newGate() (closed <-chan struct{}, release func()) {
 	c := make(chan struct{})
 	release = sync.OnceFunc(func() { close(c) })
 	h.gates = append(h.gates, release)
@@ -164,7 +164,7 @@ func (h *harness) gate() (closed <-chan struct{}, release func()) {
 }
 
 // onCleanup registers a function to call when the test ends. The function runs after all channels
-// created by [harness.gate] have been closed.
+// created by [harness.newGate] have been closed.
 func (h *harness) onCleanup(stop func()) {
 	h.Cleanup(func() {
 		for _, release := range h.gates {
@@ -203,13 +203,13 @@ func (h *harness) do(who events.Actor, c aggregate.Command) ledger.Outcome {
 		c = rehearsal.WithCredential(c, aggregate.Credential{By: k.Digest, SHA256: k.Fingerprint(h.cfg.CredentialKey, h.cfg.Secret)})
 		o, err = h.ledger.Do(h.Context(), who, c)
 	}
-	if err = errors.Join(err, asError(o)); err != nil {
+	if err = errors.Join(err, refusalError(o)); err != nil {
 		h.Fatal(err)
 	}
 	return o
 }
 
-func asError(o ledger.Outcome) error {
+func refusalError(o ledger.Outcome) error {
 	if o.Refusal == nil {
 		return nil
 	}

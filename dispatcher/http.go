@@ -38,7 +38,7 @@ func (h HTTP) Render(s Send) (Shot, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := h.request(call)
+	r, err := h.newRequest(call)
 	if err != nil {
 		return nil, err
 	}
@@ -50,14 +50,14 @@ func (h HTTP) Render(s Send) (Shot, error) {
 // error if no complete response arrives. The error is an [aggregate.NotSent] if the request is
 // known not to have been sent.
 func (h HTTP) Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
-	r, err := h.request(call)
+	r, err := h.newRequest(call)
 	if err != nil {
-		return h.notSent(err).response()
+		return h.newNotSentExchange(err).response()
 	}
 	return r.send(ctx, deadline).response()
 }
 
-func (h HTTP) request(call operation.Call) (*httpRequest, error) {
+func (h HTTP) newRequest(call operation.Call) (*httpRequest, error) {
 	r := &httpRequest{adapter: h, call: httpcall.Call{Method: call.Method, URL: call.URL, Header: call.Header, Body: call.Body}}
 	err := r.call.Validate()
 	if err == nil {
@@ -66,7 +66,7 @@ func (h HTTP) request(call operation.Call) (*httpRequest, error) {
 	return r, err
 }
 
-func (h HTTP) notSent(err error) Exchange {
+func (h HTTP) newNotSentExchange(err error) Exchange {
 	return Exchange{Result: notSentResult(h.Now(), err.Error())}
 }
 
@@ -84,7 +84,7 @@ type httpRequest struct {
 	failure  error // the error from prepare
 }
 
-func (r *httpRequest) options(deadline time.Time) httpcall.Options {
+func (r *httpRequest) callOptions(deadline time.Time) httpcall.Options {
 	return httpcall.Options{Deadline: deadline, Now: r.adapter.Now, RootCAs: r.adapter.RootCAs, Client: r.endpoint.client, Shutdown: ErrShutdown}
 }
 
@@ -93,10 +93,10 @@ func (r *httpRequest) options(deadline time.Time) httpcall.Options {
 func (r *httpRequest) prepare(ctx context.Context, deadline time.Time) error {
 	r.prepared = true
 	if tokens := r.endpoint.tokens; tokens != nil {
-		r.token, r.failure = tokens.Token(ctx, r.options(deadline))
+		r.token, r.failure = tokens.Token(ctx, r.callOptions(deadline))
 	}
 	if r.failure == nil && r.connectsAhead {
-		r.conn, r.failure = httpcall.Connect(ctx, r.call.URL, r.options(deadline))
+		r.conn, r.failure = httpcall.Connect(ctx, r.call.URL, r.callOptions(deadline))
 	}
 	return r.failure
 }
@@ -129,7 +129,7 @@ func (r *httpRequest) do(ctx context.Context, opts httpcall.Options) (a httpcall
 // send sends the request and returns an [Exchange] that contains the response and the evidence of
 // what happened.
 func (r *httpRequest) send(ctx context.Context, deadline time.Time) Exchange {
-	a, tokens := r.do(ctx, r.options(deadline))
+	a, tokens := r.do(ctx, r.callOptions(deadline))
 	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(r.adapter.Now()), Status: int64(a.Status), Detail: a.Detail}
 	switch a.Sent {
 	case httpcall.NotSent:

@@ -78,7 +78,7 @@ func newHTTPHarness(t *testing.T, contract string, secrets map[string]string) *h
 	return h
 }
 
-func (h *httpHarness) wantOutcome(causal events.CausalID, outcome events.Outcome) *events.Settled {
+func (h *httpHarness) submitAndCheckOutcome(causal events.CausalID, outcome events.Outcome) *events.Settled {
 	h.Helper()
 	got := h.awaitSettled(h.submit("note", causal))
 	if got.Outcome != outcome {
@@ -87,7 +87,7 @@ func (h *httpHarness) wantOutcome(causal events.CausalID, outcome events.Outcome
 	return got
 }
 
-func (h *httpHarness) wantLogWithout(values ...string) {
+func (h *httpHarness) assertLogDoesNotContain(values ...string) {
 	h.Helper()
 	entries, err := h.log.Read(h.Context(), 1, 1000)
 	if err != nil || len(entries) == 0 {
@@ -102,7 +102,7 @@ func (h *httpHarness) wantLogWithout(values ...string) {
 	}
 }
 
-func serveHTTP(t *testing.T, handle http.HandlerFunc) *httptest.Server {
+func startHTTPServer(t *testing.T, handle http.HandlerFunc) *httptest.Server {
 	s := httptest.NewServer(handle)
 	t.Cleanup(s.Close)
 	return s
@@ -111,11 +111,11 @@ func serveHTTP(t *testing.T, handle http.HandlerFunc) *httptest.Server {
 // An OAuth token is fetched before the effect is claimed, and is then cached. If the service echoes
 // the token, it is scrubbed. A 401 response evicts the token from the cache, but does not cause the
 // request to be sent again (invariant D9).
-func TestOAuth(t *testing.T) {
+func TestOAuthTokenIsCachedAndScrubbed(t *testing.T) {
 	t.Parallel()
 	var h *httpHarness
 	var issued, requests atomic.Int64
-	s := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
+	s := startHTTPServer(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/token" {
 			h.record("token")
 			_, _ = fmt.Fprintf(w, `{"access_token":"minted-%d","expires_in":3600}`, issued.Add(1))
@@ -137,20 +137,20 @@ func TestOAuth(t *testing.T) {
 		return nil
 	}
 	h.startDispatcher()
-	h.wantOutcome("1", events.OutcomeSucceeded)
-	h.wantOutcome("2", events.OutcomeNoEffect)
-	h.wantOutcome("3", events.OutcomeSucceeded)
+	h.submitAndCheckOutcome("1", events.OutcomeSucceeded)
+	h.submitAndCheckOutcome("2", events.OutcomeNoEffect)
+	h.submitAndCheckOutcome("3", events.OutcomeSucceeded)
 	h.wantTrace("token", "claim", "Bearer minted-1", "claim", "Bearer minted-1", "token", "claim", "Bearer minted-2")
 	kept := receive(t, "the kept response", h.kept)
 	if kept.Status != 401 || kept.Headers["x-echo"] != "Bearer [secret]" || !strings.HasPrefix(string(kept.Body), "Bearer [secret] [secret]") || len(h.kept) > 0 {
 		t.Errorf("kept %+v, body %s", kept, kept.Body)
 	}
-	h.wantLogWithout("minted-", "bWludGVkLT", "hush-hush")
+	h.assertLogDoesNotContain("minted-", "bWludGVkLT", "hush-hush")
 }
 
-func TestTokenFailureIsNotSent(t *testing.T) {
+func TestRequestIsNotSentIfTokenFetchFails(t *testing.T) {
 	t.Parallel()
-	s := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
+	s := startHTTPServer(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/token" {
 			t.Error("the service received the request")
 		}
@@ -159,7 +159,7 @@ func TestTokenFailureIsNotSent(t *testing.T) {
 	text := httpNoteContract(s.URL, "KEY", `auth: {kind: oauth2, token_url: "`+s.URL+`/token", client_id: billing, client_secret: KEY}`, "")
 	h := newHTTPHarness(t, text, map[string]string{"KEY": "hush-hush"})
 	h.startDispatcher()
-	if got := h.wantOutcome("1", events.OutcomeNoEffect); got.Reason != events.ReasonNotSent || !strings.Contains(got.Evidence.Detail, "token endpoint responded with status 500") {
+	if got := h.submitAndCheckOutcome("1", events.OutcomeNoEffect); got.Reason != events.ReasonNotSent || !strings.Contains(got.Evidence.Detail, "token endpoint responded with status 500") {
 		t.Errorf("%+v", got)
 	}
 	e := h.effect(h.submit("note", "1"))
@@ -172,10 +172,10 @@ func TestTokenFailureIsNotSent(t *testing.T) {
 
 // While a secret is being rotated, each effect is sent with the value of the secret that its permit
 // was issued for (invariant D9).
-func TestRotation(t *testing.T) {
+func TestSecretRotationUsesValueBoundToPermit(t *testing.T) {
 	t.Parallel()
 	var h *httpHarness
-	s := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
+	s := startHTTPServer(t, func(w http.ResponseWriter, r *http.Request) {
 		user, password, _ := r.BasicAuth()
 		h.record(user + " " + password)
 		_, _ = io.WriteString(w, r.Header.Get("Authorization"))
@@ -187,8 +187,8 @@ func TestRotation(t *testing.T) {
 	h.secrets.Store("KEY.previous", "previous")
 	h.secrets.Store("KEY", "current")
 	h.startDispatcher()
-	h.wantOutcome("2", events.OutcomeSucceeded)
-	if got := h.wantOutcome("3", events.OutcomeSucceeded); string(got.Evidence.Result) != `"Basic [secret]"` {
+	h.submitAndCheckOutcome("2", events.OutcomeSucceeded)
+	if got := h.submitAndCheckOutcome("3", events.OutcomeSucceeded); string(got.Evidence.Result) != `"Basic [secret]"` {
 		t.Errorf("result %s", got.Evidence.Result)
 	}
 	if got := h.awaitSettled(lost); got.Reason != events.ReasonCredentialChanged {
@@ -227,24 +227,24 @@ func TestMutualTLS(t *testing.T) {
 		h := newHTTPHarness(t, httpNoteContract(s.URL, "CA, CERT, KEY", "tls: {ca: CA, cert: CERT, key: KEY}"+tc.adapter, tc.settings),
 			map[string]string{"CA": cert, "CERT": cert, "KEY": string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))})
 		h.startDispatcher()
-		h.wantOutcome("1", events.OutcomeSucceeded)
-		h.wantOutcome("2", events.OutcomeSucceeded)
+		h.submitAndCheckOutcome("1", events.OutcomeSucceeded)
+		h.submitAndCheckOutcome("2", events.OutcomeSucceeded)
 		h.secrets.Store("CERT", cert+"\n")
-		h.wantOutcome("3", events.OutcomeSucceeded)
+		h.submitAndCheckOutcome("3", events.OutcomeSucceeded)
 		if got := [2]int64{connections.Load(), resumed.Load()}; got != [2]int64{tc.connections, tc.resumed} {
 			t.Errorf("%+v: got %v", tc, got)
 		}
 		h.secrets.Store("KEY", "not-a-key")
-		if got := h.wantOutcome("4", events.OutcomeNoEffect); got.Reason != events.ReasonUnsendable {
+		if got := h.submitAndCheckOutcome("4", events.OutcomeNoEffect); got.Reason != events.ReasonUnsendable {
 			t.Errorf("%+v", got)
 		}
-		h.wantLogWithout("not-a-key")
+		h.assertLogDoesNotContain("not-a-key")
 	}
 }
 
 func TestOversizedResponseIsTruncatedAndStored(t *testing.T) {
 	t.Parallel()
-	s := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 2<<20)) })
+	s := startHTTPServer(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 2<<20)) })
 	h := newHTTPHarness(t, httpNoteContract(s.URL, "", "", "return_response: true"), nil)
 	h.startDispatcher()
 	h.submit("note", "1")
@@ -279,10 +279,10 @@ func (s reportSpy) Do(ctx context.Context, who events.Actor, c aggregate.Command
 
 // The retry flag, the Retry-After delay and the result value are all preserved when a result is
 // written to the spool and replayed after a restart (invariant D5).
-func TestResultSurvivesSpool(t *testing.T) {
+func TestSpooledResultSurvivesRestart(t *testing.T) {
 	t.Parallel()
 	text := strings.Repeat("x", events.MaxResult-2)
-	s := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) {
+	s := startHTTPServer(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Retry-After", "7")
 		w.WriteHeader(http.StatusTooManyRequests)
 		_, _ = io.WriteString(w, text)
@@ -304,7 +304,7 @@ func TestResultSurvivesSpool(t *testing.T) {
 
 // If a result value is too large for the spool, the value is dropped but the outcome is kept
 // (invariant D5).
-func TestOversizedResultKeepsOutcome(t *testing.T) {
+func TestOutcomeIsSpooledWhenResultIsTooLarge(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t)
 	b.client = reportRejectingLedger{b.ledger}
@@ -328,7 +328,7 @@ func TestOversizedResultKeepsOutcome(t *testing.T) {
 // identical request.
 func TestRetrySendsFirstEffectID(t *testing.T) {
 	var h *httpHarness
-	s := serveHTTP(t, func(_ http.ResponseWriter, r *http.Request) { h.record(r.Header.Get("X-Effect")) })
+	s := startHTTPServer(t, func(_ http.ResponseWriter, r *http.Request) { h.record(r.Header.Get("X-Effect")) })
 	c := rehearsal.Contract(httpNoteContract(s.URL, "", `headers: {X-Effect: "${effect_id}"}`, ""))
 	h = &httpHarness{harness: &harness{TB: t}}
 	payload, _ := operation.ParsePayload([]byte(`{}`))
@@ -343,7 +343,7 @@ func TestRetrySendsFirstEffectID(t *testing.T) {
 	}
 }
 
-func TestMaskedCall(t *testing.T) {
+func TestMaskedCallHidesCredentials(t *testing.T) {
 	for auth, want := range map[string]string{
 		"{kind: basic, user: me, password: KEY}":                                              "Basic base64(me:[secret KEY])",
 		`{kind: oauth2, token_url: "http://127.0.0.1:1/", client_id: me, client_secret: KEY}`: "Bearer [OAuth token]",
@@ -378,10 +378,10 @@ func TestProtectedResultIsSealed(t *testing.T) {
 
 // When a payload refers to another effect, the request uses the referenced values that are recorded
 // in the binding, regardless of where the payload is stored.
-func TestReferencesAreSent(t *testing.T) {
+func TestRequestUsesReferenceValuesFromBinding(t *testing.T) {
 	t.Parallel()
 	var h *httpHarness
-	s := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
+	s := startHTTPServer(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		h.record(r.URL.Path + " " + string(body))
 		_, _ = io.WriteString(w, "ch_7")
@@ -411,7 +411,7 @@ outcomes: [{when: response.status == 200, outcome: succeeded}]
 
 // Creating a sealer requires reading the protected payload again, so the dispatcher creates one
 // only if the contract defines a result that needs to be sealed.
-func TestSealerIsCreatedOnlyForResults(t *testing.T) {
+func TestSealerIsCreatedOnlyIfContractDefinesResult(t *testing.T) {
 	for text, want := range map[string]bool{"outcome: succeeded": false, "outcome: succeeded, result: response.text": true} {
 		b := newHarness(t, strings.Replace(rehearsal.Letter().Text, "outcome: succeeded", text, 1))
 		b.do(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})

@@ -31,7 +31,7 @@ func MaskedCall(call operation.Call, now time.Time) (operation.Call, error) {
 		switch {
 		case field[0] != "Authorization":
 		case e.auth.Kind == operation.AuthBasic:
-			request.Header[i][1] = "Basic base64(" + e.identity(e.auth.User) + ":" + e.secrets[e.auth.Password] + ")"
+			request.Header[i][1] = "Basic base64(" + e.resolveIdentity(e.auth.User) + ":" + e.secrets[e.auth.Password] + ")"
 		case e.auth.Kind == operation.AuthSigV4:
 			request.Header[i][1] = strings.Replace(field[1], derived, "[signature]", 1)
 		}

@@ -32,7 +32,7 @@ func (m MCP) Close() { m.pool.Close() }
 
 // Render implements [Adapter].
 func (m MCP) Render(s Send) (Shot, error) {
-	c, err := m.toolCall(s.Contract, s.input())
+	c, err := m.newToolCall(s.Contract, s.input())
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (m MCP) Render(s Send) (Shot, error) {
 // Tools lists the tools of a contract's server without calling any of them. It connects to the
 // server exactly as a send would.
 func (m MCP) Tools(ctx context.Context, contract *operation.Contract, in operation.Input, deadline time.Time) ([]mcpcall.Tool, error) {
-	c, err := m.toolCall(contract, in)
+	c, err := m.newToolCall(contract, in)
 	if err != nil {
 		return nil, err
 	}
@@ -74,14 +74,14 @@ type toolCall struct {
 	failure error // the error from prepare
 }
 
-func (m MCP) toolCall(contract *operation.Contract, in operation.Input) (*toolCall, error) {
+func (m MCP) newToolCall(contract *operation.Contract, in operation.Input) (*toolCall, error) {
 	rendered, err := contract.ToolCall(in)
 	if err != nil {
 		return nil, err
 	}
 	c := &toolCall{adapter: m, contract: contract, input: in, arguments: rendered.Arguments}
 	if e := rendered.Endpoint; e != nil {
-		r, err := m.http.request(*e)
+		r, err := m.http.newRequest(*e)
 		if err != nil {
 			return nil, err
 		}
@@ -162,7 +162,7 @@ func (c *toolCall) send(ctx context.Context, deadline time.Time) Exchange {
 		c.prepare(ctx, deadline)
 	}
 	if c.failure != nil {
-		return c.adapter.http.notSent(c.failure)
+		return c.adapter.http.newNotSentExchange(c.failure)
 	}
 	a := c.session.Call(ctx, c.tool, c.arguments, deadline)
 	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(c.adapter.http.Now()), Status: int64(a.Status), Detail: a.Detail}

@@ -13,10 +13,10 @@ import (
 
 const (
 	// The delay between the leader's scans for paced effects is pacedScanInterval, plus
-	// pacedScanCost for each admitted effect. The scans therefore become less frequent as the
-	// backlog grows, which limits their cost.
-	pacedScanInterval = 50 * time.Millisecond
-	pacedScanCost     = 20 * time.Microsecond
+	// pacedScanDelayPerEffect for each admitted effect. The scans therefore become less frequent as
+	// the backlog grows, which limits their cost.
+	pacedScanInterval       = 50 * time.Millisecond
+	pacedScanDelayPerEffect = 20 * time.Microsecond
 )
 
 // scanPacedEffects periodically looks for admitted effects of paced operations and queues them,
@@ -31,10 +31,10 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 		state := d.ledger.State()
 		scanned, delay = state.Seq(), pacedScanInterval
 		state.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
-			if t := taskOf(state, e); t.paced && isClaimable(state, e) {
+			if t := newDispatchTask(state, e); t.paced && isClaimable(state, e) {
 				d.scheduler.add(t)
 			}
-			delay += pacedScanCost
+			delay += pacedScanDelayPerEffect
 			return true
 		})
 	}
@@ -64,24 +64,24 @@ func (d *Dispatcher) prepare(t dispatchTask, ready renderedSend) bool {
 }
 
 func (d *Dispatcher) markUnreachable(t dispatchTask, ready renderedSend, cause string) {
-	cause = ready.contract.Scrubber(ready.scrubInput()).Text(cause)
+	cause = ready.contract.Scrubber(ready.valuesToScrub()).Text(cause)
 	if d.scheduler.markUnreachable(t, cause) && d.intake.Err() == nil {
 		d.cfg.Logger.Warn("service is unreachable; effects for it remain admitted and are not being sent", "operation", t.operation, "error", cause)
 	}
 }
 
-// awaitSendTurn waits until the rate limit allows the effect to be sent. Without this wait, several
-// claims that are acknowledged at once would cause a burst of sends. It waits for at most half of
-// the time that remains until the deadline.
-func (d *Dispatcher) awaitSendTurn(ctx context.Context, t dispatchTask, deadline time.Time) {
+// waitForSendRateLimit waits until the rate limit allows the effect to be sent. Without this wait,
+// several claims that are acknowledged at once would cause a burst of sends. It waits for at most
+// half of the time that remains until the deadline.
+func (d *Dispatcher) waitForSendRateLimit(ctx context.Context, t dispatchTask, deadline time.Time) {
 	if delay := d.scheduler.reserve(t, stageSend); delay > 0 {
 		wait.For(ctx, min(delay, deadline.Sub(d.cfg.Now())/2))
 	}
 }
 
-// slowDown delays subsequent sends of a paced operation if the result of this send calls for a
+// applyBackoff delays subsequent sends of a paced operation if the result of this send calls for a
 // backoff.
-func (d *Dispatcher) slowDown(t dispatchTask, ready renderedSend, x Exchange) {
+func (d *Dispatcher) applyBackoff(t dispatchTask, ready renderedSend, x Exchange) {
 	if response := cmp.Or(x.Answer, x.Partial); t.paced && response != nil {
 		d.scheduler.delaySends(t, response.RetryAfter(d.cfg.Now()))
 	}

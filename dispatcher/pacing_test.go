@@ -46,7 +46,7 @@ type pacedHarness struct {
 	connects int
 }
 
-func runPaced(t *testing.T, settings string, test func(*testing.T, *pacedHarness)) {
+func runWithPacedHarness(t *testing.T, settings string, test func(*testing.T, *pacedHarness)) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &pacedHarness{harness: newHarness(t, pacedNoteContract(2, settings)),
 			connect: func(Send) error { return nil },
@@ -71,14 +71,14 @@ func (p *pacedHarness) Render(s Send) (Shot, error) {
 		},
 		roundTrip: func(context.Context, time.Time) Exchange {
 			if failure != nil {
-				return Exchange{Result: notSentResult(p.time(), failure.Error())}
+				return Exchange{Result: notSentResult(p.currentTime(), failure.Error())}
 			}
 			p.lock.Lock()
 			n := len(p.requests)
 			p.requests = append(p.requests, time.Since(p.epoch))
 			p.lock.Unlock()
 			r := p.respond(n)
-			return completedExchange(events.Evidence{Source: "adapter", At: events.InstantOf(p.time())}, r.Status, r.Headers, nil)
+			return completedExchange(events.Evidence{Source: "adapter", At: events.InstantOf(p.currentTime())}, r.Status, r.Headers, nil)
 		}}, nil
 }
 
@@ -96,7 +96,7 @@ func (p *pacedHarness) submitNotes(prefix string, n int) (ids []events.EffectID)
 	return ids
 }
 
-func (p *pacedHarness) requestsAfter(d time.Duration) (requests []time.Duration, connects int) {
+func (p *pacedHarness) sleepAndGetRequests(d time.Duration) (requests []time.Duration, connects int) {
 	time.Sleep(d)
 	synctest.Wait()
 	p.lock.Lock()
@@ -104,7 +104,7 @@ func (p *pacedHarness) requestsAfter(d time.Duration) (requests []time.Duration,
 	return slices.Clone(p.requests), p.connects
 }
 
-func (p *pacedHarness) wantSucceeded(ids []events.EffectID) {
+func (p *pacedHarness) assertAllSucceeded(ids []events.EffectID) {
 	p.Helper()
 	for _, id := range ids {
 		if s := p.effect(id).Settled; s == nil || s.Outcome != events.OutcomeSucceeded {
@@ -113,7 +113,7 @@ func (p *pacedHarness) wantSucceeded(ids []events.EffectID) {
 	}
 }
 
-func wantSpacing(t *testing.T, requests []time.Duration, n int, interval time.Duration) {
+func assertRequestSpacing(t *testing.T, requests []time.Duration, n int, interval time.Duration) {
 	t.Helper()
 	if len(requests) != n {
 		t.Fatalf("%d requests, want %d", len(requests), n)
@@ -125,7 +125,7 @@ func wantSpacing(t *testing.T, requests []time.Duration, n int, interval time.Du
 	}
 }
 
-func wantHeld(t *testing.T, d *Dispatcher, reason wire.HeldBy, effects int64) wire.Held {
+func assertBacklog(t *testing.T, d *Dispatcher, reason wire.HeldBy, effects int64) wire.Held {
 	t.Helper()
 	backlog := d.Backlog()
 	if len(backlog) != 1 || backlog[0].Operation != "note" || backlog[0].HeldBy != reason || backlog[0].Effects != effects {
@@ -136,30 +136,30 @@ func wantHeld(t *testing.T, d *Dispatcher, reason wire.HeldBy, effects int64) wi
 
 // Effects are sent as fast as the rate limit allows, but never faster. The effects that are waiting
 // do not delay other operations (invariant D8).
-func TestRateIsReachedButNotExceeded(t *testing.T) {
-	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
+func TestSendsReachButDoNotExceedRateLimit(t *testing.T) {
+	runWithPacedHarness(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
 		d, _ := p.startDispatcher()
 		ids := p.submitNotes("n", 100)
 		const interval = 208 * time.Millisecond // (1 s + rateMargin) / 5
-		p.requestsAfter(5 * interval)
-		wantHeld(t, d, wire.HeldByRate, 94)
+		p.sleepAndGetRequests(5 * interval)
+		assertBacklog(t, d, wire.HeldByRate, 94)
 		if held, ok := d.HeldBy(ids[99]); !ok || held.Until == 0 || p.effect(ids[99]).State != wire.StateAdmitted {
 			t.Errorf("the last effect is %s, held %+v", p.effect(ids[99]).State, held)
 		}
-		requests, _ := p.requestsAfter(94 * interval)
-		wantSpacing(t, requests, 100, interval)
-		p.wantSucceeded(ids)
+		requests, _ := p.sleepAndGetRequests(94 * interval)
+		assertRequestSpacing(t, requests, 100, interval)
+		p.assertAllSucceeded(ids)
 		other := p.submit("charge", "other")
-		p.requestsAfter(0)
-		p.wantSucceeded([]events.EffectID{other})
+		p.sleepAndGetRequests(0)
+		p.assertAllSucceeded([]events.EffectID{other})
 	})
 }
 
 // When a stalled connection or claim recovers, several effects become ready at once. They must
 // still be sent at the configured rate.
-func TestRateHoldsAfterStall(t *testing.T) {
+func TestRateLimitIsEnforcedAfterStall(t *testing.T) {
 	for _, stalled := range []string{"connection", "anchor"} {
-		runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
+		runWithPacedHarness(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
 			stall := func() { time.Sleep(time.Until(p.epoch.Add(2 * time.Second))) }
 			if stalled == "connection" {
 				stall = func() { time.Sleep(time.Until(p.epoch.Add(9 * time.Second))) }
@@ -169,27 +169,27 @@ func TestRateHoldsAfterStall(t *testing.T) {
 			}
 			p.startDispatcher()
 			p.submitNotes("n", 30)
-			requests, _ := p.requestsAfter(16 * time.Second)
-			wantSpacing(t, requests, 30, time.Second/5)
+			requests, _ := p.sleepAndGetRequests(16 * time.Second)
+			assertRequestSpacing(t, requests, 30, time.Second/5)
 		})
 	}
 }
 
 // An effect that expires while it is waiting to be sent does not count against the rate limit.
 func TestExpiredEffectsDoNotCountAgainstRate(t *testing.T) {
-	runPaced(t, "rate: 1/m\nexpires: 45s", func(t *testing.T, p *pacedHarness) {
+	runWithPacedHarness(t, "rate: 1/m\nexpires: 45s", func(t *testing.T, p *pacedHarness) {
 		p.startDispatcher()
 		p.submitNotes("old", 10)
-		p.requestsAfter(50 * time.Second)
+		p.sleepAndGetRequests(50 * time.Second)
 		late := p.submitNotes("new", 1)
-		if requests, _ := p.requestsAfter(11 * time.Second); !slices.Equal(requests, []time.Duration{0, time.Minute + rateMargin}) {
+		if requests, _ := p.sleepAndGetRequests(11 * time.Second); !slices.Equal(requests, []time.Duration{0, time.Minute + rateMargin}) {
 			t.Errorf("requests at %v", requests)
 		}
-		p.wantSucceeded(late)
+		p.assertAllSucceeded(late)
 	})
 }
 
-func TestRetryAfter(t *testing.T) {
+func TestRetryAfterDelaysPacedEffects(t *testing.T) {
 	for _, tc := range []struct {
 		settings, header string
 		delay            time.Duration
@@ -199,7 +199,7 @@ func TestRetryAfter(t *testing.T) {
 		{"on_unreachable: wait", "86400", 10 * time.Minute},
 		{"", "30", 0},
 	} {
-		runPaced(t, tc.settings+"\nconcurrency: 1", func(t *testing.T, p *pacedHarness) {
+		runWithPacedHarness(t, tc.settings+"\nconcurrency: 1", func(t *testing.T, p *pacedHarness) {
 			p.respond = func(n int) operation.Response {
 				if n > 0 {
 					return operation.Response{Status: 200}
@@ -208,18 +208,18 @@ func TestRetryAfter(t *testing.T) {
 			}
 			d, _ := p.startDispatcher()
 			ids := p.submitNotes("n", 3)
-			if p.requestsAfter(time.Second); tc.delay > 0 {
-				if held := wantHeld(t, d, wire.HeldByRetryAfter, 2); held.Until != events.InstantOf(p.time().Add(tc.delay-time.Second)) {
+			if p.sleepAndGetRequests(time.Second); tc.delay > 0 {
+				if held := assertBacklog(t, d, wire.HeldByRetryAfter, 2); held.Until != events.InstantOf(p.currentTime().Add(tc.delay-time.Second)) {
 					t.Errorf("%q: held until %s", tc.header, held.Until)
 				}
 			}
 			if tc.delay > time.Minute {
 				return // the permits would expire before the delay ends
 			}
-			if requests, _ := p.requestsAfter(time.Minute); len(requests) != 3 || requests[1] != tc.delay {
+			if requests, _ := p.sleepAndGetRequests(time.Minute); len(requests) != 3 || requests[1] != tc.delay {
 				t.Errorf("%q: requests at %v", tc.settings, requests)
 			}
-			p.wantSucceeded(ids[1:])
+			p.assertAllSucceeded(ids[1:])
 		})
 	}
 }
@@ -227,7 +227,7 @@ func TestRetryAfter(t *testing.T) {
 // While the service is unreachable, its effects remain in the admitted state. The dispatcher probes
 // the service with one effect at a time, and backs off between probes.
 func TestWaitForUnreachableService(t *testing.T) {
-	runPaced(t, "on_unreachable: wait", func(t *testing.T, p *pacedHarness) {
+	runWithPacedHarness(t, "on_unreachable: wait", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(Send) error {
 			if time.Since(p.epoch) < time.Minute {
 				return errors.New("connect: refused")
@@ -236,43 +236,43 @@ func TestWaitForUnreachableService(t *testing.T) {
 		}
 		d, _ := p.startDispatcher()
 		ids := p.submitNotes("n", 40)
-		_, connects := p.requestsAfter(59 * time.Second)
-		if held := wantHeld(t, d, wire.HeldByUnreachable, 40); held.Detail != "connect: refused" || connects > 16+16 {
+		_, connects := p.sleepAndGetRequests(59 * time.Second)
+		if held := assertBacklog(t, d, wire.HeldByUnreachable, 40); held.Detail != "connect: refused" || connects > 16+16 {
 			t.Errorf("%+v after %d connections", held, connects)
 		}
 		if claimed := slices.IndexFunc(ids, func(id events.EffectID) bool { return p.effect(id).Claim != nil }); claimed >= 0 {
 			t.Fatalf("effect %d is claimed", claimed)
 		}
-		requests, _ := p.requestsAfter(time.Second + maxBackoff)
-		wantSpacing(t, requests, 40, 0)
-		p.wantSucceeded(ids)
+		requests, _ := p.sleepAndGetRequests(time.Second + maxBackoff)
+		assertRequestSpacing(t, requests, 40, 0)
+		p.assertAllSucceeded(ids)
 		if backlog := d.Backlog(); backlog != nil {
 			t.Errorf("backlog %+v", backlog)
 		}
 	})
 }
 
-func TestEffectExpiresWhileUnreachable(t *testing.T) {
-	runPaced(t, "on_unreachable: wait\nexpires: 45s", func(t *testing.T, p *pacedHarness) {
+func TestEffectExpiresWhileServiceIsUnreachable(t *testing.T) {
+	runWithPacedHarness(t, "on_unreachable: wait\nexpires: 45s", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(Send) error { return errors.New("connect: refused") }
 		d, _ := p.startDispatcher()
 		ids := p.submitNotes("n", 3)
-		p.requestsAfter(time.Minute)
+		p.sleepAndGetRequests(time.Minute)
 		p.do(events.SystemActor, aggregate.Sweep{Limit: 10})
-		p.requestsAfter(maxBackoff)
+		p.sleepAndGetRequests(maxBackoff)
 		for _, id := range ids {
 			if s := p.effect(id).Settled; s == nil || s.Outcome != events.OutcomeNoEffect || s.Reason != events.ReasonExpired {
 				t.Errorf("effect %s is %s: %+v", id, p.effect(id).State, s)
 			}
 		}
-		if queued := d.scheduler.ids(); len(queued) > 0 {
+		if queued := d.scheduler.effectIDs(); len(queued) > 0 {
 			t.Errorf("%d effects are still queued", len(queued))
 		}
 	})
 }
 
 func TestUnreachableServiceFailsEffect(t *testing.T) {
-	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
+	runWithPacedHarness(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(Send) error { return errors.New("fetch the OAuth token: refused") }
 		p.startDispatcher()
 		if got := p.awaitSettled(p.submitNotes("n", 1)[0]); got.Outcome != events.OutcomeNoEffect || got.Reason != events.ReasonNotSent {
@@ -284,7 +284,7 @@ func TestUnreachableServiceFailsEffect(t *testing.T) {
 // An operation version that has the wrong service address does not delay the effects of a corrected
 // version, and does not delay shutdown.
 func TestUnreachableVersionDoesNotBlockOthers(t *testing.T) {
-	runPaced(t, "on_unreachable: wait\nconcurrency: 1", func(t *testing.T, p *pacedHarness) {
+	runWithPacedHarness(t, "on_unreachable: wait\nconcurrency: 1", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(s Send) error {
 			if s.Contract.Version == 2 {
 				return errors.New("no such host")
@@ -293,11 +293,11 @@ func TestUnreachableVersionDoesNotBlockOthers(t *testing.T) {
 		}
 		_, stop := p.startDispatcher()
 		stuck := p.submitNotes("old", 5)
-		p.requestsAfter(10 * time.Second)
+		p.sleepAndGetRequests(10 * time.Second)
 		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNoteContract(3, "on_unreachable: wait\nconcurrency: 1"))})
 		ids := p.submitNotes("new", 5)
-		p.requestsAfter(0)
-		p.wantSucceeded(ids)
+		p.sleepAndGetRequests(0)
+		p.assertAllSucceeded(ids)
 		began := time.Now()
 		if err := stop(); err != nil || time.Since(began) > 0 || p.effect(stuck[0]).State != wire.StateAdmitted {
 			t.Errorf("stopped after %s: %v", time.Since(began), err)
@@ -305,11 +305,11 @@ func TestUnreachableVersionDoesNotBlockOthers(t *testing.T) {
 	})
 }
 
-// noDeliveries is a log consumer that never delivers anything. It simulates a node whose log
+// idleConsumer is a log consumer that never delivers anything. It simulates a node whose log
 // entries are all delivered to another node.
-type noDeliveries struct{ eventlog.Deliveries }
+type idleConsumer struct{ eventlog.Deliveries }
 
-func (noDeliveries) Next(ctx context.Context) (eventlog.Delivery, error) {
+func (idleConsumer) Next(ctx context.Context) (eventlog.Delivery, error) {
 	<-ctx.Done()
 	return eventlog.Delivery{}, ctx.Err()
 }
@@ -317,69 +317,70 @@ func (noDeliveries) Next(ctx context.Context) (eventlog.Delivery, error) {
 // A standby does not send paced effects. If their log entries are delivered to a standby, the
 // leader finds the effects and sends them instead (invariant D8).
 func TestOnlyLeaderSendsPacedEffects(t *testing.T) {
-	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
+	runWithPacedHarness(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
 		var leads atomic.Bool
 		cfg := p.cfg
 		cfg.Last, p.cfg.Last = leads.Load, func() bool { return false }
 		p.startDispatcher()
 		leader := New(cfg, p.client, p, p.spool)
-		go func() { _ = leader.Run(t.Context(), noDeliveries{}) }()
+		go func() { _ = leader.Run(t.Context(), idleConsumer{}) }()
 		synctest.Wait()
 		ids := p.submitNotes("n", 10)
-		if requests, _ := p.requestsAfter(time.Second); len(requests) > 0 {
+		if requests, _ := p.sleepAndGetRequests(time.Second); len(requests) > 0 {
 			t.Fatalf("a standby sent at %v", requests)
 		}
 		leads.Store(true)
-		requests, _ := p.requestsAfter(2 * time.Second)
-		wantSpacing(t, requests, 10, time.Second/5)
-		p.wantSucceeded(ids)
+		requests, _ := p.sleepAndGetRequests(2 * time.Second)
+		assertRequestSpacing(t, requests, 10, time.Second/5)
+		p.assertAllSucceeded(ids)
 	})
 }
 
 // One principal's effect does not have to wait behind another principal's backlog (invariant D6).
-func TestSlotsAreFair(t *testing.T) {
-	runPaced(t, "concurrency: 2", func(t *testing.T, p *pacedHarness) {
+func TestSlotsAreSharedFairlyAmongPrincipals(t *testing.T) {
+	runWithPacedHarness(t, "concurrency: 2", func(t *testing.T, p *pacedHarness) {
 		p.respond = func(int) operation.Response { time.Sleep(time.Second); return operation.Response{Status: 200} }
 		d, _ := p.startDispatcher()
 		p.submitNotes("n", 60)
 		last := p.do(rehearsal.Other.Actor(), rehearsal.Submit(rehearsal.Other, "note", `{"account":"a"}`, "other", "1")).EffectID
-		p.requestsAfter(0)
-		wantHeld(t, d, wire.HeldByConcurrency, 59)
-		p.requestsAfter(2 * time.Second)
-		p.wantSucceeded([]events.EffectID{last})
+		p.sleepAndGetRequests(0)
+		assertBacklog(t, d, wire.HeldByConcurrency, 59)
+		p.sleepAndGetRequests(2 * time.Second)
+		p.assertAllSucceeded([]events.EffectID{last})
 	})
 }
 
 // The newest version's rate limit applies immediately, but only while that version has effects to
 // send.
 func TestNewVersionChangesRate(t *testing.T) {
-	runPaced(t, "rate: 2/h", func(t *testing.T, p *pacedHarness) {
+	runWithPacedHarness(t, "rate: 2/h", func(t *testing.T, p *pacedHarness) {
 		d, _ := p.startDispatcher()
 		p.submitNotes("old", 20)
-		p.requestsAfter(time.Second)
+		p.sleepAndGetRequests(time.Second)
 		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNoteContract(3, "rate: 5/s"))})
 		ids := p.submitNotes("new", 5)
-		requests, _ := p.requestsAfter(10 * time.Second)
-		p.wantSucceeded(ids)
-		wantSpacing(t, requests, 11, time.Second/5) // sends alternated between the two versions
-		wantHeld(t, d, wire.HeldByRate, 14)
+		requests, _ := p.sleepAndGetRequests(10 * time.Second)
+		p.assertAllSucceeded(ids)
+		// sends alternated between the two versions
+		assertRequestSpacing(t, requests, 11, time.Second/5)
+		assertBacklog(t, d, wire.HeldByRate, 14)
 	})
 }
 
 // The dispatcher can sustain a high send rate even if each claim takes several times longer than
 // the interval between sends.
-func TestHighRateIsReached(t *testing.T) {
-	runPaced(t, "rate: 1000/s", func(t *testing.T, p *pacedHarness) {
+func TestHighSendRateIsSustainedWithSlowClaims(t *testing.T) {
+	runWithPacedHarness(t, "rate: 1000/s", func(t *testing.T, p *pacedHarness) {
 		p.anchor = func(context.Context, uint64, events.Digest) error { time.Sleep(5 * time.Millisecond); return nil }
 		p.startDispatcher()
 		p.submitNotes("n", 100)
-		requests, _ := p.requestsAfter(110 * time.Millisecond)
-		wantSpacing(t, requests, 100, time.Millisecond)
+		requests, _ := p.sleepAndGetRequests(110 * time.Millisecond)
+		assertRequestSpacing(t, requests, 100, time.Millisecond)
 	})
 }
 
 func TestOvertakenEffectDoesNotBlockOthers(t *testing.T) {
-	runPaced(t, "rate: 2/h", func(t *testing.T, p *pacedHarness) {
+	runWithPacedHarness(t, "rate: 2/h", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(s Send) error {
 			if s.Contract.Version == 2 {
 				time.Sleep(time.Second)
@@ -388,12 +389,12 @@ func TestOvertakenEffectDoesNotBlockOthers(t *testing.T) {
 		}
 		p.startDispatcher()
 		ids := p.submitNotes("old", 1)
-		p.requestsAfter(0)
+		p.sleepAndGetRequests(0)
 		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNoteContract(3, "rate: 5/s"))})
 		ids = append(ids, p.submitNotes("new", 1)...)
-		p.requestsAfter(2 * time.Second)
+		p.sleepAndGetRequests(2 * time.Second)
 		ids = append(ids, p.submitNotes("later", 1)...)
-		p.requestsAfter(time.Second)
-		p.wantSucceeded(ids)
+		p.sleepAndGetRequests(time.Second)
+		p.assertAllSucceeded(ids)
 	})
 }

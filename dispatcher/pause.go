@@ -13,7 +13,7 @@ import (
 // enqueue queues an effect if it is admitted and not paused.
 func (d *Dispatcher) enqueue(s *aggregate.State, e *aggregate.Effect) {
 	if isClaimable(s, e) {
-		d.scheduler.add(taskOf(s, e))
+		d.scheduler.add(newDispatchTask(s, e))
 	}
 }
 
@@ -29,10 +29,10 @@ func (d *Dispatcher) enqueueIfResumed(id events.EffectID) {
 	d.enqueue(state, state.Effect(id))
 }
 
-// afterPausedClaim decides what to do after the ledger has refused a claim because the effect is
-// paused. If this node's state does not reflect the pause yet, the claim is retried after a delay,
-// because retrying immediately would spin until the state catches up.
-func (d *Dispatcher) afterPausedClaim(e *aggregate.Effect) nextAction {
+// chooseActionAfterPausedClaim decides what to do after the ledger has refused a claim because the
+// effect is paused. If this node's state does not reflect the pause yet, the claim is retried after
+// a delay, because retrying immediately would spin until the state catches up.
+func (d *Dispatcher) chooseActionAfterPausedClaim(e *aggregate.Effect) nextAction {
 	if d.ledger.State().PauseOf(e) == nil {
 		return actionRetry
 	}

@@ -27,18 +27,18 @@ func (p *pacedHarness) resume() {
 // the pause is lifted (invariant D10).
 func TestPausedEffectsWaitUntilResumed(t *testing.T) {
 	for _, settings := range []string{"", "on_unreachable: wait"} {
-		runPaced(t, settings, func(t *testing.T, p *pacedHarness) {
+		runWithPacedHarness(t, settings, func(t *testing.T, p *pacedHarness) {
 			ids := p.submitNotes("n", 20)
 			p.pause()
 			d, _ := p.startDispatcher()
 			other := p.submit("charge", "other")
-			d.LookAfter(events.InstantOf(p.time().Add(time.Hour)))
-			if requests, connects := p.requestsAfter(time.Minute); len(requests) != 1 || connects != 1 || len(d.scheduler.ids()) > 0 {
-				t.Fatalf("%d requests, %d connections and %d queued effects during the pause", len(requests), connects, len(d.scheduler.ids()))
+			d.LookAfter(events.InstantOf(p.currentTime().Add(time.Hour)))
+			if requests, connects := p.sleepAndGetRequests(time.Minute); len(requests) != 1 || connects != 1 || len(d.scheduler.effectIDs()) > 0 {
+				t.Fatalf("%d requests, %d connections and %d queued effects during the pause", len(requests), connects, len(d.scheduler.effectIDs()))
 			}
 			p.resume()
-			p.requestsAfter(ackGracePeriod)
-			p.wantSucceeded(append(ids, other))
+			p.sleepAndGetRequests(ackGracePeriod)
+			p.assertAllSucceeded(append(ids, other))
 		})
 	}
 }
@@ -46,25 +46,25 @@ func TestPausedEffectsWaitUntilResumed(t *testing.T) {
 // If an operation is paused while the dispatcher is still connecting to the service, the effect is
 // not sent, because it has not been claimed yet.
 func TestPauseJustBeforeClaimPreventsSend(t *testing.T) {
-	runPaced(t, "", func(t *testing.T, p *pacedHarness) {
+	runWithPacedHarness(t, "", func(t *testing.T, p *pacedHarness) {
 		connected, release := context.WithCancel(t.Context())
 		p.connect = func(Send) error { <-connected.Done(); return nil }
 		p.startDispatcher()
 		ids := p.submitNotes("n", 3)
-		p.requestsAfter(ackGracePeriod)
+		p.sleepAndGetRequests(ackGracePeriod)
 		p.pause()
 		release()
-		if requests, connects := p.requestsAfter(time.Minute); len(requests) != 0 || connects != 3 {
+		if requests, connects := p.sleepAndGetRequests(time.Minute); len(requests) != 0 || connects != 3 {
 			t.Fatalf("%d requests and %d connections", len(requests), connects)
 		}
 		p.resume()
-		p.requestsAfter(ackGracePeriod)
-		p.wantSucceeded(ids)
+		p.sleepAndGetRequests(ackGracePeriod)
+		p.assertAllSucceeded(ids)
 	})
 }
 
-func TestPauseAfterUnknownStopsTheBacklog(t *testing.T) {
-	runPaced(t, "concurrency: 1\npause_after_unknown: 3", func(t *testing.T, p *pacedHarness) {
+func TestRepeatedUnknownOutcomesPauseOperation(t *testing.T) {
+	runWithPacedHarness(t, "concurrency: 1\npause_after_unknown: 3", func(t *testing.T, p *pacedHarness) {
 		p.respond = func(n int) operation.Response {
 			if n < 3 {
 				return operation.Response{Status: 500}
@@ -73,13 +73,13 @@ func TestPauseAfterUnknownStopsTheBacklog(t *testing.T) {
 		}
 		ids := p.submitNotes("n", 20)
 		p.startDispatcher()
-		if requests, _ := p.requestsAfter(time.Minute); len(requests) != 3 {
+		if requests, _ := p.sleepAndGetRequests(time.Minute); len(requests) != 3 {
 			t.Fatalf("%d requests, want 3", len(requests))
 		}
 		p.resume()
-		p.requestsAfter(ackGracePeriod)
-		p.wantSucceeded(slices.DeleteFunc(ids, func(id events.EffectID) bool { return p.effect(id).State == wire.StateUnknown }))
-		if requests, _ := p.requestsAfter(time.Minute); len(requests) != 20 {
+		p.sleepAndGetRequests(ackGracePeriod)
+		p.assertAllSucceeded(slices.DeleteFunc(ids, func(id events.EffectID) bool { return p.effect(id).State == wire.StateUnknown }))
+		if requests, _ := p.sleepAndGetRequests(time.Minute); len(requests) != 20 {
 			t.Fatalf("%d requests, want 20", len(requests))
 		}
 	})

@@ -16,15 +16,15 @@ func sendInterval(r operation.Rate) time.Duration {
 	return r.Interval()
 }
 
-// A stage is a point during dispatch at which the rate limit is enforced. Enforcing the limit only
-// at the start would let effects bunch up behind a slow connection or a slow claim.
-type stage int
+// A rateLimitStage is a point during dispatch at which the rate limit is enforced. Enforcing the
+// limit only at the start would let effects bunch up behind a slow connection or a slow claim.
+type rateLimitStage int
 
 const (
-	stageStart stage = iota // before the effect gets a slot
-	stageClaim              // before the effect is claimed
-	stageSend               // before the first byte is sent
-	stages
+	stageStart rateLimitStage = iota // before the effect gets a slot
+	stageClaim                       // before the effect is claimed
+	stageSend                        // before the first byte is sent
+	numStages
 )
 
 // rateSlack is how far ahead of the rate limit an effect is allowed to pass stageStart and
@@ -34,43 +34,45 @@ const rateSlack = 50 * time.Millisecond
 // A rateLimiter spaces effects evenly at each stage of dispatch, and does not allow bursts. For
 // each stage, it stores the time of the most recent reservation.
 type rateLimiter struct {
-	last     [stages]time.Time
-	interval [stages]time.Duration // send interval of the last effect to pass each stage
+	last     [numStages]time.Time
+	interval [numStages]time.Duration // send interval of the last effect to pass each stage
 }
 
 // next returns the earliest time at which another effect may pass a stage.
-func (r *rateLimiter) next(s stage, interval time.Duration) time.Time { return r.last[s].Add(interval) }
+func (r *rateLimiter) next(s rateLimitStage, interval time.Duration) time.Time {
+	return r.last[s].Add(interval)
+}
 
 // reserve reserves the next available time at which an effect can pass stage s, and returns how
 // long the effect must wait until then. If effects are backed up at this stage, reserve also delays
 // the earlier stages.
-func (r *rateLimiter) reserve(s stage, now time.Time, interval time.Duration) time.Duration {
+func (r *rateLimiter) reserve(s rateLimitStage, now time.Time, interval time.Duration) time.Duration {
 	earliest := now
 	if s != stageSend {
 		earliest = now.Add(-rateSlack)
 	}
 	// If the previous effect belonged to an operation version with a higher rate limit, wait only
 	// for that version's shorter interval.
-	turn := laterOf(r.next(s, min(interval, r.interval[s])), earliest)
+	turn := maxTime(r.next(s, min(interval, r.interval[s])), earliest)
 	r.last[s], r.interval[s] = turn, interval
 	if !turn.After(now) {
 		return 0
 	}
 	for earlier := range s {
-		r.last[earlier] = laterOf(r.last[earlier], turn.Add(-rateSlack))
+		r.last[earlier] = maxTime(r.last[earlier], turn.Add(-rateSlack))
 	}
 	return turn.Sub(now)
 }
 
 // refund cancels the reservations that an effect made at the stages before s. It is called when the
 // effect was not sent, so that the effect does not count against the rate limit.
-func (r *rateLimiter) refund(s stage, interval time.Duration) {
+func (r *rateLimiter) refund(s rateLimitStage, interval time.Duration) {
 	for passed := range s {
 		r.last[passed] = r.last[passed].Add(-interval)
 	}
 }
 
-func laterOf(a, b time.Time) time.Time {
+func maxTime(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}

@@ -30,7 +30,7 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 	slow := time.AfterFunc(d.cfg.SpoolAfter, func() {
 		defer close(copied)
 		var err error
-		record, err = d.putResult(slot, e, nonce, r)
+		record, err = d.spoolResult(slot, e, nonce, r)
 		spooled, stale = err == nil, !errors.Is(err, spool.ErrExists)
 	})
 	err := d.appendReport(context.Background(), report)
@@ -39,7 +39,7 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 	}
 	if err == nil {
 		if stale {
-			d.unspool(e.ID)
+			d.removeFromSpool(e.ID)
 		}
 		return
 	}
@@ -47,7 +47,7 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 	report.AuditIncomplete = true // record that the result is being appended to the log late
 	refused := errors.Is(err, errUnknownClaim)
 	for !spooled {
-		if record, err = d.putResult(slot, e, nonce, r); err == nil {
+		if record, err = d.spoolResult(slot, e, nonce, r); err == nil {
 			break
 		}
 		// The result exists only in memory, and is lost if the process exits.
@@ -58,7 +58,7 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 		}
 		if !refused && d.appendReport(context.Background(), report) == nil {
 			if !errors.Is(err, spool.ErrExists) {
-				d.unspool(e.ID)
+				d.removeFromSpool(e.ID)
 			}
 			return
 		}
@@ -81,9 +81,9 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 	}()
 }
 
-// putResult writes a result to the spool and returns the record. If the record is too large, it
+// spoolResult writes a result to the spool and returns the record. If the record is too large, it
 // drops the `result` value and keeps the outcome.
-func (d *Dispatcher) putResult(slot recordWriter, e *aggregate.Effect, nonce string, r aggregate.Result) (spool.Record, error) {
+func (d *Dispatcher) spoolResult(slot recordWriter, e *aggregate.Effect, nonce string, r aggregate.Result) (spool.Record, error) {
 	record := spool.Record{EffectID: e.ID, IntentSHA256: e.IntentSHA256(), Nonce: nonce, Result: events.CanonicalOf(r)}
 	if current := d.ledger.State().Effect(e.ID); current != nil && current.Claim != nil {
 		record.Claim = current.Claim.Position
@@ -97,9 +97,9 @@ func (d *Dispatcher) putResult(slot recordWriter, e *aggregate.Effect, nonce str
 	return record, err
 }
 
-// unspool removes a result from the spool after it has been recorded in the log. If the removal
-// fails, the leftover copy is harmless, because the ledger records each result only once.
-func (d *Dispatcher) unspool(id events.EffectID) {
+// removeFromSpool removes a result from the spool after it has been recorded in the log. If the
+// removal fails, the leftover copy is harmless, because the ledger records each result only once.
+func (d *Dispatcher) removeFromSpool(id events.EffectID) {
 	if err := d.spool.Remove(id); err != nil {
 		d.cfg.Logger.Warn("cannot remove a recorded result from the spool", "effect_id", id, "error", err)
 	}

@@ -26,9 +26,9 @@ func (s reportStallingLedger) Do(ctx context.Context, who events.Actor, c aggreg
 
 // If appending a result is slow, the result is written to the spool while the ledger is still
 // trying. It is removed from the spool once the append succeeds (invariant D5).
-func TestSlowResultIsSpooled(t *testing.T) {
+func TestResultIsSpooledWhileAppendIsSlow(t *testing.T) {
 	b := newHarness(t)
-	resumed, resume := b.gate()
+	resumed, resume := b.newGate()
 	b.client, b.cfg.SpoolAfter = reportStallingLedger{b.ledger, resumed}, time.Millisecond
 	b.startDispatcher()
 	id := b.submit("charge", "1")

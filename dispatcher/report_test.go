@@ -25,7 +25,7 @@ func (l wrongNonceLedger) Do(ctx context.Context, who events.Actor, c aggregate.
 
 // If a result's claim is not in the log, the result does not settle the effect. It stays in the
 // spool for an operator to review (invariant D5).
-func TestRefusedResultIsKept(t *testing.T) {
+func TestRefusedResultStaysInSpool(t *testing.T) {
 	b := newHarness(t)
 	b.client = wrongNonceLedger{b.ledger}
 	_, stop := b.startDispatcher()

@@ -18,7 +18,7 @@ import (
 // If no complete response arrives, Again returns an error along with any partial response. Such an
 // error does not prove anything about the outcome of the original request.
 func Again(ctx context.Context, a Adapter, e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool), deadline time.Time) (operation.Response, error) {
-	shot, err := a.Render(sendOf(e, p, c, secret))
+	shot, err := a.Render(newSend(e, p, c, secret))
 	if err != nil {
 		return operation.Response{}, aggregate.NotSent(err.Error())
 	}
@@ -42,8 +42,8 @@ func (x Exchange) response() (operation.Response, error) {
 	return *x.Answer, nil
 }
 
-// sendOf builds the [Send] value that an adapter needs in order to render an effect's request.
-func sendOf(e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool)) Send {
+// newSend builds the [Send] value that an adapter needs in order to render an effect's request.
+func newSend(e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool)) Send {
 	b := &e.Prepared.Binding
 	return Send{EffectID: e.ID, IdempotencyKey: b.IdempotencyKey, Binding: *b, Context: e.Prepared.Context,
 		Payload: p, Contract: c, Secret: secret}

@@ -58,7 +58,7 @@ type taskEntry struct {
 	running bool
 	// the queue's minimum time between sends, as of when the effect was assigned a slot
 	spacing time.Duration
-	stage   stage // the next rate-limiting stage that the effect must pass
+	stage   rateLimitStage // the next rate-limiting stage that the effect must pass
 }
 
 // An operationQueue holds the slots and pacing state that all versions of one operation share.
@@ -67,7 +67,7 @@ type operationQueue struct {
 	running    int
 	rate       rateLimiter
 	retryAfter time.Time   // paced effects are not sent before this time
-	timer      *time.Timer // calls [scheduler.fill] when a delay expires
+	timer      *time.Timer // calls [scheduler.assignFreeSlots] when a delay expires
 }
 
 // interval returns the minimum time between sends of rate-limited effects. It uses the newest
@@ -120,7 +120,7 @@ func (sch *scheduler) add(t dispatchTask) {
 	e := &taskEntry{dispatchTask: t, queue: l, lane: l.lanes[i], arrival: sch.arrivals}
 	sch.known[t.id] = e
 	e.lane.waiting.push(e)
-	sch.fill(l)
+	sch.assignFreeSlots(l)
 }
 
 // done frees an effect's slot and removes the effect from the scheduler. It is called when this
@@ -140,13 +140,13 @@ func (sch *scheduler) done(t dispatchTask) {
 func (sch *scheduler) requeue(t dispatchTask, delay time.Duration) {
 	sch.update(t, func(e *taskEntry) {
 		e.release()
-		e.lane.until = laterOf(e.lane.until, sch.now().Add(delay))
+		e.lane.until = maxTime(e.lane.until, sch.now().Add(delay))
 		e.lane.waiting.push(e)
 	})
 }
 
 func (e *taskEntry) release() {
-	if e.stage < stages {
+	if e.stage < numStages {
 		e.queue.rate.refund(e.stage, e.spacing)
 	}
 	e.running, e.stage = false, stageStart
@@ -183,7 +183,7 @@ func (sch *scheduler) markReachable(t dispatchTask) {
 // delaySends prevents all paced effects of t's operation from being sent for at least the given
 // delay. The task t must be running.
 func (sch *scheduler) delaySends(t dispatchTask, delay time.Duration) {
-	sch.update(t, func(e *taskEntry) { e.queue.retryAfter = laterOf(e.queue.retryAfter, sch.now().Add(delay)) })
+	sch.update(t, func(e *taskEntry) { e.queue.retryAfter = maxTime(e.queue.retryAfter, sch.now().Add(delay)) })
 }
 
 // isDelayed reports whether a running effect is blocked by [scheduler.delaySends].
@@ -195,7 +195,7 @@ func (sch *scheduler) isDelayed(t dispatchTask) bool {
 
 // reserve reserves a time at which a running effect can pass the given rate-limiting stage, and
 // returns how long the effect must wait until then.
-func (sch *scheduler) reserve(t dispatchTask, s stage) (wait time.Duration) {
+func (sch *scheduler) reserve(t dispatchTask, s rateLimitStage) (wait time.Duration) {
 	if t.interval > 0 {
 		sch.update(t, func(e *taskEntry) { wait, e.stage = e.queue.rate.reserve(s, sch.now(), e.spacing), s+1 })
 	}
@@ -209,11 +209,11 @@ func (sch *scheduler) update(t dispatchTask, change func(*taskEntry)) {
 	defer sch.mu.Unlock()
 	e := sch.known[t.id]
 	change(e)
-	sch.fill(e.queue)
+	sch.assignFreeSlots(e.queue)
 }
 
-// fill assigns free slots to waiting effects. The caller must hold sch.mu.
-func (sch *scheduler) fill(l *operationQueue) {
+// assignFreeSlots assigns free slots to waiting effects. The caller must hold sch.mu.
+func (sch *scheduler) assignFreeSlots(l *operationQueue) {
 	for !sch.stopped {
 		e := sch.next(l)
 		if e == nil || l.running >= e.slots {
@@ -247,9 +247,9 @@ func (sch *scheduler) next(l *operationQueue) *taskEntry {
 		if now.IsZero() {
 			now = sch.now()
 		}
-		at := laterOf(n.until, l.retryAfter)
+		at := maxTime(n.until, l.retryAfter)
 		if e.interval > 0 {
-			at = laterOf(at, l.rate.next(stageStart, l.interval()))
+			at = maxTime(at, l.rate.next(stageStart, l.interval()))
 		}
 		if !at.After(now) {
 			return e
@@ -259,12 +259,12 @@ func (sch *scheduler) next(l *operationQueue) *taskEntry {
 		}
 	}
 	if !wake.IsZero() {
-		sch.wakeAfter(l, wake.Sub(now))
+		sch.scheduleWakeup(l, wake.Sub(now))
 	}
 	return nil
 }
 
-func (sch *scheduler) wakeAfter(l *operationQueue, d time.Duration) {
+func (sch *scheduler) scheduleWakeup(l *operationQueue, d time.Duration) {
 	if l.timer != nil {
 		l.timer.Reset(d)
 		return
@@ -272,7 +272,7 @@ func (sch *scheduler) wakeAfter(l *operationQueue, d time.Duration) {
 	l.timer = time.AfterFunc(d, func() {
 		sch.mu.Lock()
 		defer sch.mu.Unlock()
-		sch.fill(l)
+		sch.assignFreeSlots(l)
 	})
 }
 

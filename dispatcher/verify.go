@@ -11,10 +11,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// verify recomputes the digests in an effect's admission from the effect's record, and returns an
-// error if any of them does not match. This ensures that the dispatcher never acts on unchecked
-// data.
-func verify(s *aggregate.State, e *aggregate.Effect) error {
+// verifyAdmission recomputes the digests in an effect's admission from the effect's record, and
+// returns an error if any of them does not match. This ensures that the dispatcher never acts on
+// unchecked data.
+func verifyAdmission(s *aggregate.State, e *aggregate.Effect) error {
 	p, a := e.Prepared, e.Admission
 	receipt := a.Receipt
 	receipt.ReceiptID = ""

@@ -11,10 +11,10 @@ import (
 
 // The dispatcher recomputes every digest in an admission, and returns an error that identifies the
 // field that does not match.
-func TestVerify(t *testing.T) {
+func TestVerifyDetectsDigestMismatch(t *testing.T) {
 	w := rehearsal.New()
 	good := w.State.Effect(w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, "run", "1")).EffectID)
-	if err := verify(w.State, good); err != nil {
+	if err := verifyAdmission(w.State, good); err != nil {
 		t.Fatal(err)
 	}
 	for field, change := range map[string]func(e *aggregate.Effect, permit *events.Permit){
@@ -36,12 +36,12 @@ func TestVerify(t *testing.T) {
 		e, prepared, admission, permit := *good, *good.Prepared, *good.Admission, *good.Permit
 		e.Prepared, e.Admission, e.Permit = &prepared, &admission, &permit
 		change(&e, &permit)
-		if err := verify(w.State, &e); err == nil || !strings.Contains(err.Error(), ": "+field+" does not match") {
+		if err := verifyAdmission(w.State, &e); err == nil || !strings.Contains(err.Error(), ": "+field+" does not match") {
 			t.Errorf("%s: %v", field, err)
 		}
 	}
 	e := *good
-	if e.Permit = nil; verify(w.State, &e) == nil {
+	if e.Permit = nil; verifyAdmission(w.State, &e) == nil {
 		t.Error("an admission without a permit passed verification")
 	}
 }
@@ -54,7 +54,7 @@ func TestVerifyAfterRecovery(t *testing.T) {
 	if d := w.Do(aggregate.RecoverLedger{From: "export", Fingerprint: events.ZeroDigest}); d.Refusal != nil {
 		t.Fatal(d.Refusal)
 	}
-	if err := verify(w.State, w.State.Effect(id)); err != nil {
+	if err := verifyAdmission(w.State, w.State.Effect(id)); err != nil {
 		t.Error(err)
 	}
 }

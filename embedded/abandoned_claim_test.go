@@ -28,12 +28,12 @@ func TestAbandonedClaimIsNotSent(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s, "timeout: 60s", "timeout: 1s")
+	r := startFixture(t, s, "timeout: 60s", "timeout: 1s")
 	r.stop()
-	d := &peerServer{x: r.moveToExternal(), id: r.home().LedgerID(), service: s}
+	d := &peerServer{x: r.switchToExternalServer(), id: r.openHome().LedgerID(), service: s}
 	d.sharedWriter = d.x.newWriter(d.id, "writer")
 	d.servePeers(d.x)
-	d.awaitServing(d.remote())
+	d.awaitServing(d.newRemote())
 	e := d.admit("c")
 	var dropReplies atomic.Bool
 	dropReplies.Store(true)
@@ -43,13 +43,13 @@ func TestAbandonedClaimIsNotSent(t *testing.T) {
 		}
 		return m, nil
 	}}
-	remote := peer.NewRemote(peer.Config{Logger: logger()}, l, d.log, d.State())
+	remote := peer.NewRemote(peer.Config{Logger: newTestLogger()}, l, d.log, d.State())
 	results, err := spool.Open(vfs.Default, filepath.Join(t.TempDir(), "spool"), 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
 	standby := dispatcher.New(dispatcher.Config{Self: events.Dispatcher{Node: "standby", Incarnation: newIncarnation()}, Now: time.Now, Entropy: rand.Reader,
-		Retry: 20 * time.Millisecond, Logger: logger(), Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, remote, noAnchor{}, results)
+		Retry: 20 * time.Millisecond, Logger: newTestLogger(), Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, remote, noopAnchor{}, results)
 	deliveries, err := d.log.Deliveries(t.Context(), "dispatch-late", 1)
 	if err != nil {
 		t.Fatal(err)
@@ -59,10 +59,10 @@ func TestAbandonedClaimIsNotSent(t *testing.T) {
 	done := make(chan error, 2)
 	go func() { done <- standby.Run(ctx, deliveries) }()
 	eventually(t, "the claim is abandoned", func() bool {
-		do(t, d.Ledger, events.SystemActor, aggregate.Sweep{Limit: 10})
+		mustDo(t, d.Ledger, events.SystemActor, aggregate.Sweep{Limit: 10})
 		return d.State().Effect(e.ID).State == wire.StateUnknown
 	})
-	do(t, d.Ledger, operator.Actor(), aggregate.SettleByOperator{Caller: operator, EffectID: e.ID, Outcome: events.OutcomeFailed, Evidence: events.Evidence{Named: events.Raw(`{}`)}})
+	mustDo(t, d.Ledger, operator.Actor(), aggregate.SettleByOperator{Caller: operator, EffectID: e.ID, Outcome: events.OutcomeFailed, Evidence: events.Evidence{Named: events.Raw(`{}`)}})
 	go func() { done <- remote.Run(ctx) }()
 	dropReplies.Store(false)
 	next := d.admit("next").ID

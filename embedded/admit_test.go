@@ -11,13 +11,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// When many callers try to admit the same effect concurrently, exactly one of them succeeds (SPEC
-// 7).
-func TestConcurrentAdmits(t *testing.T) {
+// When many callers try to admit the same effect concurrently, exactly one of them succeeds
+// (specification section 7).
+func TestOnlyOneConcurrentAdmitSucceeds(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
-	p, err := r.as("producer").Prepare(t.Context(), charge("r", "c", 5))
+	r := startFixture(t, s)
+	p, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "c", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,12 +31,12 @@ func TestConcurrentAdmits(t *testing.T) {
 	for i := range 64 {
 		group.Go(func() {
 			<-begin
-			e, err := conns[i%len(conns)].Admit(t.Context(), wire.AdmitRequest{EffectID: p.EffectID, BindingDigest: p.BindingDigest, SealedContext: sealed("r", "c")})
+			e, err := conns[i%len(conns)].Admit(t.Context(), wire.AdmitRequest{EffectID: p.EffectID, BindingDigest: p.BindingDigest, SealedContext: newSealedContext("r", "c")})
 			switch {
 			case err != nil:
 				t.Error(err)
 			case e.Receipt == nil || e.Receipt.EffectID != p.EffectID:
-				t.Errorf("no receipt: %s", show(e))
+				t.Errorf("no receipt: %s", formatEffect(e))
 			case e.Repeat:
 				repeats.Add(1)
 			default:
@@ -51,7 +51,7 @@ func TestConcurrentAdmits(t *testing.T) {
 	}
 	wantSettled(t, r.awaitOutcome(p.EffectID), events.OutcomeSucceeded)
 	s.checkSends(t, 1)
-	entries := readAll(t, r.log())
+	entries := readAll(t, r.attachLog())
 	for typ, want := range map[events.Type]int{events.TypeAdmitted: 1, events.TypeDispatched: 1, events.TypeSettled: 1} {
 		if n := countEvents(entries, typ, p.EffectID); n != want {
 			t.Errorf("%d events %s", n, typ)
@@ -61,17 +61,17 @@ func TestConcurrentAdmits(t *testing.T) {
 }
 
 // The same request, submitted concurrently on several connections, creates one effect.
-func TestConcurrentSubmits(t *testing.T) {
+func TestConcurrentSubmitsCreateOneEffect(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	var created atomic.Int64
 	ids := make([]events.EffectID, 32)
 	var group sync.WaitGroup
 	for i := range ids {
 		p := r.newClient("producer")
 		group.Go(func() {
-			e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+			e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			if err != nil {
 				t.Error(err)
 				return
@@ -94,23 +94,23 @@ func TestConcurrentSubmits(t *testing.T) {
 }
 
 // When concurrent effects compete for a budget that can cover only some of them, the budget is
-// never exceeded and its totals add up correctly (SPEC 10).
-func TestConcurrentBudget(t *testing.T) {
+// never exceeded and its totals add up correctly (specification section 10).
+func TestConcurrentEffectsStayWithinBudget(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
+	r := newFixture(t, s)
 	r.start()
 	r.openTask("shop", 5*20)
 	var admitted, refused atomic.Int64
 	var group sync.WaitGroup
-	p := r.as("producer")
+	p := r.userClient("producer")
 	for i := range 64 {
 		group.Go(func() {
-			_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(i), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+			_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", fmt.Sprint(i), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			switch {
 			case err == nil:
 				admitted.Add(1)
-			case codeOf(err) == wire.BudgetExceeded:
+			case refusalCode(err) == wire.BudgetExceeded:
 				refused.Add(1)
 			default:
 				t.Error(err)
@@ -123,5 +123,5 @@ func TestConcurrentBudget(t *testing.T) {
 	}
 	s.checkSends(t, 20)
 	r.checkBudget(0, 100, 0)
-	foldAndCheck(t, readAll(t, r.log()))
+	foldAndCheck(t, readAll(t, r.attachLog()))
 }

@@ -55,13 +55,13 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, err
 	}
 	if !o.AcceptLoss {
-		others, err := publishedMarks(ctx, js)
+		others, err := readLastPublishedEntries(ctx, js)
 		if err != nil {
 			return r, err
 		}
 		f.seen = append(f.seen, others...)
 	}
-	if o.Entries = n.continueInArchive(o.Entries); o.Entries != nil {
+	if o.Entries = n.extendSourceWithArchive(o.Entries); o.Entries != nil {
 		last, err := f.checkCopy(ctx, o)
 		if errors.Is(err, ErrIncomplete) && hasAnchoredEntry(ctx, js, n, anchored) {
 			return r, ErrAlreadyRestored
@@ -103,18 +103,18 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, fmt.Errorf("recover: %w", err)
 	}
 	if f.backupDir = o.Beside; f.backupDir != "" {
-		if err := f.markInterruptedStreams(ctx, js); err != nil {
+		if err := f.markStreamsFromInterruptedRestore(ctx, js); err != nil {
 			return r, fmt.Errorf("recover: %w", err)
 		}
 	}
 	if err := f.createAuxStreams(ctx, js, replicas); err != nil {
 		return r, err
 	}
-	end, err := f.record(ctx)
+	end, err := f.recordRecovery(ctx)
 	if err != nil {
 		return r, err
 	}
-	if err := f.blockUntilLossConfirmed(); err != nil {
+	if err := f.requireLossConfirmation(); err != nil {
 		return r, err
 	}
 	if err := n.resetAnchor(ctx, end); err != nil {
@@ -128,10 +128,10 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	return f.result(end), n.dir.home.LeaveStore(home.Moved{LedgerID: n.dir.home.LedgerID(), To: o.NATSURL, At: now().Wall, Seq: end.Seq, SHA256: end.SHA256})
 }
 
-// publishedMarks returns the newest log entry that is referenced by the signed heads, and the
-// newest one that is referenced by the feed, if those streams exist. These entries matter because
-// other nodes may have written to the log and sent effects while this node was down.
-func publishedMarks(ctx context.Context, js jetstream.JetStream) (seen []seenEntry, err error) {
+// readLastPublishedEntries returns the newest log entry that is referenced by the signed heads, and
+// the newest one that is referenced by the feed, if those streams exist. These entries matter
+// because other nodes may have written to the log and sent effects while this node was down.
+func readLastPublishedEntries(ctx context.Context, js jetstream.JetStream) (seen []seenEntry, err error) {
 	// Use a timeout, because a cluster does not reply at all during a leader election.
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()

@@ -35,13 +35,13 @@ func restoreLog(t testing.TB, js jetstream.JetStream, id events.LedgerID, entrie
 func TestAdoptRecreatesAuxiliaryStreams(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s, protectedEdits...)
-	before, err := r.submitProtected("run", "1")
+	r := startFixture(t, s, protectedPayloadEdits...)
+	before, err := r.submitProtectedCharge("run", "1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := r.verifier()
-	proof, err := r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: before.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
+	v := r.loadHeadVerifier()
+	proof, err := r.userClient("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: before.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,16 +50,16 @@ func TestAdoptRecreatesAuxiliaryStreams(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.stop()
-	entries := r.readStored()
-	x := newExternalServer(t, r.home(), filepath.Join(t.TempDir(), "fresh"))
-	r.write("effectd.yaml", "replicas: 1\n")
-	r.opts.NATSURL, r.opts.NKeyFile, r.opts.FailoverTimeout = x.server.ClientURL(), x.keyFile, noFailover
-	restoreLog(t, x.connect(), r.home().LedgerID(), entries)
+	entries := r.readStoredLog()
+	x := newExternalServer(t, r.openHome(), filepath.Join(t.TempDir(), "fresh"))
+	r.writeFile("effectd.yaml", "replicas: 1\n")
+	r.opts.NATSURL, r.opts.NKeyFile, r.opts.FailoverTimeout = x.server.ClientURL(), x.keyFile, longFailoverTimeout
+	restoreLog(t, x.connect(), r.openHome().LedgerID(), entries)
 	done, err := embedded.Adopt(t.Context(), r.opts)
 	if want := []string{wire.DenialStream, wire.PayloadStream, wire.RequestStream}; err != nil || !slices.Equal(done.Fresh, want) {
 		t.Fatalf("%v: recreated %v, want %v", err, done.Fresh, want)
 	}
-	if m, err := r.home().StoreMoved(); err != nil || m == nil || m.To != r.opts.NATSURL {
+	if m, err := r.openHome().StoreMoved(); err != nil || m == nil || m.To != r.opts.NATSURL {
 		t.Errorf("tombstone of the old store = %v, %v", m, err)
 	}
 	alone := r.opts
@@ -69,10 +69,10 @@ func TestAdoptRecreatesAuxiliaryStreams(t *testing.T) {
 	}
 	r.start()
 	t.Cleanup(r.stop) // stop the node before the server
-	if again, err := r.submitProtected("run", "1"); err != nil || !again.Repeat || again.EffectID != before.EffectID {
-		t.Fatal(err, show(again))
+	if again, err := r.submitProtectedCharge("run", "1"); err != nil || !again.Repeat || again.EffectID != before.EffectID {
+		t.Fatal(err, formatEffect(again))
 	}
-	after, err := r.submitProtected("run", "2")
+	after, err := r.submitProtectedCharge("run", "2")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,12 +89,12 @@ func TestAdoptRecreatesAuxiliaryStreams(t *testing.T) {
 func TestAdoptRefusesLogBehindFeed(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	x, writer, away := newPair(t, s)
+	x, writer, away := startLeaderAndStandby(t, s)
 	away.stop()
-	log := x.log(writer.home().LedgerID())
+	log := x.attachLog(writer.openHome().LedgerID())
 	early := readAll(t, log)
 	writer.submit("r", "since")
-	awaitFeed(t, writer.as("auditor"), readAll(t, log))
+	awaitFeed(t, writer.userClient("auditor"), readAll(t, log))
 	writer.stop()
 	all := readAll(t, log)
 	js := x.connect()
@@ -105,7 +105,7 @@ func TestAdoptRefusesLogBehindFeed(t *testing.T) {
 		if err := js.DeleteStream(t.Context(), wire.LogStream); err != nil {
 			t.Fatal(err)
 		}
-		restoreLog(t, js, writer.home().LedgerID(), c.entries)
+		restoreLog(t, js, writer.openHome().LedgerID(), c.entries)
 		if _, err := embedded.Adopt(t.Context(), away.opts); (err == nil) != c.good {
 			t.Errorf("%d of %d entries: %v", len(c.entries), len(all), err)
 		}

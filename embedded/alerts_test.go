@@ -23,12 +23,12 @@ import (
 
 // startPrometheus runs a real Prometheus that evaluates effectd's alert rules against a node.
 // Thresholds of a minute or more are shortened to one second.
-func startPrometheus(t testing.TB, r *rig) *alerttest.Prometheus {
+func startPrometheus(t testing.TB, r *fixture) *alerttest.Prometheus {
 	t.Helper()
-	return startPrometheusFor(t, r.node.Ready().MetricsURL)
+	return startPrometheusWithTargets(t, r.node.Ready().MetricsURL)
 }
 
-func startPrometheusFor(t testing.TB, metricsURLs ...string) *alerttest.Prometheus {
+func startPrometheusWithTargets(t testing.TB, metricsURLs ...string) *alerttest.Prometheus {
 	t.Helper()
 	rules, err := os.ReadFile("../cmd/effectd/monitoring/alerts.yaml")
 	if err != nil {
@@ -38,7 +38,7 @@ func startPrometheusFor(t testing.TB, metricsURLs ...string) *alerttest.Promethe
 }
 
 // checkDashboard checks that every dashboard panel queries metrics that exist.
-func checkDashboard(p *alerttest.Prometheus, node *rig) {
+func checkDashboard(p *alerttest.Prometheus, node *fixture) {
 	p.Helper()
 	text, err := os.ReadFile("../cmd/effectd/monitoring/dashboard.json")
 	if err != nil {
@@ -77,12 +77,12 @@ func checkDashboard(p *alerttest.Prometheus, node *rig) {
 
 // Each failure fires its corresponding alert and no other. No alert fires once the failure is
 // resolved.
-func TestAlerts(t *testing.T) {
+func TestEachFailureFiresOnlyItsOwnAlert(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s, "concurrency: 32", "concurrency: 1")
-	r.write("effectd.yaml", "limits: {effect_records: 100}\n")
+	r := newFixture(t, s, "concurrency: 32", "concurrency: 1")
+	r.writeFile("effectd.yaml", "limits: {effect_records: 100}\n")
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
 	r.openTask("shop", 1_000_000)
@@ -91,9 +91,9 @@ func TestAlerts(t *testing.T) {
 
 	pay := func(task events.TaskID, causal string, cents int) wire.Effect {
 		t.Helper()
-		request := charge("r", causal, cents)
+		request := newChargeRequest("r", causal, cents)
 		request.TaskID = task
-		e, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal})
+		e, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -102,7 +102,7 @@ func TestAlerts(t *testing.T) {
 	r.openTask("small", 100)
 	pay("small", "nearly all", 95)
 	p.Fires("a budget is nearly spent", "EffectdBudgetNearlySpent")
-	if _, err := r.as("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "small"}); err != nil {
+	if _, err := r.userClient("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "small"}); err != nil {
 		t.Fatal(err)
 	}
 	p.Fires("its task is closed")
@@ -112,7 +112,7 @@ func TestAlerts(t *testing.T) {
 	p.Fires("a payment's outcome is unknown", "EffectdUnknownForLong")
 	lost = append(lost, pay("shop", "lost too", 1), pay("shop", "lost as well", 1))
 	p.Fires("the service is down", "EffectdOperationFails", "EffectdUnknownForLong")
-	if _, err := r.as("producer").TaskGet(t.Context(), wire.TaskGetRequest{TaskID: "none"}); err == nil {
+	if _, err := r.userClient("producer").TaskGet(t.Context(), wire.TaskGetRequest{TaskID: "none"}); err == nil {
 		t.Error("reading a missing task succeeded")
 	}
 	checkDashboard(p, r)
@@ -120,7 +120,7 @@ func TestAlerts(t *testing.T) {
 	pay("shop", "works", 1)
 	p.Fires("the service is back", "EffectdUnknownForLong")
 	for _, e := range lost {
-		if _, err := r.as("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID}); err != nil {
+		if _, err := r.userClient("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -128,7 +128,7 @@ func TestAlerts(t *testing.T) {
 
 	arrived, unblock := s.holdResponses()
 	for _, causal := range []string{"sent", "waits"} {
-		if _, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", causal, 1), Wait: wire.WaitNone}); err != nil {
+		if _, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", causal, 1), Wait: wire.WaitNone}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -138,27 +138,27 @@ func TestAlerts(t *testing.T) {
 	p.Fires("both are sent")
 	s.setHandler(nil)
 
-	r.write("policy.cedar", largePolicy)
+	r.writeFile("policy.cedar", largeChargePolicy)
 	r.reload()
-	request := charge("r", "large", 2000)
-	held, err := r.as("producer").Prepare(t.Context(), request)
+	request := newChargeRequest("r", "large", 2000)
+	held, err := r.userClient("producer").Prepare(t.Context(), request)
 	if err != nil {
 		t.Fatal(err)
 	}
 	p.Fires("an approval is pending", "EffectdApprovalWaits")
-	if _, err := r.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID}); err != nil {
+	if _, err := r.userClient("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID}); err != nil {
 		t.Fatal(err)
 	}
 	p.Fires("no approval is pending")
 
 	records := r.status().Usage.EffectRecords
-	r.write("effectd.yaml", fmt.Sprintf("limits: {effect_records: %d}\n", records+1))
+	r.writeFile("effectd.yaml", fmt.Sprintf("limits: {effect_records: %d}\n", records+1))
 	r.reload()
 	p.Fires("the ledger is nearly full", "EffectdNearLimit")
-	r.write("effectd.yaml", fmt.Sprintf("limits: {effect_records: %d}\n", records))
+	r.writeFile("effectd.yaml", fmt.Sprintf("limits: {effect_records: %d}\n", records))
 	r.reload()
 	p.Fires("the ledger is full", "EffectdLimitReached")
-	r.write("effectd.yaml", "limits: {effect_records: 100}\n")
+	r.writeFile("effectd.yaml", "limits: {effect_records: 100}\n")
 	r.reload()
 	p.Fires("the ledger has capacity again")
 
@@ -181,9 +181,9 @@ func TestServerAndCertificateAlerts(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
 	t.Cleanup(r.stop)
@@ -206,7 +206,7 @@ func TestServerAndCertificateAlerts(t *testing.T) {
 		return err == nil
 	})
 	p.Fires("the feed is stalled", "EffectdFeedBehind")
-	r.checkReported("events behind: the stream EFFECT_FEED was not made by effectd", "warning")
+	r.checkProblemReported("events behind: the stream EFFECT_FEED was not made by effectd", "warning")
 	if err := js.DeleteStream(t.Context(), wire.FeedStream); err != nil {
 		t.Fatal(err)
 	}
@@ -217,7 +217,7 @@ func TestServerAndCertificateAlerts(t *testing.T) {
 	if err := os.WriteFile(away, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r.write("effectd.yaml", fmt.Sprintf("replicas: 1\nbackup: %q\nbackup_every: 100ms\n", away))
+	r.writeFile("effectd.yaml", fmt.Sprintf("replicas: 1\nbackup: %q\nbackup_every: 100ms\n", away))
 	r.start()
 	p = startPrometheus(t, r)
 	p.Fires("the backup cannot be written", "EffectdBackupFails")
@@ -226,27 +226,27 @@ func TestServerAndCertificateAlerts(t *testing.T) {
 	}
 	p.Fires("the backup is writable again")
 
-	other := newRig(t, s)
+	other := newFixture(t, s)
 	certtest.New(t).Issue(t, other.dir, "ledger.test", time.Now().Add(72*time.Hour))
-	other.write("effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
+	other.writeFile("effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	other.opts.Console = "127.0.0.1:0"
 	other.start()
 	startPrometheus(t, other).Fires("the certificate expires in three days", "EffectdCertificateEnds")
-	other.checkReported("this node's certificate expires at", "warning")
+	other.checkProblemReported("this node's certificate expires at", "warning")
 }
 
 // An alert fires when the leader has been killed and no other node has taken over.
 func TestNoLeaderAlert(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	x, writer, standby := newPairWithFailover(t, newService(t), 0)
+	x, writer, standby := startLeaderAndStandbyWithTimeout(t, newService(t), 0)
 	writer.stop()
 	standby.stop()
 	leader := writer.serve("--nats", x.server.ClientURL(), "--nkey", x.keyFile, "--console", "127.0.0.1:0")
-	awaitLeader(t, x.connect().Conn(), writer.home().LedgerID())
+	awaitLeader(t, x.connect().Conn(), writer.openHome().LedgerID())
 	standby.opts.Console = "127.0.0.1:0"
 	standby.start()
-	p := startPrometheusFor(t, leader.ready.MetricsURL, standby.node.Ready().MetricsURL)
+	p := startPrometheusWithTargets(t, leader.ready.MetricsURL, standby.node.Ready().MetricsURL)
 	p.Fires("one node leads")
 	if standby.node.Writes() {
 		t.Fatal("the standby leads")
@@ -258,13 +258,13 @@ func TestNoLeaderAlert(t *testing.T) {
 	p.Fires("the standby leads", "EffectdDown")
 }
 
-// checkReported checks that the `status` and `doctor` commands report a problem, and that the exit
-// code matches the problem's severity.
-func (r *rig) checkReported(words, as string) {
+// checkProblemReported checks that the `status` and `doctor` commands report a problem, and that
+// the exit code matches the problem's severity.
+func (r *fixture) checkProblemReported(words, as string) {
 	r.Helper()
 	exit := map[string]int{"trouble": 1, "warning": 0}[as]
 	for _, command := range []string{"ledger status", "doctor"} {
-		out, code := r.effectd(append(strings.Fields(command), "--data", r.dir)...)
+		out, code := r.runEffectd(append(strings.Fields(command), "--data", r.dir)...)
 		if !strings.Contains(out, words) || code != exit {
 			r.Errorf("effectd %s: exit code %d, want %d, and %q in\n%s", command, code, exit, words, out)
 		}

@@ -50,8 +50,8 @@ func (s anchorSpyShot) Fire(ctx context.Context, deadline time.Time) aggregate.R
 func TestAnchorCoversEveryClaim(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
-	probe := &anchorSpy{HTTP: dispatcher.HTTP{Now: time.Now}, dir: r.home().AnchorDir(), seen: map[events.EffectID]anchor.Mark{}}
+	r := newFixture(t, s)
+	probe := &anchorSpy{HTTP: dispatcher.HTTP{Now: time.Now}, dir: r.openHome().AnchorDir(), seen: map[events.EffectID]anchor.Mark{}}
 	r.opts.Adapters = map[string]dispatcher.Adapter{"http": probe}
 	r.start()
 	r.openTask("shop", 1000)
@@ -60,7 +60,7 @@ func TestAnchorCoversEveryClaim(t *testing.T) {
 		wantSettled(t, r.submit("r", fmt.Sprint(i)), events.OutcomeSucceeded)
 	}
 	claims := 0
-	for _, entry := range readAll(t, r.log()) {
+	for _, entry := range readAll(t, r.attachLog()) {
 		for i := range entry.Events {
 			ev := &entry.Events[i]
 			if ev.Type != events.TypeDispatched {

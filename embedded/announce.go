@@ -10,7 +10,7 @@ import (
 
 // announcer writes node.json, which tells local commands how to reach the node.
 type announcer struct {
-	dir         *directory
+	dir         *dataDirectory
 	connections *connections
 	state       func() *aggregate.State
 	hasWriter   func() bool
@@ -23,8 +23,8 @@ type announcer struct {
 	apiURL string // empty if the HTTP API is not served
 }
 
-// announce writes node.json with the result of the last reload.
-func (a *announcer) announce(last nodefile.Reload) error {
+// writeNodeFile writes node.json with the result of the last reload.
+func (a *announcer) writeNodeFile(last nodefile.Reload) error {
 	d, state := a.dir, a.state()
 	_, _, last.PolicyRevision = state.Policy()
 	last.UsersRevision, last.LimitsRevision = state.AccessRevision(), state.Head().LimitsRevision
@@ -40,5 +40,5 @@ func (a *announcer) announce(last nodefile.Reload) error {
 		own := a.connections.cert.current.Load()
 		info.TLSCert, info.TLSName = own.PEM(), own.Name
 	}
-	return d.announce(info)
+	return d.writeNodeFile(info)
 }

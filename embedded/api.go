@@ -15,18 +15,18 @@ const tokenCheckInterval = 100 * time.Millisecond
 // apiNode adapts a [Node] to the HTTP API.
 type apiNode struct{ node *Node }
 
-// tokenUser returns the user who owns a token, according to this node's newest state.
-func (a apiNode) tokenUser(token events.Digest) (events.User, *wire.Error) {
+// lookupTokenUser returns the user who owns a token, according to this node's newest state.
+func (a apiNode) lookupTokenUser(token events.Digest) (events.User, *wire.Error) {
 	return a.node.newestState().Bearer(token, a.node.ledger.Instant())
 }
 
 // Authenticate returns nil if the token is valid, and an error otherwise.
 func (a apiNode) Authenticate(ctx context.Context, token events.Digest) *wire.Error {
-	_, refusal := a.tokenUser(token)
+	_, refusal := a.lookupTokenUser(token)
 	// Another node may have just issued the token, so catch up with the log and check again.
 	if refusal != nil && a.node.connections.isShared() {
 		if refusal = a.catchUp(ctx); refusal == nil {
-			_, refusal = a.tokenUser(token)
+			_, refusal = a.lookupTokenUser(token)
 		}
 	}
 	if refusal != nil {
@@ -64,24 +64,24 @@ func (a apiNode) Serve(ctx context.Context, token events.Digest, r endpoint.Requ
 		if refusal := a.catchUp(ctx); refusal != nil {
 			return nil, refusal
 		}
-		return a.serveAs(ctx, token, r, n.requests.serveLocalUntil)
+		return a.serveAsTokenUser(ctx, token, r, n.requests.serveLocalContext)
 	}
 	// A command keeps running even if the client disconnects, just as it does over NATS.
 	ctx = context.WithoutCancel(ctx)
 	if a.isStandby() {
-		return a.serveAs(ctx, token, r, func(ctx context.Context, r endpoint.Request) (any, *wire.Error) { return a.forward(ctx, token, r) })
+		return a.serveAsTokenUser(ctx, token, r, func(ctx context.Context, r endpoint.Request) (any, *wire.Error) { return a.forward(ctx, token, r) })
 	}
-	return a.serveAs(ctx, token, r, n.requests.serveLocalUntil)
+	return a.serveAsTokenUser(ctx, token, r, n.requests.serveLocalContext)
 }
 
 func (a apiNode) isStandby() bool {
 	return !a.node.ledger.HasWriter() && a.node.ledger.Distrusted() == ""
 }
 
-// serveAs calls a handler with the token's user as the caller. If the token becomes invalid before
-// the handler returns, serveAs cancels the handler and withholds the reply.
-func (a apiNode) serveAs(ctx context.Context, token events.Digest, r endpoint.Request, serve endpoint.Serve) (any, *wire.Error) {
-	user, refusal := a.tokenUser(token)
+// serveAsTokenUser calls a handler with the token's user as the caller. If the token becomes
+// invalid before the handler returns, serveAsTokenUser cancels the handler and withholds the reply.
+func (a apiNode) serveAsTokenUser(ctx context.Context, token events.Digest, r endpoint.Request, serve endpoint.Serve) (any, *wire.Error) {
+	user, refusal := a.lookupTokenUser(token)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -90,9 +90,9 @@ func (a apiNode) serveAs(ctx context.Context, token events.Digest, r endpoint.Re
 	defer cancel()
 	// Start watching the token only after one interval has passed. Most requests finish sooner than
 	// that, so they never need the extra goroutine.
-	defer time.AfterFunc(tokenCheckInterval, func() { a.cancelWhenInvalid(ctx, token, cancel) }).Stop()
+	defer time.AfterFunc(tokenCheckInterval, func() { a.cancelWhenTokenInvalid(ctx, token, cancel) }).Stop()
 	reply, refusal := serve(ctx, r)
-	_, invalid := a.tokenUser(token)
+	_, invalid := a.lookupTokenUser(token)
 	switch {
 	case invalid == nil:
 		return reply, refusal
@@ -103,11 +103,11 @@ func (a apiNode) serveAs(ctx context.Context, token events.Digest, r endpoint.Re
 		"may have taken effect, so repeat it with a valid token")
 }
 
-func (a apiNode) cancelWhenInvalid(ctx context.Context, token events.Digest, cancel context.CancelFunc) {
+func (a apiNode) cancelWhenTokenInvalid(ctx context.Context, token events.Digest, cancel context.CancelFunc) {
 	tick := time.NewTicker(tokenCheckInterval)
 	defer tick.Stop()
 	for {
-		if _, invalid := a.tokenUser(token); invalid != nil {
+		if _, invalid := a.lookupTokenUser(token); invalid != nil {
 			cancel()
 		}
 		select {

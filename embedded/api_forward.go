@@ -36,8 +36,8 @@ func (a apiNode) forward(ctx context.Context, token events.Digest, r endpoint.Re
 		var err error
 		reply, refusal := n.requests.callHandler(ctx, chain(func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 			var m *nats.Msg
-			if m, err = a.requestFromLeader(ctx, token, r); err != nil {
-				return nil, forwardError(err)
+			if m, err = a.sendToLeader(ctx, token, r); err != nil {
+				return nil, translateForwardError(err)
 			}
 			return parseForwardedReply(m)
 		}, n.requests.limitInFlight), r)
@@ -46,12 +46,12 @@ func (a apiNode) forward(ctx context.Context, token events.Digest, r endpoint.Re
 			return reply, refusal
 		}
 	}
-	return n.requests.serveLocalUntil(ctx, r)
+	return n.requests.serveLocalContext(ctx, r)
 }
 
-// requestFromLeader sends a request to the leader once. It stops waiting for the reply if another
+// sendToLeader sends a request to the leader once. It stops waiting for the reply if another
 // node becomes the leader.
-func (a apiNode) requestFromLeader(ctx context.Context, token events.Digest, r endpoint.Request) (*nats.Msg, error) {
+func (a apiNode) sendToLeader(ctx context.Context, token events.Digest, r endpoint.Request) (*nats.Msg, error) {
 	n := a.node
 	var waits struct {
 		TimeoutMS  int64 `json:"timeout_ms"`
@@ -115,7 +115,7 @@ func (a apiNode) serveForwarded(ctx context.Context, m *nats.Msg) {
 		}
 		return m.RespondMsg(&out)
 	}
-	err := respond(a.serveAs(ctx, events.Digest(m.Header.Get(headerTokenHash)), r, a.node.requests.serveLocalUntil))
+	err := respond(a.serveAsTokenUser(ctx, events.Digest(m.Header.Get(headerTokenHash)), r, a.node.requests.serveLocalContext))
 	if errors.Is(err, nats.ErrMaxPayload) {
 		err = respond(nil, endpoint.ReplyTooLarge())
 	}

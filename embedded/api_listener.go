@@ -23,13 +23,13 @@ import (
 func (n *Node) apiRoutes() map[string]http.Handler {
 	return map[string]http.Handler{
 		wire.HTTPPrefix: httpapi.Handler(apiNode{n}),
-		webhook.Prefix:  n.newWebhooks(),
+		webhook.Prefix:  n.newWebhookHandler(),
 	}
 }
 
 // checkAPIAddress returns an error if the API's listen address is reachable from other machines
 // without TLS, because tokens would then be sent in plain text.
-func (d *directory) checkAPIAddress() error {
+func (d *dataDirectory) checkAPIAddress() error {
 	if d.opts.API == "" {
 		return nil
 	}

@@ -24,13 +24,13 @@ import (
 )
 
 // issueToken issues a token to a user in the "main" tenant.
-func (r *rig) issueToken(who string) (token, id string) {
+func (r *fixture) issueToken(who string) (token, id string) {
 	r.Helper()
-	users, err := r.home().Users()
+	users, err := r.openHome().Users()
 	if err != nil {
 		r.Fatal(err)
 	}
-	token, t, err := r.home().IssueToken(users[slices.IndexFunc(users, func(u events.User) bool { return string(u.Principal) == who })], 0)
+	token, t, err := r.openHome().IssueToken(users[slices.IndexFunc(users, func(u events.User) bool { return string(u.Principal) == who })], 0)
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -38,16 +38,16 @@ func (r *rig) issueToken(who string) (token, id string) {
 	return token, t.ID
 }
 
-func (r *rig) revokeToken(user events.Actor, id string) {
+func (r *fixture) revokeToken(user events.Actor, id string) {
 	r.Helper()
-	if err := r.home().RevokeToken(user, id); err != nil {
+	if err := r.openHome().RevokeToken(user, id); err != nil {
 		r.Fatal(err)
 	}
 	r.reload()
 }
 
-// overHTTP returns a client of the node's HTTP API.
-func (r *rig) overHTTP(token string) *client.Client {
+// newHTTPAPIClient returns a client of the node's HTTP API.
+func (r *fixture) newHTTPAPIClient(token string) *client.Client {
 	r.Helper()
 	c, err := client.Open(r.Context(), client.Config{APIURL: r.node.Ready().APIURL, Token: token})
 	if err != nil {
@@ -82,35 +82,35 @@ func post(t testing.TB, url, token, body string) (int, string) {
 func TestHTTPMatchesNATS(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
-	r.write("policy.cedar", largePolicy+`permit (principal, action in [Action::"settle", Action::"acknowledge"], resource);`)
+	r := newFixture(t, s)
+	r.writeFile("policy.cedar", largeChargePolicy+`permit (principal, action in [Action::"settle", Action::"acknowledge"], resource);`)
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
 	r.openTask("shop", 100_000)
 	s.setHandler(dropConnection)
-	lost, err := r.trySubmit(charge("r", "lost", 6), wire.WaitTerminal)
+	lost, err := r.trySubmit(newChargeRequest("r", "lost", 6), wire.WaitTerminal)
 	if err != nil {
 		t.Fatal(err)
 	}
-	held, err := r.as("producer").Prepare(t.Context(), charge("r", "held", 5))
+	held, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "held", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
 	requests := r.requestsByVerb(r.submitForApproval("waits", 2000), held, lost)
 	// Withdraw and deny the pending effects first. Otherwise, the requests below could cause them
 	// to be sent, which would change the state in the background.
-	r.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"})
-	client.Call[any, any](t.Context(), r.as("approver"), wire.PermitDeny, requests[wire.PermitDeny])
+	r.userClient("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"})
+	client.Call[any, any](t.Context(), r.userClient("approver"), wire.PermitDeny, requests[wire.PermitDeny])
 	// These replies contain timestamps or counters that change in the background.
 	volatile := []wire.Verb{wire.LedgerStatus, wire.LedgerUsage, wire.LedgerConfirm, wire.DenialsRead, wire.ProofInclusion, wire.ProofConsistency}
 	succeeded := 0
-	for _, role := range everyRole {
+	for _, role := range allRoles {
 		token, _ := r.issueToken(string(role))
 		for _, verb := range wire.Verbs() {
 			url := r.node.Ready().APIURL + wire.HTTPPrefix + string(verb)
 			valid, _ := json.Marshal(requests[verb])
 			if !slices.Contains(natsserver.Verbs(role), verb) {
-				_, err := client.Call[any, any](t.Context(), r.as(string(role)), verb, requests[verb])
+				_, err := client.Call[any, any](t.Context(), r.userClient(string(role)), verb, requests[verb])
 				if status, body := post(t, url, token, string(valid)); !errors.Is(err, client.ErrDenied) || status != 403 || !strings.Contains(body, `"forbidden"`) {
 					t.Errorf("%s calls %s: by NATS %v, by HTTP %d %s", role, verb, err, status, body)
 				}
@@ -119,7 +119,7 @@ func TestHTTPMatchesNATS(t *testing.T) {
 			post(t, url, token, string(valid))
 			for _, request := range []string{string(valid), `{"unknown":1}`, `{"a":1,"a":1}`} {
 				status, body := post(t, url, token, request)
-				m, err := r.as(string(role)).Conn().Request(wire.APISubject("main", events.Principal(role), verb), []byte(request), waitTimeout)
+				m, err := r.userClient(string(role)).Conn().Request(wire.APISubject("main", events.Principal(role), verb), []byte(request), waitTimeout)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -141,14 +141,14 @@ func TestHTTPMatchesNATS(t *testing.T) {
 	s.checkSends(t, 1)
 }
 
-// checkRevocationEndsWaits revokes a token on the `owner` node while a command and a read that use
-// the token are blocked on the `serving` node. It checks that both requests return.
-func checkRevocationEndsWaits(t *testing.T, s *service, owner, serving *rig) {
+// checkRevocationCancelsRequests revokes a token on the `owner` node while a command and a read
+// that use the token are blocked on the `serving` node. It checks that both requests return.
+func checkRevocationCancelsRequests(t *testing.T, s *fakePaymentService, owner, serving *fixture) {
 	token, id := owner.issueToken("producer")
-	c := serving.overHTTP(token)
+	c := serving.newHTTPAPIClient(token)
 	arrived, unblock := s.holdResponses()
 	defer close(unblock)
-	request, long := charge("r", "revoked", 5), wire.MaxWait.Milliseconds()
+	request, long := newChargeRequest("r", "revoked", 5), wire.MaxWait.Milliseconds()
 	submitted, read := make(chan error, 1), make(chan error, 1)
 	go func() {
 		_, err := c.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: long})
@@ -162,37 +162,37 @@ func checkRevocationEndsWaits(t *testing.T, s *service, owner, serving *rig) {
 	owner.revokeToken("main/producer", id)
 	_, err := c.Status(t.Context())
 	wantRefusal(t, err, wire.Unauthenticated)
-	_, err = c.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "later", 5)})
+	_, err = c.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "later", 5)})
 	wantRefusal(t, err, wire.Unauthenticated)
 	wantRefusal(t, receive(t, "the reply to the command", submitted), wire.TokenInvalidated)
 	wantRefusal(t, receive(t, "the reply to the read", read), wire.Unauthenticated)
 }
 
 // A token survives a restart. Revoking the token also ends any requests that are still waiting.
-func TestTokenRevocation(t *testing.T) {
+func TestTokenSurvivesRestartUntilRevoked(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	token, _ := r.issueToken("producer")
 	r.opts.API = "127.0.0.1:0"
 	r.restart()
-	if _, err := r.overHTTP(token).Status(t.Context()); err != nil {
+	if _, err := r.newHTTPAPIClient(token).Status(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	checkRevocationEndsWaits(t, s, r, r)
+	checkRevocationCancelsRequests(t, s, r, r)
 }
 
 // A standby forwards commands, sees new and revoked tokens immediately, and keeps serving after it
 // takes over.
-func TestHTTPOnStandby(t *testing.T) {
+func TestStandbyServesHTTPAPI(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	_, leader, standby := newPair(t, s)
+	_, leader, standby := startLeaderAndStandby(t, s)
 	standby.opts.API = "127.0.0.1:0"
 	standby.restart()
 	token, _ := leader.issueToken("producer")
-	c := standby.overHTTP(token)
-	request := wire.SubmitRequest{PrepareRequest: charge("r", "one", 5), Wait: wire.WaitTerminal, TimeoutMS: time.Minute.Milliseconds()}
+	c := standby.newHTTPAPIClient(token)
+	request := wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "one", 5), Wait: wire.WaitTerminal, TimeoutMS: time.Minute.Milliseconds()}
 	first, err := c.Submit(t.Context(), request)
 	if err != nil || standby.node.Writes() {
 		t.Fatal(err, standby.node.Ready())
@@ -205,11 +205,11 @@ func TestHTTPOnStandby(t *testing.T) {
 	}
 	_, err = client.Call[any, any](t.Context(), c, wire.LedgerUpgrade, wire.EmptyRequest{})
 	wantRefusal(t, err, wire.Forbidden)
-	checkRevocationEndsWaits(t, s, leader, standby)
+	checkRevocationCancelsRequests(t, s, leader, standby)
 
 	leader.stop()
 	if again, err := c.Submit(t.Context(), request); err != nil || !again.Repeat || again.EffectID != first.EffectID {
-		t.Error(err, show(again))
+		t.Error(err, formatEffect(again))
 	}
 }
 
@@ -217,7 +217,7 @@ func TestHTTPOnStandby(t *testing.T) {
 // proxy.
 func TestHTTPNeedsTLSOrProxy(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, newService(t))
+	r := newFixture(t, newService(t))
 	r.opts.API = "0.0.0.0:0"
 	if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), "without TLS") {
 		t.Fatal(err)
@@ -233,7 +233,7 @@ func TestHTTPNeedsTLSOrProxy(t *testing.T) {
 		}
 	}
 	check("", http.StatusForbidden)
-	r.write("effectd.yaml", "api: {url: \"https://ledger.test/\"}\n")
+	r.writeFile("effectd.yaml", "api: {url: \"https://ledger.test/\"}\n")
 	r.opts.API = "0.0.0.0:0"
 	r.restart()
 	check("https://ledger.test", http.StatusOK)
@@ -242,14 +242,14 @@ func TestHTTPNeedsTLSOrProxy(t *testing.T) {
 // If the leader loses its connection to NATS, a request that was forwarded to it fails with
 // `commit_unknown` instead of hanging. The disconnected node also refuses reads, because it cannot
 // tell whether a token has been revoked.
-func TestHTTPWhenLeaderIsCutOff(t *testing.T) {
+func TestHTTPRequestsFailWhenLeaderIsDisconnected(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	leader := newApprovalRig(t, s, 100_000)
+	leader := newApprovalFixture(t, s, 100_000)
 	token, _ := leader.issueToken("producer")
 	leader.stop()
-	x := leader.moveToExternal()
+	x := leader.switchToExternalServer()
 	link := newTCPProxy(t, x.server.Addr().String())
 	leader.opts.NATSURL, leader.opts.API, leader.opts.FailoverTimeout = "nats://"+link.address(), "127.0.0.1:0", 0
 	leader.start()
@@ -259,7 +259,7 @@ func TestHTTPWhenLeaderIsCutOff(t *testing.T) {
 	// With an external NATS server, only the API uses the node's certificate.
 	ca := certtest.New(t)
 	ca.Issue(t, standby.dir, "ledger.test", time.Now().Add(time.Hour))
-	standby.write("effectd.yaml", "node: second\nreplicas: 1\ntls: {cert: server.pem, key: server.key}\n")
+	standby.writeFile("effectd.yaml", "node: second\nreplicas: 1\ntls: {cert: server.pem, key: server.key}\n")
 	standby.opts.API = "0.0.0.0:0"
 	standby.restart()
 	trust, _ := home.TrustFile(ca.File)
@@ -270,7 +270,7 @@ func TestHTTPWhenLeaderIsCutOff(t *testing.T) {
 	}
 	defer c.Close()
 
-	request := wire.SubmitRequest{PrepareRequest: charge("r", "waits", 2000), TimeoutMS: wire.MaxWait.Milliseconds()}
+	request := wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "waits", 2000), TimeoutMS: wire.MaxWait.Milliseconds()}
 	submitted := make(chan error, 1)
 	go func() {
 		_, err := c.Submit(t.Context(), request)
@@ -285,8 +285,8 @@ func TestHTTPWhenLeaderIsCutOff(t *testing.T) {
 	wantRefusal(t, receive(t, "the reply", submitted), wire.CommitUnknown)
 	request.Wait = wire.WaitNone
 	if e := retryAcrossFailover(t, func(ctx context.Context) (wire.Effect, error) { return c.Submit(ctx, request) }); !e.Repeat {
-		t.Error(show(e))
+		t.Error(formatEffect(e))
 	}
-	_, err = leader.overHTTP(token).List(t.Context(), wire.ListRequest{})
+	_, err = leader.newHTTPAPIClient(token).List(t.Context(), wire.ListRequest{})
 	wantRefusal(t, err, wire.LedgerUnavailable)
 }

@@ -15,21 +15,21 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// largePolicy lets any user commit a charge of up to $10.00, and requires approval for larger
+// largeChargePolicy lets any user commit a charge of up to $10.00, and requires approval for larger
 // charges.
-const largePolicy = `
+const largeChargePolicy = `
 permit (principal, action in [Action::"commit", Action::"request_approval"], resource);
 @id("large") @reason("more than 10.00")
 forbid (principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 1000 };
 permit (principal, action in [Action::"observe", Action::"reconcile"], resource);
 `
 
-// newApprovalRig returns a running ledger on which charges above 10.00 need approval. The task
+// newApprovalFixture returns a running ledger on which charges above 10.00 need approval. The task
 // "shop" has the given budget in cents.
-func newApprovalRig(t testing.TB, s *service, cents int64) *rig {
+func newApprovalFixture(t testing.TB, s *fakePaymentService, cents int64) *fixture {
 	t.Helper()
-	r := newRig(t, s)
-	r.write("policy.cedar", largePolicy)
+	r := newFixture(t, s)
+	r.writeFile("policy.cedar", largeChargePolicy)
 	r.start()
 	r.openTask("shop", cents)
 	return r
@@ -42,11 +42,11 @@ type submitResult struct {
 }
 
 // submitAsync submits a charge in a goroutine, and returns a channel for the result.
-func (r *rig) submitAsync(causal string, amount int, wait string) <-chan submitResult {
+func (r *fixture) submitAsync(causal string, amount int, wait string) <-chan submitResult {
 	r.Helper()
 	p, out := r.newClient("producer"), make(chan submitResult, 1)
 	go func() {
-		e, err := p.Submit(r.Context(), wire.SubmitRequest{PrepareRequest: charge("r", causal, amount), Wait: wait, TimeoutMS: waitTimeout.Milliseconds()})
+		e, err := p.Submit(r.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", causal, amount), Wait: wait, TimeoutMS: waitTimeout.Milliseconds()})
 		out <- submitResult{e, err}
 	}()
 	return out
@@ -54,18 +54,18 @@ func (r *rig) submitAsync(causal string, amount int, wait string) <-chan submitR
 
 // submitForApproval submits a charge that needs approval, and returns without waiting for a
 // decision.
-func (r *rig) submitForApproval(causal string, amount int) wire.Effect {
+func (r *fixture) submitForApproval(causal string, amount int) wire.Effect {
 	r.Helper()
-	e, err := r.trySubmit(charge("r", causal, amount), wire.WaitNone)
+	e, err := r.trySubmit(newChargeRequest("r", causal, amount), wire.WaitNone)
 	if err != nil || e.State != wire.StatePrepared || e.Permit.State != wire.PermitPendingState {
-		r.Fatal(err, show(e))
+		r.Fatal(err, formatEffect(e))
 	}
 	return e
 }
 
-func (r *rig) pending(who string) []wire.Pending {
+func (r *fixture) listPending(who string) []wire.Pending {
 	r.Helper()
-	l, err := r.as(who).Pending(r.Context(), wire.PendingRequest{})
+	l, err := r.userClient(who).Pending(r.Context(), wire.PendingRequest{})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -73,10 +73,10 @@ func (r *rig) pending(who string) []wire.Pending {
 }
 
 // awaitPending waits until exactly one effect is pending approval, and returns it.
-func (r *rig) awaitPending() (p wire.Pending) {
+func (r *fixture) awaitPending() (p wire.Pending) {
 	r.Helper()
 	eventually(r, "one effect waits for approval", func() bool {
-		l := r.pending("approver")
+		l := r.listPending("approver")
 		if len(l) == 1 {
 			p = l[0]
 		}
@@ -86,7 +86,7 @@ func (r *rig) awaitPending() (p wire.Pending) {
 }
 
 // sign signs text with a user's key.
-func (r *rig) sign(who, text string) policy.Signed {
+func (r *fixture) sign(who, text string) policy.Signed {
 	r.Helper()
 	seed, err := os.ReadFile(filepath.Join(r.dir, "keys", who+".nk"))
 	if err != nil {
@@ -99,29 +99,29 @@ func (r *rig) sign(who, text string) policy.Signed {
 	return signed
 }
 
-// decision returns a request to approve or deny an effect. The request contains the statement
-// `text`, signed by the user `who`.
-func (r *rig) decision(who string, id events.EffectID, text string) wire.ApprovalRequest {
+// newSignedDecision returns a request to approve or deny an effect. The request contains the
+// statement `text`, signed by the user `who`.
+func (r *fixture) newSignedDecision(who string, id events.EffectID, text string) wire.ApprovalRequest {
 	r.Helper()
 	s := r.sign(who, text)
 	return wire.ApprovalRequest{EffectID: id, Statement: s.Statement, Signature: s.Signature, PublicKey: s.PublicKey}
 }
 
-func (r *rig) approve(p wire.Pending) (wire.Effect, error) {
+func (r *fixture) approve(p wire.Pending) (wire.Effect, error) {
 	r.Helper()
-	return r.as("approver").Approve(r.Context(), r.decision("approver", p.EffectID, p.Statement))
+	return r.userClient("approver").Approve(r.Context(), r.newSignedDecision("approver", p.EffectID, p.Statement))
 }
 
-func (r *rig) deny(p wire.Pending) (wire.Effect, error) {
+func (r *fixture) deny(p wire.Pending) (wire.Effect, error) {
 	r.Helper()
-	return r.as("approver").Deny(r.Context(), r.decision("approver", p.EffectID, p.DenyStatement))
+	return r.userClient("approver").Deny(r.Context(), r.newSignedDecision("approver", p.EffectID, p.DenyStatement))
 }
 
 // checkPermits checks that the log contains the expected number of permits for an effect, and that
 // the log passes verification.
-func (r *rig) checkPermits(id events.EffectID, permits int) {
+func (r *fixture) checkPermits(id events.EffectID, permits int) {
 	r.Helper()
-	entries := readAll(r, r.log())
+	entries := readAll(r, r.attachLog())
 	foldAndCheck(r, entries)
 	if n := countEvents(entries, events.TypePermitted, id); n != permits {
 		r.Fatalf("%d permits in the log, want %d", n, permits)
@@ -131,11 +131,11 @@ func (r *rig) checkPermits(id events.EffectID, permits int) {
 
 // A charge below the limit does not require approval. A charge above the limit waits for approval,
 // and is then admitted in the same log entry that records the approval. If an agent retries the
-// request, the retry waits for the same effect (SPEC 11).
-func TestApprovalAdmits(t *testing.T) {
+// request, the retry waits for the same effect (specification section 11).
+func TestApprovalAdmitsWaitingEffect(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newApprovalRig(t, s, 100_000)
+	r := newApprovalFixture(t, s, 100_000)
 	wantSettled(t, r.submit("r", "small"), events.OutcomeSucceeded)
 	var waiting [4]<-chan submitResult
 	for i := range waiting {
@@ -145,19 +145,19 @@ func TestApprovalAdmits(t *testing.T) {
 	if p.Reason != "more than 10.00" || p.Budget["usd_cents"] != (wire.BudgetChange{Before: 99_995, After: 98_994}) {
 		t.Fatalf("%+v", p)
 	}
-	_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "large", 1001), TimeoutMS: 1})
+	_, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "large", 1001), TimeoutMS: 1})
 	wantRefusal(t, err, wire.WaitTimeout)
 	s.checkSends(t, 1)
 	e, err := r.approve(p)
 	if err != nil || e.State != wire.StateAdmitted || e.Receipt == nil || e.Repeat || e.AdmitError != nil ||
 		e.Permit.State != wire.PermitConsumed || e.Permit.Approver != "main/approver" || e.Permit.Kind != events.AuthorizationApproval {
-		t.Fatal(err, show(e))
+		t.Fatal(err, formatEffect(e))
 	}
 	repeats := 0
 	for _, w := range waiting {
 		got := receive(t, "a waiting submit", w)
 		if got.err != nil || got.EffectID != p.EffectID {
-			t.Fatal(got.err, show(got.Effect))
+			t.Fatal(got.err, formatEffect(got.Effect))
 		}
 		wantSettled(t, got.Effect, events.OutcomeSucceeded)
 		if got.Repeat {
@@ -169,15 +169,15 @@ func TestApprovalAdmits(t *testing.T) {
 	}
 	again, err := r.approve(p) // simulate a double click
 	if err != nil || !again.Repeat || again.State != wire.StateSettled {
-		t.Fatal(err, show(again))
+		t.Fatal(err, formatEffect(again))
 	}
-	entries := readAll(t, r.log())
+	entries := readAll(t, r.attachLog())
 	for _, entry := range entries {
 		if n := countEvents([]events.Stored{entry}, events.TypePermitted, p.EffectID); n == 1 && countEvents([]events.Stored{entry}, events.TypeAdmitted, p.EffectID) != 1 {
 			t.Error("permitted and admitted are not in one entry")
 		}
 	}
-	if len(r.pending("approver")) != 0 {
+	if len(r.listPending("approver")) != 0 {
 		t.Error("the effect is still pending")
 	}
 	r.checkPermits(p.EffectID, 1)
@@ -186,11 +186,12 @@ func TestApprovalAdmits(t *testing.T) {
 
 // An approval issues the permit even if the effect cannot be admitted because the budget is
 // insufficient. Until the producer admits the effect, the admission error is reported to the
-// approver, to the waiting producer and to anyone who reads the effect later (SPEC 7, 11).
+// approver, to the waiting producer and to anyone who reads the effect later (specification
+// sections 7, 11).
 func TestApprovalIssuesPermitWithoutBudget(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newApprovalRig(t, s, 2000)
+	r := newApprovalFixture(t, s, 2000)
 	waiting := r.submitAsync("large", 1500, wire.WaitTerminal)
 	p := r.awaitPending()
 	arrived, unblock := make(chan struct{}, 2), make(chan struct{})
@@ -211,28 +212,28 @@ func TestApprovalIssuesPermitWithoutBudget(t *testing.T) {
 		t.Helper()
 		if err != nil || e.EffectID != p.EffectID || e.State != wire.StatePermitted || e.Permit.State != wire.PermitIssued ||
 			e.AdmitError == nil || e.AdmitError.Code != wire.BudgetExceeded || e.AdmitError.Message == "" {
-			t.Fatal(err, show(e))
+			t.Fatal(err, formatEffect(e))
 		}
 	}
 	missing(r.approve(p))
 	got := receive(t, "the waiting submit", waiting)
 	missing(got.Effect, got.err)
 	get := wire.GetRequest{EffectID: p.EffectID, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}
-	missing(r.as("producer").Get(t.Context(), get))
+	missing(r.userClient("producer").Get(t.Context(), get))
 	missing(r.approve(p)) // repeating the approval does not retry the admission
-	_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "large", 1500)})
+	_, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "large", 1500)})
 	wantRefusal(t, err, wire.BudgetExceeded)
 
 	close(unblock)
 	if h := receive(t, "the other charge", held); h.err != nil || h.Outcome != events.OutcomeFailed {
-		t.Fatal(h.err, show(h.Effect))
+		t.Fatal(h.err, formatEffect(h.Effect))
 	}
 	r.restart()
 	// The effect is not admitted automatically, even though the budget now allows it.
-	missing(r.as("producer").Get(t.Context(), get))
-	e, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "large", 1500), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	missing(r.userClient("producer").Get(t.Context(), get))
+	e, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "large", 1500), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || e.AdmitError != nil || e.State != wire.StateSettled {
-		t.Fatal(err, show(e))
+		t.Fatal(err, formatEffect(e))
 	}
 	r.checkPermits(p.EffectID, 1)
 	s.checkSends(t, 2)
@@ -243,8 +244,8 @@ func TestApprovalIssuesPermitWithoutBudget(t *testing.T) {
 func TestSubmitAdmitsPreparedEffectAfterApproval(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newApprovalRig(t, s, 100_000)
-	if _, err := r.as("producer").Prepare(t.Context(), charge("r", "c", 2000)); err != nil {
+	r := newApprovalFixture(t, s, 100_000)
+	if _, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "c", 2000)); err != nil {
 		t.Fatal(err)
 	}
 	p := r.awaitPending()
@@ -253,7 +254,7 @@ func TestSubmitAdmitsPreparedEffectAfterApproval(t *testing.T) {
 	eventually(t, "the submit waits", func() bool { return r.inFlightCount() == 1 })
 	e, err := r.approve(p)
 	if err != nil || e.State != wire.StatePermitted || e.AdmitError != nil {
-		t.Fatal(err, show(e))
+		t.Fatal(err, formatEffect(e))
 	}
 	got := receive(t, "the waiting submit", waiting)
 	if got.err != nil {
@@ -266,11 +267,11 @@ func TestSubmitAdmitsPreparedEffectAfterApproval(t *testing.T) {
 
 // A pending approval survives both a clean shutdown and a crash of the node, and the statement that
 // the approver has to sign remains valid.
-func TestPendingSurvivesRestart(t *testing.T) {
+func TestPendingApprovalSurvivesRestart(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	r := newApprovalRig(t, s, 100_000)
+	r := newApprovalFixture(t, s, 100_000)
 	e := r.submitForApproval("c", 2000)
 	p := r.awaitPending()
 	r.stop()
@@ -283,11 +284,11 @@ func TestPendingSurvivesRestart(t *testing.T) {
 	}
 	waiting := r.submitAsync("c", 2000, wire.WaitTerminal)
 	if a, err := r.approve(p); err != nil || a.State != wire.StateAdmitted {
-		t.Fatal(err, show(a))
+		t.Fatal(err, formatEffect(a))
 	}
 	got := receive(t, "the retried submit", waiting)
 	if got.err != nil || !got.Repeat {
-		t.Fatal(got.err, show(got.Effect))
+		t.Fatal(got.err, formatEffect(got.Effect))
 	}
 	wantSettled(t, got.Effect, events.OutcomeSucceeded)
 	r.checkPermits(e.EffectID, 1)
@@ -296,18 +297,18 @@ func TestPendingSurvivesRestart(t *testing.T) {
 
 // When two approvers approve the same effect concurrently, only one approval is recorded. All other
 // approval requests are reported as repeats.
-func TestTwoApprovers(t *testing.T) {
+func TestConcurrentApprovalsAreRecordedOnce(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newApprovalRig(t, s, 100_000)
+	r := newApprovalFixture(t, s, 100_000)
 	r.addUserAndReload("second", events.RoleApprover)
 	e := r.submitForApproval("c", 2000)
 	var first atomic.Int64
 	var group sync.WaitGroup
 	begin := make(chan struct{})
 	for _, who := range []string{"approver", "second"} {
-		p := r.pending(who)[0]
-		c, request := r.newClient(who), r.decision(who, e.EffectID, p.Statement)
+		p := r.listPending(who)[0]
+		c, request := r.newClient(who), r.newSignedDecision(who, e.EffectID, p.Statement)
 		for range 8 {
 			group.Go(func() {
 				<-begin
@@ -332,7 +333,7 @@ func TestTwoApprovers(t *testing.T) {
 }
 
 // addUserAndReload adds a user and reloads the running node.
-func (r *rig) addUserAndReload(name events.Principal, role events.Role) {
+func (r *fixture) addUserAndReload(name events.Principal, role events.Role) {
 	r.Helper()
 	r.addUser(name, role)
 	if err := r.node.Reload(r.Context()); err != nil {
@@ -340,22 +341,22 @@ func (r *rig) addUserAndReload(name events.Principal, role events.Role) {
 	}
 }
 
-// submitExpiring submits a charge that expires soon, and returns the effect and its pending
-// approval. If the charge expires too early, which can happen on a slow machine, submitExpiring
-// tries again with a longer lifetime.
-func (r *rig) submitExpiring(causal string) (e wire.Effect, p wire.Pending) {
+// submitExpiringCharge submits a charge that expires soon, and returns the effect and its pending
+// approval. If the charge expires too early, which can happen on a slow machine,
+// submitExpiringCharge tries again with a longer lifetime.
+func (r *fixture) submitExpiringCharge(causal string) (e wire.Effect, p wire.Pending) {
 	r.Helper()
 	for lifetime := 1500 * time.Millisecond; ; lifetime *= 2 {
-		request := charge("r", causal+" after "+lifetime.String(), 2000)
+		request := newChargeRequest("r", causal+" after "+lifetime.String(), 2000)
 		request.ExpiresAt = time.Now().Add(lifetime).UTC().Format(time.RFC3339Nano)
-		e, err := r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitNone})
-		if codeOf(err) == wire.Expired {
+		e, err := r.userClient("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitNone})
+		if refusalCode(err) == wire.Expired {
 			continue
 		}
 		if err != nil {
 			r.Fatal(err)
 		}
-		l, err := r.as("approver").Pending(r.Context(), wire.PendingRequest{EffectID: e.EffectID})
+		l, err := r.userClient("approver").Pending(r.Context(), wire.PendingRequest{EffectID: e.EffectID})
 		if err != nil {
 			r.Fatal(err)
 		}

@@ -60,7 +60,7 @@ func (n *Node) awaitFeedAndBackup(ctx context.Context, head aggregate.Head) erro
 
 // currentSigningKey returns the ledger's current signing key according to the log, and the chain of
 // rotation statements from the first key to the current one.
-func (c *checkpoints) currentSigningKey(ctx context.Context) (key *checkpoint.Key, successors []string, err error) {
+func (c *checkpointer) currentSigningKey(ctx context.Context) (key *checkpoint.Key, successors []string, err error) {
 	if key, err = c.home.HeadKey(); err != nil {
 		return nil, nil, fmt.Errorf("%w; copy %s from the node where you ran effectd init", err, c.home.HeadKeyFile())
 	}
@@ -96,7 +96,7 @@ func (a *archiver) serveRun(ctx context.Context, r endpoint.Request) (any, *wire
 	case a.ledger.Distrusted() != "":
 		return nil, eventlog.Refusal(a.ledger.Distrusted())
 	case a.config.Dir == "":
-		return nil, archiveRefusal(checkArchivable(a.config, 0, eventlog.Status{}, events.Archived{}))
+		return nil, toArchiveRefusal(checkArchivable(a.config, 0, eventlog.Status{}, events.Archived{}))
 	case !a.ledger.IsLeader():
 		return nil, leadership.StandbyError()
 	}
@@ -106,11 +106,11 @@ func (a *archiver) serveRun(ctx context.Context, r endpoint.Request) (any, *wire
 	}
 	before, err := a.log.Status(ctx)
 	if err != nil {
-		return nil, archiveRefusal(err)
+		return nil, toArchiveRefusal(err)
 	}
 	more, err := a.requestPass(ctx, a.ledger.Instant().Add(-keep))
 	if err != nil {
-		return nil, archiveRefusal(err)
+		return nil, toArchiveRefusal(err)
 	}
 	s, refusal := a.status(ctx)
 	s.Removed, s.More = max(s.FirstSeq, before.FirstSeq)-before.FirstSeq, more
@@ -141,7 +141,7 @@ func (a *archiver) requestPass(ctx context.Context, cutoff events.Instant) (more
 // step has failed.
 const ArchivingStopped = "archiving has stopped"
 
-func archiveRefusal(err error) *wire.Error {
+func toArchiveRefusal(err error) *wire.Error {
 	var refusal *wire.Error
 	if errors.As(err, &refusal) {
 		return refusal
@@ -242,7 +242,7 @@ func checkArchiveEnd(ctx context.Context, log eventlog.Log, stream eventlog.Stat
 	if m == nil {
 		return nil
 	}
-	return checkMark(ctx, log, stream.LastSeq, "the archive in "+dir, m.Last, m.LastSHA256)
+	return checkRecordedEntry(ctx, log, stream.LastSeq, "the archive in "+dir, m.Last, m.LastSHA256)
 }
 
 // findNewestManifest returns the ledger's newest intact manifest in dir. It returns nil if there is

@@ -22,70 +22,70 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An archivingRig is a test fixture for a ledger that has archiving enabled. It keeps track of the
-// effects that the test has sent.
-type archivingRig struct {
-	*rig
-	service *service
+// An archivingFixture is a test fixture for a ledger that has archiving enabled. It keeps track of
+// the effects that the test has sent.
+type archivingFixture struct {
+	*fixture
+	service *fakePaymentService
 	archive string
 	effects []wire.Effect
 }
 
-// withArchiveSetting configures an archive directory for a stopped node. It then starts the node,
+// configureArchive configures an archive directory for a stopped node. It then starts the node,
 // sends one effect and stops the node again.
-func withArchiveSetting(r *rig, s *service, settings string) *archivingRig {
+func configureArchive(r *fixture, s *fakePaymentService, settings string) *archivingFixture {
 	r.Helper()
-	a := &archivingRig{rig: r, service: s, archive: filepath.Join(r.TempDir(), "archive")}
-	r.write("effectd.yaml", settings+"archive: {dir: "+a.archive+"}\n")
+	a := &archivingFixture{fixture: r, service: s, archive: filepath.Join(r.TempDir(), "archive")}
+	r.writeFile("effectd.yaml", settings+"archive: {dir: "+a.archive+"}\n")
 	r.start()
 	r.openTask("shop", 1_000_000)
-	a.charge(1)
+	a.sendCharges(1)
 	r.stop()
 	return a
 }
 
-// startArchiving starts a ledger on the embedded server, with archiving enabled.
-func startArchiving(t *testing.T, settings string) *archivingRig {
+// startArchivingLedger starts a ledger on the embedded server, with archiving enabled.
+func startArchivingLedger(t *testing.T, settings string) *archivingFixture {
 	t.Helper()
 	s := newService(t)
-	a := withArchiveSetting(newRig(t, s), s, settings)
-	a.enable()
+	a := configureArchive(newFixture(t, s), s, settings)
+	a.enableArchive()
 	a.start()
 	return a
 }
 
-// onEachServer runs a test against an embedded NATS server, an external server and a cluster. In
-// each case, `create` returns a stopped ledger that has an archive configured. The cluster case
-// runs only in the soak test tier, and the `external` function decides in which tier the external
-// server case runs.
-func onEachServer(t *testing.T, external func(testing.TB), test func(t *testing.T, create func() *archivingRig)) {
+// runOnEachServerKind runs a test against an embedded NATS server, an external server and a
+// cluster. In each case, `create` returns a stopped ledger that has an archive configured. The
+// cluster case runs only in the soak test tier, and the `external` function decides in which tier
+// the external server case runs.
+func runOnEachServerKind(t *testing.T, external func(testing.TB), test func(t *testing.T, create func() *archivingFixture)) {
 	t.Run("embedded", func(t *testing.T) {
 		t.Parallel()
-		test(t, func() *archivingRig { s := newService(t); return withArchiveSetting(newRig(t, s), s, "") })
+		test(t, func() *archivingFixture { s := newService(t); return configureArchive(newFixture(t, s), s, "") })
 	})
 	t.Run("external", func(t *testing.T) {
 		external(t)
 		t.Parallel()
-		test(t, func() *archivingRig {
+		test(t, func() *archivingFixture {
 			s := newService(t)
-			r := newRig(t, s)
-			r.moveToExternal()
+			r := newFixture(t, s)
+			r.switchToExternalServer()
 			t.Cleanup(r.stop) // stop the node before the server
-			return withArchiveSetting(r, s, "replicas: 1\n")
+			return configureArchive(r, s, "replicas: 1\n")
 		})
 	})
 	t.Run("cluster", func(t *testing.T) {
 		tiertest.Soak(t)
-		test(t, func() *archivingRig {
+		test(t, func() *archivingFixture {
 			s := newService(t)
-			r, _ := newClusterRig(t, s)
-			r.opts.FailoverTimeout = noFailover
-			return withArchiveSetting(r, s, "")
+			r, _ := newClusterFixture(t, s)
+			r.opts.FailoverTimeout = longFailoverTimeout
+			return configureArchive(r, s, "")
 		})
 	})
 }
 
-func (a *archivingRig) enable() embedded.Migration {
+func (a *archivingFixture) enableArchive() embedded.Migration {
 	a.Helper()
 	m, err := embedded.EnableArchive(a.Context(), a.opts)
 	if err != nil {
@@ -94,26 +94,26 @@ func (a *archivingRig) enable() embedded.Migration {
 	return m
 }
 
-// chargeAccount returns a request to charge 5 cents to an account whose name is derived from the
+// newAccountCharge returns a request to charge 5 cents to an account whose name is derived from the
 // causal ID.
-func chargeAccount(run, causal string) wire.PrepareRequest {
-	r := charge(run, causal, 5)
+func newAccountCharge(run, causal string) wire.PrepareRequest {
+	r := newChargeRequest(run, causal, 5)
 	r.Payload = events.Raw(fmt.Sprintf(`{"account":"a-%s","amount":5}`, causal))
 	return r
 }
 
-// uniqueAccounts is a search-and-replace pair that makes the account the business key of the
+// uniqueAccountEdit is a search-and-replace pair that makes the account the business key of the
 // operation's contract.
-var uniqueAccounts = []string{"concurrency: 32", "concurrency: 32\nunique: {key: \"account/${payload.account}\"}"}
+var uniqueAccountEdit = []string{"concurrency: 32", "concurrency: 32\nunique: {key: \"account/${payload.account}\"}"}
 
 // submit submits a charge and retries while the result is unknown, as clients do during a leader
 // change.
-func (a *archivingRig) submit(run, causal string) (e wire.Effect) {
+func (a *archivingFixture) submit(run, causal string) (e wire.Effect) {
 	a.Helper()
 	var err error
 	eventually(a, "the ledger replies", func() bool {
-		e, err = a.trySubmit(chargeAccount(run, causal), wire.WaitTerminal)
-		return codeOf(err) != wire.CommitUnknown
+		e, err = a.trySubmit(newAccountCharge(run, causal), wire.WaitTerminal)
+		return refusalCode(err) != wire.CommitUnknown
 	})
 	if err != nil {
 		a.Fatal(err)
@@ -121,7 +121,7 @@ func (a *archivingRig) submit(run, causal string) (e wire.Effect) {
 	return e
 }
 
-func (a *archivingRig) charge(n int) {
+func (a *archivingFixture) sendCharges(n int) {
 	a.Helper()
 	for range n {
 		a.effects = append(a.effects, a.submit("r", fmt.Sprint(len(a.effects))))
@@ -129,15 +129,15 @@ func (a *archivingRig) charge(n int) {
 	}
 }
 
-func (a *archivingRig) tryArchive() (s wire.Archive, err error) {
+func (a *archivingFixture) tryArchive() (s wire.Archive, err error) {
 	for s.More = true; s.More && err == nil; {
-		s, err = a.as("operator").ArchiveRun(a.Context(), wire.ArchiveRunRequest{KeepMS: new(int64)})
+		s, err = a.userClient("operator").ArchiveRun(a.Context(), wire.ArchiveRunRequest{KeepMS: new(int64)})
 	}
 	return s, err
 }
 
 // archiveAll archives every entry except for the trailing `archived` events.
-func (a *archivingRig) archiveAll() wire.Archive {
+func (a *archivingFixture) archiveAll() wire.Archive {
 	a.Helper()
 	s, err := a.tryArchive()
 	if err != nil || s.Reason != "" || s.Archived == 0 || s.FirstSeq != s.Archived+1 {
@@ -146,9 +146,9 @@ func (a *archivingRig) archiveAll() wire.Archive {
 	return s
 }
 
-func (a *archivingRig) archiveStatus() wire.Archive {
+func (a *archivingFixture) archiveStatus() wire.Archive {
 	a.Helper()
-	s, err := a.as("auditor").ArchiveStatus(a.Context())
+	s, err := a.userClient("auditor").ArchiveStatus(a.Context())
 	if err != nil {
 		a.Fatal(err)
 	}
@@ -157,26 +157,26 @@ func (a *archivingRig) archiveStatus() wire.Archive {
 
 // checkRepeats checks that repeating each request returns the original effect, and that each effect
 // was sent once.
-func (a *archivingRig) checkRepeats() {
+func (a *archivingFixture) checkRepeats() {
 	a.Helper()
 	for i, was := range a.effects {
 		if is := a.submit("r", fmt.Sprint(i)); !is.Repeat || is.EffectID != was.EffectID || *is.Receipt != *was.Receipt {
-			a.Fatalf("request %d returns %s, want %s", i, show(is), show(was))
+			a.Fatalf("request %d returns %s, want %s", i, formatEffect(is), formatEffect(was))
 		}
 	}
 	a.service.checkSends(a, len(a.effects))
 }
 
-// checkKeyAndTotals checks that the first effect still holds its business key, and that the totals
-// in a report include every effect. It requires a contract to which [uniqueAccounts] has been
-// applied.
-func (a *archivingRig) checkKeyAndTotals() {
+// checkBusinessKeyAndTotals checks that the first effect still holds its business key, and that the
+// totals in a report include every effect. It requires a contract to which [uniqueAccountEdit] has
+// been applied.
+func (a *archivingFixture) checkBusinessKeyAndTotals() {
 	a.Helper()
 	var err error
 	run := rand.Text() // use a new run ID, or the ledger would return the earlier refusal
 	eventually(a, "the ledger replies", func() bool {
-		_, err = a.trySubmit(chargeAccount(run, "0"), wire.WaitTerminal)
-		return codeOf(err) != wire.CommitUnknown
+		_, err = a.trySubmit(newAccountCharge(run, "0"), wire.WaitTerminal)
+		return refusalCode(err) != wire.CommitUnknown
 	})
 	var refusal *wire.Error
 	if !errors.As(err, &refusal) || refusal.Code != wire.DuplicateEffect || refusal.Effect.DuplicateOf != a.effects[0].EffectID {
@@ -184,16 +184,16 @@ func (a *archivingRig) checkKeyAndTotals() {
 	}
 	n := int64(len(a.effects))
 	eventually(a, "the report counts every effect", func() bool {
-		report, err := a.as("operator").Report(a.Context(), wire.ReportRequest{})
+		report, err := a.userClient("operator").Report(a.Context(), wire.ReportRequest{})
 		return err == nil && slices.Contains(report.Totals, wire.Spending{Unit: "usd_cents", Count: n, Spent: 5 * n})
 	})
 	a.service.checkSends(a, len(a.effects))
 }
 
-// wholeLog reads and audits the running node's entire log, including the archived entries.
-func (a *archivingRig) wholeLog() []events.Stored {
+// readWholeLog reads and audits the running node's entire log, including the archived entries.
+func (a *archivingFixture) readWholeLog() []events.Stored {
 	a.Helper()
-	js, err := jetstream.New(a.as("auditor").Conn())
+	js, err := jetstream.New(a.userClient("auditor").Conn())
 	if err != nil {
 		a.Fatal(err)
 	}
@@ -212,7 +212,7 @@ func (a *archivingRig) wholeLog() []events.Stored {
 }
 
 // exportLog reads the entire log of the stopped node, including the archived entries.
-func (a *archivingRig) exportLog() []events.Stored {
+func (a *archivingFixture) exportLog() []events.Stored {
 	a.Helper()
 	log, release, err := embedded.OpenLog(a.Context(), a.opts)
 	if err != nil {
@@ -222,22 +222,22 @@ func (a *archivingRig) exportLog() []events.Stored {
 	return readAll(a, log)
 }
 
-func (a *archivingRig) readFirstHistory() error {
-	_, err := client.Call[wire.HistoryRequest, wire.History](a.Context(), a.as("operator"), wire.EffectHistory, wire.HistoryRequest{EffectID: a.effects[0].EffectID})
+func (a *archivingFixture) readFirstEffectHistory() error {
+	_, err := client.Call[wire.HistoryRequest, wire.History](a.Context(), a.userClient("operator"), wire.EffectHistory, wire.HistoryRequest{EffectID: a.effects[0].EffectID})
 	return err
 }
 
-// files returns the files in the archive that match a pattern.
-func (a *archivingRig) files(pattern string) []string {
+// globArchive returns the files in the archive that match a pattern.
+func (a *archivingFixture) globArchive(pattern string) []string {
 	found, _ := filepath.Glob(filepath.Join(a.archive, pattern))
 	return found
 }
 
 var errCrash = errors.New("crash")
 
-// crashAt simulates a crash at the given step of the next archiving run or migration. The returned
-// flag is set once the step is reached.
-func (a *archivingRig) crashAt(step string) *atomic.Bool {
+// injectCrash simulates a crash at the given step of the next archiving run or migration. The
+// returned flag is set once the step is reached.
+func (a *archivingFixture) injectCrash(step string) *atomic.Bool {
 	reached := new(atomic.Bool)
 	a.opts.OnStep(func(at string) error {
 		if at == step || reached.Load() { // keep failing, because a crashed node would not retry
@@ -249,7 +249,7 @@ func (a *archivingRig) crashAt(step string) *atomic.Bool {
 	return reached
 }
 
-func entriesOf(all []events.Stored) func(context.Context, func(events.Stored) error) error {
+func newEntryIterator(all []events.Stored) func(context.Context, func(events.Stored) error) error {
 	return func(_ context.Context, use func(events.Stored) error) error {
 		for _, e := range all {
 			if err := use(e); err != nil {

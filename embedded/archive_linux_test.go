@@ -9,27 +9,27 @@ import (
 
 // While the archive's disk is full, no entries are purged from the log, and the ledger keeps
 // working (invariant M11).
-func TestFullArchiveDisk(t *testing.T) {
+func TestFullArchiveDiskPreventsPurge(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	onEachServer(t, tiertest.Soak, func(t *testing.T, create func() *archivingRig) {
-		disk := smallDisk(t, 8)
+	runOnEachServerKind(t, tiertest.Soak, func(t *testing.T, create func() *archivingFixture) {
+		disk := mountSmallDisk(t, 8)
 		a := create()
 		a.archive = disk
-		a.write("effectd.yaml", "replicas: 1\narchive: {dir: "+disk+"}\n")
-		a.enable()
+		a.writeFile("effectd.yaml", "replicas: 1\narchive: {dir: "+disk+"}\n")
+		a.enableArchive()
 		a.start()
 		before := a.archiveAll()
-		a.charge(1)
+		a.sendCharges(1)
 		freeSpace := fillDisk(t, disk)
 		_, err := a.tryArchive()
 		if s := a.archiveStatus(); err == nil || !strings.Contains(s.Reason, "no space") || s.FirstSeq != before.FirstSeq {
 			t.Fatalf("%+v, %v", s, err)
 		}
-		a.charge(1)
+		a.sendCharges(1)
 		freeSpace()
 		a.archiveAll()
 		a.checkRepeats()
-		a.wholeLog()
+		a.readWholeLog()
 	})
 }

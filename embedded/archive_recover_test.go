@@ -18,18 +18,18 @@ import (
 
 // If the archive contains entries that are missing from the log, the log is not trusted, and
 // recovery restores those entries from the archive (invariant M12).
-func TestArchiveAheadOfLog(t *testing.T) {
+func TestLogBehindArchiveIsDistrustedAndRecovered(t *testing.T) {
 	t.Parallel()
-	a := startArchiving(t, "")
+	a := startArchivingLedger(t, "")
 	a.stop()
 	snapshot := filepath.Join(t.TempDir(), "snapshot")
 	if err := os.CopyFS(snapshot, os.DirFS(a.dir)); err != nil {
 		t.Fatal(err)
 	}
-	old := a.readStored()
+	old := a.readStoredLog()
 	a.start()
 	for range 2 {
-		a.charge(1)
+		a.sendCharges(1)
 		a.archiveAll()
 	}
 	a.stop()
@@ -39,7 +39,7 @@ func TestArchiveAheadOfLog(t *testing.T) {
 		}
 	}
 	// The rollback is detected even if the newest manifest is damaged.
-	newest := slices.Max(a.files("*.json"))
+	newest := slices.Max(a.globArchive("*.json"))
 	intact, err := os.ReadFile(newest)
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func TestArchiveAheadOfLog(t *testing.T) {
 
 	// The archive does not contain the newest entries, so recovery succeeds only if the caller
 	// accepts their loss.
-	o := embedded.RecoverOptions{Options: a.opts, From: "export", Entries: entriesOf(old)}
+	o := embedded.RecoverOptions{Options: a.opts, From: "export", Entries: newEntryIterator(old)}
 	if _, err := embedded.Recover(t.Context(), o); !errors.Is(err, embedded.ErrIncomplete) {
 		t.Fatal(err)
 	}
@@ -86,22 +86,22 @@ func TestArchiveAheadOfLog(t *testing.T) {
 func TestRecoveryWithAnchorBehindArchive(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	a := startArchiving(t, "")
+	a := startArchivingLedger(t, "")
 	a.stop()
 	anchor, snapshot := filepath.Join(a.dir, "anchor"), filepath.Join(t.TempDir(), "anchor")
 	if err := os.CopyFS(snapshot, os.DirFS(anchor)); err != nil {
 		t.Fatal(err)
 	}
 	a.start()
-	a.charge(1)
+	a.sendCharges(1)
 	a.archiveAll()
-	entries := a.wholeLog()
-	a.charge(1) // this effect is missing from the copy of the log
+	entries := a.readWholeLog()
+	a.sendCharges(1) // this effect is missing from the copy of the log
 	a.stop()
-	if err := errors.Join(os.RemoveAll(a.home().NATSDir()), os.RemoveAll(a.home().ProjectionDir()), os.RemoveAll(anchor), os.Rename(snapshot, anchor)); err != nil {
+	if err := errors.Join(os.RemoveAll(a.openHome().NATSDir()), os.RemoveAll(a.openHome().ProjectionDir()), os.RemoveAll(anchor), os.Rename(snapshot, anchor)); err != nil {
 		t.Fatal(err)
 	}
-	if r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.opts, From: "export", Entries: entriesOf(entries)}); err != nil || !r.Unconfirmed {
+	if r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.opts, From: "export", Entries: newEntryIterator(entries)}); err != nil || !r.Unconfirmed {
 		t.Fatalf("%+v, %v", r, err)
 	}
 }
@@ -111,18 +111,18 @@ func TestRecoveryWithAnchorBehindArchive(t *testing.T) {
 func TestRestoreWithArchive(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	a := startArchiving(t, "")
+	a := startArchivingLedger(t, "")
 	s := a.archiveAll()
-	a.charge(1)
+	a.sendCharges(1)
 	for _, damaged := range []bool{false, true} {
 		a.stop()
 		entries, want := a.exportLog(), s.FirstSeq
-		err := os.RemoveAll(a.home().NATSDir())
+		err := os.RemoveAll(a.openHome().NATSDir())
 		if damaged {
-			want, err = 1, os.Remove(a.files("*.zst")[0])
+			want, err = 1, os.Remove(a.globArchive("*.zst")[0])
 		}
 		if err == nil {
-			_, err = embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.opts, From: "export", Entries: entriesOf(entries)})
+			_, err = embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.opts, From: "export", Entries: newEntryIterator(entries)})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -134,7 +134,7 @@ func TestRestoreWithArchive(t *testing.T) {
 		a.checkRepeats()
 	}
 	a.archiveAll()
-	a.wholeLog()
+	a.readWholeLog()
 }
 
 // With an external NATS server, a node whose anchor is older than the archive cannot confirm that a
@@ -144,23 +144,23 @@ func TestOutdatedNodeCannotRestoreToExternalServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	_, leader, standby := newPair(t, s)
-	a := &archivingRig{rig: leader, service: s, archive: filepath.Join(t.TempDir(), "archive")}
+	_, leader, standby := startLeaderAndStandby(t, s)
+	a := &archivingFixture{fixture: leader, service: s, archive: filepath.Join(t.TempDir(), "archive")}
 	standby.stop()
 	leader.stop()
-	for _, r := range []*rig{leader, standby} {
-		r.write("effectd.yaml", "replicas: 1\narchive: {dir: "+a.archive+"}\n")
+	for _, r := range []*fixture{leader, standby} {
+		r.writeFile("effectd.yaml", "replicas: 1\narchive: {dir: "+a.archive+"}\n")
 	}
-	a.enable()
+	a.enableArchive()
 	a.start()
-	a.charge(1)
+	a.sendCharges(1)
 	a.archiveAll()
-	incomplete := a.wholeLog()
-	a.charge(1)
+	incomplete := a.readWholeLog()
+	a.sendCharges(1)
 	a.stop()
 	complete := a.exportLog()
 
-	empty := newExternalServer(t, leader.home(), t.TempDir())
+	empty := newExternalServer(t, leader.openHome(), t.TempDir())
 	leader.opts.NATSURL, standby.opts.NATSURL = empty.server.ClientURL(), empty.server.ClientURL()
 	t.Cleanup(func() { standby.stop(); leader.stop() }) // stop the nodes before the server
 	wantRefused := func(_ embedded.Recovered, err error) {
@@ -169,29 +169,29 @@ func TestOutdatedNodeCannotRestoreToExternalServer(t *testing.T) {
 			t.Fatalf("got %v, want a refusal because of the outdated anchor", err)
 		}
 	}
-	wantRefused(embedded.Recover(t.Context(), embedded.RecoverOptions{Options: standby.opts, From: "export", Entries: entriesOf(incomplete)}))
+	wantRefused(embedded.Recover(t.Context(), embedded.RecoverOptions{Options: standby.opts, From: "export", Entries: newEntryIterator(incomplete)}))
 
 	// Interrupt the leader's restore, so that the server has only the incomplete copy.
 	reads := 0
 	_, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: leader.opts, From: "export",
 		Entries: func(ctx context.Context, use func(events.Stored) error) error {
 			if reads++; reads == 1 { // the first read only checks the copy
-				return entriesOf(complete)(ctx, use)
+				return newEntryIterator(complete)(ctx, use)
 			}
-			return errors.Join(entriesOf(incomplete)(ctx, use), errCrash)
+			return errors.Join(newEntryIterator(incomplete)(ctx, use), errCrash)
 		}})
 	if !errors.Is(err, embedded.ErrPartlyRestored) {
 		t.Fatal(err)
 	}
 	wantRefused(embedded.Adopt(t.Context(), standby.opts))
 
-	if r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: leader.opts, From: "export", Entries: entriesOf(complete)}); err != nil || r.Unconfirmed {
+	if r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: leader.opts, From: "export", Entries: newEntryIterator(complete)}); err != nil || r.Unconfirmed {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	if r, err := embedded.Adopt(t.Context(), standby.opts); err != nil || r.Unconfirmed {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	a.rig = standby
+	a.fixture = standby
 	a.start()
 	eventually(t, "the standby leads", standby.node.Writes)
 	a.checkRepeats()

@@ -19,20 +19,20 @@ import (
 
 // Configuring an archive has no effect until the ledger has been migrated. Until then, the node's
 // warnings and errors tell the operator which command to run.
-func TestArchiveNotEnabled(t *testing.T) {
+func TestArchiveSettingRequiresMigration(t *testing.T) {
 	t.Parallel()
 	const command = "effectd archive enable"
 	s := newService(t)
-	a := withArchiveSetting(newRig(t, s), s, "")
+	a := configureArchive(newFixture(t, s), s, "")
 	a.start()
 	eventually(t, "the ledger's status warns", func() bool { return strings.Contains(strings.Join(a.status().Warnings, ""), command) })
-	if _, err := a.tryArchive(); codeOf(err) != wire.Unsupported || !strings.Contains(err.Error(), command) {
+	if _, err := a.tryArchive(); refusalCode(err) != wire.Unsupported || !strings.Contains(err.Error(), command) {
 		t.Fatal(err)
 	}
-	if is := a.archiveStatus(); is.Enabled || is.FirstSeq != 1 || !strings.Contains(is.Reason, command) || len(a.files("*")) > 0 {
-		t.Fatalf("%+v, %v", is, a.files("*"))
+	if is := a.archiveStatus(); is.Enabled || is.FirstSeq != 1 || !strings.Contains(is.Reason, command) || len(a.globArchive("*")) > 0 {
+		t.Fatalf("%+v, %v", is, a.globArchive("*"))
 	}
-	a.charge(1)
+	a.sendCharges(1)
 	a.checkRepeats()
 }
 
@@ -42,13 +42,13 @@ func TestArchivedRequestsAreRemembered(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	a := withArchiveSetting(newRig(t, s, uniqueAccounts...), s, "")
-	a.enable()
+	a := configureArchive(newFixture(t, s, uniqueAccountEdit...), s, "")
+	a.enableArchive()
 	a.start()
-	a.charge(tiertest.Pick(13, 13, 1000) - len(a.effects))
+	a.sendCharges(tiertest.Pick(13, 13, 1000) - len(a.effects))
 	a.archiveAll()
 	a.checkRepeats()
-	a.checkKeyAndTotals()
+	a.checkBusinessKeyAndTotals()
 
 	a.stop()
 	if err := embedded.Rebuild(t.Context(), a.opts); err != nil {
@@ -56,32 +56,32 @@ func TestArchivedRequestsAreRemembered(t *testing.T) {
 	}
 	a.start()
 	a.checkRepeats()
-	a.checkKeyAndTotals()
+	a.checkBusinessKeyAndTotals()
 
 	a.stop()
 	entries := a.exportLog()
-	if err := errors.Join(os.RemoveAll(a.home().NATSDir()), os.RemoveAll(a.home().ProjectionDir())); err != nil {
+	if err := errors.Join(os.RemoveAll(a.openHome().NATSDir()), os.RemoveAll(a.openHome().ProjectionDir())); err != nil {
 		t.Fatal(err)
 	}
-	if r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.opts, From: "export", Entries: entriesOf(entries)}); err != nil || r.Unconfirmed {
+	if r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.opts, From: "export", Entries: newEntryIterator(entries)}); err != nil || r.Unconfirmed {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	a.start()
 	a.checkRepeats()
-	a.checkKeyAndTotals()
+	a.checkBusinessKeyAndTotals()
 }
 
 // If archiving is interrupted at any step, no entries are lost, and the next pass completes the
 // work (invariant M11).
 func TestArchivingResumesAtEveryStep(t *testing.T) {
 	t.Parallel()
-	onEachServer(t, tiertest.System, func(t *testing.T, create func() *archivingRig) {
+	runOnEachServerKind(t, tiertest.System, func(t *testing.T, create func() *archivingFixture) {
 		a := create()
-		a.enable()
+		a.enableArchive()
 		for _, step := range []string{"copied", "written", "stored", "published", "recorded", "anchored", "purged"} {
-			reached := a.crashAt(step)
+			reached := a.injectCrash(step)
 			a.restart()
-			a.charge(1)
+			a.sendCharges(1)
 			before := a.archiveStatus()
 			if _, err := a.tryArchive(); err == nil || !reached.Load() {
 				t.Fatalf("%s: %v", step, err)
@@ -89,16 +89,16 @@ func TestArchivingResumesAtEveryStep(t *testing.T) {
 			if after := a.archiveStatus(); step != "purged" && after.FirstSeq != before.FirstSeq {
 				t.Fatalf("%s: entries were removed: %+v", step, after)
 			}
-			a.wholeLog()
+			a.readWholeLog()
 			a.opts.OnStep(nil)
 			a.restart()
 			a.checkRepeats()
 			s := a.archiveAll()
-			if files := a.files("*"); int64(len(files)) != 2*s.Segments {
+			if files := a.globArchive("*"); int64(len(files)) != 2*s.Segments {
 				t.Fatalf("%s: %d segments in %v", step, s.Segments, files)
 			}
 		}
-		a.wholeLog()
+		a.readWholeLog()
 		a.stop()
 		if err := embedded.Rebuild(t.Context(), a.opts); err != nil {
 			t.Fatal(err)
@@ -112,7 +112,7 @@ func TestArchivingResumesAtEveryStep(t *testing.T) {
 // recorded in the log only once (invariant M13).
 func TestMigrationResumesAtEveryStep(t *testing.T) {
 	t.Parallel()
-	onEachServer(t, tiertest.System, func(t *testing.T, create func() *archivingRig) {
+	runOnEachServerKind(t, tiertest.System, func(t *testing.T, create func() *archivingFixture) {
 		a := create()
 		steps := []string{"prepared", "filled", "swapped", "anchored"}
 		if a.opts.NATSURL != "" {
@@ -125,7 +125,7 @@ func TestMigrationResumesAtEveryStep(t *testing.T) {
 				a.finishMigration()
 				a = create()
 			}
-			reached := a.crashAt(step)
+			reached := a.injectCrash(step)
 			if _, err := embedded.EnableArchive(t.Context(), a.opts); !errors.Is(err, errCrash) || !reached.Load() {
 				t.Fatalf("%s: %v", step, err)
 			}
@@ -133,7 +133,7 @@ func TestMigrationResumesAtEveryStep(t *testing.T) {
 			if a.opts.NATSURL == "" { // both the old and the new store are complete
 				a.start()
 				a.checkRepeats()
-				a.charge(1)
+				a.sendCharges(1)
 				a.stop()
 			} else if _, err := embedded.Start(t.Context(), a.opts); !errors.Is(err, embedded.ErrMigrating) {
 				t.Fatalf("%s: a start returns %v", step, err)
@@ -143,17 +143,17 @@ func TestMigrationResumesAtEveryStep(t *testing.T) {
 	})
 }
 
-func (a *archivingRig) finishMigration() {
+func (a *archivingFixture) finishMigration() {
 	a.Helper()
-	m := a.enable()
-	if again := a.enable(); !again.Repeat || again.NewFingerprint != m.NewFingerprint {
+	m := a.enableArchive()
+	if again := a.enableArchive(); !again.Repeat || again.NewFingerprint != m.NewFingerprint {
 		a.Errorf("%+v after %+v", again, m)
 	}
 	a.start()
 	a.archiveAll()
 	a.checkRepeats()
 	var recorded []events.LedgerRecovered
-	for _, e := range a.wholeLog() {
+	for _, e := range a.readWholeLog() {
 		if d, ok := e.Events[0].Data.(events.LedgerRecovered); ok {
 			recorded = append(recorded, d)
 		}
@@ -169,17 +169,17 @@ func (a *archivingRig) finishMigration() {
 
 // If the archive is missing or damaged, the ledger does not purge entries or resend effects
 // (invariant M12).
-func TestDamagedArchive(t *testing.T) {
+func TestDamagedArchivePreventsPurge(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	onEachServer(t, tiertest.Soak, func(t *testing.T, create func() *archivingRig) {
+	runOnEachServerKind(t, tiertest.Soak, func(t *testing.T, create func() *archivingFixture) {
 		a := create()
-		a.enable()
+		a.enableArchive()
 		a.start()
 		a.archiveAll()
-		a.charge(1)
+		a.sendCharges(1)
 		a.archiveAll()
-		segment, manifest := a.files("*.zst")[0], a.files("*.json")[0]
+		segment, manifest := a.globArchive("*.zst")[0], a.globArchive("*.json")[0]
 		flip := func(file string) func() error {
 			return func() error {
 				text, err := os.ReadFile(file + ".intact")
@@ -211,7 +211,7 @@ func TestDamagedArchive(t *testing.T) {
 				}
 			}
 			names(embedded.Rebuild(t.Context(), a.opts))
-			projection := a.home().ProjectionDir()
+			projection := a.openHome().ProjectionDir()
 			if err := os.Rename(projection, projection+".kept"); err != nil {
 				t.Fatal(err)
 			}
@@ -223,8 +223,8 @@ func TestDamagedArchive(t *testing.T) {
 
 			a.start()
 			a.checkRepeats()
-			names(a.readFirstHistory())
-			a.charge(1) // the ledger is still trusted
+			names(a.readFirstEffectHistory())
+			a.sendCharges(1) // the ledger is still trusted
 			before := a.archiveStatus()
 			_, err = a.tryArchive()
 			names(err)
@@ -235,12 +235,12 @@ func TestDamagedArchive(t *testing.T) {
 			if err := errors.Join(os.RemoveAll(c.file), os.Rename(c.file+".intact", c.file)); err != nil {
 				t.Fatal(err)
 			}
-			if err := a.readFirstHistory(); err != nil {
+			if err := a.readFirstEffectHistory(); err != nil {
 				t.Fatal(err)
 			}
 		}
 		a.archiveAll()
-		a.wholeLog()
+		a.readWholeLog()
 	})
 }
 
@@ -249,7 +249,7 @@ func TestArchivingWaitsForBackup(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	backup := filepath.Join(t.TempDir(), "backup")
-	a := startArchiving(t, "backup: "+backup+"\nbackup_every: 24h\n")
+	a := startArchivingLedger(t, "backup: "+backup+"\nbackup_every: 24h\n")
 	if err := errors.Join(os.RemoveAll(backup), os.WriteFile(backup, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
@@ -268,31 +268,31 @@ func TestArchivingWaitsForBackup(t *testing.T) {
 // An unknown effect can still be reconciled after its entries have been archived. The test also
 // checks that the archive can be verified with the ledger's original key after a key rotation, and
 // that an idle ledger does not keep writing new segments.
-func TestArchivedUnknownEffect(t *testing.T) {
+func TestUnknownEffectCanBeReconciledAfterArchiving(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	a := startArchiving(t, "")
-	first := a.verifier()
+	a := startArchivingLedger(t, "")
+	first := a.loadHeadVerifier()
 	a.service.setHandler(dropConnection)
 	lost := a.submit("lost", "1")
 	wantUnknown(t, lost, events.ReasonResponseLost)
 	a.archiveAll()
 	a.stop()
-	if _, err := a.home().RotateHeads(); err != nil {
+	if _, err := a.openHome().RotateHeads(); err != nil {
 		t.Fatal(err)
 	}
 	a.start()
 	if again := a.submit("lost", "1"); !again.Repeat || again.State != wire.StateUnknown {
-		t.Fatal(show(again))
+		t.Fatal(formatEffect(again))
 	}
-	if _, err := a.as("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: lost.EffectID}); err != nil {
+	if _, err := a.userClient("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: lost.EffectID}); err != nil {
 		t.Fatal(err)
 	}
 	a.archiveAll() // this pass may log the key change, which the next pass then archives
 	if s := a.archiveAll(); a.archiveAll().Segments != s.Segments {
 		t.Error("an idle ledger has archived its archived event")
 	}
-	for _, key := range []checkpoint.Verifier{first, a.verifier()} {
+	for _, key := range []checkpoint.Verifier{first, a.loadHeadVerifier()} {
 		r, err := archive.OpenSegments(a.archive, []checkpoint.Verifier{key})
 		if err != nil {
 			t.Fatal(err)
@@ -306,8 +306,8 @@ func TestArchivedUnknownEffect(t *testing.T) {
 func TestArchivingIsAutomatic(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	a := startArchiving(t, "")
-	a.write("effectd.yaml", "archive: {dir: "+a.archive+", keep: 0s}\n")
+	a := startArchivingLedger(t, "")
+	a.writeFile("effectd.yaml", "archive: {dir: "+a.archive+", keep: 0s}\n")
 	a.restart()
 	eventually(t, "entries leave the stream", func() bool { return a.archiveStatus().FirstSeq > 1 })
 	a.checkRepeats()
@@ -317,9 +317,9 @@ func TestArchivingIsAutomatic(t *testing.T) {
 // log is treated as damaged, even if its stream allows purges (invariant L7).
 func TestUnrecordedPurgeIsDistrusted(t *testing.T) {
 	t.Parallel()
-	a := startArchiving(t, "")
+	a := startArchivingLedger(t, "")
 	s := a.archiveAll()
-	a.charge(1)
+	a.sendCharges(1)
 	a.stop()
 	a.withStore(func(js jetstream.JetStream) {
 		stream, err := js.Stream(t.Context(), wire.LogStream)
@@ -343,32 +343,32 @@ func TestArchiveWithSeveralNodes(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	x, first, standby := newPair(t, s, uniqueAccounts...)
-	a := &archivingRig{rig: first, service: s, archive: filepath.Join(t.TempDir(), "archive")}
-	a.charge(tiertest.Pick(2, 2, 1000))
+	x, first, standby := startLeaderAndStandby(t, s, uniqueAccountEdit...)
+	a := &archivingFixture{fixture: first, service: s, archive: filepath.Join(t.TempDir(), "archive")}
+	a.sendCharges(tiertest.Pick(2, 2, 1000))
 	first.stop()
-	first.write("effectd.yaml", "replicas: 1\narchive: {dir: "+a.archive+"}\n")
+	first.writeFile("effectd.yaml", "replicas: 1\narchive: {dir: "+a.archive+"}\n")
 	eventually(t, "the standby leads", standby.node.Writes)
 	if _, err := embedded.EnableArchive(t.Context(), first.opts); err == nil || !strings.Contains(err.Error(), "stop all nodes") {
 		t.Fatal(err)
 	}
 	standby.stop()
-	a.enable()
+	a.enableArchive()
 	first.start()
 	a.archiveAll()
 	if err := embedded.Rebuild(t.Context(), standby.opts); err != nil {
 		t.Fatal(err)
 	}
 	standby.start() // the standby's anchor points to an archived entry
-	a.charge(1)
+	a.sendCharges(1)
 	a.archiveAll()
-	for _, next := range []*rig{standby, x.join(first)} {
+	for _, next := range []*fixture{standby, x.join(first)} {
 		if err := next.node.TakeOver(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		a.checkRepeats()
-		a.checkKeyAndTotals()
-		a.charge(1)
+		a.checkBusinessKeyAndTotals()
+		a.sendCharges(1)
 	}
-	a.wholeLog()
+	a.readWholeLog()
 }

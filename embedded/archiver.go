@@ -76,7 +76,7 @@ type archiver struct {
 // to simulate an interruption at that step. A nil stepHook does nothing.
 type stepHook func(step string) error
 
-func (h stepHook) after(step string, err error) error {
+func (h stepHook) callAfter(step string, err error) error {
 	if h == nil || err != nil {
 		return err
 	}
@@ -97,16 +97,16 @@ const (
 	archiveRetryDelay = 5 * time.Second
 )
 
-// slack returns how long the archiver waits, after an entry becomes old enough to be archived,
-// before it starts a pass. Waiting lets it batch entries into fewer segments.
-func (a *archiver) slack() time.Duration {
+// batchingDelay returns how long the archiver waits, after an entry becomes old enough to be
+// archived, before it starts a pass. Waiting lets it batch entries into fewer segments.
+func (a *archiver) batchingDelay() time.Duration {
 	return min(max(time.Duration(a.config.Keep)/30, 2*time.Second), time.Hour)
 }
 
 // run archives entries when they are due or when an operator requests it, until ctx is canceled.
 func (a *archiver) run(ctx context.Context) {
 	defer a.reportResult(nil)
-	interval := min(a.slack()/4, time.Second)
+	interval := min(a.batchingDelay()/4, time.Second)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -122,7 +122,7 @@ func (a *archiver) run(ctx context.Context) {
 		case <-timer.C:
 			began = time.Now()
 			cutoff := a.ledger.Instant().Add(-time.Duration(a.config.Keep))
-			err = a.runPass(ctx, cutoff.Add(-a.slack()), cutoff)
+			err = a.runPass(ctx, cutoff.Add(-a.batchingDelay()), cutoff)
 		}
 		if ctx.Err() == nil {
 			a.reportResult(err)
@@ -171,7 +171,7 @@ func (a *archiver) runPass(ctx context.Context, due, cutoff events.Instant) erro
 	if status.FirstSeq <= head.Archived.Last {
 		err := a.awaitFeedAndBackup(ctx, head)
 		if err == nil {
-			err = a.verifyOrRewrite(ctx, head.Archived, status.FirstSeq)
+			err = a.verifyOrRewriteSegments(ctx, head.Archived, status.FirstSeq)
 		}
 		if err == nil {
 			err = a.purge(ctx, head.Archived.Last)
@@ -192,7 +192,7 @@ func (a *archiver) runPass(ctx context.Context, due, cutoff events.Instant) erro
 		if err = a.ledger.DoSystem(ctx, aggregate.RecordArchived{Segment: newest}); err == nil {
 			err = archive.RemoveAttempts(a.config.Dir, m)
 		}
-		if err := a.step.after("recorded", err); err != nil {
+		if err := a.step.callAfter("recorded", err); err != nil {
 			return err
 		}
 		if err := a.purge(ctx, m.Last); err != nil {
@@ -249,10 +249,10 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 		}
 		return m, a.awaitFeedAndBackup(ctx, a.ledger.State().Head())
 	}
-	if oldest, err := a.oldestAfter(ctx, newest.Last, head.Seq); err != nil || oldest > due {
+	if oldest, err := a.findOldestEntryTime(ctx, newest.Last, head.Seq); err != nil || oldest > due {
 		return nil, err
 	}
-	if err := a.step.after("copied", a.awaitFeedAndBackup(ctx, head)); err != nil {
+	if err := a.step.callAfter("copied", a.awaitFeedAndBackup(ctx, head)); err != nil {
 		return nil, err
 	}
 	// Advance the anchor before writing the segment, because recovery considers an anchor outdated
@@ -277,7 +277,7 @@ func (a *archiver) checkUnrecordedSegment(ctx context.Context, m *archive.Manife
 	}
 	last, err := a.log.Last(ctx)
 	if err == nil {
-		err = checkMark(ctx, a.log, last, "the archive in "+a.config.Dir, m.Last, m.LastSHA256)
+		err = checkRecordedEntry(ctx, a.log, last, "the archive in "+a.config.Dir, m.Last, m.LastSHA256)
 	}
 	if err != nil {
 		return err
@@ -288,10 +288,10 @@ func (a *archiver) checkUnrecordedSegment(ctx context.Context, m *archive.Manife
 	return archive.VerifySegment(ctx, a.config.Dir, m)
 }
 
-// oldestAfter returns the timestamp of the oldest entry whose sequence number is in the range
-// (last, end], or [aggregate.Never] if there is no such entry. It skips `archived` events, because
-// an idle ledger would otherwise keep archiving its own `archived` events forever.
-func (a *archiver) oldestAfter(ctx context.Context, last, end uint64) (events.Instant, error) {
+// findOldestEntryTime returns the timestamp of the oldest entry whose sequence number is in the
+// range (last, end], or [aggregate.Never] if there is no such entry. It skips `archived` events,
+// because an idle ledger would otherwise keep archiving its own `archived` events forever.
+func (a *archiver) findOldestEntryTime(ctx context.Context, last, end uint64) (events.Instant, error) {
 	if a.oldest.after == last && a.oldest.time != 0 {
 		return a.oldest.time, nil
 	}
@@ -324,14 +324,14 @@ func (a *archiver) writeSegment(ctx context.Context, head aggregate.Head, newest
 	if err == nil {
 		err = a.checkLastEntry(ctx, w, head)
 	}
-	if err = a.step.after("written", err); err == nil {
-		err = a.step.after("stored", w.Store(ctx))
+	if err = a.step.callAfter("written", err); err == nil {
+		err = a.step.callAfter("stored", w.Store(ctx))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("write the segment after entry %d: %w", newest.Last, err)
 	}
 	m, err := w.Publish(key, successors)
-	return m, a.step.after("published", err)
+	return m, a.step.callAfter("published", err)
 }
 
 // fillSegment appends entries to a segment until it reaches sequence `end` or the `wants` callback
@@ -373,11 +373,11 @@ func (a *archiver) checkLastEntry(ctx context.Context, w *archive.SegmentWriter,
 	return nil
 }
 
-// verifyOrRewrite verifies the recorded segments whose entries have not been purged yet. The
-// `first` argument is the sequence number of the stream's first entry. If a segment is damaged but
-// all of its entries are still in the stream, as is the case after a restore, the segment is
+// verifyOrRewriteSegments verifies the recorded segments whose entries have not been purged yet.
+// The `first` argument is the sequence number of the stream's first entry. If a segment is damaged
+// but all of its entries are still in the stream, as is the case after a restore, the segment is
 // rewritten.
-func (a *archiver) verifyOrRewrite(ctx context.Context, newest events.Archived, first uint64) error {
+func (a *archiver) verifyOrRewriteSegments(ctx context.Context, newest events.Archived, first uint64) error {
 	dir := a.config.Dir
 	return archive.Walk(dir, newest, first, func(m *archive.Manifest) error {
 		damage := archive.VerifySegment(ctx, dir, m)
@@ -416,11 +416,11 @@ func (a *archiver) purge(ctx context.Context, last uint64) error {
 	if err == nil {
 		err = a.projection.Sync()
 	}
-	if err := a.step.after("anchored", err); err != nil {
+	if err := a.step.callAfter("anchored", err); err != nil {
 		return err
 	}
 	defer a.redispatch() // the purge may take effect even if its reply is lost
-	return a.step.after("purged", a.log.Purge(ctx, last))
+	return a.step.callAfter("purged", a.log.Purge(ctx, last))
 }
 
 // maxFirstScrubDelay is the maximum delay before a node's first archive scrub. It also limits the

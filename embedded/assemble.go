@@ -25,13 +25,13 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// assemble creates and wires up a node's components without starting them. The components are
+// assembleNode creates and wires up a node's components without starting them. The components are
 // closed when the data directory d is released.
-func assemble(ctx context.Context, d *directory) (*Node, error) {
+func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 	n := &Node{dir: d, logger: d.opts.Logger, done: make(chan struct{}), leadingDone: make(chan struct{})}
 	n.self = events.Dispatcher{Node: d.Name(), Incarnation: events.Incarnation(newID())}
-	n.monitor = monitor.New(n.view)
-	n.ledger = leadership.NewAuthority(now, observeDecisions(d.opts, n.monitor))
+	n.monitor = monitor.New(n.healthSnapshot)
+	n.ledger = leadership.NewAuthority(now, newDecisionObserver(d.opts, n.monitor))
 	if err := n.connect(ctx); err != nil {
 		return nil, err
 	}
@@ -40,45 +40,45 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 		return nil, err
 	}
 	d.onRelease(func(context.Context) error { return results.Close() })
-	d.execAdapter().EndLeft()
+	d.newExecAdapter().EndLeft()
 
 	bounds, replicas := d.streamLimits(), n.connections.replicas(d.config)
 	denials := intake.NewDenials(ctx, n.js, intakeConfig(bounds, replicas), n.ledger.Instant, n.logger)
-	n.payloads = sealed.New(n.js, sealedConfig(bounds, replicas), func() (*sealed.Key, error) { return payloadKey(d.home) }, n.logger)
+	n.payloads = sealed.New(n.js, sealedStoreConfig(bounds, replicas), func() (*sealed.Key, error) { return loadPayloadKey(d.home) }, n.logger)
 	var distrust error
 	if n.store, distrust, err = openStore(ctx, d, n.connections, n.js, n.ledger, n.monitor); err != nil {
 		return nil, err
 	}
 	log, projection := n.store.log, n.store.projection
-	n.capacity = &capacity{home: d.home, config: d.config, noFeed: d.opts.NoFeed, logger: n.logger, server: n.connections.server,
+	n.capacity = &capacityMonitor{home: d.home, config: d.config, noFeed: d.opts.NoFeed, logger: n.logger, server: n.connections.server,
 		ledger: n.ledger, log: log, projection: projection, health: &n.store.health, payloads: n.payloads, spool: results, problems: &n.monitor.Problems}
-	n.checkpoints = &checkpoints{home: d.home, config: d.config, logger: n.logger, incarnation: n.self.Incarnation,
+	n.checkpoints = &checkpointer{home: d.home, config: d.config, logger: n.logger, incarnation: n.self.Incarnation,
 		ledger: n.ledger, log: log, projection: projection, mark: n.store.Mark, js: n.js}
 	n.checkpoints.open(d, replicas)
 	if distrust == nil {
 		n.capacity.growLog(ctx, int64(d.config.Limits.LogBytes))
-		if distrust, err = d.checkPlace(projection.State().Head(), n.connections.isShared()); err != nil {
+		if distrust, err = d.checkPlaceAgainstLog(projection.State().Head(), n.connections.isShared()); err != nil {
 			return nil, err
 		}
 	}
 	n.incarnation = &incarnation{self: n.self, home: d.home, config: d.config, log: log, describe: n.connections.describeStore, ledger: n.ledger}
-	n.queue = &queue{dir: d.home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
+	n.queue = &requestQueue{dir: d.home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
 	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter}
-	n.rules = n.newRules()
+	n.rules = n.newRuleSyncer()
 	if n.sending, err = n.newSender(results); err != nil {
 		return nil, err
 	}
-	n.held = &heldReasons{dispatcher: n.sending.effects, hasWriter: n.ledger.HasWriter, conn: n.connections.ledger,
+	n.held = &holdReasonAnnotator{dispatcher: n.sending.effects, hasWriter: n.ledger.HasWriter, conn: n.connections.ledger,
 		subject: wire.NodeSubject(d.home.LedgerID(), verbHeldEffects), logger: n.logger}
 	if n.connections.isShared() {
 		n.peers = &peerHealth{conn: n.connections.ledger, subject: wire.NodeSubject(d.home.LedgerID(), verbHealth),
-			self: n.self.Incarnation, own: n.report, reports: map[events.Incarnation]nodeReport{}}
+			self: n.self.Incarnation, own: n.buildReport, reports: map[events.Incarnation]nodeReport{}}
 	}
 	n.member = n.newMember(ctx, distrust)
 	if err = n.rules.AuthorizeUnchanged(); err != nil {
 		return nil, err
 	}
-	traces := &feed.Traces{Asked: n.traceOf}
+	traces := &feed.Traces{Asked: n.effectTraceparent}
 	if n.feed, err = n.newFeed(traces); err != nil {
 		return nil, err
 	}
@@ -91,8 +91,8 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 	// Commands normally wait for a takeover to finish. A node that has just stepped down is not
 	// about to take over, so it refuses commands immediately instead.
 	taken := func() bool { return n.ledger.HasTakenOver() || !n.ledger.HasWriter() }
-	n.requests = &requests{ledger: n.ledger, hasTakenOver: taken, traces: traces, tracer: d.opts.tracer(),
-		denials: denials.Noting, replied: observeReply(n.monitor), log: n.logger}
+	n.requests = &requestServer{ledger: n.ledger, hasTakenOver: taken, traces: traces, tracer: d.opts.tracer(),
+		denials: denials.Noting, replied: newReplyObserver(n.monitor), log: n.logger}
 	n.queries = projector.NewQueries(projection, n.store.reader(), n)
 	n.archiver = n.newArchiver()
 	n.handlers = n.newHandlers(commands)
@@ -150,12 +150,12 @@ func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member
 	return leadership.New(ctx, cfg, n.ledger, distrust)
 }
 
-func (n *Node) newRules() *rulesync.Syncer {
+func (n *Node) newRuleSyncer() *rulesync.Syncer {
 	d := n.dir
 	cfg := rulesync.Config{Home: d.home, Settings: d.config, Self: n.self, Ledger: n.ledger, Log: n.store.reader(), Queue: n.queue,
-		JetStream: n.js, Replicas: n.connections.replicas(d.config), Secret: secretReader(d.opts.Config, n.logger), Logger: n.logger,
+		JetStream: n.js, Replicas: n.connections.replicas(d.config), Secret: newSecretReader(d.opts.Config, n.logger), Logger: n.logger,
 		ReloadTLS:        func() error { return n.connections.cert.load(d.config.TLS) },
-		ReopenWithLimits: n.incarnation.reopenWithLimits, GrowLog: n.capacity.growLog, Announce: n.announcer.announce}
+		ReopenWithLimits: n.incarnation.reopenWithLimits, GrowLog: n.capacity.growLog, Announce: n.announcer.writeNodeFile}
 	if !n.connections.isShared() {
 		cfg.Server = n.connections.server
 	}
@@ -164,11 +164,11 @@ func (n *Node) newRules() *rulesync.Syncer {
 
 func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	reads := n.queries.Serve()
-	reads[wire.DenialsRead] = n.afterCatchUp(n.queue.listDenials)
+	reads[wire.DenialsRead] = n.withProjectionCatchUp(n.queue.listDenials)
 	reads[wire.LedgerReport] = withCurrencies(reads[wire.LedgerReport], n.dir.config.DisplayUnits())
-	reads[wire.LedgerUsage] = n.afterCatchUp(n.capacity.usage)
+	reads[wire.LedgerUsage] = n.withProjectionCatchUp(n.capacity.serveUsage)
 	proofs := map[wire.Verb]endpoint.Serve{
-		wire.ProofInclusion:   n.checkpoints.proveInclusion(n.queries),
+		wire.ProofInclusion:   n.checkpoints.newInclusionProofHandler(n.queries),
 		wire.ProofConsistency: n.checkpoints.proveConsistency,
 		wire.ArchiveRun:       n.archiver.serveRun,
 		wire.ArchiveStatus:    n.archiver.serveStatus,
@@ -180,7 +180,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 			handlers[verb] = chain(serve, n.held.annotate, reader.OpenResults)
 		}
 	}
-	reads[wire.LedgerStatus] = n.listNodes(reads[wire.LedgerStatus])
+	reads[wire.LedgerStatus] = n.withNodeList(reads[wire.LedgerStatus])
 	reads[wire.EffectResponse] = serveResponse
 	return handlers{reads: reads, proofs: proofs, commands: writes, upgrade: n.incarnation.upgrade}
 }
@@ -195,9 +195,9 @@ func (n *Node) newestState() *aggregate.State {
 	return decided
 }
 
-// afterCatchUp wraps a read handler so that it waits until the projection has applied every
-// acknowledged entry.
-func (n *Node) afterCatchUp(read endpoint.Serve) endpoint.Serve {
+// withProjectionCatchUp wraps a read handler so that it waits until the projection has applied
+// every acknowledged entry.
+func (n *Node) withProjectionCatchUp(read endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		if refusal := n.queries.Fresh(ctx); refusal != nil {
 			return nil, refusal
@@ -206,8 +206,8 @@ func (n *Node) afterCatchUp(read endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// observeDecisions returns the observer that records metrics and spans for the local writer.
-func observeDecisions(opts Options, m *monitor.Monitor) leadership.Observer {
+// newDecisionObserver returns the observer that records metrics and spans for the local writer.
+func newDecisionObserver(opts Options, m *monitor.Monitor) leadership.Observer {
 	spans := newDecisionTracer(opts)
 	return func(ctx context.Context, began time.Time, c aggregate.Command, o ledger.Outcome) {
 		if !opts.NoMetrics && isAdmission(c) {

@@ -23,9 +23,9 @@ import (
 
 // Names of the files in a backup directory.
 const (
-	backupLog      = "log.jsonl"
-	backupPayloads = "payloads.jsonl"
-	backupRequests = "requests.jsonl"
+	backupLogFile      = "log.jsonl"
+	backupPayloadsFile = "payloads.jsonl"
+	backupRequestsFile = "requests.jsonl"
 )
 
 // backupScrubInterval is how often the files of a backup are checked even if they seem unmodified.
@@ -105,7 +105,7 @@ func (b *backup) write(ctx context.Context) error {
 	if time.Since(b.scrubbed) >= backupScrubInterval {
 		b.logStamp, b.payloadStamp, b.requestStamp, b.scrubbed = fileStamp{}, fileStamp{}, fileStamp{}, time.Now()
 	}
-	log := filepath.Join(b.dir, backupLog)
+	log := filepath.Join(b.dir, backupLogFile)
 	// Check the log file first, because the directory may contain another ledger's backup.
 	if !b.logStamp.matches(log) {
 		if err := b.checkLogFile(ctx, log); err != nil {
@@ -118,7 +118,7 @@ func (b *backup) write(ctx context.Context) error {
 	if err := b.appendLog(ctx, log); err != nil {
 		return err
 	}
-	b.logStamp = stampOf(log)
+	b.logStamp = newFileStamp(log)
 	return b.appendPayloads(ctx)
 }
 
@@ -150,7 +150,7 @@ func (b *backup) appendLog(ctx context.Context, path string) error {
 // appendPayloads appends the payloads that were added since the last call, without unsealing them.
 // A payload that is shredded later stays in the backup.
 func (b *backup) appendPayloads(ctx context.Context) error {
-	file := filepath.Join(b.dir, backupPayloads)
+	file := filepath.Join(b.dir, backupPayloadsFile)
 	if !b.payloadStamp.matches(file) || b.payloadStamp.info.Size() != b.payloadEnd {
 		b.payloadStamp = fileStamp{}
 		stream, err := b.js.Stream(ctx, wire.PayloadStream)
@@ -163,7 +163,7 @@ func (b *backup) appendPayloads(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		b.payloadStamp = stampOf(file)
+		b.payloadStamp = newFileStamp(file)
 	}
 	for newest := events.InstantOf(time.Now()); ; {
 		fresh, err := b.readMessages(ctx, wire.PayloadStream, b.payloadSeq+1)
@@ -174,7 +174,7 @@ func (b *backup) appendPayloads(ctx context.Context) error {
 			return err
 		}
 		last := fresh[len(fresh)-1]
-		if b.payloadSeq, b.payloadStamp = last.Seq, stampOf(file); last.Time >= newest {
+		if b.payloadSeq, b.payloadStamp = last.Seq, newFileStamp(file); last.Time >= newest {
 			return nil // The backed-up log does not refer to any later payload.
 		}
 	}
@@ -189,7 +189,7 @@ func (b *backup) saveRequests(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	now, file := stream.CachedInfo().State, filepath.Join(b.dir, backupRequests)
+	now, file := stream.CachedInfo().State, filepath.Join(b.dir, backupRequestsFile)
 	if now.LastSeq == b.queueLastSeq && now.Msgs == b.queueLength && b.requestStamp.matches(file) {
 		return nil
 	}
@@ -198,7 +198,7 @@ func (b *backup) saveRequests(ctx context.Context) error {
 		err = archive.ReplaceMessages(file, waiting)
 	}
 	if err == nil {
-		b.queueLastSeq, b.queueLength, b.requestStamp = now.LastSeq, now.Msgs, stampOf(file)
+		b.queueLastSeq, b.queueLength, b.requestStamp = now.LastSeq, now.Msgs, newFileStamp(file)
 	}
 	return err
 }
@@ -250,7 +250,7 @@ func (rec *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStre
 }
 
 func (rec *recovery) restorePayloads(ctx context.Context, js jetstream.JetStream) (n int, err error) {
-	_, err = archive.ReadMessages(filepath.Join(rec.backupDir, backupPayloads), func(m archive.Message) error {
+	_, err = archive.ReadMessages(filepath.Join(rec.backupDir, backupPayloadsFile), func(m archive.Message) error {
 		_, err := js.PublishMsg(ctx, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
 		var refused *jetstream.APIError
 		if errors.As(err, &refused) && refused.ErrorCode == errCodeSubjectExists {
@@ -265,7 +265,7 @@ func (rec *recovery) restorePayloads(ctx context.Context, js jetstream.JetStream
 
 func (rec *recovery) restoreRequests() (int, error) {
 	var waiting []archive.Message
-	_, err := archive.ReadMessages(filepath.Join(rec.backupDir, backupRequests), func(m archive.Message) error { waiting = append(waiting, m); return nil })
+	_, err := archive.ReadMessages(filepath.Join(rec.backupDir, backupRequestsFile), func(m archive.Message) error { waiting = append(waiting, m); return nil })
 	if err != nil || len(waiting) == 0 {
 		return 0, err
 	}
@@ -283,7 +283,7 @@ func restoredRequestsFile(dir string) string { return filepath.Join(dir, "reques
 // requests in the queue. Each request keeps its original timestamp. The ledger may already have
 // accepted one of these requests after the backup was taken, in which case it is up to the external
 // service to detect the duplicate.
-func (q *queue) submitRestoredRequests(ctx context.Context) {
+func (q *requestQueue) submitRestoredRequests(ctx context.Context) {
 	file := restoredRequestsFile(q.dir)
 	if _, err := archive.ReadMessages(file, func(m archive.Message) error {
 		return q.intake.Restore(ctx, m.Subject, m.Header, m.Data, m.Time, m.Seq)

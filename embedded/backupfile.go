@@ -20,7 +20,7 @@ import (
 // write, so that later changes can be detected. The zero value does not match any file.
 type fileStamp struct{ info os.FileInfo }
 
-func stampOf(path string) fileStamp {
+func newFileStamp(path string) fileStamp {
 	// If Stat fails, the stamp matches nothing, so the file is checked again.
 	info, _ := os.Stat(path)
 	return fileStamp{info}
@@ -29,7 +29,7 @@ func stampOf(path string) fileStamp {
 // matches reports whether the file at path has been neither replaced nor modified since the stamp
 // was taken.
 func (s fileStamp) matches(path string) bool {
-	now := stampOf(path).info
+	now := newFileStamp(path).info
 	return s.info != nil && now != nil && os.SameFile(s.info, now) && s.info.Size() == now.Size() && s.info.ModTime().Equal(now.ModTime())
 }
 

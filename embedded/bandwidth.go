@@ -21,16 +21,16 @@ const (
 	bandwidthBurst = 2 << 20
 )
 
-// bandwidth is a per-principal rate limiter that delays large requests before they are decoded, so
-// that a single principal cannot keep every CPU busy. The zero value is ready to use.
-type bandwidth struct {
+// bandwidthLimiter is a per-principal rate limiter that delays large requests before they are
+// decoded, so that a single principal cannot keep every CPU busy. The zero value is ready to use.
+type bandwidthLimiter struct {
 	limiters sync.Map // maps endpoint.Caller to *rate.Limiter
 }
 
 // limit is middleware that throttles large requests. It must run after the check of the in-flight
 // quota, because that quota limits how many requests can queue up here, and therefore how long they
 // wait.
-func (b *bandwidth) limit(next endpoint.Serve) endpoint.Serve {
+func (b *bandwidthLimiter) limit(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		if len(r.Body) > largeRequestBytes {
 			limiter, _ := b.limiters.LoadOrStore(r.Caller, rate.NewLimiter(principalBandwidth, bandwidthBurst))

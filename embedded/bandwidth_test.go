@@ -12,7 +12,7 @@ import (
 
 func TestLargeRequestsArePacedPerPrincipal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		serve := new(bandwidth).limit(func(context.Context, endpoint.Request) (any, *wire.Error) { return nil, nil })
+		serve := new(bandwidthLimiter).limit(func(context.Context, endpoint.Request) (any, *wire.Error) { return nil, nil })
 		elapsed := func(who endpoint.Caller, n, size int) time.Duration {
 			start, r := time.Now(), endpoint.Request{Caller: who, Body: make([]byte, size)}
 			for range n {

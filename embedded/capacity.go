@@ -31,8 +31,8 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// capacity tracks the free space on the disk and in the log (SPEC 14).
-type capacity struct {
+// capacityMonitor tracks the free space on the disk and in the log (specification section 14).
+type capacityMonitor struct {
 	home       *home.Home
 	config     home.Config
 	noFeed     bool
@@ -66,13 +66,13 @@ var ErrStore = errors.New("the disk was full or a disk error occurred; free some
 // configured disk reserve is smaller, the reserve is used instead.
 const minFreeToReopen = 32 << 20
 
-// measure periodically refreshes the values returned by [capacity.fullReason] and
-// [capacity.logCapacity], and reopens a failed store once the disk is writable again. It also marks
-// the ledger as untrusted if one of the watched paths has been removed or replaced.
-func (c *capacity) measure(ctx context.Context, places []watchedPath) {
+// measureLoop periodically refreshes the values returned by [capacityMonitor.fullReason] and
+// [capacityMonitor.logCapacity], and reopens a failed store once the disk is writable again. It
+// also marks the ledger as untrusted if one of the watched paths has been removed or replaced.
+func (c *capacityMonitor) measureLoop(ctx context.Context, places []watchedPath) {
 	for wait.For(ctx, measureInterval) {
 		c.measureOnce(ctx)
-		if path := firstRemoved(places); path != "" {
+		if path := firstRemovedPath(places); path != "" {
 			c.ledger.Distrust(path + " was removed or replaced while the node was running, so the data that was written to it is lost")
 		}
 		c.reopenStore(ctx)
@@ -82,7 +82,7 @@ func (c *capacity) measure(ctx context.Context, places []watchedPath) {
 // reopenStore restarts the embedded server after a storage failure, once disk space is available
 // again. This is necessary because the server does not recover on its own. Sends that are in flight
 // continue during the restart, and their results are buffered in the spool.
-func (c *capacity) reopenStore(ctx context.Context) {
+func (c *capacityMonitor) reopenStore(ctx context.Context) {
 	if c.server == nil || !c.server.Stuck() || c.freeDisk() < min(minFreeToReopen, int64(c.config.DiskReserve)) || !c.isWritable() {
 		return
 	}
@@ -93,7 +93,7 @@ func (c *capacity) reopenStore(ctx context.Context) {
 	c.logger.Warn("reopened the store after a full disk or a disk error; the log is accepting entries again")
 }
 
-func (c *capacity) measureOnce(ctx context.Context) {
+func (c *capacityMonitor) measureOnce(ctx context.Context) {
 	c.diskFree.Store(max(c.freeDisk(), 1))
 	// Read the counter before measuring the log, so that a concurrent append may be counted twice
 	// but is never missed.
@@ -114,7 +114,7 @@ func (c *capacity) measureOnce(ctx context.Context) {
 }
 
 // growLog raises the size limit of the log's stream, and applies the configured compression.
-func (c *capacity) growLog(ctx context.Context, bytes int64) {
+func (c *capacityMonitor) growLog(ctx context.Context, bytes int64) {
 	if !c.home.HoldsFiles() {
 		return
 	}
@@ -142,7 +142,7 @@ func storeCompression(setting string) jetstream.StoreCompression {
 }
 
 // freeDisk returns the free disk space in bytes, or [math.MaxInt64] if it cannot be determined.
-func (c *capacity) freeDisk() int64 { return freeDiskSpace(c.home.Dir()) }
+func (c *capacityMonitor) freeDisk() int64 { return freeDiskSpace(c.home.Dir()) }
 
 func freeDiskSpace(dir string) int64 {
 	var disk unix.Statfs_t
@@ -154,7 +154,7 @@ func freeDiskSpace(dir string) int64 {
 
 // isWritable reports whether a test write succeeds. A failed disk can report free space and still
 // reject writes.
-func (c *capacity) isWritable() bool {
+func (c *capacityMonitor) isWritable() bool {
 	f, err := os.CreateTemp(c.home.Dir(), "probe-")
 	if err != nil {
 		return false
@@ -166,7 +166,7 @@ func (c *capacity) isWritable() bool {
 // fullReason returns the reason why new effects are being refused, or "" if the disk has enough
 // free space. Effects that have already been admitted can still finish, using the reserved disk
 // space.
-func (c *capacity) fullReason() string {
+func (c *capacityMonitor) fullReason() string {
 	if free := c.diskFree.Load(); 0 < free && free < int64(c.config.DiskReserve) {
 		return "free disk space is below the configured disk_reserve"
 	}
@@ -174,16 +174,16 @@ func (c *capacity) fullReason() string {
 }
 
 // logCapacity returns the remaining capacity of the log.
-func (c *capacity) logCapacity() ledger.Capacity {
+func (c *capacityMonitor) logCapacity() ledger.Capacity {
 	if free := c.logFree.Load(); free != nil {
 		return *free
 	}
 	return ledger.Capacity{Free: math.MaxInt64 / 2}
 }
 
-// heldReason returns the reason why effects currently cannot be claimed for sending, or "" if they
-// can.
-func (c *capacity) heldReason() string {
+// claimsBlockedReason returns the reason why effects currently cannot be claimed for sending, or ""
+// if they can.
+func (c *capacityMonitor) claimsBlockedReason() string {
 	if c.server != nil && c.server.Stuck() {
 		return fmt.Sprintf("the disk was full or a disk error occurred; the log will not accept entries and no effects will "+
 			"be sent until %d MiB are free in %s",
@@ -196,7 +196,7 @@ func (c *capacity) heldReason() string {
 }
 
 // logBytes returns the size of the log, or 0 if the log does not respond.
-func (c *capacity) logBytes(ctx context.Context) int64 {
+func (c *capacityMonitor) logBytes(ctx context.Context) int64 {
 	if c.log == nil {
 		return 0
 	}
@@ -212,9 +212,9 @@ func (c *capacity) logBytes(ctx context.Context) int64 {
 // collection by then.
 var usageHorizons = []time.Duration{0, time.Hour, 24 * time.Hour, 7 * 24 * time.Hour, 30 * 24 * time.Hour, 365 * 24 * time.Hour}
 
-// usage serves a report of the ledger's resource usage, limited to the data that the caller's
+// serveUsage serves a report of the ledger's resource usage, limited to the data that the caller's
 // tenant may see.
-func (c *capacity) usage(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+func (c *capacityMonitor) serveUsage(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	state := c.projection.State()
 	user, known := state.User(events.ActorOf(r.Tenant, r.Principal))
 	if !known || !canReadDenials(user.Role) {
@@ -224,7 +224,7 @@ func (c *capacity) usage(ctx context.Context, r endpoint.Request) (any, *wire.Er
 		return nil, refusal
 	}
 	head := state.Head()
-	u := wire.UsageReply{Limits: head.Limits, Items: holdingsByPrincipal(state, r.Tenant), LogKept: ledger.Kept(state), Payloads: c.payloads.Usage(ctx), Position: head.Last,
+	u := wire.UsageReply{Limits: head.Limits, Items: sumHoldingsByPrincipal(state, r.Tenant), LogKept: ledger.Kept(state), Payloads: c.payloads.Usage(ctx), Position: head.Last,
 		Usage:    wire.Usage{EffectRecords: int64(state.EffectCount()), LiveBytes: head.LiveBytes, LogBytes: c.logBytes(ctx)},
 		LiveKept: state.Held() - head.LiveBytes}
 	u.LogFree = max(0, min(c.logCapacity().Free, u.Limits.LogBytes-u.Usage.LogBytes)-u.LogKept)
@@ -238,9 +238,9 @@ func (c *capacity) usage(ctx context.Context, r endpoint.Request) (any, *wire.Er
 	return u, nil
 }
 
-// holdingsByPrincipal totals a tenant's records by principal and operation. The records of all
+// sumHoldingsByPrincipal totals a tenant's records by principal and operation. The records of all
 // other tenants are combined in one row.
-func holdingsByPrincipal(s *aggregate.State, tenant events.Tenant) []wire.Holding {
+func sumHoldingsByPrincipal(s *aggregate.State, tenant events.Tenant) []wire.Holding {
 	type owner struct {
 		principal events.Principal
 		operation events.OperationName
@@ -276,7 +276,7 @@ func holdingsByPrincipal(s *aggregate.State, tenant events.Tenant) []wire.Holdin
 const payloadGCInterval = 10 * time.Minute
 
 // collectPayloads periodically deletes unneeded protected payloads until ctx is canceled.
-func (c *capacity) collectPayloads(ctx context.Context) {
+func (c *capacityMonitor) collectPayloads(ctx context.Context) {
 	every := min(payloadGCInterval, max(time.Second, time.Duration(c.config.PayloadKeep)/2))
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -289,7 +289,7 @@ func (c *capacity) collectPayloads(ctx context.Context) {
 		if !c.ledger.State().Protects("") {
 			continue
 		}
-		gone, err := c.payloads.Tidy(ctx, time.Duration(c.config.PayloadKeep), c.endOfLog)
+		gone, err := c.payloads.Tidy(ctx, time.Duration(c.config.PayloadKeep), c.readLatestState)
 		if gone > 0 {
 			c.logger.Info("deleted protected payloads that are no longer needed", "count", gone)
 		}
@@ -299,9 +299,9 @@ func (c *capacity) collectPayloads(ctx context.Context) {
 	}
 }
 
-// endOfLog returns the state at the end of the log and the current ledger time. It submits a read
-// barrier to confirm that the writer's state is up to date.
-func (c *capacity) endOfLog(ctx context.Context) (*aggregate.State, events.Instant, error) {
+// readLatestState returns the state at the end of the log and the current ledger time. It submits a
+// read barrier to confirm that the writer's state is up to date.
+func (c *capacityMonitor) readLatestState(ctx context.Context) (*aggregate.State, events.Instant, error) {
 	o, err := c.ledger.Do(ctx, events.SystemActor, aggregate.ReadBarrier{})
 	return o.State, o.At, err
 }

@@ -9,23 +9,23 @@ import (
 
 // When free disk space falls below the configured reserve, new effects are refused, but effects
 // that have already been prepared can still proceed.
-func TestDiskReserve(t *testing.T) {
+func TestLowDiskSpaceRefusesOnlyNewEffects(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, newService(t))
+	r := newFixture(t, newService(t))
 	r.start()
 	r.openTask("shop", 1000)
-	p := r.as("producer")
-	held, err := p.Prepare(t.Context(), charge("r", "held", 5))
+	p := r.userClient("producer")
+	held, err := p.Prepare(t.Context(), newChargeRequest("r", "held", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
 	r.stop()
-	r.write("effectd.yaml", "disk_reserve: 1048576GiB\n")
+	r.writeFile("effectd.yaml", "disk_reserve: 1048576GiB\n")
 	r.start()
-	p = r.as("producer")
-	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "new", 5)})
+	p = r.userClient("producer")
+	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "new", 5)})
 	wantRefusal(t, err, wire.CapacityExhausted)
-	again, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "held", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	again, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "held", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || again.EffectID != held.EffectID {
 		t.Fatalf("%v %v", again, err)
 	}
@@ -34,11 +34,11 @@ func TestDiskReserve(t *testing.T) {
 
 // If a request is repeated with different context fields, such as `service`, the effect stays in
 // its current state and the call returns without waiting.
-func TestRepeatWithDifferentContextDoesNotAdvance(t *testing.T) {
+func TestRepeatWithDifferentContextLeavesEffectUnchanged(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
-	p := r.as("producer")
-	request := charge("r", "c", 5)
+	r := startFixture(t, newService(t))
+	p := r.userClient("producer")
+	request := newChargeRequest("r", "c", 5)
 	request.Service = ptr("billing")
 	held, err := p.Prepare(t.Context(), request)
 	if err != nil {
@@ -48,7 +48,7 @@ func TestRepeatWithDifferentContextDoesNotAdvance(t *testing.T) {
 		request.Service = service
 		again, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: 600_000})
 		if err != nil || again.EffectID != held.EffectID || again.State != wire.StatePermitted || !again.Repeat {
-			t.Fatalf("%s %v", show(again), err)
+			t.Fatalf("%s %v", formatEffect(again), err)
 		}
 	}
 }

@@ -29,10 +29,10 @@ import (
 )
 
 const (
-	// treeInterval is how often new entries are added to the Merkle tree. The tree is updated in
-	// the background, so it does not delay replies. The interval is short enough that the new
+	// treeUpdateInterval is how often new entries are added to the Merkle tree. The tree is updated
+	// in the background, so it does not delay replies. The interval is short enough that the new
 	// entries are still in the log's cache of decoded entries.
-	treeInterval = 100 * time.Millisecond
+	treeUpdateInterval = 100 * time.Millisecond
 	// minHeadInterval is the minimum time between two heads that are signed on demand. The rate is
 	// limited because each head costs several fsyncs on the disk that stores the log.
 	minHeadInterval = 50 * time.Millisecond
@@ -43,9 +43,9 @@ const (
 	finalWriteTimeout = 3 * time.Second
 )
 
-// checkpoints maintains the log's Merkle tree, and signs log heads while this node is the leader
-// (SPEC 17).
-type checkpoints struct {
+// checkpointer maintains the log's Merkle tree, and signs log heads while this node is the leader
+// (specification section 17).
+type checkpointer struct {
 	home        *home.Home
 	config      home.Config
 	logger      *slog.Logger
@@ -71,7 +71,7 @@ type checkpoints struct {
 
 // open opens the Merkle tree and loads the signing key. If either step fails, the node keeps
 // running but does not sign heads.
-func (c *checkpoints) open(d *directory, replicas int) {
+func (c *checkpointer) open(d *dataDirectory, replicas int) {
 	c.wanted, c.signed, c.stream = make(chan struct{}, 1), make(chan struct{}), heads.NewStream(c.js, replicas)
 	var err error
 	if c.tree, err = tree.Open(c.home.TreeDir(), projector.Options{Logger: c.logger}); err == nil {
@@ -87,7 +87,7 @@ func (c *checkpoints) open(d *directory, replicas int) {
 
 // openSigner returns a signer that uses the ledger's head-signing key. The key is generated at the
 // first startup of the node on which `effectd init` was run.
-func openSigner(n *directory) (*heads.Signer, error) {
+func openSigner(n *dataDirectory) (*heads.Signer, error) {
 	dir := n.opts.anchorDir(n.home)
 	if err := deleteStaleHead(n, dir); err != nil {
 		return nil, err
@@ -113,7 +113,7 @@ func openSigner(n *directory) (*heads.Signer, error) {
 // deleteStaleHead deletes the last signed head if the ledger has been given a new signing key. That
 // head was signed with the previous key, and may cover entries that have been lost. The deletion is
 // repeated at every startup until the new key has been recorded in the log.
-func deleteStaleHead(n *directory, dir string) error {
+func deleteStaleHead(n *dataDirectory, dir string) error {
 	_, current, _, err := n.home.Place(n.config)
 	if err != nil || current.Confirmed == nil || current.Confirmed.HeadKey == "" {
 		return err
@@ -122,8 +122,8 @@ func deleteStaleHead(n *directory, dir string) error {
 }
 
 // run adds new entries to the tree and signs heads when they are due, until ctx is canceled.
-func (c *checkpoints) run(ctx context.Context) {
-	tick := time.NewTicker(treeInterval)
+func (c *checkpointer) run(ctx context.Context) {
+	tick := time.NewTicker(treeUpdateInterval)
 	defer tick.Stop()
 	for {
 		wanted := false
@@ -145,7 +145,7 @@ func (c *checkpoints) run(ctx context.Context) {
 
 // update grows the tree, and signs and publishes a head if one is due. It reports whether the
 // update succeeded. Each distinct error is logged once.
-func (c *checkpoints) update(ctx context.Context, wanted bool) bool {
+func (c *checkpointer) update(ctx context.Context, wanted bool) bool {
 	if c.tree == nil || c.ledger.Distrusted() != "" {
 		return true
 	}
@@ -171,13 +171,13 @@ func (c *checkpoints) update(ctx context.Context, wanted bool) bool {
 
 // growTree extends the Merkle tree up to the last entry that the projection has applied, and no
 // further.
-func (c *checkpoints) growTree(ctx context.Context) error {
+func (c *checkpointer) growTree(ctx context.Context) error {
 	head := c.projection.State().Head()
 	return c.tree.Follow(ctx, c.log, head.Seq, head.SHA256)
 }
 
 // signHead signs and publishes a head for the current tree, if one is due.
-func (c *checkpoints) signHead(ctx context.Context, wanted bool) error {
+func (c *checkpointer) signHead(ctx context.Context, wanted bool) error {
 	if key := c.ledger.State().Head().HeadKey(); key != "" && key != c.signer.Verifier().String() {
 		return fmt.Errorf("the ledger's signing key was rotated; copy %s from the node where it was rotated, and restart this node", c.home.HeadKeyFile())
 	}
@@ -189,7 +189,7 @@ func (c *checkpoints) signHead(ctx context.Context, wanted bool) error {
 		return err
 	}
 	last := c.signer.Last()
-	if fresh := c.tree.Size() - last.Size; !c.signer.Own() || fresh != 0 && (wanted || fresh < 0 || fresh >= c.config.CheckpointEvents || c.sinceLastHead() >= time.Duration(c.config.CheckpointEvery)) {
+	if fresh := c.tree.Size() - last.Size; !c.signer.Own() || fresh != 0 && (wanted || fresh < 0 || fresh >= c.config.CheckpointEvents || c.timeSinceLastHead() >= time.Duration(c.config.CheckpointEvery)) {
 		if err := c.sign(ctx); err != nil {
 			return err
 		}
@@ -206,7 +206,7 @@ func (c *checkpoints) signHead(ctx context.Context, wanted bool) error {
 
 // sign signs a head for the current tree. If the tree contradicts an earlier signed head, sign
 // rebuilds the tree once before concluding that the log is at fault.
-func (c *checkpoints) sign(ctx context.Context) error {
+func (c *checkpointer) sign(ctx context.Context) error {
 	before := c.signer.Last().Note
 	seen := func(h checkpoint.Head) error {
 		// Record key changes first, because the signing key may have just been rotated.
@@ -237,13 +237,13 @@ func (c *checkpoints) sign(ctx context.Context) error {
 
 // signFinalHead is called during shutdown to sign a head that covers the latest entries. It gives
 // up after a timeout.
-func (c *checkpoints) signFinalHead(ctx context.Context) {
+func (c *checkpointer) signFinalHead(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalWriteTimeout)
 	defer cancel()
 	c.update(ctx, true)
 }
 
-func (c *checkpoints) sinceLastHead() time.Duration {
+func (c *checkpointer) timeSinceLastHead() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return time.Since(c.lastSigned)
@@ -251,7 +251,7 @@ func (c *checkpoints) sinceLastHead() time.Duration {
 
 // recordError stores err as the reason why heads are not being signed. It reports whether err
 // differs from the previously stored error.
-func (c *checkpoints) recordError(err error) bool {
+func (c *checkpointer) recordError(err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.signer == nil && c.offReason != "" {
@@ -266,7 +266,7 @@ func (c *checkpoints) recordError(err error) bool {
 }
 
 // nextHead returns a channel that is closed when the next head is signed.
-func (c *checkpoints) nextHead() <-chan struct{} {
+func (c *checkpointer) nextHead() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.signed
@@ -274,7 +274,7 @@ func (c *checkpoints) nextHead() <-chan struct{} {
 
 // cannotSignReason returns why this node cannot sign heads, or "" if it is able to sign them as the
 // leader.
-func (c *checkpoints) cannotSignReason() string {
+func (c *checkpointer) cannotSignReason() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.offReason
@@ -282,7 +282,7 @@ func (c *checkpoints) cannotSignReason() string {
 
 // status returns the status of the signed heads. If this node is not signing, it reports the latest
 // head that another node has published.
-func (c *checkpoints) status(ctx context.Context, writes bool) wire.Heads {
+func (c *checkpointer) status(ctx context.Context, writes bool) wire.Heads {
 	s := wire.Heads{Reason: c.cannotSignReason()}
 	if c.signer != nil {
 		last := c.signer.Last()
@@ -305,7 +305,7 @@ func (c *checkpoints) status(ctx context.Context, writes bool) wire.Heads {
 // awaitHead blocks until there is a signed head that covers the given position. The head must also
 // cover the entry with which the current leader opened the ledger, because an earlier head could be
 // older than one that another node has already served.
-func (c *checkpoints) awaitHead(ctx context.Context, at events.Position, timeoutMS int64) *wire.Error {
+func (c *checkpointer) awaitHead(ctx context.Context, at events.Position, timeoutMS int64) *wire.Error {
 	ctx, cancel := context.WithTimeout(ctx, wire.WaitFor(timeoutMS))
 	defer cancel()
 	for {
@@ -329,9 +329,9 @@ func (c *checkpoints) awaitHead(ctx context.Context, at events.Position, timeout
 	}
 }
 
-// proveInclusion returns a handler that serves proofs that an effect's events are included in the
-// log.
-func (c *checkpoints) proveInclusion(q *projector.Queries) endpoint.Serve {
+// newInclusionProofHandler returns a handler that serves proofs that an effect's events are
+// included in the log.
+func (c *checkpointer) newInclusionProofHandler(q *projector.Queries) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		request, refusal := wire.Decode[wire.InclusionRequest](r.Body)
 		if refusal != nil {
@@ -347,18 +347,18 @@ func (c *checkpoints) proveInclusion(q *projector.Queries) endpoint.Serve {
 		if refusal != nil {
 			return nil, refusal
 		}
-		p.Successors = c.successors(c.signer.Last().Note)
+		p.Successors = c.collectRotationStatements(c.signer.Last().Note)
 		err := c.signer.Prove(c.tree, p)
-		if err == nil && !slices.Equal(p.Successors, c.successors(p.Head)) {
+		if err == nil && !slices.Equal(p.Successors, c.collectRotationStatements(p.Head)) {
 			return nil, wire.NewError(wire.LedgerUnavailable, "the ledger's signing key was just rotated; retry the same request")
 		}
-		return p, c.proofError(err)
+		return p, c.toProofRefusal(err)
 	}
 }
 
 // proveConsistency serves a proof that the current log is an append-only extension of the log at an
 // earlier signed head.
-func (c *checkpoints) proveConsistency(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+func (c *checkpointer) proveConsistency(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	user, known := c.projection.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known || user.Role != events.RoleOperator && user.Role != events.RoleAuditor {
 		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor can request a consistency proof")
@@ -380,21 +380,21 @@ func (c *checkpoints) proveConsistency(ctx context.Context, r endpoint.Request) 
 		proof, err = &wire.Consistency{Head: c.signer.Last().Note, Size: request.Size, Hashes: []string{}}, nil
 	}
 	if proof != nil {
-		proof.Successors = c.successors(proof.Head)
+		proof.Successors = c.collectRotationStatements(proof.Head)
 	}
-	return proof, c.proofError(err)
+	return proof, c.toProofRefusal(err)
 }
 
 // requireSigner returns a refusal if this node has no signing key, because a proof needs a signed
 // head.
-func (c *checkpoints) requireSigner() *wire.Error {
+func (c *checkpointer) requireSigner() *wire.Error {
 	if c.signer == nil {
 		return wire.NewError(wire.Unsupported, "this node cannot sign log heads: "+c.cannotSignReason())
 	}
 	return nil
 }
 
-func (c *checkpoints) proofError(err error) *wire.Error {
+func (c *checkpointer) toProofRefusal(err error) *wire.Error {
 	if err == nil {
 		return nil
 	}

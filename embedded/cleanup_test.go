@@ -51,23 +51,23 @@ func TestSuccessRequiresCleanup(t *testing.T) {
 		fmt.Fprintf(w, `{"receipt":"er-7","hold":%q}`, hold.Load())
 	}))
 	defer s.Close()
-	r := newRig(t, newService(t))
-	r.write("operations/erase.yaml", strings.ReplaceAll(eraseContract, "URL", s.URL))
+	r := newFixture(t, newService(t))
+	r.writeFile("operations/erase.yaml", strings.ReplaceAll(eraseContract, "URL", s.URL))
 	r.start()
 	r.openTask("shop", 100)
-	ask := wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "erase", Payload: events.Raw(`{"id":"a-1"}`), SealedContext: sealed("r", "c")},
+	ask := wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "erase", Payload: events.Raw(`{"id":"a-1"}`), SealedContext: newSealedContext("r", "c")},
 		Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}
-	if _, err := r.as("producer").Submit(t.Context(), ask); codeOf(err) != wire.PreconditionRequired {
+	if _, err := r.userClient("producer").Submit(t.Context(), ask); refusalCode(err) != wire.PreconditionRequired {
 		t.Fatal(err)
 	}
 	ask.Precondition = events.Raw(`{"etag":"v3"}`)
-	e, err := r.as("producer").Submit(t.Context(), ask)
+	e, err := r.userClient("producer").Submit(t.Context(), ask)
 	if err != nil {
 		t.Fatal(err)
 	}
 	wantUnknown(t, e, events.ReasonUnclassified)
 	if !strings.Contains(e.Unknown.Evidence.Detail, "cleanup.hold is not true") {
-		t.Error(show(e))
+		t.Error(formatEffect(e))
 	}
 	if !regexp.MustCompile(`^"[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}"$`).MatchString(e.KeySent) {
 		t.Errorf("key %s", e.KeySent)
@@ -77,18 +77,18 @@ func TestSuccessRequiresCleanup(t *testing.T) {
 	}
 	for _, now := range []string{"held", "released"} {
 		hold.Store(now)
-		if e, err = r.as("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID}); err != nil {
+		if e, err = r.userClient("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID}); err != nil {
 			t.Fatal(err)
 		}
 		if (e.State == wire.StateSettled) != (now == "released") {
-			t.Fatal(show(e))
+			t.Fatal(formatEffect(e))
 		}
 	}
 	wantSettled(t, e, events.OutcomeSucceeded)
-	if found, err := r.as("operator").Get(t.Context(), wire.GetRequest{IdempotencyKey: e.KeySent}); err != nil || found.EffectID != e.EffectID {
+	if found, err := r.userClient("operator").Get(t.Context(), wire.GetRequest{IdempotencyKey: e.KeySent}); err != nil || found.EffectID != e.EffectID {
 		t.Errorf("lookup by the key that was sent: %v %s", err, found.EffectID)
 	}
 	if asked.Load() != e.KeySent || !strings.Contains(string(e.Evidence.Named), `"audit":{"receipt":"er-7"}`) {
-		t.Errorf("queried key %s: %s", asked.Load(), show(e))
+		t.Errorf("queried key %s: %s", asked.Load(), formatEffect(e))
 	}
 }

@@ -35,8 +35,8 @@ func tryWrite(t testing.TB, l *ledger.Ledger, log eventlog.Log) error {
 }
 
 // When the wall clock jumps, writes are blocked until the clock is corrected or an operator
-// confirms the new time. Ledger time never goes backward (SPEC 4).
-func TestClockSteps(t *testing.T) {
+// confirms the new time. Ledger time never goes backward (specification section 4).
+func TestWallClockJumpBlocksWrites(t *testing.T) {
 	t.Parallel()
 	h := newFakeClock()
 	log := eventlog.NewMemory("", time.Now())
@@ -44,7 +44,7 @@ func TestClockSteps(t *testing.T) {
 	bootstrap(t, l, "producer")
 	write := func(want wire.Code) {
 		t.Helper()
-		if err := tryWrite(t, l, log); codeOf(err) != want {
+		if err := tryWrite(t, l, log); refusalCode(err) != want {
 			t.Fatalf("%v, want %q", err, want)
 		}
 	}
@@ -52,18 +52,18 @@ func TestClockSteps(t *testing.T) {
 		h.move(10*time.Second, 10*time.Second+40*time.Millisecond)
 		write("")
 	}
-	h.step(5 * time.Second)
+	h.stepWallClock(5 * time.Second)
 	write("")
-	h.step(-5 * time.Second)
+	h.stepWallClock(-5 * time.Second)
 	write("")
 	for _, step := range []time.Duration{5001 * time.Millisecond, -5001 * time.Millisecond, 24 * time.Hour, -24 * time.Hour} {
-		h.step(step)
+		h.stepWallClock(step)
 		write(wire.ClockUntrusted)
 		h.advance(time.Minute) // the clock stays untrusted even after time passes
 		write(wire.ClockUntrusted)
-		h.step(-step) // correcting the clock restores trust
+		h.stepWallClock(-step) // correcting the clock restores trust
 		write("")
-		h.step(step)
+		h.stepWallClock(step)
 		write(wire.ClockUntrusted)
 		l.ConfirmClock()
 		write("")
@@ -85,21 +85,21 @@ func TestFutureLastEntryBlocksWrites(t *testing.T) {
 	t.Parallel()
 	h := newFakeClock()
 	log := eventlog.NewMemory("", time.Now())
-	h.step(time.Minute)
+	h.stepWallClock(time.Minute)
 	l, stop := startStoppableWriter(t, ledger.Config{Read: h.read}, log)
 	bootstrap(t, l, "producer")
 	stop()
-	h.step(-time.Minute)
+	h.stepWallClock(-time.Minute)
 	for _, confirmed := range []bool{true, false} {
 		l, stop := startStoppableWriter(t, ledger.Config{Read: h.read}, log)
-		if err := tryWrite(t, l, log); codeOf(err) != wire.ClockUntrusted {
+		if err := tryWrite(t, l, log); refusalCode(err) != wire.ClockUntrusted {
 			t.Fatal(err)
 		}
 		if confirmed {
 			l.ConfirmClock()
 		} else {
 			h.advance(54 * time.Second)
-			if err := tryWrite(t, l, log); codeOf(err) != wire.ClockUntrusted {
+			if err := tryWrite(t, l, log); refusalCode(err) != wire.ClockUntrusted {
 				t.Fatal(err)
 			}
 			h.advance(2 * time.Second)
@@ -118,16 +118,16 @@ func TestFutureLastEntryBlocksWrites(t *testing.T) {
 func TestNodeWithUntrustedClock(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	e := r.submit("r", "c")
 	r.stop()
 	r.withStore(func(js jetstream.JetStream) {
-		log, err := eventlog.Attach(t.Context(), js, eventlog.Config{LedgerID: r.home().LedgerID()})
+		log, err := eventlog.Attach(t.Context(), js, eventlog.Config{LedgerID: r.openHome().LedgerID()})
 		if err != nil {
 			t.Fatal(err)
 		}
 		h := newFakeClock()
-		h.step(time.Hour)
+		h.stepWallClock(time.Hour)
 		l, stop := startStoppableWriter(t, ledger.Config{Read: h.read}, log)
 		defer stop()
 		if err := tryWrite(t, l, log); err != nil {
@@ -139,15 +139,15 @@ func TestNodeWithUntrustedClock(t *testing.T) {
 	if status := r.status(); !status.Trusted || status.ClockTrusted || status.Dispatching {
 		t.Fatalf("%+v", status)
 	}
-	wantSettled(t, r.get(e.EffectID), events.OutcomeSucceeded)
-	_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "later", 5)})
+	wantSettled(t, r.getEffect(e.EffectID), events.OutcomeSucceeded)
+	_, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "later", 5)})
 	wantRefusal(t, err, wire.ClockUntrusted)
 	wantRefusal(t, r.node.Reload(t.Context()), wire.ClockUntrusted)
 	if last := r.lastSeq(); last != before {
 		t.Fatalf("the log went from entry %d to %d", before, last)
 	}
 	confirm := func(who string) (wire.ClockReply, error) {
-		return client.Call[wire.EmptyRequest, wire.ClockReply](t.Context(), r.as(who), wire.LedgerConfirm, wire.EmptyRequest{})
+		return client.Call[wire.EmptyRequest, wire.ClockReply](t.Context(), r.userClient(who), wire.LedgerConfirm, wire.EmptyRequest{})
 	}
 	if _, err := confirm("producer"); err == nil {
 		t.Fatal("a producer was allowed to confirm the clock")
@@ -157,16 +157,16 @@ func TestNodeWithUntrustedClock(t *testing.T) {
 	}
 	// Even a request that is sent right away is not processed until the node has taken over as the
 	// leader.
-	after, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "later", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	after, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "later", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	wantSettled(t, after, events.OutcomeSucceeded)
 	if !after.CreatedAt.Time().After(time.Now().Add(50 * time.Minute)) {
-		t.Fatalf("ledger time went back: %s", show(after))
+		t.Fatalf("ledger time went back: %s", formatEffect(after))
 	}
 	s.checkSends(t, 2)
-	entries := readAll(t, r.log())
+	entries := readAll(t, r.attachLog())
 	if opened := entries[before].Events[0].Type; opened != events.TypeLedgerOpened {
 		t.Fatalf("the first new event is %s", opened)
 	}

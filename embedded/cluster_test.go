@@ -43,7 +43,7 @@ type clusterServer struct {
 // stockServerBinary returns the path of an unmodified nats-server binary, which it builds on first
 // use.
 var stockServerBinary = sync.OnceValues(func() (string, error) {
-	if _, err := program(); err != nil {
+	if _, err := buildEffectdOnce(); err != nil {
 		return "", err
 	}
 	file := filepath.Join(binDir, "nats-server")
@@ -118,8 +118,8 @@ func (c *cluster) kill(i int) {
 	<-c.members[i].exited
 }
 
-// url returns the URLs of all servers, starting with server i.
-func (c *cluster) url(i int) string {
+// urls returns the URLs of all servers, starting with server i.
+func (c *cluster) urls(i int) string {
 	var urls []string
 	for n := range c.members {
 		urls = append(urls, fmt.Sprintf("nats://127.0.0.1:%d", c.members[(i+n)%len(c.members)].client))
@@ -128,12 +128,12 @@ func (c *cluster) url(i int) string {
 }
 
 // partition disconnects server i from the other two.
-func (c *cluster) partition(i int) { c.eachProxyOf(i, (*tcpProxy).cut) }
+func (c *cluster) partition(i int) { c.forEachProxy(i, (*tcpProxy).cut) }
 
 // heal ends a partition by reconnecting server i to the other two servers.
-func (c *cluster) heal(i int) { c.eachProxyOf(i, (*tcpProxy).restore) }
+func (c *cluster) heal(i int) { c.forEachProxy(i, (*tcpProxy).restore) }
 
-func (c *cluster) eachProxyOf(i int, do func(*tcpProxy)) {
+func (c *cluster) forEachProxy(i int, do func(*tcpProxy)) {
 	for j := range c.members {
 		if i != j {
 			do(c.proxies[i][j])
@@ -142,25 +142,25 @@ func (c *cluster) eachProxyOf(i int, do func(*tcpProxy)) {
 	}
 }
 
-// streams connects to JetStream as the ledger's user, preferring server i.
-func (c *cluster) streams(i int) jetstream.JetStream {
+// connectJetStream connects to JetStream as the ledger's user, preferring server i.
+func (c *cluster) connectJetStream(i int) jetstream.JetStream {
 	c.Helper()
-	return c.streamsAt(c.url(i))
+	return c.dialJetStream(c.urls(i))
 }
 
-// streamsAvoiding connects to JetStream through a server other than i.
-func (c *cluster) streamsAvoiding(i int) jetstream.JetStream {
+// connectToOtherServer connects to JetStream through a server other than i.
+func (c *cluster) connectToOtherServer(i int) jetstream.JetStream {
 	c.Helper()
-	return c.streamsAt(fmt.Sprintf("nats://127.0.0.1:%d", c.members[(i+1)%len(c.members)].client))
+	return c.dialJetStream(fmt.Sprintf("nats://127.0.0.1:%d", c.members[(i+1)%len(c.members)].client))
 }
 
-func (c *cluster) streamsAt(url string) jetstream.JetStream {
+func (c *cluster) dialJetStream(url string) jetstream.JetStream {
 	c.Helper()
 	keys, err := home.LoadServiceKeys(c.keyFile)
 	if err != nil {
 		c.Fatal(err)
 	}
-	conn, err := natsserver.Dial(c.Context(), url, natsserver.Ledger, keys[natsserver.Ledger], logger())
+	conn, err := natsserver.Dial(c.Context(), url, natsserver.Ledger, keys[natsserver.Ledger], newTestLogger())
 	if err != nil {
 		c.Fatal(err)
 	}
@@ -188,11 +188,11 @@ func (c *cluster) leader(js jetstream.JetStream) int {
 	return found
 }
 
-// awaitLoss waits until the other servers notice that server i is gone, which means that they do
-// not list it as the leader or as an up-to-date replica of the log's stream.
-func (c *cluster) awaitLoss(i int) {
+// awaitServerLoss waits until the other servers notice that server i is gone, which means that they
+// do not list it as the leader or as an up-to-date replica of the log's stream.
+func (c *cluster) awaitServerLoss(i int) {
 	c.Helper()
-	js := c.streamsAvoiding(i)
+	js := c.connectToOtherServer(i)
 	eventually(c, "the others notice that a server is lost", func() bool {
 		s, err := js.Stream(c.Context(), wire.LogStream)
 		if err != nil || s.CachedInfo().Cluster == nil || s.CachedInfo().Cluster.Leader == "" {
@@ -212,11 +212,11 @@ func (c *cluster) stepDown(js jetstream.JetStream) {
 	})
 }
 
-// newClusterRig creates a ledger whose log has three replicas on a new cluster.
-func newClusterRig(t testing.TB, s *service, edits ...string) (*rig, *cluster) {
+// newClusterFixture creates a ledger whose log has three replicas on a new cluster.
+func newClusterFixture(t testing.TB, s *fakePaymentService, edits ...string) (*fixture, *cluster) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
-	begin := embedded.InitOptions{Data: dir, NATSURL: "nats://127.0.0.1:1", Logger: logger()}
+	begin := embedded.InitOptions{Data: dir, NATSURL: "nats://127.0.0.1:1", Logger: newTestLogger()}
 	if _, err := embedded.Init(t.Context(), begin); !errors.Is(err, embedded.ErrServer) {
 		t.Fatal(err)
 	}
@@ -225,13 +225,13 @@ func newClusterRig(t testing.TB, s *service, edits ...string) (*rig, *cluster) {
 		t.Fatal(err)
 	}
 	c := newCluster(t, h)
-	begin.NATSURL, begin.NKeyFile = c.url(0), c.keyFile
+	begin.NATSURL, begin.NKeyFile = c.urls(0), c.keyFile
 	eventually(t, "init succeeds on the cluster", func() bool {
 		_, err = embedded.Init(t.Context(), begin)
 		return err == nil
 	})
-	r := &rig{TB: t, dir: dir, opts: embedded.Options{Data: dir, NATSURL: c.url(0), NKeyFile: c.keyFile, Logger: logger(), ShutdownBudget: 10 * time.Second}}
-	r.write("operations/charge.yaml", strings.NewReplacer(append(edits, "URL", s.URL)...).Replace(chargeContract))
+	r := &fixture{TB: t, dir: dir, opts: embedded.Options{Data: dir, NATSURL: c.urls(0), NKeyFile: c.keyFile, Logger: newTestLogger(), ShutdownBudget: 10 * time.Second}}
+	r.writeFile("operations/charge.yaml", strings.NewReplacer(append(edits, "URL", s.URL)...).Replace(chargeContract))
 	t.Cleanup(r.stop)
 	return r, c
 }

@@ -11,32 +11,32 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// shortRetention returns search-and-replace pairs that edit the contract so that the service
+// shortRetentionEdits returns search-and-replace pairs that edit the contract so that the service
 // retains idempotency keys for only one second, and so that sends use the given timeout.
-func shortRetention(timeout time.Duration) []string {
+func shortRetentionEdits(timeout time.Duration) []string {
 	return []string{"retention: 24h", "retention: 1s", "timeout: 60s", "timeout: " + timeout.String()}
 }
 
-// openShortTask opens a task that expires soon.
-func (r *rig) openShortTask(id events.TaskID, lifetime time.Duration) (expires time.Time) {
+// openShortLivedTask opens a task that expires soon.
+func (r *fixture) openShortLivedTask(id events.TaskID, lifetime time.Duration) (expires time.Time) {
 	r.Helper()
 	expires = time.Now().Add(lifetime).UTC().Truncate(time.Second)
-	request := taskRequest(id, 1_000_000)
+	request := newTaskOpenRequest(id, 1_000_000)
 	request.ExpiresAt = expires.Format(time.RFC3339)
-	if _, err := r.as("operator").TaskOpen(r.Context(), request); err != nil {
+	if _, err := r.userClient("operator").TaskOpen(r.Context(), request); err != nil {
 		r.Fatal(err)
 	}
 	return expires
 }
 
-func chargeIn(task events.TaskID, run, causal string) wire.SubmitRequest {
-	c := charge(run, causal, 5)
+func newTaskChargeRequest(task events.TaskID, run, causal string) wire.SubmitRequest {
+	c := newChargeRequest(run, causal, 5)
 	c.TaskID = task
 	return wire.SubmitRequest{PrepareRequest: c, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}
 }
 
 // awaitRecordCount waits until at most the given number of effect records remain.
-func (r *rig) awaitRecordCount(to int64) (s wire.Status) {
+func (r *fixture) awaitRecordCount(to int64) (s wire.Status) {
 	r.Helper()
 	eventually(r, fmt.Sprintf("%d records are left", to), func() bool {
 		s = r.status()
@@ -47,7 +47,8 @@ func (r *rig) awaitRecordCount(to int64) (s wire.Status) {
 
 // When a ledger is full, it automatically garbage-collects records that are no longer referenced,
 // and then accepts new effects again. For as long as the log exists, a repeated request for a
-// collected effect is still recognized, so the effect is never sent again (SPEC 6, 14).
+// collected effect is still recognized, so the effect is never sent again (specification sections
+// 6, 14).
 func TestFullLedgerCollectsRecords(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -59,17 +60,17 @@ func TestFullLedgerCollectsRecords(t *testing.T) {
 // does, which lets all of the task's effects be collected together.
 func testAutomaticCollection(t *testing.T, within time.Duration) (slow bool) {
 	s := newService(t)
-	r := newRig(t, s, shortRetention(within)...)
-	r.write("effectd.yaml", "limits: {effect_records: 8}\n")
+	r := newFixture(t, s, shortRetentionEdits(within)...)
+	r.writeFile("effectd.yaml", "limits: {effect_records: 8}\n")
 	r.start()
 	r.openTask("shop", 1_000_000)
 	kept := r.submit("kept", "1") // this effect belongs to a task that stays open
-	expires := r.openShortTask("brief", 2*within+aggregate.Grace+time.Second)
-	p := r.as("producer")
+	expires := r.openShortLivedTask("brief", 2*within+aggregate.Grace+time.Second)
+	p := r.userClient("producer")
 	var done []wire.Effect
 	for i := range 7 {
-		e, err := p.Submit(t.Context(), chargeIn("brief", "brief", fmt.Sprint(i)))
-		if codeOf(err) == wire.Expired || err == nil && e.Outcome != events.OutcomeSucceeded {
+		e, err := p.Submit(t.Context(), newTaskChargeRequest("brief", "brief", fmt.Sprint(i)))
+		if refusalCode(err) == wire.Expired || err == nil && e.Outcome != events.OutcomeSucceeded {
 			return true
 		}
 		if err != nil {
@@ -81,7 +82,7 @@ func testAutomaticCollection(t *testing.T, within time.Duration) (slow bool) {
 		return true // a claim outlives the task, so the effects would not be collected together
 	}
 	full := r.status()
-	_, err := p.Submit(t.Context(), chargeIn("shop", "more", "1"))
+	_, err := p.Submit(t.Context(), newTaskChargeRequest("shop", "more", "1"))
 	still := r.status().Usage.EffectRecords
 	if !time.Now().Before(expires) || kept.Outcome != events.OutcomeSucceeded {
 		return true
@@ -94,7 +95,7 @@ func testAutomaticCollection(t *testing.T, within time.Duration) (slow bool) {
 	if left.Usage.LiveBytes >= full.Usage.LiveBytes/4 {
 		t.Errorf("%d live bytes of %d are left", left.Usage.LiveBytes, full.Usage.LiveBytes)
 	}
-	more, err := p.Submit(t.Context(), chargeIn("shop", "more", "1"))
+	more, err := p.Submit(t.Context(), newTaskChargeRequest("shop", "more", "1"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,25 +104,25 @@ func testAutomaticCollection(t *testing.T, within time.Duration) (slow bool) {
 	}
 	checks := func() {
 		t.Helper()
-		p := r.as("producer")
-		wantSettled(t, r.get(kept.EffectID), events.OutcomeSucceeded)
+		p := r.userClient("producer")
+		wantSettled(t, r.getEffect(kept.EffectID), events.OutcomeSucceeded)
 		for i, e := range done {
-			again, err := p.Submit(t.Context(), chargeIn("brief", "brief", fmt.Sprint(i)))
+			again, err := p.Submit(t.Context(), newTaskChargeRequest("brief", "brief", fmt.Sprint(i)))
 			if err != nil || again.EffectID != e.EffectID || !again.Repeat || again.BindingDigest != "" {
-				t.Fatal(show(again), err)
+				t.Fatal(formatEffect(again), err)
 			}
 			wantSettled(t, again, events.OutcomeSucceeded)
-			if again = r.get(e.EffectID); again.BindingDigest != "" || again.Outcome != events.OutcomeSucceeded {
-				t.Error(show(again))
+			if again = r.getEffect(e.EffectID); again.BindingDigest != "" || again.Outcome != events.OutcomeSucceeded {
+				t.Error(formatEffect(again))
 			}
 		}
-		other := chargeIn("brief", "brief", "0")
+		other := newTaskChargeRequest("brief", "brief", "0")
 		other.Payload = events.Raw(`{"account":"a-2","amount":5}`)
 		_, err := p.Submit(t.Context(), other)
 		wantRefusal(t, err, wire.BindingMismatch)
-		_, err = p.Admit(t.Context(), wire.AdmitRequest{EffectID: done[0].EffectID, BindingDigest: done[0].BindingDigest, SealedContext: sealed("brief", "0")})
+		_, err = p.Admit(t.Context(), wire.AdmitRequest{EffectID: done[0].EffectID, BindingDigest: done[0].BindingDigest, SealedContext: newSealedContext("brief", "0")})
 		wantRefusal(t, err, wire.UnknownEffect)
-		if b := r.task("brief").Budgets["usd_cents"]; b.Spent != 35 || b.Reserved != 0 {
+		if b := r.getTask("brief").Budgets["usd_cents"]; b.Spent != 35 || b.Reserved != 0 {
 			t.Errorf("%+v", b)
 		}
 		run, err := p.RunGet(t.Context(), wire.RunRequest{RunID: "brief"})
@@ -132,7 +133,7 @@ func testAutomaticCollection(t *testing.T, within time.Duration) (slow bool) {
 	checks()
 	r.restart()
 	checks()
-	if run, err := r.as("producer").RunFinish(t.Context(), wire.RunRequest{RunID: "brief", Outcome: events.RunSucceeded}); err != nil || run.Outcome != events.RunSucceeded {
+	if run, err := r.userClient("producer").RunFinish(t.Context(), wire.RunRequest{RunID: "brief", Outcome: events.RunSucceeded}); err != nil || run.Outcome != events.RunSucceeded {
 		t.Errorf("%+v, %v", run, err)
 	}
 	s.checkSends(t, 9)

@@ -15,7 +15,7 @@ import (
 // and the head-signing key does not change.
 func TestLossConfirmedWhileAnotherNodeLeads(t *testing.T) {
 	t.Parallel()
-	x, first, second := newPair(t, newService(t))
+	x, first, second := startLeaderAndStandby(t, newService(t))
 	second.stop()
 	if err := os.RemoveAll(filepath.Join(second.dir, "anchor")); err != nil {
 		t.Fatal(err)
@@ -23,23 +23,23 @@ func TestLossConfirmedWhileAnotherNodeLeads(t *testing.T) {
 	if _, err := embedded.AdoptWithLoss(t.Context(), second.opts); err != nil {
 		t.Fatal(err)
 	}
-	key, err := os.ReadFile(first.home().HeadKeyFile())
+	key, err := os.ReadFile(first.openHome().HeadKeyFile())
 	if err == nil {
-		err = os.WriteFile(second.home().HeadKeyFile(), key, 0o600)
+		err = os.WriteFile(second.openHome().HeadKeyFile(), key, 0o600)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	end := foldAndCheck(t, readAll(t, x.log(first.home().LedgerID())))
+	end := foldAndCheck(t, readAll(t, x.attachLog(first.openHome().LedgerID())))
 	if confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: second.dir, External: true}, end); err != nil || confirmed.HeadKey == "" {
 		t.Fatalf("%+v, %v", confirmed, err)
 	}
 	second.start()
-	if now, _ := os.ReadFile(second.home().HeadKeyFile()); string(now) != string(key) {
+	if now, _ := os.ReadFile(second.openHome().HeadKeyFile()); string(now) != string(key) {
 		t.Error("the standby's head key differs from the leader's")
 	}
 	producer := dial(t, x.server.ClientURL(), first.dir, "producer")
-	held, err := producer.Prepare(t.Context(), charge("r", "held", 1))
+	held, err := producer.Prepare(t.Context(), newChargeRequest("r", "held", 1))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -66,7 +66,7 @@ func startEmbedded(ctx context.Context, o Options, store string, cfg home.Config
 	if err != nil {
 		return nil, err
 	}
-	host, port, err := splitListen(o.Listen)
+	host, port, err := parseListenAddress(o.Listen)
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +195,7 @@ func (c *connections) checkMaxPayload(bytes int64) error {
 	return nil
 }
 
-func splitListen(listen string) (string, int, error) {
+func parseListenAddress(listen string) (string, int, error) {
 	host, text, err := net.SplitHostPort(listen)
 	if err != nil {
 		return "", 0, fmt.Errorf("listen: must be HOST:PORT, such as 127.0.0.1:4222")

@@ -19,9 +19,9 @@ import (
 func TestServerMaxPayloadTooSmall(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	setMaxPayload := func(bytes int32) {
 		t.Helper()
 		x.stop()
@@ -36,16 +36,16 @@ func TestServerMaxPayloadTooSmall(t *testing.T) {
 	}
 	url, dir := x.server.ClientURL(), t.TempDir()
 	setMaxPayload(1 << 20) // the server's default
-	_, err := embedded.Init(t.Context(), embedded.InitOptions{Data: filepath.Join(dir, "new"), NATSURL: url, NKeyFile: x.keyFile, Logger: logger()})
+	_, err := embedded.Init(t.Context(), embedded.InitOptions{Data: filepath.Join(dir, "new"), NATSURL: url, NKeyFile: x.keyFile, Logger: newTestLogger()})
 	refused("init", err)
-	_, err = embedded.Join(t.Context(), embedded.JoinOptions{Data: filepath.Join(dir, "second"), NATSURL: url, NKeyFile: x.keyFile, Logger: logger()})
+	_, err = embedded.Join(t.Context(), embedded.JoinOptions{Data: filepath.Join(dir, "second"), NATSURL: url, NKeyFile: x.keyFile, Logger: newTestLogger()})
 	refused("join", err)
 	r.start() // the node starts, because the limit is large enough for any effect
 	many := home.NewUser{Principal: "busy", Role: events.RoleExecutor}
 	for i := range 20_000 {
 		many.Operations = append(many.Operations, fmt.Sprintf("%060d", i))
 	}
-	if _, _, err := r.home().AddUser(many); err != nil {
+	if _, _, err := r.openHome().AddUser(many); err != nil {
 		t.Fatal(err)
 	}
 	wantRefusal(t, r.node.Reload(t.Context()), wire.RecordTooLarge)

@@ -40,7 +40,7 @@ func (cn consoleNode) Now() events.Instant { return cn.node.ledger.Instant() }
 
 // Health implements [console.Node].
 func (cn consoleNode) Health() console.Health {
-	n, v := cn.node, cn.node.view()
+	n, v := cn.node, cn.node.healthSnapshot()
 	h := console.Health{Node: n.Name(), Standby: !n.ledger.HasWriter(), Failing: monitor.Failing(v.State, v.Now)}
 	for _, f := range v.Findings() {
 		switch {

@@ -31,7 +31,7 @@ type browser struct {
 	http.Client
 }
 
-func newBrowser(r *rig) *browser {
+func newBrowser(r *fixture) *browser {
 	r.Helper()
 	jar, err := cookiejar.New(nil)
 	if err != nil {
@@ -68,8 +68,8 @@ func (b *browser) fetch(path string, form url.Values) string {
 	return string(text)
 }
 
-// hiddenFields returns the first value of each named hidden field in page.
-func hiddenFields(t testing.TB, page string, names ...string) url.Values {
+// extractHiddenFields returns the first value of each named hidden field in page.
+func extractHiddenFields(t testing.TB, page string, names ...string) url.Values {
 	t.Helper()
 	form := url.Values{}
 	for _, name := range names {
@@ -103,10 +103,10 @@ func checkContains(t testing.TB, page string, words ...string) {
 
 // On a standby's console, users can view the ledger, register a passkey, sign in and approve
 // effects. The standby forwards their commands to the leader.
-func TestConsoleOfAStandby(t *testing.T) {
+func TestStandbyConsoleForwardsCommandsToLeader(t *testing.T) {
 	t.Parallel()
-	x, writer, standby := newPair(t, newService(t))
-	writer.write("policy.cedar", largePolicy)
+	x, writer, standby := startLeaderAndStandby(t, newService(t))
+	writer.writeFile("policy.cedar", largeChargePolicy)
 	writer.reload()
 	paid := writer.submit("r", "paid")
 	standby.stop()
@@ -126,7 +126,7 @@ func TestConsoleOfAStandby(t *testing.T) {
 	}
 	page := operator.fetch(strings.TrimPrefix(link, operator.at), url.Values{})
 	checkContains(t, page, "standby: it serves reads")
-	revoke := hiddenFields(t, page, "token")
+	revoke := extractHiddenFields(t, page, "token")
 	revoke.Set("do", "revoke")
 	revoke.Set("effect", string(paid.EffectID))
 	revoke.Set("reason", "x")
@@ -142,11 +142,11 @@ func TestConsoleOfAStandby(t *testing.T) {
 		return strings.Contains(approver.fetch("/approvals", nil), string(waits.EffectID))
 	})
 	page = approver.fetch("/approvals/sign?do=approve&effect="+string(waits.EffectID), nil)
-	form = hiddenFields(t, page, "token", "do", "statement", "effect", "stated")
+	form = extractHiddenFields(t, page, "token", "do", "statement", "effect", "stated")
 	checkContains(t, approver.fetch("/approvals/sign", withAssertion(form, phone.Sign(form.Get("statement")))), "Done: ", "with a signed approval")
-	e, err := writer.as("producer").Get(t.Context(), wire.GetRequest{EffectID: waits.EffectID, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	e, err := writer.userClient("producer").Get(t.Context(), wire.GetRequest{EffectID: waits.EffectID, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || e.Permit.Approver != "main/approver" || e.Outcome != events.OutcomeSucceeded {
-		t.Errorf("%v %s", err, show(e))
+		t.Errorf("%v %s", err, formatEffect(e))
 	}
 
 	again, challenge := newBrowser(standby), ""
@@ -163,7 +163,7 @@ func TestConsoleOfAStandby(t *testing.T) {
 // whose passkeys do not work at the new address.
 func TestConsoleAddressChangeWarnsAboutPasskeys(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, newService(t))
+	r := newFixture(t, newService(t))
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
 	who, secret := newBrowser(r), r.invite(r, "approver")
@@ -181,15 +181,15 @@ func TestConsoleAddressChangeWarnsAboutPasskeys(t *testing.T) {
 }
 
 // invite creates an invitation for a user to register a passkey on this node's console.
-func (r *rig) invite(owner *rig, who events.Principal) (secret string) {
+func (r *fixture) invite(owner *fixture, who events.Principal) (secret string) {
 	r.Helper()
-	users, err := owner.home().Users()
+	users, err := owner.openHome().Users()
 	if err != nil {
 		r.Fatal(err)
 	}
 	for _, u := range users {
 		if u.Principal == who {
-			secret, err := r.home().Invite(home.Invitation{User: events.ActorOf(u.Tenant, who), PublicKey: u.PublicKey, InvitedBy: "the test", Until: events.InstantOf(time.Now().Add(time.Hour))})
+			secret, err := r.openHome().Invite(home.Invitation{User: events.ActorOf(u.Tenant, who), PublicKey: u.PublicKey, InvitedBy: "the test", Until: events.InstantOf(time.Now().Add(time.Hour))})
 			if err != nil {
 				r.Fatal(err)
 			}

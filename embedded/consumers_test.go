@@ -12,9 +12,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// consumers returns the names of a stream's per-user consumers. The result also includes the
+// listConsumers returns the names of a stream's per-user consumers. The result also includes the
 // consumer named "mine", which tests create to represent a consumer that effectd does not manage.
-func (es *externalServer) consumers(stream string) (names []string) {
+func (es *externalServer) listConsumers(stream string) (names []string) {
 	es.Helper()
 	s, err := es.connect().Stream(es.Context(), stream)
 	if err != nil {
@@ -35,12 +35,12 @@ func (es *externalServer) consumers(stream string) (names []string) {
 }
 
 // Each user has a consumer on a stream for as long as that user is allowed to read the stream.
-// Consumers that effectd did not create are left untouched (SPEC 12).
-func TestConsumersFollowUserList(t *testing.T) {
+// Consumers that effectd did not create are left untouched (specification section 12).
+func TestConsumersStayInSyncWithUserList(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	stream, err := x.connect().Stream(t.Context(), wire.LogStream)
 	if err == nil {
 		_, err = stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "mine", AckPolicy: jetstream.AckExplicitPolicy})
@@ -51,15 +51,15 @@ func TestConsumersFollowUserList(t *testing.T) {
 	r.start()
 	wantConsumers := func(log, denials []string) {
 		t.Helper()
-		if got := x.consumers(wire.LogStream); !slices.Equal(got, append(log, "mine")) {
+		if got := x.listConsumers(wire.LogStream); !slices.Equal(got, append(log, "mine")) {
 			t.Errorf("the log has the consumers %v", got)
 		}
-		if got := x.consumers(wire.DenialStream); !slices.Equal(got, denials) {
+		if got := x.listConsumers(wire.DenialStream); !slices.Equal(got, denials) {
 			t.Errorf("the denials have the consumers %v", got)
 		}
 	}
 	wantConsumers([]string{"audit-main-auditor"}, []string{"denials-main-auditor", "denials-main-operator"})
-	h := r.home()
+	h := r.openHome()
 	r.addUserAndReload("second", events.RoleAuditor)
 	_, _, err = h.AddUser(home.NewUser{Tenant: "other-one", Principal: "auditor", Role: events.RoleAuditor})
 	if err != nil {
@@ -88,8 +88,8 @@ func TestConsumersFollowUserList(t *testing.T) {
 // without access to the log does not get a log consumer at all.
 func TestReusedNameGetsNewConsumer(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
-	h := r.home()
+	r := startFixture(t, newService(t))
+	h := r.openHome()
 	if _, _, err := h.AddUser(home.NewUser{Principal: "blind", Role: events.RoleAuditor, NoLog: true}); err != nil {
 		t.Fatal(err)
 	}

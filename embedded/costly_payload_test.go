@@ -68,23 +68,23 @@ func costlyInputs() []costlyInput {
 	}
 }
 
-// newSearchRig returns a running ledger in which the producer "greedy" may use searchContract.
-func newSearchRig(t testing.TB) *rig {
+// newSearchFixture returns a running ledger in which the producer "greedy" may use searchContract.
+func newSearchFixture(t testing.TB) *fixture {
 	s := newService(t)
-	r := newRig(t, s)
-	r.write("operations/search.yaml", strings.Replace(searchContract, "URL", s.URL, 1))
-	r.write("effectd.yaml", "limits: {profile: service}\n")
+	r := newFixture(t, s)
+	r.writeFile("operations/search.yaml", strings.Replace(searchContract, "URL", s.URL, 1))
+	r.writeFile("effectd.yaml", "limits: {profile: service}\n")
 	r.addUser("greedy", events.RoleProducer)
 	r.start()
-	task := taskRequest("shop", 1_000_000_000)
+	task := newTaskOpenRequest("shop", 1_000_000_000)
 	task.Holders = append(task.Holders, "main/greedy")
-	mustOpenTask(r, r.as("operator"), task)
+	mustOpenTask(r, r.userClient("operator"), task)
 	return r
 }
 
 func (in costlyInput) submit(ctx context.Context, c *client.Client, step string) wire.Code {
 	_, err := c.Submit(ctx, wire.SubmitRequest{Wait: wire.WaitNone, PrepareRequest: wire.PrepareRequest{
-		TaskID: "shop", Operation: "search", Payload: events.Raw(in.payload), SealedContext: sealed(in.name, step)}})
+		TaskID: "shop", Operation: "search", Payload: events.Raw(in.payload), SealedContext: newSealedContext(in.name, step)}})
 	if refusal := (*wire.Error)(nil); errors.As(err, &refusal) {
 		return refusal.Code
 	} else if err != nil {
@@ -95,16 +95,16 @@ func (in costlyInput) submit(ctx context.Context, c *client.Client, step string)
 
 // Each payload that is expensive to process is accepted or refused as expected, and the ledger
 // continues to serve requests afterward.
-func TestCostlyPayloads(t *testing.T) {
+func TestCostlyPayloadsDoNotStallLedger(t *testing.T) {
 	t.Parallel()
-	r := newSearchRig(t)
+	r := newSearchFixture(t)
 	for _, in := range costlyInputs() {
 		// This input is slow because it uses up the entire evaluation budget, so only the benchmark
 		// submits it.
 		if in.name == "pattern_under_limit" {
 			continue
 		}
-		if got := in.submit(t.Context(), r.as("greedy"), "s"); got != in.refusal {
+		if got := in.submit(t.Context(), r.userClient("greedy"), "s"); got != in.refusal {
 			t.Errorf("%s: %q, want %q", in.name, got, in.refusal)
 		}
 	}
@@ -116,11 +116,11 @@ func TestCostlyPayloads(t *testing.T) {
 func BenchmarkBesideCostlyPayloads(b *testing.B) {
 	for _, in := range costlyInputs() {
 		b.Run(in.name, func(b *testing.B) {
-			r, step := newSearchRig(b), 0
+			r, step := newSearchFixture(b), 0
 			admit := func() time.Duration {
 				step++
 				began := time.Now()
-				if _, err := r.trySubmit(charge("run", fmt.Sprint(step), 1), wire.WaitAdmitted); err != nil {
+				if _, err := r.trySubmit(newChargeRequest("run", fmt.Sprint(step), 1), wire.WaitAdmitted); err != nil {
 					b.Fatal(err)
 				}
 				return time.Since(began)
@@ -133,7 +133,7 @@ func BenchmarkBesideCostlyPayloads(b *testing.B) {
 			var senders, started sync.WaitGroup
 			defer senders.Wait()
 			defer cancel()
-			greedy := r.as("greedy")
+			greedy := r.userClient("greedy")
 			started.Add(1)
 			for sender := range 16 {
 				senders.Go(func() {

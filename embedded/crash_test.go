@@ -22,9 +22,9 @@ import (
 // action is retried after the node restarts.
 type userStep func(context.Context, *simNode) error
 
-// allSteps returns a scenario that covers a normal send, a lost response, reconciliation,
+// newFullScenario returns a scenario that covers a normal send, a lost response, reconciliation,
 // withdrawal, approval, and a retry after rate limiting.
-func allSteps() []userStep {
+func newFullScenario() []userStep {
 	return []userStep{
 		submitStep("charge", "a", "alice"), awaitStep("a"),
 		submitStep("charge", "b", "deaf"), awaitStep("b"), reconcileStep("b"),
@@ -34,11 +34,11 @@ func allSteps() []userStep {
 	}
 }
 
-const crashRun events.RunID = "crash"
+const crashRunID events.RunID = "crash"
 
 func submitStep(operation events.OperationName, causal events.CausalID, account string) userStep {
 	return func(ctx context.Context, l *simNode) error {
-		o, err := l.decide(ctx, rehearsal.Producer.Actor(), rehearsal.Submit(rehearsal.Producer, operation, fmt.Sprintf(`{"account":%q,"amount":1}`, account), crashRun, causal))
+		o, err := l.decide(ctx, rehearsal.Producer.Actor(), rehearsal.Submit(rehearsal.Producer, operation, fmt.Sprintf(`{"account":%q,"amount":1}`, account), crashRunID, causal))
 		if err == nil {
 			l.recordReply(o.State.Effect(o.EffectID))
 		}
@@ -51,7 +51,7 @@ func submitStep(operation events.OperationName, causal events.CausalID, account 
 func retryStep(causal events.CausalID) userStep {
 	return func(ctx context.Context, l *simNode) error {
 		for {
-			command := rehearsal.Submit(rehearsal.Producer, "charge", fmt.Sprintf(`{"account":"busy-%s","amount":1}`, causal), crashRun, causal)
+			command := rehearsal.Submit(rehearsal.Producer, "charge", fmt.Sprintf(`{"account":"busy-%s","amount":1}`, causal), crashRunID, causal)
 			command.Retry = true
 			o, err := l.decide(ctx, rehearsal.Producer.Actor(), command)
 			if err != nil {
@@ -95,7 +95,7 @@ func awaitStep(causal events.CausalID) userStep {
 
 func (sn *simNode) effect(causal events.CausalID) *aggregate.Effect {
 	s := sn.ledger.State()
-	return s.Effect(s.Causal("main", crashRun, causal).EffectID)
+	return s.Effect(s.Causal("main", crashRunID, causal).EffectID)
 }
 
 func reconcileStep(causal events.CausalID) userStep {
@@ -118,7 +118,7 @@ func reconcileStep(causal events.CausalID) userStep {
 
 func withdrawStep(causal events.CausalID) userStep {
 	return func(ctx context.Context, l *simNode) error {
-		o, err := l.decide(ctx, rehearsal.Producer.Actor(), rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"carol","amount":1}`, crashRun, causal))
+		o, err := l.decide(ctx, rehearsal.Producer.Actor(), rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"carol","amount":1}`, crashRunID, causal))
 		if err == nil && l.effect(causal).State != wire.StateRefused {
 			err = l.do(ctx, rehearsal.Producer.Actor(), aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: o.EffectID, Reason: "changed my mind"})
 		}
@@ -178,7 +178,7 @@ func (sim *simulation) runIncarnation(until crashPoint, all []userStep, next *in
 		}
 	}
 	if err == nil && *next == len(all) && !l.hasCrashed() {
-		l.checkAccounts(ctx)
+		l.checkFinalState(ctx)
 	}
 	if !l.hasCrashed() && err != nil {
 		sim.Fatalf("%s: incarnation %d failed without crashing: %v", until, sim.incarnations, err)
@@ -198,16 +198,16 @@ func (sn *simNode) checkReplies() {
 	}
 }
 
-// checkAccounts checks the final state once nothing is in flight. Each effect's outcome must agree
-// with the service's records, each budget account must hold reservations only for its unknown
+// checkFinalState checks the final state once nothing is in flight. Each effect's outcome must
+// agree with the service's records, each budget account must hold reservations only for its unknown
 // effects and for all of them, and the projection must match the writer's state.
-func (sn *simNode) checkAccounts(ctx context.Context) {
+func (sn *simNode) checkFinalState(ctx context.Context) {
 	sn.Helper()
 	s := sn.ledger.State()
 	held, spent := int64(0), int64(0)
 	s.EachEffect(func(e *aggregate.Effect) bool {
 		done := sn.service.hasAccepted(&e.Prepared.Binding)
-		forgotten := sn.restored && sn.service.has(e.Prepared.Binding.IdempotencyKey)
+		forgotten := sn.restored && sn.service.hasChargedKey(e.Prepared.Binding.IdempotencyKey)
 		cost := e.Prepared.Binding.MaxCost["usd_cents"]
 		switch {
 		case e.State == wire.StateUnknown:
@@ -232,15 +232,15 @@ func (sn *simNode) checkAccounts(ctx context.Context) {
 	}
 }
 
-// seams lists every boundary at which the simulation can inject a crash. For the seams that write
-// files, a crash can be injected before each write, but not after it.
-var seams = []seam{seamAppend, seamSend, seamQuery, seamSpool, seamAnchor, seamProjection}
+// allSeams lists every boundary at which the simulation can inject a crash. For the seams that
+// write files, a crash can be injected before each write, but not after it.
+var allSeams = []seam{seamAppend, seamSend, seamQuery, seamSpool, seamAnchor, seamProjection}
 
 func (s seam) isFile() bool { return s == seamSpool || s == seamAnchor || s == seamProjection }
 
-// crashPointsAt returns the crash points for the nth call through seam s. The crash can occur
+// listCrashPoints returns the crash points for the nth call through seam s. The crash can occur
 // before or after the call, and can preserve none, half or all of the unsynced data.
-func crashPointsAt(s seam, n int64) (all []crashPoint) {
+func listCrashPoints(s seam, n int64) (all []crashPoint) {
 	for _, unsynced := range []int{0, 50, 100} {
 		all = append(all, crashPoint{s, n, false, unsynced})
 		if !s.isFile() {
@@ -251,11 +251,11 @@ func crashPointsAt(s seam, n int64) (all []crashPoint) {
 }
 
 // All invariants still hold after the node crashes and restarts, no matter which log append, send,
-// query or file write the crash interrupts (SPEC 7, 8, 9, 10, 18).
-func TestCrashPoints(t *testing.T) {
+// query or file write the crash interrupts (specification sections 7, 8, 9, 10, 18).
+func TestInvariantsHoldAtEveryCrashPoint(t *testing.T) {
 	t.Parallel()
 	points := 0
-	for _, s := range seams {
+	for _, s := range allSeams {
 		n := int64(0)
 		stride := int64(1)
 		if s == seamProjection {
@@ -264,11 +264,11 @@ func TestCrashPoints(t *testing.T) {
 		for reached := true; reached; {
 			n += stride
 			reached = false
-			for _, d := range crashPointsAt(s, n) {
+			for _, d := range listCrashPoints(s, n) {
 				if tiertest.Pick(true, s == seamProjection, false) && d.unsynced != 50*int(n%3) {
 					continue
 				}
-				if newSimulation(t, uint64(n)).runScenario(allSteps(), d) > 0 {
+				if newSimulation(t, uint64(n)).runScenario(newFullScenario(), d) > 0 {
 					reached = true
 					points++
 				}
@@ -287,19 +287,19 @@ func TestCrashPoints(t *testing.T) {
 
 // All invariants still hold if the node crashes during the scenario, and then crashes again at any
 // step of the recovery that follows.
-func TestCrashesInRecovery(t *testing.T) {
+func TestInvariantsHoldAfterCrashDuringRecovery(t *testing.T) {
 	t.Parallel()
 	points := 0
 	for first := range int64(16) {
-		for _, s := range seams {
+		for _, s := range allSeams {
 			if tiertest.Pick(first != 8, first%5 != 3, false) {
 				continue
 			}
 			for n, reached := int64(1), true; reached && n <= 6; n++ {
 				reached = false
-				second := crashPointsAt(s, n)[first%3]
+				second := listCrashPoints(s, n)[first%3]
 				crashPoints := []crashPoint{{seamAppend, first + 1, first%2 == 0, 0}, second}
-				if newSimulation(t, uint64(n)).runScenario(allSteps(), crashPoints...) > 1 {
+				if newSimulation(t, uint64(n)).runScenario(newFullScenario(), crashPoints...) > 1 {
 					reached = true
 					points++
 				}
@@ -328,12 +328,12 @@ func TestInvariantsHoldUnderRandomCrashes(t *testing.T) {
 		}
 	}
 	for ; crashes > 0; seed++ { // start a new simulation before the task's budget runs out
-		crashes -= crashAtRandom(t, min(crashes, 500), seed)
+		crashes -= runWithRandomCrashes(t, min(crashes, 500), seed)
 	}
 }
 
-// crashAtRandom runs one simulation until the node has crashed the given number of times.
-func crashAtRandom(t *testing.T, crashes int, seed uint64) (crashCount int) {
+// runWithRandomCrashes runs one simulation until the node has crashed the given number of times.
+func runWithRandomCrashes(t *testing.T, crashes int, seed uint64) (crashCount int) {
 	random := mathrand.New(mathrand.NewPCG(seed, 3))
 	w, all, next := newSimulation(t, seed), []userStep{}, 0
 	for n := 0; crashCount < crashes; n++ {
@@ -371,7 +371,7 @@ func crashAtRandom(t *testing.T, crashes int, seed uint64) (crashCount int) {
 // are lost in a restore. In this test, a step succeeds on its third attempt, and the ledger is then
 // restored to each earlier entry in turn. After each restore, the producer retries the step and the
 // node crashes once more.
-func TestRetriesAcrossARestore(t *testing.T) {
+func TestRetriesKeepIdempotencyKeyAfterRestore(t *testing.T) {
 	t.Parallel()
 	scenarioSteps, replays := []userStep{retryStep("e")}, map[bool]int{}
 	for _, confirmed := range []bool{true, false} {

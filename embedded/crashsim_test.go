@@ -81,7 +81,7 @@ type simulation struct {
 func newSimulation(t testing.TB, seed uint64) *simulation {
 	t.Helper()
 	r := rehearsal.New()
-	if d := r.Do(aggregate.RegisterOperation{Contract: retryingCharge()}); d.Refusal != nil {
+	if d := r.Do(aggregate.RegisterOperation{Contract: retryingChargeContract()}); d.Refusal != nil {
 		t.Fatal(d.Refusal)
 	}
 	w := &simulation{TB: t, random: mathrand.New(mathrand.NewPCG(seed, 1)), began: time.Now(),
@@ -90,7 +90,7 @@ func newSimulation(t testing.TB, seed uint64) *simulation {
 	return w
 }
 
-var retryingCharge = sync.OnceValue(rehearsal.RetryingCharge)
+var retryingChargeContract = sync.OnceValue(rehearsal.RetryingCharge)
 
 // restore replaces the log and the disk with a backup that contains only the given entries. The
 // simulated service keeps its records. If `confirmed` is false, the ledger does not notice the
@@ -140,7 +140,7 @@ type attempt struct {
 	number int // 0 for the first attempt
 }
 
-func attemptOf(b *events.Binding) attempt {
+func newAttempt(b *events.Binding) attempt {
 	if b.Retry == nil {
 		return attempt{key: b.IdempotencyKey}
 	}
@@ -165,7 +165,7 @@ type simService struct {
 func (s *simService) charge(key events.IdempotencyKey, b *events.Binding) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.sends[attemptOf(b)]++
+	s.sends[newAttempt(b)]++
 	if strings.HasPrefix(b.Resource, "account/busy") {
 		if first, known := s.keys[b.Resource]; known && first != key {
 			s.rekeyed = append(s.rekeyed, b.Resource)
@@ -177,17 +177,17 @@ func (s *simService) charge(key events.IdempotencyKey, b *events.Binding) bool {
 		}
 	}
 	s.replays += boolToInt(s.done[key])
-	s.done[key], s.accepted[attemptOf(b)] = true, true
+	s.done[key], s.accepted[newAttempt(b)] = true, true
 	return true
 }
 
 func (s *simService) hasAccepted(b *events.Binding) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.accepted[attemptOf(b)]
+	return s.accepted[newAttempt(b)]
 }
 
-func (s *simService) has(key events.IdempotencyKey) bool {
+func (s *simService) hasChargedKey(key events.IdempotencyKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.done[key]
@@ -272,9 +272,9 @@ func (sn *simNode) hasCrashed() bool {
 
 var errCrashed = errors.New("the node has crashed")
 
-// files returns a wrapper around the simulated disk that counts each write as a call through seam
-// s. Writes that are made after the crash are discarded.
-func (sn *simNode) files(s seam) vfs.FS {
+// instrumentedFS returns a wrapper around the simulated disk that counts each write as a call
+// through seam s. Writes that are made after the crash are discarded.
+func (sn *simNode) instrumentedFS(s seam) vfs.FS {
 	return errorfs.Wrap(sn.disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
 			sn.crossSeam(s, false)
@@ -311,15 +311,15 @@ func (sn *simNode) Mark(ctx context.Context, seq uint64, sha events.Digest) erro
 }
 
 // Render implements [dispatcher.Adapter].
-func (sn *simNode) Render(s dispatcher.Send) (dispatcher.Shot, error) { return shot{sn, s}, nil }
+func (sn *simNode) Render(s dispatcher.Send) (dispatcher.Shot, error) { return simShot{sn, s}, nil }
 
-type shot struct {
+type simShot struct {
 	*simNode
 	send dispatcher.Send
 }
 
 // Fire charges the account. It drops the response if the account's name contains "deaf".
-func (s shot) Fire(context.Context, time.Time) aggregate.Result {
+func (s simShot) Fire(context.Context, time.Time) aggregate.Result {
 	lost := aggregate.Result{Outcome: events.OutcomeUnknown, Reason: events.ReasonResponseLost, Evidence: events.Evidence{Source: "adapter"}}
 	if !s.crossSeam(seamSend, false) {
 		return lost
@@ -342,7 +342,7 @@ func (sn *simNode) Ask(_ context.Context, call operation.Call, _ time.Time) (ope
 	}
 	_, key, _ := strings.Cut(call.URL, "key=")
 	answer := operation.Response{Status: 404}
-	if sn.service.has(events.IdempotencyKey(key)) {
+	if sn.service.hasChargedKey(events.IdempotencyKey(key)) {
 		answer.Status = 200
 	}
 	if !sn.crossSeam(seamQuery, true) {
@@ -364,7 +364,7 @@ func (sn *simNode) start(ctx context.Context) (err error) {
 	if sn.projection, err = sn.openProjection(); err != nil {
 		return err
 	}
-	if sn.anchor, err = anchor.Open(sn.files(seamAnchor), "anchor"); err != nil {
+	if sn.anchor, err = anchor.Open(sn.instrumentedFS(seamAnchor), "anchor"); err != nil {
 		return err
 	}
 	last, _ := sn.log.Last(ctx)
@@ -409,7 +409,7 @@ func (sn *simNode) recordGap(ctx context.Context) (err error) {
 
 // openProjection opens the projection, resetting it if a rebuild is needed.
 func (sn *simNode) openProjection() (*projector.Projection, error) {
-	opts := projector.Options{FS: sn.files(seamProjection), Now: func() events.Instant { return rehearsal.Start }}
+	opts := projector.Options{FS: sn.instrumentedFS(seamProjection), Now: func() events.Instant { return rehearsal.Start }}
 	p, err := projector.Open("projection", opts)
 	if !errors.Is(err, projector.ErrRebuild) {
 		return p, err
@@ -422,7 +422,7 @@ func (sn *simNode) openProjection() (*projector.Projection, error) {
 
 // startDispatcher settles the claims of earlier incarnations, and then starts the dispatcher.
 func (sn *simNode) startDispatcher(ctx context.Context) error {
-	sp, err := spool.Open(sn.files(seamSpool), "spool", 1<<20)
+	sp, err := spool.Open(sn.instrumentedFS(seamSpool), "spool", 1<<20)
 	if err != nil {
 		return err
 	}

@@ -14,27 +14,27 @@ import (
 // An effect is not sent if its secret has changed since the permit was issued, because the new
 // secret might belong to a different account. The test also checks that a new request uses the new
 // secret, and that the log does not contain anything that could be used to guess a secret.
-func TestSecretChangedAfterPermit(t *testing.T) {
+func TestEffectIsNotSentIfSecretChangesAfterPermit(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s, "adapter: {", "secrets: [CHARGE_KEY]\nadapter: {headers: {Authorization: \"Bearer ${secret.CHARGE_KEY}\"}, ")
-	r.write("secrets/CHARGE_KEY", "first")
+	r := newFixture(t, s, "adapter: {", "secrets: [CHARGE_KEY]\nadapter: {headers: {Authorization: \"Bearer ${secret.CHARGE_KEY}\"}, ")
+	r.writeFile("secrets/CHARGE_KEY", "first")
 	r.start()
 	r.openTask("shop", 1000)
-	p := r.as("producer")
-	held, err := p.Prepare(t.Context(), charge("r", "held", 5))
+	p := r.userClient("producer")
+	held, err := p.Prepare(t.Context(), newChargeRequest("r", "held", 5))
 	if err != nil || held.State != wire.StatePermitted {
-		t.Fatal(err, show(held))
+		t.Fatal(err, formatEffect(held))
 	}
-	r.write("secrets/CHARGE_KEY", "second")
-	if _, err := p.Admit(t.Context(), wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")}); err != nil {
+	r.writeFile("secrets/CHARGE_KEY", "second")
+	if _, err := p.Admit(t.Context(), wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: newSealedContext("r", "held")}); err != nil {
 		t.Fatal(err)
 	}
 	var after wire.Effect
-	eventually(t, "the effect is terminal", func() bool { after = r.get(held.EffectID); return after.State.Terminal() })
+	eventually(t, "the effect is terminal", func() bool { after = r.getEffect(held.EffectID); return after.State.Terminal() })
 	wantSettled(t, after, events.OutcomeNoEffect)
 	if after.Reason != events.ReasonCredentialChanged || !strings.Contains(after.Evidence.Detail, "a secret of the operation changed") {
-		t.Fatal(show(after))
+		t.Fatal(formatEffect(after))
 	}
 	s.checkSends(t, 0)
 	wantSettled(t, r.submit("r", "again"), events.OutcomeSucceeded)
@@ -42,7 +42,7 @@ func TestSecretChangedAfterPermit(t *testing.T) {
 		t.Fatalf("sent %q", got)
 	}
 
-	entries := readAll(t, r.log())
+	entries := readAll(t, r.attachLog())
 	mustAudit(t, entries)
 	text, err := os.ReadFile(filepath.Join(r.dir, "operations", "charge.yaml"))
 	if err != nil {

@@ -18,57 +18,60 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// TestDamage checks how a node handles silent corruption of its store, and an anchor or projection
-// that is missing or wrong. A node that cannot trust its store must keep serving reads, report why
-// and where the check failed, and leave the store unchanged (SPEC 16, 18).
-func TestDamage(t *testing.T) {
+// TestNodeDetectsStorageDamage checks how a node handles silent corruption of its store, and an
+// anchor or projection that is missing or wrong. A node that cannot trust its store must keep
+// serving reads, report why and where the check failed, and leave the store unchanged
+// (specification sections 16, 18).
+func TestNodeDetectsStorageDamage(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	sc := newDamageFixture(t)
 	at := func(seq uint64) string { return fmt.Sprintf("entry %d", seq) }
 	last, all, middle := sc.entries[sc.lastSeq()-1], len(sc.effects), sc.middleEntry()
-	swap := func(what, by string) func(*rig) { return func(r *rig) { r.replace(what, filepath.Join(by, what)) } }
-	lose := func(what ...string) func(*rig) { return func(r *rig) { r.remove(what...) } }
-	mark := func(change func(*anchor.Mark)) func(*rig) { return func(r *rig) { r.editAnchor(change) } }
-	weaken := func(change func(*jetstream.StreamConfig)) func(*rig) {
-		return func(r *rig) { r.editStreamConfig(change) }
+	swap := func(what, by string) func(*fixture) {
+		return func(r *fixture) { r.replaceDir(what, filepath.Join(by, what)) }
+	}
+	lose := func(what ...string) func(*fixture) { return func(r *fixture) { r.remove(what...) } }
+	mark := func(change func(*anchor.Mark)) func(*fixture) { return func(r *fixture) { r.editAnchor(change) } }
+	weaken := func(change func(*jetstream.StreamConfig)) func(*fixture) {
+		return func(r *fixture) { r.editStreamConfig(change) }
 	}
 	for name, c := range map[string]struct {
-		damage   func(*rig)
+		damage   func(*fixture)
 		readable int // number of effects that can still be read
 		foreign  uint64
 		wantText string
 	}{
-		"flipped bit at the end":                  {func(r *rig) { r.flipBit(last) }, all, 0, at(last.Seq)},
-		"flipped bit without projection":          {func(r *rig) { r.flipBit(middle); r.remove("projection") }, sc.settledBefore(middle.Seq), 0, at(middle.Seq)},
-		"flipped bit without index":               {func(r *rig) { r.flipBit(middle); r.remove(index) }, all, 0, at(middle.Seq)},
-		"flipped bit, index and projection gone":  {func(r *rig) { r.flipBit(middle); r.remove(index, "projection") }, sc.settledBefore(middle.Seq), 0, at(middle.Seq)},
-		"torn tail":                               {func(r *rig) { r.truncateInEntry(last) }, all, 0, "entry"},
-		"torn tail without index":                 {func(r *rig) { r.truncateInEntry(last); r.remove(index) }, all, 0, at(last.Seq)},
-		"torn further back":                       {func(r *rig) { r.truncateInEntry(middle); r.remove(index) }, all, 0, at(middle.Seq)},
-		"missing block":                           {lose(firstBlock), all, 0, "entry"},
-		"missing block without index":             {lose(firstBlock, index), all, 0, "entry"},
-		"missing block and projection":            {lose(firstBlock, "projection"), 0, 0, "entry"},
-		"missing stream":                          {lose(stream), all, 0, at(last.Seq)},
-		"missing stream and projection":           {lose(stream, "projection"), 0, 0, at(last.Seq)},
+		"flipped bit at the end":                  {func(r *fixture) { r.flipBit(last) }, all, 0, at(last.Seq)},
+		"flipped bit without projection":          {func(r *fixture) { r.flipBit(middle); r.remove("projection") }, sc.countSettledBefore(middle.Seq), 0, at(middle.Seq)},
+		"flipped bit without index":               {func(r *fixture) { r.flipBit(middle); r.remove(streamIndexPath) }, all, 0, at(middle.Seq)},
+		"flipped bit, index and projection gone":  {func(r *fixture) { r.flipBit(middle); r.remove(streamIndexPath, "projection") }, sc.countSettledBefore(middle.Seq), 0, at(middle.Seq)},
+		"torn tail":                               {func(r *fixture) { r.truncateInEntry(last) }, all, 0, "entry"},
+		"torn tail without index":                 {func(r *fixture) { r.truncateInEntry(last); r.remove(streamIndexPath) }, all, 0, at(last.Seq)},
+		"torn further back":                       {func(r *fixture) { r.truncateInEntry(middle); r.remove(streamIndexPath) }, all, 0, at(middle.Seq)},
+		"missing block":                           {lose(firstBlockPath), all, 0, "entry"},
+		"missing block without index":             {lose(firstBlockPath, streamIndexPath), all, 0, "entry"},
+		"missing block and projection":            {lose(firstBlockPath, "projection"), 0, 0, "entry"},
+		"missing stream":                          {lose(logStreamPath), all, 0, at(last.Seq)},
+		"missing stream and projection":           {lose(logStreamPath, "projection"), 0, 0, at(last.Seq)},
 		"empty store":                             {lose("nats/jetstream"), all, 0, at(last.Seq)},
 		"no store":                                {lose("nats"), all, 0, at(last.Seq)},
 		"no anchor":                               {lose("anchor"), all, 0, "the anchor is missing"},
-		"no anchor and no stream":                 {lose("anchor", stream), all, 0, "missing"},
-		"damaged anchor":                          {func(r *rig) { r.write("anchor/anchor", "nonsense") }, all, 0, "the anchor is damaged"},
+		"no anchor and no stream":                 {lose("anchor", logStreamPath), all, 0, "missing"},
+		"damaged anchor":                          {func(r *fixture) { r.writeFile("anchor/anchor", "nonsense") }, all, 0, "the anchor is damaged"},
 		"anchor of another ledger":                {swap("anchor", sc.other), all, 0, "another ledger"},
 		"anchor of another store":                 {mark(func(m *anchor.Mark) { m.Fingerprint = events.ZeroDigest }), all, 0, "fingerprint"},
 		"anchor ahead of the log":                 {mark(func(m *anchor.Mark) { m.Seq += 5 }), all, 0, at(last.Seq + 1)},
 		"anchor with a different digest":          {mark(func(m *anchor.Mark) { m.SHA256 = events.ZeroDigest }), all, 0, at(last.Seq)},
 		"stream of another ledger":                {swap("nats", sc.other), all, 0, "fingerprint"},
-		"stream of another ledger, no projection": {func(r *rig) { swap("nats", sc.other)(r); r.remove("projection") }, 0, 0, "fingerprint"},
+		"stream of another ledger, no projection": {func(r *fixture) { swap("nats", sc.other)(r); r.remove("projection") }, 0, 0, "fingerprint"},
 		"stream rolled back":                      {swap("nats", sc.earlier), all, 0, "entry"},
-		"stream and projection rolled back":       {func(r *rig) { swap("nats", sc.earlier)(r); swap("projection", sc.earlier)(r) }, 4, 0, "entry"},
-		"a foreign message":                       {func(r *rig) { r.publish(`{"forged":true}`) }, all, 1, at(last.Seq + 1)},
-		"the last entry twice":                    {func(r *rig) { r.publish(string(last.Body)) }, all, 1, at(last.Seq + 1)},
+		"stream and projection rolled back":       {func(r *fixture) { swap("nats", sc.earlier)(r); swap("projection", sc.earlier)(r) }, 4, 0, "entry"},
+		"a foreign message":                       {func(r *fixture) { r.publishToLog(`{"forged":true}`) }, all, 1, at(last.Seq + 1)},
+		"the last entry twice":                    {func(r *fixture) { r.publishToLog(string(last.Body)) }, all, 1, at(last.Seq + 1)},
 		"message limit":                           {weaken(func(c *jetstream.StreamConfig) { c.MaxMsgs = 1_000_000 }), all, 0, "limits the number of messages"},
 		"age limit":                               {weaken(func(c *jetstream.StreamConfig) { c.MaxAge = 1000 * time.Hour }), all, 0, "limits the age"},
-		"age limit, no projection": {func(r *rig) {
+		"age limit, no projection": {func(r *fixture) {
 			weaken(func(c *jetstream.StreamConfig) { c.MaxAge = time.Hour })(r)
 			r.remove("projection")
 		}, 0, 0, "limits the age"},
@@ -88,8 +91,8 @@ func TestDamage(t *testing.T) {
 // testRepairs covers the kinds of damage that a node repairs automatically: damage to the
 // projection, to the stream's index, or to one of the anchor's two slots.
 func (df *damageFixture) testRepairs(t *testing.T) {
-	garble := func(pattern string) func(*rig) {
-		return func(r *rig) {
+	garble := func(pattern string) func(*fixture) {
+		return func(r *fixture) {
 			names, err := filepath.Glob(filepath.Join(r.dir, "projection", pattern))
 			if err != nil || len(names) == 0 {
 				r.Fatal("nothing to damage: ", pattern, err)
@@ -108,18 +111,18 @@ func (df *damageFixture) testRepairs(t *testing.T) {
 			}
 		}
 	}
-	for name, damage := range map[string]func(*rig){
-		"nothing":                      func(*rig) {},
-		"projection lost":              func(r *rig) { r.remove("projection") },
+	for name, damage := range map[string]func(*fixture){
+		"nothing":                      func(*fixture) {},
+		"projection lost":              func(r *fixture) { r.remove("projection") },
 		"projection garbled":           garble("*.sst"),
 		"manifest garbled":             garble("MANIFEST-*"),
-		"table lost":                   func(r *rig) { r.removeAll("projection/*.sst") },
-		"projection older":             func(r *rig) { r.replace("projection", filepath.Join(df.earlier, "projection")) },
-		"projection of another ledger": func(r *rig) { r.replace("projection", filepath.Join(df.other, "projection")) },
-		"index of the stream lost":     func(r *rig) { r.remove(index) },
-		"first slot of the anchor":     func(r *rig) { r.corruptAnchorSlot(0) },
-		"second slot of the anchor":    func(r *rig) { r.corruptAnchorSlot(1) },
-		"anchor behind":                func(r *rig) { r.replace("anchor", filepath.Join(df.earlier, "anchor")) },
+		"table lost":                   func(r *fixture) { r.removeMatchingFiles("projection/*.sst") },
+		"projection older":             func(r *fixture) { r.replaceDir("projection", filepath.Join(df.earlier, "projection")) },
+		"projection of another ledger": func(r *fixture) { r.replaceDir("projection", filepath.Join(df.other, "projection")) },
+		"index of the stream lost":     func(r *fixture) { r.remove(streamIndexPath) },
+		"first slot of the anchor":     func(r *fixture) { r.corruptAnchorSlot(0) },
+		"second slot of the anchor":    func(r *fixture) { r.corruptAnchorSlot(1) },
+		"anchor behind":                func(r *fixture) { r.replaceDir("anchor", filepath.Join(df.earlier, "anchor")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -130,7 +133,7 @@ func (df *damageFixture) testRepairs(t *testing.T) {
 	}
 }
 
-func (r *rig) removeAll(pattern string) {
+func (r *fixture) removeMatchingFiles(pattern string) {
 	r.Helper()
 	names, err := filepath.Glob(filepath.Join(r.dir, pattern))
 	if err != nil || len(names) == 0 {
@@ -144,7 +147,7 @@ func (r *rig) removeAll(pattern string) {
 }
 
 // corruptAnchorSlot damages one of the anchor's two slots.
-func (r *rig) corruptAnchorSlot(n int) {
+func (r *fixture) corruptAnchorSlot(n int) {
 	r.Helper()
 	file := filepath.Join(r.dir, "anchor", "anchor")
 	b, err := os.ReadFile(file)
@@ -164,7 +167,7 @@ func (df *damageFixture) testFork(t *testing.T) {
 	r := df.copy(t)
 	dir := filepath.Join(t.TempDir(), "fork")
 	copyDir(t, df.earlier, dir)
-	fork := &rig{TB: t, dir: dir, opts: r.opts}
+	fork := &fixture{TB: t, dir: dir, opts: r.opts}
 	fork.opts.Data = dir
 	t.Cleanup(fork.stop)
 	fork.start()
@@ -172,16 +175,16 @@ func (df *damageFixture) testFork(t *testing.T) {
 		fork.openTask(events.TaskID(fmt.Sprint("fork-", i)), 1)
 	}
 	fork.stop()
-	r.replace("nats", filepath.Join(dir, "nats"))
-	r.replace("projection", filepath.Join(dir, "projection"))
+	r.replaceDir("nats", filepath.Join(dir, "nats"))
+	r.replaceDir("projection", filepath.Join(dir, "projection"))
 	r.start()
 	if ready, want := r.node.Ready(), fmt.Sprintf("entry %d", df.lastSeq()); ready.Trusted || !strings.Contains(ready.Reason, want) {
 		t.Fatalf("%+v, want %s", ready, want)
 	} else {
 		t.Log(ready.Reason)
 	}
-	if e := r.get(df.effects[0]); e.EffectID != df.effects[0] {
-		t.Error(show(e))
+	if e := r.getEffect(df.effects[0]); e.EffectID != df.effects[0] {
+		t.Error(formatEffect(e))
 	}
 }
 
@@ -191,7 +194,7 @@ func (df *damageFixture) testOldDamage(t *testing.T) {
 	r := df.copy(t)
 	r.flipBit(df.middleEntry())
 	r.start()
-	_, err := readTo(context.Background(), r.log(), df.lastSeq())
+	_, err := readLogPrefix(context.Background(), r.attachLog(), df.lastSeq())
 	var distrust *eventlog.Distrust
 	if !errors.As(err, &distrust) || distrust.Seq != df.middleEntry().Seq {
 		t.Fatalf("%v, want entry %d", err, df.middleEntry().Seq)
@@ -203,13 +206,13 @@ func (df *damageFixture) testOldDamage(t *testing.T) {
 // If the log is short, the node verifies all of it before serving any requests.
 func TestShortLogIsVerifiedBeforeServing(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	for i := range 4 {
 		r.submit("r", fmt.Sprint(i))
 	}
 	r.stop()
-	flipped := r.readStored()[5]
-	r.editBlockOf(1, flipped, func(file []byte, at int) []byte {
+	flipped := r.readStoredLog()[5]
+	r.editBlockWithMinCount(1, flipped, func(file []byte, at int) []byte {
 		file[at+len(flipped.Body)/2] ^= 1
 		return file
 	})

@@ -29,12 +29,12 @@ type damageFixture struct {
 	entries []events.Stored
 	created time.Time // creation time of the stream
 	effects []events.EffectID
-	service *service
+	service *fakePaymentService
 }
 
 func newDamageFixture(t *testing.T) *damageFixture {
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	sc := &damageFixture{dir: r.dir, service: s}
 	for i := range 4 {
 		sc.effects = append(sc.effects, r.submit("r", fmt.Sprint(i)).EffectID)
@@ -43,9 +43,9 @@ func newDamageFixture(t *testing.T) *damageFixture {
 	sc.earlier = filepath.Join(t.TempDir(), "earlier")
 	copyDir(t, r.dir, sc.earlier)
 	r.start()
-	p := r.as("producer")
+	p := r.userClient("producer")
 	for i := range 160 { // write enough data to overflow one 8 MiB block
-		big := charge("big", fmt.Sprint(i), 5)
+		big := newChargeRequest("big", fmt.Sprint(i), 5)
 		big.Payload = events.Raw(`{"account":"a","amount":5,"note":"` + strings.Repeat("n", 56<<10) + `"}`)
 		if _, err := p.Prepare(t.Context(), big); err != nil {
 			t.Fatal(err)
@@ -55,7 +55,7 @@ func newDamageFixture(t *testing.T) *damageFixture {
 		sc.effects = append(sc.effects, r.submit("s", fmt.Sprint(i)).EffectID)
 	}
 	r.stop()
-	sc.entries = r.readStored()
+	sc.entries = r.readStoredLog()
 	r.withStore(func(js jetstream.JetStream) {
 		st, err := js.Stream(t.Context(), wire.LogStream)
 		if err != nil {
@@ -63,7 +63,7 @@ func newDamageFixture(t *testing.T) *damageFixture {
 		}
 		sc.created = st.CachedInfo().Created.UTC()
 	})
-	other := startRig(t, s)
+	other := startFixture(t, s)
 	other.submit("r", "c")
 	other.stop()
 	sc.other = other.dir
@@ -71,11 +71,11 @@ func newDamageFixture(t *testing.T) *damageFixture {
 }
 
 // copy copies the fixture's data directory, and returns a stopped test node that uses the copy.
-func (df *damageFixture) copy(t *testing.T) *rig {
+func (df *damageFixture) copy(t *testing.T) *fixture {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	copyDir(t, df.dir, dir)
-	r := &rig{TB: t, dir: dir, opts: embedded.Options{Data: dir, Listen: "127.0.0.1:0", Logger: logger()}}
+	r := &fixture{TB: t, dir: dir, opts: embedded.Options{Data: dir, Listen: "127.0.0.1:0", Logger: newTestLogger()}}
 	t.Cleanup(r.stop)
 	return r
 }
@@ -98,12 +98,12 @@ func (df *damageFixture) lastSeq() uint64 { return uint64(len(df.entries)) }
 // middleEntry returns an entry that is not referenced by the index or the anchor.
 func (df *damageFixture) middleEntry() events.Stored { return df.entries[len(df.entries)-8] }
 
-func (r *rig) streamDir() string {
+func (r *fixture) streamDir() string {
 	return filepath.Join(r.dir, "nats", "jetstream", "EFFECTD", "streams", wire.LogStream)
 }
 
 // remove removes files and directories under the data directory.
-func (r *rig) remove(names ...string) {
+func (r *fixture) remove(names ...string) {
 	r.Helper()
 	for _, name := range names {
 		path := filepath.Join(r.dir, name)
@@ -116,20 +116,20 @@ func (r *rig) remove(names ...string) {
 	}
 }
 
-// replace replaces a subdirectory with a copy of another directory.
-func (r *rig) replace(name, by string) {
+// replaceDir replaces a subdirectory with a copy of another directory.
+func (r *fixture) replaceDir(name, by string) {
 	r.Helper()
 	r.remove(name)
 	copyDir(r, by, filepath.Join(r.dir, name))
 }
 
 // editBlock rewrites the block file that contains an entry. The log must have several blocks.
-func (r *rig) editBlock(e events.Stored, change func(file []byte, at int) []byte) {
+func (r *fixture) editBlock(e events.Stored, change func(file []byte, at int) []byte) {
 	r.Helper()
-	r.editBlockOf(2, e, change)
+	r.editBlockWithMinCount(2, e, change)
 }
 
-func (r *rig) editBlockOf(minimum int, e events.Stored, change func(file []byte, at int) []byte) {
+func (r *fixture) editBlockWithMinCount(minimum int, e events.Stored, change func(file []byte, at int) []byte) {
 	r.Helper()
 	names, err := filepath.Glob(filepath.Join(r.streamDir(), "msgs", "*.blk"))
 	if err != nil || len(names) < minimum {
@@ -151,7 +151,7 @@ func (r *rig) editBlockOf(minimum int, e events.Stored, change func(file []byte,
 }
 
 // flipBit changes one bit of an entry's payload.
-func (r *rig) flipBit(e events.Stored) {
+func (r *fixture) flipBit(e events.Stored) {
 	r.Helper()
 	r.editBlock(e, func(file []byte, at int) []byte {
 		file[at+len(e.Body)/2] ^= 1
@@ -160,21 +160,21 @@ func (r *rig) flipBit(e events.Stored) {
 }
 
 // truncateInEntry truncates the block in the middle of an entry.
-func (r *rig) truncateInEntry(e events.Stored) {
+func (r *fixture) truncateInEntry(e events.Stored) {
 	r.Helper()
 	r.editBlock(e, func(file []byte, at int) []byte { return file[:at+len(e.Body)/2] })
 }
 
 const (
-	index      = "nats/jetstream/EFFECTD/streams/EFFECTS/msgs/index.db"
-	firstBlock = "nats/jetstream/EFFECTD/streams/EFFECTS/msgs/1.blk"
-	stream     = "nats/jetstream/EFFECTD/streams/EFFECTS"
+	streamIndexPath = "nats/jetstream/EFFECTD/streams/EFFECTS/msgs/index.db"
+	firstBlockPath  = "nats/jetstream/EFFECTD/streams/EFFECTS/msgs/1.blk"
+	logStreamPath   = "nats/jetstream/EFFECTD/streams/EFFECTS"
 )
 
 // editAnchor replaces the anchor with a modified copy.
-func (r *rig) editAnchor(change func(*anchor.Mark)) {
+func (r *fixture) editAnchor(change func(*anchor.Mark)) {
 	r.Helper()
-	a, err := anchor.Open(vfs.Default, r.home().AnchorDir())
+	a, err := anchor.Open(vfs.Default, r.openHome().AnchorDir())
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -182,13 +182,13 @@ func (r *rig) editAnchor(change func(*anchor.Mark)) {
 	_ = a.Close()
 	change(&m)
 	r.remove("anchor")
-	if err := anchor.Create(vfs.Default, r.home().AnchorDir(), m); err != nil {
+	if err := anchor.Create(vfs.Default, r.openHome().AnchorDir(), m); err != nil {
 		r.Fatal(err)
 	}
 }
 
-// settledBefore counts the effects that are settled before entry seq.
-func (df *damageFixture) settledBefore(seq uint64) (n int) {
+// countSettledBefore counts the effects that are settled before entry seq.
+func (df *damageFixture) countSettledBefore(seq uint64) (n int) {
 	for _, id := range df.effects {
 		n += countEvents(df.entries[:seq-1], events.TypeSettled, id)
 	}
@@ -196,9 +196,9 @@ func (df *damageFixture) settledBefore(seq uint64) (n int) {
 }
 
 // checkUntrusted starts the node twice, and checks that each time it serves only reads and does not
-// change the log (SPEC 16). The `foreign` argument is the number of messages that the test added to
-// the stream in order to damage it.
-func (df *damageFixture) checkUntrusted(t *testing.T, r *rig, readable int, foreign uint64, wantText ...string) {
+// change the log (specification section 16). The `foreign` argument is the number of messages that
+// the test added to the stream in order to damage it.
+func (df *damageFixture) checkUntrusted(t *testing.T, r *fixture, readable int, foreign uint64, wantText ...string) {
 	t.Helper()
 	for range 2 {
 		r.start()
@@ -214,7 +214,7 @@ func (df *damageFixture) checkUntrusted(t *testing.T, r *rig, readable int, fore
 		}
 		df.checkReads(t, r, ready, readable)
 		for what, err := range map[string]error{"submit": df.submit(t, r), "task.open": df.openTask(t, r), "reload": r.node.Reload(t.Context())} {
-			if codeOf(err) != wire.LedgerUntrusted && !(readable == 0 && codeOf(err) == wire.Forbidden) {
+			if refusalCode(err) != wire.LedgerUntrusted && !(readable == 0 && refusalCode(err) == wire.Forbidden) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
@@ -223,7 +223,7 @@ func (df *damageFixture) checkUntrusted(t *testing.T, r *rig, readable int, fore
 	df.checkUnchanged(t, r, foreign)
 }
 
-func (df *damageFixture) checkReads(t *testing.T, r *rig, ready embedded.Ready, readable int) {
+func (df *damageFixture) checkReads(t *testing.T, r *fixture, ready embedded.Ready, readable int) {
 	t.Helper()
 	if readable == 0 { // the state is empty, so there are no users either
 		return
@@ -233,34 +233,34 @@ func (df *damageFixture) checkReads(t *testing.T, r *rig, ready embedded.Ready, 
 		t.Errorf("%+v", status)
 	}
 	for i, id := range df.effects[:readable] {
-		if e := r.get(id); e.State != wire.StateSettled {
-			t.Errorf("effect %d: %s", i, show(e))
+		if e := r.getEffect(id); e.State != wire.StateSettled {
+			t.Errorf("effect %d: %s", i, formatEffect(e))
 		}
 	}
-	list, err := r.as("operator").List(t.Context(), wire.ListRequest{State: "settled"})
+	list, err := r.userClient("operator").List(t.Context(), wire.ListRequest{State: "settled"})
 	if err != nil || len(list.Items) != readable {
 		t.Errorf("%d effects are listed, want %d: %v", len(list.Items), readable, err)
 	}
-	if _, err := r.as("producer").TaskGet(t.Context(), wire.TaskGetRequest{TaskID: "shop"}); err != nil {
+	if _, err := r.userClient("producer").TaskGet(t.Context(), wire.TaskGetRequest{TaskID: "shop"}); err != nil {
 		t.Error(err)
 	}
-	if _, err := r.as("producer").Operations(t.Context()); err != nil {
+	if _, err := r.userClient("producer").Operations(t.Context()); err != nil {
 		t.Error(err)
 	}
 }
 
-func (df *damageFixture) submit(t *testing.T, r *rig) error {
-	_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("after", "c", 5)})
+func (df *damageFixture) submit(t *testing.T, r *fixture) error {
+	_, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("after", "c", 5)})
 	return err
 }
 
-func (df *damageFixture) openTask(t *testing.T, r *rig) error {
-	_, err := r.as("operator").TaskOpen(t.Context(), taskRequest("after", 1))
+func (df *damageFixture) openTask(t *testing.T, r *fixture) error {
+	_, err := r.userClient("operator").TaskOpen(t.Context(), newTaskOpenRequest("after", 1))
 	return err
 }
 
 // checkUnchanged checks that the stream, if it exists, has no new or rewritten entries.
-func (df *damageFixture) checkUnchanged(t *testing.T, r *rig, foreign uint64) {
+func (df *damageFixture) checkUnchanged(t *testing.T, r *fixture, foreign uint64) {
 	t.Helper()
 	r.withStore(func(js jetstream.JetStream) {
 		st, err := js.Stream(t.Context(), wire.LogStream)
@@ -289,8 +289,8 @@ func (df *damageFixture) checkUnchanged(t *testing.T, r *rig, foreign uint64) {
 	}
 }
 
-// publish stores a message in the log, bypassing the writer.
-func (r *rig) publish(body string) {
+// publishToLog stores a message in the log, bypassing the writer.
+func (r *fixture) publishToLog(body string) {
 	r.Helper()
 	r.withStore(func(js jetstream.JetStream) {
 		if _, err := js.Publish(r.Context(), wire.LogSubject, []byte(body)); err != nil {
@@ -300,7 +300,7 @@ func (r *rig) publish(body string) {
 }
 
 // editStreamConfig changes the configuration of the log's stream.
-func (r *rig) editStreamConfig(change func(*jetstream.StreamConfig)) {
+func (r *fixture) editStreamConfig(change func(*jetstream.StreamConfig)) {
 	r.Helper()
 	r.withStore(func(js jetstream.JetStream) {
 		st, err := js.Stream(r.Context(), wire.LogStream)
@@ -316,19 +316,19 @@ func (r *rig) editStreamConfig(change func(*jetstream.StreamConfig)) {
 }
 
 // checkTrusted checks that the node either finds no damage or repairs the damage automatically.
-func (df *damageFixture) checkTrusted(t *testing.T, r *rig) {
+func (df *damageFixture) checkTrusted(t *testing.T, r *fixture) {
 	t.Helper()
 	r.start()
 	if ready := r.node.Ready(); !ready.Trusted {
 		t.Fatal(ready.Reason)
 	}
 	for i, id := range df.effects {
-		if e := r.get(id); e.State != wire.StateSettled {
-			t.Errorf("effect %d: %s", i, show(e))
+		if e := r.getEffect(id); e.State != wire.StateSettled {
+			t.Errorf("effect %d: %s", i, formatEffect(e))
 		}
 	}
 	if again := r.submit("r", "0"); again.EffectID != df.effects[0] || !again.Repeat {
-		t.Error(show(again))
+		t.Error(formatEffect(again))
 	}
 	r.stop()
 	checkProjection(t, r)

@@ -14,9 +14,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func (r *rig) denials() []wire.Denial {
+func (r *fixture) listDenials() []wire.Denial {
 	r.Helper()
-	page, err := r.as("operator").Denials(r.Context(), wire.DenialListRequest{Limit: 500})
+	page, err := r.userClient("operator").Denials(r.Context(), wire.DenialListRequest{Limit: 500})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -28,13 +28,13 @@ func (r *rig) denials() []wire.Denial {
 func TestInvalidQueuedRequestDoesNotBlockQueue(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
-	r.queue("producer", queuedCharge("first", 0))
+	r := startFixture(t, s)
+	r.enqueue("producer", newQueuedChargeRequest("first", 0))
 	secret := "s3cr3t"
 	want := []string{}
 	poison := func(code wire.Code, body string) {
 		t.Helper()
-		r.queueRaw("producer", body)
+		r.enqueueRaw("producer", body)
 		want = append([]string{string(code)}, want...)
 	}
 	poison(wire.InvalidPayload, `{"task_id": `+secret)
@@ -43,7 +43,7 @@ func TestInvalidQueuedRequestDoesNotBlockQueue(t *testing.T) {
 	poison(wire.InvalidRequest, `["`+secret+`"]`)
 	poison(wire.InvalidRequest, ``)
 	valid := func(change string, to string) string {
-		text, err := json.Marshal(queuedCharge("bad", len(want)))
+		text, err := json.Marshal(newQueuedChargeRequest("bad", len(want)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,12 +55,12 @@ func TestInvalidQueuedRequestDoesNotBlockQueue(t *testing.T) {
 	poison(wire.InputSchemaViolation, valid(`"a-1"`, `"a-1","`+secret+`":"`+secret+`"`))
 	poison(wire.BudgetExceeded, valid(`"amount":`, `"amount":99999999`))
 	poison(wire.BindingMismatch, strings.Replace(valid(`"causal_id":"10"`, `"causal_id":"0"`), `"bad"`, `"first"`, 1))
-	r.queue("producer", queuedCharge("last", 0))
-	wantSettled(t, r.awaitQueued("last", "0"), events.OutcomeSucceeded)
-	wantSettled(t, r.awaitQueued("first", "0"), events.OutcomeSucceeded)
+	r.enqueue("producer", newQueuedChargeRequest("last", 0))
+	wantSettled(t, r.awaitQueuedOutcome("last", "0"), events.OutcomeSucceeded)
+	wantSettled(t, r.awaitQueuedOutcome("first", "0"), events.OutcomeSucceeded)
 	r.awaitEmptyQueue()
 	got := []string{}
-	for i, d := range r.denials() {
+	for i, d := range r.listDenials() {
 		got = append(got, string(d.Code))
 		if d.V != 1 || d.Tenant != "main" || d.Principal != "producer" || d.Verb != wire.EffectSubmit || d.Message == "" || d.Time == 0 ||
 			d.RequestSeq != uint64(len(want)+1-i) {
@@ -76,35 +76,35 @@ func TestInvalidQueuedRequestDoesNotBlockQueue(t *testing.T) {
 	s.checkSends(t, 2)
 }
 
-// A refused request is stored as a denial only if the refusal is not recorded in the log (SPEC 7,
-// 12).
+// A refused request is stored as a denial only if the refusal is not recorded in the log
+// (specification sections 7, 12).
 func TestEndpointRefusalsAreStoredAsDenials(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, newService(t))
-	_, seed, err := r.home().AddUser(home.NewUser{Tenant: "other", Principal: "auditor", Role: events.RoleAuditor})
+	r := newFixture(t, newService(t))
+	_, seed, err := r.openHome().AddUser(home.NewUser{Tenant: "other", Principal: "auditor", Role: events.RoleAuditor})
 	if err != nil {
 		t.Fatal(err)
 	}
 	r.start()
 	r.openTask("shop", 1000)
 	r.submit("r", "c")
-	e, err := r.as("producer").Prepare(t.Context(), charge("r", "held", 5))
+	e, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "held", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := r.as("producer")
+	p := r.userClient("producer")
 	_, err = p.Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: "01NONE", Reason: "x"})
 	wantRefusal(t, err, wire.UnknownEffect)
-	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 6)})
+	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "c", 6)})
 	wantRefusal(t, err, wire.BindingMismatch)
-	_, err = p.Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", "other")})
+	_, err = p.Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: newSealedContext("r", "other")})
 	wantRefusal(t, err, wire.EffectContextMismatch) // this refusal is recorded in the log
 	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "none", Operation: "charge",
-		Payload: events.Raw(`{}`), SealedContext: sealed("r", "d")}})
+		Payload: events.Raw(`{}`), SealedContext: newSealedContext("r", "d")}})
 	wantRefusal(t, err, wire.UnknownTask)
-	eventually(t, "three denials are kept", func() bool { return len(r.denials()) >= 3 })
+	eventually(t, "three denials are kept", func() bool { return len(r.listDenials()) >= 3 })
 	got := []string{}
-	for _, d := range r.denials() {
+	for _, d := range r.listDenials() {
 		got = append(got, strings.TrimSpace(string(d.Verb)+" "+string(d.Code)+" "+string(d.RunID)+" "+string(d.CausalID)))
 	}
 	slices.Sort(got)
@@ -113,16 +113,16 @@ func TestEndpointRefusalsAreStoredAsDenials(t *testing.T) {
 	}
 	// Read the denials both through the paginated API and through the consumers that effectd
 	// created.
-	page, err := r.as("auditor").Denials(t.Context(), wire.DenialListRequest{Limit: 2})
+	page, err := r.userClient("auditor").Denials(t.Context(), wire.DenialListRequest{Limit: 2})
 	if err != nil || len(page.Items) != 2 || page.Cursor == "" {
 		t.Fatalf("%v %+v", err, page)
 	}
-	rest, err := r.as("auditor").Denials(t.Context(), wire.DenialListRequest{Limit: 2, Cursor: page.Cursor})
+	rest, err := r.userClient("auditor").Denials(t.Context(), wire.DenialListRequest{Limit: 2, Cursor: page.Cursor})
 	if err != nil || len(rest.Items) != 1 || rest.Cursor != "" || rest.Items[0].Code != wire.UnknownEffect {
 		t.Fatalf("%v %+v", err, rest)
 	}
 	for _, who := range []string{"operator", "auditor"} {
-		if n := drainDenials(t, r.as(who), "denials-main-"+who); n != 3 {
+		if n := drainDenials(t, r.userClient(who), "denials-main-"+who); n != 3 {
 			t.Errorf("%s reads %d denials", who, n)
 		}
 	}

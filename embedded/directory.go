@@ -16,9 +16,9 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// A directory is a ledger's locked data directory, together with its settings. The lock prevents
-// any other process from using the directory (invariant M1).
-type directory struct {
+// A dataDirectory is a ledger's locked data directory, together with its settings. The lock
+// prevents any other process from using the directory (invariant M1).
+type dataDirectory struct {
 	opts    Options
 	home    *home.Home
 	config  home.Config
@@ -35,7 +35,7 @@ type directory struct {
 
 // openDirectory opens and locks a data directory. It fails if the log is on an external server and
 // the options do not specify that server.
-func openDirectory(o Options) (*directory, error) {
+func openDirectory(o Options) (*dataDirectory, error) {
 	h, err := home.Open(o.Data, o.Config)
 	if err != nil {
 		return nil, err
@@ -48,7 +48,7 @@ func openDirectory(o Options) (*directory, error) {
 
 // lockDirectory loads the settings and locks the data directory. Unlike [openDirectory], it does
 // not check whether the log is on an external server.
-func lockDirectory(o Options, h *home.Home) (*directory, error) {
+func lockDirectory(o Options, h *home.Home) (*dataDirectory, error) {
 	c, err := h.LoadConfig()
 	if err != nil {
 		return nil, err
@@ -66,42 +66,42 @@ func lockDirectory(o Options, h *home.Home) (*directory, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &directory{opts: o, home: h, config: c, lock: lock}, nil
+	return &dataDirectory{opts: o, home: h, config: c, lock: lock}, nil
 }
 
 // Name returns the name under which this node appears in the log.
-func (d *directory) Name() string { return d.home.Node(d.config) }
+func (d *dataDirectory) Name() string { return d.home.Node(d.config) }
 
 // openAnchor opens the anchor file and returns it together with the log position that it records.
 // The returned anchor is nil if the file cannot be read.
-func (d *directory) openAnchor() (*anchor.Anchor, anchor.Mark, error) {
+func (d *dataDirectory) openAnchor() (*anchor.Anchor, anchor.Mark, error) {
 	a, err := anchor.Open(vfs.Default, d.opts.anchorDir(d.home))
 	if err != nil {
 		return nil, anchor.Mark{}, anchorReadError(err)
 	}
 	mark := a.Load()
 	if mark.LedgerID != d.home.LedgerID() {
-		return a, mark, distrust(0, "the anchor belongs to another ledger")
+		return a, mark, newDistrustError(0, "the anchor belongs to another ledger")
 	}
 	return a, mark, nil
 }
 
-// onRelease registers a cleanup function to be called by [directory.release].
-func (d *directory) onRelease(close func(context.Context) error) {
+// onRelease registers a cleanup function to be called by [dataDirectory.release].
+func (d *dataDirectory) onRelease(close func(context.Context) error) {
 	d.closers = append(d.closers, close)
 }
 
 // release calls the registered functions in reverse order, and unlocks the directory.
-func (d *directory) release(ctx context.Context) error {
+func (d *dataDirectory) release(ctx context.Context) error {
 	var errs []error
 	for _, close := range slices.Backward(d.closers) {
 		errs = append(errs, close(context.WithoutCancel(ctx)))
 	}
-	return errors.Join(append(errs, d.unannounce(), d.lock.Release())...)
+	return errors.Join(append(errs, d.removeNodeFile(), d.lock.Release())...)
 }
 
-// announce writes node.json, unless the directory has been released.
-func (d *directory) announce(info nodefile.Info) error {
+// writeNodeFile writes node.json, unless the directory has been released.
+func (d *dataDirectory) writeNodeFile(info nodefile.Info) error {
 	d.announceMu.Lock()
 	defer d.announceMu.Unlock()
 	if d.released {
@@ -110,9 +110,9 @@ func (d *directory) announce(info nodefile.Info) error {
 	return nodefile.Write(d.home.Dir(), info)
 }
 
-// unannounce removes node.json and prevents a reload that is still running from recreating the
+// removeNodeFile removes node.json and prevents a reload that is still running from recreating the
 // file.
-func (d *directory) unannounce() error {
+func (d *dataDirectory) removeNodeFile() error {
 	d.announceMu.Lock()
 	defer d.announceMu.Unlock()
 	d.released = true

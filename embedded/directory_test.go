@@ -13,7 +13,7 @@ import (
 
 // Releasing a directory runs the closers in reverse order and then unlocks the directory. Even if
 // one closer fails, the others run and node.json is removed.
-func TestDirectoryRelease(t *testing.T) {
+func TestReleaseRunsAllClosersAndUnlocksDirectory(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	if _, err := Init(t.Context(), InitOptions{Data: data}); err != nil {
 		t.Fatal(err)

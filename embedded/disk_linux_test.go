@@ -19,9 +19,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// smallDisk mounts a small file system, ext4 if possible. It skips the test if mounting is not
+// mountSmallDisk mounts a small file system, ext4 if possible. It skips the test if mounting is not
 // permitted.
-func smallDisk(t *testing.T, megabytes int64) (dir string) {
+func mountSmallDisk(t *testing.T, megabytes int64) (dir string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "disk")
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -75,22 +75,22 @@ func fillDisk(t testing.TB, dir string) (freeSpace func()) {
 
 // If a busy node's disk fills up completely, no acknowledged effect is lost and no effect is sent
 // twice. Once space has been freed, the node resumes work, whether or not it was restarted in the
-// meantime (SPEC 18).
-func TestFullDisk(t *testing.T) {
+// meantime (specification section 18).
+func TestNodeRecoversFromFullDisk(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	disk := smallDisk(t, 192)
-	l := newLoad(t, filepath.Join(disk, "data"), 1, "disk_reserve: 1MiB\n")
+	disk := mountSmallDisk(t, 192)
+	l := newLoadGenerator(t, filepath.Join(disk, "data"), 1, "disk_reserve: 1MiB\n")
 	awaitSends := func(when string) {
 		t.Helper()
 		before, _ := l.service.sendStats()
-		eventually(t, "it works "+when, func() bool { n, _ := l.service.sendStats(); return n > before+2*producers })
+		eventually(t, "it works "+when, func() bool { n, _ := l.service.sendStats(); return n > before+2*numProducers })
 	}
 	for _, kill := range []bool{false, true} {
 		p := l.serve()
-		end := l.attach(l.rig, p)
+		end := l.attach(l.fixture, p)
 		awaitSends("at first")
-		operator := p.as(t, l.rig, "operator")
+		operator := p.connectAsUser(t, l.fixture, "operator")
 		if s, err := operator.Status(t.Context()); err != nil || len(s.Troubles) > 0 {
 			t.Fatal(s.Troubles, err)
 		}
@@ -104,7 +104,7 @@ func TestFullDisk(t *testing.T) {
 		if !kill {
 			freeSpace()
 			end()
-			end = l.attach(l.rig, p) // producers retry requests that got no reply
+			end = l.attach(l.fixture, p) // producers retry requests that got no reply
 			awaitSends("again")
 		}
 		p.kill()
@@ -118,16 +118,16 @@ func TestFullDisk(t *testing.T) {
 
 // The disk fills up while 100 effects are in flight, and the service then responds to most of them.
 // Once space has been freed, every response must be recorded. The node must keep running
-// throughout, without interrupting the sends that are still in flight (SPEC 18).
+// throughout, without interrupting the sends that are still in flight (specification section 18).
 func TestResponsesSurviveFullDisk(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	const sends, late = 100, 10
-	disk, s := smallDisk(t, 400), newService(t)
-	r := newRigIn(t, filepath.Join(disk, "data"), s, "concurrency: 32", fmt.Sprint("concurrency: ", sends), "timeout: 60s", "timeout: 10m")
+	disk, s := mountSmallDisk(t, 400), newService(t)
+	r := newFixtureInDir(t, filepath.Join(disk, "data"), s, "concurrency: 32", fmt.Sprint("concurrency: ", sends), "timeout: 60s", "timeout: 10m")
 	p := r.serve()
-	operator, producer := p.as(t, r, "operator"), p.as(t, r, "producer")
-	if _, err := operator.TaskOpen(t.Context(), taskRequest("shop", 1_000_000)); err != nil {
+	operator, producer := p.connectAsUser(t, r, "operator"), p.connectAsUser(t, r, "producer")
+	if _, err := operator.TaskOpen(t.Context(), newTaskOpenRequest("shop", 1_000_000)); err != nil {
 		t.Fatal(err)
 	}
 	var n atomic.Int64
@@ -146,7 +146,7 @@ func TestResponsesSurviveFullDisk(t *testing.T) {
 	})
 	var ids []events.EffectID
 	for i := range sends {
-		e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(i), 5), Wait: wire.WaitNone})
+		e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", fmt.Sprint(i), 5), Wait: wire.WaitNone})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -157,10 +157,10 @@ func TestResponsesSurviveFullDisk(t *testing.T) {
 	}
 	freeSpace := fillDisk(t, disk)
 	close(full)
-	eventually(t, "every result is spooled", func() bool { return r.spooledCount() == sends-late })
+	eventually(t, "every result is spooled", func() bool { return r.countSpooledResults() == sends-late })
 	const wantMessage = "the log is not accepting entries"
 	for _, command := range []string{"doctor", "ledger status"} {
-		if out, code := r.effectd(append(strings.Fields(command), "--data", r.dir)...); code != 1 || !strings.Contains(out, wantMessage) {
+		if out, code := r.runEffectd(append(strings.Fields(command), "--data", r.dir)...); code != 1 || !strings.Contains(out, wantMessage) {
 			t.Errorf("effectd %s does not see the full disk: exit code %d\n%s", command, code, out)
 		}
 	}
@@ -169,7 +169,7 @@ func TestResponsesSurviveFullDisk(t *testing.T) {
 	var after wire.Effect
 	eventually(t, "the node accepts effects again", func() bool {
 		var err error
-		if after, err = producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "after", 5), Wait: wire.WaitTerminal}); err != nil {
+		if after, err = producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "after", 5), Wait: wire.WaitTerminal}); err != nil {
 			t.Log(err)
 		}
 		return err == nil

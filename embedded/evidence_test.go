@@ -19,16 +19,16 @@ func respondWith(status int, body string) http.HandlerFunc {
 	}
 }
 
-func (s *service) setQueryHandler(f http.HandlerFunc) {
+func (s *fakePaymentService) setQueryHandler(f http.HandlerFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.query = f
 }
 
 // eventTypes returns the types of an effect's events, in order.
-func (r *rig) eventTypes(id events.EffectID) string {
+func (r *fixture) eventTypes(id events.EffectID) string {
 	r.Helper()
-	h, err := client.Call[wire.HistoryRequest, wire.History](r.Context(), r.as("operator"), wire.EffectHistory, wire.HistoryRequest{EffectID: id})
+	h, err := client.Call[wire.HistoryRequest, wire.History](r.Context(), r.userClient("operator"), wire.EffectHistory, wire.HistoryRequest{EffectID: id})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -44,12 +44,13 @@ func (r *rig) eventTypes(id events.EffectID) string {
 }
 
 // A 200 response that reports a declined card does not count as a success, because it does not
-// contain the provider reference that the contract's outcome rule requires (SPEC 13).
+// contain the provider reference that the contract's outcome rule requires (specification section
+// 13).
 func TestSuccessRequiresProviderRef(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	s.setHandler(respondWith(200, `{"id":null,"amount":5,"error":"card_declined"}`))
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	e := r.submit("r", "c")
 	wantUnknown(t, e, events.ReasonUnclassified)
 	if !strings.Contains(e.Evidence.Detail, "outcomes[0]") {
@@ -61,18 +62,18 @@ func TestSuccessRequiresProviderRef(t *testing.T) {
 	wantUnknown(t, r.reconcile(e.EffectID), events.ReasonUnclassified)
 	s.setQueryHandler(respondWith(200, `{"items":[{"id":4711,"amount":5}]}`))
 	if e = r.reconcile(e.EffectID); e.ProviderRef != "4711" {
-		t.Fatal(show(e))
+		t.Fatal(formatEffect(e))
 	}
 	wantSettled(t, e, events.OutcomeSucceeded)
 }
 
 // An effect that the service has accepted but not finished can still fail later. That later result,
 // the completion, is shown next to the effect's outcome in every view, and it survives a restart
-// (SPEC 9).
-func TestCompletion(t *testing.T) {
+// (specification section 9).
+func TestAcceptedEffectCanCompleteWithFailure(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s, "means: completed", "means: accepted",
+	r := startFixture(t, s, "means: completed", "means: accepted",
 		"  rules:\n", "  rules:\n    - {when: response.json.state == 'failed', outcome: failed, cost: {usd_cents: response.json.cost}}\n"+
 			"    - {when: response.json.state == 'pending', outcome: succeeded, means: accepted}\n")
 	first, second := r.submit("r", "1"), r.submit("r", "2")
@@ -80,34 +81,34 @@ func TestCompletion(t *testing.T) {
 	s.setQueryHandler(respondWith(200, `{"state":"pending"}`))
 	e := r.reconcile(first.EffectID)
 	if e.Completion != nil || len(e.Attempts) != 1 || e.Attempts[0].Result != events.AttemptInconclusive || e.Attempts[0].Unanswered {
-		t.Fatal(show(e))
+		t.Fatal(formatEffect(e))
 	}
 	s.setQueryHandler(respondWith(200, `{"state":"failed","cost":7}`))
 	e = r.reconcile(first.EffectID)
 	wantSettled(t, e, events.OutcomeSucceeded)
 	if c := e.Completion; c == nil || c.Outcome != events.OutcomeFailed || c.Cost["usd_cents"] != 2 || c.At.IsZero() || c.Evidence.Status != 200 {
-		t.Fatal(show(e))
+		t.Fatal(formatEffect(e))
 	}
 	r.checkBudget(0, 12, 0) // 5 cents for each of the two effects, plus an extra cost of 2 cents
 
 	evidence := events.Raw(`{"reference":"statement 7","source":"the bank"}`)
-	e, err := r.as("operator").Settle(t.Context(), wire.SettleRequest{EffectID: second.EffectID, Outcome: events.OutcomeFailed, Evidence: evidence})
+	e, err := r.userClient("operator").Settle(t.Context(), wire.SettleRequest{EffectID: second.EffectID, Outcome: events.OutcomeFailed, Evidence: evidence})
 	if err != nil || e.Outcome != events.OutcomeSucceeded || e.Completion == nil || e.Completion.Outcome != events.OutcomeFailed || e.Completion.Evidence.Reference != "statement 7" {
-		t.Fatal(err, show(e))
+		t.Fatal(err, formatEffect(e))
 	}
-	e, err = r.as("operator").Settle(t.Context(), wire.SettleRequest{EffectID: second.EffectID, Outcome: events.OutcomeSucceeded, Evidence: evidence})
+	e, err = r.userClient("operator").Settle(t.Context(), wire.SettleRequest{EffectID: second.EffectID, Outcome: events.OutcomeSucceeded, Evidence: evidence})
 	if err != nil || e.Completion.Outcome != events.OutcomeFailed || len(e.Contradicted) != 1 {
-		t.Fatal(err, show(e))
+		t.Fatal(err, formatEffect(e))
 	}
 	r.restart()
-	if got := r.get(first.EffectID); got.Completion == nil || got.Completion.Cost["usd_cents"] != 2 {
-		t.Fatal(show(got))
+	if got := r.getEffect(first.EffectID); got.Completion == nil || got.Completion.Cost["usd_cents"] != 2 {
+		t.Fatal(formatEffect(got))
 	}
-	list, err := r.as("operator").List(t.Context(), wire.ListRequest{State: "settled"})
+	list, err := r.userClient("operator").List(t.Context(), wire.ListRequest{State: "settled"})
 	if err != nil || len(list.Items) != 2 || list.Items[0].Completion == nil || list.Items[1].Completion == nil {
 		t.Fatal(err, list)
 	}
-	run, err := r.as("producer").RunGet(t.Context(), wire.RunRequest{RunID: "r"})
+	run, err := r.userClient("producer").RunGet(t.Context(), wire.RunRequest{RunID: "r"})
 	if err != nil || run.Completions[events.OutcomeFailed] != 2 {
 		t.Fatal(err, run)
 	}
@@ -123,28 +124,28 @@ func TestCompletion(t *testing.T) {
 // anything to the log.
 func TestAdmitErrorIsReported(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
-	large := wire.SubmitRequest{PrepareRequest: charge("r", "large", 2_000_000)}
-	_, err := r.as("producer").Submit(t.Context(), large)
+	r := startFixture(t, newService(t))
+	large := wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "large", 2_000_000)}
+	_, err := r.userClient("producer").Submit(t.Context(), large)
 	wantRefusal(t, err, wire.BudgetExceeded)
 	before := r.lastSeq()
 	for range 3 {
-		_, err = r.as("producer").Submit(t.Context(), large)
+		_, err = r.userClient("producer").Submit(t.Context(), large)
 		wantRefusal(t, err, wire.BudgetExceeded)
 	}
 	if last := r.lastSeq(); last != before {
 		t.Errorf("the log grew from %d to %d", before, last)
 	}
-	e, err := r.as("producer").Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: "large"})
+	e, err := r.userClient("producer").Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: "large"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.as("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"}); err != nil {
+	if _, err := r.userClient("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"}); err != nil {
 		t.Fatal(err)
 	}
 	e = r.awaitOutcome(e.EffectID)
 	if e.State != wire.StateRefused || e.AdmitError == nil || e.AdmitError.Code != wire.BudgetExceeded || e.AdmitError.At.IsZero() {
-		t.Fatal(show(e))
+		t.Fatal(formatEffect(e))
 	}
 	eventually(t, "the refusal is recorded", func() bool { return strings.HasSuffix(r.eventTypes(e.EffectID), " refused") })
 	if got, want := r.eventTypes(e.EffectID), "prepared permitted admission-refused refused"; got != want {
@@ -152,7 +153,7 @@ func TestAdmitErrorIsReported(t *testing.T) {
 	}
 	var denied wire.List[wire.Denial]
 	eventually(t, "the denial is kept", func() bool {
-		if denied, err = r.as("operator").Denials(t.Context(), wire.DenialListRequest{}); err != nil {
+		if denied, err = r.userClient("operator").Denials(t.Context(), wire.DenialListRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		return len(denied.Items) > 0
@@ -168,21 +169,21 @@ func TestUnansweredQueriesDoNotCount(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	s.setHandler(dropConnection)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	e := r.submit("r", "c")
 	s.setQueryHandler(respondWith(401, `{"error":"no such token"}`))
 	for range 10 {
 		e = r.reconcile(e.EffectID)
 		last := e.Attempts[len(e.Attempts)-1]
 		if e.State != wire.StateUnknown || !last.Unanswered || last.Evidence == nil || last.Evidence.Status != 401 || !strings.Contains(last.Evidence.Detail, "secrets") {
-			t.Fatal(show(e))
+			t.Fatal(formatEffect(e))
 		}
 	}
 	s.hideCharges()
 	for range 8 {
 		wantUnknown(t, r.reconcile(e.EffectID), events.ReasonResponseLost)
 	}
-	_, err := r.as("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID})
+	_, err := r.userClient("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID})
 	wantRefusal(t, err, wire.ReconciliationUnsupported)
 	r.stop()
 	checkProjection(t, r)

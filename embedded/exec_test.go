@@ -38,10 +38,10 @@ outcomes:
   - {when: 'response.status == 3 && response.headers["stderr"].contains("not allowed")', outcome: no_effect}
 `
 
-// newExecRig returns a node with an operation that runs grantProgram, along with two paths: the
+// newExecFixture returns a node with an operation that runs grantProgram, along with two paths: the
 // program's own path, and the path of the file to which the program writes the PID of any
 // long-running process.
-func newExecRig(t *testing.T) (r *rig, program, running string) {
+func newExecFixture(t *testing.T) (r *fixture, program, running string) {
 	t.Helper()
 	dir := t.TempDir()
 	program, running = filepath.Join(dir, "grant"), filepath.Join(dir, "running")
@@ -49,18 +49,18 @@ func newExecRig(t *testing.T) (r *rig, program, running string) {
 	if err := os.WriteFile(program, []byte(text), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	r = newRig(t, newService(t))
+	r = newFixture(t, newService(t))
 	r.opts.ShutdownBudget = 100 * time.Millisecond
-	r.write("operations/grant.yaml", strings.NewReplacer("PROGRAM", program, "SUM", string(events.DigestBytes([]byte(text)))).Replace(grantContract))
+	r.writeFile("operations/grant.yaml", strings.NewReplacer("PROGRAM", program, "SUM", string(events.DigestBytes([]byte(text)))).Replace(grantContract))
 	r.start()
 	r.openTask("shop", 1)
 	return r, program, running
 }
 
-func (r *rig) grant(to string, wait string) wire.Effect {
+func (r *fixture) submitGrant(to string, wait string) wire.Effect {
 	r.Helper()
-	e, err := r.as("producer").Submit(r.Context(), wire.SubmitRequest{Wait: wait, TimeoutMS: waitTimeout.Milliseconds(),
-		PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "grant", Payload: events.Raw(`{"to":"` + to + `"}`), SealedContext: sealed("r", to)}})
+	e, err := r.userClient("producer").Submit(r.Context(), wire.SubmitRequest{Wait: wait, TimeoutMS: waitTimeout.Milliseconds(),
+		PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "grant", Payload: events.Raw(`{"to":"` + to + `"}`), SealedContext: newSealedContext("r", to)}})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -68,28 +68,28 @@ func (r *rig) grant(to string, wait string) wire.Effect {
 }
 
 // A program's outcome is determined by the contract's exit code rules.
-func TestProgramExitCodes(t *testing.T) {
+func TestProgramExitCodeDeterminesOutcome(t *testing.T) {
 	t.Parallel()
-	r, program, _ := newExecRig(t)
-	done := r.grant("ok", wire.WaitTerminal)
+	r, program, _ := newExecFixture(t)
+	done := r.submitGrant("ok", wire.WaitTerminal)
 	wantSettled(t, done, events.OutcomeSucceeded)
 	if done.ProviderRef != "g-"+string(done.EffectID) {
-		t.Fatal(show(done))
+		t.Fatal(formatEffect(done))
 	}
-	denied := r.grant("denied", wire.WaitTerminal)
+	denied := r.submitGrant("denied", wire.WaitTerminal)
 	wantSettled(t, denied, events.OutcomeNoEffect)
 	if denied.Evidence.Status != 3 || denied.Evidence.Rule != "outcomes[1]" {
-		t.Fatal(show(denied))
+		t.Fatal(formatEffect(denied))
 	}
-	wantUnknown(t, r.grant("odd", wire.WaitTerminal), events.ReasonUnclassified)
-	wantUnknown(t, r.grant("killed", wire.WaitTerminal), events.ReasonAdapterError)
+	wantUnknown(t, r.submitGrant("odd", wire.WaitTerminal), events.ReasonUnclassified)
+	wantUnknown(t, r.submitGrant("killed", wire.WaitTerminal), events.ReasonAdapterError)
 	if err := os.WriteFile(program, []byte("#!/bin/sh\necho '{\"id\": \"x\"}'\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	other := r.grant("another program", wire.WaitTerminal)
+	other := r.submitGrant("another program", wire.WaitTerminal)
 	wantSettled(t, other, events.OutcomeNoEffect)
 	if other.Reason != events.ReasonNotSent || !strings.Contains(other.Evidence.Detail, "SHA-256") {
-		t.Fatal(show(other))
+		t.Fatal(formatEffect(other))
 	}
 }
 
@@ -97,11 +97,11 @@ func TestProgramExitCodes(t *testing.T) {
 // still running when the program exits are killed, and the evidence records that they were killed.
 func TestProgramChildrenAreKilled(t *testing.T) {
 	t.Parallel()
-	r, _, running := newExecRig(t)
-	e := r.grant("left", wire.WaitTerminal)
+	r, _, running := newExecFixture(t)
+	e := r.submitGrant("left", wire.WaitTerminal)
 	wantSettled(t, e, events.OutcomeSucceeded)
 	if c := e.Evidence.Cleanup; e.Means != events.MeansAccepted || c == nil || !c.Over || c.Killed != 1 {
-		t.Fatal(show(e))
+		t.Fatal(formatEffect(e))
 	}
 	pid, err := os.ReadFile(running)
 	if err != nil {
@@ -110,18 +110,18 @@ func TestProgramChildrenAreKilled(t *testing.T) {
 	if stat, err := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/stat"); err == nil && !strings.Contains(string(stat), ") Z ") {
 		t.Fatalf("the child process is still running: %s", stat)
 	}
-	if c := r.grant("ok", wire.WaitTerminal).Evidence.Cleanup; c == nil || !c.Over || c.Killed != 0 {
+	if c := r.submitGrant("ok", wire.WaitTerminal).Evidence.Cleanup; c == nil || !c.Over || c.Killed != 0 {
 		t.Fatal(c)
 	}
 	r.stop()
-	r.verify(r.readStored())
+	r.verify(r.readStoredLog())
 }
 
 // When a node shuts down, it kills any programs that it is still running.
-func TestStopEndsPrograms(t *testing.T) {
+func TestShutdownKillsRunningPrograms(t *testing.T) {
 	t.Parallel()
-	r, _, running := newExecRig(t)
-	e := r.grant("long", wire.WaitNone)
+	r, _, running := newExecFixture(t)
+	e := r.submitGrant("long", wire.WaitNone)
 	var pid []byte
 	eventually(t, "the program runs", func() bool { pid, _ = os.ReadFile(running); return len(pid) > 0 })
 	r.restart()
@@ -137,11 +137,11 @@ func TestStopEndsPrograms(t *testing.T) {
 func TestKilledNodeLeavesNoProcesses(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r, _, running := newExecRig(t)
+	r, _, running := newExecFixture(t)
 	r.stop()
 	p := r.serve()
-	if _, err := p.as(t, r, "producer").Submit(t.Context(), wire.SubmitRequest{Wait: wire.WaitAdmitted,
-		PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "grant", Payload: events.Raw(`{"to":"stays"}`), SealedContext: sealed("r", "stays")}}); err != nil {
+	if _, err := p.connectAsUser(t, r, "producer").Submit(t.Context(), wire.SubmitRequest{Wait: wire.WaitAdmitted,
+		PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "grant", Payload: events.Raw(`{"to":"stays"}`), SealedContext: newSealedContext("r", "stays")}}); err != nil {
 		t.Fatal(err)
 	}
 	var pid []byte
@@ -156,14 +156,14 @@ func TestKilledNodeLeavesNoProcesses(t *testing.T) {
 
 // Killing a node also kills the program that it is running, and the program is not run again after
 // a restart.
-func TestKilledNodeEndsPrograms(t *testing.T) {
+func TestKillingNodeKillsItsPrograms(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r, _, running := newExecRig(t)
+	r, _, running := newExecFixture(t)
 	r.stop()
 	p := r.serve()
-	e, err := p.as(t, r, "producer").Submit(t.Context(), wire.SubmitRequest{Wait: wire.WaitAdmitted,
-		PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "grant", Payload: events.Raw(`{"to":"long"}`), SealedContext: sealed("r", "long")}})
+	e, err := p.connectAsUser(t, r, "producer").Submit(t.Context(), wire.SubmitRequest{Wait: wire.WaitAdmitted,
+		PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "grant", Payload: events.Raw(`{"to":"long"}`), SealedContext: newSealedContext("r", "long")}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,24 +28,24 @@ outcomes:
   - {when: response.status == 2, outcome: no_effect}
 `
 
-// newExecutorRig returns a running node with an operation that is performed by executors. The edits
-// are old/new pairs of strings to replace in the contract.
-func newExecutorRig(t *testing.T, edits ...string) *rig {
+// newExecutorFixture returns a running node with an operation that is performed by executors. The
+// edits are old/new pairs of strings to replace in the contract.
+func newExecutorFixture(t *testing.T, edits ...string) *fixture {
 	t.Helper()
-	r := newRig(t, newService(t))
-	r.write("operations/ship.yaml", strings.NewReplacer(edits...).Replace(shipContract))
+	r := newFixture(t, newService(t))
+	r.writeFile("operations/ship.yaml", strings.NewReplacer(edits...).Replace(shipContract))
 	r.start()
-	task := taskRequest("shop", 1)
+	task := newTaskOpenRequest("shop", 1)
 	task.Budgets["parcels"] = 100
-	if _, err := r.as("operator").TaskOpen(t.Context(), task); err != nil {
+	if _, err := r.userClient("operator").TaskOpen(t.Context(), task); err != nil {
 		t.Fatal(err)
 	}
 	return r
 }
 
-func (r *rig) ship(causal string) wire.Effect {
+func (r *fixture) submitShipment(causal string) wire.Effect {
 	r.Helper()
-	e, err := r.trySubmit(wire.PrepareRequest{TaskID: "shop", Operation: "ship", Payload: events.Raw(`{"order":"o-1"}`), SealedContext: sealed("r", causal)}, wire.WaitTerminal)
+	e, err := r.trySubmit(wire.PrepareRequest{TaskID: "shop", Operation: "ship", Payload: events.Raw(`{"order":"o-1"}`), SealedContext: newSealedContext("r", causal)}, wire.WaitTerminal)
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func (r *rig) ship(causal string) wire.Effect {
 
 // startExecutor starts an executor that handles requests for the "ship" operation by calling `do`.
 // The executor runs until the test ends or `stop` is called.
-func (r *rig) startExecutor(c *client.Client, do func(context.Context, wire.ExecRequest) wire.ExecReply) (stop func()) {
+func (r *fixture) startExecutor(c *client.Client, do func(context.Context, wire.ExecRequest) wire.ExecReply) (stop func()) {
 	ctx, cancel := context.WithCancel(r.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- c.Execute(ctx, "ship", do) }()
@@ -71,16 +71,16 @@ func (r *rig) startExecutor(c *client.Client, do func(context.Context, wire.Exec
 }
 
 // An executor receives the expected request, and each kind of reply leads to the right outcome.
-func TestExecutorReplies(t *testing.T) {
+func TestExecutorReplyDeterminesOutcome(t *testing.T) {
 	t.Parallel()
-	r := newExecutorRig(t)
-	none := r.ship("nobody")
+	r := newExecutorFixture(t)
+	none := r.submitShipment("nobody")
 	wantSettled(t, none, events.OutcomeNoEffect)
 	if none.Reason != events.ReasonNotSent || !strings.Contains(none.Evidence.Detail, "no executor") {
-		t.Fatal(show(none))
+		t.Fatal(formatEffect(none))
 	}
 	asked := make(chan wire.ExecRequest, 4)
-	stop := r.startExecutor(r.as("executor"), func(_ context.Context, q wire.ExecRequest) wire.ExecReply {
+	stop := r.startExecutor(r.userClient("executor"), func(_ context.Context, q wire.ExecRequest) wire.ExecReply {
 		asked <- q
 		switch q.Context.CausalID {
 		case "done":
@@ -90,15 +90,15 @@ func TestExecutorReplies(t *testing.T) {
 		}
 		return wire.ExecReply{Status: 3}
 	})
-	done := r.ship("done")
+	done := r.submitShipment("done")
 	wantSettled(t, done, events.OutcomeSucceeded)
 	q := receive(t, "a request", asked)
 	if done.ProviderRef != "p-7" || q.EffectID != done.EffectID || q.IdempotencyKey != done.IdempotencyKey || string(q.Payload) != `{"order":"o-1"}` ||
 		q.Binding.Resource != "order/o-1" || q.Context.RunID != "r" || q.Deadline.Time().IsZero() {
-		t.Fatalf("%s\n%+v", show(done), q)
+		t.Fatalf("%s\n%+v", formatEffect(done), q)
 	}
-	wantSettled(t, r.ship("refused"), events.OutcomeNoEffect)
-	wantUnknown(t, r.ship("no rule"), events.ReasonUnclassified)
+	wantSettled(t, r.submitShipment("refused"), events.OutcomeNoEffect)
+	wantUnknown(t, r.submitShipment("no rule"), events.ReasonUnclassified)
 	stop()
 	if n := len(asked); n != 2 {
 		t.Fatalf("got %d more requests, want 2", n)
@@ -109,19 +109,19 @@ func TestExecutorReplies(t *testing.T) {
 func TestExecutorTimeoutIsUnknown(t *testing.T) {
 	t.Parallel()
 	retryIfSlow(t, time.Second, func(within time.Duration) bool {
-		r := newExecutorRig(t, "timeout: 60s", "timeout: "+within.String())
+		r := newExecutorFixture(t, "timeout: 60s", "timeout: "+within.String())
 		asked, release := make(chan struct{}, 4), make(chan struct{})
-		stop := r.startExecutor(r.as("executor"), func(ctx context.Context, _ wire.ExecRequest) wire.ExecReply {
+		stop := r.startExecutor(r.userClient("executor"), func(ctx context.Context, _ wire.ExecRequest) wire.ExecReply {
 			asked <- struct{}{}
 			<-ctx.Done() // the deadline passes without a reply
 			<-release
 			return wire.ExecReply{}
 		})
-		late := r.ship("late")
+		late := r.submitShipment("late")
 		close(release)
 		stop()
 		// The deadline may have passed before the request arrived.
-		if isUnsent(late) || len(asked) == 0 {
+		if isUnsentOrAbandoned(late) || len(asked) == 0 {
 			return true
 		}
 		wantUnknown(t, late, events.ReasonTimeout)
@@ -133,9 +133,9 @@ func TestExecutorTimeoutIsUnknown(t *testing.T) {
 }
 
 // Execute returns an error when its connection is permanently closed.
-func TestExecutorWithoutConnection(t *testing.T) {
+func TestExecuteFailsWhenConnectionCloses(t *testing.T) {
 	t.Parallel()
-	r := newExecutorRig(t)
+	r := newExecutorFixture(t)
 	c := r.newClient("executor")
 	ended := make(chan error, 1)
 	go func() {
@@ -149,22 +149,22 @@ func TestExecutorWithoutConnection(t *testing.T) {
 	if err := receive(t, "Execute returns", ended); !errors.Is(err, client.ErrUnreachable) {
 		t.Fatal(err)
 	}
-	wantSettled(t, r.ship("nobody"), events.OutcomeNoEffect)
+	wantSettled(t, r.submitShipment("nobody"), events.OutcomeNoEffect)
 }
 
 // An executor can check whether it is still authorized to perform an effect by presenting the
 // claim's secret. A request that contains only the effect's ID reveals nothing.
 func TestExecutorChecksAuthority(t *testing.T) {
 	t.Parallel()
-	r := newExecutorRig(t)
-	executor, asked, release := r.as("executor"), make(chan wire.ExecRequest, 1), make(chan struct{})
+	r := newExecutorFixture(t)
+	executor, asked, release := r.userClient("executor"), make(chan wire.ExecRequest, 1), make(chan struct{})
 	stop := r.startExecutor(executor, func(_ context.Context, q wire.ExecRequest) wire.ExecReply {
 		asked <- q
 		<-release
 		return wire.ExecReply{Result: events.Raw(`{"parcel":"p-7"}`)}
 	})
-	if _, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "ship",
-		Payload: events.Raw(`{"order":"o-1"}`), SealedContext: sealed("r", "c")}}); err != nil {
+	if _, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "ship",
+		Payload: events.Raw(`{"order":"o-1"}`), SealedContext: newSealedContext("r", "c")}}); err != nil {
 		t.Fatal(err)
 	}
 	q := receive(t, "a request", asked)
@@ -196,16 +196,16 @@ func TestExecutorChecksAuthority(t *testing.T) {
 	nothing.Claim = ""
 	_, err := executor.Authority(t.Context(), nothing)
 	wantRefusal(t, err, wire.InvalidRequest)
-	if _, err := r.as("producer").Authority(t.Context(), q); !errors.Is(err, client.ErrDenied) {
+	if _, err := r.userClient("producer").Authority(t.Context(), q); !errors.Is(err, client.ErrDenied) {
 		t.Errorf("a producer's authority request returned %v", err)
 	}
-	if _, err := r.as("producer").RunCancel(t.Context(), wire.RunRequest{RunID: "r"}); err != nil {
+	if _, err := r.userClient("producer").RunCancel(t.Context(), wire.RunRequest{RunID: "r"}); err != nil {
 		t.Fatal(err)
 	}
 	if a := wantAuthority(events.ReasonRunCancelled); !a.Claim || !a.Task || a.Run {
 		t.Fatalf("%+v", a)
 	}
-	if _, err := r.as("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"}); err != nil {
+	if _, err := r.userClient("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"}); err != nil {
 		t.Fatal(err)
 	}
 	if a := wantAuthority(events.ReasonTaskClosed); !a.Claim || a.Task || a.Run {
@@ -217,7 +217,7 @@ func TestExecutorChecksAuthority(t *testing.T) {
 		t.Fatalf("%+v", a)
 	}
 	stop()
-	for _, e := range readAll(t, r.log()) {
+	for _, e := range readAll(t, r.attachLog()) {
 		if strings.Contains(string(events.CanonicalOf(e)), q.Claim) {
 			t.Error("the log has the secret of the claim")
 		}
@@ -228,13 +228,13 @@ func TestExecutorChecksAuthority(t *testing.T) {
 // the claim, even if a different node sent the effect.
 func TestExecutorChecksAuthorityWithSeveralNodes(t *testing.T) {
 	t.Parallel()
-	r := newExecutorRig(t)
+	r := newExecutorFixture(t)
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	r.start()
 	t.Cleanup(r.stop)
 	x.join(r)
-	executor := r.as("executor")
+	executor := r.userClient("executor")
 	answers := make(chan wire.Authority, 100)
 	stop := r.startExecutor(executor, func(ctx context.Context, q wire.ExecRequest) wire.ExecReply {
 		for range 20 {
@@ -247,7 +247,7 @@ func TestExecutorChecksAuthorityWithSeveralNodes(t *testing.T) {
 		return wire.ExecReply{Result: events.Raw(`{"parcel":"p-7"}`)}
 	})
 	for _, causal := range []string{"a", "b", "c"} {
-		wantSettled(t, r.ship(causal), events.OutcomeSucceeded)
+		wantSettled(t, r.submitShipment(causal), events.OutcomeSucceeded)
 	}
 	stop()
 	for close(answers); len(answers) > 0; {
@@ -259,13 +259,13 @@ func TestExecutorChecksAuthorityWithSeveralNodes(t *testing.T) {
 
 // If the NATS server's configuration was generated before authority requests were introduced, the
 // server denies those requests, but everything else still works.
-func TestServerWithoutAuthority(t *testing.T) {
+func TestOldServerConfigDeniesOnlyAuthorityRequests(t *testing.T) {
 	t.Parallel()
-	r := newExecutorRig(t)
+	r := newExecutorFixture(t)
 	r.stop()
 	subject := `"effects\.exec\.[a-z*]+\.\*\.authority"`
 	service, listed := regexp.MustCompile(`(?m)^.*service: .*`+subject+`.*$`), regexp.MustCompile(`, `+subject+`|`+subject+`, `)
-	r.moveToExternal(func(config string) string {
+	r.switchToExternalServer(func(config string) string {
 		before := listed.ReplaceAllString(service.ReplaceAllString(config, ""), "")
 		if len(service.FindAllString(config, -1)) != 2 || strings.Contains(before, "authority") {
 			t.Fatalf("the edit did not produce the old configuration:\n%s", before)
@@ -273,7 +273,7 @@ func TestServerWithoutAuthority(t *testing.T) {
 		return before
 	})
 	r.start()
-	executor := r.as("executor")
+	executor := r.userClient("executor")
 	asked := make(chan wire.ExecRequest, 1)
 	stop := r.startExecutor(executor, func(ctx context.Context, q wire.ExecRequest) wire.ExecReply {
 		if _, err := executor.Authority(ctx, q); errors.Is(err, client.ErrDenied) {
@@ -281,7 +281,7 @@ func TestServerWithoutAuthority(t *testing.T) {
 		}
 		return wire.ExecReply{Result: events.Raw(`{"parcel":"p-7"}`)}
 	})
-	wantSettled(t, r.ship("c"), events.OutcomeSucceeded)
+	wantSettled(t, r.submitShipment("c"), events.OutcomeSucceeded)
 	receive(t, "a denial", asked)
 	stop()
 }
@@ -289,12 +289,12 @@ func TestServerWithoutAuthority(t *testing.T) {
 // A user cannot act as an executor for an operation without permission to execute it.
 func TestUnauthorizedExecutorIsDenied(t *testing.T) {
 	t.Parallel()
-	r := newExecutorRig(t)
+	r := newExecutorFixture(t)
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	do := func(context.Context, wire.ExecRequest) wire.ExecReply { return wire.ExecReply{} }
-	if err := r.as("producer").Execute(ctx, "ship", do); !errors.Is(err, client.ErrDenied) {
+	if err := r.userClient("producer").Execute(ctx, "ship", do); !errors.Is(err, client.ErrDenied) {
 		t.Fatalf("Execute as a producer returned %v", err)
 	}
-	wantSettled(t, r.ship("nobody"), events.OutcomeNoEffect)
+	wantSettled(t, r.submitShipment("nobody"), events.OutcomeNoEffect)
 }

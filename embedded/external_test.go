@@ -34,13 +34,13 @@ type externalServer struct {
 	keyFile string
 }
 
-// moveToExternal starts an external NATS server on the node's existing JetStream store and
+// switchToExternalServer starts an external NATS server on the node's existing JetStream store and
 // configures the node to use that server. The node must be stopped.
-func (r *rig) moveToExternal(edits ...func(string) string) *externalServer {
+func (r *fixture) switchToExternalServer(edits ...func(string) string) *externalServer {
 	r.Helper()
-	x := newExternalServer(r, r.home(), r.home().NATSDir(), edits...)
-	r.write("effectd.yaml", "replicas: 1\n")
-	r.opts.NATSURL, r.opts.NKeyFile, r.opts.FailoverTimeout = x.server.ClientURL(), x.keyFile, noFailover
+	x := newExternalServer(r, r.openHome(), r.openHome().NATSDir(), edits...)
+	r.writeFile("effectd.yaml", "replicas: 1\n")
+	r.opts.NATSURL, r.opts.NKeyFile, r.opts.FailoverTimeout = x.server.ClientURL(), x.keyFile, longFailoverTimeout
 	return x
 }
 
@@ -98,7 +98,7 @@ func (es *externalServer) connect() jetstream.JetStream {
 	if err != nil {
 		es.Fatal(err)
 	}
-	conn, err := natsserver.Dial(es.Context(), es.server.ClientURL(), natsserver.Ledger, keys[natsserver.Ledger], logger())
+	conn, err := natsserver.Dial(es.Context(), es.server.ClientURL(), natsserver.Ledger, keys[natsserver.Ledger], newTestLogger())
 	if err != nil {
 		es.Fatal(err)
 	}
@@ -110,8 +110,8 @@ func (es *externalServer) connect() jetstream.JetStream {
 	return js
 }
 
-// log opens a new connection to the server and attaches to the event log of the given ledger.
-func (es *externalServer) log(id events.LedgerID) *eventlog.Stream {
+// attachLog opens a new connection to the server and attaches to the event log of the given ledger.
+func (es *externalServer) attachLog(id events.LedgerID) *eventlog.Stream {
 	es.Helper()
 	log, err := eventlog.Attach(es.Context(), es.connect(), eventlog.Config{LedgerID: id})
 	if err != nil {
@@ -128,7 +128,7 @@ type sharedWriter struct {
 	self events.Dispatcher
 }
 
-func systemClock() ledger.Reading {
+func readSystemClock() ledger.Reading {
 	t := time.Now()
 	return ledger.Reading{Wall: events.InstantOf(t), Mono: t.Sub(clockOrigin)}
 }
@@ -138,8 +138,8 @@ var clockOrigin = time.Now()
 // newWriter starts a writer on the log.
 func (es *externalServer) newWriter(id events.LedgerID, name string) *sharedWriter {
 	es.Helper()
-	p := &sharedWriter{log: es.log(id), self: events.Dispatcher{Node: name, Incarnation: newIncarnation()}}
-	p.Ledger = startWriter(es, ledger.Config{Read: systemClock, Shared: true}, p.log)
+	p := &sharedWriter{log: es.attachLog(id), self: events.Dispatcher{Node: name, Incarnation: newIncarnation()}}
+	p.Ledger = startWriter(es, ledger.Config{Read: readSystemClock, Shared: true}, p.log)
 	return p
 }
 
@@ -150,8 +150,8 @@ func (sw *sharedWriter) startDispatcher(t testing.TB, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := dispatcher.New(dispatcher.Config{Self: sw.self, Now: time.Now, Entropy: rand.Reader, Logger: logger(),
-		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, sw.Ledger, noAnchor{}, sp)
+	d := dispatcher.New(dispatcher.Config{Self: sw.self, Now: time.Now, Entropy: rand.Reader, Logger: newTestLogger(),
+		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, sw.Ledger, noopAnchor{}, sp)
 	deliveries, err := sw.log.Deliveries(t.Context(), name, 1)
 	if err != nil {
 		t.Fatal(err)
@@ -168,25 +168,25 @@ func (sw *sharedWriter) startDispatcher(t testing.TB, name string) {
 	})
 }
 
-// noAnchor is an anchor that records nothing.
-type noAnchor struct{}
+// noopAnchor is an anchor that records nothing.
+type noopAnchor struct{}
 
-func (noAnchor) Mark(context.Context, uint64, events.Digest) error { return nil }
+func (noopAnchor) Mark(context.Context, uint64, events.Digest) error { return nil }
 
 // Two writers that share a log can delay each other, but they never disagree about the state. An
 // effect that is submitted through both writers is admitted, claimed and sent only once, and no
-// other effect is lost (SPEC 2, 7, 19).
-func TestTwoWriters(t *testing.T) {
+// other effect is lost (specification sections 2, 7, 19).
+func TestTwoWritersSendEachEffectOnce(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
-	held, err := r.as("producer").Prepare(t.Context(), charge("r", "held", 5))
+	r := startFixture(t, s)
+	held, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "held", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
 	r.stop()
-	x := r.moveToExternal()
-	id := r.home().LedgerID()
+	x := r.switchToExternalServer()
+	id := r.openHome().LedgerID()
 	parties := []*sharedWriter{x.newWriter(id, "a"), x.newWriter(id, "b")}
 	for i, p := range parties {
 		p.startDispatcher(t, fmt.Sprintf("dispatch-%d", i))
@@ -199,7 +199,7 @@ func TestTwoWriters(t *testing.T) {
 		group.Go(func() {
 			<-begin
 			o, err := p.Do(t.Context(), producer.Actor(), aggregate.Admit{Caller: producer,
-				Request: wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")}})
+				Request: wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: newSealedContext("r", "held")}})
 			if err != nil || o.Refusal != nil {
 				t.Error(err, o.Refusal)
 			} else if e := o.State.Effect(held.EffectID); e.Admission == nil {
@@ -208,14 +208,14 @@ func TestTwoWriters(t *testing.T) {
 				won.Add(1)
 			}
 		})
-		other := prepare(t, producer, charge("r", fmt.Sprint(i), 5), true)
+		other := newPrepareCommand(t, producer, newChargeRequest("r", fmt.Sprint(i), 5), true)
 		group.Go(func() {
 			<-begin
 			if o, err := p.Do(t.Context(), producer.Actor(), other); err != nil || o.Refusal != nil {
 				t.Error(err, o.Refusal)
 			}
 		})
-		same := prepare(t, producer, charge("r", fmt.Sprint(i/2), 5), true)
+		same := newPrepareCommand(t, producer, newChargeRequest("r", fmt.Sprint(i/2), 5), true)
 		group.Go(func() {
 			<-begin
 			if o, err := p.Do(t.Context(), producer.Actor(), same); err != nil || o.Refusal != nil {
@@ -228,7 +228,7 @@ func TestTwoWriters(t *testing.T) {
 	if won.Load() != 1 {
 		t.Fatalf("%d admissions won", won.Load())
 	}
-	log := x.log(id)
+	log := x.attachLog(id)
 	eventually(t, "everything settles", func() bool {
 		return countEvents(readAll(t, log), events.TypeSettled, "") == 65
 	})
@@ -255,7 +255,7 @@ func TestTwoWriters(t *testing.T) {
 	t.Logf("entries per writer: %v; claims: %v", writers, claims)
 	// Each writer's state matches the log.
 	for _, p := range parties {
-		do(t, p.Ledger, producer.Actor(), prepare(t, producer, charge("r", "0", 5), true))
+		mustDo(t, p.Ledger, producer.Actor(), newPrepareCommand(t, producer, newChargeRequest("r", "0", 5), true))
 		if got := p.State().Digest(); got != state.Digest() {
 			t.Error("a writer's state is not the fold of the log")
 		}
@@ -263,15 +263,15 @@ func TestTwoWriters(t *testing.T) {
 }
 
 // When two dispatchers claim an effect concurrently, exactly one succeeds.
-func TestTwoClaims(t *testing.T) {
+func TestOnlyOneConcurrentClaimSucceeds(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	r.stop()
-	x := r.moveToExternal()
-	id := r.home().LedgerID()
+	x := r.switchToExternalServer()
+	id := r.openHome().LedgerID()
 	parties := []*sharedWriter{x.newWriter(id, "a"), x.newWriter(id, "b")}
 	for n := range 16 {
-		o := do(t, parties[n%2].Ledger, producer.Actor(), prepare(t, producer, charge("r", fmt.Sprint(n), 5), true))
+		o := mustDo(t, parties[n%2].Ledger, producer.Actor(), newPrepareCommand(t, producer, newChargeRequest("r", fmt.Sprint(n), 5), true))
 		intent := o.State.Effect(o.EffectID).IntentSHA256()
 		var won, known atomic.Int64
 		var group sync.WaitGroup
@@ -298,7 +298,7 @@ func TestTwoClaims(t *testing.T) {
 			t.Fatalf("%d claims of effect %d won, %d saw it", won.Load(), n, known.Load())
 		}
 	}
-	entries := readAll(t, x.log(id))
+	entries := readAll(t, x.attachLog(id))
 	if n := countEvents(entries, events.TypeDispatched, ""); n != 16 {
 		t.Fatal(n)
 	}
@@ -309,10 +309,10 @@ func TestTwoClaims(t *testing.T) {
 func TestExternalServer(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	first := r.submit("r", "embedded")
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	r.start()
 	if ready := r.node.Ready(); !ready.Trusted || ready.NATSURL != x.server.ClientURL() {
 		t.Fatalf("%+v", ready)
@@ -326,12 +326,12 @@ func TestExternalServer(t *testing.T) {
 	x.stop()
 	x.start()
 	eventually(t, "the node is back", func() bool {
-		e, err := r.newClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "after", 5), Wait: wire.WaitTerminal})
+		e, err := r.newClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "after", 5), Wait: wire.WaitTerminal})
 		return err == nil && e.State == wire.StateSettled
 	})
 	s.checkSends(t, 3)
 	r.checkBudget(0, 15, 0)
-	foldAndCheck(t, readAll(t, r.log()))
+	foldAndCheck(t, readAll(t, r.attachLog()))
 	r.stop()
 	x.stop()
 	r.opts.NATSURL, r.opts.NKeyFile = "", "" // back to the embedded server

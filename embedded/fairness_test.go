@@ -47,8 +47,8 @@ func (g *gatedLog) closeGate(t testing.TB) {
 	}
 }
 
-// preparedActors returns the actor of each `prepared` event in the entry.
-func preparedActors(e events.Stored) (out []events.Actor) {
+// collectPreparedEventActors returns the actor of each `prepared` event in the entry.
+func collectPreparedEventActors(e events.Stored) (out []events.Actor) {
 	for i := range e.Events {
 		if e.Events[i].Type == events.TypePrepared {
 			out = append(out, e.Events[i].Actor)
@@ -58,7 +58,7 @@ func preparedActors(e events.Stored) (out []events.Actor) {
 }
 
 // No matter how many requests one principal has queued, a request from another principal is
-// included in the very next log entry (SPEC 12).
+// included in the very next log entry (specification section 12).
 func TestFloodDoesNotStarveOthers(t *testing.T) {
 	t.Parallel()
 	log := newGatedLog()
@@ -68,7 +68,7 @@ func TestFloodDoesNotStarveOthers(t *testing.T) {
 	log.closeGate(t)
 	var waiting, answered sync.WaitGroup
 	ask := func(c aggregate.Caller, n int) {
-		command := prepare(t, c, charge(string(c.Principal), fmt.Sprint(n), 5), false)
+		command := newPrepareCommand(t, c, newChargeRequest(string(c.Principal), fmt.Sprint(n), 5), false)
 		ctx := newWaitSignalContext(t.Context(), &waiting)
 		answered.Go(func() {
 			if o, err := l.Do(ctx, c.Actor(), command); err != nil || o.Refusal != nil {
@@ -86,7 +86,7 @@ func TestFloodDoesNotStarveOthers(t *testing.T) {
 	waiting.Wait()
 	log.release <- struct{}{}
 	entry := receive(t, "the next entry is offered", log.offered)
-	if who := preparedActors(entry); !slices.Contains(who, producer.Actor()) {
+	if who := collectPreparedEventActors(entry); !slices.Contains(who, producer.Actor()) {
 		t.Errorf("none of the %d commands in the next entry is from the other principal", len(who))
 	}
 	log.Memory.Before = nil
@@ -106,9 +106,9 @@ func TestAbandonedCommandIsNotDecided(t *testing.T) {
 	log.closeGate(t)
 	var waiting, answered sync.WaitGroup
 	ask := func(ctx context.Context, causal string, want wire.Code) {
-		command := prepare(t, producer, charge("r", causal, 5), false)
+		command := newPrepareCommand(t, producer, newChargeRequest("r", causal, 5), false)
 		answered.Go(func() {
-			if _, err := l.Do(ctx, producer.Actor(), command); codeOf(err) != want {
+			if _, err := l.Do(ctx, producer.Actor(), command); refusalCode(err) != want {
 				t.Errorf("%s: %v, want %q", causal, err, want)
 			}
 		})
@@ -134,20 +134,20 @@ func TestAbandonedCommandIsNotDecided(t *testing.T) {
 
 // Once a principal has reached its limit on in-flight requests, its further requests are refused,
 // but other principals are still served.
-func TestRequestsInFlight(t *testing.T) {
+func TestInFlightRequestLimitIsPerPrincipal(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
-	r.write("effectd.yaml", "limits: {requests_in_flight: 4}\n")
+	r := newFixture(t, s)
+	r.writeFile("effectd.yaml", "limits: {requests_in_flight: 4}\n")
 	r.addUser("second", events.RoleProducer)
 	r.start()
 	r.openTask("shop", 1000)
 	arrived, unblock := s.holdResponses()
-	p := r.as("producer")
+	p := r.userClient("producer")
 	var group sync.WaitGroup
 	for i := range 4 {
 		group.Go(func() {
-			e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(i), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+			e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", fmt.Sprint(i), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			if err != nil || e.State != wire.StateSettled {
 				t.Error(err, e.State)
 			}
@@ -156,11 +156,11 @@ func TestRequestsInFlight(t *testing.T) {
 	for range 4 {
 		receive(t, "a send arrives", arrived)
 	}
-	_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "more", 5)})
+	_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "more", 5)})
 	wantRefusal(t, err, wire.QuotaExceeded)
 	_, err = p.Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: "0", Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	wantRefusal(t, err, wire.QuotaExceeded) // a long poll also counts toward the limit
-	_, err = r.as("second").Prepare(t.Context(), charge("other", "c", 5))
+	_, err = r.userClient("second").Prepare(t.Context(), newChargeRequest("other", "c", 5))
 	// The second user passes the quota check, but is not a holder of the task.
 	wantRefusal(t, err, wire.UnknownTask)
 	close(unblock)
@@ -169,9 +169,9 @@ func TestRequestsInFlight(t *testing.T) {
 	s.checkSends(t, 5)
 }
 
-func (r *rig) addUser(name events.Principal, role events.Role) {
+func (r *fixture) addUser(name events.Principal, role events.Role) {
 	r.Helper()
-	if _, _, err := r.home().AddUser(home.NewUser{Principal: name, Role: role}); err != nil {
+	if _, _, err := r.openHome().AddUser(home.NewUser{Principal: name, Role: role}); err != nil {
 		r.Fatal(err)
 	}
 }
@@ -179,16 +179,16 @@ func (r *rig) addUser(name events.Principal, role events.Role) {
 // A principal that has reached its limit on prepared effects cannot prepare another until one of
 // them ends. Once the ledger as a whole reaches its limit on effect records, no principal can
 // prepare a new effect.
-func TestPreparedQuota(t *testing.T) {
+func TestPreparedEffectLimitsAreEnforced(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, newService(t))
-	r.write("effectd.yaml", "limits: {prepared_per_principal: 3, effect_records: 5}\n")
+	r := newFixture(t, newService(t))
+	r.writeFile("effectd.yaml", "limits: {prepared_per_principal: 3, effect_records: 5}\n")
 	r.start()
 	r.openTask("shop", 1000)
-	p := r.as("producer")
+	p := r.userClient("producer")
 	var first wire.Effect
 	prepare := func(causal string) error {
-		e, err := p.Prepare(t.Context(), charge("r", causal, 5))
+		e, err := p.Prepare(t.Context(), newChargeRequest("r", causal, 5))
 		if first.EffectID == "" {
 			first = e
 		}

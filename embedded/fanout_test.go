@@ -14,47 +14,47 @@ import (
 
 // Closing a task or changing the policy can end thousands of effects. The change applies
 // immediately, but the refusals are recorded in small batches, so that no single entry delays other
-// commands (SPEC 5).
+// commands (specification section 5).
 func TestMassRefusalsAreBatched(t *testing.T) {
 	t.Parallel()
 	held, admitted := tiertest.Pick(180, 900, 4500), tiertest.Pick(20, 100, 500)
 	for name, c := range map[string]struct {
-		end       func(*rig) error
+		end       func(*fixture) error
 		typ       events.Type
 		reason    events.Reason
 		permanent bool
 	}{
-		"task closed": {func(r *rig) error {
-			_, err := r.as("operator").TaskClose(r.Context(), wire.TaskCloseRequest{TaskID: "shop", Reason: "enough"})
+		"task closed": {func(r *fixture) error {
+			_, err := r.userClient("operator").TaskClose(r.Context(), wire.TaskCloseRequest{TaskID: "shop", Reason: "enough"})
 			return err
 		}, events.TypeTaskClosed, events.ReasonTaskClosed, true},
-		"policy changed": {func(r *rig) error {
-			r.write("policy.cedar", `permit (principal, action == Action::"observe", resource);`)
+		"policy changed": {func(r *fixture) error {
+			r.writeFile("policy.cedar", `permit (principal, action == Action::"observe", resource);`)
 			return r.node.Reload(r.Context())
 		}, events.TypePolicyChanged, events.ReasonPolicyDenied, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newService(t)
 			arrived, unblock := s.holdResponses()
-			r := newRig(t, s, "concurrency: 32", "concurrency: 1", "timeout: 60s", "timeout: 10m")
-			r.write("effectd.yaml", fmt.Sprintf("limits: {prepared_per_principal: %d}\n", held+1))
+			r := newFixture(t, s, "concurrency: 32", "concurrency: 1", "timeout: 60s", "timeout: 10m")
+			r.writeFile("effectd.yaml", fmt.Sprintf("limits: {prepared_per_principal: %d}\n", held+1))
 			r.start()
 			r.openTask("shop", 1_000_000)
-			child := taskRequest("shelf", 1_000_000)
+			child := newTaskOpenRequest("shelf", 1_000_000)
 			child.Parent = "shop"
-			if _, err := r.as("operator").TaskOpen(t.Context(), child); err != nil {
+			if _, err := r.userClient("operator").TaskOpen(t.Context(), child); err != nil {
 				t.Fatal(err)
 			}
 			sent := r.submitNoWait("r", "sent")
 			receive(t, "the first send arrives", arrived)
-			r.inParallel(held+admitted, func(i int) error {
-				request := charge("r", fmt.Sprint(i), 5)
+			r.runInParallel(held+admitted, func(i int) error {
+				request := newChargeRequest("r", fmt.Sprint(i), 5)
 				request.TaskID = "shelf"
 				if i < held {
-					_, err := r.as("producer").Prepare(t.Context(), request)
+					_, err := r.userClient("producer").Prepare(t.Context(), request)
 					return err
 				}
-				_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request})
+				_, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request})
 				return err
 			})
 			if err := c.end(r); err != nil {
@@ -68,7 +68,7 @@ func TestMassRefusalsAreBatched(t *testing.T) {
 				}
 				refused := r.listByState(wire.StateRefused)
 				if len(refused) != held || slices.ContainsFunc(refused, func(e wire.Effect) bool { return e.Reason != c.reason || e.Permit.State != wire.PermitRevoked }) {
-					t.Fatalf("%d show as refused, the first %s", len(refused), show(refused[0]))
+					t.Fatalf("%d show as refused, the first %s", len(refused), formatEffect(refused[0]))
 				}
 			}
 			// A permanent change is visible to reads at once. If the change can be undone, reads do
@@ -79,9 +79,9 @@ func TestMassRefusalsAreBatched(t *testing.T) {
 			// Whether or not the change is permanent, attempts to admit the effects are refused
 			// immediately.
 			for _, i := range []int{0, held / 2, held - 1} {
-				e, err := r.as("producer").Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: events.CausalID(fmt.Sprint(i))})
+				e, err := r.userClient("producer").Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: events.CausalID(fmt.Sprint(i))})
 				if err == nil {
-					_, err = r.as("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", fmt.Sprint(i))})
+					_, err = r.userClient("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: newSealedContext("r", fmt.Sprint(i))})
 				}
 				wantRefusal(t, err, wire.Code(c.reason))
 			}
@@ -97,7 +97,7 @@ func TestMassRefusalsAreBatched(t *testing.T) {
 			s.checkSends(t, 1)
 
 			largest, ends, withCause := 0, 0, 0
-			for _, entry := range readAll(t, r.log()) {
+			for _, entry := range readAll(t, r.attachLog()) {
 				n := 0
 				for _, ev := range entry.Events {
 					if ev.Type == c.typ {
@@ -120,8 +120,8 @@ func TestMassRefusalsAreBatched(t *testing.T) {
 	}
 }
 
-// inParallel calls f for each index from 0 to n-1, with limited concurrency.
-func (r *rig) inParallel(n int, f func(i int) error) {
+// runInParallel calls f for each index from 0 to n-1, with limited concurrency.
+func (r *fixture) runInParallel(n int, f func(i int) error) {
 	r.Helper()
 	var group errgroup.Group
 	group.SetLimit(512)
@@ -134,11 +134,11 @@ func (r *rig) inParallel(n int, f func(i int) error) {
 }
 
 // listByState returns every effect in the given state.
-func (r *rig) listByState(state wire.State) (all []wire.Effect) {
+func (r *fixture) listByState(state wire.State) (all []wire.Effect) {
 	r.Helper()
 	request := wire.ListRequest{State: string(state), Limit: 500}
 	for {
-		page, err := r.as("operator").List(r.Context(), request)
+		page, err := r.userClient("operator").List(r.Context(), request)
 		if err != nil {
 			r.Fatal(err)
 		}

@@ -18,12 +18,12 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// checkFeed waits until the feed has caught up, and compares its events with the log's (SPEC 4). It
-// returns the feed's epoch.
-func (r *rig) checkFeed() string {
+// checkFeed waits until the feed has caught up, and compares its events with the log's
+// (specification section 4). It returns the feed's epoch.
+func (r *fixture) checkFeed() string {
 	r.Helper()
-	known := awaitFeed(r, r.as("auditor"), readAll(r, r.log()))
-	js, err := jetstream.New(r.as("auditor").Conn())
+	known := awaitFeed(r, r.userClient("auditor"), readAll(r, r.attachLog()))
+	js, err := jetstream.New(r.userClient("auditor").Conn())
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -39,7 +39,7 @@ func (r *rig) checkFeed() string {
 		}
 		have = append(have, feedMessage{m.Header, m.Data})
 	}
-	compareFeed(r, readAll(r, r.log()), have, known)
+	compareFeed(r, readAll(r, r.attachLog()), have, known)
 	return known.Epoch
 }
 
@@ -127,12 +127,12 @@ func compareFeed(t testing.TB, entries []events.Stored, have []feedMessage, know
 
 // The feed contains the log's events in order, even after the node restarts, the feed is deleted,
 // or an unrelated message is published to it (invariants F1, F2 and F3).
-func TestFeed(t *testing.T) {
+func TestFeedContainsLogEventsInOrder(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-	reply, err := r.as("producer").Conn().RequestMsg(&nats.Msg{Subject: "effects.api.main.producer.effect.submit", Header: nats.Header{"traceparent": {parent}},
-		Data: []byte(strings.TrimSuffix(withPayload(validPayload), "}") + `,"wait":"terminal","timeout_ms":60000}`)}, waitTimeout)
+	reply, err := r.userClient("producer").Conn().RequestMsg(&nats.Msg{Subject: "effects.api.main.producer.effect.submit", Header: nats.Header{"traceparent": {parent}},
+		Data: []byte(strings.TrimSuffix(newRequestWithPayload(validPayload), "}") + `,"wait":"terminal","timeout_ms":60000}`)}, waitTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func TestFeed(t *testing.T) {
 		t.Fatalf("%v: %s", err, reply.Data)
 	}
 	epoch := r.checkFeed()
-	js, err := jetstream.New(r.as("auditor").Conn())
+	js, err := jetstream.New(r.userClient("auditor").Conn())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +154,7 @@ func TestFeed(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{"ce-specversion": "1.0", "ce-id": m.Header.Get("Nats-Msg-Id"), "ce-type": "effectd.settled.v1",
-		"ce-source": "/effectd/" + string(r.home().LedgerID()), "ce-subject": string(e.EffectID), "ce-datacontenttype": "application/json", "traceparent": parent} {
+		"ce-source": "/effectd/" + string(r.openHome().LedgerID()), "ce-subject": string(e.EffectID), "ce-datacontenttype": "application/json", "traceparent": parent} {
 		if got := m.Header.Get(name); got != want || got == "" {
 			t.Errorf("%s is %q, want %q", name, got, want)
 		}
@@ -188,12 +188,13 @@ func TestFeed(t *testing.T) {
 }
 
 // An auditor can follow the feed with the standard NATS CLI. The CLI receives new events as they
-// are published, and can read earlier events through the auditor's consumer (SPEC 12).
-func TestStockClientFollowsTheFeed(t *testing.T) {
+// are published, and can read earlier events through the auditor's consumer (specification section
+// 12).
+func TestNATSCLICanFollowFeed(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	command := natsCLIPath(t)
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	r.checkFeed()
 	observed := make(chan string, 1)
 	go func() {

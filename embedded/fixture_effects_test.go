@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func (r *rig) openTask(id events.TaskID, cents int64) {
+func (r *fixture) openTask(id events.TaskID, cents int64) {
 	r.Helper()
-	mustOpenTask(r, r.as("operator"), taskRequest(id, cents))
+	mustOpenTask(r, r.userClient("operator"), newTaskOpenRequest(id, cents))
 }
 
 func mustOpenTask(t testing.TB, operator *client.Client, task wire.TaskOpenRequest) {
@@ -23,32 +23,32 @@ func mustOpenTask(t testing.TB, operator *client.Client, task wire.TaskOpenReque
 	}
 }
 
-func taskRequest(id events.TaskID, cents int64) wire.TaskOpenRequest {
+func newTaskOpenRequest(id events.TaskID, cents int64) wire.TaskOpenRequest {
 	return wire.TaskOpenRequest{TaskID: id, Budgets: events.Amounts{"usd_cents": cents, "effects": 1_000_000},
 		Holders: []events.Actor{"main/producer"}, ExpiresAt: time.Now().Add(24 * time.Hour).UTC().Format(time.RFC3339)}
 }
 
 func ptr[T any](v T) *T { return &v }
 
-func sealed(run, causal string) wire.SealedContext {
+func newSealedContext(run, causal string) wire.SealedContext {
 	return wire.SealedContext{RunID: ptr(events.RunID(run)), CausalID: ptr(events.CausalID(causal))}
 }
 
-func charge(run, causal string, amount int) wire.PrepareRequest {
+func newChargeRequest(run, causal string, amount int) wire.PrepareRequest {
 	return wire.PrepareRequest{TaskID: "shop", Operation: "charge", Payload: events.Raw(fmt.Sprintf(`{"account":"a-1","amount":%d}`, amount)),
-		SealedContext: sealed(run, causal)}
+		SealedContext: newSealedContext(run, causal)}
 }
 
 // trySubmit submits a request as the producer. It does not retry.
-func (r *rig) trySubmit(request wire.PrepareRequest, wait string) (wire.Effect, error) {
+func (r *fixture) trySubmit(request wire.PrepareRequest, wait string) (wire.Effect, error) {
 	r.Helper()
-	return r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wait, TimeoutMS: waitTimeout.Milliseconds()})
+	return r.userClient("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wait, TimeoutMS: waitTimeout.Milliseconds()})
 }
 
 // submit submits a charge of 5 cents and waits for its outcome.
-func (r *rig) submit(run, causal string) wire.Effect {
+func (r *fixture) submit(run, causal string) wire.Effect {
 	r.Helper()
-	e, err := r.trySubmit(charge(run, causal, 5), wire.WaitTerminal)
+	e, err := r.trySubmit(newChargeRequest(run, causal, 5), wire.WaitTerminal)
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -56,18 +56,18 @@ func (r *rig) submit(run, causal string) wire.Effect {
 }
 
 // submitNoWait submits a charge of 5 cents and returns without waiting for its outcome.
-func (r *rig) submitNoWait(run, causal string) wire.Effect {
+func (r *fixture) submitNoWait(run, causal string) wire.Effect {
 	r.Helper()
-	e, err := r.trySubmit(charge(run, causal, 5), wire.WaitNone)
+	e, err := r.trySubmit(newChargeRequest(run, causal, 5), wire.WaitNone)
 	if err != nil {
 		r.Fatal(err)
 	}
 	return e
 }
 
-func (r *rig) get(id events.EffectID) wire.Effect {
+func (r *fixture) getEffect(id events.EffectID) wire.Effect {
 	r.Helper()
-	e, err := r.as("operator").Get(r.Context(), wire.GetRequest{EffectID: id})
+	e, err := r.userClient("operator").Get(r.Context(), wire.GetRequest{EffectID: id})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -75,9 +75,9 @@ func (r *rig) get(id events.EffectID) wire.Effect {
 }
 
 // awaitOutcome waits until the effect is terminal or unknown.
-func (r *rig) awaitOutcome(id events.EffectID) wire.Effect {
+func (r *fixture) awaitOutcome(id events.EffectID) wire.Effect {
 	r.Helper()
-	e, err := r.as("operator").Get(r.Context(), wire.GetRequest{EffectID: id, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	e, err := r.userClient("operator").Get(r.Context(), wire.GetRequest{EffectID: id, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func (r *rig) awaitOutcome(id events.EffectID) wire.Effect {
 func wantUnknown(t testing.TB, e wire.Effect, reason events.Reason) {
 	t.Helper()
 	if e.State != wire.StateUnknown || e.Unknown == nil || e.Unknown.Reason != reason {
-		t.Fatalf("want unknown(%s): %s", reason, show(e))
+		t.Fatalf("want unknown(%s): %s", reason, formatEffect(e))
 	}
 }
 
@@ -96,44 +96,44 @@ func wantUnknown(t testing.TB, e wire.Effect, reason events.Reason) {
 func wantSettled(t testing.TB, e wire.Effect, outcome events.Outcome) {
 	t.Helper()
 	if e.State != wire.StateSettled || e.Outcome != outcome {
-		t.Fatalf("want settled(%s): %s", outcome, show(e))
+		t.Fatalf("want settled(%s): %s", outcome, formatEffect(e))
 	}
 }
 
-func show(e wire.Effect) string { return string(events.CanonicalOf(e)) }
+func formatEffect(e wire.Effect) string { return string(events.CanonicalOf(e)) }
 
 // checkBudget checks that the `usd_cents` budget of the "shop" task has the given reserved, spent
 // and unknown amounts.
-func (r *rig) checkBudget(reserved, spent, unknown int64) {
+func (r *fixture) checkBudget(reserved, spent, unknown int64) {
 	r.Helper()
-	b := r.task("shop").Budgets["usd_cents"]
+	b := r.getTask("shop").Budgets["usd_cents"]
 	if b.Reserved != reserved || b.Spent != spent || b.Unknown != unknown || b.Available != b.Max-reserved-spent {
 		r.Fatalf("%+v, want reserved %d, spent %d, unknown %d", b, reserved, spent, unknown)
 	}
 }
 
-// task returns the task with the given ID. The result reflects every entry that is currently in the
-// log.
-func (r *rig) task(id events.TaskID) wire.Task {
+// getTask returns the task with the given ID. The result reflects every entry that is currently in
+// the log.
+func (r *fixture) getTask(id events.TaskID) wire.Task {
 	r.Helper()
-	task, err := r.as("operator").TaskGet(r.Context(), wire.TaskGetRequest{TaskID: id, MinPosition: fmt.Sprint(r.lastSeq())})
+	task, err := r.userClient("operator").TaskGet(r.Context(), wire.TaskGetRequest{TaskID: id, MinPosition: fmt.Sprint(r.lastSeq())})
 	if err != nil {
 		r.Fatal(err)
 	}
 	return task
 }
 
-func (r *rig) status() wire.Status {
+func (r *fixture) status() wire.Status {
 	r.Helper()
-	s, err := r.as("auditor").Status(r.Context())
+	s, err := r.userClient("auditor").Status(r.Context())
 	if err != nil {
 		r.Fatal(err)
 	}
 	return s
 }
 
-// codeOf returns the code of a refusal, or "" if err is not a refusal.
-func codeOf(err error) wire.Code {
+// refusalCode returns the code of a refusal, or "" if err is not a refusal.
+func refusalCode(err error) wire.Code {
 	var refusal *wire.Error
 	if errors.As(err, &refusal) {
 		return refusal.Code
@@ -144,13 +144,13 @@ func codeOf(err error) wire.Code {
 // wantRefusal checks that err is a refusal with the given code.
 func wantRefusal(t testing.TB, err error, code wire.Code) {
 	t.Helper()
-	if codeOf(err) != code {
+	if refusalCode(err) != code {
 		t.Fatalf("%v, want %s", err, code)
 	}
 }
 
-// isUnsent reports whether e timed out before it could be sent, or lost its dispatcher before its
-// result was recorded. Either can happen when the test runs on a slow machine.
-func isUnsent(e wire.Effect) bool {
+// isUnsentOrAbandoned reports whether e timed out before it could be sent, or lost its dispatcher
+// before its result was recorded. Either can happen when the test runs on a slow machine.
+func isUnsentOrAbandoned(e wire.Effect) bool {
 	return e.Outcome == events.OutcomeNoEffect && e.Reason == events.ReasonNotSent || e.Unknown != nil && e.Unknown.Reason == events.ReasonDispatcherLost
 }

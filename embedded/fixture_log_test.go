@@ -14,23 +14,23 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// log attaches to the running node's log as the auditor.
-func (r *rig) log() *eventlog.Stream {
+// attachLog attaches to the running node's log as the auditor.
+func (r *fixture) attachLog() *eventlog.Stream {
 	r.Helper()
-	js, err := jetstream.New(r.as("auditor").Conn())
+	js, err := jetstream.New(r.userClient("auditor").Conn())
 	if err != nil {
 		r.Fatal(err)
 	}
-	log, err := eventlog.Attach(r.Context(), js, eventlog.Config{LedgerID: r.home().LedgerID()})
+	log, err := eventlog.Attach(r.Context(), js, eventlog.Config{LedgerID: r.openHome().LedgerID()})
 	if err != nil {
 		r.Fatal(err)
 	}
 	return log
 }
 
-func (r *rig) lastSeq() uint64 {
+func (r *fixture) lastSeq() uint64 {
 	r.Helper()
-	last, err := r.log().Last(r.Context())
+	last, err := r.attachLog().Last(r.Context())
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -39,9 +39,9 @@ func (r *rig) lastSeq() uint64 {
 
 // withStore starts a temporary NATS server on the node's store and calls f with a JetStream client
 // for that server. The node must be stopped.
-func (r *rig) withStore(f func(js jetstream.JetStream)) {
+func (r *fixture) withStore(f func(js jetstream.JetStream)) {
 	r.Helper()
-	server, err := natsserver.Start(r.Context(), natsserver.Options{StoreDir: r.home().NATSDir(), Logger: logger()})
+	server, err := natsserver.Start(r.Context(), natsserver.Options{StoreDir: r.openHome().NATSDir(), Logger: newTestLogger()})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -58,11 +58,11 @@ func (r *rig) withStore(f func(js jetstream.JetStream)) {
 	f(js)
 }
 
-// readStored reads the whole log of a stopped node.
-func (r *rig) readStored() (entries []events.Stored) {
+// readStoredLog reads the whole log of a stopped node.
+func (r *fixture) readStoredLog() (entries []events.Stored) {
 	r.Helper()
 	r.withStore(func(js jetstream.JetStream) {
-		log, err := eventlog.Attach(r.Context(), js, eventlog.Config{LedgerID: r.home().LedgerID()})
+		log, err := eventlog.Attach(r.Context(), js, eventlog.Config{LedgerID: r.openHome().LedgerID()})
 		if err != nil {
 			r.Fatal(err)
 		}
@@ -77,16 +77,16 @@ func readAll(t testing.TB, log eventlog.Log) []events.Stored {
 	if err != nil {
 		t.Fatal(err)
 	}
-	entries, err := readTo(t.Context(), log, last)
+	entries, err := readLogPrefix(t.Context(), log, last)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return entries
 }
 
-// readTo reads the log from the beginning, up to and including the entry with sequence number
-// `last`.
-func readTo(ctx context.Context, log eventlog.Log, last uint64) (entries []events.Stored, err error) {
+// readLogPrefix reads the log from the beginning, up to and including the entry with sequence
+// number `last`.
+func readLogPrefix(ctx context.Context, log eventlog.Log, last uint64) (entries []events.Stored, err error) {
 	for uint64(len(entries)) < last && err == nil {
 		var more []events.Stored
 		more, err = log.Read(ctx, uint64(len(entries))+1, int(last)-len(entries))
@@ -97,14 +97,14 @@ func readTo(ctx context.Context, log eventlog.Log, last uint64) (entries []event
 
 // checkProjection brings the projection of a stopped node up to date, and checks that it has the
 // same digest as a new projection built from the log.
-func checkProjection(t testing.TB, r *rig) {
+func checkProjection(t testing.TB, r *fixture) {
 	t.Helper()
-	entries := r.readStored()
-	fresh := projectionIn(t, t.TempDir())
+	entries := r.readStoredLog()
+	fresh := mustOpenProjection(t, t.TempDir())
 	if err := fresh.ApplyMany(t.Context(), entries); err != nil {
 		t.Fatal(err)
 	}
-	kept := projectionIn(t, r.home().ProjectionDir())
+	kept := mustOpenProjection(t, r.openHome().ProjectionDir())
 	seq := kept.State().Seq()
 	if seq == 0 || seq > uint64(len(entries)) {
 		t.Fatalf("the projection ends at %d, the log at %d", seq, len(entries))
@@ -112,7 +112,7 @@ func checkProjection(t testing.TB, r *rig) {
 	if err := kept.ApplyMany(t.Context(), entries[seq:]); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := digest(t, kept), digest(t, fresh); got != want {
+	if got, want := digestAndClose(t, kept), digestAndClose(t, fresh); got != want {
 		t.Fatalf("digest %s, a fresh fold has %s", got, want)
 	}
 	if got, want := kept.State().Digest(), foldAndCheck(t, entries).Digest(); got != want {
@@ -120,7 +120,7 @@ func checkProjection(t testing.TB, r *rig) {
 	}
 }
 
-func projectionIn(t testing.TB, dir string) *projector.Projection {
+func mustOpenProjection(t testing.TB, dir string) *projector.Projection {
 	t.Helper()
 	p, err := projector.Open(dir, projector.Options{})
 	if err != nil {
@@ -130,7 +130,7 @@ func projectionIn(t testing.TB, dir string) *projector.Projection {
 	return p
 }
 
-func digest(t testing.TB, p *projector.Projection) events.Digest {
+func digestAndClose(t testing.TB, p *projector.Projection) events.Digest {
 	t.Helper()
 	d, err := p.Digest()
 	if err == nil {

@@ -21,10 +21,10 @@ import (
 // waitTimeout is how long any wait may take before the test fails.
 const waitTimeout = 3 * time.Minute
 
-// noFailover is the failover timeout for test nodes that use an external server. It is long enough
-// that a stalled test machine is never mistaken for a failed leader. Failover tests set the timeout
-// to zero instead, which selects the default.
-const noFailover = 40 * time.Second
+// longFailoverTimeout is the failover timeout for test nodes that use an external server. It is
+// long enough that a stalled test machine is never mistaken for a failed leader. Failover tests set
+// the timeout to zero instead, which selects the default.
+const longFailoverTimeout = 40 * time.Second
 
 const chargeContract = `
 name: charge
@@ -51,9 +51,9 @@ reconcile:
     - {when: response.status == 200, not_found: true}
 `
 
-// A rig is a ledger under test. It consists of a data directory and, optionally, a node running in
-// that directory.
-type rig struct {
+// A fixture is a ledger under test. It consists of a data directory and, optionally, a node running
+// in that directory.
+type fixture struct {
 	testing.TB
 	dir  string
 	opts embedded.Options
@@ -63,42 +63,42 @@ type rig struct {
 	clients map[string]*client.Client
 }
 
-// newRig creates a ledger whose "charge" operation sends its requests to s. The edits are old/new
-// pairs of strings to replace in the operation's contract.
-func newRig(t testing.TB, s *service, edits ...string) *rig {
+// newFixture creates a ledger whose "charge" operation sends its requests to s. The edits are
+// old/new pairs of strings to replace in the operation's contract.
+func newFixture(t testing.TB, s *fakePaymentService, edits ...string) *fixture {
 	t.Helper()
-	return newRigIn(t, filepath.Join(t.TempDir(), "data"), s, edits...)
+	return newFixtureInDir(t, filepath.Join(t.TempDir(), "data"), s, edits...)
 }
 
-func newRigIn(t testing.TB, dir string, s *service, edits ...string) *rig {
+func newFixtureInDir(t testing.TB, dir string, s *fakePaymentService, edits ...string) *fixture {
 	t.Helper()
-	if _, err := embedded.Init(t.Context(), embedded.InitOptions{Data: dir, Logger: logger()}); err != nil {
+	if _, err := embedded.Init(t.Context(), embedded.InitOptions{Data: dir, Logger: newTestLogger()}); err != nil {
 		t.Fatal(err)
 	}
-	r := &rig{TB: t, dir: dir, opts: embedded.Options{Data: dir, Listen: "127.0.0.1:0", Logger: logger(), ShutdownBudget: 10 * time.Second}}
-	r.write("operations/charge.yaml", strings.NewReplacer(append(edits, "URL", s.URL)...).Replace(chargeContract))
+	r := &fixture{TB: t, dir: dir, opts: embedded.Options{Data: dir, Listen: "127.0.0.1:0", Logger: newTestLogger(), ShutdownBudget: 10 * time.Second}}
+	r.writeFile("operations/charge.yaml", strings.NewReplacer(append(edits, "URL", s.URL)...).Replace(chargeContract))
 	t.Cleanup(func() { r.checkLogSchema(); r.stop() })
 	return r
 }
 
-// startRig creates a ledger, starts its node, and opens the task "shop".
-func startRig(t testing.TB, s *service, edits ...string) *rig {
+// startFixture creates a ledger, starts its node, and opens the task "shop".
+func startFixture(t testing.TB, s *fakePaymentService, edits ...string) *fixture {
 	t.Helper()
-	r := newRig(t, s, edits...)
+	r := newFixture(t, s, edits...)
 	r.start()
 	r.openTask("shop", 1_000_000)
 	return r
 }
 
-func logger() *slog.Logger {
+func newTestLogger() *slog.Logger {
 	if testing.Verbose() {
 		return slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
 	return slog.New(slog.DiscardHandler)
 }
 
-// write writes a file in the data directory.
-func (r *rig) write(name, text string) {
+// writeFile writes a file in the data directory.
+func (r *fixture) writeFile(name, text string) {
 	r.Helper()
 	file := filepath.Join(r.dir, name)
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
@@ -109,7 +109,7 @@ func (r *rig) write(name, text string) {
 	}
 }
 
-func (r *rig) start() {
+func (r *fixture) start() {
 	r.Helper()
 	var err error
 	if r.node, err = embedded.Start(r.Context(), r.opts); err != nil {
@@ -118,7 +118,7 @@ func (r *rig) start() {
 }
 
 // stop stops the node, if it is running.
-func (r *rig) stop() {
+func (r *fixture) stop() {
 	r.Helper()
 	if r.node == nil {
 		return
@@ -132,14 +132,14 @@ func (r *rig) stop() {
 	r.node = nil
 }
 
-func (r *rig) restart() {
+func (r *fixture) restart() {
 	r.Helper()
 	r.stop()
 	r.start()
 }
 
-// as returns a cached client for a user in the "main" tenant.
-func (r *rig) as(who string) *client.Client {
+// userClient returns a cached client for a user in the "main" tenant.
+func (r *fixture) userClient(who string) *client.Client {
 	r.Helper()
 	url := r.node.Ready().NATSURL
 	r.mu.Lock()
@@ -155,13 +155,13 @@ func (r *rig) as(who string) *client.Client {
 }
 
 // newClient returns a client on a new connection.
-func (r *rig) newClient(who string) *client.Client {
+func (r *fixture) newClient(who string) *client.Client {
 	r.Helper()
 	return dial(r, r.node.Ready().NATSURL, r.dir, who)
 }
 
 // closeClients closes the cached clients.
-func (r *rig) closeClients() {
+func (r *fixture) closeClients() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range r.clients {
@@ -172,7 +172,7 @@ func (r *rig) closeClients() {
 
 func dial(t testing.TB, url, dir, who string) *client.Client {
 	t.Helper()
-	observed := &wiretap{}
+	observed := &trafficRecorder{}
 	c, err := client.Dial(url, filepath.Join(dir, "keys", who+".nk"), "main", events.Principal(who), nats.SetCustomDialer(observed), nats.Timeout(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
@@ -181,7 +181,7 @@ func dial(t testing.TB, url, dir, who string) *client.Client {
 	return c
 }
 
-func (r *rig) home() *home.Home {
+func (r *fixture) openHome() *home.Home {
 	r.Helper()
 	h, err := home.Open(r.dir, "")
 	if err != nil {

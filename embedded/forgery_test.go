@@ -34,66 +34,66 @@ func alterStatement(t testing.TB, text, member string, value any) string {
 	return changed
 }
 
-// An approval is valid only if a registered approver has signed the effect's exact binding (SPEC
-// 11). Every forged approval is refused, and nothing is written to the log.
-func TestForgedApprovals(t *testing.T) {
+// An approval is valid only if a registered approver has signed the effect's exact binding
+// (specification section 11). Every forged approval is refused, and nothing is written to the log.
+func TestForgedApprovalsAreRefused(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newApprovalRig(t, s, 100_000)
+	r := newApprovalFixture(t, s, 100_000)
 	r.addUserAndReload("second", events.RoleApprover)
 	victim, decoy := r.submitForApproval("victim", 2000), r.submitForApproval("decoy", 2000)
 	items := map[events.EffectID]wire.Pending{}
-	for _, p := range r.pending("approver") {
+	for _, p := range r.listPending("approver") {
 		items[p.EffectID] = p
 	}
 	p, id := items[victim.EffectID], victim.EffectID
-	good := r.decision("approver", id, p.Statement)
+	good := r.newSignedDecision("approver", id, p.Statement)
 	with := func(change func(*wire.ApprovalRequest)) wire.ApprovalRequest { f := good; change(&f); return f }
 
 	forged := map[string]wire.ApprovalRequest{
-		"signed by the producer":                       r.decision("producer", id, p.Statement),
+		"signed by the producer":                       r.newSignedDecision("producer", id, p.Statement),
 		"producer's signature with the approver's key": with(func(f *wire.ApprovalRequest) { f.Signature = r.sign("producer", p.Statement).Signature }),
-		"signed by the operator":                       r.decision("operator", id, p.Statement),
-		"signed by another approver":                   r.decision("second", id, p.Statement),
-		"another effect's statement":                   r.decision("approver", id, items[decoy.EffectID].Statement),
+		"signed by the operator":                       r.newSignedDecision("operator", id, p.Statement),
+		"signed by another approver":                   r.newSignedDecision("second", id, p.Statement),
+		"another effect's statement":                   r.newSignedDecision("approver", id, items[decoy.EffectID].Statement),
 		"for another effect":                           with(func(f *wire.ApprovalRequest) { f.EffectID = decoy.EffectID }),
-		"the statement of a denial":                    r.decision("approver", id, p.DenyStatement),
+		"the statement of a denial":                    r.newSignedDecision("approver", id, p.DenyStatement),
 		"the signature of the denial":                  with(func(f *wire.ApprovalRequest) { f.Signature = r.sign("approver", p.DenyStatement).Signature }),
 		"no signature":                                 with(func(f *wire.ApprovalRequest) { f.Signature = "" }),
 		"a signature of zeros":                         with(func(f *wire.ApprovalRequest) { f.Signature = base64.StdEncoding.EncodeToString(make([]byte, 64)) }),
 		"another spelling of the signature":            with(func(f *wire.ApprovalRequest) { f.Signature = strings.TrimRight(f.Signature, "=") }),
 		"no statement":                                 with(func(f *wire.ApprovalRequest) { f.Statement = "" }),
 		"no key":                                       with(func(f *wire.ApprovalRequest) { f.PublicKey = "" }),
-		"the binding's digest as a statement":          r.decision("approver", id, string(victim.BindingDigest)),
-		"not canonical":                                r.decision("approver", id, " "+p.Statement),
+		"the binding's digest as a statement":          r.newSignedDecision("approver", id, string(victim.BindingDigest)),
+		"not canonical":                                r.newSignedDecision("approver", id, " "+p.Statement),
 		"altered after it was signed": with(func(f *wire.ApprovalRequest) {
 			f.Statement = alterStatement(t, p.Statement, "max_cost", map[string]int{"usd_cents": 1})
 		}),
-		"additional member": r.decision("approver", id, alterStatement(t, p.Statement, "note", "and more")),
+		"additional member": r.newSignedDecision("approver", id, alterStatement(t, p.Statement, "note", "and more")),
 	}
 	later := events.InstantOf(time.Now().Add(time.Hour))
 	for member, value := range map[string]any{
 		"v": 2, "ledger_id": "01JNB8QZ2M6T7W6Q3Z5X9K4C1D", "effect_id": decoy.EffectID, "binding_digest": decoy.BindingDigest, "operation": "refund",
 		"resource": "account/b", "max_cost": map[string]int{"usd_cents": 2001}, "expires_at": later, "decision": "Approve", "approver": "main/second", "issued_at": later,
 	} {
-		forged["another "+member] = r.decision("approver", id, alterStatement(t, p.Statement, member, value))
-		forged["without "+member] = r.decision("approver", id, alterStatement(t, p.Statement, member, nil))
+		forged["another "+member] = r.newSignedDecision("approver", id, alterStatement(t, p.Statement, member, value))
+		forged["without "+member] = r.newSignedDecision("approver", id, alterStatement(t, p.Statement, member, nil))
 	}
 	for name, at := range map[string]time.Time{"dated before the effect": victim.CreatedAt.Time().Add(-2 * time.Minute), "dated 1970": time.Unix(1, 0)} {
-		forged[name] = r.decision("approver", id, alterStatement(t, p.Statement, "issued_at", events.InstantOf(at)))
+		forged[name] = r.newSignedDecision("approver", id, alterStatement(t, p.Statement, "issued_at", events.InstantOf(at)))
 	}
-	other := startRig(t, s) // same approver name, different key
-	forged["signed by the approver of another ledger"] = other.decision("approver", id, p.Statement)
+	other := startFixture(t, s) // same approver name, different key
+	forged["signed by the approver of another ledger"] = other.newSignedDecision("approver", id, p.Statement)
 	seq := r.lastSeq()
 	for name, f := range forged {
-		if e, err := r.as("approver").Approve(t.Context(), f); codeOf(err) != wire.ApprovalInvalid {
-			t.Errorf("%s: %v %s", name, err, show(e))
+		if e, err := r.userClient("approver").Approve(t.Context(), f); refusalCode(err) != wire.ApprovalInvalid {
+			t.Errorf("%s: %v %s", name, err, formatEffect(e))
 		}
 		if name == "the statement of a denial" || name == "the signature of the denial" {
 			continue
 		}
-		if e, err := r.as("approver").Deny(t.Context(), f); codeOf(err) != wire.ApprovalInvalid {
-			t.Errorf("deny, %s: %v %s", name, err, show(e))
+		if e, err := r.userClient("approver").Deny(t.Context(), f); refusalCode(err) != wire.ApprovalInvalid {
+			t.Errorf("deny, %s: %v %s", name, err, formatEffect(e))
 		}
 	}
 	for _, who := range []string{"producer", "operator", "auditor"} {
@@ -105,11 +105,11 @@ func TestForgedApprovals(t *testing.T) {
 		t.Error("a forgery is in the log")
 	}
 	if e, err := r.approve(p); err != nil || e.State != wire.StateAdmitted {
-		t.Fatal(err, show(e))
+		t.Fatal(err, formatEffect(e))
 	}
 	wantSettled(t, r.awaitOutcome(id), events.OutcomeSucceeded)
-	if e := r.get(decoy.EffectID); e.State != wire.StatePrepared {
-		t.Error(show(e))
+	if e := r.getEffect(decoy.EffectID); e.State != wire.StatePrepared {
+		t.Error(formatEffect(e))
 	}
 	r.checkPermits(id, 1)
 	s.checkSends(t, 1)
@@ -120,29 +120,29 @@ func TestForgedApprovals(t *testing.T) {
 func TestApprovalInRequestHasNoEffect(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newApprovalRig(t, s, 100_000)
-	p := r.pendingFor(r.submitForApproval("first", 2000))
-	good := r.decision("approver", p.EffectID, p.Statement)
+	r := newApprovalFixture(t, s, 100_000)
+	p := r.getPendingApproval(r.submitForApproval("first", 2000))
+	good := r.newSignedDecision("approver", p.EffectID, p.Statement)
 	note := events.CanonicalOf(map[string]any{"account": "a-1", "amount": 2000, "note": string(events.CanonicalOf(good))})
-	request := charge("r", "second", 2000)
+	request := newChargeRequest("r", "second", 2000)
 	request.Payload = note
-	e, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitNone})
+	e, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitNone})
 	if err != nil || e.State != wire.StatePrepared {
-		t.Fatal(err, show(e))
+		t.Fatal(err, formatEffect(e))
 	}
 	type claiming struct {
 		wire.SubmitRequest
 		Statement string `json:"statement"`
 	}
-	_, err = client.Call[claiming, wire.Effect](t.Context(), r.as("producer"), wire.EffectSubmit,
-		claiming{wire.SubmitRequest{PrepareRequest: charge("r", "third", 2000), Wait: wire.WaitNone}, p.Statement})
+	_, err = client.Call[claiming, wire.Effect](t.Context(), r.userClient("producer"), wire.EffectSubmit,
+		claiming{wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "third", 2000), Wait: wire.WaitNone}, p.Statement})
 	wantRefusal(t, err, wire.InvalidRequest)
 	// Approving the first effect does not approve its duplicate.
 	if _, err := r.approve(p); err != nil {
 		t.Fatal(err)
 	}
-	if e = r.get(e.EffectID); e.State != wire.StatePrepared {
-		t.Fatal(show(e))
+	if e = r.getEffect(e.EffectID); e.State != wire.StatePrepared {
+		t.Fatal(formatEffect(e))
 	}
 	wantSettled(t, r.awaitOutcome(p.EffectID), events.OutcomeSucceeded)
 	s.checkSends(t, 1)
@@ -153,7 +153,7 @@ func TestApprovalInRequestHasNoEffect(t *testing.T) {
 func TestLateApprovalReturnsOutcome(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newApprovalRig(t, s, 100_000)
+	r := newApprovalFixture(t, s, 100_000)
 	for _, c := range []struct {
 		name   string
 		end    func(wire.Pending) error
@@ -164,7 +164,7 @@ func TestLateApprovalReturnsOutcome(t *testing.T) {
 		{"denied", func(p wire.Pending) error { _, err := r.deny(p); return err }, wire.PolicyDenied, events.ReasonApprovalDenied, wire.PermitRefused},
 		{"withdrawn", r.withdraw, wire.Revoked, events.ReasonWithdrawn, wire.PermitRefused},
 		{"revoked", func(p wire.Pending) error {
-			_, err := r.as("operator").Revoke(t.Context(), wire.EffectReasonRequest{EffectID: p.EffectID})
+			_, err := r.userClient("operator").Revoke(t.Context(), wire.EffectReasonRequest{EffectID: p.EffectID})
 			return err
 		}, wire.Revoked, events.ReasonRevoked, wire.PermitRefused},
 		{"approved and withdrawn", func(p wire.Pending) error {
@@ -172,24 +172,24 @@ func TestLateApprovalReturnsOutcome(t *testing.T) {
 			return errors.Join(err, r.withdraw(p))
 		}, wire.Revoked, events.ReasonWithdrawn, wire.PermitRevoked},
 	} {
-		e, err := r.as("producer").Prepare(t.Context(), charge("r", c.name, 2000))
+		e, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", c.name, 2000))
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := r.pendingFor(e)
+		p := r.getPendingApproval(e)
 		if err := c.end(p); err != nil {
 			t.Fatalf("%s: %v", c.name, err)
 		}
-		r.checkEnded(c.name, p, c.code, c.reason, c.permit)
+		r.checkRefusedEffectReplies(c.name, p, c.code, c.reason, c.permit)
 	}
-	_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "denied", 2000)})
+	_, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "denied", 2000)})
 	wantRefusal(t, err, wire.PolicyDenied)
-	_, err = r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "withdrawn", 2000), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	_, err = r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "withdrawn", 2000), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	wantRefusal(t, err, wire.Revoked)
-	e, p := r.submitExpiring("expired")
-	eventually(t, "it shows as expired", func() bool { return r.get(e.EffectID).State == wire.StateRefused })
-	r.checkEnded(string(e.CausalID), p, wire.Expired, events.ReasonExpired, wire.PermitExpired)
-	if l := r.pending("approver"); len(l) != 0 {
+	e, p := r.submitExpiringCharge("expired")
+	eventually(t, "it shows as expired", func() bool { return r.getEffect(e.EffectID).State == wire.StateRefused })
+	r.checkRefusedEffectReplies(string(e.CausalID), p, wire.Expired, events.ReasonExpired, wire.PermitExpired)
+	if l := r.listPending("approver"); len(l) != 0 {
 		t.Errorf("%d effects are still pending", len(l))
 	}
 	// A producer that is waiting for the approval gets the refusal too.
@@ -204,33 +204,33 @@ func TestLateApprovalReturnsOutcome(t *testing.T) {
 	s.checkSends(t, 0)
 }
 
-// checkEnded tries to approve, read, admit and deny an effect that has already been refused, and
-// checks each reply.
-func (r *rig) checkEnded(name string, p wire.Pending, code wire.Code, reason events.Reason, permit wire.PermitState) {
+// checkRefusedEffectReplies tries to approve, read, admit and deny an effect that has already been
+// refused, and checks each reply.
+func (r *fixture) checkRefusedEffectReplies(name string, p wire.Pending, code wire.Code, reason events.Reason, permit wire.PermitState) {
 	r.Helper()
 	_, err := r.approve(p)
 	var refusal *wire.Error
 	if !errors.As(err, &refusal) || refusal.Code != code || refusal.Effect == nil || refusal.Effect.Reason != reason {
 		r.Errorf("%s: approved: %v", name, err)
 	}
-	if e := r.get(p.EffectID); e.State != wire.StateRefused || e.Reason != reason || e.Permit.State != permit {
-		r.Errorf("%s: %s", name, show(e))
+	if e := r.getEffect(p.EffectID); e.State != wire.StateRefused || e.Reason != reason || e.Permit.State != permit {
+		r.Errorf("%s: %s", name, formatEffect(e))
 	}
 	get := wire.GetRequest{RunID: "r", CausalID: events.CausalID(name), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}
-	if e, err := r.as("producer").Get(r.Context(), get); err != nil || e.EffectID != p.EffectID || e.Reason != reason || e.Permit.State != permit {
-		r.Errorf("%s: read by the producer: %v %s", name, err, show(e))
+	if e, err := r.userClient("producer").Get(r.Context(), get); err != nil || e.EffectID != p.EffectID || e.Reason != reason || e.Permit.State != permit {
+		r.Errorf("%s: read by the producer: %v %s", name, err, formatEffect(e))
 	}
-	_, err = r.as("producer").Admit(r.Context(), wire.AdmitRequest{EffectID: p.EffectID, BindingDigest: bindingDigestOf(r, p), SealedContext: sealed("r", name)})
-	if codeOf(err) != code {
+	_, err = r.userClient("producer").Admit(r.Context(), wire.AdmitRequest{EffectID: p.EffectID, BindingDigest: parseBindingDigest(r, p), SealedContext: newSealedContext("r", name)})
+	if refusalCode(err) != code {
 		r.Errorf("%s: admitted: %v", name, err)
 	}
-	if e, err := r.deny(p); reason == events.ReasonApprovalDenied && (err != nil || !e.Repeat) || reason != events.ReasonApprovalDenied && codeOf(err) != code {
+	if e, err := r.deny(p); reason == events.ReasonApprovalDenied && (err != nil || !e.Repeat) || reason != events.ReasonApprovalDenied && refusalCode(err) != code {
 		r.Errorf("%s: denied: %v", name, err)
 	}
 }
 
-// bindingDigestOf returns the binding digest in a pending approval's statement.
-func bindingDigestOf(t testing.TB, p wire.Pending) events.Digest {
+// parseBindingDigest returns the binding digest in a pending approval's statement.
+func parseBindingDigest(t testing.TB, p wire.Pending) events.Digest {
 	t.Helper()
 	s, err := policy.ParseStatement(p.Statement)
 	if err != nil {
@@ -239,16 +239,16 @@ func bindingDigestOf(t testing.TB, p wire.Pending) events.Digest {
 	return s.BindingDigest
 }
 
-func (r *rig) withdraw(p wire.Pending) error {
+func (r *fixture) withdraw(p wire.Pending) error {
 	r.Helper()
-	_, err := r.as("producer").Withdraw(r.Context(), wire.EffectReasonRequest{EffectID: p.EffectID})
+	_, err := r.userClient("producer").Withdraw(r.Context(), wire.EffectReasonRequest{EffectID: p.EffectID})
 	return err
 }
 
-// pendingFor returns the pending approval for e.
-func (r *rig) pendingFor(e wire.Effect) wire.Pending {
+// getPendingApproval returns the pending approval for e.
+func (r *fixture) getPendingApproval(e wire.Effect) wire.Pending {
 	r.Helper()
-	l, err := r.as("approver").Pending(r.Context(), wire.PendingRequest{EffectID: e.EffectID})
+	l, err := r.userClient("approver").Pending(r.Context(), wire.PendingRequest{EffectID: e.EffectID})
 	if err != nil || len(l.Pending) != 1 || l.Pending[0].EffectID != e.EffectID {
 		r.Fatalf("%v: %+v", err, l)
 	}
@@ -260,9 +260,9 @@ func (r *rig) pendingFor(e wire.Effect) wire.Pending {
 func TestOwnOrForeignEffectCannotBeApproved(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newApprovalRig(t, s, 100_000)
-	p := r.pendingFor(r.submitForApproval("c", 2000))
-	h := r.home()
+	r := newApprovalFixture(t, s, 100_000)
+	p := r.getPendingApproval(r.submitForApproval("c", 2000))
+	h := r.openHome()
 	_, key, err := h.AddUser(home.NewUser{Tenant: "other", Principal: "judge", Role: events.RoleApprover})
 	if err != nil {
 		t.Fatal(err)
@@ -282,11 +282,11 @@ func TestOwnOrForeignEffectCannotBeApproved(t *testing.T) {
 	r.reload()
 
 	statement := alterStatement(t, p.Statement, "approver", "main/producer")
-	_, err = r.newClient("producer").Approve(t.Context(), r.decision("producer", p.EffectID, statement))
+	_, err = r.newClient("producer").Approve(t.Context(), r.newSignedDecision("producer", p.EffectID, statement))
 	wantRefusal(t, err, wire.SelfApproval)
-	_, err = r.newClient("producer").Deny(t.Context(), r.decision("producer", p.EffectID, alterStatement(t, p.DenyStatement, "approver", "main/producer")))
+	_, err = r.newClient("producer").Deny(t.Context(), r.newSignedDecision("producer", p.EffectID, alterStatement(t, p.DenyStatement, "approver", "main/producer")))
 	wantRefusal(t, err, wire.SelfApproval)
-	if l := r.pending("producer"); len(l) != 0 {
+	if l := r.listPending("producer"); len(l) != 0 {
 		t.Errorf("the user's own effect is listed: %+v", l)
 	}
 	judge, err := client.Dial(r.node.Ready().NATSURL, key, "other", "judge")
@@ -297,27 +297,27 @@ func TestOwnOrForeignEffectCannotBeApproved(t *testing.T) {
 	if l, err := judge.Pending(t.Context(), wire.PendingRequest{}); err != nil || len(l.Pending) != 0 {
 		t.Errorf("%v: %+v", err, l)
 	}
-	_, err = judge.Approve(t.Context(), r.decision("approver", p.EffectID, p.Statement))
+	_, err = judge.Approve(t.Context(), r.newSignedDecision("approver", p.EffectID, p.Statement))
 	wantRefusal(t, err, wire.UnknownEffect)
 	if e, err := r.approve(p); err != nil || e.State != wire.StateAdmitted {
-		t.Fatal(err, show(e))
+		t.Fatal(err, formatEffect(e))
 	}
 	wantSettled(t, r.awaitOutcome(p.EffectID), events.OutcomeSucceeded)
 	s.checkSends(t, 1)
 }
 
 // Paging through many pending approvals returns all of them.
-func TestPagingReturnsAllPending(t *testing.T) {
+func TestPagingReturnsAllPendingApprovals(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newApprovalRig(t, s, 100_000)
+	r := newApprovalFixture(t, s, 100_000)
 	const many = 600
 	for i := range many {
 		r.submitForApproval(fmt.Sprint(i), 2000)
 	}
 	seen, request := map[events.EffectID]bool{}, wire.PendingRequest{}
 	for n := 0; n == 0 || request.Cursor != ""; n++ {
-		l, err := r.as("approver").Pending(t.Context(), request)
+		l, err := r.userClient("approver").Pending(t.Context(), request)
 		if err != nil || len(l.Pending) == 0 || l.Position.IsZero() {
 			t.Fatal(n, err, len(l.Pending))
 		}

@@ -13,18 +13,18 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// newFormat1Rig returns an external server and a fixture for a ledger that is stored on it. The
+// newFormat1Fixture returns an external server and a fixture for a ledger that is stored on it. The
 // ledger was created by effectd 0.1.0, so it uses log format 1.
-func newFormat1Rig(t *testing.T) (*externalServer, *rig) {
+func newFormat1Fixture(t *testing.T) (*externalServer, *fixture) {
 	t.Helper()
 	dir := t.TempDir()
 	stored := filepath.Join("..", "cmd", "effectd", "testdata", "format1.tgz")
 	if out, err := exec.CommandContext(t.Context(), "tar", "-xzf", stored, "-C", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	r := &rig{TB: t, dir: filepath.Join(dir, "ledger")}
-	r.opts = embedded.Options{Data: r.dir, Logger: logger(), ShutdownBudget: 10 * time.Second}
-	x := r.moveToExternal()
+	r := &fixture{TB: t, dir: filepath.Join(dir, "ledger")}
+	r.opts = embedded.Options{Data: r.dir, Logger: newTestLogger(), ShutdownBudget: 10 * time.Second}
+	x := r.switchToExternalServer()
 	t.Cleanup(r.stop)
 	return x, r
 }
@@ -32,18 +32,18 @@ func newFormat1Rig(t *testing.T) (*externalServer, *rig) {
 // Until an operator upgrades the ledger, a node running version 0.1.0 can still become the leader.
 // This works because newer nodes write only entries that version 0.1.0 can read when they start,
 // take over or change the limits.
-func TestSeveralNodesStayInFormat1(t *testing.T) {
+func TestMultiNodeLedgerStaysInFormat1(t *testing.T) {
 	t.Parallel()
-	x, first := newFormat1Rig(t)
+	x, first := newFormat1Fixture(t)
 	first.start()
-	first.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 700}\n")
+	first.writeFile("effectd.yaml", "replicas: 1\nlimits: {effect_records: 700}\n")
 	first.stop()
 	first.start() // as the leader, the node can set the limits
 	second := x.join(first)
 	if err := os.CopyFS(filepath.Join(second.dir, "keys"), os.DirFS(filepath.Join(first.dir, "keys"))); err != nil {
 		t.Fatal(err)
 	}
-	wantFormat1 := func(when string, r *rig) {
+	wantFormat1 := func(when string, r *fixture) {
 		t.Helper()
 		if s := r.status(); s.Format != 1 || s.Limits.EffectRecords != 700 {
 			t.Fatalf("%s: the log is in format %d, with %d records", when, s.Format, s.Limits.EffectRecords)
@@ -52,12 +52,12 @@ func TestSeveralNodesStayInFormat1(t *testing.T) {
 	wantFormat1("the first leads", first)
 	x.failOver(t, first, second)
 	wantFormat1("the second leads", second)
-	first.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 900}\n")
+	first.writeFile("effectd.yaml", "replicas: 1\nlimits: {effect_records: 900}\n")
 	first.start() // as a standby, the node does not apply its new limits yet
 	wantFormat1("the first is back", first)
 	x.failOver(t, second, first)
 	wantFormat1("the first leads again", first)
-	for _, entry := range readAll(t, x.log(first.home().LedgerID())) {
+	for _, entry := range readAll(t, x.attachLog(first.openHome().LedgerID())) {
 		if entry.V != 1 {
 			t.Fatalf("entry %d is of format %d", entry.Seq, entry.V)
 		}

@@ -40,7 +40,7 @@ func (cn consoleNode) forward(r endpoint.Request) (any, *wire.Error) {
 		err = json.Unmarshal(m.Data, &reply)
 	}
 	if err != nil {
-		return nil, forwardError(err)
+		return nil, translateForwardError(err)
 	}
 	if reply.Refusal != nil {
 		return nil, reply.Refusal
@@ -53,10 +53,10 @@ func (cn consoleNode) forward(r endpoint.Request) (any, *wire.Error) {
 	return reply.Reply, nil
 }
 
-// forwardError converts err, the error from forwarding a request to the leader, into a refusal. If
-// the request could not be sent, it is known to have had no effect, because the connection does not
-// buffer messages for later delivery.
-func forwardError(err error) *wire.Error {
+// translateForwardError converts err, the error from forwarding a request to the leader, into a
+// refusal. If the request could not be sent, it is known to have had no effect, because the
+// connection does not buffer messages for later delivery.
+func translateForwardError(err error) *wire.Error {
 	switch {
 	case errors.Is(err, nats.ErrNoResponders):
 		return leadership.StandbyError()

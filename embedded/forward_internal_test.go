@@ -13,8 +13,8 @@ import (
 )
 
 // When forwarding to the leader fails, a standby's console reports that the request may have taken
-// effect only if the standby actually sent it (SPEC 20).
-func TestForwardErrors(t *testing.T) {
+// effect only if the standby actually sent it (specification section 20).
+func TestForwardErrorIsAmbiguousOnlyIfSent(t *testing.T) {
 	leader, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, MaxPayload: 1024, NoSigs: true, NoLog: true})
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +36,7 @@ func TestForwardErrors(t *testing.T) {
 	}
 	ask := func(ctx context.Context, subject string, size int) *wire.Error {
 		_, err := conn.RequestWithContext(ctx, subject, make([]byte, size))
-		return forwardError(err)
+		return translateForwardError(err)
 	}
 	check := func(name string, got *wire.Error, code wire.Code, done string) {
 		t.Helper()

@@ -21,28 +21,29 @@ import (
 )
 
 // When the log is full, the node refuses new effects, no matter how fast they arrive. Effects that
-// are already admitted can still be settled, and the node can still restart (SPEC 14).
-func TestFullLog(t *testing.T) {
+// are already admitted can still be settled, and the node can still restart (specification section
+// 14).
+func TestFullLogRefusesNewEffects(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
-	r.write("effectd.yaml", "limits: {log_bytes: 4MiB}\n")
+	r := newFixture(t, s)
+	r.writeFile("effectd.yaml", "limits: {log_bytes: 4MiB}\n")
 	r.editStreamConfig(func(c *jetstream.StreamConfig) { c.MaxBytes = 4 << 20 })
 	r.start()
 	r.openTask("shop", 1_000_000)
 	_, unblock := s.holdResponses()
-	p := r.as("producer")
+	p := r.userClient("producer")
 	var mu sync.Mutex
 	var admitted []events.EffectID
 	var group sync.WaitGroup
 	for i := range 8 {
 		group.Go(func() {
 			for n := 0; ; n++ {
-				big := charge(fmt.Sprint("run-", i), fmt.Sprint(n), 5)
+				big := newChargeRequest(fmt.Sprint("run-", i), fmt.Sprint(n), 5)
 				big.Payload = events.Raw(`{"account":"a","amount":5,"note":"` + strings.Repeat("n", 10<<10) + `"}`)
 				e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: big})
-				if codeOf(err) == wire.CapacityExhausted {
+				if refusalCode(err) == wire.CapacityExhausted {
 					return
 				}
 				if err != nil {
@@ -64,10 +65,10 @@ func TestFullLog(t *testing.T) {
 	t.Logf("%d effects", len(admitted))
 	s.checkSends(t, len(admitted))
 	r.restart()
-	p = r.as("producer")
+	p = r.userClient("producer")
 	for n := 0; ; n++ { // settling the effects has freed the space that was reserved for them
-		e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(n), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
-		if codeOf(err) == wire.CapacityExhausted {
+		e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", fmt.Sprint(n), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+		if refusalCode(err) == wire.CapacityExhausted {
 			t.Logf("%d more", n)
 			break
 		}
@@ -77,8 +78,8 @@ func TestFullLog(t *testing.T) {
 		wantSettled(t, e, events.OutcomeSucceeded)
 	}
 	for n := 0; ; n++ { // new tasks cannot use the log's reserved space either
-		_, err := r.as("operator").TaskOpen(t.Context(), taskRequest(events.TaskID(fmt.Sprint("more-", n)), 1))
-		if codeOf(err) == wire.CapacityExhausted {
+		_, err := r.userClient("operator").TaskOpen(t.Context(), newTaskOpenRequest(events.TaskID(fmt.Sprint("more-", n)), 1))
+		if refusalCode(err) == wire.CapacityExhausted {
 			break
 		}
 		if err != nil {
@@ -86,14 +87,14 @@ func TestFullLog(t *testing.T) {
 		}
 	}
 	if again := r.submit("r", "0"); !again.Repeat { // a repeated request does not use space
-		t.Fatal(show(again))
+		t.Fatal(formatEffect(again))
 	}
 	// Raise the size limit of the log, as the owner would.
-	r.write("effectd.yaml", "limits: {log_bytes: 8MiB}\ncompression: s2\n")
+	r.writeFile("effectd.yaml", "limits: {log_bytes: 8MiB}\ncompression: s2\n")
 	r.restart()
-	wantSettled(t, r.get(admitted[0]), events.OutcomeSucceeded)
+	wantSettled(t, r.getEffect(admitted[0]), events.OutcomeSucceeded)
 	wantSettled(t, r.submit("r", "more"), events.OutcomeSucceeded)
-	foldAndCheck(t, readAll(t, r.log()))
+	foldAndCheck(t, readAll(t, r.attachLog()))
 	r.stop()
 	r.editStreamConfig(func(c *jetstream.StreamConfig) {
 		if c.Compression != jetstream.S2Compression || c.MaxBytes != 8<<20 {
@@ -109,18 +110,18 @@ func TestFullLogKeepsApprovalsPending(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
-	r.write("policy.cedar", largePolicy)
-	r.write("effectd.yaml", "limits: {log_bytes: 4MiB}\n")
+	r := newFixture(t, s)
+	r.writeFile("policy.cedar", largeChargePolicy)
+	r.writeFile("effectd.yaml", "limits: {log_bytes: 4MiB}\n")
 	r.editStreamConfig(func(c *jetstream.StreamConfig) { c.MaxBytes = 4 << 20 })
 	r.start()
 	r.openTask("shop", 10_000_000)
-	p := r.as("producer")
+	p := r.userClient("producer")
 	for n := 0; ; n++ {
-		big := charge("r", fmt.Sprint(n), 2000)
+		big := newChargeRequest("r", fmt.Sprint(n), 2000)
 		big.Payload = events.Raw(`{"account":"a","amount":2000,"note":"` + strings.Repeat("n", 10<<10) + `"}`)
 		_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: big, Wait: wire.WaitNone})
-		if codeOf(err) == wire.CapacityExhausted {
+		if refusalCode(err) == wire.CapacityExhausted {
 			break
 		}
 		if err != nil {
@@ -129,15 +130,15 @@ func TestFullLogKeepsApprovalsPending(t *testing.T) {
 	}
 	_, unblock := s.holdResponses()
 	var admitted, waiting []events.EffectID
-	for _, x := range r.pending("approver") {
+	for _, x := range r.listPending("approver") {
 		e, err := r.approve(x)
 		switch {
 		case err == nil && e.State != wire.StatePrepared && e.AdmitError == nil:
 			admitted = append(admitted, e.EffectID)
-		case codeOf(err) == wire.CapacityExhausted:
+		case refusalCode(err) == wire.CapacityExhausted:
 			waiting = append(waiting, x.EffectID)
 		default:
-			t.Fatal(err, show(e))
+			t.Fatal(err, formatEffect(e))
 		}
 	}
 	t.Logf("%d admitted, %d wait", len(admitted), len(waiting))
@@ -149,11 +150,11 @@ func TestFullLogKeepsApprovalsPending(t *testing.T) {
 		wantSettled(t, r.awaitOutcome(id), events.OutcomeSucceeded)
 	}
 	for _, id := range waiting {
-		if e := r.get(id); e.State != wire.StatePrepared || e.Permit.State != wire.PermitPendingState {
-			t.Fatal(show(e))
+		if e := r.getEffect(id); e.State != wire.StatePrepared || e.Permit.State != wire.PermitPendingState {
+			t.Fatal(formatEffect(e))
 		}
 	}
-	if len(r.pending("approver")) != len(waiting) {
+	if len(r.listPending("approver")) != len(waiting) {
 		t.Error("some pending effects are not listed")
 	}
 	s.checkSends(t, len(admitted))
@@ -161,20 +162,20 @@ func TestFullLogKeepsApprovalsPending(t *testing.T) {
 
 // Compression takes effect at the first startup after it is configured, and also applies to a
 // recovered log.
-func TestCompression(t *testing.T) {
+func TestCompressionTakesEffectAtStartup(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r := newRig(t, newService(t))
-	r.write("effectd.yaml", "compression: s2\n")
+	r := newFixture(t, newService(t))
+	r.writeFile("effectd.yaml", "compression: s2\n")
 	blocks := filepath.Join(r.dir, "nats", "jetstream", natsserver.LedgerAccount, "streams", wire.LogStream, "msgs")
 	r.start()
 	r.openTask("shop", 10_000_000)
-	p := r.as("producer")
+	p := r.userClient("producer")
 	var group errgroup.Group
 	group.SetLimit(32)
 	for n := range 1700 { // enough to fill more than one 8 MiB storage block
 		group.Go(func() error {
-			_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(n), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+			_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", fmt.Sprint(n), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			return err
 		})
 	}
@@ -186,7 +187,7 @@ func TestCompression(t *testing.T) {
 		return err == nil && first.Size() < 3<<20
 	})
 	r.restart()
-	all := readAll(t, r.log())
+	all := readAll(t, r.attachLog())
 	foldAndCheck(t, all)
 	r.stop()
 	if err := os.RemoveAll(filepath.Join(r.dir, "nats")); err != nil {

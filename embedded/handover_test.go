@@ -19,18 +19,18 @@ func sendHandOver(t *testing.T, conn *nats.Conn, id events.LedgerID, to events.I
 	}
 }
 
-// leader returns the incarnation of the current leader, which is the last node to have opened the
-// ledger.
-func (es *externalServer) leader(t *testing.T, id events.LedgerID) events.Incarnation {
+// currentLeader returns the incarnation of the current leader, which is the last node to have
+// opened the ledger.
+func (es *externalServer) currentLeader(t *testing.T, id events.LedgerID) events.Incarnation {
 	t.Helper()
-	return foldAndCheck(t, readAll(t, es.log(id))).Head().Writer().Incarnation
+	return foldAndCheck(t, readAll(t, es.attachLog(id))).Head().Writer().Incarnation
 }
 
 // promote makes a running node the leader. It first waits for the node's heartbeat, because the
 // other nodes route requests only to a leader that they know is alive.
-func (es *externalServer) promote(r *rig) {
+func (es *externalServer) promote(r *fixture) {
 	r.Helper()
-	beats, err := es.connect().Conn().SubscribeSync(wire.NodeSubject(r.home().LedgerID(), wire.NodeBeatVerb))
+	beats, err := es.connect().Conn().SubscribeSync(wire.NodeSubject(r.openHome().LedgerID(), wire.NodeBeatVerb))
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func (es *externalServer) promote(r *rig) {
 	r.takeOver()
 }
 
-func (r *rig) takeOver() {
+func (r *fixture) takeOver() {
 	r.Helper()
 	ctx, cancel := context.WithTimeout(r.Context(), waitTimeout)
 	defer cancel()
@@ -60,15 +60,15 @@ func (r *rig) takeOver() {
 // must not act on the request later, after another node has taken over.
 func TestLateHandOverIsIgnored(t *testing.T) {
 	t.Parallel()
-	x, first, second := newPair(t, newService(t))
-	id := first.home().LedgerID()
-	former := x.leader(t, id)
+	x, first, second := startLeaderAndStandby(t, newService(t))
+	id := first.openHome().LedgerID()
+	former := x.currentLeader(t, id)
 	sendHandOver(t, x.connect().Conn(), id, former)
 	x.promote(second)
-	eventually(t, "the first steps down", func() bool { return !first.node.Writes() || x.leader(t, id) == former })
+	eventually(t, "the first steps down", func() bool { return !first.node.Writes() || x.currentLeader(t, id) == former })
 	producer := dial(t, x.server.ClientURL(), first.dir, "producer")
-	mustCall(t, submitCall(producer, "after"))
-	if x.leader(t, id) == former {
+	mustCall(t, newSubmitCall(producer, "after"))
+	if x.currentLeader(t, id) == former {
 		t.Error("the first node took the ledger back")
 	}
 }
@@ -80,16 +80,16 @@ func TestSupersededLeaderCanTakeOverAgain(t *testing.T) {
 	for name, handed := range map[string]bool{"handed back": true, "taken back": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			x, first, second := newPair(t, newService(t))
-			id := first.home().LedgerID()
-			former, conn := x.leader(t, id), x.connect().Conn()
+			x, first, second := startLeaderAndStandby(t, newService(t))
+			id := first.openHome().LedgerID()
+			former, conn := x.currentLeader(t, id), x.connect().Conn()
 			x.promote(second)
 			if handed {
 				sendHandOver(t, conn, id, former)
 			} else {
 				first.takeOver() // take over immediately, before this node has stepped down
 			}
-			if x.leader(t, id) != former {
+			if x.currentLeader(t, id) != former {
 				t.Error("the first node reported that it leads, but the second one does")
 			}
 		})

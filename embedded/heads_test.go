@@ -18,9 +18,9 @@ import (
 
 // latestHead reads the most recently published head as the auditor, verifies it with v, and returns
 // it.
-func (r *rig) latestHead(v checkpoint.Verifier) checkpoint.Head {
+func (r *fixture) latestHead(v checkpoint.Verifier) checkpoint.Head {
 	r.Helper()
-	js, err := jetstream.New(r.as("auditor").Conn())
+	js, err := jetstream.New(r.userClient("auditor").Conn())
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -42,9 +42,9 @@ func (r *rig) latestHead(v checkpoint.Verifier) checkpoint.Head {
 	return h
 }
 
-func (r *rig) verifier() checkpoint.Verifier {
+func (r *fixture) loadHeadVerifier() checkpoint.Verifier {
 	r.Helper()
-	key, err := r.home().HeadKey()
+	key, err := r.openHome().HeadKey()
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -64,13 +64,13 @@ func parseHashes(t testing.TB, texts []string) (out []tlog.Hash) {
 }
 
 // checkConsistency requests and verifies a proof that the log extends an earlier head.
-func (r *rig) checkConsistency(v checkpoint.Verifier, earlier checkpoint.Head) (checkpoint.Head, error) {
+func (r *fixture) checkConsistency(v checkpoint.Verifier, earlier checkpoint.Head) (checkpoint.Head, error) {
 	r.Helper()
 	var c wire.Consistency
 	var err error
 	eventually(r, "a head is signed", func() bool {
-		c, err = r.as("auditor").Consistency(r.Context(), wire.ConsistencyRequest{Size: earlier.Size})
-		return codeOf(err) != wire.WaitTimeout
+		c, err = r.userClient("auditor").Consistency(r.Context(), wire.ConsistencyRequest{Size: earlier.Size})
+		return refusalCode(err) != wire.WaitTimeout
 	})
 	if err != nil {
 		r.Fatal(err)
@@ -83,13 +83,14 @@ func (r *rig) checkConsistency(v checkpoint.Verifier, earlier checkpoint.Head) (
 }
 
 // When a client requests a proof, the node signs a head on demand. Every head is consistent with
-// the earlier heads, even after the data derived from the log has been lost (SPEC 17).
-func TestHeads(t *testing.T) {
+// the earlier heads, even after the data derived from the log has been lost (specification section
+// 17).
+func TestSignedHeadsAreConsistent(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
-	v := r.verifier()
+	r := startFixture(t, newService(t))
+	v := r.loadHeadVerifier()
 	e := r.submit("r", "1")
-	p, err := r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: e.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
+	p, err := r.userClient("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: e.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +98,7 @@ func TestHeads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	history, err := client.Call[wire.HistoryRequest, wire.History](t.Context(), r.as("producer"), wire.EffectHistory, wire.HistoryRequest{EffectID: e.EffectID})
+	history, err := client.Call[wire.HistoryRequest, wire.History](t.Context(), r.userClient("producer"), wire.EffectHistory, wire.HistoryRequest{EffectID: e.EffectID})
 	if err != nil || len(history.Items) != len(p.Events) {
 		t.Fatalf("%d events, %d proven, %v", len(history.Items), len(p.Events), err)
 	}
@@ -112,14 +113,14 @@ func TestHeads(t *testing.T) {
 
 	for name, lose := range map[string]func(){
 		"nothing":          func() {},
-		"the tree":         func() { remove(t, filepath.Join(r.dir, "tree")) },
-		"the heads stream": func() { remove(t, streamDir(t, r.dir, wire.HeadStream)) },
+		"the tree":         func() { mustRemoveExisting(t, filepath.Join(r.dir, "tree")) },
+		"the heads stream": func() { mustRemoveExisting(t, streamDir(t, r.dir, wire.HeadStream)) },
 	} {
 		r.stop()
 		lose()
 		r.start()
 		another := r.submit("r", "without "+name)
-		if _, err := r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: another.EffectID, TimeoutMS: waitTimeout.Milliseconds()}); err != nil {
+		if _, err := r.userClient("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: another.EffectID, TimeoutMS: waitTimeout.Milliseconds()}); err != nil {
 			t.Fatal(err)
 		}
 		next, err := r.checkConsistency(v, h)
@@ -135,41 +136,41 @@ func TestHeads(t *testing.T) {
 	}
 
 	r.stop()
-	key := r.home().HeadKeyFile()
-	remove(t, key)
+	key := r.openHome().HeadKeyFile()
+	mustRemoveExisting(t, key)
 	r.start()
 	if _, err := os.Stat(key); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a second key was generated: %v", err)
 	}
-	_, err = r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: e.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
+	_, err = r.userClient("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: e.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
 	wantRefusal(t, err, wire.Unsupported)
-	if s, err := r.as("operator").Status(t.Context()); err != nil || s.Heads.Signing || !strings.Contains(s.Heads.Reason, key) || !s.Trusted {
+	if s, err := r.userClient("operator").Status(t.Context()); err != nil || s.Heads.Signing || !strings.Contains(s.Heads.Reason, key) || !s.Trusted {
 		t.Errorf("%+v, %v", s, err)
 	}
 }
 
 // A user cannot get a proof for an effect that they are not allowed to see. An effect that has not
 // been admitted does not have a receipt.
-func TestProofAccess(t *testing.T) {
+func TestProofRequiresAccessToEffect(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, newService(t))
+	r := newFixture(t, newService(t))
 	r.addUser("second", events.RoleProducer)
 	r.start()
 	r.openTask("shop", 1000)
-	held, err := r.as("producer").Prepare(t.Context(), charge("r", "held", 5))
+	held, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "held", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = r.as("second").Inclusion(t.Context(), wire.InclusionRequest{EffectID: held.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
+	_, err = r.userClient("second").Inclusion(t.Context(), wire.InclusionRequest{EffectID: held.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
 	wantRefusal(t, err, wire.UnknownEffect)
-	_, err = r.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: held.EffectID, Receipt: true, TimeoutMS: waitTimeout.Milliseconds()})
+	_, err = r.userClient("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: held.EffectID, Receipt: true, TimeoutMS: waitTimeout.Milliseconds()})
 	wantRefusal(t, err, wire.IllegalTransition)
-	if p, err := r.as("operator").Inclusion(t.Context(), wire.InclusionRequest{EffectID: held.EffectID, TimeoutMS: waitTimeout.Milliseconds()}); err != nil || len(p.Events) == 0 || p.Receipt != nil {
+	if p, err := r.userClient("operator").Inclusion(t.Context(), wire.InclusionRequest{EffectID: held.EffectID, TimeoutMS: waitTimeout.Milliseconds()}); err != nil || len(p.Events) == 0 || p.Receipt != nil {
 		t.Errorf("%+v, %v", p, err)
 	}
 }
 
-func remove(t *testing.T, path string) {
+func mustRemoveExisting(t *testing.T, path string) {
 	t.Helper()
 	if _, err := os.Stat(path); err != nil {
 		t.Fatal(err)
@@ -191,12 +192,12 @@ func streamDir(t *testing.T, dir, stream string) string {
 
 // Any leader that has the key signs heads, and those heads are consistent with the ones signed by
 // earlier leaders.
-func TestHeadsOfSeveralNodes(t *testing.T) {
+func TestHeadsAreConsistentAcrossLeaders(t *testing.T) {
 	t.Parallel()
-	x, first, second := newPair(t, newService(t))
-	v := first.verifier()
+	x, first, second := startLeaderAndStandby(t, newService(t))
+	v := first.loadHeadVerifier()
 	e := first.submit("r", "1")
-	p, err := first.as("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: e.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
+	p, err := first.userClient("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: e.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -226,17 +227,17 @@ func TestHeadsOfSeveralNodes(t *testing.T) {
 
 	eventually(t, "the head is published", func() bool { return first.latestHead(v).Size >= h.Size })
 	x.failOver(t, first, second)
-	if s := mustCall(t, operator.Status); s.Heads.Signing || !strings.Contains(s.Heads.Reason, "copy "+second.home().HeadKeyFile()) || s.Heads.Size < h.Size {
+	if s := mustCall(t, operator.Status); s.Heads.Signing || !strings.Contains(s.Heads.Reason, "copy "+second.openHome().HeadKeyFile()) || s.Heads.Size < h.Size {
 		t.Errorf("%+v", s.Heads)
 	}
 	second.stop()
-	key, err := os.ReadFile(first.home().HeadKeyFile())
+	key, err := os.ReadFile(first.openHome().HeadKeyFile())
 	if err != nil {
 		t.Fatal(err)
 	}
-	second.write("keys/heads.key", string(key))
+	second.writeFile("keys/heads.key", string(key))
 	second.start()
-	awaitLeader(t, x.connect().Conn(), second.home().LedgerID())
+	awaitLeader(t, x.connect().Conn(), second.openHome().LedgerID())
 	grown()
 	first.start()
 	x.failOver(t, second, first)

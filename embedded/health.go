@@ -42,20 +42,20 @@ func (n *Node) watchHealth(ctx context.Context) {
 			n.monitor.Appends.Forget()
 			n.monitor.Refusals.Forget()
 		}
-		n.checkHeads()
-		v := n.view()
+		n.checkHeadSigning()
+		v := n.healthSnapshot()
 		if v.ExplainsRefusals() {
 			n.monitor.Refusals.Explain()
 		}
 		if n.peers != nil {
-			n.peers.publish(n.reportOf(&v))
+			n.peers.publish(n.buildReportFromView(&v))
 		}
 	}
 }
 
-// checkHeads raises a problem if this node is the leader and cannot sign heads, or if the signing
-// key was rotated on this standby and the leader still uses the previous key.
-func (n *Node) checkHeads() {
+// checkHeadSigning raises a problem if this node is the leader and cannot sign heads, or if the
+// signing key was rotated on this standby and the leader still uses the previous key.
+func (n *Node) checkHeadSigning() {
 	problem := monitor.Problem{Check: "heads", Warning: true}
 	switch reason := n.checkpoints.cannotSignReason(); {
 	case n.Writes() && reason != "":
@@ -71,7 +71,7 @@ func (n *Node) checkHeads() {
 }
 
 // hasUnusedKey reports whether this node has a new head-signing key that the log has not recorded.
-func (c *checkpoints) hasUnusedKey() bool {
+func (c *checkpointer) hasUnusedKey() bool {
 	recorded := c.ledger.State().Head().Keys
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -98,16 +98,16 @@ func (n *Node) problems(v *monitor.View) []monitor.Problem {
 	return all
 }
 
-// appendFailure returns err if it shows that the log cannot store entries, and nil otherwise.
-func appendFailure(ctx context.Context, err error) error {
+// filterAppendFailure returns err if it shows that the log cannot store entries, and nil otherwise.
+func filterAppendFailure(ctx context.Context, err error) error {
 	if ctx.Err() == nil && !errors.Is(err, eventlog.ErrConflict) && !errors.Is(err, eventlog.ErrTooLarge) {
 		return err
 	}
 	return nil
 }
 
-// observeReply returns a callback that records each reply in m.
-func observeReply(m *monitor.Monitor) func(context.Context, endpoint.Request, *wire.Error) {
+// newReplyObserver returns a callback that records each reply in m.
+func newReplyObserver(m *monitor.Monitor) func(context.Context, endpoint.Request, *wire.Error) {
 	return func(ctx context.Context, r endpoint.Request, refusal *wire.Error) {
 		if refusal != nil {
 			m.Refused(refusal.Code)
@@ -133,7 +133,7 @@ func observeReply(m *monitor.Monitor) func(context.Context, endpoint.Request, *w
 // canceled.
 func (n *Node) handOverIfUnhealthy(ctx context.Context) {
 	for wait.For(ctx, healthInterval) {
-		if n.capacity.fullReason() == "" && n.capacity.heldReason() == "" {
+		if n.capacity.fullReason() == "" && n.capacity.claimsBlockedReason() == "" {
 			continue
 		}
 		for _, standby := range n.peers.refreshReports(ctx) {

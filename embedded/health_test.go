@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// awaitTrouble waits until the node reports a problem that contains text.
-func (r *rig) awaitTrouble(text string) {
+// awaitProblem waits until the node reports a problem that contains text.
+func (r *fixture) awaitProblem(text string) {
 	r.Helper()
 	eventually(r, "status reports "+text, func() bool { return strings.Contains(r.node.Standing().Troubles, text) })
 }
@@ -31,18 +31,18 @@ func TestFullLedgerIsReported(t *testing.T) {
 	for _, limit := range []string{"live_bytes", "log_bytes"} {
 		t.Run(limit, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t, newService(t))
-			r.write("effectd.yaml", "limits: {"+limit+": 1MiB}\n")
+			r := newFixture(t, newService(t))
+			r.writeFile("effectd.yaml", "limits: {"+limit+": 1MiB}\n")
 			r.start()
 			r.openTask("shop", 1_000_000)
 			n := 0
 			fill := func(noteBytes int, trouble string) {
 				eventually(t, "status reports "+trouble, func() bool {
 					n++
-					request := charge("r", fmt.Sprint(n), 1)
+					request := newChargeRequest("r", fmt.Sprint(n), 1)
 					request.Payload = events.Raw(`{"account":"a","amount":1,"note":"` + strings.Repeat("n", noteBytes) + `"}`)
 					_, err := r.trySubmit(request, wire.WaitTerminal)
-					if codeOf(err) != wire.CapacityExhausted {
+					if refusalCode(err) != wire.CapacityExhausted {
 						return false
 					}
 					troubles := r.node.Standing().Troubles
@@ -57,11 +57,11 @@ func TestFullLedgerIsReported(t *testing.T) {
 
 // If the NATS server responds to reads but rejects every write, the node reports that it is not
 // ready.
-func TestLogThatStoresNothingIsReported(t *testing.T) {
+func TestUnwritableLogMakesNodeUnready(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
 	t.Cleanup(r.stop)
@@ -78,7 +78,7 @@ func TestLogThatStoresNothingIsReported(t *testing.T) {
 	}
 	// Closing a task skips the capacity check, so the node actually sends the append to the server.
 	closeTask := func() error {
-		_, err := r.as("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"})
+		_, err := r.userClient("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"})
 		return err
 	}
 	eventually(t, "the node is not ready", func() bool {
@@ -103,17 +103,17 @@ func TestLogThatStoresNothingIsReported(t *testing.T) {
 func TestUnhealthyLeaderHandsOver(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	r.stop()
-	x := r.moveToExternal()
-	r.write("effectd.yaml", "replicas: 1\ndisk_reserve: 1048576GiB\n")
+	x := r.switchToExternalServer()
+	r.writeFile("effectd.yaml", "replicas: 1\ndisk_reserve: 1048576GiB\n")
 	r.start()
 	t.Cleanup(r.stop)
 	standby := x.join(r)
 	eventually(t, "the healthy node leads", func() bool { return standby.node.Writes() && !r.node.Writes() })
 	r.submit("r", "paid")
-	for _, node := range []*rig{r, standby} {
-		node.awaitTrouble("node " + r.node.Name() + ": new effects are refused")
+	for _, node := range []*fixture{r, standby} {
+		node.awaitProblem("node " + r.node.Name() + ": new effects are refused")
 	}
 	eventually(t, "status lists both nodes", func() bool {
 		nodes := r.status().Nodes
@@ -126,11 +126,11 @@ func TestUnhealthyLeaderHandsOver(t *testing.T) {
 
 // If a node starts with an untrusted log and no other node is the leader, the node refuses commands
 // and reports why the log is not trusted.
-func TestUntrustedNodeRefusesWithoutLeader(t *testing.T) {
+func TestUntrustedNodeRefusesCommandsWithoutLeader(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	r.stop()
-	r.moveToExternal()
+	r.switchToExternalServer()
 	if err := os.RemoveAll(filepath.Join(r.dir, "anchor")); err != nil {
 		t.Fatal(err)
 	}
@@ -139,8 +139,8 @@ func TestUntrustedNodeRefusesWithoutLeader(t *testing.T) {
 	eventually(t, "the command is refused as untrusted", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		_, err := r.as("operator").TaskOpen(ctx, taskRequest("shop", 1))
-		return codeOf(err) == wire.LedgerUntrusted
+		_, err := r.userClient("operator").TaskOpen(ctx, newTaskOpenRequest("shop", 1))
+		return refusalCode(err) == wire.LedgerUntrusted
 	})
 }
 
@@ -151,31 +151,31 @@ func TestFailingReceiverIsReported(t *testing.T) {
 	t.Parallel()
 	receiver := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(receiver.Close)
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	x.stop()
 	x.options.JetStreamLimits.MaxAckPending = 10_000
 	x.start()
-	r.write("policy.cedar", largePolicy)
-	r.write("effectd.yaml", "replicas: 1\nnotify: {url: \""+receiver.URL+"\", on: [approval]}\n")
+	r.writeFile("policy.cedar", largeChargePolicy)
+	r.writeFile("effectd.yaml", "replicas: 1\nnotify: {url: \""+receiver.URL+"\", on: [approval]}\n")
 	r.start()
 	t.Cleanup(r.stop)
 	js := x.connect()
 	eventually(t, "the consumer exists", func() bool { _, err := js.Consumer(t.Context(), wire.FeedStream, "notify"); return err == nil })
-	if _, err := r.trySubmit(charge("r", "large", 2000), wire.WaitNone); err != nil {
+	if _, err := r.trySubmit(newChargeRequest("r", "large", 2000), wire.WaitNone); err != nil {
 		t.Fatal(err)
 	}
-	r.awaitTrouble("404 Not Found")
+	r.awaitProblem("404 Not Found")
 }
 
 func TestDeadServerIsReported(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	r, c := newClusterRig(t, newService(t))
+	r, c := newClusterFixture(t, newService(t))
 	r.start()
 	c.kill(2)
-	r.awaitTrouble("only 2 of 3 log replicas are up to date: the NATS server ")
+	r.awaitProblem("only 2 of 3 log replicas are up to date: the NATS server ")
 	c.start(2)
 	eventually(t, "all copies are current", func() bool { return r.node.Standing().Troubles == "" })
 }

@@ -34,10 +34,10 @@ type heldEffectsReply struct {
 	Backlog []wire.Held                   `json:"backlog,omitempty"`
 }
 
-// heldReasons annotates replies with the reasons why admitted effects are still waiting to be sent.
-// These reasons are not recorded in the log. A standby must ask the leader for them, because only
-// the leader queues the effects of rate-limited operations.
-type heldReasons struct {
+// holdReasonAnnotator annotates replies with the reasons why admitted effects are still waiting to
+// be sent. These reasons are not recorded in the log. A standby must ask the leader for them,
+// because only the leader queues the effects of rate-limited operations.
+type holdReasonAnnotator struct {
 	dispatcher interface {
 		HeldBy(events.EffectID) (wire.Held, bool)
 		Backlog() []wire.Held
@@ -50,7 +50,7 @@ type heldReasons struct {
 
 // annotate is middleware that adds the reasons why effects are waiting to any reply that contains
 // an effect, a list of effects or the ledger's status.
-func (h *heldReasons) annotate(next endpoint.Serve) endpoint.Serve {
+func (h *holdReasonAnnotator) annotate(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
 		switch v := reply.(type) {
@@ -70,7 +70,7 @@ func (h *heldReasons) annotate(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
-func (h *heldReasons) withReason(ctx context.Context, view *wire.Effect) *wire.Effect {
+func (h *holdReasonAnnotator) withReason(ctx context.Context, view *wire.Effect) *wire.Effect {
 	one := []*wire.Effect{view}
 	h.addReasons(ctx, one)
 	return one[0]
@@ -78,7 +78,7 @@ func (h *heldReasons) withReason(ctx context.Context, view *wire.Effect) *wire.E
 
 // addReasons annotates each waiting effect in views with the reason why it is waiting. It replaces
 // the slice element with a modified copy, because the original may be shared with other callers.
-func (h *heldReasons) addReasons(ctx context.Context, views []*wire.Effect) {
+func (h *holdReasonAnnotator) addReasons(ctx context.Context, views []*wire.Effect) {
 	var request heldEffectsQuery
 	for _, v := range views {
 		if v != nil && v.State == wire.StateAdmitted {
@@ -88,7 +88,7 @@ func (h *heldReasons) addReasons(ctx context.Context, views []*wire.Effect) {
 	if len(request.Effects) == 0 {
 		return
 	}
-	reasons := h.lookUp(ctx, request).Effects
+	reasons := h.lookUpReasons(ctx, request).Effects
 	for i, v := range views {
 		if held, ok := reasons[v.EffectID]; ok && v.State == wire.StateAdmitted && v.HeldBy == "" {
 			copied := *v
@@ -98,11 +98,11 @@ func (h *heldReasons) addReasons(ctx context.Context, views []*wire.Effect) {
 	}
 }
 
-func (h *heldReasons) addBacklog(ctx context.Context, status *wire.Status) {
+func (h *holdReasonAnnotator) addBacklog(ctx context.Context, status *wire.Status) {
 	if status.Effects[wire.StateAdmitted] == 0 {
 		return
 	}
-	status.Held = append(status.Held, h.lookUp(ctx, heldEffectsQuery{Backlog: true}).Backlog...)
+	status.Held = append(status.Held, h.lookUpReasons(ctx, heldEffectsQuery{Backlog: true}).Backlog...)
 	for _, held := range status.Held {
 		if held.HeldBy == wire.HeldByUnreachable {
 			status.Warnings = append(status.Warnings, fmt.Sprintf("cannot connect to the service for operation %s, so its "+
@@ -112,9 +112,10 @@ func (h *heldReasons) addBacklog(ctx context.Context, status *wire.Status) {
 	}
 }
 
-// lookUp asks both this node's dispatcher and the leader why the requested effects are waiting. If
-// the leader does not reply in time, the result contains only the reasons known to this node.
-func (h *heldReasons) lookUp(ctx context.Context, request heldEffectsQuery) heldEffectsReply {
+// lookUpReasons asks both this node's dispatcher and the leader why the requested effects are
+// waiting. If the leader does not reply in time, the result contains only the reasons known to this
+// node.
+func (h *holdReasonAnnotator) lookUpReasons(ctx context.Context, request heldEffectsQuery) heldEffectsReply {
 	reply := h.localReasons(request)
 	if h.hasWriter() {
 		return reply
@@ -138,7 +139,7 @@ func (h *heldReasons) lookUp(ctx context.Context, request heldEffectsQuery) held
 	return reply
 }
 
-func (h *heldReasons) localReasons(request heldEffectsQuery) heldEffectsReply {
+func (h *holdReasonAnnotator) localReasons(request heldEffectsQuery) heldEffectsReply {
 	reply := heldEffectsReply{Effects: map[events.EffectID]wire.Held{}}
 	for _, id := range request.Effects {
 		if held, ok := h.dispatcher.HeldBy(id); ok {
@@ -152,7 +153,7 @@ func (h *heldReasons) localReasons(request heldEffectsQuery) heldEffectsReply {
 }
 
 // serveStandbys replies to queries from standbys until ctx is canceled. It runs only on the leader.
-func (h *heldReasons) serveStandbys(ctx context.Context) {
+func (h *holdReasonAnnotator) serveStandbys(ctx context.Context) {
 	sub, err := h.conn.Subscribe(h.subject, func(msg *nats.Msg) {
 		var request heldEffectsQuery
 		if strings.HasPrefix(msg.Reply, wire.InboxPrefix) && json.Unmarshal(msg.Data, &request) == nil {

@@ -135,7 +135,7 @@ func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.C
 	if conns.isShared() {
 		// Only an account limit error is returned here. For any other problem, creating the log
 		// below fails with a more specific error.
-		if err := checkAccount(ctx, js, cfg); errors.Is(err, ErrAccountLimits) {
+		if err := checkAccountLimits(ctx, js, cfg); errors.Is(err, ErrAccountLimits) {
 			return err
 		}
 	}
@@ -146,11 +146,11 @@ func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.C
 	if err := intake.Create(ctx, js, intakeConfig(cfg, conns.replicas(cfg))); err != nil {
 		return err
 	}
-	key, err := payloadKey(h)
+	key, err := loadPayloadKey(h)
 	if err != nil {
 		return err
 	}
-	if err := sealed.Create(ctx, js, sealedConfig(cfg, conns.replicas(cfg)), key); err != nil {
+	if err := sealed.Create(ctx, js, sealedStoreConfig(cfg, conns.replicas(cfg)), key); err != nil {
 		return err
 	}
 	status, err := log.Status(ctx)

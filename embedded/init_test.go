@@ -18,11 +18,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// newUninitializedRig returns a partly initialized ledger and a running server for it.
-func newUninitializedRig(t *testing.T) (*rig, *externalServer) {
+// newUninitializedFixture returns a partly initialized ledger and a running server for it.
+func newUninitializedFixture(t *testing.T) (*fixture, *externalServer) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
-	_, err := embedded.Init(t.Context(), embedded.InitOptions{Data: dir, NATSURL: "nats://127.0.0.1:1", Logger: logger()})
+	_, err := embedded.Init(t.Context(), embedded.InitOptions{Data: dir, NATSURL: "nats://127.0.0.1:1", Logger: newTestLogger()})
 	if !errors.Is(err, embedded.ErrServer) {
 		t.Fatal(err)
 	}
@@ -31,27 +31,27 @@ func newUninitializedRig(t *testing.T) (*rig, *externalServer) {
 		t.Fatal(err)
 	}
 	x := newExternalServer(t, h, t.TempDir())
-	r := &rig{TB: t, dir: dir, opts: embedded.Options{Data: dir, NATSURL: x.server.ClientURL(), NKeyFile: x.keyFile, FailoverTimeout: noFailover, Logger: logger()}}
+	r := &fixture{TB: t, dir: dir, opts: embedded.Options{Data: dir, NATSURL: x.server.ClientURL(), NKeyFile: x.keyFile, FailoverTimeout: longFailoverTimeout, Logger: newTestLogger()}}
 	t.Cleanup(r.stop)
 	return r, x
 }
 
-func (r *rig) init() (embedded.InitResult, error) {
-	return embedded.Init(r.Context(), embedded.InitOptions{Data: r.dir, NATSURL: r.opts.NATSURL, Logger: logger()})
+func (r *fixture) init() (embedded.InitResult, error) {
+	return embedded.Init(r.Context(), embedded.InitOptions{Data: r.dir, NATSURL: r.opts.NATSURL, Logger: newTestLogger()})
 }
 
 // If Init is interrupted at any point while it is using an external server, the next call resumes
 // with the same ledger, stream, keys and entries.
-func TestInitOnAnExternalServer(t *testing.T) {
+func TestInterruptedInitResumesOnExternalServer(t *testing.T) {
 	t.Parallel()
-	for name, cut := range map[string]func(*rig, *externalServer, events.LedgerID){
-		"nothing": func(*rig, *externalServer, events.LedgerID) {},
-		"after creating the stream": func(_ *rig, x *externalServer, id events.LedgerID) {
+	for name, cut := range map[string]func(*fixture, *externalServer, events.LedgerID){
+		"nothing": func(*fixture, *externalServer, events.LedgerID) {},
+		"after creating the stream": func(_ *fixture, x *externalServer, id events.LedgerID) {
 			if _, err := eventlog.Create(x.Context(), x.connect(), eventlog.Config{LedgerID: id, Replicas: 1}); err != nil {
 				x.Fatal(err)
 			}
 		},
-		"before the last step": func(r *rig, _ *externalServer, _ events.LedgerID) {
+		"before the last step": func(r *fixture, _ *externalServer, _ events.LedgerID) {
 			if _, err := r.init(); err != nil {
 				r.Fatal(err)
 			}
@@ -63,11 +63,11 @@ func TestInitOnAnExternalServer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newService(t)
-			r, x := newUninitializedRig(t)
+			r, x := newUninitializedFixture(t)
 			if _, err := r.init(); !errors.Is(err, embedded.ErrReplicas) {
 				t.Fatalf("three copies on one server: %v", err)
 			}
-			r.write("effectd.yaml", "replicas: 1\n")
+			r.writeFile("effectd.yaml", "replicas: 1\n")
 			h, err := home.OpenBegun(r.dir)
 			if err != nil {
 				t.Fatal(err)
@@ -80,13 +80,13 @@ func TestInitOnAnExternalServer(t *testing.T) {
 			if _, err := r.init(); !errors.Is(err, home.ErrExists) {
 				t.Fatal(err)
 			}
-			r.write("operations/charge.yml", strings.ReplaceAll(chargeContract, "URL", s.URL))
+			r.writeFile("operations/charge.yml", strings.ReplaceAll(chargeContract, "URL", s.URL))
 			r.start()
 			r.openTask("shop", 100)
 			wantSettled(t, r.submit("r", "c"), events.OutcomeSucceeded)
 			s.checkSends(t, 1)
 			r.stop()
-			foldAndCheck(t, readAll(t, x.log(h.LedgerID())))
+			foldAndCheck(t, readAll(t, x.attachLog(h.LedgerID())))
 			r.opts.NATSURL = ""
 			if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), "external NATS server") {
 				t.Fatalf("without its server: %v", err)
@@ -98,18 +98,18 @@ func TestInitOnAnExternalServer(t *testing.T) {
 // Init never modifies another ledger's stream.
 func TestInitRefusesAnotherLedgersStream(t *testing.T) {
 	t.Parallel()
-	r, x := newUninitializedRig(t)
-	r.write("effectd.yaml", "replicas: 1\n")
+	r, x := newUninitializedFixture(t)
+	r.writeFile("effectd.yaml", "replicas: 1\n")
 	made, err := r.init()
 	if err != nil {
 		t.Fatal(err)
 	}
-	log := x.log(events.LedgerID(made.LedgerID))
+	log := x.attachLog(events.LedgerID(made.LedgerID))
 	before, err := log.Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := embedded.InitOptions{Data: filepath.Join(t.TempDir(), "other"), NATSURL: r.opts.NATSURL, NKeyFile: x.keyFile, Logger: logger()}
+	other := embedded.InitOptions{Data: filepath.Join(t.TempDir(), "other"), NATSURL: r.opts.NATSURL, NKeyFile: x.keyFile, Logger: newTestLogger()}
 	for range 2 {
 		if _, err := embedded.Init(t.Context(), other); !errors.Is(err, eventlog.ErrExists) {
 			t.Fatal(err)
@@ -138,7 +138,7 @@ func TestInitRefusesUnauthenticatedServer(t *testing.T) {
 	if !srv.ReadyForConnections(waitTimeout) {
 		t.Fatal("the server is not ready")
 	}
-	_, err = embedded.Init(t.Context(), embedded.InitOptions{Data: filepath.Join(t.TempDir(), "data"), NATSURL: srv.ClientURL(), Logger: logger()})
+	_, err = embedded.Init(t.Context(), embedded.InitOptions{Data: filepath.Join(t.TempDir(), "data"), NATSURL: srv.ClientURL(), Logger: newTestLogger()})
 	if !errors.Is(err, embedded.ErrServer) {
 		t.Fatal(err)
 	}

@@ -34,25 +34,25 @@ func sendRaw(t testing.TB, c *client.Client, verb wire.Verb, body string) *wire.
 	return reply.Error
 }
 
-// withPayload returns a valid request with the given payload.
-func withPayload(payload string) string {
+// newRequestWithPayload returns a valid request with the given payload.
+func newRequestWithPayload(payload string) string {
 	return `{"task_id":"shop","operation":"charge","run_id":"r","causal_id":"c","payload":` + payload + `}`
 }
 
-// withExtraFields returns a valid request with additional JSON fields.
-func withExtraFields(members string) string {
+// newRequestWithExtraFields returns a valid request with additional JSON fields.
+func newRequestWithExtraFields(members string) string {
 	return `{"task_id":"shop","operation":"charge","run_id":"r","causal_id":"c","payload":{"account":"a","amount":5},` + members + `}`
 }
 
 const validPayload = `{"account":"a","amount":5}`
 
 // Every verb refuses invalid input with the correct error code and field name, and does not write
-// to the log (SPEC 3, 6, 21).
+// to the log (specification sections 3, 6, 21).
 func TestInvalidInputIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
-	c := r.as("producer")
+	r := startFixture(t, s)
+	c := r.userClient("producer")
 	before := r.lastSeq()
 	for _, bad := range []struct {
 		name, body string
@@ -60,42 +60,42 @@ func TestInvalidInputIsRefused(t *testing.T) {
 		field      string
 	}{
 		{"not JSON", `{"task_id":`, wire.InvalidPayload, "task_id"},
-		{"two values", withPayload(validPayload) + ` {}`, wire.InvalidPayload, ""},
+		{"two values", newRequestWithPayload(validPayload) + ` {}`, wire.InvalidPayload, ""},
 		{"an array", `[]`, wire.InvalidRequest, ""},
-		{"duplicate names", withPayload(`{"account":"a","amount":5,"amount":6}`), wire.InvalidPayload, "payload.amount"},
-		{"duplicate names outside", withExtraFields(`"task_id":"shop"`), wire.InvalidPayload, "task_id"},
-		{"duplicate names with escapes", withPayload(`{"account":"a","amount":5,"\u0061mount":6}`), wire.InvalidPayload, "payload.amount"},
-		{"2^53", withPayload(`{"account":"a","amount":9007199254740992}`), wire.InvalidPayload, "payload.amount"},
-		{"2^53+1", withPayload(`{"account":"a","amount":9007199254740993}`), wire.InvalidPayload, "payload.amount"},
-		{"-2^53", withPayload(`{"account":"a","amount":-9007199254740992}`), wire.InvalidPayload, "payload.amount"},
-		{"not finite", withPayload(`{"account":"a","amount":1e999}`), wire.InvalidPayload, "payload.amount"},
-		{"NaN", withPayload(`{"account":"a","amount":NaN}`), wire.InvalidPayload, "payload.amount"},
-		{"invalid UTF-8", withPayload("{\"account\":\"\xff\",\"amount\":5}"), wire.InvalidPayload, "payload.account"},
-		{"lone surrogate", withPayload(`{"account":"\ud800","amount":5}`), wire.InvalidPayload, "payload.account"},
-		{"too deep", withPayload(`{"account":` + strings.Repeat("[", 63) + strings.Repeat("]", 63) + `,"amount":5}`), wire.InvalidPayload, ""},
-		{"zero amount", withPayload(`{"account":"a","amount":0}`), wire.InputSchemaViolation, "payload"},
-		{"a fraction", withPayload(`{"account":"a","amount":1.5}`), wire.InputSchemaViolation, "payload"},
-		{"a field missing", withPayload(`{"amount":5}`), wire.InputSchemaViolation, "payload"},
-		{"an extra field", withPayload(`{"account":"a","amount":5,"tip":1}`), wire.InputSchemaViolation, "payload"},
-		{"no object", withPayload(`"charge"`), wire.InputSchemaViolation, "payload"},
+		{"duplicate names", newRequestWithPayload(`{"account":"a","amount":5,"amount":6}`), wire.InvalidPayload, "payload.amount"},
+		{"duplicate names outside", newRequestWithExtraFields(`"task_id":"shop"`), wire.InvalidPayload, "task_id"},
+		{"duplicate names with escapes", newRequestWithPayload(`{"account":"a","amount":5,"\u0061mount":6}`), wire.InvalidPayload, "payload.amount"},
+		{"2^53", newRequestWithPayload(`{"account":"a","amount":9007199254740992}`), wire.InvalidPayload, "payload.amount"},
+		{"2^53+1", newRequestWithPayload(`{"account":"a","amount":9007199254740993}`), wire.InvalidPayload, "payload.amount"},
+		{"-2^53", newRequestWithPayload(`{"account":"a","amount":-9007199254740992}`), wire.InvalidPayload, "payload.amount"},
+		{"not finite", newRequestWithPayload(`{"account":"a","amount":1e999}`), wire.InvalidPayload, "payload.amount"},
+		{"NaN", newRequestWithPayload(`{"account":"a","amount":NaN}`), wire.InvalidPayload, "payload.amount"},
+		{"invalid UTF-8", newRequestWithPayload("{\"account\":\"\xff\",\"amount\":5}"), wire.InvalidPayload, "payload.account"},
+		{"lone surrogate", newRequestWithPayload(`{"account":"\ud800","amount":5}`), wire.InvalidPayload, "payload.account"},
+		{"too deep", newRequestWithPayload(`{"account":` + strings.Repeat("[", 63) + strings.Repeat("]", 63) + `,"amount":5}`), wire.InvalidPayload, ""},
+		{"zero amount", newRequestWithPayload(`{"account":"a","amount":0}`), wire.InputSchemaViolation, "payload"},
+		{"a fraction", newRequestWithPayload(`{"account":"a","amount":1.5}`), wire.InputSchemaViolation, "payload"},
+		{"a field missing", newRequestWithPayload(`{"amount":5}`), wire.InputSchemaViolation, "payload"},
+		{"an extra field", newRequestWithPayload(`{"account":"a","amount":5,"tip":1}`), wire.InputSchemaViolation, "payload"},
+		{"no object", newRequestWithPayload(`"charge"`), wire.InputSchemaViolation, "payload"},
 		{"no payload", `{"task_id":"shop","operation":"charge","run_id":"r","causal_id":"c"}`, wire.InvalidRequest, "payload"},
-		{"an unknown field", withExtraFields(`"tenant":"other"`), wire.InvalidRequest, "tenant"},
-		{"a field of another case", withExtraFields(`"Version":1`), wire.InvalidRequest, "Version"},
-		{"a number as text", withExtraFields(`"version":"1"`), wire.InvalidRequest, "version"},
-		{"an empty time", withExtraFields(`"expires_at":""`), wire.InvalidRequest, "expires_at"},
-		{"an invalid time", withExtraFields(`"expires_at":"tomorrow"`), wire.InvalidRequest, "expires_at"},
-		{"a time in the past", withExtraFields(`"expires_at":"2001-01-01T00:00:00Z"`), wire.Expired, "expires_at"},
-		{"a negative cost", withExtraFields(`"max_cost":{"usd_cents":-1}`), wire.InvalidRequest, "max_cost.usd_cents"},
-		{"a cost below the bound", withExtraFields(`"max_cost":{"usd_cents":4}`), wire.BudgetExceeded, "max_cost.usd_cents"},
+		{"an unknown field", newRequestWithExtraFields(`"tenant":"other"`), wire.InvalidRequest, "tenant"},
+		{"a field of another case", newRequestWithExtraFields(`"Version":1`), wire.InvalidRequest, "Version"},
+		{"a number as text", newRequestWithExtraFields(`"version":"1"`), wire.InvalidRequest, "version"},
+		{"an empty time", newRequestWithExtraFields(`"expires_at":""`), wire.InvalidRequest, "expires_at"},
+		{"an invalid time", newRequestWithExtraFields(`"expires_at":"tomorrow"`), wire.InvalidRequest, "expires_at"},
+		{"a time in the past", newRequestWithExtraFields(`"expires_at":"2001-01-01T00:00:00Z"`), wire.Expired, "expires_at"},
+		{"a negative cost", newRequestWithExtraFields(`"max_cost":{"usd_cents":-1}`), wire.InvalidRequest, "max_cost.usd_cents"},
+		{"a cost below the bound", newRequestWithExtraFields(`"max_cost":{"usd_cents":4}`), wire.BudgetExceeded, "max_cost.usd_cents"},
 		{"no run", `{"task_id":"shop","operation":"charge","causal_id":"c","payload":` + validPayload + `}`, wire.InvalidRequest, "run_id"},
-		{"a long id", strings.Replace(withPayload(validPayload), `"c"`, `"`+strings.Repeat("c", 257)+`"`, 1), wire.InvalidRequest, "causal_id"},
-		{"an unknown task", strings.Replace(withPayload(validPayload), "shop", "other", 1), wire.UnknownTask, "task_id"},
-		{"an unknown operation", strings.Replace(withPayload(validPayload), `"charge"`, `"refund"`, 1), wire.UnknownOperation, "operation"},
-		{"an unknown version", withExtraFields(`"version":7`), wire.UnknownOperation, "operation"},
-		{"a precondition", withExtraFields(`"precondition":{"etag":"x"}`), wire.PreconditionUnsupported, "precondition"},
-		{"a record too large, and a resource", withPayload(`{"account":"` + strings.Repeat("a", 65<<10) + `","amount":5}`), wire.RecordTooLarge, "payload"},
-		{"a record too large", withPayload(`{"account":"a","amount":5,"note":"` + strings.Repeat("a", 65<<10) + `"}`), wire.RecordTooLarge, "payload"},
-		{"maximum nesting", withPayload(`{"account":` + strings.Repeat("[", 62) + strings.Repeat("]", 62) + `,"amount":5}`), wire.InputSchemaViolation, "payload"},
+		{"a long id", strings.Replace(newRequestWithPayload(validPayload), `"c"`, `"`+strings.Repeat("c", 257)+`"`, 1), wire.InvalidRequest, "causal_id"},
+		{"an unknown task", strings.Replace(newRequestWithPayload(validPayload), "shop", "other", 1), wire.UnknownTask, "task_id"},
+		{"an unknown operation", strings.Replace(newRequestWithPayload(validPayload), `"charge"`, `"refund"`, 1), wire.UnknownOperation, "operation"},
+		{"an unknown version", newRequestWithExtraFields(`"version":7`), wire.UnknownOperation, "operation"},
+		{"a precondition", newRequestWithExtraFields(`"precondition":{"etag":"x"}`), wire.PreconditionUnsupported, "precondition"},
+		{"a record too large, and a resource", newRequestWithPayload(`{"account":"` + strings.Repeat("a", 65<<10) + `","amount":5}`), wire.RecordTooLarge, "payload"},
+		{"a record too large", newRequestWithPayload(`{"account":"a","amount":5,"note":"` + strings.Repeat("a", 65<<10) + `"}`), wire.RecordTooLarge, "payload"},
+		{"maximum nesting", newRequestWithPayload(`{"account":` + strings.Repeat("[", 62) + strings.Repeat("]", 62) + `,"amount":5}`), wire.InputSchemaViolation, "payload"},
 	} {
 		for _, verb := range []wire.Verb{wire.EffectPrepare, wire.EffectSubmit} {
 			t.Run(bad.name+" "+string(verb), func(t *testing.T) {
@@ -115,31 +115,31 @@ func TestInvalidInputIsRefused(t *testing.T) {
 	s.checkSends(t, 0)
 	// Boundary values are accepted.
 	for i, payload := range []string{validPayload, `{"account":"a","amount":9007199254740991}`, `{"account":"\u00e9\ud83d\ude00","amount":5.0}`, " {\n\"amount\" : 5e0 , \"account\":\"b\"} "} {
-		if refusal := sendRaw(t, c, wire.EffectPrepare, strings.Replace(withPayload(payload), `"c"`, fmt.Sprintf(`"c%d"`, i), 1)); refusal != nil {
+		if refusal := sendRaw(t, c, wire.EffectPrepare, strings.Replace(newRequestWithPayload(payload), `"c"`, fmt.Sprintf(`"c%d"`, i), 1)); refusal != nil {
 			t.Errorf("%s: %v", payload, refusal)
 		}
 	}
 }
 
 // An effect is refused if its cost bound is negative, is not finite, is not an integer, or cannot
-// be computed (SPEC 10, 21).
+// be computed (specification sections 10, 21).
 func TestUnboundedCostIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
+	r := newFixture(t, s)
 	contract := strings.ReplaceAll(chargeContract, "URL", s.URL)
 	bounds := map[string]string{"negative": "payload.amount - 10", "infinite": "double(payload.amount) / 0.0", "no-number": "0.0 / 0.0 * double(payload.amount)",
 		"fraction": "double(payload.amount) / 2.0", "huge": "payload.amount * 4503599627370496", "overflow": "payload.amount * 9223372036854775807",
 		"division": "payload.amount / (payload.amount - 5)", "absent": "payload.limit"}
 	for name, bound := range bounds {
-		r.write("operations/"+name+".yaml", strings.NewReplacer("name: charge", "name: "+name, "{usd_cents: payload.amount}", "{usd_cents: "+bound+"}",
+		r.writeFile("operations/"+name+".yaml", strings.NewReplacer("name: charge", "name: "+name, "{usd_cents: payload.amount}", "{usd_cents: "+bound+"}",
 			"note: {type: string}", "limit: {type: integer}").Replace(contract))
 	}
 	r.start()
 	r.openTask("shop", 100)
 	before := r.lastSeq()
 	for name := range bounds {
-		refusal := sendRaw(t, r.as("producer"), wire.EffectSubmit, strings.Replace(withPayload(validPayload), `"charge"`, `"`+name+`"`, 1))
+		refusal := sendRaw(t, r.userClient("producer"), wire.EffectSubmit, strings.Replace(newRequestWithPayload(validPayload), `"charge"`, `"`+name+`"`, 1))
 		if refusal == nil || refusal.Code != wire.CostUnbounded || refusal.Field != "payload" {
 			t.Errorf("%s: %v", name, refusal)
 		}

@@ -16,15 +16,15 @@ import (
 )
 
 // A user cannot publish to another user's queue, even indirectly through a reply subject. No user
-// can read the queue or create a consumer on it (invariant I6; SPEC 12).
+// can read the queue or create a consumer on it (invariant I6; specification section 12).
 func TestIntakeIsolatesUsers(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
+	r := newFixture(t, s)
 	r.addUser("second", events.RoleProducer)
 	r.start()
 	r.openTask("shop", 1000)
-	body, err := json.Marshal(queuedCharge("forged", 0))
+	body, err := json.Marshal(newQueuedChargeRequest("forged", 0))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,15 +66,15 @@ func TestIntakeIsolatesUsers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r.queueRaw("second", "poison")
-	eventually(t, "the user's own requests are processed", func() bool { return len(r.denials()) >= 4 })
+	r.enqueueRaw("second", "poison")
+	eventually(t, "the user's own requests are processed", func() bool { return len(r.listDenials()) >= 4 })
 	r.awaitEmptyQueue()
-	for _, d := range r.denials() {
+	for _, d := range r.listDenials() {
 		if d.Principal != "second" {
 			t.Errorf("%+v", d)
 		}
 	}
-	if got := preparedSteps(readAll(t, r.log()), "forged"); len(got) > 0 {
+	if got := collectPreparedCausalIDs(readAll(t, r.attachLog()), "forged"); len(got) > 0 {
 		t.Error("a forged request was decided")
 	}
 	s.checkSends(t, 0)
@@ -82,11 +82,11 @@ func TestIntakeIsolatesUsers(t *testing.T) {
 
 // A node can serve a ledger that an earlier version created without a request queue. The node's
 // status then reports that the queue is unavailable.
-func TestLedgerWithoutIntake(t *testing.T) {
+func TestLedgerIsServedWithoutRequestQueue(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
+	r := newFixture(t, s)
 	r.withStore(func(js jetstream.JetStream) {
 		for _, name := range []string{wire.RequestStream, wire.DenialStream} {
 			if err := js.DeleteStream(t.Context(), name); err != nil {
@@ -95,28 +95,28 @@ func TestLedgerWithoutIntake(t *testing.T) {
 		}
 	})
 	p := r.serve()
-	o := p.as(t, r, "operator")
-	if _, err := o.TaskOpen(t.Context(), taskRequest("shop", 1000)); err != nil {
+	o := p.connectAsUser(t, r, "operator")
+	if _, err := o.TaskOpen(t.Context(), newTaskOpenRequest("shop", 1000)); err != nil {
 		t.Fatal(err)
 	}
 	st, err := o.Status(t.Context())
 	if err != nil || !st.Trusted || st.Intake.Serving || !strings.Contains(st.Intake.Reason, "EFFECT_REQUESTS") && !strings.Contains(st.Intake.Reason, "EFFECT_DENIALS") {
 		t.Fatalf("%v %+v", err, st.Intake)
 	}
-	c := p.as(t, r, "producer")
-	if _, err := c.Queue(t.Context(), queuedCharge("r", 0)); !errors.Is(err, client.ErrNoIntake) {
+	c := p.connectAsUser(t, r, "producer")
+	if _, err := c.Queue(t.Context(), newQueuedChargeRequest("r", 0)); !errors.Is(err, client.ErrNoIntake) {
 		t.Error(err)
 	}
-	if out, code := r.effectd("submit", "--data", r.dir, "--queue", "--task", "shop", "--operation", "charge", `{}`); code != 4 || !strings.Contains(out, "effectd doctor") {
+	if out, code := r.runEffectd("submit", "--data", r.dir, "--queue", "--task", "shop", "--operation", "charge", `{}`); code != 4 || !strings.Contains(out, "effectd doctor") {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
-	if out, _ := r.effectd("doctor", "--data", r.dir); !strings.Contains(out, "is missing: it is created only with a new ledger") {
+	if out, _ := r.runEffectd("doctor", "--data", r.dir); !strings.Contains(out, "is missing: it is created only with a new ledger") {
 		t.Error(out)
 	}
-	if out, code := r.effectd("denials", "--data", r.dir); code != 1 || !strings.Contains(out, "unsupported") {
+	if out, code := r.runEffectd("denials", "--data", r.dir); code != 1 || !strings.Contains(out, "unsupported") {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
-	e, err := c.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	e, err := c.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,31 +19,31 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func queuedCharge(run string, n int) wire.SubmitRequest {
-	return wire.SubmitRequest{PrepareRequest: charge(run, fmt.Sprint(n), 1+n%9)}
+func newQueuedChargeRequest(run string, n int) wire.SubmitRequest {
+	return wire.SubmitRequest{PrepareRequest: newChargeRequest(run, fmt.Sprint(n), 1+n%9)}
 }
 
-// queue adds a request to the queue.
-func (r *rig) queue(who string, request wire.SubmitRequest) wire.Queued {
+// enqueue adds a request to the queue.
+func (r *fixture) enqueue(who string, request wire.SubmitRequest) wire.Queued {
 	r.Helper()
-	q, err := r.as(who).Queue(r.Context(), request)
+	q, err := r.userClient(who).Queue(r.Context(), request)
 	if err != nil {
 		r.Fatal(err)
 	}
 	return q
 }
 
-// queueRaw publishes body to a producer's queue, and waits until it is stored.
-func (r *rig) queueRaw(who, body string) {
+// enqueueRaw publishes body to a producer's queue, and waits until it is stored.
+func (r *fixture) enqueueRaw(who, body string) {
 	r.Helper()
-	m, err := r.as(who).Conn().Request(wire.RequestsSubject("main", events.Principal(who)), []byte(body), waitTimeout)
+	m, err := r.userClient(who).Conn().Request(wire.RequestsSubject("main", events.Principal(who)), []byte(body), waitTimeout)
 	if err != nil || strings.Contains(string(m.Data), "error") {
 		r.Fatalf("%s: %v", m.Data, err)
 	}
 }
 
 // awaitEmptyQueue waits until the queue is empty.
-func (r *rig) awaitEmptyQueue() {
+func (r *fixture) awaitEmptyQueue() {
 	r.Helper()
 	eventually(r, "the intake is empty", func() bool { return isQueueEmpty(r.status()) })
 }
@@ -53,7 +53,7 @@ func (r *rig) awaitEmptyQueue() {
 func isQueueEmpty(s wire.Status) bool { return s.Intake.Serving && s.Intake.Waiting == 0 }
 
 // awaitIdle waits until no effect is admitted or dispatched.
-func (r *rig) awaitIdle() {
+func (r *fixture) awaitIdle() {
 	r.Helper()
 	eventually(r, "no effect is in flight", func() bool {
 		states := r.status().Effects
@@ -61,20 +61,20 @@ func (r *rig) awaitIdle() {
 	})
 }
 
-// awaitQueued waits for the outcome of a queued request.
-func (r *rig) awaitQueued(run, causal string) (e wire.Effect) {
+// awaitQueuedOutcome waits for the outcome of a queued request.
+func (r *fixture) awaitQueuedOutcome(run, causal string) (e wire.Effect) {
 	r.Helper()
 	eventually(r, "effect "+run+"/"+causal+" ends", func() bool {
 		var err error
-		e, err = r.as("operator").Get(r.Context(), wire.GetRequest{RunID: events.RunID(run), CausalID: events.CausalID(causal), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+		e, err = r.userClient("operator").Get(r.Context(), wire.GetRequest{RunID: events.RunID(run), CausalID: events.CausalID(causal), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 		return err == nil
 	})
 	return e
 }
 
-// preparedSteps returns the causal IDs of the effects that were prepared in the given run, in log
-// order.
-func preparedSteps(entries []events.Stored, run string) (ids []string) {
+// collectPreparedCausalIDs returns the causal IDs of the effects that were prepared in the given
+// run, in log order.
+func collectPreparedCausalIDs(entries []events.Stored, run string) (ids []string) {
 	for _, entry := range entries {
 		for i := range entry.Events {
 			if ev := &entry.Events[i]; ev.Type == events.TypePrepared && string(ev.RunID) == run {
@@ -93,13 +93,13 @@ func sequentialIDs(n int) (ids []string) {
 }
 
 // Each queued request is decided exactly once and in order, even though every request is published
-// twice and the node is killed repeatedly (invariants I1 and I2; SPEC 6).
+// twice and the node is killed repeatedly (invariants I1 and I2; specification section 6).
 func TestQueuedRequestsSurviveKills(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	const requests, kills = 200, 5
 	s := newService(t)
-	r := newRig(t, s, "concurrency: 32", fmt.Sprint("concurrency: ", concurrency), "reconcile:\n", notFoundIsConclusive)
+	r := newFixture(t, s, "concurrency: 32", fmt.Sprint("concurrency: ", maxConcurrentSends), "reconcile:\n", conclusiveNotFoundEdit)
 	r.start()
 	r.openTask("shop", 1<<40)
 	r.stop()
@@ -113,7 +113,7 @@ func TestQueuedRequestsSurviveKills(t *testing.T) {
 				if now == nil {
 					return
 				}
-				_, err := now.client.Queue(now, queuedCharge("run", n/2))
+				_, err := now.client.Queue(now, newQueuedChargeRequest("run", n/2))
 				if kept = err == nil; !kept && !errors.Is(err, client.ErrUnreachable) {
 					t.Error(err)
 					return
@@ -125,34 +125,34 @@ func TestQueuedRequestsSurviveKills(t *testing.T) {
 	for range kills {
 		p := r.serve()
 		ctx, cancel := context.WithCancel(t.Context())
-		c := p.as(t, r, "producer")
-		l.set(&session{ctx, c}, false)
+		c := p.connectAsUser(t, r, "producer")
+		l.setSession(&session{ctx, c}, false)
 		<-time.After(time.Duration(random.IntN(150)) * time.Millisecond)
 		p.kill()
-		l.set(nil, false)
+		l.setSession(nil, false)
 		cancel()
 		c.Close()
 	}
 	p := r.serve()
-	l.set(&session{t.Context(), p.as(t, r, "producer")}, false)
+	l.setSession(&session{t.Context(), p.connectAsUser(t, r, "producer")}, false)
 	receive(t, "everything is queued", queued)
-	l.set(nil, true)
+	l.setSession(nil, true)
 
-	o := p.as(t, r, "operator")
+	o := p.connectAsUser(t, r, "operator")
 	eventually(t, "the intake is empty", func() bool {
 		st, err := o.Status(t.Context())
 		return err == nil && isQueueEmpty(st)
 	})
 	for _, id := range compareWithService(t, o, s, &acknowledgedEffects{}, kills) {
 		if e, err := o.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: id}); err != nil || e.State != wire.StateSettled {
-			t.Errorf("reconcile: %v %s", err, show(e))
+			t.Errorf("reconcile: %v %s", err, formatEffect(e))
 		}
 	}
 	succeeded := 0
 	for n := range requests {
 		e, err := o.Get(t.Context(), wire.GetRequest{RunID: "run", CausalID: events.CausalID(fmt.Sprint(n))})
 		if err != nil || e.State != wire.StateSettled {
-			t.Fatalf("%d: %v %s", n, err, show(e))
+			t.Fatalf("%d: %v %s", n, err, formatEffect(e))
 		}
 		if e.Outcome == events.OutcomeSucceeded {
 			succeeded++
@@ -169,7 +169,7 @@ func TestQueuedRequestsSurviveKills(t *testing.T) {
 	t.Logf("%d of %d were sent", succeeded, requests)
 	p.terminate(t)
 	r.checkAccounting(s, task)
-	if got := preparedSteps(r.readStored(), "run"); !slices.Equal(got, sequentialIDs(requests)) {
+	if got := collectPreparedCausalIDs(r.readStoredLog(), "run"); !slices.Equal(got, sequentialIDs(requests)) {
 		t.Errorf("prepared in the order %v", got)
 	}
 }
@@ -181,8 +181,8 @@ func TestIntakeBackpressure(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
-	r.write("effectd.yaml", "request_bytes: 16MiB\nlimits: {prepared_per_principal: 1}\n")
+	r := newFixture(t, s)
+	r.writeFile("effectd.yaml", "request_bytes: 16MiB\nlimits: {prepared_per_principal: 1}\n")
 	// Update the stream directly, because the node never lowers the per-producer limit
 	// automatically.
 	r.withStore(func(js jetstream.JetStream) {
@@ -193,46 +193,46 @@ func TestIntakeBackpressure(t *testing.T) {
 	})
 	r.addUser("second", events.RoleProducer)
 	r.start()
-	task := taskRequest("shop", 1_000_000)
+	task := newTaskOpenRequest("shop", 1_000_000)
 	task.Holders = append(task.Holders, "main/second")
-	if _, err := r.as("operator").TaskOpen(t.Context(), task); err != nil {
+	if _, err := r.userClient("operator").TaskOpen(t.Context(), task); err != nil {
 		t.Fatal(err)
 	}
-	held, err := r.as("producer").Prepare(t.Context(), charge("held", "0", 5))
+	held, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("held", "0", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
 	kept := 0
 	for ; kept < 20; kept++ {
-		r.queue("producer", queuedCharge("flood", kept))
+		r.enqueue("producer", newQueuedChargeRequest("flood", kept))
 	}
 	for n := range 5 {
-		r.queue("second", queuedCharge("second", n))
-		wantSettled(t, r.awaitQueued("second", fmt.Sprint(n)), events.OutcomeSucceeded)
+		r.enqueue("second", newQueuedChargeRequest("second", n))
+		wantSettled(t, r.awaitQueuedOutcome("second", fmt.Sprint(n)), events.OutcomeSucceeded)
 	}
 	for ; ; kept++ {
-		_, err := r.as("producer").Queue(t.Context(), queuedCharge("flood", kept))
-		if codeOf(err) == wire.CapacityExhausted {
+		_, err := r.userClient("producer").Queue(t.Context(), newQueuedChargeRequest("flood", kept))
+		if refusalCode(err) == wire.CapacityExhausted {
 			break
 		}
 		if err != nil || kept > 2000 {
 			t.Fatalf("the queue accepted %d requests from one producer: %v", kept, err)
 		}
 	}
-	r.queue("second", queuedCharge("second", 5))
-	wantSettled(t, r.awaitQueued("second", "5"), events.OutcomeSucceeded)
+	r.enqueue("second", newQueuedChargeRequest("second", 5))
+	wantSettled(t, r.awaitQueuedOutcome("second", "5"), events.OutcomeSucceeded)
 	eventually(t, fmt.Sprintf("exactly %d requests are queued", kept), func() bool { return r.status().Intake.Waiting == uint64(kept) })
-	if n := len(r.denials()); n > 0 {
+	if n := len(r.listDenials()); n > 0 {
 		t.Fatalf("%d denials", n)
 	}
 	s.checkSends(t, 6)
 	r.restart() // the queued requests survive the restart and are still undecided
-	if _, err := r.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"}); err != nil {
+	if _, err := r.userClient("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"}); err != nil {
 		t.Fatal(err)
 	}
-	wantSettled(t, r.awaitQueued("flood", fmt.Sprint(kept-1)), events.OutcomeSucceeded)
+	wantSettled(t, r.awaitQueuedOutcome("flood", fmt.Sprint(kept-1)), events.OutcomeSucceeded)
 	r.awaitEmptyQueue()
-	if got := preparedSteps(readAll(t, r.log()), "flood"); !slices.Equal(got, sequentialIDs(kept)) {
+	if got := collectPreparedCausalIDs(readAll(t, r.attachLog()), "flood"); !slices.Equal(got, sequentialIDs(kept)) {
 		t.Errorf("%d requests were decided in the order %v", kept, got)
 	}
 	r.awaitIdle()
@@ -240,22 +240,22 @@ func TestIntakeBackpressure(t *testing.T) {
 }
 
 // If a queued effect cannot be admitted because its task's budget is too low, the effect stays in
-// the permitted state. The queue does not retry the admission (SPEC 7).
-func TestIntakeBudget(t *testing.T) {
+// the permitted state. The queue does not retry the admission (specification section 7).
+func TestIntakeDoesNotRetryOverBudgetAdmission(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
+	r := newFixture(t, s)
 	r.start()
 	r.openTask("shop", 3)
-	r.queue("producer", wire.SubmitRequest{PrepareRequest: charge("r", "big", 4)})
-	r.queue("producer", wire.SubmitRequest{PrepareRequest: charge("r", "small", 3)})
-	wantSettled(t, r.awaitQueued("r", "small"), events.OutcomeSucceeded)
-	d := r.denials()
+	r.enqueue("producer", wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "big", 4)})
+	r.enqueue("producer", wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "small", 3)})
+	wantSettled(t, r.awaitQueuedOutcome("r", "small"), events.OutcomeSucceeded)
+	d := r.listDenials()
 	if len(d) != 1 || d[0].Code != wire.BudgetExceeded || d[0].RunID != "r" || d[0].CausalID != "big" || d[0].EffectID == "" {
 		t.Fatalf("%+v", d)
 	}
-	if e := r.get(d[0].EffectID); e.State != wire.StatePermitted {
-		t.Fatal(show(e))
+	if e := r.getEffect(d[0].EffectID); e.State != wire.StatePermitted {
+		t.Fatal(formatEffect(e))
 	}
 	s.checkSends(t, 1)
 }
@@ -273,22 +273,22 @@ func TestRemovedUserQueuedRequestsAreDenied(t *testing.T) {
 }
 
 func testRemovedProducer(t *testing.T, again bool) {
-	r := newRig(t, newService(t))
-	r.write("effectd.yaml", "limits: {prepared_per_principal: 1}\n")
+	r := newFixture(t, newService(t))
+	r.writeFile("effectd.yaml", "limits: {prepared_per_principal: 1}\n")
 	r.addUser("second", events.RoleProducer)
 	r.start()
-	task := taskRequest("shop", 100)
+	task := newTaskOpenRequest("shop", 100)
 	task.Holders = append(task.Holders, "main/second")
-	if _, err := r.as("operator").TaskOpen(t.Context(), task); err != nil {
+	if _, err := r.userClient("operator").TaskOpen(t.Context(), task); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.as("second").Prepare(t.Context(), charge("held", "0", 5)); err != nil {
+	if _, err := r.userClient("second").Prepare(t.Context(), newChargeRequest("held", "0", 5)); err != nil {
 		t.Fatal(err)
 	}
-	r.queue("second", queuedCharge("second", 0))
-	r.queue("second", queuedCharge("second", 1))
+	r.enqueue("second", newQueuedChargeRequest("second", 0))
+	r.enqueue("second", newQueuedChargeRequest("second", 1))
 	r.stop()
-	if err := r.home().RemoveUser("main", "second"); err != nil {
+	if err := r.openHome().RemoveUser("main", "second"); err != nil {
 		t.Fatal(err)
 	}
 	if again {
@@ -296,7 +296,7 @@ func testRemovedProducer(t *testing.T, again bool) {
 	}
 	r.start()
 	r.awaitEmptyQueue()
-	if d := r.denials(); len(d) != 2 || d[0].Code != wire.Forbidden || d[1].Principal != "second" {
+	if d := r.listDenials(); len(d) != 2 || d[0].Code != wire.Forbidden || d[1].Principal != "second" {
 		t.Fatalf("%+v", d)
 	}
 }

@@ -83,7 +83,7 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	if err != nil {
 		return r, fmt.Errorf("join: %w", err)
 	}
-	begin := home.InitOptions{Now: time.Now(), External: true, Joins: id, Settings: joinedNodeSettings(status.Replicas, o.CA)}
+	begin := home.InitOptions{Now: time.Now(), External: true, Joins: id, Settings: formatJoinedNodeConfig(status.Replicas, o.CA)}
 	if o.Archive != "" {
 		begin.Settings += fmt.Sprintf("\n# Set \"keep\" to the same value as on the other nodes. The default is "+
 			"30d.\narchive:\n  dir: %q\n", o.Archive)
@@ -95,8 +95,8 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	return JoinResult{LedgerID: string(id), Data: h.Dir(), Checked: end}, nil
 }
 
-// joinedNodeSettings returns the initial effectd.yaml of a joined node.
-func joinedNodeSettings(replicas int, ca string) string {
+// formatJoinedNodeConfig returns the initial effectd.yaml of a joined node.
+func formatJoinedNodeConfig(replicas int, ca string) string {
 	text := fmt.Sprintf("# Settings for a node that has joined an existing ledger. Every setting is optional.\n\nreplicas: %d\n", replicas)
 	if ca != "" {
 		text += fmt.Sprintf("tls:\n  ca: %q\n", ca)
@@ -129,7 +129,7 @@ func auditLog(ctx context.Context, log *eventlog.Stream, m anchor.Mark, step fun
 		step(m.Seq)
 	}
 	if first := a.Report().First; first != nil {
-		return m, end, distrust(first.Position.Seq, fmt.Sprintf("%s: %s", first.Code, first.Message))
+		return m, end, newDistrustError(first.Position.Seq, fmt.Sprintf("%s: %s", first.Code, first.Message))
 	}
 	if m.Seq == 0 {
 		return m, end, errors.New("the log is empty because effectd init did not finish")

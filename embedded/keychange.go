@@ -11,7 +11,7 @@ import (
 
 // reloadKeys switches to the signing key that is currently on disk, and loads the key changes that
 // need to be recorded in the log.
-func (c *checkpoints) reloadKeys() {
+func (c *checkpointer) reloadKeys() {
 	// Read the key before the list of changes. A rotation writes them in the opposite order, so the
 	// list always includes the change for the key that was read.
 	key, keyErr := c.home.HeadKey()
@@ -36,7 +36,7 @@ func (c *checkpoints) reloadKeys() {
 
 // recordKeyChanges records each pending key change in the log exactly once. It does nothing for a
 // format 1 log, which cannot record key changes.
-func (c *checkpoints) recordKeyChanges(ctx context.Context) error {
+func (c *checkpointer) recordKeyChanges(ctx context.Context) error {
 	c.mu.Lock()
 	pending := c.pendingKeys
 	c.mu.Unlock()
@@ -54,10 +54,10 @@ func (c *checkpoints) recordKeyChanges(ctx context.Context) error {
 	return nil
 }
 
-// successors returns the chain of key rotation statements from the first signing key to the key
-// that signed the given head. Later rotations are omitted, because a witness trusts only the last
-// key in a chain.
-func (c *checkpoints) successors(head string) (out []string) {
+// collectRotationStatements returns the chain of key rotation statements from the first signing key
+// to the key that signed the given head. Later rotations are omitted, because a witness trusts only
+// the last key in a chain.
+func (c *checkpointer) collectRotationStatements(head string) (out []string) {
 	for _, k := range c.ledger.State().Head().Keys {
 		if k.Key != events.KeyOfHeads || k.Statement == "" {
 			continue

@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	producers   = 8 // number of concurrent requests
-	concurrency = 6 // number of concurrent sends
+	numProducers       = 8 // number of concurrent requests
+	maxConcurrentSends = 6 // number of concurrent sends
 
 	replyTimeout = 10 * time.Second // time after which a request is retried
 )
@@ -49,7 +49,7 @@ func newSessionSource() *sessionSource {
 	return l
 }
 
-func (ss *sessionSource) set(current *session, done bool) {
+func (ss *sessionSource) setSession(current *session, done bool) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	ss.current, ss.finished = current, done
@@ -86,7 +86,7 @@ func (a *acknowledgedEffects) add(e *wire.Effect) {
 // a reply.
 func produce(t testing.TB, l *sessionSource, known *acknowledgedEffects, run string, random *rand.Rand) {
 	for n := 0; ; n++ {
-		request := wire.SubmitRequest{PrepareRequest: charge(run, strconv.Itoa(n), 1+random.IntN(9)), TimeoutMS: 5000}
+		request := wire.SubmitRequest{PrepareRequest: newChargeRequest(run, strconv.Itoa(n), 1+random.IntN(9)), TimeoutMS: 5000}
 		if random.IntN(2) == 0 {
 			request.Wait = wire.WaitTerminal
 		}
@@ -98,7 +98,7 @@ func produce(t testing.TB, l *sessionSource, known *acknowledgedEffects, run str
 			ctx, cancel := context.WithTimeout(now, replyTimeout)
 			e, err := now.client.Submit(ctx, request)
 			cancel()
-			switch codeOf(err) {
+			switch refusalCode(err) {
 			case "":
 				if done = err == nil; done {
 					known.add(&e)
@@ -116,14 +116,14 @@ func produce(t testing.TB, l *sessionSource, known *acknowledgedEffects, run str
 
 // A node is killed repeatedly while it is under load. It must never send an effect twice, lose an
 // effect that it has acknowledged, or leak budget, and it must mark every unproven outcome as
-// unknown (SPEC 18).
+// unknown (specification section 18).
 func TestRepeatedKillsUnderLoad(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	kills, seed := tiertest.Pick(0, 10, 50), tiertest.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 
-	load := newLoad(t, filepath.Join(t.TempDir(), "data"), seed, "")
+	load := newLoadGenerator(t, filepath.Join(t.TempDir(), "data"), seed, "")
 	for range kills {
 		load.runAndKill(load.sessionSource, random)
 	}
@@ -133,20 +133,20 @@ func TestRepeatedKillsUnderLoad(t *testing.T) {
 	}
 }
 
-// A load consists of a ledger and a set of producers that keep submitting effects while the node
-// restarts. It records the replies that the producers receive.
-type load struct {
-	*rig
+// A loadGenerator consists of a ledger and a set of producers that keep submitting effects while
+// the node restarts. It records the replies that the producers receive.
+type loadGenerator struct {
+	*fixture
 	*sessionSource
-	service *service
+	service *fakePaymentService
 	known   *acknowledgedEffects
 	workers sync.WaitGroup
 	epochs  []string // the feed's epoch at the beginning and at the end of the test
 }
 
-// newLoad creates the ledger and the producers, but does not start a node. The given settings are
-// appended to the configuration.
-func newLoad(t testing.TB, dir string, seed uint64, settings string) *load {
+// newLoadGenerator creates the ledger and the producers, but does not start a node. The given
+// settings are appended to the configuration.
+func newLoadGenerator(t testing.TB, dir string, seed uint64, settings string) *loadGenerator {
 	t.Helper()
 	s := newService(t)
 	s.setHandler(func(w http.ResponseWriter, r *http.Request) {
@@ -156,15 +156,15 @@ func newLoad(t testing.TB, dir string, seed uint64, settings string) *load {
 		case <-r.Context().Done():
 		}
 	})
-	r := newRigIn(t, dir, s, "concurrency: 32", fmt.Sprintf("concurrency: %d", concurrency), "timeout: 60s", "timeout: 10s",
+	r := newFixtureInDir(t, dir, s, "concurrency: 32", fmt.Sprintf("concurrency: %d", maxConcurrentSends), "timeout: 60s", "timeout: 10s",
 		"reconcile:\n", "reconcile:\n  not_found_is_conclusive: true\n")
-	r.write("effectd.yaml", "limits: {effect_records: 1000000, live_bytes: 4GiB}\n"+settings)
+	r.writeFile("effectd.yaml", "limits: {effect_records: 1000000, live_bytes: 4GiB}\n"+settings)
 	r.start()
 	r.openTask("shop", 1<<40)
 	epoch := r.checkFeed()
 	r.stop()
-	l := &load{rig: r, epochs: []string{epoch}, sessionSource: newSessionSource(), service: s, known: &acknowledgedEffects{effects: map[events.EffectID]bool{}}}
-	for i := range producers {
+	l := &loadGenerator{fixture: r, epochs: []string{epoch}, sessionSource: newSessionSource(), service: s, known: &acknowledgedEffects{effects: map[events.EffectID]bool{}}}
+	for i := range numProducers {
 		own := rand.New(rand.NewPCG(seed, uint64(i)+1))
 		l.workers.Go(func() { produce(t, l.sessionSource, l.known, fmt.Sprint("run-", i), own) })
 	}
@@ -174,43 +174,43 @@ func newLoad(t testing.TB, dir string, seed uint64, settings string) *load {
 // finishAndCheck starts the node one last time to settle the remaining effects. It then checks that
 // no acknowledged effect was lost, that no effect was sent twice, and that the budget accounts are
 // correct.
-func (l *load) finishAndCheck(faults int) {
+func (l *loadGenerator) finishAndCheck(faults int) {
 	l.Helper()
 	s, p := l.service, l.serve()
 	before, _ := s.sendStats()
-	l.set(&session{l.Context(), p.as(l, l.rig, "producer")}, false)
+	l.setSession(&session{l.Context(), p.connectAsUser(l, l.fixture, "producer")}, false)
 	eventually(l, "the final incarnation sends effects", func() bool { n, _ := s.sendStats(); return n > before })
-	l.set(nil, true)
+	l.setSession(nil, true)
 	l.workers.Wait()
 
-	o := p.as(l, l.rig, "operator")
+	o := p.connectAsUser(l, l.fixture, "operator")
 	unknown := compareWithService(l, o, s, l.known, faults)
 	l.Logf("%d effects acknowledged, %d unknown after %d faults", len(l.known.effects), len(unknown), faults)
 	for _, id := range unknown {
 		e, err := o.Reconcile(l.Context(), wire.ReconcileRequest{EffectID: id})
 		if err != nil || e.State != wire.StateSettled {
-			l.Errorf("reconcile: %v %s", err, show(e))
+			l.Errorf("reconcile: %v %s", err, formatEffect(e))
 		}
 	}
 	task, err := o.TaskGet(l.Context(), wire.TaskGetRequest{TaskID: "shop"})
 	if err != nil {
 		l.Fatal(err)
 	}
-	known := awaitFeed(l, p.as(l, l.rig, "auditor"), nil)
+	known := awaitFeed(l, p.connectAsUser(l, l.fixture, "auditor"), nil)
 	l.epochs = append(l.epochs, known.Epoch)
 	p.terminate(l)
 	l.checkAccounting(s, task)
 	var have []feedMessage
 	l.withStore(func(js jetstream.JetStream) { have = readFeed(l, js) })
-	compareFeed(l, l.readStored(), have, known)
-	if out, code := l.effectd("verify", "--data", l.dir); code != 0 {
+	compareFeed(l, l.readStoredLog(), have, known)
+	if out, code := l.runEffectd("verify", "--data", l.dir); code != 0 {
 		l.Errorf("verify: exit code %d\n%s", code, out)
 	}
 }
 
 // runAndKill starts the node and kills it with SIGKILL, either during startup or at a random moment
 // under load.
-func (r *rig) runAndKill(l *sessionSource, random *rand.Rand) {
+func (r *fixture) runAndKill(l *sessionSource, random *rand.Rand) {
 	r.Helper()
 	moment := time.Duration(random.IntN(200)) * time.Millisecond
 	if random.IntN(6) == 0 {
@@ -231,13 +231,13 @@ func (r *rig) runAndKill(l *sessionSource, random *rand.Rand) {
 
 // attach makes the producers send their requests to the node process p, until the returned function
 // is called.
-func (ss *sessionSource) attach(r *rig, p *process) (end func()) {
+func (ss *sessionSource) attach(r *fixture, p *process) (end func()) {
 	r.Helper()
 	ctx, cancel := context.WithCancel(r.Context())
-	c := p.as(r, r, "producer")
-	ss.set(&session{ctx, c}, false)
+	c := p.connectAsUser(r, r, "producer")
+	ss.setSession(&session{ctx, c}, false)
 	return func() {
-		ss.set(nil, false)
+		ss.setSession(nil, false)
 		cancel()
 		c.Close()
 	}
@@ -245,7 +245,7 @@ func (ss *sessionSource) attach(r *rig, p *process) (end func()) {
 
 // compareWithService waits until no effect is in flight, and compares each effect with the requests
 // that the service received. It returns the unknown effects.
-func compareWithService(t testing.TB, o *client.Client, s *service, known *acknowledgedEffects, kills int) (unknown []events.EffectID) {
+func compareWithService(t testing.TB, o *client.Client, s *fakePaymentService, known *acknowledgedEffects, kills int) (unknown []events.EffectID) {
 	t.Helper()
 	eventually(t, "no effect is in flight", func() bool {
 		st, err := o.Status(t.Context())
@@ -283,7 +283,7 @@ func compareWithService(t testing.TB, o *client.Client, s *service, known *ackno
 			case e.State == wire.StateUnknown:
 				unknown = append(unknown, e.EffectID)
 			case e.Outcome == events.OutcomeSucceeded && n != 1, e.Outcome == events.OutcomeNoEffect && n != 0, e.State != wire.StateSettled && n != 0:
-				t.Errorf("sent %d times: %s", n, show(e))
+				t.Errorf("sent %d times: %s", n, formatEffect(e))
 			}
 		}
 		if list.Cursor = page.Cursor; page.Cursor == "" {
@@ -293,7 +293,7 @@ func compareWithService(t testing.TB, o *client.Client, s *service, known *ackno
 	if len(served) > 0 {
 		t.Errorf("the service received requests that are not in the ledger: %v", served)
 	}
-	if len(unknown) > kills*concurrency {
+	if len(unknown) > kills*maxConcurrentSends {
 		t.Errorf("%d unknown after %d kills", len(unknown), kills)
 	}
 	return unknown
@@ -301,9 +301,9 @@ func compareWithService(t testing.TB, o *client.Client, s *service, known *ackno
 
 // checkAccounting checks that a stopped node's log, projection and budget accounts agree with the
 // requests that the service received.
-func (r *rig) checkAccounting(s *service, task wire.Task) {
+func (r *fixture) checkAccounting(s *fakePaymentService, task wire.Task) {
 	r.Helper()
-	entries := r.readStored()
+	entries := r.readStoredLog()
 	state := foldAndCheck(r, entries)
 	for unit, a := range state.Task("main", "shop").Accounts {
 		b := task.Budgets[unit]
@@ -329,7 +329,7 @@ func (r *rig) checkAccounting(s *service, task wire.Task) {
 
 // checkNoDuplicates checks that events that can occur only once per effect are never repeated in
 // the log.
-func (r *rig) checkNoDuplicates(entries []events.Stored) {
+func (r *fixture) checkNoDuplicates(entries []events.Stored) {
 	r.Helper()
 	type fact struct {
 		id  events.EffectID

@@ -11,11 +11,11 @@ import (
 
 // While a task is paused, neither node sends its admitted effects or the ones in the request
 // queue, even if the leader changes. After the task is resumed, each effect is sent exactly once.
-func TestPauseOnTwoNodes(t *testing.T) {
+func TestPauseBlocksSendsOnBothNodes(t *testing.T) {
 	t.Parallel()
 	const backlog = 8
 	s := newService(t)
-	x, writer, standby := newPair(t, s, "concurrency: 32", "concurrency: 1")
+	x, writer, standby := startLeaderAndStandby(t, s, "concurrency: 32", "concurrency: 1")
 	arrived, unblock := s.holdResponses()
 	var ids []events.EffectID
 	for _, step := range sequentialIDs(backlog) {
@@ -23,7 +23,7 @@ func TestPauseOnTwoNodes(t *testing.T) {
 	}
 	receive(t, "the first send arrives", arrived)
 	request := wire.PauseRequest{PauseScope: wire.PauseScope{TaskID: "shop"}, Reason: "outage"}
-	paused, err := writer.as("operator").Pause(t.Context(), request)
+	paused, err := writer.userClient("operator").Pause(t.Context(), request)
 	if err != nil || len(paused.Pauses) != 1 || paused.Repeat {
 		t.Fatal(paused, err)
 	}
@@ -34,22 +34,22 @@ func TestPauseOnTwoNodes(t *testing.T) {
 	if held < backlog-2 || len(status.Pauses) != 1 || len(status.Troubles) > 0 {
 		t.Fatalf("%+v", status)
 	}
-	writer.awaitHeld(wire.HeldByPause, held)
+	writer.awaitHeldEffects(wire.HeldByPause, held)
 
-	result, err := writer.as("producer").Do(t.Context(), client.Request{Task: "shop", Run: "r", Step: "new", Operation: "charge",
+	result, err := writer.userClient("producer").Do(t.Context(), client.Request{Task: "shop", Run: "r", Step: "new", Operation: "charge",
 		Payload: map[string]any{"account": "a", "amount": 5}, Retry: true})
 	if refused, ok := result.(client.Refused); !ok || refused.Code != wire.Paused || !refused.Again || refused.Effect != nil {
 		t.Fatal(result, err)
 	}
-	writer.queue("producer", queuedCharge("queued", 0))
+	writer.enqueue("producer", newQueuedChargeRequest("queued", 0))
 	x.promote(standby)
 	s.checkSends(t, backlog-held)
 
-	operator := writer.as("operator")
+	operator := writer.userClient("operator")
 	retryAcrossFailover(t, func(ctx context.Context) (wire.PauseReply, error) { return operator.Resume(ctx, request) })
-	for _, id := range append(ids, writer.awaitQueued("queued", "0").EffectID) {
+	for _, id := range append(ids, writer.awaitQueuedOutcome("queued", "0").EffectID) {
 		wantSettled(t, writer.awaitOutcome(id), events.OutcomeSucceeded)
 	}
 	s.checkSends(t, backlog+1)
-	foldAndCheck(t, readAll(t, writer.log()))
+	foldAndCheck(t, readAll(t, writer.attachLog()))
 }

@@ -25,7 +25,7 @@ import (
 func TestStartAndStopLeakNoGoroutines(t *testing.T) {
 	s := newService(t)
 	s.setHandler(dropConnection)
-	r := newRig(t, s)
+	r := newFixture(t, s)
 	before := goleak.IgnoreCurrent()
 	for i := range 3 {
 		r.start()
@@ -41,9 +41,9 @@ func TestStartAndStopLeakNoGoroutines(t *testing.T) {
 }
 
 // A failed startup does not leak goroutines or change any state.
-func TestRefusedStart(t *testing.T) {
+func TestFailedStartupHasNoSideEffects(t *testing.T) {
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	r.stop()
 	good, err := os.ReadFile(filepath.Join(r.dir, "operations", "charge.yaml"))
 	if err != nil {
@@ -60,14 +60,14 @@ func TestRefusedStart(t *testing.T) {
 			file := filepath.Join(r.dir, c.file)
 			old, err := os.ReadFile(file)
 			absent := errors.Is(err, os.ErrNotExist)
-			r.write(c.file, c.text)
+			r.writeFile(c.file, c.text)
 			if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), c.wantText) {
 				t.Errorf("%v, want %s", err, c.wantText)
 			}
 			if absent {
 				r.remove(c.file)
 			} else {
-				r.write(c.file, string(old))
+				r.writeFile(c.file, string(old))
 			}
 		})
 	}
@@ -82,7 +82,7 @@ func TestRefusedStart(t *testing.T) {
 // its port is free.
 func TestStartPreconditions(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	if _, err := embedded.Start(t.Context(), r.opts); !errors.Is(err, home.ErrLocked) {
 		t.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func TestStartPreconditions(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	taken := newRig(t, newService(t))
+	taken := newFixture(t, newService(t))
 	taken.opts.Listen = l.Addr().String()
 	if _, err := embedded.Start(t.Context(), taken.opts); err == nil {
 		t.Fatal("started on a port that is in use")
@@ -113,12 +113,12 @@ func TestStartPreconditions(t *testing.T) {
 }
 
 // Stop replies to pending long polls instead of waiting for them to finish.
-func TestStopEndsWaits(t *testing.T) {
+func TestStopRepliesToPendingLongPolls(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	o := r.newClient("operator")
-	e, err := r.as("producer").Prepare(t.Context(), charge("r", "c", 5))
+	e, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "c", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,17 +130,17 @@ func TestStopEndsWaits(t *testing.T) {
 	}()
 	eventually(t, "the request is in flight", func() bool { return r.inFlightCount() == 1 })
 	r.stop()
-	if err := receive(t, "the long poll returns", waited); codeOf(err) != wire.LedgerUnavailable && codeOf(err) != wire.WaitTimeout {
+	if err := receive(t, "the long poll returns", waited); refusalCode(err) != wire.LedgerUnavailable && refusalCode(err) != wire.WaitTimeout {
 		t.Fatal(err)
 	}
 }
 
 // After Stop returns, the anchor refers to the last entry in the log, even if entries were appended
 // during the shutdown (invariant M7).
-func TestStopMarksTheEnd(t *testing.T) {
+func TestStopAdvancesAnchorToLastEntry(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
+	r := newFixture(t, s)
 	r.opts.ShutdownBudget = 200 * time.Millisecond
 	r.start()
 	r.openTask("shop", 1000)
@@ -148,12 +148,12 @@ func TestStopMarksTheEnd(t *testing.T) {
 	e := r.submitNoWait("r", "c")
 	receive(t, "the send", arrived)
 	r.stop()
-	entries := r.readStored()
+	entries := r.readStoredLog()
 	last := entries[len(entries)-1]
 	if u, ok := last.Events[0].Data.(events.Unknown); !ok || u.Reason != events.ReasonShutdown {
 		t.Fatalf("effect %s: the last entry does not record the shutdown: %s", e.EffectID, last.Body)
 	}
-	a, err := anchor.Open(vfs.Default, r.home().AnchorDir())
+	a, err := anchor.Open(vfs.Default, r.openHome().AnchorDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,9 +164,9 @@ func TestStopMarksTheEnd(t *testing.T) {
 }
 
 // inFlightCount returns the number of requests that the node is serving, excluding this query.
-func (r *rig) inFlightCount() (n int64) {
+func (r *fixture) inFlightCount() (n int64) {
 	r.Helper()
-	m, err := r.as("auditor").Conn().Request("$SRV.STATS.effectd", nil, waitTimeout)
+	m, err := r.userClient("auditor").Conn().Request("$SRV.STATS.effectd", nil, waitTimeout)
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -184,16 +184,16 @@ func (r *rig) inFlightCount() (n int64) {
 }
 
 // A reload applies valid changes to a running node. An invalid file changes nothing.
-func TestReload(t *testing.T) {
+func TestReloadAppliesOnlyValidChanges(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	r.addUser("second", events.RoleProducer)
 	if _, err := client.Dial(r.node.Ready().NATSURL, filepath.Join(r.dir, "keys", "second.nk"), "main", "second"); !errors.Is(err, client.ErrDenied) {
 		t.Fatal(err)
 	}
 	contract := strings.NewReplacer("URL", s.URL, "name: charge", "name: refund").Replace(chargeContract)
-	r.write("operations/refund.yaml", contract)
+	r.writeFile("operations/refund.yaml", contract)
 	reload := func() {
 		t.Helper()
 		if err := r.node.Reload(t.Context()); err != nil {
@@ -201,28 +201,28 @@ func TestReload(t *testing.T) {
 		}
 	}
 	reload()
-	second := r.as("second")
-	request := taskRequest("second", 100)
+	second := r.userClient("second")
+	request := newTaskOpenRequest("second", 100)
 	request.Holders = []events.Actor{"main/second"}
-	if _, err := r.as("operator").TaskOpen(t.Context(), request); err != nil {
+	if _, err := r.userClient("operator").TaskOpen(t.Context(), request); err != nil {
 		t.Fatal(err)
 	}
 	submit := func(operation events.OperationName, causal string) (wire.Effect, error) {
-		c := charge("second", causal, 5)
+		c := newChargeRequest("second", causal, 5)
 		c.TaskID, c.Operation = "second", operation
 		return second.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: c, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	}
 	if e, err := submit("refund", "a"); err != nil || e.Outcome != events.OutcomeSucceeded {
-		t.Fatal(err, show(e))
+		t.Fatal(err, formatEffect(e))
 	}
 
 	before := r.lastSeq()
-	r.write("operations/refund.yaml", strings.Replace(contract, "timeout: 60s", "timeout: 59s", 1))
+	r.writeFile("operations/refund.yaml", strings.Replace(contract, "timeout: 60s", "timeout: 59s", 1))
 	if err := r.node.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "refund") {
 		t.Fatal(err)
 	}
-	r.write("operations/refund.yaml", contract)
-	r.write("policy.cedar", "permit (principal, action, resource")
+	r.writeFile("operations/refund.yaml", contract)
+	r.writeFile("policy.cedar", "permit (principal, action, resource")
 	if err := r.node.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "policy.cedar") {
 		t.Fatal(err)
 	}
@@ -233,7 +233,7 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r.write("policy.cedar", `permit (principal, action == Action::"commit", resource == Operation::"charge");`)
+	r.writeFile("policy.cedar", `permit (principal, action == Action::"commit", resource == Operation::"charge");`)
 	reload()
 	_, err := submit("refund", "c")
 	wantRefusal(t, err, wire.PolicyDenied)
@@ -241,12 +241,12 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if err := r.home().RemoveUser("main", "second"); err != nil {
+	if err := r.openHome().RemoveUser("main", "second"); err != nil {
 		t.Fatal(err)
 	}
 	reload()
 	eventually(t, "the removed user is disconnected", func() bool { return !second.Conn().IsConnected() })
-	if _, err := second.Status(t.Context()); err == nil || codeOf(err) != "" {
+	if _, err := second.Status(t.Context()); err == nil || refusalCode(err) != "" {
 		t.Fatalf("the removed user got a reply: %v", err)
 	}
 	s.checkSends(t, 3)

@@ -16,13 +16,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// limits returns the current usage of each limit in effectd.yaml that causes requests to be refused
-// once it is reached.
+// collectLimitUsage returns the current usage of each limit in effectd.yaml that causes requests to
+// be refused once it is reached.
 //
 // The limits on the feed and denial streams are left out, because those streams drop their oldest
 // messages when they are full. The limit on in-flight requests is also left out, because it is
 // reached only briefly; the refusals that it causes are counted instead.
-func (c *capacity) limits() []monitor.Limit {
+func (c *capacityMonitor) collectLimitUsage() []monitor.Limit {
 	state := c.ledger.State()
 	bounds := state.Head().Limits
 	const refused = "new effects are refused"
@@ -36,7 +36,7 @@ func (c *capacity) limits() []monitor.Limit {
 			Usage: fmt.Sprintf("%d MiB are free on the disk, and disk_reserve is %d MiB", free>>20, c.config.DiskReserve>>20)})
 	}
 	if size := c.logSize.Load(); size != nil {
-		all = append(all, withReserve(newLimit("log_bytes", size.used+ledger.Kept(state), size.capacity, refused), logPerEffect))
+		all = append(all, withReserve(newLimit("log_bytes", size.used+ledger.Kept(state), size.capacity, refused), logBytesPerEffect))
 	}
 	if c.spool != nil {
 		spool := newLimit("spool_bytes", c.spool.Bytes(), int64(c.config.SpoolBytes), "this node cannot send effects")
@@ -53,8 +53,8 @@ func (c *capacity) limits() []monitor.Limit {
 // admit one effect with a 1 KiB payload. Effects with larger payloads are refused sooner, and
 // [monitor.Refusals] reports those refusals.
 const (
-	logPerEffect  = 27 << 10
-	livePerEffect = 22 << 10
+	logBytesPerEffect  = 27 << 10
+	liveBytesPerEffect = 22 << 10
 )
 
 // liveReserve returns the number of bytes of the `live_bytes` limit that are reserved and cannot be
@@ -63,7 +63,7 @@ func liveReserve(s *aggregate.State) int64 {
 	if s.Format() < 2 {
 		return 0
 	}
-	return max(s.Head().Limits.LiveBytes/16, s.BacklogReserve()) + livePerEffect
+	return max(s.Head().Limits.LiveBytes/16, s.BacklogReserve()) + liveBytesPerEffect
 }
 
 // withReserve returns l with the reserved bytes counted as used, so that the reported usage reaches
@@ -102,8 +102,8 @@ type auxStats struct {
 // auxInterval is how often the auxiliary streams are measured.
 const auxInterval = 5 * time.Second
 
-// measureAux measures the auxiliary streams until ctx is canceled.
-func (c *capacity) measureAux(ctx context.Context, js jetstream.JetStream) {
+// measureAuxStreams measures the auxiliary streams until ctx is canceled.
+func (c *capacityMonitor) measureAuxStreams(ctx context.Context, js jetstream.JetStream) {
 	var backlog feedLag
 	var replicas monitor.Replicas
 	for ok := true; ok; ok = wait.For(ctx, auxInterval) {
@@ -116,7 +116,7 @@ func (c *capacity) measureAux(ctx context.Context, js jetstream.JetStream) {
 
 // checkReplicas raises a problem if a server in the cluster does not have an up-to-date replica of
 // the log. If the log's stream cannot be queried, the result of the previous check stays in effect.
-func (c *capacity) checkReplicas(ctx context.Context, js jetstream.JetStream, replicas *monitor.Replicas) {
+func (c *capacityMonitor) checkReplicas(ctx context.Context, js jetstream.JetStream, replicas *monitor.Replicas) {
 	ctx, cancel := context.WithTimeout(ctx, auxInterval)
 	defer cancel()
 	s, err := js.Stream(ctx, wire.LogStream)
@@ -132,7 +132,7 @@ func (c *capacity) checkReplicas(ctx context.Context, js jetstream.JetStream, re
 
 // readAuxStats queries each auxiliary stream. If a stream does not respond, its limits are omitted.
 // If the feed does not respond, its previous lag is kept.
-func (c *capacity) readAuxStats(ctx context.Context, js jetstream.JetStream, backlog *feedLag) *auxStats {
+func (c *capacityMonitor) readAuxStats(ctx context.Context, js jetstream.JetStream, backlog *feedLag) *auxStats {
 	ctx, cancel := context.WithTimeout(ctx, auxInterval)
 	defer cancel()
 	b := &auxStats{}
@@ -144,7 +144,7 @@ func (c *capacity) readAuxStats(ctx context.Context, js jetstream.JetStream, bac
 		b.limits = append(b.limits, newLimit("payload_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "new effects with a protected payload are refused"))
 	}
 	if s, err := js.Stream(ctx, wire.RequestStream); err == nil {
-		b.limits = append(b.limits, queueLimit(ctx, s))
+		b.limits = append(b.limits, readQueueUsage(ctx, s))
 	}
 	if c.noFeed {
 		return b
@@ -160,9 +160,9 @@ func (c *capacity) readAuxStats(ctx context.Context, js jetstream.JetStream, bac
 	return b
 }
 
-// queueLimit returns the usage of the request queue. The queue has both an overall limit and a
-// per-user limit, so queueLimit reports whichever is closer to being reached.
-func queueLimit(ctx context.Context, s jetstream.Stream) monitor.Limit {
+// readQueueUsage returns the usage of the request queue. The queue has both an overall limit and a
+// per-user limit, so readQueueUsage reports whichever is closer to being reached.
+func readQueueUsage(ctx context.Context, s jetstream.Stream) monitor.Limit {
 	i := s.CachedInfo()
 	all := newLimit("request_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "the queue refuses all requests")
 	if i.State.Msgs == 0 {

@@ -58,7 +58,7 @@ type opOutput struct {
 
 // budgetModel is the sequential specification that histories are checked against. Its state is the
 // set of admitted effects. If the budget allows it, an effect is admitted exactly once, at some
-// point between the call and its reply, and then stays admitted (SPEC 7, 10, 19).
+// point between the call and its reply, and then stays admitted (specification sections 7, 10, 19).
 var budgetModel = porcupine.NondeterministicModel{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		byTask := map[int][]porcupine.Operation{}
@@ -147,7 +147,7 @@ func (h *history) record(who int, in opInput, named bool, call func(at string) (
 		out = opOutput{} // the effect was never prepared
 	case err != nil:
 		out, end = opOutput{unknown: true}, math.MaxInt64
-		if code := codeOf(err); code != "" && code != wire.CommitUnknown && code != wire.WaitTimeout {
+		if code := refusalCode(err); code != "" && code != wire.CommitUnknown && code != wire.WaitTimeout {
 			h.unexpected.Store(refusal)
 		}
 	}
@@ -183,7 +183,7 @@ func (h *history) runUser(ctx context.Context, who int, producer, operator *clie
 				b := t.Budgets["effects"]
 				return opOutput{used: int(b.Reserved + b.Spent)}, t.Position, err
 			case in.submit:
-				request := charge(name, fmt.Sprint(in.effect), 1)
+				request := newChargeRequest(name, fmt.Sprint(in.effect), 1)
 				request.TaskID = events.TaskID(name)
 				e, err := producer.Submit(call, wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitAdmitted})
 				return opOutput{}, e.Position, err
@@ -198,35 +198,35 @@ func (h *history) runUser(ctx context.Context, who int, producer, operator *clie
 // Two nodes share a ledger that is stored on three servers. While users keep sending requests, the
 // servers and nodes are killed, frozen and partitioned in turn. The test checks that all commands,
 // and all reads that specify a log position, are linearizable. It also checks that no effect is
-// sent twice and that no budget is leaked (SPEC 2, 7, 8, 10, 19).
+// sent twice and that no budget is leaked (specification sections 2, 7, 8, 10, 19).
 func TestClusterIsLinearizable(t *testing.T) {
 	tiertest.System(t)
 	s := newService(t)
-	r, c := newClusterRig(t, s)
-	serving := []string{"--nats", c.url(0), "--nkey", c.keyFile}
+	r, c := newClusterFixture(t, s)
+	serving := []string{"--nats", c.urls(0), "--nkey", c.keyFile}
 	nodes := []*process{r.serve(serving...)}
-	awaitLeader(t, c.streams(1).Conn(), r.home().LedgerID())
-	second := &rig{TB: t, dir: filepath.Join(t.TempDir(), "second")}
-	if _, err := embedded.Join(t.Context(), embedded.JoinOptions{Data: second.dir, NATSURL: c.url(1), NKeyFile: c.keyFile, Logger: logger()}); err != nil {
+	awaitLeader(t, c.connectJetStream(1).Conn(), r.openHome().LedgerID())
+	second := &fixture{TB: t, dir: filepath.Join(t.TempDir(), "second")}
+	if _, err := embedded.Join(t.Context(), embedded.JoinOptions{Data: second.dir, NATSURL: c.urls(1), NKeyFile: c.keyFile, Logger: newTestLogger()}); err != nil {
 		t.Fatal(err)
 	}
-	rigs, nodeArgs := []*rig{r, second}, [][]string{serving, {"--nats", c.url(1), "--nkey", c.keyFile}}
+	rigs, nodeArgs := []*fixture{r, second}, [][]string{serving, {"--nats", c.urls(1), "--nkey", c.keyFile}}
 	nodes = append(nodes, second.serve(nodeArgs[1]...))
 	if nodes[0].ready.Standby || !nodes[1].ready.Standby {
 		t.Fatal("the joined node is not a standby")
 	}
-	js := c.streams(2)
-	operator := dial(t, c.url(2), r.dir, "operator")
+	js := c.connectJetStream(2)
+	operator := dial(t, c.urls(2), r.dir, "operator")
 	const tasks = 240
 	for i := range tasks {
-		open := taskRequest(events.TaskID(fmt.Sprintf("task-%d", i)), 1_000_000)
+		open := newTaskOpenRequest(events.TaskID(fmt.Sprintf("task-%d", i)), 1_000_000)
 		open.Budgets["effects"] = budgetedEffects
 		mustOpenTask(t, operator, open)
 	}
 	h := &history{began: time.Now()}
 	var others []*client.Client // one per server, so that some stay connected during a fault
 	for i := range c.members {
-		others = append(others, dial(t, c.url(i), r.dir, "operator"))
+		others = append(others, dial(t, c.urls(i), r.dir, "operator"))
 	}
 	waitForProgress := func() { t.Helper(); c.awaitProgress(others, h) }
 	frozen := func(p interface{ Signal(os.Signal) error }, until func()) {
@@ -244,8 +244,8 @@ func TestClusterIsLinearizable(t *testing.T) {
 	}{
 		{"nothing", waitForProgress},
 		{"the log's leader is killed", func() { i := c.leader(js); c.kill(i); waitForProgress(); c.start(i) }},
-		{"the log's leader is frozen", func() { i := c.leader(js); frozen(c.members[i].cmd.Process, func() { c.awaitLoss(i) }) }},
-		{"the log's leader is cut off", func() { i := c.leader(js); c.partition(i); c.awaitLoss(i); c.heal(i) }},
+		{"the log's leader is frozen", func() { i := c.leader(js); frozen(c.members[i].cmd.Process, func() { c.awaitServerLoss(i) }) }},
+		{"the log's leader is cut off", func() { i := c.leader(js); c.partition(i); c.awaitServerLoss(i); c.heal(i) }},
 		{"the log's leader steps down repeatedly", func() {
 			for range 8 {
 				c.stepDown(js)
@@ -253,7 +253,7 @@ func TestClusterIsLinearizable(t *testing.T) {
 				h.awaitCalls(t, &h.done, 20)
 			}
 		}},
-		{"another server is cut off", func() { i := (c.leader(js) + 1) % 3; c.partition(i); c.awaitLoss(i); c.heal(i) }},
+		{"another server is cut off", func() { i := (c.leader(js) + 1) % 3; c.partition(i); c.awaitServerLoss(i); c.heal(i) }},
 		{"the ledger's leader is killed", func() {
 			nodes[0].kill()
 			waitForProgress()
@@ -277,7 +277,7 @@ func TestClusterIsLinearizable(t *testing.T) {
 	var group sync.WaitGroup
 	var turn atomic.Int64 // rotate through the tasks so that each linearizability check stays short
 	for who := range concurrentUsers {
-		p, o := dial(t, c.url(who), r.dir, "producer"), dial(t, c.url(who), r.dir, "operator")
+		p, o := dial(t, c.urls(who), r.dir, "producer"), dial(t, c.urls(who), r.dir, "operator")
 		group.Go(func() { h.runUser(ctx, who, p, o, func() int { return int(turn.Load()) % tasks }) })
 	}
 	group.Go(func() {
@@ -309,7 +309,7 @@ func TestClusterIsLinearizable(t *testing.T) {
 	}
 	for _, part := range budgetModel.Partition(pruneHistory(h.all)) {
 		if result := porcupine.CheckOperationsTimeout(budgetModel.ToModel(), part, time.Minute); result != porcupine.Ok {
-			t.Errorf("linearizability of %d operations on one task: %s%s%s", len(part), result, shortestFailure(part), formatUnwritten(h.all, part[0].Input.(opInput).task))
+			t.Errorf("linearizability of %d operations on one task: %s%s%s", len(part), result, formatShortestFailingPrefix(part), formatUnwrittenSubmissions(h.all, part[0].Input.(opInput).task))
 		}
 	}
 	c.checkFinalState(t, r, s, h)
@@ -339,7 +339,7 @@ func (c *cluster) awaitHealthy(js jetstream.JetStream, operator *client.Client) 
 			}
 		}
 		n++
-		_, err = operator.TaskOpen(ctx, taskRequest(events.TaskID(fmt.Sprintf("well-%d-%d", n, time.Now().UnixNano())), 1))
+		_, err = operator.TaskOpen(ctx, newTaskOpenRequest(events.TaskID(fmt.Sprintf("well-%d-%d", n, time.Now().UnixNano())), 1))
 		missing = fmt.Sprint("the leader: ", err)
 		return err == nil
 	})
@@ -363,9 +363,10 @@ func pruneHistory(all []porcupine.Operation) (kept []porcupine.Operation) {
 	return kept
 }
 
-// shortestFailure searches for the shortest prefix of the history that is not linearizable, and
-// formats the last operations in that prefix. Each step of the search has a time limit.
-func shortestFailure(part []porcupine.Operation) string {
+// formatShortestFailingPrefix searches for the shortest prefix of the history that is not
+// linearizable, and formats the last operations in that prefix. Each step of the search has a time
+// limit.
+func formatShortestFailingPrefix(part []porcupine.Operation) string {
 	n := sort.Search(len(part), func(n int) bool {
 		return porcupine.CheckOperationsTimeout(budgetModel.ToModel(), part[:n], 5*time.Second) != porcupine.Ok
 	})
@@ -376,9 +377,9 @@ func shortestFailure(part []porcupine.Operation) string {
 	return b.String()
 }
 
-// formatUnwritten formats the submissions to the given task for which the ledger reported that
-// nothing was written.
-func formatUnwritten(all []porcupine.Operation, task int) string {
+// formatUnwrittenSubmissions formats the submissions to the given task for which the ledger
+// reported that nothing was written.
+func formatUnwrittenSubmissions(all []porcupine.Operation, task int) string {
 	var b strings.Builder
 	for _, o := range all {
 		if in, out := o.Input.(opInput), o.Output.(opOutput); in.task == task && in.submit && out.unwritten {
@@ -404,7 +405,7 @@ func (c *cluster) awaitProgress(others []*client.Client, h *history) {
 		n++
 		ctx, cancel := context.WithTimeout(c.Context(), time.Second)
 		defer cancel()
-		_, err := others[n%len(others)].TaskOpen(ctx, taskRequest(events.TaskID(fmt.Sprintf("on-%d-%d", n, time.Now().UnixNano())), 1))
+		_, err := others[n%len(others)].TaskOpen(ctx, newTaskOpenRequest(events.TaskID(fmt.Sprintf("on-%d-%d", n, time.Now().UnixNano())), 1))
 		return err == nil
 	})
 	h.awaitCalls(c, &h.done, 200)
@@ -412,14 +413,14 @@ func (c *cluster) awaitProgress(others []*client.Client, h *history) {
 
 // checkFinalState waits until no effect is in flight, and then checks that the log agrees with the
 // requests that the service received and with the recorded reads.
-func (c *cluster) checkFinalState(t *testing.T, r *rig, s *service, h *history) {
+func (c *cluster) checkFinalState(t *testing.T, r *fixture, s *fakePaymentService, h *history) {
 	t.Helper()
-	operator := dial(t, c.url(0), r.dir, "operator")
+	operator := dial(t, c.urls(0), r.dir, "operator")
 	eventually(t, "nothing is in flight", func() bool {
 		status, err := operator.Status(t.Context())
 		return err == nil && status.Effects[wire.StateAdmitted]+status.Effects[wire.StateDispatched] == 0
 	})
-	log, err := eventlog.Attach(t.Context(), c.streams(0), eventlog.Config{LedgerID: r.home().LedgerID(), Replicas: 3})
+	log, err := eventlog.Attach(t.Context(), c.connectJetStream(0), eventlog.Config{LedgerID: r.openHome().LedgerID(), Replicas: 3})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -108,21 +108,21 @@ func (rec *recovery) migrateStore(ctx context.Context, mark anchor.Mark) (former
 		return dirs.archived, err
 	}
 	rec.dirs, err = prepareStoreDirs(n.dir.home, mark.Fingerprint)
-	if err := step.after("prepared", err); err != nil {
+	if err := step.callAfter("prepared", err); err != nil {
 		return "", fmt.Errorf("prepare the new store: %w", err)
 	}
 	rec.migrated = &status
-	end, err := rec.run(ctx, n.logEntrySource(old, status.LastSeq))
+	end, err := rec.run(ctx, n.newLogEntrySource(old, status.LastSeq))
 	if err != nil {
 		return "", errors.Join(err, rec.dirs.abandon())
 	}
-	if err := step.after("filled", nil); err != nil {
+	if err := step.callAfter("filled", nil); err != nil {
 		return "", err
 	}
-	if err := step.after("swapped", rec.dirs.swap()); err != nil {
+	if err := step.callAfter("swapped", rec.dirs.swap()); err != nil {
 		return "", err
 	}
-	if err := step.after("anchored", n.resetAnchor(ctx, end)); err != nil {
+	if err := step.callAfter("anchored", n.resetAnchor(ctx, end)); err != nil {
 		return "", err
 	}
 	if err := os.RemoveAll(rec.dirs.next); err != nil {
@@ -146,19 +146,19 @@ func (n *offlineNode) checkMigrated(ctx context.Context, log eventlog.Log, mark 
 	return status, makeArchiveDir(n.dir.config.Archive.Dir, status)
 }
 
-// logEntrySource returns a source that yields the entries of a log up to sequence `last`.
-func (n *offlineNode) logEntrySource(log eventlog.Log, last uint64) entrySource {
+// newLogEntrySource returns a source that yields the entries of a log up to sequence `last`.
+func (n *offlineNode) newLogEntrySource(log eventlog.Log, last uint64) entrySource {
 	return func(ctx context.Context, use func(events.Stored) error) error {
-		return eachEntry(ctx, log, 1, last, func(s events.Stored) (bool, error) {
+		return forEachEntry(ctx, log, 1, last, func(s events.Stored) (bool, error) {
 			n.dir.opts.Progress("copy", s.Seq, last)
 			return true, use(s)
 		})
 	}
 }
 
-// eachEntry calls `use` for each entry from sequence `first` through `last`, all of which must
+// forEachEntry calls `use` for each entry from sequence `first` through `last`, all of which must
 // exist. It stops early if `use` returns false or an error.
-func eachEntry(ctx context.Context, log eventlog.Log, first, last uint64, use func(events.Stored) (more bool, err error)) error {
+func forEachEntry(ctx context.Context, log eventlog.Log, first, last uint64, use func(events.Stored) (more bool, err error)) error {
 	for next := first; next <= last; {
 		entries, err := log.Read(ctx, next, 0)
 		// A lagging replica may wrongly report that the log ends here.
@@ -190,11 +190,11 @@ func followMigration(ctx context.Context, log eventlog.Log, a *anchor.Anchor, ma
 	if err != nil || !status.Purgeable || current == mark.Fingerprint || status.LastSeq <= mark.Seq {
 		return mark, err
 	}
-	if err := checkMark(ctx, log, status.LastSeq, "the anchor", mark.Seq, mark.SHA256); err != nil {
+	if err := checkRecordedEntry(ctx, log, status.LastSeq, "the anchor", mark.Seq, mark.SHA256); err != nil {
 		return mark, err
 	}
 	followed := mark
-	err = eachEntry(ctx, log, mark.Seq+1, status.LastSeq, func(s events.Stored) (bool, error) {
+	err = forEachEntry(ctx, log, mark.Seq+1, status.LastSeq, func(s events.Stored) (bool, error) {
 		for i := range s.Events {
 			if d, ok := s.Events[i].Data.(events.LedgerRecovered); ok && d.From == migrationSource && d.OldFingerprint == mark.Fingerprint && d.NewFingerprint == current {
 				followed.Fingerprint, followed.Seq, followed.SHA256 = current, s.Seq, s.SHA256

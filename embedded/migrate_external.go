@@ -75,7 +75,7 @@ func (m *streamMigration) run(ctx context.Context, mark anchor.Mark) error {
 	case err != nil:
 		return fmt.Errorf("stream %s: %w", wire.LogStream, err)
 	case stream.CachedInfo().Config.DenyPurge:
-		if err := m.replaceWithCopy(ctx, stream.CachedInfo().Config, mark); err != nil {
+		if err := m.copyAndDeleteStream(ctx, stream.CachedInfo().Config, mark); err != nil {
 			return err
 		}
 	default:
@@ -99,9 +99,9 @@ func (m *streamMigration) attach(ctx context.Context) (*eventlog.Stream, error) 
 	return eventlog.Attach(ctx, m.js, m.logConfig())
 }
 
-// replaceWithCopy copies the old stream to the data directory, and then deletes it. If the copy
+// copyAndDeleteStream copies the old stream to the data directory, and then deletes it. If the copy
 // fails, it leaves the ledger as it was.
-func (m *streamMigration) replaceWithCopy(ctx context.Context, config jetstream.StreamConfig, mark anchor.Mark) error {
+func (m *streamMigration) copyAndDeleteStream(ctx context.Context, config jetstream.StreamConfig, mark anchor.Mark) error {
 	d := m.node.dir
 	self := leadership.Identity{LedgerID: d.home.LedgerID(), Node: d.Name(), Incarnation: events.Incarnation(newID()), Program: Program}
 	if found, _ := leadership.HasLeader(ctx, leadership.NATS(m.node.connections.ledger), self, leadership.Timers{}); found {
@@ -129,28 +129,28 @@ func (m *streamMigration) replaceWithCopy(ctx context.Context, config jetstream.
 	if err == nil {
 		err = atomicfile.Write(m.plan, text, 0o600)
 	}
-	if err := m.step.after("planned", err); err != nil {
+	if err := m.step.callAfter("planned", err); err != nil {
 		return err
 	}
 	fenced := config
 	fenced.Subjects = []string{fencedSubject}
-	if err := m.step.after("fenced", errorOnly(m.js.UpdateStream(ctx, fenced))); err != nil {
+	if err := m.step.callAfter("fenced", discardResult(m.js.UpdateStream(ctx, fenced))); err != nil {
 		return err
 	}
-	if err := m.copy(ctx, old); err != nil {
+	if err := m.exportLog(ctx, old); err != nil {
 		if _, failed := m.js.UpdateStream(context.WithoutCancel(ctx), config); failed != nil {
 			return errors.Join(err, failed)
 		}
 		return errors.Join(fmt.Errorf("cannot copy the log, so the ledger was left unchanged: %w", err), m.removeFiles())
 	}
-	if err := m.step.after("copied", nil); err != nil {
+	if err := m.step.callAfter("copied", nil); err != nil {
 		return err
 	}
-	return m.step.after("deleted", m.js.DeleteStream(ctx, wire.LogStream))
+	return m.step.callAfter("deleted", m.js.DeleteStream(ctx, wire.LogStream))
 }
 
-// copy exports the whole log to a file in the data directory, and then audits that file.
-func (m *streamMigration) copy(ctx context.Context, old *eventlog.Stream) error {
+// exportLog exports the whole log to a file in the data directory, and then audits that file.
+func (m *streamMigration) exportLog(ctx context.Context, old *eventlog.Stream) error {
 	last, err := old.Last(ctx)
 	if err != nil {
 		return err
@@ -166,7 +166,7 @@ func (m *streamMigration) copy(ctx context.Context, old *eventlog.Stream) error 
 	if err != nil {
 		return err
 	}
-	err = m.node.logEntrySource(old, last)(ctx, func(s events.Stored) error { return errorOnly(w.Write(s.Body)) })
+	err = m.node.newLogEntrySource(old, last)(ctx, func(s events.Stored) error { return discardResult(w.Write(s.Body)) })
 	if err = errors.Join(err, w.Close()); err != nil {
 		return err
 	}
@@ -186,12 +186,12 @@ func (m *streamMigration) copy(ctx context.Context, old *eventlog.Stream) error 
 // auditExport verifies that the export file contains every entry that any node has reported seeing.
 // It returns the sequence number of the file's last entry.
 func (m *streamMigration) auditExport(ctx context.Context, file string) (last uint64, err error) {
-	others, err := publishedMarks(ctx, m.js)
+	others, err := readLastPublishedEntries(ctx, m.js)
 	if err != nil {
 		return 0, err
 	}
 	m.seen = append(m.seen, others...)
-	return m.checkCopy(ctx, RecoverOptions{Entries: exportEntrySource(file)})
+	return m.checkCopy(ctx, RecoverOptions{Entries: newExportEntrySource(file)})
 }
 
 // restore creates the new stream, fills it from the copy, and records the migration.
@@ -211,10 +211,10 @@ func (m *streamMigration) restore(ctx context.Context) error {
 	if _, err = m.js.CreateStream(ctx, config); errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
 		err = nil // upload verifies the contents of the existing stream
 	}
-	if err := m.step.after("created", err); err != nil {
+	if err := m.step.callAfter("created", err); err != nil {
 		return err
 	}
-	if err := m.step.after("uploaded", m.upload(ctx, m.js, RecoverOptions{Entries: exportEntrySource(m.copyFile)}, last)); err != nil {
+	if err := m.step.callAfter("uploaded", m.upload(ctx, m.js, RecoverOptions{Entries: newExportEntrySource(m.copyFile)}, last)); err != nil {
 		return err
 	}
 	if m.log, err = m.attach(ctx); err != nil {
@@ -231,11 +231,11 @@ func (m *streamMigration) restore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	end, err := m.record(ctx)
-	if err := m.step.after("recorded", err); err != nil {
+	end, err := m.recordRecovery(ctx)
+	if err := m.step.callAfter("recorded", err); err != nil {
 		return err
 	}
-	return m.step.after("anchored", m.node.resetAnchor(ctx, end))
+	return m.step.callAfter("anchored", m.node.resetAnchor(ctx, end))
 }
 
 // removeFiles removes the copy and then the plan. The node cannot start while the plan file exists.
@@ -246,8 +246,8 @@ func (m *streamMigration) removeFiles() error {
 	return os.RemoveAll(m.plan)
 }
 
-// exportEntrySource returns a source that yields the entries in an export file.
-func exportEntrySource(file string) entrySource {
+// newExportEntrySource returns a source that yields the entries in an export file.
+func newExportEntrySource(file string) entrySource {
 	return func(ctx context.Context, use func(events.Stored) error) error {
 		r, err := archive.Open(file)
 		if err != nil {

@@ -25,7 +25,7 @@ func (w writerLog) Append(ctx context.Context, s events.Stored) error {
 	began := time.Now()
 	w.appends.Begin()
 	err := w.Stream.Append(ctx, s)
-	w.appends.End(s.Seq, appendFailure(ctx, err))
+	w.appends.End(s.Seq, filterAppendFailure(ctx, err))
 	if err == nil {
 		w.store.health.recordResponse()
 		if w.store.monitor != nil {
@@ -110,7 +110,7 @@ func (n *Node) Live(within time.Duration) error {
 
 // unreadyReasons returns why this node is not ready, or nil if it is ready.
 func (n *Node) unreadyReasons() (all []string) {
-	v := n.view()
+	v := n.healthSnapshot()
 	for _, f := range v.Findings() {
 		if f.Unready {
 			all = append(all, f.Message)
@@ -119,11 +119,11 @@ func (n *Node) unreadyReasons() (all []string) {
 	return all
 }
 
-// view returns a snapshot of the node's health without contacting any server.
-func (n *Node) view() monitor.View {
+// healthSnapshot returns a snapshot of the node's health without contacting any server.
+func (n *Node) healthSnapshot() monitor.View {
 	at, clock := n.ledger.Now()
 	v := monitor.View{State: n.store.projection.State(), Now: at, Distrusted: n.ledger.Distrusted(), ClockTrusted: clock, Leads: n.Writes(), Leaderless: n.member.IsLeaderless(),
-		Held: n.capacity.heldReason(), Limits: n.capacity.limits()}
+		Held: n.capacity.claimsBlockedReason(), Limits: n.capacity.collectLimitUsage()}
 	if v.Distrusted == "" { // a node that does not trust its log does not poll it
 		v.LogSilent = n.store.health.sinceLastResponse()
 		v.Dispatching = clock && v.Held == "" && n.sending.effects.Active()

@@ -15,7 +15,7 @@ import (
 )
 
 // httpGet fetches a path from the node's metrics server.
-func (r *rig) httpGet(path string) (status int, text string) {
+func (r *fixture) httpGet(path string) (status int, text string) {
 	r.Helper()
 	answer, err := http.Get(strings.TrimSuffix(r.node.Ready().MetricsURL, "/metrics") + path)
 	if err != nil {
@@ -30,7 +30,7 @@ func (r *rig) httpGet(path string) (status int, text string) {
 }
 
 // metric returns the value of one series, or "" if the series is not exported.
-func (r *rig) metric(series string) string {
+func (r *fixture) metric(series string) string {
 	r.Helper()
 	status, text := r.httpGet("/metrics")
 	if status != http.StatusOK {
@@ -49,7 +49,7 @@ func (r *rig) metric(series string) string {
 func TestHealthMatchesStatus(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
+	r := newFixture(t, s)
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
 	r.openTask("shop", 1_000_000)
@@ -58,7 +58,7 @@ func TestHealthMatchesStatus(t *testing.T) {
 	}
 	pay := func(causal string) {
 		t.Helper()
-		if _, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", causal, 5), Wait: wire.WaitTerminal}); err != nil {
+		if _, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", causal, 5), Wait: wire.WaitTerminal}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -107,11 +107,11 @@ func TestHealthMatchesStatus(t *testing.T) {
 // When a node's free disk space is below the reserve, the node refuses new effects. It also reports
 // the problem through every health interface, so that a load balancer can route requests to another
 // node.
-func TestNotReadyBelowTheReserve(t *testing.T) {
+func TestNotReadyWhenDiskSpaceIsLow(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r := newRig(t, newService(t))
-	r.write("effectd.yaml", "disk_reserve: 1048576GiB\n")
+	r := newFixture(t, newService(t))
+	r.writeFile("effectd.yaml", "disk_reserve: 1048576GiB\n")
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
 	const wantText = "disk_reserve is 1073741824"
@@ -121,12 +121,12 @@ func TestNotReadyBelowTheReserve(t *testing.T) {
 	if ratio, err := strconv.ParseFloat(r.metric(`effectd_limit_ratio{limit="disk_reserve"}`), 64); err != nil || ratio < 1 {
 		t.Errorf("the ratio of disk_reserve is %v, %v; want at least 1", ratio, err)
 	}
-	r.checkReported(wantText, "trouble")
-	if out, _ := r.effectd("doctor", "--data", r.dir); strings.Count(out, "new effects are refused") != 1 {
+	r.checkProblemReported(wantText, "trouble")
+	if out, _ := r.runEffectd("doctor", "--data", r.dir); strings.Count(out, "new effects are refused") != 1 {
 		t.Errorf("doctor does not report it exactly once:\n%s", out)
 	}
 	r.stop()
-	r.write("effectd.yaml", "")
+	r.writeFile("effectd.yaml", "")
 	r.start()
 	if status, text := r.httpGet("/readyz"); status != http.StatusOK {
 		t.Errorf("%d: %s", status, text)
@@ -138,8 +138,8 @@ func TestNotReadyBelowTheReserve(t *testing.T) {
 func TestStreamLimitsAreReported(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r := newRig(t, newService(t), protectedEdits...)
-	r.write("effectd.yaml", "request_bytes: 1MiB\npayload_bytes: 1MiB\nlimits: {prepared_per_principal: 5}\n")
+	r := newFixture(t, newService(t), protectedPayloadEdits...)
+	r.writeFile("effectd.yaml", "request_bytes: 1MiB\npayload_bytes: 1MiB\nlimits: {prepared_per_principal: 5}\n")
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
 	r.openTask("shop", 1_000_000)
@@ -154,33 +154,33 @@ func TestStreamLimitsAreReported(t *testing.T) {
 		ratio(limit, 0, .1)
 	}
 	large := func(causal string) wire.PrepareRequest {
-		request := charge("r", causal, 5)
+		request := newChargeRequest("r", causal, 5)
 		request.Payload = events.Raw(`{"account":"a","amount":5,"note":"` + strings.Repeat("n", 60<<10) + `"}`)
 		return request
 	}
 	for n := range 14 {
-		if _, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: large(fmt.Sprint(n)), Wait: wire.WaitTerminal}); err != nil {
+		if _, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: large(fmt.Sprint(n)), Wait: wire.WaitTerminal}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	ratio("payload_bytes", .8, 1)
-	r.checkReported("of 1048576 payload_bytes are used", "warning")
+	r.checkProblemReported("of 1048576 payload_bytes are used", "warning")
 	for n := range 5 {
 		if n == 4 {
 			ratio("prepared_per_principal", .8, .9)
-			r.checkReported("4 of 5 prepared_per_principal are used", "warning")
+			r.checkProblemReported("4 of 5 prepared_per_principal are used", "warning")
 		}
-		if _, err := r.as("producer").Prepare(t.Context(), charge("held", fmt.Sprint(n), 5)); err != nil {
+		if _, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("held", fmt.Sprint(n), 5)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	ratio("prepared_per_principal", 1, 2)
-	r.checkReported("a user cannot prepare new effects", "trouble")
+	r.checkProblemReported("a user cannot prepare new effects", "trouble")
 	for n := range 14 { // these requests stay in the queue
-		r.queue("producer", wire.SubmitRequest{PrepareRequest: large(fmt.Sprint("queued-", n))})
+		r.enqueue("producer", wire.SubmitRequest{PrepareRequest: large(fmt.Sprint("queued-", n))})
 	}
 	ratio("request_bytes", .8, 1)
-	r.checkReported("of 1048576 request_bytes are used", "trouble")
+	r.checkProblemReported("of 1048576 request_bytes are used", "trouble")
 }
 
 // A NATS server that has lost its quorum still responds to requests, but the log cannot accept
@@ -188,7 +188,7 @@ func TestStreamLimitsAreReported(t *testing.T) {
 func TestNotReadyWithoutQuorum(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r, c := newClusterRig(t, newService(t))
+	r, c := newClusterFixture(t, newService(t))
 	r.opts.Console = "127.0.0.1:0"
 	r.start()
 	ready := func() bool { status, _ := r.httpGet("/readyz"); return status == http.StatusOK }
@@ -199,7 +199,7 @@ func TestNotReadyWithoutQuorum(t *testing.T) {
 	if _, body := r.httpGet("/readyz"); !strings.Contains(body, "the log has not responded") {
 		t.Error(body)
 	}
-	r.checkReported("the log has not responded", "trouble")
+	r.checkProblemReported("the log has not responded", "trouble")
 	c.start(1)
 	eventually(t, "the node is ready with two of three servers", ready)
 }

@@ -50,7 +50,7 @@ func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err 
 	}
 	n := &offlineNode{dir: d}
 	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
-	m, err := n.tombstone(ctx)
+	m, err := n.newTombstone(ctx)
 	if err == nil {
 		err = n.requireConfirmedPlace()
 	}
@@ -72,7 +72,7 @@ func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err 
 		return r, nil
 	}
 	next := dir + ".moving"
-	err = n.copyTo(next, dir)
+	err = n.copyToStagingDir(next, dir)
 	if err == nil {
 		err = os.Rename(next, dir)
 	}
@@ -99,8 +99,8 @@ func isInside(dir, path string) bool {
 	return false
 }
 
-// tombstone returns a new tombstone that records where the log currently ends.
-func (n *offlineNode) tombstone(ctx context.Context) (m home.Moved, err error) {
+// newTombstone returns a new tombstone that records where the log currently ends.
+func (n *offlineNode) newTombstone(ctx context.Context) (m home.Moved, err error) {
 	m.LedgerID = n.dir.home.LedgerID()
 	if n.dir.home.Elsewhere() { // a log on an external server does not move with the directory
 		return m, nil
@@ -117,7 +117,7 @@ func (n *offlineNode) tombstone(ctx context.Context) (m home.Moved, err error) {
 	}
 	entries, err := log.Read(ctx, m.Seq, 1)
 	if err == nil && len(entries) == 0 {
-		err = distrust(m.Seq, "missing")
+		err = newDistrustError(m.Seq, "missing")
 	}
 	if err == nil {
 		m.SHA256 = entries[0].SHA256
@@ -140,9 +140,9 @@ func (n *offlineNode) requireConfirmedPlace() error {
 	return n.dir.home.Settle(n.dir.config, current.Confirmed)
 }
 
-// copyTo copies the data directory to the staging directory `next`. It records the final path `dir`
-// as the copy's location, because the caller renames `next` to `dir` afterward.
-func (n *offlineNode) copyTo(next, dir string) error {
+// copyToStagingDir copies the data directory to the staging directory `next`. It records the final
+// path `dir` as the copy's location, because the caller renames `next` to `dir` afterward.
+func (n *offlineNode) copyToStagingDir(next, dir string) error {
 	if err := os.RemoveAll(next); err != nil {
 		return err
 	}

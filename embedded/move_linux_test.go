@@ -43,9 +43,9 @@ func TestFailedMoveLeavesOneWriter(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"", "place: prod\n"} {
 		s := newService(t)
-		r := startRig(t, s)
+		r := startFixture(t, s)
 		if name != "" {
-			r.write("effectd.yaml", name)
+			r.writeFile("effectd.yaml", name)
 			r.restart()
 		}
 		r.stop()

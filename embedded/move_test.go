@@ -11,10 +11,10 @@ import (
 
 // When the `place` setting is configured, the node skips the checks of its machine ID and path. The
 // node still respects the tombstone that a move leaves behind.
-func TestMoveWithPlaceSetting(t *testing.T) {
+func TestPlaceSettingDoesNotOverrideTombstone(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
-	r.write("effectd.yaml", "place: prod\n")
+	r := startFixture(t, newService(t))
+	r.writeFile("effectd.yaml", "place: prod\n")
 	r.restart()
 	r.stop()
 	if _, err := embedded.Move(t.Context(), r.opts, "newhost:/srv/effectd", ""); err != nil {
@@ -27,7 +27,7 @@ func TestMoveWithPlaceSetting(t *testing.T) {
 	if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), "newhost") {
 		t.Errorf("the old directory starts: %v", err)
 	}
-	state := foldAndCheck(t, r.readStored())
+	state := foldAndCheck(t, r.readStoredLog())
 	r.opts.Data, r.dir = dir, dir
 	r.start()
 	if r.node.Ready().Trusted {

@@ -37,40 +37,40 @@ func awaitLeader(t testing.TB, conn *nats.Conn, id events.LedgerID) {
 }
 
 // join starts an additional node on the same log.
-func (es *externalServer) join(r *rig) *rig {
+func (es *externalServer) join(r *fixture) *fixture {
 	es.Helper()
 	if r.node != nil {
-		awaitLeader(es, es.connect().Conn(), r.home().LedgerID())
+		awaitLeader(es, es.connect().Conn(), r.openHome().LedgerID())
 	}
 	dir := filepath.Join(es.TempDir(), "joined")
-	joined, err := embedded.Join(es.Context(), embedded.JoinOptions{Data: dir, NATSURL: es.server.ClientURL(), NKeyFile: es.keyFile, Logger: logger()})
+	joined, err := embedded.Join(es.Context(), embedded.JoinOptions{Data: dir, NATSURL: es.server.ClientURL(), NKeyFile: es.keyFile, Logger: newTestLogger()})
 	if err != nil {
 		es.Fatal(err)
 	}
-	if joined.LedgerID != string(r.home().LedgerID()) || joined.Checked.Seq == 0 {
+	if joined.LedgerID != string(r.openHome().LedgerID()) || joined.Checked.Seq == 0 {
 		es.Fatalf("joined %+v", joined)
 	}
-	j := &rig{TB: es, dir: dir, opts: embedded.Options{Data: dir, NATSURL: es.server.ClientURL(), NKeyFile: es.keyFile, Logger: logger(), ShutdownBudget: 10 * time.Second}}
+	j := &fixture{TB: es, dir: dir, opts: embedded.Options{Data: dir, NATSURL: es.server.ClientURL(), NKeyFile: es.keyFile, Logger: newTestLogger(), ShutdownBudget: 10 * time.Second}}
 	j.opts.FailoverTimeout = r.opts.FailoverTimeout
 	j.start()
 	es.Cleanup(j.stop)
 	return j
 }
 
-// newPair starts a leader and a standby on an external server. The failover timeout is long enough
-// that the leader changes only when the test requests it.
-func newPair(t *testing.T, s *service, edits ...string) (x *externalServer, writer, standby *rig) {
+// startLeaderAndStandby starts a leader and a standby on an external server. The failover timeout
+// is long enough that the leader changes only when the test requests it.
+func startLeaderAndStandby(t *testing.T, s *fakePaymentService, edits ...string) (x *externalServer, writer, standby *fixture) {
 	t.Helper()
-	return newPairWithFailover(t, s, noFailover, edits...)
+	return startLeaderAndStandbyWithTimeout(t, s, longFailoverTimeout, edits...)
 }
 
-// newPairWithFailover is like newPair, but uses the given failover timeout. A timeout of zero
-// selects the default.
-func newPairWithFailover(t *testing.T, s *service, timeout time.Duration, edits ...string) (x *externalServer, writer, standby *rig) {
+// startLeaderAndStandbyWithTimeout is like startLeaderAndStandby, but uses the given failover
+// timeout. A timeout of zero selects the default.
+func startLeaderAndStandbyWithTimeout(t *testing.T, s *fakePaymentService, timeout time.Duration, edits ...string) (x *externalServer, writer, standby *fixture) {
 	t.Helper()
-	writer = startRig(t, s, edits...)
+	writer = startFixture(t, s, edits...)
 	writer.stop()
-	x = writer.moveToExternal()
+	x = writer.switchToExternalServer()
 	writer.opts.FailoverTimeout = timeout
 	writer.start()
 	t.Cleanup(writer.stop) // stop the node before the server
@@ -89,7 +89,7 @@ func retryAcrossFailover[T any](t testing.TB, call func(context.Context) (T, err
 		if err == nil {
 			return got
 		}
-		if code := codeOf(err); code != "" && code != wire.LedgerUnavailable && code != wire.CommitUnknown {
+		if code := refusalCode(err); code != "" && code != wire.LedgerUnavailable && code != wire.CommitUnknown {
 			t.Fatal(err)
 		}
 		if time.Now().After(deadline) {
@@ -108,8 +108,8 @@ func mustCall[T any](t testing.TB, call func(context.Context) (T, error)) T {
 	return got
 }
 
-// lastLeaderOf returns the name of the most recent leader recorded in the entries.
-func lastLeaderOf(entries []events.Stored) (node string) {
+// findLastLeader returns the name of the most recent leader recorded in the entries.
+func findLastLeader(entries []events.Stored) (node string) {
 	for _, entry := range entries {
 		for _, ev := range entry.Events {
 			if o, ok := ev.Data.(events.LedgerOpened); ok && !o.Standby {
@@ -122,24 +122,24 @@ func lastLeaderOf(entries []events.Stored) (node string) {
 
 // When several nodes serve one ledger, only one of them is the leader, but all of them dispatch
 // effects and serve up-to-date reads. Each effect is sent exactly once.
-func TestSeveralNodes(t *testing.T) {
+func TestAllNodesDispatchAndServeReads(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	x, writer, standby := newPair(t, s, "concurrency: 32", "concurrency: 4")
+	x, writer, standby := startLeaderAndStandby(t, s, "concurrency: 32", "concurrency: 4")
 	third := x.join(writer)
-	if lastLeaderOf(readAll(t, x.log(writer.home().LedgerID()))) != writer.node.Name() {
+	if findLastLeader(readAll(t, x.attachLog(writer.openHome().LedgerID()))) != writer.node.Name() {
 		t.Fatal("a joining node took over from a healthy leader")
 	}
-	nodes := []*rig{writer, standby, third}
+	nodes := []*fixture{writer, standby, third}
 	for _, r := range nodes {
 		eventually(t, "the node dispatches", func() bool { return r.node.Standing().Dispatching })
 	}
 	effects := tiertest.Pick(60, 300, 300)
 	var group sync.WaitGroup
-	producer, operator := writer.as("producer"), writer.as("operator")
+	producer, operator := writer.userClient("producer"), writer.userClient("operator")
 	for i := range effects {
 		group.Go(func() {
-			e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(i), 1), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+			e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", fmt.Sprint(i), 1), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			if err != nil {
 				t.Error(err)
 				return
@@ -160,10 +160,10 @@ func TestSeveralNodes(t *testing.T) {
 	group.Wait()
 	// A single entry can admit many effects, and each entry is delivered to only one node, so keep
 	// submitting effects until every node has dispatched one.
-	log := x.log(writer.home().LedgerID())
+	log := x.attachLog(writer.openHome().LedgerID())
 	eventually(t, "each node has dispatched", func() bool {
 		claims := countClaimsByNode(readAll(t, log))
-		if !slices.ContainsFunc(nodes, func(r *rig) bool { return claims[r.node.Name()] == 0 }) {
+		if !slices.ContainsFunc(nodes, func(r *fixture) bool { return claims[r.node.Name()] == 0 }) {
 			return true
 		}
 		wantSettled(t, writer.submit("more", fmt.Sprint(effects)), events.OutcomeSucceeded)
@@ -171,7 +171,7 @@ func TestSeveralNodes(t *testing.T) {
 		return false
 	})
 	s.checkSends(t, effects)
-	if b := writer.task("shop").Budgets["effects"]; b.Spent != int64(effects) || b.Reserved != 0 {
+	if b := writer.getTask("shop").Budgets["effects"]; b.Spent != int64(effects) || b.Reserved != 0 {
 		t.Errorf("%+v, want %d spent", b, effects)
 	}
 }
@@ -179,24 +179,24 @@ func TestSeveralNodes(t *testing.T) {
 // When the leader stops, a standby takes over within seconds and keeps the same rules, budgets and
 // effects. The previous leader restarts as a standby, and loading its configuration files does not
 // make it the leader again.
-func TestTakeOverByStandby(t *testing.T) {
+func TestStandbyTakesOverWhenLeaderStops(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	x, first, second := newPairWithFailover(t, s, 0)
+	x, first, second := startLeaderAndStandbyWithTimeout(t, s, 0)
 	url := x.server.ClientURL()
 	producer, operator := dial(t, url, first.dir, "producer"), dial(t, url, first.dir, "operator")
-	before := retryAcrossFailover(t, submitCall(producer, "before"))
-	name, log := second.node.Name(), x.log(first.home().LedgerID())
+	before := retryAcrossFailover(t, newSubmitCall(producer, "before"))
+	name, log := second.node.Name(), x.attachLog(first.openHome().LedgerID())
 
 	first.stop()
 	began := time.Now()
-	after := retryAcrossFailover(t, submitCall(producer, "after"))
+	after := retryAcrossFailover(t, newSubmitCall(producer, "after"))
 	t.Logf("served again after %s", time.Since(began))
-	if repeat := retryAcrossFailover(t, submitCall(producer, "before")); repeat.EffectID != before.EffectID || !repeat.Repeat {
-		t.Errorf("the repeat is another effect: %s", show(repeat))
+	if repeat := retryAcrossFailover(t, newSubmitCall(producer, "before")); repeat.EffectID != before.EffectID || !repeat.Repeat {
+		t.Errorf("the repeat is another effect: %s", formatEffect(repeat))
 	}
-	if got := lastLeaderOf(readAll(t, log)); got != name {
+	if got := findLastLeader(readAll(t, log)); got != name {
 		t.Fatalf("%s writes, want %s", got, name)
 	}
 	// The first effect may have been delivered to the stopped node.
@@ -204,25 +204,25 @@ func TestTakeOverByStandby(t *testing.T) {
 		wantSettled(t, awaitOutcome(t, operator, e.EffectID), events.OutcomeSucceeded)
 	}
 
-	awaitLeader(t, x.connect().Conn(), first.home().LedgerID())
+	awaitLeader(t, x.connect().Conn(), first.openHome().LedgerID())
 	first.start()
-	both := retryAcrossFailover(t, submitCall(producer, "with both"))
+	both := retryAcrossFailover(t, newSubmitCall(producer, "with both"))
 	wantSettled(t, awaitOutcome(t, operator, both.EffectID), events.OutcomeSucceeded)
-	if got := lastLeaderOf(readAll(t, log)); got != name {
+	if got := findLastLeader(readAll(t, log)); got != name {
 		t.Fatalf("%s took over from a healthy leader", got)
 	}
 	if err := second.node.Reload(t.Context()); err == nil {
 		t.Error("reload succeeded on a node without configuration files")
 	}
-	first.write("policy.cedar", `forbid (principal, action, resource);`)
+	first.writeFile("policy.cedar", `forbid (principal, action, resource);`)
 	if err := first.node.Reload(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got := lastLeaderOf(readAll(t, log)); got != name {
+	if got := findLastLeader(readAll(t, log)); got != name {
 		t.Fatalf("%s took over to load the rules", got)
 	}
 	eventually(t, "the new policy applies", func() bool {
-		_, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(time.Now().UnixNano()), 1)})
+		_, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", fmt.Sprint(time.Now().UnixNano()), 1)})
 		var refusal *wire.Error
 		return errors.As(err, &refusal) && refusal.Code == wire.PolicyDenied
 	})
@@ -232,9 +232,9 @@ func TestTakeOverByStandby(t *testing.T) {
 	compareFeed(t, readAll(t, log), have, known)
 }
 
-func submitCall(c *client.Client, causal string) func(context.Context) (wire.Effect, error) {
+func newSubmitCall(c *client.Client, causal string) func(context.Context) (wire.Effect, error) {
 	return func(ctx context.Context) (wire.Effect, error) {
-		return c.Submit(ctx, wire.SubmitRequest{PrepareRequest: charge("r", causal, 1), Wait: wire.WaitAdmitted})
+		return c.Submit(ctx, wire.SubmitRequest{PrepareRequest: newChargeRequest("r", causal, 1), Wait: wire.WaitAdmitted})
 	}
 }
 
@@ -249,16 +249,16 @@ func awaitOutcome(t testing.TB, c *client.Client, id events.EffectID) wire.Effec
 
 // A leader that steps down still finishes its in-flight sends, and the new leader records their
 // results.
-func TestSendsOutliveTheirWriter(t *testing.T) {
+func TestInFlightSendsSurviveLeaderChange(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	arrived, unblock := s.holdResponses()
-	x, first, second := newPair(t, s)
+	x, first, second := startLeaderAndStandby(t, s)
 	producer, operator := dial(t, x.server.ClientURL(), first.dir, "producer"), dial(t, x.server.ClientURL(), first.dir, "operator")
 	var sent []wire.Effect
-	log := x.log(first.home().LedgerID())
+	log := x.attachLog(first.openHome().LedgerID())
 	eventually(t, "the first node has claimed some effects", func() bool {
-		sent = append(sent, mustCall(t, submitCall(producer, fmt.Sprint(len(sent)))))
+		sent = append(sent, mustCall(t, newSubmitCall(producer, fmt.Sprint(len(sent)))))
 		receive(t, "a send arrives", arrived)
 		return len(sent) >= 8 && countClaimsByNode(readAll(t, log))[first.node.Name()] > 0
 	})
@@ -278,9 +278,9 @@ func TestSendsOutliveTheirWriter(t *testing.T) {
 func TestCopiedNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	r.start()
 	t.Cleanup(r.stop) // stop the node before the server
 	arrived, unblock := s.holdResponses()
@@ -296,14 +296,14 @@ func TestCopiedNodeIsRefused(t *testing.T) {
 		}
 		return err == nil
 	})
-	awaitLeader(t, x.connect().Conn(), r.home().LedgerID())
+	awaitLeader(t, x.connect().Conn(), r.openHome().LedgerID())
 	if n, err := embedded.Start(t.Context(), opts); !errors.Is(err, embedded.ErrTwin) {
 		t.Errorf("a copy runs: %v %v", n, err)
 	}
 	close(unblock)
 	wantSettled(t, r.awaitOutcome(e.EffectID), events.OutcomeSucceeded)
 	s.checkSends(t, 1)
-	if got := lastLeaderOf(readAll(t, x.log(r.home().LedgerID()))); got != r.node.Name() {
+	if got := findLastLeader(readAll(t, x.attachLog(r.openHome().LedgerID()))); got != r.node.Name() {
 		t.Errorf("%s writes", got)
 	}
 }
@@ -313,14 +313,14 @@ func TestCopiedNodeIsRefused(t *testing.T) {
 // name.
 func TestLaterIncarnationInLogStopsWrites(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	r.start()
 	t.Cleanup(r.stop) // stop the node before the server
-	twin := x.newWriter(r.home().LedgerID(), "twin")
+	twin := x.newWriter(r.openHome().LedgerID(), "twin")
 	head := twin.State().Head()
-	do(t, twin.Ledger, events.SystemActor, aggregate.OpenLedger{LedgerID: head.LedgerID, Writer: newIncarnation(), Node: r.node.Name(), Program: "twin",
+	mustDo(t, twin.Ledger, events.SystemActor, aggregate.OpenLedger{LedgerID: head.LedgerID, Writer: newIncarnation(), Node: r.node.Name(), Program: "twin",
 		Limits: head.Limits, Fingerprint: head.Fingerprint})
 	eventually(t, "the first node stops writing", func() bool { return r.node.Ready().Reason == embedded.ErrTwin.Error() })
 }
@@ -329,15 +329,16 @@ func TestLaterIncarnationInLogStopsWrites(t *testing.T) {
 // either as a standby or as the leader.
 func TestJoinedNodeKeepsStreamLimits(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	r.stop()
-	x := r.moveToExternal()
-	r.write("effectd.yaml", "replicas: 1\nfeed_bytes: 2GiB\nfeed_age: 48h\ndenial_bytes: 96MiB\nrequest_bytes: 300MiB\npayload_bytes: 2GiB\n")
+	x := r.switchToExternalServer()
+	r.writeFile("effectd.yaml", "replicas: 1\nfeed_bytes: 2GiB\nfeed_age: 48h\ndenial_bytes: 96MiB\nrequest_bytes: 300MiB\npayload_bytes: 2GiB\n")
 	r.start()
 	t.Cleanup(r.stop) // stop the node before the server
-	log := x.log(r.home().LedgerID())
-	awaitFeed(t, r.as("auditor"), readAll(t, log))
-	if _, err := r.as("auditor").Usage(t.Context()); err != nil { // opens the payload stream
+	log := x.attachLog(r.openHome().LedgerID())
+	awaitFeed(t, r.userClient("auditor"), readAll(t, log))
+	// opens the payload stream
+	if _, err := r.userClient("auditor").Usage(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	js := x.connect()
@@ -369,31 +370,31 @@ func TestJoinedNodeKeepsStreamLimits(t *testing.T) {
 }
 
 // Join fails if the log is damaged or if the data directory is already in use.
-func TestJoinRefuses(t *testing.T) {
+func TestJoinRejectsDamagedLogOrUsedDirectory(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	r.stop()
-	x := r.moveToExternal()
-	options := embedded.JoinOptions{Data: filepath.Join(t.TempDir(), "joined"), NATSURL: x.server.ClientURL(), NKeyFile: x.keyFile, Logger: logger()}
+	x := r.switchToExternalServer()
+	options := embedded.JoinOptions{Data: filepath.Join(t.TempDir(), "joined"), NATSURL: x.server.ClientURL(), NKeyFile: x.keyFile, Logger: newTestLogger()}
 	if _, err := embedded.Join(t.Context(), options); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := embedded.Join(t.Context(), options); err == nil {
 		t.Error("a directory is joined twice")
 	}
-	if files := r.home().HoldsFiles(); !files {
+	if files := r.openHome().HoldsFiles(); !files {
 		t.Error("the first node has no rules")
 	}
-	x.tamper(r, slices.Repeat([]byte("x"), 10))
+	x.publishDirectlyToLog(r, slices.Repeat([]byte("x"), 10))
 	options.Data = filepath.Join(t.TempDir(), "again")
 	if _, err := embedded.Join(t.Context(), options); err == nil {
 		t.Error("a log with a foreign message is joined")
 	}
 }
 
-// tamper publishes to the log, bypassing the writer.
-func (es *externalServer) tamper(r *rig, body []byte) {
+// publishDirectlyToLog publishes to the log, bypassing the writer.
+func (es *externalServer) publishDirectlyToLog(r *fixture, body []byte) {
 	es.Helper()
 	if _, err := es.connect().Publish(es.Context(), wire.LogSubject, body); err != nil {
 		es.Fatal(err)

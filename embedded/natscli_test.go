@@ -37,7 +37,7 @@ func natsCLIPath(t *testing.T) string {
 
 // runNATSCLI runs the `nats` CLI as the given user. The timeout defaults to only ten seconds,
 // because `nats micro ping` always waits until the timeout expires.
-func (r *rig) runNATSCLI(command, who string, args ...string) (string, error) {
+func (r *fixture) runNATSCLI(command, who string, args ...string) (string, error) {
 	r.Helper()
 	ctx, cancel := context.WithTimeout(r.Context(), waitTimeout)
 	defer cancel()
@@ -63,12 +63,12 @@ func (r *rig) runNATSCLI(command, who string, args ...string) (string, error) {
 }
 
 // A generic NATS client can submit effects, read them, and discover the service.
-func TestStockClient(t *testing.T) {
+func TestNATSCLICanSubmitAndReadEffects(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	command := natsCLIPath(t)
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	ask := func(who, verb, body string) (e wire.Effect) {
 		t.Helper()
 		out, err := r.runNATSCLI(command, who, "--timeout", waitTimeout.String(), "req", "--raw", "effects.api.main."+who+"."+verb, body)
@@ -80,13 +80,13 @@ func TestStockClient(t *testing.T) {
 		}
 		return e
 	}
-	e := ask("producer", "effect.submit", strings.TrimSuffix(withPayload(validPayload), "}")+`,"wait":"terminal","timeout_ms":60000}`)
+	e := ask("producer", "effect.submit", strings.TrimSuffix(newRequestWithPayload(validPayload), "}")+`,"wait":"terminal","timeout_ms":60000}`)
 	wantSettled(t, e, events.OutcomeSucceeded)
 	if again := ask("producer", "effect.get", `{"run_id":"r","causal_id":"c"}`); again.EffectID != e.EffectID {
-		t.Fatal(show(again))
+		t.Fatal(formatEffect(again))
 	}
 	if again := ask("operator", "effect.get", `{"effect_id":"`+string(e.EffectID)+`"}`); again.EffectID != e.EffectID {
-		t.Fatal(show(again))
+		t.Fatal(formatEffect(again))
 	}
 	for name, probe := range map[string]struct {
 		who   string
@@ -98,7 +98,7 @@ func TestStockClient(t *testing.T) {
 		"micro ls":      {"auditor", []string{"micro", "ls"}, []string{"effectd"}},
 		"micro ping":    {"operator", []string{"micro", "ping", "effectd"}, []string{"effectd"}},
 		"micro stats":   {"operator", []string{"micro", "stats", "effectd"}, []string{"effect-submit"}},
-		"stream get":    {"auditor", []string{"stream", "get", "EFFECTS", "1"}, []string{`"ledger-opened"`, string(r.home().LedgerID())}},
+		"stream get":    {"auditor", []string{"stream", "get", "EFFECTS", "1"}, []string{`"ledger-opened"`, string(r.openHome().LedgerID())}},
 		"stream info":   {"auditor", []string{"stream", "info", "EFFECTS", "--json"}, []string{`"deny_purge": true`, `"effects.log"`}},
 		"ledger status": {"producer", []string{"req", "--raw", "effects.api.main.producer.ledger.status", ""}, []string{`"trusted":true`}},
 	} {
@@ -121,7 +121,7 @@ func TestStockClient(t *testing.T) {
 			t.Errorf("%s may %s: %s", who, strings.Join(args, " "), out)
 		}
 	}
-	entries := readAll(t, r.log())
+	entries := readAll(t, r.attachLog())
 	if countEvents(entries, events.TypeSettled, e.EffectID) != 1 || foldAndCheck(t, entries).EffectCount() != 1 {
 		t.Fatal("the log was modified")
 	}
@@ -130,7 +130,7 @@ func TestStockClient(t *testing.T) {
 
 // dialRaw connects as a user without the client library. Permission violations are delivered on the
 // returned channel.
-func (r *rig) dialRaw(who string) (conn *nats.Conn, forbidden chan error) {
+func (r *fixture) dialRaw(who string) (conn *nats.Conn, forbidden chan error) {
 	r.Helper()
 	forbidden = make(chan error, 1024)
 	key, err := nats.NkeyOptionFromSeed(filepath.Join(r.dir, "keys", who+".nk"))
@@ -147,11 +147,11 @@ func (r *rig) dialRaw(who string) (conn *nats.Conn, forbidden chan error) {
 }
 
 // No user can access the log or another user's replies, whether by publishing, by subscribing, or
-// by choosing a reply subject (SPEC 12).
+// by choosing a reply subject (specification section 12).
 func TestUsersCannotWriteToLog(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	e := r.submit("r", "c")
 	before := r.lastSeq()
 	for _, who := range []string{"producer", "operator", "auditor", "approver", "executor"} {
@@ -180,7 +180,7 @@ func TestUsersCannotWriteToLog(t *testing.T) {
 	for _, reply := range []string{"effects.log", "effects.node.x", "$JS.API.STREAM.DELETE.EFFECTS", "_INBOX.main.operator.x", "effects.api.main.operator.task.close"} {
 		for who, verbRequests := range map[string]map[string]string{
 			"producer": {"effects.api.main.producer.effect.get": `{"effect_id":"` + string(e.EffectID) + `"}`, "effects.api.main.producer.ledger.status": "",
-				"effects.api.main.producer.effect.submit": withPayload(validPayload), "$SRV.PING": "", "$SRV.INFO.effectd": ""},
+				"effects.api.main.producer.effect.submit": newRequestWithPayload(validPayload), "$SRV.PING": "", "$SRV.INFO.effectd": ""},
 			"auditor": {"$JS.API.DIRECT.GET.EFFECTS": `{"seq":1}`, "$JS.API.STREAM.MSG.GET.EFFECTS": `{"seq":1}`, "$JS.API.STREAM.INFO.EFFECTS": "",
 				"$JS.API.CONSUMER.MSG.NEXT.EFFECTS.audit-main-auditor": `{"batch":10,"no_wait":true}`},
 		} {
@@ -200,18 +200,18 @@ func TestUsersCannotWriteToLog(t *testing.T) {
 	if again.EffectID != e.EffectID || r.lastSeq() != before {
 		t.Fatalf("the log went from entry %d to %d", before, r.lastSeq())
 	}
-	foldAndCheck(t, readAll(t, r.log()))
+	foldAndCheck(t, readAll(t, r.attachLog()))
 	s.checkSends(t, 1)
 }
 
 // A client without a key, or with an unknown key, cannot connect.
 func TestAnonymousClientCannotConnect(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	if _, err := nats.Connect(r.node.Ready().NATSURL, nats.Timeout(waitTimeout)); !errors.Is(err, nats.ErrAuthorization) {
 		t.Error(err)
 	}
-	stranger := newRig(t, newService(t))
+	stranger := newFixture(t, newService(t))
 	key, err := nats.NkeyOptionFromSeed(filepath.Join(stranger.dir, "keys", "operator.nk"))
 	if err != nil {
 		t.Fatal(err)

@@ -38,7 +38,7 @@ const Program = "effectd/" + Version
 type Node struct {
 	self        events.Dispatcher // the node's name and incarnation
 	logger      *slog.Logger
-	dir         *directory
+	dir         *dataDirectory
 	connections *connections
 	js          jetstream.JetStream
 	monitor     *monitor.Monitor
@@ -47,15 +47,15 @@ type Node struct {
 	incarnation *incarnation
 	store       *store
 	payloads    *sealed.Store
-	capacity    *capacity
+	capacity    *capacityMonitor
 	rules       *rulesync.Syncer
 	announcer   *announcer
 	sending     *sender
-	held        *heldReasons
+	held        *holdReasonAnnotator
 	peers       *peerHealth // nil if the server is embedded
-	requests    *requests
-	queue       *queue
-	checkpoints *checkpoints
+	requests    *requestServer
+	queue       *requestQueue
+	checkpoints *checkpointer
 	feed        *feed.Feed
 	backup      *backup // nil if no backup is configured
 	archiver    *archiver
@@ -85,7 +85,7 @@ func Start(ctx context.Context, opts Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, err := assemble(ctx, d)
+	n, err := assembleNode(ctx, d)
 	if err == nil {
 		err = n.run(ctx)
 	}
@@ -110,7 +110,7 @@ func (n *Node) run(ctx context.Context) error {
 		n.payloads.Responses().Close()
 		n.member.Stop()
 		n.err = n.group.Wait()
-		n.store.markEnd(ctx) // advance the anchor to the last entry (invariant M7)
+		n.store.anchorLastEntry(ctx) // advance the anchor to the last entry (invariant M7)
 		if n.connections.ledger.IsConnected() {
 			n.checkpoints.signFinalHead(ctx)
 		}
@@ -170,10 +170,10 @@ func (n *Node) spawn(ctx context.Context, tasks ...func(context.Context)) {
 func (n *Node) startFollowers(ctx context.Context) {
 	n.capacity.measureOnce(ctx)
 	places := n.dir.watchedPaths(!n.connections.isShared())
-	n.spawn(ctx, n.store.foldLog, n.store.runAnchor, n.store.watch, n.store.scrub, n.checkpoints.run,
+	n.spawn(ctx, n.store.foldLog, n.store.runAnchorLoop, n.store.watchStream, n.store.scrub, n.checkpoints.run,
 		func(ctx context.Context) { n.archiver.scrub(ctx, time.Duration(n.dir.config.ScrubEvery)) },
-		func(ctx context.Context) { n.capacity.measure(ctx, places) },
-		func(ctx context.Context) { n.capacity.measureAux(ctx, n.js) })
+		func(ctx context.Context) { n.capacity.measureLoop(ctx, places) },
+		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })
 	if c := n.dir.config; c.Backup != "" {
 		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js}
 		n.spawn(ctx, n.backup.run)

@@ -12,16 +12,16 @@ import (
 func TestChargeSettles(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	e := r.submit("r", "c")
 	wantSettled(t, e, events.OutcomeSucceeded)
 	if e.Repeat || e.Receipt == nil || e.Permit.State != wire.PermitConsumed || e.Means != events.MeansCompleted {
-		t.Fatal(show(e))
+		t.Fatal(formatEffect(e))
 	}
 	r.checkBudget(0, 5, 0)
 	r.restart()
 	if again := r.submit("r", "c"); again.EffectID != e.EffectID || !again.Repeat {
-		t.Fatal(show(again))
+		t.Fatal(formatEffect(again))
 	}
 	s.checkSends(t, 1)
 }

@@ -64,17 +64,17 @@ func (n *notifyReceiver) count(on, part string) (times int) {
 // Each event that needs attention, such as a pending approval, triggers exactly one notification,
 // even if the receiver has an outage or the node restarts. Notifications never include the effect's
 // payload.
-func TestNotify(t *testing.T) {
+func TestEachNotificationIsSentOnce(t *testing.T) {
 	t.Parallel()
 	receiver, s := newNotifyReceiver(t), newService(t)
-	r := newRig(t, s)
-	r.write("policy.cedar", largePolicy)
-	r.write("effectd.yaml", "notify: {url: \""+receiver.URL+"/secret-token\", on: [approval, unknown, budget, pause]}\n")
+	r := newFixture(t, s)
+	r.writeFile("policy.cedar", largeChargePolicy)
+	r.writeFile("effectd.yaml", "notify: {url: \""+receiver.URL+"/secret-token\", on: [approval, unknown, budget, pause]}\n")
 	r.start()
 	r.openTask("shop", 3000)
 	submit := func(causal string, amount int) events.EffectID {
 		t.Helper()
-		e, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", causal, amount), Wait: wire.WaitNone})
+		e, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", causal, amount), Wait: wire.WaitNone})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -83,14 +83,14 @@ func TestNotify(t *testing.T) {
 	first := submit("first", 2000) // the notifier's consumer may not exist yet
 	eventually(t, "a notification arrives", func() bool { return receiver.count("approval", string(first)) == 1 })
 	r.openTask("idle", 1)
-	if _, err := r.as("operator").Pause(t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{TaskID: "idle"}, Reason: "maintenance"}); err != nil {
+	if _, err := r.userClient("operator").Pause(t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{TaskID: "idle"}, Reason: "maintenance"}); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the pause is notified", func() bool { return receiver.count("pause", "maintenance") == 1 })
 	receiver.setRejecting(true)
 	waits := submit("waits", 2000)
 	withdrawn := submit("withdrawn", 2000)
-	if _, err := r.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: withdrawn}); err != nil {
+	if _, err := r.userClient("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: withdrawn}); err != nil {
 		t.Fatal(err)
 	}
 	r.restart()

@@ -21,7 +21,7 @@ import (
 // An offlineNode provides access to a stopped node's log for maintenance. It holds the lock on the
 // node's data directory.
 type offlineNode struct {
-	dir         *directory
+	dir         *dataDirectory
 	connections *connections   // nil until the log is opened
 	anchor      *anchor.Anchor // nil until it is opened, or if it cannot be read
 }
@@ -52,7 +52,7 @@ func OpenLog(ctx context.Context, opts Options) (log eventlog.Log, release func(
 	log, err = n.openLog(ctx)
 	var damage *eventlog.Distrust
 	if errors.As(err, &damage) && n.connections != nil {
-		log, err = n.openDamaged(ctx, damage)
+		log, err = n.openDamagedLog(ctx, damage)
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, n.dir.release(ctx))
@@ -60,7 +60,7 @@ func OpenLog(ctx context.Context, opts Options) (log eventlog.Log, release func(
 	return log, func() { _ = n.dir.release(ctx) }, nil
 }
 
-func (n *offlineNode) openDamaged(ctx context.Context, why *eventlog.Distrust) (eventlog.Log, error) {
+func (n *offlineNode) openDamagedLog(ctx context.Context, why *eventlog.Distrust) (eventlog.Log, error) {
 	js, err := n.connections.jetStream()
 	if err != nil {
 		return nil, err
@@ -82,7 +82,7 @@ type damagedLog struct {
 func (d damagedLog) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
 	entries, err := d.Stream.Read(ctx, from, limit)
 	if err == nil && len(entries) == 0 {
-		err = distrust(from, d.cause.Reason)
+		err = newDistrustError(from, d.cause.Reason)
 	}
 	return entries, err
 }
@@ -115,14 +115,14 @@ func (n *offlineNode) dial(ctx context.Context) (err error) {
 // because the server truncates a damaged store, which would destroy the evidence of the damage.
 func (n *offlineNode) connectToCopy(ctx context.Context, store string) (*connections, error) {
 	if !pathExists(store) {
-		return nil, distrust(0, "the store "+store+" is missing")
+		return nil, newDistrustError(0, "the store "+store+" is missing")
 	}
 	copied, err := home.NewScratch()
 	if err != nil {
 		return nil, err
 	}
 	n.dir.onRelease(func(context.Context) error { return copied.Remove() })
-	if err := os.CopyFS(copied.Dir(), withoutFeed{os.DirFS(store)}); err != nil {
+	if err := os.CopyFS(copied.Dir(), feedHidingFS{os.DirFS(store)}); err != nil {
 		return nil, fmt.Errorf("copy the store: %w", err)
 	}
 	private := n.dir.config
@@ -134,21 +134,21 @@ func (n *offlineNode) connectToCopy(ctx context.Context, store string) (*connect
 	return conns, err
 }
 
-// withoutFeed is a view of a store directory that hides the feed stream. The feed can be larger
+// feedHidingFS is a view of a store directory that hides the feed stream. The feed can be larger
 // than the log, and is not needed to read the log.
-type withoutFeed struct{ fs.FS }
+type feedHidingFS struct{ fs.FS }
 
 // ReadDir implements [fs.ReadDirFS].
-func (w withoutFeed) ReadDir(name string) ([]fs.DirEntry, error) {
+func (w feedHidingFS) ReadDir(name string) ([]fs.DirEntry, error) {
 	all, err := fs.ReadDir(w.FS, name)
 	return slices.DeleteFunc(all, func(e fs.DirEntry) bool { return e.Name() == wire.FeedStream }), err
 }
 
 // ReadLink implements [fs.ReadLinkFS].
-func (w withoutFeed) ReadLink(name string) (string, error) { return fs.ReadLink(w.FS, name) }
+func (w feedHidingFS) ReadLink(name string) (string, error) { return fs.ReadLink(w.FS, name) }
 
 // Lstat implements [fs.ReadLinkFS].
-func (w withoutFeed) Lstat(name string) (fs.FileInfo, error) { return fs.Lstat(w.FS, name) }
+func (w feedHidingFS) Lstat(name string) (fs.FileInfo, error) { return fs.Lstat(w.FS, name) }
 
 // Rebuild deletes the projection of a stopped node and rebuilds it from the log. It first verifies
 // the log against the anchor, so that a damaged log cannot replace a good projection.
@@ -205,7 +205,7 @@ func CheckAnchor(ctx context.Context, opts Options, log eventlog.Log) error {
 		return anchorReadError(err)
 	}
 	if mark.LedgerID != h.LedgerID() {
-		return distrust(0, "the anchor belongs to another ledger")
+		return newDistrustError(0, "the anchor belongs to another ledger")
 	}
 	if mark, err = followMigration(ctx, log, nil, mark); err != nil {
 		return err

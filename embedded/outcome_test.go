@@ -20,9 +20,9 @@ import (
 )
 
 // reconcile makes one attempt to reconcile the effect by querying the service.
-func (r *rig) reconcile(id events.EffectID) wire.Effect {
+func (r *fixture) reconcile(id events.EffectID) wire.Effect {
 	r.Helper()
-	e, err := r.as("operator").Reconcile(r.Context(), wire.ReconcileRequest{EffectID: id})
+	e, err := r.userClient("operator").Reconcile(r.Context(), wire.ReconcileRequest{EffectID: id})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -31,33 +31,33 @@ func (r *rig) reconcile(id events.EffectID) wire.Effect {
 
 // A lost response leaves the effect unknown, even after a restart. The effect is never sent again,
 // and only evidence can settle it.
-func TestLostResponse(t *testing.T) {
+func TestLostResponseLeavesEffectUnknown(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	s.setHandler(dropConnection)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	e := r.submit("r", "c")
 	wantUnknown(t, e, events.ReasonResponseLost)
 	r.checkBudget(5, 0, 5)
 	r.restart()
 	r.submit("r", "c")
-	if again := r.get(e.EffectID); again.UpdatedAt != e.UpdatedAt {
-		t.Fatalf("a restart changed it: %s", show(again))
+	if again := r.getEffect(e.EffectID); again.UpdatedAt != e.UpdatedAt {
+		t.Fatalf("a restart changed it: %s", formatEffect(again))
 	}
-	wantUnknown(t, r.get(e.EffectID), events.ReasonResponseLost)
+	wantUnknown(t, r.getEffect(e.EffectID), events.ReasonResponseLost)
 	s.checkSends(t, 1)
 	settled := r.reconcile(e.EffectID)
 	wantSettled(t, settled, events.OutcomeSucceeded)
 	if len(settled.Attempts) != 1 || settled.Attempts[0].Result != events.AttemptConclusive || settled.Reason != events.ReasonReconciled {
-		t.Fatal(show(settled))
+		t.Fatal(formatEffect(settled))
 	}
 	r.checkBudget(0, 5, 0)
 	s.checkSends(t, 1)
 }
 
 // A "not found" response proves that an effect did not happen only if the contract declares such
-// responses conclusive and the settling window has passed (SPEC 9).
-func TestNotFound(t *testing.T) {
+// responses conclusive and the settling window has passed (specification section 9).
+func TestNotFoundIsConclusiveOnlyIfDeclared(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		declared   string
@@ -75,7 +75,7 @@ func TestNotFound(t *testing.T) {
 				s.mu.Unlock()
 				dropConnection(w, r)
 			})
-			r := startRig(t, s, "reconcile:\n", "reconcile:\n"+c.declared)
+			r := startFixture(t, s, "reconcile:\n", "reconcile:\n"+c.declared)
 			e := r.submit("r", "c")
 			wantUnknown(t, e, events.ReasonResponseLost)
 			after := r.reconcile(e.EffectID)
@@ -86,7 +86,7 @@ func TestNotFound(t *testing.T) {
 			}
 			wantUnknown(t, after, events.ReasonResponseLost)
 			if len(after.Attempts) != 1 || after.Attempts[0].Result != events.AttemptInconclusive {
-				t.Fatal(show(after))
+				t.Fatal(formatEffect(after))
 			}
 			r.checkBudget(5, 0, 5)
 		})
@@ -94,12 +94,12 @@ func TestNotFound(t *testing.T) {
 }
 
 // An eventually consistent service may report "not found" for an effect that did happen, so the
-// effect must stay unknown no matter how many such responses arrive (SPEC 9).
+// effect must stay unknown no matter how many such responses arrive (specification section 9).
 func TestInconclusiveNotFoundNeverSettles(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	s.setHandler(dropConnection)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	e := r.submit("r", "c")
 	s.hideCharges()
 	for range 5 {
@@ -124,7 +124,7 @@ func TestNotFoundSettlesAfterWindow(t *testing.T) {
 			s.mu.Unlock()
 			dropConnection(w, r)
 		})
-		r := startRig(t, s, "reconcile:\n", "reconcile:\n  not_found_is_conclusive: true\n  settling_window: "+window.String()+"\n")
+		r := startFixture(t, s, "reconcile:\n", "reconcile:\n  not_found_is_conclusive: true\n  settling_window: "+window.String()+"\n")
 		e := r.submit("r", "c")
 		deadline := e.Unknown.Since.Add(window)
 		before := r.reconcile(e.EffectID)
@@ -141,7 +141,7 @@ func TestNotFoundSettlesAfterWindow(t *testing.T) {
 
 // The effect becomes unknown if the service does not respond, or if its response does not match any
 // of the contract's outcome rules.
-func TestInconclusiveResponses(t *testing.T) {
+func TestInconclusiveResponseLeavesEffectUnknown(t *testing.T) {
 	t.Parallel()
 	never := make(chan struct{})
 	t.Cleanup(func() { close(never) })
@@ -184,7 +184,7 @@ func TestInconclusiveResponses(t *testing.T) {
 			w.(http.Flusher).Flush()
 			dropConnection(w, r)
 		}, events.ReasonResponseLost},
-		"two responses": {rawResponse(func(w *bufio.Writer) error {
+		"two responses": {newRawResponseHandler(func(w *bufio.Writer) error {
 			_, err := w.WriteString(rawCreatedResponse + "HTTP/1.1 402 Payment Required\r\nContent-Length: 0\r\n\r\n")
 			return err
 		}), events.ReasonAdapterError},
@@ -204,13 +204,13 @@ func TestInconclusiveResponses(t *testing.T) {
 			retryIfSlow(t, within, func(within time.Duration) bool {
 				s := newService(t)
 				s.setHandler(c.answer)
-				r := startRig(t, s, "timeout: 60s", "timeout: "+within.String())
+				r := startFixture(t, s, "timeout: 60s", "timeout: "+within.String())
 				e := r.submit("r", "c")
-				if c.reason == events.ReasonTimeout && isUnsent(e) {
+				if c.reason == events.ReasonTimeout && isUnsentOrAbandoned(e) {
 					return true
 				}
 				if e.State != wire.StateUnknown || c.reason != "" && e.Unknown.Reason != c.reason {
-					t.Fatalf("want unknown(%s): %s", c.reason, show(e))
+					t.Fatalf("want unknown(%s): %s", c.reason, formatEffect(e))
 				}
 				r.checkBudget(5, 0, 5)
 				s.checkSends(t, 1)
@@ -223,8 +223,9 @@ func TestInconclusiveResponses(t *testing.T) {
 }
 
 // If the service reports an invalid cost, the effect is charged its maximum cost. If the service
-// reports a cost that exceeds the reservation, that cost is charged in full (SPEC 10).
-func TestCosts(t *testing.T) {
+// reports a cost that exceeds the reservation, that cost is charged in full (specification section
+// 10).
+func TestReportedCostDeterminesAmountCharged(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		body    string
@@ -244,14 +245,14 @@ func TestCosts(t *testing.T) {
 				w.WriteHeader(201)
 				_, _ = io.WriteString(w, c.body)
 			})
-			r := startRig(t, s)
+			r := startFixture(t, s)
 			e := r.submit("r", "c")
 			wantSettled(t, e, events.OutcomeSucceeded)
 			if e.Cost["usd_cents"] != c.spent || e.CostInvalid != c.invalid || e.Overrun["usd_cents"] != c.overrun {
-				t.Fatal(show(e))
+				t.Fatal(formatEffect(e))
 			}
 			r.checkBudget(0, c.spent, 0)
-			foldAndCheck(t, readAll(t, r.log()))
+			foldAndCheck(t, readAll(t, r.attachLog()))
 		})
 	}
 }
@@ -262,14 +263,14 @@ func TestUnsentEffectReleasesReservation(t *testing.T) {
 	t.Run("connection refused", func(t *testing.T) {
 		s := newService(t)
 		unusedEndpoint := fmt.Sprintf("http://127.0.0.1:%d/charges", porttest.Free(t))
-		r := startRig(t, s, "method: POST, url: URL/charges", "method: POST, url: "+unusedEndpoint)
+		r := startFixture(t, s, "method: POST, url: URL/charges", "method: POST, url: "+unusedEndpoint)
 		e := r.submit("r", "c")
 		wantSettled(t, e, events.OutcomeNoEffect)
 		if e.Reason != events.ReasonNotSent {
-			t.Fatal(show(e))
+			t.Fatal(formatEffect(e))
 		}
 		r.checkBudget(0, 0, 0)
-		if b := r.task("shop").Budgets["effects"]; b.Reserved != 0 || b.Spent != 0 {
+		if b := r.getTask("shop").Budgets["effects"]; b.Reserved != 0 || b.Spent != 0 {
 			t.Fatalf("%+v", b)
 		}
 		s.checkSends(t, 0)
@@ -280,25 +281,25 @@ func TestUnsentEffectReleasesReservation(t *testing.T) {
 			w.WriteHeader(201)
 			fmt.Fprintf(w, `{"id":"echo %s","amount":5}`, r.Header.Get("Authorization"))
 		})
-		r := startRig(t, s, "adapter: {", `secrets: [TEST_CHARGE_TOKEN]
+		r := startFixture(t, s, "adapter: {", `secrets: [TEST_CHARGE_TOKEN]
 adapter: {headers: {Authorization: "Bearer ${secret.TEST_CHARGE_TOKEN}"}, `)
 		e := r.submit("r", "c")
 		wantSettled(t, e, events.OutcomeNoEffect)
 		if e.Reason != events.ReasonUnsendable || !strings.Contains(e.Evidence.Detail, "TEST_CHARGE_TOKEN") {
-			t.Fatal(show(e))
+			t.Fatal(formatEffect(e))
 		}
 		r.checkBudget(0, 0, 0)
 		s.checkSends(t, 0)
 
 		// The secret is read at send time, and never stored.
-		r.write("secrets/TEST_CHARGE_TOKEN", "very-secret-value\n")
+		r.writeFile("secrets/TEST_CHARGE_TOKEN", "very-secret-value\n")
 		e = r.submit("r", "with")
 		wantSettled(t, e, events.OutcomeSucceeded)
 		if got := s.headers[0].Get("Authorization"); got != "Bearer very-secret-value" {
 			t.Fatalf("sent %q", got)
 		}
 		r.checkBudget(0, 5, 0)
-		for _, entry := range readAll(t, r.log()) {
+		for _, entry := range readAll(t, r.attachLog()) {
 			if strings.Contains(string(entry.Body), "very-secret-value") {
 				t.Fatalf("the secret is in entry %d", entry.Seq)
 			}
@@ -330,12 +331,12 @@ func (l lateShot) Fire(ctx context.Context, deadline time.Time) aggregate.Result
 }
 
 // A result that arrives after the effect has become unknown still settles the effect if it carries
-// the claim's nonce. The result is marked as late (SPEC 8).
-func TestLateResult(t *testing.T) {
+// the claim's nonce. The result is marked as late (specification section 8).
+func TestLateResultSettlesUnknownEffect(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s, "timeout: 60s", "timeout: 100ms")
+	r := newFixture(t, s, "timeout: 60s", "timeout: 100ms")
 	late := lateAdapter{dispatcher.HTTP{Now: time.Now}, make(chan struct{})}
 	r.opts.Adapters = map[string]dispatcher.Adapter{"http": late}
 	r.start()
@@ -344,22 +345,22 @@ func TestLateResult(t *testing.T) {
 	wantUnknown(t, e, events.ReasonDispatcherLost)
 	r.checkBudget(5, 0, 5)
 	close(late.release)
-	eventually(t, "the late result settles", func() bool { return r.get(e.EffectID).State == wire.StateSettled })
-	e = r.get(e.EffectID)
+	eventually(t, "the late result settles", func() bool { return r.getEffect(e.EffectID).State == wire.StateSettled })
+	e = r.getEffect(e.EffectID)
 	wantSettled(t, e, events.OutcomeSucceeded)
 	if !e.Late || e.AuditIncomplete {
-		t.Fatal(show(e))
+		t.Fatal(formatEffect(e))
 	}
 	r.checkBudget(0, 5, 0)
 	s.checkSends(t, 1)
 }
 
 // A node does not claim new effects during a graceful shutdown. If a send is still in flight when
-// the shutdown timeout expires, its effect becomes unknown (SPEC 8).
-func TestStopDuringSend(t *testing.T) {
+// the shutdown timeout expires, its effect becomes unknown (specification section 8).
+func TestShutdownTimeoutLeavesInFlightEffectUnknown(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s, "concurrency: 32", "concurrency: 1")
+	r := newFixture(t, s, "concurrency: 32", "concurrency: 1")
 	r.opts.ShutdownBudget = 50 * time.Millisecond
 	r.start()
 	r.openTask("shop", 100)
@@ -370,7 +371,7 @@ func TestStopDuringSend(t *testing.T) {
 	r.stop()
 	s.setHandler(nil)
 	r.start()
-	wantUnknown(t, r.get(e.EffectID), events.ReasonShutdown)
+	wantUnknown(t, r.getEffect(e.EffectID), events.ReasonShutdown)
 	wantSettled(t, r.awaitOutcome(waiting.EffectID), events.OutcomeSucceeded)
 	s.checkSends(t, 2)
 	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
@@ -382,7 +383,7 @@ func TestStopDuringSend(t *testing.T) {
 func TestStopWaitsForSend(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	arrived, unblock := s.holdResponses()
 	e := r.submitNoWait("r", "c")
 	receive(t, "the send arrives", arrived)
@@ -393,7 +394,7 @@ func TestStopWaitsForSend(t *testing.T) {
 	if err := receive(t, "the node stops", stopped); err != nil {
 		t.Fatal(err)
 	}
-	if s := foldAndCheck(t, r.readStored()); s.Effect(e.EffectID).State != wire.StateSettled {
+	if s := foldAndCheck(t, r.readStoredLog()); s.Effect(e.EffectID).State != wire.StateSettled {
 		t.Fatal(s.Effect(e.EffectID).State)
 	}
 }

@@ -23,12 +23,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// pay starts n concurrent payments of 5 cents each in the given run. The payments use the step
-// names 0 to n-1 and have the client's retry option enabled. The returned function waits until all
-// of the payments have succeeded.
-func (r *rig) pay(run string, n int) (wait func()) {
+// startPayments starts n concurrent payments of 5 cents each in the given run. The payments use the
+// step names 0 to n-1 and have the client's retry option enabled. The returned function waits until
+// all of the payments have succeeded.
+func (r *fixture) startPayments(run string, n int) (wait func()) {
 	ctx, cancel := context.WithTimeout(r.Context(), waitTimeout)
-	producer := r.as("producer")
+	producer := r.userClient("producer")
 	var group errgroup.Group
 	for _, step := range sequentialIDs(n) {
 		group.Go(func() error {
@@ -52,9 +52,9 @@ func (r *rig) pay(run string, n int) (wait func()) {
 	}
 }
 
-// awaitHeld waits until the node's status shows that n admitted effects are being held back for the
-// given reason.
-func (r *rig) awaitHeld(by wire.HeldBy, n int) {
+// awaitHeldEffects waits until the node's status shows that n admitted effects are being held back
+// for the given reason.
+func (r *fixture) awaitHeldEffects(by wire.HeldBy, n int) {
 	r.Helper()
 	eventually(r, fmt.Sprintf("%d effects are held by %s", n, by), func() bool {
 		return slices.ContainsFunc(r.status().Held, func(h wire.Held) bool { return h.HeldBy == by && h.Effects == int64(n) })
@@ -64,7 +64,7 @@ func (r *rig) awaitHeld(by wire.HeldBy, n int) {
 // Every payment succeeds exactly once, under its own step name, when the service accepts only five
 // payments per second. If the operation declares a higher rate than the service allows, the node
 // slows down in response to the Retry-After header.
-func TestPaymentsWithinARateLimit(t *testing.T) {
+func TestPaymentsRespectServiceRateLimit(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	for rate, payments := range map[string]int{"5/s": 100, "50/s": tiertest.Pick(0, 30, 100)} {
@@ -86,8 +86,8 @@ func TestPaymentsWithinARateLimit(t *testing.T) {
 				charged[r.Header.Get("Idempotency-Key")]++
 				s.respondOK(w, r)
 			})
-			r := startRig(t, s, append([]string{"concurrency: 32", "concurrency: 32\nrate: " + rate}, retryOn429...)...)
-			r.pay("r", payments)()
+			r := startFixture(t, s, append([]string{"concurrency: 32", "concurrency: 32\nrate: " + rate}, retryOn429...)...)
+			r.startPayments("r", payments)()
 
 			mu.Lock()
 			defer mu.Unlock()
@@ -95,7 +95,7 @@ func TestPaymentsWithinARateLimit(t *testing.T) {
 				t.Errorf("%d charges under %d keys, want %d", len(accepted), len(charged), payments)
 			}
 			r.checkBudget(0, 5*int64(payments), 0)
-			entries := readAll(t, r.log())
+			entries := readAll(t, r.attachLog())
 			sends, _ := s.sendStats()
 			if claims := countEvents(entries, events.TypeDispatched, ""); claims != sends {
 				t.Errorf("%d claims, %d sends", claims, sends)
@@ -108,22 +108,22 @@ func TestPaymentsWithinARateLimit(t *testing.T) {
 
 // With "on_unreachable: wait", payments remain in the admitted state while the service is down.
 // When the service recovers, each payment is sent once, without needing a second attempt.
-func TestPaymentsDuringAnOutage(t *testing.T) {
+func TestPaymentsWaitForServiceToRecover(t *testing.T) {
 	t.Parallel()
 	payments, outage := tiertest.Pick(5, 100, 100), tiertest.Pick(0, 5*time.Second, time.Minute)
 	s, address := newService(t), fmt.Sprint("127.0.0.1:", porttest.Free(t))
-	r := startRig(t, s, "URL", "http://"+address, "concurrency: 32", "concurrency: 32\non_unreachable: wait")
-	wait := r.pay("r", payments)
-	r.awaitHeld(wire.HeldByUnreachable, payments)
+	r := startFixture(t, s, "URL", "http://"+address, "concurrency: 32", "concurrency: 32\non_unreachable: wait")
+	wait := r.startPayments("r", payments)
+	r.awaitHeldEffects(wire.HeldByUnreachable, payments)
 	time.Sleep(outage)
 	eventually(t, "an effect reports why it waits", func() bool {
-		e, err := r.as("producer").Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: "0"})
+		e, err := r.userClient("producer").Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: "0"})
 		if err != nil || e.State != wire.StateAdmitted {
-			t.Fatal(err, show(e))
+			t.Fatal(err, formatEffect(e))
 		}
 		return e.HeldBy == wire.HeldByUnreachable && e.HeldDetail != ""
 	})
-	if claims := countEvents(readAll(t, r.log()), events.TypeDispatched, ""); claims != 0 {
+	if claims := countEvents(readAll(t, r.attachLog()), events.TypeDispatched, ""); claims != 0 {
 		t.Fatalf("%d claims during the outage", claims)
 	}
 
@@ -137,7 +137,7 @@ func TestPaymentsDuringAnOutage(t *testing.T) {
 	wait()
 	s.checkSends(t, payments)
 	r.checkBudget(0, 5*int64(payments), 0)
-	if effects := countEvents(readAll(t, r.log()), events.TypePrepared, ""); effects != payments {
+	if effects := countEvents(readAll(t, r.attachLog()), events.TypePrepared, ""); effects != payments {
 		t.Errorf("%d effects for %d payments", effects, payments)
 	}
 }
@@ -145,24 +145,24 @@ func TestPaymentsDuringAnOutage(t *testing.T) {
 // While a secret is being rotated, each payment is sent once, using the secret that its permit is
 // bound to. If that secret is removed too early, the payment is not sent, and a retry of the
 // payment uses the new secret.
-func TestPaymentsDuringARotation(t *testing.T) {
+func TestPaymentsAreSentOnceDuringSecretRotation(t *testing.T) {
 	t.Parallel()
 	half := tiertest.Pick(5, 50, 50)
 	s := newService(t)
-	r := startRig(t, s, "concurrency: 32", "concurrency: 1",
+	r := startFixture(t, s, "concurrency: 32", "concurrency: 1",
 		"adapter: {", "secrets: [CHARGE_KEY]\nadapter: {headers: {Authorization: \"Bearer ${secret.CHARGE_KEY}\"}, ")
-	r.write("secrets/CHARGE_KEY", "old-secret")
-	late, err := r.as("producer").Prepare(t.Context(), charge("r", "late", 5))
+	r.writeFile("secrets/CHARGE_KEY", "old-secret")
+	late, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "late", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
 	arrived, unblock := s.holdResponses()
-	waitBefore := r.pay("old", half)
+	waitBefore := r.startPayments("old", half)
 	receive(t, "the first send arrives", arrived)
-	r.awaitHeld(wire.HeldByConcurrency, half-1)
-	r.write("secrets/CHARGE_KEY.previous", "old-secret")
-	r.write("secrets/CHARGE_KEY", "new-secret")
-	waitAfter := r.pay("new", half)
+	r.awaitHeldEffects(wire.HeldByConcurrency, half-1)
+	r.writeFile("secrets/CHARGE_KEY.previous", "old-secret")
+	r.writeFile("secrets/CHARGE_KEY", "new-secret")
+	waitAfter := r.startPayments("new", half)
 	close(unblock)
 	waitBefore()
 	waitAfter()
@@ -178,14 +178,14 @@ func TestPaymentsDuringARotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	if e := r.submit("r", "late"); e.Reason != events.ReasonCredentialChanged || !e.Retryable {
-		t.Fatal(show(e))
+		t.Fatal(formatEffect(e))
 	}
-	wantSettled(t, r.retry("late"), events.OutcomeSucceeded)
-	s.checkSendsOfKey(t, late.IdempotencyKey, 1)
+	wantSettled(t, r.submitWithRetryFlag("late"), events.OutcomeSucceeded)
+	s.checkSendCountForKey(t, late.IdempotencyKey, 1)
 	if got := s.headers[2*half].Get("Authorization"); got != "Bearer new-secret" {
 		t.Errorf("the retry was sent with %q", got)
 	}
-	r.verify(readAll(t, r.log()))
+	r.verify(readAll(t, r.attachLog()))
 }
 
 // Tenants take turns sending, so a backlog of sixty slow effects from one tenant delays another
@@ -203,9 +203,9 @@ func TestSlowTenantDoesNotStarveAnother(t *testing.T) {
 		case <-r.Context().Done():
 		}
 	})
-	r := newRig(t, s, "concurrency: 32", fmt.Sprint("concurrency: ", slots))
+	r := newFixture(t, s, "concurrency: 32", fmt.Sprint("concurrency: ", slots))
 	dialOther := func(role events.Role) func() *client.Client {
-		_, seed, err := r.home().AddUser(home.NewUser{Tenant: "other", Principal: events.Principal(role), Role: role})
+		_, seed, err := r.openHome().AddUser(home.NewUser{Tenant: "other", Principal: events.Principal(role), Role: role})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -219,20 +219,20 @@ func TestSlowTenantDoesNotStarveAnother(t *testing.T) {
 		}
 	}
 	otherOperator, otherProducer := dialOther(events.RoleOperator), dialOther(events.RoleProducer)
-	r.write("policy.cedar", "permit (principal, action, resource);")
+	r.writeFile("policy.cedar", "permit (principal, action, resource);")
 	r.start()
 	r.openTask("shop", 1000)
-	task := taskRequest("shop", 1000)
+	task := newTaskOpenRequest("shop", 1000)
 	task.Holders = []events.Actor{"other/producer"}
 	mustOpenTask(t, otherOperator(), task)
 
-	wait := r.pay("slow", slow)
+	wait := r.startPayments("slow", slow)
 	for range slots {
 		receive(t, "a slow send arrives", arrived)
 	}
-	r.awaitHeld(wire.HeldByConcurrency, slow-slots)
+	r.awaitHeldEffects(wire.HeldByConcurrency, slow-slots)
 	producer := otherProducer()
-	last := mustCall(t, submitCall(producer, "last"))
+	last := mustCall(t, newSubmitCall(producer, "last"))
 	eventually(t, "the last effect waits for a slot", func() bool {
 		e, err := producer.Get(t.Context(), wire.GetRequest{EffectID: last.EffectID})
 		return err == nil && e.HeldBy == wire.HeldByConcurrency

@@ -17,7 +17,7 @@ import (
 // complete backup.
 func TestBackupRepairsItsFiles(t *testing.T) {
 	t.Parallel()
-	n, _ := startLeader(t, newLedger(t))
+	n, _ := startLeader(t, initLedgerDir(t))
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -37,7 +37,7 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 	sealAndWrite := func(b *backup) {
 		t.Helper()
 		sealed++
-		check(errorOnly(n.js.Publish(t.Context(), fmt.Sprintf("%smain.p%d", wire.PayloadPrefix, sealed), []byte("sealed"))))
+		check(discardResult(n.js.Publish(t.Context(), fmt.Sprintf("%smain.p%d", wire.PayloadPrefix, sealed), []byte("sealed"))))
 		check(b.write(t.Context()))
 	}
 	edit := func(name string, change func([]byte) []byte) func(*backup) {
@@ -60,18 +60,18 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 			check(os.RemoveAll(b.dir))
 			check(os.Rename(b.dir+".away", b.dir))
 		},
-		"payloads are truncated": edit(backupPayloads, halve),
-		"payloads have zeros":    edit(backupPayloads, zero),
-		"log is truncated":       edit(backupLog, halve),
-		"log has zeros":          edit(backupLog, zero),
-		"requests are replaced":  edit(backupRequests, func([]byte) []byte { return []byte("{}\n") }),
+		"payloads are truncated": edit(backupPayloadsFile, halve),
+		"payloads have zeros":    edit(backupPayloadsFile, zero),
+		"log is truncated":       edit(backupLogFile, halve),
+		"log has zeros":          edit(backupLogFile, zero),
+		"requests are replaced":  edit(backupRequestsFile, func([]byte) []byte { return []byte("{}\n") }),
 	} {
 		b, want := newBackup(), newBackup()
 		sealAndWrite(b)
 		damage(b)
 		sealAndWrite(b)
 		check(want.write(t.Context()))
-		for _, file := range []string{backupLog, backupPayloads, backupRequests} {
+		for _, file := range []string{backupLogFile, backupPayloadsFile, backupRequestsFile} {
 			if !bytes.Equal(read(b.dir, file), read(want.dir, file)) {
 				t.Errorf("%s: %s differs from a new backup", name, file)
 			}
@@ -80,10 +80,10 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 
 	b := newBackup()
 	check(b.write(t.Context()))
-	other, _ := startLeader(t, newLedger(t))
-	before := read(b.dir, backupRequests)
+	other, _ := startLeader(t, initLedgerDir(t))
+	before := read(b.dir, backupRequestsFile)
 	foreign := &backup{dir: b.dir, logger: n.logger, log: other.store.log, js: other.js}
-	if err := foreign.write(t.Context()); err == nil || !strings.Contains(err.Error(), "different log") || !bytes.Equal(read(b.dir, backupRequests), before) {
+	if err := foreign.write(t.Context()); err == nil || !strings.Contains(err.Error(), "different log") || !bytes.Equal(read(b.dir, backupRequestsFile), before) {
 		t.Errorf("a write to another ledger's backup: %v", err)
 	}
 
@@ -91,10 +91,10 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 	stream, err := n.js.Stream(t.Context(), wire.PayloadStream)
 	check(err)
 	check(n.js.DeleteStream(t.Context(), wire.PayloadStream))
-	check(errorOnly(n.js.CreateStream(t.Context(), stream.CachedInfo().Config)))
+	check(discardResult(n.js.CreateStream(t.Context(), stream.CachedInfo().Config)))
 	sealAndWrite(&backup{dir: b.dir, logger: n.logger, log: n.store.log, js: n.js})
 	var subjects []string
-	check(errorOnly(archive.ReadMessages(filepath.Join(b.dir, backupPayloads), func(m archive.Message) error {
+	check(discardResult(archive.ReadMessages(filepath.Join(b.dir, backupPayloadsFile), func(m archive.Message) error {
 		subjects = append(subjects, m.Subject)
 		return nil
 	})))

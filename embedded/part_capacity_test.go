@@ -15,10 +15,10 @@ import (
 )
 
 // While the free disk space is below the configured reserve, the node refuses new effects and
-// reports that the limit has been reached (SPEC 14).
-func TestDiskReserveLimit(t *testing.T) {
+// reports that the limit has been reached (specification section 14).
+func TestLowDiskSpaceRefusesNewEffects(t *testing.T) {
 	t.Parallel()
-	s, _ := startLeader(t, newLedger(t))
+	s, _ := startLeader(t, initLedgerDir(t))
 	c := s.capacity
 	configured := c.config.DiskReserve
 	for _, reserve := range []home.Size{configured, math.MaxInt64, configured} {
@@ -36,8 +36,8 @@ func TestDiskReserveLimit(t *testing.T) {
 
 // usedFraction returns the fraction of the named limit that is in use, or -1 if there is no such
 // limit.
-func usedFraction(c *capacity, name string) float64 {
-	for _, l := range c.limits() {
+func usedFraction(c *capacityMonitor, name string) float64 {
+	for _, l := range c.collectLimitUsage() {
 		if l.Name == name {
 			return l.Ratio()
 		}
@@ -57,20 +57,20 @@ func TestUsageCombinesOtherTenants(t *testing.T) {
 	if d := w.Do(rehearsal.Submit(rehearsal.Other, "note", "{}", "o", "a")); d.Refusal != nil {
 		t.Fatal(d.Refusal)
 	}
-	own := holdingsByPrincipal(w.State, "main")
+	own := sumHoldingsByPrincipal(w.State, "main")
 	if len(own) != 2 || own[0].Principal != "producer" || own[0].Operation != "charge" || own[0].Records != 2 || own[0].Open != 2 || own[1].Principal != "other" {
 		t.Errorf("holdings of the same tenant = %+v", own)
 	}
-	foreign := holdingsByPrincipal(w.State, "side")
+	foreign := sumHoldingsByPrincipal(w.State, "side")
 	if want := (wire.Holding{Records: 3, Open: 3, Bytes: own[0].Bytes + own[1].Bytes}); len(foreign) != 1 || foreign[0] != want {
 		t.Errorf("another tenant reads %+v, want %+v", foreign, want)
 	}
 }
 
 // Spooled results count against spool_bytes.
-func TestSpoolLimit(t *testing.T) {
+func TestSpooledResultsCountAgainstSpoolLimit(t *testing.T) {
 	t.Parallel()
-	s, _ := startLeader(t, newLedger(t))
+	s, _ := startLeader(t, initLedgerDir(t))
 	results, err := spool.Open(vfs.NewMem(), "spool", 1<<20)
 	if err != nil {
 		t.Fatal(err)
@@ -94,7 +94,7 @@ func TestSpoolLimit(t *testing.T) {
 }
 
 // The feed's lag is the age of the oldest event that has not been published yet.
-func TestFeedLag(t *testing.T) {
+func TestFeedLagIsAgeOfOldestUnpublishedEvent(t *testing.T) {
 	var l feedLag
 	at := time.Now()
 	for _, look := range []struct {

@@ -12,10 +12,10 @@ import (
 
 // The leader signs a head for the current end of the log on demand, and continues from that head
 // after a restart. If the signing key is lost, the node never generates a new one, because the
-// existing heads were signed with the lost key (SPEC 17).
-func TestCheckpoints(t *testing.T) {
+// existing heads were signed with the lost key (specification section 17).
+func TestHeadSigningResumesAfterRestart(t *testing.T) {
 	t.Parallel()
-	data := newLedger(t)
+	data := initLedgerDir(t)
 	s, end := startLeader(t, data)
 	c := s.checkpoints
 	signs := func() wire.Heads {
@@ -70,9 +70,9 @@ func TestCheckpoints(t *testing.T) {
 // No matter when the signing key is rotated, the node serves an unbroken chain of keys from the
 // first key to the one that signed the latest head. If the chain were broken, a witness would
 // report a contradiction.
-func TestKeyChangesBetweenSteps(t *testing.T) {
+func TestKeyChainStaysCompleteDuringRotation(t *testing.T) {
 	t.Parallel()
-	s, _ := startLeader(t, newLedger(t))
+	s, _ := startLeader(t, initLedgerDir(t))
 	c := s.checkpoints
 	first := c.signer.Verifier()
 	if err := s.store.projection.AwaitPosition(t.Context(), s.ledger.State().Head().Last); err != nil || !c.update(t.Context(), true) {
@@ -90,7 +90,7 @@ func TestKeyChangesBetweenSteps(t *testing.T) {
 			t.Fatal(err)
 		}
 		head := c.signer.Last().Note
-		keys := first.Follow(c.successors(head))
+		keys := first.Follow(c.collectRotationStatements(head))
 		if _, err := keys[len(keys)-1].Open(head); err != nil || len(keys) != 2 {
 			t.Errorf("a node that %s serves a chain of %d keys: %v", step.name, len(keys), err)
 		}

@@ -14,21 +14,24 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// waitingEffects is a fake dispatcher that reports the given effects as waiting.
-type waitingEffects map[events.EffectID]wire.Held
+// fakeBacklogDispatcher is a fake dispatcher that reports the given effects as waiting.
+type fakeBacklogDispatcher map[events.EffectID]wire.Held
 
-func (w waitingEffects) HeldBy(id events.EffectID) (wire.Held, bool) { h, ok := w[id]; return h, ok }
-func (w waitingEffects) Backlog() []wire.Held                        { return slices.Collect(maps.Values(w)) }
+func (w fakeBacklogDispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
+	h, ok := w[id]
+	return h, ok
+}
+func (w fakeBacklogDispatcher) Backlog() []wire.Held { return slices.Collect(maps.Values(w)) }
 
 // When effects are waiting in the leader's dispatcher, a standby can also report why they are
 // waiting. It does so without modifying the effect views, which are shared between requests.
-func TestHeldReasonsOnAStandby(t *testing.T) {
+func TestStandbyReportsWhyEffectsAreHeld(t *testing.T) {
 	t.Parallel()
-	n, _ := startLeader(t, newLedger(t))
+	n, _ := startLeader(t, initLedgerDir(t))
 	unreachable := wire.Held{Operation: "charge", HeldBy: wire.HeldByUnreachable, Effects: 1, Until: rehearsal.Start, Detail: "connection refused"}
 	leader, standby := *n.held, *n.held
-	leader.dispatcher = waitingEffects{"far": unreachable}
-	standby.dispatcher = waitingEffects{"near": {Operation: "note", HeldBy: wire.HeldByConcurrency, Effects: 1}}
+	leader.dispatcher = fakeBacklogDispatcher{"far": unreachable}
+	standby.dispatcher = fakeBacklogDispatcher{"near": {Operation: "note", HeldBy: wire.HeldByConcurrency, Effects: 1}}
 	standby.hasWriter = func() bool { return false }
 	annotated := func(reply any, refusal *wire.Error) (any, *wire.Error) {
 		return standby.annotate(func(context.Context, endpoint.Request) (any, *wire.Error) { return reply, refusal })(t.Context(), endpoint.Request{})

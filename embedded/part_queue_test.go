@@ -16,9 +16,9 @@ import (
 
 // A request that is published to the queue becomes an effect, and the queue reports its status.
 // Only operators and auditors are allowed to list the requests that were denied.
-func TestQueue(t *testing.T) {
+func TestQueuedRequestBecomesEffect(t *testing.T) {
 	t.Parallel()
-	s, _ := startLeader(t, newLedger(t))
+	s, _ := startLeader(t, initLedgerDir(t))
 	admitNotes(t, s, 0)
 	q := s.queue
 	producer, err := client.Dial(s.connections.url, filepath.Join(s.dir.home.KeysDir(), "producer.nk"), "main", "producer")

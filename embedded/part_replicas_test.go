@@ -29,7 +29,7 @@ func (f *fakeReplicas) CheckReplicas(_ context.Context, c eventlog.ReplicaCheck)
 
 // Once a server's replica is found to be damaged, the problem is reported until a later check has
 // successfully read all of the replica's entries.
-func TestReplicaWatcher(t *testing.T) {
+func TestDamagedReplicaIsReportedUntilVerified(t *testing.T) {
 	t.Parallel()
 	log := &fakeReplicas{}
 	w := &replicaWatcher{log: log, problems: &monitor.Problems{}, scrubInterval: 24 * time.Hour}
@@ -56,7 +56,7 @@ func TestReplicaWatcher(t *testing.T) {
 	}
 }
 
-func TestServerVersion(t *testing.T) {
+func TestOldNATSServerVersionsAreRejected(t *testing.T) {
 	t.Parallel()
 	for version, old := range map[string]bool{"1.14.1": true, "2.9.25": true, "2.10.29": true, "2.11.0": false, "2.12.0-RC.1": false, "3.0.0": false, "": false} {
 		if err := checkServerVersion(version); errors.Is(err, ErrServerVersion) != old {

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-const noteFile = `name: NAME
+const noteOperationYAML = `name: NAME
 version: 1
 input: {type: object, additionalProperties: false}
 resource: notes
@@ -21,9 +21,9 @@ adapter: {kind: nats}
 
 // The configuration files are loaded atomically. A modified file that is based on an outdated
 // revision is refused, so that it cannot undo a newer revision (invariant M8).
-func TestReloadConfigFiles(t *testing.T) {
+func TestReloadIsAtomicAndRejectsOutdatedFiles(t *testing.T) {
 	t.Parallel()
-	s, _ := startLeader(t, newLedger(t))
+	s, _ := startLeader(t, initLedgerDir(t))
 	announced := func() nodefile.Info {
 		t.Helper()
 		info, err := nodefile.Read(s.dir.home.Dir())
@@ -34,7 +34,7 @@ func TestReloadConfigFiles(t *testing.T) {
 	}
 	operation := func(name string) {
 		t.Helper()
-		if err := writeFile(s.dir.home.Dir(), "operations/"+name+".yaml", strings.Replace(noteFile, "NAME", name, 1)); err != nil {
+		if err := writeFile(s.dir.home.Dir(), "operations/"+name+".yaml", strings.Replace(noteOperationYAML, "NAME", name, 1)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -16,9 +16,9 @@ import (
 // After a restart, an effect that an earlier incarnation of the node had claimed is settled using
 // the result in the spool. If the spool does not contain a result, the effect becomes unknown
 // (invariant M5).
-func TestRecoverEarlierClaims(t *testing.T) {
+func TestRestartRecoversClaimsFromSpool(t *testing.T) {
 	t.Parallel()
-	data := newLedger(t)
+	data := initLedgerDir(t)
 	s, end := startLeader(t, data)
 	results := s.capacity.spool
 	admitted := admitNotes(t, s, 2)
@@ -58,7 +58,7 @@ func TestRecoverEarlierClaims(t *testing.T) {
 
 // A secret is read from the environment if it is set there, and from its file otherwise. A secret's
 // name cannot be used to read a file outside the secrets directory.
-func TestSecretLookup(t *testing.T) {
+func TestSecretIsReadFromEnvironmentOrFile(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"secrets/FILE": "from the file\n", "secrets/BOTH": "from the file", "secrets/EMPTY": "", "OUTSIDE": "x", "secrets/.hidden": "x"} {
 		if err := writeFile(dir, name, text); err != nil {
@@ -70,11 +70,11 @@ func TestSecretLookup(t *testing.T) {
 		t.Fatal(err)
 	}
 	var logged bytes.Buffer
-	if _, found := secretReader(dir, slog.New(slog.NewTextHandler(&logged, nil)))("WIDE"); found || !strings.Contains(logged.String(), "encoded as UTF-16") {
+	if _, found := newSecretReader(dir, slog.New(slog.NewTextHandler(&logged, nil)))("WIDE"); found || !strings.Contains(logged.String(), "encoded as UTF-16") {
 		t.Errorf("logged %q", logged.String())
 	}
 	for name, want := range map[string]string{"FILE": "from the file", "BOTH": "from the environment", "EMPTY": "", "MISSING": "", "../OUTSIDE": "", ".hidden": "", "": ""} {
-		if got, found := secretReader(dir, slog.New(slog.DiscardHandler))(name); got != want || found != (want != "") {
+		if got, found := newSecretReader(dir, slog.New(slog.DiscardHandler))(name); got != want || found != (want != "") {
 			t.Errorf("%q is %q, %v; want %q", name, got, found, want)
 		}
 	}

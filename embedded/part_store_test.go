@@ -13,7 +13,7 @@ import (
 )
 
 // The log must contain the exact entry that the anchor has recorded. Otherwise, the node marks the
-// log as untrusted and reports the reason and the log position (SPEC 16).
+// log as untrusted and reports the reason and the log position (specification section 16).
 func TestLogMustMatchAnchor(t *testing.T) {
 	w, log := rehearsal.New(), eventlog.NewMemory(rehearsal.LedgerID, time.Unix(0, 0))
 	for _, e := range w.Entries {
@@ -49,10 +49,10 @@ func TestLogMustMatchAnchor(t *testing.T) {
 // writable again (invariant M4).
 func TestUnwritableAnchorBlocksClaims(t *testing.T) {
 	t.Parallel()
-	s, _ := startLeader(t, newLedger(t))
+	s, _ := startLeader(t, initLedgerDir(t))
 	c, head := s.capacity, s.ledger.State().Head()
-	if err := s.store.Mark(t.Context(), head.Seq, head.SHA256); err != nil || c.heldReason() != "" {
-		t.Fatalf("Mark = %v, held reason = %q", err, c.heldReason())
+	if err := s.store.Mark(t.Context(), head.Seq, head.SHA256); err != nil || c.claimsBlockedReason() != "" {
+		t.Fatalf("Mark = %v, held reason = %q", err, c.claimsBlockedReason())
 	}
 	good := s.store.anchor
 	broken, _, err := s.dir.openAnchor()
@@ -63,11 +63,11 @@ func TestUnwritableAnchorBlocksClaims(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.store.anchor = broken
-	if err := s.store.Mark(t.Context(), head.Seq+1, events.ZeroDigest); err == nil || !strings.Contains(c.heldReason(), "the anchor cannot be written") {
-		t.Errorf("Mark = %v, held reason = %q", err, c.heldReason())
+	if err := s.store.Mark(t.Context(), head.Seq+1, events.ZeroDigest); err == nil || !strings.Contains(c.claimsBlockedReason(), "the anchor cannot be written") {
+		t.Errorf("Mark = %v, held reason = %q", err, c.claimsBlockedReason())
 	}
 	s.store.anchor = good
-	if err := s.store.Mark(t.Context(), head.Seq, head.SHA256); err != nil || c.heldReason() != "" {
-		t.Errorf("Mark = %v, held reason = %q", err, c.heldReason())
+	if err := s.store.Mark(t.Context(), head.Seq, head.SHA256); err != nil || c.claimsBlockedReason() != "" {
+		t.Errorf("Mark = %v, held reason = %q", err, c.claimsBlockedReason())
 	}
 }

@@ -18,8 +18,8 @@ import (
 // The tests of individual node components use a partial node that runs only the writer and the
 // projection.
 
-// newLedger creates a ledger, and returns its data directory.
-func newLedger(t *testing.T) string {
+// initLedgerDir creates a ledger, and returns its data directory.
+func initLedgerDir(t *testing.T) string {
 	t.Helper()
 	data := filepath.Join(t.TempDir(), "data")
 	if _, err := Init(t.Context(), InitOptions{Data: data}); err != nil {
@@ -37,7 +37,7 @@ func startLeader(t *testing.T, data string) (n *Node, end func()) {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	if n, err = assemble(ctx, d); err != nil {
+	if n, err = assembleNode(ctx, d); err != nil {
 		t.Fatal(err)
 	}
 	end = sync.OnceFunc(func() {

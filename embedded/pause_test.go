@@ -20,8 +20,8 @@ import (
 
 // If a process is suspended in the middle of a send until its claim expires, it does not resend the
 // request when it resumes. The effect either becomes unknown or is settled by a response that
-// arrived while the process was suspended (SPEC 8, 22).
-func TestPausedProcess(t *testing.T) {
+// arrived while the process was suspended (specification sections 8, 22).
+func TestSuspendedProcessDoesNotResend(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	// The timeout must also cover claiming the effect and writing the anchor.
@@ -30,13 +30,13 @@ func TestPausedProcess(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newService(t)
-			r := newRig(t, s, "timeout: 60s", "timeout: 2s")
-			r.write("operations/patient.yaml", strings.NewReplacer("name: charge", "name: patient", "URL", s.URL).Replace(chargeContract))
+			r := newFixture(t, s, "timeout: 60s", "timeout: 2s")
+			r.writeFile("operations/patient.yaml", strings.NewReplacer("name: charge", "name: patient", "URL", s.URL).Replace(chargeContract))
 			r.start()
 			r.openTask("shop", 1000)
 			r.stop()
 			p := r.serve()
-			producer, operator := p.as(t, r, "producer"), p.as(t, r, "operator")
+			producer, operator := p.connectAsUser(t, r, "producer"), p.connectAsUser(t, r, "operator")
 			arrived, unblock := s.holdResponses()
 			e := submitUntilSent(t, producer, arrived)
 			if err := p.Process.Signal(syscall.SIGSTOP); err != nil {
@@ -54,11 +54,11 @@ func TestPausedProcess(t *testing.T) {
 				t.Fatal(err)
 			}
 			if after.State != wire.StateUnknown && !(answered && after.Outcome == events.OutcomeSucceeded) {
-				t.Fatal(show(after))
+				t.Fatal(formatEffect(after))
 			}
 			t.Log(after.State, after.Unknown, after.Late)
 			s.setHandler(nil)
-			request := charge("r", "next", 5)
+			request := newChargeRequest("r", "next", 5)
 			request.Operation = "patient"
 			next, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			if err != nil {
@@ -73,7 +73,7 @@ func TestPausedProcess(t *testing.T) {
 			wantSettled(t, settled, events.OutcomeSucceeded)
 			p.terminate(t)
 			s.checkSends(t, 2)
-			entries := r.readStored()
+			entries := r.readStoredLog()
 			if n := countEvents(entries, events.TypeDispatched, e.EffectID); n != 1 {
 				t.Fatalf("%d claims", n)
 			}
@@ -89,7 +89,7 @@ func submitUntilSent(t testing.TB, producer *client.Client, arrived <-chan strin
 	done := true
 	eventually(t, "a send arrives", func() bool {
 		if done {
-			e = retryAcrossFailover(t, submitCall(producer, string(newIncarnation())))
+			e = retryAcrossFailover(t, newSubmitCall(producer, string(newIncarnation())))
 		}
 		select {
 		case <-arrived:
@@ -154,7 +154,7 @@ func (s *stallProxy) forward(ledger, server net.Conn) {
 	var mu sync.Mutex
 	s.wg.Go(func() {
 		copyFiltered(server, ledger, func(b []byte) []byte {
-			if bytes.Contains(b, s.trigger) && s.fire() {
+			if bytes.Contains(b, s.trigger) && s.markTriggered() {
 				mu.Lock()
 				triggered = true
 				mu.Unlock()
@@ -178,8 +178,8 @@ func (s *stallProxy) forward(ledger, server net.Conn) {
 	})
 }
 
-// fire records that the trigger has been seen, and reports whether this is the first time.
-func (s *stallProxy) fire() bool {
+// markTriggered records that the trigger has been seen, and reports whether this is the first time.
+func (s *stallProxy) markTriggered() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
@@ -234,31 +234,31 @@ func reconcileUntilReply(t testing.TB, c *client.Client, id events.EffectID, eno
 	return e
 }
 
-// notFoundIsConclusive is a contract edit that makes a "not found" response conclusive, without a
+// conclusiveNotFoundEdit is a contract edit that makes a "not found" response conclusive, without a
 // settling window.
-const notFoundIsConclusive = "reconcile:\n  not_found_is_conclusive: true\n"
+const conclusiveNotFoundEdit = "reconcile:\n  not_found_is_conclusive: true\n"
 
 // A process is suspended after it has claimed an effect but before it has sent any data, and
 // another node marks the claim as lost. As long as the process could still resume and send, a "not
 // found" response from the service proves nothing.
 //
 // When the process does resume, it must skip the request and report that the effect was not sent
-// (SPEC 8, 9, 22).
-func TestPausedBeforeTheSend(t *testing.T) {
+// (specification sections 8, 9, 22).
+func TestProcessSuspendedPastClaimExpiryDoesNotSend(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s, "timeout: 60s", "timeout: 2s", "reconcile:\n", notFoundIsConclusive)
+	r := startFixture(t, s, "timeout: 60s", "timeout: 2s", "reconcile:\n", conclusiveNotFoundEdit)
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	r.opts.FailoverTimeout = 0
 	proxy := newStallProxy(t, x.server.Addr().String(), `"type":"dispatched"`, true)
 	p := r.serve("--nats", proxy.url(), "--nkey", x.keyFile)
 	// Kill the process first, because the proxy's cleanup waits for its connections to close.
 	t.Cleanup(p.kill)
 	producer, operator := dial(t, x.server.ClientURL(), r.dir, "producer"), dial(t, x.server.ClientURL(), r.dir, "operator")
-	e := retryAcrossFailover(t, submitCall(producer, "c"))
-	log := x.log(r.home().LedgerID())
+	e := retryAcrossFailover(t, newSubmitCall(producer, "c"))
+	log := x.attachLog(r.openHome().LedgerID())
 	receive(t, "it is claimed", proxy.reached)
 	eventually(t, "the claim is in the log", func() bool { return countEvents(readAll(t, log), events.TypeDispatched, e.EffectID) == 1 })
 	p.signal(t, syscall.SIGSTOP)
@@ -270,7 +270,7 @@ func TestPausedBeforeTheSend(t *testing.T) {
 	after := awaitState(t, operator, e.EffectID, wire.StateSettled)
 	wantSettled(t, after, events.OutcomeNoEffect)
 	if !after.Late || after.Reason != events.ReasonNotSent {
-		t.Error(show(after))
+		t.Error(formatEffect(after))
 	}
 	s.checkSends(t, 0)
 	foldAndCheck(t, readAll(t, log))
@@ -278,27 +278,28 @@ func TestPausedBeforeTheSend(t *testing.T) {
 
 // A process is suspended after it has received the service's response. When the process resumes,
 // its result settles the effect and is marked as late. The result takes precedence over a
-// reconciliation attempt that is still running, and nothing is sent again (SPEC 5, 8, 9).
-func TestPausedWithResponse(t *testing.T) {
+// reconciliation attempt that is still running, and nothing is sent again (specification sections
+// 5, 8, 9).
+func TestSuspendedProcessReportsLateResult(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	retryIfSlow(t, 2*time.Second, func(within time.Duration) bool { return testPausedWithResponse(t, within) })
+	retryIfSlow(t, 2*time.Second, func(within time.Duration) bool { return runSuspendAfterResponseScenario(t, within) })
 }
 
-// testPausedWithResponse runs the scenario in which a process is suspended after a successful send.
-// It returns true if the send timed out before the process could be suspended.
-func testPausedWithResponse(t *testing.T, within time.Duration) (slow bool) {
+// runSuspendAfterResponseScenario runs the scenario in which a process is suspended after a
+// successful send. It returns true if the send timed out before the process could be suspended.
+func runSuspendAfterResponseScenario(t *testing.T, within time.Duration) (slow bool) {
 	s := newService(t)
-	r := startRig(t, s, "timeout: 60s", "timeout: "+within.String(), "reconcile:\n", notFoundIsConclusive)
+	r := startFixture(t, s, "timeout: 60s", "timeout: "+within.String(), "reconcile:\n", conclusiveNotFoundEdit)
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	r.opts.FailoverTimeout = 0
 	proxy := newStallProxy(t, x.server.Addr().String(), `"type":"settled"`, false)
 	p := r.serve("--nats", proxy.url(), "--nkey", x.keyFile)
 	t.Cleanup(p.kill)
 	producer, operator := dial(t, x.server.ClientURL(), r.dir, "producer"), dial(t, x.server.ClientURL(), r.dir, "operator")
-	e := retryAcrossFailover(t, submitCall(producer, "c"))
-	log := x.log(r.home().LedgerID())
+	e := retryAcrossFailover(t, newSubmitCall(producer, "c"))
+	log := x.attachLog(r.openHome().LedgerID())
 	late := false
 	eventually(t, "its result is reported", func() bool {
 		select {
@@ -317,7 +318,7 @@ func testPausedWithResponse(t *testing.T, within time.Duration) (slow bool) {
 	wantUnknown(t, awaitState(t, operator, e.EffectID, wire.StateUnknown), events.ReasonDispatcherLost)
 	s.hideCharges()
 	wantUnknown(t, reconcileUntilReply(t, operator, e.EffectID, nil), events.ReasonDispatcherLost)
-	observed := s.hangQueries()
+	observed := s.makeQueriesHang()
 	asked, enough := make(chan struct{}), make(chan struct{})
 	go func() { defer close(asked); reconcileUntilReply(t, operator, e.EffectID, enough) }()
 	receive(t, "the service is queried again", observed)
@@ -327,12 +328,12 @@ func testPausedWithResponse(t *testing.T, within time.Duration) (slow bool) {
 	after := awaitState(t, operator, e.EffectID, wire.StateSettled)
 	wantSettled(t, after, events.OutcomeSucceeded)
 	if last := after.Attempts[len(after.Attempts)-1]; !after.Late || last.Result != events.AttemptSuperseded {
-		t.Error(show(after))
+		t.Error(formatEffect(after))
 	}
 	s.CloseClientConnections() // abort the pending query
 	<-asked
 	if again := awaitState(t, operator, e.EffectID, wire.StateSettled); again.Outcome != events.OutcomeSucceeded || len(again.Contradicted) > 0 {
-		t.Error(show(again))
+		t.Error(formatEffect(again))
 	}
 	s.checkSends(t, 1)
 	foldAndCheck(t, readAll(t, log))

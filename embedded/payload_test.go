@@ -17,26 +17,26 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// protectedEdits changes the charge contract so that its payload is protected. The "account" field
-// is exposed, but the "note" field stays hidden.
-var protectedEdits = []string{"exposes: [account, amount]", "exposes: [account]\npayload: protected"}
+// protectedPayloadEdits changes the charge contract so that its payload is protected. The "account"
+// field is exposed, but the "note" field stays hidden.
+var protectedPayloadEdits = []string{"exposes: [account, amount]", "exposes: [account]\npayload: protected"}
 
 const protectedNote = "pay the ransom quietly"
 
-// protectedCharge returns a charge with a note that must stay hidden.
-func protectedCharge(run, causal string) wire.PrepareRequest {
-	r := charge(run, causal, 5)
+// newProtectedCharge returns a charge with a note that must stay hidden.
+func newProtectedCharge(run, causal string) wire.PrepareRequest {
+	r := newChargeRequest(run, causal, 5)
 	r.Payload = events.Raw(`{"account":"a-1","amount":5,"note":"` + protectedNote + `"}`)
 	return r
 }
 
-func (r *rig) submitProtected(run, causal string) (wire.Effect, error) {
+func (r *fixture) submitProtectedCharge(run, causal string) (wire.Effect, error) {
 	r.Helper()
-	return r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: protectedCharge(run, causal), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	return r.userClient("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: newProtectedCharge(run, causal), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 }
 
-// filesContaining lists the files under dir that contain text.
-func filesContaining(t testing.TB, dir, text string) (found []string) {
+// findFilesContaining lists the files under dir that contain text.
+func findFilesContaining(t testing.TB, dir, text string) (found []string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -71,27 +71,27 @@ func mustAudit(t testing.TB, entries []events.Stored) audit.Report {
 
 // A protected payload is delivered to the service, but its plaintext does not appear in any file
 // that the node writes.
-func TestProtectedPayload(t *testing.T) {
+func TestProtectedPayloadIsNeverStoredInPlaintext(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s, protectedEdits...)
-	e, err := r.submitProtected("run", "1")
+	r := startFixture(t, s, protectedPayloadEdits...)
+	e, err := r.submitProtectedCharge("run", "1")
 	if err != nil {
 		t.Fatal(err)
 	}
 	wantSettled(t, e, events.OutcomeSucceeded)
-	if again, err := r.submitProtected("run", "1"); err != nil || !again.Repeat || again.EffectID != e.EffectID {
-		t.Fatalf("%v: %s", err, show(again))
+	if again, err := r.submitProtectedCharge("run", "1"); err != nil || !again.Repeat || again.EffectID != e.EffectID {
+		t.Fatalf("%v: %s", err, formatEffect(again))
 	}
-	other := protectedCharge("run", "1")
+	other := newProtectedCharge("run", "1")
 	other.Payload = events.Raw(strings.Replace(string(other.Payload), "ransom", "invoice", 1))
-	_, err = r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: other})
+	_, err = r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: other})
 	wantRefusal(t, err, wire.BindingMismatch)
 	r.stop()
-	if found := filesContaining(t, r.dir, protectedNote); found != nil {
+	if found := findFilesContaining(t, r.dir, protectedNote); found != nil {
 		t.Error("the payload can be read in", found)
 	}
-	if report := mustAudit(t, r.readStored()); report.Protected != 1 {
+	if report := mustAudit(t, r.readStoredLog()); report.Protected != 1 {
 		t.Errorf("%d protected payloads", report.Protected)
 	}
 	r.withStore(func(js jetstream.JetStream) {
@@ -104,20 +104,20 @@ func TestProtectedPayload(t *testing.T) {
 
 // If the stored payload differs from the submitted one, the effect is not sent. It is settled as
 // no_effect, and the reason is recorded.
-func TestDamagedPayloads(t *testing.T) {
+func TestDamagedPayloadIsNotSent(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s, protectedEdits...)
+	r := startFixture(t, s, protectedPayloadEdits...)
 	damages := []struct {
 		wantText string
 		damage   func(js jetstream.JetStream, ref, other string) error
 	}{
 		{"gone", func(js jetstream.JetStream, ref, _ string) error { return replacePayload(t, js, ref, nil) }},
 		{"digest does not match", func(js jetstream.JetStream, ref, other string) error {
-			return replacePayload(t, js, ref, payloadAt(t, js, other))
+			return replacePayload(t, js, ref, readStoredPayload(t, js, other))
 		}},
 		{"cannot be decrypted", func(js jetstream.JetStream, ref, _ string) error {
-			return replacePayload(t, js, ref, payloadAt(t, js, ref)[:60])
+			return replacePayload(t, js, ref, readStoredPayload(t, js, ref)[:60])
 		}},
 		{"cannot be decrypted", func(js jetstream.JetStream, ref, _ string) error {
 			return replacePayload(t, js, ref, []byte(protectedNote))
@@ -125,9 +125,9 @@ func TestDamagedPayloads(t *testing.T) {
 	}
 	var held []wire.Effect
 	for i := range len(damages) + 1 {
-		request := protectedCharge("run", strconv.Itoa(i))
+		request := newProtectedCharge("run", strconv.Itoa(i))
 		request.Payload = events.Raw(strings.Replace(string(request.Payload), "quietly", "quietly, "+strconv.Itoa(i), 1))
-		e, err := r.as("producer").Prepare(t.Context(), request)
+		e, err := r.userClient("producer").Prepare(t.Context(), request)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -135,7 +135,7 @@ func TestDamagedPayloads(t *testing.T) {
 	}
 	r.stop()
 	refs := map[events.EffectID]string{}
-	for _, entry := range r.readStored() {
+	for _, entry := range r.readStoredLog() {
 		for _, ev := range entry.Events {
 			if p, ok := ev.Data.(events.Prepared); ok {
 				refs[ev.EffectID] = p.PayloadRef
@@ -151,7 +151,7 @@ func TestDamagedPayloads(t *testing.T) {
 	})
 	admitted := func(i int) wire.Effect {
 		t.Helper()
-		e, err := r.as("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: held[i].EffectID, BindingDigest: held[i].BindingDigest, SealedContext: sealed("run", strconv.Itoa(i))})
+		e, err := r.userClient("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: held[i].EffectID, BindingDigest: held[i].BindingDigest, SealedContext: newSealedContext("run", strconv.Itoa(i))})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -168,12 +168,12 @@ func TestDamagedPayloads(t *testing.T) {
 	s.checkSends(t, 0)
 	r.stop()
 
-	key := r.home().PayloadKeyFile()
+	key := r.openHome().PayloadKeyFile()
 	if err := os.Rename(key, key+".away"); err != nil {
 		t.Fatal(err)
 	}
 	r.start()
-	if _, err := r.submitProtected("run", "new"); codeOf(err) != wire.Unsupported {
+	if _, err := r.submitProtectedCharge("run", "new"); refusalCode(err) != wire.Unsupported {
 		t.Errorf("%v: a payload was accepted without a key", err)
 	}
 	e := admitted(len(damages))
@@ -184,12 +184,12 @@ func TestDamagedPayloads(t *testing.T) {
 	if err := os.Rename(key+".away", key); err != nil {
 		t.Fatal(err)
 	}
-	if e, err := r.submitProtected("run", "new"); err != nil || e.Outcome != events.OutcomeSucceeded {
-		t.Errorf("%v: the key is back, and the effect is %s", err, show(e))
+	if e, err := r.submitProtectedCharge("run", "new"); err != nil || e.Outcome != events.OutcomeSucceeded {
+		t.Errorf("%v: the key is back, and the effect is %s", err, formatEffect(e))
 	}
 }
 
-func payloadAt(t testing.TB, js jetstream.JetStream, ref string) []byte {
+func readStoredPayload(t testing.TB, js jetstream.JetStream, ref string) []byte {
 	t.Helper()
 	stream, err := js.Stream(t.Context(), wire.PayloadStream)
 	if err != nil {
@@ -223,33 +223,33 @@ func replacePayload(t testing.TB, js jetstream.JetStream, ref string, body []byt
 
 // After a payload has been shredded, the log still passes verification, and repeating the request
 // still returns the original effect.
-func TestShred(t *testing.T) {
+func TestShredDeletesPayloadButKeepsEffect(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s, protectedEdits...)
+	r := startFixture(t, s, protectedPayloadEdits...)
 	s.setHandler(dropConnection)
-	e, err := r.submitProtected("run", "1")
+	e, err := r.submitProtectedCharge("run", "1")
 	if err != nil {
 		t.Fatal(err)
 	}
 	wantUnknown(t, e, events.ReasonResponseLost)
 	shred := wire.EffectReasonRequest{EffectID: e.EffectID, Reason: "test"}
-	_, err = r.as("operator").Shred(t.Context(), shred)
+	_, err = r.userClient("operator").Shred(t.Context(), shred)
 	wantRefusal(t, err, wire.IllegalTransition)
-	if e, err = r.as("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID}); err != nil {
+	if e, err = r.userClient("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID}); err != nil {
 		t.Fatal(err)
 	}
 	wantSettled(t, e, events.OutcomeSucceeded)
 	for _, again := range []bool{false, true} {
-		if x, err := r.as("operator").Shred(t.Context(), shred); err != nil || x.Repeat != again {
-			t.Fatalf("%v: %s", err, show(x))
+		if x, err := r.userClient("operator").Shred(t.Context(), shred); err != nil || x.Repeat != again {
+			t.Fatalf("%v: %s", err, formatEffect(x))
 		}
 	}
-	if again, err := r.submitProtected("run", "1"); err != nil || !again.Repeat || again.EffectID != e.EffectID {
-		t.Fatalf("%v: %s", err, show(again))
+	if again, err := r.submitProtectedCharge("run", "1"); err != nil || !again.Repeat || again.EffectID != e.EffectID {
+		t.Fatalf("%v: %s", err, formatEffect(again))
 	}
 	r.stop()
-	mustAudit(t, r.readStored())
+	mustAudit(t, r.readStoredLog())
 	r.withStore(func(js jetstream.JetStream) {
 		stream, err := js.Stream(t.Context(), wire.PayloadStream)
 		if err != nil || stream.CachedInfo().State.Msgs != 0 {
@@ -259,24 +259,24 @@ func TestShred(t *testing.T) {
 }
 
 // A protected payload that is submitted through the queue does not leave plaintext in the queue.
-func TestProtectedPayloadFromTheQueue(t *testing.T) {
+func TestProtectedPayloadLeavesNoPlaintextInQueue(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s, protectedEdits...)
-	js, err := jetstream.New(r.as("producer").Conn())
+	r := startFixture(t, s, protectedPayloadEdits...)
+	js, err := jetstream.New(r.userClient("producer").Conn())
 	if err != nil {
 		t.Fatal(err)
 	}
-	bad := protectedCharge("run", "bad")
+	bad := newProtectedCharge("run", "bad")
 	bad.Payload = events.Raw(`{"account":"a-1","amount":"` + protectedNote + `"}`)
-	for _, request := range []wire.PrepareRequest{protectedCharge("run", "1"), bad, protectedCharge("run", "2")} {
+	for _, request := range []wire.PrepareRequest{newProtectedCharge("run", "1"), bad, newProtectedCharge("run", "2")} {
 		if _, err := js.Publish(t.Context(), wire.RequestsSubject("main", "producer"), events.CanonicalOf(wire.SubmitRequest{PrepareRequest: request})); err != nil {
 			t.Fatal(err)
 		}
 	}
 	eventually(t, "both are done", func() bool { n, _ := s.sendStats(); return n == 2 && isQueueEmpty(r.status()) })
 	r.stop()
-	if found := filesContaining(t, r.dir, protectedNote); found != nil {
+	if found := findFilesContaining(t, r.dir, protectedNote); found != nil {
 		t.Error("the payload can be read in", found)
 	}
 }
@@ -286,14 +286,14 @@ func TestProtectedPayloadFromTheQueue(t *testing.T) {
 func TestNewLeaderDecryptsPayloads(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	x, writer, standby := newPair(t, s, append([]string{"reconcile:\n", allowResubmit}, protectedEdits...)...)
-	key, err := os.ReadFile(writer.home().PayloadKeyFile())
+	x, writer, standby := startLeaderAndStandby(t, s, append([]string{"reconcile:\n", allowResubmitEdit}, protectedPayloadEdits...)...)
+	key, err := os.ReadFile(writer.openHome().PayloadKeyFile())
 	if err != nil {
 		t.Fatal(err)
 	}
-	standby.write("keys/payload.xk", string(key))
+	standby.writeFile("keys/payload.xk", string(key))
 	s.setHandler(dropConnection)
-	e, err := writer.submitProtected("run", "1")
+	e, err := writer.submitProtectedCharge("run", "1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -302,17 +302,17 @@ func TestNewLeaderDecryptsPayloads(t *testing.T) {
 	x.failOver(t, writer, standby)
 	s.setHandler(nil)
 	repeated := mustCall(t, func(ctx context.Context) (wire.Effect, error) {
-		return producer.Submit(ctx, wire.SubmitRequest{PrepareRequest: protectedCharge("run", "1"), Wait: wire.WaitNone})
+		return producer.Submit(ctx, wire.SubmitRequest{PrepareRequest: newProtectedCharge("run", "1"), Wait: wire.WaitNone})
 	})
 	if !repeated.Repeat || repeated.EffectID != e.EffectID {
-		t.Fatal(show(repeated))
+		t.Fatal(formatEffect(repeated))
 	}
 	settled, err := operator.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID, Method: events.MethodResubmitSameKey})
 	if err != nil {
 		t.Fatal(err)
 	}
 	wantSettled(t, settled, events.OutcomeSucceeded)
-	s.checkSendsOfKey(t, e.IdempotencyKey, 2)
+	s.checkSendCountForKey(t, e.IdempotencyKey, 2)
 }
 
 // A payload is deleted automatically once its effect has been in a terminal state for the duration
@@ -320,25 +320,25 @@ func TestNewLeaderDecryptsPayloads(t *testing.T) {
 func TestPayloadExpires(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s, protectedEdits...)
-	r.write("effectd.yaml", "payload_keep: 1ms\n")
+	r := newFixture(t, s, protectedPayloadEdits...)
+	r.writeFile("effectd.yaml", "payload_keep: 1ms\n")
 	r.start()
 	r.openTask("shop", 1000)
 	s.setHandler(dropConnection)
-	lost, err := r.submitProtected("run", "lost")
+	lost, err := r.submitProtectedCharge("run", "lost")
 	if err != nil {
 		t.Fatal(err)
 	}
 	wantUnknown(t, lost, events.ReasonResponseLost)
 	s.setHandler(nil)
-	if e, err := r.submitProtected("run", "1"); err != nil || e.State != wire.StateSettled {
-		t.Fatal(err, show(e))
+	if e, err := r.submitProtectedCharge("run", "1"); err != nil || e.State != wire.StateSettled {
+		t.Fatal(err, formatEffect(e))
 	}
 	eventually(t, "the settled effect's payload is deleted", func() bool {
-		u, err := r.as("operator").Usage(t.Context())
+		u, err := r.userClient("operator").Usage(t.Context())
 		return err == nil && u.Payloads.Count == 1
 	})
-	if e, err := r.submitProtected("run", "1"); err != nil || !e.Repeat {
-		t.Fatal(err, show(e))
+	if e, err := r.submitProtectedCharge("run", "1"); err != nil || !e.Repeat {
+		t.Fatal(err, formatEffect(e))
 	}
 }

@@ -20,8 +20,8 @@ import (
 // A lossyProxy sits between a client and the NATS server. Once the client has sent a trigger
 // string, the proxy drops all replies, although the server still receives the request.
 //
-// [lossyProxy.cut] closes all connections and stops dropping replies. The proxy then rejects new
-// connections until [lossyProxy.open] is called.
+// [lossyProxy.cutConnections] closes all connections and stops dropping replies. The proxy then
+// rejects new connections until [lossyProxy.allowConnections] is called.
 type lossyProxy struct {
 	listener net.Listener
 	server   string
@@ -45,7 +45,7 @@ func newLossyProxy(t *testing.T, server, word string) *lossyProxy {
 	f.wg.Go(f.accept)
 	t.Cleanup(func() {
 		l.Close()
-		f.cut()
+		f.cutConnections()
 		f.wg.Wait()
 	})
 	return f
@@ -112,8 +112,8 @@ func (p *lossyProxy) filterReply(b []byte) []byte {
 	return b
 }
 
-// cut closes all connections.
-func (p *lossyProxy) cut() {
+// cutConnections closes all connections.
+func (p *lossyProxy) cutConnections() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.conns {
@@ -122,7 +122,7 @@ func (p *lossyProxy) cut() {
 	p.conns, p.dropping, p.disarmed, p.closed = nil, false, true, true
 }
 
-func (p *lossyProxy) open() {
+func (p *lossyProxy) allowConnections() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = false
@@ -135,7 +135,7 @@ func (p *lossyProxy) dial(x *externalServer) *nats.Conn {
 	if err != nil {
 		x.Fatal(err)
 	}
-	conn, err := natsserver.Dial(x.Context(), "nats://"+p.listener.Addr().String(), natsserver.Ledger, keys[natsserver.Ledger], logger())
+	conn, err := natsserver.Dial(x.Context(), "nats://"+p.listener.Addr().String(), natsserver.Ledger, keys[natsserver.Ledger], newTestLogger())
 	if err != nil {
 		x.Fatal(err)
 	}
@@ -145,7 +145,7 @@ func (p *lossyProxy) dial(x *externalServer) *nats.Conn {
 
 // A claim request reaches the writer, but the reply is lost and the connection breaks. After
 // reconnecting, the dispatcher finds its claim in the log and sends the effect exactly once.
-func TestConnectionCutBeforeClaimReply(t *testing.T) {
+func TestEffectIsSentOnceAfterDisconnectDuringClaim(t *testing.T) {
 	t.Parallel()
 	d := newPeerServer(t)
 	o := d.x.newRemoteDispatcher(d.id)
@@ -157,8 +157,8 @@ func TestConnectionCutBeforeClaimReply(t *testing.T) {
 	e := d.admit("cut").ID
 	o.start(t)
 	eventually(t, "the claim is in the log", func() bool { return d.State().Effect(e).Claim != nil })
-	f.cut()
-	f.open()
+	f.cutConnections()
+	f.allowConnections()
 	eventually(t, "it settles", func() bool { return d.State().Effect(e).Settled != nil })
 	if got := d.State().Effect(e); got.Settled.Outcome != events.OutcomeSucceeded || got.Claim.Dispatcher != o.self {
 		t.Fatalf("%+v %+v", got.Settled, got.Claim)
@@ -187,13 +187,13 @@ func TestPeerRequestsAreNotBuffered(t *testing.T) {
 	e := d.admit("c")
 	f := newLossyProxy(t, d.x.server.Addr().String(), "no word")
 	conn := f.dial(d.x)
-	remote := peer.NewRemote(peer.Config{Timeout: 2 * time.Second, Logger: logger()}, conn, d.log, d.State())
+	remote := peer.NewRemote(peer.Config{Timeout: 2 * time.Second, Logger: newTestLogger()}, conn, d.log, d.State())
 	d.awaitServing(remote)
-	f.cut()
+	f.cutConnections()
 	eventually(t, "the connection is lost", conn.IsReconnecting)
-	_, err := remote.Do(t.Context(), events.SystemActor, claimOf(e, "n"))
+	_, err := remote.Do(t.Context(), events.SystemActor, newClaimCommand(e, "n"))
 	wantRefusal(t, err, wire.CommitUnknown)
-	f.open()
+	f.allowConnections()
 	d.awaitServing(remote) // a buffered claim would have been sent before this request
 	if n := countEvents(readAll(t, d.log), events.TypeDispatched, ""); n != 0 {
 		t.Fatalf("%d claims were sent after the reconnect", n)
@@ -209,7 +209,7 @@ func TestRetriedClaimIsGrantedOnce(t *testing.T) {
 	o := d.x.newRemoteDispatcher(d.id)
 	e := d.admit("c")
 	eventually(t, "the remote dispatcher sees the effect", func() bool { return o.State().Effect(e.ID) != nil })
-	c := claimOf(e, "n")
+	c := newClaimCommand(e, "n")
 	var won atomic.Int64
 	var group sync.WaitGroup
 	for range 8 {

@@ -85,7 +85,7 @@ func (es *externalServer) newRemoteDispatcher(id events.LedgerID) *remoteDispatc
 	if o.spool, err = spool.Open(vfs.Default, filepath.Join(es.TempDir(), "spool"), 1<<20); err != nil {
 		es.Fatal(err)
 	}
-	o.Remote = peer.NewRemote(peer.Config{Timeout: waitTimeout, Logger: logger()}, o.conn, o.log, state)
+	o.Remote = peer.NewRemote(peer.Config{Timeout: waitTimeout, Logger: newTestLogger()}, o.conn, o.log, state)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- o.Run(ctx) }()
@@ -102,7 +102,7 @@ func (es *externalServer) newRemoteDispatcher(id events.LedgerID) *remoteDispatc
 // start runs the dispatcher until the test ends.
 func (rd *remoteDispatcher) start(t testing.TB) {
 	t.Helper()
-	d := dispatcher.New(dispatcher.Config{Self: rd.self, Now: time.Now, Entropy: rand.Reader, SpoolAfter: time.Hour, Retry: 20 * time.Millisecond, Logger: logger(),
+	d := dispatcher.New(dispatcher.Config{Self: rd.self, Now: time.Now, Entropy: rand.Reader, SpoolAfter: time.Hour, Retry: 20 * time.Millisecond, Logger: newTestLogger(),
 		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, rd, rd, rd.spool)
 	deliveries, err := rd.log.Deliveries(t.Context(), "dispatch-outpost", 1)
 	if err != nil {
@@ -120,16 +120,16 @@ func (rd *remoteDispatcher) start(t testing.TB) {
 	})
 }
 
-// newNodeAndRemote starts a node on an external server and creates a remote dispatcher for it. The
-// node can send up to eight effects concurrently.
-func newNodeAndRemote(t *testing.T, s *service) (*rig, *externalServer, *remoteDispatcher) {
-	r := startRig(t, s, "concurrency: 32", "concurrency: 8")
+// newNodeWithRemoteDispatcher starts a node on an external server and creates a remote dispatcher
+// for it. The node can send up to eight effects concurrently.
+func newNodeWithRemoteDispatcher(t *testing.T, s *fakePaymentService) (*fixture, *externalServer, *remoteDispatcher) {
+	r := startFixture(t, s, "concurrency: 32", "concurrency: 8")
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	r.opts.ShutdownBudget = waitTimeout
 	r.start()
 	t.Cleanup(r.stop) // stop the node before the server
-	o := x.newRemoteDispatcher(r.home().LedgerID())
+	o := x.newRemoteDispatcher(r.openHome().LedgerID())
 	eventually(t, "the node serves peers", func() bool {
 		_, err := o.Do(t.Context(), events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
 		return err == nil
@@ -151,13 +151,13 @@ func countClaimsByNode(entries []events.Stored) map[string]int {
 }
 
 // A dispatcher in another process uses the `effects.node.>` subjects to claim effects and report
-// results. Each effect is sent exactly once, by either that dispatcher or the node's own (SPEC 6,
-// 8).
+// results. Each effect is sent exactly once, by either that dispatcher or the node's own
+// (specification sections 6, 8).
 func TestDispatchFromAnotherProcess(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r, x, o := newNodeAndRemote(t, s)
-	results, err := x.connect().Conn().SubscribeSync(wire.NodeSubject(r.home().LedgerID(), wire.NodeResult))
+	r, x, o := newNodeWithRemoteDispatcher(t, s)
+	results, err := x.connect().Conn().SubscribeSync(wire.NodeSubject(r.openHome().LedgerID(), wire.NodeResult))
 	if err == nil {
 		err = results.SetPendingLimits(-1, -1)
 	}
@@ -175,7 +175,7 @@ func TestDispatchFromAnotherProcess(t *testing.T) {
 		receive(t, "both dispatchers fill their slots", arrived)
 	}
 	close(unblock)
-	log := x.log(r.home().LedgerID())
+	log := x.attachLog(r.openHome().LedgerID())
 	eventually(t, "everything settles", func() bool { return countEvents(readAll(t, log), events.TypeSettled, "") == 64 })
 	s.checkSends(t, 64)
 	entries := readAll(t, log)
@@ -206,10 +206,10 @@ func TestDispatchFromAnotherProcess(t *testing.T) {
 
 // If the reply to a claim request is lost, the dispatcher finds its claim in the log and sends the
 // effect anyway.
-func TestLostClaimReply(t *testing.T) {
+func TestEffectIsSentAfterLostClaimReply(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r, x, o := newNodeAndRemote(t, s)
+	r, x, o := newNodeWithRemoteDispatcher(t, s)
 	o.conn.intercept = func(_ string, m *nats.Msg) (*nats.Msg, error) {
 		if reply, refusal := wire.Decode[wire.DecisionReply](m.Data); refusal == nil && reply.Claimed {
 			return nil, nats.ErrConnectionClosed
@@ -225,7 +225,7 @@ func TestLostClaimReply(t *testing.T) {
 		receive(t, "both dispatchers fill their slots", arrived)
 	}
 	close(unblock)
-	log := x.log(r.home().LedgerID())
+	log := x.attachLog(r.openHome().LedgerID())
 	eventually(t, "everything settles", func() bool { return countEvents(readAll(t, log), events.TypeSettled, "") == 32 })
 	s.checkSends(t, 32)
 	entries := readAll(t, log)
@@ -248,7 +248,7 @@ func (sw *sharedWriter) servePeers(x *externalServer) (done chan struct{}) {
 	done = make(chan struct{})
 	go func() {
 		defer close(done)
-		if err := peer.Serve(ctx, conn, sw.Ledger, logger()); err != nil {
+		if err := peer.Serve(ctx, conn, sw.Ledger, newTestLogger()); err != nil {
 			x.Error(err)
 		}
 	}()
@@ -258,15 +258,15 @@ func (sw *sharedWriter) servePeers(x *externalServer) (done chan struct{}) {
 
 // When a writer stops trusting the log, it reports this to its peers and stops serving them. A peer
 // that receives this reply does not become untrusted itself.
-func TestDistrustedWriter(t *testing.T) {
+func TestWriterWithUntrustedLogStopsServingPeers(t *testing.T) {
 	t.Parallel()
-	r, x, o := newNodeAndRemote(t, newService(t))
+	r, x, o := newNodeWithRemoteDispatcher(t, newService(t))
 	r.stop()
-	p := x.newWriter(r.home().LedgerID(), "writer")
+	p := x.newWriter(r.openHome().LedgerID(), "writer")
 	done := p.servePeers(x)
 	ask := func() wire.Code {
 		_, err := o.Do(t.Context(), events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
-		return codeOf(err)
+		return refusalCode(err)
 	}
 	eventually(t, "the writer replies", func() bool { return ask() == "" })
 	p.Distrust("distrusted by the test")
@@ -280,10 +280,10 @@ func TestDistrustedWriter(t *testing.T) {
 }
 
 // While the writer restarts, a result waits in the sender's spool, and the send is not repeated.
-func TestWriterComesBack(t *testing.T) {
+func TestResultsAreSpooledWhileWriterRestarts(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r, x, o := newNodeAndRemote(t, s)
+	r, x, o := newNodeWithRemoteDispatcher(t, s)
 	arrived, unblock := s.holdResponses()
 	o.start(t)
 	for i := range 16 {
@@ -294,14 +294,14 @@ func TestWriterComesBack(t *testing.T) {
 	}
 	stopped := make(chan struct{})
 	go func() { defer close(stopped); r.stop() }()
-	log := x.log(r.home().LedgerID())
+	log := x.attachLog(r.openHome().LedgerID())
 	eventually(t, "the node stops serving peers", func() bool {
 		// Use a short timeout, because a probe that arrives while the node is unsubscribing never
 		// gets a reply.
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
 		_, err := o.Do(ctx, events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
-		return codeOf(err) == wire.LedgerUnavailable
+		return refusalCode(err) == wire.LedgerUnavailable
 	})
 	close(unblock)
 	eventually(t, "the results are spooled", func() bool { return o.spool.Len() == 8 })
@@ -328,16 +328,16 @@ func TestWriterContradictedByLogIsDistrusted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r, x, o := newNodeAndRemote(t, newService(t))
+			r, x, o := newNodeWithRemoteDispatcher(t, newService(t))
 			r.stop() // so that no dispatcher claims the effect
-			p := x.newWriter(r.home().LedgerID(), "writer")
+			p := x.newWriter(r.openHome().LedgerID(), "writer")
 			p.servePeers(x)
-			e := do(t, p.Ledger, producer.Actor(), prepare(t, producer, charge("r", "c", 5), true)).EffectID
+			e := mustDo(t, p.Ledger, producer.Actor(), newPrepareCommand(t, producer, newChargeRequest("r", "c", 5), true)).EffectID
 			claim := func(nonce string) aggregate.ClaimEffect {
 				return aggregate.ClaimEffect{EffectID: e, IntentSHA256: p.State().Effect(e).IntentSHA256(), Dispatcher: o.self,
 					NonceSHA256: aggregate.DigestNonce(nonce), DeadlineMS: 60_000}
 			}
-			do(t, p.Ledger, events.SystemActor, claim("another's"))
+			mustDo(t, p.Ledger, events.SystemActor, claim("another's"))
 			eventually(t, "the writer replies", func() bool {
 				c, err := o.Do(t.Context(), events.SystemActor, claim("ours"))
 				if err == nil && (c.Claimed || !c.Repeat || c.State.Effect(e).Claim == nil) {
@@ -367,8 +367,8 @@ func TestWriterContradictedByLogIsDistrusted(t *testing.T) {
 // nothing is written.
 func TestInvalidPeerRequestsAreRefused(t *testing.T) {
 	t.Parallel()
-	r, x, o := newNodeAndRemote(t, newService(t))
-	id := r.home().LedgerID()
+	r, x, o := newNodeWithRemoteDispatcher(t, newService(t))
+	id := r.openHome().LedgerID()
 	e := r.submit("r", "c")
 	before := r.lastSeq()
 	conn := x.connect().Conn()
@@ -439,5 +439,5 @@ func TestInvalidPeerRequestsAreRefused(t *testing.T) {
 	if after := r.lastSeq(); after != before {
 		t.Errorf("%d entries were written", after-before)
 	}
-	wantSettled(t, r.get(e.EffectID), events.OutcomeSucceeded)
+	wantSettled(t, r.getEffect(e.EffectID), events.OutcomeSucceeded)
 }

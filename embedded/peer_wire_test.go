@@ -23,24 +23,24 @@ type peerServer struct {
 	*sharedWriter
 	x       *externalServer
 	id      events.LedgerID
-	service *service
+	service *fakePaymentService
 }
 
 func newPeerServer(t *testing.T) *peerServer {
 	t.Helper()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	r.stop()
-	d := &peerServer{x: r.moveToExternal(), id: r.home().LedgerID(), service: s}
+	d := &peerServer{x: r.switchToExternalServer(), id: r.openHome().LedgerID(), service: s}
 	d.sharedWriter = d.x.newWriter(d.id, "writer")
 	d.servePeers(d.x)
-	d.awaitServing(d.remote())
+	d.awaitServing(d.newRemote())
 	return d
 }
 
-// remote opens a new connection to the server and returns a peer client that uses it.
-func (ps *peerServer) remote() *peer.Remote {
-	return peer.NewRemote(peer.Config{Logger: logger()}, ps.x.connect().Conn(), ps.log, ps.State())
+// newRemote opens a new connection to the server and returns a peer client that uses it.
+func (ps *peerServer) newRemote() *peer.Remote {
+	return peer.NewRemote(peer.Config{Logger: newTestLogger()}, ps.x.connect().Conn(), ps.log, ps.State())
 }
 
 // awaitServing waits until the server replies to peers.
@@ -55,12 +55,12 @@ func (ps *peerServer) awaitServing(r *peer.Remote) {
 // admit admits a new effect.
 func (ps *peerServer) admit(causal string) *aggregate.Effect {
 	ps.x.Helper()
-	o := do(ps.x, ps.Ledger, producer.Actor(), prepare(ps.x, producer, charge("r", causal, 5), true))
+	o := mustDo(ps.x, ps.Ledger, producer.Actor(), newPrepareCommand(ps.x, producer, newChargeRequest("r", causal, 5), true))
 	return o.State.Effect(o.EffectID)
 }
 
-// claimOf returns a valid claim for e.
-func claimOf(e *aggregate.Effect, nonce string) aggregate.ClaimEffect {
+// newClaimCommand returns a valid claim for e.
+func newClaimCommand(e *aggregate.Effect, nonce string) aggregate.ClaimEffect {
 	return aggregate.ClaimEffect{EffectID: e.ID, IntentSHA256: e.IntentSHA256(), Dispatcher: events.Dispatcher{Node: "n", Incarnation: "i"},
 		NonceSHA256: aggregate.DigestNonce(nonce), DeadlineMS: 60_000}
 }
@@ -69,9 +69,9 @@ func (ps *peerServer) nodeEffect(e *aggregate.Effect) wire.NodeEffect {
 	return wire.NodeEffect{V: events.Format, LedgerID: ps.id, EffectID: e.ID, IntentSHA256: e.IntentSHA256()}
 }
 
-// wireClaim returns the wire encoding of the claim that claimOf creates.
-func (ps *peerServer) wireClaim(e *aggregate.Effect, nonce string) string {
-	c := claimOf(e, nonce)
+// encodeClaimRequest returns the wire encoding of the claim that newClaimCommand creates.
+func (ps *peerServer) encodeClaimRequest(e *aggregate.Effect, nonce string) string {
+	c := newClaimCommand(e, nonce)
 	return string(events.CanonicalOf(wire.ClaimRequest{NodeEffect: ps.nodeEffect(e), Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, DeadlineMS: c.DeadlineMS}))
 }
 
@@ -82,8 +82,8 @@ func TestMalformedPeerRequestsAreRefused(t *testing.T) {
 	d := newPeerServer(t)
 	conn := d.x.connect().Conn()
 	open, claimed := d.admit("open"), d.admit("claimed")
-	do(t, d.Ledger, events.SystemActor, claimOf(claimed, "secret"))
-	claim := d.wireClaim(open, "mine")
+	mustDo(t, d.Ledger, events.SystemActor, newClaimCommand(claimed, "secret"))
+	claim := d.encodeClaimRequest(open, "mine")
 	result := string(events.CanonicalOf(wire.ResultRequest{NodeEffect: d.nodeEffect(claimed), Nonce: "secret",
 		Result: wire.SendResult{Outcome: events.OutcomeFailed, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter", Detail: "d"}}}))
 	before := d.State().Seq()
@@ -172,7 +172,7 @@ func TestUsersCannotReachPeerSubjects(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.awaitServing(d.remote())
+	d.awaitServing(d.newRemote())
 	if err := conn.Flush(); err != nil {
 		t.Fatal(err)
 	}
@@ -184,7 +184,7 @@ func TestUsersCannotReachPeerSubjects(t *testing.T) {
 	}
 	e := d.admit("c")
 	before := d.State().Seq()
-	if _, err := conn.Request(wire.NodeSubject(d.id, wire.NodeClaim), []byte(d.wireClaim(e, "n")), waitTimeout); !errors.Is(err, nats.ErrNoResponders) {
+	if _, err := conn.Request(wire.NodeSubject(d.id, wire.NodeClaim), []byte(d.encodeClaimRequest(e, "n")), waitTimeout); !errors.Is(err, nats.ErrNoResponders) {
 		t.Error(err)
 	}
 	if d.State().Seq() != before {

@@ -56,12 +56,14 @@ type peerHealth struct {
 	reports map[events.Incarnation]nodeReport
 }
 
-func (p *peerHealth) subjectOf(i events.Incarnation) string { return p.subject + "-" + string(i) }
+func (p *peerHealth) subjectForIncarnation(i events.Incarnation) string {
+	return p.subject + "-" + string(i)
+}
 
 // listen subscribes to the health subjects and announces this node to the other nodes. The
 // subscriptions last until the connection is closed.
 func (p *peerHealth) listen() error {
-	_, err := p.conn.Subscribe(p.subjectOf(p.self), func(msg *nats.Msg) {
+	_, err := p.conn.Subscribe(p.subjectForIncarnation(p.self), func(msg *nats.Msg) {
 		if strings.HasPrefix(msg.Reply, wire.InboxPrefix) {
 			// If the reply fails, the caller falls back on this node's previous report.
 			_ = msg.Respond(events.CanonicalOf(p.own()))
@@ -116,7 +118,7 @@ func (p *peerHealth) refreshReports(ctx context.Context) []nodeReport {
 	var requests sync.WaitGroup
 	for _, r := range p.knownReports() {
 		requests.Go(func() {
-			msg, err := p.conn.RequestWithContext(ctx, p.subjectOf(r.Incarnation), nil)
+			msg, err := p.conn.RequestWithContext(ctx, p.subjectForIncarnation(r.Incarnation), nil)
 			if err == nil {
 				p.record(msg.Data)
 			} else if errors.Is(err, nats.ErrNoResponders) { // The node has stopped.
@@ -134,9 +136,9 @@ func compareReports(a, b nodeReport) int {
 	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Incarnation, b.Incarnation))
 }
 
-// withNodeNames collects the lines that linesOf returns for each report and removes duplicates. It
-// prefixes each line with the names of the nodes that reported it.
-func withNodeNames(reports []nodeReport, linesOf func(nodeReport) []string) (lines []string) {
+// prefixWithNodeNames collects the lines that linesOf returns for each report and removes
+// duplicates. It prefixes each line with the names of the nodes that reported it.
+func prefixWithNodeNames(reports []nodeReport, linesOf func(nodeReport) []string) (lines []string) {
 	nodes := map[string][]string{}
 	for _, r := range reports {
 		for _, line := range linesOf(r) {

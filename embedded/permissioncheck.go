@@ -25,7 +25,7 @@ const (
 	maxCheckedUsers = 100
 	// The cross-account probe is retried, because a subscription takes time to propagate to the
 	// other servers in a cluster.
-	crossAccountInterval, crossAccountAttempts = 250 * time.Millisecond, 20
+	crossAccountProbeInterval, crossAccountProbeAttempts = 250 * time.Millisecond, 20
 )
 
 // A PermissionReport is the result of [CheckPermissions].
@@ -135,17 +135,17 @@ func checkUser(ctx context.Context, conns *connections, key string, u, other eve
 			excess = append(excess, forbidden.verb+" "+forbidden.subject)
 		}
 	}
-	shared, err := sharesAccount(ctx, nc, conns.replies)
+	shared, err := isSameAccount(ctx, nc, conns.replies)
 	if shared {
 		excess = append(excess, "is in the same NATS account as the log")
 	}
 	return excess, err
 }
 
-// sharesAccount reports whether the user's connection and the node's connection belong to the same
+// isSameAccount reports whether the user's connection and the node's connection belong to the same
 // NATS account. It relies on the fact that the server rewrites a request's reply subject only when
 // the request crosses accounts.
-func sharesAccount(ctx context.Context, user, node *nats.Conn) (bool, error) {
+func isSameAccount(ctx context.Context, user, node *nats.Conn) (bool, error) {
 	subject, reply := "$SRV.DOCTOR."+rand.Text(), user.NewInbox()
 	sub, err := node.SubscribeSync(subject)
 	if err != nil {
@@ -155,11 +155,11 @@ func sharesAccount(ctx context.Context, user, node *nats.Conn) (bool, error) {
 	if err := node.FlushTimeout(client.Patience); err != nil {
 		return false, err
 	}
-	for range crossAccountAttempts {
+	for range crossAccountProbeAttempts {
 		if err := errors.Join(user.PublishRequest(subject, reply, nil), user.FlushTimeout(client.Patience)); err != nil {
 			return false, err
 		}
-		m, err := sub.NextMsg(crossAccountInterval)
+		m, err := sub.NextMsg(crossAccountProbeInterval)
 		if err == nil {
 			return m.Reply == reply, errors.Join(m.Respond(nil), node.FlushTimeout(client.Patience))
 		}

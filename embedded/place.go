@@ -22,7 +22,7 @@ var ErrConfirmed = errors.New("the ledger's location was confirmed; the node mus
 // checkLocation determines whether the directory has been moved or copied. It returns an error if
 // the ledger has moved out of this directory. A directory that was moved or copied here is served
 // read-only until the owner confirms its location.
-func (d *directory) checkLocation() error {
+func (d *dataDirectory) checkLocation() error {
 	recorded, current, mismatch, err := d.home.Place(d.config)
 	if err != nil {
 		return err
@@ -43,7 +43,7 @@ func (d *directory) checkLocation() error {
 	}
 	if d.opts.NATSURL == "" {
 		if moved, err := d.home.StoreMoved(); err != nil || moved != nil {
-			return errors.Join(err, storeMovedError(d.home, moved))
+			return errors.Join(err, newStoreMovedError(d.home, moved))
 		}
 	}
 	if recorded.Same(current) {
@@ -52,10 +52,10 @@ func (d *directory) checkLocation() error {
 	return d.home.Settle(d.config, current.Confirmed)
 }
 
-// checkPlace checks the data directory against the head of a trusted log. It returns a non-nil
-// `unconfirmed` error if writes must be blocked until the owner runs `effectd ledger
+// checkPlaceAgainstLog checks the data directory against the head of a trusted log. It returns a
+// non-nil `unconfirmed` error if writes must be blocked until the owner runs `effectd ledger
 // confirm-place`.
-func (d *directory) checkPlace(head aggregate.Head, shared bool) (unconfirmed, err error) {
+func (d *dataDirectory) checkPlaceAgainstLog(head aggregate.Head, shared bool) (unconfirmed, err error) {
 	if err = d.detectRollback(head, shared); err == nil && shared {
 		err = d.home.NoteElsewhere()
 	}
@@ -71,7 +71,7 @@ func (d *directory) checkPlace(head aggregate.Head, shared bool) (unconfirmed, e
 // itself. If it has, the log ends before the last entry that the directory recorded as seen. The
 // check is skipped if the log is on a shared server, because restoring the directory does not
 // affect such a log.
-func (d *directory) detectRollback(head aggregate.Head, shared bool) error {
+func (d *dataDirectory) detectRollback(head aggregate.Head, shared bool) error {
 	reached, err := d.home.Reached()
 	if err != nil || reached <= head.Seq || shared {
 		return err
@@ -87,7 +87,7 @@ func (d *directory) detectRollback(head aggregate.Head, shared bool) error {
 // discardLossConfirmation discards the owner's confirmation that part of the history is missing. It
 // is called when another node is the leader, because the leader's log contains the complete
 // history.
-func (d *directory) discardLossConfirmation() error {
+func (d *dataDirectory) discardLossConfirmation() error {
 	_, current, mismatch, err := d.home.Place(d.config)
 	if err != nil || mismatch != "" || current.Confirmed == nil || !current.Confirmed.HistoryMissing {
 		return err
@@ -100,7 +100,7 @@ func (d *directory) discardLossConfirmation() error {
 	return d.home.Settle(d.config, nil)
 }
 
-func storeMovedError(h *home.Home, m *home.Moved) error {
+func newStoreMovedError(h *home.Home, m *home.Moved) error {
 	if m == nil {
 		return nil
 	}
@@ -109,7 +109,7 @@ func storeMovedError(h *home.Home, m *home.Moved) error {
 
 // unconfirmedError returns an error that explains why writes and sends are blocked until the owner
 // confirms the ledger's location. It returns nil if no confirmation is needed.
-func (d *directory) unconfirmedError(head aggregate.Head) error {
+func (d *dataDirectory) unconfirmedError(head aggregate.Head) error {
 	reason := d.mismatch
 	if gap := head.Gap; reason == "" && gap != nil && !gap.Confirmed {
 		if _, is, _, err := d.home.Place(d.config); err != nil || is.Confirmed != nil {
@@ -131,7 +131,7 @@ func (d *directory) unconfirmedError(head aggregate.Head) error {
 }
 
 // requireConfirmation returns an error until the owner has confirmed the location.
-func (d *directory) requireConfirmation() error {
+func (d *dataDirectory) requireConfirmation() error {
 	h, err := home.Open(d.opts.Data, d.opts.Config)
 	if err != nil {
 		return err

@@ -22,28 +22,29 @@ preview:
 outcomes:
 `
 
-const previewPolicy = largePolicy + `permit (principal, action == Action::"preview", resource);`
+const previewPolicy = largeChargePolicy + `permit (principal, action == Action::"preview", resource);`
 
-// newPreviewRig starts a node whose charge operation shows an account balance as its preview. The
-// `read` handler responds to the balance queries.
-func newPreviewRig(t *testing.T, policy string, read http.HandlerFunc) (*service, *rig) {
+// newPreviewFixture starts a node whose charge operation shows an account balance as its preview.
+// The `read` handler responds to the balance queries.
+func newPreviewFixture(t *testing.T, policy string, read http.HandlerFunc) (*fakePaymentService, *fixture) {
 	t.Helper()
 	s := newService(t)
 	s.query = read
-	r := newRig(t, s, "outcomes:\n", strings.ReplaceAll(previewEdit, "URL", s.URL))
-	r.write("secrets/TOKEN", "very-secret")
-	r.write("policy.cedar", policy)
+	r := newFixture(t, s, "outcomes:\n", strings.ReplaceAll(previewEdit, "URL", s.URL))
+	r.writeFile("secrets/TOKEN", "very-secret")
+	r.writeFile("policy.cedar", policy)
 	r.start()
 	r.openTask("shop", 1_000_000)
 	return s, r
 }
 
 // Both the producer and the approver see the preview that was read from the service, along with
-// what the preview guarantees. The preview is recorded in the log without any secrets (SPEC 13).
-func TestPreview(t *testing.T) {
+// what the preview guarantees. The preview is recorded in the log without any secrets
+// (specification section 13).
+func TestPreviewIsShownToProducerAndApprover(t *testing.T) {
 	t.Parallel()
 	asked := make(chan string, 64)
-	s, r := newPreviewRig(t, previewPolicy, func(w http.ResponseWriter, r *http.Request) {
+	s, r := newPreviewFixture(t, previewPolicy, func(w http.ResponseWriter, r *http.Request) {
 		asked <- r.URL.Path
 		fmt.Fprintf(w, `{"balance":900,"seen":%q,"more":"not shown"}`, r.Header.Get("Authorization"))
 	})
@@ -51,7 +52,7 @@ func TestPreview(t *testing.T) {
 	if len(asked) > 0 {
 		t.Error("the service was queried for an effect that needs no preview")
 	}
-	held, err := r.as("producer").Prepare(t.Context(), charge("r", "held", 7))
+	held, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "held", 7))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +70,7 @@ func TestPreview(t *testing.T) {
 	if first := receive(t, "a preview", asked); first != "/account/a-1" || len(asked) != 1 || !again.Repeat {
 		t.Errorf("%s, and %d more queries; a repeat must not query the service", first, len(asked))
 	}
-	p := r.pending("approver")
+	p := r.listPending("approver")
 	if len(p) != 1 {
 		t.Fatalf("%+v", p)
 	}
@@ -79,9 +80,9 @@ func TestPreview(t *testing.T) {
 	}
 	wantSettled(t, r.awaitOutcome(e.EffectID), events.OutcomeSucceeded)
 	r.restart()
-	got := r.get(e.EffectID)
+	got := r.getEffect(e.EffectID)
 	shows("an operator, later,", got.Preview, got.Previewed)
-	for _, entry := range readAll(t, r.log()) {
+	for _, entry := range readAll(t, r.attachLog()) {
 		if strings.Contains(string(entry.Body), "very-secret") {
 			t.Errorf("entry %d has the secret", entry.Seq)
 		}
@@ -94,10 +95,10 @@ func TestPreview(t *testing.T) {
 
 // A preview query that hangs does not delay other requests, and the approver is told that the
 // preview failed.
-func TestPreviewFails(t *testing.T) {
+func TestHangingPreviewIsReportedAsFailed(t *testing.T) {
 	t.Parallel()
 	observed, unblock := make(chan struct{}, 64), make(chan struct{})
-	_, r := newPreviewRig(t, previewPolicy, func(w http.ResponseWriter, r *http.Request) {
+	_, r := newPreviewFixture(t, previewPolicy, func(w http.ResponseWriter, r *http.Request) {
 		observed <- struct{}{}
 		select {
 		case <-unblock:
@@ -111,7 +112,7 @@ func TestPreviewFails(t *testing.T) {
 	close(unblock)
 	got := receive(t, "the effect", asking)
 	if got.err != nil || got.State != wire.StatePrepared || got.Preview != nil || got.Previewed == nil || got.Previewed.Failed == "" {
-		t.Fatal(got.err, show(got.Effect))
+		t.Fatal(got.err, formatEffect(got.Effect))
 	}
 	if p := r.awaitPending(); p.Previewed == nil || p.Previewed.Failed != got.Previewed.Failed {
 		t.Errorf("the approver is shown %+v", p)
@@ -120,10 +121,10 @@ func TestPreviewFails(t *testing.T) {
 }
 
 // The service is not queried unless the policy permits previews.
-func TestPreviewIsForbidden(t *testing.T) {
+func TestPreviewRequiresPolicyPermission(t *testing.T) {
 	t.Parallel()
-	_, r := newPreviewRig(t, largePolicy, func(http.ResponseWriter, *http.Request) { t.Error("the service was queried") })
+	_, r := newPreviewFixture(t, largeChargePolicy, func(http.ResponseWriter, *http.Request) { t.Error("the service was queried") })
 	if e := r.submitForApproval("large", 2000); e.Preview != nil || e.Previewed == nil || e.Previewed.Failed != aggregate.NotPreviewed {
-		t.Error(show(e))
+		t.Error(formatEffect(e))
 	}
 }

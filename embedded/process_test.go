@@ -61,8 +61,8 @@ func findLeaks(ignored ...goleak.Option) (err error) {
 	}
 }
 
-// program builds effectd once and returns its path.
-var program = sync.OnceValues(func() (string, error) {
+// buildEffectdOnce builds effectd once and returns its path.
+var buildEffectdOnce = sync.OnceValues(func() (string, error) {
 	if tiertest.Pick(true, false, false) {
 		return "", errors.New("a test that runs the program must call tiertest.System first")
 	}
@@ -88,9 +88,9 @@ type process struct {
 
 // launch starts "effectd serve" on the test's data directory, without waiting for it to become
 // ready.
-func (r *rig) launch(args ...string) *process {
+func (r *fixture) launch(args ...string) *process {
 	r.Helper()
-	file, err := program()
+	file, err := buildEffectdOnce()
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func (r *rig) launch(args ...string) *process {
 }
 
 // serve starts the program and waits until it is ready to serve requests.
-func (r *rig) serve(args ...string) *process {
+func (r *fixture) serve(args ...string) *process {
 	r.Helper()
 	p := r.launch(args...)
 	line := receive(r, "the program serves", p.firstLine)
@@ -156,16 +156,16 @@ func (p *process) terminate(t testing.TB) {
 	}
 }
 
-// as connects as a user in the "main" tenant.
-func (p *process) as(t testing.TB, r *rig, who string) *client.Client {
+// connectAsUser connects as a user in the "main" tenant.
+func (p *process) connectAsUser(t testing.TB, r *fixture, who string) *client.Client {
 	t.Helper()
 	return dial(t, p.ready.NATSURL, r.dir, who)
 }
 
-// effectd runs an effectd command to completion.
-func (r *rig) effectd(args ...string) (out string, code int) {
+// runEffectd runs an effectd command to completion.
+func (r *fixture) runEffectd(args ...string) (out string, code int) {
 	r.Helper()
-	file, err := program()
+	file, err := buildEffectdOnce()
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -176,13 +176,13 @@ func (r *rig) effectd(args ...string) (out string, code int) {
 
 // verify audits the entries. In the system and soak tiers, it also runs "effectd verify" on the
 // data directory.
-func (r *rig) verify(entries []events.Stored) {
+func (r *fixture) verify(entries []events.Stored) {
 	r.Helper()
 	mustAudit(r, entries)
 	if tiertest.Pick(true, false, false) {
 		return
 	}
-	if out, code := r.effectd("verify", "--data", r.dir); code != 0 {
+	if out, code := r.runEffectd("verify", "--data", r.dir); code != 0 {
 		r.Fatalf("verify: exit code %d\n%s", code, out)
 	}
 }

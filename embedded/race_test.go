@@ -13,32 +13,32 @@ import (
 )
 
 // When a revocation races with a claim, the one that reaches the log first wins. The effect's final
-// state must be consistent with what the service received (SPEC 11).
+// state must be consistent with what the service received (specification section 11).
 func TestRevocationRacesClaim(t *testing.T) {
 	t.Parallel()
 	rounds := tiertest.Pick(96, 1000, 1000)
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	var mu sync.Mutex
 	won := map[string]int{}
-	r.inParallel(rounds, func(i int) error {
-		e, err := r.as("producer").Prepare(t.Context(), charge("r", fmt.Sprint(i), 5))
+	r.runInParallel(rounds, func(i int) error {
+		e, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", fmt.Sprint(i), 5))
 		if err != nil {
 			return err
 		}
-		end, admission, revocation := r.race(e, i)
+		end, admission, revocation := r.raceAdmissionWithRevocation(e, i)
 		winner := ""
 		switch admitted, backed := admission == nil, revocation == nil; {
-		case end.State == wire.StateRefused && backed && codeOf(admission) == wire.Revoked:
+		case end.State == wire.StateRefused && backed && refusalCode(admission) == wire.Revoked:
 			winner = "revoked before its admission"
 		case end.State == wire.StateSettled && end.Outcome == events.OutcomeNoEffect && backed && admitted:
 			winner = "revoked before its claim"
-		case end.State == wire.StateSettled && end.Outcome == events.OutcomeSucceeded && admitted && codeOf(revocation) == wire.TooLate:
+		case end.State == wire.StateSettled && end.Outcome == events.OutcomeSucceeded && admitted && refusalCode(revocation) == wire.TooLate:
 			winner = "sent"
 		}
 		backReason := end.Reason == events.ReasonRevoked || end.Reason == events.ReasonWithdrawn
 		if winner == "" || backReason == (winner == "sent") || (s.requestCount(e.IdempotencyKey) == 1) != (winner == "sent") {
-			t.Errorf("admit: %v; revoke: %v; %d times at the service; %s", admission, revocation, s.requestCount(e.IdempotencyKey), show(end))
+			t.Errorf("admit: %v; revoke: %v; %d times at the service; %s", admission, revocation, s.requestCount(e.IdempotencyKey), formatEffect(end))
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -51,27 +51,27 @@ func TestRevocationRacesClaim(t *testing.T) {
 	}
 	s.checkSends(t, won["sent"])
 	r.checkBudget(0, 5*int64(won["sent"]), 0)
-	entries := readAll(t, r.log())
+	entries := readAll(t, r.attachLog())
 	if n := countEvents(entries, events.TypeDispatched, ""); n != won["sent"] {
 		t.Errorf("%d claims, %d sends", n, won["sent"])
 	}
 	foldAndCheck(t, entries)
 }
 
-// race admits an effect while also revoking or withdrawing it. For some values of `round`, it
-// forces the two requests to run in a fixed order.
-func (r *rig) race(e wire.Effect, round int) (end wire.Effect, admission, revocation error) {
+// raceAdmissionWithRevocation admits an effect while also revoking or withdrawing it. For some
+// values of `round`, it forces the two requests to run in a fixed order.
+func (r *fixture) raceAdmissionWithRevocation(e wire.Effect, round int) (end wire.Effect, admission, revocation error) {
 	admit := func() error {
-		_, admission = r.as("producer").Admit(r.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest,
-			SealedContext: sealed(string(e.RunID), string(e.CausalID))})
+		_, admission = r.userClient("producer").Admit(r.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest,
+			SealedContext: newSealedContext(string(e.RunID), string(e.CausalID))})
 		return nil
 	}
 	why := wire.EffectReasonRequest{EffectID: e.EffectID, Reason: "a race"}
 	revoke := func() error {
 		if round%3 == 0 {
-			_, revocation = r.as("producer").Withdraw(r.Context(), why)
+			_, revocation = r.userClient("producer").Withdraw(r.Context(), why)
 		} else {
-			_, revocation = r.as("operator").Revoke(r.Context(), why)
+			_, revocation = r.userClient("operator").Revoke(r.Context(), why)
 		}
 		return nil
 	}
@@ -98,7 +98,7 @@ func (r *rig) race(e wire.Effect, round int) (end wire.Effect, admission, revoca
 
 // requestCount returns the number of requests that the service has received with the given
 // idempotency key.
-func (s *service) requestCount(key events.IdempotencyKey) int {
+func (s *fakePaymentService) requestCount(key events.IdempotencyKey) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.requests[string(key)]

@@ -91,11 +91,11 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	// An anchor that is behind the archive is outdated, so it cannot prove that a copy of the log
 	// is complete.
 	rec.historyMissing = rec.historyMissing || rec.archivedAhead > 0
-	end, err := rec.run(ctx, n.continueInArchive(o.Entries))
+	end, err := rec.run(ctx, n.extendSourceWithArchive(o.Entries))
 	if err != nil {
 		return r, errors.Join(err, rec.dirs.abandon())
 	}
-	if err := rec.blockUntilLossConfirmed(); err != nil {
+	if err := rec.requireLossConfirmation(); err != nil {
 		return r, errors.Join(err, rec.dirs.abandon())
 	}
 	if err := rec.dirs.swap(); err != nil {
@@ -227,7 +227,7 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 	if err := rec.validate(); err != nil {
 		return m, err
 	}
-	if m, err = rec.record(ctx); err != nil {
+	if m, err = rec.recordRecovery(ctx); err != nil {
 		return m, err
 	}
 	return m, rec.dirs.writeMarker(m.Fingerprint)
@@ -239,11 +239,11 @@ func (rec *recovery) createAuxStreams(ctx context.Context, js jetstream.JetStrea
 	cfg := rec.node.dir.config
 	in := intakeConfig(cfg, replicas)
 	creates := map[string]func() error{
-		wire.RequestStream: func() error { return errorOnly(js.CreateStream(ctx, in.RequestStream())) },
-		wire.DenialStream:  func() error { return errorOnly(js.CreateStream(ctx, in.DenialStream())) },
+		wire.RequestStream: func() error { return discardResult(js.CreateStream(ctx, in.RequestStream())) },
+		wire.DenialStream:  func() error { return discardResult(js.CreateStream(ctx, in.DenialStream())) },
 	}
-	if key, err := payloadKey(rec.node.dir.home); err == nil {
-		creates[wire.PayloadStream] = func() error { return sealed.Create(ctx, js, sealedConfig(cfg, replicas), key) }
+	if key, err := loadPayloadKey(rec.node.dir.home); err == nil {
+		creates[wire.PayloadStream] = func() error { return sealed.Create(ctx, js, sealedStoreConfig(cfg, replicas), key) }
 	}
 	for name, create := range creates {
 		_, err := js.Stream(ctx, name)
@@ -259,19 +259,19 @@ func (rec *recovery) createAuxStreams(ctx context.Context, js jetstream.JetStrea
 	return rec.restoreAuxStreams(ctx, js)
 }
 
-func errorOnly[T any](_ T, err error) error { return err }
+func discardResult[T any](_ T, err error) error { return err }
 
 // add checks the next entry against the previously seen entries, and appends it to the new store.
 func (rec *recovery) add(ctx context.Context, s events.Stored) error {
 	switch {
 	case s.LedgerID != rec.node.dir.home.LedgerID():
-		return distrust(s.Seq, "the entry belongs to another ledger")
+		return newDistrustError(s.Seq, "the entry belongs to another ledger")
 	case s.Seq != rec.last+1:
-		return distrust(rec.last+1, "missing")
+		return newDistrustError(rec.last+1, "missing")
 	}
 	for _, w := range rec.seen {
 		if s.Seq == w.seq && s.SHA256 != w.sha256 && !rec.acceptLoss {
-			return incompleteError{distrust(s.Seq, "the entry differs from the one recorded by "+w.source)}
+			return incompleteError{newDistrustError(s.Seq, "the entry differs from the one recorded by "+w.source)}
 		}
 	}
 	rec.audit.Entry(s)
@@ -279,7 +279,7 @@ func (rec *recovery) add(ctx context.Context, s events.Stored) error {
 		return err
 	}
 	if rec.dirs != nil {
-		if err := rec.appendRestored(ctx, rec.log, s); err != nil {
+		if err := rec.appendRestoredEntry(ctx, rec.log, s); err != nil {
 			return err
 		}
 	}
@@ -338,28 +338,28 @@ func (rec *recovery) salvage(ctx context.Context) error {
 // because those entries are known to belong to this ledger.
 func (rec *recovery) validate() error {
 	if rec.last == 0 {
-		return distrust(1, "no log entries are left to recover")
+		return newDistrustError(1, "no log entries are left to recover")
 	}
 	for _, w := range rec.seen {
 		if rec.last < w.seq && !rec.acceptLoss {
-			return incompleteError{distrust(rec.last+1, fmt.Sprintf("the %s ends at entry %d, but %s has recorded entry %d", rec.from, rec.last, w.source, w.seq))}
+			return incompleteError{newDistrustError(rec.last+1, fmt.Sprintf("the %s ends at entry %d, but %s has recorded entry %d", rec.from, rec.last, w.source, w.seq))}
 		}
 	}
 	// The archive always lags far behind the log, so an anchor that is even older cannot prove that
 	// the log is complete.
 	if rec.last <= rec.archivedAhead && !rec.acceptLoss {
-		return incompleteError{distrust(rec.last+1, "the archive contains later entries than the anchor has recorded, so the log must have had entries that are "+
+		return incompleteError{newDistrustError(rec.last+1, "the archive contains later entries than the anchor has recorded, so the log must have had entries that are "+
 			"missing from every recovery source")}
 	}
 	if first := rec.audit.Report().First; first != nil && (rec.acceptLoss || first.Position.Seq > rec.seen[0].seq) {
-		return distrust(first.Position.Seq, fmt.Sprintf("%s: %s", first.Code, first.Message))
+		return newDistrustError(first.Position.Seq, fmt.Sprintf("%s: %s", first.Code, first.Message))
 	}
 	return nil
 }
 
-// record appends an entry that records the recovery, as the first new entry in the store. It
-// returns the [anchor.Mark] that the caller should write to the anchor.
-func (rec *recovery) record(ctx context.Context) (m anchor.Mark, err error) {
+// recordRecovery appends an entry that records the recovery, as the first new entry in the store.
+// It returns the [anchor.Mark] that the caller should write to the anchor.
+func (rec *recovery) recordRecovery(ctx context.Context) (m anchor.Mark, err error) {
 	id := rec.node.dir.home.LedgerID()
 	status, err := rec.log.Status(ctx)
 	if err != nil {

@@ -13,11 +13,11 @@ import (
 // entry.
 type entrySource = func(ctx context.Context, use func(events.Stored) error) error
 
-// continueInArchive returns a source that yields the entries of a copy of the log, followed by any
-// later entries in the archive. If the archive is unreadable or diverges from the copy, the source
-// stops at that point without an error, and [recovery.validate] decides whether the result is
-// complete.
-func (n *offlineNode) continueInArchive(source entrySource) entrySource {
+// extendSourceWithArchive returns a source that yields the entries of a copy of the log, followed
+// by any later entries in the archive. If the archive is unreadable or diverges from the copy, the
+// source stops at that point without an error, and [recovery.validate] decides whether the result
+// is complete.
+func (n *offlineNode) extendSourceWithArchive(source entrySource) entrySource {
 	dir := n.dir.config.Archive.Dir
 	if dir == "" || source == nil {
 		return source
@@ -79,11 +79,11 @@ func (rec *recovery) checkAdoptable(ctx context.Context) error {
 	return rec.checkAnchorIsCurrent()
 }
 
-// appendRestored appends an entry to a log that is being restored. If the entry records that a
-// segment was archived, appendRestored purges that segment's entries from the stream, so that the
-// new stream does not need more space than the original did. Once a segment fails verification, no
-// more entries are purged.
-func (rec *recovery) appendRestored(ctx context.Context, log *eventlog.Stream, s events.Stored) error {
+// appendRestoredEntry appends an entry to a log that is being restored. If the entry records that a
+// segment was archived, appendRestoredEntry purges that segment's entries from the stream, so that
+// the new stream does not need more space than the original did. Once a segment fails verification,
+// no more entries are purged.
+func (rec *recovery) appendRestoredEntry(ctx context.Context, log *eventlog.Stream, s events.Stored) error {
 	dir := rec.node.dir.config.Archive.Dir
 	if err := log.Append(ctx, s); err != nil || dir == "" || rec.keepsAll {
 		return err

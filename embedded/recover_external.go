@@ -67,7 +67,7 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 	log, err := createLog(ctx, js, withArchive(eventlog.Config{LedgerID: rec.node.dir.home.LedgerID(), Replicas: cfg.Replicas,
 		MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)}, cfg))
 	if errors.Is(err, eventlog.ErrUntrusted) {
-		return serverOccupiedError(err)
+		return newStreamExistsError(err)
 	}
 	if err != nil {
 		return err
@@ -86,14 +86,14 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 		case s.Seq == min(stored, last):
 			found, err := eventlog.Seen(ctx, log, s.Seq)
 			if err == nil && found.SHA256 != s.SHA256 {
-				err = distrust(s.Seq, "the entry differs from the one in the "+rec.from)
+				err = newDistrustError(s.Seq, "the entry differs from the one in the "+rec.from)
 			}
 			if errors.Is(err, eventlog.ErrUntrusted) {
-				return serverOccupiedError(err)
+				return newStreamExistsError(err)
 			}
 			return err
 		case s.Seq > stored:
-			if err := rec.appendRestored(ctx, log, s); err != nil {
+			if err := rec.appendRestoredEntry(ctx, log, s); err != nil {
 				return fmt.Errorf("%w: %w", ErrPartlyRestored, err)
 			}
 		}
@@ -101,15 +101,15 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 	})
 }
 
-func serverOccupiedError(cause error) error {
+func newStreamExistsError(cause error) error {
 	return fmt.Errorf("the server already has a stream named %s, which cannot be reused: %w; restore to servers with empty stores, "+
 		"and do not delete the old stores",
 		wire.LogStream, cause)
 }
 
-// markInterruptedStreams marks the auxiliary streams that were created by an interrupted restore,
-// so that this restore fills them from the backup again.
-func (rec *recovery) markInterruptedStreams(ctx context.Context, js jetstream.JetStream) error {
+// markStreamsFromInterruptedRestore marks the auxiliary streams that were created by an interrupted
+// restore, so that this restore fills them from the backup again.
+func (rec *recovery) markStreamsFromInterruptedRestore(ctx context.Context, js jetstream.JetStream) error {
 	status, err := rec.log.Status(ctx)
 	if err != nil || rec.audit.State().Head().Fingerprint == status.Fingerprint(rec.node.dir.home.LedgerID()) {
 		return err

@@ -69,9 +69,9 @@ func (rec *recovery) hasRecordedLoss(store events.Digest) bool {
 	return head.Fingerprint == store && head.Gap != nil && head.Gap.Store == store
 }
 
-// blockUntilLossConfirmed marks the data directory so that no node writes to the ledger until the
+// requireLossConfirmation marks the data directory so that no node writes to the ledger until the
 // owner confirms the loss. It also deletes the data that was derived from the lost part of the log.
-func (rec *recovery) blockUntilLossConfirmed() error {
+func (rec *recovery) requireLossConfirmation() error {
 	h := rec.node.dir.home
 	if !rec.historyMissing {
 		return nil

@@ -18,9 +18,9 @@ import (
 const ReplicaRepair = `do not restart any other server; follow "Repairing a damaged replica" in docs/operations/runbook.md`
 
 const (
-	replicaProblem = "replica_content"
-	// replicaInterval is the time between two checks of the replicas.
-	replicaInterval = 30 * time.Second
+	replicaContentCheckName = "replica_content"
+	// replicaCheckInterval is the time between two checks of the replicas.
+	replicaCheckInterval = 30 * time.Second
 )
 
 // replicaChecker is the part of the log that a replicaWatcher uses.
@@ -48,7 +48,7 @@ type replicaWatcher struct {
 // watchReplicas checks the replicas until ctx is canceled.
 func (s *store) watchReplicas(ctx context.Context) {
 	w := &replicaWatcher{log: s.log, problems: s.problems, scrubInterval: s.scrubInterval}
-	for next := streamCheckInterval; wait.For(ctx, next); next = replicaInterval {
+	for next := streamCheckInterval; wait.For(ctx, next); next = replicaCheckInterval {
 		if err := w.check(ctx); err != nil && ctx.Err() == nil {
 			s.logger.Debug("cannot check the log replicas", "error", err)
 		}
@@ -100,10 +100,10 @@ func (w *replicaWatcher) report() {
 		all = append(all, "the log replica on NATS server "+server+" "+w.damage[server])
 	}
 	if len(all) == 0 {
-		w.problems.Clear(replicaProblem)
+		w.problems.Clear(replicaContentCheckName)
 		return
 	}
-	w.problems.Raise(monitor.Problem{Check: replicaProblem, Message: strings.Join(append(all, ReplicaRepair), "; ")})
+	w.problems.Raise(monitor.Problem{Check: replicaContentCheckName, Message: strings.Join(append(all, ReplicaRepair), "; ")})
 }
 
 // A ServerReport is the result of [CheckServers].
@@ -141,7 +141,7 @@ func CheckServers(ctx context.Context, o Options, contents bool) (r ServerReport
 	}
 	// A node that joined without the configuration files does not know the stream sizes.
 	if h.HoldsFiles() {
-		if err := checkAccount(ctx, js, cfg); errors.Is(err, ErrAccountLimits) {
+		if err := checkAccountLimits(ctx, js, cfg); errors.Is(err, ErrAccountLimits) {
 			r.Limits = err
 		}
 	}

@@ -20,9 +20,9 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// requests serves the API requests that users send to the node. Each request passes through the
-// middleware that [requests.routes] sets up.
-type requests struct {
+// requestServer serves the API requests that users send to the node. Each request passes through
+// the middleware that [requestServer.routes] sets up.
+type requestServer struct {
 	ledger interface {
 		State() *aggregate.State
 		Now() (at events.Instant, trusted bool)
@@ -41,7 +41,7 @@ type requests struct {
 	byVerb      map[wire.Verb]endpoint.Serve
 	cancelWaits context.CancelFunc // cancels the requests that are waiting for an effect to change
 
-	bandwidth bandwidth
+	bandwidth bandwidthLimiter
 
 	mu sync.Mutex
 	// number of unanswered requests per caller, including long polls
@@ -69,7 +69,7 @@ func chain(serve endpoint.Serve, steps ...middleware) endpoint.Serve {
 
 // routes returns the handler of each verb, wrapped in its middleware. The innermost handler decodes
 // the request and serves it.
-func (rs *requests) routes(a handlers) map[wire.Verb]endpoint.Serve {
+func (rs *requestServer) routes(a handlers) map[wire.Verb]endpoint.Serve {
 	all := map[wire.Verb]endpoint.Serve{}
 	for _, verb := range wire.Verbs() {
 		all[verb] = chain(serveUnsupported, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser)
@@ -81,7 +81,7 @@ func (rs *requests) routes(a handlers) map[wire.Verb]endpoint.Serve {
 		all[verb] = chain(serve, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser)
 	}
 	for verb, serve := range a.commands {
-		all[verb] = chain(serve, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser, rs.trace, rs.denials, rs.markCommitUnknown, rs.requireTakeOver)
+		all[verb] = chain(serve, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser, rs.withTracing, rs.denials, rs.markCommitUnknown, rs.requireTakeOver)
 	}
 	all[wire.LedgerUpgrade] = chain(a.upgrade, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser, rs.requireTakeOver)
 	return all
@@ -93,7 +93,7 @@ func serveUnsupported(context.Context, endpoint.Request) (any, *wire.Error) {
 }
 
 // observe reports the outcome of each request to the monitor.
-func (rs *requests) observe(next endpoint.Serve) endpoint.Serve {
+func (rs *requestServer) observe(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
 		rs.replied(ctx, r, refusal)
@@ -102,8 +102,8 @@ func (rs *requests) observe(next endpoint.Serve) endpoint.Serve {
 }
 
 // limitInFlight limits the requests that each principal has in flight, so that one principal cannot
-// exhaust shared resources (SPEC 12).
-func (rs *requests) limitInFlight(next endpoint.Serve) endpoint.Serve {
+// exhaust shared resources (specification section 12).
+func (rs *requestServer) limitInFlight(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		if !rs.acquire(r.Caller) {
 			return nil, wire.NewError(wire.QuotaExceeded, "this user has reached the limit on concurrent requests")
@@ -113,7 +113,7 @@ func (rs *requests) limitInFlight(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
-func (rs *requests) acquire(who endpoint.Caller) bool {
+func (rs *requestServer) acquire(who endpoint.Caller) bool {
 	limit := rs.ledger.State().Head().Limits.RequestsInFlight // 0 means unlimited
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -127,7 +127,7 @@ func (rs *requests) acquire(who endpoint.Caller) bool {
 	return true
 }
 
-func (rs *requests) release(who endpoint.Caller) {
+func (rs *requestServer) release(who endpoint.Caller) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if rs.inFlight[who]--; rs.inFlight[who] == 0 {
@@ -137,7 +137,7 @@ func (rs *requests) release(who endpoint.Caller) {
 
 // rejectExpiredUser refuses an expired user, even if an external server still accepts the user's
 // connection.
-func (rs *requests) rejectExpiredUser(next endpoint.Serve) endpoint.Serve {
+func (rs *requestServer) rejectExpiredUser(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		at, _ := rs.ledger.Now()
 		if u, known := rs.ledger.State().User(events.ActorOf(r.Tenant, r.Principal)); known && u.Expired(at) {
@@ -150,7 +150,7 @@ func (rs *requests) rejectExpiredUser(next endpoint.Serve) endpoint.Serve {
 // markCommitUnknown turns ledger_unavailable into commit_unknown if the ledger has more than one
 // node. This node did not write the command, but every node receives every request, so a new leader
 // may have committed it.
-func (rs *requests) markCommitUnknown(next endpoint.Serve) endpoint.Serve {
+func (rs *requestServer) markCommitUnknown(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
 		if refusal != nil && refusal.Code == wire.LedgerUnavailable && len(rs.ledger.State().Head().Nodes) > 1 {
@@ -167,7 +167,7 @@ const takeOverTimeout = 10 * time.Second
 // requireTakeOver delays a command until the log has recorded this node's takeover, because the
 // node must not decide any commands before that entry. The command that confirms the clock is
 // exempt, because the takeover may be waiting for that confirmation.
-func (rs *requests) requireTakeOver(next endpoint.Serve) endpoint.Serve {
+func (rs *requestServer) requireTakeOver(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		if r.Verb != wire.LedgerConfirm && !rs.hasTakenOver() {
 			if refusal := rs.awaitTakeOver(ctx); refusal != nil {
@@ -178,7 +178,7 @@ func (rs *requests) requireTakeOver(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
-func (rs *requests) awaitTakeOver(ctx context.Context) *wire.Error {
+func (rs *requestServer) awaitTakeOver(ctx context.Context) *wire.Error {
 	ctx, cancel := context.WithTimeout(ctx, takeOverTimeout)
 	defer cancel()
 	for !rs.hasTakenOver() && rs.ledger.Distrusted() == "" {
@@ -196,7 +196,7 @@ func (rs *requests) awaitTakeOver(ctx context.Context) *wire.Error {
 // serve starts serving requests, and returns once the server has registered the subscriptions. If
 // `shared` is not nil, every node receives every request, and `shared` selects the node that
 // replies.
-func (rs *requests) serve(ctx context.Context, conn *nats.Conn, a handlers, shared endpoint.Shared) error {
+func (rs *requestServer) serve(ctx context.Context, conn *nats.Conn, a handlers, shared endpoint.Shared) error {
 	ctx, rs.cancelWaits = context.WithCancel(context.WithoutCancel(ctx))
 	var err error
 	if rs.service, err = endpoint.New(ctx, conn, Version, rs.log); err != nil {
@@ -224,12 +224,12 @@ func (rs *requests) serve(ctx context.Context, conn *nats.Conn, a handlers, shar
 // serveLocal serves a request that did not arrive over NATS, using the same middleware as a NATS
 // request. It also checks that the user's role permits the verb, because the request bypassed the
 // NATS server's authorization.
-func (rs *requests) serveLocal(r endpoint.Request) (any, *wire.Error) {
-	return rs.serveLocalUntil(context.Background(), r)
+func (rs *requestServer) serveLocal(r endpoint.Request) (any, *wire.Error) {
+	return rs.serveLocalContext(context.Background(), r)
 }
 
-// serveLocalUntil is like [requests.serveLocal], but stops waiting when ctx is canceled.
-func (rs *requests) serveLocalUntil(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+// serveLocalContext is like [requestServer.serveLocal], but stops waiting when ctx is canceled.
+func (rs *requestServer) serveLocalContext(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	u, known := rs.ledger.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known {
 		return nil, wire.NotInTable()
@@ -242,7 +242,7 @@ func (rs *requests) serveLocalUntil(ctx context.Context, r endpoint.Request) (an
 
 // callHandler calls a handler in-process, subject to the same limits as requests that arrive over
 // NATS. The handler's context is canceled when ctx is canceled or the node stops.
-func (rs *requests) callHandler(ctx context.Context, serve endpoint.Serve, r endpoint.Request) (any, *wire.Error) {
+func (rs *requestServer) callHandler(ctx context.Context, serve endpoint.Serve, r endpoint.Request) (any, *wire.Error) {
 	return rs.service.Ask(func(serving context.Context, r endpoint.Request) (any, *wire.Error) {
 		serving, cancel := context.WithCancel(serving)
 		defer cancel()
@@ -253,7 +253,7 @@ func (rs *requests) callHandler(ctx context.Context, serve endpoint.Serve, r end
 
 // serveAuthority handles a request in which an executor checks whether the effect that it is
 // running is still authorized.
-func (rs *requests) serveAuthority(_ context.Context, r endpoint.Request) (any, *wire.Error) {
+func (rs *requestServer) serveAuthority(_ context.Context, r endpoint.Request) (any, *wire.Error) {
 	tenant, operation, ok := wire.AskedOf(r.Subject)
 	if !ok {
 		return nil, wire.NoSuchEffect()
@@ -268,7 +268,7 @@ func (rs *requests) serveAuthority(_ context.Context, r endpoint.Request) (any, 
 
 // stop refuses new requests, cancels long polls, and blocks until every pending request has been
 // answered.
-func (rs *requests) stop() error {
+func (rs *requestServer) stop() error {
 	stopped := make(chan error, 1)
 	go func() { stopped <- rs.service.Stop() }()
 	rs.cancelWaits()

@@ -55,9 +55,9 @@ func streamSizes(c home.Config) map[string]int64 {
 	}
 }
 
-// checkAccount checks the JetStream limits of the NATS account. If any are too low for the ledger,
-// it returns an error that wraps [ErrAccountLimits] and lists them.
-func checkAccount(ctx context.Context, js jetstream.JetStream, c home.Config) error {
+// checkAccountLimits checks the JetStream limits of the NATS account. If any are too low for the
+// ledger, it returns an error that wraps [ErrAccountLimits] and lists them.
+func checkAccountLimits(ctx context.Context, js jetstream.JetStream, c home.Config) error {
 	account, err := js.AccountInfo(ctx)
 	if err != nil {
 		return fmt.Errorf("read the account limits: %w", err)

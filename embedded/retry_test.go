@@ -15,8 +15,8 @@ import (
 // retryOn429 edits the charge contract so that a 429 proves no_effect and allows a retry.
 var retryOn429 = []string{"outcomes:\n", "outcomes:\n  - {when: response.status == 429, outcome: no_effect, retry: true}\n"}
 
-// rejectFirst makes the service respond with 429 to its first n requests.
-func (s *service) rejectFirst(n int64) {
+// rejectFirstRequests makes the service respond with 429 to its first n requests.
+func (s *fakePaymentService) rejectFirstRequests(n int64) {
 	var seen atomic.Int64
 	s.setHandler(func(w http.ResponseWriter, r *http.Request) {
 		if seen.Add(1) > n {
@@ -28,10 +28,11 @@ func (s *service) rejectFirst(n int64) {
 	})
 }
 
-// retry submits a charge of 5 cents with the retry flag set, and waits for the outcome.
-func (r *rig) retry(causal string) wire.Effect {
+// submitWithRetryFlag submits a charge of 5 cents with the retry flag set, and waits for the
+// outcome.
+func (r *fixture) submitWithRetryFlag(causal string) wire.Effect {
 	r.Helper()
-	e, err := r.as("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: charge("r", causal, 5),
+	e, err := r.userClient("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", causal, 5),
 		Retry: true, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		r.Fatal(err)
@@ -41,37 +42,37 @@ func (r *rig) retry(causal string) wire.Effect {
 
 // Each retry is a new effect that reuses the first attempt's key, even after a restart. Nothing is
 // sent if the request lacks the retry flag or if an earlier attempt succeeded.
-func TestRetriesSendTheFirstKey(t *testing.T) {
+func TestRetriesReuseFirstIdempotencyKey(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.rejectFirst(2)
-	r := startRig(t, s, retryOn429...)
+	s.rejectFirstRequests(2)
+	r := startFixture(t, s, retryOn429...)
 	first := r.submit("r", "c")
 	wantSettled(t, first, events.OutcomeNoEffect)
 	if !first.Retryable || first.RetryAfterMS != 7000 {
-		t.Fatal(show(first))
+		t.Fatal(formatEffect(first))
 	}
 	if repeat := r.submit("r", "c"); repeat.EffectID != first.EffectID || !repeat.Repeat {
-		t.Fatal(show(repeat))
+		t.Fatal(formatEffect(repeat))
 	}
-	s.checkSendsOfKey(t, first.IdempotencyKey, 1)
+	s.checkSendCountForKey(t, first.IdempotencyKey, 1)
 
-	if second := r.retry("c"); second.RetryNumber != 2 || second.CausalID != "c#2" || !second.Retryable {
-		t.Fatal(show(second))
+	if second := r.submitWithRetryFlag("c"); second.RetryNumber != 2 || second.CausalID != "c#2" || !second.Retryable {
+		t.Fatal(formatEffect(second))
 	}
 	r.restart()
-	third := r.retry("c")
+	third := r.submitWithRetryFlag("c")
 	wantSettled(t, third, events.OutcomeSucceeded)
-	if repeat := r.retry("c"); third.RetryNumber != 3 || repeat.EffectID != third.EffectID || !repeat.Repeat {
-		t.Fatal(show(third), show(repeat))
+	if repeat := r.submitWithRetryFlag("c"); third.RetryNumber != 3 || repeat.EffectID != third.EffectID || !repeat.Repeat {
+		t.Fatal(formatEffect(third), formatEffect(repeat))
 	}
-	if e := r.get(first.EffectID); e.Retryable || e.LatestAttempt != third.EffectID {
-		t.Fatal(show(e))
+	if e := r.getEffect(first.EffectID); e.Retryable || e.LatestAttempt != third.EffectID {
+		t.Fatal(formatEffect(e))
 	}
-	s.checkSendsOfKey(t, first.IdempotencyKey, 3)
+	s.checkSendCountForKey(t, first.IdempotencyKey, 3)
 	r.checkBudget(0, 5, 0)
 	r.stop()
-	r.verify(r.readStored())
+	r.verify(r.readStoredLog())
 	checkProjection(t, r)
 }
 
@@ -79,11 +80,11 @@ func TestRetriesSendTheFirstKey(t *testing.T) {
 // the backup was taken before the first attempt, the step is sent again with the idempotency key
 // that the service has already seen. If the backup includes the first attempt, the step cannot be
 // retried.
-func TestRetryAfterRestore(t *testing.T) {
+func TestRetryAfterRestoreDoesNotChargeTwice(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.rejectFirst(1)
-	r := startRig(t, s, retryOn429...)
+	s.rejectFirstRequests(1)
+	r := startFixture(t, s, retryOn429...)
 	backUp := func() string {
 		r.stop()
 		defer r.start()
@@ -96,7 +97,7 @@ func TestRetryAfterRestore(t *testing.T) {
 	restore := func(dir string) {
 		r.stop()
 		r.dir, r.opts.Data = dir, dir
-		confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: dir}, foldAndCheck(t, r.readStored()))
+		confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: dir}, foldAndCheck(t, r.readStoredLog()))
 		if err != nil || !confirmed.HistoryMissing {
 			t.Fatalf("%+v, %v", confirmed, err)
 		}
@@ -105,18 +106,18 @@ func TestRetryAfterRestore(t *testing.T) {
 	beforeStep := backUp()
 	first := r.submit("r", "c")
 	afterFirst := backUp()
-	wantSettled(t, r.retry("c"), events.OutcomeSucceeded)
-	s.checkSendsOfKey(t, first.IdempotencyKey, 2)
+	wantSettled(t, r.submitWithRetryFlag("c"), events.OutcomeSucceeded)
+	s.checkSendCountForKey(t, first.IdempotencyKey, 2)
 
 	restore(afterFirst)
-	if e := r.retry("c"); e.EffectID != first.EffectID || !e.Repeat || e.Retryable {
-		t.Fatal(show(e))
+	if e := r.submitWithRetryFlag("c"); e.EffectID != first.EffectID || !e.Repeat || e.Retryable {
+		t.Fatal(formatEffect(e))
 	}
-	s.checkSendsOfKey(t, first.IdempotencyKey, 2)
+	s.checkSendCountForKey(t, first.IdempotencyKey, 2)
 
 	restore(beforeStep)
-	wantSettled(t, r.retry("c"), events.OutcomeSucceeded)
-	s.checkSendsOfKey(t, first.IdempotencyKey, 3)
+	wantSettled(t, r.submitWithRetryFlag("c"), events.OutcomeSucceeded)
+	s.checkSendCountForKey(t, first.IdempotencyKey, 3)
 	if total := s.totalCharged(); total != 5 {
 		t.Errorf("the service charged %d, want 5", total)
 	}

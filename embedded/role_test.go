@@ -15,21 +15,21 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// everyRole lists all roles. For each role, [embedded.Init] creates a user with the same name.
-var everyRole = []events.Role{events.RoleProducer, events.RoleOperator, events.RoleApprover, events.RoleAuditor, events.RoleExecutor}
+// allRoles lists all roles. For each role, [embedded.Init] creates a user with the same name.
+var allRoles = []events.Role{events.RoleProducer, events.RoleOperator, events.RoleApprover, events.RoleAuditor, events.RoleExecutor}
 
 // requestsByVerb returns a valid request for each verb. The requests refer to three effects:
 // `waits` is awaiting approval, `held` has been prepared, and `lost` is unknown.
-func (r *rig) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]any {
+func (r *fixture) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]any {
 	r.Helper()
 	named := wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"}
-	p := r.pendingFor(waits)
-	below := taskRequest("below", 5)
+	p := r.getPendingApproval(waits)
+	below := newTaskOpenRequest("below", 5)
 	below.Parent = "shop"
 	return map[wire.Verb]any{
 		wire.TaskOpen: below, wire.TaskAmend: wire.TaskAmendRequest{TaskID: "below"}, wire.TaskCloseVerb: wire.TaskCloseRequest{TaskID: "below"}, wire.TaskGet: wire.TaskGetRequest{TaskID: "shop"}, wire.TaskList: wire.TaskListRequest{},
-		wire.EffectPrepare: charge("r", "held", 5), wire.EffectSubmit: wire.SubmitRequest{PrepareRequest: charge("r", "lost", 6)},
-		wire.EffectAdmit:    wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")},
+		wire.EffectPrepare: newChargeRequest("r", "held", 5), wire.EffectSubmit: wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "lost", 6)},
+		wire.EffectAdmit:    wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: newSealedContext("r", "held")},
 		wire.EffectGet:      wire.GetRequest{EffectID: held.EffectID},
 		wire.EffectResponse: wire.ResponseRequest{EffectID: lost.EffectID},
 		wire.EffectList:     wire.ListRequest{},
@@ -37,10 +37,10 @@ func (r *rig) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]any {
 		wire.EffectWithdraw: named, wire.PermitRevoke: named,
 		wire.EffectAcknowledge: wire.EffectReasonRequest{EffectID: lost.EffectID, Reason: "test"},
 		wire.EffectReconcile:   wire.ReconcileRequest{EffectID: lost.EffectID},
-		wire.EffectSettle:      wire.SettleRequest{EffectID: lost.EffectID, Outcome: events.OutcomeFailed, Evidence: evidence},
+		wire.EffectSettle:      wire.SettleRequest{EffectID: lost.EffectID, Outcome: events.OutcomeFailed, Evidence: operatorEvidence},
 		wire.PermitPending:     wire.PendingRequest{},
-		wire.PermitApprove:     r.decision("approver", waits.EffectID, p.Statement),
-		wire.PermitDeny:        r.decision("approver", waits.EffectID, p.DenyStatement),
+		wire.PermitApprove:     r.newSignedDecision("approver", waits.EffectID, p.Statement),
+		wire.PermitDeny:        r.newSignedDecision("approver", waits.EffectID, p.DenyStatement),
 		wire.RunCancel:         wire.RunRequest{RunID: "r"}, wire.RunGet: wire.RunRequest{RunID: "r"},
 		wire.LedgerPause: wire.PauseRequest{Reason: "test"}, wire.LedgerResume: wire.PauseRequest{}, wire.LedgerReport: wire.ReportRequest{},
 		wire.ArchiveRun: wire.ArchiveRunRequest{}, wire.ArchiveStatus: wire.EmptyRequest{},
@@ -52,9 +52,9 @@ func (r *rig) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]any {
 }
 
 // servedVerbs lists the verbs that the running node serves.
-func (r *rig) servedVerbs() (verbs []wire.Verb) {
+func (r *fixture) servedVerbs() (verbs []wire.Verb) {
 	r.Helper()
-	m, err := r.as("auditor").Conn().Request("$SRV.INFO.effectd", nil, waitTimeout)
+	m, err := r.userClient("auditor").Conn().Request("$SRV.INFO.effectd", nil, waitTimeout)
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -78,20 +78,20 @@ func (r *rig) servedVerbs() (verbs []wire.Verb) {
 
 // Each verb can be called only by the roles that have been granted it. The NATS server refuses
 // requests from all other roles, and the ledger itself refuses them if the server is configured to
-// allow everything (SPEC 6, 12).
-func TestEveryVerbOfEveryRole(t *testing.T) {
+// allow everything (specification sections 6, 12).
+func TestVerbsAreRestrictedByRole(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newApprovalRig(t, s, 100_000)
-	r.write("policy.cedar", largePolicy+`permit (principal, action in [Action::"settle", Action::"acknowledge"], resource);`)
+	r := newApprovalFixture(t, s, 100_000)
+	r.writeFile("policy.cedar", largeChargePolicy+`permit (principal, action in [Action::"settle", Action::"acknowledge"], resource);`)
 	r.reload()
 	s.setHandler(dropConnection)
-	lost, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "lost", 6), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	lost, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "lost", 6), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	wantUnknown(t, lost, events.ReasonResponseLost)
-	held, err := r.as("producer").Prepare(t.Context(), charge("r", "held", 5))
+	held, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "held", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,13 +109,13 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 	before := r.lastSeq()
 	forEachForbidden := func(refused func(who string, verb wire.Verb, answer map[string]any, err error)) {
 		t.Helper()
-		for _, role := range everyRole {
+		for _, role := range allRoles {
 			who := string(role)
 			for _, verb := range verbs {
 				if slices.Contains(natsserver.Verbs(role), verb) {
 					continue
 				}
-				answer, err := client.Call[any, map[string]any](t.Context(), r.as(who), verb, verbRequests[verb])
+				answer, err := client.Call[any, map[string]any](t.Context(), r.userClient(who), verb, verbRequests[verb])
 				refused(who, verb, answer, err)
 			}
 		}
@@ -130,7 +130,7 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 	}
 
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	x.stop()
 	for _, u := range x.options.Nkeys {
 		if p := u.Permissions; p != nil && slices.ContainsFunc(p.Publish.Allow, func(subject string) bool { return strings.HasPrefix(subject, "effects.api.main.") }) {
@@ -142,7 +142,7 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 	r.start()
 	before = r.lastSeq()
 	forEachForbidden(func(who string, verb wire.Verb, answer map[string]any, err error) {
-		switch code := codeOf(err); {
+		switch code := refusalCode(err); {
 		case code == wire.Forbidden, code == wire.UnknownEffect, code == wire.UnknownTask, code == wire.UnknownRun:
 		case err == nil && len(listItems(answer)) == 0 && (answer["items"] != nil || answer["pending"] != nil):
 		default:
@@ -162,12 +162,12 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 	}
 	slices.SortStableFunc(order, func(a, b wire.Verb) int { return last(a) - last(b) })
 	for _, verb := range order {
-		for _, role := range everyRole {
+		for _, role := range allRoles {
 			if !slices.Contains(natsserver.Verbs(role), verb) {
 				continue
 			}
-			_, err := client.Call[any, map[string]any](t.Context(), r.as(string(role)), verb, verbRequests[verb])
-			if code := codeOf(err); err != nil && code != wire.IllegalTransition && code != wire.TooLate && code != wire.Revoked &&
+			_, err := client.Call[any, map[string]any](t.Context(), r.userClient(string(role)), verb, verbRequests[verb])
+			if code := refusalCode(err); err != nil && code != wire.IllegalTransition && code != wire.TooLate && code != wire.Revoked &&
 				(verb != wire.ArchiveRun || code != wire.Unsupported) &&
 				(verb != wire.EffectResponse || code != wire.NoResponse && code != wire.Forbidden) {
 				t.Errorf("%s calls %s: %v", role, verb, err)

@@ -29,12 +29,12 @@ var rollingDuration = flag.Duration("rolling", 0, "how long servers and nodes ar
 // maxReplyTime is the longest that a request is allowed to take while one node or server is down.
 const maxReplyTime = 5 * time.Second
 
-// A fleet is a test deployment of two effectd processes and three NATS servers that runs under
-// continuous load.
-type fleet struct {
+// A testDeployment is a test deployment of two effectd processes and three NATS servers that runs
+// under continuous load.
+type testDeployment struct {
 	testing.TB
 	*cluster
-	rigs  [2]*rig
+	rigs  [2]*fixture
 	nodes [2]*process
 	log   *eventlog.Stream
 
@@ -57,30 +57,32 @@ type downtime struct {
 // sendTimeout is the timeout of the charge operation that these tests use.
 const sendTimeout = 5 * time.Second
 
-func newFleet(t testing.TB, s *service, edits ...string) *fleet {
-	r, c := newClusterRig(t, s, edits...)
-	f := &fleet{TB: t, cluster: c, rigs: [2]*rig{r, {TB: t, dir: filepath.Join(t.TempDir(), "second")}}, accepted: map[events.EffectID]time.Time{},
+func newTestDeployment(t testing.TB, s *fakePaymentService, edits ...string) *testDeployment {
+	r, c := newClusterFixture(t, s, edits...)
+	f := &testDeployment{TB: t, cluster: c, rigs: [2]*fixture{r, {TB: t, dir: filepath.Join(t.TempDir(), "second")}}, accepted: map[events.EffectID]time.Time{},
 		refused: map[wire.Code]int{}}
-	r.write("effectd.yaml", "limits: {effect_records: 1000000, live_bytes: 4GiB}\n")
-	f.serve(0)
-	awaitLeader(t, c.streams(1).Conn(), r.home().LedgerID())
-	if _, err := embedded.Join(t.Context(), embedded.JoinOptions{Data: f.rigs[1].dir, NATSURL: c.url(1), NKeyFile: c.keyFile, Logger: logger()}); err != nil {
+	r.writeFile("effectd.yaml", "limits: {effect_records: 1000000, live_bytes: 4GiB}\n")
+	f.startNode(0)
+	awaitLeader(t, c.connectJetStream(1).Conn(), r.openHome().LedgerID())
+	if _, err := embedded.Join(t.Context(), embedded.JoinOptions{Data: f.rigs[1].dir, NATSURL: c.urls(1), NKeyFile: c.keyFile, Logger: newTestLogger()}); err != nil {
 		t.Fatal(err)
 	}
-	f.serve(1)
+	f.startNode(1)
 	var err error
-	if f.log, err = eventlog.Attach(t.Context(), c.streams(2), eventlog.Config{LedgerID: r.home().LedgerID()}); err != nil {
+	if f.log, err = eventlog.Attach(t.Context(), c.connectJetStream(2), eventlog.Config{LedgerID: r.openHome().LedgerID()}); err != nil {
 		t.Fatal(err)
 	}
 	return f
 }
 
-func (f *fleet) serve(i int) { f.nodes[i] = f.rigs[i].serve("--nats", f.url(i), "--nkey", f.keyFile) }
+func (f *testDeployment) startNode(i int) {
+	f.nodes[i] = f.rigs[i].serve("--nats", f.urls(i), "--nkey", f.keyFile)
+}
 
 // nodeName returns the name of node i in the log.
-func (f *fleet) nodeName(i int) string {
+func (f *testDeployment) nodeName(i int) string {
 	f.Helper()
-	h := f.rigs[i].home()
+	h := f.rigs[i].openHome()
 	config, err := h.LoadConfig()
 	if err != nil {
 		f.Fatal(err)
@@ -88,27 +90,27 @@ func (f *fleet) nodeName(i int) string {
 	return h.Node(config)
 }
 
-// entries returns all entries in the log, retrying until the log is available.
-func (f *fleet) entries() (all []events.Stored) {
+// readEntries returns all entries in the log, retrying until the log is available.
+func (f *testDeployment) readEntries() (all []events.Stored) {
 	eventually(f, "the log is read", func() bool {
 		last, err := f.log.Last(f.Context())
 		if err == nil {
-			all, err = readTo(f.Context(), f.log, last)
+			all, err = readLogPrefix(f.Context(), f.log, last)
 		}
 		return err == nil
 	})
 	return all
 }
 
-func (f *fleet) leaderIndex() int {
-	if lastLeaderOf(f.entries()) == f.nodeName(0) {
+func (f *testDeployment) leaderIndex() int {
+	if findLastLeader(f.readEntries()) == f.nodeName(0) {
 		return 0
 	}
 	return 1
 }
 
 // pay retries one payment until it is accepted.
-func (f *fleet) pay(ctx context.Context, producer *client.Client, causal string) {
+func (f *testDeployment) pay(ctx context.Context, producer *client.Client, causal string) {
 	again := time.NewTicker(50 * time.Millisecond)
 	defer again.Stop()
 	for !f.tryPay(ctx, producer, causal) {
@@ -121,12 +123,12 @@ func (f *fleet) pay(ctx context.Context, producer *client.Client, causal string)
 }
 
 // tryPay makes a single attempt to submit a payment and records the result.
-func (f *fleet) tryPay(ctx context.Context, producer *client.Client, causal string) bool {
+func (f *testDeployment) tryPay(ctx context.Context, producer *client.Client, causal string) bool {
 	conn := producer.Conn()
 	connected, reconnects, began := conn.IsConnected(), conn.Stats().Reconnects, time.Now()
 	within, cancel := context.WithTimeout(ctx, maxReplyTime)
 	defer cancel()
-	e, err := producer.Submit(within, wire.SubmitRequest{PrepareRequest: charge("r", causal, 1), Wait: wire.WaitAdmitted})
+	e, err := producer.Submit(within, wire.SubmitRequest{PrepareRequest: newChargeRequest("r", causal, 1), Wait: wire.WaitAdmitted})
 	took := time.Since(began)
 	// If the connection was interrupted, the server may have died before it could deliver the
 	// reply.
@@ -149,7 +151,7 @@ func (f *fleet) tryPay(ctx context.Context, producer *client.Client, causal stri
 }
 
 // logStep logs the next step, and the results so far.
-func (f *fleet) logStep(what string, args ...any) {
+func (f *testDeployment) logStep(what string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.Logf("%s %d accepted, %v refused, %d not answered; now %s", time.Now().UTC().Format("15:04:05.000"), len(f.accepted), f.refused, len(f.unanswered), fmt.Sprintf(what, args...))
@@ -157,7 +159,7 @@ func (f *fleet) logStep(what string, args ...any) {
 
 // injectOutage injects a fault by calling `do`, waits for the log to recover, and records that
 // period as an outage.
-func (f *fleet) injectOutage(do func()) {
+func (f *testDeployment) injectOutage(do func()) {
 	began := time.Now()
 	do()
 	f.awaitReplicas()
@@ -167,9 +169,9 @@ func (f *fleet) injectOutage(do func()) {
 }
 
 // awaitReplicas waits until every server has the whole log.
-func (f *fleet) awaitReplicas() {
+func (f *testDeployment) awaitReplicas() {
 	f.Helper()
-	js := f.streams(0)
+	js := f.connectJetStream(0)
 	defer js.Conn().Close()
 	eventually(f, "every server has the log", func() bool {
 		ctx, cancel := context.WithTimeout(f.Context(), time.Second)
@@ -188,11 +190,11 @@ func (f *fleet) awaitReplicas() {
 }
 
 // awaitClaim waits until node i has claimed an effect after the entry with sequence `since`.
-func (f *fleet) awaitClaim(i int, since uint64) {
+func (f *testDeployment) awaitClaim(i int, since uint64) {
 	f.Helper()
 	name := f.nodeName(i)
 	eventually(f, "the restarted node sends", func() bool {
-		for _, entry := range f.entries()[since:] {
+		for _, entry := range f.readEntries()[since:] {
 			for _, ev := range entry.Events {
 				if d, ok := ev.Data.(events.Dispatched); ok && d.Dispatcher.Node == name {
 					return true
@@ -206,14 +208,14 @@ func (f *fleet) awaitClaim(i int, since uint64) {
 // Two nodes on three NATS servers handle fifty payments per second while the test restarts, kills
 // and freezes them. Every request must get a reply, and every accepted payment must be sent once.
 // The only effects that may end up unknown or unsent are those that were in flight during a fault
-// (SPEC 8, 18, 19).
+// (specification sections 8, 18, 19).
 func TestRollingRestarts(t *testing.T) {
 	tiertest.System(t)
 	s := newService(t)
-	f := newFleet(t, s, "timeout: 60s", "timeout: "+sendTimeout.String())
-	producer, operator := dial(t, f.url(2), f.rigs[0].dir, "producer"), dial(t, f.url(2), f.rigs[0].dir, "operator")
-	mustOpenTask(t, operator, taskRequest("shop", 10_000_000))
-	settled := len(f.entries())
+	f := newTestDeployment(t, s, "timeout: 60s", "timeout: "+sendTimeout.String())
+	producer, operator := dial(t, f.urls(2), f.rigs[0].dir, "producer"), dial(t, f.urls(2), f.rigs[0].dir, "operator")
+	mustOpenTask(t, operator, newTaskOpenRequest("shop", 10_000_000))
+	settled := len(f.readEntries())
 	pause, frozen := time.Second, 6*time.Second
 	if *rollingDuration > 0 {
 		pause, frozen = 8*time.Second, 20*time.Second
@@ -236,7 +238,7 @@ func TestRollingRestarts(t *testing.T) {
 		}
 	})
 	for began := time.Now(); ; {
-		f.runRound(pause, frozen)
+		f.runFaultRound(pause, frozen)
 		if time.Since(began) >= *rollingDuration {
 			break
 		}
@@ -246,30 +248,30 @@ func TestRollingRestarts(t *testing.T) {
 	f.checkResults(s, settled, int(asked.Load()))
 }
 
-// runRound runs one round of faults. It restarts every server and node, kills the leader, freezes
-// the leader, and finally kills two servers so that the log loses its quorum. In the system test
-// tier, it restarts only one of the servers and returns after killing the leader.
-func (f *fleet) runRound(pause, frozen time.Duration) {
+// runFaultRound runs one round of faults. It restarts every server and node, kills the leader,
+// freezes the leader, and finally kills two servers so that the log loses its quorum. In the system
+// test tier, it restarts only one of the servers and returns after killing the leader.
+func (f *testDeployment) runFaultRound(pause, frozen time.Duration) {
 	for i := range tiertest.Pick(0, 1, len(f.members)) {
 		f.logStep("server %d is restarted", i)
-		f.injectOutage(func() { f.kill(i); time.Sleep(pause); f.start(i) })
+		f.injectOutage(func() { f.killServer(i); time.Sleep(pause); f.start(i) })
 	}
 	for i := range f.nodes {
 		f.logStep("node %d is restarted", i)
 		f.nodes[i].terminate(f)
 		f.logStep("node %d has stopped", i)
 		time.Sleep(pause)
-		since := len(f.entries())
-		f.serve(i)
+		since := len(f.readEntries())
+		f.startNode(i)
 		f.logStep("node %d serves again", i)
 		f.awaitClaim(i, uint64(since))
 	}
 	i := f.leaderIndex()
 	f.logStep("the leader, node %d, is killed", i)
-	f.interrupt(i, f.nodes[i].kill)
+	f.interruptNode(i, f.nodes[i].kill)
 	time.Sleep(pause)
-	since := len(f.entries())
-	f.serve(i)
+	since := len(f.readEntries())
+	f.startNode(i)
 	f.awaitClaim(i, uint64(since))
 	if tiertest.Pick(true, true, false) {
 		return
@@ -277,7 +279,7 @@ func (f *fleet) runRound(pause, frozen time.Duration) {
 	i = f.leaderIndex()
 	f.logStep("the leader, node %d, is frozen", i)
 	f.injectOutage(func() {
-		f.interrupt(i, func() {
+		f.interruptNode(i, func() {
 			f.nodes[i].signal(f, syscall.SIGSTOP)
 			time.Sleep(frozen)
 			f.nodes[i].signal(f, syscall.SIGCONT)
@@ -286,17 +288,17 @@ func (f *fleet) runRound(pause, frozen time.Duration) {
 	time.Sleep(pause)
 	f.logStep("two servers are killed")
 	f.injectOutage(func() {
-		f.kill(0)
+		f.killServer(0)
 		time.Sleep(pause)
-		f.kill(1)
+		f.killServer(1)
 		time.Sleep(frozen)
 		f.start(0)
 		f.start(1)
 	})
 }
 
-// interrupt calls `do`, which kills or freezes node i, and records the downtime.
-func (f *fleet) interrupt(i int, do func()) {
+// interruptNode calls `do`, which kills or freezes node i, and records the downtime.
+func (f *testDeployment) interruptNode(i int, do func()) {
 	d := downtime{node: f.nodeName(i), from: time.Now()}
 	do()
 	d.to = time.Now()
@@ -306,7 +308,7 @@ func (f *fleet) interrupt(i int, do func()) {
 // wasInterrupted reports whether the node that claimed e was killed or frozen while it held the
 // claim. That is the only valid reason for an effect to be unknown in this test, because the
 // service always responds, and results wait in the spool while the log is unavailable.
-func (f *fleet) wasInterrupted(e *aggregate.Effect) bool {
+func (f *testDeployment) wasInterrupted(e *aggregate.Effect) bool {
 	return e.Claim != nil && slices.ContainsFunc(f.downtimes, func(d downtime) bool {
 		at := e.Claim.At.Time()
 		return e.Claim.Dispatcher.Node == d.node && at.After(d.from.Add(-sendTimeout)) && at.Before(d.to.Add(time.Second))
@@ -315,12 +317,12 @@ func (f *fleet) wasInterrupted(e *aggregate.Effect) bool {
 
 // checkResults checks that the log is consistent with the requests that the service received and
 // the replies that the clients received.
-func (f *fleet) checkResults(s *service, settled, asked int) {
+func (f *testDeployment) checkResults(s *fakePaymentService, settled, asked int) {
 	f.Helper()
 	var entries []events.Stored
 	var state *aggregate.State
 	eventually(f, "every effect is settled, except those of a killed or frozen node", func() bool {
-		entries = f.entries()
+		entries = f.readEntries()
 		state = foldAndCheck(f, entries)
 		open := 0
 		state.EachEffect(func(e *aggregate.Effect) bool {
@@ -367,7 +369,7 @@ func (f *fleet) checkResults(s *service, settled, asked int) {
 			}
 		case e.Settled != nil && e.Settled.Outcome == events.OutcomeSucceeded && n == 0:
 			f.Errorf("effect %s succeeded, but the service never received it", id)
-		case e.Settled == nil || e.Settled.Outcome != events.OutcomeSucceeded && (n > 0 || !f.wasClaimedInOutage(e)):
+		case e.Settled == nil || e.Settled.Outcome != events.OutcomeSucceeded && (n > 0 || !f.wasClaimedDuringOutage(e)):
 			f.Errorf("effect %s, sent %d times: %s, %+v, claimed %+v", id, n, e.State, e.Settled, e.Claim)
 		}
 	}
@@ -378,30 +380,30 @@ func (f *fleet) checkResults(s *service, settled, asked int) {
 	if len(f.accepted) != asked {
 		f.Errorf("%d of %d are accepted", len(f.accepted), asked)
 	}
-	if missed := slices.DeleteFunc(f.unanswered, f.mayBeLost); len(missed) > 0 {
+	if missed := slices.DeleteFunc(f.unanswered, f.mayHaveBeenLost); len(missed) > 0 {
 		f.Errorf("%d requests had no reply within %s: %.2000v", len(missed), maxReplyTime, missed)
 	}
 }
 
-// kill kills a server.
-func (f *fleet) kill(i int) {
+// killServer kills a server.
+func (f *testDeployment) killServer(i int) {
 	f.mu.Lock()
 	f.kills = append(f.kills, time.Now())
 	f.mu.Unlock()
 	f.cluster.kill(i)
 }
 
-// mayBeLost reports whether a request or its reply may have been in flight on a server that was
-// killed.
-func (f *fleet) mayBeLost(asked time.Time) bool {
+// mayHaveBeenLost reports whether a request or its reply may have been in flight on a server that
+// was killed.
+func (f *testDeployment) mayHaveBeenLost(asked time.Time) bool {
 	return slices.ContainsFunc(f.kills, func(at time.Time) bool {
 		return at.After(asked.Add(-time.Second)) && at.Before(asked.Add(maxReplyTime))
 	})
 }
 
-// wasClaimedInOutage reports whether an effect was claimed while the log was unavailable, or just
-// before its node was frozen.
-func (f *fleet) wasClaimedInOutage(e *aggregate.Effect) bool {
+// wasClaimedDuringOutage reports whether an effect was claimed while the log was unavailable, or
+// just before its node was frozen.
+func (f *testDeployment) wasClaimedDuringOutage(e *aggregate.Effect) bool {
 	for _, o := range f.outages {
 		if e.Claim != nil && e.Claim.At.Time().After(o[0].Add(-time.Second)) && e.Claim.At.Time().Before(o[1]) {
 			return true

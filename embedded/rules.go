@@ -18,7 +18,7 @@ type OperationVersion struct {
 	Number int64
 }
 
-func registry(registered func(OperationVersion) events.Digest) rulesync.Registry {
+func newRulesRegistry(registered func(OperationVersion) events.Digest) rulesync.Registry {
 	return func(name events.OperationName, version int64) events.Digest {
 		return registered(OperationVersion{name, version})
 	}
@@ -33,21 +33,21 @@ func LoadContracts(h *home.Home) ([]*operation.Contract, error) {
 // fails the checks that apply to new contracts. The `registered` callback returns the digest of a
 // version, or "" if the version is not registered.
 func LoadKnownContracts(h *home.Home, registered func(OperationVersion) events.Digest) ([]*operation.Contract, error) {
-	return rulesync.LoadContracts(h, registry(registered))
+	return rulesync.LoadContracts(h, newRulesRegistry(registered))
 }
 
 // LoadRetired reads the list of retired operation versions. It returns an error if a listed version
 // is neither registered (see [LoadKnownContracts]) nor present in `contracts`, because a misspelled
 // name would otherwise leave the intended version active.
 func LoadRetired(h *home.Home, contracts []*operation.Contract, registered func(OperationVersion) events.Digest) ([]home.Retired, error) {
-	return rulesync.LoadRetired(h, contracts, registry(registered))
+	return rulesync.LoadRetired(h, contracts, newRulesRegistry(registered))
 }
 
 // SameVersions checks that each operation version has only one definition. It returns an error if a
 // contract's digest differs from that of another contract with the same version, whether that
 // contract is in another file or is already registered (see [LoadKnownContracts]).
 func SameVersions(contracts []*operation.Contract, registered func(OperationVersion) events.Digest) error {
-	return rulesync.CheckVersions(contracts, registry(registered))
+	return rulesync.CheckVersions(contracts, newRulesRegistry(registered))
 }
 
 // ReadPolicy parses a policy file and validates it against the contracts in the configuration

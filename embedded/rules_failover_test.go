@@ -14,10 +14,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// newPairWithFiles returns two nodes that both have the configuration files.
-func newPairWithFiles(t *testing.T, s *service) (x *externalServer, first, second *rig) {
+// newNodePairWithConfigFiles returns two nodes that both have the configuration files.
+func newNodePairWithConfigFiles(t *testing.T, s *fakePaymentService) (x *externalServer, first, second *fixture) {
 	t.Helper()
-	x, first, second = newPair(t, s)
+	x, first, second = startLeaderAndStandby(t, s)
 	for _, name := range []string{"users.yaml", "policy.cedar", "operations", "keys"} {
 		if out, err := exec.Command("cp", "-a", filepath.Join(first.dir, name), second.dir+"/").CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
@@ -28,34 +28,34 @@ func newPairWithFiles(t *testing.T, s *service) (x *externalServer, first, secon
 }
 
 // failOver stops the leader, and waits until the `next` node has taken over.
-func (es *externalServer) failOver(t *testing.T, gone, next *rig) {
+func (es *externalServer) failOver(t *testing.T, gone, next *fixture) {
 	t.Helper()
 	gone.stop()
 	eventually(t, "the other node takes over", next.node.Writes)
 	// Wait until the new leader responds to probes. If another node started before then, it would
 	// find no leader and take over.
-	awaitLeader(t, es.connect().Conn(), next.home().LedgerID())
+	awaitLeader(t, es.connect().Conn(), next.openHome().LedgerID())
 }
 
 // A node does not load its configuration files when it takes over as the leader, because they may
 // be outdated. Likewise, restarting a leader or a standby does not revert the rules that another
 // node has loaded.
-func TestTakingOverKeepsTheRules(t *testing.T) {
+func TestFailoverPreservesRules(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	x, first, second := newPairWithFiles(t, s)
+	x, first, second := newNodePairWithConfigFiles(t, s)
 	second.addUser("leaves", events.RoleProducer)
-	second.write("policy.cedar", forbidCharges)
+	second.writeFile("policy.cedar", forbidChargesPolicy)
 	second.reload() // the node remains a standby
 	if second.node.Writes() {
 		t.Fatal("a node took over to load its files")
 	}
-	if err := second.home().RemoveUser("main", "leaves"); err != nil {
+	if err := second.openHome().RemoveUser("main", "leaves"); err != nil {
 		t.Fatal(err)
 	}
 	second.reload()
 	rules := func() [2]int {
-		entries := readAll(t, x.log(first.home().LedgerID()))
+		entries := readAll(t, x.attachLog(first.openHome().LedgerID()))
 		return [2]int{countEvents(entries, events.TypePolicyChanged, ""), countEvents(entries, events.TypeAccessChanged, "")}
 	}
 	want := rules()
@@ -65,7 +65,7 @@ func TestTakingOverKeepsTheRules(t *testing.T) {
 			t.Fatalf("%s: %v changes of policy and users, want %v", when, got, want)
 		}
 		producer := dial(t, x.server.ClientURL(), first.dir, "producer")
-		_, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", when, 5)})
+		_, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", when, 5)})
 		wantRefusal(t, err, wire.PolicyDenied)
 	}
 	x.failOver(t, first, second)
@@ -82,14 +82,14 @@ func TestTakingOverKeepsTheRules(t *testing.T) {
 // If you edit a file that is based on an outdated revision, the reload is refused with an error
 // that includes a diff. You must either fetch the current revision from the log or force the
 // change.
-func TestOutdatedFiles(t *testing.T) {
+func TestEditToOutdatedFileIsRefused(t *testing.T) {
 	t.Parallel()
-	_, first, second := newPairWithFiles(t, newService(t))
-	second.write("policy.cedar", forbidCharges)
+	_, first, second := newNodePairWithConfigFiles(t, newService(t))
+	second.writeFile("policy.cedar", forbidChargesPolicy)
 	second.reload()
 	first.reload() // Reloading succeeds, because the outdated file has not been edited.
 	permits := "permit (principal, action, resource);\n// mine"
-	first.write("policy.cedar", permits)
+	first.writeFile("policy.cedar", permits)
 	err := first.node.Reload(t.Context())
 	if !errors.Is(err, embedded.ErrOutdated) {
 		t.Fatal(err)
@@ -103,7 +103,7 @@ func TestOutdatedFiles(t *testing.T) {
 	// The node tries to apply the refused change again at startup, but still serves requests.
 	first.start()
 	eventually(t, "the log's policy applies", func() bool { return first.status().PolicyRevision == 2 })
-	if err := first.home().Rebase(func(b *home.Basis) { b.Policy.Number = 2 }); err != nil {
+	if err := first.openHome().Rebase(func(b *home.Basis) { b.Policy.Number = 2 }); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "it is loaded", func() bool { return first.node.Reload(t.Context()) == nil })
@@ -112,12 +112,12 @@ func TestOutdatedFiles(t *testing.T) {
 
 // A data directory from version 0.1.0 does not record which revision each configuration file is
 // based on, so the node looks up those revisions in the log.
-func TestFilesWithoutBaseRevision(t *testing.T) {
+func TestMissingBaseRevisionsAreFoundInLog(t *testing.T) {
 	t.Parallel()
-	_, first, second := newPairWithFiles(t, newService(t))
-	second.write("policy.cedar", forbidCharges)
+	_, first, second := newNodePairWithConfigFiles(t, newService(t))
+	second.writeFile("policy.cedar", forbidChargesPolicy)
 	second.reload()
-	forget := func(r *rig) {
+	forget := func(r *fixture) {
 		if err := os.Remove(filepath.Join(r.dir, "basis.json")); err != nil {
 			t.Fatal(err)
 		}
@@ -128,7 +128,7 @@ func TestFilesWithoutBaseRevision(t *testing.T) {
 		t.Errorf("an older file became revision %d", got)
 	}
 	forget(first)
-	first.write("policy.cedar", "permit (principal, action, resource);\n// mine")
+	first.writeFile("policy.cedar", "permit (principal, action, resource);\n// mine")
 	if err := first.node.Reload(t.Context()); !errors.Is(err, embedded.ErrOutdated) {
 		t.Errorf("a file with an unknown base replaced another node's policy: %v", err)
 	}
@@ -136,17 +136,17 @@ func TestFilesWithoutBaseRevision(t *testing.T) {
 
 // The ledger's limits change only when a node loads new limits from its configuration files. They
 // do not change when a node with an older effectd.yaml starts up or takes over as the leader.
-func TestTakingOverKeepsTheLimits(t *testing.T) {
+func TestFailoverPreservesLimits(t *testing.T) {
 	t.Parallel()
-	x, first, second := newPairWithFiles(t, newService(t))
-	records := func(r *rig) int64 { return r.status().Limits.EffectRecords }
+	x, first, second := newNodePairWithConfigFiles(t, newService(t))
+	records := func(r *fixture) int64 { return r.status().Limits.EffectRecords }
 	if got := records(first); got != 10_000 {
 		t.Fatalf("a file without limits has changed them to %d", got)
 	}
-	second.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 700}\n")
+	second.writeFile("effectd.yaml", "replicas: 1\nlimits: {effect_records: 700}\n")
 	second.reload() // the node remains a standby
 	eventually(t, "the changed limits apply", func() bool { return records(first) == 700 })
-	wantLimit := func(when string, r *rig) {
+	wantLimit := func(when string, r *fixture) {
 		t.Helper()
 		if got := records(r); got != 700 {
 			t.Fatalf("%s: the limit is %d", when, got)
@@ -161,12 +161,12 @@ func TestTakingOverKeepsTheLimits(t *testing.T) {
 	first.start()
 	wantLimit("the first has started alone", first)
 
-	first.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 900}\n")
+	first.writeFile("effectd.yaml", "replicas: 1\nlimits: {effect_records: 900}\n")
 	err := first.node.Reload(t.Context())
 	if !errors.Is(err, embedded.ErrOutdated) || !strings.Contains(err.Error(), "- effect_records: 700\n+ effect_records: 900") {
 		t.Fatalf("reload of outdated limits returned %v", err)
 	}
-	if err := first.home().Rebase(func(b *home.Basis) { b.Limits.Number = 2 }); err != nil {
+	if err := first.openHome().Rebase(func(b *home.Basis) { b.Limits.Number = 2 }); err != nil {
 		t.Fatal(err)
 	}
 	if err := first.node.Reload(t.Context()); err != nil {
@@ -179,21 +179,21 @@ func TestTakingOverKeepsTheLimits(t *testing.T) {
 
 // A user whose key was rotated on one node keeps their identity, even if a node with older
 // configuration files becomes the leader.
-func TestRotatedUserOnTwoNodes(t *testing.T) {
+func TestKeyRotationSurvivesFailover(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	x, first, second := newPairWithFiles(t, s)
+	x, first, second := newNodePairWithConfigFiles(t, s)
 	producer := dial(t, x.server.ClientURL(), first.dir, "producer")
-	held, err := producer.Prepare(t.Context(), charge("r", "held", 5))
+	held, err := producer.Prepare(t.Context(), newChargeRequest("r", "held", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
 	row := func() events.User {
-		u, _ := foldAndCheck(t, readAll(t, x.log(first.home().LedgerID()))).User("main/producer")
+		u, _ := foldAndCheck(t, readAll(t, x.attachLog(first.openHome().LedgerID()))).User("main/producer")
 		return u
 	}
 	former := row().PublicKey
-	r, err := second.home().Rotate("main", "producer", "")
+	r, err := second.openHome().Rotate("main", "producer", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -210,7 +210,7 @@ func TestRotatedUserOnTwoNodes(t *testing.T) {
 	x.failOver(t, second, first)
 	is("the first leads again, with older files")
 	// The server still accepts the previous key.
-	e, err := producer.Admit(t.Context(), wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")})
+	e, err := producer.Admit(t.Context(), wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: newSealedContext("r", "held")})
 	if err != nil || e.EffectID != held.EffectID {
 		t.Fatalf("%+v %v", e, err)
 	}
@@ -223,9 +223,9 @@ func TestRotatedUserOnTwoNodes(t *testing.T) {
 // When a node starts with a different configuration directory, that directory could be a copy of
 // any age. The node therefore ignores a file that matches an earlier revision, and loads a file
 // only if its content is new.
-func TestOldCopyOfConfigProposesNothing(t *testing.T) {
+func TestOldConfigCopyDoesNotRevertPolicy(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	r.stop()
 	other := filepath.Join(t.TempDir(), "config")
 	// This copies the whole data directory, although only the configuration files are needed.
@@ -233,7 +233,7 @@ func TestOldCopyOfConfigProposesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.start()
-	r.write("policy.cedar", forbidCharges)
+	r.writeFile("policy.cedar", forbidChargesPolicy)
 	r.reload()
 	r.stop()
 	r.opts.Config = other
@@ -242,7 +242,7 @@ func TestOldCopyOfConfigProposesNothing(t *testing.T) {
 		if got := r.status().PolicyRevision; got != 2 {
 			t.Fatalf("%s an older policy became revision %d", when, got)
 		}
-		_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", when, 5)})
+		_, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", when, 5)})
 		wantRefusal(t, err, wire.PolicyDenied)
 		r.stop()
 	}

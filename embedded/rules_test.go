@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	forbidCharges = `permit (principal, action, resource);
+	forbidChargesPolicy = `permit (principal, action, resource);
 @id("no-charges") forbid (principal, action in [Action::"commit", Action::"request_approval"], resource == Operation::"charge");`
-	observeOnly = `permit (principal, action == Action::"observe", resource);`
+	observeOnlyPolicy = `permit (principal, action == Action::"observe", resource);`
 )
 
-func (r *rig) reload() {
+func (r *fixture) reload() {
 	r.Helper()
 	if err := r.node.Reload(r.Context()); err != nil {
 		r.Fatal(err)
@@ -32,7 +32,7 @@ func (r *rig) reload() {
 
 // checkReloadError checks that a reload fails without writing to the log, and that the error
 // message contains all of the given words.
-func (r *rig) checkReloadError(words ...string) {
+func (r *fixture) checkReloadError(words ...string) {
 	r.Helper()
 	before := r.lastSeq()
 	err := r.node.Reload(r.Context())
@@ -50,42 +50,42 @@ func (r *rig) checkReloadError(words ...string) {
 }
 
 // If a policy change forbids an effect after its permit was issued but before it is admitted, the
-// effect is refused. No budget is reserved and nothing is sent (SPEC 7, 11).
-func TestPolicyChangesBeforeAdmission(t *testing.T) {
+// effect is refused. No budget is reserved and nothing is sent (specification sections 7, 11).
+func TestPolicyChangeBeforeAdmissionRefusesEffect(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
-	e, err := r.as("producer").Prepare(t.Context(), charge("r", "c", 5))
+	r := startFixture(t, s)
+	e, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "c", 5))
 	if err != nil || e.State != wire.StatePermitted {
-		t.Fatal(err, show(e))
+		t.Fatal(err, formatEffect(e))
 	}
-	r.write("policy.cedar", forbidCharges)
+	r.writeFile("policy.cedar", forbidChargesPolicy)
 	r.reload()
-	_, err = r.as("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", "c")})
+	_, err = r.userClient("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: newSealedContext("r", "c")})
 	wantRefusal(t, err, wire.PolicyDenied)
-	after := r.get(e.EffectID)
+	after := r.getEffect(e.EffectID)
 	if after.State != wire.StateRefused || after.Reason != events.ReasonPolicyDenied || after.Permit.State != wire.PermitRevoked {
-		t.Fatal(show(after))
+		t.Fatal(formatEffect(after))
 	}
 	// Switching to a permissive policy allows new effects, but the refused effect stays refused.
-	r.write("policy.cedar", `permit (principal, action, resource);`)
+	r.writeFile("policy.cedar", `permit (principal, action, resource);`)
 	r.reload()
-	_, err = r.as("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", "c")})
+	_, err = r.userClient("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: newSealedContext("r", "c")})
 	wantRefusal(t, err, wire.PolicyDenied)
 	wantSettled(t, r.submit("r", "d"), events.OutcomeSucceeded)
 	r.checkBudget(0, 5, 0)
 	s.checkSends(t, 1)
-	foldAndCheck(t, readAll(t, r.log()))
+	foldAndCheck(t, readAll(t, r.attachLog()))
 }
 
 // Each change to the policy creates one new revision. If the policy has not changed, neither a
-// reload nor a restart writes anything to the log (SPEC 4, 11).
-func TestPolicyRevisions(t *testing.T) {
+// reload nor a restart writes anything to the log (specification sections 4, 11).
+func TestEachPolicyChangeCreatesOneRevision(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	check := func(want int) {
 		t.Helper()
-		if n := countEvents(readAll(t, r.log()), events.TypePolicyChanged, ""); n != want {
+		if n := countEvents(readAll(t, r.attachLog()), events.TypePolicyChanged, ""); n != want {
 			t.Fatalf("%d events, want %d", n, want)
 		}
 		eventually(t, "status reports the revision", func() bool { return r.status().PolicyRevision == int64(want) })
@@ -93,7 +93,7 @@ func TestPolicyRevisions(t *testing.T) {
 	check(1)
 	r.reload()
 	check(1)
-	r.write("policy.cedar", forbidCharges)
+	r.writeFile("policy.cedar", forbidChargesPolicy)
 	r.reload()
 	check(2)
 	before := r.lastSeq()
@@ -101,10 +101,11 @@ func TestPolicyRevisions(t *testing.T) {
 	if last := r.lastSeq(); last != before {
 		t.Errorf("unchanged files wrote entry %d", last)
 	}
-	r.write("policy.cedar", forbidCharges+"\n\n") // simulate a different editor's formatting
+	// simulate a different editor's formatting
+	r.writeFile("policy.cedar", forbidChargesPolicy+"\n\n")
 	r.reload()
 	check(2)
-	r.write("policy.cedar", forbidCharges+"\n// for good")
+	r.writeFile("policy.cedar", forbidChargesPolicy+"\n// for good")
 	r.reload()
 	check(3)
 	r.restart()
@@ -116,44 +117,44 @@ func TestPolicyRevisions(t *testing.T) {
 func TestInvalidReloadChangesNothing(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	r.addUser("second", events.RoleProducer)
 	refund := strings.NewReplacer("URL", s.URL, "name: charge", "name: refund").Replace(chargeContract)
-	r.write("operations/refund.yaml", refund)
-	r.write("policy.cedar", observeOnly+"\n"+`permit (principal, action == Action::"commit", resource == Operation::"refnd")
+	r.writeFile("operations/refund.yaml", refund)
+	r.writeFile("policy.cedar", observeOnlyPolicy+"\n"+`permit (principal, action == Action::"commit", resource == Operation::"refnd")
 when { context.payload.amuont > 1 && context.amount > 2 };`)
 	r.checkReloadError("policy.cedar:2: unknown operation \"refnd\"", "policy.cedar:3: unknown attribute amuont of context.payload", "policy.cedar:3: unknown attribute amount of context")
 
 	// An editor can leave the file empty for a moment while saving it.
 	for _, emptied := range []string{"", "// @id(\"gone\")\n"} {
-		r.write("policy.cedar", emptied)
+		r.writeFile("policy.cedar", emptied)
 		r.checkReloadError("contains no policy")
 	}
-	r.write("policy.cedar", observeOnly)
+	r.writeFile("policy.cedar", observeOnlyPolicy)
 	first := strings.ReplaceAll(chargeContract, "URL", s.URL)
-	r.write("operations/charge.yaml", strings.Replace(first, "timeout: 60s", "timeout: 59s", 1))
+	r.writeFile("operations/charge.yaml", strings.Replace(first, "timeout: 60s", "timeout: 59s", 1))
 	r.checkReloadError("operations/charge.yaml: operation charge version 1 is registered with another contract")
-	r.write("operations/charge.yaml", first)
-	r.write("operations/twice.yaml", strings.Replace(refund, "timeout: 60s", "timeout: 59s", 1))
+	r.writeFile("operations/charge.yaml", first)
+	r.writeFile("operations/twice.yaml", strings.Replace(refund, "timeout: 60s", "timeout: 59s", 1))
 	r.checkReloadError("operations/twice.yaml: operation refund version 1 is also defined", "operations/refund.yaml")
-	r.write("operations/twice.yaml", "name: [")
-	r.write("policy.cedar", "permit (")
+	r.writeFile("operations/twice.yaml", "name: [")
+	r.writeFile("policy.cedar", "permit (")
 	r.checkReloadError("twice.yaml:1", "policy.cedar:1")
 	wantSettled(t, r.submit("r", "c"), events.OutcomeSucceeded) // the rules are unchanged
 
-	r.write("operations/twice.yaml", refund)
-	r.write("policy.cedar", observeOnly)
-	users, err := os.ReadFile(r.home().UsersFile())
+	r.writeFile("operations/twice.yaml", refund)
+	r.writeFile("policy.cedar", observeOnlyPolicy)
+	users, err := os.ReadFile(r.openHome().UsersFile())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Remove(r.home().UsersFile()); err != nil {
+	if err := os.Remove(r.openHome().UsersFile()); err != nil {
 		t.Fatal(err)
 	}
 	r.checkReloadError("users.yaml: the change would remove the last operator")
-	r.write("users.yaml", string(users))
+	r.writeFile("users.yaml", string(users))
 	r.reload()
-	_, err = r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "d", 5)})
+	_, err = r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "d", 5)})
 	wantRefusal(t, err, wire.PolicyDenied)
 
 	var info struct {
@@ -166,7 +167,7 @@ when { context.payload.amuont > 1 && context.amount > 2 };`)
 	if err == nil {
 		err = json.Unmarshal(text, &info)
 	}
-	if err != nil || info.Reloads != 8 || info.Refused != "" || info.Policy != 2 || info.SHA256 != string(events.DigestBytes([]byte(observeOnly))) {
+	if err != nil || info.Reloads != 8 || info.Refused != "" || info.Policy != 2 || info.SHA256 != string(events.DigestBytes([]byte(observeOnlyPolicy))) {
 		t.Errorf("node.json: %v %s", err, text)
 	}
 }
@@ -176,8 +177,8 @@ when { context.payload.amuont > 1 && context.amount > 2 };`)
 func TestOversizedUserListIsRefused(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r := startRig(t, newService(t))
-	users, err := r.home().Users()
+	r := startFixture(t, newService(t))
+	users, err := r.openHome().Users()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,7 +186,7 @@ func TestOversizedUserListIsRefused(t *testing.T) {
 	for i := range 35_000 {
 		busy.Operations = append(busy.Operations, fmt.Sprintf("%060d", i))
 	}
-	if _, _, err := r.home().AddUser(home.NewUser{Principal: busy.Principal, Role: busy.Role, Operations: busy.Operations}); !errors.Is(err, home.ErrTableTooLong) {
+	if _, _, err := r.openHome().AddUser(home.NewUser{Principal: busy.Principal, Role: busy.Role, Operations: busy.Operations}); !errors.Is(err, home.ErrTableTooLong) {
 		t.Errorf("added: %v", err)
 	}
 	key, err := nkeys.CreateUser()
@@ -195,13 +196,13 @@ func TestOversizedUserListIsRefused(t *testing.T) {
 	if busy.PublicKey, err = key.PublicKey(); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.home().SetUsers(append(users, busy)); err != nil {
+	if err := r.openHome().SetUsers(append(users, busy)); err != nil {
 		t.Fatal(err)
 	}
 	r.checkReloadError("users.yaml", "too large", "effectd policy apply")
 	r.restart()
 	r.submit("r", "c")
-	if err := r.home().SetUsers(users); err != nil {
+	if err := r.openHome().SetUsers(users); err != nil {
 		t.Fatal(err)
 	}
 	r.reload()

@@ -9,17 +9,17 @@ import (
 
 // Once a run is canceled, no more of its effects are admitted. Effects that have not been sent yet
 // are terminated, while those that have been sent run to completion. The only outcome that the run
-// can finish with is "cancelled" (SPEC 15).
-func TestRunCancelled(t *testing.T) {
+// can finish with is "cancelled" (specification section 15).
+func TestCanceledRunAdmitsNoMoreEffects(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s, "concurrency: 32", "concurrency: 1")
-	p := r.as("producer")
+	r := startFixture(t, s, "concurrency: 32", "concurrency: 1")
+	p := r.userClient("producer")
 	arrived, unblock := s.holdResponses()
 	sent := r.submitNoWait("r", "sent")
 	receive(t, "the first send arrives", arrived)
 	admitted := r.submitNoWait("r", "admitted")
-	held, err := p.Prepare(t.Context(), charge("r", "held", 5))
+	held, err := p.Prepare(t.Context(), newChargeRequest("r", "held", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,14 +31,14 @@ func TestRunCancelled(t *testing.T) {
 		}
 	}
 	if e := r.awaitOutcome(admitted.EffectID); e.State != wire.StateSettled || e.Outcome != events.OutcomeNoEffect || e.Reason != events.ReasonRunCancelled {
-		t.Fatal(show(e))
+		t.Fatal(formatEffect(e))
 	}
 	if e := r.awaitOutcome(held.EffectID); e.State != wire.StateRefused || e.Reason != events.ReasonRunCancelled {
-		t.Fatal(show(e))
+		t.Fatal(formatEffect(e))
 	}
-	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "late", 5)})
+	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "late", 5)})
 	wantRefusal(t, err, wire.RunCancelled)
-	_, err = p.Admit(t.Context(), wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")})
+	_, err = p.Admit(t.Context(), wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: newSealedContext("r", "held")})
 	wantRefusal(t, err, wire.RunCancelled)
 	_, err = p.RunFinish(t.Context(), wire.RunRequest{RunID: "r", Outcome: events.RunSucceeded})
 	wantRefusal(t, err, wire.RunCancelled)
@@ -55,7 +55,7 @@ func TestRunCancelled(t *testing.T) {
 	}
 	s.checkSends(t, 2)
 	r.checkBudget(0, 10, 0)
-	for _, e := range readAll(t, r.log()) {
+	for _, e := range readAll(t, r.attachLog()) {
 		for _, ev := range e.Events {
 			if d, ok := ev.Data.(events.RunCancelled); ok && d.Outcome != events.RunOutcomeCancelled {
 				t.Errorf("the log has outcome %q of the cancelled run", d.Outcome)
@@ -65,12 +65,12 @@ func TestRunCancelled(t *testing.T) {
 }
 
 // A run's outcome is final, and a run cannot succeed while one of its effects is unknown.
-func TestRunFinished(t *testing.T) {
+func TestRunOutcomeIsFinal(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	s.setHandler(dropConnection)
-	r := startRig(t, s)
-	p := r.as("producer")
+	r := startFixture(t, s)
+	p := r.userClient("producer")
 	e := r.submit("r", "c")
 	wantUnknown(t, e, events.ReasonResponseLost)
 	_, err := p.RunFinish(t.Context(), wire.RunRequest{RunID: "r", Outcome: events.RunSucceeded})
@@ -90,18 +90,18 @@ func TestRunFinished(t *testing.T) {
 	wantRefusal(t, err, wire.RunFinished)
 	_, err = p.RunCancel(t.Context(), wire.RunRequest{RunID: "r"})
 	wantRefusal(t, err, wire.RunFinished)
-	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "late", 5)})
+	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "late", 5)})
 	wantRefusal(t, err, wire.RunFinished)
 	_, err = p.RunFinish(t.Context(), wire.RunRequest{RunID: "none", Outcome: events.RunSucceeded})
 	wantRefusal(t, err, wire.UnknownRun)
-	_, err = r.as("operator").RunCancel(t.Context(), wire.RunRequest{RunID: "r"})
+	_, err = r.userClient("operator").RunCancel(t.Context(), wire.RunRequest{RunID: "r"})
 	if err == nil {
 		t.Fatal("an operator canceled a producer's run")
 	}
 	_, err = p.RunFinish(t.Context(), wire.RunRequest{RunID: "r", Outcome: "fine"})
 	wantRefusal(t, err, wire.InvalidRequest)
 	r.restart()
-	if run, err := r.as("producer").RunGet(t.Context(), wire.RunRequest{RunID: "r"}); err != nil || run.Outcome != events.RunSucceeded {
+	if run, err := r.userClient("producer").RunGet(t.Context(), wire.RunRequest{RunID: "r"}); err != nil || run.Outcome != events.RunSucceeded {
 		t.Fatal(run, err)
 	}
 }

@@ -25,12 +25,12 @@ import (
 // The test deletes the dispatch consumer, which causes every entry to be redelivered both during
 // and after its send, just as late or lost acks would. No effect may be sent twice, and later
 // effects must still be sent.
-func TestRedeliveryWhileSending(t *testing.T) {
+func TestRedeliveryDoesNotCauseDuplicateSends(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	r.start()
 	t.Cleanup(r.stop) // stop the node before the server
 	js := x.connect()
@@ -60,12 +60,12 @@ func TestRedeliveryWhileSending(t *testing.T) {
 
 // A consumer with a redelivery limit would silently skip entries, so the node reports the
 // misconfiguration and does not dispatch.
-func TestRedeliveryLimit(t *testing.T) {
+func TestConsumerWithRedeliveryLimitIsRejected(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	js := x.connect()
 	limited := eventlog.ConsumerConfig("dispatch", 1)
 	limited.MaxDeliver = 5
@@ -88,25 +88,25 @@ func TestRedeliveryLimit(t *testing.T) {
 // A writer sweeps for overdue claims using a stale snapshot. The snapshot shows an overdue claim
 // for an effect that has already been settled in the log, and the sweep must not change that
 // effect's outcome.
-func TestSweepWithStaleSnapshot(t *testing.T) {
+func TestSweepWithStaleSnapshotPreservesOutcome(t *testing.T) {
 	t.Parallel()
 	h := newFakeClock()
 	log := eventlog.NewMemory("", time.Now())
 	rescuer := startWriter(t, ledger.Config{Read: h.read, Shared: true}, log)
 	bootstrap(t, rescuer, "producer")
-	o := do(t, rescuer, producer.Actor(), prepare(t, producer, charge("r", "c", 5), true))
+	o := mustDo(t, rescuer, producer.Actor(), newPrepareCommand(t, producer, newChargeRequest("r", "c", 5), true))
 	intent := o.State.Effect(o.EffectID).IntentSHA256()
 	self := events.Dispatcher{Node: "test", Incarnation: rescuer.State().Head().Nodes["test"].Incarnation}
-	do(t, rescuer, events.SystemActor, aggregate.ClaimEffect{EffectID: o.EffectID, IntentSHA256: intent, Dispatcher: self,
+	mustDo(t, rescuer, events.SystemActor, aggregate.ClaimEffect{EffectID: o.EffectID, IntentSHA256: intent, Dispatcher: self,
 		NonceSHA256: aggregate.DigestNonce("n"), DeadlineMS: 20_000})
 	worker := startWriter(t, ledger.Config{Read: h.read, Shared: true}, log)
-	do(t, worker, events.SystemActor, aggregate.Report{EffectID: o.EffectID, IntentSHA256: intent, Nonce: "n",
+	mustDo(t, worker, events.SystemActor, aggregate.Report{EffectID: o.EffectID, IntentSHA256: intent, Nonce: "n",
 		Result: aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonClassified}})
 	h.advance(time.Minute)
 	if e := rescuer.State().Effect(o.EffectID); e.State != wire.StateDispatched {
 		t.Fatalf("the snapshot is not stale: %s", e.State)
 	}
-	do(t, rescuer, events.SystemActor, aggregate.Sweep{Limit: 10})
+	mustDo(t, rescuer, events.SystemActor, aggregate.Sweep{Limit: 10})
 	if e := rescuer.State().Effect(o.EffectID); e.State != wire.StateSettled || e.Settled.Outcome != events.OutcomeSucceeded {
 		t.Fatalf("%s %+v", e.State, e.Settled)
 	}
@@ -120,11 +120,11 @@ func TestSweepWithStaleSnapshot(t *testing.T) {
 // A payment's response is lost, and the service rejects the resubmission because the key was
 // already used. The rejection proves neither failure nor success, so only a query can settle the
 // effect.
-func TestUsedKeyRejectionProvesNothing(t *testing.T) {
+func TestDuplicateKeyRejectionIsInconclusive(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	s.setHandler(dropConnection)
-	r := startRig(t, s, "reconcile:\n", allowResubmit)
+	r := startFixture(t, s, "reconcile:\n", allowResubmitEdit)
 	e := r.submit("r", "c")
 	wantUnknown(t, e, events.ReasonResponseLost)
 	for _, status := range []int{http.StatusConflict, http.StatusUnprocessableEntity} {
@@ -149,20 +149,20 @@ func TestReservationOutlivesTask(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	s.setHandler(dropConnection)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	var e wire.Effect
 	var task wire.Task
 	err := error(wire.NewError(wire.Expired, ""))
 	// On a slow machine, the task may expire before the requests arrive.
-	for lifetime := 2 * time.Second; codeOf(err) == wire.Expired; lifetime *= 2 {
-		open := taskRequest(events.TaskID("short-"+lifetime.String()), 100)
+	for lifetime := 2 * time.Second; refusalCode(err) == wire.Expired; lifetime *= 2 {
+		open := newTaskOpenRequest(events.TaskID("short-"+lifetime.String()), 100)
 		open.ExpiresAt = time.Now().Add(lifetime).UTC().Format(time.RFC3339Nano)
-		if task, err = r.as("operator").TaskOpen(t.Context(), open); err != nil {
+		if task, err = r.userClient("operator").TaskOpen(t.Context(), open); err != nil {
 			continue
 		}
-		request := charge("r", lifetime.String(), 5)
+		request := newChargeRequest("r", lifetime.String(), 5)
 		request.TaskID = task.TaskID
-		e, err = r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+		e, err = r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 		// the task expired before the effect was claimed
 		if err == nil && e.State != wire.StateUnknown {
 			err = wire.NewError(wire.Expired, "")
@@ -175,11 +175,11 @@ func TestReservationOutlivesTask(t *testing.T) {
 	eventually(t, "the task has expired", func() bool { return r.status().Time > task.ExpiresAt })
 	// Submitting another request makes the ledger process the task's expiry.
 	r.submit("r", "another")
-	if b := r.task(task.TaskID).Budgets["usd_cents"]; b.Reserved != 5 || b.Unknown != 5 || b.Spent != 0 {
+	if b := r.getTask(task.TaskID).Budgets["usd_cents"]; b.Reserved != 5 || b.Unknown != 5 || b.Spent != 0 {
 		t.Fatalf("%+v", b)
 	}
 	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
-	if b := r.task(task.TaskID).Budgets["usd_cents"]; b.Reserved != 0 || b.Spent != 5 {
+	if b := r.getTask(task.TaskID).Budgets["usd_cents"]; b.Reserved != 0 || b.Spent != 5 {
 		t.Fatalf("%+v", b)
 	}
 	s.checkSends(t, sends+1)
@@ -190,14 +190,14 @@ func TestReservationOutlivesTask(t *testing.T) {
 func TestSlowResponseIsAccepted(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.setHandler(rawResponse(func(w *bufio.Writer) (err error) {
+	s.setHandler(newRawResponseHandler(func(w *bufio.Writer) (err error) {
 		for i := 0; i < len(rawCreatedResponse) && err == nil; i++ {
 			_ = w.WriteByte(rawCreatedResponse[i])
 			err = w.Flush()
 		}
 		return err
 	}))
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	wantSettled(t, r.submit("r", "c"), events.OutcomeSucceeded)
 	r.checkBudget(0, 5, 0)
 	s.checkSends(t, 1)
@@ -205,8 +205,8 @@ func TestSlowResponseIsAccepted(t *testing.T) {
 
 const rawCreatedResponse = "HTTP/1.1 201 Created\r\nContent-Length: 21\r\n\r\n{\"id\":\"a\",\"amount\":5}"
 
-// rawResponse returns a handler that writes raw bytes to the connection.
-func rawResponse(say func(*bufio.Writer) error) http.HandlerFunc {
+// newRawResponseHandler returns a handler that writes raw bytes to the connection.
+func newRawResponseHandler(say func(*bufio.Writer) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		conn, out, err := w.(http.Hijacker).Hijack()
 		if err != nil {

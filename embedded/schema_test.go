@@ -25,7 +25,7 @@ import (
 // constants limit the validation to the first replies that each client receives and the first
 // events of each type.
 const (
-	maxTappedBytes   = 256 << 10 // bytes in each direction of a connection
+	maxRecordedBytes = 256 << 10 // bytes in each direction of a connection
 	maxCheckedEvents = 20        // events of each type
 )
 
@@ -65,15 +65,15 @@ func checkSchema(t testing.TB, name string, body []byte) {
 	}
 }
 
-// A wiretap records both directions of a client's first connection, up to a size limit.
-type wiretap struct {
+// A trafficRecorder records both directions of a client's first connection, up to a size limit.
+type trafficRecorder struct {
 	mu             sync.Mutex
 	connected      bool
 	sent, received []byte
 }
 
 // Dial implements nats.CustomDialer.
-func (w *wiretap) Dial(network, address string) (net.Conn, error) {
+func (w *trafficRecorder) Dial(network, address string) (net.Conn, error) {
 	c, err := net.DialTimeout(network, address, waitTimeout)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -81,29 +81,29 @@ func (w *wiretap) Dial(network, address string) (net.Conn, error) {
 		return c, err
 	}
 	w.connected = true
-	return &tappedConn{c, w}, nil
+	return &recordingConn{c, w}, nil
 }
 
-type tappedConn struct {
+type recordingConn struct {
 	net.Conn
-	w *wiretap
+	w *trafficRecorder
 }
 
-func (c *tappedConn) Read(b []byte) (int, error) {
+func (c *recordingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.w.record(&c.w.received, b[:n])
 	return n, err
 }
 
-func (c *tappedConn) Write(b []byte) (int, error) {
+func (c *recordingConn) Write(b []byte) (int, error) {
 	c.w.record(&c.w.sent, b)
 	return c.Conn.Write(b)
 }
 
-func (w *wiretap) record(into *[]byte, b []byte) {
+func (w *trafficRecorder) record(into *[]byte, b []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	*into = append(*into, b[:min(len(b), maxTappedBytes-len(*into))]...)
+	*into = append(*into, b[:min(len(b), maxRecordedBytes-len(*into))]...)
 }
 
 // A frame is a NATS protocol message.
@@ -158,7 +158,7 @@ func parseFrames(b []byte) (all []frame) {
 
 // checkReplies validates the recorded replies against their schemas, and returns the number of
 // replies that it checked.
-func (w *wiretap) checkReplies(t testing.TB) (replies int) {
+func (w *trafficRecorder) checkReplies(t testing.TB) (replies int) {
 	t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -185,7 +185,7 @@ func (w *wiretap) checkReplies(t testing.TB) (replies int) {
 
 // checkLogSchema validates the first few events of each type in a running node's log against their
 // schemas. It returns the number of events that it checked, or 0 if the log cannot be read.
-func (r *rig) checkLogSchema() (checked int) {
+func (r *fixture) checkLogSchema() (checked int) {
 	r.Helper()
 	if r.node == nil || !r.node.Ready().Trusted {
 		return 0
@@ -227,14 +227,14 @@ func (r *rig) checkLogSchema() (checked int) {
 // schemas.
 func TestFixtureValidatesSchemas(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, newService(t))
-	w := &wiretap{}
+	r := startFixture(t, newService(t))
+	w := &trafficRecorder{}
 	c, err := client.Dial(r.node.Ready().NATSURL, filepath.Join(r.dir, "keys", "producer.nk"), "main", "producer", nats.SetCustomDialer(w), nats.Timeout(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := c.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}); err != nil {
+	if _, err := c.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}); err != nil {
 		t.Fatal(err)
 	}
 	_, err = c.Get(t.Context(), wire.GetRequest{EffectID: "none"})

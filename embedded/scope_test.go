@@ -14,15 +14,16 @@ import (
 )
 
 // A request that refers to another user's effect, run or task gets the same reply as if the object
-// did not exist, and does not write or change anything. This applies to every verb (SPEC 12).
+// did not exist, and does not write or change anything. This applies to every verb (specification
+// section 12).
 func TestOtherUsersObjectsAreHidden(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
+	r := newFixture(t, s)
 	r.addUser("second", events.RoleProducer)
 	seeds := map[events.Principal]string{}
 	for name, role := range map[events.Principal]events.Role{"producer": events.RoleProducer, "operator": events.RoleOperator, "auditor": events.RoleAuditor} {
-		_, seed, err := r.home().AddUser(home.NewUser{Tenant: "other", Principal: name, Role: role})
+		_, seed, err := r.openHome().AddUser(home.NewUser{Tenant: "other", Principal: name, Role: role})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,7 +39,7 @@ func TestOtherUsersObjectsAreHidden(t *testing.T) {
 		t.Cleanup(c.Close)
 		return c
 	}
-	held, err := r.as("producer").Prepare(t.Context(), charge("r", "held", 5))
+	held, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "held", 5))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,12 +52,12 @@ func TestOtherUsersObjectsAreHidden(t *testing.T) {
 	none := wire.Effect{EffectID: "01ARZ3NDEKTSV4RRFFQ69G5FAV", BindingDigest: held.BindingDigest}
 	for verb, ask := range map[string]func(c *client.Client, e wire.Effect, run events.RunID, task events.TaskID) (any, error){
 		"prepare in a task": func(c *client.Client, _ wire.Effect, _ events.RunID, task events.TaskID) (any, error) {
-			request := charge("mine", "c", 5)
+			request := newChargeRequest("mine", "c", 5)
 			request.TaskID = task
 			return c.Prepare(ctx, request)
 		},
 		"admit": func(c *client.Client, e wire.Effect, _ events.RunID, _ events.TaskID) (any, error) {
-			return c.Admit(ctx, wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", "held")})
+			return c.Admit(ctx, wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: newSealedContext("r", "held")})
 		},
 		"withdraw": func(c *client.Client, e wire.Effect, _ events.RunID, _ events.TaskID) (any, error) {
 			return c.Withdraw(ctx, wire.EffectReasonRequest{EffectID: e.EffectID})
@@ -86,13 +87,13 @@ func TestOtherUsersObjectsAreHidden(t *testing.T) {
 			return c.TaskClose(ctx, wire.TaskCloseRequest{TaskID: task})
 		},
 		"open below a task": func(c *client.Client, _ wire.Effect, _ events.RunID, task events.TaskID) (any, error) {
-			request := taskRequest("below", 5)
+			request := newTaskOpenRequest("below", 5)
 			request.Parent, request.Holders = task, nil
 			return c.TaskOpen(ctx, request)
 		},
 	} {
-		for who, c := range map[string]*client.Client{"another producer": r.as("second"), "another tenant's": foreign("producer")} {
-			checkSameAsMissing(t, who+": "+verb, func(e wire.Effect, run events.RunID, task events.TaskID) error {
+		for who, c := range map[string]*client.Client{"another producer": r.userClient("second"), "another tenant's": foreign("producer")} {
+			checkRefusedAsNotFound(t, who+": "+verb, func(e wire.Effect, run events.RunID, task events.TaskID) error {
 				_, err := ask(c, e, run, task)
 				return err
 			}, held, none)
@@ -106,7 +107,7 @@ func TestOtherUsersObjectsAreHidden(t *testing.T) {
 			return c.Reconcile(ctx, wire.ReconcileRequest{EffectID: e.EffectID})
 		},
 		"settle": func(c *client.Client, e wire.Effect) (any, error) {
-			return c.Settle(ctx, wire.SettleRequest{EffectID: e.EffectID, Outcome: events.OutcomeFailed, Evidence: evidence})
+			return c.Settle(ctx, wire.SettleRequest{EffectID: e.EffectID, Outcome: events.OutcomeFailed, Evidence: operatorEvidence})
 		},
 		"acknowledge": func(c *client.Client, e wire.Effect) (any, error) {
 			return c.Acknowledge(ctx, wire.EffectReasonRequest{EffectID: e.EffectID, Reason: "theirs"})
@@ -117,15 +118,15 @@ func TestOtherUsersObjectsAreHidden(t *testing.T) {
 	} {
 		o := foreign("operator")
 		for _, e := range []wire.Effect{held, lost} {
-			checkSameAsMissing(t, "another tenant's operator: "+verb, func(e wire.Effect, _ events.RunID, _ events.TaskID) error { _, err := ask(o, e); return err }, e, none)
+			checkRefusedAsNotFound(t, "another tenant's operator: "+verb, func(e wire.Effect, _ events.RunID, _ events.TaskID) error { _, err := ask(o, e); return err }, e, none)
 		}
 	}
 	// A run belongs to one principal, even if another principal sends identical requests.
 	for _, causal := range []string{"held", "mine"} {
-		_, err := r.as("second").Submit(ctx, wire.SubmitRequest{PrepareRequest: charge("r", causal, 5)})
+		_, err := r.userClient("second").Submit(ctx, wire.SubmitRequest{PrepareRequest: newChargeRequest("r", causal, 5)})
 		wantRefusal(t, err, wire.UnknownRun)
 	}
-	for who, c := range map[string]*client.Client{"second": r.as("second"), "foreign": foreign("auditor")} {
+	for who, c := range map[string]*client.Client{"second": r.userClient("second"), "foreign": foreign("auditor")} {
 		if page, err := c.List(ctx, wire.ListRequest{}); err != nil || len(page.Items) != 0 {
 			t.Errorf("%s is shown %d effects: %v", who, len(page.Items), err)
 		}
@@ -135,17 +136,17 @@ func TestOtherUsersObjectsAreHidden(t *testing.T) {
 		t.Fatalf("%d entries of refused requests", last-before)
 	}
 	r.checkBudget(5, 0, 5)
-	if e, err := r.as("producer").Admit(ctx, wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")}); err != nil || e.Repeat {
-		t.Fatal(err, show(e))
+	if e, err := r.userClient("producer").Admit(ctx, wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: newSealedContext("r", "held")}); err != nil || e.Repeat {
+		t.Fatal(err, formatEffect(e))
 	}
 	wantSettled(t, r.awaitOutcome(held.EffectID), events.OutcomeSucceeded)
 	wantSettled(t, r.reconcile(lost.EffectID), events.OutcomeSucceeded)
 	s.checkSends(t, 2)
 }
 
-// checkSameAsMissing checks that a request for another user's object is refused exactly like a
+// checkRefusedAsNotFound checks that a request for another user's object is refused exactly like a
 // request for a missing object.
-func checkSameAsMissing(t testing.TB, what string, ask func(wire.Effect, events.RunID, events.TaskID) error, theirs, none wire.Effect) {
+func checkRefusedAsNotFound(t testing.TB, what string, ask func(wire.Effect, events.RunID, events.TaskID) error, theirs, none wire.Effect) {
 	t.Helper()
 	var got, want *wire.Error
 	if !errors.As(ask(theirs, "r", "shop"), &got) || !errors.As(ask(none, "none", "none"), &want) {
@@ -167,34 +168,34 @@ func checkSameAsMissing(t testing.TB, what string, ask func(wire.Effect, events.
 func TestPrepareFloodIsLimitedByQuota(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := newRig(t, s)
+	r := newFixture(t, s)
 	r.addUser("second", events.RoleProducer)
 	quota := tiertest.Pick(100, 1000, 1000)
 	if quota != 1000 { // 1000 is the default quota
-		r.write("effectd.yaml", fmt.Sprintf("limits: {prepared_per_principal: %d}\n", quota))
+		r.writeFile("effectd.yaml", fmt.Sprintf("limits: {prepared_per_principal: %d}\n", quota))
 	}
 	r.start()
 	r.openTask("shop", 1_000_000)
-	task := taskRequest("flood", 1_000_000)
+	task := newTaskOpenRequest("flood", 1_000_000)
 	task.Holders = []events.Actor{"main/second"}
-	if _, err := r.as("operator").TaskOpen(t.Context(), task); err != nil {
+	if _, err := r.userClient("operator").TaskOpen(t.Context(), task); err != nil {
 		t.Fatal(err)
 	}
 	var held, refused, during atomic.Int64
-	r.inParallel(10*quota, func(i int) error {
+	r.runInParallel(10*quota, func(i int) error {
 		// Periodically check that the other producer can still submit effects.
 		if i%quota == quota-1 {
 			during.Add(1)
 			wantSettled(t, r.submit("r", fmt.Sprint(i)), events.OutcomeSucceeded)
 			return nil
 		}
-		request := charge("flood", fmt.Sprint(i), 5)
+		request := newChargeRequest("flood", fmt.Sprint(i), 5)
 		request.TaskID = "flood"
-		_, err := r.as("second").Prepare(t.Context(), request)
+		_, err := r.userClient("second").Prepare(t.Context(), request)
 		switch {
 		case err == nil:
 			held.Add(1)
-		case codeOf(err) == wire.QuotaExceeded:
+		case refusalCode(err) == wire.QuotaExceeded:
 			refused.Add(1)
 		default:
 			return err
@@ -204,12 +205,12 @@ func TestPrepareFloodIsLimitedByQuota(t *testing.T) {
 	if held.Load() != int64(quota) || held.Load()+refused.Load()+during.Load() != int64(10*quota) {
 		t.Fatalf("%d held, %d refused", held.Load(), refused.Load())
 	}
-	if _, err := r.as("producer").Prepare(t.Context(), charge("r", "one more", 5)); err != nil {
+	if _, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "one more", 5)); err != nil {
 		t.Fatal(err)
 	}
 	r.checkBudget(0, 5*during.Load(), 0)
 	s.checkSends(t, int(during.Load()))
-	if n := countEvents(readAll(t, r.log()), events.TypePrepared, ""); n != quota+int(during.Load())+1 {
+	if n := countEvents(readAll(t, r.attachLog()), events.TypePrepared, ""); n != quota+int(during.Load())+1 {
 		t.Errorf("%d effects in the log", n)
 	}
 }

@@ -45,13 +45,13 @@ reconcile:
 
 // These values contain characters that are altered by URL, JSON and base64 encoding.
 const (
-	authUser     = "account-7f3a9c21"
-	authPassword = "pass/word+5e1d=never?shown"
-	authToken    = "access/token+90b4=never?shown"
-	authSession  = "session/token+2c8e=never?shown"
-	authCookie   = "cookie-61fa-never-kept"
-	echoedMarker = "the service echoes"
-	authKeyID    = "AKIDEXAMPLE4D1C9B"
+	authUser         = "account-7f3a9c21"
+	authPassword     = "pass/word+5e1d=never?shown"
+	authToken        = "access/token+90b4=never?shown"
+	authSessionToken = "session/token+2c8e=never?shown"
+	authCookie       = "cookie-61fa-never-kept"
+	echoedMarker     = "the service echoes"
+	authKeyID        = "AKIDEXAMPLE4D1C9B"
 )
 
 // echoCredentials returns a handler that echoes the request's credentials and body in several
@@ -84,7 +84,7 @@ func TestCredentialsNeverLeak(t *testing.T) {
 			base64.StdEncoding.EncodeToString([]byte(authUser + ":" + authPassword))},
 		"oauth2": {"[AUTH_PASSWORD]", `{kind: oauth2, token_url: "TOKENS", client_id: billing, client_secret: AUTH_PASSWORD}`, authToken},
 		"sigv4": {"[AUTH_KEY_ID, AUTH_PASSWORD, AUTH_SESSION]", "{kind: aws_sigv4, service: s3, region: us-east-1, " +
-			"access_key_id: AUTH_KEY_ID, secret_access_key: AUTH_PASSWORD, session_token: AUTH_SESSION}", authSession},
+			"access_key_id: AUTH_KEY_ID, secret_access_key: AUTH_PASSWORD, session_token: AUTH_SESSION}", authSessionToken},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -100,13 +100,13 @@ func TestCredentialsNeverLeak(t *testing.T) {
 			defer tokens.Close()
 
 			s := newService(t)
-			h := &leakRig{rig: newRig(t, s)}
+			h := &leakFixture{fixture: newFixture(t, s)}
 			for _, payload := range []string{"plain", "protected"} {
-				h.write("operations/"+payload+".yaml", strings.NewReplacer("NAME", payload, "PAYLOAD", payload, "URL", s.URL,
+				h.writeFile("operations/"+payload+".yaml", strings.NewReplacer("NAME", payload, "PAYLOAD", payload, "URL", s.URL,
 					"SECRETS", c.secrets, "AUTH", strings.ReplaceAll(c.auth, "TOKENS", tokens.URL)).Replace(authContract))
 			}
-			for name, value := range map[string]string{"USER": authUser, "PASSWORD": authPassword, "KEY_ID": authKeyID, "SESSION": authSession} {
-				h.write("secrets/AUTH_"+name, value)
+			for name, value := range map[string]string{"USER": authUser, "PASSWORD": authPassword, "KEY_ID": authKeyID, "SESSION": authSessionToken} {
+				h.writeFile("secrets/AUTH_"+name, value)
 			}
 			var output bytes.Buffer
 			spans := tracetest.NewSpanRecorder()
@@ -117,37 +117,37 @@ func TestCredentialsNeverLeak(t *testing.T) {
 
 			if name == "oauth2" {
 				tokensFail.Store(true)
-				wantSettled(t, h.submitTo("plain", "no token"), events.OutcomeNoEffect)
+				wantSettled(t, h.submitAuthEffect("plain", "no token"), events.OutcomeNoEffect)
 				tokensFail.Store(false)
 			}
 			for _, operation := range []string{"plain", "protected"} {
-				h.echoEveryOutcome(s, operation)
+				h.sendEffectsWithEachOutcome(s, operation)
 			}
 			if sent := fmt.Sprint(s.headers); !strings.Contains(sent, c.proof) || !strings.Contains(sent, secretText) {
 				t.Fatalf("the service did not receive the credential and the protected field: %s", sent)
 			}
-			h.record(h.as("operator").List(t.Context(), wire.ListRequest{}))
-			h.record(h.status(), nil)
+			h.recordReply(h.userClient("operator").List(t.Context(), wire.ListRequest{}))
+			h.recordReply(h.status(), nil)
 			h.stop()
 
 			if len(spans.Ended()) == 0 {
 				t.Error("no spans were recorded")
 			}
 			for _, span := range spans.Ended() {
-				h.record(fmt.Sprint(span.Name(), span.Attributes(), span.Events(), span.Status()), nil)
+				h.recordReply(fmt.Sprint(span.Name(), span.Attributes(), span.Events(), span.Status()), nil)
 			}
-			h.search(output.Bytes(), encodedForms(authPassword, authToken, authSession, authCookie, secretText, c.proof))
+			h.checkStringsAbsent(output.Bytes(), encodedForms(authPassword, authToken, authSessionToken, authCookie, secretText, c.proof))
 		})
 	}
 }
 
-// submitTo submits an effect for one of the operations defined by authContract. The payload
+// submitAuthEffect submits an effect for one of the operations defined by authContract. The payload
 // contains the secret text only if the operation is "protected".
-func (lr *leakRig) submitTo(operation, causal string) wire.Effect {
+func (lr *leakFixture) submitAuthEffect(operation, causal string) wire.Effect {
 	lr.Helper()
 	text := map[string]string{"plain": "public", "protected": secretText}[operation]
 	e, err := lr.trySubmit(wire.PrepareRequest{TaskID: "shop", Operation: events.OperationName(operation),
-		Payload: events.CanonicalOf(map[string]string{"to": "x", "text": text}), SealedContext: sealed(operation, causal)}, wire.WaitTerminal)
+		Payload: events.CanonicalOf(map[string]string{"to": "x", "text": text}), SealedContext: newSealedContext(operation, causal)}, wire.WaitTerminal)
 	if err != nil {
 		lr.Fatal(err)
 	}
@@ -157,39 +157,39 @@ func (lr *leakRig) submitTo(operation, causal string) wire.Effect {
 
 // recordEffect records an effect that was returned in a reply. It first removes the protected text
 // from the effect's decrypted result, where that text is allowed to appear.
-func (lr *leakRig) recordEffect(e wire.Effect) {
+func (lr *leakFixture) recordEffect(e wire.Effect) {
 	e.Result = bytes.ReplaceAll(e.Result, []byte(secretText), nil)
-	lr.record(e, nil)
+	lr.recordReply(e, nil)
 }
 
-// echoEveryOutcome sends three effects to a service that echoes their credentials: one succeeds,
-// one fails and one stays unknown. It records the result, history and stored response of each
-// effect.
-func (lr *leakRig) echoEveryOutcome(s *service, operation string) {
+// sendEffectsWithEachOutcome sends three effects to a service that echoes their credentials: one
+// succeeds, one fails and one stays unknown. It records the result, history and stored response of
+// each effect.
+func (lr *leakFixture) sendEffectsWithEachOutcome(s *fakePaymentService, operation string) {
 	lr.Helper()
 	s.setQueryHandler(echoCredentials(http.StatusCreated))
 	for _, status := range []int{http.StatusCreated, http.StatusPaymentRequired, http.StatusUnauthorized} {
 		s.setHandler(echoCredentials(status))
-		e := lr.submitTo(operation, fmt.Sprint(status))
+		e := lr.submitAuthEffect(operation, fmt.Sprint(status))
 		var kept wire.Response
 		eventually(lr, "the response is kept", func() bool {
 			var err error
-			if kept, err = lr.as("producer").Response(lr.Context(), wire.ResponseRequest{EffectID: e.EffectID}); err != nil && codeOf(err) != wire.NoResponse {
+			if kept, err = lr.userClient("producer").Response(lr.Context(), wire.ResponseRequest{EffectID: e.EffectID}); err != nil && refusalCode(err) != wire.NoResponse {
 				lr.Fatal(err)
 			}
 			return err == nil
 		})
-		if lr.record(kept, nil); kept.Status != int64(status) || !strings.Contains(kept.Body, echoedMarker) {
+		if lr.recordReply(kept, nil); kept.Status != int64(status) || !strings.Contains(kept.Body, echoedMarker) {
 			lr.Errorf("%s, status %d: kept %+v", operation, status, kept)
 		}
 		if status == http.StatusUnauthorized {
 			wantUnknown(lr, e, events.ReasonUnclassified)
 			lr.recordEffect(lr.reconcile(e.EffectID))
 		}
-		e = lr.get(e.EffectID)
+		e = lr.getEffect(e.EffectID)
 		if lr.recordEffect(e); !bytes.Contains(e.Result, []byte(echoedMarker)) {
-			lr.Errorf("%s, status %d: no result: %s", operation, status, show(e))
+			lr.Errorf("%s, status %d: no result: %s", operation, status, formatEffect(e))
 		}
-		lr.record(client.Call[wire.HistoryRequest, wire.History](lr.Context(), lr.as("operator"), wire.EffectHistory, wire.HistoryRequest{EffectID: e.EffectID}))
+		lr.recordReply(client.Call[wire.HistoryRequest, wire.History](lr.Context(), lr.userClient("operator"), wire.EffectHistory, wire.HistoryRequest{EffectID: e.EffectID}))
 	}
 }

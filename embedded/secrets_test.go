@@ -89,41 +89,42 @@ const (
 	secretToken      = "tok-5f0c1e77-never-shown"
 	otherSecretToken = "tok-another-also-never-shown"
 	secretText       = "meet me at the old mill"
-	secretCard       = "4929123412341234"
+	secretCardNumber = "4929123412341234"
 )
 
-// A leakRig is a rig that records every reply, so that a test can search the replies for secrets.
-type leakRig struct {
-	*rig
+// A leakFixture is a fixture that records every reply, so that a test can search the replies for
+// secrets.
+type leakFixture struct {
+	*fixture
 	p       *process
 	mu      sync.Mutex
 	replies strings.Builder
 }
 
-// record saves a reply and its error, so that they can be searched for secrets later.
-func (lr *leakRig) record(answer any, err error) {
+// recordReply saves a reply and its error, so that they can be searched for secrets later.
+func (lr *leakFixture) recordReply(answer any, err error) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	lr.replies.Write(events.CanonicalOf(answer))
 	fmt.Fprintln(&lr.replies, err)
 }
 
-func (lr *leakRig) request(operation, causal string) wire.SubmitRequest {
+func (lr *leakFixture) newSubmitRequest(operation, causal string) wire.SubmitRequest {
 	payload := `{"to":"` + causal + `","text":"` + secretText + `"}`
 	if !strings.Contains(operation, "-") {
-		payload = `{"to":"` + causal + `","text":"` + secretText + `","card":` + secretCard + `}`
+		payload = `{"to":"` + causal + `","text":"` + secretText + `","card":` + secretCardNumber + `}`
 	}
 	return wire.SubmitRequest{Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds(), PrepareRequest: wire.PrepareRequest{TaskID: "shop",
-		Operation: events.OperationName(operation), Payload: events.Raw(payload), SealedContext: sealed("hush", operation+causal)}}
+		Operation: events.OperationName(operation), Payload: events.Raw(payload), SealedContext: newSealedContext("hush", operation+causal)}}
 }
 
 // submit submits an effect, and checks its outcome.
-func (lr *leakRig) submit(operation, causal string, want wire.State, outcome events.Outcome) wire.Effect {
+func (lr *leakFixture) submit(operation, causal string, want wire.State, outcome events.Outcome) wire.Effect {
 	lr.Helper()
-	e, err := lr.p.as(lr, lr.rig, "producer").Submit(lr.Context(), lr.request(operation, causal))
-	lr.record(e, err)
+	e, err := lr.p.connectAsUser(lr, lr.fixture, "producer").Submit(lr.Context(), lr.newSubmitRequest(operation, causal))
+	lr.recordReply(e, err)
 	if err != nil || e.State != want || e.Outcome != outcome {
-		lr.Errorf("%s %s: %v %s", operation, causal, err, show(e))
+		lr.Errorf("%s %s: %v %s", operation, causal, err, formatEffect(e))
 	}
 	return e
 }
@@ -136,10 +137,10 @@ func echoHandler(status int) http.HandlerFunc {
 	}
 }
 
-// newLeakRig starts a node in a separate process, with operations that cover every adapter.
-func newLeakRig(t *testing.T, s *service) *leakRig {
+// newLeakFixture starts a node in a separate process, with operations that cover every adapter.
+func newLeakFixture(t *testing.T, s *fakePaymentService) *leakFixture {
 	t.Helper()
-	h := &leakRig{rig: newRig(t, s)}
+	h := &leakFixture{fixture: newFixture(t, s)}
 	outside := t.TempDir()
 	program := filepath.Join(outside, "program")
 	if err := os.WriteFile(program, []byte(echoProgram), 0o700); err != nil {
@@ -147,34 +148,34 @@ func newLeakRig(t *testing.T, s *service) *leakRig {
 	}
 	for name, text := range map[string]string{"hush": fmt.Sprintf(echoHTTPContract, "hush"), "denied": fmt.Sprintf(echoHTTPContract, "denied"), "asked": fmt.Sprintf(echoHTTPContract, "asked"),
 		"nats": echoNATSContract, "exec": echoExecContract, "file": echoFileContract} {
-		h.write("operations/"+name+".yaml", strings.NewReplacer("URL", s.URL, "PROGRAM", program, "SUM", string(events.DigestBytes([]byte(echoProgram))), "ROOT", outside).Replace(text))
+		h.writeFile("operations/"+name+".yaml", strings.NewReplacer("URL", s.URL, "PROGRAM", program, "SUM", string(events.DigestBytes([]byte(echoProgram))), "ROOT", outside).Replace(text))
 	}
-	h.write("policy.cedar", `
+	h.writeFile("policy.cedar", `
 permit (principal, action, resource);
 forbid (principal, action, resource == Operation::"denied") when { principal in Role::"producer" };
 forbid (principal, action == Action::"commit", resource == Operation::"asked");
 `)
 	h.p = h.serve()
-	task := taskRequest("shop", 1000)
-	if _, err := h.p.as(t, h.rig, "operator").TaskOpen(t.Context(), task); err != nil {
+	task := newTaskOpenRequest("shop", 1000)
+	if _, err := h.p.connectAsUser(t, h.fixture, "operator").TaskOpen(t.Context(), task); err != nil {
 		t.Fatal(err)
 	}
 	return h
 }
 
 // Secrets and protected payloads never appear in any of the node's files or replies, regardless of
-// the effect's outcome or who the caller is (SPEC 12, 13, 14).
+// the effect's outcome or who the caller is (specification sections 12, 13, 14).
 func TestSecretsNeverLeak(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	h := newLeakRig(t, s)
-	operator, producer, approver := h.p.as(t, h.rig, "operator"), h.p.as(t, h.rig, "producer"), h.p.as(t, h.rig, "approver")
+	h := newLeakFixture(t, s)
+	operator, producer, approver := h.p.connectAsUser(t, h.fixture, "operator"), h.p.connectAsUser(t, h.fixture, "producer"), h.p.connectAsUser(t, h.fixture, "approver")
 
 	// Submit effects before the secret is set, after it is set, and after it has changed. Together,
 	// they cover every kind of response.
 	h.submit("hush", "no-secret", wire.StateSettled, events.OutcomeNoEffect)
-	h.write("secrets/HUSH_TOKEN", secretToken+"\n")
+	h.writeFile("secrets/HUSH_TOKEN", secretToken+"\n")
 	s.setHandler(echoHandler(http.StatusCreated))
 	h.submit("hush", "done", wire.StateSettled, events.OutcomeSucceeded)
 	s.setHandler(echoHandler(http.StatusPaymentRequired))
@@ -189,18 +190,18 @@ func TestSecretsNeverLeak(t *testing.T) {
 	s.setHandler(echoHandler(http.StatusCreated))
 	for id, method := range map[events.EffectID]events.Method{asked.EffectID: events.MethodQuery, again.EffectID: events.MethodResubmitSameKey} {
 		e, err := operator.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: id, Method: method})
-		h.record(e, err)
+		h.recordReply(e, err)
 		if err != nil || e.Outcome != events.OutcomeSucceeded {
-			t.Errorf("%s: %v %s", method, err, show(e))
+			t.Errorf("%s: %v %s", method, err, formatEffect(e))
 		}
 	}
-	h.write("secrets/HUSH_TOKEN", otherSecretToken+"\n")
+	h.writeFile("secrets/HUSH_TOKEN", otherSecretToken+"\n")
 	h.submit("hush", "other-secret", wire.StateSettled, events.OutcomeSucceeded)
 
 	// Exercise the other adapters.
 	ctx, stop := context.WithCancel(t.Context())
 	executes := make(chan error, 1)
-	executor := h.p.as(t, h.rig, "executor")
+	executor := h.p.connectAsUser(t, h.fixture, "executor")
 	go func() {
 		executes <- executor.Execute(ctx, "hush-nats", func(_ context.Context, q wire.ExecRequest) wire.ExecReply {
 			return wire.ExecReply{Result: events.CanonicalOf(map[string]string{"heard": string(q.Payload)})}
@@ -219,74 +220,75 @@ func TestSecretsNeverLeak(t *testing.T) {
 	}
 
 	// Exercise refusals and the human-readable views.
-	_, err := producer.Submit(t.Context(), h.request("denied", "x"))
-	h.record(nil, err)
+	_, err := producer.Submit(t.Context(), h.newSubmitRequest("denied", "x"))
+	h.recordReply(nil, err)
 	wantRefusal(t, err, wire.PolicyDenied)
 	for _, payload := range []string{`{"to":"x","text":["` + secretText + `"]}`, `{"to":"x","` + secretText + `":1}`, `{"text":"` + secretText + `"}`, `{"to":"x","text":"` + secretText + `","text":1}`} {
-		bad := h.request("hush", "bad")
+		bad := h.newSubmitRequest("hush", "bad")
 		bad.Payload = events.Raw(payload)
-		m, err := producer.Conn().Request(wire.APISubject("main", "producer", wire.EffectSubmit), encodeRaw(bad), waitTimeout)
+		m, err := producer.Conn().Request(wire.APISubject("main", "producer", wire.EffectSubmit), encodeWithoutValidation(bad), waitTimeout)
 		if err != nil || m.Header.Get(wire.HeaderError) == "" {
 			t.Fatal(err, string(m.Data))
 		}
-		h.record(string(m.Data), nil)
-		if _, err := producer.Conn().Request(wire.RequestsSubject("main", "producer"), encodeRaw(bad), waitTimeout); err != nil {
+		h.recordReply(string(m.Data), nil)
+		if _, err := producer.Conn().Request(wire.RequestsSubject("main", "producer"), encodeWithoutValidation(bad), waitTimeout); err != nil {
 			t.Fatal(err)
 		}
 	}
-	changed := h.request("hush", "done")
+	changed := h.newSubmitRequest("hush", "done")
 	changed.Payload = events.Raw(`{"to":"done","text":"` + secretText + ` at noon"}`)
 	_, err = producer.Submit(t.Context(), changed)
-	h.record(nil, err)
+	h.recordReply(nil, err)
 	wantRefusal(t, err, wire.BindingMismatch)
-	waiting := h.request("asked", "x")
+	waiting := h.newSubmitRequest("asked", "x")
 	waiting.Wait = wire.WaitNone
 	e, err := producer.Submit(t.Context(), waiting)
-	h.record(e, err)
+	h.recordReply(e, err)
 	pending, err := approver.Pending(t.Context(), wire.PendingRequest{})
-	h.record(pending, err)
+	h.recordReply(pending, err)
 	if err != nil || len(pending.Pending) != 1 || string(pending.Pending[0].Exposed) != `{"to":"x"}` {
 		t.Errorf("%v: %+v", err, pending)
 	}
-	queued := h.request("hush", "queued")
-	if _, err := producer.Conn().Request(wire.RequestsSubject("main", "producer"), encodeRaw(queued), waitTimeout); err != nil {
+	queued := h.newSubmitRequest("hush", "queued")
+	if _, err := producer.Conn().Request(wire.RequestsSubject("main", "producer"), encodeWithoutValidation(queued), waitTimeout); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the queue is empty", func() bool { s, err := operator.Status(t.Context()); return err == nil && isQueueEmpty(s) })
 	denials, err := operator.Denials(t.Context(), wire.DenialListRequest{})
-	h.record(denials, err)
+	h.recordReply(denials, err)
 	list, err := operator.List(t.Context(), wire.ListRequest{Limit: 100})
-	h.record(list, err)
+	h.recordReply(list, err)
 	for _, e := range list.Items {
 		history, err := client.Call[wire.HistoryRequest, wire.History](t.Context(), operator, wire.EffectHistory, wire.HistoryRequest{EffectID: e.EffectID})
-		h.record(history, err)
-		h.record(operator.Response(t.Context(), wire.ResponseRequest{EffectID: e.EffectID}))
+		h.recordReply(history, err)
+		h.recordReply(operator.Response(t.Context(), wire.ResponseRequest{EffectID: e.EffectID}))
 	}
 
 	h.p.terminate(t)
-	h.searchAll()
+	h.checkNoSecretsLeaked()
 }
 
-// encodeRaw encodes a request directly, bypassing the client library's payload validation.
-func encodeRaw(r wire.SubmitRequest) []byte {
+// encodeWithoutValidation encodes a request directly, bypassing the client library's payload
+// validation.
+func encodeWithoutValidation(r wire.SubmitRequest) []byte {
 	payload := r.Payload
 	r.Payload = events.Raw(`"PAYLOAD"`)
 	return bytes.Replace(events.CanonicalOf(r), []byte(`"PAYLOAD"`), payload, 1)
 }
 
-// searchAll searches the node's files, output and replies for the secret values.
-func (lr *leakRig) searchAll() {
+// checkNoSecretsLeaked searches the node's files, output and replies for the secret values.
+func (lr *leakFixture) checkNoSecretsLeaked() {
 	lr.Helper()
-	canonical, err := events.Canonicalize(lr.request("hush-exec", "done").Payload)
+	canonical, err := events.Canonicalize(lr.newSubmitRequest("hush-exec", "done").Payload)
 	if err != nil {
 		lr.Fatal(err)
 	}
-	lr.search(lr.p.stderr.Bytes(), append(encodedForms(secretToken, otherSecretToken, secretText, secretCard), string(events.DigestBytes(canonical))))
+	lr.checkStringsAbsent(lr.p.stderr.Bytes(), append(encodedForms(secretToken, otherSecretToken, secretText, secretCardNumber), string(events.DigestBytes(canonical))))
 }
 
-// search fails the test if any of the strings in `never` appears in the recorded replies, or in the
-// stopped node's output, files, streams or projection.
-func (lr *leakRig) search(output []byte, never []string) {
+// checkStringsAbsent fails the test if any of the strings in `never` appears in the recorded
+// replies, or in the stopped node's output, files, streams or projection.
+func (lr *leakFixture) checkStringsAbsent(output []byte, never []string) {
 	lr.Helper()
 	if err := os.RemoveAll(filepath.Join(lr.dir, "secrets")); err != nil {
 		lr.Fatal(err)
@@ -301,7 +303,7 @@ func (lr *leakRig) search(output []byte, never []string) {
 	search("the replies", []byte(lr.replies.String()))
 	search("the node's output", output)
 	for _, text := range never {
-		if found := filesContaining(lr, lr.dir, text); found != nil {
+		if found := findFilesContaining(lr, lr.dir, text); found != nil {
 			lr.Errorf("%q can be read in %v", text, found)
 		}
 	}
@@ -320,7 +322,7 @@ func (lr *leakRig) search(output []byte, never []string) {
 			}
 		}
 	})
-	db, err := pebble.Open(lr.home().ProjectionDir(), &pebble.Options{ReadOnly: true, Logger: discardLogger{}})
+	db, err := pebble.Open(lr.openHome().ProjectionDir(), &pebble.Options{ReadOnly: true, Logger: discardLogger{}})
 	if err != nil {
 		lr.Fatal(err)
 	}

@@ -49,7 +49,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 	if err != nil {
 		return nil, err
 	}
-	outside, secret := newServices(d, n.connections), secretReader(d.opts.Config, n.logger)
+	outside, secret := newServiceAdapters(d, n.connections), newSecretReader(d.opts.Config, n.logger)
 	budget := d.opts.ShutdownBudget
 	if budget <= 0 {
 		budget = time.Duration(d.config.ShutdownBudget)
@@ -57,7 +57,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 	s := &sender{ledger: n.ledger, log: n.store.log, logger: n.logger, enabled: make(chan struct{})}
 	s.effects = dispatcher.New(dispatcher.Config{
 		Self: n.self, Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
-		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.capacity.heldReason, ShutdownBudget: budget,
+		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.capacity.claimsBlockedReason, ShutdownBudget: budget,
 		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
 		Logger: n.logger, Tracer: d.opts.tracer(),
 	}, n.ledger, n.store, results)
@@ -97,7 +97,7 @@ func (s *sender) dispatch(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	deliveries, err := s.openDeliveries(ctx)
+	deliveries, err := s.openDispatchConsumer(ctx)
 	if err != nil {
 		if ctx.Err() == nil {
 			s.ledger.Distrust("the dispatch consumer cannot be opened: " + err.Error())
@@ -110,8 +110,9 @@ func (s *sender) dispatch(ctx context.Context) {
 	}
 }
 
-// openDeliveries opens the dispatch consumer, and retries for as long as the log is unavailable.
-func (s *sender) openDeliveries(ctx context.Context) (eventlog.Deliveries, error) {
+// openDispatchConsumer opens the dispatch consumer, and retries for as long as the log is
+// unavailable.
+func (s *sender) openDispatchConsumer(ctx context.Context) (eventlog.Deliveries, error) {
 	for {
 		d, err := s.log.Deliveries(ctx, "dispatch", max(1, s.ledger.State().Seq()))
 		if err == nil || ctx.Err() != nil || !errors.Is(err, eventlog.ErrUnavailable) {
@@ -153,16 +154,16 @@ func (s *sender) endOrphanedClaims(ctx context.Context) error {
 	return nil
 }
 
-// services contains the adapter for each kind of effect.
-type services struct {
+// serviceAdapters contains the adapter for each kind of effect.
+type serviceAdapters struct {
 	dispatcher.HTTP
 	adapters map[string]dispatcher.Adapter
 }
 
-func newServices(d *directory, conns *connections) services {
-	out := services{HTTP: dispatcher.NewHTTP(time.Now)}
+func newServiceAdapters(d *dataDirectory, conns *connections) serviceAdapters {
+	out := serviceAdapters{HTTP: dispatcher.NewHTTP(time.Now)}
 	out.adapters = map[string]dispatcher.Adapter{operation.KindHTTP: out.HTTP, operation.KindFile: dispatcher.File{Now: time.Now},
-		operation.KindNATS: dispatcher.NATS{Now: time.Now, Connect: conns.dispatch}, operation.KindExec: d.execAdapter()}
+		operation.KindNATS: dispatcher.NATS{Now: time.Now, Connect: conns.dispatch}, operation.KindExec: d.newExecAdapter()}
 	tools := dispatcher.NewMCP(out.HTTP)
 	d.onRelease(func(context.Context) error { tools.Close(); return nil })
 	out.adapters[operation.KindMCP] = tools
@@ -170,10 +171,10 @@ func newServices(d *directory, conns *connections) services {
 	return out
 }
 
-// execAdapter returns the adapter that runs programs. The adapter needs an owner ID that no other
-// running process uses. The ID is derived from the data directory and the node name, because only
-// one process can use that directory at a time.
-func (d *directory) execAdapter() dispatcher.Exec {
+// newExecAdapter returns the adapter that runs programs. The adapter needs an owner ID that no
+// other running process uses. The ID is derived from the data directory and the node name, because
+// only one process can use that directory at a time.
+func (d *dataDirectory) newExecAdapter() dispatcher.Exec {
 	dir, err := filepath.Abs(d.home.Dir())
 	if err != nil {
 		dir = d.home.Dir() // the working directory no longer exists
@@ -183,7 +184,7 @@ func (d *directory) execAdapter() dispatcher.Exec {
 }
 
 // Again resends an effect's original request through the same adapter.
-func (s services) Again(ctx context.Context, e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool), deadline time.Time) (operation.Response, error) {
+func (s serviceAdapters) Again(ctx context.Context, e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool), deadline time.Time) (operation.Response, error) {
 	a, ok := s.adapters[c.Kind]
 	if !ok {
 		return operation.Response{}, fmt.Errorf("this build does not include the %s adapter", c.Kind)
@@ -191,9 +192,9 @@ func (s services) Again(ctx context.Context, e *aggregate.Effect, p operation.Pa
 	return dispatcher.Again(ctx, a, e, p, c, secret, deadline)
 }
 
-// secretReader returns a function that reads a secret at send time (see [home.Secret]). Read errors
-// go to the node's logger, never to the ledger's log.
-func secretReader(config string, log *slog.Logger) func(name string) (string, bool) {
+// newSecretReader returns a function that reads a secret at send time (see [home.Secret]). Read
+// errors go to the node's logger, never to the ledger's log.
+func newSecretReader(config string, log *slog.Logger) func(name string) (string, bool) {
 	return func(name string) (string, bool) {
 		v, err := home.Secret(filepath.Join(config, "secrets"), name)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {

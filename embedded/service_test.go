@@ -11,9 +11,9 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// A service is a test HTTP server that records its requests. It charges once per idempotency key,
-// regardless of the response that it sends.
-type service struct {
+// A fakePaymentService is a test HTTP server that records its requests. It charges once per
+// idempotency key, regardless of the response that it sends.
+type fakePaymentService struct {
 	*httptest.Server
 	mu       sync.Mutex
 	requests map[string]int   // number of requests for each idempotency key
@@ -23,14 +23,14 @@ type service struct {
 	query    http.HandlerFunc // handles reconciliation queries; if nil, lookUp is used
 }
 
-func newService(t testing.TB) *service {
-	s := &service{requests: map[string]int{}, amounts: map[string]int64{}}
+func newService(t testing.TB) *fakePaymentService {
+	s := &fakePaymentService{requests: map[string]int{}, amounts: map[string]int64{}}
 	s.Server = httptest.NewServer(http.HandlerFunc(s.serve))
 	t.Cleanup(s.Close)
 	return s
 }
 
-func (s *service) serve(w http.ResponseWriter, r *http.Request) {
+func (s *fakePaymentService) serve(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodGet {
 		s.serveQuery(w, r)
 		return
@@ -55,7 +55,7 @@ func (s *service) serve(w http.ResponseWriter, r *http.Request) {
 }
 
 // respondOK writes a response that reports a successful charge.
-func (s *service) respondOK(w http.ResponseWriter, r *http.Request) {
+func (s *fakePaymentService) respondOK(w http.ResponseWriter, r *http.Request) {
 	key := r.Header.Get("Idempotency-Key")
 	s.mu.Lock()
 	amount := s.amounts[key]
@@ -64,7 +64,7 @@ func (s *service) respondOK(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, `{"id":"ch_%s","amount":%d}`, key, amount)
 }
 
-func (s *service) serveQuery(w http.ResponseWriter, r *http.Request) {
+func (s *fakePaymentService) serveQuery(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	query := s.query
 	s.mu.Unlock()
@@ -72,12 +72,12 @@ func (s *service) serveQuery(w http.ResponseWriter, r *http.Request) {
 		query(w, r)
 		return
 	}
-	s.lookUp(w, r.URL.Query().Get("key"))
+	s.lookUpCharge(w, r.URL.Query().Get("key"))
 }
 
-// hangQueries makes the service accept queries but never respond to them. The returned channel
+// makeQueriesHang makes the service accept queries but never respond to them. The returned channel
 // receives a value each time a query arrives.
-func (s *service) hangQueries() (observed chan struct{}) {
+func (s *fakePaymentService) makeQueriesHang() (observed chan struct{}) {
 	observed = make(chan struct{}, 64)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,14 +89,14 @@ func (s *service) hangQueries() (observed chan struct{}) {
 }
 
 // hideCharges makes the service respond "not found" to every query.
-func (s *service) hideCharges() {
+func (s *fakePaymentService) hideCharges() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.query = func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"items":[]}`) }
 }
 
-// lookUp responds to a reconciliation query.
-func (s *service) lookUp(w http.ResponseWriter, key string) {
+// lookUpCharge responds to a reconciliation query.
+func (s *fakePaymentService) lookUpCharge(w http.ResponseWriter, key string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.requests[key] == 0 {
@@ -107,7 +107,7 @@ func (s *service) lookUp(w http.ResponseWriter, key string) {
 }
 
 // setHandler sets the handler that responds to subsequent charges. If f is nil, they succeed.
-func (s *service) setHandler(f http.HandlerFunc) {
+func (s *fakePaymentService) setHandler(f http.HandlerFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.handler = f
@@ -122,7 +122,7 @@ func dropConnection(w http.ResponseWriter, _ *http.Request) {
 
 // holdResponses makes the service withhold its responses until `unblock` is closed. The key of each
 // request is sent on the `arrived` channel.
-func (s *service) holdResponses() (arrived chan string, unblock chan struct{}) {
+func (s *fakePaymentService) holdResponses() (arrived chan string, unblock chan struct{}) {
 	arrived, unblock = make(chan string, 4096), make(chan struct{})
 	s.setHandler(func(w http.ResponseWriter, r *http.Request) {
 		arrived <- r.Header.Get("Idempotency-Key")
@@ -136,7 +136,7 @@ func (s *service) holdResponses() (arrived chan string, unblock chan struct{}) {
 }
 
 // sendStats returns the number of sends, and the keys that were sent more than once.
-func (s *service) sendStats() (n int, twice []string) {
+func (s *fakePaymentService) sendStats() (n int, twice []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key, count := range s.requests {
@@ -149,7 +149,7 @@ func (s *service) sendStats() (n int, twice []string) {
 }
 
 // totalCharged returns the total amount that was charged.
-func (s *service) totalCharged() (total int64) {
+func (s *fakePaymentService) totalCharged() (total int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, amount := range s.amounts {
@@ -160,7 +160,7 @@ func (s *service) totalCharged() (total int64) {
 
 // checkSends fails the test unless the service has received exactly `want` sends, each with a
 // different idempotency key.
-func (s *service) checkSends(t testing.TB, want int) {
+func (s *fakePaymentService) checkSends(t testing.TB, want int) {
 	t.Helper()
 	if n, twice := s.sendStats(); n != want || len(twice) > 0 {
 		t.Fatalf("%d sends at the service, want %d; more than once: %v", n, want, twice)

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// sizeSettings returns a configuration that sets every size limit to the given value.
-func sizeSettings(each string) string {
+// sizeLimitsYAML returns a configuration that sets every size limit to the given value.
+func sizeLimitsYAML(each string) string {
 	text := "limits: {log_bytes: SIZE, live_bytes: SIZE}\n"
 	for _, key := range []string{"spool_bytes", "feed_bytes", "denial_bytes", "request_bytes", "payload_bytes"} {
 		text += key + ": SIZE\n"
@@ -18,14 +18,14 @@ func sizeSettings(each string) string {
 }
 
 // After any size limit is raised or lowered, the node still starts and accepts effects, and all of
-// its auxiliary streams still work (SPEC 14).
+// its auxiliary streams still work (specification section 14).
 func TestNodeWorksAfterSizeChanges(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, newService(t)) // the ledger is created with the default size limits
+	r := newFixture(t, newService(t)) // the ledger is created with the default size limits
 	for i, settings := range []string{
-		sizeSettings("1MiB"), sizeSettings("8GiB"), "feed_bytes: 100MiB\n", sizeSettings("2MiB"), "", sizeSettings("1TiB"), sizeSettings("3MiB"),
+		sizeLimitsYAML("1MiB"), sizeLimitsYAML("8GiB"), "feed_bytes: 100MiB\n", sizeLimitsYAML("2MiB"), "", sizeLimitsYAML("1TiB"), sizeLimitsYAML("3MiB"),
 	} {
-		r.write("effectd.yaml", settings)
+		r.writeFile("effectd.yaml", settings)
 		r.start()
 		if i == 0 {
 			r.openTask("shop", 1_000_000)

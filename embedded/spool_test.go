@@ -24,9 +24,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A spoolRig is a test fixture that runs a writer and a dispatcher on an in-memory log. It lets the
-// test control the result of each append.
-type spoolRig struct {
+// A spoolFixture is a test fixture that runs a writer and a dispatcher on an in-memory log. It lets
+// the test control the result of each append.
+type spoolFixture struct {
 	testing.TB
 	log   *eventlog.Memory
 	spool *spool.Spool
@@ -42,26 +42,26 @@ type spoolRig struct {
 	stop func()
 }
 
-func newSpoolRig(t testing.TB, s *service, shortTimeout bool) *spoolRig {
-	b := &spoolRig{TB: t, log: eventlog.NewMemory("", time.Now()), dir: filepath.Join(t.TempDir(), "spool"), shortTimeout: shortTimeout}
+func newSpoolFixture(t testing.TB, s *fakePaymentService, shortTimeout bool) *spoolFixture {
+	b := &spoolFixture{TB: t, log: eventlog.NewMemory("", time.Now()), dir: filepath.Join(t.TempDir(), "spool"), shortTimeout: shortTimeout}
 	b.log.Before = func(e events.Stored) error {
 		if f := b.fault.Load(); f != nil {
 			return (*f)(e)
 		}
 		return nil
 	}
-	l, stop := startStoppableWriter(t, ledger.Config{Read: systemClock}, b.log)
-	bootstrapFor(t, l, s.URL, "producer")
+	l, stop := startStoppableWriter(t, ledger.Config{Read: readSystemClock}, b.log)
+	bootstrapWithServiceURL(t, l, s.URL, "producer")
 	stop()
 	b.start()
 	return b
 }
 
 // start starts a new writer, spool and dispatcher, as a node does at startup.
-func (sr *spoolRig) start() {
+func (sr *spoolFixture) start() {
 	sr.Helper()
 	clock := func() ledger.Reading {
-		r := systemClock()
+		r := readSystemClock()
 		r.Wall = r.Wall.Add(time.Duration(sr.ahead.Load()))
 		return r
 	}
@@ -72,16 +72,16 @@ func (sr *spoolRig) start() {
 	l, stopWriting := startStoppableWriter(sr, ledger.Config{Read: clock, CommitTimeout: commit}, sr.log)
 	sr.Ledger = l
 	self := events.Dispatcher{Node: "test", Incarnation: newIncarnation()}
-	sr.do(events.SystemActor, aggregate.OpenLedger{LedgerID: l.State().Head().LedgerID, Writer: self.Incarnation, Node: self.Node, Fingerprint: events.ZeroDigest})
+	sr.mustDo(events.SystemActor, aggregate.OpenLedger{LedgerID: l.State().Head().LedgerID, Writer: self.Incarnation, Node: self.Node, Fingerprint: events.ZeroDigest})
 	var err error
 	if sr.spool, err = spool.Open(vfs.Default, sr.dir, 1<<20); err != nil {
 		sr.Fatal(err)
 	}
-	d := dispatcher.New(dispatcher.Config{Self: self, Now: time.Now, Entropy: rand.Reader, SpoolAfter: time.Hour, Retry: 10 * time.Millisecond, Logger: logger(),
-		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, lostClaimCounter{l, &sr.lost}, noAnchor{}, sr.spool)
+	d := dispatcher.New(dispatcher.Config{Self: self, Now: time.Now, Entropy: rand.Reader, SpoolAfter: time.Hour, Retry: 10 * time.Millisecond, Logger: newTestLogger(),
+		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, lostClaimCounter{l, &sr.lost}, noopAnchor{}, sr.spool)
 	eventually(sr, "the spool is replayed", func() bool { return d.Replay(sr.Context()) == nil })
 	for _, id := range l.State().Orphans() {
-		sr.do(events.SystemActor, aggregate.Orphaned{EffectID: id})
+		sr.mustDo(events.SystemActor, aggregate.Orphaned{EffectID: id})
 	}
 	deliveries, err := sr.log.Deliveries(sr.Context(), "dispatch", 1)
 	if err != nil {
@@ -119,7 +119,7 @@ func (c lostClaimCounter) Do(ctx context.Context, who events.Actor, command aggr
 
 // injectFault arranges for f to be called before the log stores any entry that contains an event of
 // type typ. Passing a nil f removes the fault.
-func (sr *spoolRig) injectFault(typ events.Type, f func() error) {
+func (sr *spoolFixture) injectFault(typ events.Type, f func() error) {
 	if f == nil {
 		sr.fault.Store(nil)
 		return
@@ -133,19 +133,19 @@ func (sr *spoolRig) injectFault(typ events.Type, f func() error) {
 	sr.fault.Store(&g)
 }
 
-func (sr *spoolRig) submit(causal string) events.EffectID {
+func (sr *spoolFixture) submit(causal string) events.EffectID {
 	sr.Helper()
-	return sr.do(producer.Actor(), prepare(sr, producer, charge("r", causal, 5), true)).EffectID
+	return sr.mustDo(producer.Actor(), newPrepareCommand(sr, producer, newChargeRequest("r", causal, 5), true)).EffectID
 }
 
-// do submits a command and fails the test unless the command is accepted. If shortTimeout is set,
-// do retries after a commit timeout, because such timeouts are expected on a slow machine.
-func (sr *spoolRig) do(who events.Actor, c aggregate.Command) (o ledger.Outcome) {
+// mustDo submits a command and fails the test unless the command is accepted. If shortTimeout is
+// set, do retries after a commit timeout, because such timeouts are expected on a slow machine.
+func (sr *spoolFixture) mustDo(who events.Actor, c aggregate.Command) (o ledger.Outcome) {
 	sr.Helper()
 	eventually(sr, "the writer replies", func() bool {
 		var err error
 		o, err = sr.Do(sr.Context(), who, c)
-		if code := codeOf(err); err != nil && (!sr.shortTimeout || code != wire.LedgerUnavailable && code != wire.CommitUnknown) {
+		if code := refusalCode(err); err != nil && (!sr.shortTimeout || code != wire.LedgerUnavailable && code != wire.CommitUnknown) {
 			sr.Fatal(err)
 		}
 		return err == nil
@@ -158,7 +158,7 @@ func (sr *spoolRig) do(who events.Actor, c aggregate.Command) (o ledger.Outcome)
 
 // submitUntilSent submits effects until one of them reaches the service. It may take several tries,
 // because an effect is never sent if its claim times out.
-func (sr *spoolRig) submitUntilSent(arrived <-chan string) events.EffectID {
+func (sr *spoolFixture) submitUntilSent(arrived <-chan string) events.EffectID {
 	sr.Helper()
 	var id events.EffectID
 	eventually(sr, "a send arrives", func() bool {
@@ -176,18 +176,18 @@ func (sr *spoolRig) submitUntilSent(arrived <-chan string) events.EffectID {
 }
 
 // awaitTerminal waits until an effect is terminal.
-func (sr *spoolRig) awaitTerminal(id events.EffectID) *aggregate.Effect {
+func (sr *spoolFixture) awaitTerminal(id events.EffectID) *aggregate.Effect {
 	sr.Helper()
 	eventually(sr, "it settles", func() bool { return sr.State().Effect(id).State.Terminal() })
 	return sr.State().Effect(id)
 }
 
 // A result that the log rejects waits in the spool, and is later appended and marked as spooled.
-// The send is never repeated (SPEC 8).
+// The send is never repeated (specification section 8).
 func TestResultIsSpooled(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	b := newSpoolRig(t, s, false)
+	b := newSpoolFixture(t, s, false)
 	b.injectFault(events.TypeSettled, func() error { return eventlog.ErrUnavailable })
 	id := b.submit("c")
 	eventually(t, "the result is spooled", func() bool { return b.spool.Len() == 1 })
@@ -203,10 +203,10 @@ func TestResultIsSpooled(t *testing.T) {
 
 // A spooled result is still recorded if the process restarts before the log becomes available
 // again.
-func TestResultIsReplayed(t *testing.T) {
+func TestSpooledResultIsReplayedAfterRestart(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	b := newSpoolRig(t, s, false)
+	b := newSpoolFixture(t, s, false)
 	b.injectFault(events.TypeSettled, func() error { return eventlog.ErrUnavailable })
 	id := b.submit("c")
 	eventually(t, "the result is spooled", func() bool { return b.spool.Len() == 1 })
@@ -233,7 +233,7 @@ func TestResultIsReplayed(t *testing.T) {
 func TestResultIsRecordedOnce(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	b := newSpoolRig(t, s, true)
+	b := newSpoolFixture(t, s, true)
 	arrived, answer := s.holdResponses()
 	id, unblock := b.submitUntilSent(arrived), make(chan struct{})
 	b.injectFault(events.TypeSettled, func() error { <-unblock; return nil })
@@ -256,7 +256,7 @@ func TestResultIsRecordedOnce(t *testing.T) {
 func TestTimedOutClaimIsNotSent(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	b := newSpoolRig(t, s, true)
+	b := newSpoolFixture(t, s, true)
 	unblock, held := make(chan struct{}), make(chan struct{}, 64)
 	b.injectFault(events.TypeDispatched, func() error { held <- struct{}{}; <-unblock; return nil })
 	resume := sync.OnceFunc(func() { close(unblock) })
@@ -264,7 +264,7 @@ func TestTimedOutClaimIsNotSent(t *testing.T) {
 	// The injected fault blocks the writer at the claim, which can happen before the submit request
 	// gets its reply. So check the state instead of relying on the reply.
 	eventually(t, "it is admitted", func() bool {
-		_, _ = b.Do(t.Context(), producer.Actor(), prepare(t, producer, charge("r", "c", 5), true))
+		_, _ = b.Do(t.Context(), producer.Actor(), newPrepareCommand(t, producer, newChargeRequest("r", "c", 5), true))
 		return b.State().Causal("main", "r", "c") != nil
 	})
 	id := b.State().Causal("main", "r", "c").EffectID
@@ -286,10 +286,10 @@ func TestTimedOutClaimIsNotSent(t *testing.T) {
 }
 
 // A result that arrives while the clock is untrusted is spooled until the clock is trusted again.
-func TestResultOutlastsClockStep(t *testing.T) {
+func TestResultIsSpooledWhileClockIsUntrusted(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	b := newSpoolRig(t, s, false)
+	b := newSpoolFixture(t, s, false)
 	arrived, unblock := s.holdResponses()
 	id := b.submit("c")
 	receive(t, "the send arrives", arrived)
@@ -309,7 +309,7 @@ func TestResultOutlastsClockStep(t *testing.T) {
 func TestResultWithoutClaimIsKept(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	b := newSpoolRig(t, s, false)
+	b := newSpoolFixture(t, s, false)
 	b.injectFault(events.TypeSettled, func() error { return eventlog.ErrUnavailable })
 	id := b.submit("c")
 	eventually(t, "the result is spooled", func() bool { return b.spool.Len() == 1 })
@@ -344,8 +344,8 @@ func TestResultWithoutClaimIsKept(t *testing.T) {
 	s.checkSends(t, 1)
 }
 
-// spooledCount returns the number of results in the node's spool.
-func (r *rig) spooledCount() int {
+// countSpooledResults returns the number of results in the node's spool.
+func (r *fixture) countSpooledResults() int {
 	r.Helper()
 	slots, err := os.ReadFile(filepath.Join(r.dir, "spool", "slots"))
 	if err != nil {
@@ -360,9 +360,9 @@ func TestLogOutageDuringSend(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	r.opts.FailoverTimeout = 0 // use the default timeout, so that the writer gives up sooner
 	r.opts.ShutdownBudget = 50 * time.Millisecond
 	r.start()
@@ -371,9 +371,9 @@ func TestLogOutageDuringSend(t *testing.T) {
 	receive(t, "the send arrives", arrived)
 	x.stop()
 	close(unblock)
-	eventually(t, "the result is spooled", func() bool { return r.spooledCount() == 1 })
+	eventually(t, "the result is spooled", func() bool { return r.countSpooledResults() == 1 })
 	r.stop()
-	if r.spooledCount() != 1 {
+	if r.countSpooledResults() != 1 {
 		t.Fatal("the stop lost the result")
 	}
 	x.start()
@@ -381,10 +381,10 @@ func TestLogOutageDuringSend(t *testing.T) {
 	settled := r.awaitOutcome(e.EffectID)
 	wantSettled(t, settled, events.OutcomeSucceeded)
 	if !settled.AuditIncomplete || settled.Late {
-		t.Fatal(show(settled))
+		t.Fatal(formatEffect(settled))
 	}
-	eventually(t, "the spool is empty", func() bool { return r.spooledCount() == 0 })
+	eventually(t, "the spool is empty", func() bool { return r.countSpooledResults() == 0 })
 	r.checkBudget(0, 5, 0)
 	s.checkSends(t, 1)
-	foldAndCheck(t, readAll(t, r.log()))
+	foldAndCheck(t, readAll(t, r.attachLog()))
 }

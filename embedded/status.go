@@ -55,7 +55,7 @@ func (n *Node) Distrust(reason string) { n.ledger.Distrust(reason) }
 func (n *Node) Standing() projector.Standing {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	v := n.view()
+	v := n.healthSnapshot()
 	if v.Feed = n.feed.Status(ctx); v.Feed.Behind == 0 {
 		v.FeedLate = 0
 	}
@@ -66,21 +66,21 @@ func (n *Node) Standing() projector.Standing {
 	if n.peers != nil {
 		others = n.peers.refreshReports(context.Background())
 	}
-	troubles, warnings := findingLines(&v, func(f monitor.Finding) bool { return !f.Dedicated && (!f.Local || len(others) == 0) })
+	troubles, warnings := formatFindings(&v, func(f monitor.Finding) bool { return !f.Dedicated && (!f.Local || len(others) == 0) })
 	if len(others) > 0 {
-		all := append(others, n.reportOf(&v))
+		all := append(others, n.buildReportFromView(&v))
 		slices.SortFunc(all, compareReports)
-		troubles = append(withNodeNames(all, func(r nodeReport) []string { return r.Troubles }), troubles...)
-		warnings = append(withNodeNames(all, func(r nodeReport) []string { return r.Warnings }), warnings...)
+		troubles = append(prefixWithNodeNames(all, func(r nodeReport) []string { return r.Troubles }), troubles...)
+		warnings = append(prefixWithNodeNames(all, func(r nodeReport) []string { return r.Warnings }), warnings...)
 		s.ClockTrusted = !slices.ContainsFunc(all, func(r nodeReport) bool { return r.ClockStepped })
 	}
 	s.Troubles, s.Warnings = strings.Join(troubles, "\n"), strings.Join(warnings, "\n")
 	return s
 }
 
-// findingLines formats each finding that satisfies `include` as a single line. It returns the
+// formatFindings formats each finding that satisfies `include` as a single line. It returns the
 // problems and the warnings separately.
-func findingLines(v *monitor.View, include func(monitor.Finding) bool) (troubles, warnings []string) {
+func formatFindings(v *monitor.View, include func(monitor.Finding) bool) (troubles, warnings []string) {
 	for _, f := range v.Findings() {
 		switch line := strings.ReplaceAll(f.Message, "\n", " "); {
 		case !include(f):
@@ -93,32 +93,32 @@ func findingLines(v *monitor.View, include func(monitor.Finding) bool) (troubles
 	return troubles, warnings
 }
 
-func (n *Node) report() nodeReport {
-	v := n.view()
-	return n.reportOf(&v)
+func (n *Node) buildReport() nodeReport {
+	v := n.healthSnapshot()
+	return n.buildReportFromView(&v)
 }
 
-func (n *Node) reportOf(v *monitor.View) nodeReport {
+func (n *Node) buildReportFromView(v *monitor.View) nodeReport {
 	r := nodeReport{Node: n.self.Node, Incarnation: n.self.Incarnation, Program: Program,
 		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready(), ClockStepped: !v.ClockTrusted}
-	r.Troubles, r.Warnings = findingLines(v, func(f monitor.Finding) bool { return f.Local })
+	r.Troubles, r.Warnings = formatFindings(v, func(f monitor.Finding) bool { return f.Local })
 	return r
 }
 
-// listNodes is middleware that adds the node list to a status reply.
-func (n *Node) listNodes(next endpoint.Serve) endpoint.Serve {
+// withNodeList is middleware that adds the node list to a status reply.
+func (n *Node) withNodeList(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
 		if status, ok := reply.(*wire.Status); ok && n.peers != nil {
-			status.Nodes = n.nodes()
+			status.Nodes = n.nodeStatuses()
 		}
 		return reply, refusal
 	}
 }
 
-// nodes returns the status of every node that reports its health or is recorded in the log.
-func (n *Node) nodes() (all []wire.NodeStatus) {
-	reports := append(n.peers.knownReports(), n.report())
+// nodeStatuses returns the status of every node that reports its health or is recorded in the log.
+func (n *Node) nodeStatuses() (all []wire.NodeStatus) {
+	reports := append(n.peers.knownReports(), n.buildReport())
 	slices.SortFunc(reports, compareReports)
 	for _, r := range reports {
 		all = append(all, wire.NodeStatus{Node: r.Node, Reporting: true, Program: r.Program, Leader: r.Leader, Ready: r.Ready})

@@ -28,7 +28,7 @@ import (
 )
 
 // store holds the ledger's log, its anchor and its projection. The ledger is trusted as long as all
-// three agree and the NATS server reports no lost messages (SPEC 16).
+// three agree and the NATS server reports no lost messages (specification section 16).
 type store struct {
 	home          *home.Home
 	scrubInterval time.Duration
@@ -45,7 +45,7 @@ type store struct {
 	isPurgeable bool              // whether archived entries can be purged from the stream
 	health      storeHealth
 	// reached is the highest sequence number that has been saved in the data directory with
-	// [home.Home.Reach]. Only markEnd uses this field.
+	// [home.Home.Reach]. Only anchorLastEntry uses this field.
 	reached uint64
 }
 
@@ -66,7 +66,7 @@ func (h *storeHealth) sinceLastResponse() time.Duration {
 //
 // If the three are inconsistent, openStore returns the reason as the `distrust` error, together
 // with a store that can still serve reads. If it returns a `fatal` error, the store cannot be used.
-func openStore(ctx context.Context, d *directory, conns *connections, js jetstream.JetStream, authority *leadership.Authority, m *monitor.Monitor) (s *store, distrust, fatal error) {
+func openStore(ctx context.Context, d *dataDirectory, conns *connections, js jetstream.JetStream, authority *leadership.Authority, m *monitor.Monitor) (s *store, distrust, fatal error) {
 	s = &store{home: d.home, scrubInterval: time.Duration(d.config.ScrubEvery), logger: d.opts.Logger, ledger: authority, problems: &m.Problems,
 		archiveDir: d.config.Archive.Dir}
 	if !d.opts.NoMetrics {
@@ -168,7 +168,9 @@ func anchorReadError(err error) error {
 	return eventlog.Unread(0, fmt.Errorf("anchor: %w", err))
 }
 
-func distrust(seq uint64, reason string) error { return &eventlog.Distrust{Reason: reason, Seq: seq} }
+func newDistrustError(seq uint64, reason string) error {
+	return &eventlog.Distrust{Reason: reason, Seq: seq}
+}
 
 // withAnchorPosition extends err, which reports that the log's stream is missing, with the sequence
 // number of the last entry that the anchor recorded.
@@ -177,7 +179,7 @@ func withAnchorPosition(err error, mark anchor.Mark) error {
 	if mark.Seq == 0 || !errors.As(err, &d) {
 		return err
 	}
-	return distrust(d.Seq, fmt.Sprintf("%s; the anchor has recorded entry %d", d.Reason, mark.Seq))
+	return newDistrustError(d.Seq, fmt.Sprintf("%s; the anchor has recorded entry %d", d.Reason, mark.Seq))
 }
 
 // checkHistory verifies the log against the anchor and the projection.
@@ -195,10 +197,10 @@ func (s *store) checkHistory(ctx context.Context, mark anchor.Mark) error {
 	if err := checkArchiveEnd(ctx, s.log, status, cmp.Or(s.archiveDir, head.Archived.Dir), s.home); err != nil {
 		return err
 	}
-	if err := checkMark(ctx, s.log, status.LastSeq, "the projection", head.Seq, head.SHA256); err != nil || status.Bytes > maxStartupScrubBytes {
+	if err := checkRecordedEntry(ctx, s.log, status.LastSeq, "the projection", head.Seq, head.SHA256); err != nil || status.Bytes > maxStartupScrubBytes {
 		return err
 	}
-	return s.reread(ctx, status.LastSeq, func(time.Duration) {})
+	return s.verifyEntries(ctx, status.LastSeq, func(time.Duration) {})
 }
 
 // checkAnchor verifies that the log has the fingerprint that the anchor recorded, and still
@@ -209,26 +211,27 @@ func checkAnchor(ctx context.Context, log eventlog.Log, mark anchor.Mark) (event
 		return status, err
 	}
 	if status.Fingerprint(mark.LedgerID) != mark.Fingerprint {
-		return status, distrust(0, "the log stream was recreated: its fingerprint differs from the one recorded in the anchor")
+		return status, newDistrustError(0, "the log stream was recreated: its fingerprint differs from the one recorded in the anchor")
 	}
-	return status, checkMark(ctx, log, status.LastSeq, "the anchor", mark.Seq, mark.SHA256)
+	return status, checkRecordedEntry(ctx, log, status.LastSeq, "the anchor", mark.Seq, mark.SHA256)
 }
 
-// checkMark verifies that the log still contains a previously recorded entry, given its sequence
-// number and digest. `who` names the component that recorded the entry, for use in error messages.
-func checkMark(ctx context.Context, log eventlog.Log, last uint64, who string, seq uint64, sha events.Digest) error {
+// checkRecordedEntry verifies that the log still contains a previously recorded entry, given its
+// sequence number and digest. `who` names the component that recorded the entry, for use in error
+// messages.
+func checkRecordedEntry(ctx context.Context, log eventlog.Log, last uint64, who string, seq uint64, sha events.Digest) error {
 	if seq == 0 {
 		return nil
 	}
 	found, err := eventlog.Seen(ctx, log, seq)
 	if errors.Is(err, eventlog.ErrUntrusted) && last < seq {
-		return distrust(last+1, fmt.Sprintf("the log ends at entry %d, but %s has recorded entry %d", last, who, seq))
+		return newDistrustError(last+1, fmt.Sprintf("the log ends at entry %d, but %s has recorded entry %d", last, who, seq))
 	}
 	if err != nil {
 		return err
 	}
 	if found.SHA256 != sha {
-		return distrust(seq, "the entry differs from the one recorded by "+who)
+		return newDistrustError(seq, "the entry differs from the one recorded by "+who)
 	}
 	return nil
 }
@@ -252,16 +255,16 @@ func (s *store) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
 	return err
 }
 
-// runAnchor records the end of the log in the anchor every second.
-func (s *store) runAnchor(ctx context.Context) {
+// runAnchorLoop records the end of the log in the anchor every second.
+func (s *store) runAnchorLoop(ctx context.Context) {
 	for ctx.Err() == nil {
-		s.markEnd(ctx)
+		s.anchorLastEntry(ctx)
 		wait.For(ctx, time.Second)
 	}
 }
 
-// markEnd records the end of the log in the anchor, if the log is trusted.
-func (s *store) markEnd(ctx context.Context) {
+// anchorLastEntry records the end of the log in the anchor, if the log is trusted.
+func (s *store) anchorLastEntry(ctx context.Context) {
 	if s.ledger.Distrusted() != "" {
 		return
 	}
@@ -285,9 +288,9 @@ const streamCheckInterval = 10 * time.Second
 // small can be verified quickly.
 const maxStartupScrubBytes = 4 << 20
 
-// watch periodically checks the log's stream. It marks the ledger as untrusted if the stream's
-// configuration has been weakened or the stream has silently lost messages.
-func (s *store) watch(ctx context.Context) {
+// watchStream periodically checks the log's stream. It marks the ledger as untrusted if the
+// stream's configuration has been weakened or the stream has silently lost messages.
+func (s *store) watchStream(ctx context.Context) {
 	s.pollForDamage(ctx, streamCheckInterval, streamCheckInterval, s.log.Check)
 }
 
@@ -301,7 +304,7 @@ func (s *store) scrub(ctx context.Context) {
 	defer replicas.Wait()
 	replicas.Go(func() { s.watchReplicas(ctx) })
 	s.pollForDamage(ctx, 0, s.scrubInterval, func(ctx context.Context) error {
-		return s.reread(ctx, s.ledger.State().Seq(), func(took time.Duration) { wait.For(ctx, 4*took) })
+		return s.verifyEntries(ctx, s.ledger.State().Seq(), func(took time.Duration) { wait.For(ctx, 4*took) })
 	})
 }
 
@@ -319,9 +322,9 @@ func (s *store) pollForDamage(ctx context.Context, first, every time.Duration, c
 	}
 }
 
-// reread reads every entry up to sequence `end` to verify the sequence numbers, the hash chain and
-// the encoding. It passes the duration of each batch to the callback.
-func (s *store) reread(ctx context.Context, end uint64, took func(time.Duration)) error {
+// verifyEntries reads every entry up to sequence `end` to verify the sequence numbers, the hash
+// chain and the encoding. It passes the duration of each batch to the callback.
+func (s *store) verifyEntries(ctx context.Context, end uint64, took func(time.Duration)) error {
 	for seq := uint64(1); seq <= end && ctx.Err() == nil; {
 		if seq = max(seq, s.log.First()); seq > end { // archived entries are scrubbed separately
 			break
@@ -353,7 +356,7 @@ type watchedPath struct {
 // watchedPaths returns the files and directories that the node writes to. They need to be watched
 // because writes to an open file still succeed after the file has been removed, but the data is
 // lost when the process exits.
-func (d *directory) watchedPaths(withLog bool) (all []watchedPath) {
+func (d *dataDirectory) watchedPaths(withLog bool) (all []watchedPath) {
 	paths := []string{d.opts.anchorDir(d.home), d.home.SpoolDir(), filepath.Join(d.home.SpoolDir(), spool.FileName)}
 	if withLog {
 		// Glob cannot fail, because the pattern is valid.
@@ -368,8 +371,8 @@ func (d *directory) watchedPaths(withLog bool) (all []watchedPath) {
 	return all
 }
 
-// firstRemoved returns the first path that was removed or replaced, or "" if there is none.
-func firstRemoved(all []watchedPath) string {
+// firstRemovedPath returns the first path that was removed or replaced, or "" if there is none.
+func firstRemovedPath(all []watchedPath) string {
 	for _, p := range all {
 		if now, err := os.Stat(p.path); os.IsNotExist(err) || err == nil && !os.SameFile(p.info, now) {
 			return p.path

@@ -7,14 +7,15 @@ import (
 )
 
 // The log records which kind of store it is kept in. After a move from the embedded NATS server to
-// an external one, it records the new kind as well (SPEC 18).
+// an external one, it records the new kind as well (specification section 18).
 func TestLogRecordsStoreKind(t *testing.T) {
 	t.Parallel()
-	x, first, _ := newPair(t, newService(t)) // the ledger starts out on the embedded server
+	// the ledger starts out on the embedded server
+	x, first, _ := startLeaderAndStandby(t, newService(t))
 	own := events.Store{Kind: events.StoreEmbedded, Replicas: 1, Sync: events.SyncAlways}
 	other := events.Store{Kind: events.StoreExternal, Replicas: 1, Sync: events.SyncServer}
 	var kept []events.Store
-	for _, entry := range readAll(t, x.log(first.home().LedgerID())) {
+	for _, entry := range readAll(t, x.attachLog(first.openHome().LedgerID())) {
 		for _, ev := range entry.Events {
 			if d, ok := ev.Data.(events.LedgerOpened); ok && !d.Standby {
 				kept = append(kept, d.Store)

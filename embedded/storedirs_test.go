@@ -34,7 +34,7 @@ func writeFile(dir, name, text string) error {
 
 // Whichever step a recovery crashes at, the next recovery installs the recovered log, keeps the
 // queued requests, and archives the damaged store (invariant M10).
-func TestStoresSurviveCrashes(t *testing.T) {
+func TestRecoveryResumesAfterCrashAtAnyStep(t *testing.T) {
 	for crash := range 6 {
 		dir := t.TempDir()
 		h, err := home.Init(dir, home.InitOptions{Policy: "x", Now: time.Now()}, func(*home.Home) error { return nil })

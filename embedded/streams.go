@@ -26,7 +26,7 @@ import (
 // A node that has joined an existing ledger does not have that ledger's configuration file, and
 // applying the default limits could truncate the streams. For such a node, streamLimits returns
 // values that leave the current limits unchanged.
-func (d *directory) streamLimits() home.Config {
+func (d *dataDirectory) streamLimits() home.Config {
 	c := d.config
 	if !d.home.HoldsFiles() {
 		c.RequestBytes, c.DenialBytes, c.PayloadBytes, c.ResponseBytes = beside.AsItIs, beside.AsItIs, beside.AsItIs, beside.AsItIs
@@ -39,13 +39,13 @@ func intakeConfig(c home.Config, replicas int) intake.Config {
 	return intake.Config{RequestBytes: int64(c.RequestBytes), RecordBytes: int64(c.Limits.RecordBytes), DenialBytes: int64(c.DenialBytes), Replicas: replicas}
 }
 
-func sealedConfig(c home.Config, replicas int) sealed.Config {
+func sealedStoreConfig(c home.Config, replicas int) sealed.Config {
 	return sealed.Config{Bytes: int64(c.PayloadBytes), Replicas: replicas,
 		ResponseBytes: int64(c.ResponseBytes), ResponseKeep: time.Duration(c.ResponseKeep)}
 }
 
-// payloadKey reads the key that is used to encrypt protected payloads.
-func payloadKey(h *home.Home) (*sealed.Key, error) {
+// loadPayloadKey reads the key that is used to encrypt protected payloads.
+func loadPayloadKey(h *home.Home) (*sealed.Key, error) {
 	seed, err := h.PayloadKey()
 	if err != nil {
 		return nil, err
@@ -54,8 +54,9 @@ func payloadKey(h *home.Home) (*sealed.Key, error) {
 	return sealed.ParseKey(seed)
 }
 
-// A queue processes the requests in the request stream, and serves reads of the denial stream.
-type queue struct {
+// A requestQueue processes the requests in the request stream, and serves reads of the denial
+// stream.
+type requestQueue struct {
 	dir        string // the data directory
 	logger     *slog.Logger
 	ledger     *leadership.Authority
@@ -65,10 +66,10 @@ type queue struct {
 }
 
 // HasDenials implements [rulesync.Queue].
-func (q *queue) HasDenials() bool { return q.denials.Off() == "" }
+func (q *requestQueue) HasDenials() bool { return q.denials.Off() == "" }
 
 // run processes queued requests until ctx is canceled.
-func (q *queue) run(ctx context.Context) {
+func (q *requestQueue) run(ctx context.Context) {
 	q.submitRestoredRequests(ctx)
 	q.intake.Run(ctx)
 }
@@ -76,7 +77,7 @@ func (q *queue) run(ctx context.Context) {
 func canReadDenials(r events.Role) bool { return r == events.RoleOperator || r == events.RoleAuditor }
 
 // listDenials handles a request to list the denials in the caller's tenant.
-func (q *queue) listDenials(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+func (q *requestQueue) listDenials(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	user, known := q.projection.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known || !canReadDenials(user.Role) {
 		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor can read denials")
@@ -100,7 +101,7 @@ func (q *queue) listDenials(ctx context.Context, r endpoint.Request) (any, *wire
 }
 
 // status returns the status of the queue.
-func (q *queue) status(ctx context.Context) wire.Intake {
+func (q *requestQueue) status(ctx context.Context) wire.Intake {
 	s := wire.Intake{Reason: q.intake.Off(), DenialsDropped: q.denials.Dropped()}
 	if q.ledger.Distrusted() != "" {
 		s.Reason = "the ledger is not trusted"
@@ -145,16 +146,16 @@ func (n *Node) newFeed(traces *feed.Traces) (*feed.Feed, error) {
 		Await: func(ctx context.Context, seq uint64) error {
 			return s.projection.AwaitPosition(ctx, events.Position{Seq: seq})
 		},
-		Opened: n.feedOpened, Domain: n.connections.settings.Domain, Traces: traces, Logger: n.logger}
+		Opened: n.onFeedOpened, Domain: n.connections.settings.Domain, Traces: traces, Logger: n.logger}
 	if n.connections.server != nil {
 		cfg.Frames = func() (io.WriteCloser, error) { return n.connections.server.Frames(natsserver.Ledger) }
 	}
 	return feed.New(n.connections.feed, log, cfg)
 }
 
-// feedOpened is called when the feed's stream has been opened. It gives auditors access to the
+// onFeedOpened is called when the feed's stream has been opened. It gives auditors access to the
 // stream again, in case the stream was recreated.
-func (n *Node) feedOpened(ctx context.Context) error {
+func (n *Node) onFeedOpened(ctx context.Context) error {
 	if own := n.connections.server; own != nil {
 		own.BoundCaches()
 	}

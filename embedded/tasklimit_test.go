@@ -17,21 +17,21 @@ import (
 func TestLimitUnderConcurrentRequests(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	_, leader, standby := newPair(t, s)
+	_, leader, standby := startLeaderAndStandby(t, s)
 	limits := []events.TaskLimit{{Unit: "effects", Max: 10, Window: "24h"}}
-	if _, err := leader.as("operator").TaskAmend(t.Context(), wire.TaskAmendRequest{TaskID: "shop", Limits: &limits}); err != nil {
+	if _, err := leader.userClient("operator").TaskAmend(t.Context(), wire.TaskAmendRequest{TaskID: "shop", Limits: &limits}); err != nil {
 		t.Fatal(err)
 	}
-	producers := []*client.Client{leader.as("producer"), dial(t, standby.node.Ready().NATSURL, leader.dir, "producer")}
+	producers := []*client.Client{leader.userClient("producer"), dial(t, standby.node.Ready().NATSURL, leader.dir, "producer")}
 	var admitted atomic.Int64
 	var requests errgroup.Group
 	for i := range 200 {
 		requests.Go(func() error {
-			_, err := producers[i%len(producers)].Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(i), 5), Wait: wire.WaitTerminal,
+			_, err := producers[i%len(producers)].Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", fmt.Sprint(i), 5), Wait: wire.WaitTerminal,
 				TimeoutMS: waitTimeout.Milliseconds()})
 			if err == nil {
 				admitted.Add(1)
-			} else if codeOf(err) != wire.LimitExceeded {
+			} else if refusalCode(err) != wire.LimitExceeded {
 				return err
 			}
 			return nil

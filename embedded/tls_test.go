@@ -19,8 +19,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// dialWith connects as a user with the given options.
-func (r *rig) dialWith(who string, opts ...nats.Option) (*client.Client, error) {
+// dialWithOptions connects as a user with the given options.
+func (r *fixture) dialWithOptions(who string, opts ...nats.Option) (*client.Client, error) {
 	r.Helper()
 	c, err := client.Dial(r.node.Ready().NATSURL, filepath.Join(r.dir, "keys", who+".nk"), "main", events.Principal(who), opts...)
 	if err == nil {
@@ -29,46 +29,46 @@ func (r *rig) dialWith(who string, opts ...nats.Option) (*client.Client, error) 
 	return c, err
 }
 
-// newTLSRig starts a node that requires TLS.
-func newTLSRig(t testing.TB, s *service, ca *certtest.Authority) *rig {
+// startTLSNode starts a node that requires TLS.
+func startTLSNode(t testing.TB, s *fakePaymentService, ca *certtest.Authority) *fixture {
 	t.Helper()
-	r := newRig(t, s)
+	r := newFixture(t, s)
 	ca.Issue(t, r.dir, "ledger.test", time.Now().Add(time.Hour))
-	r.write("effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
+	r.writeFile("effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	r.start()
 	return r
 }
 
 // A TLS listener rejects plaintext connections, and a client rejects a certificate from an unknown
 // authority.
-func TestTLS(t *testing.T) {
+func TestTLSRejectsPlaintextAndUnknownAuthority(t *testing.T) {
 	t.Parallel()
 	s, ca := newService(t), certtest.New(t)
-	r := newTLSRig(t, s, ca)
+	r := startTLSNode(t, s, ca)
 	where, err := url.Parse(r.node.Ready().NATSURL)
 	if err != nil || where.Scheme != "tls" {
 		t.Fatal(where, err)
 	}
-	if _, err := r.dialWith("producer"); !errors.Is(err, client.ErrUnreachable) || !strings.Contains(err.Error(), "unknown authority") {
+	if _, err := r.dialWithOptions("producer"); !errors.Is(err, client.ErrUnreachable) || !strings.Contains(err.Error(), "unknown authority") {
 		t.Errorf("without the authority: %v", err)
 	}
-	if _, err := r.dialWith("producer", nats.RootCAs(certtest.New(t).File)); !errors.Is(err, client.ErrUnreachable) {
+	if _, err := r.dialWithOptions("producer", nats.RootCAs(certtest.New(t).File)); !errors.Is(err, client.ErrUnreachable) {
 		t.Errorf("with another: %v", err)
 	}
-	operator, err := r.dialWith("operator", nats.RootCAs(ca.File))
+	operator, err := r.dialWithOptions("operator", nats.RootCAs(ca.File))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := operator.TaskOpen(t.Context(), taskRequest("shop", 100)); err != nil {
+	if _, err := operator.TaskOpen(t.Context(), newTaskOpenRequest("shop", 100)); err != nil {
 		t.Fatal(err)
 	}
-	producer, err := r.dialWith("producer", nats.RootCAs(ca.File))
+	producer, err := r.dialWithOptions("producer", nats.RootCAs(ca.File))
 	if err != nil {
 		t.Fatal(err)
 	}
-	e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || e.Outcome != events.OutcomeSucceeded {
-		t.Fatal(err, show(e))
+		t.Fatal(err, formatEffect(e))
 	}
 	plain, err := net.Dial("tcp", where.Host)
 	if err != nil {
@@ -91,28 +91,28 @@ func TestTLS(t *testing.T) {
 
 // A reload switches to a renewed certificate without closing existing connections. If the new
 // certificate cannot be read, the node keeps using the current one.
-func TestTLSRenewal(t *testing.T) {
+func TestReloadPicksUpRenewedCertificate(t *testing.T) {
 	t.Parallel()
 	first, second := certtest.New(t), certtest.New(t)
-	r := newTLSRig(t, newService(t), first)
-	before, err := r.dialWith("auditor", nats.RootCAs(first.File), nats.NoReconnect())
+	r := startTLSNode(t, newService(t), first)
+	before, err := r.dialWithOptions("auditor", nats.RootCAs(first.File), nats.NoReconnect())
 	if err != nil {
 		t.Fatal(err)
 	}
 	second.Issue(t, r.dir, "renewed.test", time.Now().Add(time.Hour))
 	r.reload()
-	if _, err := r.dialWith("auditor", nats.RootCAs(first.File)); err == nil {
+	if _, err := r.dialWithOptions("auditor", nats.RootCAs(first.File)); err == nil {
 		t.Error("the old certificate is served")
 	}
-	if _, err := r.dialWith("auditor", nats.RootCAs(second.File)); err != nil {
+	if _, err := r.dialWithOptions("auditor", nats.RootCAs(second.File)); err != nil {
 		t.Error(err)
 	}
-	r.write("server.pem", "damaged")
-	r.write("policy.cedar", observeOnly)
+	r.writeFile("server.pem", "damaged")
+	r.writeFile("policy.cedar", observeOnlyPolicy)
 	if err := r.node.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "tls") {
 		t.Errorf("reloaded: %v", err)
 	}
-	if _, err := r.dialWith("auditor", nats.RootCAs(second.File)); err != nil {
+	if _, err := r.dialWithOptions("auditor", nats.RootCAs(second.File)); err != nil {
 		t.Error(err)
 	}
 	if s, err := before.Status(t.Context()); err != nil || s.PolicyRevision != 1 {
@@ -121,31 +121,31 @@ func TestTLSRenewal(t *testing.T) {
 }
 
 // A node that connects to an external server over TLS trusts the configured certificate authority.
-func TestExternalTLS(t *testing.T) {
+func TestNodeConnectsToExternalServerOverTLS(t *testing.T) {
 	t.Parallel()
 	s, ca := newService(t), certtest.New(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	r.stop()
 	dir := t.TempDir()
 	ca.Issue(t, dir, "nats.test", time.Now().Add(time.Hour))
 	config := "replicas: 1\ntls: {cert: " + filepath.Join(dir, "server.pem") + ", key: " + filepath.Join(dir, "server.key")
-	r.write("effectd.yaml", config+"}\n")
-	x := newExternalServer(r, r.home(), r.home().NATSDir())
-	r.opts.NATSURL, r.opts.NKeyFile, r.opts.FailoverTimeout = x.server.ClientURL(), x.keyFile, noFailover
+	r.writeFile("effectd.yaml", config+"}\n")
+	x := newExternalServer(r, r.openHome(), r.openHome().NATSDir())
+	r.opts.NATSURL, r.opts.NKeyFile, r.opts.FailoverTimeout = x.server.ClientURL(), x.keyFile, longFailoverTimeout
 	if _, err := embedded.Start(t.Context(), r.opts); err == nil || !strings.Contains(err.Error(), "unknown authority") {
 		t.Fatalf("without the authority: %v", err)
 	}
-	r.write("effectd.yaml", config+", ca: "+ca.File+"}\n")
+	r.writeFile("effectd.yaml", config+", ca: "+ca.File+"}\n")
 	r.start()
 	if got := r.node.Ready(); !got.Trusted || got.NATSURL != x.server.ClientURL() || !strings.HasPrefix(got.NATSURL, "tls://") {
 		t.Errorf("%+v", got)
 	}
-	producer, err := r.dialWith("producer", nats.RootCAs(ca.File))
+	producer, err := r.dialWithOptions("producer", nats.RootCAs(ca.File))
 	if err != nil {
 		t.Fatal(err)
 	}
-	e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "c", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || e.Outcome != events.OutcomeSucceeded {
-		t.Fatal(err, show(e))
+		t.Fatal(err, formatEffect(e))
 	}
 }

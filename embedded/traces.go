@@ -17,14 +17,14 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// trace is middleware that runs each command in a span that belongs to the caller's trace. Because
-// the log records each effect's trace context, all later spans for the effect join the same trace,
-// no matter when or on which node they are created.
-func (rs *requests) trace(next endpoint.Serve) endpoint.Serve {
+// withTracing is middleware that runs each command in a span that belongs to the caller's trace.
+// Because the log records each effect's trace context, all later spans for the effect join the same
+// trace, no matter when or on which node they are created.
+func (rs *requestServer) withTracing(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		parent := tracecontext.Value(r.Header, tracecontext.Header)
 		if parent != "" && rs.ledger.State().Format() < 2 && (r.Verb == wire.EffectSubmit || r.Verb == wire.EffectPrepare) {
-			rs.noteTraceparent(r, parent)
+			rs.recordTraceparent(r, parent)
 		}
 		ctx, span := rs.tracer.Start(tracecontext.Extract(ctx, r.Header), string(r.Verb), trace.WithSpanKind(trace.SpanKindServer))
 		defer span.End()
@@ -36,9 +36,9 @@ func (rs *requests) trace(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// noteTraceparent passes an effect's trace context to the feed, because a format 1 log does not
+// recordTraceparent passes an effect's trace context to the feed, because a format 1 log does not
 // store trace contexts.
-func (rs *requests) noteTraceparent(r endpoint.Request, parent string) {
+func (rs *requestServer) recordTraceparent(r endpoint.Request, parent string) {
 	var asked struct {
 		RunID    events.RunID    `json:"run_id"`
 		CausalID events.CausalID `json:"causal_id"`
@@ -85,32 +85,32 @@ func (d *decisionTracer) record(ctx context.Context, began time.Time, o ledger.O
 		switch data := ev.Data.(type) {
 		case events.Permitted:
 			if e.CreatedAt < ev.Time { // the effect waited for an approver
-				d.span(ctx, "permit", e, e.CreatedAt.Time(), "", "")
+				d.emitSpan(ctx, "permit", e, e.CreatedAt.Time(), "", "")
 			}
 		case events.Refused:
-			d.span(ctx, "refuse", e, began, "", data.Reason)
+			d.emitSpan(ctx, "refuse", e, began, "", data.Reason)
 		case events.Admitted:
-			d.span(ctx, "admit", e, began, "", "")
+			d.emitSpan(ctx, "admit", e, began, "", "")
 		case events.Settled:
-			d.span(ctx, "settle", e, began, data.Outcome, data.Reason)
+			d.emitSpan(ctx, "settle", e, began, data.Outcome, data.Reason)
 		case events.Unknown:
-			d.span(ctx, "unknown", e, began, events.OutcomeUnknown, data.Reason)
+			d.emitSpan(ctx, "unknown", e, began, events.OutcomeUnknown, data.Reason)
 		case events.Completed:
-			d.span(ctx, "complete", e, began, data.Outcome, data.Reason)
+			d.emitSpan(ctx, "complete", e, began, data.Outcome, data.Reason)
 		default: // the spans for claims and attempts are created elsewhere
 		}
 	}
 }
 
-func (d *decisionTracer) span(ctx context.Context, name string, e *aggregate.Effect, began time.Time, o events.Outcome, why events.Reason) {
+func (d *decisionTracer) emitSpan(ctx context.Context, name string, e *aggregate.Effect, began time.Time, o events.Outcome, why events.Reason) {
 	_, span := ledger.StartSpan(ctx, d, name, e, began)
 	ledger.Concludes(span, o, why)
 	span.End()
 }
 
-// traceOf returns the traceparent of the request that created an effect, or "" if none was recorded
-// in the log.
-func (n *Node) traceOf(id events.EffectID) string {
+// effectTraceparent returns the traceparent of the request that created an effect, or "" if none
+// was recorded in the log.
+func (n *Node) effectTraceparent(id events.EffectID) string {
 	if e := n.ledger.State().Effect(id); e != nil {
 		return e.Prepared.Traceparent
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// stream returns the log's JetStream stream.
-func (es *externalServer) stream() (jetstream.JetStream, jetstream.Stream) {
+// openLogStream returns the log's JetStream stream.
+func (es *externalServer) openLogStream() (jetstream.JetStream, jetstream.Stream) {
 	es.Helper()
 	js := es.connect()
 	stream, err := js.Stream(es.Context(), wire.LogStream)
@@ -27,8 +27,8 @@ func (es *externalServer) stream() (jetstream.JetStream, jetstream.Stream) {
 
 // If the log is damaged while a node is running, the node marks the ledger as untrusted. It stops
 // writing and dispatching, continues to serve reads, and spools the result of any send that is in
-// flight (SPEC 16).
-func TestDamageWhileRunning(t *testing.T) {
+// flight (specification section 16).
+func TestDamagedLogMakesRunningNodeUntrusted(t *testing.T) {
 	t.Parallel()
 	for name, damage := range map[string]func(*testing.T, jetstream.JetStream, jetstream.Stream){
 		"a foreign message": func(t *testing.T, js jetstream.JetStream, _ jetstream.Stream) {
@@ -62,32 +62,32 @@ func TestDamageWhileRunning(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newService(t)
-			r := startRig(t, s)
+			r := startFixture(t, s)
 			before := r.submit("r", "before")
 			r.stop()
-			x := r.moveToExternal()
+			x := r.switchToExternalServer()
 			r.start()
-			js, st := x.stream()
+			js, st := x.openLogStream()
 			arrived, unblock := s.holdResponses()
 			held := r.submitNoWait("r", "held")
 			receive(t, "the send arrives", arrived)
-			eventually(t, "the projection has the claim", func() bool { return r.get(held.EffectID).State == wire.StateDispatched })
+			eventually(t, "the projection has the claim", func() bool { return r.getEffect(held.EffectID).State == wire.StateDispatched })
 			damage(t, js, st)
-			p := r.as("producer")
+			p := r.userClient("producer")
 			eventually(t, "a write detects the damage", func() bool {
-				_, err := p.Prepare(t.Context(), charge("r", "after", 5))
-				return codeOf(err) == wire.LedgerUntrusted
+				_, err := p.Prepare(t.Context(), newChargeRequest("r", "after", 5))
+				return refusalCode(err) == wire.LedgerUntrusted
 			})
-			status, err := r.as("operator").Status(t.Context())
+			status, err := r.userClient("operator").Status(t.Context())
 			if err != nil || status.Trusted || status.Reason == "" || status.Dispatching {
 				t.Fatalf("%+v %v", status, err)
 			}
 			t.Log(status.Reason)
-			wantSettled(t, r.get(before.EffectID), events.OutcomeSucceeded)
+			wantSettled(t, r.getEffect(before.EffectID), events.OutcomeSucceeded)
 			close(unblock)
-			eventually(t, "the result is spooled", func() bool { return r.spooledCount() == 1 })
-			if e := r.get(held.EffectID); e.State != wire.StateDispatched {
-				t.Fatal(show(e))
+			eventually(t, "the result is spooled", func() bool { return r.countSpooledResults() == 1 })
+			if e := r.getEffect(held.EffectID); e.State != wire.StateDispatched {
+				t.Fatal(formatEffect(e))
 			}
 			r.stop()
 			r.start()
@@ -107,7 +107,7 @@ func TestRemovedDirectoryStopsWrites(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newService(t)
-			r := startRig(t, s)
+			r := startFixture(t, s)
 			// Rename the directory instead of removing it. The node sees the same thing either way,
 			// but a rename does not race with the node's writes.
 			if err := os.Rename(filepath.Join(r.dir, name), filepath.Join(t.TempDir(), "gone")); err != nil {
@@ -117,7 +117,7 @@ func TestRemovedDirectoryStopsWrites(t *testing.T) {
 			if status := r.status(); !strings.Contains(status.Reason, name) || status.Dispatching {
 				t.Errorf("%+v", status)
 			}
-			_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5)})
+			_, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "c", 5)})
 			wantRefusal(t, err, wire.LedgerUntrusted)
 			s.checkSends(t, 0)
 			r.closeClients()
@@ -132,11 +132,11 @@ func TestRemovedDirectoryStopsWrites(t *testing.T) {
 func TestWeakenedStreamIsDetected(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	r := startRig(t, newService(t))
+	r := startFixture(t, newService(t))
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	r.start()
-	js, st := x.stream()
+	js, st := x.openLogStream()
 	c := st.CachedInfo().Config
 	c.MaxAge = 1e15
 	if _, err := js.UpdateStream(t.Context(), c); err != nil {
@@ -151,20 +151,20 @@ func TestWeakenedStreamIsDetected(t *testing.T) {
 func TestNodeFollowsAnotherWriter(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s)
+	r := startFixture(t, s)
 	r.stop()
-	x := r.moveToExternal()
+	x := r.switchToExternalServer()
 	r.start()
-	l := startWriter(t, ledger.Config{Read: systemClock, Shared: true}, x.log(r.home().LedgerID()))
+	l := startWriter(t, ledger.Config{Read: readSystemClock, Shared: true}, x.attachLog(r.openHome().LedgerID()))
 	for _, causal := range []string{"a", "b", "c"} {
-		theirs := do(t, l, producer.Actor(), prepare(t, producer, charge("r", causal, 5), true))
+		theirs := mustDo(t, l, producer.Actor(), newPrepareCommand(t, producer, newChargeRequest("r", causal, 5), true))
 		ours := r.submit("r", causal)
 		if ours.EffectID != theirs.EffectID || !ours.Repeat {
-			t.Fatal(show(ours))
+			t.Fatal(formatEffect(ours))
 		}
 		wantSettled(t, ours, events.OutcomeSucceeded)
 		wantSettled(t, r.submit("r", "own-"+causal), events.OutcomeSucceeded)
 	}
 	s.checkSends(t, 6)
-	foldAndCheck(t, readAll(t, r.log()))
+	foldAndCheck(t, readAll(t, r.attachLog()))
 }

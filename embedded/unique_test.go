@@ -14,13 +14,13 @@ import (
 
 // When 200 concurrent requests with the same business key are sent to a ledger's two nodes, exactly
 // one is admitted. The key is still held after the standby takes over (invariant A11).
-func TestConcurrentDuplicates(t *testing.T) {
+func TestOnlyOneConcurrentDuplicateIsAdmitted(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	x, leader, standby := newPair(t, s, "concurrency: 32", "concurrency: 32\nunique: {key: \"account/${payload.account}\"}")
+	x, leader, standby := startLeaderAndStandby(t, s, "concurrency: 32", "concurrency: 32\nunique: {key: \"account/${payload.account}\"}")
 	producers := []*client.Client{leader.newClient("producer"), dial(t, x.server.ClientURL(), leader.dir, "producer")}
 	submit := func(p *client.Client, step string) (wire.Effect, error) {
-		return p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge(step, step, 1), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+		return p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest(step, step, 1), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	}
 	isDuplicate := func(err error) bool {
 		var refusal *wire.Error
@@ -33,7 +33,7 @@ func TestConcurrentDuplicates(t *testing.T) {
 			if e, err := submit(producers[i%2], fmt.Sprint(i)); err == nil && e.Outcome == events.OutcomeSucceeded {
 				admitted.Add(1)
 			} else if !isDuplicate(err) {
-				t.Errorf("request %d: %s, %v", i, show(e), err)
+				t.Errorf("request %d: %s, %v", i, formatEffect(e), err)
 			}
 		})
 	}
@@ -43,7 +43,7 @@ func TestConcurrentDuplicates(t *testing.T) {
 	}
 	x.failOver(t, leader, standby)
 	if e, err := submit(producers[1], "later"); !isDuplicate(err) {
-		t.Errorf("after the takeover: %s, %v", show(e), err)
+		t.Errorf("after the takeover: %s, %v", formatEffect(e), err)
 	}
 	s.checkSends(t, 1)
 }

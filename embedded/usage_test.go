@@ -8,10 +8,10 @@ import (
 )
 
 // The usage report shows exactly how much storage each principal and each operation uses.
-func TestUsage(t *testing.T) {
+func TestUsageReportsSizesByPrincipalAndOperation(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	r := startRig(t, s, protectedEdits...)
+	r := startFixture(t, s, protectedPayloadEdits...)
 	s.setHandler(dropConnection)
 	wantUnknown(t, r.submit("r", "lost"), events.ReasonResponseLost)
 	s.setHandler(nil)
@@ -24,7 +24,7 @@ func TestUsage(t *testing.T) {
 	var used wire.Usage
 	eventually(t, "usage and status agree", func() bool {
 		var err error
-		if u, err = r.as("auditor").Usage(t.Context()); err != nil {
+		if u, err = r.userClient("auditor").Usage(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		used = r.status().Usage

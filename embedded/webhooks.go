@@ -10,11 +10,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// newWebhooks returns the handler for webhooks. A standby classifies each webhook locally, and
-// forwards only the classification to the leader.
-func (n *Node) newWebhooks() http.Handler {
+// newWebhookHandler returns the handler for webhooks. A standby classifies each webhook locally,
+// and forwards only the classification to the leader.
+func (n *Node) newWebhookHandler() http.Handler {
 	return webhook.New(webhook.Config{Ledger: n.ledger, Current: n.currentState, EffectOfKey: n.queries.KeyOwner, Payloads: n.payloads,
-		Secret: secretReader(n.dir.opts.Config, n.logger), Now: time.Now, Observe: n.monitor.Webhook, Logger: n.logger})
+		Secret: newSecretReader(n.dir.opts.Config, n.logger), Now: time.Now, Observe: n.monitor.Webhook, Logger: n.logger})
 }
 
 // currentState waits for the projection to catch up with the log, and then returns its state.

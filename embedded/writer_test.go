@@ -38,8 +38,8 @@ func (c *fakeClock) read() ledger.Reading {
 
 // advance moves both the wall clock and the monotonic clock forward by d. To move only the wall
 // clock, use step.
-func (c *fakeClock) advance(d time.Duration) { c.move(d, d) }
-func (c *fakeClock) step(d time.Duration)    { c.move(d, 0) }
+func (c *fakeClock) advance(d time.Duration)       { c.move(d, d) }
+func (c *fakeClock) stepWallClock(d time.Duration) { c.move(d, 0) }
 
 func (c *fakeClock) move(wall, mono time.Duration) {
 	c.mu.Lock()
@@ -61,7 +61,7 @@ func startWriter(t testing.TB, cfg ledger.Config, log eventlog.Log) *ledger.Ledg
 
 func startStoppableWriter(t testing.TB, cfg ledger.Config, log eventlog.Log) (l *ledger.Ledger, stop func()) {
 	t.Helper()
-	cfg.Writer, cfg.Entropy, cfg.Logger = newIncarnation(), rand.Reader, logger()
+	cfg.Writer, cfg.Entropy, cfg.Logger = newIncarnation(), rand.Reader, newTestLogger()
 	cfg.CommitTimeout = cmp.Or(cfg.CommitTimeout, waitTimeout)
 	l = ledger.New(cfg, log, foldAndCheck(t, readAll(t, log)))
 	ctx, cancel := context.WithCancel(context.Background())
@@ -70,8 +70,8 @@ func startStoppableWriter(t testing.TB, cfg ledger.Config, log eventlog.Log) (l 
 	return l, func() { cancel(); <-done }
 }
 
-// do submits a command and fails the test unless the command is accepted.
-func do(t testing.TB, l *ledger.Ledger, who events.Actor, c aggregate.Command) ledger.Outcome {
+// mustDo submits a command and fails the test unless the command is accepted.
+func mustDo(t testing.TB, l *ledger.Ledger, who events.Actor, c aggregate.Command) ledger.Outcome {
 	t.Helper()
 	o, err := l.Do(t.Context(), who, c)
 	if err != nil {
@@ -91,17 +91,17 @@ var (
 // bootstrap initializes a minimal ledger in which the given principals are producers.
 func bootstrap(t testing.TB, l *ledger.Ledger, producers ...events.Principal) {
 	t.Helper()
-	bootstrapFor(t, l, "http://127.0.0.1:1", producers...)
+	bootstrapWithServiceURL(t, l, "http://127.0.0.1:1", producers...)
 }
 
-// bootstrapFor is like bootstrap, but the ledger's operation sends its effects to the service at
-// url.
-func bootstrapFor(t testing.TB, l *ledger.Ledger, url string, producers ...events.Principal) {
+// bootstrapWithServiceURL is like bootstrap, but the ledger's operation sends its effects to the
+// service at url.
+func bootstrapWithServiceURL(t testing.TB, l *ledger.Ledger, url string, producers ...events.Principal) {
 	t.Helper()
-	users := []events.User{{Tenant: "main", Principal: "operator", Role: events.RoleOperator, PublicKey: publicKey(t)}}
+	users := []events.User{{Tenant: "main", Principal: "operator", Role: events.RoleOperator, PublicKey: newPublicKey(t)}}
 	holders := []events.Actor{}
 	for _, p := range producers {
-		users = append(users, events.User{Tenant: "main", Principal: p, Role: events.RoleProducer, PublicKey: publicKey(t)})
+		users = append(users, events.User{Tenant: "main", Principal: p, Role: events.RoleProducer, PublicKey: newPublicKey(t)})
 		holders = append(holders, events.ActorOf("main", p))
 	}
 	contract, err := operation.Compile("charge.yaml", []byte(strings.ReplaceAll(chargeContract, "URL", url)))
@@ -114,14 +114,14 @@ func bootstrapFor(t testing.TB, l *ledger.Ledger, url string, producers ...event
 		aggregate.ChangePolicy{Text: policy.Default},
 		aggregate.RegisterOperation{Contract: contract},
 	} {
-		do(t, l, events.SystemActor, c)
+		mustDo(t, l, events.SystemActor, c)
 	}
 	at, _ := l.Now()
-	do(t, l, operator.Actor(), aggregate.OpenTask{Caller: operator, ExpiresAt: at.Add(24 * time.Hour),
+	mustDo(t, l, operator.Actor(), aggregate.OpenTask{Caller: operator, ExpiresAt: at.Add(24 * time.Hour),
 		Request: wire.TaskOpenRequest{TaskID: "shop", Budgets: events.Amounts{"usd_cents": 1_000_000, "effects": 1_000_000}, Holders: holders}})
 }
 
-func publicKey(t testing.TB) string {
+func newPublicKey(t testing.TB) string {
 	t.Helper()
 	key, err := nkeys.CreateUser()
 	if err != nil {
@@ -134,8 +134,8 @@ func publicKey(t testing.TB) string {
 	return pub
 }
 
-// prepare converts a prepare request into the corresponding ledger command.
-func prepare(t testing.TB, c aggregate.Caller, r wire.PrepareRequest, admit bool) aggregate.Prepare {
+// newPrepareCommand converts a prepare request into the corresponding ledger command.
+func newPrepareCommand(t testing.TB, c aggregate.Caller, r wire.PrepareRequest, admit bool) aggregate.Prepare {
 	t.Helper()
 	payload, err := operation.ParsePayload(r.Payload)
 	if err != nil {

@@ -30,7 +30,7 @@ func findBoundsViolation(raw []byte, depth int) (problem string, offset int) {
 			n, exponent := jsonNumberLen(raw[i:])
 			// A number with at most 15 characters and no exponent is always within bounds.
 			if n > 15 || exponent {
-				if problem := numberError(string(raw[i : i+n])); problem != "" {
+				if problem := describeNumberProblem(string(raw[i : i+n])); problem != "" {
 					return problem, i
 				}
 			}
@@ -100,7 +100,7 @@ func jsonNumberLen(b []byte) (n int, exponent bool) {
 	return n, exponent
 }
 
-func numberError(s string) string {
+func describeNumberProblem(s string) string {
 	f, err := strconv.ParseFloat(s, 64)
 	switch {
 	case errors.Is(err, strconv.ErrRange):

@@ -61,22 +61,22 @@ func Canonicalize(raw []byte) (Raw, error) {
 		return bytes.Clone(raw), nil
 	}
 	if problem, offset := findBoundsViolation(raw, MaxDepth); problem != "" {
-		return nil, errorAtOffset(raw, problem, offset)
+		return nil, newErrorAtOffset(raw, problem, offset)
 	}
 	out, err := jsontext.AppendFormat(nil, raw, canonicalOptions)
 	if err != nil {
-		return nil, syntaxError(raw, err)
+		return nil, convertSyntaxError(raw, err)
 	}
 	return out, nil
 }
 
-// errorAtOffset returns an error that reports problem for the JSON member at the given byte offset
-// in raw. If raw has a syntax error before that offset, it returns the syntax error instead.
-func errorAtOffset(raw []byte, problem string, offset int) error {
+// newErrorAtOffset returns an error that reports problem for the JSON member at the given byte
+// offset in raw. If raw has a syntax error before that offset, it returns the syntax error instead.
+func newErrorAtOffset(raw []byte, problem string, offset int) error {
 	dec := jsontext.NewDecoder(strings.NewReader(string(raw)))
 	for dec.InputOffset() <= int64(offset) && dec.StackDepth() <= MaxDepth {
 		if _, err := dec.ReadToken(); err != nil {
-			return syntaxError(raw, err)
+			return convertSyntaxError(raw, err)
 		}
 	}
 	if dec.StackDepth() > MaxDepth {
@@ -86,8 +86,8 @@ func errorAtOffset(raw []byte, problem string, offset int) error {
 	return &InvalidJSON{What: problem, At: dec.StackPointer()}
 }
 
-// syntaxError converts a parser error into an [*InvalidJSON] that does not quote the input.
-func syntaxError(raw []byte, err error) error {
+// convertSyntaxError converts a parser error into an [*InvalidJSON] that does not quote the input.
+func convertSyntaxError(raw []byte, err error) error {
 	var syntax *jsontext.SyntacticError
 	if !errors.As(err, &syntax) {
 		return &InvalidJSON{What: "the input is truncated or malformed"}
@@ -122,12 +122,12 @@ func appendCanonical(dst []byte, v any) ([]byte, error) {
 	switch value := reflect.ValueOf(v); {
 	case v == nil:
 	case value.Kind() == reflect.Pointer && !value.IsNil():
-		if encode := encoderOf(value.Type().Elem()); encode != nil {
+		if encode := cachedEncoder(value.Type().Elem()); encode != nil {
 			return encode(dst, value.UnsafePointer())
 		}
 	default:
-		if encode := encoderOf(value.Type()); encode != nil {
-			return encode(dst, addressOf(v, value.Type()))
+		if encode := cachedEncoder(value.Type()); encode != nil {
+			return encode(dst, interfaceDataPointer(v, value.Type()))
 		}
 	}
 	return appendWithJSONLibrary(dst, v)

@@ -34,7 +34,8 @@ func TestCanonicalize(t *testing.T) {
 
 func nestedArrays(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
 
-// Invalid input is rejected with an error that reports where the problem is (SPEC 3).
+// Invalid input is rejected with an error that reports where the problem is (specification section
+// 3).
 func TestCanonicalizeRejectsInvalidInput(t *testing.T) {
 	for _, c := range []struct{ in, what, at string }{
 		{`{"a":{"b":1,"b":2}}`, "duplicate name", "/a/b"},
@@ -78,7 +79,7 @@ func TestCanonicalizeRejectsInvalidInput(t *testing.T) {
 func TestCanonicalizeAgreesWithIndependentImplementation(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		raw := []byte(randomJSON(t, 4))
-		want, err := jcs(raw)
+		want, err := referenceCanonicalize(raw)
 		if err != nil {
 			t.Fatalf("generator: %v", err)
 		}
@@ -108,7 +109,7 @@ func randomJSON(t *rapid.T, depth int) string {
 		f := rapid.Float64Range(-float64(MaxAmount), float64(MaxAmount)).Draw(t, "float")
 		return strconv.FormatFloat(f, rapid.SampledFrom([]byte("eEfg")).Draw(t, "form"), -1, 64)
 	case 3, 4:
-		return randomlyEscaped(t, rapid.String().Draw(t, "string"))
+		return quoteWithRandomEscapes(t, rapid.String().Draw(t, "string"))
 	case 5:
 		var parts []string
 		for range rapid.IntRange(0, 4).Draw(t, "elements") {
@@ -118,21 +119,21 @@ func randomJSON(t *rapid.T, depth int) string {
 	}
 	var parts []string
 	for _, name := range rapid.SliceOfNDistinct(rapid.String(), 0, 5, rapid.ID[string]).Draw(t, "names") {
-		parts = append(parts, space()+randomlyEscaped(t, name)+space()+":"+space()+randomJSON(t, depth-1)+space())
+		parts = append(parts, space()+quoteWithRandomEscapes(t, name)+space()+":"+space()+randomJSON(t, depth-1)+space())
 	}
 	return "{" + strings.Join(parts, ",") + "}"
 }
 
-func randomlyEscaped(t *rapid.T, s string) string {
+func quoteWithRandomEscapes(t *rapid.T, s string) string {
 	var b strings.Builder
 	escapeAll := rapid.Bool().Draw(t, "escape")
 	b.WriteByte('"')
 	for _, r := range s {
 		switch {
 		case r == '"' || r == '\\' || r < 0x20 || escapeAll && r < 0x10000:
-			b.WriteString(`\u` + hex4(r))
+			b.WriteString(`\u` + formatFourHexDigits(r))
 		case escapeAll:
-			b.WriteString(`\u` + hex4(0xd800+(r-0x10000)>>10) + `\u` + hex4(0xdc00+(r-0x10000)&0x3ff))
+			b.WriteString(`\u` + formatFourHexDigits(0xd800+(r-0x10000)>>10) + `\u` + formatFourHexDigits(0xdc00+(r-0x10000)&0x3ff))
 		default:
 			b.WriteRune(r)
 		}
@@ -141,7 +142,7 @@ func randomlyEscaped(t *rapid.T, s string) string {
 	return b.String()
 }
 
-func hex4(r rune) string {
+func formatFourHexDigits(r rune) string {
 	s := strconv.FormatInt(int64(r), 16)
 	return strings.Repeat("0", 4-len(s)) + s
 }
@@ -175,12 +176,12 @@ func TestIsPlainJSON(t *testing.T) {
 			raw[rapid.IntRange(0, len(raw)-1).Draw(t, "at")] = rapid.Byte().Draw(t, "byte")
 		}
 		if isPlainJSON(raw) {
-			checkPlain(t, raw)
+			checkAlreadyCanonical(t, raw)
 		}
 	})
 }
 
-func checkPlain(t rapid.TB, raw []byte) {
+func checkAlreadyCanonical(t rapid.TB, raw []byte) {
 	if invalid, _ := findBoundsViolation(raw, MaxDepth); invalid != "" {
 		t.Fatalf("%s: %s", raw, invalid)
 	}
@@ -193,7 +194,7 @@ func FuzzPlain(f *testing.F) {
 	f.Add([]byte(`{"a":[1,-2,"x",{"b":null}],"c":true}`))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		if isPlainJSON(raw) {
-			checkPlain(t, raw)
+			checkAlreadyCanonical(t, raw)
 		}
 	})
 }
@@ -214,7 +215,7 @@ func FuzzCanonicalize(f *testing.F) {
 		if again, err := Canonicalize(got); err != nil || string(again) != string(got) {
 			t.Fatalf("not a fixed point: %s became %s, %v", got, again, err)
 		}
-		if want, err := jcs(raw); err != nil || want != string(got) {
+		if want, err := referenceCanonicalize(raw); err != nil || want != string(got) {
 			t.Fatalf("%s\n got %s\nwant %s, %v", raw, got, want, err)
 		}
 	})

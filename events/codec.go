@@ -68,12 +68,12 @@ func SealEncoded(e Entry, encoded [][]byte) Stored {
 		body = append(body, b...)
 		sizes[i] = len(b)
 	}
-	body = appendText(append(body, `],"ledger_id":`...), string(e.LedgerID))
-	body = appendText(append(body, `,"prev":`...), string(e.Prev))
+	body = appendJSONString(append(body, `],"ledger_id":`...), string(e.LedgerID))
+	body = appendJSONString(append(body, `,"prev":`...), string(e.Prev))
 	body = strconv.AppendUint(append(body, `,"seq":`...), e.Seq, 10)
-	body = appendText(append(body, `,"time":`...), e.Time.String())
+	body = appendJSONString(append(body, `,"time":`...), e.Time.String())
 	body = strconv.AppendInt(append(body, `,"v":`...), int64(e.V), 10)
-	body = appendText(append(body, `,"writer":`...), string(e.Writer))
+	body = appendJSONString(append(body, `,"writer":`...), string(e.Writer))
 	body = append(body, '}')
 	return Stored{Entry: e, Body: body, SHA256: DigestBytes(body), Sizes: sizes}
 }
@@ -98,21 +98,21 @@ func Open(body []byte) (Stored, error) { return OpenHashed(body, DigestBytes(bod
 
 // OpenHashed is like [Open], but takes the precomputed digest of body.
 func OpenHashed(body []byte, sum Digest) (Stored, error) {
-	if s, ok := openFast(body, sum); ok {
+	if s, ok := openFastPath(body, sum); ok {
 		return s, nil
 	}
-	s, err := openGeneric(body)
+	s, err := openWithJSONLibrary(body)
 	if err != nil {
-		if newer := checkNewer(body); newer != nil {
+		if newer := checkForNewerFormat(body); newer != nil {
 			return s, newer
 		}
 	}
 	return s, err
 }
 
-// checkNewer returns an error wrapping [ErrNewer] if the entry uses a log format or contains an
-// event that was introduced by a newer version of effectd.
-func checkNewer(body []byte) error {
+// checkForNewerFormat returns an error wrapping [ErrNewer] if the entry uses a log format or
+// contains an event that was introduced by a newer version of effectd.
+func checkForNewerFormat(body []byte) error {
 	var e struct {
 		Events []struct {
 			Type Type `json:"type"`
@@ -135,8 +135,9 @@ func checkNewer(body []byte) error {
 	return nil
 }
 
-// openGeneric decodes an entry using the general-purpose JSON library instead of the fast path.
-func openGeneric(body []byte) (Stored, error) {
+// openWithJSONLibrary decodes an entry using the general-purpose JSON library instead of the fast
+// path.
+func openWithJSONLibrary(body []byte) (Stored, error) {
 	var raw struct {
 		Events   []storedEvent `json:"events"`
 		LedgerID LedgerID      `json:"ledger_id"`
@@ -147,7 +148,7 @@ func openGeneric(body []byte) (Stored, error) {
 		Writer   Incarnation   `json:"writer"`
 	}
 	if err := json.Unmarshal(body, &raw, strictOptions); err != nil {
-		return Stored{}, corruptError(err)
+		return Stored{}, newCorruptEntryError(err)
 	}
 	if raw.V < 1 || raw.V > NewestLogFormat {
 		return Stored{}, fmt.Errorf("%w: %w %d in the entry", ErrCorrupt, ErrUnknownVersion, raw.V)
@@ -160,11 +161,11 @@ func openGeneric(body []byte) (Stored, error) {
 	encoded := make([][]byte, len(raw.Events))
 	for i := range raw.Events {
 		var err error
-		if e.Events[i], err = raw.Events[i].open(); err == nil {
+		if e.Events[i], err = raw.Events[i].decode(); err == nil {
 			encoded[i], err = appendCanonical(nil, &e.Events[i])
 		}
 		if err != nil {
-			return Stored{}, fmt.Errorf("event %d: %w", i, corruptError(err))
+			return Stored{}, fmt.Errorf("event %d: %w", i, newCorruptEntryError(err))
 		}
 	}
 	s := SealEncoded(e, encoded)
@@ -175,7 +176,7 @@ func openGeneric(body []byte) (Stored, error) {
 	return s, nil
 }
 
-func (s *storedEvent) open() (Event, error) {
+func (s *storedEvent) decode() (Event, error) {
 	if s.V != Format {
 		return Event{}, fmt.Errorf("%w: %w %d in an event", ErrCorrupt, ErrUnknownVersion, s.V)
 	}
@@ -189,8 +190,9 @@ func (s *storedEvent) open() (Event, error) {
 	return e, err
 }
 
-// corruptError converts a decoding error into an [ErrCorrupt] that omits the offending value.
-func corruptError(err error) error {
+// newCorruptEntryError converts a decoding error into an [ErrCorrupt] that omits the offending
+// value.
+func newCorruptEntryError(err error) error {
 	var semantic *json.SemanticError
 	switch {
 	case errors.Is(err, ErrCorrupt):
@@ -224,7 +226,7 @@ type dataDecoder struct {
 	generic func(jsontext.Value) (Data, error)
 }
 
-func newDataDecoder[T Data]() dataDecoder { return dataDecoder{fastDataDecoder[T](), decodeAs[T]} }
+func newDataDecoder[T Data]() dataDecoder { return dataDecoder{newFastDataDecoder[T](), decodeAs[T]} }
 
 var dataDecoders = map[Type]dataDecoder{
 	TypeLedgerOpened:        newDataDecoder[LedgerOpened](),

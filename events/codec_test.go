@@ -28,7 +28,7 @@ func sealRaw(encoded ...string) []byte {
 }
 
 // Every event type is listed in [Types], and has both a decoder and a sample value (invariant E2).
-func TestTypes(t *testing.T) {
+func TestEveryEventTypeHasDecoderAndSample(t *testing.T) {
 	listed := map[Type]bool{}
 	for _, d := range Types() {
 		if listed[d.Type()] {
@@ -50,7 +50,7 @@ func TestTypes(t *testing.T) {
 		}
 		v := reflect.ValueOf(d)
 		for f := range v.NumField() {
-			if name := v.Type().Field(f).Name; v.Field(f).IsZero() && !slices.ContainsFunc(slices.Collect(maps.Values(extendedData)), func(g Data) bool {
+			if name := v.Type().Field(f).Name; v.Field(f).IsZero() && !slices.ContainsFunc(slices.Collect(maps.Values(sampleDataWithNewerFields)), func(g Data) bool {
 				return g.Type() == d.Type() && !reflect.ValueOf(g).FieldByName(name).IsZero()
 			}) {
 				t.Errorf("sample of %s leaves %s empty", d.Type(), v.Type().Field(f).Name)
@@ -63,7 +63,7 @@ func TestTypes(t *testing.T) {
 }
 
 // The zero value of every event type is unchanged after being encoded and decoded (invariant E1).
-func TestSealOpenIsIdentity(t *testing.T) {
+func TestZeroValueEventsRoundTrip(t *testing.T) {
 	for i, d := range Types() {
 		s := Seal(Entry{V: Format, LedgerID: "L", Seq: uint64(i + 1), Prev: ZeroDigest, Time: 1, Writer: "W",
 			Events: []Event{{V: Format, ID: "E", Type: d.Type(), Time: 1, Tenant: "t", Actor: "t/p", Data: d}}})
@@ -89,7 +89,7 @@ func TestGolden(t *testing.T) {
 		e := sampleEvent(d)
 		written[string(d.Type())] = CanonicalOf(&e)
 	}
-	for name, d := range extendedData {
+	for name, d := range sampleDataWithNewerFields {
 		e := sampleEvent(d)
 		written[name] = CanonicalOf(&e)
 	}
@@ -124,7 +124,7 @@ func TestGolden(t *testing.T) {
 		if again := Seal(s.Entry); again.SHA256 != DigestBytes(body) {
 			t.Errorf("%s: opened to another digest", file)
 		}
-		if want, _ := jcs(body); want != string(body) {
+		if want, _ := referenceCanonicalize(body); want != string(body) {
 			t.Errorf("%s is not RFC 8785: %s", file, want)
 		}
 	}
@@ -180,12 +180,12 @@ func TestOpenRejectsInvalidEntries(t *testing.T) {
 func TestSealOpenRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		e := Entry{V: Format, LedgerID: LedgerID(rapid.String().Draw(t, "ledger")), Seq: rapid.Uint64Range(0, uint64(MaxAmount)).Draw(t, "seq"),
-			Prev: digest("previous"), Time: 1, Writer: sampleWriter}
+			Prev: digestString("previous"), Time: 1, Writer: sampleWriter}
 		for range rapid.IntRange(1, 3).Draw(t, "events") {
 			var ev Event
-			fill(t, reflect.ValueOf(&ev).Elem())
+			fillWithRandomValue(t, reflect.ValueOf(&ev).Elem())
 			d := reflect.New(reflect.TypeOf(rapid.SampledFrom(Types()).Draw(t, "type"))).Elem()
-			fill(t, d)
+			fillWithRandomValue(t, d)
 			ev.V, ev.Data = Format, d.Interface().(Data)
 			ev.Type = ev.Data.Type()
 			e.Events = append(e.Events, ev)
@@ -198,14 +198,14 @@ func TestSealOpenRoundTrip(t *testing.T) {
 		if again := Seal(got.Entry); !bytes.Equal(again.Body, s.Body) || !reflect.DeepEqual(again.Sizes, s.Sizes) || got.SHA256 != s.SHA256 {
 			t.Fatalf("%s became %s", s.Body, again.Body)
 		}
-		if want, err := jcs(s.Body); err != nil || want != string(s.Body) {
+		if want, err := referenceCanonicalize(s.Body); err != nil || want != string(s.Body) {
 			t.Fatalf("not RFC 8785, %v:\n got %s\nwant %s", err, s.Body, want)
 		}
 	})
 }
 
-// fill sets v to a random valid value.
-func fill(t *rapid.T, v reflect.Value) {
+// fillWithRandomValue sets v to a random valid value.
+func fillWithRandomValue(t *rapid.T, v reflect.Value) {
 	switch v.Type() {
 	case rawType:
 		raw, err := Canonicalize([]byte(randomJSON(t, 2)))
@@ -225,7 +225,7 @@ func fill(t *rapid.T, v reflect.Value) {
 		references := References{}
 		for _, member := range rapid.SliceOfN(rapid.String(), 0, 3).Draw(t, "members") {
 			var r Reference
-			fill(t, reflect.ValueOf(&r).Elem())
+			fillWithRandomValue(t, reflect.ValueOf(&r).Elem())
 			references[member] = r
 		}
 		v.Set(reflect.ValueOf(references))
@@ -253,7 +253,7 @@ func fill(t *rapid.T, v reflect.Value) {
 	case reflect.Pointer:
 		if rapid.Bool().Draw(t, "present") {
 			v.Set(reflect.New(v.Type().Elem()))
-			fill(t, v.Elem())
+			fillWithRandomValue(t, v.Elem())
 		}
 	case reflect.Slice:
 		if rapid.Bool().Draw(t, "nil") {
@@ -261,11 +261,11 @@ func fill(t *rapid.T, v reflect.Value) {
 		}
 		v.Set(reflect.MakeSlice(v.Type(), rapid.IntRange(0, 2).Draw(t, "len"), 2))
 		for i := range v.Len() {
-			fill(t, v.Index(i))
+			fillWithRandomValue(t, v.Index(i))
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
-			fill(t, v.Field(i))
+			fillWithRandomValue(t, v.Field(i))
 		}
 	default:
 		t.Fatalf("no generator for %s", v.Type())
@@ -279,7 +279,7 @@ func FuzzOpen(f *testing.F) {
 		f.Add(sealRaw(string(CanonicalOf(&e))))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		decodersAgree(t, body)
+		checkDecodersAgree(t, body)
 		s, err := Open(body)
 		if err != nil {
 			if !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrNewer) {
@@ -293,7 +293,7 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-func TestPositionAndInstantText(t *testing.T) {
+func TestParseAndFormatPositionAndInstant(t *testing.T) {
 	for _, bad := range []string{"", "x", "1.", ".1", "1.2.3", "-1.0", "1.-1", "9007199254740992.0", "1 .0"} {
 		if p, err := ParsePosition(bad); err == nil {
 			t.Errorf("%q is %v", bad, p)

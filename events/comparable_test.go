@@ -4,7 +4,7 @@ import "testing"
 
 // Types that were comparable in version 0.1.0 must stay comparable, or code written for that
 // version would not compile.
-func TestDataStaysComparable(t *testing.T) {
+func TestEventDataTypesRemainComparable(t *testing.T) {
 	checkComparable[Acknowledged](t)
 	checkComparable[Context](t)
 	checkComparable[Dispatched](t)

@@ -28,30 +28,30 @@ type reader struct {
 	events []Event // events of the current entry
 	// interned is a cache of recently decoded strings, indexed by hash. It avoids allocations,
 	// because an effect's IDs and digests appear many times in the log.
-	interned [1 << internBits]string
+	interned [1 << internCacheBits]string
 	// times is a cache of recently parsed timestamps, indexed by hash. The events in an entry
 	// typically use only a few distinct timestamps.
-	times [1 << timesBits]struct {
-		text string
-		at   Instant
+	times [1 << timeCacheBits]struct {
+		readString string
+		at         Instant
 	}
 }
 
 const (
-	timesBits      = 6
-	internBits     = 10
-	maxInternedLen = 128 // longer strings are not interned
+	timeCacheBits   = 6
+	internCacheBits = 10
+	maxInternedLen  = 128 // longer strings are not interned
 )
 
 var readerPool = sync.Pool{New: func() any { return new(reader) }}
 
 // makeDecoder builds the decoder for t. It returns nil if t requires the JSON library.
-func makeDecoder(t reflect.Type, within layout) decoder {
+func makeDecoder(t reflect.Type, within codecBuildContext) decoder {
 	switch t {
 	case rawType:
 		return decodeRaw
 	case dataType:
-		if !within.event { // a Data field can be decoded only as part of [reader.event]
+		if !within.event { // a Data field can be decoded only as part of [reader.readEvent]
 			return nil
 		}
 		return decodeData
@@ -62,7 +62,7 @@ func makeDecoder(t reflect.Type, within layout) decoder {
 	case amountsType:
 		return decodeAmounts
 	case reflect.TypeFor[References]():
-		return referencesDecoder(makeDecoder(t.Elem(), within))
+		return newReferencesDecoder(makeDecoder(t.Elem(), within))
 	}
 	within, known := within.enter(t)
 	if !known {
@@ -80,13 +80,13 @@ func makeDecoder(t reflect.Type, within layout) decoder {
 	case reflect.Uint64:
 		return decodeUint
 	case reflect.Pointer:
-		return pointerDecoder(t.Elem(), makeDecoder(t.Elem(), within))
+		return newPointerDecoder(t.Elem(), makeDecoder(t.Elem(), within))
 	case reflect.Slice:
 		if t.Elem().Kind() != reflect.Uint8 {
-			return sliceDecoder(t, makeDecoder(t.Elem(), within))
+			return newSliceDecoder(t, makeDecoder(t.Elem(), within))
 		}
 	case reflect.Struct:
-		return structDecoder(t, within)
+		return newStructDecoder(t, within)
 	}
 	return nil
 }
@@ -97,8 +97,8 @@ func (r *reader) skip(c byte) (ok bool) {
 	return ok
 }
 
-// text reads a JSON string. The result is valid until the next call.
-func (r *reader) text() (text []byte, ok bool) {
+// readString reads a JSON string. The result is valid until the next call.
+func (r *reader) readString() (text []byte, ok bool) {
 	text, rest, ok := cutPlainString(r.rest)
 	if ok {
 		r.rest = rest
@@ -109,7 +109,7 @@ func (r *reader) text() (text []byte, ok bool) {
 	}
 	quoted := r.rest[:jsonStringLen(r.rest)]
 	text, err := jsontext.AppendUnquote(nil, quoted)
-	if err != nil || !bytes.Equal(appendText(nil, string(text)), quoted) {
+	if err != nil || !bytes.Equal(appendJSONString(nil, string(text)), quoted) {
 		return nil, false
 	}
 	r.rest = r.rest[len(quoted):]
@@ -121,7 +121,7 @@ func (r *reader) intern(b []byte) string {
 	if len(b) == 0 || len(b) > maxInternedLen {
 		return string(b)
 	}
-	known := &r.interned[quickHash(b)>>(64-internBits)]
+	known := &r.interned[quickHash(b)>>(64-internCacheBits)]
 	if *known != string(b) {
 		*known = string(b)
 	}
@@ -142,9 +142,9 @@ func quickHash(b []byte) uint64 {
 	return (binary.LittleEndian.Uint64(b[(len(b)-8)/2:])*odd>>32 + binary.LittleEndian.Uint64(b[len(b)-8:])) * odd
 }
 
-// integer reads an integer that is small enough for every JSON implementation to represent exactly.
+// readInt reads an integer that is small enough for every JSON implementation to represent exactly.
 // Any extra digits or fractional part are left unread, which causes the caller to fail.
-func (r *reader) integer() (n int64, ok bool) {
+func (r *reader) readInt() (n int64, ok bool) {
 	digits, negative := cutByte(r.rest, '-')
 	length := 0
 	for length < len(digits) && length < 16 && digits[length] >= '0' && digits[length] <= '9' {
@@ -162,7 +162,7 @@ func (r *reader) integer() (n int64, ok bool) {
 }
 
 func decodeString(r *reader, p unsafe.Pointer) bool {
-	text, ok := r.text()
+	text, ok := r.readString()
 	*(*string)(p) = r.intern(text)
 	return ok
 }
@@ -180,46 +180,46 @@ func decodeBool(r *reader, p unsafe.Pointer) bool {
 }
 
 func decodeInt[T int | int64](r *reader, p unsafe.Pointer) bool {
-	n, ok := r.integer()
+	n, ok := r.readInt()
 	*(*T)(p) = T(n)
 	return ok && int64(T(n)) == n
 }
 
-func decodeUint(r *reader, p unsafe.Pointer) bool { return r.unsigned((*uint64)(p)) }
+func decodeUint(r *reader, p unsafe.Pointer) bool { return r.readUint((*uint64)(p)) }
 
-func (r *reader) unsigned(to *uint64) bool {
-	n, ok := r.integer()
+func (r *reader) readUint(to *uint64) bool {
+	n, ok := r.readInt()
 	*to = uint64(n)
 	return ok && n >= 0
 }
 
-func decodeInstant(r *reader, p unsafe.Pointer) bool { return r.instant((*Instant)(p)) }
+func decodeInstant(r *reader, p unsafe.Pointer) bool { return r.readInstant((*Instant)(p)) }
 
-func (r *reader) instant(to *Instant) bool {
-	text, ok := r.text()
+func (r *reader) readInstant(to *Instant) bool {
+	text, ok := r.readString()
 	if !ok || len(text) == 0 {
 		return false
 	}
-	known := &r.times[quickHash(text)>>(64-timesBits)]
-	if known.text != string(text) {
+	known := &r.times[quickHash(text)>>(64-timeCacheBits)]
+	if known.readString != string(text) {
 		if to.UnmarshalText(text) != nil {
 			return false
 		}
-		known.text, known.at = string(text), *to
+		known.readString, known.at = string(text), *to
 	}
 	*to = known.at
 	return true
 }
 
 func decodePosition(r *reader, p unsafe.Pointer) bool {
-	text, ok := r.text()
+	text, ok := r.readString()
 	if !ok {
 		return false
 	}
 	at, err := ParsePosition(string(text))
 	*(*Position)(p) = at
 	var again [40]byte
-	return err == nil && bytes.Equal(at.append(again[:0]), text)
+	return err == nil && bytes.Equal(at.appendText(again[:0]), text)
 }
 
 func decodeRaw(r *reader, p unsafe.Pointer) bool {
@@ -247,12 +247,12 @@ func decodeAmounts(r *reader, p unsafe.Pointer) bool {
 		return true
 	}
 	for last := ""; ; {
-		text, ok := r.text()
+		text, ok := r.readString()
 		if !ok || !r.skip(':') {
 			return false
 		}
 		unit := r.intern(text)
-		amount, ok := r.integer()
+		amount, ok := r.readInt()
 		if !ok || len(amounts) > 0 && compareNames(last, unit) >= 0 {
 			return false
 		}
@@ -263,8 +263,8 @@ func decodeAmounts(r *reader, p unsafe.Pointer) bool {
 	}
 }
 
-// referencesDecoder returns the decoder for [References]. It uses elem to decode each value.
-func referencesDecoder(elem decoder) decoder {
+// newReferencesDecoder returns the decoder for [References]. It uses elem to decode each value.
+func newReferencesDecoder(elem decoder) decoder {
 	if elem == nil {
 		return nil
 	}
@@ -278,7 +278,7 @@ func referencesDecoder(elem decoder) decoder {
 			return true
 		}
 		for last := ""; ; {
-			text, ok := r.text()
+			text, ok := r.readString()
 			if !ok || !r.skip(':') {
 				return false
 			}
@@ -295,7 +295,7 @@ func referencesDecoder(elem decoder) decoder {
 	}
 }
 
-func pointerDecoder(t reflect.Type, elem decoder) decoder {
+func newPointerDecoder(t reflect.Type, elem decoder) decoder {
 	if elem == nil {
 		return nil
 	}
@@ -306,7 +306,7 @@ func pointerDecoder(t reflect.Type, elem decoder) decoder {
 	}
 }
 
-func sliceDecoder(t reflect.Type, elem decoder) decoder {
+func newSliceDecoder(t reflect.Type, elem decoder) decoder {
 	if elem == nil {
 		return nil
 	}
@@ -324,7 +324,7 @@ func sliceDecoder(t reflect.Type, elem decoder) decoder {
 				v.Grow(2)
 			}
 			v.SetLen(n + 1)
-			if !elem(r, (*sliceHeader)(p).at(n, t.Elem().Size())) {
+			if !elem(r, (*sliceHeader)(p).elementPointer(n, t.Elem().Size())) {
 				return false
 			}
 			if !r.skip(',') {
@@ -334,8 +334,8 @@ func sliceDecoder(t reflect.Type, elem decoder) decoder {
 	}
 }
 
-// structDecoder returns the decoder for a struct, or nil if a field requires the JSON library.
-func structDecoder(t reflect.Type, within layout) decoder {
+// newStructDecoder returns the decoder for a struct, or nil if a field requires the JSON library.
+func newStructDecoder(t reflect.Type, within codecBuildContext) decoder {
 	members, ok := orderedMembers(t, within)
 	decoders := make([]decoder, len(members))
 	for i := range members {
@@ -349,7 +349,7 @@ func structDecoder(t reflect.Type, within layout) decoder {
 		before := byte('{')
 		for i := range members {
 			m := &members[i]
-			if !r.member(before, m.prefix) {
+			if !r.skipMemberName(before, m.prefix) {
 				if m.absent == nil {
 					return false
 				}
@@ -365,9 +365,9 @@ func structDecoder(t reflect.Type, within layout) decoder {
 	}
 }
 
-// member consumes the delimiter `before` followed by `opener`, which is a quoted member name and a
-// colon. If the input does not start with them, it consumes nothing and returns false.
-func (r *reader) member(before byte, opener string) bool {
+// skipMemberName consumes the delimiter `before` followed by `opener`, which is a quoted member
+// name and a colon. If the input does not start with them, it consumes nothing and returns false.
+func (r *reader) skipMemberName(before byte, opener string) bool {
 	n := 1 + len(opener)
 	if len(r.rest) < n || r.rest[0] != before || string(r.rest[1:n]) != opener {
 		return false

@@ -7,15 +7,15 @@ import (
 	"unsafe"
 )
 
-// openFast decodes an entry that is in the exact form that [SealEncoded] writes, and reports
-// whether it succeeded. If it fails, the caller falls back to [openGeneric]. The `sum` argument
-// must be the digest of body.
-func openFast(body []byte, sum Digest) (Stored, bool) {
+// openFastPath decodes an entry that is in the exact form that [SealEncoded] writes, and reports
+// whether it succeeded. If it fails, the caller falls back to [openWithJSONLibrary]. The `sum`
+// argument must be the digest of body.
+func openFastPath(body []byte, sum Digest) (Stored, bool) {
 	r := readerPool.Get().(*reader)
 	defer readerPool.Put(r)
 	r.rest = body
 	s := Stored{Body: body, SHA256: sum}
-	ok := r.entry(&s)
+	ok := r.readEntry(&s)
 	if ok {
 		s.Events = slices.Clone(r.events)
 	}
@@ -24,48 +24,48 @@ func openFast(body []byte, sum Digest) (Stored, bool) {
 	return s, ok
 }
 
-// entry decodes an entry into s, and its events into r.events.
-func (r *reader) entry(s *Stored) bool {
-	if !r.member('{', `"events":`) || !r.skip('[') {
+// readEntry decodes an entry into s, and its events into r.events.
+func (r *reader) readEntry(s *Stored) bool {
+	if !r.skipMemberName('{', `"events":`) || !r.skip('[') {
 		return false
 	}
 	for more := true; more; more = r.skip(',') {
 		size := len(r.rest)
 		r.events = append(r.events, Event{})
-		if !r.event(&r.events[len(r.events)-1]) {
+		if !r.readEvent(&r.events[len(r.events)-1]) {
 			return false
 		}
 		s.Sizes = append(s.Sizes, size-len(r.rest))
 	}
 	return r.skip(']') &&
-		r.member(',', `"ledger_id":`) && readText(r, &s.LedgerID) &&
-		r.member(',', `"prev":`) && readText(r, &s.Prev) &&
-		r.member(',', `"seq":`) && r.unsigned(&s.Seq) &&
-		r.member(',', `"time":`) && r.instant(&s.Time) &&
-		r.member(',', `"v":`) && r.format(&s.V) &&
-		r.member(',', `"writer":`) && readText(r, &s.Writer) &&
+		r.skipMemberName(',', `"ledger_id":`) && readText(r, &s.LedgerID) &&
+		r.skipMemberName(',', `"prev":`) && readText(r, &s.Prev) &&
+		r.skipMemberName(',', `"seq":`) && r.readUint(&s.Seq) &&
+		r.skipMemberName(',', `"time":`) && r.readInstant(&s.Time) &&
+		r.skipMemberName(',', `"v":`) && r.readFormatVersion(&s.V) &&
+		r.skipMemberName(',', `"writer":`) && readText(r, &s.Writer) &&
 		r.skip('}') && len(r.rest) == 0
 }
 
-// format reads an entry's format version.
-func (r *reader) format(to *int) bool {
-	n, ok := r.integer()
+// readFormatVersion reads an entry's format version.
+func (r *reader) readFormatVersion(to *int) bool {
+	n, ok := r.readInt()
 	*to = int(n)
 	return ok && n >= 1 && n <= NewestLogFormat
 }
 
 func readText[T ~string](r *reader, to *T) bool {
-	text, ok := r.text()
+	text, ok := r.readString()
 	*to = T(r.intern(text))
 	return ok
 }
 
-var eventDecoder = sync.OnceValue(func() decoder { return makeDecoder(reflect.TypeFor[Event](), layout{event: true}) })
+var eventDecoder = sync.OnceValue(func() decoder { return makeDecoder(reflect.TypeFor[Event](), codecBuildContext{event: true}) })
 
-// event decodes one event into e. The `data` member precedes the `type` member in the encoding, so
-// the decoder has to guess the type when it first reads the data. If the guess turns out to be
+// readEvent decodes one event into e. The `data` member precedes the `type` member in the encoding,
+// so the decoder has to guess the type when it first reads the data. If the guess turns out to be
 // wrong, it decodes the data again.
-func (r *reader) event(e *Event) bool {
+func (r *reader) readEvent(e *Event) bool {
 	if !eventDecoder()(r, unsafe.Pointer(e)) || e.V != Format {
 		return false
 	}
@@ -87,15 +87,15 @@ func (r *reader) event(e *Event) bool {
 
 // commonPrefixes lists the prefixes that the encoded data of the five most common event types
 // starts with. It is set in `init` to avoid an initialization cycle with [dataDecoders].
-var commonPrefixes []prefixGuess
+var commonPrefixes []dataPrefixDecoder
 
-type prefixGuess struct {
+type dataPrefixDecoder struct {
 	prefix string
 	read   func(*reader) (Data, bool)
 }
 
 func init() {
-	commonPrefixes = []prefixGuess{
+	commonPrefixes = []dataPrefixDecoder{
 		{`{"binding":`, dataDecoders[TypePrepared].fast}, {`{"permit":`, dataDecoders[TypePermitted].fast}, {`{"intent":`, dataDecoders[TypeAdmitted].fast},
 		{`{"deadline_ms":`, dataDecoders[TypeDispatched].fast}, {`{"credential_sha256":`, dataDecoders[TypeDispatched].fast}, {`{"cost":`, dataDecoders[TypeSettled].fast},
 	}
@@ -120,9 +120,9 @@ func decodeData(r *reader, p unsafe.Pointer) bool {
 	return true
 }
 
-// fastDataDecoder returns the specialized decoder for event data of type T.
-func fastDataDecoder[T Data]() func(*reader) (Data, bool) {
-	decode := sync.OnceValue(func() decoder { return makeDecoder(reflect.TypeFor[T](), layout{}) })
+// newFastDataDecoder returns the specialized decoder for event data of type T.
+func newFastDataDecoder[T Data]() func(*reader) (Data, bool) {
+	decode := sync.OnceValue(func() decoder { return makeDecoder(reflect.TypeFor[T](), codecBuildContext{}) })
 	var zero T
 	// It is safe to reuse the values in this pool, because converting a value to the Data interface
 	// copies it.

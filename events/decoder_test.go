@@ -15,15 +15,15 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// decodersAgree checks that the JSON library and the fast decoder produce the same result. It
+// checkDecodersAgree checks that the JSON library and the fast decoder produce the same result. It
 // reports whether the fast decoder accepted the input.
-func decodersAgree(t rapid.TB, body []byte) (taken bool) {
+func checkDecodersAgree(t rapid.TB, body []byte) (taken bool) {
 	t.Helper()
-	own, taken := openFast(body, DigestBytes(body))
+	own, taken := openFastPath(body, DigestBytes(body))
 	if !taken {
 		return false
 	}
-	byLibrary, err := openGeneric(body)
+	byLibrary, err := openWithJSONLibrary(body)
 	if err != nil {
 		t.Fatalf("the fast decoder accepted input that the library rejects with %v:\n%s", err, body)
 	}
@@ -47,11 +47,11 @@ func TestFastDecoderAcceptsGoldenEntries(t *testing.T) {
 		if !strings.HasPrefix(filepath.Base(file), "entry.") {
 			body = sealRaw(string(body))
 		}
-		if !decodersAgree(t, body) {
+		if !checkDecodersAgree(t, body) {
 			t.Errorf("%s falls back to the library", file)
 		}
 	}
-	if !decodersAgree(t, Seal(typicalEntry()).Body) {
+	if !checkDecodersAgree(t, Seal(typicalEntry()).Body) {
 		t.Error("the typical entry falls back to the library")
 	}
 }
@@ -62,14 +62,14 @@ func TestDecoderAgreesWithLibrary(t *testing.T) {
 		e.Events = nil
 		for range rapid.IntRange(1, 3).Draw(t, "events") {
 			var ev Event
-			fill(t, reflect.ValueOf(&ev).Elem())
+			fillWithRandomValue(t, reflect.ValueOf(&ev).Elem())
 			d := reflect.New(reflect.TypeOf(rapid.SampledFrom(Types()).Draw(t, "type"))).Elem()
-			fill(t, d)
+			fillWithRandomValue(t, d)
 			ev.V, ev.Data = Format, d.Interface().(Data)
 			ev.Type = ev.Data.Type()
 			e.Events = append(e.Events, ev)
 		}
-		decodersAgree(t, Seal(e).Body)
+		checkDecodersAgree(t, Seal(e).Body)
 	})
 }
 
@@ -93,13 +93,13 @@ func TestDecodersAgreeOnDamagedEntries(t *testing.T) {
 			from += strings.IndexAny(body[from:], ":}") + 1
 			to = from + jsonValueLen([]byte(body[from:]))
 		}
-		decodersAgree(t, []byte(body[:from]+pieces[random.IntN(len(pieces))]+body[to:]))
+		checkDecodersAgree(t, []byte(body[:from]+pieces[random.IntN(len(pieces))]+body[to:]))
 	}
 }
 
 // A decoded entry does not share memory with its input, and it does not change when other entries
 // are decoded later.
-func TestDecodedEntryDoesNotAlias(t *testing.T) {
+func TestDecodedEntryDoesNotAliasInput(t *testing.T) {
 	body := Seal(sampleEntry()).Body
 	s, err := Open(bytes.Clone(body))
 	if err != nil {
@@ -120,7 +120,7 @@ func TestDecodedEntryDoesNotAlias(t *testing.T) {
 // timestamp cache for a cache hit.
 func TestDecoderRejectsEmptyTime(t *testing.T) {
 	r := reader{rest: []byte(`""`)}
-	if at := Instant(7); r.instant(&at) {
+	if at := Instant(7); r.readInstant(&at) {
 		t.Errorf("an empty string decoded as the time %v", at)
 	}
 }

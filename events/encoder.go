@@ -25,9 +25,9 @@ import (
 // An encoder appends the canonical form of the value at p.
 type encoder func(dst []byte, p unsafe.Pointer) ([]byte, error)
 
-// layout holds the options and state that are passed down while an encoder or decoder is being
-// built for a type.
-type layout struct {
+// codecBuildContext holds the options and state that are passed down while an encoder or decoder is
+// being built for a type.
+type codecBuildContext struct {
 	enclosing []reflect.Type // types that contain the current one, used to detect recursive types
 	event     bool           // whether the decoder is for an event within an entry
 	declared  bool           // whether to order members as declared instead of by name
@@ -35,16 +35,16 @@ type layout struct {
 
 // enter returns the layout to use for the fields or elements of t. It returns false if t must be
 // handled by the JSON library.
-func (l layout) enter(t reflect.Type) (layout, bool) {
+func (l codecBuildContext) enter(t reflect.Type) (codecBuildContext, bool) {
 	known := !slices.Contains(l.enclosing, t) && !hasCustomCodec(t)
 	l.enclosing = append(slices.Clip(l.enclosing), t)
 	return l, known
 }
 
-// addressOf returns a pointer to the value stored in the interface v. If the value is larger than a
-// machine word, the interface already holds a pointer to it, and that pointer is returned. Smaller
-// values are copied first.
-func addressOf(v any, t reflect.Type) unsafe.Pointer {
+// interfaceDataPointer returns a pointer to the value stored in the interface v. If the value is
+// larger than a machine word, the interface already holds a pointer to it, and that pointer is
+// returned. Smaller values are copied first.
+func interfaceDataPointer(v any, t reflect.Type) unsafe.Pointer {
 	if t.Size() > unsafe.Sizeof(uintptr(0)) {
 		return (*[2]unsafe.Pointer)(unsafe.Pointer(&v))[1]
 	}
@@ -55,12 +55,12 @@ func addressOf(v any, t reflect.Type) unsafe.Pointer {
 
 var encoders sync.Map // reflect.Type → encoder; nil if the type requires the JSON library
 
-// encoderOf returns the cached encoder for t, or nil if t requires the JSON library.
-func encoderOf(t reflect.Type) encoder {
+// cachedEncoder returns the cached encoder for t, or nil if t requires the JSON library.
+func cachedEncoder(t reflect.Type) encoder {
 	if known, ok := encoders.Load(t); ok {
 		return known.(encoder)
 	}
-	e := makeEncoder(t, layout{})
+	e := makeEncoder(t, codecBuildContext{})
 	encoders.Store(t, e)
 	return e
 }
@@ -79,7 +79,7 @@ var (
 )
 
 // makeEncoder builds the encoder for t. It returns nil if t requires the JSON library.
-func makeEncoder(t reflect.Type, within layout) encoder {
+func makeEncoder(t reflect.Type, within codecBuildContext) encoder {
 	switch t {
 	case rawType:
 		return encodeRaw
@@ -114,17 +114,17 @@ func makeEncoder(t reflect.Type, within layout) encoder {
 			return encodeAny
 		}
 	case reflect.Pointer:
-		return pointerEncoder(makeEncoder(t.Elem(), within))
+		return newPointerEncoder(makeEncoder(t.Elem(), within))
 	case reflect.Slice:
 		if t.Elem().Kind() != reflect.Uint8 {
-			return sliceEncoder(t.Elem().Size(), makeEncoder(t.Elem(), within))
+			return newSliceEncoder(t.Elem().Size(), makeEncoder(t.Elem(), within))
 		}
 	case reflect.Map:
 		if t.Key().Kind() == reflect.String && !hasCustomCodec(t.Key()) {
-			return mapEncoder(t, makeEncoder(t.Elem(), within))
+			return newMapEncoder(t, makeEncoder(t.Elem(), within))
 		}
 	case reflect.Struct:
-		return structEncoder(t, within)
+		return newStructEncoder(t, within)
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func appendMap[K ~string, V any](dst []byte, m map[K]V, value func([]byte, V) ([
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		if dst, err = value(append(appendText(dst, m.name), ':'), m.value); err != nil {
+		if dst, err = value(append(appendJSONString(dst, m.name), ':'), m.value); err != nil {
 			return dst, err
 		}
 	}
@@ -191,12 +191,12 @@ func encodeInstant(dst []byte, p unsafe.Pointer) ([]byte, error) {
 }
 
 func encodePosition(dst []byte, p unsafe.Pointer) ([]byte, error) {
-	dst = (*Position)(p).append(append(dst, '"'))
+	dst = (*Position)(p).appendText(append(dst, '"'))
 	return append(dst, '"'), nil
 }
 
 func encodeString(dst []byte, p unsafe.Pointer) ([]byte, error) {
-	return appendText(dst, *(*string)(p)), nil
+	return appendJSONString(dst, *(*string)(p)), nil
 }
 
 func encodeBool(dst []byte, p unsafe.Pointer) ([]byte, error) {
@@ -217,7 +217,7 @@ func encodeAny(dst []byte, p unsafe.Pointer) ([]byte, error) { return appendAny(
 func appendAny(dst []byte, v any) ([]byte, error) {
 	switch is := v.(type) {
 	case string:
-		return appendText(dst, is), nil
+		return appendJSONString(dst, is), nil
 	case bool:
 		return strconv.AppendBool(dst, is), nil
 	case int64:
@@ -231,7 +231,7 @@ func appendAny(dst []byte, v any) ([]byte, error) {
 	}
 }
 
-func pointerEncoder(elem encoder) encoder {
+func newPointerEncoder(elem encoder) encoder {
 	if elem == nil {
 		return nil
 	}
@@ -249,12 +249,12 @@ type sliceHeader struct {
 	len, cap int
 }
 
-// at returns the address of element i, given the element size.
-func (s *sliceHeader) at(i int, size uintptr) unsafe.Pointer {
+// elementPointer returns the address of element i, given the element size.
+func (s *sliceHeader) elementPointer(i int, size uintptr) unsafe.Pointer {
 	return unsafe.Add(s.first, uintptr(i)*size)
 }
 
-func sliceEncoder(size uintptr, elem encoder) encoder {
+func newSliceEncoder(size uintptr, elem encoder) encoder {
 	if elem == nil {
 		return nil
 	}
@@ -265,7 +265,7 @@ func sliceEncoder(size uintptr, elem encoder) encoder {
 			if i > 0 {
 				dst = append(dst, ',')
 			}
-			if dst, err = elem(dst, s.at(i, size)); err != nil {
+			if dst, err = elem(dst, s.elementPointer(i, size)); err != nil {
 				return dst, err
 			}
 		}
@@ -273,7 +273,7 @@ func sliceEncoder(size uintptr, elem encoder) encoder {
 	}
 }
 
-func mapEncoder(t reflect.Type, elem encoder) encoder {
+func newMapEncoder(t reflect.Type, elem encoder) encoder {
 	if elem == nil {
 		return nil
 	}

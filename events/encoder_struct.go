@@ -20,8 +20,8 @@ type member struct {
 	typ    reflect.Type
 }
 
-// structEncoder returns the encoder for a struct, or nil if a field requires the JSON library.
-func structEncoder(t reflect.Type, within layout) encoder {
+// newStructEncoder returns the encoder for a struct, or nil if a field requires the JSON library.
+func newStructEncoder(t reflect.Type, within codecBuildContext) encoder {
 	members, ok := orderedMembers(t, within)
 	if !ok {
 		return nil
@@ -33,7 +33,7 @@ func structEncoder(t reflect.Type, within layout) encoder {
 			field := unsafe.Add(p, m.offset)
 			if m.text {
 				if s := *(*string)(field); s != "" || m.absent == nil {
-					dst, before = appendText(append(append(dst, before), m.prefix...), s), ','
+					dst, before = appendJSONString(append(append(dst, before), m.prefix...), s), ','
 				}
 				continue
 			}
@@ -54,8 +54,8 @@ func structEncoder(t reflect.Type, within layout) encoder {
 
 // orderedMembers returns a struct's members in encoding order. It returns false if any member
 // requires the JSON library.
-func orderedMembers(t reflect.Type, within layout) ([]member, bool) {
-	members, ok := membersOf(t, 0, within)
+func orderedMembers(t reflect.Type, within codecBuildContext) ([]member, bool) {
+	members, ok := collectStructMembers(t, 0, within)
 	sorted := slices.SortedFunc(slices.Values(members), func(a, b member) int { return compareNames(a.name, b.name) })
 	for i := range sorted {
 		if i > 0 && sorted[i].name == sorted[i-1].name {
@@ -68,9 +68,10 @@ func orderedMembers(t reflect.Type, within layout) ([]member, bool) {
 	return sorted, ok
 }
 
-// membersOf returns the members of the struct type t, adding `at` to each member's offset so that t
-// can be embedded in another struct. It returns false if any member requires the JSON library.
-func membersOf(t reflect.Type, at uintptr, within layout) (all []member, ok bool) {
+// collectStructMembers returns the members of the struct type t, adding `at` to each member's
+// offset so that t can be embedded in another struct. It returns false if any member requires the
+// JSON library.
+func collectStructMembers(t reflect.Type, at uintptr, within codecBuildContext) (all []member, ok bool) {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		offset := at + f.Offset
@@ -79,7 +80,7 @@ func membersOf(t reflect.Type, at uintptr, within layout) (all []member, ok bool
 		case !f.IsExported() && !f.Anonymous && f.Tag == "": // unexported fields are not encoded
 			continue
 		case f.Anonymous && name == "" && f.Type.Kind() == reflect.Struct && !hasCustomCodec(f.Type):
-			inner, ok := membersOf(f.Type, offset, within)
+			inner, ok := collectStructMembers(f.Type, offset, within)
 			if !ok {
 				return nil, false
 			}
@@ -88,26 +89,26 @@ func membersOf(t reflect.Type, at uintptr, within layout) (all []member, ok bool
 		case f.Anonymous || !f.IsExported() || name == "" || name == "-":
 			return nil, false
 		}
-		absent, known := omitPredicate(f.Type, options)
+		absent, known := newOmitPredicate(f.Type, options)
 		encode := makeEncoder(f.Type, within)
 		if !known || encode == nil {
 			return nil, false
 		}
-		all = append(all, member{name: name, prefix: string(appendText(nil, name)) + ":", offset: offset, typ: f.Type,
+		all = append(all, member{name: name, prefix: string(appendJSONString(nil, name)) + ":", offset: offset, typ: f.Type,
 			text: f.Type.Kind() == reflect.String, absent: absent, encode: encode})
 	}
 	return all, true
 }
 
-// omitPredicate returns the function that decides whether a field with these tag options is
+// newOmitPredicate returns the function that decides whether a field with these tag options is
 // omitted.
-func omitPredicate(t reflect.Type, options string) (absent func(unsafe.Pointer) bool, known bool) {
+func newOmitPredicate(t reflect.Type, options string) (absent func(unsafe.Pointer) bool, known bool) {
 	switch kind := t.Kind(); {
 	case options == "":
 		return nil, true
 	case options == "omitzero":
 		// the IsZero methods of our types return true only for the zero value
-		return zeroPredicate(t), true
+		return newZeroPredicate(t), true
 	case options == "omitempty" && kind == reflect.Slice:
 		return func(p unsafe.Pointer) bool { return (*sliceHeader)(p).len == 0 }, t != rawType
 	case options == "omitempty" && kind == reflect.Map:
@@ -116,8 +117,8 @@ func omitPredicate(t reflect.Type, options string) (absent func(unsafe.Pointer) 
 	return nil, false
 }
 
-// zeroPredicate returns a function that reports whether a value of type t is zero.
-func zeroPredicate(t reflect.Type) func(unsafe.Pointer) bool {
+// newZeroPredicate returns a function that reports whether a value of type t is zero.
+func newZeroPredicate(t reflect.Type) func(unsafe.Pointer) bool {
 	switch t.Kind() {
 	case reflect.String:
 		return isZero[string]

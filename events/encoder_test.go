@@ -56,16 +56,16 @@ func TestEncoderAgreesWithLibrary(t *testing.T) {
 		types = append(types, reflect.TypeOf(d))
 	}
 	for _, typ := range types {
-		if encoderOf(typ) == nil || encoderOf(reflect.PointerTo(typ)) == nil {
+		if cachedEncoder(typ) == nil || cachedEncoder(reflect.PointerTo(typ)) == nil {
 			t.Errorf("%s has no encoder", typ)
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		v := reflect.New(rapid.SampledFrom(types).Draw(t, "type"))
-		fill(t, v.Elem())
+		fillWithRandomValue(t, v.Elem())
 		if e, ok := v.Interface().(*Event); ok {
 			d := reflect.New(rapid.SampledFrom(types[3:]).Draw(t, "data")).Elem()
-			fill(t, d)
+			fillWithRandomValue(t, d)
 			e.Data = d.Interface().(Data)
 		}
 		want := encodeWithLibrary(t, v.Interface())
@@ -87,7 +87,7 @@ func TestEncoderHandlesAllFieldKinds(t *testing.T) {
 			I: 1<<53 - 1, J: Raw(` {"b" : [1e2, {"d":1,"c":2}], "a":"\u00e4"} `), K: Raw("null"), L: inner},
 		{C: []Inner{}, D: map[string]Inner{}, E: map[Unit]int64{}, F: []string{}, J: Raw("1")},
 	} {
-		if encoderOf(reflect.TypeOf(v)) == nil {
+		if cachedEncoder(reflect.TypeOf(v)) == nil {
 			t.Fatal("no encoder")
 		}
 		if got, want := string(CanonicalOf(&v)), encodeWithLibrary(t, &v); got != want {
@@ -105,7 +105,7 @@ func TestEncoderHandlesAllFieldKinds(t *testing.T) {
 func TestEncoderHandlesDynamicValues(t *testing.T) {
 	v := map[string]any{"\ufb33": 1.5, "😀": Raw(`{"b":1,"a":2}`), "nothing": nil, "no list": []any(nil), "int": 7, "largest": MaxAmount,
 		"list": []any{int64(-1), true, "\x01\xff", map[string]any{"b": "", "a": 1e21}, map[string]any(nil), Inner{}}}
-	if encoderOf(reflect.TypeOf(v)) == nil {
+	if cachedEncoder(reflect.TypeOf(v)) == nil {
 		t.Error("no encoder")
 	}
 	if got, want := string(CanonicalOf(v)), encodeWithLibrary(t, v); got != want {
@@ -135,7 +135,7 @@ func TestUnsupportedTypesUseLibrary(t *testing.T) {
 		cycle{&cycle{}},
 		any(nil),
 	} {
-		if v != nil && encoderOf(reflect.TypeOf(v)) != nil {
+		if v != nil && cachedEncoder(reflect.TypeOf(v)) != nil {
 			t.Errorf("%T has an encoder", v)
 		}
 		if got, want := string(CanonicalOf(v)), encodeWithLibrary(t, v); got != want {

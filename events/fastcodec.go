@@ -18,7 +18,7 @@ type Codec[T any] struct {
 
 // NewCodec returns a codec for T. Any [Raw] fields in T must hold canonical JSON.
 func NewCodec[T any]() Codec[T] {
-	t, declared := reflect.TypeFor[T](), layout{declared: true}
+	t, declared := reflect.TypeFor[T](), codecBuildContext{declared: true}
 	return Codec[T]{makeEncoder(t, declared), makeDecoder(t, declared)}
 }
 
@@ -34,7 +34,7 @@ func (c Codec[T]) Append(dst []byte, v *T) ([]byte, error) {
 
 // Read decodes text into v, which must point to a zero value. It ignores unknown members.
 func (c Codec[T]) Read(text []byte, v *T) error {
-	if readWhole(c.decode, text, v) {
+	if decodeEntireInput(c.decode, text, v) {
 		return nil
 	}
 	return json.Unmarshal(text, v)
@@ -48,17 +48,17 @@ func ReadCanonical[T any](text []byte, v *T) error {
 	t := reflect.TypeFor[T]()
 	decode, known := decoders.Load(t)
 	if !known {
-		decode, _ = decoders.LoadOrStore(t, makeDecoder(t, layout{}))
+		decode, _ = decoders.LoadOrStore(t, makeDecoder(t, codecBuildContext{}))
 	}
-	if readWhole(decode.(decoder), text, v) {
+	if decodeEntireInput(decode.(decoder), text, v) {
 		return nil
 	}
 	return json.Unmarshal(text, v, json.RejectUnknownMembers(true))
 }
 
-// readWhole runs the decoder and reports whether it consumed the entire input. If not, v is reset
-// to its zero value.
-func readWhole[T any](decode decoder, text []byte, v *T) bool {
+// decodeEntireInput runs the decoder and reports whether it consumed the entire input. If not, v is
+// reset to its zero value.
+func decodeEntireInput[T any](decode decoder, text []byte, v *T) bool {
 	if decode == nil {
 		return false
 	}

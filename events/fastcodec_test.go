@@ -55,7 +55,7 @@ func TestReadCanonicalAgreesWithLibrary(t *testing.T) {
 	})
 }
 
-func TestInstantFormatMatchesTime(t *testing.T) {
+func TestInstantStringMatchesRFC3339Nano(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.Int64().Draw(t, "instant")
 		for unit := int64(1); unit < 1e13; unit *= 10 {

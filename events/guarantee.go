@@ -1,6 +1,6 @@
 package events
 
-// A Guarantee is a property that a contract declares for its operation (SPEC 13).
+// A Guarantee is a property that a contract declares for its operation (specification section 13).
 type Guarantee string
 
 // The guarantees that a contract can declare.

@@ -26,14 +26,14 @@ func (i Instant) Sub(j Instant) time.Duration { return time.Duration(i - j) }
 // IsZero reports whether i is unset.
 func (i Instant) IsZero() bool { return i == 0 }
 
-func (i Instant) String() string { return string(i.append(make([]byte, 0, 32))) }
+func (i Instant) String() string { return string(i.appendRFC3339(make([]byte, 0, 32))) }
 
 // AppendText appends i in RFC 3339 format, in UTC.
-func (i Instant) AppendText(dst []byte) ([]byte, error) { return i.append(dst), nil }
+func (i Instant) AppendText(dst []byte) ([]byte, error) { return i.appendRFC3339(dst), nil }
 
-// append appends i to dst in the [time.RFC3339Nano] format. It is three times faster than the
-// `time` package, and relies on the fact that every Instant has a four-digit year.
-func (i Instant) append(dst []byte) []byte {
+// appendRFC3339 appends i to dst in the [time.RFC3339Nano] format. It is three times faster than
+// the `time` package, and relies on the fact that every Instant has a four-digit year.
+func (i Instant) appendRFC3339(dst []byte) []byte {
 	t := i.Time()
 	year, month, day := t.Date()
 	hour, minute, second := t.Clock()
@@ -74,7 +74,7 @@ func (i *Instant) UnmarshalText(b []byte) error {
 		return fmt.Errorf("time: the year must be between 1970 and 2200")
 	}
 	*i = InstantOf(t)
-	if !bytes.Equal(i.append(make([]byte, 0, 32)), b) {
+	if !bytes.Equal(i.appendRFC3339(make([]byte, 0, 32)), b) {
 		return fmt.Errorf("time: must be an RFC 3339 timestamp in UTC, written in its shortest form")
 	}
 	return nil

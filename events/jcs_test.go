@@ -9,9 +9,9 @@ import (
 	"unicode/utf16"
 )
 
-// jcs is an independent implementation of RFC 8785, built on `encoding/json`. Tests compare its
-// output with that of [Canonicalize]. The input must be valid JSON.
-func jcs(raw []byte) (string, error) {
+// referenceCanonicalize is an independent implementation of RFC 8785, built on `encoding/json`.
+// Tests compare its output with that of [Canonicalize]. The input must be valid JSON.
+func referenceCanonicalize(raw []byte) (string, error) {
 	var v any
 	if err := json.Unmarshal(raw, &v); err != nil {
 		return "", err
@@ -28,7 +28,7 @@ func writeJCS(b *strings.Builder, v any) {
 	case bool:
 		b.WriteString(strconv.FormatBool(v))
 	case float64:
-		b.WriteString(es6Number(v))
+		b.WriteString(formatES6Number(v))
 	case string:
 		writeJCSString(b, v)
 	case []any:
@@ -90,10 +90,10 @@ func writeJCSString(b *strings.Builder, s string) {
 	b.WriteByte('"')
 }
 
-// es6Number formats f using the Number::toString algorithm of ECMA-262, as section 3.2.2.3 of RFC
-// 8785 requires. The algorithm expresses f as 0.d1…dk × 10^n, and then selects one of five
+// formatES6Number formats f using the Number::toString algorithm of ECMA-262, as section 3.2.2.3 of
+// RFC 8785 requires. The algorithm expresses f as 0.d1…dk × 10^n, and then selects one of five
 // notations based on the digit count k and the exponent n.
-func es6Number(f float64) string {
+func formatES6Number(f float64) string {
 	if f == 0 {
 		return "0"
 	}

@@ -14,9 +14,9 @@ type Position struct {
 	Index int
 }
 
-func (p Position) String() string { return string(p.append(make([]byte, 0, 32))) }
+func (p Position) String() string { return string(p.appendText(make([]byte, 0, 32))) }
 
-func (p Position) append(dst []byte) []byte {
+func (p Position) appendText(dst []byte) []byte {
 	return strconv.AppendInt(append(strconv.AppendUint(dst, p.Seq, 10), '.'), int64(p.Index), 10)
 }
 

@@ -46,8 +46,8 @@ const (
 	SyncServer Sync = "server" // depends on the servers' configuration, which clients cannot query
 )
 
-// Limits holds a ledger's resource limits (SPEC 14). Before the limits are written to the log, any
-// field that is zero is set to the default for the selected profile.
+// Limits holds a ledger's resource limits (specification section 14). Before the limits are written
+// to the log, any field that is zero is set to the default for the selected profile.
 type Limits struct {
 	EffectRecords int64 `json:"effect_records"` // maximum number of effect records to retain
 	// LiveBytes limits the total encoded size of the records in the state.
@@ -250,7 +250,7 @@ type RunCancelled struct {
 // RunOutcome is the final result of a run.
 type RunOutcome string
 
-// The run outcomes (SPEC 15).
+// The run outcomes (specification section 15).
 const (
 	RunSucceeded         RunOutcome = "succeeded"
 	RunRejected          RunOutcome = "rejected"

@@ -5,7 +5,7 @@ import "strings"
 // This file defines a realistic sample of every event type. The samples are used for golden files,
 // benchmarks and fuzz seeds.
 
-func digest(of string) Digest { return DigestBytes([]byte(of)) }
+func digestString(of string) Digest { return DigestBytes([]byte(of)) }
 
 func mustParseInstant(text string) Instant {
 	i, err := ParseInstant(text)
@@ -16,54 +16,54 @@ func mustParseInstant(text string) Instant {
 }
 
 const (
-	sampleLedger   LedgerID      = "01JZ8M4Q0V3T6B9D2F5H8K1N4Q"
-	sampleWriter   Incarnation   = "01JZ8M4Q1A2B3C4D5E6F7G8H9J"
-	sampleEffect   EffectID      = "01JZ8M6B7C8D9E0F1G2H3J4K5M"
-	samplePermit   PermitID      = "01JZ8M6B9Q8W7E6R5T4Y3U2P1A"
-	sampleReserve  ReservationID = "01JZ8M6BAA0S9D8F7G6H5J4K3M"
-	sampleAttempt  AttemptID     = "01JZ8M7X0Z9X8C7V6B5N4M3Q2W"
-	sampleUser                   = "UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4"
-	sampleFirstKey               = "UACFPLVOJMGE7ARJ4DAZ5RKZCIRQBMBFFN4TCVWEPXVPPHLH4VXAAHCL"
-	sampleSign                   = "bm90IGEgcmVhbCBzaWduYXR1cmUsIG9ubHkgNjQgYnl0ZXMgb2YgdGV4dCB0aGF0IGxvb2tzIGxpa2U="
+	sampleLedgerID      LedgerID      = "01JZ8M4Q0V3T6B9D2F5H8K1N4Q"
+	sampleWriter        Incarnation   = "01JZ8M4Q1A2B3C4D5E6F7G8H9J"
+	sampleEffectID      EffectID      = "01JZ8M6B7C8D9E0F1G2H3J4K5M"
+	samplePermitID      PermitID      = "01JZ8M6B9Q8W7E6R5T4Y3U2P1A"
+	sampleReservationID ReservationID = "01JZ8M6BAA0S9D8F7G6H5J4K3M"
+	sampleAttemptID     AttemptID     = "01JZ8M7X0Z9X8C7V6B5N4M3Q2W"
+	sampleUserKey                     = "UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4"
+	sampleOriginalKey                 = "UACFPLVOJMGE7ARJ4DAZ5RKZCIRQBMBFFN4TCVWEPXVPPHLH4VXAAHCL"
+	sampleSignature                   = "bm90IGEgcmVhbCBzaWduYXR1cmUsIG9ubHkgNjQgYnl0ZXMgb2YgdGV4dCB0aGF0IGxvb2tzIGxpa2U="
 )
 
 var (
 	sampleContext = Context{
 		V: Format, Tenant: "main", Principal: "producer", Auth: Auth{Source: "nkey", Strength: "signature"},
 		Service: "billing", Session: "s-771", Process: "billing-7f9c/4412", RunID: "run-2026-03-14-0017",
-		CausalID: "invoice-9931/charge", HostBinding: string(digest("host")),
+		CausalID: "invoice-9931/charge", HostBinding: string(digestString("host")),
 	}
 	sampleBinding = Binding{
-		V: Format, EffectID: sampleEffect, Operation: "charge", OperationVersion: 1, OperationDigest: digest("contract"),
+		V: Format, EffectID: sampleEffectID, Operation: "charge", OperationVersion: 1, OperationDigest: digestString("contract"),
 		Adapter: Adapter{Kind: "http", Build: "effectd/1.0.0"}, PayloadSHA256: DigestBytes(samplePayload),
 		Resource: "account/acct_1041", Precondition: Raw(`{"etag":"\"v7\""}`), ContextSHA256: DigestOf(sampleContext),
 		TaskID: "invoices-march", MaxCost: Amounts{"effects": 1, "usd_cents": 1999}, ExpiresAt: mustParseInstant("2026-03-14T09:36:53.589793238Z"),
-		PolicyRevision: 3, IdempotencyKey: IdempotencyKey("ek_" + digest("key")),
+		PolicyRevision: 3, IdempotencyKey: IdempotencyKey("ek_" + digestString("key")),
 	}
 	samplePayload       = Raw(`{"account":"acct_1041","amount":1999,"note":"März – Grüße 😀"}`)
 	sampleAuthorization = Authorization{
-		V: Format, Kind: AuthorizationApproval, PolicyRevision: 3, PolicySHA256: digest("policy"),
+		V: Format, Kind: AuthorizationApproval, PolicyRevision: 3, PolicySHA256: digestString("policy"),
 		CedarRequest: Raw(`{"action":"request_approval","context":{"max_cost":{"usd_cents":1999},"target":"account/acct_1041"},"principal":"main/producer","resource":"charge"}`),
-		Determining:  []string{"policy2"}, Decision: "allow", Approver: "main/approver", StatementSHA256: digest("statement"),
+		Determining:  []string{"policy2"}, Decision: "allow", Approver: "main/approver", StatementSHA256: digestString("statement"),
 	}
 	sampleReservation = []ReservationLine{
 		{TaskID: "2026", Unit: "effects", Amount: 1}, {TaskID: "2026", Unit: "usd_cents", Amount: 1999},
 		{TaskID: "invoices-march", Unit: "effects", Amount: 1}, {TaskID: "invoices-march", Unit: "usd_cents", Amount: 1999},
 	}
 	sampleIntent = Intent{
-		V: Format, BindingDigest: DigestOf(sampleBinding), PermitSHA256: digest("permit"),
+		V: Format, BindingDigest: DigestOf(sampleBinding), PermitSHA256: digestString("permit"),
 		AuthorizationSHA256: DigestOf(sampleAuthorization), ContextSHA256: DigestOf(sampleContext),
 		IdempotencyKey: sampleBinding.IdempotencyKey,
-		Reservation:    Reservation{ReservationID: sampleReserve, Lines: sampleReservation},
+		Reservation:    Reservation{ReservationID: sampleReservationID, Lines: sampleReservation},
 	}
 	sampleReceipt = Receipt{
-		ReceiptID: ReceiptID("rc_" + digest("receipt")), V: Format, EffectID: sampleEffect, IntentSHA256: DigestOf(sampleIntent),
+		ReceiptID: ReceiptID("rc_" + digestString("receipt")), V: Format, EffectID: sampleEffectID, IntentSHA256: DigestOf(sampleIntent),
 		RunID: sampleContext.RunID, CausalID: sampleContext.CausalID, Stream: "EFFECTS",
-		DurablePosition: Position{Seq: 1042, Index: 2}, StoreFingerprint: digest("store"), CommittedAt: mustParseInstant("2026-03-14T09:26:53.589793238Z"),
+		DurablePosition: Position{Seq: 1042, Index: 2}, StoreFingerprint: digestString("store"), CommittedAt: mustParseInstant("2026-03-14T09:26:53.589793238Z"),
 	}
 	sampleEvidence = Evidence{
 		Source: "adapter", At: mustParseInstant("2026-03-14T09:26:53.9Z"), Status: 201, Rule: "outcomes[0]", Detail: "created",
-		Named: Raw(`{"cost":{"usd_cents":1999},"provider_ref":"ch_88123"}`), Reference: "INC-4411", Who: "main/operator", SHA256: digest("body"),
+		Named: Raw(`{"cost":{"usd_cents":1999},"provider_ref":"ch_88123"}`), Reference: "INC-4411", Who: "main/operator", SHA256: digestString("body"),
 	}
 	sampleDispatcher = Dispatcher{Node: "node-a", Incarnation: sampleWriter}
 )
@@ -71,17 +71,17 @@ var (
 // sampleData contains a fully populated value of every event type that exists in log format 1.
 var sampleData = []Data{
 	LedgerOpened{
-		LedgerID: sampleLedger, Writer: sampleWriter, Node: "node-a", Program: "effectd/1.0.0", StoreFingerprint: digest("store"),
+		LedgerID: sampleLedgerID, Writer: sampleWriter, Node: "node-a", Program: "effectd/1.0.0", StoreFingerprint: digestString("store"),
 		Limits: Limits{Profile: "local", EffectRecords: 10_000, LiveBytes: 64 << 20, RecordBytes: 64 << 10, LogBytes: 8 << 30,
 			PreparedPerPrincipal: 1000, RequestsInFlight: 1024, PermitTTLMS: 600_000},
 	},
-	LedgerRecovered{OldFingerprint: digest("old"), NewFingerprint: digest("store"), From: "export", LastGood: Position{Seq: 1041, Index: 5}},
-	OperationRegistered{Version: 1, Digest: digest("contract"), Contract: "name: charge\nversion: 1\ndescription: Charge a card account.\n"},
+	LedgerRecovered{OldFingerprint: digestString("old"), NewFingerprint: digestString("store"), From: "export", LastGood: Position{Seq: 1041, Index: 5}},
+	OperationRegistered{Version: 1, Digest: digestString("contract"), Contract: "name: charge\nversion: 1\ndescription: Charge a card account.\n"},
 	OperationRetired{Version: 1},
-	PolicyChanged{Revision: 3, PolicySHA256: digest("policy"), Policy: "permit (principal in Role::\"producer\", action == Action::\"commit\", resource);\n"},
+	PolicyChanged{Revision: 3, PolicySHA256: digestString("policy"), Policy: "permit (principal in Role::\"producer\", action == Action::\"commit\", resource);\n"},
 	AccessChanged{Revision: 2, Users: []User{
-		{Tenant: "main", Principal: "executor", Role: RoleExecutor, PublicKey: sampleUser, Operations: []string{"charge"}},
-		{Tenant: "main", Principal: "producer", Role: RoleProducer, PublicKey: sampleUser},
+		{Tenant: "main", Principal: "executor", Role: RoleExecutor, PublicKey: sampleUserKey, Operations: []string{"charge"}},
+		{Tenant: "main", Principal: "producer", Role: RoleProducer, PublicKey: sampleUserKey},
 	}},
 	TaskOpened{
 		Parent: "2026", Budgets: Amounts{"calls": 0, "effects": 1000, "usd_cents": MaxAmount}, Exposure: Amounts{"usd_cents": 50_000},
@@ -89,34 +89,34 @@ var sampleData = []Data{
 	},
 	TaskClosed{Reason: "month closed"},
 	Prepared{
-		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: sampleContext,
+		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digestString("request"), Context: sampleContext,
 		Payload: samplePayload, PayloadRef: "EFFECT_PAYLOADS/17", Preview: Raw(`{"balance":120000}`), OnPermit: OnPermitAdmit,
 	},
 	Permitted{Permit: Permit{
-		V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding), Authorization: sampleAuthorization,
+		V: Format, ID: samplePermitID, EffectID: sampleEffectID, BindingDigest: DigestOf(sampleBinding), Authorization: sampleAuthorization,
 		MaxCost: sampleBinding.MaxCost, ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z"), Statement: `{"decision":"approve","v":1}`,
-		Signature: sampleSign, PublicKey: sampleUser,
+		Signature: sampleSignature, PublicKey: sampleUserKey,
 	}},
 	Refused{Reason: ReasonApprovalDenied, Detail: "amount too high", By: "main/approver", Statement: `{"decision":"deny","v":1}`,
-		Signature: sampleSign, PublicKey: sampleUser},
-	Admitted{PermitID: samplePermit, Intent: sampleIntent, ReservationID: sampleReserve, Reservation: sampleReservation},
-	Dispatched{Dispatcher: sampleDispatcher, NonceSHA256: digest("nonce"), Receipt: sampleReceipt, DeadlineMS: 2000,
-		CredentialSHA256: digest("credential"), IdempotencyUntil: mustParseInstant("2026-03-15T09:26:53Z")},
+		Signature: sampleSignature, PublicKey: sampleUserKey},
+	Admitted{PermitID: samplePermitID, Intent: sampleIntent, ReservationID: sampleReservationID, Reservation: sampleReservation},
+	Dispatched{Dispatcher: sampleDispatcher, NonceSHA256: digestString("nonce"), Receipt: sampleReceipt, DeadlineMS: 2000,
+		CredentialSHA256: digestString("credential"), IdempotencyUntil: mustParseInstant("2026-03-15T09:26:53Z")},
 	Settled{
 		Outcome: OutcomeSucceeded, Means: MeansCompleted, Reason: ReasonClassified, Evidence: sampleEvidence,
 		Cost: Amounts{"effects": 1, "usd_cents": 2100}, CostInvalid: true, Overrun: Amounts{"usd_cents": 101}, ProviderRef: "ch_88123",
-		Late: true, AuditIncomplete: true, AttemptID: sampleAttempt, Statement: `{"outcome":"succeeded","v":1}`,
-		Signature: sampleSign, PublicKey: sampleUser,
+		Late: true, AuditIncomplete: true, AttemptID: sampleAttemptID, Statement: `{"outcome":"succeeded","v":1}`,
+		Signature: sampleSignature, PublicKey: sampleUserKey,
 	},
 	Unknown{Reason: ReasonResponseLost, Evidence: &sampleEvidence, AuditIncomplete: true, SendEnded: true},
-	ReconcileStarted{AttemptID: sampleAttempt, Method: MethodQuery, AuthorizedBy: "main/operator", Dispatcher: sampleDispatcher,
+	ReconcileStarted{AttemptID: sampleAttemptID, Method: MethodQuery, AuthorizedBy: "main/operator", Dispatcher: sampleDispatcher,
 		Deadline: mustParseInstant("2026-03-14T09:27:30Z")},
-	ReconcileEnded{AttemptID: sampleAttempt, Result: AttemptInconclusive, Evidence: &sampleEvidence},
+	ReconcileEnded{AttemptID: sampleAttemptID, Result: AttemptInconclusive, Evidence: &sampleEvidence},
 	Acknowledged{By: "main/operator", Reason: "checked with the bank by telephone"},
 	Contradicted{Outcome: OutcomeFailed, Evidence: sampleEvidence, Cost: Amounts{"usd_cents": 7}},
 	RunCancelled{Principal: "producer", Reason: "operator asked"},
 	RunFinished{Principal: "producer", Outcome: RunSucceeded},
-	Collected{Effects: []EffectID{sampleEffect, "01JZ8M6B7C8D9E0F1G2H3J4K5N"}, Horizon: mustParseInstant("2026-03-13T00:00:00Z")},
+	Collected{Effects: []EffectID{sampleEffectID, "01JZ8M6B7C8D9E0F1G2H3J4K5N"}, Horizon: mustParseInstant("2026-03-13T00:00:00Z")},
 }
 
 // sampleDataAfterFormat1 contains a fully populated value of every event type added after format 1.
@@ -124,7 +124,7 @@ var sampleData = []Data{
 var sampleDataAfterFormat1 = []Data{
 	AdmissionRefused{Code: "budget_exceeded", Field: "usd_cents", Message: "task invoices-march has 7 left and the effect may cost 1999"},
 	Completed{Outcome: OutcomeFailed, Reason: ReasonOperatorEstablished, Evidence: sampleEvidence, Cost: Amounts{"usd_cents": 101}, CostInvalid: true,
-		ProviderRef: "po_88123", AttemptID: sampleAttempt, Statement: `{"outcome":"failed","v":1}`, Signature: sampleSign, PublicKey: sampleUser},
+		ProviderRef: "po_88123", AttemptID: sampleAttemptID, Statement: `{"outcome":"failed","v":1}`, Signature: sampleSignature, PublicKey: sampleUserKey},
 	LimitsChanged{Revision: 2, Limits: Limits{Profile: "local", EffectRecords: 20_000, LiveBytes: 64 << 20, RecordBytes: 64 << 10, LogBytes: 8 << 30,
 		PreparedPerPrincipal: 1000, RequestsInFlight: 1024, PermitTTLMS: 600_000}},
 	Spooled{Outcome: OutcomeSucceeded, Evidence: sampleEvidence},
@@ -136,7 +136,7 @@ var sampleDataAfterFormat1 = []Data{
 	Archived{Dir: "/srv/archive", First: 1, Last: 1041, LastSHA256: DigestBytes([]byte("entry")), ManifestSHA256: DigestBytes([]byte("manifest"))},
 	Paused{AfterUnknown: 3, Principal: "producer", Reason: "the provider is down"},
 	Resumed{Principal: "producer", Reason: "the provider is back"},
-	Approved{Batch: `{"v":2}`, PublicKey: sampleUser, Signature: sampleSign, Statement: `{"v":1}`, UserID: sampleUser, WebAuthn: sampleWebAuthn},
+	Approved{Batch: `{"v":2}`, PublicKey: sampleUserKey, Signature: sampleSignature, Statement: `{"v":1}`, UserID: sampleUserKey, WebAuthn: sampleWebAuthn},
 	TaskAmended{Revision: 2, Budgets: Amounts{"usd_cents": 90_000}, Exposure: Amounts{"usd_cents": 5000}, Holders: []Actor{"main/producer"},
 		ExpiresAt: mustParseInstant("2026-04-13T09:26:53Z"), Limits: &sampleLimits, Zone: sampleZone},
 }
@@ -148,10 +148,10 @@ var (
 
 var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30", CredentialID: "Y3JlZGVudGlhbA", Signature: "c2ln"}
 
-// extendedData contains samples that use fields added to an event type after it was first defined,
-// keyed by golden file name. They are kept separate from sampleData because the golden files for
-// sampleData must never change.
-var extendedData = map[string]Data{
+// sampleDataWithNewerFields contains samples that use fields added to an event type after it was
+// first defined, keyed by golden file name. They are kept separate from sampleData because the
+// golden files for sampleData must never change.
+var sampleDataWithNewerFields = map[string]Data{
 	"task-opened.limits": TaskOpened{Budgets: Amounts{"usd_cents": 90_000}, Holders: []Actor{"main/producer"}, ExpiresAt: mustParseInstant("2026-04-13T09:26:53Z"),
 		Limits: sampleLimits, Zone: sampleZone},
 	"permitted.lifts-limit": Permitted{Permit: Permit{V: 1, Authorization: Authorization{V: 1, Kind: AuthorizationApproval, CedarRequest: Raw(`{}`),
@@ -161,12 +161,12 @@ var extendedData = map[string]Data{
 		Evidence: Evidence{Source: "adapter", Cleanup: &Cleanup{By: "cgroup", Killed: 2, Over: true}}},
 	"unknown.cleanup": Unknown{Reason: ReasonAdapterError, Evidence: &Evidence{Source: "adapter", Cleanup: &Cleanup{By: "subreaper"}}},
 	"prepared.previewed": Prepared{
-		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: sampleContext,
+		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digestString("request"), Context: sampleContext,
 		Payload: samplePayload, OnPermit: OnPermitHold, Preview: Raw(`{"balance":120000}`),
-		Previewed: &Previewed{At: mustParseInstant("2026-03-14T09:26:53Z"), SHA256: digest("answer"), Guarantees: "nothing", CheckedAgain: "the balance, by the service"},
+		Previewed: &Previewed{At: mustParseInstant("2026-03-14T09:26:53Z"), SHA256: digestString("answer"), Guarantees: "nothing", CheckedAgain: "the balance, by the service"},
 	},
 	"ledger-opened.format": LedgerOpened{
-		Format: 2, LedgerID: sampleLedger, Writer: sampleWriter, Node: "node-a", Program: "effectd/1.0.0", StoreFingerprint: digest("store"),
+		Format: 2, LedgerID: sampleLedgerID, Writer: sampleWriter, Node: "node-a", Program: "effectd/1.0.0", StoreFingerprint: digestString("store"),
 		Limits: Limits{Profile: "local", EffectRecords: 10_000, LiveBytes: 64 << 20, RecordBytes: 64 << 10, LogBytes: 8 << 30,
 			PreparedPerPrincipal: 1000, RequestsInFlight: 1024, PermitTTLMS: 600_000},
 	},
@@ -174,24 +174,24 @@ var extendedData = map[string]Data{
 		Budgets: Amounts{"effects": 1000}, Holders: []Actor{"main/producer"}, ExpiresAt: mustParseInstant("2026-03-14T17:26:53Z"), ExpiresInMS: 28_800_000,
 	},
 	"ledger-opened.store": LedgerOpened{
-		Format: 2, LedgerID: sampleLedger, Writer: sampleWriter, Node: "node-a", Program: "effectd/1.0.0", StoreFingerprint: digest("store"),
+		Format: 2, LedgerID: sampleLedgerID, Writer: sampleWriter, Node: "node-a", Program: "effectd/1.0.0", StoreFingerprint: digestString("store"),
 		Store: Store{Kind: StoreExternal, Replicas: 3, Sync: SyncServer},
 		Limits: Limits{Profile: "local", EffectRecords: 10_000, LiveBytes: 64 << 20, RecordBytes: 64 << 10, LogBytes: 8 << 30,
 			PreparedPerPrincipal: 1000, RequestsInFlight: 1024, PermitTTLMS: 600_000},
 	},
 	"ledger-opened.standby": LedgerOpened{
-		Format: 2, LedgerID: sampleLedger, Writer: sampleWriter, Node: "node-b", Program: "effectd/1.0.0", Standby: true, StoreFingerprint: digest("store"),
+		Format: 2, LedgerID: sampleLedgerID, Writer: sampleWriter, Node: "node-b", Program: "effectd/1.0.0", Standby: true, StoreFingerprint: digestString("store"),
 		Limits: Limits{Profile: "local", EffectRecords: 10_000, LiveBytes: 64 << 20, RecordBytes: 64 << 10, LogBytes: 8 << 30,
 			PreparedPerPrincipal: 1000, RequestsInFlight: 1024, PermitTTLMS: 600_000},
 	},
 	"refused.errors": Refused{Reason: ReasonPolicyDenied, Errors: &[]PolicyError{{Policy: "large", Says: "context.payload.memo is absent"}}},
 	"permitted.errors": Permitted{Permit: Permit{
-		V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding), MaxCost: sampleBinding.MaxCost, ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z"),
-		Authorization: Authorization{V: Format, Kind: AuthorizationPolicy, PolicyRevision: 3, PolicySHA256: digest("policy"), CedarRequest: Raw(`{"action":"commit"}`),
+		V: Format, ID: samplePermitID, EffectID: sampleEffectID, BindingDigest: DigestOf(sampleBinding), MaxCost: sampleBinding.MaxCost, ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z"),
+		Authorization: Authorization{V: Format, Kind: AuthorizationPolicy, PolicyRevision: 3, PolicySHA256: digestString("policy"), CedarRequest: Raw(`{"action":"commit"}`),
 			Determining: []string{"producers"}, Decision: "allow", Errors: []PolicyError{{Policy: "small", Says: "context.payload.memo is absent"}}},
 	}},
 	"permitted.passkey": Permitted{Permit: Permit{
-		V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding), Authorization: sampleAuthorization, MaxCost: sampleBinding.MaxCost,
+		V: Format, ID: samplePermitID, EffectID: sampleEffectID, BindingDigest: DigestOf(sampleBinding), Authorization: sampleAuthorization, MaxCost: sampleBinding.MaxCost,
 		ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z"), Statement: `{"v":1}`, Batch: `{"v":2}`, PublicKey: "a2V5", WebAuthn: sampleWebAuthn}},
 	"refused.passkey": Refused{Reason: ReasonApprovalDenied, By: "main/approver", Statement: `{"v":1}`, Batch: `{"v":2}`, PublicKey: "a2V5", WebAuthn: sampleWebAuthn},
 	"settled.passkey": Settled{Outcome: OutcomeNoEffect, Reason: ReasonOperatorEstablished, Cost: Amounts{}, Evidence: sampleEvidence, Statement: `{"v":1}`,
@@ -199,57 +199,57 @@ var extendedData = map[string]Data{
 	"completed.passkey": Completed{Outcome: OutcomeFailed, Reason: ReasonOperatorEstablished, Cost: Amounts{}, Evidence: sampleEvidence, Statement: `{"v":1}`,
 		PublicKey: "a2V5", WebAuthn: sampleWebAuthn},
 	"permitted.credential": Permitted{Permit: Permit{
-		V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding), CredentialSHA256: digest("credential"),
+		V: Format, ID: samplePermitID, EffectID: sampleEffectID, BindingDigest: DigestOf(sampleBinding), CredentialSHA256: digestString("credential"),
 		Authorization: sampleAuthorization, MaxCost: sampleBinding.MaxCost, ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z")}},
 	"task-opened.require": TaskOpened{Budgets: Amounts{"effects": 7}, Holders: []Actor{"main/producer"}, ExpiresAt: mustParseInstant("2026-04-01T00:00:00Z"),
 		Require: []Guarantee{GuaranteeConclusiveAbsence, GuaranteeQuery}},
 	"prepared.require": Prepared{
-		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: sampleContext,
+		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digestString("request"), Context: sampleContext,
 		Payload: samplePayload, OnPermit: OnPermitAdmit, Require: []Guarantee{GuaranteeConclusiveAbsence, GuaranteeQuery},
 	},
 	"access-changed.former": AccessChanged{Revision: 7, Users: []User{{Tenant: "main", Principal: "producer", Role: RoleProducer, PublicKey: "UB", ID: "UA", FormerKey: "UA", FormerUntil: mustParseInstant("2026-03-15T00:00:00Z")}}},
 	"prepared.traced": Prepared{
-		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: sampleContext,
+		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digestString("request"), Context: sampleContext,
 		Payload: samplePayload, OnPermit: OnPermitAdmit, Traceparent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
 	},
 	"prepared.tracestate": Prepared{
-		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: sampleContext,
+		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digestString("request"), Context: sampleContext,
 		Payload: samplePayload, OnPermit: OnPermitAdmit, Traceparent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
 		Tracestate: "vendor=1",
 	},
 	"permitted.approvals": Permitted{Permit: Permit{
-		V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding), MaxCost: sampleBinding.MaxCost, ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z"),
-		Authorization: Authorization{V: Format, Kind: AuthorizationApproval, PolicyRevision: 3, PolicySHA256: digest("policy"), CedarRequest: Raw(`{"action":"request_approval"}`),
-			Determining: []string{"producers"}, Decision: "allow", Approver: "main/approver", Approvals: []Digest{digest("first statement")}},
+		V: Format, ID: samplePermitID, EffectID: sampleEffectID, BindingDigest: DigestOf(sampleBinding), MaxCost: sampleBinding.MaxCost, ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z"),
+		Authorization: Authorization{V: Format, Kind: AuthorizationApproval, PolicyRevision: 3, PolicySHA256: digestString("policy"), CedarRequest: Raw(`{"action":"request_approval"}`),
+			Determining: []string{"producers"}, Decision: "allow", Approver: "main/approver", Approvals: []Digest{digestString("first statement")}},
 	}},
-	"access-changed.groups":      AccessChanged{Revision: 8, Users: []User{{Tenant: "main", Principal: "approver", Role: RoleApprover, PublicKey: sampleUser, Groups: []string{"finance"}}}},
+	"access-changed.groups":      AccessChanged{Revision: 8, Users: []User{{Tenant: "main", Principal: "approver", Role: RoleApprover, PublicKey: sampleUserKey, Groups: []string{"finance"}}}},
 	"run-cancelled.outcome":      RunCancelled{Outcome: RunOutcomeCancelled, Principal: "producer", Reason: "operator asked"},
-	"reconcile-ended.unanswered": ReconcileEnded{AttemptID: sampleAttempt, Result: AttemptInconclusive, Evidence: &sampleEvidence, Unanswered: true},
+	"reconcile-ended.unanswered": ReconcileEnded{AttemptID: sampleAttemptID, Result: AttemptInconclusive, Evidence: &sampleEvidence, Unanswered: true},
 	"ledger-recovered.confirmed": LedgerRecovered{
-		OldFingerprint: digest("store"), NewFingerprint: digest("store"), From: "place", LastGood: Position{Seq: 1041, Index: 5},
+		OldFingerprint: digestString("store"), NewFingerprint: digestString("store"), From: "place", LastGood: Position{Seq: 1041, Index: 5},
 		HistoryMissing: true, Since: mustParseInstant("2026-03-14T09:20:00Z"),
 		Confirmed: &PlaceConfirmed{Node: "node-a", Place: "host:/var/lib/effectd", Allowed: []OperationName{"note"}, HeadKey: "effectd/ledger/01JZ8M6A+c0ffee00+AWJ5dGVz"},
 	},
 	"unknown.history-missing": Unknown{Reason: ReasonHistoryMissing, Evidence: &sampleEvidence,
-		Reservation: &Reservation{ReservationID: sampleReserve, Lines: sampleReservation}},
+		Reservation: &Reservation{ReservationID: sampleReservationID, Lines: sampleReservation}},
 	"prepared.subject": Prepared{
-		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: withSubject(sampleContext, "customer-17"),
+		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digestString("request"), Context: withSubject(sampleContext, "customer-17"),
 		Payload: Raw(`{"account":"a-1"}`), OnPermit: OnPermitAdmit,
 	},
 	"access-changed.identity": AccessChanged{Revision: 3, Users: []User{
-		{Tenant: "main", Principal: "auditor", Role: RoleAuditor, PublicKey: sampleUser, Log: new(bool)},
-		{Tenant: "main", Principal: "producer", Role: RoleProducer, PublicKey: sampleUser, ID: sampleFirstKey},
+		{Tenant: "main", Principal: "auditor", Role: RoleAuditor, PublicKey: sampleUserKey, Log: new(bool)},
+		{Tenant: "main", Principal: "producer", Role: RoleProducer, PublicKey: sampleUserKey, ID: sampleOriginalKey},
 	}},
 	"access-changed.expires": AccessChanged{Revision: 4, Users: []User{
-		{Tenant: "main", Principal: "producer", Role: RoleProducer, PublicKey: sampleUser, ExpiresAt: mustParseInstant("2026-04-01T00:00:00Z")},
+		{Tenant: "main", Principal: "producer", Role: RoleProducer, PublicKey: sampleUserKey, ExpiresAt: mustParseInstant("2026-04-01T00:00:00Z")},
 	}},
 	"prepared.user": Prepared{
-		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Payload: samplePayload, OnPermit: OnPermitAdmit,
-		Context: Context{V: Format, Tenant: "main", Principal: "producer", Auth: Auth{Source: "nkey", Strength: "signature", UserID: sampleFirstKey},
+		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digestString("request"), Payload: samplePayload, OnPermit: OnPermitAdmit,
+		Context: Context{V: Format, Tenant: "main", Principal: "producer", Auth: Auth{Source: "nkey", Strength: "signature", UserID: sampleOriginalKey},
 			RunID: sampleContext.RunID, CausalID: sampleContext.CausalID},
 	},
 	"prepared.retry": Prepared{
-		Binding: retryBinding(), BindingDigest: DigestOf(retryBinding()), RequestSHA256: digest("request"), Context: sampleContext,
+		Binding: sampleRetryBinding(), BindingDigest: DigestOf(sampleRetryBinding()), RequestSHA256: digestString("request"), Context: sampleContext,
 		Payload: samplePayload, OnPermit: OnPermitAdmit,
 	},
 	"prepared.business-key": Prepared{Binding: Binding{BusinessKey: "invoice/9931", MaxCost: Amounts{}}, Context: sampleContext},
@@ -262,14 +262,14 @@ var extendedData = map[string]Data{
 	"settled.sealed-result": Settled{Outcome: OutcomeSucceeded, Reason: ReasonClassified, Cost: Amounts{},
 		Evidence: Evidence{Source: "adapter", Status: 201, Rule: "outcomes[0]", ResultSealed: "c2VhbGVk"}},
 	"prepared.protected": Prepared{
-		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: sampleContext,
+		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digestString("request"), Context: sampleContext,
 		PayloadRef: "effects.payload.main." + string(sampleBinding.PayloadSHA256), Exposed: Raw(`{"account":"a-1"}`), OnPermit: OnPermitAdmit,
 	},
 }
 
-// retryBinding returns a sample binding that sets References and Retry, which were added in log
-// format 3.
-func retryBinding() Binding {
+// sampleRetryBinding returns a sample binding that sets References and Retry, which were added in
+// log format 3.
+func sampleRetryBinding() Binding {
 	b := sampleBinding
 	b.References = References{
 		"charge":   {EffectID: "01JZ8M6B7C8D9E0F1G2H3J4K50", ProviderRef: "ch_88123", Result: Raw(`{"amount":1999}`)},
@@ -284,14 +284,14 @@ func retryBinding() Binding {
 func sampleEvent(d Data) Event {
 	return Event{
 		V: Format, ID: "01JZ8M6BBB" + EventID(strings.Repeat("0", 16)), Type: d.Type(), Time: mustParseInstant("2026-03-14T09:26:53.589793238Z"),
-		Tenant: "main", Actor: "main/producer", EffectID: sampleEffect, Operation: "charge", TaskID: "invoices-march",
+		Tenant: "main", Actor: "main/producer", EffectID: sampleEffectID, Operation: "charge", TaskID: "invoices-march",
 		RunID: sampleContext.RunID, CausalID: sampleContext.CausalID, IntentSHA256: DigestOf(sampleIntent), Data: d,
 	}
 }
 
 // sampleEntry returns an entry with one event for each value in sampleData.
 func sampleEntry() Entry {
-	e := Entry{V: Format, LedgerID: sampleLedger, Seq: 1042, Prev: digest("previous"), Time: mustParseInstant("2026-03-14T09:26:53.589793238Z"), Writer: sampleWriter}
+	e := Entry{V: Format, LedgerID: sampleLedgerID, Seq: 1042, Prev: digestString("previous"), Time: mustParseInstant("2026-03-14T09:26:53.589793238Z"), Writer: sampleWriter}
 	for _, d := range sampleData {
 		e.Events = append(e.Events, sampleEvent(d))
 	}
@@ -306,9 +306,9 @@ func typicalEntry() Entry {
 	authorization := sampleAuthorization
 	authorization.Kind, authorization.Approver, authorization.StatementSHA256 = AuthorizationPolicy, "", ""
 	for _, d := range []Data{
-		Prepared{Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: sampleContext,
+		Prepared{Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digestString("request"), Context: sampleContext,
 			Payload: samplePayload, OnPermit: OnPermitAdmit},
-		Permitted{Permit: Permit{V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding),
+		Permitted{Permit: Permit{V: Format, ID: samplePermitID, EffectID: sampleEffectID, BindingDigest: DigestOf(sampleBinding),
 			Authorization: authorization, MaxCost: sampleBinding.MaxCost, ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z")}},
 		sampleData[11], sampleData[12],
 		Settled{Outcome: OutcomeSucceeded, Means: MeansCompleted, Reason: ReasonClassified, Evidence: sampleEvidence,

@@ -8,8 +8,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// appendText appends s to dst as a quoted JSON string, replacing any invalid UTF-8 with U+FFFD.
-func appendText(dst []byte, s string) []byte {
+// appendJSONString appends s to dst as a quoted JSON string, replacing any invalid UTF-8 with
+// U+FFFD.
+func appendJSONString(dst []byte, s string) []byte {
 	if plainPrefixLen(unsafe.Slice(unsafe.StringData(s), len(s))) == len(s) {
 		return append(append(append(dst, '"'), s...), '"')
 	}
@@ -30,18 +31,18 @@ func plainPrefixLen(b []byte) int {
 		return len(b)
 	}
 	for rest := b; len(rest) > 8; rest = rest[8:] {
-		if found := specialMask(rest); found != 0 {
+		if found := specialByteMask(rest); found != 0 {
 			return len(b) - len(rest) + bits.TrailingZeros64(found)/8
 		}
 	}
-	return len(b) - 8 + bits.TrailingZeros64(specialMask(b[len(b)-8:]))/8
+	return len(b) - 8 + bits.TrailingZeros64(specialByteMask(b[len(b)-8:]))/8
 }
 
-// specialMask checks the first eight bytes of b for a quote, backslash, control character or
+// specialByteMask checks the first eight bytes of b for a quote, backslash, control character or
 // non-ASCII byte. It returns a mask whose lowest set bit lies in the first such byte, or 0 if there
 // is none. This works because every such byte either has its high bit set or causes a borrow in one
 // of the subtractions below.
-func specialMask(b []byte) uint64 {
+func specialByteMask(b []byte) uint64 {
 	const each = 0x0101010101010101
 	x := binary.LittleEndian.Uint64(b)
 	return (x | (x - ' '*each) | ((x ^ '"'*each) - each) | ((x ^ '\\'*each) - each)) & (0x80 * each)

@@ -18,7 +18,7 @@ func TestAppendTextMatchesLibrary(t *testing.T) {
 				text := []byte(strings.Repeat("a", length))
 				text[at] = byte(c)
 				want, _ := jsontext.AppendQuote(nil, text)
-				if got := appendText(nil, string(text)); !bytes.Equal(got, want) {
+				if got := appendJSONString(nil, string(text)); !bytes.Equal(got, want) {
 					t.Fatalf("%q: %s instead of %s", text, got, want)
 				}
 				whole := string(want) == `"`+string(text)+`"`

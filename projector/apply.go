@@ -27,7 +27,7 @@ func (p *Projection) ApplyMany(ctx context.Context, entries []events.Stored) err
 	}
 	full, err := p.fold(entries)
 	if full {
-		p.drain()
+		p.drainBacklog()
 	}
 	return err
 }
@@ -53,10 +53,10 @@ func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
 	}
 	p.state.Store(p.base.Branch())
 	p.waiters.wake(followed)
-	if p.backlog.due() {
+	if p.backlog.shouldStore() {
 		signal(p.backlogDue)
 	}
-	return p.backlog.full(), err
+	return p.backlog.isFull(), err
 }
 
 // applyEntries applies the entries in order and records the trace after each one. It stops at the
@@ -64,9 +64,9 @@ func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
 func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, error) {
 	savedTrace, savedBacklog := p.trace, p.backlog
 	for i := range entries {
-		last, unread := finalRecordsOfCollected(p.base, &entries[i])
+		last, unread := computeCollectedRecords(p.base, &entries[i])
 		touched, err := p.applyNext(&entries[i])
-		charged := appendCharged(append(p.backlog.charged, last...), p.base, touched)
+		charged := appendChargedEffects(append(p.backlog.charged, last...), p.base, touched)
 		if unread = cmp.Or(unread, p.base.Unread()); unread != nil {
 			// A stored record could not be read, so undo everything that this call has applied. The
 			// records that these entries touched will be written again later.

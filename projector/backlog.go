@@ -8,29 +8,29 @@ import (
 )
 
 const (
-	// The backlog is written to the store once it reaches `storeEvents` events or `storeBytes`
-	// bytes, or earlier if a read needs the rows. The backlog is considered full at twice these
-	// thresholds.
+	// The backlog is written to the store once it reaches `storeThresholdEvents` events or
+	// `storeThresholdBytes` bytes, or earlier if a read needs the rows. The backlog is considered
+	// full at twice these thresholds.
 	//
 	// With higher thresholds, fewer versions of each record are written, but the next read that
 	// needs rows has to wait longer (about 10 ms).
-	storeEvents = 4 << 10
-	storeBytes  = 4 << 20
-	// batchBytes is the typical total size of the rows for storeEvents events. Preallocating this
-	// much avoids copying the batch as it grows.
-	batchBytes = 2 << 20
-	// flushEvents is the number of events that can be written to the store before it is flushed to
-	// disk. A crash loses any unflushed events, and replaying this many from the log takes about a
-	// second.
-	flushEvents = 32 << 10
+	storeThresholdEvents = 4 << 10
+	storeThresholdBytes  = 4 << 20
+	// initialBatchBytes is the typical total size of the rows for storeThresholdEvents events.
+	// Preallocating this much avoids copying the batch as it grows.
+	initialBatchBytes = 2 << 20
+	// maxUnflushedEvents is the number of events that can be written to the store before it is
+	// flushed to disk. A crash loses any unflushed events, and replaying this many from the log
+	// takes about a second.
+	maxUnflushedEvents = 32 << 10
 	// catchUpWindow is the number of bytes of rows (about 130,000 events) to accumulate during
 	// catch-up before writing them to the store. A large window saves work: if an effect is created
 	// and collected within one window, its record and list index rows are never written. The
 	// drawback is that the window is held in memory and can be lost in a crash.
 	catchUpWindow = 8 << 20
-	// A batch that contains at least `catchUpWindow/ingestDivisor` bytes is ingested into Pebble as
-	// sstables instead of being committed normally.
-	ingestDivisor = 8
+	// A batch that contains at least `catchUpWindow/ingestThresholdDivisor` bytes is ingested into
+	// Pebble as sstables instead of being committed normally.
+	ingestThresholdDivisor = 8
 )
 
 // backlog contains the entries that have been folded but not yet stored.
@@ -67,9 +67,13 @@ func (b *backlog) add(e *events.Stored, t aggregate.Trace, touched []aggregate.K
 	}
 }
 
-func (b *backlog) due() bool { return b.events >= storeEvents || b.bytes >= storeBytes }
+func (b *backlog) shouldStore() bool {
+	return b.events >= storeThresholdEvents || b.bytes >= storeThresholdBytes
+}
 
-func (b *backlog) full() bool { return b.events >= 2*storeEvents || b.bytes >= 2*storeBytes }
+func (b *backlog) isFull() bool {
+	return b.events >= 2*storeThresholdEvents || b.bytes >= 2*storeThresholdBytes
+}
 
 // takeBacklog empties the backlog and returns its previous contents, along with the state after the
 // last entry in it.
@@ -81,9 +85,9 @@ func (p *Projection) takeBacklog() (*aggregate.State, backlog) {
 	return p.State(), pending
 }
 
-// drain writes the backlog to the store. If the store has failed, drain discards the backlog
+// drainBacklog writes the backlog to the store. If the store has failed, drain discards the backlog
 // instead (invariant P6).
-func (p *Projection) drain() {
+func (p *Projection) drainBacklog() {
 	if p.read(p.spillBacklog) != nil {
 		p.takeBacklog()
 	}
@@ -96,7 +100,7 @@ func (p *Projection) spillBacklog(db *pebble.DB) error {
 	p.storing.Lock()
 	defer p.storing.Unlock()
 	if p.catchingUp.Load() {
-		if _, err := p.batchBacklog(); err != nil || p.batch.Len() < p.window {
+		if _, err := p.moveBacklogToBatch(); err != nil || p.batch.Len() < p.window {
 			return err
 		}
 	}

@@ -15,13 +15,13 @@ import (
 
 // A record that changed many times is written once, and nothing is written until rows are read.
 func TestChangedRecordIsStoredOnce(t *testing.T) {
-	w := newWorld(t).growTo(60, 3)
+	w := newSimulatedLedger(t).growLog(60, 3)
 	p := newTestProjection(t)
-	apply(t, p, w.entries...)
+	mustApply(t, p, w.entries...)
 	if p.stored.Seq() != 0 {
 		t.Fatalf("stored up to entry %d", p.stored.Seq())
 	}
-	if digest(t, p); p.stored.Seq() != uint64(len(w.entries)) {
+	if mustDigest(t, p); p.stored.Seq() != uint64(len(w.entries)) {
 		t.Fatalf("read at entry %d", p.stored.Seq())
 	}
 	written := map[string]int{}
@@ -59,21 +59,21 @@ func TestChangedRecordIsStoredOnce(t *testing.T) {
 // A waiter is woken as soon as the entry is folded, without any rows being read or written
 // (invariant P8).
 func TestAwaitDoesNotNeedStore(t *testing.T) {
-	w := newWorld(t)
+	w := newSimulatedLedger(t)
 	p := newTestProjection(t)
-	apply(t, p, w.entries...)
+	mustApply(t, p, w.entries...)
 	before := len(w.entries)
-	id := w.settled()
+	id := w.createSettledEffect()
 	p.storing.Lock()
 	defer p.storing.Unlock()
-	got := startAwait(context.Background(), p, seenAt(id, before+1), terminal)
+	got := startAwait(context.Background(), p, newPreparedEffectView(id, before+1), isTerminalEffect)
 	for waits := false; !waits; runtime.Gosched() {
 		p.waiters.mu.Lock()
 		waits = len(p.waiters.effects) > 0
 		p.waiters.mu.Unlock()
 	}
 	for _, e := range w.entries[before:] {
-		apply(t, p, e)
+		mustApply(t, p, e)
 	}
 	if v := <-got; v.State != wire.StateSettled {
 		t.Errorf("%+v", v)
@@ -82,12 +82,12 @@ func TestAwaitDoesNotNeedStore(t *testing.T) {
 
 // A snapshot's state and rows always reflect the same log position, even while new entries are
 // being applied (invariant P4).
-func TestStateAndRowsAgree(t *testing.T) {
-	w := newWorld(t)
+func TestSnapshotStateMatchesRows(t *testing.T) {
+	w := newSimulatedLedger(t)
 	opened := len(w.entries)
-	w.growTo(300, 4)
+	w.growLog(300, 4)
 	p := newTestProjection(t)
-	apply(t, p, w.entries[:opened]...)
+	mustApply(t, p, w.entries[:opened]...)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -100,7 +100,7 @@ func TestStateAndRowsAgree(t *testing.T) {
 	read := func(compare func(snapshot) error) {
 		for last := uint64(0); last < uint64(len(w.entries)) && !t.Failed(); {
 			shown := p.State().Seq()
-			if err := p.snapshot(func(s snapshot) error {
+			if err := p.withSnapshot(func(s snapshot) error {
 				if at := s.state.Seq(); at < last || at < shown {
 					t.Errorf("entry %d is read after entry %d, when %d was shown", at, last, shown)
 				}
@@ -112,7 +112,7 @@ func TestStateAndRowsAgree(t *testing.T) {
 		}
 	}
 	var reading sync.WaitGroup
-	reading.Go(func() { read(snapshot.checkAll) })
+	reading.Go(func() { read(snapshot.checkAllRecords) })
 	read(func(s snapshot) error { return s.checkRecord(recordName{Kind: aggregate.KindHead}) })
 	reading.Wait()
 	<-done
@@ -129,8 +129,8 @@ func (s snapshot) checkRecord(k recordName) error {
 	return err
 }
 
-// checkAll compares every record with its row, and checks the indexes.
-func (s snapshot) checkAll() error {
+// checkAllRecords compares every record with its row, and checks the indexes.
+func (s snapshot) checkAllRecords() error {
 	var errs []error
 	records := 0
 	s.state.EachRecord(func(k recordName, _ []byte) {
@@ -148,22 +148,22 @@ func (s snapshot) checkAll() error {
 
 // A crash loses the whole backlog, never just part of it (invariant P1).
 func TestCrashLosesWholeBacklog(t *testing.T) {
-	w := newWorld(t).growTo(30, 5)
+	w := newSimulatedLedger(t).growLog(30, 5)
 	for n := 0; n < len(w.entries); n += 7 {
 		for _, unsynced := range []int{0, 100} {
-			disk := newDisk()
-			p := open(t, "p", disk)
-			apply(t, p, w.entries[:n]...)
+			disk := newCrashableFS()
+			p := mustOpen(t, "p", disk)
+			mustApply(t, p, w.entries[:n]...)
 			if err := p.flush(); err != nil {
 				t.Fatal(err)
 			}
-			apply(t, p, w.entries[n:]...)
+			mustApply(t, p, w.entries[n:]...)
 			if at := checkRecovery(t, w, simulateCrash(disk, unsynced, 1)); at != uint64(n) {
 				t.Errorf("stored at entry %d, after the crash at %d", n, at)
 			}
 			// A crash also loses entries that have been written to the store but not yet flushed to
 			// disk.
-			digest(t, p)
+			mustDigest(t, p)
 			if at := checkRecovery(t, w, simulateCrash(disk, unsynced, 1)); at != uint64(n) {
 				t.Errorf("durable at entry %d, after the crash at %d", n, at)
 			}
@@ -175,25 +175,25 @@ func TestCrashLosesWholeBacklog(t *testing.T) {
 // The backlog stays bounded even if no background loop is storing it, and even after the store has
 // failed (invariant P9).
 func TestBacklogIsBounded(t *testing.T) {
-	w := newWorld(t)
-	w.fill(190, 33)
-	p := open(t, "p", vfs.NewMem())
+	w := newSimulatedLedger(t)
+	w.appendAdmissionEntries(190, 33)
+	p := mustOpen(t, "p", vfs.NewMem())
 	defer func() { _ = p.Close() }()
 	peak := 0
 	bounded := func() {
 		t.Helper()
 		for _, e := range w.entries[p.State().Seq():][:90] {
-			apply(t, p, e)
-			if peak = max(peak, p.backlog.events); p.backlog.full() || len(p.backlog.entries) == 0 && len(p.backlog.touched) > 0 {
+			mustApply(t, p, e)
+			if peak = max(peak, p.backlog.events); p.backlog.isFull() || len(p.backlog.entries) == 0 && len(p.backlog.touched) > 0 {
 				t.Fatalf("%d events are not stored", p.backlog.events)
 			}
 		}
 	}
 	bounded()
-	if p.stored.Seq() == 0 || !(peak >= storeEvents) {
+	if p.stored.Seq() == 0 || !(peak >= storeThresholdEvents) {
 		t.Errorf("stored at entry %d, with a backlog of %d events at most", p.stored.Seq(), peak)
 	}
-	p.monitor.set(errors.New("injected failure"))
+	p.monitor.markFailed(errors.New("injected failure"))
 	bounded()
 	if p.State().Seq() < 180 {
 		t.Errorf("stopped at entry %d", p.State().Seq())
@@ -203,8 +203,8 @@ func TestBacklogIsBounded(t *testing.T) {
 // Run stores a large backlog in the background, even if the backlog is not full and no read
 // requires it.
 func TestRunStoresLargeBacklog(t *testing.T) {
-	w := newWorld(t)
-	w.fill(60, 33)
+	w := newSimulatedLedger(t)
+	w.appendAdmissionEntries(60, 33)
 	p := newTestProjection(t)
 	stop := startRun(p, w.log)
 	for stored := false; !stored; runtime.Gosched() {

@@ -8,25 +8,25 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// batchBacklog moves the backlog into the pending batch, and returns the state after the backlog's
-// last entry. Changed records are not encoded yet, because they may change again before the batch
-// is written, so only their keys are remembered. The caller must hold p.storing.
-func (p *Projection) batchBacklog() (*aggregate.State, error) {
+// moveBacklogToBatch moves the backlog into the pending batch, and returns the state after the
+// backlog's last entry. Changed records are not encoded yet, because they may change again before
+// the batch is written, so only their keys are remembered. The caller must hold p.storing.
+func (p *Projection) moveBacklogToBatch() (*aggregate.State, error) {
 	state, pending := p.takeBacklog()
 	if p.gathered == 0 {
 		p.batch.Reset()
-		p.changed, p.fresh, p.positions = map[aggregate.Key]struct{}{}, map[events.EffectID]struct{}{}, positions{}
+		p.changed, p.fresh, p.positions = map[aggregate.Key]struct{}{}, map[events.EffectID]struct{}{}, positionsByEffect{}
 		p.charges = map[events.EffectID]charge{}
 	}
 	for _, e := range latestRecordByEffect(pending.charged) {
-		p.charges[e.ID] = chargeOf(e)
+		p.charges[e.ID] = newCharge(e)
 	}
 	p.gathered += pending.events
 	for id := range pending.prepared {
 		p.fresh[id] = struct{}{}
 	}
 	for k := range pending.touched {
-		if k.Kind == aggregate.KindEffect && p.isFresh(k) && state.Effect(events.EffectID(k.ID)) == nil {
+		if k.Kind == aggregate.KindEffect && p.isCreatedInBatch(k) && state.Effect(events.EffectID(k.ID)) == nil {
 			// the effect was created and collected in this batch, so it has no rows
 			delete(p.changed, k)
 			continue
@@ -35,7 +35,7 @@ func (p *Projection) batchBacklog() (*aggregate.State, error) {
 	}
 	err := writeEntries(p.batch, &pending, p.positions)
 	if err != nil {
-		p.monitor.set(err)
+		p.monitor.markFailed(err)
 	}
 	return state, err
 }
@@ -44,12 +44,12 @@ func (p *Projection) batchBacklog() (*aggregate.State, error) {
 // write is not synced to disk, so a crash can leave the store at an earlier position, in which case
 // the log is replayed from that position. The caller must hold p.storing.
 func (p *Projection) storeLocked(db *pebble.DB) error {
-	state, err := p.batchBacklog()
+	state, err := p.moveBacklogToBatch()
 	if err != nil || p.gathered == 0 {
 		return err
 	}
 	b, changed := p.batch, p.changed
-	tables := b.Len() >= p.window/ingestDivisor
+	tables := b.Len() >= p.window/ingestThresholdDivisor
 	from, to := p.stored.Reading(), state.Reading()
 	err = errors.Join(p.positions.store(b), p.updateIndexes(b, from, to), p.writeCharges(db, b), p.views.dicts.maybeAddDictionary(b, to, changed))
 	if err == nil && !tables {
@@ -57,19 +57,19 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 	}
 	// If any record could not be read, the rows would be incorrect, so do not write them.
 	if err = errors.Join(err, from.Unread(), to.Unread()); err != nil {
-		p.monitor.set(err)
+		p.monitor.markFailed(err)
 		return err
 	}
 	p.unflushed += p.gathered
 	p.unviewed += p.gathered
 	p.gathered, p.changed, p.positions, p.charges = 0, nil, nil, nil
-	flush := tables || p.unflushed >= flushEvents
+	flush := tables || p.unflushed >= maxUnflushedEvents
 	if flush {
 		p.unflushed = 0
 	}
-	err = p.monitor.guard(func() error {
+	err = p.monitor.runGuarded(func() error {
 		if tables {
-			return p.storeTables(db, b, to, changed)
+			return p.ingestAsSSTables(db, b, to, changed)
 		}
 		err := b.Commit(pebble.NoSync)
 		if err == nil && flush {
@@ -78,11 +78,11 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 		return err
 	})
 	if err != nil {
-		p.monitor.set(err)
+		p.monitor.markFailed(err)
 		return err
 	}
 	p.stored = state
-	if p.unviewed >= storeEvents {
+	if p.unviewed >= storeThresholdEvents {
 		p.publishView(db)
 	}
 	return nil
@@ -92,7 +92,7 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 // back records that they have evicted. The caller must hold p.storing.
 func (p *Projection) publishView(db *pebble.DB) {
 	head := p.stored.Head()
-	p.latest.Store(p.views.take(db, p.monitor, head.Seq, head.SHA256))
+	p.latest.Store(p.views.openView(db, p.monitor, head.Seq, head.SHA256))
 	p.unviewed = 0
 }
 
@@ -104,19 +104,19 @@ func (p *Projection) flushAsync(db *pebble.DB) error {
 		return err
 	}
 	p.unflushed = 0
-	err := p.monitor.guard(func() error {
+	err := p.monitor.runGuarded(func() error {
 		_, err := db.AsyncFlush()
 		return err
 	})
 	if err != nil {
-		p.monitor.set(err)
+		p.monitor.markFailed(err)
 	}
 	return err
 }
 
 // writeEntries adds to b the rows that can be derived from the pending entries without consulting
 // the state. It also collects the positions of each effect's events in `named`.
-func writeEntries(b *pebble.Batch, pending *backlog, named positions) error {
+func writeEntries(b *pebble.Batch, pending *backlog, named positionsByEffect) error {
 	for i := range pending.entries {
 		e := &pending.entries[i]
 		for j := range e.Events {
@@ -134,9 +134,9 @@ func writeEntries(b *pebble.Batch, pending *backlog, named positions) error {
 	return nil
 }
 
-// isFresh reports whether k identifies an effect created in the pending batch. Such an effect has
-// no existing rows to look up.
-func (p *Projection) isFresh(k aggregate.Key) bool {
+// isCreatedInBatch reports whether k identifies an effect created in the pending batch. Such an
+// effect has no existing rows to look up.
+func (p *Projection) isCreatedInBatch(k aggregate.Key) bool {
 	_, fresh := p.fresh[events.EffectID(k.ID)]
 	return fresh && k.Kind == aggregate.KindEffect
 }
@@ -146,7 +146,7 @@ func (p *Projection) updateIndexes(b *pebble.Batch, from, to *aggregate.State) e
 	for k := range p.changed {
 		var leads []aggregate.Key
 		var old *aggregate.Effect
-		if !p.isFresh(k) {
+		if !p.isCreatedInBatch(k) {
 			leads = from.Leads(k)
 			if k.Kind == aggregate.KindEffect {
 				old = from.Effect(events.EffectID(k.ID))

@@ -10,18 +10,18 @@ import (
 // BenchmarkApply applies and stores 64 entries. Each entry prepares, permits and admits 33 effects,
 // for a total of 99 events per entry.
 func BenchmarkApply(b *testing.B) {
-	w := newWorld(b)
+	w := newSimulatedLedger(b)
 	setup := len(w.entries)
-	w.fill(64, 33)
+	w.appendAdmissionEntries(64, 33)
 	b.ReportAllocs()
 	events := 0
 	for b.Loop() {
 		b.StopTimer()
-		p := open(b, b.TempDir(), nil)
-		apply(b, p, w.entries[:setup]...)
+		p := mustOpen(b, b.TempDir(), nil)
+		mustApply(b, p, w.entries[:setup]...)
 		b.StartTimer()
-		apply(b, p, w.entries[setup:]...)
-		p.drain()
+		mustApply(b, p, w.entries[setup:]...)
+		p.drainBacklog()
 		b.StopTimer()
 		mustClose(b, p)
 		events += 64 * 99
@@ -30,26 +30,26 @@ func BenchmarkApply(b *testing.B) {
 	b.ReportMetric(float64(events)/b.Elapsed().Seconds(), "events/s")
 }
 
-// fill appends the given number of entries, each of which prepares and admits the given number of
-// effects.
-func (w *world) fill(entries, effects int) {
+// appendAdmissionEntries appends the given number of entries, each of which prepares and admits the
+// given number of effects.
+func (w *simulatedLedger) appendAdmissionEntries(entries, effects int) {
 	for range entries {
 		commands := make([]aggregate.Command, effects)
 		for i := range commands {
-			commands[i] = w.prepare(producer, "charge", "root", "r1", true)
+			commands[i] = w.newPrepareCommand(producer, "charge", "root", "r1", true)
 		}
-		w.must(commands...)
+		w.mustExecute(commands...)
 	}
 }
 
 // BenchmarkList reads 50-item pages from a list of 2,000 effects.
 func BenchmarkList(b *testing.B) {
-	w := newWorld(b)
-	w.fill(20, 100)
-	p := open(b, b.TempDir(), nil)
+	w := newSimulatedLedger(b)
+	w.appendAdmissionEntries(20, 100)
+	p := mustOpen(b, b.TempDir(), nil)
 	defer mustClose(b, p)
-	apply(b, p, w.entries...)
-	q := queries(p, w)
+	mustApply(b, p, w.entries...)
+	q := newTestQueries(p, w)
 	for _, who := range []aggregate.Caller{producer, operator} {
 		b.Run(string(who.Principal), func(b *testing.B) {
 			b.ReportAllocs()
@@ -62,13 +62,13 @@ func BenchmarkList(b *testing.B) {
 
 // BenchmarkOpen measures how long it takes to open a projection that contains 2,000 effects.
 func BenchmarkOpen(b *testing.B) {
-	w := newWorld(b)
-	w.fill(20, 100)
+	w := newSimulatedLedger(b)
+	w.appendAdmissionEntries(20, 100)
 	dir := b.TempDir()
-	p := open(b, dir, nil)
-	apply(b, p, w.entries...)
+	p := mustOpen(b, dir, nil)
+	mustApply(b, p, w.entries...)
 	mustClose(b, p)
 	for b.Loop() {
-		mustClose(b, open(b, dir, nil))
+		mustClose(b, mustOpen(b, dir, nil))
 	}
 }

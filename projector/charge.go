@@ -25,13 +25,13 @@ type period struct {
 }
 
 // periods lists the pre-aggregated spending tables, longest period first.
-var periods = [...]period{{tableDaily, events.Instant(24 * time.Hour)}, {tableHourly, events.Instant(time.Hour)}}
+var periods = [...]period{{tableDailySpending, events.Instant(24 * time.Hour)}, {tableHourlySpending, events.Instant(time.Hour)}}
 
-func (p period) start(at events.Instant) events.Instant { return at - at%p.length }
+func (p period) truncate(at events.Instant) events.Instant { return at - at%p.length }
 
-// A group is the aggregation key for spending. Within each period, effects in the same group are
-// summed into one row.
-type group struct {
+// A spendingGroup is the aggregation key for spending. Within each period, effects in the same
+// group are summed into one row.
+type spendingGroup struct {
 	operation events.OperationName
 	version   int64
 	task      events.TaskID
@@ -42,7 +42,7 @@ func appendName[S ~string](b []byte, name S) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(name))), name...)
 }
 
-func (g group) append(b []byte) []byte {
+func (g spendingGroup) append(b []byte) []byte {
 	b = appendName(appendName(appendName(b, g.operation), g.task), g.principal)
 	return binary.AppendUvarint(b, uint64(g.version))
 }
@@ -50,7 +50,7 @@ func (g group) append(b []byte) []byte {
 var errMalformedSpending = fmt.Errorf("%w: a spending row is malformed", pebble.ErrCorruption)
 
 // cutGroup decodes the group at the start of b, and returns it along with the remaining bytes.
-func cutGroup(b []byte) (g group, rest []byte, err error) {
+func cutGroup(b []byte) (g spendingGroup, rest []byte, err error) {
 	var names [3]string
 	for i := range names {
 		if names[i], b, err = cutName(b); err != nil {
@@ -61,14 +61,15 @@ func cutGroup(b []byte) (g group, rest []byte, err error) {
 	if size <= 0 {
 		return g, nil, errMalformedSpending
 	}
-	return group{events.OperationName(names[0]), int64(version), events.TaskID(names[1]), events.Principal(names[2])}, b[size:], nil
+	return spendingGroup{events.OperationName(names[0]), int64(version), events.TaskID(names[1]), events.Principal(names[2])}, b[size:], nil
 }
 
-// sums is the total spending of a set of effects. It has one element per unit, sorted by unit.
-type sums []wire.Spending
+// spendingSums is the total spending of a set of effects. It has one element per unit, sorted by
+// unit.
+type spendingSums []wire.Spending
 
 // add adds `other` to s, or subtracts it if sign is -1.
-func (s sums) add(other sums, sign int64) sums {
+func (s spendingSums) add(other spendingSums, sign int64) spendingSums {
 	for _, o := range other {
 		i, found := slices.BinarySearchFunc(s, o.Unit, func(x wire.Spending, u events.Unit) int { return cmp.Compare(x.Unit, u) })
 		if !found {
@@ -84,7 +85,7 @@ func (s sums) add(other sums, sign int64) sums {
 }
 
 // append appends the encoding of s to b, omitting units that have no effects.
-func (s sums) append(b []byte) []byte {
+func (s spendingSums) append(b []byte) []byte {
 	for _, x := range s {
 		if x.Count == 0 {
 			continue
@@ -98,7 +99,7 @@ func (s sums) append(b []byte) []byte {
 }
 
 // readSums decodes sums from b and appends them to s.
-func readSums(s sums, b []byte) (sums, error) {
+func readSums(s spendingSums, b []byte) (spendingSums, error) {
 	for len(b) > 0 {
 		unit, rest, err := cutName(b)
 		if err != nil {
@@ -119,7 +120,7 @@ func readSums(s sums, b []byte) (sums, error) {
 
 // timeKey returns the key prefix of a tenant's rows at the given time in a spending table.
 func timeKey(table byte, tenant events.Tenant, at events.Instant) []byte {
-	return binary.BigEndian.AppendUint64(keyOf(table, string(tenant)), uint64(at))
+	return binary.BigEndian.AppendUint64(makeKey(table, string(tenant)), uint64(at))
 }
 
 // A charge records the amounts that one effect has spent or reserved, and when and to which group
@@ -127,12 +128,12 @@ func timeKey(table byte, tenant events.Tenant, at events.Instant) []byte {
 type charge struct {
 	tenant events.Tenant
 	at     events.Instant
-	group  group
-	sums   sums
+	group  spendingGroup
+	sums   spendingSums
 }
 
-func chargeOf(e *aggregate.Effect) charge {
-	return charge{e.Tenant, e.ChargedAt(), group{e.Operation(), e.Prepared.Binding.OperationVersion, e.TaskID(), e.Principal}, e.Spending()}
+func newCharge(e *aggregate.Effect) charge {
+	return charge{e.Tenant, e.ChargedAt(), spendingGroup{e.Operation(), e.Prepared.Binding.OperationVersion, e.TaskID(), e.Principal}, e.Spending()}
 }
 
 func (c *charge) key(id events.EffectID) []byte {
@@ -152,21 +153,22 @@ type bucket struct {
 	table  byte
 	tenant events.Tenant
 	start  events.Instant
-	group  group
+	group  spendingGroup
 }
 
 func (b bucket) key() []byte { return b.group.append(timeKey(b.table, b.tenant, b.start)) }
 
-// addTo adds `amount` to the daily and hourly buckets that the charge belongs to.
-func (c *charge) addTo(buckets map[bucket]sums, amount sums) {
+// addToBuckets adds `amount` to the daily and hourly buckets that the charge belongs to.
+func (c *charge) addToBuckets(buckets map[bucket]spendingSums, amount spendingSums) {
 	for _, p := range periods {
-		b := bucket{p.table, c.tenant, p.start(c.at), c.group}
+		b := bucket{p.table, c.tenant, p.truncate(c.at), c.group}
 		buckets[b] = buckets[b].add(amount, +1)
 	}
 }
 
-// appendCharged appends to `to` the record of each touched effect that may have spending to report.
-func appendCharged(to []*aggregate.Effect, s *aggregate.State, touched []aggregate.Key) []*aggregate.Effect {
+// appendChargedEffects appends to `to` the record of each touched effect that may have spending to
+// report.
+func appendChargedEffects(to []*aggregate.Effect, s *aggregate.State, touched []aggregate.Key) []*aggregate.Effect {
 	for _, k := range touched {
 		if k.Kind != aggregate.KindEffect {
 			continue
@@ -187,10 +189,10 @@ func latestRecordByEffect(records []*aggregate.Effect) map[events.EffectID]*aggr
 	return latest
 }
 
-// finalRecordsOfCollected returns the final records of the effects that entry e modifies and then
+// computeCollectedRecords returns the final records of the effects that entry e modifies and then
 // garbage-collects. They have to be computed separately, because they appear neither in s (the
 // state before the entry) nor in the state after the entry.
-func finalRecordsOfCollected(s *aggregate.State, e *events.Stored) (last []*aggregate.Effect, _ error) {
+func computeCollectedRecords(s *aggregate.State, e *events.Stored) (last []*aggregate.Effect, _ error) {
 	var branch *aggregate.State
 	applied := 0
 	for i := range e.Events {
@@ -212,7 +214,7 @@ func finalRecordsOfCollected(s *aggregate.State, e *events.Stored) (last []*aggr
 			for ; applied < i; applied++ {
 				branch.ApplyEvent(e, applied)
 			}
-			last = appendCharged(last, branch, []aggregate.Key{{Kind: aggregate.KindEffect, ID: string(id)}})
+			last = appendChargedEffects(last, branch, []aggregate.Key{{Kind: aggregate.KindEffect, ID: string(id)}})
 			if err := branch.Unread(); err != nil {
 				return nil, err
 			}
@@ -224,7 +226,7 @@ func finalRecordsOfCollected(s *aggregate.State, e *events.Stored) (last []*aggr
 // writeCharges adds the changed charges to b, together with the updated sums. It reads the previous
 // values from `rows`.
 func (p *Projection) writeCharges(rows pebble.Reader, b *pebble.Batch) error {
-	changes := map[bucket]sums{}
+	changes := map[bucket]spendingSums{}
 	for id, c := range p.charges {
 		key, value := c.key(id), c.value()
 		var old []byte
@@ -245,7 +247,7 @@ func (p *Projection) writeCharges(rows pebble.Reader, b *pebble.Batch) error {
 			}
 			change = change.add(before, -1)
 		}
-		c.addTo(changes, change)
+		c.addToBuckets(changes, change)
 		if err := setOrDelete(b, key, value); err != nil {
 			return err
 		}
@@ -269,7 +271,7 @@ func (p *Projection) writeCharges(rows pebble.Reader, b *pebble.Batch) error {
 
 // readCharge decodes the value of a charge row. It returns the charge's group, and s with the
 // charge's amounts appended.
-func readCharge(s sums, value []byte) (group, sums, error) {
+func readCharge(s spendingSums, value []byte) (spendingGroup, spendingSums, error) {
 	g, rest, err := cutGroup(value)
 	if err == nil {
 		s, err = readSums(s, rest)
@@ -295,7 +297,7 @@ func setOrDelete(b *pebble.Batch, key, value []byte) error {
 
 // checkSums verifies that the pre-aggregated spending rows match the individual charges.
 func checkSums(rows pebble.Reader) error {
-	want := map[bucket]sums{}
+	want := map[bucket]spendingSums{}
 	err := scan(rows, []byte{tableCharge}, func(rest, value []byte) error {
 		tenant, rest, err := cutName(rest)
 		if err != nil || len(rest) < 8 {
@@ -303,7 +305,7 @@ func checkSums(rows pebble.Reader) error {
 		}
 		c := charge{tenant: events.Tenant(tenant), at: events.Instant(binary.BigEndian.Uint64(rest))}
 		c.group, c.sums, err = readCharge(nil, value)
-		c.addTo(want, c.sums)
+		c.addToBuckets(want, c.sums)
 		return err
 	})
 	missing := make(map[string][]byte, len(want))

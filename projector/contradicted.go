@@ -10,7 +10,7 @@ import (
 // Contradicted returns the tenant's effects whose recorded outcome is contradicted by later
 // evidence, newest first. Collected effects are omitted.
 func (p *Projection) Contradicted(t events.Tenant) (ids []events.EffectID, err error) {
-	err = p.snapshot(func(s snapshot) error {
+	err = p.withSnapshot(func(s snapshot) error {
 		return scanNewestFirst(s.rows, []span{{prefix: contradictedPrefix(t)}}, func(id events.EffectID, _ []byte) bool {
 			ids = append(ids, id)
 			return true
@@ -19,7 +19,7 @@ func (p *Projection) Contradicted(t events.Tenant) (ids []events.EffectID, err e
 	return ids, err
 }
 
-func contradictedPrefix(t events.Tenant) []byte { return keyOf(tableContradicted, string(t)) }
+func contradictedPrefix(t events.Tenant) []byte { return makeKey(tableContradicted, string(t)) }
 
 // updateContradictedRow updates an effect's row in the index of contradicted effects, given the
 // effect's old and new records, either of which may be nil. Once added, the row stays in the index

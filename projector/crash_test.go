@@ -15,20 +15,20 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// windows lists the catch-up window sizes to test. A size of zero disables batching, which is how
-// the projection behaves when it follows a live log. The nonzero size is large enough for a few
-// entries, which are then ingested as sstables.
-var windows = []int{0, 4 << 10}
+// testWindowSizes lists the catch-up window sizes to test. A size of zero disables batching, which
+// is how the projection behaves when it follows a live log. The nonzero size is large enough for a
+// few entries, which are then ingested as sstables.
+var testWindowSizes = []int{0, 4 << 10}
 
 // runScenario applies the whole log to a projection, flushing and restarting the projection along
 // the way. It fails the test if the projection does not survive a file error that occurs while it
 // is open. It returns the error from closing the projection.
-func runScenario(t *testing.T, w *world, window int, files vfs.FS, opening func(bool)) error {
+func runScenario(t *testing.T, w *simulatedLedger, window int, files vfs.FS, opening func(bool)) error {
 	t.Helper()
 	opened := func() *Projection {
 		opening(true)
 		defer opening(false)
-		p := open(t, "p", files)
+		p := mustOpen(t, "p", files)
 		if window > 0 {
 			p.catchingUp.Store(true)
 			p.window = window
@@ -37,9 +37,9 @@ func runScenario(t *testing.T, w *world, window int, files vfs.FS, opening func(
 	}
 	p := opened()
 	for i, e := range w.entries {
-		apply(t, p, e)
+		mustApply(t, p, e)
 		if window > 0 {
-			p.drain()
+			p.drainBacklog()
 		}
 		if i%7 == 3 && p.flush() != nil && p.Fault() == nil {
 			t.Fatal("a flush failed, but Fault is nil")
@@ -61,28 +61,28 @@ func runScenario(t *testing.T, w *world, window int, files vfs.FS, opening func(
 
 // checkRecovery verifies that after a crash the store reflects a prefix of the log, and that
 // catching up from there gives the same result as a rebuild (invariants P1 and P2).
-func checkRecovery(t *testing.T, w *world, files vfs.FS) uint64 {
+func checkRecovery(t *testing.T, w *simulatedLedger, files vfs.FS) uint64 {
 	t.Helper()
-	p := open(t, "p", files)
+	p := mustOpen(t, "p", files)
 	defer mustClose(t, p)
 	at := p.State().Seq()
-	if got, want := p.State().Digest(), w.fold(at).Digest(); got != want {
+	if got, want := p.State().Digest(), w.replayEntries(at).Digest(); got != want {
 		t.Fatalf("at entry %d the state is not the fold", at)
 	}
-	if got, want := digest(t, p), rebuiltDigest(t, w, at); got != want {
+	if got, want := mustDigest(t, p), computeRebuiltDigest(t, w, at); got != want {
 		t.Fatalf("at entry %d the rows differ from a rebuilt projection", at)
 	}
 	if err := p.CatchUp(context.Background(), w.log, nil); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := digest(t, p), rebuiltDigest(t, w, uint64(len(w.entries))); got != want {
+	if got, want := mustDigest(t, p), computeRebuiltDigest(t, w, uint64(len(w.entries))); got != want {
 		t.Fatal("after catching up, the rows differ from a rebuilt projection")
 	}
 	return at
 }
 
-// reset deletes the projection if opening it returns ErrRebuild.
-func reset(t *testing.T, files vfs.FS) {
+// resetIfRebuildRequired deletes the projection if opening it returns ErrRebuild.
+func resetIfRebuildRequired(t *testing.T, files vfs.FS) {
 	t.Helper()
 	p, err := Open("p", Options{FS: files})
 	switch {
@@ -124,17 +124,17 @@ func (w *writeInjector) MaybeError(op errorfs.Op) error {
 
 // This test simulates a power loss at each file write, and checks that the store recovers whether
 // none, some or all of the unsynced data survives (invariant P1).
-func TestCrashAnywhere(t *testing.T) {
-	w := newWorld(t).growTo(25, 1)
-	for _, window := range windows {
-		t.Run(fmt.Sprint(window), func(t *testing.T) { crashAnywhere(t, w, window) })
+func TestRecoversFromCrashAtAnyWrite(t *testing.T) {
+	w := newSimulatedLedger(t).growLog(25, 1)
+	for _, window := range testWindowSizes {
+		t.Run(fmt.Sprint(window), func(t *testing.T) { checkCrashAtEachWrite(t, w, window) })
 	}
 }
 
-func crashAnywhere(t *testing.T, w *world, window int) {
+func checkCrashAtEachWrite(t *testing.T, w *simulatedLedger, window int) {
 	seen := map[uint64]bool{}
-	for k, reached := int64(1), true; reached; k += step {
-		disk := newDisk()
+	for k, reached := int64(1), true; reached; k += faultInjectionStride {
+		disk := newCrashableFS()
 		var left [3]*vfs.MemFS
 		c := &writeInjector{k: k, f: func(n int64) error {
 			for i := range left {
@@ -151,7 +151,7 @@ func crashAnywhere(t *testing.T, w *world, window int) {
 			for i, files := range left {
 				// a newer directory entry may have survived the crash while an older one was lost
 				if i == 1 {
-					reset(t, files)
+					resetIfRebuildRequired(t, files)
 				}
 				seen[checkRecovery(t, w, files)] = true
 			}
@@ -162,45 +162,45 @@ func crashAnywhere(t *testing.T, w *world, window int) {
 	}
 }
 
-// disk is a file system that can simulate a crash. It wraps [vfs.MemFS] with a lock, because MemFS
-// deadlocks if a crash is simulated during a call to Link.
-type disk struct {
+// crashableFS is a file system that can simulate a crash. It wraps [vfs.MemFS] with a lock, because
+// MemFS deadlocks if a crash is simulated during a call to Link.
+type crashableFS struct {
 	*vfs.MemFS
 	linking sync.Mutex
 }
 
-func newDisk() *disk { return &disk{MemFS: vfs.NewCrashableMem()} }
+func newCrashableFS() *crashableFS { return &crashableFS{MemFS: vfs.NewCrashableMem()} }
 
-func (d *disk) Link(from, to string) error {
+func (d *crashableFS) Link(from, to string) error {
 	d.linking.Lock()
 	defer d.linking.Unlock()
 	return d.MemFS.Link(from, to)
 }
 
-func simulateCrash(d *disk, unsynced int, seed uint64) *vfs.MemFS {
+func simulateCrash(d *crashableFS, unsynced int, seed uint64) *vfs.MemFS {
 	d.linking.Lock()
 	defer d.linking.Unlock()
 	return d.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: unsynced, RNG: rand.New(rand.NewPCG(seed, uint64(unsynced)))})
 }
 
-// step is the stride between tested fault injection points. It is prime so that it does not align
-// with repeating write patterns.
-var step = tiertest.Pick[int64](23, 5, 5)
+// faultInjectionStride is the stride between tested fault injection points. It is prime so that it
+// does not align with repeating write patterns.
+var faultInjectionStride = tiertest.Pick[int64](23, 5, 5)
 
 // When a file operation fails, either once or permanently, the projection reports the error and
 // keeps running, and the store still reflects a prefix of the log (invariant P6).
-func TestFileErrors(t *testing.T) {
-	w := newWorld(t).growTo(25, 1)
-	for _, window := range windows {
+func TestProjectionSurvivesFileErrors(t *testing.T) {
+	w := newSimulatedLedger(t).growLog(25, 1)
+	for _, window := range testWindowSizes {
 		for _, lasting := range []bool{false, true} {
 			t.Run(fmt.Sprint(window, lasting), func(t *testing.T) { checkFileErrors(t, w, window, lasting) })
 		}
 	}
 }
 
-func checkFileErrors(t *testing.T, w *world, window int, lasting bool) {
-	for k, reached := int64(1), true; reached; k += step {
-		disk := newDisk()
+func checkFileErrors(t *testing.T, w *simulatedLedger, window int, lasting bool) {
+	for k, reached := int64(1), true; reached; k += faultInjectionStride {
+		disk := newCrashableFS()
 		c := &writeInjector{k: k, f: func(n int64) error {
 			if lasting || n == k {
 				return errorfs.ErrInjected

@@ -17,7 +17,7 @@ import (
 )
 
 // checkRebuild verifies that opening dir returns ErrRebuild, and that a rebuild succeeds.
-func checkRebuild(t *testing.T, w *world, dir string) {
+func checkRebuild(t *testing.T, w *simulatedLedger, dir string) {
 	t.Helper()
 	if _, err := Open(dir, Options{}); !errors.Is(err, ErrRebuild) {
 		t.Errorf("opened: %v", err)
@@ -25,57 +25,59 @@ func checkRebuild(t *testing.T, w *world, dir string) {
 	if err := Reset(dir, Options{}); err != nil {
 		t.Fatal(err)
 	}
-	p := open(t, dir, nil)
+	p := mustOpen(t, dir, nil)
 	defer mustClose(t, p)
 	if err := p.CatchUp(context.Background(), w.log, nil); err != nil {
 		t.Fatal(err)
 	}
-	if digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
+	if mustDigest(t, p) != computeRebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 }
 
 // Open detects missing and inconsistent rows (invariant P6).
-func TestOpenFindsMissingRows(t *testing.T) {
-	w := newWorld(t)
-	id := w.settled()
-	waits := w.admitted()
-	unknown := w.admitted()
-	w.must(w.claim(unknown))
-	w.must(w.report(unknown, events.OutcomeUnknown))
+func TestOpenDetectsMissingRows(t *testing.T) {
+	w := newSimulatedLedger(t)
+	id := w.createSettledEffect()
+	waits := w.createAdmittedEffect()
+	unknown := w.createAdmittedEffect()
+	w.mustExecute(w.newClaimCommand(unknown))
+	w.mustExecute(w.newReportCommand(unknown, events.OutcomeUnknown))
 	older, _ := w.state.Record(recordName{Kind: 'e', ID: string(unknown)})
-	w.must(aggregate.Acknowledge{Caller: operator, EffectID: unknown, Reason: "known"})
+	w.mustExecute(aggregate.Acknowledge{Caller: operator, EffectID: unknown, Reason: "known"})
 	e := w.state.Effect(id)
-	head, _ := recordRow(t, w, 'h', "")
+	head, _ := findRecordKey(t, w, 'h', "")
 	for name, change := range map[string]func(b *pebble.Batch) error{
-		"no format":    func(b *pebble.Batch) error { return b.Delete(formatKey(), nil) },
-		"other format": func(b *pebble.Batch) error { return b.Set(formatKey(), []byte("6"), nil) },
+		"no format":    func(b *pebble.Batch) error { return b.Delete(formatVersionKey(), nil) },
+		"other format": func(b *pebble.Batch) error { return b.Set(formatVersionKey(), []byte("6"), nil) },
 		"no head":      func(b *pebble.Batch) error { return b.Delete(head, nil) },
-		"no effect":    func(b *pebble.Batch) error { k, _ := recordRow(t, w, 'e', string(id)); return b.Delete(k, nil) },
+		"no effect":    func(b *pebble.Batch) error { k, _ := findRecordKey(t, w, 'e', string(id)); return b.Delete(k, nil) },
 		"older effect": func(b *pebble.Batch) error {
-			k, _ := recordRow(t, w, 'e', string(unknown))
+			k, _ := findRecordKey(t, w, 'e', string(unknown))
 			return b.Set(k, older, nil)
 		},
-		"no run":         func(b *pebble.Batch) error { k, _ := recordRow(t, w, 'r', "main\x00r1"); return b.Delete(k, nil) },
-		"no task":        func(b *pebble.Batch) error { k, _ := recordRow(t, w, 't', "main\x00root"); return b.Delete(k, nil) },
+		"no run":         func(b *pebble.Batch) error { k, _ := findRecordKey(t, w, 'r', "main\x00r1"); return b.Delete(k, nil) },
+		"no task":        func(b *pebble.Batch) error { k, _ := findRecordKey(t, w, 't', "main\x00root"); return b.Delete(k, nil) },
 		"unknown member": func(b *pebble.Batch) error { return b.Set(head, []byte(`{"seq":1,"more":1}`), nil) },
 		"not JSON": func(b *pebble.Batch) error {
-			k, _ := recordRow(t, w, 'e', string(id))
+			k, _ := findRecordKey(t, w, 'e', string(id))
 			return b.Set(k, []byte("x"), nil)
 		},
-		"no charge":       func(b *pebble.Batch) error { c := chargeOf(e); return b.Delete(c.key(id), nil) },
-		"no sums":         func(b *pebble.Batch) error { return b.DeleteRange([]byte{tableDaily}, []byte{tableDaily + 1}, nil) },
-		"no list row":     func(b *pebble.Batch) error { return b.Delete(listRows(e)[2], nil) },
+		"no charge": func(b *pebble.Batch) error { c := newCharge(e); return b.Delete(c.key(id), nil) },
+		"no sums": func(b *pebble.Batch) error {
+			return b.DeleteRange([]byte{tableDailySpending}, []byte{tableDailySpending + 1}, nil)
+		},
+		"no list row":     func(b *pebble.Batch) error { return b.Delete(listIndexKeys(e)[2], nil) },
 		"stale list row":  func(b *pebble.Batch) error { return b.Set(append(statePrefix("main", "unknown"), id...), nil, nil) },
 		"broken list row": func(b *pebble.Batch) error { return b.Set([]byte{tableTask, 200}, nil, nil) },
 		"list row moved": func(b *pebble.Batch) error {
-			return errors.Join(b.Delete(listRows(w.state.Effect(waits))[1], nil), b.Set(append(statePrefix("main", "settled"), waits...), nil, nil))
+			return errors.Join(b.Delete(listIndexKeys(w.state.Effect(waits))[1], nil), b.Set(append(statePrefix("main", "settled"), waits...), nil, nil))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			p := open(t, dir, nil)
-			apply(t, p, w.entries...)
+			p := mustOpen(t, dir, nil)
+			mustApply(t, p, w.entries...)
 			if err := p.flush(); err != nil {
 				t.Fatal(err)
 			}
@@ -89,7 +91,7 @@ func TestOpenFindsMissingRows(t *testing.T) {
 	}
 }
 
-func recordRow(t *testing.T, w *world, kind byte, id string) (key []byte, ok bool) {
+func findRecordKey(t *testing.T, w *simulatedLedger, kind byte, id string) (key []byte, ok bool) {
 	t.Helper()
 	w.state.EachRecord(func(k recordName, _ []byte) {
 		ok = ok || byte(k.Kind) == kind && k.ID == id
@@ -102,16 +104,16 @@ func recordRow(t *testing.T, w *world, kind byte, id string) (key []byte, ok boo
 
 // If a byte of a store file is flipped or a file is deleted, either the damage is reported or it
 // has no effect on the data (invariant P6).
-func TestDamagedFiles(t *testing.T) {
-	w := newWorld(t).growTo(40, 2)
+func TestFileDamageIsReportedOrHarmless(t *testing.T) {
+	w := newSimulatedLedger(t).growLog(40, 2)
 	whole := t.TempDir()
-	p := open(t, whole, nil)
+	p := mustOpen(t, whole, nil)
 	half := len(w.entries) / 2
-	apply(t, p, w.entries[:half]...)
+	mustApply(t, p, w.entries[:half]...)
 	if err := p.flush(); err != nil {
 		t.Fatal(err)
 	}
-	apply(t, p, w.entries[half:]...)
+	mustApply(t, p, w.entries[half:]...)
 	mustClose(t, p)
 	files, err := os.ReadDir(whole)
 	if err != nil {
@@ -127,8 +129,8 @@ func TestDamagedFiles(t *testing.T) {
 		if kind == "" {
 			kind, _, _ = strings.Cut(f.Name(), "-")
 		}
-		for _, at := range damageOffsets(info.Size()) {
-			if !isHarmless(t, w, copyWithDamage(t, whole, f.Name(), at)) {
+		for _, at := range chooseDamageOffsets(info.Size()) {
+			if !isDamageHarmless(t, w, copyWithDamage(t, whole, f.Name(), at)) {
 				found[kind]++
 			}
 		}
@@ -138,9 +140,9 @@ func TestDamagedFiles(t *testing.T) {
 	}
 }
 
-// damageOffsets returns the offsets at which to flip a byte in a file of the given size. The result
-// includes the special offset -1, which means that the file should be deleted.
-func damageOffsets(size int64) []int64 {
+// chooseDamageOffsets returns the offsets at which to flip a byte in a file of the given size. The
+// result includes the special offset -1, which means that the file should be deleted.
+func chooseDamageOffsets(size int64) []int64 {
 	out := []int64{-1}
 	for at := int64(0); at < size; at += 1 + size/tiertest.Pick[int64](2, 12, 12) {
 		out = append(out, at)
@@ -173,9 +175,9 @@ func copyWithDamage(t *testing.T, dir, name string, at int64) string {
 	return to
 }
 
-// isHarmless reports whether a damaged store can be opened. If so, it also checks that the store
-// reflects a prefix of the log and catches up to the same rows as a rebuild.
-func isHarmless(t *testing.T, w *world, dir string) bool {
+// isDamageHarmless reports whether a damaged store can be opened. If so, it also checks that the
+// store reflects a prefix of the log and catches up to the same rows as a rebuild.
+func isDamageHarmless(t *testing.T, w *simulatedLedger, dir string) bool {
 	t.Helper()
 	p, err := Open(dir, Options{})
 	if errors.Is(err, ErrRebuild) {
@@ -186,13 +188,13 @@ func isHarmless(t *testing.T, w *world, dir string) bool {
 	}
 	defer mustClose(t, p)
 	at := p.State().Seq()
-	if p.State().Digest() != w.fold(at).Digest() {
+	if p.State().Digest() != w.replayEntries(at).Digest() {
 		t.Fatalf("at entry %d the state is not the fold", at)
 	}
 	if err := p.CatchUp(context.Background(), w.log, nil); err != nil {
 		t.Fatal(err)
 	}
-	if digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
+	if mustDigest(t, p) != computeRebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Fatal("the rows differ from a rebuilt projection")
 	}
 	return true
@@ -200,12 +202,12 @@ func isHarmless(t *testing.T, w *world, dir string) bool {
 
 // Once corruption has been detected in an open store, the store does not serve any more reads
 // (invariant P6).
-func TestDamagedOpenStoreServesNoReads(t *testing.T) {
-	w := newWorld(t)
-	id := w.settled()
-	p := open(t, "p", vfs.NewMem())
+func TestReadsFailAfterCorruptionIsDetected(t *testing.T) {
+	w := newSimulatedLedger(t)
+	id := w.createSettledEffect()
+	p := mustOpen(t, "p", vfs.NewMem())
 	defer func() { _ = p.Close() }()
-	apply(t, p, w.entries...)
+	mustApply(t, p, w.entries...)
 	p.monitor.onCorruption(pebble.DataCorruptionInfo{Details: errors.New("block")})
 	if _, err := p.Positions(id, events.Position{}); err == nil {
 		t.Error("Positions succeeded on a damaged store")

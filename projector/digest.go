@@ -22,7 +22,7 @@ func (p *Projection) Digest() (events.Digest, error) {
 		sum.Write(length[:])
 		sum.Write(b)
 	}
-	err := p.snapshot(func(s snapshot) error {
+	err := p.withSnapshot(func(s snapshot) error {
 		w, err := newRowIterator(s.rows)
 		if err != nil {
 			return err

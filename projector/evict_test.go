@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// openEvicting opens a projection that keeps almost no terminal records in memory.
-func openEvicting(t *testing.T, files vfs.FS) *Projection {
+// openEvictingProjection opens a projection that keeps almost no terminal records in memory.
+func openEvictingProjection(t *testing.T, files vfs.FS) *Projection {
 	t.Helper()
 	p, err := Open("p", Options{FS: files, Resident: 1})
 	if err != nil {
@@ -31,20 +31,20 @@ func openEvicting(t *testing.T, files vfs.FS) *Projection {
 // Evicting records does not change the rows, the state or any reply (invariant P2). The test checks
 // this while entries are being applied, after a restart and after the store is repaired.
 func TestEvictionPreservesState(t *testing.T) {
-	w := newWorld(t).growTo(400, 6)
+	w := newSimulatedLedger(t).growLog(400, 6)
 	files := vfs.NewMem()
-	p := openEvicting(t, files)
+	p := openEvictingProjection(t, files)
 	defer func() { _ = p.Close() }()
 	for n, e := range w.entries {
-		apply(t, p, e)
+		mustApply(t, p, e)
 		if n%5 == 0 {
-			if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
+			if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forcePublishView(db)) }); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if n%101 == 100 {
 			mustClose(t, p)
-			p = openEvicting(t, files)
+			p = openEvictingProjection(t, files)
 			if !p.State().Evicted() {
 				t.Fatal("everything is in memory")
 			}
@@ -53,12 +53,12 @@ func TestEvictionPreservesState(t *testing.T) {
 	if got, want := p.State().Digest(), w.state.Digest(); got != want {
 		t.Error("the state is not the fold")
 	}
-	if digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
+	if mustDigest(t, p) != computeRebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 	whole := newTestProjection(t)
-	apply(t, whole, w.entries...)
-	a, b := queries(p, w), queries(whole, w)
+	mustApply(t, whole, w.entries...)
+	a, b := newTestQueries(p, w), newTestQueries(whole, w)
 	same := func(who aggregate.Caller, verb wire.Verb, request string) {
 		t.Helper()
 		evicted, all := string(events.CanonicalOf(mustCall[any](t, a, who, verb, request))), string(events.CanonicalOf(mustCall[any](t, b, who, verb, request)))
@@ -78,28 +78,28 @@ func TestEvictionPreservesState(t *testing.T) {
 // (invariant P6). Once the store has been repaired, all records are readable again, including those
 // created in the meantime.
 func TestEvictedRecordsAreUnavailableWithoutStore(t *testing.T) {
-	w := newWorld(t).growTo(100, 7)
-	id := w.settled()
-	p := openEvicting(t, vfs.NewMem())
-	apply(t, p, w.entries...)
-	if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
+	w := newSimulatedLedger(t).growLog(100, 7)
+	id := w.createSettledEffect()
+	p := openEvictingProjection(t, vfs.NewMem())
+	mustApply(t, p, w.entries...)
+	if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forcePublishView(db)) }); err != nil {
 		t.Fatal(err)
 	}
-	w.settled()
-	apply(t, p, w.entries[len(w.entries)-3:]...)
-	q := queries(p, w)
+	w.createSettledEffect()
+	mustApply(t, p, w.entries[len(w.entries)-3:]...)
+	q := newTestQueries(p, w)
 	get := `{"effect_id":"` + string(id) + `"}`
 	if v := mustCall[*wire.Effect](t, q, producer, wire.EffectGet, get); v.State != wire.StateSettled {
 		t.Fatal(v.State)
 	}
-	p.monitor.set(errors.New("the disk is gone"))
-	p.abandon()
+	p.monitor.markFailed(errors.New("the disk is gone"))
+	p.abandonStore()
 	if refusal := mustRefuse(t, q, producer, wire.EffectGet, get); refusal.Code != wire.LedgerUnavailable {
 		t.Error(refusal)
 	}
-	next := w.settled()
+	next := w.createSettledEffect()
 	stop := startRun(p, w.log)
-	if v, err := p.Await(context.Background(), seenAt(next, len(w.entries)), terminal); err != nil || v.State != wire.StateSettled {
+	if v, err := p.Await(context.Background(), newPreparedEffectView(next, len(w.entries)), isTerminalEffect); err != nil || v.State != wire.StateSettled {
 		t.Fatal(v, err)
 	}
 	for look, end := time.Tick(time.Millisecond), time.After(time.Minute); p.Fault() != nil || p.State().Reading().Effect(id) == nil; {
@@ -121,12 +121,12 @@ func TestEvictedRecordsAreUnavailableWithoutStore(t *testing.T) {
 // If the previous version of a record cannot be read, the store is marked as failed rather than
 // left with stale index rows (invariant P6).
 func TestUnreadableOldRecordFailsStore(t *testing.T) {
-	w := newWorld(t)
-	p := openEvicting(t, vfs.NewMem())
+	w := newSimulatedLedger(t)
+	p := openEvictingProjection(t, vfs.NewMem())
 	for range 3 {
-		w.settled()
-		apply(t, p, w.entries[p.State().Seq():]...)
-		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
+		w.createSettledEffect()
+		mustApply(t, p, w.entries[p.State().Seq():]...)
+		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forcePublishView(db)) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -134,10 +134,10 @@ func TestUnreadableOldRecordFailsStore(t *testing.T) {
 		t.Fatal("everything is in memory")
 	}
 	w.at = w.at.Add(1000 * time.Hour)
-	if d := w.must(aggregate.Collect{Limit: 10}); len(d[0].Events) == 0 {
+	if d := w.mustExecute(aggregate.Collect{Limit: 10}); len(d[0].Events) == 0 {
 		t.Fatal("nothing was collected")
 	}
-	apply(t, p, w.entries[p.State().Seq():]...)
+	mustApply(t, p, w.entries[p.State().Seq():]...)
 	if err := p.views.close(); err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +147,7 @@ func TestUnreadableOldRecordFailsStore(t *testing.T) {
 	if err := p.reopenStore(t.Context(), w.log); err != nil {
 		t.Fatal(err)
 	}
-	if digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
+	if mustDigest(t, p) != computeRebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 	mustClose(t, p)
@@ -155,12 +155,12 @@ func TestUnreadableOldRecordFailsStore(t *testing.T) {
 
 // A view of the store is released once nothing refers to it.
 func TestUnreachableViewsAreReleased(t *testing.T) {
-	w := newWorld(t)
+	w := newSimulatedLedger(t)
 	p := newTestProjection(t)
 	for range 20 {
-		w.settled()
-		apply(t, p, w.entries[p.State().Seq():]...)
-		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
+		w.createSettledEffect()
+		mustApply(t, p, w.entries[p.State().Seq():]...)
+		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forcePublishView(db)) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -169,7 +169,7 @@ func TestUnreachableViewsAreReleased(t *testing.T) {
 			t.Fatalf("%d views are open", len(p.views.open))
 		}
 		runtime.GC()
-		if err := p.read(func(db *pebble.DB) error { return p.forceView(db) }); err != nil {
+		if err := p.read(func(db *pebble.DB) error { return p.forcePublishView(db) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -177,9 +177,9 @@ func TestUnreachableViewsAreReleased(t *testing.T) {
 
 var _ aggregate.Snapshot = (*view)(nil)
 
-// forceView publishes a view of the store, regardless of how much has been stored since the last
-// view.
-func (p *Projection) forceView(db *pebble.DB) error {
+// forcePublishView publishes a view of the store, regardless of how much has been stored since the
+// last view.
+func (p *Projection) forcePublishView(db *pebble.DB) error {
 	p.storing.Lock()
 	defer p.storing.Unlock()
 	p.publishView(db)
@@ -190,7 +190,7 @@ func (p *Projection) forceView(db *pebble.DB) error {
 // compacting those rows does not rewrite the records.
 func TestRecordsAreStoredInSeparateFiles(t *testing.T) {
 	p := newTestProjection(t)
-	apply(t, p, newWorld(t).growTo(50, 2).entries...)
+	mustApply(t, p, newSimulatedLedger(t).growLog(50, 2).entries...)
 	var levels [][]pebble.SSTableInfo
 	err := p.read(func(db *pebble.DB) (err error) {
 		if err = errors.Join(p.store(db), db.Flush()); err == nil {

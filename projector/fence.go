@@ -100,14 +100,14 @@ func (f *fence) Lock(name string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	once := closer(sync.OnceValue(l.Close))
+	once := closerFunc(sync.OnceValue(l.Close))
 	f.locks = append(f.locks, once)
 	return once, nil
 }
 
-type closer func() error
+type closerFunc func() error
 
-func (c closer) Close() error { return c() }
+func (c closerFunc) Close() error { return c() }
 
 // fencedFile is a file whose writes go through a fence.
 type fencedFile struct {

@@ -26,7 +26,7 @@ type filter struct {
 	since, until events.Instant // creation time range [since, until); zero means unbounded
 }
 
-func filterOf(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error) {
+func newListFilter(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error) {
 	f := filter{caller: c, state: wire.State(r.State), operation: r.Operation, task: r.TaskID, unindexed: r.EffectFilter,
 		search: aggregate.SearchFor(r.Search)}
 	for _, bound := range []struct {
@@ -68,7 +68,7 @@ func (f *filter) spans(before events.EffectID) []span {
 	case f.operation != "":
 		return []span{f.span(operationPrefix(tenant, f.operation), before)}
 	}
-	return []span{f.span(createdPrefix(tenant), before)}
+	return []span{f.span(creationIndexPrefix(tenant), before)}
 }
 
 // span returns the key range of an index, narrowed by the cursor and the time range. Time bounds
@@ -76,10 +76,10 @@ func (f *filter) spans(before events.EffectID) []span {
 func (f *filter) span(prefix []byte, before events.EffectID) span {
 	s := span{prefix: prefix, to: string(before)}
 	if f.since > 0 {
-		s.from = firstID(f.since)
+		s.from = minEffectID(f.since)
 	}
 	if f.until > 0 {
-		if end := firstID(f.until.Add(time.Millisecond)); s.to == "" || end < s.to {
+		if end := minEffectID(f.until.Add(time.Millisecond)); s.to == "" || end < s.to {
 			s.to = end
 		}
 	}
@@ -89,8 +89,9 @@ func (f *filter) span(prefix []byte, before events.EffectID) span {
 	return s
 }
 
-// firstID returns the lowest possible effect ID for the millisecond that contains the given time.
-func firstID(at events.Instant) string {
+// minEffectID returns the lowest possible effect ID for the millisecond that contains the given
+// time.
+func minEffectID(at events.Instant) string {
 	var id ulid.ULID
 	if id.SetTime(ulid.Timestamp(at.Time())) != nil {
 		return ""
@@ -113,12 +114,12 @@ func (f *filter) digest() []byte {
 	if f.subtree != nil {
 		times = append(times, 1)
 	}
-	sum := events.DigestBytes(keyOf(tableCreated, string(f.caller.Tenant), string(f.caller.Principal), string(f.state),
+	sum := events.DigestBytes(makeKey(tableByCreation, string(f.caller.Tenant), string(f.caller.Principal), string(f.state),
 		string(f.operation), string(f.task), string(times), string(events.CanonicalOf(&f.unindexed))+f.search.String()))
 	return []byte(sum[:16])
 }
 
-func (f *filter) cursor(last events.EffectID) string {
+func (f *filter) encodeCursor(last events.EffectID) string {
 	return base64.RawURLEncoding.EncodeToString(append(f.digest(), last...))
 }
 

@@ -18,7 +18,7 @@ import (
 // evicted records from the projection's store, and even for entries that the writer decided before
 // that store failed.
 func TestReusedWriterStatesMatchFold(t *testing.T) {
-	w, files := newWorld(t), vfs.NewMem()
+	w, files := newSimulatedLedger(t), vfs.NewMem()
 	w.folded = map[events.Digest]*aggregate.State{}
 	taken, entries := 0, tiertest.Pick(120, 300, 300)
 	begin := func() *Projection {
@@ -37,14 +37,14 @@ func TestReusedWriterStatesMatchFold(t *testing.T) {
 	p := begin()
 	defer func() { _ = p.Close() }()
 	plain, want := aggregate.New(), aggregate.Trace{}
-	apply(t, p, w.entries...)
+	mustApply(t, p, w.entries...)
 	for i := range w.entries {
 		if _, err := applyAndTrace(plain, &want, &w.entries[i]); err != nil {
 			t.Fatal(err)
 		}
 	}
 	look := func() {
-		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
+		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forcePublishView(db)) }); err != nil {
 			t.Fatal(err)
 		}
 		w.snapshot = func() aggregate.Snapshot { return p.Snapshot() }
@@ -52,15 +52,15 @@ func TestReusedWriterStatesMatchFold(t *testing.T) {
 	look()
 	rapid.Custom(func(random *rapid.T) int {
 		for n := 1; len(w.entries) < entries; n++ {
-			w.grow(random, 1)
+			w.runRandomBatches(random, 1)
 			if n%37 == 0 {
-				p.monitor.set(errors.New("the disk is gone"))
+				p.monitor.markFailed(errors.New("the disk is gone"))
 				if err := p.reopenStore(t.Context(), w.log); err != nil {
 					t.Fatal(err)
 				}
 			}
 			for _, e := range w.entries[p.State().Seq():] {
-				apply(t, p, e)
+				mustApply(t, p, e)
 				if _, err := applyAndTrace(plain, &want, &e); err != nil || p.trace != want {
 					t.Fatalf("entry %d led to another state: %v", e.Seq, err)
 				}
@@ -79,7 +79,7 @@ func TestReusedWriterStatesMatchFold(t *testing.T) {
 	if taken < entries/2 || !p.State().Evicted() {
 		t.Errorf("%d states were reused", taken)
 	}
-	if p.State().Digest() != plain.Digest() || digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
+	if p.State().Digest() != plain.Digest() || mustDigest(t, p) != computeRebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 }
@@ -87,7 +87,7 @@ func TestReusedWriterStatesMatchFold(t *testing.T) {
 // When a failed store is reopened, the writer's cached states are not reused, because they still
 // read from the failed store (invariant P6).
 func TestReopenIgnoresWriterStates(t *testing.T) {
-	w, writes := newWorld(t), false
+	w, writes := newSimulatedLedger(t), false
 	w.folded = map[events.Digest]*aggregate.State{}
 	p, err := Open("p", Options{FS: vfs.NewMem(), Resident: 1, Folded: func(sum events.Digest) *aggregate.State {
 		if !writes { // there are no cached states until the node becomes the leader
@@ -101,18 +101,18 @@ func TestReopenIgnoresWriterStates(t *testing.T) {
 	defer mustClose(t, p)
 	w.snapshot = func() aggregate.Snapshot { return p.Snapshot() }
 	for range 4 {
-		w.settled()
-		apply(t, p, w.entries[p.State().Seq():]...)
-		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
+		w.createSettledEffect()
+		mustApply(t, p, w.entries[p.State().Seq():]...)
+		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forcePublishView(db)) }); err != nil {
 			t.Fatal(err)
 		}
 	}
 	writes = true
-	p.monitor.set(pebble.ErrCorruption)
+	p.monitor.markFailed(pebble.ErrCorruption)
 	if err := p.reopenStore(t.Context(), w.log); err != nil {
 		t.Fatal(err)
 	}
-	if digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
+	if mustDigest(t, p) != computeRebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 }

@@ -35,7 +35,7 @@ func (p *Projection) CatchUp(ctx context.Context, l log, progress func(done, tot
 		return fmt.Errorf("catch up: %w", err)
 	}
 	p.catchingUp.Store(true)
-	defer p.drain()
+	defer p.drainBacklog()
 	defer p.catchingUp.Store(false)
 	ctx, cancel := context.WithCancel(ctx)
 	var working sync.WaitGroup
@@ -146,7 +146,7 @@ func (p *Projection) storeLoop(ctx context.Context, l log) {
 	for {
 		select {
 		case <-p.backlogDue:
-			p.drain()
+			p.drainBacklog()
 		case <-tick.C:
 			_ = p.read(p.flushAsync) // the store's monitor records any error
 		case <-retry.C:

@@ -16,9 +16,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func TestCatchUpShowsProgress(t *testing.T) {
-	w := newWorld(t)
-	w.settled()
+func TestCatchUpReportsProgress(t *testing.T) {
+	w := newSimulatedLedger(t)
+	w.createSettledEffect()
 	p := newTestProjection(t)
 	var last, total uint64
 	if err := p.CatchUp(context.Background(), w.log, func(d, n uint64) { last, total = d, n }); err != nil {
@@ -27,7 +27,7 @@ func TestCatchUpShowsProgress(t *testing.T) {
 	if want := uint64(len(w.entries)); last != want || total != want || p.State().Seq() != want {
 		t.Errorf("%d of %d, at %d", last, total, p.State().Seq())
 	}
-	if digest(t, p) != rebuiltDigest(t, w, last) {
+	if mustDigest(t, p) != computeRebuiltDigest(t, w, last) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 }
@@ -45,11 +45,11 @@ func startRun(p *Projection, l log) (stop func() error) {
 
 // Run applies new entries, stops when its context is canceled, and can be resumed.
 func TestRunAppliesNewEntries(t *testing.T) {
-	w := newWorld(t)
+	w := newSimulatedLedger(t)
 	p := newTestProjection(t)
 	for range 2 {
 		stop := startRun(p, w.log)
-		w.settled()
+		w.createSettledEffect()
 		at := events.Position{Seq: uint64(len(w.entries))}
 		if err := p.AwaitPosition(context.Background(), at); err != nil {
 			t.Fatal(err)
@@ -66,15 +66,15 @@ func TestRunAppliesNewEntries(t *testing.T) {
 // If an entry in the log is damaged, the projection stops at that entry but continues to serve
 // reads (invariant P5).
 func TestLogDamageStopsProjection(t *testing.T) {
-	for name, damage := range map[string]func(*world){
-		"missing":   func(w *world) { w.log.Damage(7, nil) },
-		"corrupt":   func(w *world) { w.log.Damage(7, append([]byte(" "), w.entries[6].Body...)) },
-		"unchained": func(w *world) { w.log.Damage(7, withBrokenChain(w.entries[6]).Body) },
+	for name, damage := range map[string]func(*simulatedLedger){
+		"missing":   func(w *simulatedLedger) { w.log.Damage(7, nil) },
+		"corrupt":   func(w *simulatedLedger) { w.log.Damage(7, append([]byte(" "), w.entries[6].Body...)) },
+		"unchained": func(w *simulatedLedger) { w.log.Damage(7, withBrokenChain(w.entries[6]).Body) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			id := w.settled()
-			w.settled()
+			w := newSimulatedLedger(t)
+			id := w.createSettledEffect()
+			w.createSettledEffect()
 			damage(w)
 			p := newTestProjection(t)
 			var d *eventlog.Distrust
@@ -84,7 +84,7 @@ func TestLogDamageStopsProjection(t *testing.T) {
 			if err := p.Run(context.Background(), w.log); !errors.As(err, &d) || d.Seq != 7 {
 				t.Fatal(err)
 			}
-			v, err := p.Await(context.Background(), seenAt(id, 6), terminal)
+			v, err := p.Await(context.Background(), newPreparedEffectView(id, 6), isTerminalEffect)
 			if err != nil || v.Position.Seq != 6 || p.State().Seq() != 6 {
 				t.Error(v, err)
 			}
@@ -95,10 +95,10 @@ func TestLogDamageStopsProjection(t *testing.T) {
 // CatchUp rejects a log that ends before the projection's last applied entry, or that contains a
 // different entry at that position (invariant P5).
 func TestCatchUpRejectsShorterLog(t *testing.T) {
-	w := newWorld(t)
-	w.settled()
+	w := newSimulatedLedger(t)
+	w.createSettledEffect()
 	p := newTestProjection(t)
-	apply(t, p, w.entries...)
+	mustApply(t, p, w.entries...)
 	last := uint64(len(w.entries))
 	twin := w.entries[last-1].Entry
 	twin.Writer = "01OTHER"
@@ -121,16 +121,16 @@ func TestCatchUpRejectsShorterLog(t *testing.T) {
 // After the store fails, callers can still read the state, list effects and wait for changes, but
 // reads that need stored rows are refused (invariant P6).
 func TestStateReadsSurviveStoreFailure(t *testing.T) {
-	w := newWorld(t)
+	w := newSimulatedLedger(t)
 	files := vfs.NewMem()
-	p := open(t, "p", files)
-	apply(t, p, w.entries...)
+	p := mustOpen(t, "p", files)
+	mustApply(t, p, w.entries...)
 	p.reopenDelay = time.Hour
 	stop := startRun(p, w.log)
-	q := queries(p, w)
-	p.monitor.set(errors.New("injected failure"))
-	id := w.settled()
-	v, err := p.Await(context.Background(), seenAt(id, len(w.entries)), terminal)
+	q := newTestQueries(p, w)
+	p.monitor.markFailed(errors.New("injected failure"))
+	id := w.createSettledEffect()
+	v, err := p.Await(context.Background(), newPreparedEffectView(id, len(w.entries)), isTerminalEffect)
 	if err != nil || v.State != wire.StateSettled {
 		t.Fatal(v, err)
 	}
@@ -150,9 +150,9 @@ func TestStateReadsSurviveStoreFailure(t *testing.T) {
 		t.Error(err)
 	}
 	_ = p.Close()
-	p = open(t, "p", files)
+	p = mustOpen(t, "p", files)
 	defer mustClose(t, p)
-	if err := p.CatchUp(context.Background(), w.log, nil); err != nil || digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
+	if err := p.CatchUp(context.Background(), w.log, nil); err != nil || mustDigest(t, p) != computeRebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("it does not resume", err)
 	}
 }
@@ -172,7 +172,7 @@ func TestFailedStoreIsReopened(t *testing.T) {
 		}},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			w := newWorld(t)
+			w := newSimulatedLedger(t)
 			disk, full := vfs.NewMem(), new(atomic.Bool)
 			files := errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
 				if full.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && op.Kind != errorfs.OpRemove {
@@ -180,15 +180,15 @@ func TestFailedStoreIsReopened(t *testing.T) {
 				}
 				return nil
 			}))
-			p := open(t, "p", files)
+			p := mustOpen(t, "p", files)
 			p.reopenDelay = time.Millisecond
-			apply(t, p, w.entries...)
+			mustApply(t, p, w.entries...)
 			if err := c.fails(p, full); err == nil || p.Fault() == nil {
 				t.Fatal("nothing failed", err)
 			}
 			stop := startRun(p, w.log)
-			id := w.settled()
-			if v, err := p.Await(context.Background(), seenAt(id, len(w.entries)), terminal); err != nil || v.State != wire.StateSettled {
+			id := w.createSettledEffect()
+			if v, err := p.Await(context.Background(), newPreparedEffectView(id, len(w.entries)), isTerminalEffect); err != nil || v.State != wire.StateSettled {
 				t.Fatal(v, err)
 			}
 			full.Store(false)
@@ -202,9 +202,9 @@ func TestFailedStoreIsReopened(t *testing.T) {
 				t.Error(err)
 			}
 			mustClose(t, p)
-			p = open(t, "p", disk)
+			p = mustOpen(t, "p", disk)
 			defer mustClose(t, p)
-			if p.State().Seq() != uint64(len(w.entries)) || digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
+			if p.State().Seq() != uint64(len(w.entries)) || mustDigest(t, p) != computeRebuiltDigest(t, w, uint64(len(w.entries))) {
 				t.Error("it was not stored")
 			}
 		})

@@ -20,9 +20,9 @@ func (q *Queries) get(ctx context.Context, c aggregate.Caller, r wire.GetRequest
 	}
 	id, err := q.resolveID(c.Tenant, r)
 	if err != nil {
-		return nil, unreadableError(err)
+		return nil, newUnavailableError(err)
 	}
-	v, refusal := q.visibleEffect(ctx, c, id)
+	v, refusal := q.getVisibleEffect(ctx, c, id)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -37,7 +37,7 @@ func (q *Queries) get(ctx context.Context, c aggregate.Caller, r wire.GetRequest
 	case err == nil:
 		return later, nil
 	case !errors.Is(err, context.DeadlineExceeded):
-		return nil, unreadableError(err)
+		return nil, newUnavailableError(err)
 	}
 	timeout := wire.NewError(wire.WaitTimeout, "the effect is still in progress; retry the same request to keep waiting")
 	timeout.Effect = later
@@ -78,9 +78,9 @@ func (q *Queries) KeyOwner(key events.IdempotencyKey) (events.EffectID, error) {
 	return first, state.Unread()
 }
 
-// visibleEffect returns the caller's view of an effect. If the caller is not allowed to see the
-// effect, visibleEffect returns a not-found error (invariant P7).
-func (q *Queries) visibleEffect(ctx context.Context, c aggregate.Caller, id events.EffectID) (*wire.Effect, *wire.Error) {
+// getVisibleEffect returns the caller's view of an effect. If the caller is not allowed to see the
+// effect, getVisibleEffect returns a not-found error (invariant P7).
+func (q *Queries) getVisibleEffect(ctx context.Context, c aggregate.Caller, id events.EffectID) (*wire.Effect, *wire.Error) {
 	state := q.projection.State()
 	if e := state.Effect(id); e != nil {
 		if !state.MaySee(c, e) {
@@ -91,16 +91,16 @@ func (q *Queries) visibleEffect(ctx context.Context, c aggregate.Caller, id even
 		v.DuplicateOf = state.DuplicateOf(c, e, at)
 		return v, nil
 	}
-	left, err := q.projection.collected(state, id)
+	left, err := q.projection.findCollectedRecord(state, id)
 	if err != nil {
-		return nil, unreadableError(err)
+		return nil, newUnavailableError(err)
 	}
 	if left == nil || left.Tenant != c.Tenant {
 		return nil, wire.NoSuchEffect()
 	}
-	e, err := q.reconstructCollected(ctx, id)
+	e, err := q.reconstructCollectedEffect(ctx, id)
 	if err != nil {
-		return nil, unreadableError(err)
+		return nil, newUnavailableError(err)
 	}
 	if !state.MaySee(c, e) {
 		return nil, wire.NoSuchEffect()
@@ -108,9 +108,9 @@ func (q *Queries) visibleEffect(ctx context.Context, c aggregate.Caller, id even
 	return state.CollectedView(left), nil
 }
 
-// reconstructCollected rebuilds a collected effect from its `prepared` event, so that access checks
-// give the same result as they did before the effect was collected.
-func (q *Queries) reconstructCollected(ctx context.Context, id events.EffectID) (*aggregate.Effect, error) {
+// reconstructCollectedEffect rebuilds a collected effect from its `prepared` event, so that access
+// checks give the same result as they did before the effect was collected.
+func (q *Queries) reconstructCollectedEffect(ctx context.Context, id events.EffectID) (*aggregate.Effect, error) {
 	at, err := q.projection.Positions(id, events.Position{})
 	if err != nil {
 		return nil, err
@@ -118,7 +118,7 @@ func (q *Queries) reconstructCollected(ctx context.Context, id events.EffectID) 
 	if len(at) == 0 {
 		return nil, errEventMissing
 	}
-	ev, _, err := q.event(ctx, at[0])
+	ev, _, err := q.readEvent(ctx, at[0])
 	if err != nil {
 		return nil, err
 	}

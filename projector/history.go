@@ -21,17 +21,17 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 	if refusal := q.awaitMinPosition(ctx, r.MinPosition, 0); refusal != nil {
 		return nil, refusal
 	}
-	after, refusal := cursorPosition(r.Cursor)
+	after, refusal := parseHistoryCursor(r.Cursor)
 	if refusal != nil {
 		return nil, refusal
 	}
-	v, refusal := q.visibleEffect(ctx, c, r.EffectID)
+	v, refusal := q.getVisibleEffect(ctx, c, r.EffectID)
 	if refusal != nil {
 		return nil, refusal
 	}
 	positions, err := q.projection.Positions(r.EffectID, after)
 	if err != nil {
-		return nil, unreadableError(err)
+		return nil, newUnavailableError(err)
 	}
 	state := q.projection.State()
 	reader, _ := state.User(c.Actor())
@@ -43,21 +43,21 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 		if v.Position.Less(at) {
 			break
 		}
-		ev, n, err := q.event(ctx, at)
+		ev, n, err := q.readEvent(ctx, at)
 		if errors.Is(err, eventlog.ErrUntrusted) {
 			q.node.Distrust(err.Error())
 			return nil, wire.NewError(wire.LedgerUntrusted, err.Error())
 		}
 		if err != nil {
-			return nil, unreadableError(err)
+			return nil, newUnavailableError(err)
 		}
 		var redacted bool
 		if reader.ReadsLog() {
-			ev, redacted = withPermittedFields(state, c, ev)
+			ev, redacted = redactToExposedFields(state, c, ev)
 		} else {
-			ev, redacted = withoutPayload(ev)
+			ev, redacted = redactPayload(ev)
 		}
-		if size += n; size > pageBytes && len(out.Items) > 0 {
+		if size += n; size > maxPageBytes && len(out.Items) > 0 {
 			out.Cursor = out.Items[len(out.Items)-1].Position.String()
 			break
 		}
@@ -66,10 +66,10 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 	return out, nil
 }
 
-// withPermittedFields redacts an event's unprotected payload if the policy allows the caller to see
-// only the payload's exposed fields. It returns the event to show, and reports whether the event
-// was redacted.
-func withPermittedFields(s *aggregate.State, c aggregate.Caller, ev *events.Event) (shown *events.Event, less bool) {
+// redactToExposedFields redacts an event's unprotected payload if the policy allows the caller to
+// see only the payload's exposed fields. It returns the event to show, and reports whether the
+// event was redacted.
+func redactToExposedFields(s *aggregate.State, c aggregate.Caller, ev *events.Event) (shown *events.Event, less bool) {
 	d, ok := ev.Data.(events.Prepared)
 	if !ok || d.Payload == nil {
 		return ev, false
@@ -84,10 +84,10 @@ func withPermittedFields(s *aggregate.State, c aggregate.Caller, ev *events.Even
 	return &one, true
 }
 
-// withoutPayload removes the payload from an event, for a caller who is not allowed to read the
+// redactPayload removes the payload from an event, for a caller who is not allowed to read the
 // log. It reports whether it removed anything. The payload appears in two places: the `prepared`
 // event and the Cedar request in the permit.
-func withoutPayload(ev *events.Event) (shown *events.Event, less bool) {
+func redactPayload(ev *events.Event) (shown *events.Event, less bool) {
 	one := *ev
 	switch d := ev.Data.(type) {
 	case events.Prepared:
@@ -103,9 +103,9 @@ func withoutPayload(ev *events.Event) (shown *events.Event, less bool) {
 	return &one, less
 }
 
-// cursorPosition parses a history cursor, which is the position of the last event on the previous
-// page.
-func cursorPosition(cursor string) (events.Position, *wire.Error) {
+// parseHistoryCursor parses a history cursor, which is the position of the last event on the
+// previous page.
+func parseHistoryCursor(cursor string) (events.Position, *wire.Error) {
 	if cursor == "" {
 		return events.Position{}, nil
 	}
@@ -116,8 +116,8 @@ func cursorPosition(cursor string) (events.Position, *wire.Error) {
 	return at, nil
 }
 
-// event reads one event from the log, and returns the event and its encoded size.
-func (q *Queries) event(ctx context.Context, at events.Position) (*events.Event, int, error) {
+// readEvent reads one event from the log, and returns the event and its encoded size.
+func (q *Queries) readEvent(ctx context.Context, at events.Position) (*events.Event, int, error) {
 	e, err := eventlog.Seen(ctx, q.log, at.Seq)
 	if err != nil {
 		return nil, 0, err

@@ -15,25 +15,25 @@ import (
 // provided that c is allowed to see the effect. It does not compute the inclusion proofs, so the
 // calling code must add them.
 func (q *Queries) Included(ctx context.Context, c aggregate.Caller, r wire.InclusionRequest) (*wire.Inclusion, *wire.Error) {
-	before := q.projection.currentMissCount()
-	found, refusal := q.included(ctx, c, r)
-	if q.projection.currentMissCount() != before {
-		return nil, unreadableError(ErrUnread)
+	before := q.projection.currentFailedReadCount()
+	found, refusal := q.findIncludedEvents(ctx, c, r)
+	if q.projection.currentFailedReadCount() != before {
+		return nil, newUnavailableError(ErrUnread)
 	}
 	return found, refusal
 }
 
-func (q *Queries) included(ctx context.Context, c aggregate.Caller, r wire.InclusionRequest) (*wire.Inclusion, *wire.Error) {
+func (q *Queries) findIncludedEvents(ctx context.Context, c aggregate.Caller, r wire.InclusionRequest) (*wire.Inclusion, *wire.Error) {
 	if refusal := q.awaitMinPosition(ctx, "", 0); refusal != nil {
 		return nil, refusal
 	}
-	v, refusal := q.visibleEffect(ctx, c, r.EffectID)
+	v, refusal := q.getVisibleEffect(ctx, c, r.EffectID)
 	if refusal != nil {
 		return nil, refusal
 	}
 	positions, err := q.projection.Positions(r.EffectID, events.Position{})
 	if err != nil {
-		return nil, unreadableError(err)
+		return nil, newUnavailableError(err)
 	}
 	out := &wire.Inclusion{V: events.Format, LedgerID: q.projection.State().Head().LedgerID, EffectID: r.EffectID, Complete: !r.Receipt, Receipt: v.Receipt}
 	for _, at := range positions {
@@ -46,7 +46,7 @@ func (q *Queries) included(ctx context.Context, c aggregate.Caller, r wire.Inclu
 			err = errEventMissing
 		}
 		if err != nil {
-			return nil, unreadableError(err)
+			return nil, newUnavailableError(err)
 		}
 		if e.Events[at.Index].EffectID != r.EffectID {
 			continue // skip the Collected event, because it also lists other effects

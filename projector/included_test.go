@@ -11,19 +11,19 @@ import (
 
 // Included returns only the effect's own events and its receipt, even if the effect has been
 // collected together with other effects.
-func TestIncluded(t *testing.T) {
-	w := newWorld(t)
-	id := w.settled()
-	w.settled()
+func TestIncludedReturnsOnlyOwnEvents(t *testing.T) {
+	w := newSimulatedLedger(t)
+	id := w.createSettledEffect()
+	w.createSettledEffect()
 	receipt := w.state.Effect(id).Admission.Receipt
-	_, q := projectWorld(t, w)
+	_, q := newPopulatedProjection(t, w)
 	live, refusal := q.Included(t.Context(), producer, wire.InclusionRequest{EffectID: id})
 	if refusal != nil || live.Receipt == nil || *live.Receipt != receipt || len(live.Events) < 4 {
 		t.Fatalf("%+v, %v", live, refusal)
 	}
 	w.at = w.at.Add(200 * time.Hour)
-	w.must(aggregate.Collect{Limit: 10})
-	p, q := projectWorld(t, w)
+	w.mustExecute(aggregate.Collect{Limit: 10})
+	p, q := newPopulatedProjection(t, w)
 	if p.State().Effect(id) != nil {
 		t.Fatal("not collected")
 	}

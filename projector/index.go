@@ -9,15 +9,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// listRows returns the key of a live effect in each list index, in the same order as `listTables`.
-// If e is nil, all of the keys are nil.
-func listRows(e *aggregate.Effect) [len(listTables)][]byte {
+// listIndexKeys returns the key of a live effect in each list index, in the same order as
+// `listTables`. If e is nil, all of the keys are nil.
+func listIndexKeys(e *aggregate.Effect) [len(listTables)][]byte {
 	var rows [len(listTables)][]byte
 	if e == nil {
 		return rows
 	}
 	for i, prefix := range [...][]byte{
-		createdPrefix(e.Tenant), statePrefix(e.Tenant, e.State), operationPrefix(e.Tenant, e.Operation()), taskPrefix(e.Tenant, e.TaskID()),
+		creationIndexPrefix(e.Tenant), statePrefix(e.Tenant, e.State), operationPrefix(e.Tenant, e.Operation()), taskPrefix(e.Tenant, e.TaskID()),
 	} {
 		rows[i] = append(prefix, e.ID...)
 	}
@@ -26,11 +26,11 @@ func listRows(e *aggregate.Effect) [len(listTables)][]byte {
 
 // updateListRows updates the list indexes when an effect's record changes from `old` to `now`.
 func updateListRows(b *pebble.Batch, old, now *aggregate.Effect) error {
-	from, to := listRows(old), listRows(now)
+	from, to := listIndexKeys(old), listIndexKeys(now)
 	for i := range listTables {
 		// The row of a terminal effect in the creation-time index contains a summary of the effect.
 		// The summary may have changed, so rewrite that row even if its key is the same.
-		summed := listTables[i] == tableCreated && now != nil && now.State.Terminal()
+		summed := listTables[i] == tableByCreation && now != nil && now.State.Terminal()
 		if bytes.Equal(from[i], to[i]) && !summed {
 			continue
 		}
@@ -41,8 +41,8 @@ func updateListRows(b *pebble.Batch, old, now *aggregate.Effect) error {
 		}
 		if to[i] != nil {
 			var value []byte
-			if listTables[i] == tableCreated {
-				value = summaryOf(now)
+			if listTables[i] == tableByCreation {
+				value = encodeSummary(now)
 			}
 			if err := b.Set(to[i], value, nil); err != nil {
 				return err
@@ -93,7 +93,7 @@ func writeEvent(b *pebble.Batch, ev *events.Event) error {
 		if err := b.Set(nameKey(name), id, nil); err != nil {
 			return err
 		}
-		if err := b.Set(namedKey(ev.EffectID), name.value(), nil); err != nil {
+		if err := b.Set(nameByEffectKey(ev.EffectID), name.encode(), nil); err != nil {
 			return err
 		}
 		// on a retry, the idempotency key still points to the first attempt

@@ -13,38 +13,39 @@ import (
 
 // Format versions of the key space and row encoding. A store with a different version is rebuilt.
 const (
-	format        = "8"
-	scratchFormat = "6" // for a [Scratch] store, which contains only records and their indexes
+	storeFormatVersion = "8"
+	// for a [Scratch] store, which contains only records and their indexes
+	scratchFormatVersion = "6"
 )
 
 // Table prefixes for rows other than state records.
 const (
-	tableFormat       byte = 'V'
-	tableCreated      byte = 'C'
-	tableState        byte = 'S'
-	tableOperation    byte = 'O'
-	tableTask         byte = 'T'
-	tableContradicted byte = 'G'
-	tablePosition     byte = 'P'
-	tableName         byte = 'N'
-	tableNamed        byte = 'B'
-	tableIntent       byte = 'I'
-	tableIdempotency  byte = 'K'
-	tableTrace        byte = 'D'
-	tableCharge       byte = 'E'
-	tableDaily        byte = 'Q'
-	tableHourly       byte = 'R'
-	tableDictionary   byte = 'Z'
-	tableUser         byte = 'X' // used only by [Scratch]
+	tableFormat         byte = 'V'
+	tableByCreation     byte = 'C'
+	tableState          byte = 'S'
+	tableOperation      byte = 'O'
+	tableTask           byte = 'T'
+	tableContradicted   byte = 'G'
+	tablePosition       byte = 'P'
+	tableName           byte = 'N'
+	tableNameByEffect   byte = 'B'
+	tableIntent         byte = 'I'
+	tableIdempotency    byte = 'K'
+	tableTrace          byte = 'D'
+	tableCharge         byte = 'E'
+	tableDailySpending  byte = 'Q'
+	tableHourlySpending byte = 'R'
+	tableDictionary     byte = 'Z'
+	tableUser           byte = 'X' // used only by [Scratch]
 )
 
 // listTables contains the table prefixes of the indexes that serve list requests. Each index has
 // one row per live effect.
-var listTables = [...]byte{tableCreated, tableState, tableOperation, tableTask}
+var listTables = [...]byte{tableByCreation, tableState, tableOperation, tableTask}
 
-// keyOf builds a key that consists of the table byte followed by the names, each prefixed with its
-// length.
-func keyOf(table byte, names ...string) []byte {
+// makeKey builds a key that consists of the table byte followed by the names, each prefixed with
+// its length.
+func makeKey(table byte, names ...string) []byte {
 	size := 1
 	for _, n := range names {
 		size += len(n) + 2
@@ -69,11 +70,11 @@ func cutName(b []byte) (name string, rest []byte, err error) {
 	return string(b[size : size+int(n)]), b[size+int(n):], nil
 }
 
-// effectOf parses the effect ID from a list index key. `rest` is the part of the key that follows
-// the table byte.
-func effectOf(table byte, rest []byte) (events.EffectID, error) {
+// parseEffectIDFromKey parses the effect ID from a list index key. `rest` is the part of the key
+// that follows the table byte.
+func parseEffectIDFromKey(table byte, rest []byte) (events.EffectID, error) {
 	names := 2
-	if table == tableCreated {
+	if table == tableByCreation {
 		names = 1
 	}
 	var err error
@@ -85,35 +86,35 @@ func effectOf(table byte, rest []byte) (events.EffectID, error) {
 	return events.EffectID(rest), nil
 }
 
-func formatKey() []byte { return []byte{tableFormat} }
+func formatVersionKey() []byte { return []byte{tableFormat} }
 
 func recordKey(k aggregate.Key) []byte {
 	return append(append(make([]byte, 0, 1+len(k.ID)), byte(k.Kind)), k.ID...)
 }
 
-func createdPrefix(t events.Tenant) []byte { return keyOf(tableCreated, string(t)) }
+func creationIndexPrefix(t events.Tenant) []byte { return makeKey(tableByCreation, string(t)) }
 
 func statePrefix(t events.Tenant, s wire.State) []byte {
-	return keyOf(tableState, string(t), string(s))
+	return makeKey(tableState, string(t), string(s))
 }
 
 func operationPrefix(t events.Tenant, o events.OperationName) []byte {
-	return keyOf(tableOperation, string(t), string(o))
+	return makeKey(tableOperation, string(t), string(o))
 }
 
 func taskPrefix(t events.Tenant, id events.TaskID) []byte {
-	return keyOf(tableTask, string(t), string(id))
+	return makeKey(tableTask, string(t), string(id))
 }
 
-func positionPrefix(id events.EffectID) []byte { return keyOf(tablePosition, string(id)) }
+func positionPrefix(id events.EffectID) []byte { return makeKey(tablePosition, string(id)) }
 
 func positionKey(id events.EffectID, p events.Position) []byte {
 	key := binary.BigEndian.AppendUint64(positionPrefix(id), p.Seq)
 	return binary.BigEndian.AppendUint32(key, uint32(p.Index))
 }
 
-// positionOf parses the part of a key that follows a [positionPrefix].
-func positionOf(rest []byte) (events.Position, error) {
+// parsePositionKey parses the part of a key that follows a [positionPrefix].
+func parsePositionKey(rest []byte) (events.Position, error) {
 	if len(rest) != 12 {
 		return events.Position{}, errMalformedName
 	}
@@ -121,14 +122,14 @@ func positionOf(rest []byte) (events.Position, error) {
 }
 
 func nameKey(n Name) []byte {
-	return keyOf(tableName, string(n.Tenant), string(n.RunID), string(n.CausalID))
+	return makeKey(tableName, string(n.Tenant), string(n.RunID), string(n.CausalID))
 }
 
-func namedKey(id events.EffectID) []byte { return keyOf(tableNamed, string(id)) }
+func nameByEffectKey(id events.EffectID) []byte { return makeKey(tableNameByEffect, string(id)) }
 
-func intentKey(d events.Digest) []byte { return keyOf(tableIntent, string(d)) }
+func intentKey(d events.Digest) []byte { return makeKey(tableIntent, string(d)) }
 
-func idempotencyKey(k events.IdempotencyKey) []byte { return keyOf(tableIdempotency, string(k)) }
+func idempotencyKey(k events.IdempotencyKey) []byte { return makeKey(tableIdempotency, string(k)) }
 
 // idempotencyPrefix returns the row key prefix that matches every idempotency key beginning with
 // `head`. This works only because all idempotency keys have the same length.
@@ -152,7 +153,7 @@ func prefixEnd(prefix []byte) []byte {
 	return nil
 }
 
-func sequenceOf(rest []byte) uint64 {
+func decodeSequence(rest []byte) uint64 {
 	if len(rest) != 8 {
 		return 0
 	}
@@ -160,10 +161,10 @@ func sequenceOf(rest []byte) uint64 {
 }
 
 var tableNames = map[byte]string{
-	tableFormat: "format", tableCreated: "effects by creation", tableState: "effects by state", tableOperation: "effects by operation",
+	tableFormat: "format", tableByCreation: "effects by creation", tableState: "effects by state", tableOperation: "effects by operation",
 	tableTask: "effects by task", tablePosition: "positions of effects", tableName: "effects by run and causal id",
-	tableNamed: "names of effects", tableIntent: "effects by intent", tableIdempotency: "effects by idempotency key", tableTrace: "traces",
-	tableContradicted: "contradicted effects", tableCharge: "spending by effect", tableDaily: "spending by day", tableHourly: "spending by hour",
+	tableNameByEffect: "names of effects", tableIntent: "effects by intent", tableIdempotency: "effects by idempotency key", tableTrace: "traces",
+	tableContradicted: "contradicted effects", tableCharge: "spending by effect", tableDailySpending: "spending by day", tableHourlySpending: "spending by hour",
 	byte(aggregate.KindHead): "head", byte(aggregate.KindRules): "law", byte(aggregate.KindTask): "task", byte(aggregate.KindRun): "run",
 	byte(aggregate.KindCausal): "collected effect", byte(aggregate.KindEffect): "effect", byte(aggregate.KindTotal): "sums by operation",
 	byte(aggregate.KindTally): "sums by run", byte(aggregate.KindOpen): "open effects", byte(aggregate.KindHorizon): "effects by horizon",
@@ -172,27 +173,27 @@ var tableNames = map[byte]string{
 	byte(aggregate.KindBusinessKey): "business key", byte(aggregate.KindCounter): "limit counter",
 }
 
-// rowDifference returns a [RowDifference] that describes the given key in human-readable form.
-func rowDifference(key []byte, how string) RowDifference {
+// newRowDifference returns a [RowDifference] that describes the given key in human-readable form.
+func newRowDifference(key []byte, how string) RowDifference {
 	d := RowDifference{Table: tableNames[key[0]], How: how}
 	rest := key[1:]
 	switch key[0] {
 	case tableTrace:
-		d.ID = strconv.FormatUint(sequenceOf(rest), 10)
-	case tableCharge, tableDaily, tableHourly:
+		d.ID = strconv.FormatUint(decodeSequence(rest), 10)
+	case tableCharge, tableDailySpending, tableHourlySpending:
 		if tenant, rest, err := cutName(rest); err == nil && len(rest) >= 8 {
 			id := string(rest[8:])
 			if g, _, err := cutGroup(rest[8:]); key[0] != tableCharge && err == nil {
 				id = string(g.operation) + " " + string(g.task) + " " + string(g.principal)
 			}
-			d.ID = tenant + " " + events.Instant(sequenceOf(rest[:8])).String() + " " + id
+			d.ID = tenant + " " + events.Instant(decodeSequence(rest[:8])).String() + " " + id
 		}
 	case tablePosition:
 		id, at, err := cutName(rest)
-		if p, bad := positionOf(at); err == nil && bad == nil {
+		if p, bad := parsePositionKey(at); err == nil && bad == nil {
 			d.ID = id + " " + p.String()
 		}
-	case tableCreated, tableState, tableOperation, tableTask, tableContradicted, tableName, tableNamed, tableIntent, tableIdempotency:
+	case tableByCreation, tableState, tableOperation, tableTask, tableContradicted, tableName, tableNameByEffect, tableIntent, tableIdempotency:
 		var names []string
 		for len(rest) > 0 {
 			name, behind, err := cutName(rest)

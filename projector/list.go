@@ -11,22 +11,22 @@ import (
 
 // Page limits.
 const (
-	defaultPage = 50
-	maxPage     = 500
+	defaultPageSize = 50
+	maxPageSize     = 500
 	// limits the total size of the listed effects' events, so that a reply fits in one message
-	pageBytes = 512 << 10
+	maxPageBytes = 512 << 10
 	// maximum number of effects to scan before returning the page with a cursor
-	pageScan = 10_000
+	maxScannedPerPage = 10_000
 )
 
 // list handles `effect.list` requests. It returns the effects that the caller is allowed to see,
 // newest first. A page can have a cursor to further results even if it is not full, or is empty.
 func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListRequest) (any, *wire.Error) {
-	limit, refusal := pageLimit(r.Limit, defaultPage)
+	limit, refusal := resolvePageLimit(r.Limit, defaultPageSize)
 	if refusal != nil {
 		return nil, refusal
 	}
-	f, refusal := filterOf(c, r)
+	f, refusal := newListFilter(c, r)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -46,7 +46,7 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 	}
 	f.ownOnly = user.Role == events.RoleProducer
 	var out *page[*wire.Effect]
-	refusal = q.walk(&f, before, func(s *aggregate.State) pageBuilder {
+	refusal = q.fillPage(&f, before, func(s *aggregate.State) pageBuilder {
 		at := q.projection.now(s)
 		f.subtree.load(s)
 		out = newPage(s, &f, limit, func(e *aggregate.Effect) (*wire.Effect, int64) {
@@ -64,11 +64,11 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 	return &out.List, nil
 }
 
-func pageLimit(requested int64, fallback int) (int, *wire.Error) {
+func resolvePageLimit(requested int64, fallback int) (int, *wire.Error) {
 	switch {
 	case requested == 0:
 		return fallback, nil
-	case requested > maxPage:
+	case requested > maxPageSize:
 		return 0, wire.FieldError(wire.InvalidRequest, "limit", "must be an integer from 1 to 500")
 	}
 	return int(requested), nil
@@ -80,15 +80,15 @@ type pageBuilder interface {
 	skip(events.EffectID) bool // counts an effect that is known not to match
 }
 
-// walk creates a page builder by calling `begin`, and then feeds the builder candidate effects,
+// fillPage creates a page builder by calling `begin`, and then feeds the builder candidate effects,
 // newest first, until the page is full.
-func (q *Queries) walk(f *filter, before events.EffectID, begin func(*aggregate.State) pageBuilder) *wire.Error {
-	err := q.projection.snapshot(func(s snapshot) error {
+func (q *Queries) fillPage(f *filter, before events.EffectID, begin func(*aggregate.State) pageBuilder) *wire.Error {
+	err := q.projection.withSnapshot(func(s snapshot) error {
 		page := begin(s.state)
 		var readErr error
 		err := scanNewestFirst(s.rows, f.spans(before), func(id events.EffectID, summary []byte) bool {
 			if !s.state.InMemory(id) {
-				out, err := f.rulesOut(s.rows, id, summary)
+				out, err := f.isExcludedBySummary(s.rows, id, summary)
 				if readErr = err; out || err != nil {
 					return err == nil && page.skip(id)
 				}
@@ -103,7 +103,7 @@ func (q *Queries) walk(f *filter, before events.EffectID, begin func(*aggregate.
 		err = nil
 	}
 	if err != nil {
-		return unreadableError(err)
+		return newUnavailableError(err)
 	}
 	return nil
 }
@@ -129,8 +129,8 @@ func newPage[T comparable](s *aggregate.State, f *filter, limit int, show func(*
 // countScanned counts an effect toward the page's scan limit. It returns false if the limit has
 // already been reached.
 func (p *page[T]) countScanned() bool {
-	if p.scanned++; p.scanned > pageScan {
-		p.Cursor = p.filter.cursor(p.last)
+	if p.scanned++; p.scanned > maxScannedPerPage {
+		p.Cursor = p.filter.encodeCursor(p.last)
 		return false
 	}
 	return true
@@ -154,8 +154,8 @@ func (p *page[T]) add(id events.EffectID) bool {
 	if e := p.state.Effect(id); e != nil {
 		item, size = p.render(e)
 	}
-	if item != none && len(p.Items) > 0 && (len(p.Items) == p.limit || p.bytes+size > pageBytes) {
-		p.Cursor = p.filter.cursor(p.last)
+	if item != none && len(p.Items) > 0 && (len(p.Items) == p.limit || p.bytes+size > maxPageBytes) {
+		p.Cursor = p.filter.encodeCursor(p.last)
 		return false
 	}
 	p.last = id

@@ -41,14 +41,14 @@ func readAllPages(t fataler, q *Queries, c aggregate.Caller, r wire.ListRequest,
 
 // Paging through a list returns every matching effect exactly once, newest first. This is true for
 // any page size, even if effects change between pages or the store is unavailable.
-func TestListPages(t *testing.T) {
+func TestListPaginationReturnsEachEffectOnce(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		w := newWorld(t)
-		w.grow(rt, 40-rapid.IntRange(0, 39).Draw(rt, "fewer"))
-		p := open(rt, "p", vfs.NewMem())
+		w := newSimulatedLedger(t)
+		w.runRandomBatches(rt, 40-rapid.IntRange(0, 39).Draw(rt, "fewer"))
+		p := mustOpen(rt, "p", vfs.NewMem())
 		defer func() { _ = p.Close() }()
-		apply(rt, p, w.entries...)
-		q := queries(p, w)
+		mustApply(rt, p, w.entries...)
+		q := newTestQueries(p, w)
 		r := wire.ListRequest{Limit: int64(rapid.IntRange(1, 5).Draw(rt, "limit")),
 			State:     rapid.SampledFrom(append(make([]string, 7), stateNames()...)).Draw(rt, "state"),
 			Operation: rapid.SampledFrom([]events.OperationName{"", "", "", "", "charge", "pay"}).Draw(rt, "operation"),
@@ -63,15 +63,15 @@ func TestListPages(t *testing.T) {
 		c := rapid.SampledFrom([]aggregate.Caller{producer, otherProducer, operator, auditor}).Draw(rt, "who")
 		want := expectedList(w.state, c, r, w.at)
 		if rapid.Bool().Draw(rt, "without a store") {
-			p.monitor.set(errors.New("injected failure"))
+			p.monitor.markFailed(errors.New("injected failure"))
 		}
 		now := w.at
 		p.opts.Now = func() events.Instant { return now }
 		var got []events.EffectID
 		for _, v := range readAllPages(rt, q, c, r, func() {
-			w.must(aggregate.ChangePolicy{Text: policyText + "// " + fmt.Sprint(w.ids) + "\n"})
-			w.do(w.prepare(producer, "charge", "root", "r9", false))
-			apply(rt, p, w.entries[p.State().Seq():]...)
+			w.mustExecute(aggregate.ChangePolicy{Text: policyText + "// " + fmt.Sprint(w.ids) + "\n"})
+			w.execute(w.newPrepareCommand(producer, "charge", "root", "r9", false))
+			mustApply(rt, p, w.entries[p.State().Seq():]...)
 		}) {
 			if slices.Contains(want, v.EffectID) || !v.CreatedAt.Time().After(now.Time()) {
 				got = append(got, v.EffectID)
@@ -111,15 +111,15 @@ func expectedList(s *aggregate.State, c aggregate.Caller, r wire.ListRequest, at
 
 // The `since` and `until` filters are exact, even though the timestamps in effect IDs have only
 // millisecond precision.
-func TestListBounds(t *testing.T) {
-	w := newWorld(t)
+func TestListTimeBoundsAreExact(t *testing.T) {
+	w := newSimulatedLedger(t)
 	start := w.at
 	var ids []events.EffectID
 	for _, µs := range []int{300, 700, 1300} {
 		w.at = start.Add(time.Duration(µs) * time.Microsecond)
-		ids = append(ids, w.admitted())
+		ids = append(ids, w.createAdmittedEffect())
 	}
-	_, q := projectWorld(t, w)
+	_, q := newPopulatedProjection(t, w)
 	for _, c := range []struct {
 		since, until int // microseconds; 0 means no bound
 		want         []events.EffectID
@@ -147,10 +147,10 @@ func TestListBounds(t *testing.T) {
 // A cursor is valid only for the query that produced it, and only for the caller who made that
 // query.
 func TestCursorIsBoundToQueryAndCaller(t *testing.T) {
-	w := newWorld(t)
-	w.settled()
-	w.settled()
-	_, q := projectWorld(t, w)
+	w := newSimulatedLedger(t)
+	w.createSettledEffect()
+	w.createSettledEffect()
+	_, q := newPopulatedProjection(t, w)
 	first := mustCall[*wire.List[*wire.Effect]](t, q, producer, wire.EffectList, `{"limit":1,"state":"settled"}`)
 	if first.Cursor == "" {
 		t.Fatal("no cursor")
@@ -168,17 +168,17 @@ func TestCursorIsBoundToQueryAndCaller(t *testing.T) {
 
 // An expired effect is listed as refused even before the log records its expiry. It appears in the
 // correct order among the effects whose refusal has already been logged.
-func TestListShowsExpiry(t *testing.T) {
-	w := newWorld(t)
+func TestListShowsExpiredEffectsAsRefused(t *testing.T) {
+	w := newSimulatedLedger(t)
 	var ids []events.EffectID
 	for _, op := range []events.OperationName{"pay", "charge", "pay", "charge", "pay"} {
-		ids = append(ids, w.must(w.prepare(producer, op, "root", "r1", false))[0].EffectID)
+		ids = append(ids, w.mustExecute(w.newPrepareCommand(producer, op, "root", "r1", false))[0].EffectID)
 	}
-	w.must(aggregate.Withdraw{Caller: producer, EffectID: ids[2]})
+	w.mustExecute(aggregate.Withdraw{Caller: producer, EffectID: ids[2]})
 	w.at = w.at.Add(11 * time.Minute)
 	p := newTestProjection(t)
-	apply(t, p, w.entries...)
-	q := queries(p, w)
+	mustApply(t, p, w.entries...)
+	q := newTestQueries(p, w)
 	list := func(state wire.State) []events.EffectID {
 		var out []events.EffectID
 		for _, v := range readAllPages(t, q, producer, wire.ListRequest{State: string(state), Limit: 2}, func() {}) {
@@ -209,19 +209,19 @@ func TestListShowsExpiry(t *testing.T) {
 
 // A page is limited by the message size as well as by the item limit.
 func TestPageIsLimitedByMessageSize(t *testing.T) {
-	w := newWorld(t)
+	w := newSimulatedLedger(t)
 	var commands []aggregate.Command
 	for range 40 {
-		c := w.prepare(producer, "charge", "root", "r1", true).(aggregate.Prepare)
+		c := w.newPrepareCommand(producer, "charge", "root", "r1", true).(aggregate.Prepare)
 		service := strings.Repeat("s", 250)
 		c.Request.Service = &service
 		commands = append(commands, c)
 	}
-	w.must(commands...)
-	_, q := projectWorld(t, w)
+	w.mustExecute(commands...)
+	_, q := newPopulatedProjection(t, w)
 	for _, size := range []int64{1, 20_000} {
 		p := newPage(w.state, &filter{caller: producer}, 500, func(e *aggregate.Effect) (*wire.Effect, int64) { return w.state.View(e, w.at), e.Size })
-		p.bytes = pageBytes - size
+		p.bytes = maxPageBytes - size
 		scanLiveNewestFirst(w.state, "", p.add)
 		if len(p.Items) == 0 || len(p.Items) == 40 || p.Cursor == "" {
 			t.Errorf("%d left: %d items, cursor %q", size, len(p.Items), p.Cursor)
@@ -234,19 +234,19 @@ func TestPageIsLimitedByMessageSize(t *testing.T) {
 
 // Each list reply reflects a single log position, even while new entries are being applied
 // (invariant P4).
-func TestListWhileApplying(t *testing.T) {
-	w := newWorld(t)
+func TestListIsConsistentDuringApply(t *testing.T) {
+	w := newSimulatedLedger(t)
 	p := newTestProjection(t)
-	apply(t, p, w.entries...)
-	q := queries(p, w)
+	mustApply(t, p, w.entries...)
+	q := newTestQueries(p, w)
 	start := len(w.entries)
 	for range 60 {
-		id := w.admitted()
-		w.must(w.claim(id))
+		id := w.createAdmittedEffect()
+		w.mustExecute(w.newClaimCommand(id))
 	}
 	folds := map[uint64]*aggregate.State{}
 	for n := start; n <= len(w.entries); n++ {
-		folds[uint64(n)] = w.fold(uint64(n))
+		folds[uint64(n)] = w.replayEntries(uint64(n))
 	}
 	done := make(chan struct{})
 	go func() {

@@ -14,7 +14,7 @@ import (
 // If the store is small, load reads every row and verifies that the records and indexes agree
 // (invariant P6). If the store is large, load reads only the non-terminal records, and Pebble
 // verifies the remaining rows when they are first read.
-func load(db *pebble.DB, v *views, f *storeMonitor, resident int) (*aggregate.State, aggregate.Trace, error) {
+func load(db *pebble.DB, v *viewRegistry, f *storeMonitor, resident int) (*aggregate.State, aggregate.Trace, error) {
 	var trace aggregate.Trace
 	state, err := loadState(db, v, f, resident)
 	if err == nil && state != nil && state.Seq() > 0 {
@@ -31,16 +31,16 @@ func load(db *pebble.DB, v *views, f *storeMonitor, resident int) (*aggregate.St
 	case state != nil:
 		return state, trace, nil
 	}
-	return aggregate.New(), trace, db.Set(formatKey(), []byte(format), pebble.NoSync)
+	return aggregate.New(), trace, db.Set(formatVersionKey(), []byte(storeFormatVersion), pebble.NoSync)
 }
 
 // loadState reads the state from the store. It returns a nil state if the store is empty.
-func loadState(db *pebble.DB, v *views, f *storeMonitor, resident int) (*aggregate.State, error) {
+func loadState(db *pebble.DB, v *viewRegistry, f *storeMonitor, resident int) (*aggregate.State, error) {
 	empty, err := isEmpty(db)
 	if err != nil || empty {
 		return nil, err
 	}
-	found, err := get(db, formatKey())
+	found, err := get(db, formatVersionKey())
 	if err == nil {
 		err = v.dicts.open(db)
 	}
@@ -49,10 +49,10 @@ func loadState(db *pebble.DB, v *views, f *storeMonitor, resident int) (*aggrega
 		return nil, errors.New("the store is missing its format version")
 	case err != nil:
 		return nil, err
-	case string(found) != format:
+	case string(found) != storeFormatVersion:
 		return nil, errors.New("the store was created by another version of effectd")
 	}
-	state, err := aggregate.Restore(v.take(db, f, 0, ""), resident)
+	state, err := aggregate.Restore(v.openView(db, f, 0, ""), resident)
 	if err == nil && state.Seq() == 0 && state.Any() {
 		err = errors.New("the store contains records, but does not record which log entry was applied last")
 	}
@@ -90,11 +90,11 @@ func checkConsistency(db pebble.Reader, s *aggregate.State) error {
 	for i, table := range listTables {
 		err := scan(db, []byte{table}, func(rest, _ []byte) error {
 			rows++
-			id, err := effectOf(table, rest)
+			id, err := parseEffectIDFromKey(table, rest)
 			if err != nil {
 				return err
 			}
-			if want := listRows(s.Effect(id))[i]; want == nil || !bytes.Equal(want[1:], rest) {
+			if want := listIndexKeys(s.Effect(id))[i]; want == nil || !bytes.Equal(want[1:], rest) {
 				return fmt.Errorf("table %c has a row without a matching effect", table)
 			}
 			return nil

@@ -11,21 +11,23 @@ import (
 
 // EffectOfName returns the ID of the effect with the given run ID and causal ID, or "" if there is
 // none. It also finds effects that have been collected.
-func (p *Projection) EffectOfName(n Name) (events.EffectID, error) { return p.effect(nameKey(n)) }
+func (p *Projection) EffectOfName(n Name) (events.EffectID, error) {
+	return p.lookupEffectID(nameKey(n))
+}
 
 // EffectOfIntent returns the effect with the given intent digest, or "" if there is none.
 func (p *Projection) EffectOfIntent(d events.Digest) (events.EffectID, error) {
-	return p.effect(intentKey(d))
+	return p.lookupEffectID(intentKey(d))
 }
 
 // EffectOfIdempotencyKey returns the ID of the first attempt of the step that an idempotency key
 // belongs to, or "" if there is none. It also accepts the key in the format in which it was sent to
 // the service.
 func (p *Projection) EffectOfIdempotencyKey(k events.IdempotencyKey) (found events.EffectID, err error) {
-	if found, err = p.effect(idempotencyKey(k)); found != "" || err != nil {
+	if found, err = p.lookupEffectID(idempotencyKey(k)); found != "" || err != nil {
 		return found, err
 	}
-	err = p.snapshot(func(s snapshot) error {
+	err = p.withSnapshot(func(s snapshot) error {
 		for _, head := range operation.KeyHeads(string(k)) {
 			prefix := idempotencyPrefix(head)
 			if err := scan(s.rows, prefix, func(rest, id []byte) error {
@@ -42,24 +44,24 @@ func (p *Projection) EffectOfIdempotencyKey(k events.IdempotencyKey) (found even
 	return found, err
 }
 
-func (p *Projection) effect(key []byte) (events.EffectID, error) {
-	id, err := p.row(key)
+func (p *Projection) lookupEffectID(key []byte) (events.EffectID, error) {
+	id, err := p.readRow(key)
 	return events.EffectID(id), err
 }
 
 // NameOf returns the [Name] that the producer gave to an effect, or the zero Name if there is no
 // such effect. It also finds effects that have been collected.
 func (p *Projection) NameOf(id events.EffectID) (Name, error) {
-	value, err := p.row(namedKey(id))
+	value, err := p.readRow(nameByEffectKey(id))
 	if err != nil || value == nil {
 		return Name{}, err
 	}
 	return readName(value)
 }
 
-// row returns the value of a row, or nil if it does not exist.
-func (p *Projection) row(key []byte) (value []byte, err error) {
-	err = p.snapshot(func(s snapshot) error {
+// readRow returns the value of a row, or nil if it does not exist.
+func (p *Projection) readRow(key []byte) (value []byte, err error) {
+	err = p.withSnapshot(func(s snapshot) error {
 		value, err = get(s.rows, key)
 		if errors.Is(err, pebble.ErrNotFound) {
 			return nil
@@ -73,7 +75,7 @@ func (p *Projection) row(key []byte) (value []byte, err error) {
 // that are later than `after`.
 func (p *Projection) Positions(id events.EffectID, after events.Position) ([]events.Position, error) {
 	var out []events.Position
-	err := p.snapshot(func(s snapshot) error {
+	err := p.withSnapshot(func(s snapshot) error {
 		return scan(s.rows, positionPrefix(id), func(rest, value []byte) error {
 			all, err := decodePositions(rest, value)
 			for _, at := range all {
@@ -87,21 +89,21 @@ func (p *Projection) Positions(id events.EffectID, after events.Position) ([]eve
 	return out, err
 }
 
-// collected returns the small record that remains after an effect has been collected, or nil if the
-// effect is still live or does not exist. If the store has failed, collected falls back to scanning
-// all effect names in the state.
-func (p *Projection) collected(s *aggregate.State, id events.EffectID) (*aggregate.Causal, error) {
+// findCollectedRecord returns the small record that remains after an effect has been collected, or
+// nil if the effect is still live or does not exist. If the store has failed, collected falls back
+// to scanning all effect names in the state.
+func (p *Projection) findCollectedRecord(s *aggregate.State, id events.EffectID) (*aggregate.Causal, error) {
 	n, err := p.NameOf(id)
 	switch {
 	case errors.Is(err, ErrClosed):
 		return nil, err
 	case err != nil:
-		return collected(s.CausalOf(id), id), nil //nolint:nilerr // fall back to scanning the state
+		return matchCollectedRecord(s.CausalOf(id), id), nil //nolint:nilerr // fall back to scanning the state
 	}
-	return collected(s.Causal(n.Tenant, n.RunID, n.CausalID), id), nil
+	return matchCollectedRecord(s.Causal(n.Tenant, n.RunID, n.CausalID), id), nil
 }
 
-func collected(c *aggregate.Causal, id events.EffectID) *aggregate.Causal {
+func matchCollectedRecord(c *aggregate.Causal, id events.EffectID) *aggregate.Causal {
 	if c == nil || !c.Collected || c.EffectID != id {
 		return nil
 	}

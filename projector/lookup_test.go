@@ -11,12 +11,12 @@ import (
 type recordName = aggregate.Key
 
 // An effect can be looked up by any of its identifiers, even after it has been collected.
-func TestLookups(t *testing.T) {
-	w := newWorld(t)
-	id := w.settled()
+func TestLookupByEachIdentifier(t *testing.T) {
+	w := newSimulatedLedger(t)
+	id := w.createSettledEffect()
 	e := w.state.Effect(id)
 	p := newTestProjection(t)
-	apply(t, p, w.entries...)
+	mustApply(t, p, w.entries...)
 	name := Name{Tenant: "main", RunID: e.Prepared.Context.RunID, CausalID: e.Prepared.Context.CausalID}
 	check := func(events_ int) {
 		t.Helper()
@@ -39,8 +39,8 @@ func TestLookups(t *testing.T) {
 	}
 	check(5)
 	w.at = w.at.Add(200 * time.Hour)
-	w.must(aggregate.Collect{Limit: 10})
-	apply(t, p, w.entries[len(w.entries)-1])
+	w.mustExecute(aggregate.Collect{Limit: 10})
+	mustApply(t, p, w.entries[len(w.entries)-1])
 	check(6)
 	if got, err := p.EffectOfIntent("none"); got != "" || err != nil {
 		t.Error(got, err)
@@ -54,14 +54,14 @@ func TestLookups(t *testing.T) {
 func TestKeysDoNotCollide(t *testing.T) {
 	seen := map[string]bool{}
 	for _, names := range [][]string{{"a", "b"}, {"ab", ""}, {"", "ab"}, {"a\x00b"}, {"a", "\x00b"}, {"a\x01b", ""}, {"a", "b", ""}, {"a"}} {
-		key := string(keyOf('X', names...))
+		key := string(makeKey('X', names...))
 		if seen[key] {
 			t.Errorf("%q", names)
 		}
 		seen[key] = true
 	}
 	n := Name{"t", "r\x00", "\x01c"}
-	if got, err := readName(n.value()); got != n || err != nil {
+	if got, err := readName(n.encode()); got != n || err != nil {
 		t.Error(got, err)
 	}
 	for _, bad := range []string{"", "\x02a", "\x01a\x01b", "\x01a\x01b\x01cx", "\xff"} {

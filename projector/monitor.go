@@ -34,9 +34,9 @@ func newStoreMonitor(o Options) *storeMonitor {
 	return &storeMonitor{log: o.Logger, fence: &fence{FS: o.FS}, dead: make(chan struct{})}
 }
 
-// set marks the store as failed. A failed store can still be closed, and can be reopened after a
-// rebuild.
-func (m *storeMonitor) set(err error) {
+// markFailed marks the store as failed. A failed store can still be closed, and can be reopened
+// after a rebuild.
+func (m *storeMonitor) markFailed(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.first == nil {
@@ -45,14 +45,14 @@ func (m *storeMonitor) set(err error) {
 	}
 }
 
-// readFailed records a failed read. Unless the process merely ran out of file descriptors or
+// recordReadFailure records a failed read. Unless the process merely ran out of file descriptors or
 // memory, the error is treated as corruption, so that the store is rebuilt. This is necessary
 // because Pebble does not report a truncated or missing file as corruption.
-func (m *storeMonitor) readFailed(err error) {
+func (m *storeMonitor) recordReadFailure(err error) {
 	if !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) && !errors.Is(err, syscall.ENOMEM) && !pebble.IsCorruptionError(err) {
 		err = fmt.Errorf("%w: %w", pebble.ErrCorruption, err)
 	}
-	m.set(err)
+	m.markFailed(err)
 }
 
 // isStoreError reports whether err was caused by the store's files rather than by the calling code.
@@ -64,7 +64,7 @@ func isStoreError(err error) bool {
 
 // markDead records a failure so severe that the store cannot even be closed.
 func (m *storeMonitor) markDead(err error) {
-	m.set(err)
+	m.markFailed(err)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.isDead {
@@ -73,31 +73,32 @@ func (m *storeMonitor) markDead(err error) {
 	}
 }
 
-func (m *storeMonitor) get() error {
+func (m *storeMonitor) firstError() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.first
 }
 
-// guard runs work in a new goroutine, and blocks until work returns or the store is marked dead.
-func (m *storeMonitor) guard(work func() error) error {
+// runGuarded runs work in a new goroutine, and blocks until work returns or the store is marked
+// dead.
+func (m *storeMonitor) runGuarded(work func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- work() }()
 	select {
 	case err := <-done:
 		return err
 	case <-m.dead:
-		return m.get()
+		return m.firstError()
 	}
 }
 
 // close closes the store. If the store has been marked dead, it cannot be closed safely, so close
 // blocks all further writes to its files instead.
 func (m *storeMonitor) close(db *pebble.DB) error {
-	err := m.guard(func() error {
+	err := m.runGuarded(func() error {
 		select {
 		case <-m.dead:
-			return m.get()
+			return m.firstError()
 		default:
 			return db.Close()
 		}
@@ -130,7 +131,7 @@ func (m *storeMonitor) Fatalf(format string, args ...any) {
 // corrupt file.
 func (m *storeMonitor) onBackgroundError(err error) {
 	if pebble.IsCorruptionError(err) {
-		m.set(err)
+		m.markFailed(err)
 		return
 	}
 	m.markDead(err)
@@ -138,5 +139,5 @@ func (m *storeMonitor) onBackgroundError(err error) {
 }
 
 func (m *storeMonitor) onCorruption(c pebble.DataCorruptionInfo) {
-	m.set(fmt.Errorf("%w: %w", pebble.ErrCorruption, c.Details))
+	m.markFailed(fmt.Errorf("%w: %w", pebble.ErrCorruption, c.Details))
 }

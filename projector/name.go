@@ -9,9 +9,9 @@ type Name struct {
 	CausalID events.CausalID
 }
 
-// value encodes n for storage in the table that maps effect IDs to names (table B).
-func (n Name) value() []byte {
-	return keyOf(tableNamed, string(n.Tenant), string(n.RunID), string(n.CausalID))[1:]
+// encode encodes n for storage in the table that maps effect IDs to names (table B).
+func (n Name) encode() []byte {
+	return makeKey(tableNameByEffect, string(n.Tenant), string(n.RunID), string(n.CausalID))[1:]
 }
 
 func readName(b []byte) (n Name, err error) {

@@ -16,7 +16,7 @@ type span struct {
 	from, to string
 }
 
-func (s span) options() *pebble.IterOptions {
+func (s span) iterOptions() *pebble.IterOptions {
 	o := &pebble.IterOptions{LowerBound: append(slices.Clone(s.prefix), s.from...), UpperBound: prefixEnd(s.prefix)}
 	if s.to != "" {
 		o.UpperBound = append(slices.Clone(s.prefix), s.to...)
@@ -36,33 +36,33 @@ func scanNewestFirst(rows pebble.Reader, spans []span, f func(events.EffectID, [
 	// the current effect ID of each iterator, or "" if the iterator is exhausted
 	heads := make([]string, len(spans))
 	for i, s := range spans {
-		it, err := rows.NewIter(s.options())
+		it, err := rows.NewIter(s.iterOptions())
 		if err != nil {
 			return err
 		}
 		its = append(its, it)
-		heads[i] = idAt(it, s.prefix, it.Last())
+		heads[i] = currentEffectID(it, s.prefix, it.Last())
 	}
 	for {
-		i, id := greatestID(heads)
+		i, id := findMaxID(heads)
 		if id == "" {
 			return nil
 		}
 		if value, err := its[i].ValueAndErr(); err != nil || !f(events.EffectID(id), value) {
 			return err
 		}
-		heads[i] = idAt(its[i], spans[i].prefix, its[i].Prev())
+		heads[i] = currentEffectID(its[i], spans[i].prefix, its[i].Prev())
 	}
 }
 
-func idAt(it *pebble.Iterator, prefix []byte, valid bool) string {
+func currentEffectID(it *pebble.Iterator, prefix []byte, valid bool) string {
 	if !valid {
 		return ""
 	}
 	return string(it.Key()[len(prefix):])
 }
 
-func greatestID(ids []string) (at int, id string) {
+func findMaxID(ids []string) (at int, id string) {
 	for i, s := range ids {
 		if s > id {
 			at, id = i, s

@@ -10,10 +10,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxOperationPage is the size limit of an operation list page. The limit is close to the maximum
-// message size, because clients that ignore the cursor expect the complete list whenever it fits in
-// one message.
-const maxOperationPage = 2<<20 - 16<<10
+// maxOperationPageBytes is the size limit of an operation list page. The limit is close to the
+// maximum message size, because clients that ignore the cursor expect the complete list whenever it
+// fits in one message.
+const maxOperationPageBytes = 2<<20 - 16<<10
 
 // operationCursor returns the cursor for a page that ends with o. Cursors stay valid because
 // operation versions are never removed.
@@ -21,10 +21,10 @@ func operationCursor(o *aggregate.Operation) string {
 	return string(o.Contract.Name) + "/" + strconv.FormatInt(o.Contract.Version, 10)
 }
 
-// operations handles `operation.list` requests. It returns every registered version of every
+// listOperations handles `operation.list` requests. It returns every registered version of every
 // operation. If the caller is a producer, it also flags the versions that the policy would never
 // allow that producer to use.
-func (q *Queries) operations(ctx context.Context, c aggregate.Caller, r wire.OperationListRequest) (any, *wire.Error) {
+func (q *Queries) listOperations(ctx context.Context, c aggregate.Caller, r wire.OperationListRequest) (any, *wire.Error) {
 	if refusal := q.Fresh(ctx); refusal != nil {
 		return nil, refusal
 	}
@@ -47,7 +47,7 @@ func (q *Queries) operations(ctx context.Context, c aggregate.Caller, r wire.Ope
 		view := state.OperationView(o)
 		view.Refused = user.Role == events.RoleProducer && !state.MayAsk(user, o)
 		size += len(events.CanonicalOf(&view)) + 1
-		if i > 0 && (size > maxOperationPage || int64(i) == r.Limit) {
+		if i > 0 && (size > maxOperationPageBytes || int64(i) == r.Limit) {
 			out.Cursor = operationCursor(all[i-1])
 			break
 		}

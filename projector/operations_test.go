@@ -13,17 +13,17 @@ import (
 
 // An operation list that does not fit in one message is split into pages, which together contain
 // each operation exactly once.
-func TestOperationPages(t *testing.T) {
-	w := newWorld(t)
+func TestLargeOperationListIsPaginated(t *testing.T) {
+	w := newSimulatedLedger(t)
 	for i := range 50 {
 		c, err := operation.Compile("x.yaml", fmt.Appendf(nil, "name: big\nversion: %d\ninput: {description: %s}\nresource: x\nadapter: {kind: nats}\n",
 			i+1, strings.Repeat("x", 45_000)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.must(aggregate.RegisterOperation{Contract: c})
+		w.mustExecute(aggregate.RegisterOperation{Contract: c})
 	}
-	_, q := projectWorld(t, w)
+	_, q := newPopulatedProjection(t, w)
 	for limit, wantPages := range map[int]int{0: 2, 13: 4} {
 		seen, items, pages := map[events.Digest]bool{}, 0, 0
 		for cursor := ""; pages == 0 || cursor != ""; pages++ {

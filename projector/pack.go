@@ -18,14 +18,14 @@ import (
 // compression dictionaries, which shrinks the other records to about a sixth of their size.
 
 const (
-	minPackBytes = 512 // minimum size of a record to compress
+	minCompressBytes = 512 // minimum size of a record to compress
 	// compressedMarker is the first byte of a compressed record. Uncompressed records start with a
 	// brace.
 	compressedMarker byte = 1
-	// If the compression ratio falls below minRatio, a new dictionary is needed.
-	minRatio        = 4
-	dictionaryBytes = 16 << 10
-	maxDictionaries = 24
+	// If the compression ratio falls below minCompressionRatio, a new dictionary is needed.
+	minCompressionRatio = 4
+	dictionaryBytes     = 16 << 10
+	maxDictionaries     = 24
 )
 
 // dictionaries contains the compression dictionaries of one store.
@@ -54,7 +54,7 @@ func newDictionary(text []byte) (*dictionary, error) {
 // open loads the dictionaries of a store.
 func (d *dictionaries) open(rows pebble.Reader) error {
 	return scan(rows, []byte{tableDictionary}, func(rest, text []byte) (err error) {
-		d.last = sequenceOf(rest)
+		d.last = decodeSequence(rest)
 		d.known[d.last], err = newDictionary(bytes.Clone(text))
 		return err
 	})
@@ -67,11 +67,11 @@ func newDictionaries() *dictionaries { return &dictionaries{known: map[uint64]*d
 func (d *dictionaries) maybeAddDictionary(b *pebble.Batch, s *aggregate.State, changed map[aggregate.Key]struct{}) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.cooldown--; d.last > 0 && (d.cooldown > 0 || d.last == maxDictionaries || d.out*minRatio <= d.in) {
+	if d.cooldown--; d.last > 0 && (d.cooldown > 0 || d.last == maxDictionaries || d.out*minCompressionRatio <= d.in) {
 		return nil
 	}
-	sample := longestRecord(s, changed)
-	if len(sample) < minPackBytes {
+	sample := findLongestRecord(s, changed)
+	if len(sample) < minCompressBytes {
 		return nil
 	}
 	var text []byte
@@ -89,8 +89,8 @@ func (d *dictionaries) maybeAddDictionary(b *pebble.Batch, s *aggregate.State, c
 	return b.Set(dictionaryKey(d.last), text, nil)
 }
 
-// longestRecord returns the longest record in a sample of the changed effects.
-func longestRecord(s *aggregate.State, changed map[aggregate.Key]struct{}) (sample []byte) {
+// findLongestRecord returns the longest record in a sample of the changed effects.
+func findLongestRecord(s *aggregate.State, changed map[aggregate.Key]struct{}) (sample []byte) {
 	looked := 0
 	for k := range changed {
 		if k.Kind != aggregate.KindEffect {
@@ -116,7 +116,7 @@ func (d *dictionaries) pack(value []byte, use func([]byte)) {
 	d.mu.Lock()
 	by, n := d.known[d.last], d.last
 	d.mu.Unlock()
-	if by == nil || len(value) < minPackBytes {
+	if by == nil || len(value) < minCompressBytes {
 		use(value)
 		return
 	}

@@ -9,11 +9,11 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// recordSizes returns the total size of all effect records, both as stored and uncompressed, and
-// the number of compression dictionaries.
-func recordSizes(t *testing.T, p *Projection) (stored, whole, dictionaries int) {
+// measureRecordSizes returns the total size of all effect records, both as stored and uncompressed,
+// and the number of compression dictionaries.
+func measureRecordSizes(t *testing.T, p *Projection) (stored, whole, dictionaries int) {
 	t.Helper()
-	err := p.snapshot(func(s snapshot) error {
+	err := p.withSnapshot(func(s snapshot) error {
 		return scan(s.rows, nil, func(key, value []byte) error {
 			switch key[0] {
 			case tableDictionary:
@@ -35,41 +35,41 @@ func recordSizes(t *testing.T, p *Projection) (stored, whole, dictionaries int) 
 // Compression shrinks records without changing their contents (invariant P2), and the dictionaries
 // are reused after a restart.
 func TestRecordsAreCompressed(t *testing.T) {
-	w, dir := newWorld(t), t.TempDir()
+	w, dir := newSimulatedLedger(t), t.TempDir()
 	for range 40 {
-		w.settled()
+		w.createSettledEffect()
 	}
-	p := open(t, dir, nil)
-	apply(t, p, w.entries...)
+	p := mustOpen(t, dir, nil)
+	mustApply(t, p, w.entries...)
 	if err := p.flush(); err != nil {
 		t.Fatal(err)
 	}
-	stored, whole, dictionaries := recordSizes(t, p)
+	stored, whole, dictionaries := measureRecordSizes(t, p)
 	if dictionaries != 1 || stored*2 > whole {
 		t.Errorf("%d bytes of records take %d, with %d dictionaries", whole, stored, dictionaries)
 	}
 	mustClose(t, p)
-	p = open(t, dir, nil)
+	p = mustOpen(t, dir, nil)
 	defer mustClose(t, p)
 	for range 40 {
-		w.settled()
+		w.createSettledEffect()
 	}
-	apply(t, p, w.entries[p.State().Seq():]...)
-	if stored, whole, dictionaries = recordSizes(t, p); dictionaries != 1 || stored*2 > whole {
+	mustApply(t, p, w.entries[p.State().Seq():]...)
+	if stored, whole, dictionaries = measureRecordSizes(t, p); dictionaries != 1 || stored*2 > whole {
 		t.Errorf("after a restart, %d bytes of records take %d, with %d dictionaries", whole, stored, dictionaries)
 	}
-	if digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
+	if mustDigest(t, p) != computeRebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 }
 
 // A damaged compressed record, or a missing dictionary, is reported as corruption.
 func TestDamagedCompressedRecordIsReported(t *testing.T) {
-	w := newWorld(t)
-	id := w.settled()
-	p := open(t, t.TempDir(), nil)
+	w := newSimulatedLedger(t)
+	id := w.createSettledEffect()
+	p := mustOpen(t, t.TempDir(), nil)
 	defer mustClose(t, p)
-	apply(t, p, w.entries...)
+	mustApply(t, p, w.entries...)
 	if err := p.flush(); err != nil {
 		t.Fatal(err)
 	}
@@ -88,11 +88,11 @@ func TestDamagedCompressedRecordIsReported(t *testing.T) {
 // If a record's compression dictionary has been lost, the record is reported as damaged, never as
 // missing (invariant P6).
 func TestLostDictionaryIsReportedAsDamage(t *testing.T) {
-	w := newWorld(t)
-	id := w.settled()
-	p := open(t, t.TempDir(), nil)
+	w := newSimulatedLedger(t)
+	id := w.createSettledEffect()
+	p := mustOpen(t, t.TempDir(), nil)
 	defer func() { _ = p.Close() }() // Close is expected to fail, because the store is damaged
-	apply(t, p, w.entries...)
+	mustApply(t, p, w.entries...)
 	if err := p.flush(); err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestLostDictionaryIsReportedAsDamage(t *testing.T) {
 	}
 	v := newViews()
 	defer v.close()
-	record, err := v.take(p.db, p.monitor, 0, "").Record(aggregate.Key{Kind: aggregate.KindEffect, ID: string(id)})
+	record, err := v.openView(p.db, p.monitor, 0, "").Record(aggregate.Key{Kind: aggregate.KindEffect, ID: string(id)})
 	if !errors.Is(err, ErrUnread) || !pebble.IsCorruptionError(p.Fault()) {
 		t.Errorf("%q %v, and the store has %v", record, err, p.Fault())
 	}

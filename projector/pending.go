@@ -8,10 +8,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// pending handles `permit.pending` requests. It returns the effects that the caller is allowed to
-// approve, newest first. A page can have a cursor to further results even if it is not full.
-func (q *Queries) pending(ctx context.Context, c aggregate.Caller, r wire.PendingRequest) (any, *wire.Error) {
-	limit, refusal := pageLimit(r.Limit, maxPage)
+// listPending handles `permit.pending` requests. It returns the effects that the caller is allowed
+// to approve, newest first. A page can have a cursor to further results even if it is not full.
+func (q *Queries) listPending(ctx context.Context, c aggregate.Caller, r wire.PendingRequest) (any, *wire.Error) {
+	limit, refusal := resolvePageLimit(r.Limit, maxPageSize)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -42,7 +42,7 @@ func (q *Queries) pending(ctx context.Context, c aggregate.Caller, r wire.Pendin
 	}
 	if r.EffectID != "" {
 		begin(q.projection.State()).add(r.EffectID)
-	} else if refusal := q.walk(&f, before, begin); refusal != nil {
+	} else if refusal := q.fillPage(&f, before, begin); refusal != nil {
 		return nil, refusal
 	}
 	reply := &wire.PendingList{Pending: make([]wire.Pending, len(out.Items)), Cursor: out.Cursor, Position: out.Position}

@@ -8,9 +8,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// positions collects the log positions of each effect's events within one batch. They are stored as
-// one row per effect, with the first position in the key and the rest in the value.
-type positions map[events.EffectID]*positionList
+// positionsByEffect collects the log positions of each effect's events within one batch. They are
+// stored as one row per effect, with the first position in the key and the rest in the value.
+type positionsByEffect map[events.EffectID]*positionList
 
 type positionList struct {
 	first, last events.Position
@@ -18,7 +18,7 @@ type positionList struct {
 	others []byte
 }
 
-func (p positions) add(id events.EffectID, at events.Position) {
+func (p positionsByEffect) add(id events.EffectID, at events.Position) {
 	of := p[id]
 	if of == nil {
 		p[id] = &positionList{first: at, last: at}
@@ -29,7 +29,7 @@ func (p positions) add(id events.EffectID, at events.Position) {
 }
 
 // store adds one row of positions per effect to b.
-func (p positions) store(b *pebble.Batch) error {
+func (p positionsByEffect) store(b *pebble.Batch) error {
 	for id, of := range p {
 		if err := b.Set(positionKey(id, of.first), of.others, nil); err != nil {
 			return err
@@ -41,7 +41,7 @@ func (p positions) store(b *pebble.Batch) error {
 // decodePositions decodes a row's positions from its value and from the part of its key that
 // follows [positionPrefix].
 func decodePositions(rest, value []byte) ([]events.Position, error) {
-	at, err := positionOf(rest)
+	at, err := parsePositionKey(rest)
 	all := []events.Position{at}
 	for len(value) > 0 && err == nil {
 		distance, n := binary.Uvarint(value)

@@ -83,15 +83,16 @@ type Projection struct {
 	fresh    map[events.EffectID]struct{} // effects created by the batch's events
 	// charges contains the latest charge of each effect that has changed in the pending batch.
 	charges     map[events.EffectID]charge
-	positions   positions     // positions of the batch's events, by effect
-	window      int           // defaults to catchUpWindow; smaller in tests
-	reopenDelay time.Duration // defaults to minReopenDelay; shorter in tests
-	unflushed   int           // number of events that have been stored but not yet flushed to disk
-	unviewed    int           // number of events stored since the latest view was published
+	positions   positionsByEffect // positions of the batch's events, by effect
+	window      int               // defaults to catchUpWindow; smaller in tests
+	reopenDelay time.Duration     // defaults to minReopenDelay; shorter in tests
+	// number of events that have been stored but not yet flushed to disk
+	unflushed int
+	unviewed  int // number of events stored since the latest view was published
 
 	reading sync.RWMutex // held while the store is in use; acquired before the `storing` mutex
 	db      *pebble.DB
-	views   *views // the open views of db
+	views   *viewRegistry // the open views of db
 	closing sync.Once
 	closed  bool
 }
@@ -112,7 +113,7 @@ func Open(dir string, opts Options) (*Projection, error) {
 		return nil, fmt.Errorf("open projection: %w", errors.Join(err, v.close(), f.close(db)))
 	}
 	p := &Projection{dir: dir, opts: opts, window: catchUpWindow, reopenDelay: minReopenDelay, db: db, views: v, monitor: f, base: state, trace: trace, stored: state.Branch(), backlogDue: make(chan struct{}, 1), done: make(chan struct{}),
-		batch: db.NewBatch(pebble.WithInitialSizeBytes(batchBytes), pebble.WithMaxRetainedSizeBytes(2*storeBytes))}
+		batch: db.NewBatch(pebble.WithInitialSizeBytes(initialBatchBytes), pebble.WithMaxRetainedSizeBytes(2*storeThresholdBytes))}
 	p.state.Store(p.stored)
 	return p, nil
 }
@@ -136,19 +137,19 @@ func (p *Projection) Snapshot() aggregate.Snapshot {
 func (p *Projection) Fault() error {
 	p.reading.RLock()
 	defer p.reading.RUnlock()
-	return p.monitor.get()
+	return p.monitor.firstError()
 }
 
-// missCount is the number of failed record reads in a particular store.
-type missCount struct {
+// failedReadCount is the number of failed record reads in a particular store.
+type failedReadCount struct {
 	monitor *storeMonitor
 	records int64
 }
 
-func (p *Projection) currentMissCount() missCount {
+func (p *Projection) currentFailedReadCount() failedReadCount {
 	p.reading.RLock()
 	defer p.reading.RUnlock()
-	return missCount{p.monitor, p.monitor.missed.Load()}
+	return failedReadCount{p.monitor, p.monitor.missed.Load()}
 }
 
 // now returns the ledger time to use when computing replies from s.
@@ -167,12 +168,12 @@ func (p *Projection) read(f func(*pebble.DB) error) error {
 	if p.closed {
 		return ErrClosed
 	}
-	if err := p.monitor.get(); err != nil {
+	if err := p.monitor.firstError(); err != nil {
 		return err
 	}
 	err := f(p.db)
 	if isStoreError(err) {
-		p.monitor.readFailed(err)
+		p.monitor.recordReadFailure(err)
 	}
 	return err
 }
@@ -186,7 +187,7 @@ func (p *Projection) flush() error {
 		if err := p.store(db); err != nil {
 			return err
 		}
-		return p.monitor.guard(db.Flush)
+		return p.monitor.runGuarded(db.Flush)
 	})
 }
 
@@ -210,5 +211,5 @@ func (p *Projection) close() error {
 	if p.db == nil {
 		return err
 	}
-	return errors.Join(err, p.monitor.guard(p.views.close), p.monitor.close(p.db))
+	return errors.Join(err, p.monitor.runGuarded(p.views.close), p.monitor.close(p.db))
 }

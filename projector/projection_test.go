@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func open(tb fataler, dir string, files vfs.FS) *Projection {
+func mustOpen(tb fataler, dir string, files vfs.FS) *Projection {
 	p, err := Open(dir, Options{FS: files})
 	if err != nil {
 		tb.Fatalf("open: %v", err)
@@ -31,7 +31,7 @@ type fataler interface {
 func newTestProjection(tb testing.TB) *Projection {
 	running := goleak.IgnoreCurrent()
 	tb.Cleanup(func() { goleak.VerifyNone(tb, running) })
-	p := open(tb, "p", vfs.NewMem())
+	p := mustOpen(tb, "p", vfs.NewMem())
 	tb.Cleanup(func() { mustClose(tb, p) })
 	return p
 }
@@ -42,7 +42,7 @@ func mustClose(tb fataler, p *Projection) {
 	}
 }
 
-func apply(tb fataler, p *Projection, entries ...events.Stored) {
+func mustApply(tb fataler, p *Projection, entries ...events.Stored) {
 	for _, e := range entries {
 		if err := p.Apply(context.Background(), e); err != nil {
 			tb.Fatal(err)
@@ -50,7 +50,7 @@ func apply(tb fataler, p *Projection, entries ...events.Stored) {
 	}
 }
 
-func digest(tb fataler, p *Projection) events.Digest {
+func mustDigest(tb fataler, p *Projection) events.Digest {
 	d, err := p.Digest()
 	if err != nil {
 		tb.Fatal(err)
@@ -58,23 +58,23 @@ func digest(tb fataler, p *Projection) events.Digest {
 	return d
 }
 
-// rebuiltDigest returns the digest of a new projection after applying the first n entries one by
-// one.
-func rebuiltDigest(tb fataler, w *world, n uint64) events.Digest {
-	p := open(tb, "p", vfs.NewMem())
+// computeRebuiltDigest returns the digest of a new projection after applying the first n entries
+// one by one.
+func computeRebuiltDigest(tb fataler, w *simulatedLedger, n uint64) events.Digest {
+	p := mustOpen(tb, "p", vfs.NewMem())
 	defer mustClose(tb, p)
-	apply(tb, p, w.entries[:n]...)
-	return digest(tb, p)
+	mustApply(tb, p, w.entries[:n]...)
+	return mustDigest(tb, p)
 }
 
 // The projection always equals the fold of the log, no matter how the entries are batched or when
 // the projection is restarted (invariant P2).
 func TestProjectionMatchesFold(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		w := newWorld(t)
-		w.grow(rt, 40-rapid.IntRange(0, 39).Draw(rt, "fewer"))
+		w := newSimulatedLedger(t)
+		w.runRandomBatches(rt, 40-rapid.IntRange(0, 39).Draw(rt, "fewer"))
 		files := vfs.NewMem()
-		p := open(rt, "p", files)
+		p := mustOpen(rt, "p", files)
 		for rest := w.entries; len(rest) > 0; {
 			n := rapid.IntRange(1, len(rest)).Draw(rt, "group")
 			if err := p.ApplyMany(context.Background(), rest[:n]); err != nil {
@@ -88,15 +88,15 @@ func TestProjectionMatchesFold(t *testing.T) {
 			}
 			if rapid.Bool().Draw(rt, "restart") {
 				mustClose(rt, p)
-				p = open(rt, "p", files)
+				p = mustOpen(rt, "p", files)
 			}
-			if got, want := p.State().Digest(), w.fold(p.State().Seq()).Digest(); got != want {
+			if got, want := p.State().Digest(), w.replayEntries(p.State().Seq()).Digest(); got != want {
 				rt.Fatalf("at entry %d the state is not the fold", p.State().Seq())
 			}
 		}
-		got := digest(rt, p)
+		got := mustDigest(rt, p)
 		mustClose(rt, p)
-		if want := rebuiltDigest(rt, w, uint64(len(w.entries))); got != want {
+		if want := computeRebuiltDigest(rt, w, uint64(len(w.entries))); got != want {
 			rt.Fatal("the rows differ from a rebuilt projection")
 		}
 	})
@@ -112,8 +112,8 @@ func TestGeneratorCoversEventTypes(t *testing.T) {
 	}
 	for range 10 { // repeat, because the rarest event types occur in only a quarter of the runs
 		rapid.Check(t, func(rt *rapid.T) {
-			w := newWorld(t)
-			w.grow(rt, 60)
+			w := newSimulatedLedger(t)
+			w.runRandomBatches(rt, 60)
 			for _, e := range w.entries {
 				for _, ev := range e.Events {
 					delete(missing, ev.Type)
@@ -132,25 +132,25 @@ func TestGeneratorCoversEventTypes(t *testing.T) {
 
 // An entry that arrives out of order is not applied (invariant P5).
 func TestApplyRejectsOutOfOrderEntries(t *testing.T) {
-	w := newWorld(t)
-	w.settled()
+	w := newSimulatedLedger(t)
+	w.createSettledEffect()
 	p := newTestProjection(t)
-	apply(t, p, w.entries[:2]...)
-	before := digest(t, p)
+	mustApply(t, p, w.entries[:2]...)
+	before := mustDigest(t, p)
 	for name, e := range map[string]events.Stored{"again": w.entries[1], "gap": w.entries[3], "other chain": withBrokenChain(w.entries[2])} {
 		var d *eventlog.Distrust
 		if err := p.Apply(context.Background(), e); !errors.As(err, &d) || d.Seq != e.Seq {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if p.State().Seq() != 2 || digest(t, p) != before {
+	if p.State().Seq() != 2 || mustDigest(t, p) != before {
 		t.Error("something was applied")
 	}
 	// In a batch, the entries before the invalid entry are still applied.
 	if err := p.ApplyMany(context.Background(), []events.Stored{w.entries[2], withBrokenChain(w.entries[3])}); !errors.Is(err, eventlog.ErrUntrusted) {
 		t.Error(err)
 	}
-	if p.State().Seq() != 3 || digest(t, p) != rebuiltDigest(t, w, 3) {
+	if p.State().Seq() != 3 || mustDigest(t, p) != computeRebuiltDigest(t, w, 3) {
 		t.Errorf("entry %d", p.State().Seq())
 	}
 }
@@ -166,7 +166,7 @@ func withBrokenChain(e events.Stored) events.Stored {
 // A directory can be opened by only one projection at a time.
 func TestOpenRefusesDirectoryInUse(t *testing.T) {
 	dir := t.TempDir()
-	p := open(t, dir, nil)
+	p := mustOpen(t, dir, nil)
 	defer mustClose(t, p)
 	if _, err := Open(dir, Options{}); !errors.Is(err, ErrInUse) {
 		t.Error(err)
@@ -179,10 +179,10 @@ func TestOpenRefusesDirectoryInUse(t *testing.T) {
 	}
 }
 
-func TestClose(t *testing.T) {
-	w := newWorld(t)
+func TestOperationsFailAfterClose(t *testing.T) {
+	w := newSimulatedLedger(t)
 	p := newTestProjection(t)
-	apply(t, p, w.entries...)
+	mustApply(t, p, w.entries...)
 	waited := make(chan error)
 	go func() {
 		waited <- p.AwaitPosition(context.Background(), events.Position{Seq: 1000})
@@ -194,7 +194,7 @@ func TestClose(t *testing.T) {
 	if err := p.Apply(context.Background(), withBrokenChain(w.entries[0])); err == nil {
 		t.Error("applied")
 	}
-	w.admitted()
+	w.createAdmittedEffect()
 	if err := p.Apply(context.Background(), w.entries[len(w.entries)-1]); !errors.Is(err, ErrClosed) {
 		t.Error(err)
 	}

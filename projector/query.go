@@ -53,36 +53,36 @@ func NewQueries(p *Projection, l reader, n node) *Queries {
 // Serve returns the handler for each read-only verb.
 func (q *Queries) Serve() map[wire.Verb]endpoint.Serve {
 	return map[wire.Verb]endpoint.Serve{
-		wire.EffectGet:     q.failOnUnread(endpoint.Decoded(q.get)),
-		wire.EffectList:    q.failOnUnread(endpoint.Decoded(q.list)),
-		wire.EffectHistory: q.failOnUnread(endpoint.Decoded(q.history)),
-		wire.PermitPending: q.failOnUnread(endpoint.Decoded(q.pending)),
-		wire.TaskGet:       q.failOnUnread(endpoint.Decoded(q.task)),
-		wire.TaskList:      q.failOnUnread(endpoint.Decoded(q.tasks)),
-		wire.LedgerReport:  q.failOnUnread(endpoint.Decoded(q.report)),
-		wire.RunGet:        q.failOnUnread(endpoint.Decoded(q.run)),
-		wire.OperationList: endpoint.Decoded(q.operations),
-		wire.LedgerStatus:  endpoint.Decoded(q.status),
+		wire.EffectGet:     q.failOnReadError(endpoint.Decoded(q.get)),
+		wire.EffectList:    q.failOnReadError(endpoint.Decoded(q.list)),
+		wire.EffectHistory: q.failOnReadError(endpoint.Decoded(q.history)),
+		wire.PermitPending: q.failOnReadError(endpoint.Decoded(q.listPending)),
+		wire.TaskGet:       q.failOnReadError(endpoint.Decoded(q.getTask)),
+		wire.TaskList:      q.failOnReadError(endpoint.Decoded(q.listTasks)),
+		wire.LedgerReport:  q.failOnReadError(endpoint.Decoded(q.report)),
+		wire.RunGet:        q.failOnReadError(endpoint.Decoded(q.getRun)),
+		wire.OperationList: endpoint.Decoded(q.listOperations),
+		wire.LedgerStatus:  endpoint.Decoded(q.getStatus),
 	}
 }
 
-// failOnUnread wraps a handler so that the request fails if any record read fails while the handler
-// is running. Otherwise an unreadable terminal record would be reported as nonexistent.
-func (q *Queries) failOnUnread(serve endpoint.Serve) endpoint.Serve {
+// failOnReadError wraps a handler so that the request fails if any record read fails while the
+// handler is running. Otherwise an unreadable terminal record would be reported as nonexistent.
+func (q *Queries) failOnReadError(serve endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		before := q.projection.currentMissCount()
+		before := q.projection.currentFailedReadCount()
 		reply, refusal := serve(ctx, r)
-		if q.projection.currentMissCount() != before {
-			return nil, unreadableError(ErrUnread)
+		if q.projection.currentFailedReadCount() != before {
+			return nil, newUnavailableError(ErrUnread)
 		}
 		return reply, refusal
 	}
 }
 
-// freshTimeout limits how long a read waits for the projection to apply acknowledged entries. If
-// the wait times out, [Queries.Fresh] waits once more, so that the projection still has a chance to
-// catch up if the whole machine was stalled during the first wait.
-const freshTimeout = 2 * time.Second
+// freshnessTimeout limits how long a read waits for the projection to apply acknowledged entries.
+// If the wait times out, [Queries.Fresh] waits once more, so that the projection still has a chance
+// to catch up if the whole machine was stalled during the first wait.
+const freshnessTimeout = 2 * time.Second
 
 // awaitMinPosition blocks until the projection reaches the request's min_position. If min_position
 // is not set, it calls Fresh instead.
@@ -102,7 +102,7 @@ func (q *Queries) awaitMinPosition(ctx context.Context, minPosition string, time
 		return wire.FieldError(wire.WaitTimeout, "min_position", "the projection has not caught up to this log position yet; "+
 			"retry the request")
 	}
-	return unreadableError(err)
+	return newUnavailableError(err)
 }
 
 // Fresh waits until the projection has applied every entry that this node has acknowledged, so that
@@ -115,12 +115,12 @@ func (q *Queries) Fresh(ctx context.Context) *wire.Error {
 	}
 	at := events.Position{Seq: q.node.Acknowledged()}
 	for range 2 {
-		err := q.awaitWithTimeout(ctx, freshTimeout, at)
+		err := q.awaitWithTimeout(ctx, freshnessTimeout, at)
 		if err == nil {
 			return nil
 		}
 		if !errors.Is(err, context.DeadlineExceeded) {
-			return unreadableError(err)
+			return newUnavailableError(err)
 		}
 	}
 	return nil
@@ -132,7 +132,7 @@ func (q *Queries) awaitWithTimeout(ctx context.Context, d time.Duration, at even
 	return q.projection.AwaitPosition(ctx, at)
 }
 
-func unreadableError(err error) *wire.Error {
+func newUnavailableError(err error) *wire.Error {
 	if errors.Is(err, ErrClosed) || errors.Is(err, context.Canceled) {
 		return wire.NewError(wire.LedgerUnavailable, "the node is stopping")
 	}

@@ -28,7 +28,9 @@ func (fakeNode) Standing() Standing {
 	return Standing{Trusted: true, ClockTrusted: true, Dispatching: true, Node: "n1", Program: "test", LogBytes: 7}
 }
 
-func queries(p *Projection, w *world) *Queries { return NewQueries(p, w.log, fakeNode(0)) }
+func newTestQueries(p *Projection, w *simulatedLedger) *Queries {
+	return NewQueries(p, w.log, fakeNode(0))
+}
 
 func call(q *Queries, c aggregate.Caller, v wire.Verb, body string) (any, *wire.Error) {
 	return q.Serve()[v](context.Background(), endpoint.Request{Caller: endpoint.Caller{Tenant: c.Tenant, Principal: c.Principal}, Verb: v, Body: []byte(body)})
@@ -50,41 +52,41 @@ func mustRefuse(t fataler, q *Queries, c aggregate.Caller, v wire.Verb, body str
 	return refusal
 }
 
-// projectWorld applies all of w's entries to a new projection, and returns the projection and a
-// [Queries] that reads from it.
-func projectWorld(t *testing.T, w *world) (*Projection, *Queries) {
+// newPopulatedProjection applies all of w's entries to a new projection, and returns the projection
+// and a [Queries] that reads from it.
+func newPopulatedProjection(t *testing.T, w *simulatedLedger) (*Projection, *Queries) {
 	p := newTestProjection(t)
 	p.opts.Now = func() events.Instant { return w.at }
-	apply(t, p, w.entries...)
-	return p, queries(p, w)
+	mustApply(t, p, w.entries...)
+	return p, newTestQueries(p, w)
 }
 
-func byID(id events.EffectID) string { return fmt.Sprintf(`{"effect_id":%q}`, id) }
+func formatEffectIDRequest(id events.EffectID) string { return fmt.Sprintf(`{"effect_id":%q}`, id) }
 
 // If the caller is not allowed to see an object, the reply is the same as if the object did not
 // exist (invariant P7).
 func TestHiddenObjectsAppearNonexistent(t *testing.T) {
-	w := newWorld(t)
-	charge, pay := w.settled(), w.must(w.prepare(producer, "pay", "root", "r1", false))[0].EffectID
-	gone := w.settled()
-	w.must(w.openTask("later", 1000*time.Hour))
+	w := newSimulatedLedger(t)
+	charge, pay := w.createSettledEffect(), w.mustExecute(w.newPrepareCommand(producer, "pay", "root", "r1", false))[0].EffectID
+	gone := w.createSettledEffect()
+	w.mustExecute(w.newOpenTaskCommand("later", 1000*time.Hour))
 	w.at = w.at.Add(30 * time.Minute)
-	_, q := projectWorld(t, w)
+	_, q := newPopulatedProjection(t, w)
 
 	sealed := w.state.Effect(charge).Prepared.Context
-	everyone := []aggregate.Caller{producer, otherProducer, operator, auditor, executor, stranger, foreign, foreignOperator}
-	none := map[wire.Verb]string{wire.EffectGet: byID("01NONE"), wire.EffectHistory: byID("01NONE"), wire.TaskGet: `{"task_id":"none"}`, wire.RunGet: `{"run_id":"none"}`}
+	everyone := []aggregate.Caller{producer, otherProducer, operator, auditor, executor, unknownCaller, foreignProducer, foreignOperator}
+	none := map[wire.Verb]string{wire.EffectGet: formatEffectIDRequest("01NONE"), wire.EffectHistory: formatEffectIDRequest("01NONE"), wire.TaskGet: `{"task_id":"none"}`, wire.RunGet: `{"run_id":"none"}`}
 	for _, c := range []struct {
 		verb wire.Verb
 		body string
 		may  []aggregate.Caller
 	}{
-		{wire.EffectGet, byID(charge), []aggregate.Caller{producer, operator, auditor}},
+		{wire.EffectGet, formatEffectIDRequest(charge), []aggregate.Caller{producer, operator, auditor}},
 		{wire.EffectGet, fmt.Sprintf(`{"run_id":%q,"causal_id":%q}`, sealed.RunID, sealed.CausalID), []aggregate.Caller{producer, operator, auditor}},
-		{wire.EffectHistory, byID(charge), []aggregate.Caller{producer, operator, auditor}},
-		{wire.EffectGet, byID(pay), []aggregate.Caller{producer, operator}},
-		{wire.EffectHistory, byID(pay), []aggregate.Caller{producer, operator}},
-		{wire.EffectGet, byID(gone), []aggregate.Caller{producer, operator, auditor}},
+		{wire.EffectHistory, formatEffectIDRequest(charge), []aggregate.Caller{producer, operator, auditor}},
+		{wire.EffectGet, formatEffectIDRequest(pay), []aggregate.Caller{producer, operator}},
+		{wire.EffectHistory, formatEffectIDRequest(pay), []aggregate.Caller{producer, operator}},
+		{wire.EffectGet, formatEffectIDRequest(gone), []aggregate.Caller{producer, operator, auditor}},
 		{wire.TaskGet, `{"task_id":"later"}`, []aggregate.Caller{producer, otherProducer, operator, auditor}},
 		{wire.RunGet, `{"run_id":"r1"}`, []aggregate.Caller{producer, operator, auditor}},
 	} {
@@ -105,13 +107,13 @@ func TestHiddenObjectsAppearNonexistent(t *testing.T) {
 			}
 		}
 	}
-	for who, want := range map[aggregate.Caller]int{producer: 3, otherProducer: 0, operator: 3, auditor: 2, executor: 0, foreign: 0, foreignOperator: 0} {
+	for who, want := range map[aggregate.Caller]int{producer: 3, otherProducer: 0, operator: 3, auditor: 2, executor: 0, foreignProducer: 0, foreignOperator: 0} {
 		if got := mustCall[*wire.List[*wire.Effect]](t, q, who, wire.EffectList, ``); len(got.Items) != want {
 			t.Errorf("%s lists %d, not %d", who.Actor(), len(got.Items), want)
 		}
 	}
 	for _, v := range []wire.Verb{wire.EffectList, wire.OperationList, wire.LedgerStatus} {
-		if refusal := mustRefuse(t, q, stranger, v, ``); refusal.Code != wire.Forbidden {
+		if refusal := mustRefuse(t, q, unknownCaller, v, ``); refusal.Code != wire.Forbidden {
 			t.Errorf("%s: %v", v, refusal)
 		}
 	}
@@ -119,31 +121,31 @@ func TestHiddenObjectsAppearNonexistent(t *testing.T) {
 
 // After an effect has been collected, its remaining record is visible to the same principals that
 // could see the effect, and its history can still be read from the log.
-func TestCollectedScope(t *testing.T) {
-	w := newWorld(t)
-	id := w.settled()
+func TestCollectionPreservesVisibility(t *testing.T) {
+	w := newSimulatedLedger(t)
+	id := w.createSettledEffect()
 	name := w.state.Effect(id).Prepared.Context
 	w.at = w.at.Add(200 * time.Hour)
-	w.must(aggregate.Collect{Limit: 10})
-	p, q := projectWorld(t, w)
+	w.mustExecute(aggregate.Collect{Limit: 10})
+	p, q := newPopulatedProjection(t, w)
 	if p.State().Effect(id) != nil {
 		t.Fatal("not collected")
 	}
 	named := fmt.Sprintf(`{"run_id":%q,"causal_id":%q}`, name.RunID, name.CausalID)
-	for _, body := range []string{byID(id), named} {
+	for _, body := range []string{formatEffectIDRequest(id), named} {
 		for _, who := range []aggregate.Caller{producer, operator, auditor} {
 			v := mustCall[*wire.Effect](t, q, who, wire.EffectGet, body)
 			if v.EffectID != id || v.State != wire.StateSettled || v.Outcome != events.OutcomeSucceeded {
 				t.Errorf("%+v", v)
 			}
 		}
-		for _, who := range []aggregate.Caller{otherProducer, executor, stranger, foreign, foreignOperator} {
+		for _, who := range []aggregate.Caller{otherProducer, executor, unknownCaller, foreignProducer, foreignOperator} {
 			if refusal := mustRefuse(t, q, who, wire.EffectGet, body); refusal.Code != wire.UnknownEffect {
 				t.Errorf("%s: %v", who.Actor(), refusal)
 			}
 		}
 	}
-	h := mustCall[*wire.History](t, q, auditor, wire.EffectHistory, byID(id))
+	h := mustCall[*wire.History](t, q, auditor, wire.EffectHistory, formatEffectIDRequest(id))
 	// The history has six events: prepared, permitted, admitted, dispatched, settled and collected.
 	if n := len(h.Items); n != 6 || h.Items[n-1].Position != p.State().Head().Last {
 		t.Errorf("%d events", n)
@@ -154,11 +156,11 @@ func TestCollectedScope(t *testing.T) {
 }
 
 // The history contains every event of the effect exactly as stored, and is paginated.
-func TestHistory(t *testing.T) {
-	w := newWorld(t)
-	id := w.settled()
-	w.settled()
-	p, q := projectWorld(t, w)
+func TestHistoryReturnsEventsAsStored(t *testing.T) {
+	w := newSimulatedLedger(t)
+	id := w.createSettledEffect()
+	w.createSettledEffect()
+	p, q := newPopulatedProjection(t, w)
 	var want []string
 	for _, e := range w.entries {
 		for i := range e.Events {
@@ -167,7 +169,7 @@ func TestHistory(t *testing.T) {
 			}
 		}
 	}
-	h := mustCall[*wire.History](t, q, producer, wire.EffectHistory, byID(id))
+	h := mustCall[*wire.History](t, q, producer, wire.EffectHistory, formatEffectIDRequest(id))
 	var got []string
 	for _, item := range h.Items {
 		got = append(got, item.Position.String()+string(item.Event))
@@ -183,13 +185,13 @@ func TestHistory(t *testing.T) {
 
 // A get request can wait for a log position or for the effect to reach a state. If the wait times
 // out, the error reports the effect's current state.
-func TestGetWaits(t *testing.T) {
-	w := newWorld(t)
-	id := w.admitted()
-	p, q := projectWorld(t, w)
+func TestGetWaitsForPositionOrState(t *testing.T) {
+	w := newSimulatedLedger(t)
+	id := w.createAdmittedEffect()
+	p, q := newPopulatedProjection(t, w)
 	next := len(w.entries)
-	w.must(w.claim(id))
-	w.must(w.report(id, events.OutcomeUnknown))
+	w.mustExecute(w.newClaimCommand(id))
+	w.mustExecute(w.newReportCommand(id, events.OutcomeUnknown))
 	got := make(chan any, 2)
 	for _, body := range []string{`{"effect_id":%q,"wait":"terminal","timeout_ms":60000}`, `{"effect_id":%q,"min_position":"` + w.state.Head().Last.String() + `","timeout_ms":60000}`} {
 		go func() {
@@ -201,7 +203,7 @@ func TestGetWaits(t *testing.T) {
 			got <- reply
 		}()
 	}
-	apply(t, p, w.entries[next:]...)
+	mustApply(t, p, w.entries[next:]...)
 	for range 2 {
 		if v, ok := (<-got).(*wire.Effect); !ok || v.State != wire.StateUnknown {
 			t.Errorf("%+v", v)
@@ -221,15 +223,15 @@ func TestGetWaits(t *testing.T) {
 
 // A read waits until the caller's own writes have been applied, so that the reply includes them.
 // Once the projection has stopped applying entries, reads do not wait.
-func TestReadsOwnWrites(t *testing.T) { synctest.Test(t, readsOwnWrites) }
+func TestCallerReadsItsOwnWrites(t *testing.T) { synctest.Test(t, checkCallerReadsOwnWrites) }
 
-func readsOwnWrites(t *testing.T) {
-	w := newWorld(t)
+func checkCallerReadsOwnWrites(t *testing.T) {
+	w := newSimulatedLedger(t)
 	p := newTestProjection(t)
-	apply(t, p, w.entries...)
-	id := w.admitted()
+	mustApply(t, p, w.entries...)
+	id := w.createAdmittedEffect()
 	q := NewQueries(p, w.log, fakeNode(len(w.entries)))
-	reads := map[wire.Verb]string{wire.EffectGet: byID(id), wire.EffectHistory: byID(id), wire.EffectList: "{}", wire.PermitPending: "{}", wire.TaskGet: `{"task_id":"root"}`,
+	reads := map[wire.Verb]string{wire.EffectGet: formatEffectIDRequest(id), wire.EffectHistory: formatEffectIDRequest(id), wire.EffectList: "{}", wire.PermitPending: "{}", wire.TaskGet: `{"task_id":"root"}`,
 		wire.TaskList: "{}", wire.RunGet: `{"run_id":"r1"}`, wire.OperationList: "{}", wire.LedgerStatus: "{}", wire.LedgerReport: "{}"}
 	answered := make(chan wire.Verb, len(reads))
 	for verb := range q.Serve() {
@@ -251,7 +253,7 @@ func readsOwnWrites(t *testing.T) {
 	if len(answered) > 0 {
 		t.Errorf("%s replied before the write was applied", <-answered)
 	}
-	apply(t, p, w.entries[len(w.entries)-1])
+	mustApply(t, p, w.entries[len(w.entries)-1])
 	if synctest.Wait(); len(answered) != len(reads) {
 		t.Errorf("%d of %d reads are answered", len(answered), len(reads))
 	}
@@ -267,19 +269,19 @@ func readsOwnWrites(t *testing.T) {
 	if err := p.Run(context.Background(), w.log); !errors.Is(err, eventlog.ErrUntrusted) {
 		t.Fatal(err)
 	}
-	mustCall[*wire.Effect](t, NewQueries(p, w.log, noWaitNode{t}), producer, wire.EffectGet, byID(id))
+	mustCall[*wire.Effect](t, NewQueries(p, w.log, noWaitNode{t}), producer, wire.EffectGet, formatEffectIDRequest(id))
 }
 
 // A read that is canceled while it waits for an acknowledged entry fails instead of returning stale
 // data.
-func TestCanceledReadIsNotStale(t *testing.T) {
-	w := newWorld(t)
-	id := w.admitted()
-	p, _ := projectWorld(t, w)
+func TestCanceledReadDoesNotReturnStaleData(t *testing.T) {
+	w := newSimulatedLedger(t)
+	id := w.createAdmittedEffect()
+	p, _ := newPopulatedProjection(t, w)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	q := NewQueries(p, w.log, fakeNode(len(w.entries)+1))
-	request := endpoint.Request{Caller: endpoint.Caller{Tenant: producer.Tenant, Principal: producer.Principal}, Body: []byte(byID(id))}
+	request := endpoint.Request{Caller: endpoint.Caller{Tenant: producer.Tenant, Principal: producer.Principal}, Body: []byte(formatEffectIDRequest(id))}
 	if v, refusal := q.Serve()[wire.EffectGet](ctx, request); refusal == nil || refusal.Code != wire.LedgerUnavailable {
 		t.Fatalf("%+v %v", v, refusal)
 	}
@@ -298,17 +300,17 @@ func (n noWaitNode) Acknowledged() uint64 {
 }
 
 // admitAndApply admits an effect and applies that entry to p.
-func (w *world) admitAndApply(p *Projection) events.EffectID {
-	id := w.admitted()
-	apply(w.tb, p, w.entries[len(w.entries)-1])
+func (w *simulatedLedger) admitAndApply(p *Projection) events.EffectID {
+	id := w.createAdmittedEffect()
+	mustApply(w.tb, p, w.entries[len(w.entries)-1])
 	return id
 }
 
-func TestTaskRunAndStatus(t *testing.T) {
-	w := newWorld(t)
-	w.settled()
-	w.admitted()
-	p, q := projectWorld(t, w)
+func TestQueriesReturnTaskRunAndStatus(t *testing.T) {
+	w := newSimulatedLedger(t)
+	w.createSettledEffect()
+	w.createAdmittedEffect()
+	p, q := newPopulatedProjection(t, w)
 	last := p.State().Head().Last
 	task := mustCall[*wire.Task](t, q, otherProducer, wire.TaskGet, `{"task_id":"root","min_position":"1.0"}`)
 	if task.Budgets["usd_cents"] != (wire.Budget{Max: 100_000, Reserved: 5, Spent: 5, Available: 99_990}) || task.Position != last {
@@ -327,14 +329,14 @@ func TestTaskRunAndStatus(t *testing.T) {
 		s.Effects[wire.StateSettled] != 1 || s.Effects[wire.StateAdmitted] != 1 || s.Time != w.at || s.LedgerID != "01LEDGER" {
 		t.Errorf("%+v", s)
 	}
-	if foreigners := mustCall[*wire.Status](t, q, foreign, wire.LedgerStatus, `{}`); len(foreigners.Effects) != 0 {
+	if foreigners := mustCall[*wire.Status](t, q, foreignProducer, wire.LedgerStatus, `{}`); len(foreigners.Effects) != 0 {
 		t.Errorf("%+v", foreigners.Effects)
 	}
 }
 
 // Every verb rejects a request that contains an unknown field or an invalid value.
-func TestStrictRequests(t *testing.T) {
-	_, q := projectWorld(t, newWorld(t))
+func TestMalformedRequestsAreRejected(t *testing.T) {
+	_, q := newPopulatedProjection(t, newSimulatedLedger(t))
 	for verb := range q.Serve() {
 		if refusal := mustRefuse(t, q, producer, verb, `{"more":1}`); refusal.Code != wire.InvalidRequest {
 			t.Errorf("%s: %v", verb, refusal)

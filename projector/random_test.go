@@ -10,31 +10,31 @@ import (
 	"pgregory.net/rapid"
 )
 
-// grow runs n batches of random commands, some of which are refused.
-func (w *world) grow(t *rapid.T, n int) {
+// runRandomBatches runs n batches of random commands, some of which are refused.
+func (w *simulatedLedger) runRandomBatches(t *rapid.T, n int) {
 	for range n {
 		w.at = w.at.Add(time.Duration(rapid.SampledFrom([]int{0, 0, 0, 1, 1, 20, 20, 90_000, 7_200_000}).Draw(t, "pause")) * time.Millisecond)
 		commands := make([]aggregate.Command, rapid.IntRange(1, 4).Draw(t, "commands"))
 		for i := range commands {
-			commands[i] = w.random(t)
+			commands[i] = w.randomCommand(t)
 		}
-		w.do(commands...)
+		w.execute(commands...)
 	}
 }
 
-// growTo runs random commands until the log has at least n entries. The same seed always produces
+// growLog runs random commands until the log has at least n entries. The same seed always produces
 // the same commands.
-func (w *world) growTo(n, seed int) *world {
+func (w *simulatedLedger) growLog(n, seed int) *simulatedLedger {
 	rapid.Custom(func(t *rapid.T) int {
 		for len(w.entries) < n {
-			w.grow(t, 1)
+			w.runRandomBatches(t, 1)
 		}
 		return n
 	}).Example(seed)
 	return w
 }
 
-func (w *world) random(t *rapid.T) aggregate.Command {
+func (w *simulatedLedger) randomCommand(t *rapid.T) aggregate.Command {
 	id := w.randomEffect(t)
 	task := w.randomTask(t)
 	run := rapid.SampledFrom([]events.RunID{"r1", "r2", "r3"}).Draw(t, "run")
@@ -43,10 +43,10 @@ func (w *world) random(t *rapid.T) aggregate.Command {
 	case "prepare":
 		c := rapid.SampledFrom([]aggregate.Caller{producer, producer, otherProducer}).Draw(t, "who")
 		op := rapid.SampledFrom([]events.OperationName{"charge", "charge", "pay"}).Draw(t, "operation")
-		return w.prepare(c, op, task, run, rapid.Bool().Draw(t, "admit"))
+		return w.newPrepareCommand(c, op, task, run, rapid.Bool().Draw(t, "admit"))
 	case "task":
 		w.ids++
-		return w.openTask(events.TaskID(fmt.Sprintf("t%d", w.ids)), rapid.SampledFrom([]time.Duration{time.Minute, 3 * time.Hour}).Draw(t, "life"))
+		return w.newOpenTaskCommand(events.TaskID(fmt.Sprintf("t%d", w.ids)), rapid.SampledFrom([]time.Duration{time.Minute, 3 * time.Hour}).Draw(t, "life"))
 	case "amend":
 		// changes the task's key in the index of open tasks, and creates or keeps its limit
 		// counters
@@ -63,7 +63,7 @@ func (w *world) random(t *rapid.T) aggregate.Command {
 	case "collect":
 		return aggregate.Collect{Limit: 4}
 	case "close":
-		return aggregate.CloseTask{Caller: operator, TaskID: w.otherThanRoot(task)}
+		return aggregate.CloseTask{Caller: operator, TaskID: w.excludeRootTask(task)}
 	case "cancel":
 		return aggregate.CancelRun{Caller: otherProducer, RunID: run}
 	case "finish":
@@ -76,14 +76,14 @@ func (w *world) random(t *rapid.T) aggregate.Command {
 }
 
 // randomTransition returns a command that advances an admitted effect.
-func (w *world) randomTransition(t *rapid.T, id events.EffectID) aggregate.Command {
+func (w *simulatedLedger) randomTransition(t *rapid.T, id events.EffectID) aggregate.Command {
 	e := w.state.Effect(id)
 	outcome := rapid.SampledFrom([]events.Outcome{events.OutcomeUnknown, events.OutcomeSucceeded, events.OutcomeNoEffect}).Draw(t, "outcome")
 	switch {
 	case e == nil || e.Admission == nil:
-		return w.prepare(producer, "charge", "root", "r1", true)
+		return w.newPrepareCommand(producer, "charge", "root", "r1", true)
 	case e.State == wire.StateAdmitted:
-		return w.claim(id)
+		return w.newClaimCommand(id)
 	case e.State == wire.StateUnknown && e.Running() != nil:
 		return aggregate.EndAttempt{EffectID: id, AttemptID: e.Running().AttemptID,
 			Result: aggregate.Result{Outcome: outcome, Reason: events.ReasonReconciled, Evidence: events.Evidence{Source: "query"}}}
@@ -92,11 +92,11 @@ func (w *world) randomTransition(t *rapid.T, id events.EffectID) aggregate.Comma
 	case e.State == wire.StateUnknown:
 		return aggregate.StartAttempt{Caller: operator, EffectID: id, Dispatcher: dispatcher}
 	}
-	return w.report(id, outcome)
+	return w.newReportCommand(id, outcome)
 }
 
 // randomEffect returns a random live effect, or "" if there is none.
-func (w *world) randomEffect(t *rapid.T) events.EffectID {
+func (w *simulatedLedger) randomEffect(t *rapid.T) events.EffectID {
 	var ids []events.EffectID
 	w.state.EachEffect(func(e *aggregate.Effect) bool {
 		ids = append(ids, e.ID)
@@ -108,9 +108,9 @@ func (w *world) randomEffect(t *rapid.T) events.EffectID {
 	return rapid.SampledFrom(ids).Draw(t, "effect")
 }
 
-// otherThanRoot returns id, or the ID of a nonexistent task if id is the root task. It keeps tests
-// from closing the root task, which would make most later commands fail.
-func (w *world) otherThanRoot(id events.TaskID) events.TaskID {
+// excludeRootTask returns id, or the ID of a nonexistent task if id is the root task. It keeps
+// tests from closing the root task, which would make most later commands fail.
+func (w *simulatedLedger) excludeRootTask(id events.TaskID) events.TaskID {
 	if id == "root" {
 		return "none"
 	}
@@ -118,7 +118,7 @@ func (w *world) otherThanRoot(id events.TaskID) events.TaskID {
 }
 
 // randomTask returns a random open task, biased toward the root.
-func (w *world) randomTask(t *rapid.T) events.TaskID {
+func (w *simulatedLedger) randomTask(t *rapid.T) events.TaskID {
 	ids := []events.TaskID{"root", "root"}
 	w.state.EachTask(func(task *aggregate.Task) bool {
 		if task.Tenant == producer.Tenant && task.Closed == nil && task.ExpiresAt > w.at {

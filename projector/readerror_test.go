@@ -25,15 +25,15 @@ func TestReadErrorLeadsToRepair(t *testing.T) {
 			if err := p.db.Delete(recordKey(effect), pebble.NoSync); err != nil {
 				t.Fatal(err)
 			}
-			_, err := p.views.take(p.db, p.monitor, 1, "").Record(name)
+			_, err := p.views.openView(p.db, p.monitor, 1, "").Record(name)
 			return err
 		},
 	} {
-		w := newWorld(t)
-		id := w.settled()
-		p := openEvicting(t, vfs.NewMem())
-		apply(t, p, w.entries...)
-		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
+		w := newSimulatedLedger(t)
+		id := w.createSettledEffect()
+		p := openEvictingProjection(t, vfs.NewMem())
+		mustApply(t, p, w.entries...)
+		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forcePublishView(db)) }); err != nil {
 			t.Fatal(err)
 		}
 		e := p.State().Reading().Effect(id)

@@ -40,21 +40,21 @@ func BenchmarkRebuild(b *testing.B) {
 	if err != nil {
 		size = 200_000
 	}
-	js := jetStream(b)
-	written := busyLog(b, js, size, 7500)
-	of, err := attach(b, js).Status(b.Context())
+	js := startJetStream(b)
+	written := writeWorkloadLog(b, js, size, 7500)
+	of, err := attachLog(b, js).Status(b.Context())
 	if err != nil {
 		b.Fatal(err)
 	}
-	var consumed, checked, published, rebuilt cost
+	var consumed, checked, published, rebuilt timeUsage
 	var heap uint64
 	for b.Loop() {
-		consumed.add(func() { consume(b, js, written) })
-		checked.add(func() { readAll(b, js, written) })
-		published.add(func() { publish(b, js, size, of.Bytes/uint64(size)) })
-		heap = max(heap, peakHeap(func() { rebuilt.add(func() { rebuild(b, js, written) }) }))
+		consumed.measure(func() { consume(b, js, written) })
+		checked.measure(func() { readAll(b, js, written) })
+		published.measure(func() { publish(b, js, size, of.Bytes/uint64(size)) })
+		heap = max(heap, measurePeakHeap(func() { rebuilt.measure(func() { rebuild(b, js, written) }) }))
 	}
-	for name, c := range map[string]cost{"consumed": consumed, "checked": checked, "published": published, "rebuilt": rebuilt} {
+	for name, c := range map[string]timeUsage{"consumed": consumed, "checked": checked, "published": published, "rebuilt": rebuilt} {
 		b.ReportMetric(float64(size*b.N)/c.time.Seconds(), name+"/s")
 		b.ReportMetric(c.busy.Seconds()*1e6/float64(size*b.N), name+"-cpu-µs")
 	}
@@ -63,11 +63,11 @@ func BenchmarkRebuild(b *testing.B) {
 	b.ReportMetric(float64(heap)/(1<<20), "heap-MiB")
 }
 
-// cost accumulates the wall-clock time and CPU time that a piece of work takes. CPU time is less
-// affected by other programs on the machine.
-type cost struct{ time, busy time.Duration }
+// timeUsage accumulates the wall-clock time and CPU time that a piece of work takes. CPU time is
+// less affected by other programs on the machine.
+type timeUsage struct{ time, busy time.Duration }
 
-func (c *cost) add(f func()) {
+func (c *timeUsage) measure(f func()) {
 	began, used := time.Now(), cpuTime()
 	f()
 	c.time += time.Since(began)
@@ -75,8 +75,8 @@ func (c *cost) add(f func()) {
 }
 
 func rebuild(tb testing.TB, js jetstream.JetStream, last uint64) {
-	p := open(tb, tb.TempDir(), nil)
-	if err := p.CatchUp(tb.Context(), attach(tb, js), nil); err != nil {
+	p := mustOpen(tb, tb.TempDir(), nil)
+	if err := p.CatchUp(tb.Context(), attachLog(tb, js), nil); err != nil {
 		tb.Fatal(err)
 	}
 	mustClose(tb, p)
@@ -87,22 +87,22 @@ func rebuild(tb testing.TB, js jetstream.JetStream, last uint64) {
 
 // Rebuilding in batches from a real server produces the same rows as applying the entries one by
 // one, even if some effects have been collected (invariant P2).
-func TestRebuildIsIdentical(t *testing.T) {
-	js := jetStream(t)
-	written := busyLog(t, js, 3000, 250)
-	log := attach(t, js)
+func TestRebuildMatchesIncrementalApply(t *testing.T) {
+	js := startJetStream(t)
+	written := writeWorkloadLog(t, js, 3000, 250)
+	log := attachLog(t, js)
 	followed, rebuilt, gathered := newTestProjection(t), newTestProjection(t), newTestProjection(t)
 	for next := uint64(1); next <= written; next++ {
 		entries, err := log.Read(t.Context(), next, 1)
 		if err != nil {
 			t.Fatal(err)
 		}
-		apply(t, followed, entries...)
+		mustApply(t, followed, entries...)
 	}
 	if err := rebuilt.CatchUp(t.Context(), log, nil); err != nil {
 		t.Fatal(err)
 	}
-	if rebuilt.State().Seq() != written || digest(t, rebuilt) != digest(t, followed) {
+	if rebuilt.State().Seq() != written || mustDigest(t, rebuilt) != mustDigest(t, followed) {
 		t.Errorf("entry %d of %d: the rows differ", rebuilt.State().Seq(), written)
 	}
 	// The rows must also match when they are ingested as sstables, which is what happens when the
@@ -117,9 +117,9 @@ func TestRebuildIsIdentical(t *testing.T) {
 		if err := gathered.ApplyMany(t.Context(), entries); err != nil {
 			t.Fatal(err)
 		}
-		gathered.drain()
+		gathered.drainBacklog()
 	}
-	if digest(t, gathered) != digest(t, followed) {
+	if mustDigest(t, gathered) != mustDigest(t, followed) {
 		t.Error("the rows differ when they are ingested as tables")
 	}
 	if tables := gathered.db.Metrics().Ingest.Count; tables < 4 {
@@ -127,8 +127,8 @@ func TestRebuildIsIdentical(t *testing.T) {
 	}
 }
 
-// jetStream starts an in-process server with a temporary store.
-func jetStream(tb testing.TB) jetstream.JetStream {
+// startJetStream starts an in-process server with a temporary store.
+func startJetStream(tb testing.TB) jetstream.JetStream {
 	srv, err := server.NewServer(&server.Options{ServerName: "test", DontListen: true, JetStream: true, StoreDir: tb.TempDir(),
 		NoSigs: true, NoLog: true, JetStreamMaxStore: 8 << 30, JetStreamMaxMemory: 64 << 20})
 	if err != nil {
@@ -151,9 +151,9 @@ func jetStream(tb testing.TB) jetstream.JetStream {
 	return js
 }
 
-// busyLog writes a log of at least `size` events, and returns the sequence number of its last
-// entry. Whenever there are more than `live` effects, it collects the terminal ones.
-func busyLog(tb testing.TB, js jetstream.JetStream, size, live int) uint64 {
+// writeWorkloadLog writes a log of at least `size` events, and returns the sequence number of its
+// last entry. Whenever there are more than `live` effects, it collects the terminal ones.
+func writeWorkloadLog(tb testing.TB, js jetstream.JetStream, size, live int) uint64 {
 	log, err := eventlog.Create(tb.Context(), js, eventlog.Config{LedgerID: rehearsal.LedgerID, MaxBytes: 4 << 30})
 	if err != nil {
 		tb.Fatal(err)
@@ -220,7 +220,7 @@ func cpuTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-func attach(tb testing.TB, js jetstream.JetStream) *eventlog.Stream {
+func attachLog(tb testing.TB, js jetstream.JetStream) *eventlog.Stream {
 	log, err := eventlog.Attach(tb.Context(), js, eventlog.Config{LedgerID: rehearsal.LedgerID})
 	if err != nil {
 		tb.Fatal(err)
@@ -230,7 +230,7 @@ func attach(tb testing.TB, js jetstream.JetStream) *eventlog.Stream {
 
 // readAll reads every entry in order.
 func readAll(tb testing.TB, js jetstream.JetStream, last uint64) {
-	log := attach(tb, js)
+	log := attachLog(tb, js)
 	for next := uint64(1); next <= last; {
 		entries, err := log.Read(tb.Context(), next, 0)
 		if err != nil {
@@ -281,11 +281,11 @@ func publish(tb testing.TB, js jetstream.JetStream, count int, bytes uint64) {
 			tb.Fatal(err)
 		}
 		if before != nil {
-			stored(tb, before)
+			awaitPubAck(tb, before)
 		}
 		before = future
 	}
-	if last := stored(tb, before); last != uint64(count) {
+	if last := awaitPubAck(tb, before); last != uint64(count) {
 		tb.Fatalf("%d of %d messages are stored", last, count)
 	}
 	if err := js.DeleteStream(tb.Context(), cfg.Name); err != nil {
@@ -293,7 +293,7 @@ func publish(tb testing.TB, js jetstream.JetStream, count int, bytes uint64) {
 	}
 }
 
-func stored(tb testing.TB, future jetstream.PubAckFuture) uint64 {
+func awaitPubAck(tb testing.TB, future jetstream.PubAckFuture) uint64 {
 	select {
 	case ack := <-future.Ok():
 		return ack.Sequence
@@ -305,8 +305,9 @@ func stored(tb testing.TB, future jetstream.PubAckFuture) uint64 {
 	return 0
 }
 
-// peakHeap returns the peak heap size while f runs, with the GC settings of `effectd rebuild`.
-func peakHeap(f func()) uint64 {
+// measurePeakHeap returns the peak heap size while f runs, with the GC settings of `effectd
+// rebuild`.
+func measurePeakHeap(f func()) uint64 {
 	defer debug.SetGCPercent(debug.SetGCPercent(200))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(192 << 20))
 	runtime.GC()

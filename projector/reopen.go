@@ -24,7 +24,7 @@ const (
 // reopenStore reopens a failed store, rebuilding it if necessary. The reopened store first catches
 // up with the in-memory state, and then replaces the failed store (invariant P6).
 func (p *Projection) reopenStore(ctx context.Context, l log) error {
-	damaged, opts := p.abandon(), p.opts
+	damaged, opts := p.abandonStore(), p.opts
 	opts.Folded = nil // the cached states would read from the failed store
 	next, err := Open(p.dir, opts)
 	if err == nil && damaged || errors.Is(err, ErrRebuild) {
@@ -50,17 +50,17 @@ func (p *Projection) reopenStore(ctx context.Context, l log) error {
 	return nil
 }
 
-// abandon closes the failed store, and reports whether its contents are corrupt.
-func (p *Projection) abandon() (damaged bool) {
+// abandonStore closes the failed store, and reports whether its contents are corrupt.
+func (p *Projection) abandonStore() (damaged bool) {
 	p.reading.Lock()
 	defer p.reading.Unlock()
 	if p.db != nil {
 		// Ignore errors while closing, because the store has already been marked as failed.
-		_ = errors.Join(p.monitor.guard(p.views.close), p.monitor.close(p.db))
+		_ = errors.Join(p.monitor.runGuarded(p.views.close), p.monitor.close(p.db))
 		p.db = nil
 		p.latest.Store(nil) // stop evicting to the failed store
 	}
-	return pebble.IsCorruptionError(p.monitor.get())
+	return pebble.IsCorruptionError(p.monitor.firstError())
 }
 
 // swapStore replaces p's store with the store of `next`, another projection of the same log. Reads

@@ -20,7 +20,7 @@ import (
 
 // report handles `ledger.report` requests, which return spending totals (invariant P11).
 func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportRequest) (any, *wire.Error) {
-	period, refusal := filterOf(c, wire.ListRequest{Since: r.Since, Until: r.Until})
+	period, refusal := newListFilter(c, wire.ListRequest{Since: r.Since, Until: r.Until})
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -38,7 +38,7 @@ func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportR
 		return nil, refusal
 	}
 	var out *wire.Report
-	err := q.projection.snapshot(func(s snapshot) error {
+	err := q.projection.withSnapshot(func(s snapshot) error {
 		user, known := s.state.User(c.Actor())
 		switch {
 		case !known:
@@ -52,15 +52,15 @@ func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportR
 			return nil //nolint:nilerr // a refusal is not a failure of the store
 		}
 		x := &reportScan{snapshot: s, caller: c, user: user, root: r.TaskID, table: table,
-			chains: map[events.TaskID][]events.TaskID{}, coverages: map[group]policy.Coverage{}}
+			chains: map[events.TaskID][]events.TaskID{}, coverages: map[spendingGroup]policy.Coverage{}}
 		err := x.addPeriod(ctx, period.since, period.until)
-		out = table.page()
+		out = table.buildPage()
 		out.Restricted, out.Position = x.restrictedOperations(), s.state.Head().Last
 		return err
 	})
 	switch {
 	case err != nil:
-		return nil, unreadableError(err)
+		return nil, newUnavailableError(err)
 	case refusal != nil:
 		return nil, refusal
 	}
@@ -76,7 +76,7 @@ type reportScan struct {
 	table  *reportTable
 
 	chains    map[events.TaskID][]events.TaskID // cached results of the chain method
-	coverages map[group]policy.Coverage         // cached results of the coverage method
+	coverages map[spendingGroup]policy.Coverage // cached results of the coverage method
 	// undecided is true if there is at least one group whose effects have to be checked against the
 	// policy individually.
 	undecided bool
@@ -89,7 +89,7 @@ func (rs *reportScan) addPeriod(ctx context.Context, from, to events.Instant) er
 	}
 	// Check the effects of the undecided groups one by one. The policy cannot be evaluated without
 	// an effect's record, so collected effects are left out of the report.
-	return rs.scan(ctx, tableCharge, from, to, func(at events.Instant, g group, s sums, id []byte) {
+	return rs.scan(ctx, tableCharge, from, to, func(at events.Instant, g spendingGroup, s spendingSums, id []byte) {
 		if rs.isSelected(g) && rs.coverage(g) == policy.CoversSome && rs.state.MaySee(rs.caller, rs.state.Effect(events.EffectID(id))) {
 			rs.add(at, g, s)
 		}
@@ -100,7 +100,7 @@ func (rs *reportScan) addPeriod(ctx context.Context, from, to events.Instant) er
 // caller. It reads the rows of the longest period (such as whole days) for as much of the range as
 // possible, and fills in both ends from shorter periods and individual charges.
 func (rs *reportScan) addSums(ctx context.Context, left []period, from, to events.Instant) error {
-	add := func(at events.Instant, g group, s sums, _ []byte) {
+	add := func(at events.Instant, g spendingGroup, s spendingSums, _ []byte) {
 		if !rs.isSelected(g) {
 			return
 		}
@@ -116,7 +116,7 @@ func (rs *reportScan) addSums(ctx context.Context, left []period, from, to event
 		return rs.scan(ctx, tableCharge, from, to, add)
 	}
 	p := left[0]
-	first, end := p.start(from+p.length-1), p.start(to)
+	first, end := p.truncate(from+p.length-1), p.truncate(to)
 	if first >= end {
 		return rs.addSums(ctx, left[1:], from, to)
 	}
@@ -125,7 +125,7 @@ func (rs *reportScan) addSums(ctx context.Context, left []period, from, to event
 
 // scan calls f for each row of a spending table in [from, to). f must not retain `s` or `effect`.
 // `effect` is set only for rows of the charge table.
-func (rs *reportScan) scan(ctx context.Context, table byte, from, to events.Instant, f func(at events.Instant, g group, s sums, effect []byte)) error {
+func (rs *reportScan) scan(ctx context.Context, table byte, from, to events.Instant, f func(at events.Instant, g spendingGroup, s spendingSums, effect []byte)) error {
 	if from >= to {
 		return nil
 	}
@@ -134,13 +134,13 @@ func (rs *reportScan) scan(ctx context.Context, table byte, from, to events.Inst
 	if err != nil {
 		return err
 	}
-	var s sums
+	var s spendingSums
 	for valid := it.First(); valid && err == nil; valid = it.Next() {
 		var value []byte
 		if value, err = it.ValueAndErr(); err != nil {
 			break
 		}
-		var g group
+		var g spendingGroup
 		var effect []byte
 		if rest := it.Key()[len(lower):]; table == tableCharge {
 			effect = rest
@@ -156,11 +156,13 @@ func (rs *reportScan) scan(ctx context.Context, table byte, from, to events.Inst
 	return errors.Join(err, it.Error(), it.Close())
 }
 
-func (rs *reportScan) isSelected(g group) bool { return rs.root == "" || rs.chain(g.task) != nil }
+func (rs *reportScan) isSelected(g spendingGroup) bool {
+	return rs.root == "" || rs.taskAncestry(g.task) != nil
+}
 
-// chain returns a task and its ancestors, up to the report's root task. It returns nil if the task
-// is outside the report's scope.
-func (rs *reportScan) chain(id events.TaskID) []events.TaskID {
+// taskAncestry returns a task and its ancestors, up to the report's root task. It returns nil if
+// the task is outside the report's scope.
+func (rs *reportScan) taskAncestry(id events.TaskID) []events.TaskID {
 	chain, known := rs.chains[id]
 	if known {
 		return chain
@@ -170,7 +172,7 @@ func (rs *reportScan) chain(id events.TaskID) []events.TaskID {
 	case id == rs.root, task.Parent == "" && rs.root == "":
 		chain = []events.TaskID{id}
 	case task.Parent != "":
-		if above := rs.chain(task.Parent); above != nil {
+		if above := rs.taskAncestry(task.Parent); above != nil {
 			chain = append([]events.TaskID{id}, above...)
 		}
 	}
@@ -181,9 +183,9 @@ func (rs *reportScan) chain(id events.TaskID) []events.TaskID {
 // coverage determines whether the caller is allowed to see all, some or none of a group's effects.
 // Most policies do not depend on the task, so it first tries to get a single decision that applies
 // to all tasks.
-func (rs *reportScan) coverage(g group) (c policy.Coverage) {
+func (rs *reportScan) coverage(g spendingGroup) (c policy.Coverage) {
 	for _, task := range [...]events.TaskID{"", g.task} {
-		key := group{operation: g.operation, version: g.version, task: task}
+		key := spendingGroup{operation: g.operation, version: g.version, task: task}
 		var known bool
 		if c, known = rs.coverages[key]; !known {
 			c = rs.state.Observable(rs.user, g.operation, g.version, task)
@@ -201,21 +203,21 @@ func (rs *reportScan) coverage(g group) (c policy.Coverage) {
 // exist (invariant P7).
 func (rs *reportScan) restrictedOperations() (names []events.OperationName) {
 	for _, o := range rs.state.Operations() {
-		if rs.coverage(group{operation: o.Contract.Name, version: o.Contract.Version}) != policy.CoversAll {
+		if rs.coverage(spendingGroup{operation: o.Contract.Name, version: o.Contract.Version}) != policy.CoversAll {
 			names = append(names, o.Contract.Name)
 		}
 	}
 	return slices.Compact(names)
 }
 
-func (rs *reportScan) add(at events.Instant, g group, s sums) {
+func (rs *reportScan) add(at events.Instant, g spendingGroup, s spendingSums) {
 	row := wire.ReportRow{Operation: g.operation, Principal: g.principal}
 	rs.table.addTotals(s)
 	if !slices.Contains(rs.table.by, wire.ByTask) {
 		rs.table.add(at, row, s)
 		return
 	}
-	chain := rs.chain(g.task)
+	chain := rs.taskAncestry(g.task)
 	for i, task := range chain {
 		if row.TaskID, row.Parent = task, ""; i+1 < len(chain) {
 			row.Parent = chain[i+1]
@@ -258,7 +260,7 @@ func newReportTable(c aggregate.Caller, r wire.ReportRequest) (*reportTable, *wi
 	return t, nil
 }
 
-func (t *reportTable) addTotals(s sums) {
+func (t *reportTable) addTotals(s spendingSums) {
 	for _, x := range s {
 		if t.totals[x.Unit] == nil {
 			t.totals[x.Unit] = &wire.Spending{Unit: x.Unit}
@@ -269,8 +271,8 @@ func (t *reportTable) addTotals(s sums) {
 
 // add adds the spending s to the matching rows of the report, one row per unit. The rows are
 // selected by the labels in `of` and by the date of `at`.
-func (t *reportTable) add(at events.Instant, of wire.ReportRow, s sums) {
-	if day := periods[0].start(at); day != t.day || t.date == "" {
+func (t *reportTable) add(at events.Instant, of wire.ReportRow, s spendingSums) {
+	if day := periods[0].truncate(at); day != t.day || t.date == "" {
 		t.day, t.date = day, at.Time().Format(time.DateOnly)
 	}
 	var row wire.ReportRow
@@ -327,7 +329,7 @@ func (t *reportTable) trim() []string {
 // message.
 const maxReportBytes = 1 << 20
 
-func (t *reportTable) page() *wire.Report {
+func (t *reportTable) buildPage() *wire.Report {
 	out := &wire.Report{}
 	for _, u := range slices.Sorted(maps.Keys(t.totals)) {
 		out.Totals = append(out.Totals, *t.totals[u])

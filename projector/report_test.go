@@ -30,9 +30,9 @@ type loggedCharge struct {
 	unknown     bool
 }
 
-// countLog scans the log, and returns the charge of each admitted effect and the parent of each
-// task.
-func (w *world) countLog() (map[events.EffectID]*loggedCharge, map[events.TaskID]events.TaskID) {
+// computeChargesFromLog scans the log, and returns the charge of each admitted effect and the
+// parent of each task.
+func (w *simulatedLedger) computeChargesFromLog() (map[events.EffectID]*loggedCharge, map[events.TaskID]events.TaskID) {
 	all, parents := map[events.EffectID]*loggedCharge{}, map[events.TaskID]events.TaskID{}
 	for _, entry := range w.entries {
 		for _, ev := range entry.Events {
@@ -72,8 +72,8 @@ func (w *world) countLog() (map[events.EffectID]*loggedCharge, map[events.TaskID
 
 // expectedReport uses the log to compute the rows and totals that a report for the main tenant
 // should contain.
-func (w *world) expectedReport(r wire.ReportRequest) (rows []wire.ReportRow, totals []wire.Spending) {
-	all, parents := w.countLog()
+func (w *simulatedLedger) expectedReport(r wire.ReportRequest) (rows []wire.ReportRow, totals []wire.Spending) {
+	all, parents := w.computeChargesFromLog()
 	since, _ := events.ParseTime(r.Since)
 	until, _ := events.ParseTime(r.Until)
 	byGroup, byUnit := map[wire.ReportRow]wire.Spending{}, map[events.Unit]wire.Spending{}
@@ -136,7 +136,7 @@ func (w *world) expectedReport(r wire.ReportRequest) (rows []wire.ReportRow, tot
 	return rows, slices.SortedFunc(maps.Values(byUnit), func(a, b wire.Spending) int { return cmp.Compare(a.Unit, b.Unit) })
 }
 
-func wholeReport(t fataler, q *Queries, c aggregate.Caller, r wire.ReportRequest) wire.Report {
+func readAllReportPages(t fataler, q *Queries, c aggregate.Caller, r wire.ReportRequest) wire.Report {
 	whole, _ := wire.ReadWholeReport(r, func(r wire.ReportRequest) (wire.Report, error) {
 		page := mustCall[*wire.Report](t, q, c, wire.LedgerReport, string(events.CanonicalOf(r)))
 		if r.Limit > 0 && len(page.Items) > int(r.Limit) {
@@ -147,9 +147,9 @@ func wholeReport(t fataler, q *Queries, c aggregate.Caller, r wire.ReportRequest
 	return whole
 }
 
-// reportResult is like [world.report], but with a measured cost.
-func (w *world) reportResult(id events.EffectID, o events.Outcome, means events.Means, cents int64) aggregate.Command {
-	r := w.report(id, o).(aggregate.Report)
+// reportWithCost is like [simulatedLedger.newReportCommand], but with a measured cost.
+func (w *simulatedLedger) reportWithCost(id events.EffectID, o events.Outcome, means events.Means, cents int64) aggregate.Command {
+	r := w.newReportCommand(id, o).(aggregate.Report)
 	if o != events.OutcomeUnknown && o != events.OutcomeNoEffect {
 		r.Result.Means, r.Result.Cost = means, events.Amounts{"usd_cents": cents}
 	}
@@ -157,10 +157,10 @@ func (w *world) reportResult(id events.EffectID, o events.Outcome, means events.
 }
 
 func TestListsContradictedEffects(t *testing.T) {
-	w := newTreeWorld(t)
+	w := newTaskTreeFixture(t)
 	want := w.createSpendingSamples()[1:2]
 	p := newTestProjection(t)
-	apply(t, p, w.entries...)
+	mustApply(t, p, w.entries...)
 	if got, err := p.Contradicted("main"); err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
@@ -171,15 +171,15 @@ func TestListsContradictedEffects(t *testing.T) {
 
 // createSpendingSamples creates four effects and returns their IDs. The first has completed, the
 // second has been contradicted, the third has overrun its reservation and the fourth is unknown.
-func (w *world) createSpendingSamples() (ids []events.EffectID) {
+func (w *simulatedLedger) createSpendingSamples() (ids []events.EffectID) {
 	for _, task := range []events.TaskID{"a-deep", "a", "alone", "a-deep"} {
-		ids = append(ids, w.must(w.prepare(producer, "charge", task, "producer", true))[0].EffectID)
-		w.must(w.claim(ids[len(ids)-1]))
+		ids = append(ids, w.mustExecute(w.newPrepareCommand(producer, "charge", task, "producer", true))[0].EffectID)
+		w.mustExecute(w.newClaimCommand(ids[len(ids)-1]))
 	}
-	w.must(w.reportResult(ids[0], events.OutcomeSucceeded, events.MeansAccepted, 2), w.report(ids[1], events.OutcomeNoEffect),
-		w.reportResult(ids[2], events.OutcomeSucceeded, "", 9), w.report(ids[3], events.OutcomeUnknown))
-	w.must(aggregate.StartAttempt{Caller: operator, EffectID: ids[0], Dispatcher: dispatcher}, w.reportResult(ids[1], events.OutcomeSucceeded, "", 3))
-	w.must(aggregate.EndAttempt{EffectID: ids[0], AttemptID: w.state.Effect(ids[0]).Running().AttemptID, Result: aggregate.Result{
+	w.mustExecute(w.reportWithCost(ids[0], events.OutcomeSucceeded, events.MeansAccepted, 2), w.newReportCommand(ids[1], events.OutcomeNoEffect),
+		w.reportWithCost(ids[2], events.OutcomeSucceeded, "", 9), w.newReportCommand(ids[3], events.OutcomeUnknown))
+	w.mustExecute(aggregate.StartAttempt{Caller: operator, EffectID: ids[0], Dispatcher: dispatcher}, w.reportWithCost(ids[1], events.OutcomeSucceeded, "", 3))
+	w.mustExecute(aggregate.EndAttempt{EffectID: ids[0], AttemptID: w.state.Effect(ids[0]).Running().AttemptID, Result: aggregate.Result{
 		Outcome: events.OutcomeSucceeded, Reason: events.ReasonReconciled, Evidence: events.Evidence{Source: "query"}, Cost: events.Amounts{"usd_cents": 8}}})
 	if w.state.Effect(ids[0]).Completion == nil || len(w.state.Effect(ids[1]).Contradicted) != 1 || w.state.Task("main", "top").Accounts["usd_cents"].Spent != 11 {
 		w.tb.Fatal("the completion or the contradiction was not charged")
@@ -189,15 +189,15 @@ func (w *world) createSpendingSamples() (ids []events.EffectID) {
 
 // spendRandomly admits and advances random effects in a task tree, over several days that span a
 // month boundary.
-func (w *world) spendRandomly(t *rapid.T, n int) {
+func (w *simulatedLedger) spendRandomly(t *rapid.T, n int) {
 	claimed := w.createSpendingSamples()
 	for range n {
 		w.at = w.at.Add(rapid.SampledFrom([]time.Duration{0, 0, time.Minute, 25 * time.Minute, 5 * time.Hour}).Draw(t, "pause"))
 		if rapid.Bool().Draw(t, "new") {
 			who := rapid.SampledFrom([]aggregate.Caller{producer, otherProducer}).Draw(t, "who")
 			task := rapid.SampledFrom([]events.TaskID{"top", "a", "a-deep", "a-deep", "alone"}).Draw(t, "task")
-			if d := w.do(w.prepare(who, "charge", task, events.RunID(who.Principal), true))[0]; d.Refusal == nil {
-				w.must(w.claim(d.EffectID))
+			if d := w.execute(w.newPrepareCommand(who, "charge", task, events.RunID(who.Principal), true))[0]; d.Refusal == nil {
+				w.mustExecute(w.newClaimCommand(d.EffectID))
 				claimed = append(claimed, d.EffectID)
 			}
 		}
@@ -207,21 +207,21 @@ func (w *world) spendRandomly(t *rapid.T, n int) {
 			if outcome != events.OutcomeSucceeded {
 				means = ""
 			}
-			w.do(w.reportResult(id, outcome, means, rapid.Int64Range(0, 9).Draw(t, "cost")))
+			w.execute(w.reportWithCost(id, outcome, means, rapid.Int64Range(0, 9).Draw(t, "cost")))
 		}
 	}
 }
 
-// newTreeWorld returns a test fixture that contains a tree of tasks, with its clock set to shortly
-// before the end of a month.
-func newTreeWorld(tb testing.TB) *world {
-	w := newWorld(tb)
-	w.must(w.prepare(foreign, "charge", "root", "r1", true))
+// newTaskTreeFixture returns a test fixture that contains a tree of tasks, with its clock set to
+// shortly before the end of a month.
+func newTaskTreeFixture(tb testing.TB) *simulatedLedger {
+	w := newSimulatedLedger(tb)
+	w.mustExecute(w.newPrepareCommand(foreignProducer, "charge", "root", "r1", true))
 	w.at = w.at.Add(30*24*time.Hour + 20*time.Hour)
 	for _, task := range [][2]events.TaskID{{"top"}, {"a", "top"}, {"a-deep", "a"}, {"alone"}} {
-		c := w.openTask(task[0], 1000*time.Hour).(aggregate.OpenTask)
+		c := w.newOpenTaskCommand(task[0], 1000*time.Hour).(aggregate.OpenTask)
 		c.Request.Parent, c.ExpiresAt = task[1], w.at.Add(1000*time.Hour-time.Duration(len(w.entries))*time.Second)
-		w.must(c)
+		w.mustExecute(c)
 	}
 	return w
 }
@@ -231,21 +231,21 @@ func newTreeWorld(tb testing.TB) *world {
 // size, no matter when the backlog was stored, and even after effects have been collected.
 func TestReportMatchesLog(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		w := newTreeWorld(t)
+		w := newTaskTreeFixture(t)
 		w.spendRandomly(rt, rapid.IntRange(1, 16).Draw(rt, "steps"))
 		times := []events.Instant{w.at}
 		for _, e := range w.entries {
-			times = append(times, e.Time, e.Time+1, periods[0].start(e.Time), periods[1].start(e.Time))
+			times = append(times, e.Time, e.Time+1, periods[0].truncate(e.Time), periods[1].truncate(e.Time))
 		}
 		if rapid.Bool().Draw(rt, "collect") {
 			w.at = w.at.Add(2000 * time.Hour)
-			w.must(aggregate.Collect{Limit: 100})
+			w.mustExecute(aggregate.Collect{Limit: 100})
 		}
-		p := open(rt, "p", vfs.NewMem())
+		p := mustOpen(rt, "p", vfs.NewMem())
 		defer mustClose(rt, p)
 		for _, e := range w.entries {
-			if apply(rt, p, e); rapid.IntRange(0, 4).Draw(rt, "store") == 4 {
-				p.drain()
+			if mustApply(rt, p, e); rapid.IntRange(0, 4).Draw(rt, "store") == 4 {
+				p.drainBacklog()
 			}
 		}
 		q := NewQueries(p, nil, fakeNode(0)) // a report never reads the log
@@ -261,22 +261,22 @@ func TestReportMatchesLog(t *testing.T) {
 			if rapid.Bool().Draw(rt, "until") {
 				r.Until = max(a, b).String()
 			}
-			got := wholeReport(rt, q, operator, r)
+			got := readAllReportPages(rt, q, operator, r)
 			if rows, totals := w.expectedReport(r); !reflect.DeepEqual(got.Items, rows) || !reflect.DeepEqual(got.Totals, totals) {
 				rt.Fatalf("%+v:\ngot  %v %v\nwant %v %v", r, got.Items, got.Totals, rows, totals)
 			}
 		}
-		checkAgainstTasks(rt, q, w)
-		if err := p.snapshot(func(s snapshot) error { return checkSums(s.rows) }); err != nil {
+		checkReportMatchesTaskBudgets(rt, q, w)
+		if err := p.withSnapshot(func(s snapshot) error { return checkSums(s.rows) }); err != nil {
 			rt.Fatal(err)
 		}
 	})
 }
 
-// checkAgainstTasks verifies that a report grouped by task matches the amounts in each task's
-// budgets.
-func checkAgainstTasks(t fataler, q *Queries, w *world) {
-	rows := wholeReport(t, q, operator, wire.ReportRequest{By: []wire.Dimension{wire.ByTask}}).Items
+// checkReportMatchesTaskBudgets verifies that a report grouped by task matches the amounts in each
+// task's budgets.
+func checkReportMatchesTaskBudgets(t fataler, q *Queries, w *simulatedLedger) {
+	rows := readAllReportPages(t, q, operator, wire.ReportRequest{By: []wire.Dimension{wire.ByTask}}).Items
 	w.state.TasksAfter("main", "", func(task *aggregate.Task) bool {
 		for u, want := range w.state.TaskView(task).Budgets {
 			var got wire.ReportRow
@@ -294,76 +294,76 @@ func checkAgainstTasks(t fataler, q *Queries, w *world) {
 // An effect's cost is counted even if the effect is charged and collected in the same entry, and
 // totals are capped at the maximum amount (invariant P11).
 func TestReportEdgeCases(t *testing.T) {
-	w := newWorld(t)
-	ids := []events.EffectID{w.admitted(), w.admitted(), w.admitted()}
-	w.must(w.claim(ids[0]), w.claim(ids[1]), w.claim(ids[2]))
-	w.must(w.report(ids[0], events.OutcomeNoEffect))
+	w := newSimulatedLedger(t)
+	ids := []events.EffectID{w.createAdmittedEffect(), w.createAdmittedEffect(), w.createAdmittedEffect()}
+	w.mustExecute(w.newClaimCommand(ids[0]), w.newClaimCommand(ids[1]), w.newClaimCommand(ids[2]))
+	w.mustExecute(w.newReportCommand(ids[0], events.OutcomeNoEffect))
 	w.at = w.at.Add(2000 * time.Hour)
 	branch := w.state.Branch()
 	head := branch.Head()
 	entry := events.Entry{V: events.Format, LedgerID: "01LEDGER", Seq: head.Seq + 1, Prev: head.SHA256, Time: w.at + 1, Writer: "01WRITER"}
 	var encoded [][]byte
-	for i, c := range []aggregate.Command{w.reportResult(ids[0], events.OutcomeSucceeded, "", 7), aggregate.Collect{Limit: 1}} {
-		d := branch.Decide(c, aggregate.Input{At: w.at + events.Instant(i), ID: w.id(), Seq: entry.Seq, Index: len(entry.Events)})
+	for i, c := range []aggregate.Command{w.reportWithCost(ids[0], events.OutcomeSucceeded, "", 7), aggregate.Collect{Limit: 1}} {
+		d := branch.Decide(c, aggregate.Input{At: w.at + events.Instant(i), ID: w.nextBaseID(), Seq: entry.Seq, Index: len(entry.Events)})
 		entry.Events, encoded = append(entry.Events, d.Events...), append(encoded, d.Encoded...)
 	}
 	w.entries, w.at = append(w.entries, events.SealEncoded(entry, encoded)), w.at.Add(time.Second)
-	if w.state = w.fold(entry.Seq); w.state.Effect(ids[0]) != nil || w.state.Task("main", "root").Accounts["usd_cents"].Spent != 7 {
+	if w.state = w.replayEntries(entry.Seq); w.state.Effect(ids[0]) != nil || w.state.Task("main", "root").Accounts["usd_cents"].Spent != 7 {
 		t.Fatal("the entry did not charge and collect the effect")
 	}
-	p, q := projectWorld(t, w)
-	checkAgainstTasks(t, q, w)
+	p, q := newPopulatedProjection(t, w)
+	checkReportMatchesTaskBudgets(t, q, w)
 
 	if err := w.log.Append(t.Context(), w.entries[entry.Seq-1]); err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range ids[1:] {
-		w.must(w.reportResult(id, events.OutcomeSucceeded, "", events.MaxAmount))
-		apply(t, p, w.entries[len(w.entries)-1])
-		checkAgainstTasks(t, q, w)
+		w.mustExecute(w.reportWithCost(id, events.OutcomeSucceeded, "", events.MaxAmount))
+		mustApply(t, p, w.entries[len(w.entries)-1])
+		checkReportMatchesTaskBudgets(t, q, w)
 	}
-	if digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
+	if mustDigest(t, p) != computeRebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 }
 
 // If part of the log's history is missing, another copy of the ledger may have admitted an effect.
 // Reports count such an effect once it has been marked unknown (invariant P11).
-func TestReportAfterMissingHistory(t *testing.T) {
-	w := newWorld(t)
-	id := w.must(w.prepare(producer, "charge", "root", "r1", false))[0].EffectID
-	w.must(aggregate.ConfirmPlace{HistoryMissing: true, Since: w.at})
-	w.must(aggregate.LoseTrack{Limit: 10})
-	p, q := projectWorld(t, w)
-	if got := wholeReport(t, q, operator, wire.ReportRequest{}).Totals; len(got) != 2 || got[1].Unknown != 5 {
+func TestReportCountsUnknownEffectAfterHistoryLoss(t *testing.T) {
+	w := newSimulatedLedger(t)
+	id := w.mustExecute(w.newPrepareCommand(producer, "charge", "root", "r1", false))[0].EffectID
+	w.mustExecute(aggregate.ConfirmPlace{HistoryMissing: true, Since: w.at})
+	w.mustExecute(aggregate.LoseTrack{Limit: 10})
+	p, q := newPopulatedProjection(t, w)
+	if got := readAllReportPages(t, q, operator, wire.ReportRequest{}).Totals; len(got) != 2 || got[1].Unknown != 5 {
 		t.Fatalf("got %+v", got)
 	}
 	w.at = w.at.Add(48 * time.Hour)
-	w.must(aggregate.StartAttempt{Caller: operator, EffectID: id, Dispatcher: dispatcher})
-	w.must(aggregate.EndAttempt{EffectID: id, AttemptID: w.state.Effect(id).Running().AttemptID,
+	w.mustExecute(aggregate.StartAttempt{Caller: operator, EffectID: id, Dispatcher: dispatcher})
+	w.mustExecute(aggregate.EndAttempt{EffectID: id, AttemptID: w.state.Effect(id).Running().AttemptID,
 		Result: aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonReconciled, Evidence: events.Evidence{Source: "query"}}})
-	apply(t, p, w.entries[p.State().Seq():]...)
-	if got := wholeReport(t, q, operator, wire.ReportRequest{Until: "2026-01-02"}).Totals; len(got) != 2 || got[1].Spent != 5 {
+	mustApply(t, p, w.entries[p.State().Seq():]...)
+	if got := readAllReportPages(t, q, operator, wire.ReportRequest{Until: "2026-01-02"}).Totals; len(got) != 2 || got[1].Spent != 5 {
 		t.Errorf("got %+v", got)
 	}
-	checkAgainstTasks(t, q, w)
+	checkReportMatchesTaskBudgets(t, q, w)
 }
 
 // A report counts only the effects that the caller is allowed to see (invariant P7).
-func TestReportScope(t *testing.T) {
-	w := newTreeWorld(t)
+func TestReportCountsOnlyVisibleEffects(t *testing.T) {
+	w := newTaskTreeFixture(t)
 	for _, task := range []events.TaskID{"top", "a", "a", "alone"} {
-		id := w.must(w.prepare(producer, "charge", task, "r2", true))[0].EffectID
-		w.must(w.claim(id))
-		w.must(w.report(id, events.OutcomeSucceeded))
+		id := w.mustExecute(w.newPrepareCommand(producer, "charge", task, "r2", true))[0].EffectID
+		w.mustExecute(w.newClaimCommand(id))
+		w.mustExecute(w.newReportCommand(id, events.OutcomeSucceeded))
 	}
-	p, q := projectWorld(t, w)
+	p, q := newPopulatedProjection(t, w)
 	const permit, forbid = `permit (principal, action == Action::"observe", resource) `, `forbid (principal, action == Action::"observe", resource) `
 	check := func(policy string, want int64, restricted string) {
 		t.Helper()
-		w.must(aggregate.ChangePolicy{Text: policy})
-		apply(t, p, w.entries[p.State().Seq():]...)
-		got := wholeReport(t, q, auditor, wire.ReportRequest{})
+		w.mustExecute(aggregate.ChangePolicy{Text: policy})
+		mustApply(t, p, w.entries[p.State().Seq():]...)
+		got := readAllReportPages(t, q, auditor, wire.ReportRequest{})
 		var count int64
 		if len(got.Totals) > 0 {
 			count = got.Totals[0].Count
@@ -396,13 +396,13 @@ func TestReportScope(t *testing.T) {
 		}
 	}
 	w.at = w.at.Add(2000 * time.Hour)
-	w.must(aggregate.Collect{Limit: 100})
+	w.mustExecute(aggregate.Collect{Limit: 100})
 	for _, c := range cases {
 		check(c.policy, c.collected, c.restricted)
 	}
 
 	check(permit+";", 4, "[]")
-	if got := wholeReport(t, q, foreignOperator, wire.ReportRequest{By: []wire.Dimension{wire.ByTask}}); len(got.Items) != 2 || got.Items[1].Held != 5 {
+	if got := readAllReportPages(t, q, foreignOperator, wire.ReportRequest{By: []wire.Dimension{wire.ByTask}}); len(got.Items) != 2 || got.Items[1].Held != 5 {
 		t.Errorf("the other tenant sees %+v", got)
 	}
 	cursor := mustCall[*wire.Report](t, q, auditor, wire.LedgerReport, `{"limit":1}`).Cursor
@@ -411,7 +411,7 @@ func TestReportScope(t *testing.T) {
 		body string
 		want wire.Code
 	}{
-		{producer, `{}`, wire.Forbidden}, {approver, `{}`, wire.Forbidden}, {stranger, `{}`, wire.Forbidden},
+		{producer, `{}`, wire.Forbidden}, {approver, `{}`, wire.Forbidden}, {unknownCaller, `{}`, wire.Forbidden},
 		{foreignOperator, `{"task_id":"top"}`, wire.UnknownTask},
 		{operator, `{"by":["week"]}`, wire.InvalidRequest}, {operator, `{"by":["day","day"]}`, wire.InvalidRequest},
 		{operator, `{"since":"2026-02-01","until":"2026-01-01"}`, wire.InvalidRequest}, {operator, `{"limit":5001}`, wire.InvalidRequest},
@@ -424,20 +424,20 @@ func TestReportScope(t *testing.T) {
 }
 
 // A search finds effects whether they are in memory or have been evicted.
-func TestSearch(t *testing.T) {
-	w := newWorld(t)
+func TestSearchFindsResidentAndEvictedEffects(t *testing.T) {
+	w := newSimulatedLedger(t)
 	var ids []events.EffectID
 	for _, ref := range []string{"ch_STRAẞE_1", "ch_2", "ch_3"} {
-		id := w.must(w.prepare(producer, "charge", "root", events.RunID("Run-"+ref[len(ref)-1:]), true))[0].EffectID
-		w.must(w.claim(id))
-		r := w.report(id, events.OutcomeSucceeded).(aggregate.Report)
+		id := w.mustExecute(w.newPrepareCommand(producer, "charge", "root", events.RunID("Run-"+ref[len(ref)-1:]), true))[0].EffectID
+		w.mustExecute(w.newClaimCommand(id))
+		r := w.newReportCommand(id, events.OutcomeSucceeded).(aggregate.Report)
 		r.Result.ProviderRef = ref
-		w.must(r)
+		w.mustExecute(r)
 		ids = append(ids, id)
 	}
 	dir := t.TempDir()
-	p := open(t, dir, nil)
-	apply(t, p, w.entries...)
+	p := mustOpen(t, dir, nil)
+	mustApply(t, p, w.entries...)
 	for _, evicted := range []bool{false, true} {
 		if evicted {
 			mustClose(t, p)
@@ -450,7 +450,7 @@ func TestSearch(t *testing.T) {
 		step := string(w.state.Effect(ids[1]).Prepared.Context.CausalID)
 		for text, want := range map[string]int{"COUNT/a": 3, " strasse ": 1, "run-2": 1, strings.ToUpper(step): 1, "ch_": 3, "nothing": 0} {
 			for _, state := range []string{"", "settled"} {
-				list := mustCall[*wire.List[*wire.Effect]](t, queries(p, w), operator, wire.EffectList, string(events.CanonicalOf(wire.ListRequest{Search: text, State: state})))
+				list := mustCall[*wire.List[*wire.Effect]](t, newTestQueries(p, w), operator, wire.EffectList, string(events.CanonicalOf(wire.ListRequest{Search: text, State: state})))
 				if len(list.Items) != want {
 					t.Errorf("%q, evicted %t: found %d, want %d", text, evicted, len(list.Items), want)
 				}
@@ -468,7 +468,7 @@ func BenchmarkReport(b *testing.B) {
 	}
 	for _, n := range []int{size / 10, size} {
 		b.Run(strconv.Itoa(n), func(b *testing.B) {
-			q := spendMonth(b, n)
+			q := buildMonthOfSpending(b, n)
 			for _, c := range [][2]string{
 				{"month", `{"since":"2026-01-01","until":"2026-02-01","by":["operation"]}`},
 				{"days", `{"since":"2026-01-01","until":"2026-02-01","by":["day","operation"]}`},
@@ -502,23 +502,23 @@ func reportCPU(b *testing.B, began time.Duration) {
 	b.ReportMetric((cpuTime()-began).Seconds()*1000/float64(b.N), "cpu-ms/op")
 }
 
-// spendMonth builds a projection of n effects spread evenly over January 2026.
-func spendMonth(b *testing.B, n int) *Queries {
-	w := newWorld(b)
-	w.must(aggregate.OpenLedger{LedgerID: "01LEDGER", Writer: "01WRITER", Node: "n1", Program: "test", Fingerprint: events.ZeroDigest,
+// buildMonthOfSpending builds a projection of n effects spread evenly over January 2026.
+func buildMonthOfSpending(b *testing.B, n int) *Queries {
+	w := newSimulatedLedger(b)
+	w.mustExecute(aggregate.OpenLedger{LedgerID: "01LEDGER", Writer: "01WRITER", Node: "n1", Program: "test", Fingerprint: events.ZeroDigest,
 		Limits: events.Limits{EffectRecords: 1 << 30, LiveBytes: 1 << 40, RecordBytes: 64 << 10, PermitTTLMS: 300_000, PreparedPerPrincipal: 100_000}})
-	w.must(aggregate.ChangePolicy{Text: `permit (principal, action, resource);`})
+	w.mustExecute(aggregate.ChangePolicy{Text: `permit (principal, action, resource);`})
 	for i := range 20 {
-		w.must(w.register(fmt.Sprint("op", i)))
+		w.mustExecute(w.newRegisterCommand(fmt.Sprint("op", i)))
 	}
 	for i := range 11 {
-		c := w.openTask("all", time.Duration(1000-i)*time.Hour).(aggregate.OpenTask)
+		c := w.newOpenTaskCommand("all", time.Duration(1000-i)*time.Hour).(aggregate.OpenTask)
 		if c.Request.Budgets = (events.Amounts{"usd_cents": 1 << 40, "effects": 1 << 40}); i > 0 {
 			c.Request.TaskID, c.Request.Parent = events.TaskID(fmt.Sprint("team", i%10)), "all"
 		}
-		w.must(c)
+		w.mustExecute(c)
 	}
-	p := open(b, b.TempDir(), nil)
+	p := mustOpen(b, b.TempDir(), nil)
 	b.Cleanup(func() { mustClose(b, p) })
 	w.snapshot = p.Snapshot
 	const batch = 20 // one effect of each operation
@@ -526,18 +526,18 @@ func spendMonth(b *testing.B, n int) *Queries {
 		w.at = start.Add(30 * 24 * time.Hour / time.Duration(n) * time.Duration(i))
 		var prepares, claims, reports []aggregate.Command
 		for j := range min(batch, n-i) {
-			prepares = append(prepares, w.prepare(producer, events.OperationName(fmt.Sprint("op", j)), events.TaskID(fmt.Sprint("team", i/batch%10)), "r1", true))
+			prepares = append(prepares, w.newPrepareCommand(producer, events.OperationName(fmt.Sprint("op", j)), events.TaskID(fmt.Sprint("team", i/batch%10)), "r1", true))
 		}
-		for _, d := range w.must(prepares...) {
-			claims, reports = append(claims, w.claim(d.EffectID)), append(reports, w.report(d.EffectID, events.OutcomeSucceeded))
+		for _, d := range w.mustExecute(prepares...) {
+			claims, reports = append(claims, w.newClaimCommand(d.EffectID)), append(reports, w.newReportCommand(d.EffectID, events.OutcomeSucceeded))
 		}
-		w.must(claims...)
-		w.must(reports...)
-		apply(b, p, w.entries...)
+		w.mustExecute(claims...)
+		w.mustExecute(reports...)
+		mustApply(b, p, w.entries...)
 		w.entries = nil
 	}
 	if err := p.flush(); err != nil {
 		b.Fatal(err)
 	}
-	return queries(p, w)
+	return newTestQueries(p, w)
 }

@@ -21,7 +21,7 @@ type resumableAudit struct {
 	pick  func(int) int
 }
 
-func (ra *resumableAudit) in() (Directory, error) {
+func (ra *resumableAudit) createStoreDir() (Directory, error) {
 	dir := tempDirectory(ra.TempDir() + "/store")
 	return dir, os.MkdirAll(dir.Dir(), 0o700)
 }
@@ -59,7 +59,7 @@ func TestAuditResumesFromScratchStore(t *testing.T) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: seed%4 > 0}
 		w.Pick = pick
 		n := &resumableAudit{T: t, Audit: audit.New(), pick: pick}
-		n.store = NewScratch(n.in)
+		n.store = NewScratch(n.createStoreDir)
 		n.store.writeThreshold, n.store.resident = 1+pick(30), pick(8)
 		n.Keep(n.store, pick(8))
 		n.WillSave()

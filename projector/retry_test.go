@@ -16,25 +16,25 @@ import (
 // Each causal ID identifies one attempt, and the idempotency key identifies the most recently
 // claimed attempt. Both lookups still work after the attempts have been evicted from memory, and
 // after they have been collected.
-func TestGetAttempts(t *testing.T) {
-	w := newWorld(t)
-	submit := w.prepare(producer, "charge", "root", "r1", true).(aggregate.Prepare)
+func TestGetFindsEachAttemptOfRetriedStep(t *testing.T) {
+	w := newSimulatedLedger(t)
+	submit := w.newPrepareCommand(producer, "charge", "root", "r1", true).(aggregate.Prepare)
 	submit.Retry = true
 	var ids []events.EffectID
 	for n := range 3 {
-		id := w.must(submit)[0].EffectID
+		id := w.mustExecute(submit)[0].EffectID
 		ids = append(ids, id)
 		if n == 2 {
-			w.must(aggregate.Abandon{EffectID: id, IntentSHA256: w.state.Effect(id).IntentSHA256()})
+			w.mustExecute(aggregate.Abandon{EffectID: id, IntentSHA256: w.state.Effect(id).IntentSHA256()})
 			break
 		}
-		w.must(w.claim(id))
-		report := w.report(id, events.OutcomeNoEffect).(aggregate.Report)
+		w.mustExecute(w.newClaimCommand(id))
+		report := w.newReportCommand(id, events.OutcomeNoEffect).(aggregate.Report)
 		report.Result.Reason = events.ReasonNotSent
-		w.must(report)
+		w.mustExecute(report)
 	}
 	step, key := *submit.Request.CausalID, w.state.Effect(ids[0]).Prepared.Binding.IdempotencyKey
-	p, q := projectWorld(t, w)
+	p, q := newPopulatedProjection(t, w)
 	check := func(retryable bool) {
 		t.Helper()
 		for i, name := range []events.CausalID{step, step + "#2", step + "#3"} {
@@ -50,7 +50,7 @@ func TestGetAttempts(t *testing.T) {
 	}
 	check(true)
 
-	if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forceView(db)) }); err != nil {
+	if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forcePublishView(db)) }); err != nil {
 		t.Fatal(err)
 	}
 	evicted := p.State().Branch()
@@ -59,13 +59,13 @@ func TestGetAttempts(t *testing.T) {
 	}
 	p.state.Store(evicted)
 	check(true)
-	d := evicted.Branch().Decide(submit, aggregate.Input{At: w.at, ID: w.id(), Seq: evicted.Seq() + 1})
+	d := evicted.Branch().Decide(submit, aggregate.Input{At: w.at, ID: w.nextBaseID(), Seq: evicted.Seq() + 1})
 	if d.Refusal != nil || len(d.Events) == 0 || d.Events[0].CausalID != step+"#4" {
 		t.Errorf("the retry of an evicted step: %+v", d)
 	}
 
 	w.at = w.at.Add(200 * time.Hour)
-	w.must(aggregate.Collect{Limit: 10})
-	apply(t, p, w.entries[len(w.entries)-1])
+	w.mustExecute(aggregate.Collect{Limit: 10})
+	mustApply(t, p, w.entries[len(w.entries)-1])
 	check(false)
 }

@@ -38,12 +38,12 @@ func (r *Rows) Use(work func(*pebble.DB) error) error {
 	if r.closed {
 		return ErrClosed
 	}
-	if err := r.monitor.get(); err != nil {
+	if err := r.monitor.firstError(); err != nil {
 		return err
 	}
-	err := r.monitor.guard(func() error { return work(r.db) })
+	err := r.monitor.runGuarded(func() error { return work(r.db) })
 	if isStoreError(err) {
-		r.monitor.readFailed(err)
+		r.monitor.recordReadFailure(err)
 	}
 	return err
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// run handles a `run.get` request. A run is visible to the producer that started it, and to the
+// getRun handles a `run.get` request. A run is visible to the producer that started it, and to the
 // operators and auditors in the same tenant.
-func (q *Queries) run(ctx context.Context, c aggregate.Caller, r wire.RunRequest) (any, *wire.Error) {
+func (q *Queries) getRun(ctx context.Context, c aggregate.Caller, r wire.RunRequest) (any, *wire.Error) {
 	if refusal := q.awaitMinPosition(ctx, "", 0); refusal != nil {
 		return nil, refusal
 	}

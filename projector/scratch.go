@@ -28,7 +28,7 @@ type Scratch struct {
 	dir     Directory // nil until the first write
 	monitor *storeMonitor
 	db      *pebble.DB
-	views   *views
+	views   *viewRegistry
 	stored  *aggregate.State           // the state as of the last completed write
 	dirty   map[aggregate.Key]struct{} // records changed since the last write
 	puts    *pebble.Batch              // uncommitted writes from Put, or nil
@@ -53,7 +53,7 @@ func NewScratch(in func() (Directory, error)) *Scratch {
 
 // scratchRecords is the number of changed records that triggers a background write. If twice that
 // many records change while a write is in progress, the replay blocks until the write finishes.
-const scratchRecords = storeEvents
+const scratchRecords = storeThresholdEvents
 
 // Relieve evicts terminal records from the state to the scratch store, from which the state reads
 // them on demand. Call Relieve after applying each entry. It also clears the state's set of touched
@@ -72,7 +72,7 @@ func (s *Scratch) Relieve(state *aggregate.State) error {
 		if len(s.storing) == 0 && len(s.dirty) < 2*s.writeThreshold {
 			return nil
 		}
-		if err := s.wait(state); err != nil {
+		if err := s.waitAndEvict(state); err != nil {
 			return err
 		}
 	}
@@ -81,29 +81,29 @@ func (s *Scratch) Relieve(state *aggregate.State) error {
 	}
 	changed := s.dirty
 	s.dirty, s.next, s.storing = map[aggregate.Key]struct{}{}, state.Branch(), make(chan error, 1)
-	go func() { s.storing <- s.store(s.next, changed) }()
+	go func() { s.storing <- s.writeChangedRecords(s.next, changed) }()
 	return nil
 }
 
-// wait blocks until the background write finishes, and then evicts the written records from the
-// state.
-func (s *Scratch) wait(state *aggregate.State) error {
+// waitAndEvict blocks until the background write finishes, and then evicts the written records from
+// the state.
+func (s *Scratch) waitAndEvict(state *aggregate.State) error {
 	err := <-s.storing
 	if s.storing = nil; err != nil {
 		return fmt.Errorf("%s: %w", s.dir.Dir(), err)
 	}
 	head := s.next.Head()
-	is := s.views.take(s.db, s.monitor, head.Seq, head.SHA256)
+	is := s.views.openView(s.db, s.monitor, head.Seq, head.SHA256)
 	state.Evict(is, s.resident)
 	s.next.Evict(is, 0)
 	s.stored = s.next
 	return nil
 }
 
-// store writes the records listed in `changed` to the scratch store, taking their values from
-// `state`.
-func (s *Scratch) store(state *aggregate.State, changed map[aggregate.Key]struct{}) error {
-	b := s.db.NewBatchWithSize(2 * batchBytes)
+// writeChangedRecords writes the records listed in `changed` to the scratch store, taking their
+// values from `state`.
+func (s *Scratch) writeChangedRecords(state *aggregate.State, changed map[aggregate.Key]struct{}) error {
+	b := s.db.NewBatchWithSize(2 * initialBatchBytes)
 	if err := s.views.dicts.maybeAddDictionary(b, state, changed); err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func writeNameRow(b *pebble.Batch, s *aggregate.State, k aggregate.Key) error {
 	case aggregate.KindCausal:
 		n := strings.SplitN(k.ID, "\x00", 3)
 		if c := s.Causal(events.Tenant(n[0]), events.RunID(n[1]), events.CausalID(n[2])); c != nil {
-			return b.Set(keyOf(tableName, n...), []byte(c.EffectID), nil)
+			return b.Set(makeKey(tableName, n...), []byte(c.EffectID), nil)
 		}
 	default: // other kinds of records are looked up by ID
 	}
@@ -149,7 +149,7 @@ func writeNameRow(b *pebble.Batch, s *aggregate.State, k aggregate.Key) error {
 }
 
 func (s *Scratch) commit(b *pebble.Batch) error {
-	return s.monitor.guard(func() error { return errors.Join(b.Commit(pebble.NoSync), b.Close()) })
+	return s.monitor.runGuarded(func() error { return errors.Join(b.Commit(pebble.NoSync), b.Close()) })
 }
 
 func (s *Scratch) open() (err error) {
@@ -157,7 +157,7 @@ func (s *Scratch) open() (err error) {
 	case s.closed:
 		return ErrClosed
 	case s.db != nil:
-		return s.monitor.get()
+		return s.monitor.firstError()
 	}
 	if s.dir == nil {
 		if s.dir, err = s.newDir(); err != nil {
@@ -230,7 +230,7 @@ func (s *Scratch) Leave(state *aggregate.State) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.storing != nil {
-		if err := s.wait(state); err != nil {
+		if err := s.waitAndEvict(state); err != nil {
 			return err
 		}
 	}
@@ -240,7 +240,7 @@ func (s *Scratch) Leave(state *aggregate.State) error {
 	if err := s.open(); err != nil {
 		return err
 	}
-	if err := errors.Join(s.commitPuts(), s.store(state, s.dirty), s.db.Set(formatKey(), []byte(scratchFormat), pebble.NoSync), s.monitor.guard(s.db.Flush)); err != nil {
+	if err := errors.Join(s.commitPuts(), s.writeChangedRecords(state, s.dirty), s.db.Set(formatVersionKey(), []byte(scratchFormatVersion), pebble.NoSync), s.monitor.runGuarded(s.db.Flush)); err != nil {
 		return err
 	}
 	s.closed = true
@@ -254,8 +254,8 @@ func OpenScratch(in Directory) (*Scratch, *aggregate.State, error) {
 	if err := s.open(); err != nil {
 		return nil, nil, errors.Join(err, s.Close())
 	}
-	found, err := get(s.db, formatKey())
-	if err == nil && string(found) != scratchFormat {
+	found, err := get(s.db, formatVersionKey())
+	if err == nil && string(found) != scratchFormatVersion {
 		err = fmt.Errorf("%w: the store was created by another version of effectd", ErrRebuild)
 	}
 	if err == nil {
@@ -263,7 +263,7 @@ func OpenScratch(in Directory) (*Scratch, *aggregate.State, error) {
 	}
 	var state *aggregate.State
 	if err == nil {
-		state, err = aggregate.Restore(s.views.take(s.db, s.monitor, 0, ""), s.resident)
+		state, err = aggregate.Restore(s.views.openView(s.db, s.monitor, 0, ""), s.resident)
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, s.Close())
@@ -284,7 +284,7 @@ func CloneScratch(to, from string) error {
 			continue
 		}
 		was, is := filepath.Join(from, f.Name()), filepath.Join(to, f.Name())
-		if isTable(f) && os.Link(was, is) == nil {
+		if isSSTable(f) && os.Link(was, is) == nil {
 			continue
 		}
 		var body []byte

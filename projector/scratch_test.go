@@ -25,7 +25,7 @@ func newTempDirectory() (Directory, error) {
 
 // An audit produces the same findings and the same final state whether or not terminal records are
 // evicted to a scratch store.
-func TestScratch(t *testing.T) {
+func TestScratchStoreDoesNotChangeAuditResult(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	for seed := range tiertest.Pick[uint64](3, 8, 8) {
 		random := rand.New(rand.NewPCG(seed, 1))
@@ -105,7 +105,7 @@ func TestUnwritableScratchFailsAudit(t *testing.T) {
 
 // It is safe to close a scratch store while the log is being replayed into it. The replay then
 // fails with ErrClosed.
-func TestClosingScratchFailsFold(t *testing.T) {
+func TestClosingScratchStoreAbortsReplay(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = rand.New(rand.NewPCG(1, 1)).IntN
 	for range 200 {

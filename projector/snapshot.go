@@ -8,15 +8,15 @@ import (
 )
 
 // A snapshot holds a state and the stored rows, both as of the same log position (invariant P4). It
-// is valid only until the callback passed to [Projection.snapshot] returns.
+// is valid only until the callback passed to [Projection.withSnapshot] returns.
 type snapshot struct {
 	state *aggregate.State
 	rows  *pebble.Snapshot
 }
 
-// snapshot calls f with a consistent snapshot of the state and the stored rows. The snapshot is at
-// least as recent as the currently published state.
-func (p *Projection) snapshot(f func(snapshot) error) error {
+// withSnapshot calls f with a consistent snapshot of the state and the stored rows. The snapshot is
+// at least as recent as the currently published state.
+func (p *Projection) withSnapshot(f func(snapshot) error) error {
 	return p.read(func(db *pebble.DB) (err error) {
 		s, err := p.takeSnapshot(db)
 		if err != nil {

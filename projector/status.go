@@ -10,10 +10,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// status handles a `ledger.status` request. It counts the effects in the caller's tenant, grouped
-// by the state that is recorded in the log, and reports the resource usage of the whole ledger.
-func (q *Queries) status(ctx context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
-	q.tryFresh(ctx)
+// getStatus handles a `ledger.status` request. It counts the effects in the caller's tenant,
+// grouped by the state that is recorded in the log, and reports the resource usage of the whole
+// ledger.
+func (q *Queries) getStatus(ctx context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
+	q.tryCatchUp(ctx)
 	state := q.projection.State()
 	if _, known := state.User(c.Actor()); !known {
 		return nil, wire.NotInTable()
@@ -25,7 +26,7 @@ func (q *Queries) status(ctx context.Context, c aggregate.Caller, _ wire.EmptyRe
 		Trusted: standing.Trusted, Reason: standing.Reason, Newer: eventlog.SaysNewer(standing.Reason), ClockTrusted: standing.ClockTrusted, Dispatching: standing.Dispatching,
 		Node: standing.Node, Program: standing.Program, Standby: standing.Standby, Format: state.Format(), PolicyRevision: revision, UsersRevision: state.AccessRevision(), Limits: head.Limits,
 		Usage:   wire.Usage{EffectRecords: int64(state.EffectCount()), LiveBytes: head.LiveBytes, LogBytes: standing.LogBytes},
-		Effects: map[wire.State]int64{}, Intake: standing.Intake, Heads: standing.Heads, Feed: standing.Feed, Troubles: linesOf(standing.Troubles), Warnings: linesOf(standing.Warnings), Time: q.projection.now(state),
+		Effects: map[wire.State]int64{}, Intake: standing.Intake, Heads: standing.Heads, Feed: standing.Feed, Troubles: splitLines(standing.Troubles), Warnings: splitLines(standing.Warnings), Time: q.projection.now(state),
 	}
 	out.Pauses, out.Held = state.PausesSeenBy(c), state.PausedBacklog(c.Tenant)
 	if state.IgnoresQuorums() {
@@ -47,8 +48,8 @@ func (q *Queries) status(ctx context.Context, c aggregate.Caller, _ wire.EmptyRe
 // is short because the status is most useful to operators when the log or the projection is stuck.
 const statusTimeout = time.Second
 
-// tryFresh is like [Queries.Fresh], but gives up after statusTimeout and never fails.
-func (q *Queries) tryFresh(ctx context.Context) {
+// tryCatchUp is like [Queries.Fresh], but gives up after statusTimeout and never fails.
+func (q *Queries) tryCatchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	// Call Fresh in a goroutine, because the request that it sends to the log has its own timeout,
@@ -57,7 +58,7 @@ func (q *Queries) tryFresh(ctx context.Context) {
 	<-ctx.Done()
 }
 
-func linesOf(text string) []string {
+func splitLines(text string) []string {
 	if text == "" {
 		return nil
 	}

@@ -37,7 +37,7 @@ var (
 	// The borders keep the two kinds in separate sstables. An sstable that mixed them would overlap
 	// every older sstable, so each compaction would rewrite the whole store.
 	projectionConfig = storeConfig{memTable: 8 << 20, cache: 32 << 20,
-		borders: []byte{tableNamed, tableIntent, tableName, tableOperation, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1,
+		borders: []byte{tableNameByEffect, tableIntent, tableName, tableOperation, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1,
 			byte(aggregate.KindBusinessKey), byte(aggregate.KindBusinessKey) + 1, byte(aggregate.KindCounter), byte(aggregate.KindCounter) + 1}}
 	// A scratch store does not compress its files, because it is written as fast as the log can be
 	// read and its large rows are already compressed.
@@ -47,9 +47,9 @@ var (
 	rowsConfig = storeConfig{memTable: 1 << 20, cache: 3 << 20, borders: []byte{'h', 'h' + 1}}
 )
 
-// span implements [pebble.SpanPolicyFunc]. It tells Pebble to end the current sstable at the next
-// key prefix listed in `borders`.
-func (s storeConfig) span(first []byte) (policy pebble.SpanPolicy, end []byte, err error) {
+// spanPolicy implements [pebble.SpanPolicyFunc]. It tells Pebble to end the current sstable at the
+// next key prefix listed in `borders`.
+func (s storeConfig) spanPolicy(first []byte) (policy pebble.SpanPolicy, end []byte, err error) {
 	for _, border := range s.borders {
 		if len(first) == 0 || first[0] < border {
 			return policy, []byte{border}, nil
@@ -70,7 +70,7 @@ func openStore(dir string, f *storeMonitor, size storeConfig) (*pebble.DB, error
 		return nil, fmt.Errorf("%w: %w", ErrInUse, err)
 	}
 	opened := make(chan *pebble.DB, 1)
-	err = f.guard(func() error {
+	err = f.runGuarded(func() error {
 		db, err := openPebble(dir, files, lock, f, size)
 		opened <- db
 		return err
@@ -78,7 +78,7 @@ func openStore(dir string, f *storeMonitor, size storeConfig) (*pebble.DB, error
 	select {
 	case <-f.dead:
 		f.fence.close()
-		return nil, f.get()
+		return nil, f.firstError()
 	default:
 		// It is safe to close the lock here, because an open store holds its own reference to it.
 		return <-opened, errors.Join(err, lock.Close())
@@ -114,7 +114,7 @@ func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *storeMonitor, si
 	if size.uncompressed {
 		o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })
 	}
-	o.Experimental.SpanPolicyFunc = size.span
+	o.Experimental.SpanPolicyFunc = size.spanPolicy
 	o.Experimental.ReadSamplingMultiplier = -1 // disables read-triggered compactions
 	db, err = pebble.Open(dir, o)
 	switch {

@@ -37,7 +37,7 @@ func ReadStored(dir string) (*Stored, error) {
 		if err != nil {
 			return nil, err
 		}
-		s, err := readStored(dir)
+		s, err := copyAndOpenStored(dir)
 		if err == nil {
 			return s, nil
 		}
@@ -47,7 +47,7 @@ func ReadStored(dir string) (*Stored, error) {
 	}
 }
 
-func readStored(dir string) (*Stored, error) {
+func copyAndOpenStored(dir string) (*Stored, error) {
 	to, err := os.MkdirTemp("", "effectd-projection-")
 	if err != nil {
 		return nil, err
@@ -71,8 +71,8 @@ func (s *Stored) open(dir string) error {
 	if empty, err := isEmpty(db); empty || err != nil {
 		return err
 	}
-	found, err := get(db, formatKey())
-	if errors.Is(err, pebble.ErrNotFound) || err == nil && string(found) != format {
+	found, err := get(db, formatVersionKey())
+	if errors.Is(err, pebble.ErrNotFound) || err == nil && string(found) != storeFormatVersion {
 		return fmt.Errorf("%w: the store was created by another version of effectd", ErrRebuild)
 	}
 	if err != nil {
@@ -80,7 +80,7 @@ func (s *Stored) open(dir string) error {
 	}
 	// The last row scanned has the highest sequence number.
 	return scan(db, []byte{tableTrace}, func(rest, _ []byte) error {
-		s.seq = sequenceOf(rest)
+		s.seq = decodeSequence(rest)
 		return nil
 	})
 }
@@ -93,10 +93,10 @@ func copyStore(to, from string) error {
 	if err != nil {
 		return err
 	}
-	sort.SliceStable(files, func(i, j int) bool { return !isTable(files[i]) && isTable(files[j]) })
+	sort.SliceStable(files, func(i, j int) bool { return !isSSTable(files[i]) && isSSTable(files[j]) })
 	for _, f := range files {
 		// Skip the lock file, directories, and temporary files, which are incomplete.
-		if f.Name() == "LOCK" || f.IsDir() || filepath.Ext(f.Name()) == filepath.Ext(rowsTable) {
+		if f.Name() == "LOCK" || f.IsDir() || filepath.Ext(f.Name()) == filepath.Ext(rowsTempFile) {
 			continue
 		}
 		body, err := fs.ReadFile(os.DirFS(from), f.Name())
@@ -105,14 +105,14 @@ func copyStore(to, from string) error {
 		}
 		// Ignore an sstable that has been deleted in the meantime. If it is still needed, opening
 		// the copy will fail.
-		if err != nil && !(isTable(f) && errors.Is(err, fs.ErrNotExist)) {
+		if err != nil && !(isSSTable(f) && errors.Is(err, fs.ErrNotExist)) {
 			return err
 		}
 	}
 	return nil
 }
 
-func isTable(f fs.DirEntry) bool { return filepath.Ext(f.Name()) == ".sst" }
+func isSSTable(f fs.DirEntry) bool { return filepath.Ext(f.Name()) == ".sst" }
 
 // Close removes the copy.
 func (s *Stored) Close() error {
@@ -215,7 +215,7 @@ func (s *Stored) Compare(ctx context.Context, log Entries, found func(RowDiffere
 	if s.seq == 0 {
 		return nil
 	}
-	return p.snapshot(func(fresh snapshot) error { return compareRows(s.db, fresh.rows, found) })
+	return p.withSnapshot(func(fresh snapshot) error { return compareRows(s.db, fresh.rows, found) })
 }
 
 // compareRows iterates over two stores in lockstep and calls `found` for every row that differs.
@@ -239,11 +239,11 @@ func compareRows(stored, fresh pebble.Reader, found func(RowDifference)) (err er
 		}
 		switch {
 		case order < 0:
-			found(rowDifference(a.key, "unfounded"))
+			found(newRowDifference(a.key, "unfounded"))
 		case order > 0:
-			found(rowDifference(b.key, "missing"))
+			found(newRowDifference(b.key, "missing"))
 		case !bytes.Equal(a.value, b.value):
-			found(rowDifference(a.key, "different"))
+			found(newRowDifference(a.key, "different"))
 		}
 		if order <= 0 {
 			a.next()

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// each calls `use` for every entry in the simulated ledger's log.
-func (w *world) each(use func(*events.Stored) (bool, error)) error {
+// forEachEntry calls `use` for every entry in the simulated ledger's log.
+func (w *simulatedLedger) forEachEntry(use func(*events.Stored) (bool, error)) error {
 	for i := range w.entries {
 		if more, err := use(&w.entries[i]); err != nil || !more {
 			return err
@@ -53,18 +53,18 @@ func mustReadStored(t *testing.T, dir string) *Stored {
 // comparing the projection with another one. The rows that differ are reported as well (invariant
 // P10).
 func TestDivergenceIsFound(t *testing.T) {
-	w := newWorld(t)
+	w := newSimulatedLedger(t)
 	for range 5 {
-		w.settled()
+		w.createSettledEffect()
 	}
 	wrong := w.entries[len(w.entries)-1].Seq - 6 // the entry that reports an effect's result
 	for range 3 {
-		w.settled()
+		w.createSettledEffect()
 	}
 	good, bad := t.TempDir(), t.TempDir()
-	p, q := open(t, good, nil), open(t, bad, nil)
+	p, q := mustOpen(t, good, nil), mustOpen(t, bad, nil)
 	defer mustClose(t, p)
-	apply(t, p, w.entries...)
+	mustApply(t, p, w.entries...)
 	if err := p.flush(); err != nil { // leave p open, as it would be in a running node
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestDivergenceIsFound(t *testing.T) {
 		if e.Seq == wrong {
 			e = withCostRemoved(t, e)
 		}
-		apply(t, q, e)
+		mustApply(t, q, e)
 	}
 	mustClose(t, q)
 	a, b := mustReadStored(t, good), mustReadStored(t, bad)
@@ -80,8 +80,8 @@ func TestDivergenceIsFound(t *testing.T) {
 		find func() (uint64, error)
 		want uint64
 	}{
-		"replayed, good": {func() (uint64, error) { return a.Replayed(w.each) }, 0},
-		"replayed, bad":  {func() (uint64, error) { return b.Replayed(w.each) }, wrong},
+		"replayed, good": {func() (uint64, error) { return a.Replayed(w.forEachEntry) }, 0},
+		"replayed, bad":  {func() (uint64, error) { return b.Replayed(w.forEachEntry) }, wrong},
 		"beside":         {func() (uint64, error) { return a.Beside(b) }, wrong},
 		"beside itself":  {func() (uint64, error) { return a.Beside(a) }, 0},
 	} {
@@ -90,24 +90,24 @@ func TestDivergenceIsFound(t *testing.T) {
 		}
 	}
 	tables := map[string]int{}
-	if err := b.Compare(t.Context(), w.each, func(d RowDifference) { tables[d.Table]++ }); err != nil {
+	if err := b.Compare(t.Context(), w.forEachEntry, func(d RowDifference) { tables[d.Table]++ }); err != nil {
 		t.Fatal(err)
 	}
 	if tables["effect"] != 1 || tables["task"] != 1 || uint64(tables["traces"]) != b.Seq()-wrong+1 ||
 		tables["spending by effect"] != 1 || len(tables) != 6 {
 		t.Errorf("rows that differ: %v", tables)
 	}
-	if err := a.Compare(t.Context(), w.each, func(d RowDifference) { t.Errorf("%+v", d) }); err != nil {
+	if err := a.Compare(t.Context(), w.forEachEntry, func(d RowDifference) { t.Errorf("%+v", d) }); err != nil {
 		t.Fatal(err)
 	}
 	if err := Reset(bad, Options{}); err != nil {
 		t.Fatal(err)
 	}
-	q = open(t, bad, nil)
+	q = mustOpen(t, bad, nil)
 	if err := q.CatchUp(context.Background(), w.log, nil); err != nil {
 		t.Fatal(err)
 	}
-	if digest(t, q) != digest(t, p) {
+	if mustDigest(t, q) != mustDigest(t, p) {
 		t.Error("the rows differ after a rebuild")
 	}
 	mustClose(t, q)

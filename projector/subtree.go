@@ -21,7 +21,7 @@ type subtree struct {
 // finding a task's descendants requires a scan.
 const (
 	maxMergedTasks  = 64
-	maxScannedTasks = pageScan
+	maxScannedTasks = maxScannedPerPage
 )
 
 // load initializes the subtree from s, which is the state that the current page of results is read

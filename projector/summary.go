@@ -10,10 +10,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// summaryOf encodes the fields of a terminal effect that queries can filter on. This summary is
-// much cheaper to read than the full record. summaryOf returns nil for a non-terminal effect,
+// encodeSummary encodes the fields of a terminal effect that queries can filter on. This summary is
+// much cheaper to read than the full record. encodeSummary returns nil for a non-terminal effect,
 // because that effect's fields can still change over time.
-func summaryOf(e *aggregate.Effect) []byte {
+func encodeSummary(e *aggregate.Effect) []byte {
 	if !e.State.Terminal() {
 		return nil
 	}
@@ -32,13 +32,13 @@ func summaryOf(e *aggregate.Effect) []byte {
 		completedRef = e.Completion.ProviderRef
 	}
 	c := &e.Prepared.Context
-	return keyOf(tableCreated, string(binary.BigEndian.AppendUint64(nil, uint64(e.CreatedAt))), string(e.State), string(e.Operation()), string(e.TaskID()), string(c.RunID),
+	return makeKey(tableByCreation, string(binary.BigEndian.AppendUint64(nil, uint64(e.CreatedAt))), string(e.State), string(e.Operation()), string(e.TaskID()), string(c.RunID),
 		e.Prepared.Binding.Resource, string(outcome), string(reason), string(e.Principal), c.Subject,
 		string(c.CausalID), e.BusinessKey(), settledRef, completedRef)[1:]
 }
 
-// readSummary decodes the output of [summaryOf].
-func readSummary(b []byte) (*wire.Effect, error) {
+// decodeSummary decodes the output of [encodeSummary].
+func decodeSummary(b []byte) (*wire.Effect, error) {
 	var all [14]string
 	for i := range all {
 		var err error
@@ -54,16 +54,16 @@ func readSummary(b []byte) (*wire.Effect, error) {
 		CausalID: events.CausalID(all[10]), BusinessKey: all[11], ProviderRef: all[12], Completion: &wire.Completion{ProviderRef: all[13]}}, nil
 }
 
-// rulesOut reports whether an effect's summary is enough to prove that the effect does not match
-// the filter. The `value` argument is the encoded summary. If it is empty, the summary is read from
-// the store.
-func (f *filter) rulesOut(rows pebble.Reader, id events.EffectID, value []byte) (_ bool, err error) {
+// isExcludedBySummary reports whether an effect's summary is enough to prove that the effect does
+// not match the filter. The `value` argument is the encoded summary. If it is empty, the summary is
+// read from the store.
+func (f *filter) isExcludedBySummary(rows pebble.Reader, id events.EffectID, value []byte) (_ bool, err error) {
 	if len(value) == 0 {
-		if value, err = getOptional(rows, append(createdPrefix(f.caller.Tenant), id...)); len(value) == 0 {
+		if value, err = getOptional(rows, append(creationIndexPrefix(f.caller.Tenant), id...)); len(value) == 0 {
 			return false, err
 		}
 	}
-	is, err := readSummary(value)
+	is, err := decodeSummary(value)
 	if err != nil {
 		return false, err
 	}

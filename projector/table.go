@@ -20,31 +20,31 @@ import (
 // File names for sstables that are being written. After a crash, Pebble removes any leftover files
 // when it opens the store.
 const (
-	rowsTable    = "temporary.000000.dbtmp"
-	recordsTable = "temporary.000001.dbtmp"
+	rowsTempFile    = "temporary.000000.dbtmp"
+	recordsTempFile = "temporary.000001.dbtmp"
 )
 
-// storeTables has the same effect as committing `rows` and the changed records in a single batch,
-// but it writes them to two sstables and ingests both atomically (invariant P1). When there are
-// many rows, this is much cheaper than a batch, because the rows are sorted only once and the
+// ingestAsSSTables has the same effect as committing `rows` and the changed records in a single
+// batch, but it writes them to two sstables and ingests both atomically (invariant P1). When there
+// are many rows, this is much cheaper than a batch, because the rows are sorted only once and the
 // records are not buffered.
 //
 // Pebble orders the ingestion after all earlier commits, because the ingestion and the commits both
 // write the head record.
-func (p *Projection) storeTables(db *pebble.DB, rows *pebble.Batch, state *aggregate.State, changed map[aggregate.Key]struct{}) error {
+func (p *Projection) ingestAsSSTables(db *pebble.DB, rows *pebble.Batch, state *aggregate.State, changed map[aggregate.Key]struct{}) error {
 	// Write the format row again, because in a new store it may not be durable yet.
-	if err := rows.Set(formatKey(), []byte(format), nil); err != nil {
+	if err := rows.Set(formatVersionKey(), []byte(storeFormatVersion), nil); err != nil {
 		return err
 	}
 	records := make(chan error, 1)
 	go func() {
-		records <- p.writeTable(db, recordsTable, func(w *sstable.Writer) error { return writeSortedRecords(w, state, changed, p.views.dicts) })
+		records <- p.writeTable(db, recordsTempFile, func(w *sstable.Writer) error { return writeSortedRecords(w, state, changed, p.views.dicts) })
 	}()
-	err := p.writeTable(db, rowsTable, func(w *sstable.Writer) error { return writeSortedRows(w, rows) })
+	err := p.writeTable(db, rowsTempFile, func(w *sstable.Writer) error { return writeSortedRows(w, rows) })
 	if err := errors.Join(err, <-records, state.Unread()); err != nil {
 		return err
 	}
-	return db.Ingest(context.Background(), []string{p.path(rowsTable), p.path(recordsTable)})
+	return db.Ingest(context.Background(), []string{p.path(rowsTempFile), p.path(recordsTempFile)})
 }
 
 func (p *Projection) path(file string) string { return p.opts.FS.PathJoin(p.dir, file) }

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// task handles a `task.get` request.
-func (q *Queries) task(ctx context.Context, c aggregate.Caller, r wire.TaskGetRequest) (any, *wire.Error) {
+// getTask handles a `task.get` request.
+func (q *Queries) getTask(ctx context.Context, c aggregate.Caller, r wire.TaskGetRequest) (any, *wire.Error) {
 	if refusal := q.awaitMinPosition(ctx, r.MinPosition, 0); refusal != nil {
 		return nil, refusal
 	}
@@ -24,10 +24,10 @@ func (q *Queries) task(ctx context.Context, c aggregate.Caller, r wire.TaskGetRe
 	return state.TaskViewAt(t, q.projection.now(state), scope), nil
 }
 
-// tasks handles a `task.list` request. It returns the tasks that the caller is allowed to read,
+// listTasks handles a `task.list` request. It returns the tasks that the caller is allowed to read,
 // ordered by ID.
-func (q *Queries) tasks(ctx context.Context, c aggregate.Caller, r wire.TaskListRequest) (any, *wire.Error) {
-	limit, refusal := pageLimit(r.Limit, defaultPage)
+func (q *Queries) listTasks(ctx context.Context, c aggregate.Caller, r wire.TaskListRequest) (any, *wire.Error) {
+	limit, refusal := resolvePageLimit(r.Limit, defaultPageSize)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -48,7 +48,7 @@ func (q *Queries) tasks(ctx context.Context, c aggregate.Caller, r wire.TaskList
 		}
 		v := state.TaskViewAt(t, q.projection.now(state), state.ScopeOf(c))
 		bytes += len(events.CanonicalOf(v))
-		if n := len(list.Items); n == limit || n > 0 && bytes > pageBytes {
+		if n := len(list.Items); n == limit || n > 0 && bytes > maxPageBytes {
 			// Use a visible task as the cursor, to avoid leaking the ID of a hidden task.
 			list.Cursor = string(list.Items[n-1].TaskID)
 			return false

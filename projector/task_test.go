@@ -10,22 +10,22 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func (w *world) openChild(id, parent events.TaskID, holders ...events.Actor) aggregate.Command {
+func (w *simulatedLedger) newOpenChildTaskCommand(id, parent events.TaskID, holders ...events.Actor) aggregate.Command {
 	return aggregate.OpenTask{Caller: operator, ExpiresAt: w.at.Add(time.Hour), Request: wire.TaskOpenRequest{TaskID: id, Parent: parent,
 		Budgets: events.Amounts{"usd_cents": 10, "effects": 1}, Holders: holders}}
 }
 
 // Regardless of the page size, a task list contains exactly the tasks that the caller is allowed to
 // read with `task.get` (invariant P7).
-func TestTaskList(t *testing.T) {
-	w := newWorld(t)
-	w.must(w.openChild("a", "root", otherProducer.Actor()), w.openChild("a-deep", "a", otherProducer.Actor(), producer.Actor()),
-		w.openChild("z", "root", otherProducer.Actor()), w.openChild("alone", "", otherProducer.Actor()))
-	p, q := projectWorld(t, w)
+func TestTaskListShowsOnlyReadableTasks(t *testing.T) {
+	w := newSimulatedLedger(t)
+	w.mustExecute(w.newOpenChildTaskCommand("a", "root", otherProducer.Actor()), w.newOpenChildTaskCommand("a-deep", "a", otherProducer.Actor(), producer.Actor()),
+		w.newOpenChildTaskCommand("z", "root", otherProducer.Actor()), w.newOpenChildTaskCommand("alone", "", otherProducer.Actor()))
+	p, q := newPopulatedProjection(t, w)
 	every := []events.TaskID{"a", "a-deep", "alone", "root", "z"}
 	for who, want := range map[aggregate.Caller][]events.TaskID{
 		operator: every, auditor: every, producer: {"a-deep", "root"}, otherProducer: {"a", "a-deep", "alone", "root", "z"},
-		approver: nil, executor: nil, foreign: {"root"},
+		approver: nil, executor: nil, foreignProducer: {"root"},
 	} {
 		for _, limit := range []int{1, 2, 500} {
 			var got []events.TaskID
@@ -48,7 +48,7 @@ func TestTaskList(t *testing.T) {
 			}
 		}
 	}
-	if refusal := mustRefuse(t, q, stranger, wire.TaskList, `{}`); refusal.Code != wire.Forbidden {
+	if refusal := mustRefuse(t, q, unknownCaller, wire.TaskList, `{}`); refusal.Code != wire.Forbidden {
 		t.Error(refusal)
 	}
 	if _, refusal := call(q, operator, wire.TaskList, `{"limit":501}`); refusal == nil || refusal.Field != "limit" {
@@ -58,10 +58,10 @@ func TestTaskList(t *testing.T) {
 
 // When `under` is set, a task list contains the given task and its descendants. If the caller is
 // not allowed to read that task, the request fails as if the task did not exist.
-func TestTaskListUnder(t *testing.T) {
-	w := newWorld(t)
-	w.must(w.openChild("a", "root", otherProducer.Actor()), w.openChild("a-deep", "a", otherProducer.Actor()), w.openChild("b", "root", producer.Actor()))
-	_, q := projectWorld(t, w)
+func TestTaskListCanBeLimitedToSubtree(t *testing.T) {
+	w := newSimulatedLedger(t)
+	w.mustExecute(w.newOpenChildTaskCommand("a", "root", otherProducer.Actor()), w.newOpenChildTaskCommand("a-deep", "a", otherProducer.Actor()), w.newOpenChildTaskCommand("b", "root", producer.Actor()))
+	_, q := newPopulatedProjection(t, w)
 	for _, c := range []struct {
 		who   aggregate.Caller
 		under events.TaskID

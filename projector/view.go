@@ -36,20 +36,20 @@ type viewRows struct {
 	rows    *pebble.Snapshot
 }
 
-// views tracks the open views of one store. An open view prevents Pebble from deleting old data, so
-// each view is released as soon as it becomes unreachable.
-type views struct {
+// viewRegistry tracks the open views of one store. An open view prevents Pebble from deleting old
+// data, so each view is released as soon as it becomes unreachable.
+type viewRegistry struct {
 	dicts    *dictionaries
 	mu       sync.Mutex
 	open     map[*viewRows]struct{}
 	released []*viewRows
 }
 
-func newViews() *views { return &views{dicts: newDictionaries()} }
+func newViews() *viewRegistry { return &viewRegistry{dicts: newDictionaries()} }
 
-// take returns a new view of the store. The caller must ensure that the last entry written to the
-// store has the given sequence number and digest.
-func (v *views) take(db *pebble.DB, f *storeMonitor, seq uint64, sha256 events.Digest) *view {
+// openView returns a new view of the store. The caller must ensure that the last entry written to
+// the store has the given sequence number and digest.
+func (v *viewRegistry) openView(db *pebble.DB, f *storeMonitor, seq uint64, sha256 events.Digest) *view {
 	r := &viewRows{monitor: f, dicts: v.dicts, rows: db.NewSnapshot()}
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -67,16 +67,16 @@ func (v *views) take(db *pebble.DB, f *storeMonitor, seq uint64, sha256 events.D
 	return taken
 }
 
-// release queues an unreachable view to be closed by the next call to [views.take]. It runs as a
-// garbage collector cleanup function, so it must not block on I/O.
-func (v *views) release(r *viewRows) {
+// release queues an unreachable view to be closed by the next call to [viewRegistry.openView]. It
+// runs as a garbage collector cleanup function, so it must not block on I/O.
+func (v *viewRegistry) release(r *viewRows) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.released = append(v.released, r)
 }
 
 // close closes all views. Call it before closing the store.
-func (v *views) close() (err error) {
+func (v *viewRegistry) close() (err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for r := range v.open {
@@ -105,7 +105,7 @@ func (r *viewRows) read(f func(pebble.Reader) error) error {
 	}
 	err := f(r.rows)
 	if err != nil {
-		r.monitor.readFailed(err)
+		r.monitor.recordReadFailure(err)
 	}
 	return err
 }
@@ -129,7 +129,7 @@ func (v *view) Record(k aggregate.Key) (value []byte, err error) {
 		if len(names) != 3 {
 			return nil, errMalformedName
 		}
-		key = keyOf(tableName, names...)
+		key = makeKey(tableName, names...)
 	}
 	err = v.read(func(rows pebble.Reader) error {
 		if last := v.absent[k.Kind].Load(); last != nil && *last == k {

@@ -16,7 +16,7 @@ type waiters struct {
 	positions map[chan struct{}]uint64 // the sequence number that each waiter is waiting for
 }
 
-func (w *waiters) forEffect(id events.EffectID) (woken <-chan struct{}, leave func()) {
+func (w *waiters) watchEffect(id events.EffectID) (woken <-chan struct{}, leave func()) {
 	ch := make(chan struct{}, 1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -36,7 +36,7 @@ func (w *waiters) forEffect(id events.EffectID) (woken <-chan struct{}, leave fu
 	}
 }
 
-func (w *waiters) forEntry(seq uint64) (woken <-chan struct{}, leave func()) {
+func (w *waiters) watchEntry(seq uint64) (woken <-chan struct{}, leave func()) {
 	ch := make(chan struct{}, 1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -90,12 +90,12 @@ func signal(ch chan struct{}) {
 // that effect, obtained from the projection or the writer, and the result is never older than
 // `seen`. If ctx is done first, Await returns the current view along with the context's error.
 func (p *Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error) {
-	woken, leave := p.waiters.forEffect(seen.EffectID)
+	woken, leave := p.waiters.watchEffect(seen.EffectID)
 	defer leave()
 	for v := seen; ; {
 		var err error
 		if !p.isUnchanged(v) || done(v) {
-			v, err = p.view(seen)
+			v, err = p.latestEffectView(seen)
 		}
 		if err != nil || done(v) {
 			return v, err
@@ -105,7 +105,7 @@ func (p *Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wi
 		case <-p.done:
 			return v, ErrClosed
 		case <-ctx.Done():
-			v, err := p.view(seen)
+			v, err := p.latestEffectView(seen)
 			if err == nil && !done(v) {
 				err = ctx.Err()
 			}
@@ -126,9 +126,10 @@ func (p *Projection) isUnchanged(seen *wire.Effect) bool {
 	return e != nil && !seen.Position.Less(e.Position)
 }
 
-// view returns the current view of an effect. If the projection has not caught up with `seen` yet,
-// it returns `seen` instead. The store's rows are read only if the effect has been collected.
-func (p *Projection) view(seen *wire.Effect) (*wire.Effect, error) {
+// latestEffectView returns the current view of an effect. If the projection has not caught up with
+// `seen` yet, it returns `seen` instead. The store's rows are read only if the effect has been
+// collected.
+func (p *Projection) latestEffectView(seen *wire.Effect) (*wire.Effect, error) {
 	state := p.State()
 	if state.Head().Last.Less(seen.Position) {
 		return seen, nil
@@ -136,7 +137,7 @@ func (p *Projection) view(seen *wire.Effect) (*wire.Effect, error) {
 	if e := state.Effect(seen.EffectID); e != nil {
 		return state.View(e, p.now(state)), nil
 	}
-	c, err := p.collected(state, seen.EffectID)
+	c, err := p.findCollectedRecord(state, seen.EffectID)
 	if err != nil || c == nil {
 		return seen, err
 	}
@@ -148,7 +149,7 @@ func (p *Projection) AwaitPosition(ctx context.Context, at events.Position) erro
 	if p.State().Seq() >= at.Seq {
 		return nil
 	}
-	woken, leave := p.waiters.forEntry(at.Seq)
+	woken, leave := p.waiters.watchEntry(at.Seq)
 	defer leave()
 	if p.State().Seq() >= at.Seq {
 		return nil

@@ -14,7 +14,7 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-const contractText = `
+const contractTemplate = `
 name: %s
 version: 1
 input:
@@ -54,18 +54,18 @@ var (
 	approver       = aggregate.Caller{Tenant: "main", Principal: "approver"}
 	secondApprover = aggregate.Caller{Tenant: "main", Principal: "second"} // another approver
 	executor       = aggregate.Caller{Tenant: "main", Principal: "executor"}
-	// stranger is a caller who is not in the user list.
-	stranger        = aggregate.Caller{Tenant: "main", Principal: "stranger"}
-	foreign         = aggregate.Caller{Tenant: "other", Principal: "producer"}
+	// unknownCaller is a caller who is not in the user list.
+	unknownCaller   = aggregate.Caller{Tenant: "main", Principal: "stranger"}
+	foreignProducer = aggregate.Caller{Tenant: "other", Principal: "producer"}
 	foreignOperator = aggregate.Caller{Tenant: "other", Principal: "operator"}
 	foreignApprover = aggregate.Caller{Tenant: "other", Principal: "approver"}
 )
 
 var dispatcher = events.Dispatcher{Node: "n1", Incarnation: "01WRITER"}
 
-// world is a simulated ledger whose clock is advanced manually. It decides commands and appends the
-// resulting events to an in-memory log.
-type world struct {
+// simulatedLedger is a simulated ledger whose clock is advanced manually. It decides commands and
+// appends the resulting events to an in-memory log.
+type simulatedLedger struct {
 	tb      testing.TB
 	state   *aggregate.State
 	log     *eventlog.Memory
@@ -79,41 +79,41 @@ type world struct {
 	folded   map[events.Digest]*aggregate.State
 }
 
-// newWorld creates a ledger with the test rules and one task per tenant.
-func newWorld(tb testing.TB) *world {
-	w := &world{tb: tb, state: aggregate.New(), log: eventlog.NewMemory("01LEDGER", time.Unix(1, 0)),
+// newSimulatedLedger creates a ledger with the test rules and one task per tenant.
+func newSimulatedLedger(tb testing.TB) *simulatedLedger {
+	w := &simulatedLedger{tb: tb, state: aggregate.New(), log: eventlog.NewMemory("01LEDGER", time.Unix(1, 0)),
 		at: events.InstantOf(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))}
 	users := []events.User{}
 	for _, u := range []struct {
 		c aggregate.Caller
 		r events.Role
 	}{{producer, events.RoleProducer}, {otherProducer, events.RoleProducer}, {operator, events.RoleOperator}, {auditor, events.RoleAuditor},
-		{executor, events.RoleExecutor}, {approver, events.RoleApprover}, {secondApprover, events.RoleApprover}, {foreignApprover, events.RoleApprover}, {foreign, events.RoleProducer}, {foreignOperator, events.RoleOperator}} {
+		{executor, events.RoleExecutor}, {approver, events.RoleApprover}, {secondApprover, events.RoleApprover}, {foreignApprover, events.RoleApprover}, {foreignProducer, events.RoleProducer}, {foreignOperator, events.RoleOperator}} {
 		users = append(users, events.User{Tenant: u.c.Tenant, Principal: u.c.Principal, PublicKey: "U" + string(u.c.Actor()), Role: u.r})
 	}
-	w.must(aggregate.OpenLedger{LedgerID: "01LEDGER", Writer: "01WRITER", Node: "n1", Program: "test", Fingerprint: events.ZeroDigest,
+	w.mustExecute(aggregate.OpenLedger{LedgerID: "01LEDGER", Writer: "01WRITER", Node: "n1", Program: "test", Fingerprint: events.ZeroDigest,
 		Limits: events.Limits{EffectRecords: 100_000, LiveBytes: 1 << 30, RecordBytes: 64 << 10, PermitTTLMS: 300_000, PreparedPerPrincipal: 100_000}})
-	w.must(aggregate.ChangeAccess{Users: users}, aggregate.ChangePolicy{Text: policyText}, w.register("charge"), w.register("pay"))
-	w.must(w.openTask("root", 100*time.Hour), aggregate.OpenTask{Caller: foreignOperator, ExpiresAt: w.at.Add(time.Hour),
-		Request: wire.TaskOpenRequest{TaskID: "root", Budgets: events.Amounts{"usd_cents": 1000}, Holders: []events.Actor{foreign.Actor()}}})
+	w.mustExecute(aggregate.ChangeAccess{Users: users}, aggregate.ChangePolicy{Text: policyText}, w.newRegisterCommand("charge"), w.newRegisterCommand("pay"))
+	w.mustExecute(w.newOpenTaskCommand("root", 100*time.Hour), aggregate.OpenTask{Caller: foreignOperator, ExpiresAt: w.at.Add(time.Hour),
+		Request: wire.TaskOpenRequest{TaskID: "root", Budgets: events.Amounts{"usd_cents": 1000}, Holders: []events.Actor{foreignProducer.Actor()}}})
 	return w
 }
 
-func (w *world) register(name string) aggregate.Command {
-	c, err := operation.Compile(name, fmt.Appendf(nil, contractText, name))
+func (w *simulatedLedger) newRegisterCommand(name string) aggregate.Command {
+	c, err := operation.Compile(name, fmt.Appendf(nil, contractTemplate, name))
 	if err != nil {
 		w.tb.Fatal(err)
 	}
 	return aggregate.RegisterOperation{Contract: c}
 }
 
-func (w *world) openTask(id events.TaskID, life time.Duration) aggregate.Command {
+func (w *simulatedLedger) newOpenTaskCommand(id events.TaskID, life time.Duration) aggregate.Command {
 	return aggregate.OpenTask{Caller: operator, ExpiresAt: w.at.Add(life), Request: wire.TaskOpenRequest{TaskID: id,
 		Budgets: events.Amounts{"usd_cents": 100_000, "effects": 100_000}, Holders: []events.Actor{producer.Actor(), otherProducer.Actor()}}}
 }
 
-// prepare returns a command that prepares a new effect.
-func (w *world) prepare(c aggregate.Caller, op events.OperationName, task events.TaskID, run events.RunID, admit bool) aggregate.Command {
+// newPrepareCommand returns a command that prepares a new effect.
+func (w *simulatedLedger) newPrepareCommand(c aggregate.Caller, op events.OperationName, task events.TaskID, run events.RunID, admit bool) aggregate.Command {
 	w.ids++
 	causal := events.CausalID(fmt.Sprintf("c%d", w.ids))
 	raw := events.Raw(`{"account":"a1","amount":5}`)
@@ -125,18 +125,18 @@ func (w *world) prepare(c aggregate.Caller, op events.OperationName, task events
 	return aggregate.Prepare{Caller: c, Request: r, RequestSHA256: r.Digest(), Payload: payload, Admit: admit}
 }
 
-func (w *world) claim(id events.EffectID) aggregate.Command {
+func (w *simulatedLedger) newClaimCommand(id events.EffectID) aggregate.Command {
 	return aggregate.ClaimEffect{EffectID: id, IntentSHA256: w.state.Effect(id).IntentSHA256(), Dispatcher: dispatcher,
 		NonceSHA256: aggregate.DigestNonce("nonce"), DeadlineMS: 2000}
 }
 
-func (w *world) report(id events.EffectID, o events.Outcome) aggregate.Command {
+func (w *simulatedLedger) newReportCommand(id events.EffectID, o events.Outcome) aggregate.Command {
 	return aggregate.Report{EffectID: id, IntentSHA256: w.state.Effect(id).IntentSHA256(), Nonce: "nonce",
 		Result: aggregate.Result{Outcome: o, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter", Detail: string(o), At: w.at}}}
 }
 
-// do decides the given commands and appends the resulting events to the log as a single entry.
-func (w *world) do(commands ...aggregate.Command) []aggregate.Decision {
+// execute decides the given commands and appends the resulting events to the log as a single entry.
+func (w *simulatedLedger) execute(commands ...aggregate.Command) []aggregate.Decision {
 	w.tb.Helper()
 	branch := w.state.Branch()
 	if w.snapshot != nil && w.snapshot() != nil {
@@ -147,7 +147,7 @@ func (w *world) do(commands ...aggregate.Command) []aggregate.Decision {
 	var encoded [][]byte
 	var out []aggregate.Decision
 	for _, c := range commands {
-		d := branch.Decide(c, aggregate.Input{At: w.at, ID: w.id(), Seq: entry.Seq, Index: len(entry.Events)})
+		d := branch.Decide(c, aggregate.Input{At: w.at, ID: w.nextBaseID(), Seq: entry.Seq, Index: len(entry.Events)})
 		entry.Events, encoded = append(entry.Events, d.Events...), append(encoded, d.Encoded...)
 		out = append(out, d)
 	}
@@ -168,8 +168,8 @@ func (w *world) do(commands ...aggregate.Command) []aggregate.Decision {
 	return out
 }
 
-// id returns the base ID for the next decision. The IDs are deterministic and increasing.
-func (w *world) id() ulid.ULID {
+// nextBaseID returns the base ID for the next decision. The IDs are deterministic and increasing.
+func (w *simulatedLedger) nextBaseID() ulid.ULID {
 	w.ids++
 	var id ulid.ULID
 	_ = id.SetTime(ulid.Timestamp(w.at.Time()))
@@ -179,10 +179,10 @@ func (w *world) id() ulid.ULID {
 	return id
 }
 
-// must is like [world.do], but fails the test if a command is refused.
-func (w *world) must(commands ...aggregate.Command) []aggregate.Decision {
+// mustExecute is like [simulatedLedger.execute], but fails the test if a command is refused.
+func (w *simulatedLedger) mustExecute(commands ...aggregate.Command) []aggregate.Decision {
 	w.tb.Helper()
-	out := w.do(commands...)
+	out := w.execute(commands...)
 	for i, d := range out {
 		if d.Refusal != nil {
 			w.tb.Fatalf("%T: %v", commands[i], d.Refusal)
@@ -191,23 +191,24 @@ func (w *world) must(commands ...aggregate.Command) []aggregate.Decision {
 	return out
 }
 
-// admitted creates an admitted effect and returns its ID.
-func (w *world) admitted() events.EffectID {
+// createAdmittedEffect creates an admitted effect and returns its ID.
+func (w *simulatedLedger) createAdmittedEffect() events.EffectID {
 	w.tb.Helper()
-	return w.must(w.prepare(producer, "charge", "root", "r1", true))[0].EffectID
+	return w.mustExecute(w.newPrepareCommand(producer, "charge", "root", "r1", true))[0].EffectID
 }
 
-// settled creates an effect, settles it with the outcome `succeeded`, and returns its ID.
-func (w *world) settled() events.EffectID {
+// createSettledEffect creates an effect, settles it with the outcome `succeeded`, and returns its
+// ID.
+func (w *simulatedLedger) createSettledEffect() events.EffectID {
 	w.tb.Helper()
-	id := w.admitted()
-	w.must(w.claim(id))
-	w.must(w.report(id, events.OutcomeSucceeded))
+	id := w.createAdmittedEffect()
+	w.mustExecute(w.newClaimCommand(id))
+	w.mustExecute(w.newReportCommand(id, events.OutcomeSucceeded))
 	return id
 }
 
-// fold returns the state that results from applying the first n entries of the log.
-func (w *world) fold(n uint64) *aggregate.State {
+// replayEntries returns the state that results from applying the first n entries of the log.
+func (w *simulatedLedger) replayEntries(n uint64) *aggregate.State {
 	s := aggregate.New()
 	for i := range w.entries[:n] {
 		s.Apply(&w.entries[i])

@@ -20,18 +20,18 @@ type runningAttempt struct {
 	deadline time.Time
 }
 
-// attempt queries the service or resubmits the request, and then classifies the response. The
-// result is inconclusive unless one of the contract's rules proves an outcome. If the service does
-// not answer, the attempt does not count toward the attempt limit (see invariant R8).
-func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggregate.Attempt) (result aggregate.Result, notFound, unanswered bool) {
+// performAttempt queries the service or resubmits the request, and then classifies the response.
+// The result is inconclusive unless one of the contract's rules proves an outcome. If the service
+// does not answer, the attempt does not count toward the attempt limit (see invariant R8).
+func (r *Reconciler) performAttempt(ctx context.Context, e *aggregate.Effect, a *aggregate.Attempt) (result aggregate.Result, notFound, unanswered bool) {
 	evidence, isQuery := events.Evidence{Source: string(a.Method)}, a.Method == events.MethodQuery
-	c := r.contract(e)
+	c := r.boundContract(e)
 	if c == nil {
 		evidence.Detail = "the contract that the effect is bound to is not in the log"
-		return r.inconclusive(evidence), false, true
+		return r.newInconclusiveResult(evidence), false, true
 	}
 	now, _ := r.ledger.Now()
-	q := &runningAttempt{effect: e, contract: c, secrets: r.secrets(e, c), deadline: r.cfg.Now().Add(a.Deadline.Sub(now))}
+	q := &runningAttempt{effect: e, contract: c, secrets: r.resolveSecrets(e, c), deadline: r.cfg.Now().Add(a.Deadline.Sub(now))}
 	var found operation.Finding
 	err := r.loadInput(ctx, q)
 	if err == nil && isQuery {
@@ -41,7 +41,7 @@ func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggreg
 	}
 	if err != nil {
 		evidence.Detail = err.Error()
-		result, unanswered = r.inconclusive(evidence), isQuery || errors.As(err, new(aggregate.NotSent))
+		result, unanswered = r.newInconclusiveResult(evidence), isQuery || errors.As(err, new(aggregate.NotSent))
 	} else {
 		result, notFound, unanswered = r.resultFromVerdict(q, found, evidence, isQuery)
 	}
@@ -112,18 +112,18 @@ func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Findin
 	switch {
 	case !found.Matched && isQuery && isUnanswered(response.Status, verdict):
 		evidence.Detail = describeUnanswered(response.Status)
-		return r.inconclusive(evidence), false, true
+		return r.newInconclusiveResult(evidence), false, true
 	case !found.Matched:
 		evidence.Detail = verdict.NoMatch()
-		return r.inconclusive(evidence), false, false
+		return r.newInconclusiveResult(evidence), false, false
 	case isQuery && (verdict.NotFound || verdict.Outcome == events.OutcomeNoEffect) && !r.usesSameAccount(q.effect, q.contract, q.secrets):
 		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect, but the query used "+
 			"different secrets than the original request, so it may have searched a different account; restore the original secrets and "+
 			"reconcile again, or settle the effect with evidence"
-		return r.inconclusive(evidence), false, true
+		return r.newInconclusiveResult(evidence), false, true
 	case verdict.NotFound:
 		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect"
-		return r.inconclusive(evidence), true, false
+		return r.newInconclusiveResult(evidence), true, false
 	}
 	evidence.At = events.InstantOf(r.cfg.Now())
 	evidence.Rule, evidence.Named, evidence.Result, evidence.Detail = verdict.Rule, verdict.Named, verdict.Result, verdict.ResultError
@@ -131,7 +131,7 @@ func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Findin
 		Cost: verdict.Cost, CostInvalid: verdict.CostInvalid, ProviderRef: verdict.ProviderRef, Retry: verdict.Retry}, false, false
 }
 
-func (r *Reconciler) inconclusive(evidence events.Evidence) aggregate.Result {
+func (r *Reconciler) newInconclusiveResult(evidence events.Evidence) aggregate.Result {
 	evidence.At = events.InstantOf(r.cfg.Now())
 	return aggregate.Result{Evidence: evidence}
 }

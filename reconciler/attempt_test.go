@@ -35,7 +35,7 @@ reconcile:
 `
 
 // A paginated query is conclusive only if it finds the effect or reads every page (invariant R9).
-func TestPagedQuery(t *testing.T) {
+func TestPagedQueryMustFindEffectOrReadAllPages(t *testing.T) {
 	for name, tc := range map[string]struct {
 		lastPage, asks int
 		lastBody       string
@@ -47,7 +47,7 @@ func TestPagedQuery(t *testing.T) {
 		"another origin":        {2, 2, `{"found":false,"next":"http://127.0.0.1:8098/things"}`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newFixtureWith(t, pagedContract, "")
+			b := newFixtureWithContract(t, pagedContract, "")
 			b.elapsed.Add(int64(time.Hour))
 			b.startAttempt(t, events.MethodQuery)
 			since := fmt.Sprint("since=", b.ledger.State().Effect(b.effect).Claim.At.Time().Unix())
@@ -87,7 +87,7 @@ func (f *fixture) startAttempt(t *testing.T, method events.Method) {
 
 // While a secret is being rotated, queries and resubmissions use the value that the effect was
 // originally sent with (invariant R4).
-func TestRotation(t *testing.T) {
+func TestAttemptUsesOriginalSecretDuringRotation(t *testing.T) {
 	rotated := operation.Held{"TOKEN": "newer-secret", "TOKEN.previous": "very-secret"}
 	for _, method := range []events.Method{events.MethodQuery, events.MethodResubmitSameKey} {
 		b := newFixture(t, "")
@@ -149,7 +149,7 @@ reconcile:
   auto_for: 168h
 `
 	synctest.Test(t, func(t *testing.T) {
-		b := newFixtureWith(t, job, "")
+		b := newFixtureWithContract(t, job, "")
 		var urls []string
 		b.respond = func(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
 			if urls = append(urls, call.URL); len(urls) < 4 {
@@ -171,7 +171,7 @@ reconcile:
 
 // If a payload refers to other effects, queries and resubmissions use the values that the binding
 // recorded for those references.
-func TestReferences(t *testing.T) {
+func TestAttemptUsesReferencesFromBinding(t *testing.T) {
 	c := rehearsal.Contract(strings.NewReplacer(
 		"input: {type: object}", "input: {type: object, properties: {charge: {type: string, format: effect-ref}}}\nexposes: [charge]",
 		"8099/things", "8099/${references.charge.provider_ref}").Replace(queryContract))

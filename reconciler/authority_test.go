@@ -9,16 +9,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// failedSnapshot is a snapshot whose reads all fail.
-type failedSnapshot struct{ aggregate.Head }
+// failingSnapshot is a snapshot whose reads all fail.
+type failingSnapshot struct{ aggregate.Head }
 
-func (f failedSnapshot) At() (uint64, events.Digest) { return f.Seq, f.SHA256 }
+func (f failingSnapshot) At() (uint64, events.Digest) { return f.Seq, f.SHA256 }
 
-func (failedSnapshot) Record(aggregate.Key) ([]byte, error) {
+func (failingSnapshot) Record(aggregate.Key) ([]byte, error) {
 	return nil, errors.New("the disk is gone")
 }
 
-func (failedSnapshot) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) {
+func (failingSnapshot) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) {
 	return nil, errors.New("the disk is gone")
 }
 
@@ -27,7 +27,7 @@ type unreadableLedger struct{ *ledger.Ledger }
 
 func (l unreadableLedger) State() *aggregate.State {
 	s := l.Ledger.State().Branch()
-	s.Evict(failedSnapshot{s.Head()}, 0)
+	s.Evict(failingSnapshot{s.Head()}, 0)
 	return s
 }
 
@@ -37,7 +37,7 @@ func TestUnreadableRunBlocksResubmission(t *testing.T) {
 	b := newFixture(t, events.MethodResubmitSameKey)
 	b.Reconciler.ledger = unreadableLedger{b.ledger}
 	b.respondWith(200, `{}`)
-	wantInconclusive(t, b.runAttempt(t))
+	assertInconclusive(t, b.runAttempt(t))
 	if b.sends != 0 {
 		t.Error("the request was sent again")
 	}

@@ -15,7 +15,7 @@ func (r *Reconciler) Preview(ctx context.Context, c *operation.Contract, p aggre
 	held := c.Hold(r.cfg.Secret)
 	ctx, cancel := context.WithTimeout(ctx, c.Preview.Timeout)
 	defer cancel()
-	shown, sha, err := r.preview(ctx, c, operation.Input{Payload: p.Payload, Precondition: p.Request.Precondition, Secret: held.Value})
+	shown, sha, err := r.fetchPreview(ctx, c, operation.Input{Payload: p.Payload, Precondition: p.Request.Precondition, Secret: held.Value})
 	evidence := events.Evidence{Named: shown, SHA256: sha}
 	if err != nil {
 		evidence.Detail = err.Error()
@@ -25,7 +25,7 @@ func (r *Reconciler) Preview(ctx context.Context, c *operation.Contract, p aggre
 	return aggregate.Reading{By: c.Digest, At: at, Shown: evidence.Named, SHA256: evidence.SHA256, Failed: evidence.Detail}
 }
 
-func (r *Reconciler) preview(ctx context.Context, c *operation.Contract, in operation.Input) (shown events.Raw, sha events.Digest, err error) {
+func (r *Reconciler) fetchPreview(ctx context.Context, c *operation.Contract, in operation.Input) (shown events.Raw, sha events.Digest, err error) {
 	if in.Resource, err = c.Resource(in.Payload); err != nil {
 		return nil, "", err
 	}

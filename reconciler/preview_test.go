@@ -22,7 +22,7 @@ preview: {query: {url: "http://127.0.0.1:8099/things"}, show: response.json, gua
 
 // Preview requests are subject to the operation's concurrency limit. If the service echoes a hidden
 // payload field, that field is scrubbed from the preview (invariant R6).
-func TestPreview(t *testing.T) {
+func TestPreviewIsConcurrencyLimitedAndScrubbed(t *testing.T) {
 	b, c := newFixture(t, ""), rehearsal.Contract(previewContract)
 	p := rehearsal.Prepare(rehearsal.Producer, "looked", `{"text":"hush-hush"}`, "run", "2")
 	entered, release, first := make(chan struct{}), make(chan struct{}), make(chan aggregate.Reading, 1)

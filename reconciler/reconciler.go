@@ -59,7 +59,7 @@ type ledgerClient interface {
 	Now() (events.Instant, bool)
 }
 
-// An anchorWriter durably records a log position outside the stream (SPEC 16).
+// An anchorWriter durably records a log position outside the stream (specification section 16).
 type anchorWriter interface {
 	Mark(ctx context.Context, seq uint64, sha events.Digest) error
 }
@@ -95,18 +95,18 @@ func (r *Reconciler) Fingerprint(c *operation.Contract) events.Digest {
 // resubmitted right now.
 func (r *Reconciler) Credential(id events.EffectID) events.Digest {
 	if e := r.ledger.State().Effect(id); e != nil && e.Claim != nil {
-		if c := r.contract(e); c != nil {
-			return r.credentialFingerprint(e, c, r.secrets(e, c).Value)
+		if c := r.boundContract(e); c != nil {
+			return r.credentialFingerprint(e, c, r.resolveSecrets(e, c).Value)
 		}
 	}
 	return ""
 }
 
-// secrets returns the secret values that the effect was sent with or, if the effect was never
-// claimed, the values that its permit was issued for. While a secret is being rotated, these can be
-// the secret's previous values. If the original values are no longer available, the current values
-// are returned instead.
-func (r *Reconciler) secrets(e *aggregate.Effect, c *operation.Contract) operation.Held {
+// resolveSecrets returns the secret values that the effect was sent with or, if the effect was
+// never claimed, the values that its permit was issued for. While a secret is being rotated, these
+// can be the secret's previous values. If the original values are no longer available, the current
+// values are returned instead.
+func (r *Reconciler) resolveSecrets(e *aggregate.Effect, c *operation.Contract) operation.Held {
 	var bound events.Digest
 	if e.Claim != nil {
 		bound = e.Claim.CredentialSHA256
@@ -141,9 +141,9 @@ func (r *Reconciler) usesSameAccount(e *aggregate.Effect, c *operation.Contract,
 	}
 }
 
-// contract returns the contract that an effect is bound to, or nil if the contract is not in the
-// log.
-func (r *Reconciler) contract(e *aggregate.Effect) *operation.Contract {
+// boundContract returns the contract that an effect is bound to, or nil if the contract is not in
+// the log.
+func (r *Reconciler) boundContract(e *aggregate.Effect) *operation.Contract {
 	b := &e.Prepared.Binding
 	if o := r.ledger.State().Operation(b.Operation, b.OperationVersion); o != nil && o.Contract.Digest == b.OperationDigest {
 		return o.Contract
@@ -159,7 +159,7 @@ func (r *Reconciler) Attempt(ctx context.Context, id events.EffectID, attempt ev
 	if e != nil {
 		if a := e.Running(); a != nil && a.AttemptID == attempt && a.Dispatcher == r.cfg.Self {
 			traced, span := ledger.StartSpan(ctx, r.cfg.Tracer, "reconcile", e, r.cfg.Now(), trace.WithSpanKind(trace.SpanKindClient))
-			end.Result, end.NotFound, end.Unanswered = r.attempt(traced, e, a)
+			end.Result, end.NotFound, end.Unanswered = r.performAttempt(traced, e, a)
 			ledger.Concludes(span, end.Result.Outcome, end.Result.Reason)
 			span.End()
 		}

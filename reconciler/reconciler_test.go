@@ -88,11 +88,12 @@ func (f *fixture) Mark(_ context.Context, seq uint64, _ events.Digest) error {
 // newFixture returns a fixture in which an attempt with the given method is running. If method is
 // empty, no attempt is started.
 func newFixture(t *testing.T, method events.Method) *fixture {
-	return newFixtureWith(t, queryContract, method)
+	return newFixtureWithContract(t, queryContract, method)
 }
 
-// newFixtureWith is like newFixture, but it uses the given contract for the "asked" operation.
-func newFixtureWith(t *testing.T, contract string, method events.Method) *fixture {
+// newFixtureWithContract is like newFixture, but it uses the given contract for the "asked"
+// operation.
+func newFixtureWithContract(t *testing.T, contract string, method events.Method) *fixture {
 	t.Helper()
 	w := rehearsal.New()
 	do := func(c aggregate.Command) aggregate.Decision {
@@ -161,7 +162,7 @@ func (f *fixture) runAttempt(t *testing.T) *wire.Effect {
 	return v
 }
 
-func wantInconclusive(t *testing.T, v *wire.Effect) {
+func assertInconclusive(t *testing.T, v *wire.Effect) {
 	t.Helper()
 	if v.State != wire.StateUnknown || len(v.Attempts) != 1 || v.Attempts[0].Result != events.AttemptInconclusive {
 		t.Fatalf("%s %+v", v.State, v.Attempts)
@@ -225,7 +226,7 @@ func TestUnprovenResponsesAreInconclusive(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newFixture(t, events.MethodQuery)
 			answer(b)
-			wantInconclusive(t, b.runAttempt(t))
+			assertInconclusive(t, b.runAttempt(t))
 		})
 	}
 }
@@ -237,7 +238,7 @@ func TestQueryWithDifferentSecretProvesNothing(t *testing.T) {
 	b.secret = "another"
 	b.respondWith(404, `{}`)
 	v := b.runAttempt(t)
-	wantInconclusive(t, v)
+	assertInconclusive(t, v)
 	if a := v.Attempts[0]; !a.Unanswered || !strings.Contains(a.Evidence.Detail, "different secrets") {
 		t.Errorf("%+v", a)
 	}
@@ -272,7 +273,7 @@ func TestUnansweredQueryDoesNotCount(t *testing.T) {
 		b := newFixture(t, events.MethodQuery)
 		b.respondWith(c.status, c.body)
 		v := b.runAttempt(t)
-		wantInconclusive(t, v)
+		assertInconclusive(t, v)
 		if a := v.Attempts[0]; a.Unanswered != c.unanswered || a.Evidence == nil || a.Evidence.Status != c.status || !strings.Contains(a.Evidence.Detail, c.says) {
 			t.Errorf("%d %s: %v %+v", c.status, c.body, a.Unanswered, a.Evidence)
 		}
@@ -283,7 +284,7 @@ func TestUnansweredQueryDoesNotCount(t *testing.T) {
 			return operation.Response{}, errors.New("connection lost")
 		}
 		v := b.runAttempt(t)
-		wantInconclusive(t, v)
+		assertInconclusive(t, v)
 		if a := v.Attempts[0]; a.Unanswered != says || a.Evidence.Detail != "connection lost" {
 			t.Errorf("%s without a response: %v %+v", method, a.Unanswered, a.Evidence)
 		}
@@ -303,13 +304,13 @@ func TestCanceledAttemptIsRecorded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantInconclusive(t, v)
+	assertInconclusive(t, v)
 }
 
 // A resubmission uses the credential that the effect was claimed with, and is sent only after the
 // start of the attempt has been recorded in the anchor. The service's response then settles the
 // effect (invariant R4).
-func TestResubmissionSettles(t *testing.T) {
+func TestResubmissionSettlesEffect(t *testing.T) {
 	b := newFixture(t, events.MethodResubmitSameKey)
 	b.respondWith(200, `{}`)
 	v := b.runAttempt(t)
@@ -334,7 +335,7 @@ func TestRevokedAuthorityStopsAttempt(t *testing.T) {
 		users := slices.DeleteFunc(rehearsal.Users(), func(u events.User) bool { return u.Role == events.RoleOperator && u.Tenant == "main" })
 		b.mustDo(t, aggregate.ChangeAccess{Users: users})
 		b.respondWith(200, `{"id":"1"}`)
-		wantInconclusive(t, b.runAttempt(t))
+		assertInconclusive(t, b.runAttempt(t))
 		if b.sends+b.queries != 0 {
 			t.Errorf("%s: the service was reached", method)
 		}
@@ -342,7 +343,7 @@ func TestRevokedAuthorityStopsAttempt(t *testing.T) {
 	b := newFixture(t, events.MethodResubmitSameKey)
 	b.mustDo(t, aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "run"})
 	b.respondWith(200, `{"id":"1"}`)
-	wantInconclusive(t, b.runAttempt(t))
+	assertInconclusive(t, b.runAttempt(t))
 	if b.sends != 0 {
 		t.Error("sent for a cancelled run")
 	}
@@ -350,7 +351,7 @@ func TestRevokedAuthorityStopsAttempt(t *testing.T) {
 
 // The request is not resubmitted if the credential has changed or if the anchor cannot be written
 // (invariant R4).
-func TestResubmissionNeedsCredentialAndAnchor(t *testing.T) {
+func TestResubmissionRequiresSameCredentialAndAnchor(t *testing.T) {
 	for says, hold := range map[string]func(*fixture){
 		"credential": func(b *fixture) { b.secret = "another" },
 		"anchor":     func(b *fixture) { b.anchor = errors.New("disk full") },
@@ -358,7 +359,7 @@ func TestResubmissionNeedsCredentialAndAnchor(t *testing.T) {
 		b := newFixture(t, events.MethodResubmitSameKey)
 		hold(b)
 		b.respondWith(200, `{}`)
-		wantInconclusive(t, b.runAttempt(t))
+		assertInconclusive(t, b.runAttempt(t))
 		if b.sends != 0 || !b.ledger.State().Effect(b.effect).Attempts[0].Unanswered {
 			t.Errorf("%s: the request was sent, or the attempt counts", says)
 		}
@@ -371,15 +372,15 @@ func TestResubmissionNeedsCredentialAndAnchor(t *testing.T) {
 func TestUnmatchedResubmissionIsInconclusive(t *testing.T) {
 	b := newFixture(t, events.MethodResubmitSameKey)
 	b.respondWith(409, `{}`)
-	wantInconclusive(t, b.runAttempt(t))
+	assertInconclusive(t, b.runAttempt(t))
 }
 
 // A process does not execute an attempt that was started by another process (invariant R1).
-func TestOtherProcessAttemptIsNotExecuted(t *testing.T) {
+func TestAttemptStartedByOtherProcessIsNotExecuted(t *testing.T) {
 	b := newFixture(t, events.MethodQuery)
 	b.cfg.Self.Incarnation = "another"
 	b.respondWith(200, `{"id":"1"}`)
-	wantInconclusive(t, b.runAttempt(t))
+	assertInconclusive(t, b.runAttempt(t))
 	if b.queries != 0 {
 		t.Fatal("asked")
 	}

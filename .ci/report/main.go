@@ -19,12 +19,12 @@ import (
 
 const module = "github.com/effectd/effectd/"
 
-// soakSkip is the message that tiertest.Soak prints when it skips a test.
-const soakSkip = "soak tier: run with -tags soak"
+// soakSkipMessage is the message that tiertest.Soak prints when it skips a test.
+const soakSkipMessage = "soak tier: run with -tags soak"
 
-// slowSeconds is the threshold for slow tests. A passing test is listed in the output only if it
-// ran for at least this many seconds.
-const slowSeconds = 20
+// slowTestSeconds is the threshold for slow tests. A passing test is listed in the output only if
+// it ran for at least this many seconds.
+const slowTestSeconds = 20
 
 type event struct {
 	Action, Package, Test, Output string
@@ -40,7 +40,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	problems, err := report(os.Stdout, os.Stdin, parseAllowed(string(text)))
+	problems, err := report(os.Stdout, os.Stdin, parseAllowedSkips(string(text)))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -49,9 +49,9 @@ func main() {
 	}
 }
 
-// parseAllowed parses the list of tests that are allowed to skip. It returns a set whose keys are
-// the first two fields of each line: the package and the test name, separated by a space.
-func parseAllowed(text string) map[string]bool {
+// parseAllowedSkips parses the list of tests that are allowed to skip. It returns a set whose keys
+// are the first two fields of each line: the package and the test name, separated by a space.
+func parseAllowedSkips(text string) map[string]bool {
 	allowed := map[string]bool{}
 	for line := range strings.Lines(text) {
 		if fields := strings.Fields(line); len(fields) >= 2 && !strings.HasPrefix(line, "#") {
@@ -87,9 +87,9 @@ func report(w io.Writer, r io.Reader, allowed map[string]bool) (problems []strin
 					}
 				}
 			}
-		case e.Action == "skip" && e.Test != "" && !allowed[name] && !strings.Contains(output[name], soakSkip):
+		case e.Action == "skip" && e.Test != "" && !allowed[name] && !strings.Contains(output[name], soakSkipMessage):
 			text, problems = output[name], append(problems, "test was skipped but is not in the list of allowed skips: "+name)
-		case e.Action == "pass" && e.Test != "" && e.Elapsed >= slowSeconds:
+		case e.Action == "pass" && e.Test != "" && e.Elapsed >= slowTestSeconds:
 			text = fmt.Sprintf("slow\t%s\t%.0fs\n", name, e.Elapsed)
 		case e.Action != "pass" && e.Action != "skip":
 			continue

@@ -10,7 +10,7 @@ func TestReport(t *testing.T) {
 	events := strings.ReplaceAll(`
 {"Action":"output",P,"Test":"TestPasses","Output":"quiet\n"}
 {"Action":"pass",P,"Test":"TestPasses"}
-{"Action":"output",P,"Test":"TestSoak","Output":"x_test.go:1: `+soakSkip+`\n"}
+{"Action":"output",P,"Test":"TestSoak","Output":"x_test.go:1: `+soakSkipMessage+`\n"}
 {"Action":"skip",P,"Test":"TestSoak"}
 {"Action":"skip",P,"Test":"TestAllowed"}
 {"Action":"output",P,"Test":"TestDisk","Output":"cannot mount\n"}
@@ -21,7 +21,7 @@ func TestReport(t *testing.T) {
 {"Action":"fail",P}
 `, ",P", `,"Package":"`+module+`p"`)
 	var out strings.Builder
-	problems, err := report(&out, strings.NewReader(events), parseAllowed("# p TestDisk\np TestAllowed  a reason\n"))
+	problems, err := report(&out, strings.NewReader(events), parseAllowedSkips("# p TestDisk\np TestAllowed  a reason\n"))
 	want := []string{"skipped, and not in the list of allowed skips: p TestDisk", "failed: p TestFails", "failed: p "}
 	if err != nil || !slices.Equal(problems, want) || out.String() != "cannot mount\nwrong\npanic: test timed out\n" {
 		t.Errorf("%q, %v\n%s", problems, err, out.String())

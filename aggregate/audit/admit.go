@@ -15,7 +15,7 @@ func (a *Audit) checkAdmitted(ev *events.Event, e *effectRecord, d events.Admitt
 	a.checkIntent(ev, e, d, s)
 	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the effect was admitted by an actor other than its producer")
 	a.checkAuthority(e)
-	if r := a.runOf(e); r != nil {
+	if r := a.lookupRun(e); r != nil {
 		a.check(ruleAuthority, r.Outcome == "", Unauthorized, "the effect was admitted after its run had finished")
 	}
 	if !first {
@@ -87,7 +87,7 @@ func (a *Audit) checkDispatched(ev *events.Event, e *effectRecord, d events.Disp
 	a.check(ruleAuthority, d.DeadlineMS > 0 && d.Dispatcher.Incarnation != "" && (!known || now == d.Dispatcher.Incarnation), ClaimMismatch,
 		"the claim is missing its deadline, or was made by a process that had already exited")
 	var until events.Instant
-	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil && c.Idempotency != nil && c.Idempotency.Retention > 0 {
+	if c := a.rules.lookupContract(&e.Prepared.Binding); c != nil && c.Idempotency != nil && c.Idempotency.Retention > 0 {
 		firstClaim := a.now
 		if r := e.Prepared.Binding.Retry; r != nil && r.FirstClaimAt != 0 {
 			firstClaim = r.FirstClaimAt

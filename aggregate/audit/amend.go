@@ -12,13 +12,13 @@ import (
 // with the task's accounts and the parent task.
 func (a *Audit) checkTaskAmended(ev *events.Event, d events.TaskAmended) {
 	a.requireFormat3("an amendment")
-	_, chain := a.books.chain(ev.Tenant, ev.TaskID)
+	_, chain := a.books.taskWithAncestors(ev.Tenant, ev.TaskID)
 	if !a.check(ruleTransitions, len(chain) > 0 && taskEndReason(chain, ev.Time) == "", IllegalTransition, "the amended task does not exist, or has ended") {
 		return
 	}
 	t := chain[0]
 	u, _ := a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator, events.RoleProducer)
-	a.check(ruleAuthority, u.Role == events.RoleOperator || len(chain) > 1 && a.openedBy(t, ev.Actor) && !t.Locked && a.mayUse(chain[1], ev.Actor),
+	a.check(ruleAuthority, u.Role == events.RoleOperator || len(chain) > 1 && a.isOpenedBy(t, ev.Actor) && !t.Locked && a.canUseTask(chain[1], ev.Actor),
 		Unauthorized, "the actor is not allowed to amend the task")
 	t.Amendments, t.Locked = t.Amendments+1, t.Locked || u.Role == events.RoleOperator
 	a.check(ruleChanges, d.Revision == t.Amendments+1, RevisionGap, "the amendment's revision number does not directly "+
@@ -27,7 +27,7 @@ func (a *Audit) checkTaskAmended(ev *events.Event, d events.TaskAmended) {
 		a.checkWithinParent(chain[1], u, d.Budgets, d.Holders, d.ExpiresAt)
 	}
 	for unit, limit := range d.Budgets {
-		c := t.account(unit)
+		c := t.getOrCreateAccount(unit)
 		a.check(ruleBudget, limit >= c.Spent+c.Reserved && limit <= events.MaxAmount, BudgetOverdrawn, "the new budget is not a valid amount, or is "+
 			"less than the task has already spent and reserved")
 		c.Max = limit
@@ -70,15 +70,15 @@ func (a *Audit) setHolders(tenant events.Tenant, t *task, holders []events.Actor
 	}
 	for _, name := range holders {
 		a.check(ruleAuthority, strings.HasPrefix(string(name), string(tenant)+"/"), Unauthorized, "one of the task's holders belongs to a different tenant")
-		if !a.mayUse(t, name) {
-			t.Holders[name], t.Granted[name] = a.rules.generation(name), a.at
+		if !a.canUseTask(t, name) {
+			t.Holders[name], t.Granted[name] = a.rules.currentGeneration(name), a.at
 		}
 	}
 }
 
-// isRemovedAfter reports whether the named holder was removed from the task, or from any of its
-// ancestors, after the given log position.
-func (a *Audit) isRemovedAfter(t *task, name events.Actor, pos events.Position) bool {
-	_, ancestors := a.books.chain(t.Tenant, t.Parent)
+// wasHolderRemovedAfter reports whether the named holder was removed from the task, or from any of
+// its ancestors, after the given log position.
+func (a *Audit) wasHolderRemovedAfter(t *task, name events.Actor, pos events.Position) bool {
+	_, ancestors := a.books.taskWithAncestors(t.Tenant, t.Parent)
 	return pos.Less(t.Removed[name]) || slices.ContainsFunc(ancestors, func(t *task) bool { return pos.Less(t.Removed[name]) })
 }

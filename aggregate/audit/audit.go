@@ -15,11 +15,11 @@ type Audit struct {
 	before    priorState       // the state before the current event
 	head      head
 	rules     rules
-	books     books
-	runs      records[run]
-	effects   records[effectRecord]
-	keys      records[keyRecord]
-	usages    records[usage]
+	books     taskAccounts
+	runs      recordCache[run]
+	effects   recordCache[effectRecord]
+	keys      recordCache[keyRecord]
+	usages    recordCache[usage]
 	store     *spillStore
 	isPartial bool // the log does not begin at entry 1
 	want      expectedHead
@@ -38,10 +38,10 @@ type Audit struct {
 // New returns an audit that starts at the first entry of a log.
 func New() *Audit {
 	store := new(spillStore)
-	a := &Audit{state: aggregate.New(), head: newHead(), rules: newRules(), books: books{}, store: store,
-		runs: newRecords(store, "run ", (*run).isIdle), effects: newRecords(store, "effect ", (*effectRecord).isIdle)}
-	a.keys = newRecords(store, "key ", func(*keyRecord) bool { return true })
-	a.usages = newRecords(store, "usage ", func(*usage) bool { return true })
+	a := &Audit{state: aggregate.New(), head: newHead(), rules: newRules(), books: taskAccounts{}, store: store,
+		runs: newRecordCache(store, "run ", (*run).isIdle), effects: newRecordCache(store, "effect ", (*effectRecord).isFinished)}
+	a.keys = newRecordCache(store, "key ", func(*keyRecord) bool { return true })
+	a.usages = newRecordCache(store, "usage ", func(*usage) bool { return true })
 	a.effects.compact, a.effects.restore = a.compact, a.restore
 	a.report.Rules = make([]Rule, ruleCount)
 	for i := range a.report.Rules {
@@ -68,7 +68,7 @@ func (a *Audit) Report() Report {
 		r.Digest = a.state.Digest()
 	}
 	for _, l := range a.effects.inMemory {
-		if l.Admitted && l.Stage != settled {
+		if l.Admitted && l.Stage != stageSettled {
 			r.Open++
 		}
 	}
@@ -121,14 +121,14 @@ func (a *Audit) Next(d Digested) {
 		return
 	}
 	a.checkChain(e, d.sha256)
-	apply, folded := a.fold(e)
+	apply, folded := a.startFold(e)
 	for i := range e.Events {
 		ev := &e.Events[i]
 		a.report.Events++
 		a.at = events.Position{Seq: e.Seq, Index: i}
 		a.checkEnvelope(e, ev)
 		a.checkEvent(ev, &d.sums[i])
-		a.checkDuePause(e, i)
+		a.checkAutomaticPauseRecorded(e, i)
 		apply(i)
 	}
 	folded()

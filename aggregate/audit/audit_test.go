@@ -47,9 +47,9 @@ func (s memStore) Put(key string, value []byte) error {
 
 func (s memStore) Get(key string) ([]byte, error) { return s[key], nil }
 
-// uniformPicker returns a function that generates uniformly distributed integers in [0, n). Its
+// newUniformRand returns a function that generates uniformly distributed integers in [0, n). Its
 // seed is drawn from the property test.
-func uniformPicker(t *rapid.T) func(n int) int {
+func newUniformRand(t *rapid.T) func(n int) int {
 	seed, drawn := rapid.Uint64().Draw(t, "seed"), uint64(0)
 	return func(n int) int {
 		drawn++
@@ -61,10 +61,10 @@ func uniformPicker(t *rapid.T) func(n int) int {
 
 // The audit does not report any findings for a log that was written by package aggregate (invariant
 // U1), and it computes the same state as the writer.
-func TestDecidedLogsPass(t *testing.T) {
+func TestValidLogsPassAudit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New()}
-		w.Pick = uniformPicker(t)
+		w.Pick = newUniformRand(t)
 		w.Calm = w.Pick(4) > 0
 		for range 20 + w.Pick(250) {
 			w.Step()
@@ -89,12 +89,12 @@ func TestAuditHandlesAnyCorruptedLog(t *testing.T) {
 	disordered := 0
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
-		w.Pick = uniformPicker(t)
+		w.Pick = newUniformRand(t)
 		for range 80 {
 			w.Step()
 		}
-		d := newDamagedFrom(&story{World: w.World})
-		if r := runAudit(d.rechain()); r.First != nil {
+		d := newTamperedLogFromStory(&sampleLog{World: w.World})
+		if r := runAudit(d.rebuildHashChain()); r.First != nil {
 			t.Fatalf("finding in the unchanged log: %+v", *r.First)
 		}
 		var all []*events.Event
@@ -108,16 +108,16 @@ func TestAuditHandlesAnyCorruptedLog(t *testing.T) {
 			before := *x
 			switch w.Pick(3) {
 			case 0:
-				moveEvent(x, *y)
-				moveEvent(y, before)
+				overwriteEvent(x, *y)
+				overwriteEvent(y, before)
 			case 1:
-				moveEvent(x, *y)
+				overwriteEvent(x, *y)
 			case 2:
 				x.EffectID = y.EffectID
 			}
 		}
 		a := audit.New()
-		for _, e := range d.rechain() {
+		for _, e := range d.rebuildHashChain() {
 			a.Entry(e)
 		}
 		r := a.Report()
@@ -140,9 +140,9 @@ func TestAuditHandlesAnyCorruptedLog(t *testing.T) {
 	}
 }
 
-// moveEvent replaces one event with another. It keeps the ID and timestamp of the replaced event,
-// because changing either of them would reveal the tampering.
-func moveEvent(to *events.Event, from events.Event) {
+// overwriteEvent replaces one event with another. It keeps the ID and timestamp of the replaced
+// event, because changing either of them would reveal the tampering.
+func overwriteEvent(to *events.Event, from events.Event) {
 	from.ID, from.Time = to.ID, to.Time
 	*to = from
 }
@@ -202,9 +202,9 @@ func TestUncheckedRuleIsNotReportedAsOK(t *testing.T) {
 
 // The complete test scenario exercises every audit rule, and the report counts the admitted effects
 // that the scenario leaves unsettled.
-func TestStoryExercisesEveryRule(t *testing.T) {
-	s := newStory()
-	r := runAuditWithHead(s.Entries, headOf(s.Entries))
+func TestFullScenarioExercisesEveryRule(t *testing.T) {
+	s := newSampleLog()
+	r := runAuditWithHead(s.Entries, computeHead(s.Entries))
 	if r.First != nil {
 		t.Fatalf("%+v", *r.First)
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// books contains the budget accounts of every task. The audit computes these accounts from the log
-// without using the aggregate state, so that it can compare the two results.
-type books map[taskKey]*task
+// taskAccounts contains the budget accounts of every task. The audit computes these accounts from
+// the log without using the aggregate state, so that it can compare the two results.
+type taskAccounts map[taskKey]*task
 
 type taskKey struct {
 	tenant events.Tenant
@@ -57,15 +57,15 @@ type account struct {
 	Overrun  int64 `json:"overrun"`
 }
 
-func (t *task) account(u events.Unit) *account {
+func (t *task) getOrCreateAccount(u events.Unit) *account {
 	if t.Accounts[u] == nil {
 		t.Accounts[u] = &account{}
 	}
 	return t.Accounts[u]
 }
 
-// chain returns a task followed by its ancestors, or nil if any of them does not exist.
-func (b books) chain(tenant events.Tenant, id events.TaskID) (ids []events.TaskID, tasks []*task) {
+// taskWithAncestors returns a task followed by its ancestors, or nil if any of them does not exist.
+func (b taskAccounts) taskWithAncestors(tenant events.Tenant, id events.TaskID) (ids []events.TaskID, tasks []*task) {
 	for id != "" {
 		t := b[taskKey{tenant, id}]
 		if t == nil || len(ids) > aggregate.MaxTaskDepth {
@@ -97,19 +97,19 @@ func taskEndReason(tasks []*task, at events.Instant) events.Reason {
 // "effects" unit, in the effect's task and in each of its ancestors. It also checks that each of
 // those tasks has enough budget left.
 func (a *Audit) checkReservation(e *effectRecord, lines []events.ReservationLine) {
-	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
-	for i, l := range a.expectedLines(e) {
+	_, tasks := a.books.taskWithAncestors(e.Tenant, e.Prepared.Binding.TaskID)
+	for i, l := range a.expectedReservation(e) {
 		a.checkBudget(tasks[i/(len(e.Prepared.Binding.MaxCost)+1)], l.TaskID, l.Unit, l.Amount)
 	}
 	a.checkLimits(e)
-	a.applyReservation(e, a.expectedLines(e), lines)
+	a.applyReservation(e, a.expectedReservation(e), lines)
 }
 
-// expectedLines returns the reservation lines that an effect requires, starting with the effect's
-// own task and ending with the root task.
-func (a *Audit) expectedLines(e *effectRecord) (want []events.ReservationLine) {
+// expectedReservation returns the reservation lines that an effect requires, starting with the
+// effect's own task and ending with the root task.
+func (a *Audit) expectedReservation(e *effectRecord) (want []events.ReservationLine) {
 	b := &e.Prepared.Binding
-	ids, _ := a.books.chain(e.Tenant, b.TaskID)
+	ids, _ := a.books.taskWithAncestors(e.Tenant, b.TaskID)
 	for _, id := range ids {
 		for u, amount := range b.MaxCost {
 			want = append(want, events.ReservationLine{TaskID: id, Unit: u, Amount: amount})
@@ -128,8 +128,8 @@ func (a *Audit) applyReservation(e *effectRecord, want, lines []events.Reservati
 	a.check(ruleReservations, len(want) > 0 && slices.Equal(want, lines), ReservationWrong,
 		"the reservation does not hold exactly the effect's maximum cost in the effect's task and in each of its ancestors")
 	e.Lines, e.Reserved = lines, a.now
-	a.reserveInLimits(e, +1)
-	a.books.add(e.Tenant, lines, func(c *account, n int64) { c.Reserved += n })
+	a.adjustLimitReservations(e, +1)
+	a.books.updateAccounts(e.Tenant, lines, func(c *account, n int64) { c.Reserved += n })
 }
 
 // checkBudget checks that one account can cover a reservation.
@@ -146,10 +146,10 @@ func (a *Audit) checkBudget(t *task, id events.TaskID, u events.Unit, amount int
 	}
 }
 
-func (b books) add(tenant events.Tenant, lines []events.ReservationLine, f func(*account, int64)) {
+func (b taskAccounts) updateAccounts(tenant events.Tenant, lines []events.ReservationLine, f func(*account, int64)) {
 	for _, l := range lines {
 		if t := b[taskKey{tenant, l.TaskID}]; t != nil {
-			f(t.account(l.Unit), l.Amount)
+			f(t.getOrCreateAccount(l.Unit), l.Amount)
 		}
 	}
 }
@@ -157,10 +157,10 @@ func (b books) add(tenant events.Tenant, lines []events.ReservationLine, f func(
 // charge adds a cost to the spent amounts of the effect's task and every ancestor.
 func (a *Audit) charge(e *effectRecord, cost, overrun events.Amounts) {
 	a.chargeLimits(e, cost)
-	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
+	_, tasks := a.books.taskWithAncestors(e.Tenant, e.Prepared.Binding.TaskID)
 	for _, t := range tasks {
 		for u, amount := range cost {
-			c := t.account(u)
+			c := t.getOrCreateAccount(u)
 			c.Spent = min(c.Spent+max(amount, 0), events.MaxAmount)
 			c.Overrun = min(c.Overrun+max(overrun[u], 0), events.MaxAmount)
 		}
@@ -170,7 +170,7 @@ func (a *Audit) charge(e *effectRecord, cost, overrun events.Amounts) {
 // checkBalances checks that the budget invariant in section 10 of the specification holds for every
 // account of the effect's task and its ancestors.
 func (a *Audit) checkBalances(e *effectRecord) {
-	ids, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
+	ids, tasks := a.books.taskWithAncestors(e.Tenant, e.Prepared.Binding.TaskID)
 	for i, t := range tasks {
 		for u, c := range t.Accounts {
 			a.checkLazy(ruleBudget, c.Reserved >= 0 && c.Reserved+c.Spent-c.Overrun-t.Beyond[u] <= c.Max, BudgetOverdrawn,
@@ -187,7 +187,7 @@ func (a *Audit) checkBalances(e *effectRecord) {
 func (a *Audit) compareAccounts(e *events.Stored) {
 	seen := map[taskKey]bool{}
 	for i := range e.Events {
-		ids, _ := a.books.chain(e.Events[i].Tenant, e.Events[i].TaskID)
+		ids, _ := a.books.taskWithAncestors(e.Events[i].Tenant, e.Events[i].TaskID)
 		for _, id := range ids {
 			key := taskKey{e.Events[i].Tenant, id}
 			if !seen[key] {
@@ -203,7 +203,7 @@ func (a *Audit) compareTask(key taskKey) {
 	same := folded != nil && folded.Parent == own.Parent && folded.ExpiresAt == own.Expires && (folded.Closed != nil) == own.Closed
 	if same {
 		for u, f := range folded.Accounts {
-			c := own.account(u)
+			c := own.getOrCreateAccount(u)
 			same = same && account{f.Max, f.Reserved, f.Spent, f.Unknown, f.Overrun} == *c
 		}
 		same = same && len(folded.Accounts) == len(own.Accounts)

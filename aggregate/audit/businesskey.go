@@ -23,7 +23,7 @@ type keyHold struct {
 	Contradicted events.Position `json:"contradicted,omitzero"`
 }
 
-func (e *effectRecord) keyName() string {
+func (e *effectRecord) qualifiedBusinessKey() string {
 	b := &e.Prepared.Binding
 	return string(e.Tenant) + "\x00" + string(b.Operation) + "\x00" + b.BusinessKey
 }
@@ -31,7 +31,7 @@ func (e *effectRecord) keyName() string {
 // businessKeySpec returns the business key declaration of an effect's contract, or the zero value
 // if there is none.
 func (a *Audit) businessKeySpec(e *effectRecord) operation.Unique {
-	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil && c.Unique != nil {
+	if c := a.rules.lookupContract(&e.Prepared.Binding); c != nil && c.Unique != nil {
 		return *c.Unique
 	}
 	return operation.Unique{}
@@ -49,15 +49,15 @@ func (a *Audit) checkBusinessKey(e *effectRecord, c *contract, payload operation
 	e.PreparedIn = a.at
 }
 
-// keyStatus describes the other effects that currently hold e's business key:
+// businessKeyStatus describes the other effects that currently hold e's business key:
 //   - `held` is true if there is at least one such effect.
 //   - `byNamed` is true if the effect with the ID `named` is one of them.
 //   - `retaken` is true if the outcome of any of them was contradicted after e was prepared.
-func (a *Audit) keyStatus(e *effectRecord, named events.EffectID) (held, byNamed, retaken bool) {
+func (a *Audit) businessKeyStatus(e *effectRecord, named events.EffectID) (held, byNamed, retaken bool) {
 	if e.Prepared.Binding.BusinessKey == "" {
 		return false, false, false
 	}
-	if k := a.keys.get(e.keyName()); k != nil {
+	if k := a.keys.get(e.qualifiedBusinessKey()); k != nil {
 		for id, h := range k.Holds {
 			if id != e.ID && (h.Until == 0 || a.now < h.Until) {
 				held, byNamed, retaken = true, byNamed || id == named, retaken || e.PreparedIn.Less(h.Contradicted)
@@ -67,9 +67,9 @@ func (a *Audit) keyStatus(e *effectRecord, named events.EffectID) (held, byNamed
 	return held, byNamed, retaken
 }
 
-// approvedDuplicateOf returns the ID of the earlier effect that an approver has allowed e to
+// approvedDuplicateID returns the ID of the earlier effect that an approver has allowed e to
 // duplicate, or "" if e's permit does not include such an approval.
-func (a *Audit) approvedDuplicateOf(e *effectRecord) events.EffectID {
+func (a *Audit) approvedDuplicateID(e *effectRecord) events.EffectID {
 	if e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval || !a.businessKeySpec(e).Approval {
 		return ""
 	}
@@ -79,7 +79,7 @@ func (a *Audit) approvedDuplicateOf(e *effectRecord) events.EffectID {
 // isDuplicate reports whether e can be terminated as a duplicate because another effect holds its
 // business key.
 func (a *Audit) isDuplicate(e *effectRecord) bool {
-	held, approved, retaken := a.keyStatus(e, a.approvedDuplicateOf(e))
+	held, approved, retaken := a.businessKeyStatus(e, a.approvedDuplicateID(e))
 	return retaken || held && !approved && !e.Admitted
 }
 
@@ -96,21 +96,21 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 	}
 	switch ev.Type {
 	case events.TypePermitted, events.TypeAdmitted, events.TypeDispatched:
-		held, approved, retaken := a.keyStatus(e, a.approvedDuplicateOf(e))
+		held, approved, retaken := a.businessKeyStatus(e, a.approvedDuplicateID(e))
 		a.check(ruleUnique, !held || approved || ev.Type == events.TypeDispatched, DuplicateBusinessKey,
 			"another effect holds the business key, and no approval allows a duplicate of that effect")
 		a.check(ruleUnique, !retaken, DuplicateBusinessKey, "another effect has reacquired the business key, because new "+
 			"evidence contradicted that effect's recorded outcome")
 	}
 	if slices.Contains([]events.Type{events.TypeAdmitted, events.TypeUnknown, events.TypeSettled, events.TypeCompleted, events.TypeContradicted}, ev.Type) {
-		a.updateHold(ev, e)
+		a.updateBusinessKeyHold(ev, e)
 	}
 }
 
-// updateHold acquires or releases the effect's business key in response to an event, following the
-// rules in section 7 of the specification.
-func (a *Audit) updateHold(ev *events.Event, e *effectRecord) {
-	name := e.keyName()
+// updateBusinessKeyHold acquires or releases the effect's business key in response to an event,
+// following the rules in section 7 of the specification.
+func (a *Audit) updateBusinessKeyHold(ev *events.Event, e *effectRecord) {
+	name := e.qualifiedBusinessKey()
 	k := a.keys.get(name)
 	if k == nil {
 		k = &keyRecord{}
@@ -152,9 +152,9 @@ func (e *effectRecord) finalOutcome() (outcome events.Outcome, free bool) {
 	return e.Settled.Outcome, free
 }
 
-// checkLifts checks that a permit overrides exactly the limits and business keys that are listed
-// in the approver's signed statement.
-func (a *Audit) checkLifts(p *events.Permit) {
+// checkPermitOverrides checks that a permit overrides exactly the limits and business keys that are
+// listed in the approver's signed statement.
+func (a *Audit) checkPermitOverrides(p *events.Permit) {
 	var signed policy.Statement
 	if p.Statement != "" {
 		// Ignore the error, because an invalid statement is reported by the signature check.

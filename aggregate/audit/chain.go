@@ -24,7 +24,7 @@ type head struct {
 	IDsOf uint64                        `json:"ids_of"`
 	Nodes map[string]events.Incarnation `json:"nodes"` // latest incarnation of each node
 
-	Pauses pauses `json:"pauses"`
+	Pauses pauseState `json:"pauses"`
 
 	Archived uint64 `json:"archived,omitzero"` // sequence number of the last archived entry
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// format2Story builds a log that uses the event types introduced in format 2. The log contains an
-// accepted job that fails after a status query goes unanswered, and an effect that exceeds its
+// newFormat2Story builds a log that uses the event types introduced in format 2. The log contains
+// an accepted job that fails after a status query goes unanswered, and an effect that exceeds its
 // budget.
-func format2Story(t *testing.T, w *rehearsal.World) *story {
+func newFormat2Story(t *testing.T, w *rehearsal.World) *sampleLog {
 	t.Helper()
-	s := &story{World: w}
+	s := &sampleLog{World: w}
 	do := func(c aggregate.Command) events.EffectID {
 		t.Helper()
 		d := s.Do(c)
@@ -42,39 +42,39 @@ func format2Story(t *testing.T, w *rehearsal.World) *story {
 
 // Valid format 2 events pass the audit, and tampering with them is detected.
 func TestFormat2EventsAreAudited(t *testing.T) {
-	if r := runAudit(format2Story(t, rehearsal.New()).Entries); r.First != nil {
+	if r := runAudit(newFormat2Story(t, rehearsal.New()).Entries); r.First != nil {
 		t.Fatalf("%+v", r.First)
 	}
-	completed := func(f func(*events.Completed)) func(*damaged) events.Position {
-		return func(d *damaged) events.Position {
-			return edit(d, d.sent, func(_ *event, c *events.Completed) { f(c) })
+	completed := func(f func(*events.Completed)) func(*tamperedLog) events.Position {
+		return func(d *tamperedLog) events.Position {
+			return editEvent(d, d.sent, func(_ *event, c *events.Completed) { f(c) })
 		}
 	}
-	for _, c := range []damage{
-		{"completed twice", audit.IllegalTransition, func(d *damaged) events.Position { return duplicate[events.Completed](d, d.sent) }},
-		{"completed without having been accepted", audit.IllegalTransition, func(d *damaged) events.Position {
-			edit(d, d.sent, func(_ *event, s *events.Settled) { s.Means = events.MeansCompleted })
-			i, j := locate[events.ReconcileStarted](d, d.sent, 0)
+	for _, c := range []tamperCase{
+		{"completed twice", audit.IllegalTransition, func(d *tamperedLog) events.Position { return duplicateEvent[events.Completed](d, d.sent) }},
+		{"completed without having been accepted", audit.IllegalTransition, func(d *tamperedLog) events.Position {
+			editEvent(d, d.sent, func(_ *event, s *events.Settled) { s.Means = events.MeansCompleted })
+			i, j := findEvent[events.ReconcileStarted](d, d.sent, 0)
 			return position(i, j)
 		}},
 		{"completed without an outcome", audit.IllegalTransition, completed(func(c *events.Completed) { c.Outcome = "" })},
 		{"completed by neither an attempt nor an operator", audit.IllegalTransition, completed(func(c *events.Completed) { c.Reason = events.ReasonClassified })},
 		{"completed by a nonexistent attempt", audit.IllegalTransition, completed(func(c *events.Completed) { c.AttemptID = "A" })},
-		{"completed by a user who is not an operator", audit.Unauthorized, func(d *damaged) events.Position {
-			return edit(d, d.sent, func(ev *event, c *events.Completed) {
+		{"completed by a user who is not an operator", audit.Unauthorized, func(d *tamperedLog) events.Position {
+			return editEvent(d, d.sent, func(ev *event, c *events.Completed) {
 				c.Reason, ev.Actor = events.ReasonOperatorEstablished, rehearsal.Producer.Actor()
 			})
 		}},
 		{"a completion that refunds", audit.CostMismatch, completed(func(c *events.Completed) { c.Cost = events.Amounts{"usd_cents": -30} })},
-		{"unanswered but conclusive", audit.IllegalTransition, func(d *damaged) events.Position {
-			return editNth(d, d.sent, 1, func(_ *event, e *events.ReconcileEnded) { e.Unanswered = true })
+		{"unanswered but conclusive", audit.IllegalTransition, func(d *tamperedLog) events.Position {
+			return editNthEvent(d, d.sent, 1, func(_ *event, e *events.ReconcileEnded) { e.Unanswered = true })
 		}},
-		{"the same refusal again", audit.IllegalTransition, func(d *damaged) events.Position { return duplicate[events.AdmissionRefused](d, d.open) }},
+		{"the same refusal again", audit.IllegalTransition, func(d *tamperedLog) events.Position { return duplicateEvent[events.AdmissionRefused](d, d.open) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := newDamagedFrom(format2Story(t, rehearsal.New()))
+			d := newTamperedLogFromStory(newFormat2Story(t, rehearsal.New()))
 			want := c.do(d)
-			wantFinding(t, runAudit(d.rechain()).First, c.code, want)
+			wantFinding(t, runAudit(d.rebuildHashChain()).First, c.code, want)
 		})
 	}
 }
@@ -83,7 +83,7 @@ func TestFormat2EventsAreAudited(t *testing.T) {
 // its log, the audit reports it.
 func TestFormat2EventsAreRejectedInFormat1(t *testing.T) {
 	w := rehearsal.NewInFormat1()
-	s := format2Story(t, w)
+	s := newFormat2Story(t, w)
 	for _, e := range s.Entries {
 		for _, ev := range e.Events {
 			ended, _ := ev.Data.(events.ReconcileEnded)
@@ -95,8 +95,8 @@ func TestFormat2EventsAreRejectedInFormat1(t *testing.T) {
 	if r := runAudit(s.Entries); r.First != nil {
 		t.Fatalf("%+v", r.First)
 	}
-	d := newDamagedFrom(s)
-	want := d.insert(len(d.log)-1, events.Event{Tenant: "main", Actor: events.SystemActor, EffectID: s.open, Operation: "charge", TaskID: "t", RunID: "run", CausalID: "open",
+	d := newTamperedLogFromStory(s)
+	want := d.appendEvent(len(d.log)-1, events.Event{Tenant: "main", Actor: events.SystemActor, EffectID: s.open, Operation: "charge", TaskID: "t", RunID: "run", CausalID: "open",
 		Data: events.AdmissionRefused{Code: "budget_exceeded", Message: "none left"}})
-	wantFinding(t, runAudit(d.rechain()).First, audit.UnknownVersion, want)
+	wantFinding(t, runAudit(d.rebuildHashChain()).First, audit.UnknownVersion, want)
 }

@@ -12,8 +12,8 @@ import (
 
 // An archive segment that does not follow the previous segment is refused by the writer and
 // detected by the audit.
-func TestForgedArchivedEventsAreFound(t *testing.T) {
-	s := &story{World: rehearsal.New()}
+func TestAuditDetectsForgedArchiveEvents(t *testing.T) {
+	s := &sampleLog{World: rehearsal.New()}
 	record := func(first, last uint64) aggregate.RecordArchived {
 		return aggregate.RecordArchived{Segment: events.Archived{Dir: "/archive", First: first, Last: last, LastSHA256: events.ZeroDigest,
 			ManifestSHA256: events.DigestOf([]uint64{first, last})}}
@@ -34,19 +34,19 @@ func TestForgedArchivedEventsAreFound(t *testing.T) {
 	if f := runAudit(s.Entries).First; f != nil {
 		t.Fatalf("%+v", *f)
 	}
-	second := func(f func(*event, *events.Archived)) func(*damaged) events.Position {
-		return func(d *damaged) events.Position { return editNth(d, "", 1, f) }
+	second := func(f func(*event, *events.Archived)) func(*tamperedLog) events.Position {
+		return func(d *tamperedLog) events.Position { return editNthEvent(d, "", 1, f) }
 	}
-	for _, c := range []damage{
+	for _, c := range []tamperCase{
 		{"by a user", audit.Unauthorized, second(func(ev *event, _ *events.Archived) { ev.Actor = rehearsal.Operator.Actor() })},
 		{"after a gap", audit.SequenceGap, second(func(_ *event, a *events.Archived) { a.First++ })},
 		{"of its own entry", audit.SequenceGap, second(func(_ *event, a *events.Archived) { a.Last = s.State.Seq() })},
 		{"without a manifest", audit.DigestMismatch, second(func(_ *event, a *events.Archived) { a.ManifestSHA256 = "" })},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := newDamagedFrom(s)
+			d := newTamperedLogFromStory(s)
 			want := c.do(d)
-			wantFinding(t, runAudit(d.rechain()).First, c.code, want)
+			wantFinding(t, runAudit(d.rebuildHashChain()).First, c.code, want)
 		})
 	}
 }

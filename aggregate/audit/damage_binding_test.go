@@ -8,52 +8,52 @@ import (
 
 type event = events.Event
 
-// entryDamage lists the test cases that tamper with log entries and event envelopes.
-var entryDamage = []damage{
-	{"an entry of another ledger", audit.ForeignLedger, func(d *damaged) events.Position {
+// entryTamperCases lists the test cases that tamper with log entries and event envelopes.
+var entryTamperCases = []tamperCase{
+	{"an entry of another ledger", audit.ForeignLedger, func(d *tamperedLog) events.Position {
 		d.log[5].LedgerID = "01K0000000000000000000ELSE"
 		return position(5, 0)
 	}},
-	{"the log has no beginning", audit.ForeignLedger, func(d *damaged) events.Position {
+	{"the log has no beginning", audit.ForeignLedger, func(d *tamperedLog) events.Position {
 		d.log = d.log[1:]
 		return position(0, 0)
 	}},
-	{"another store takes over", audit.ForeignLedger, func(d *damaged) events.Position {
-		_, _ = locate[events.LedgerOpened](d, "", 0)
+	{"another store takes over", audit.ForeignLedger, func(d *tamperedLog) events.Position {
+		_, _ = findEvent[events.LedgerOpened](d, "", 0)
 		opened := d.log[0].Events[0]
 		data := opened.Data.(events.LedgerOpened)
 		data.StoreFingerprint = events.ZeroDigest
 		opened.Data = data
-		return d.insert(6, opened)
+		return d.appendEvent(6, opened)
 	}},
-	{"time goes back", audit.TimeReversed, func(d *damaged) events.Position {
+	{"time goes back", audit.TimeReversed, func(d *tamperedLog) events.Position {
 		d.log[9].Time = d.log[8].Time - 1
 		return position(9, 0)
 	}},
-	{"an event is older than its entry", audit.TimeReversed, func(d *damaged) events.Position {
-		i, j := locate[events.Permitted](d, d.sent, 0)
+	{"an event is older than its entry", audit.TimeReversed, func(d *tamperedLog) events.Position {
+		i, j := findEvent[events.Permitted](d, d.sent, 0)
 		d.log[i].Events[j].Time--
 		return position(i, j)
 	}},
-	{"two events of an entry share an id", audit.DuplicateEventID, func(d *damaged) events.Position {
-		i, j := locate[events.Permitted](d, d.sent, 0)
+	{"two events of an entry share an id", audit.DuplicateEventID, func(d *tamperedLog) events.Position {
+		i, j := findEvent[events.Permitted](d, d.sent, 0)
 		d.log[i].Events[j].ID = d.log[i].Events[j-1].ID
 		return position(i, j)
 	}},
-	{"an event reuses an earlier id", audit.EventIDInvalid, func(d *damaged) events.Position {
-		return edit(d, d.lost, func(ev *event, _ *events.Dispatched) { ev.ID = d.log[4].Events[0].ID })
+	{"an event reuses an earlier id", audit.EventIDInvalid, func(d *tamperedLog) events.Position {
+		return editEvent(d, d.lost, func(ev *event, _ *events.Dispatched) { ev.ID = d.log[4].Events[0].ID })
 	}},
-	{"an event has the wrong operation", audit.OperationMismatch, func(d *damaged) events.Position {
-		return edit(d, d.sent, func(ev *event, _ *events.Dispatched) { ev.Operation = "note" })
+	{"an event has the wrong operation", audit.OperationMismatch, func(d *tamperedLog) events.Position {
+		return editEvent(d, d.sent, func(ev *event, _ *events.Dispatched) { ev.Operation = "note" })
 	}},
-	{"an event has the wrong task", audit.EnvelopeMismatch, func(d *damaged) events.Position {
-		return edit(d, d.sent, func(ev *event, _ *events.Settled) { ev.TaskID = "t" })
+	{"an event has the wrong task", audit.EnvelopeMismatch, func(d *tamperedLog) events.Position {
+		return editEvent(d, d.sent, func(ev *event, _ *events.Settled) { ev.TaskID = "t" })
 	}},
-	{"an event has the wrong tenant", audit.EnvelopeMismatch, func(d *damaged) events.Position {
-		return edit(d, d.lost, func(ev *event, _ *events.Unknown) { ev.Tenant = "side" })
+	{"an event has the wrong tenant", audit.EnvelopeMismatch, func(d *tamperedLog) events.Position {
+		return editEvent(d, d.lost, func(ev *event, _ *events.Unknown) { ev.Tenant = "side" })
 	}},
-	{"an event has the wrong intent", audit.IntentMismatch, func(d *damaged) events.Position {
-		return edit(d, d.lost, func(ev *event, _ *events.Unknown) { ev.IntentSHA256 = events.ZeroDigest })
+	{"an event has the wrong intent", audit.IntentMismatch, func(d *tamperedLog) events.Position {
+		return editEvent(d, d.lost, func(ev *event, _ *events.Unknown) { ev.IntentSHA256 = events.ZeroDigest })
 	}},
 }
 
@@ -67,14 +67,14 @@ func rehash(p *events.Prepared) {
 	p.BindingDigest = events.DigestOf(*b)
 }
 
-func editPrepared(f func(*events.Prepared)) func(*damaged) events.Position {
-	return func(d *damaged) events.Position {
-		return edit(d, d.sent, func(_ *event, p *events.Prepared) { f(p) })
+func editPrepared(f func(*events.Prepared)) func(*tamperedLog) events.Position {
+	return func(d *tamperedLog) events.Position {
+		return editEvent(d, d.sent, func(_ *event, p *events.Prepared) { f(p) })
 	}
 }
 
-// bindingDamage lists the test cases that tamper with requests and their bindings.
-var bindingDamage = []damage{
+// bindingTamperCases lists the test cases that tamper with requests and their bindings.
+var bindingTamperCases = []tamperCase{
 	{"the payload", audit.DigestMismatch, editPrepared(func(p *events.Prepared) { p.Payload = events.Raw(`{"account":"b","amount":100}`) })},
 	{"the payload's digest", audit.DigestMismatch, editPrepared(func(p *events.Prepared) { p.Binding.PayloadSHA256 = events.ZeroDigest })},
 	{"the context", audit.DigestMismatch, editPrepared(func(p *events.Prepared) { p.Context.Service = "another" })},
@@ -116,14 +116,14 @@ var bindingDamage = []damage{
 		p.Binding.PolicyRevision++
 		rehash(p)
 	})},
-	{"a task that the producer does not hold, rehashed", audit.Unauthorized, func(d *damaged) events.Position {
-		i, _ := locate[events.TaskOpened](d, "", 1)
+	{"a task that the producer does not hold, rehashed", audit.Unauthorized, func(d *tamperedLog) events.Position {
+		i, _ := findEvent[events.TaskOpened](d, "", 1)
 		root := d.log[i].Events[0]
 		data := root.Data.(events.TaskOpened)
 		data.Holders, data.Parent = []events.Actor{"main/other"}, ""
 		root.Data, root.TaskID, root.Actor = data, "private", rehearsal.Operator.Actor()
-		d.insert(i, root)
-		return edit(d, d.sent, func(ev *event, p *events.Prepared) {
+		d.appendEvent(i, root)
+		return editEvent(d, d.sent, func(ev *event, p *events.Prepared) {
 			p.Binding.TaskID, ev.TaskID = "private", "private"
 			rehash(p)
 		})
@@ -140,8 +140,8 @@ var bindingDamage = []damage{
 		p.Context.Auth.UserID = ""
 		rehash(p)
 	})},
-	{"the causal id of another effect, rehashed", audit.DuplicateCausalID, func(d *damaged) events.Position {
-		return edit(d, d.lost, func(ev *event, p *events.Prepared) {
+	{"the causal id of another effect, rehashed", audit.DuplicateCausalID, func(d *tamperedLog) events.Position {
+		return editEvent(d, d.lost, func(ev *event, p *events.Prepared) {
 			p.Context.CausalID, ev.CausalID = "sent", "sent"
 			rehash(p)
 		})

@@ -16,7 +16,7 @@ import (
 func TestEvictionDoesNotChangeFindings(t *testing.T) {
 	for seed := range tiertest.Pick[uint64](30, 140, 1000) {
 		pick := rand.New(rand.NewPCG(seed, 5)).IntN
-		d := newDamagedFrom(&story{World: worldWithGaps(pick)})
+		d := newTamperedLogFromStory(&sampleLog{World: newRandomLedgerWithGaps(pick)})
 		some := func() (entry int, ev *events.Event) {
 			entry = pick(len(d.log))
 			return entry, &d.log[entry].Events[pick(len(d.log[entry].Events))]
@@ -34,12 +34,12 @@ func TestEvictionDoesNotChangeFindings(t *testing.T) {
 			case 3:
 				x.RunID = y.RunID
 			case 4:
-				d.insert(i, *y)
+				d.appendEvent(i, *y)
 			}
 		}
 		whole, evicting := audit.New(), audit.New()
 		evicting.Keep(memStore{}, pick(4))
-		for _, e := range d.rechain() {
+		for _, e := range d.rebuildHashChain() {
 			whole.Entry(e)
 			evicting.Entry(e)
 		}
@@ -55,8 +55,9 @@ func TestEvictionDoesNotChangeFindings(t *testing.T) {
 	}
 }
 
-// worldWithGaps returns a randomly generated test ledger with occasional gaps in its history.
-func worldWithGaps(pick func(int) int) *rehearsal.World {
+// newRandomLedgerWithGaps returns a randomly generated test ledger with occasional gaps in its
+// history.
+func newRandomLedgerWithGaps(pick func(int) int) *rehearsal.World {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = pick
 	for range 120 {

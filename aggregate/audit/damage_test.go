@@ -11,18 +11,18 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// damaged holds an editable copy of a test scenario's log. Tests use it to simulate an attacker who
-// has write access to the log and can recompute the hash chain.
-type damaged struct {
-	*story
+// tamperedLog holds an editable copy of a test scenario's log. Tests use it to simulate an attacker
+// who has write access to the log and can recompute the hash chain.
+type tamperedLog struct {
+	*sampleLog
 	log   []events.Entry
 	fresh uint64
 }
 
-func newDamaged() *damaged { return newDamagedFrom(newStory()) }
+func newTamperedLog() *tamperedLog { return newTamperedLogFromStory(newSampleLog()) }
 
-func newDamagedFrom(s *story) *damaged {
-	d := &damaged{story: s}
+func newTamperedLogFromStory(s *sampleLog) *tamperedLog {
+	d := &tamperedLog{sampleLog: s}
 	for i := range d.Entries {
 		e := d.Entries[i].Entry
 		e.Events = slices.Clone(e.Events)
@@ -31,8 +31,8 @@ func newDamagedFrom(s *story) *damaged {
 	return d
 }
 
-// rechain renumbers all entries and recomputes the hash chain.
-func (d *damaged) rechain() []events.Stored {
+// rebuildHashChain renumbers all entries and recomputes the hash chain.
+func (d *tamperedLog) rebuildHashChain() []events.Stored {
 	var out []events.Stored
 	prev := events.ZeroDigest
 	for i, e := range d.log {
@@ -44,9 +44,10 @@ func (d *damaged) rechain() []events.Stored {
 	return out
 }
 
-// locate finds an effect's n-th event of type T, and returns the index of its entry and its index
-// within that entry. If `id` is empty, it searches the events that do not belong to any effect.
-func locate[T events.Data](d *damaged, id events.EffectID, n int) (entry, index int) {
+// findEvent finds an effect's n-th event of type T, and returns the index of its entry and its
+// index within that entry. If `id` is empty, it searches the events that do not belong to any
+// effect.
+func findEvent[T events.Data](d *tamperedLog, id events.EffectID, n int) (entry, index int) {
 	for i := range d.log {
 		for j := range d.log[i].Events {
 			ev := &d.log[i].Events[j]
@@ -60,8 +61,8 @@ func locate[T events.Data](d *damaged, id events.EffectID, n int) (entry, index 
 	panic("the story has no such event")
 }
 
-// first returns the position of the first event that satisfies a predicate.
-func (d *damaged) first(is func(*event) bool) events.Position {
+// findFirstEvent returns the position of the first event that satisfies a predicate.
+func (d *tamperedLog) findFirstEvent(is func(*event) bool) events.Position {
 	for i := range d.log {
 		if j := slices.IndexFunc(d.log[i].Events, func(ev event) bool { return is(&ev) }); j >= 0 {
 			return position(i, j)
@@ -74,13 +75,14 @@ func position(entry, index int) events.Position {
 	return events.Position{Seq: uint64(entry + 1), Index: index}
 }
 
-// edit calls f to modify the effect's first event of type T, and returns that event's position.
-func edit[T events.Data](d *damaged, id events.EffectID, f func(*events.Event, *T)) events.Position {
-	return editNth(d, id, 0, f)
+// editEvent calls f to modify the effect's first event of type T, and returns that event's
+// position.
+func editEvent[T events.Data](d *tamperedLog, id events.EffectID, f func(*events.Event, *T)) events.Position {
+	return editNthEvent(d, id, 0, f)
 }
 
-func editNth[T events.Data](d *damaged, id events.EffectID, n int, f func(*events.Event, *T)) events.Position {
-	i, j := locate[T](d, id, n)
+func editNthEvent[T events.Data](d *tamperedLog, id events.EffectID, n int, f func(*events.Event, *T)) events.Position {
+	i, j := findEvent[T](d, id, n)
 	ev := &d.log[i].Events[j]
 	data := ev.Data.(T)
 	f(ev, &data)
@@ -88,9 +90,9 @@ func editNth[T events.Data](d *damaged, id events.EffectID, n int, f func(*event
 	return position(i, j)
 }
 
-// drop removes an event, and returns the position of the effect's next event.
-func drop[T events.Data](d *damaged, id events.EffectID) events.Position {
-	i, j := locate[T](d, id, 0)
+// dropEvent removes an event, and returns the position of the effect's next event.
+func dropEvent[T events.Data](d *tamperedLog, id events.EffectID) events.Position {
+	i, j := findEvent[T](d, id, 0)
 	d.log[i].Events = slices.Delete(d.log[i].Events, j, j+1)
 	if len(d.log[i].Events) == 0 {
 		d.log = slices.Delete(d.log, i, i+1)
@@ -106,8 +108,8 @@ func drop[T events.Data](d *damaged, id events.EffectID) events.Position {
 	return events.Position{}
 }
 
-// insert gives an event a valid envelope and appends it to the specified entry.
-func (d *damaged) insert(entry int, ev events.Event) events.Position {
+// appendEvent gives an event a valid envelope and appends it to the specified entry.
+func (d *tamperedLog) appendEvent(entry int, ev events.Event) events.Position {
 	e := &d.log[entry]
 	ev.V, ev.Time, ev.Type, ev.ID = events.Format, e.Time, ev.Data.Type(), events.EventID(d.newID(e.Time))
 	e.Events = append(e.Events, ev)
@@ -115,7 +117,7 @@ func (d *damaged) insert(entry int, ev events.Event) events.Position {
 }
 
 // newID returns a unique ULID with the given timestamp.
-func (d *damaged) newID(t events.Instant) string {
+func (d *tamperedLog) newID(t events.Instant) string {
 	d.fresh++
 	var id ulid.ULID
 	_ = id.SetTime(uint64(t.Time().UnixMilli()))
@@ -123,37 +125,38 @@ func (d *damaged) newID(t events.Instant) string {
 	return id.String()
 }
 
-// duplicate appends a copy of an event to the entry that contains it, and gives the copy a new ID.
-func duplicate[T events.Data](d *damaged, id events.EffectID) events.Position {
-	i, j := locate[T](d, id, 0)
-	return d.insert(i, d.log[i].Events[j])
+// duplicateEvent appends a copy of an event to the entry that contains it, and gives the copy a new
+// ID.
+func duplicateEvent[T events.Data](d *tamperedLog, id events.EffectID) events.Position {
+	i, j := findEvent[T](d, id, 0)
+	return d.appendEvent(i, d.log[i].Events[j])
 }
 
-// A damage is a test case that tampers with a log in one particular way. Its `do` function modifies
-// the log and returns the position at which the audit should report a finding.
-type damage struct {
+// A tamperCase is a test case that tampers with a log in one particular way. Its `do` function
+// modifies the log and returns the position at which the audit should report a finding.
+type tamperCase struct {
 	name string
 	code audit.Code
-	do   func(*damaged) events.Position
+	do   func(*tamperedLog) events.Position
 }
 
 // For each kind of tampering, the audit's first finding has the expected code and position
 // (invariant U3).
-func TestDamageIsFound(t *testing.T) {
-	for _, c := range slices.Concat(entryDamage, bindingDamage, authorityDamage, rulesDamage, admissionDamage, resultDamage, orderDamage) {
+func TestAuditDetectsTampering(t *testing.T) {
+	for _, c := range slices.Concat(entryTamperCases, bindingTamperCases, authorityTamperCases, rulesTamperCases, admissionTamperCases, resultTamperCases, orderTamperCases) {
 		t.Run(c.name, func(t *testing.T) {
-			d := newDamaged()
+			d := newTamperedLog()
 			want := c.do(d)
-			wantFinding(t, runAudit(d.rechain()).First, c.code, want)
+			wantFinding(t, runAudit(d.rebuildHashChain()).First, c.code, want)
 		})
 	}
 }
 
 // The audit reports tampering at the correct position even if the log contains hundreds of other
 // effects. The test cases share one log, and each of them modifies its own copy.
-func TestDamageIsFoundAmongMany(t *testing.T) {
-	s := newStoryAfter(200)
-	kinds := slices.Concat(entryDamage, bindingDamage, authorityDamage, rulesDamage, admissionDamage, resultDamage, orderDamage)
+func TestAuditDetectsTamperingInLargeLog(t *testing.T) {
+	s := newSampleLogWithEarlierEffects(200)
+	kinds := slices.Concat(entryTamperCases, bindingTamperCases, authorityTamperCases, rulesTamperCases, admissionTamperCases, resultTamperCases, orderTamperCases)
 	if len(kinds) < 40 {
 		t.Errorf("%d kinds", len(kinds))
 	}
@@ -163,9 +166,9 @@ func TestDamageIsFoundAmongMany(t *testing.T) {
 		}
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			d := newDamagedFrom(s)
+			d := newTamperedLogFromStory(s)
 			want := c.do(d)
-			wantFinding(t, runAudit(d.rechain()).First, c.code, want)
+			wantFinding(t, runAudit(d.rebuildHashChain()).First, c.code, want)
 		})
 	}
 }
@@ -181,8 +184,8 @@ func wantFinding(t *testing.T, got *audit.Finding, code audit.Code, where events
 }
 
 // The audit detects tampering if the hash chain was not recomputed.
-func TestBrokenChainsAreFound(t *testing.T) {
-	entries := newStory().Entries
+func TestAuditDetectsBrokenHashChain(t *testing.T) {
+	entries := newSampleLog().Entries
 	n := len(entries)
 	for _, c := range []struct {
 		name  string
@@ -194,23 +197,23 @@ func TestBrokenChainsAreFound(t *testing.T) {
 		{"an entry is duplicated", audit.SequenceGap, 5, slices.Concat(entries[:5], entries[4:])},
 		{"two entries are swapped", audit.SequenceGap, 6, slices.Concat(entries[:4], entries[5:6], entries[4:5], entries[6:])},
 		{"the first entry is missing", audit.SequenceGap, 2, entries[1:]},
-		{"an entry is replaced", audit.ChainBroken, 7, slices.Concat(entries[:5], resealed(entries[5], func(e *events.Entry) { e.Writer = "W2" }), entries[6:])},
-		{"an entry is renumbered over a gap", audit.ChainBroken, 6, slices.Concat(entries[:5], resealed(entries[6], func(e *events.Entry) { e.Seq = 6 }))},
-		{"the last entry has the wrong prev", audit.ChainBroken, uint64(n), slices.Concat(entries[:n-1], resealed(entries[n-1], func(e *events.Entry) { e.Prev = events.ZeroDigest }))},
+		{"an entry is replaced", audit.ChainBroken, 7, slices.Concat(entries[:5], editAndResealEntry(entries[5], func(e *events.Entry) { e.Writer = "W2" }), entries[6:])},
+		{"an entry is renumbered over a gap", audit.ChainBroken, 6, slices.Concat(entries[:5], editAndResealEntry(entries[6], func(e *events.Entry) { e.Seq = 6 }))},
+		{"the last entry has the wrong prev", audit.ChainBroken, uint64(n), slices.Concat(entries[:n-1], editAndResealEntry(entries[n-1], func(e *events.Entry) { e.Prev = events.ZeroDigest }))},
 	} {
 		t.Run(c.name, func(t *testing.T) { wantFinding(t, runAudit(c.log).First, c.code, events.Position{Seq: c.where}) })
 	}
 }
 
-func resealed(s events.Stored, f func(*events.Entry)) []events.Stored {
+func editAndResealEntry(s events.Stored, f func(*events.Entry)) []events.Stored {
 	e := s.Entry
 	f(&e)
 	return []events.Stored{events.Seal(e)}
 }
 
 // A malformed entry is reported as a finding, and the audit continues with the next entry.
-func TestMalformedEntriesAreFound(t *testing.T) {
-	entries := newStory().Entries
+func TestAuditDetectsMalformedEntries(t *testing.T) {
+	entries := newSampleLog().Entries
 	for _, c := range []struct {
 		name string
 		code audit.Code
@@ -236,36 +239,38 @@ func TestMalformedEntriesAreFound(t *testing.T) {
 	}
 }
 
-// undetectableDamage lists the kinds of tampering that the package documentation describes as
+// undetectableTampering lists the kinds of tampering that the package documentation describes as
 // undetectable without a signed head.
-var undetectableDamage = map[string]func(*damaged){
-	"the end is cut off":   func(d *damaged) { d.log = d.log[:len(d.log)-4] },
-	"a run's end":          func(d *damaged) { drop[events.RunCancelled](d, "") },
-	"evidence":             func(d *damaged) { edit(d, d.sent, func(_ *event, s *events.Settled) { s.Evidence.Status = 201 }) },
-	"a provider reference": func(d *damaged) { edit(d, d.sent, func(_ *event, s *events.Settled) { s.ProviderRef = "x" }) },
-	"a measured cost": func(d *damaged) {
-		edit(d, d.lost, func(_ *event, s *events.Settled) { s.Cost = events.Amounts{"usd_cents": 1} })
+var undetectableTampering = map[string]func(*tamperedLog){
+	"the end is cut off": func(d *tamperedLog) { d.log = d.log[:len(d.log)-4] },
+	"a run's end":        func(d *tamperedLog) { dropEvent[events.RunCancelled](d, "") },
+	"evidence": func(d *tamperedLog) {
+		editEvent(d, d.sent, func(_ *event, s *events.Settled) { s.Evidence.Status = 201 })
 	},
-	"a dispatcher's outcome": func(d *damaged) {
-		edit(d, d.lost, func(_ *event, s *events.Settled) { s.Outcome = events.OutcomeFailed })
+	"a provider reference": func(d *tamperedLog) { editEvent(d, d.sent, func(_ *event, s *events.Settled) { s.ProviderRef = "x" }) },
+	"a measured cost": func(d *tamperedLog) {
+		editEvent(d, d.lost, func(_ *event, s *events.Settled) { s.Cost = events.Amounts{"usd_cents": 1} })
 	},
-	"the digest of a request": func(d *damaged) {
-		edit(d, d.sent, func(_ *event, p *events.Prepared) { p.RequestSHA256 = events.ZeroDigest })
+	"a dispatcher's outcome": func(d *tamperedLog) {
+		editEvent(d, d.lost, func(_ *event, s *events.Settled) { s.Outcome = events.OutcomeFailed })
 	},
-	"the digest of a nonce": func(d *damaged) {
-		edit(d, d.sent, func(_ *event, c *events.Dispatched) { c.NonceSHA256 = events.ZeroDigest })
+	"the digest of a request": func(d *tamperedLog) {
+		editEvent(d, d.sent, func(_ *event, p *events.Prepared) { p.RequestSHA256 = events.ZeroDigest })
 	},
-	"the name of the program":      func(d *damaged) { edit(d, "", func(_ *event, o *events.LedgerOpened) { o.Program = "x" }) },
-	"the writer of the last entry": func(d *damaged) { d.log[len(d.log)-1].Writer = "another" },
+	"the digest of a nonce": func(d *tamperedLog) {
+		editEvent(d, d.sent, func(_ *event, c *events.Dispatched) { c.NonceSHA256 = events.ZeroDigest })
+	},
+	"the name of the program":      func(d *tamperedLog) { editEvent(d, "", func(_ *event, o *events.LedgerOpened) { o.Program = "x" }) },
+	"the writer of the last entry": func(d *tamperedLog) { d.log[len(d.log)-1].Writer = "another" },
 }
 
-// TestUndetectableDamage checks that the audit really does miss each kind of tampering that doc.go
-// lists as undetectable, so that the list stays accurate.
-func TestUndetectableDamage(t *testing.T) {
-	for name, do := range undetectableDamage {
-		d := newDamaged()
+// TestDocumentedUndetectableTamperingPassesAudit checks that the audit really does miss each kind
+// of tampering that doc.go lists as undetectable, so that the list stays accurate.
+func TestDocumentedUndetectableTamperingPassesAudit(t *testing.T) {
+	for name, do := range undetectableTampering {
+		d := newTamperedLog()
 		do(d)
-		if f := runAudit(d.rechain()).First; f != nil {
+		if f := runAudit(d.rebuildHashChain()).First; f != nil {
 			t.Errorf("%s: got %+v, but doc.go lists this as undetectable", name, *f)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 // The audit detects token events that the ledger would not have written.
-func TestForgedTokensAreFound(t *testing.T) {
-	s := &story{World: rehearsal.New()}
+func TestAuditDetectsForgedTokenEvents(t *testing.T) {
+	s := &sampleLog{World: rehearsal.New()}
 	user, _ := s.State.User(rehearsal.Producer.Actor())
 	var token events.Token
 	for _, secret := range []string{"second", "first"} {
@@ -23,17 +23,17 @@ func TestForgedTokensAreFound(t *testing.T) {
 	if f := runAudit(s.Entries).First; f != nil {
 		t.Fatalf("%+v", *f)
 	}
-	added := func(f func(*event, *events.Token)) func(*damaged) events.Position {
-		return func(d *damaged) events.Position {
-			return editNth(d, "", 1, func(ev *event, a *events.TokenAdded) { f(ev, &a.Token) })
+	added := func(f func(*event, *events.Token)) func(*tamperedLog) events.Position {
+		return func(d *tamperedLog) events.Position {
+			return editNthEvent(d, "", 1, func(ev *event, a *events.TokenAdded) { f(ev, &a.Token) })
 		}
 	}
-	removed := func(f func(*events.TokenRemoved)) func(*damaged) events.Position {
-		return func(d *damaged) events.Position {
-			return edit(d, "", func(_ *event, r *events.TokenRemoved) { f(r) })
+	removed := func(f func(*events.TokenRemoved)) func(*tamperedLog) events.Position {
+		return func(d *tamperedLog) events.Position {
+			return editEvent(d, "", func(_ *event, r *events.TokenRemoved) { f(r) })
 		}
 	}
-	for _, c := range []damage{
+	for _, c := range []tamperCase{
 		{"added by a user", audit.Unauthorized, added(func(ev *event, k *events.Token) { ev.Actor = k.User })},
 		{"of an unknown user", audit.RulesInvalid, added(func(_ *event, k *events.Token) { k.User = "main/stranger" })},
 		{"another digest", audit.RulesInvalid, added(func(_ *event, k *events.Token) { k.SHA256 = events.DigestBytes(nil) })},
@@ -46,19 +46,19 @@ func TestForgedTokensAreFound(t *testing.T) {
 		{"revoked for another user", audit.RulesInvalid, removed(func(r *events.TokenRemoved) { r.User = rehearsal.Operator.Actor() })},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := newDamagedFrom(s)
+			d := newTamperedLogFromStory(s)
 			want := c.do(d)
-			wantFinding(t, runAudit(d.rechain()).First, c.code, want)
+			wantFinding(t, runAudit(d.rebuildHashChain()).First, c.code, want)
 		})
 	}
 	t.Run("in format 2", func(t *testing.T) {
-		old := &story{World: rehearsal.NewInFormat(2)}
+		old := &sampleLog{World: rehearsal.NewInFormat(2)}
 		old.Restart()
-		d := newDamagedFrom(old)
-		want := editNth(d, "", 1, func(*event, *events.LedgerOpened) {})
-		entries := d.rechain()
+		d := newTamperedLogFromStory(old)
+		want := editNthEvent(d, "", 1, func(*event, *events.LedgerOpened) {})
+		entries := d.rebuildHashChain()
 		last := len(entries) - 1
-		forged := resealed(entries[last], func(e *events.Entry) {
+		forged := editAndResealEntry(entries[last], func(e *events.Entry) {
 			e.Events[0].Type, e.Events[0].Data = events.TypeTokenAdded, events.TokenAdded{Token: token}
 		})
 		wantFinding(t, runAudit(append(entries[:last], forged...)).First, audit.UnknownVersion, want)

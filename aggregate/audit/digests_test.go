@@ -9,7 +9,7 @@ import (
 )
 
 // Entry recomputes an entry's digest instead of trusting the caller.
-func TestEntryHashesItsBytes(t *testing.T) {
+func TestEntryRecomputesDigest(t *testing.T) {
 	first := rehearsal.New().Entries[0]
 	first.SHA256 = events.ZeroDigest
 	a := audit.New()

@@ -3,9 +3,9 @@
 // its own, and it trusts neither the node that wrote the log nor the state that the node computed.
 //
 //	                 ┌▶ chain, times, ids, digests             (the entry only)
-//	entry ──▶ event ─┼▶ effects: a state machine per effect    (SPEC 5)
+//	entry ──▶ event ─┼▶ effects: a state machine per effect    (specification section 5)
 //	                 ├▶ rules: contracts, policy and users, as logged so far
-//	                 ├▶ books: every account of every task     (SPEC 10)
+//	                 ├▶ books: every account of every task     (specification section 10)
 //	                 └▶ then fold it, and compare the books with the state
 //
 // An entry's digests do not depend on any other entry, so [Digest] can compute them on any

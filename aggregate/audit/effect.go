@@ -12,14 +12,14 @@ import (
 type stage int
 
 const (
-	prepared stage = iota
-	permitted
-	admitted
-	dispatched
-	unknown
-	settled
-	refused
-	unchanged // used for transitions that do not change the stage
+	stagePrepared stage = iota
+	stagePermitted
+	stageAdmitted
+	stageDispatched
+	stageUnknown
+	stageSettled
+	stageRefused
+	stageUnchanged // used for transitions that do not change the stage
 )
 
 var stageNames = [...]string{"prepared", "permitted", "admitted", "dispatched", "unknown", "settled", "refused", "unchanged"}
@@ -111,16 +111,19 @@ type effectRecord struct {
 	Refusals int                     `json:"refusals,omitzero"`
 }
 
-// exposed returns the payload fields that the policy sees.
-func (e *effectRecord) exposed(c *contract) map[string]any {
+// exposedFields returns the payload fields that the policy sees.
+func (e *effectRecord) exposedFields(c *contract) map[string]any {
 	if e.fields == nil {
 		e.fields = c.ExposedOf(&e.Prepared)
 	}
 	return e.fields
 }
 
-// isIdle reports whether the effect is finished, so that only a late event could still change it.
-func (e *effectRecord) isIdle() bool { return e.Stage == settled || e.Stage == refused && !e.Admitted }
+// isFinished reports whether the effect is finished, so that only a late event could still change
+// it.
+func (e *effectRecord) isFinished() bool {
+	return e.Stage == stageSettled || e.Stage == stageRefused && !e.Admitted
+}
 
 func (e *effectRecord) actor() events.Actor {
 	return events.ActorOf(e.Tenant, e.Prepared.Context.Principal)
@@ -133,25 +136,25 @@ var transitions = map[events.Type]struct {
 	to   stage
 	once Code // reported if the event occurs twice
 }{
-	events.TypePermitted:        {[]stage{prepared}, permitted, DuplicatePermit},
-	events.TypeApproved:         {[]stage{prepared}, prepared, ""},
-	events.TypeRefused:          {[]stage{prepared, permitted}, refused, ""},
-	events.TypeAdmitted:         {[]stage{permitted}, admitted, DuplicateAdmission},
-	events.TypeDispatched:       {[]stage{admitted}, dispatched, DuplicateClaim},
-	events.TypeUnknown:          {[]stage{dispatched}, unknown, ""},
-	events.TypeSettled:          {[]stage{admitted, dispatched, unknown}, settled, DuplicateSettle},
-	events.TypeReconcileStarted: {[]stage{unknown, settled}, unchanged, ""},
-	events.TypeReconcileEnded:   {[]stage{unknown, settled}, unchanged, ""},
-	events.TypeAcknowledged:     {[]stage{unknown}, unknown, ""},
-	events.TypeContradicted:     {[]stage{settled}, settled, ""},
-	events.TypeAdmissionRefused: {[]stage{permitted}, permitted, ""},
-	events.TypeCompleted:        {[]stage{settled}, settled, ""},
-	events.TypeSpooled:          {[]stage{unknown, settled}, unchanged, ""},
+	events.TypePermitted:        {[]stage{stagePrepared}, stagePermitted, DuplicatePermit},
+	events.TypeApproved:         {[]stage{stagePrepared}, stagePrepared, ""},
+	events.TypeRefused:          {[]stage{stagePrepared, stagePermitted}, stageRefused, ""},
+	events.TypeAdmitted:         {[]stage{stagePermitted}, stageAdmitted, DuplicateAdmission},
+	events.TypeDispatched:       {[]stage{stageAdmitted}, stageDispatched, DuplicateClaim},
+	events.TypeUnknown:          {[]stage{stageDispatched}, stageUnknown, ""},
+	events.TypeSettled:          {[]stage{stageAdmitted, stageDispatched, stageUnknown}, stageSettled, DuplicateSettle},
+	events.TypeReconcileStarted: {[]stage{stageUnknown, stageSettled}, stageUnchanged, ""},
+	events.TypeReconcileEnded:   {[]stage{stageUnknown, stageSettled}, stageUnchanged, ""},
+	events.TypeAcknowledged:     {[]stage{stageUnknown}, stageUnknown, ""},
+	events.TypeContradicted:     {[]stage{stageSettled}, stageSettled, ""},
+	events.TypeAdmissionRefused: {[]stage{stagePermitted}, stagePermitted, ""},
+	events.TypeCompleted:        {[]stage{stageSettled}, stageSettled, ""},
+	events.TypeSpooled:          {[]stage{stageUnknown, stageSettled}, stageUnchanged, ""},
 }
 
 // advance moves the effect to the stage that follows an event of type t.
 func (e *effectRecord) advance(t events.Type) {
-	if to := transitions[t].to; to != unchanged {
+	if to := transitions[t].to; to != stageUnchanged {
 		e.Stage = to
 	}
 }
@@ -182,7 +185,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 	a.checkCommonFields(ev, e)
 	a.checkTransition(ev, e)
 	a.countSendResult(ev, e)
-	a.checkResult(e, evidenceOf(ev.Data))
+	a.checkResult(e, extractEvidence(ev.Data))
 	switch d := ev.Data.(type) {
 	case events.Permitted:
 		a.checkPermitted(ev, e, d)
@@ -201,7 +204,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		a.checkUnknownRead(e, d)
 		e.Incomplete = d.AuditIncomplete
 		a.checkCleanupEvidence(d.Evidence)
-		a.books.add(e.Tenant, e.Lines, func(c *account, n int64) { c.Unknown += n })
+		a.books.updateAccounts(e.Tenant, e.Lines, func(c *account, n int64) { c.Unknown += n })
 	case events.Settled:
 		a.checkSettled(ev, e, d)
 	case events.ReconcileStarted:
@@ -227,11 +230,11 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		// check above.
 	}
 	a.auditBusinessKey(ev, e)
-	if e.advance(ev.Type); e.isIdle() {
+	if e.advance(ev.Type); e.isFinished() {
 		delete(a.rules.commits, e.ID)
 	}
-	if r := a.runOf(e); r != nil {
-		r.count(e)
+	if r := a.lookupRun(e); r != nil {
+		r.updateCounts(e)
 		a.runs.markChanged(runKey(e.Tenant, e.Prepared.Context.RunID), r)
 	}
 	a.effects.markChanged(string(e.ID), e)
@@ -242,7 +245,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 
 // checkTransition checks that an event is allowed in the effect's stage and is not a duplicate.
 func (a *Audit) checkTransition(ev *events.Event, e *effectRecord) {
-	a.check(ruleTransitions, !e.Astray || isGapUnknown(ev), IllegalTransition, "the effect was not marked as unknown, even "+
+	a.check(ruleTransitions, !e.Astray || isUnknownDueToGap(ev), IllegalTransition, "the effect was not marked as unknown, even "+
 		"though another copy of the ledger may have sent it")
 	rule, happened := transitions[ev.Type], e.hasEvent(ev.Type)
 	if rule.once != "" {
@@ -250,7 +253,7 @@ func (a *Audit) checkTransition(ev *events.Event, e *effectRecord) {
 			func() string { return fmt.Sprintf("the effect has a duplicate %s event", ev.Type) })
 	}
 	if !happened || rule.once == "" {
-		a.checkLazy(ruleTransitions, slices.Contains(rule.from, e.Stage) || isGapUnknown(ev), IllegalTransition,
+		a.checkLazy(ruleTransitions, slices.Contains(rule.from, e.Stage) || isUnknownDueToGap(ev), IllegalTransition,
 			func() string {
 				return fmt.Sprintf("the %s event is not allowed for an effect that is %s", ev.Type, e.Stage)
 			})
@@ -262,7 +265,7 @@ func (a *Audit) checkTransition(ev *events.Event, e *effectRecord) {
 func (a *Audit) checkExists(ev *events.Event, e *effectRecord) bool {
 	result := ev.Type == events.TypeSettled || ev.Type == events.TypeUnknown || ev.Type == events.TypeDispatched
 	if result {
-		a.checkLazy(rulePairs, e != nil && (e.Admitted || e.Lost) || isGapUnknown(ev), ResultNoIntent,
+		a.checkLazy(rulePairs, e != nil && (e.Admitted || e.Lost) || isUnknownDueToGap(ev), ResultNoIntent,
 			func() string {
 				return fmt.Sprintf("the %s event belongs to an effect that was never admitted", ev.Type)
 			})
@@ -291,9 +294,9 @@ func (a *Audit) checkCollected(d events.Collected) {
 		if !a.check(ruleCollected, e != nil, IllegalTransition, "the event garbage-collects an effect that does not exist") {
 			continue
 		}
-		a.check(rulePairs, !e.Admitted || e.Stage == settled, IntentNoResult, "an admitted effect was garbage-collected "+
+		a.check(rulePairs, !e.Admitted || e.Stage == stageSettled, IntentNoResult, "an admitted effect was garbage-collected "+
 			"before it was settled")
-		a.check(ruleCollected, e.Stage == settled || e.Stage == refused, IllegalTransition, "an effect was garbage-collected before it "+
+		a.check(ruleCollected, e.Stage == stageSettled || e.Stage == stageRefused, IllegalTransition, "an effect was garbage-collected before it "+
 			"reached a terminal state")
 		horizon := max(e.Prepared.Binding.ExpiresAt, e.TaskExpires)
 		if e.Claim != nil {
@@ -304,7 +307,7 @@ func (a *Audit) checkCollected(d events.Collected) {
 		if e.PollUntil != 0 {
 			a.check(ruleCollected, !e.isAccepted(), CollectedEarly, "an accepted job was garbage-collected while it was still being polled")
 		}
-		if r := a.runOf(e); r != nil && e.Incomplete && a.head.Format < 2 {
+		if r := a.lookupRun(e); r != nil && e.Incomplete && a.head.Format < 2 {
 			r.Marked-- // format 1 keeps only the outcome of a collected effect
 		}
 		a.effects.drop(string(id))
@@ -323,21 +326,21 @@ func (a *Audit) lapseReason(e *effectRecord) events.Reason {
 	if a.now >= expires {
 		return events.ReasonExpired
 	}
-	return a.closeReason(e)
+	return a.authorizationEndReason(e)
 }
 
-// closeReason returns the reason why the effect's task, operation or run no longer authorizes the
-// effect, or "" if all three still do. It ignores the effect's own expiry.
-func (a *Audit) closeReason(e *effectRecord) events.Reason {
+// authorizationEndReason returns the reason why the effect's task, operation or run no longer
+// authorizes the effect, or "" if all three still do. It ignores the effect's own expiry.
+func (a *Audit) authorizationEndReason(e *effectRecord) events.Reason {
 	b := &e.Prepared.Binding
-	_, tasks := a.books.chain(e.Tenant, b.TaskID)
+	_, tasks := a.books.taskWithAncestors(e.Tenant, b.TaskID)
 	held := false
 	if len(tasks) > 0 {
 		_, held = tasks[0].Holders[e.actor()]
-		held = held && !a.isRemovedAfter(tasks[0], e.actor(), e.At)
+		held = held && !a.wasHolderRemovedAfter(tasks[0], e.actor(), e.At)
 	}
-	c := a.rules.contractOf(b)
-	r := a.runOf(e)
+	c := a.rules.lookupContract(b)
+	r := a.lookupRun(e)
 	switch {
 	case !held:
 		return events.ReasonTaskClosed
@@ -360,16 +363,16 @@ func (a *Audit) isApprovalRevoked(e *effectRecord) bool {
 	}
 	u, known := a.rules.users[e.Permit.Authorization.Approver]
 	return !known || u.Role != events.RoleApprover || u.Expired(a.now) || !a.rules.hasSigningKey(u, e.Permit.PublicKey, e.Permit.WebAuthn != nil) ||
-		a.missingQuorum(e, u, e.Permit.Authorization.Lifts) != ""
+		a.describeUnmetQuorum(e, u, e.Permit.Authorization.Lifts) != ""
 }
 
 // isDenied reports whether the logged policy no longer allows the effect, or the effect's producer
 // has been removed.
 func (a *Audit) isDenied(e *effectRecord) bool {
-	if !a.isOwned(e) || a.rules.users[e.actor()].Expired(a.now) || a.isApprovalRevoked(e) {
+	if !a.isOwnedByCurrentUser(e) || a.rules.users[e.actor()].Expired(a.now) || a.isApprovalRevoked(e) {
 		return true
 	}
-	if a.rules.mayCommit(e) {
+	if a.rules.canCommit(e) {
 		return false
 	}
 	byApproval := e.Permit == nil || e.Permit.Authorization.Kind == events.AuthorizationApproval

@@ -12,21 +12,22 @@ type priorState struct {
 	state *aggregate.State
 	// usedInEntry contains the causal IDs that earlier events in the current entry have used. It is
 	// nil unless the entry is being applied concurrently.
-	usedInEntry map[causalName]bool
+	usedInEntry map[causalKey]bool
 }
 
-type causalName struct {
+type causalKey struct {
 	tenant events.Tenant
 	run    events.RunID
 	causal events.CausalID
 }
 
-// useName marks a causal ID as used, and reports whether an earlier effect had already used it.
-func (p *priorState) useName(t events.Tenant, r events.RunID, c events.CausalID) bool {
+// markCausalIDUsed marks a causal ID as used, and reports whether an earlier effect had already
+// used it.
+func (p *priorState) markCausalIDUsed(t events.Tenant, r events.RunID, c events.CausalID) bool {
 	if p.usedInEntry == nil {
 		return p.state.Causal(t, r, c) != nil
 	}
-	n := causalName{t, r, c}
+	n := causalKey{t, r, c}
 	known := p.usedInEntry[n] || p.state.Causal(t, r, c) != nil
 	p.usedInEntry[n] = true
 	return known
@@ -36,10 +37,10 @@ func (p *priorState) useName(t events.Tenant, r events.RunID, c events.CausalID)
 // apply it to the state on a separate goroutine.
 const minConcurrentEvents = 16
 
-// fold arranges for an entry to be applied to the state while the entry is being checked. The
+// startFold arranges for an entry to be applied to the state while the entry is being checked. The
 // caller must call the returned `apply` function after checking each event, and the `folded`
 // function after checking the last one.
-func (a *Audit) fold(e *events.Stored) (apply func(int), folded func()) {
+func (a *Audit) startFold(e *events.Stored) (apply func(int), folded func()) {
 	concurrent := len(e.Events) >= minConcurrentEvents
 	for i := range e.Events {
 		// An entry that contains a recovery event must be applied sequentially, because the events
@@ -52,7 +53,7 @@ func (a *Audit) fold(e *events.Stored) (apply func(int), folded func()) {
 		a.before = priorState{state: a.state}
 		return func(i int) { a.state.ApplyEvent(e, i) }, func() {}
 	}
-	a.before = priorState{state: a.state.Branch(), usedInEntry: map[causalName]bool{}}
+	a.before = priorState{state: a.state.Branch(), usedInEntry: map[causalKey]bool{}}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -38,8 +38,8 @@ func (evictingStore) Relieve(state *aggregate.State) error {
 	return nil
 }
 
-// logWithBatch returns a log whose last entry contains the given number of requests.
-func logWithBatch(requests int) []events.Stored {
+// newLogWithBatch returns a log whose last entry contains the given number of requests.
+func newLogWithBatch(requests int) []events.Stored {
 	w := rehearsal.New()
 	var all []aggregate.Command
 	for i := range requests {
@@ -53,7 +53,7 @@ func logWithBatch(requests int) []events.Stored {
 // This applies to both small and large entries.
 func TestFailedNameLookupIsReported(t *testing.T) {
 	for _, requests := range []int{1, 12} {
-		log := logWithBatch(requests)
+		log := newLogWithBatch(requests)
 		a := audit.New()
 		a.Keep(evictingStore{memStore{}}, 0)
 		for _, e := range log {
@@ -69,7 +69,7 @@ func TestFailedNameLookupIsReported(t *testing.T) {
 // size.
 func TestDuplicateCausalIDWithinEntry(t *testing.T) {
 	for _, requests := range []int{2, 12} {
-		log := logWithBatch(requests)
+		log := newLogWithBatch(requests)
 		last := &log[len(log)-1]
 		var first, second int // indexes of the last two requests
 		for i := range last.Events {

@@ -6,13 +6,13 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// markOpenAtGap marks the effects that are open when a gap in the ledger's history occurs. The only
-// state that these effects can move to next is `unknown`. A gap does not affect terminal effects,
-// so it does not matter that some of them may have been evicted from memory.
-func (a *Audit) markOpenAtGap() {
+// markEffectsOpenAtGap marks the effects that are open when a gap in the ledger's history occurs.
+// The only state that these effects can move to next is `unknown`. A gap does not affect terminal
+// effects, so it does not matter that some of them may have been evicted from memory.
+func (a *Audit) markEffectsOpenAtGap() {
 	a.head.Gaps++
 	for _, e := range a.effects.inMemory {
-		e.Astray = e.Astray || e.Stage < unknown
+		e.Astray = e.Astray || e.Stage < stageUnknown
 	}
 }
 
@@ -23,7 +23,7 @@ func (a *Audit) needsAmendment(e *effectRecord) bool {
 	if a.head.Format < 3 {
 		return false
 	}
-	for _, l := range a.expectedLines(e) {
+	for _, l := range a.expectedReservation(e) {
 		t := a.books[taskKey{e.Tenant, l.TaskID}]
 		if t == nil {
 			continue
@@ -39,9 +39,9 @@ func (a *Audit) needsAmendment(e *effectRecord) bool {
 	return false
 }
 
-// isGapUnknown reports whether the event marks an effect as unknown because part of the ledger's
-// history is missing.
-func isGapUnknown(ev *events.Event) bool {
+// isUnknownDueToGap reports whether the event marks an effect as unknown because part of the
+// ledger's history is missing.
+func isUnknownDueToGap(ev *events.Event) bool {
 	d, ok := ev.Data.(events.Unknown)
 	return ok && d.Reason == events.ReasonHistoryMissing
 }
@@ -66,7 +66,7 @@ func (a *Audit) checkUnknownReservation(e *effectRecord, d events.Unknown) {
 		"another copy of the ledger may have sent it") {
 		return
 	}
-	want := a.expectedLines(e)
+	want := a.expectedReservation(e)
 	if a.needsAmendment(e) {
 		e.Reserved = a.now
 		a.check(ruleReservations, len(d.Reservation.Lines) == 0, ReservationWrong, "the effect has a reservation, even though "+

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
-// headOf returns the head that a ledger would sign for a log.
-func headOf(log []events.Stored) checkpoint.Head {
+// computeHead returns the head that a ledger would sign for a log.
+func computeHead(log []events.Stored) checkpoint.Head {
 	var tree checkpoint.Frontier
 	for i := range log {
 		for _, body := range checkpoint.Bodies(&log[i]) {
@@ -39,9 +39,9 @@ func runAuditWithHead(log []events.Stored, h checkpoint.Head) audit.Report {
 
 // A log matches its signed head even after more entries have been appended (invariant U6).
 func TestLogMatchesSignedHead(t *testing.T) {
-	s := newStory()
+	s := newSampleLog()
 	for _, n := range []int{1, len(s.Entries) / 2, len(s.Entries)} {
-		if f := runAuditWithHead(s.Entries, headOf(s.Entries[:n])).First; f != nil {
+		if f := runAuditWithHead(s.Entries, computeHead(s.Entries[:n])).First; f != nil {
 			t.Errorf("head after %d entries: %+v", n, *f)
 		}
 	}
@@ -49,21 +49,21 @@ func TestLogMatchesSignedHead(t *testing.T) {
 
 // Verifying against the latest signed head reveals tampering even if the hash chain has been
 // recomputed to hide it (invariant U6).
-func TestHeadDetectsRechainedLog(t *testing.T) {
-	for name, do := range undetectableDamage {
-		d := newDamaged()
-		head := headOf(d.Entries)
+func TestSignedHeadDetectsRecomputedChain(t *testing.T) {
+	for name, do := range undetectableTampering {
+		d := newTamperedLog()
+		head := computeHead(d.Entries)
 		do(d)
-		log := d.rechain()
+		log := d.rebuildHashChain()
 		f := runAuditWithHead(log, head).First
 		if f == nil || f.Code != audit.HeadMismatch || head.Position.Less(f.Position) {
 			t.Errorf("%s: %+v", name, f)
 		}
 	}
-	s := newStory()
+	s := newSampleLog()
 	other := rehearsal.New()
 	for name, log := range map[string][]events.Stored{"another, shorter log": other.Entries, "the tail is cut": s.Entries[:len(s.Entries)-1]} {
-		f := runAuditWithHead(log, headOf(s.Entries)).First
+		f := runAuditWithHead(log, computeHead(s.Entries)).First
 		last := log[len(log)-1]
 		if want := (events.Position{Seq: last.Seq, Index: len(last.Events) - 1}); f == nil || f.Code != audit.HeadMismatch || f.Position != want {
 			t.Errorf("%s: %+v", name, f)
@@ -74,9 +74,9 @@ func TestHeadDetectsRechainedLog(t *testing.T) {
 // The audit detects a change to any field of any event type (invariant U6). If the hash chain has
 // been recomputed, the signed head reveals the change. Otherwise, the chain breaks at the modified
 // entry or at the one after it.
-func TestChangeToAnyEventMemberIsDetected(t *testing.T) {
-	s := newStory()
-	head := headOf(s.Entries)
+func TestChangeToAnyEventFieldIsDetected(t *testing.T) {
+	s := newSampleLog()
+	head := computeHead(s.Entries)
 	seen, changes := map[events.Type]bool{}, 0
 	for i := range s.Entries {
 		for j, body := range checkpoint.Bodies(&s.Entries[i]) {
@@ -111,7 +111,7 @@ func TestChangeToAnyEventMemberIsDetected(t *testing.T) {
 
 // matchesRoot reports whether a log has the head's Merkle root.
 func matchesRoot(log []events.Stored, head checkpoint.Head) bool {
-	return headOf(log).Root == head.Root
+	return computeHead(log).Root == head.Root
 }
 
 // jsonMutations returns copies of a JSON document, each with one value changed or removed.

@@ -57,8 +57,8 @@ func (a *Audit) setLimits(key taskKey, t *task, terms []events.TaskLimit) {
 	}
 	for _, e := range a.effects.inMemory { // unsettled effects are never evicted
 		for _, l := range added {
-			if !e.isIdle() && e.Settled == nil && e.Tenant == key.tenant {
-				a.usageOf(l, e).Held += lineAmount(e.Lines, key.id, l.Terms.Unit)
+			if !e.isFinished() && e.Settled == nil && e.Tenant == key.tenant {
+				a.getOrCreateUsage(l, e).Held += reservedAmount(e.Lines, key.id, l.Terms.Unit)
 			}
 		}
 	}
@@ -78,7 +78,7 @@ func (a *Audit) setZone(t *task, zone *events.Zone) {
 	}
 }
 
-func lineAmount(lines []events.ReservationLine, id events.TaskID, u events.Unit) int64 {
+func reservedAmount(lines []events.ReservationLine, id events.TaskID, u events.Unit) int64 {
 	for _, l := range lines {
 		if l.TaskID == id && l.Unit == u {
 			return l.Amount
@@ -87,9 +87,9 @@ func lineAmount(lines []events.ReservationLine, id events.TaskID, u events.Unit)
 	return 0
 }
 
-// usageOf returns the usage record of limit l that applies to the effect. The caller may modify the
-// record.
-func (a *Audit) usageOf(l limit, e *effectRecord) *usage {
+// getOrCreateUsage returns the usage record of limit l that applies to the effect. The caller may
+// modify the record.
+func (a *Audit) getOrCreateUsage(l limit, e *effectRecord) *usage {
 	name := fmt.Sprintf("%s/%d/", l.Since, l.Index)
 	switch l.Terms.Per {
 	case events.PerResource:
@@ -109,7 +109,7 @@ func (a *Audit) usageOf(l limit, e *effectRecord) *usage {
 
 // eachLimit calls f for every limit of an effect's task and its ancestors.
 func (a *Audit) eachLimit(e *effectRecord, f func(events.TaskID, *task, limit)) {
-	ids, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
+	ids, tasks := a.books.taskWithAncestors(e.Tenant, e.Prepared.Binding.TaskID)
 	for i, t := range tasks {
 		for _, l := range t.Limits {
 			f(ids[i], t, l)
@@ -126,7 +126,7 @@ func (a *Audit) wouldExceedLimit(e *effectRecord, l limit) bool {
 	if want <= 0 {
 		return false
 	}
-	u := a.usageOf(l, e)
+	u := a.getOrCreateUsage(l, e)
 	left := l.Terms.Max - u.Held - want
 	for _, c := range u.Costs {
 		left = max(left-c.Amount, -1)
@@ -146,12 +146,12 @@ func (a *Audit) checkLimits(e *effectRecord) {
 	})
 }
 
-// reserveInLimits adds an effect's reservation to the usage of each applicable limit. If `sign` is
-// -1, it subtracts the reservation instead.
-func (a *Audit) reserveInLimits(e *effectRecord, sign int64) {
+// adjustLimitReservations adds an effect's reservation to the usage of each applicable limit. If
+// `sign` is -1, it subtracts the reservation instead.
+func (a *Audit) adjustLimitReservations(e *effectRecord, sign int64) {
 	a.eachLimit(e, func(id events.TaskID, _ *task, l limit) {
-		if amount := lineAmount(e.Lines, id, l.Terms.Unit); amount != 0 {
-			a.usageOf(l, e).Held += sign * amount
+		if amount := reservedAmount(e.Lines, id, l.Terms.Unit); amount != 0 {
+			a.getOrCreateUsage(l, e).Held += sign * amount
 		}
 	})
 }
@@ -164,7 +164,7 @@ func (a *Audit) chargeLimits(e *effectRecord, cost events.Amounts) {
 		if amount <= 0 {
 			return
 		}
-		u, until := a.usageOf(l, e), windowEnd(l.Terms.Window, t.Offsets, e.Reserved)
+		u, until := a.getOrCreateUsage(l, e), windowEnd(l.Terms.Window, t.Offsets, e.Reserved)
 		if i := slices.IndexFunc(u.Costs, func(c expiringAmount) bool { return c.Until == until }); i >= 0 {
 			u.Costs[i].Amount = min(u.Costs[i].Amount+amount, events.MaxAmount)
 		} else {

@@ -10,10 +10,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// limitedStory builds a log for a task that has a daily limit of 200 cents. The task makes a
+// newDailyLimitLog builds a log for a task that has a daily limit of 200 cents. The task makes a
 // payment of 100 cents at 00:10 UTC, and two more at 00:30 UTC, by which time a new day has begun
 // in the task's time zone. The log ends with two amendments to a child task.
-func limitedStory(t *testing.T) (d *damaged, paid []events.EffectID) {
+func newDailyLimitLog(t *testing.T) (d *tamperedLog, paid []events.EffectID) {
 	w := rehearsal.New()
 	limits := []events.TaskLimit{{Unit: "usd_cents", Max: 200, Window: events.WindowDay, Per: events.PerResource}}
 	w.Do(w.OpenTask(rehearsal.Producer, "child", "t", events.Amounts{"usd_cents": 500}))
@@ -30,10 +30,10 @@ func limitedStory(t *testing.T) (d *damaged, paid []events.EffectID) {
 	if r := runAudit(w.Entries); r.First != nil || w.State.Task("main", "t").Accounts["usd_cents"].Spent != 300 {
 		t.Fatalf("the story is not as intended: %+v", r.First)
 	}
-	return newDamagedFrom(&story{World: w}), paid
+	return newTamperedLogFromStory(&sampleLog{World: w}), paid
 }
 
-func TestExceededLimitIsFound(t *testing.T) {
+func TestAuditDetectsExceededLimit(t *testing.T) {
 	for name, c := range map[string]struct {
 		edit   func(*events.TaskAmended)
 		effect int
@@ -44,14 +44,14 @@ func TestExceededLimitIsFound(t *testing.T) {
 		"a soft limit":     {func(a *events.TaskAmended) { (*a.Limits)[0].Max, (*a.Limits)[0].Over = 99, events.OverApproval }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d, paid := limitedStory(t)
-			edit(d, "", func(_ *event, a *events.TaskAmended) { c.edit(a) })
-			wantFinding(t, runAudit(d.rechain()).First, audit.LimitOverdrawn, position(locate[events.Admitted](d, paid[c.effect], 0)))
+			d, paid := newDailyLimitLog(t)
+			editEvent(d, "", func(_ *event, a *events.TaskAmended) { c.edit(a) })
+			wantFinding(t, runAudit(d.rebuildHashChain()).First, audit.LimitOverdrawn, position(findEvent[events.Admitted](d, paid[c.effect], 0)))
 		})
 	}
 }
 
-func TestForgedAmendmentIsFound(t *testing.T) {
+func TestAuditDetectsForgedAmendment(t *testing.T) {
 	cents := func(n int64) events.Amounts { return events.Amounts{"usd_cents": n} }
 	for name, c := range map[string]struct {
 		n    int
@@ -73,20 +73,20 @@ func TestForgedAmendmentIsFound(t *testing.T) {
 		"a zone without offsets": {0, audit.LimitOverdrawn, func(_ *event, a *events.TaskAmended) { a.Zone = &events.Zone{Name: "Odd"} }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d, _ := limitedStory(t)
-			want := editNth(d, "", c.n, c.edit)
-			wantFinding(t, runAudit(d.rechain()).First, c.code, want)
+			d, _ := newDailyLimitLog(t)
+			want := editNthEvent(d, "", c.n, c.edit)
+			wantFinding(t, runAudit(d.rebuildHashChain()).First, c.code, want)
 		})
 	}
 	t.Run("in format 2", func(t *testing.T) {
-		d := newDamagedFrom(&story{World: rehearsal.NewInFormat(2)})
-		want := d.insert(len(d.log)-1, event{Tenant: "main", Actor: "main/operator", TaskID: "t", Data: events.TaskAmended{Revision: 2, Budgets: cents(1)}})
-		wantFinding(t, runAudit(d.rechain()).First, audit.UnknownVersion, want)
+		d := newTamperedLogFromStory(&sampleLog{World: rehearsal.NewInFormat(2)})
+		want := d.appendEvent(len(d.log)-1, event{Tenant: "main", Actor: "main/operator", TaskID: "t", Data: events.TaskAmended{Revision: 2, Budgets: cents(1)}})
+		wantFinding(t, runAudit(d.rebuildHashChain()).First, audit.UnknownVersion, want)
 	})
 }
 
 // An approval overrides only the soft limits that it lists.
-func TestExceededUnliftedLimitIsFound(t *testing.T) {
+func TestApprovalOverridesOnlyListedSoftLimits(t *testing.T) {
 	for name, change := range map[string]func(*events.TaskLimit){
 		"it is hard":            func(l *events.TaskLimit) { l.Over = "" },
 		"it has another window": func(l *events.TaskLimit) { l.Window = events.WindowWeek },
@@ -100,9 +100,9 @@ func TestExceededUnliftedLimitIsFound(t *testing.T) {
 			if first := runAudit(w.Entries).First; first != nil {
 				t.Fatal(first)
 			}
-			d := newDamagedFrom(&story{World: w})
-			edit(d, "", func(_ *event, a *events.TaskAmended) { change(&(*a.Limits)[0]) })
-			wantFinding(t, runAudit(d.rechain()).First, audit.LimitOverdrawn, position(locate[events.Admitted](d, id, 0)))
+			d := newTamperedLogFromStory(&sampleLog{World: w})
+			editEvent(d, "", func(_ *event, a *events.TaskAmended) { change(&(*a.Limits)[0]) })
+			wantFinding(t, runAudit(d.rebuildHashChain()).First, audit.LimitOverdrawn, position(findEvent[events.Admitted](d, id, 0)))
 		})
 	}
 }

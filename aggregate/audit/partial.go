@@ -35,13 +35,13 @@ func (a *Audit) checkPartialEntry(d *Digested) {
 		a.report.Events++
 		a.at = events.Position{Seq: e.Seq, Index: i}
 		a.checkEnvelope(e, &e.Events[i])
-		a.checkSelfContained(&e.Events[i], &d.sums[i])
+		a.checkSelfContainedDigests(&e.Events[i], &d.sums[i])
 	}
 }
 
-// checkSelfContained verifies the digests that can be recomputed from the event itself, without any
-// earlier entries.
-func (a *Audit) checkSelfContained(ev *events.Event, s *eventDigests) {
+// checkSelfContainedDigests verifies the digests that can be recomputed from the event itself,
+// without any earlier entries.
+func (a *Audit) checkSelfContainedDigests(ev *events.Event, s *eventDigests) {
 	switch d := ev.Data.(type) {
 	case events.OperationRegistered:
 		c, err := operation.CompileIn(a.head.Format, "contract", []byte(d.Contract))

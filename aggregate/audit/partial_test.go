@@ -24,7 +24,7 @@ func runPartialAudit(entries []events.Stored) audit.Report {
 func TestPartialValidLogHasNoFindings(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New()}
-		w.Pick = uniformPicker(t)
+		w.Pick = newUniformRand(t)
 		for len(w.Entries) < 30 {
 			w.Step()
 		}
@@ -41,7 +41,7 @@ func TestPartialValidLogHasNoFindings(t *testing.T) {
 			}
 		}
 	})
-	for _, rule := range runPartialAudit(newDamaged().Entries[1:]).Rules {
+	for _, rule := range runPartialAudit(newTamperedLog().Entries[1:]).Rules {
 		if judged := map[string]bool{"no account is overdrawn at any position": true, "every decision is allowed by the law as logged": true}; judged[rule.Name] && rule.Checked > 0 {
 			t.Errorf("%+v", rule)
 		}

@@ -164,7 +164,7 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 		e.Completed, e.Conclusive = &d, ""
 	case events.ReconcileStarted:
 		a.countAttempt(ev, e, d)
-		a.check(ruleTransitions, e.Stage != settled || e.isAccepted(), IllegalTransition, "the effect was reconciled after it had been "+
+		a.check(ruleTransitions, e.Stage != stageSettled || e.isAccepted(), IllegalTransition, "the effect was reconciled after it had been "+
 			"settled, which is allowed only for an accepted job")
 	case events.ReconcileEnded:
 		a.checkAttemptEnded(e, d)
@@ -182,12 +182,12 @@ func (a *Audit) checkPassportPermit(e *effectRecord, p *events.Permit) {
 	if auth := &p.Authorization; auth.Kind == events.AuthorizationApproval {
 		a.check(ruleDigests, auth.StatementSHA256 == events.DigestBytes([]byte(p.Statement)), DigestMismatch, "\"statement_sha256\" does not match the "+
 			"digest of the signed statement")
-		signed := approvalOf(p)
+		signed := extractApproval(p)
 		_, err := policy.Verify(signed, signed.Named(), a.expectedStatement(e, auth.Approver, policy.DecisionApprove), e.Since)
 		a.check(ruleDigests, err == nil, SignatureInvalid, "the approval is not signed by the specified key, or does not "+
 			"match this effect")
 	}
-	a.checkLifts(p)
+	a.checkPermitOverrides(p)
 	a.checkEarlierApprovals(ruleDigests, e, p)
 	e.Permit = p
 }

@@ -31,7 +31,7 @@ func newPassportIssuer(t *testing.T, log []events.Stored) *passportIssuer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &passportIssuer{T: t, log: log, head: headOf(log)}
+	x := &passportIssuer{T: t, log: log, head: computeHead(log)}
 	if x.key, err = checkpoint.ParseKey(secret); err == nil {
 		x.signed, err = x.key.Sign(x.head)
 	}
@@ -54,9 +54,9 @@ func (x *passportIssuer) ReadHashes(indexes []int64) (out []tlog.Hash, _ error) 
 	return out, nil
 }
 
-// passport builds the passport of an effect. If receipt is true, the passport contains only the
-// receipt for the effect's admission.
-func (x *passportIssuer) passport(id events.EffectID, receipt bool) *wire.Passport {
+// buildPassport builds the passport of an effect. If receipt is true, the passport contains only
+// the receipt for the effect's admission.
+func (x *passportIssuer) buildPassport(id events.EffectID, receipt bool) *wire.Passport {
 	x.Helper()
 	p := &wire.Passport{V: 1, Proof: wire.Inclusion{V: 1, LedgerID: rehearsal.LedgerID, EffectID: id, Key: x.key.Verifier.Name(), Head: x.signed, Complete: !receipt}}
 	leaf := int64(-1)
@@ -103,14 +103,14 @@ func (x *passportIssuer) sign(p *wire.Passport) {
 // Every effect in a valid log has a passport that verifies without findings, whatever the effect's
 // outcome (invariant U7).
 func TestValidPassportsHaveNoFindings(t *testing.T) {
-	s := newStory()
+	s := newSampleLog()
 	x := newPassportIssuer(t, s.Entries)
 	for name, id := range map[string]events.EffectID{"early": s.early, "sent": s.sent, "wired": s.wired, "denied": s.denied, "lost": s.lost, "settled by an operator": s.byOperator, "closed": s.closed, "open": s.open} {
 		for _, receipt := range []bool{false, true} {
 			if receipt && id == s.denied {
 				continue // a denied effect is never admitted, so it does not have a receipt
 			}
-			r := audit.Passport(x.passport(id, receipt), x.key.Verifier)
+			r := audit.Passport(x.buildPassport(id, receipt), x.key.Verifier)
 			if r.First != nil || r.Events == 0 {
 				t.Errorf("%s, receipt %v: %+v", name, receipt, r.First)
 			}
@@ -124,11 +124,11 @@ func TestValidPassportsHaveNoFindings(t *testing.T) {
 }
 
 // Verification detects a change to any value in a passport (invariant U7).
-func TestChangeToAnyPassportMemberIsDetected(t *testing.T) {
-	s := newStory()
+func TestChangeToAnyPassportFieldIsDetected(t *testing.T) {
+	s := newSampleLog()
 	x := newPassportIssuer(t, s.Entries)
 	for _, receipt := range []bool{false, true} {
-		text := events.CanonicalOf(x.passport(s.lost, receipt))
+		text := events.CanonicalOf(x.buildPassport(s.lost, receipt))
 		changes := 0
 		for path, changed := range jsonMutations(t, text) {
 			p, err := audit.ReadPassport(changed)
@@ -151,8 +151,8 @@ func TestChangeToAnyPassportMemberIsDetected(t *testing.T) {
 
 // Verification rejects a falsified passport that contradicts the effect's events, even if the
 // passport is signed with the ledger's key (invariant U7).
-func TestFalseSignedPassportsAreDetected(t *testing.T) {
-	s := newStory()
+func TestFalsifiedPassportsAreDetectedDespiteValidSignature(t *testing.T) {
+	s := newSampleLog()
 	x := newPassportIssuer(t, s.Entries)
 	drop := func(p *wire.Passport, n int) {
 		p.Events, p.Proof.Events = slices.Delete(p.Events, n, n+1), slices.Delete(p.Proof.Events, n, n+1)
@@ -163,7 +163,7 @@ func TestFalseSignedPassportsAreDetected(t *testing.T) {
 	}{
 		"the binding is left out":     {audit.IllegalTransition, func(p *wire.Passport) { drop(p, 0) }},
 		"the admission is left out":   {audit.IntentMismatch, func(p *wire.Passport) { drop(p, 2) }},
-		"two events are swapped":      {audit.IllegalTransition, func(p *wire.Passport) { swap(p.Events); swap(p.Proof.Events) }},
+		"two events are swapped":      {audit.IllegalTransition, func(p *wire.Passport) { swapSecondAndThird(p.Events); swapSecondAndThird(p.Proof.Events) }},
 		"an event is duplicated":      {audit.SequenceGap, func(p *wire.Passport) { p.Events[1], p.Proof.Events[1] = p.Events[0], p.Proof.Events[0] }},
 		"another position in the log": {audit.HeadMismatch, func(p *wire.Passport) { p.Proof.Events[0].Leaf++ }},
 		"another entry": {audit.SequenceGap, func(p *wire.Passport) {
@@ -180,9 +180,9 @@ func TestFalseSignedPassportsAreDetected(t *testing.T) {
 			p.Proof.Events[0].SHA256 = events.DigestBytes(p.Events[0].Event)
 		}},
 	} {
-		p := x.passport(s.sent, false)
+		p := x.buildPassport(s.sent, false)
 		if name == "another effect id" {
-			p = x.passport(s.lost, false)
+			p = x.buildPassport(s.lost, false)
 		}
 		c.lie(p)
 		x.sign(p)
@@ -190,9 +190,9 @@ func TestFalseSignedPassportsAreDetected(t *testing.T) {
 			t.Errorf("%s: %+v, want %s", name, f, c.code)
 		}
 	}
-	if f := audit.Passport(x.passport(s.sent, false), newPassportIssuer(t, s.Entries).key.Verifier).First; f == nil || f.Code != audit.SignatureInvalid {
+	if f := audit.Passport(x.buildPassport(s.sent, false), newPassportIssuer(t, s.Entries).key.Verifier).First; f == nil || f.Code != audit.SignatureInvalid {
 		t.Errorf("another key: %+v", f)
 	}
 }
 
-func swap[T any](all []T) { all[1], all[2] = all[2], all[1] }
+func swapSecondAndThird[T any](all []T) { all[1], all[2] = all[2], all[1] }

@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// pauses is the audit's record of the active pauses. The map keys come from [scopeKey].
-type pauses struct {
+// pauseState is the audit's record of the active pauses. The map keys come from [scopeKey].
+type pauseState struct {
 	InForce map[string]bool `json:"in_force,omitempty"`
 	// Unknowns counts each operation's consecutive unknown outcomes. It is keyed by the operation's
 	// [scopeKey].
@@ -24,7 +24,7 @@ func scopeKey(tenant events.Tenant, o events.OperationName, task events.TaskID, 
 // checkPaused checks that a pause was either requested by an operator or triggered automatically as
 // the contract requires.
 func (a *Audit) checkPaused(ev *events.Event, d events.Paused) {
-	p, key := &a.head.Pauses, a.pauseScope(ev, d.Principal)
+	p, key := &a.head.Pauses, a.checkPauseScope(ev, d.Principal)
 	a.check(ruleTransitions, !p.InForce[key], IllegalTransition, "the event pauses a scope that is already paused")
 	if ev.Actor == events.SystemActor || d.AfterUnknown != 0 {
 		a.check(ruleAuthority, ev.Actor == events.SystemActor && key == p.due && d.AfterUnknown == p.Unknowns[key], ReasonUnfounded,
@@ -41,15 +41,15 @@ func (a *Audit) checkPaused(ev *events.Event, d events.Paused) {
 
 // checkResumed checks that a resume was requested by an operator, and that the scope was paused.
 func (a *Audit) checkResumed(ev *events.Event, d events.Resumed) {
-	p, key := &a.head.Pauses, a.pauseScope(ev, d.Principal)
+	p, key := &a.head.Pauses, a.checkPauseScope(ev, d.Principal)
 	a.check(ruleTransitions, p.InForce[key], IllegalTransition, "the event resumes a scope that is not paused")
 	a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator)
 	delete(p.InForce, key)
 	delete(p.Unknowns, key)
 }
 
-// pauseScope validates the scope of a pause or resume event, and returns the scope's key.
-func (a *Audit) pauseScope(ev *events.Event, p events.Principal) string {
+// checkPauseScope validates the scope of a pause or resume event, and returns the scope's key.
+func (a *Audit) checkPauseScope(ev *events.Event, p events.Principal) string {
 	a.requireFormat3("a pause")
 	selectors := 0
 	for _, name := range []string{string(ev.Operation), string(ev.TaskID), string(p)} {
@@ -69,7 +69,7 @@ func (a *Audit) checkNotPaused(e *effectRecord, action string) {
 	}
 	paused := inForce[scopeKey(e.Tenant, "", "", "")] || inForce[scopeKey(e.Tenant, b.Operation, "", "")] ||
 		inForce[scopeKey(e.Tenant, "", "", e.Prepared.Context.Principal)]
-	ids, _ := a.books.chain(e.Tenant, b.TaskID)
+	ids, _ := a.books.taskWithAncestors(e.Tenant, b.TaskID)
 	for _, id := range ids {
 		paused = paused || inForce[scopeKey(e.Tenant, "", id, "")]
 	}
@@ -82,11 +82,11 @@ func (a *Audit) checkNotPaused(e *effectRecord, action string) {
 func (a *Audit) countSendResult(ev *events.Event, e *effectRecord) {
 	p, b := &a.head.Pauses, &e.Prepared.Binding
 	switch {
-	case e.Stage != dispatched:
+	case e.Stage != stageDispatched:
 	case ev.Type == events.TypeSettled && len(p.Unknowns) > 0:
 		delete(p.Unknowns, scopeKey(e.Tenant, b.Operation, "", ""))
-	case ev.Type == events.TypeUnknown && !isGapUnknown(ev):
-		c := a.rules.contractOf(b)
+	case ev.Type == events.TypeUnknown && !isUnknownDueToGap(ev):
+		c := a.rules.lookupContract(b)
 		if c == nil || c.PauseAfterUnknown == 0 {
 			return
 		}
@@ -100,9 +100,9 @@ func (a *Audit) countSendResult(ev *events.Event, e *effectRecord) {
 	}
 }
 
-// checkDuePause checks that, if the event at index i triggered an automatic pause, the next event
-// records that pause.
-func (a *Audit) checkDuePause(e *events.Stored, i int) {
+// checkAutomaticPauseRecorded checks that, if the event at index i triggered an automatic pause,
+// the next event records that pause.
+func (a *Audit) checkAutomaticPauseRecorded(e *events.Stored, i int) {
 	p := &a.head.Pauses
 	if p.due == "" {
 		return

@@ -24,11 +24,11 @@ func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permi
 		"\"allow\" decision by the active policy revision")
 	a.check(ruleAuthority, maps.Equal(p.MaxCost, e.Prepared.Binding.MaxCost), Unauthorized, "the permit's \"max_cost\" differs from the "+
 		"maximum cost in the effect's binding")
-	c := a.rules.contractOf(&e.Prepared.Binding)
+	c := a.rules.lookupContract(&e.Prepared.Binding)
 	a.check(ruleAuthority, p.CredentialSHA256 == "" || a.head.Format >= 2 && c != nil && c.ShowsSecrets(), Unauthorized, "the permit is tied to a credential, but the "+
 		"operation does not send any secrets")
 	a.checkPermitExpiry(e, &p)
-	a.checkLifts(&p)
+	a.checkPermitOverrides(&p)
 	if len(auth.Lifts.OrZero().Limits) > 0 {
 		a.check(ruleBudget, a.rules.allows(policy.ActionRequestApproval, e.actor(), e), LimitOverdrawn, "the permit overrides a soft limit, but the "+
 			"policy recorded in the log does not allow the \"request_approval\" action")
@@ -60,11 +60,11 @@ func (a *Audit) checkPermitExpiry(e *effectRecord, p *events.Permit) {
 	if u := a.rules.users[e.actor()]; u.ExpiresAt != 0 {
 		latest = min(latest, u.ExpiresAt)
 	}
-	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
+	_, tasks := a.books.taskWithAncestors(e.Tenant, e.Prepared.Binding.TaskID)
 	for _, t := range tasks {
 		latest = min(latest, t.Expires)
 	}
-	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil && c.Idempotency != nil && c.Idempotency.Retention > 0 {
+	if c := a.rules.lookupContract(&e.Prepared.Binding); c != nil && c.Idempotency != nil && c.Idempotency.Retention > 0 {
 		latest = min(latest, a.now.Add(c.Idempotency.Retention))
 	}
 	a.check(ruleAuthority, p.ExpiresAt > a.now && p.ExpiresAt <= latest, Unauthorized, "the permit's expiry is in the past or later "+
@@ -73,13 +73,13 @@ func (a *Audit) checkPermitExpiry(e *effectRecord, p *events.Permit) {
 
 // reevaluatePolicy evaluates the policy again to confirm the decision that is recorded in auth.
 func (a *Audit) reevaluatePolicy(e *effectRecord, auth *events.Authorization, actions ...string) {
-	c := a.rules.contractOf(&e.Prepared.Binding)
+	c := a.rules.lookupContract(&e.Prepared.Binding)
 	if c == nil {
 		a.check(ruleAuthority, false, Unauthorized, "the policy decision cannot be checked, because the contract is not registered")
 		return
 	}
 	for _, action := range actions {
-		r := a.rules.policyRequest(action, e.actor(), e, c)
+		r := a.rules.buildPolicyRequest(action, e.actor(), e, c)
 		if !bytes.Equal(r.JSON(), auth.CedarRequest) {
 			continue
 		}
@@ -99,18 +99,18 @@ func (a *Audit) reevaluatePolicy(e *effectRecord, auth *events.Authorization, ac
 // covers exactly the effect's binding.
 func (a *Audit) checkApproval(ev *events.Event, e *effectRecord, p *events.Permit) {
 	u, ok := a.checkRole(p.Authorization.Approver, e.Tenant, events.RoleApprover)
-	a.check(ruleAuthority, ev.Actor == p.Authorization.Approver && !e.ownedBy(u), Unauthorized, "the effect was approved by its own "+
+	a.check(ruleAuthority, ev.Actor == p.Authorization.Approver && !e.isOwnedBy(u), Unauthorized, "the effect was approved by its own "+
 		"producer, or the event's actor is not the approver")
 	a.check(ruleDigests, p.Authorization.StatementSHA256 == events.DigestBytes([]byte(p.Statement)), DigestMismatch, "\"statement_sha256\" does not match the "+
 		"digest of the signed statement")
 	if ok {
-		a.checkEligible(e, u)
-		a.verifyStatement(e, u, approvalOf(p), policy.DecisionApprove)
+		a.checkApproverEligible(e, u)
+		a.verifyStatement(e, u, extractApproval(p), policy.DecisionApprove)
 	}
 }
 
-// approvalOf returns the signed approval in a permit.
-func approvalOf(p *events.Permit) policy.Signed {
+// extractApproval returns the signed approval in a permit.
+func extractApproval(p *events.Permit) policy.Signed {
 	return policy.Signed{Statement: p.Statement, Signature: p.Signature, PublicKey: p.PublicKey, WebAuthn: p.WebAuthn, Batch: p.Batch}
 }
 
@@ -134,11 +134,11 @@ func (a *Audit) expectedStatement(e *effectRecord, approver events.Actor, decisi
 
 // checkRefused checks that the reason recorded in a `refused` event really applies to the effect.
 func (a *Audit) checkRefused(ev *events.Event, e *effectRecord, d events.Refused) {
-	a.checkRefusal(e, d)
+	a.checkRefusalDetails(e, d)
 	switch d.Reason {
 	case events.ReasonApprovalDenied:
 		if u, ok := a.checkRole(ev.Actor, e.Tenant, events.RoleApprover); ok {
-			a.checkEligible(e, u)
+			a.checkApproverEligible(e, u)
 			a.verifyStatement(e, u, policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn, Batch: d.Batch}, policy.DecisionDeny)
 		}
 	case events.ReasonContextMismatch:
@@ -149,14 +149,14 @@ func (a *Audit) checkRefused(ev *events.Event, e *effectRecord, d events.Refused
 	}
 }
 
-// checkRefusal recomputes which policies refuse the effect and why, and checks that the event
-// records the same result.
-func (a *Audit) checkRefusal(e *effectRecord, d events.Refused) {
+// checkRefusalDetails recomputes which policies refuse the effect and why, and checks that the
+// event records the same result.
+func (a *Audit) checkRefusalDetails(e *effectRecord, d events.Refused) {
 	var want *events.Refusal
-	c := a.rules.contractOf(&e.Prepared.Binding)
+	c := a.rules.lookupContract(&e.Prepared.Binding)
 	if _, known := a.rules.users[e.actor()]; known && c != nil && a.head.Format >= 3 && d.Reason == events.ReasonPolicyDenied {
 		approvable := e.Permit == nil || e.Permit.Authorization.Kind == events.AuthorizationApproval
-		want = a.rules.policy.Refusal(a.rules.policyRequest(policy.ActionCommit, e.actor(), e, c), approvable)
+		want = a.rules.policy.Refusal(a.rules.buildPolicyRequest(policy.ActionCommit, e.actor(), e, c), approvable)
 	}
 	if d.Refusal != nil {
 		a.requireFormat3("a refusal that lists the policies that caused it")
@@ -173,7 +173,7 @@ func (a *Audit) checkEndReason(ev *events.Event, e *effectRecord, reason events.
 	ok := false
 	switch reason {
 	case events.ReasonWithdrawn:
-		ok = ev.Actor == e.actor() && a.isOwned(e)
+		ok = ev.Actor == e.actor() && a.isOwnedByCurrentUser(e)
 	case events.ReasonRevoked:
 		a.checkRole(ev.Actor, e.Tenant, events.RoleOperator)
 		ok = true

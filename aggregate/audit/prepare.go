@@ -14,14 +14,14 @@ import (
 // checkPrepared checks that a new effect's binding matches the recorded digests and the contract,
 // and that the producer was authorized.
 func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDigests) {
-	e := &effectRecord{ID: ev.EffectID, Tenant: ev.Tenant, Owner: a.rules.generation(events.ActorOf(ev.Tenant, d.Context.Principal)), Stage: prepared, Prepared: d, Since: ev.Time,
+	e := &effectRecord{ID: ev.EffectID, Tenant: ev.Tenant, Owner: a.rules.currentGeneration(events.ActorOf(ev.Tenant, d.Context.Principal)), Stage: stagePrepared, Prepared: d, Since: ev.Time,
 		Format: a.head.Format, Gaps: a.head.Gaps, At: a.at}
 	if t := a.books[taskKey{ev.Tenant, d.Binding.TaskID}]; t != nil {
 		e.TaskExpires = t.Expires
 	}
 	a.checkFreshID(string(ev.EffectID), "effect_id")
 	a.check(ruleUnique, a.effects.get(string(ev.EffectID)) == nil, DuplicateEffect, "an effect with this ID has already been prepared")
-	a.check(ruleUnique, !a.before.useName(ev.Tenant, d.Context.RunID, d.Context.CausalID), DuplicateCausalID, "this combination of \"run_id\" and "+
+	a.check(ruleUnique, !a.before.markCausalIDUsed(ev.Tenant, d.Context.RunID, d.Context.CausalID), DuplicateCausalID, "this combination of \"run_id\" and "+
 		"\"causal_id\" has already been used by another effect")
 	a.checkBindingDigests(ev, &d, s)
 	a.checkProducer(ev, e)
@@ -32,12 +32,12 @@ func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDiges
 	}
 	a.checkContract(e)
 	a.effects.set(string(ev.EffectID), e)
-	r := a.runOf(e)
+	r := a.lookupRun(e)
 	if r == nil {
 		r = &run{Principal: d.Context.Principal, Owner: e.Owner}
 		a.runs.set(runKey(ev.Tenant, d.Context.RunID), r)
 	}
-	a.check(ruleAuthority, r.Principal == d.Context.Principal && a.rules.isCurrent(e.actor(), r.Owner) && !r.Cancelled && r.Outcome == "", Unauthorized, "the run belongs to another principal, or has ended")
+	a.check(ruleAuthority, r.Principal == d.Context.Principal && a.rules.isCurrentGeneration(e.actor(), r.Owner) && !r.Cancelled && r.Outcome == "", Unauthorized, "the run belongs to another principal, or has ended")
 	r.addEffect(e.ID)
 }
 
@@ -94,10 +94,10 @@ func (a *Audit) checkProducer(ev *events.Event, e *effectRecord) {
 	b := &e.Prepared.Binding
 	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the event's actor is not the producer recorded in the effect's binding")
 	u, _ := a.checkRole(ev.Actor, ev.Tenant, events.RoleProducer)
-	a.check(ruleAuthority, e.Prepared.Context.Auth.UserID == a.rules.userID(u), Unauthorized, "\"user_id\" does not identify the user who "+
+	a.check(ruleAuthority, e.Prepared.Context.Auth.UserID == a.rules.expectedUserID(u), Unauthorized, "\"user_id\" does not identify the user who "+
 		"currently has this principal name")
-	_, tasks := a.books.chain(ev.Tenant, b.TaskID)
-	a.check(ruleAuthority, len(tasks) > 0 && a.mayUse(tasks[0], ev.Actor), Unauthorized, "the producer is not a holder of the task")
+	_, tasks := a.books.taskWithAncestors(ev.Tenant, b.TaskID)
+	a.check(ruleAuthority, len(tasks) > 0 && a.canUseTask(tasks[0], ev.Actor), Unauthorized, "the producer is not a holder of the task")
 	a.check(ruleAuthority, taskEndReason(tasks, a.now) == "", Unauthorized, "the task or one of its ancestors is closed or has expired")
 	a.check(ruleAuthority, b.PolicyRevision == a.rules.revision, Unauthorized, "the binding's policy revision is not the active revision")
 	a.check(ruleContracts, b.ExpiresAt > a.now, ContractMismatch, "the binding had already expired when it was created")
@@ -114,7 +114,7 @@ func (a *Audit) checkProducer(ev *events.Event, e *effectRecord) {
 // effect's binding matches the result.
 func (a *Audit) checkContract(e *effectRecord) {
 	b := &e.Prepared.Binding
-	c := a.rules.contractOf(b)
+	c := a.rules.lookupContract(b)
 	if !a.check(ruleContracts, c != nil, OperationMismatch, "no contract with this digest is registered") {
 		return
 	}
@@ -172,7 +172,7 @@ func (a *Audit) checkGuarantees(e *effectRecord, c *contract) {
 	if len(wanted) > 0 {
 		a.requireFormat2("a request with required guarantees")
 	}
-	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
+	_, tasks := a.books.taskWithAncestors(e.Tenant, e.Prepared.Binding.TaskID)
 	for _, t := range tasks {
 		for _, g := range t.Require {
 			a.check(ruleContracts, slices.Contains(wanted, g), ContractMismatch, "a task requires the guarantee "+string(g)+", but the effect was prepared without it")

@@ -10,7 +10,7 @@ import (
 
 // A preview may appear in the log only if the contract declares a preview and the policy allows the
 // producer to fetch it.
-func TestPreview(t *testing.T) {
+func TestPreviewMustBeDeclaredAndAllowed(t *testing.T) {
 	for name, c := range map[string]struct {
 		operation events.OperationName
 		policy    string

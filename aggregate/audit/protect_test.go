@@ -10,7 +10,7 @@ import (
 
 // A log can be verified without access to the protected payloads. For each such payload, the log
 // must contain exactly the fields that the contract exposes.
-func TestProtectedPayload(t *testing.T) {
+func TestProtectedPayloadLogsOnlyExposedFields(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*events.Prepared)
 		want   audit.Code

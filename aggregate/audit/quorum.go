@@ -22,18 +22,18 @@ type approval struct {
 func (e *effectRecord) addApproval(by events.Actor, d events.Approved) {
 	e.Approvals = append(slices.DeleteFunc(e.Approvals, func(x approval) bool { return x.UserID == d.UserID }),
 		approval{By: by, UserID: d.UserID, Key: d.PublicKey, Passkey: d.WebAuthn != nil, Statement: events.DigestBytes([]byte(d.Statement)),
-			Lifts: liftsOf(d)})
+			Lifts: parseApprovalLifts(d)})
 }
 
-// liftsOf returns the soft limits and duplicate checks that an approval's signed statement
-// overrides, or nil if it does not override any.
-func liftsOf(d events.Approved) *events.Lifts {
+// parseApprovalLifts returns the soft limits and duplicate checks that an approval's signed
+// statement overrides, or nil if it does not override any.
+func parseApprovalLifts(d events.Approved) *events.Lifts {
 	// The error can be ignored here, because the signature check reports invalid statements.
 	signed, _ := policy.ParseStatement(d.Statement)
 	return signed.Lifts
 }
 
-func signatureOf(d events.Approved) policy.Signed {
+func extractSignedStatement(d events.Approved) policy.Signed {
 	return policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn, Batch: d.Batch}
 }
 
@@ -42,33 +42,33 @@ func (a *Audit) checkPartialApproval(ev *events.Event, e *effectRecord, d events
 	a.requireFormat3("an approval that does not immediately result in a permit")
 	a.checkAuthority(e)
 	if u, ok := a.checkRole(ev.Actor, e.Tenant, events.RoleApprover); ok {
-		a.check(ruleAuthority, d.UserID == u.Identity() && !e.ownedBy(u), Unauthorized, "the effect was approved by its own "+
+		a.check(ruleAuthority, d.UserID == u.Identity() && !e.isOwnedBy(u), Unauthorized, "the effect was approved by its own "+
 			"producer, or \"user_id\" does not match the approver")
-		a.checkEligible(e, u)
-		a.verifyStatement(e, u, signatureOf(d), policy.DecisionApprove)
-		_, again := a.signers(e, liftsOf(d))[u.Identity()]
-		a.check(ruleTransitions, !again && a.missingQuorum(e, u, liftsOf(d)) != "", IllegalTransition, "the approver had already approved this "+
+		a.checkApproverEligible(e, u)
+		a.verifyStatement(e, u, extractSignedStatement(d), policy.DecisionApprove)
+		_, again := a.findValidApprovers(e, parseApprovalLifts(d))[u.Identity()]
+		a.check(ruleTransitions, !again && a.describeUnmetQuorum(e, u, parseApprovalLifts(d)) != "", IllegalTransition, "the approver had already approved this "+
 			"effect, or the approval satisfied every quorum but no permit was issued")
 	}
 	e.addApproval(ev.Actor, d)
 }
 
-// quorums returns the quorums that the logged policy requires for an effect.
-func (r *rules) quorums(e *effectRecord) []policy.Quorum {
+// requiredQuorums returns the quorums that the logged policy requires for an effect.
+func (r *rules) requiredQuorums(e *effectRecord) []policy.Quorum {
 	if !r.hasQuorums {
 		return nil
 	}
-	c := r.contractOf(&e.Prepared.Binding)
+	c := r.lookupContract(&e.Prepared.Binding)
 	if c == nil {
 		return nil
 	}
-	return r.policy.Quorums(r.policy.DecideIn(r.format, r.policyRequest(policy.ActionCommit, e.actor(), e, c)))
+	return r.policy.Quorums(r.policy.DecideIn(r.format, r.buildPolicyRequest(policy.ActionCommit, e.actor(), e, c)))
 }
 
-// checkEligible checks that an approver belongs to one of the groups whose approval the effect
-// requires. The check passes if no group is required.
-func (a *Audit) checkEligible(e *effectRecord, u events.User) {
-	if quorums := a.rules.quorums(e); len(quorums) > 0 {
+// checkApproverEligible checks that an approver belongs to one of the groups whose approval the
+// effect requires. The check passes if no group is required.
+func (a *Audit) checkApproverEligible(e *effectRecord, u events.User) {
+	if quorums := a.rules.requiredQuorums(e); len(quorums) > 0 {
 		a.check(ruleAuthority, slices.ContainsFunc(quorums, func(q policy.Quorum) bool { return isMember(u, q.Group) }), Unauthorized,
 			"the approver is not a member of any group that the policy requires")
 	}
@@ -78,9 +78,10 @@ func isMember(u events.User, group string) bool {
 	return group == "" || slices.Contains(u.Groups, group)
 }
 
-// signers returns the users whose approvals of e still count, keyed by user identity. An approval
-// counts if it is still valid and overrides every limit and duplicate check listed in `lifts`.
-func (a *Audit) signers(e *effectRecord, lifts *events.Lifts) map[string]events.User {
+// findValidApprovers returns the users whose approvals of e still count, keyed by user identity. An
+// approval counts if it is still valid and overrides every limit and duplicate check listed in
+// `lifts`.
+func (a *Audit) findValidApprovers(e *effectRecord, lifts *events.Lifts) map[string]events.User {
 	all := map[string]events.User{}
 	for _, x := range e.Approvals {
 		u := a.rules.users[x.By]
@@ -92,15 +93,15 @@ func (a *Audit) signers(e *effectRecord, lifts *events.Lifts) map[string]events.
 	return all
 }
 
-// missingQuorum returns a description of a quorum that e has not reached, or "" if e has reached
-// every quorum. It counts the approval by `last`, and each earlier approval that is still valid and
-// covers the overrides in `lifts`.
-func (a *Audit) missingQuorum(e *effectRecord, last events.User, lifts *events.Lifts) string {
-	quorums := a.rules.quorums(e)
+// describeUnmetQuorum returns a description of a quorum that e has not reached, or "" if e has
+// reached every quorum. It counts the approval by `last`, and each earlier approval that is still
+// valid and covers the overrides in `lifts`.
+func (a *Audit) describeUnmetQuorum(e *effectRecord, last events.User, lifts *events.Lifts) string {
+	quorums := a.rules.requiredQuorums(e)
 	if len(quorums) == 0 {
 		return ""
 	}
-	signers := a.signers(e, lifts)
+	signers := a.findValidApprovers(e, lifts)
 	signers[last.Identity()] = last
 	for _, q := range quorums {
 		n := 0
@@ -120,7 +121,7 @@ func (a *Audit) missingQuorum(e *effectRecord, last events.User, lifts *events.L
 // when the permit is issued, and again at admission and at claim time.
 func (a *Audit) checkQuorums(e *effectRecord, p *events.Permit) {
 	if a.rules.hasQuorums && p != nil && e.Claim == nil && p.Authorization.Kind == events.AuthorizationApproval {
-		missing := a.missingQuorum(e, a.rules.users[p.Authorization.Approver], p.Authorization.Lifts)
+		missing := a.describeUnmetQuorum(e, a.rules.users[p.Authorization.Approver], p.Authorization.Lifts)
 		a.check(ruleAuthority, missing == "", TooFewApprovers, missing)
 	}
 }
@@ -144,7 +145,7 @@ func (a *Audit) checkEarlierApprovals(r ruleID, e *effectRecord, p *events.Permi
 // checkPassportApproval verifies the signature of an approval in a passport, using the public key
 // that the approval itself specifies. See [Audit.checkPassportPermit] for the limits of this check.
 func (a *Audit) checkPassportApproval(ev *events.Event, e *effectRecord, d events.Approved) {
-	signed := signatureOf(d)
+	signed := extractSignedStatement(d)
 	_, err := policy.Verify(signed, signed.Named(), a.expectedStatement(e, ev.Actor, policy.DecisionApprove), e.Since)
 	a.check(ruleDigests, err == nil, SignatureInvalid, "an approval's signature does not match its public key, or the "+
 		"approval does not match this effect")

@@ -9,7 +9,7 @@ import (
 
 // isReadOnly reports whether the effect's contract sets `read_only: true`.
 func (a *Audit) isReadOnly(e *effectRecord) bool {
-	c := a.rules.contractOf(&e.Prepared.Binding)
+	c := a.rules.lookupContract(&e.Prepared.Binding)
 	return c != nil && c.ReadOnly
 }
 
@@ -20,7 +20,7 @@ func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 	isFree := len(d.Cost) == 0
 	isOneRead := e.Claim != nil && maps.Equal(d.Cost, events.Amounts{aggregate.UnitEffects: 1})
 	switch {
-	case a.rules.contractOf(&e.Prepared.Binding) == nil && isOneRead && len(d.Overrun) == 0:
+	case a.rules.lookupContract(&e.Prepared.Binding) == nil && isOneRead && len(d.Overrun) == 0:
 	case a.isReadOnly(e) && e.Claim != nil:
 		a.check(ruleBudget, isOneRead && len(d.Overrun) == 0, CostMismatch, "a read-only effect that has been claimed must "+
 			"spend exactly 1 from the \"effects\" budget")

@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-const readContract = `name: look
+const readOnlyContractYAML = `name: look
 version: 1
 input: {type: object}
 resource: files
@@ -20,14 +20,14 @@ adapter: {kind: mcp, command: [/bin/server], tool: look}
 outcomes: [{when: response.status == 0, outcome: succeeded}]
 `
 
-// readLog is a valid log that contains one read-only effect for each way in which a read can end.
-// It also contains a charge that was dispatched but never received a result.
-type readLog struct {
+// readOnlyEffectsLog is a valid log that contains one read-only effect for each way in which a read
+// can end. It also contains a charge that was dispatched but never received a result.
+type readOnlyEffectsLog struct {
 	*rehearsal.World
 	timedOut, orphaned, unsent, charge events.EffectID
 }
 
-func newReadLog(t *testing.T) readLog {
+func newReadOnlyEffectsLog(t *testing.T) readOnlyEffectsLog {
 	w := rehearsal.New()
 	must := func(c aggregate.Command) events.EffectID {
 		t.Helper()
@@ -42,9 +42,9 @@ func newReadLog(t *testing.T) readLog {
 		submit.Retry = true
 		return must(submit)
 	}
-	must(aggregate.RegisterOperation{Contract: rehearsal.Contract(readContract)})
+	must(aggregate.RegisterOperation{Contract: rehearsal.Contract(readOnlyContractYAML)})
 	must(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
-	l := readLog{w, read("a"), read("b"), read("c"), must(rehearsal.Submit(rehearsal.Producer, "charge", chargePayload, "run", "pay"))}
+	l := readOnlyEffectsLog{w, read("a"), read("b"), read("c"), must(rehearsal.Submit(rehearsal.Producer, "charge", chargePayload, "run", "pay"))}
 	must(w.Abandon(l.unsent))
 	if again := read("c"); again != l.unsent {
 		t.Error("a read was retried")
@@ -60,8 +60,8 @@ func newReadLog(t *testing.T) readLog {
 	return l
 }
 
-func TestLostReadsHaveNoEffect(t *testing.T) {
-	l := newReadLog(t)
+func TestLostReadsSettleAsNoEffect(t *testing.T) {
+	l := newReadOnlyEffectsLog(t)
 	for id, reason := range map[events.EffectID]events.Reason{l.timedOut: events.ReasonTimeout, l.orphaned: events.ReasonDispatcherLost, l.unsent: events.ReasonUnsendable} {
 		if v := l.State.View(l.State.Effect(id), l.At); v.Outcome != events.OutcomeNoEffect || v.Reason != reason || v.Retryable || v.Contradicted != nil {
 			t.Errorf("%s: %+v", reason, v)
@@ -78,32 +78,32 @@ func TestLostReadsHaveNoEffect(t *testing.T) {
 	}
 }
 
-func TestForgedReadsAreFound(t *testing.T) {
+func TestAuditDetectsForgedReadOnlyEffects(t *testing.T) {
 	one := events.Amounts{aggregate.UnitEffects: 1}
 	for name, c := range map[string]struct {
 		code  audit.Code
-		forge func(readLog, *damaged)
+		forge func(readOnlyEffectsLog, *tamperedLog)
 	}{
-		"a claimed read is free": {audit.CostMismatch, func(l readLog, d *damaged) {
-			edit(d, l.timedOut, func(_ *event, s *events.Settled) { s.Cost = events.Amounts{} })
+		"a claimed read is free": {audit.CostMismatch, func(l readOnlyEffectsLog, d *tamperedLog) {
+			editEvent(d, l.timedOut, func(_ *event, s *events.Settled) { s.Cost = events.Amounts{} })
 		}},
-		"an unclaimed read is charged": {audit.CostMismatch, func(l readLog, d *damaged) {
-			edit(d, l.unsent, func(_ *event, s *events.Settled) { s.Cost = one })
+		"an unclaimed read is charged": {audit.CostMismatch, func(l readOnlyEffectsLog, d *tamperedLog) {
+			editEvent(d, l.unsent, func(_ *event, s *events.Settled) { s.Cost = one })
 		}},
-		"a lost read is unknown": {audit.ContractMismatch, func(l readLog, d *damaged) {
-			i, j := locate[events.Settled](d, l.timedOut, 0)
+		"a lost read is unknown": {audit.ContractMismatch, func(l readOnlyEffectsLog, d *tamperedLog) {
+			i, j := findEvent[events.Settled](d, l.timedOut, 0)
 			d.log[i].Events[j].Type, d.log[i].Events[j].Data = events.TypeUnknown, events.Unknown{Reason: events.ReasonTimeout}
 		}},
-		"a lost charge has no effect": {audit.ContractMismatch, func(l readLog, d *damaged) {
-			i, j := locate[events.Unknown](d, l.charge, 0)
+		"a lost charge has no effect": {audit.ContractMismatch, func(l readOnlyEffectsLog, d *tamperedLog) {
+			i, j := findEvent[events.Unknown](d, l.charge, 0)
 			d.log[i].Events[j].Type, d.log[i].Events[j].Data = events.TypeSettled, events.Settled{Outcome: events.OutcomeNoEffect,
 				Reason: events.ReasonDispatcherLost, Cost: events.Amounts{}, Evidence: events.Evidence{Source: "ledger"}}
 		}},
 	} {
-		l := newReadLog(t)
-		d := newDamagedFrom(&story{World: l.World})
+		l := newReadOnlyEffectsLog(t)
+		d := newTamperedLogFromStory(&sampleLog{World: l.World})
 		c.forge(l, d)
-		if f := runAudit(d.rechain()).First; f == nil || f.Code != c.code {
+		if f := runAudit(d.rebuildHashChain()).First; f == nil || f.Code != c.code {
 			t.Errorf("%s: %+v, want %s", name, f, c.code)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// evidenceOf returns the evidence that an event contains, or nil.
-func evidenceOf(data events.Data) *events.Evidence {
+// extractEvidence returns the evidence that an event contains, or nil.
+func extractEvidence(data events.Data) *events.Evidence {
 	switch d := data.(type) {
 	case events.Settled:
 		return &d.Evidence
@@ -35,7 +35,7 @@ func (a *Audit) checkResult(e *effectRecord, evidence *events.Evidence) {
 		return
 	}
 	a.requireFormat3("a result")
-	c := a.rules.contractOf(&e.Prepared.Binding)
+	c := a.rules.lookupContract(&e.Prepared.Binding)
 	a.check(ruleContracts, c != nil && c.HasResult(), ContractMismatch, "the evidence contains a result, but none of the "+
 		"contract's rules declares one")
 	fits := evidence.ResultSealed == "" && len(evidence.Result) <= events.MaxResult
@@ -52,7 +52,7 @@ func (a *Audit) checkRetryRule(e *effectRecord, d events.Settled) {
 		return
 	}
 	a.requireFormat3("a settlement that allows a retry")
-	c := a.rules.contractOf(&e.Prepared.Binding)
+	c := a.rules.lookupContract(&e.Prepared.Binding)
 	byRule := e.Claim != nil && c != nil && !c.ReadOnly && c.RuleRetries(d.Evidence.Rule) &&
 		(d.Reason == events.ReasonClassified || d.Reason == events.ReasonReconciled)
 	a.check(ruleContracts, d.Outcome == events.OutcomeNoEffect && d.RetryAfterMS >= 0 && (!d.Retry || byRule), RetryUnfounded,
@@ -70,11 +70,11 @@ func (a *Audit) checkReferences(e *effectRecord, c *contract) {
 		return
 	}
 	want := events.References{}
-	for _, r := range c.References(e.exposed(c)) {
+	for _, r := range c.References(e.exposedFields(c)) {
 		named := a.effects.get(string(r.Effect))
 		if a.check(ruleContracts, named != nil && named.actor() == e.actor(), ContractMismatch, "payload."+r.Field+" does not refer to an effect of the same producer") &&
 			c.ReadsReferences() {
-			want[r.Field] = named.reference(c.Contract, r.Field)
+			want[r.Field] = named.buildReference(c.Contract, r.Field)
 		}
 	}
 	if len(want)+len(b.References) == 0 {
@@ -85,9 +85,9 @@ func (a *Audit) checkReferences(e *effectRecord, c *contract) {
 	}), ContractMismatch, "the binding's references do not match the effects that the payload refers to")
 }
 
-// reference builds the reference that a binding should contain if the given payload field refers to
-// e. The reference consists of the values that contract c reads from e.
-func (e *effectRecord) reference(c *operation.Contract, field string) events.Reference {
+// buildReference builds the reference that a binding should contain if the given payload field
+// refers to e. The reference consists of the values that contract c reads from e.
+func (e *effectRecord) buildReference(c *operation.Contract, field string) events.Reference {
 	r := events.Reference{EffectID: e.ID}
 	if e.Settled == nil {
 		return r

@@ -71,8 +71,8 @@ func TestResumedAuditMatchesFullAudit(t *testing.T) {
 }
 
 // An audit loses no information when it is saved and resumed repeatedly.
-func TestRepeatedResumeLosesNoState(t *testing.T) {
-	entries, store := newStory().Entries, memStore{}
+func TestRepeatedResumePreservesState(t *testing.T) {
+	entries, store := newSampleLog().Entries, memStore{}
 	a := audit.New()
 	a.Keep(store, 0)
 	a.WillSave()
@@ -90,12 +90,12 @@ func TestRepeatedResumeLosesNoState(t *testing.T) {
 }
 
 // A resumed audit detects violations of the rules that were in force when the audit was saved.
-func TestResumedAuditFindsDamage(t *testing.T) {
-	s, tried := newStory(), 0
-	for _, c := range authorityDamage {
-		d := newDamaged()
+func TestResumedAuditDetectsViolations(t *testing.T) {
+	s, tried := newSampleLog(), 0
+	for _, c := range authorityTamperCases {
+		d := newTamperedLog()
 		at := c.do(d)
-		log := d.rechain()
+		log := d.rebuildHashChain()
 		cut := int(at.Seq) - 1
 		if cut < 1 || !reflect.DeepEqual(log[:cut], s.Entries[:cut]) {
 			continue
@@ -110,7 +110,7 @@ func TestResumedAuditFindsDamage(t *testing.T) {
 
 // Resuming an audit on a different or truncated log produces a finding.
 func TestResumeDetectsDifferentLog(t *testing.T) {
-	s := newStory()
+	s := newSampleLog()
 	half := len(s.Entries) / 2
 	if f := saveAndResume(t, s.Entries[:half], s.Entries[:half-1]).First; f == nil || f.Code != audit.SequenceGap || f.Position.Seq != uint64(half) {
 		t.Errorf("shorter: %+v", f)
@@ -128,7 +128,7 @@ func TestResumeDetectsDifferentLog(t *testing.T) {
 // An audit that starts from the beginning, instead of resuming, also detects that the log differs
 // from the log that was verified earlier.
 func TestNewAuditDetectsDifferentLog(t *testing.T) {
-	s := newStory()
+	s := newSampleLog()
 	n := len(s.Entries)
 	for _, c := range []struct {
 		sha256 events.Digest

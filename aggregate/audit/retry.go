@@ -13,18 +13,18 @@ func (a *Audit) requireFormat3(what string) {
 	a.check(ruleLedger, a.head.Format >= 3, UnknownVersion, what+" is not allowed before log format 3")
 }
 
-// firstID returns the effect ID of the first attempt in e's step. If e is not a retry, that is e's
-// own ID.
-func (e *effectRecord) firstID() events.EffectID {
+// firstAttemptID returns the effect ID of the first attempt in e's step. If e is not a retry, that
+// is e's own ID.
+func (e *effectRecord) firstAttemptID() events.EffectID {
 	if r := e.Prepared.Binding.Retry; r != nil {
 		return r.FirstEffectID
 	}
 	return e.ID
 }
 
-// endedRetryably reports whether the effect ended in a way that allows another attempt.
-func (e *effectRecord) endedRetryably() bool {
-	if e.Stage == refused {
+// isRetryable reports whether the effect ended in a way that allows another attempt.
+func (e *effectRecord) isRetryable() bool {
+	if e.Stage == stageRefused {
 		return e.Refused == events.ReasonExpired && e.Permit != nil
 	}
 	d := e.Settled
@@ -40,8 +40,8 @@ func (e *effectRecord) endedRetryably() bool {
 
 // isStepContradicted reports whether any attempt of the effect's step was contradicted.
 func (a *Audit) isStepContradicted(e *effectRecord) bool {
-	r := a.runOf(e)
-	return r != nil && r.Contradicted[e.firstID()]
+	r := a.lookupRun(e)
+	return r != nil && r.Contradicted[e.firstAttemptID()]
 }
 
 // checkRetry checks that a retry follows the step's latest attempt, that the previous attempt
@@ -57,7 +57,7 @@ func (a *Audit) checkRetry(e *effectRecord) {
 		return
 	}
 	require := func(ok bool, message string) { a.check(ruleTransitions, ok, RetryUnfounded, message) }
-	require(previous.Format >= 3 && previous.endedRetryably() && !a.isReadOnly(previous), "the previous attempt did not end with a "+
+	require(previous.Format >= 3 && previous.isRetryable() && !a.isReadOnly(previous), "the previous attempt did not end with a "+
 		"retryable outcome")
 	require(!previous.Retried, "the previous attempt has already been retried")
 	require(!a.isStepContradicted(previous), "new evidence contradicted the outcome of an earlier attempt of the step")

@@ -15,7 +15,7 @@ import (
 // refers to the last attempt. The service accepted the last attempt as a job, and the job's status
 // was polled once.
 type retryLog struct {
-	*damaged
+	*tamperedLog
 	first, second, third, refund events.EffectID
 }
 
@@ -54,13 +54,13 @@ func newRetryLog(t *testing.T) retryLog {
 	must(aggregate.AutoAttempt{EffectID: l.third, Dispatcher: w.Dispatcher()})
 	must(w.End(l.third, "", false))
 	l.refund = must(rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(l.third)+`"}`, "run", "refund"))
-	l.damaged = newDamagedFrom(&story{World: w})
+	l.tamperedLog = newTamperedLogFromStory(&sampleLog{World: w})
 	return l
 }
 
 // editBinding changes the binding of an effect, and recomputes its digest.
 func (l retryLog) editBinding(id events.EffectID, change func(*events.Binding)) events.Position {
-	return edit(l.damaged, id, func(_ *event, p *events.Prepared) {
+	return editEvent(l.tamperedLog, id, func(_ *event, p *events.Prepared) {
 		if r := p.Binding.Retry; r != nil {
 			link := *r
 			p.Binding.Retry = &link
@@ -70,26 +70,26 @@ func (l retryLog) editBinding(id events.EffectID, change func(*events.Binding)) 
 	})
 }
 
-// positionOf returns the position of the first event of type T about an effect.
-func positionOf[T events.Data](l retryLog, id events.EffectID) events.Position {
-	return position(locate[T](l.damaged, id, 0))
+// findEventPosition returns the position of the first event of type T about an effect.
+func findEventPosition[T events.Data](l retryLog, id events.EffectID) events.Position {
+	return position(findEvent[T](l.tamperedLog, id, 0))
 }
 
-// contradict appends a `contradicted` event for the first attempt to the log entry at the given
-// index.
-func (l retryLog) contradict(entry int) {
-	i, j := locate[events.Settled](l.damaged, l.first, 0)
+// appendContradiction appends a `contradicted` event for the first attempt to the log entry at the
+// given index.
+func (l retryLog) appendContradiction(entry int) {
+	i, j := findEvent[events.Settled](l.tamperedLog, l.first, 0)
 	ev := l.log[i].Events[j]
 	ev.Data = events.Contradicted{Outcome: events.OutcomeSucceeded, Evidence: events.Evidence{Source: "query"}}
-	l.insert(entry, ev)
+	l.appendEvent(entry, ev)
 }
 
-func TestForgedRetriesAreFound(t *testing.T) {
-	if f := runAudit(newRetryLog(t).rechain()).First; f != nil {
+func TestAuditDetectsForgedRetries(t *testing.T) {
+	if f := runAudit(newRetryLog(t).rebuildHashChain()).First; f != nil {
 		t.Fatalf("finding in the valid log: %+v", *f)
 	}
 	editSettled := func(l retryLog, id events.EffectID, change func(*events.Settled)) events.Position {
-		return edit(l.damaged, id, func(_ *event, s *events.Settled) { change(s) })
+		return editEvent(l.tamperedLog, id, func(_ *event, s *events.Settled) { change(s) })
 	}
 	for _, c := range []struct {
 		name  string
@@ -98,7 +98,7 @@ func TestForgedRetriesAreFound(t *testing.T) {
 	}{
 		{"after an outcome without retry", audit.RetryUnfounded, func(l retryLog) events.Position {
 			editSettled(l, l.first, func(s *events.Settled) { s.Retry = false })
-			return positionOf[events.Prepared](l, l.second)
+			return findEventPosition[events.Prepared](l, l.second)
 		}},
 		{"retry by a rule that has none", audit.RetryUnfounded, func(l retryLog) events.Position {
 			return editSettled(l, l.first, func(s *events.Settled) { s.Evidence.Rule = "outcomes[0]" })
@@ -107,9 +107,9 @@ func TestForgedRetriesAreFound(t *testing.T) {
 			return editSettled(l, l.third, func(s *events.Settled) { s.Retry, s.Evidence.Rule = true, rehearsal.RetryRule })
 		}},
 		{"while the previous attempt is unknown", audit.RetryUnfounded, func(l retryLog) events.Position {
-			i, j := locate[events.Settled](l.damaged, l.first, 0)
+			i, j := findEvent[events.Settled](l.tamperedLog, l.first, 0)
 			l.log[i].Events[j].Type, l.log[i].Events[j].Data = events.TypeUnknown, events.Unknown{Reason: events.ReasonTimeout}
-			return positionOf[events.Prepared](l, l.second)
+			return findEventPosition[events.Prepared](l, l.second)
 		}},
 		{"two retries of one attempt", audit.RetryUnfounded, func(l retryLog) events.Position {
 			return l.editBinding(l.third, func(b *events.Binding) { b.Retry.Previous = l.first })
@@ -128,31 +128,31 @@ func TestForgedRetriesAreFound(t *testing.T) {
 		}},
 		{"with another payload", audit.RetryUnfounded, func(l retryLog) events.Position {
 			payload := events.Raw(`{"account":"other","amount":1}`)
-			edit(l.damaged, l.second, func(_ *event, p *events.Prepared) { p.Payload = payload })
+			editEvent(l.tamperedLog, l.second, func(_ *event, p *events.Prepared) { p.Payload = payload })
 			return l.editBinding(l.second, func(b *events.Binding) { b.PayloadSHA256 = events.DigestBytes(payload) })
 		}},
 		{"the step's key without a link", audit.DigestMismatch, func(l retryLog) events.Position {
 			return l.editBinding(l.second, func(b *events.Binding) { b.Retry = nil })
 		}},
 		{"retention from its own claim", audit.ClaimMismatch, func(l retryLog) events.Position {
-			return edit(l.damaged, l.second, func(ev *event, d *events.Dispatched) { d.IdempotencyUntil = ev.Time.Add(24 * time.Hour) })
+			return editEvent(l.tamperedLog, l.second, func(ev *event, d *events.Dispatched) { d.IdempotencyUntil = ev.Time.Add(24 * time.Hour) })
 		}},
 		{"prepared after a contradiction", audit.RetryUnfounded, func(l retryLog) events.Position {
-			entry, _ := locate[events.Settled](l.damaged, l.second, 0)
-			l.contradict(entry)
-			return positionOf[events.Prepared](l, l.third)
+			entry, _ := findEvent[events.Settled](l.tamperedLog, l.second, 0)
+			l.appendContradiction(entry)
+			return findEventPosition[events.Prepared](l, l.third)
 		}},
 		{"claimed after a contradiction", audit.RetryUnfounded, func(l retryLog) events.Position {
-			entry, _ := locate[events.Admitted](l.damaged, l.third, 0)
-			l.contradict(entry)
-			return positionOf[events.Dispatched](l, l.third)
+			entry, _ := findEvent[events.Admitted](l.tamperedLog, l.third, 0)
+			l.appendContradiction(entry)
+			return findEventPosition[events.Dispatched](l, l.third)
 		}},
 		{"across missing history", audit.RetryUnfounded, func(l retryLog) events.Position {
-			entry, _ := locate[events.Settled](l.damaged, l.first, 0)
-			l.insert(entry, events.Event{Tenant: events.SystemTenant, Actor: events.SystemActor, Data: events.LedgerRecovered{
+			entry, _ := findEvent[events.Settled](l.tamperedLog, l.first, 0)
+			l.appendEvent(entry, events.Event{Tenant: events.SystemTenant, Actor: events.SystemActor, Data: events.LedgerRecovered{
 				Confirmed: &events.PlaceConfirmed{}, HistoryMissing: true, Since: l.log[entry].Time,
 				OldFingerprint: rehearsal.Fingerprint, NewFingerprint: rehearsal.Fingerprint}})
-			return positionOf[events.Prepared](l, l.second)
+			return findEventPosition[events.Prepared](l, l.second)
 		}},
 		{"a changed reference", audit.ContractMismatch, func(l retryLog) events.Position {
 			return l.editBinding(l.refund, func(b *events.Binding) {
@@ -165,27 +165,27 @@ func TestForgedRetriesAreFound(t *testing.T) {
 			})
 		}},
 		{"a poll before it is due", audit.Unauthorized, func(l retryLog) events.Position {
-			i, j := locate[events.ReconcileStarted](l.damaged, l.third, 0)
-			ended, _ := locate[events.ReconcileEnded](l.damaged, l.third, 0)
+			i, j := findEvent[events.ReconcileStarted](l.tamperedLog, l.third, 0)
+			ended, _ := findEvent[events.ReconcileEnded](l.tamperedLog, l.third, 0)
 			ev := l.log[i].Events[j]
 			started := ev.Data.(events.ReconcileStarted)
 			started.AttemptID = events.AttemptID(l.newID(l.log[ended].Time))
 			ev.Data = started
-			return l.insert(ended, ev)
+			return l.appendEvent(ended, ev)
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newRetryLog(t)
 			want := c.forge(l)
-			wantFinding(t, runAudit(l.rechain()).First, c.code, want)
+			wantFinding(t, runAudit(l.rebuildHashChain()).First, c.code, want)
 		})
 	}
 }
 
-func TestPassportOfRetryVerifies(t *testing.T) {
+func TestRetryPassportVerifies(t *testing.T) {
 	l := newRetryLog(t)
 	x := newPassportIssuer(t, l.Entries)
-	if r := audit.Passport(x.passport(l.third, false), x.key.Verifier); r.First != nil {
+	if r := audit.Passport(x.buildPassport(l.third, false), x.key.Verifier); r.First != nil {
 		t.Errorf("%+v", *r.First)
 	}
 }

@@ -82,7 +82,7 @@ func (a *Audit) applyRuleChange(ev *events.Event) {
 			"location also changes the store fingerprint")
 		a.head.Store = d.NewFingerprint
 		if d.HistoryMissing {
-			a.markOpenAtGap()
+			a.markEffectsOpenAtGap()
 		}
 	case events.OperationRegistered:
 		a.checkOperationRegistered(ev, d)
@@ -199,8 +199,8 @@ func (a *Audit) checkRole(actor events.Actor, tenant events.Tenant, roles ...eve
 	return u, a.check(ruleAuthority, known && ok && u.Tenant == tenant && !u.Expired(a.now), Unauthorized, "the actor does not have the required role in the tenant")
 }
 
-// contractOf returns the contract that a binding refers to, or nil.
-func (r *rules) contractOf(b *events.Binding) *contract {
+// lookupContract returns the contract that a binding refers to, or nil.
+func (r *rules) lookupContract(b *events.Binding) *contract {
 	c := r.contracts[contractVersion{b.Operation, b.OperationVersion}]
 	if c == nil || c.Digest != b.OperationDigest {
 		return nil
@@ -208,12 +208,12 @@ func (r *rules) contractOf(b *events.Binding) *contract {
 	return c
 }
 
-// policyRequest builds the policy request for a principal's action on an effect.
-func (r *rules) policyRequest(action string, who events.Actor, e *effectRecord, c *contract) policy.Request {
+// buildPolicyRequest builds the policy request for a principal's action on an effect.
+func (r *rules) buildPolicyRequest(action string, who events.Actor, e *effectRecord, c *contract) policy.Request {
 	u, b := r.users[who], &e.Prepared.Binding
 	return policy.Request{Action: action, Tenant: u.Tenant, Principal: u.Principal, Role: u.Role, Operation: b.Operation,
 		Context: policy.Context{Target: b.Resource, Task: b.TaskID, Version: b.OperationVersion, MaxCost: b.MaxCost, Auth: e.Prepared.Context.Auth, Subject: e.Prepared.Context.Subject,
-			Exposed: func() map[string]any { return e.exposed(c) }, Lacks: r.versions[c.Name].Lack, Free: r.versions[c.Name].Free, Supports: r.visibleGuarantees(c)}}
+			Exposed: func() map[string]any { return e.exposedFields(c) }, Lacks: r.versions[c.Name].Lack, Free: r.versions[c.Name].Free, Supports: r.visibleGuarantees(c)}}
 }
 
 // visibleGuarantees returns the contract's guarantees that are passed to the policy. Before log
@@ -227,16 +227,16 @@ func (r *rules) visibleGuarantees(c *contract) []events.Guarantee {
 
 // allows reports whether the logged policy allows an action.
 func (r *rules) allows(action string, who events.Actor, e *effectRecord) bool {
-	c := r.contractOf(&e.Prepared.Binding)
+	c := r.lookupContract(&e.Prepared.Binding)
 	if _, known := r.users[who]; !known || c == nil {
 		return false
 	}
-	return r.policy.DecideIn(r.format, r.policyRequest(action, who, e, c)).Allow
+	return r.policy.DecideIn(r.format, r.buildPolicyRequest(action, who, e, c)).Allow
 }
 
-// mayCommit reports whether the policy allows committing an effect. The result is cached until the
+// canCommit reports whether the policy allows committing an effect. The result is cached until the
 // rules change.
-func (r *rules) mayCommit(e *effectRecord) bool {
+func (r *rules) canCommit(e *effectRecord) bool {
 	may, cached := r.commits[e.ID]
 	if !cached {
 		may = r.allows(policy.ActionCommit, e.actor(), e)

@@ -35,9 +35,9 @@ func (r *run) addEffect(id events.EffectID) {
 	r.Open[id] = true
 }
 
-// count updates the run's counts after a change to one of its effects.
-func (r *run) count(e *effectRecord) {
-	if e.Stage == settled || e.Stage == refused {
+// updateCounts updates the run's counts after a change to one of its effects.
+func (r *run) updateCounts(e *effectRecord) {
+	if e.Stage == stageSettled || e.Stage == stageRefused {
 		delete(r.Open, e.ID)
 	}
 	now := countedStatus{Incomplete: e.Incomplete}
@@ -62,15 +62,15 @@ func (r *run) count(e *effectRecord) {
 
 func runKey(t events.Tenant, id events.RunID) string { return string(t) + "\x00" + string(id) }
 
-// runOf returns the run of an effect, or nil.
-func (a *Audit) runOf(e *effectRecord) *run {
+// lookupRun returns the run of an effect, or nil.
+func (a *Audit) lookupRun(e *effectRecord) *run {
 	return a.runs.get(runKey(e.Tenant, e.Prepared.Context.RunID))
 }
 
-// ownRun returns the event's run, or nil if the run does not belong to the event's actor.
-func (a *Audit) ownRun(ev *events.Event, p events.Principal) *run {
+// checkRunOwner returns the event's run, or nil if the run does not belong to the event's actor.
+func (a *Audit) checkRunOwner(ev *events.Event, p events.Principal) *run {
 	r := a.runs.get(runKey(ev.Tenant, ev.RunID))
-	if !a.check(ruleAuthority, r != nil && r.Principal == p && ev.Actor == events.ActorOf(ev.Tenant, p) && a.rules.isCurrent(ev.Actor, r.Owner), Unauthorized,
+	if !a.check(ruleAuthority, r != nil && r.Principal == p && ev.Actor == events.ActorOf(ev.Tenant, p) && a.rules.isCurrentGeneration(ev.Actor, r.Owner), Unauthorized,
 		"the run does not exist, or belongs to another principal") {
 		return nil
 	}
@@ -79,14 +79,14 @@ func (a *Audit) ownRun(ev *events.Event, p events.Principal) *run {
 }
 
 func (a *Audit) checkRunCancelled(ev *events.Event, d events.RunCancelled) {
-	if r := a.ownRun(ev, d.Principal); r != nil {
+	if r := a.checkRunOwner(ev, d.Principal); r != nil {
 		a.check(ruleTransitions, !r.Cancelled && r.Outcome == "", IllegalTransition, "the run has already ended")
 		r.Cancelled = true
 	}
 }
 
 func (a *Audit) checkRunFinished(ev *events.Event, d events.RunFinished) {
-	r := a.ownRun(ev, d.Principal)
+	r := a.checkRunOwner(ev, d.Principal)
 	if r == nil {
 		return
 	}
@@ -99,7 +99,7 @@ func (a *Audit) checkRunFinished(ev *events.Event, d events.RunFinished) {
 	if d.Outcome == events.RunSucceeded {
 		for id := range r.Open {
 			e := a.effects.get(string(id))
-			a.check(ruleTransitions, e != nil && e.Stage < admitted && a.lapseReason(e) != "", IllegalTransition, "the run finished as \"succeeded\", but one "+
+			a.check(ruleTransitions, e != nil && e.Stage < stageAdmitted && a.lapseReason(e) != "", IllegalTransition, "the run finished as \"succeeded\", but one "+
 				"of its effects has not been settled")
 		}
 	}
@@ -121,7 +121,7 @@ func (a *Audit) checkRunOutcome(r *run, o events.RunOutcome) {
 	case events.RunRejected:
 		for id := range r.Open {
 			e := a.effects.get(string(id))
-			a.check(ruleTransitions, e != nil && e.Stage < admitted, IllegalTransition, "the run finished as \"rejected\", but one "+
+			a.check(ruleTransitions, e != nil && e.Stage < stageAdmitted, IllegalTransition, "the run finished as \"rejected\", but one "+
 				"of its effects may have been executed")
 		}
 		a.check(ruleTransitions, r.Ends[events.OutcomeSucceeded]+r.Ends[events.OutcomePartial] == 0, IllegalTransition,

@@ -12,10 +12,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// finishedRun returns a log with one finished run, whose only effect has the given outcome.
-func finishedRun(t *testing.T, w *rehearsal.World, o events.Outcome, spooled bool, run events.RunOutcome) *story {
+// newFinishedRunLog returns a log with one finished run, whose only effect has the given outcome.
+func newFinishedRunLog(t *testing.T, w *rehearsal.World, o events.Outcome, spooled bool, run events.RunOutcome) *sampleLog {
 	t.Helper()
-	s := &story{World: w}
+	s := &sampleLog{World: w}
 	s.sent = s.Do(rehearsal.Submit(rehearsal.Producer, "charge", chargePayload, "run", "sent")).EffectID
 	s.Do(s.Claim(s.sent))
 	report := s.Report(s.sent, o, nil)
@@ -29,7 +29,7 @@ func finishedRun(t *testing.T, w *rehearsal.World, o events.Outcome, spooled boo
 
 // The audit detects a run outcome that contradicts the rest of the log. Logs in format 1 are
 // exempt, because that format allowed such outcomes (see section 15 of the specification).
-func TestContradictedRunOutcomeIsFound(t *testing.T) {
+func TestAuditDetectsContradictedRunOutcome(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		effect  events.Outcome
@@ -43,13 +43,13 @@ func TestContradictedRunOutcomeIsFound(t *testing.T) {
 		{"succeeded, but the result was spooled", events.OutcomeSucceeded, true, events.RunSucceeded},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := newDamagedFrom(finishedRun(t, rehearsal.New(), c.effect, c.spooled, events.RunExecutionFailed))
-			if r := runAudit(d.rechain()); r.First != nil {
+			d := newTamperedLogFromStory(newFinishedRunLog(t, rehearsal.New(), c.effect, c.spooled, events.RunExecutionFailed))
+			if r := runAudit(d.rebuildHashChain()); r.First != nil {
 				t.Fatalf("%+v", r.First)
 			}
-			want := edit(d, "", func(_ *event, r *events.RunFinished) { r.Outcome = c.run })
-			wantFinding(t, runAudit(d.rechain()).First, audit.IllegalTransition, want)
-			if r := runAudit(finishedRun(t, rehearsal.NewInFormat1(), c.effect, c.spooled, c.run).Entries); r.First != nil {
+			want := editEvent(d, "", func(_ *event, r *events.RunFinished) { r.Outcome = c.run })
+			wantFinding(t, runAudit(d.rebuildHashChain()).First, audit.IllegalTransition, want)
+			if r := runAudit(newFinishedRunLog(t, rehearsal.NewInFormat1(), c.effect, c.spooled, c.run).Entries); r.First != nil {
 				t.Fatalf("%+v", r.First)
 			}
 		})
@@ -58,8 +58,8 @@ func TestContradictedRunOutcomeIsFound(t *testing.T) {
 
 // An effect is marked as spooled at most once, and never in log format 1.
 func TestSpooledResultIsMarkedOnce(t *testing.T) {
-	spooled := func(w *rehearsal.World) *story {
-		s := finishedRun(t, w, events.OutcomeSucceeded, false, events.RunSucceeded)
+	spooled := func(w *rehearsal.World) *sampleLog {
+		s := newFinishedRunLog(t, w, events.OutcomeSucceeded, false, events.RunSucceeded)
 		late := s.Report(s.sent, events.OutcomeSucceeded, nil)
 		late.AuditIncomplete = true
 		for range 2 {
@@ -73,9 +73,9 @@ func TestSpooledResultIsMarkedOnce(t *testing.T) {
 	if r, v := runAudit(s.Entries), s.State.View(s.State.Effect(s.sent), s.At); r.First != nil || !v.AuditIncomplete || v.State != wire.StateSettled {
 		t.Fatalf("%+v %+v", r.First, v)
 	}
-	d := newDamagedFrom(s)
-	want := duplicate[events.Spooled](d, s.sent)
-	wantFinding(t, runAudit(d.rechain()).First, audit.IllegalTransition, want)
+	d := newTamperedLogFromStory(s)
+	want := duplicateEvent[events.Spooled](d, s.sent)
+	wantFinding(t, runAudit(d.rebuildHashChain()).First, audit.IllegalTransition, want)
 	first := spooled(rehearsal.NewInFormat1())
 	for _, e := range first.Entries {
 		for _, ev := range e.Events {
@@ -89,7 +89,7 @@ func TestSpooledResultIsMarkedOnce(t *testing.T) {
 // If an effect is garbage-collected while the log is in format 1, its run does not record that the
 // effect's result was spooled. The run is therefore allowed to succeed, but only if the effect was
 // collected before the log was upgraded to a newer format.
-func TestEffectCollectedInFormat1LeavesNoSpoolMark(t *testing.T) {
+func TestRunIgnoresSpooledEffectCollectedInFormat1(t *testing.T) {
 	for _, before := range []bool{true, false} {
 		w := rehearsal.NewInFormat1()
 		do := func(c aggregate.Command) aggregate.Decision {

@@ -15,21 +15,21 @@ func (a *Audit) checkSettled(ev *events.Event, e *effectRecord, d events.Settled
 	a.checkRetryRule(e, d)
 	a.checkLostSend(e, d)
 	switch {
-	case e.Stage == admitted:
+	case e.Stage == stageAdmitted:
 		a.checkEndReason(ev, e, d.Reason)
 	case d.Reason == events.ReasonOperatorEstablished:
 		a.checkOperatorSettlement(ev, e, d)
 	}
-	if e.Stage == unknown {
-		a.books.add(e.Tenant, e.Lines, func(c *account, n int64) { c.Unknown -= n })
+	if e.Stage == stageUnknown {
+		a.books.updateAccounts(e.Tenant, e.Lines, func(c *account, n int64) { c.Unknown -= n })
 	}
-	a.books.add(e.Tenant, e.Lines, func(c *account, n int64) { c.Reserved -= n })
-	a.reserveInLimits(e, -1)
+	a.books.updateAccounts(e.Tenant, e.Lines, func(c *account, n int64) { c.Reserved -= n })
+	a.adjustLimitReservations(e, -1)
 	e.Charged = spentAmounts(d.Outcome, d.Cost)
 	a.charge(e, e.Charged, d.Overrun)
 	e.Settled, e.Conclusive, e.Attempts = &d, "", 0
 	e.Incomplete = e.Incomplete || d.AuditIncomplete
-	if c := a.rules.contractOf(&e.Prepared.Binding); e.isAccepted() && c != nil && c.Reconcile != nil && c.Reconcile.AutoFor > 0 {
+	if c := a.rules.lookupContract(&e.Prepared.Binding); e.isAccepted() && c != nil && c.Reconcile != nil && c.Reconcile.AutoFor > 0 {
 		e.LastPoll, e.PollUntil = a.now, a.now.Add(c.Reconcile.AutoFor)
 	}
 }
@@ -41,13 +41,13 @@ func (a *Audit) checkOutcome(e *effectRecord, d events.Settled) {
 	a.checkWebhook(e, d.Outcome, &d.Evidence)
 	a.check(ruleTransitions, d.Outcome == events.OutcomeSucceeded || d.Outcome == events.OutcomeFailed || d.Outcome == events.OutcomePartial ||
 		d.Outcome == events.OutcomeNoEffect, IllegalTransition, "the effect was settled without a proven outcome")
-	a.check(ruleTransitions, e.Stage != admitted || d.Outcome == events.OutcomeNoEffect, IllegalTransition, "the effect was never claimed, so its "+
+	a.check(ruleTransitions, e.Stage != stageAdmitted || d.Outcome == events.OutcomeNoEffect, IllegalTransition, "the effect was never claimed, so its "+
 		"outcome must be \"no_effect\"")
-	a.check(ruleTransitions, d.Reason != events.ReasonOperatorEstablished || e.Stage == admitted || e.Stage == unknown, IllegalTransition,
+	a.check(ruleTransitions, d.Reason != events.ReasonOperatorEstablished || e.Stage == stageAdmitted || e.Stage == stageUnknown, IllegalTransition,
 		"an operator settled an effect that was not in the \"unknown\" state")
 	a.check(ruleTransitions, e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition, "the effect was settled while a "+
 		"reconciliation attempt was running, or \"attempt_id\" does not identify the attempt that determined the outcome")
-	a.check(ruleTransitions, !d.Late || e.Stage == unknown, IllegalTransition, "the settlement is marked as late, but the "+
+	a.check(ruleTransitions, !d.Late || e.Stage == stageUnknown, IllegalTransition, "the settlement is marked as late, but the "+
 		"effect was not in the \"unknown\" state")
 	a.checkRequiredEvidence(e, d.Outcome, d.Means, d.Evidence.Named)
 	a.checkCost(e, d)
@@ -56,7 +56,7 @@ func (a *Audit) checkOutcome(e *effectRecord, d events.Settled) {
 // checkRequiredEvidence checks that a successful outcome includes the evidence that the contract
 // requires.
 func (a *Audit) checkRequiredEvidence(e *effectRecord, o events.Outcome, m events.Means, named events.Raw) {
-	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil && o == events.OutcomeSucceeded {
+	if c := a.rules.lookupContract(&e.Prepared.Binding); c != nil && o == events.OutcomeSucceeded {
 		lacks := c.Lacking(m, named)
 		a.check(ruleContracts, lacks == "", ContractMismatch, "the effect was settled as \"succeeded\", but its evidence is missing "+lacks+", which the contract requires")
 	}
@@ -118,7 +118,7 @@ func (a *Audit) checkOperatorSettlement(ev *events.Event, e *effectRecord, d eve
 // policy allows the action, and that the operator did not request the effect.
 func (a *Audit) checkOperator(ev *events.Event, e *effectRecord, action string) (events.User, bool) {
 	u, ok := a.checkRole(ev.Actor, e.Tenant, events.RoleOperator)
-	allowed := a.check(ruleAuthority, !e.ownedBy(u) && a.rules.allows(action, ev.Actor, e), Unauthorized, "the policy recorded in the log does not allow the "+action+" action")
+	allowed := a.check(ruleAuthority, !e.isOwnedBy(u) && a.rules.allows(action, ev.Actor, e), Unauthorized, "the policy recorded in the log does not allow the "+action+" action")
 	return u, ok && allowed
 }
 
@@ -138,11 +138,11 @@ func (a *Audit) checkContradicted(e *effectRecord, d events.Contradicted) {
 		ok = ok && e.Charged[u] <= events.MaxAmount && (u != aggregate.UnitEffects || e.Charged[u] == 1)
 	}
 	a.check(ruleBudget, ok, CostMismatch, "the additional cost is not a valid amount")
-	if r := a.runOf(e); r != nil && e.Format >= 3 {
+	if r := a.lookupRun(e); r != nil && e.Format >= 3 {
 		if r.Contradicted == nil {
 			r.Contradicted = map[events.EffectID]bool{}
 		}
-		r.Contradicted[e.firstID()] = true
+		r.Contradicted[e.firstAttemptID()] = true
 	}
 	a.charge(e, d.Cost, d.Cost)
 }
@@ -151,7 +151,7 @@ func (a *Audit) checkContradicted(e *effectRecord, d events.Contradicted) {
 // not overlap another attempt.
 func (a *Audit) checkAttemptStarted(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
 	a.checkFreshID(string(d.AttemptID), "attempt_id")
-	a.check(ruleTransitions, e.Stage != settled || a.head.Format >= 2 && e.isAccepted() && d.Method == events.MethodQuery, IllegalTransition,
+	a.check(ruleTransitions, e.Stage != stageSettled || a.head.Format >= 2 && e.isAccepted() && d.Method == events.MethodQuery, IllegalTransition,
 		"the effect was reconciled after it had been settled, which is allowed only to query the status of an accepted job")
 	a.countAttempt(ev, e, d)
 	a.check(ruleAuthority, d.AuthorizedBy == ev.Actor, Unauthorized, "\"authorized_by\" does not match the actor that "+
@@ -168,7 +168,7 @@ func (a *Audit) checkAttemptStarted(ev *events.Event, e *effectRecord, d events.
 	}
 	a.check(ruleTransitions, d.Deadline > a.now && d.Deadline <= a.now.Add(aggregate.MaxAttemptDeadline), IllegalTransition, "the attempt's deadline is in the past or "+
 		"too far in the future")
-	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil {
+	if c := a.rules.lookupContract(&e.Prepared.Binding); c != nil {
 		a.check(ruleContracts, c.Supports()[string(d.Method)], ContractMismatch, "the contract does not declare this "+
 			"reconciliation method")
 		if d.Method == events.MethodResubmitSameKey && e.Claim != nil {
@@ -183,7 +183,7 @@ func (a *Audit) checkAttemptStarted(ev *events.Event, e *effectRecord, d events.
 // running, and that the effect has not used up its attempts. Automatic polls of an accepted job do
 // not count toward that limit.
 func (a *Audit) countAttempt(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
-	e.Polling = e.Stage == settled && ev.Actor == events.SystemActor
+	e.Polling = e.Stage == stageSettled && ev.Actor == events.SystemActor
 	a.check(ruleTransitions, e.Running == "" && (e.Polling || e.Attempts < aggregate.MaxAttempts), IllegalTransition, "another attempt is running, or the effect "+
 		"has had too many attempts")
 	e.Running, e.Method = d.AttemptID, d.Method
@@ -212,18 +212,18 @@ func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.Re
 	}
 	a.checkOperator(ev, e, policy.ActionResubmit)
 	a.checkNotPaused(e, "resubmitted")
-	_, _, retaken := a.keyStatus(e, "")
+	_, _, retaken := a.businessKeyStatus(e, "")
 	a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the effect was resubmitted even though new evidence had caused "+
 		"another effect to reacquire the business key")
-	a.check(ruleAuthority, a.closeReason(e) == "" && !a.isDenied(e), Unauthorized, "the effect was resubmitted after it had lost its authorization")
-	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
+	a.check(ruleAuthority, a.authorizationEndReason(e) == "" && !a.isDenied(e), Unauthorized, "the effect was resubmitted after it had lost its authorization")
+	_, tasks := a.books.taskWithAncestors(e.Tenant, e.Prepared.Binding.TaskID)
 	a.check(ruleAuthority, taskEndReason(tasks, d.Deadline-1) == "", Unauthorized, "the attempt's deadline is later than its task's expiry")
 }
 
 // checkAutoAttempt checks that an automatic reconciliation attempt is a query, that the contract
 // allows it, and that the effect has not reached the maximum number of automatic attempts.
 func (a *Audit) checkAutoAttempt(e *effectRecord, d events.ReconcileStarted) {
-	c := a.rules.contractOf(&e.Prepared.Binding)
+	c := a.rules.lookupContract(&e.Prepared.Binding)
 	a.check(ruleAuthority, c != nil && c.Reconcile != nil && c.Reconcile.Auto && d.Method == events.MethodQuery && e.Auto < aggregate.MaxAutoAttempts,
 		Unauthorized, "the contract does not allow this automatic reconciliation attempt, or the effect has had too many "+
 			"automatic attempts")

@@ -51,8 +51,8 @@ func (s *spillStore) evict(state *aggregate.State) {
 	s.err = s.Relieve(state)
 }
 
-// records is a map whose idle values can be evicted to the store between entries.
-type records[T any] struct {
+// recordCache is a map whose idle values can be evicted to the store between entries.
+type recordCache[T any] struct {
 	store  *spillStore
 	kind   string // key prefix in the store
 	isIdle func(*T) bool
@@ -70,12 +70,12 @@ type records[T any] struct {
 	resumed bool
 }
 
-func newRecords[T any](in *spillStore, kind string, rests func(*T) bool) records[T] {
-	return records[T]{store: in, kind: kind, isIdle: rests, inMemory: map[string]*T{}}
+func newRecordCache[T any](in *spillStore, kind string, rests func(*T) bool) recordCache[T] {
+	return recordCache[T]{store: in, kind: kind, isIdle: rests, inMemory: map[string]*T{}}
 }
 
 // resume restores the records that were in memory when an audit was saved.
-func (r *records[T]) resume(held map[string]*T) {
+func (r *recordCache[T]) resume(held map[string]*T) {
 	if r.resumed = true; held != nil {
 		r.inMemory = held
 	}
@@ -84,11 +84,11 @@ func (r *records[T]) resume(held map[string]*T) {
 	}
 }
 
-func (r *records[T]) set(name string, v *T) { r.inMemory[name] = v }
+func (r *recordCache[T]) set(name string, v *T) { r.inMemory[name] = v }
 
 // get returns a record from memory or the store, or nil if there is none. The caller may modify the
 // record until the current entry has been checked.
-func (r *records[T]) get(name string) *T {
+func (r *recordCache[T]) get(name string) *T {
 	if v, ok := r.inMemory[name]; ok || !r.store.isUsable() || name > r.last && !r.resumed {
 		return v
 	}
@@ -108,7 +108,7 @@ func (r *records[T]) get(name string) *T {
 }
 
 // drop deletes a record.
-func (r *records[T]) drop(name string) {
+func (r *recordCache[T]) drop(name string) {
 	delete(r.inMemory, name)
 	if r.store.isUsable() {
 		r.store.err = r.store.Put(r.kind+name, nil)
@@ -117,7 +117,7 @@ func (r *records[T]) drop(name string) {
 
 // markChanged must be called after a record is modified. If the record has become idle, markChanged
 // makes it a candidate for eviction.
-func (r *records[T]) markChanged(name string, v *T) {
+func (r *recordCache[T]) markChanged(name string, v *T) {
 	if r.store.isUsable() && r.isIdle(v) {
 		r.idle = append(r.idle, name)
 	}
@@ -125,7 +125,7 @@ func (r *records[T]) markChanged(name string, v *T) {
 
 // evict moves the idle records to the store if their number exceeds the limit for records in
 // memory.
-func (r *records[T]) evict() {
+func (r *recordCache[T]) evict() {
 	if len(r.idle) <= r.store.resident {
 		return
 	}

@@ -9,20 +9,21 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// story is a test fixture that contains a log with every kind of event, along with the IDs of the
-// effects in that log.
-type story struct {
+// sampleLog is a test fixture that contains a log with every kind of event, along with the IDs of
+// the effects in that log.
+type sampleLog struct {
 	*rehearsal.World
 	early, sent, wired, denied, lost, byOperator, closed, open events.EffectID
 }
 
 const chargePayload = `{"account":"a","amount":100}`
 
-func newStory() *story { return newStoryAfter(0) }
+func newSampleLog() *sampleLog { return newSampleLogWithEarlierEffects(0) }
 
-// newStoryAfter is like [newStory], but begins the log with n additional settled effects.
-func newStoryAfter(n int) *story {
-	s := &story{World: rehearsal.New()}
+// newSampleLogWithEarlierEffects is like [newSampleLog], but begins the log with n additional
+// settled effects.
+func newSampleLogWithEarlierEffects(n int) *sampleLog {
+	s := &sampleLog{World: rehearsal.New()}
 	for i := range n {
 		id := s.Do(rehearsal.Submit(rehearsal.Producer, "note", `{"account":"a"}`, "before", events.CausalID(strconv.Itoa(i)))).EffectID
 		s.Do(s.Claim(id))
@@ -42,18 +43,18 @@ func newStoryAfter(n int) *story {
 	brief := s.OpenTask(op, "brief", "", events.Amounts{"usd_cents": 500}, p)
 	brief.ExpiresAt = rehearsal.Start.Add(time.Hour)
 	do(brief)
-	s.early = do(inTask("brief", rehearsal.Submit(p, "note", `{"account":"a"}`, "early", "1")))
+	s.early = do(withTaskID("brief", rehearsal.Submit(p, "note", `{"account":"a"}`, "early", "1")))
 	do(s.Claim(s.early))
 	do(s.Report(s.early, events.OutcomeSucceeded, nil))
 	do(aggregate.FinishRun{Caller: p, RunID: "early", Outcome: events.RunSucceeded})
 	s.Tick(2 * time.Hour)
 	do(aggregate.Collect{Limit: 10})
 
-	s.sent = do(inChild(rehearsal.Submit(p, "charge", chargePayload, "run", "sent")))
+	s.sent = do(withChildTask(rehearsal.Submit(p, "charge", chargePayload, "run", "sent")))
 	do(s.Claim(s.sent))
 	do(s.Report(s.sent, events.OutcomeSucceeded, events.Amounts{"usd_cents": 150}))
 	do(s.Report(s.sent, events.OutcomeFailed, events.Amounts{"usd_cents": 170}))
-	s.wired = do(inChild(rehearsal.Prepare(p, "wire", chargePayload, "run", "wired")))
+	s.wired = do(withChildTask(rehearsal.Prepare(p, "wire", chargePayload, "run", "wired")))
 	do(s.Approve(ap, s.wired))
 	do(s.Admit(p, s.wired))
 	do(s.Claim(s.wired))
@@ -70,7 +71,7 @@ func newStoryAfter(n int) *story {
 	do(s.Claim(s.byOperator))
 	do(s.Report(s.byOperator, events.OutcomeUnknown, nil))
 	do(s.Settle(op, s.byOperator, events.OutcomeNoEffect))
-	s.closed = do(inChild(rehearsal.Submit(p, "charge", chargePayload, "run", "closed")))
+	s.closed = do(withChildTask(rehearsal.Submit(p, "charge", chargePayload, "run", "closed")))
 	do(aggregate.CloseTask{Caller: op, TaskID: "child", Reason: "enough"})
 	do(aggregate.Sweep{Limit: 10, Recheck: true})
 	s.open = do(rehearsal.Submit(p, "charge", chargePayload, "last", "open"))
@@ -82,11 +83,11 @@ func newStoryAfter(n int) *story {
 	return s
 }
 
-func inChild(c aggregate.Prepare) aggregate.Prepare {
-	return inTask("child", c)
+func withChildTask(c aggregate.Prepare) aggregate.Prepare {
+	return withTaskID("child", c)
 }
 
-func inTask(id events.TaskID, c aggregate.Prepare) aggregate.Prepare {
+func withTaskID(id events.TaskID, c aggregate.Prepare) aggregate.Prepare {
 	r := c.Request
 	r.TaskID = id
 	moved := rehearsal.PrepareAs(c.Caller, r)

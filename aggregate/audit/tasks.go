@@ -33,13 +33,13 @@ func (a *Audit) checkTaskOpened(ev *events.Event, d events.TaskOpened) {
 	if len(d.Require) > 0 {
 		a.requireFormat2("a task with required guarantees")
 	}
-	t := &task{Tenant: ev.Tenant, Opened: a.at, Require: d.Require, Parent: d.Parent, Holders: map[events.Actor]int{}, By: ev.Actor, Opener: a.rules.generation(ev.Actor), Expires: d.ExpiresAt, Exposure: d.Exposure, Accounts: map[events.Unit]*account{}}
+	t := &task{Tenant: ev.Tenant, Opened: a.at, Require: d.Require, Parent: d.Parent, Holders: map[events.Actor]int{}, By: ev.Actor, Opener: a.rules.currentGeneration(ev.Actor), Expires: d.ExpiresAt, Exposure: d.Exposure, Accounts: map[events.Unit]*account{}}
 	for _, h := range d.Holders {
-		t.Holders[h] = a.rules.generation(h)
+		t.Holders[h] = a.rules.currentGeneration(h)
 	}
 	for unit, limit := range d.Budgets {
 		a.check(ruleBudget, limit >= 0 && limit <= events.MaxAmount, BudgetOverdrawn, "one of the task's budgets is not a valid amount")
-		t.account(unit).Max = limit
+		t.getOrCreateAccount(unit).Max = limit
 	}
 	if d.Zone != nil {
 		a.setZone(t, d.Zone)
@@ -53,7 +53,7 @@ func (a *Audit) checkTaskOpened(ev *events.Event, d events.TaskOpened) {
 // checkChildTask checks that a child task's budgets, holders and expiry do not go beyond what its
 // parent task allows.
 func (a *Audit) checkChildTask(ev *events.Event, d events.TaskOpened, opener events.User) {
-	_, tasks := a.books.chain(ev.Tenant, d.Parent)
+	_, tasks := a.books.taskWithAncestors(ev.Tenant, d.Parent)
 	if !a.check(ruleTransitions, len(tasks) > 0 && len(tasks) < aggregate.MaxTaskDepth, IllegalTransition, "the parent task does not exist, or the task "+
 		"tree is too deep") {
 		return
@@ -61,7 +61,7 @@ func (a *Audit) checkChildTask(ev *events.Event, d events.TaskOpened, opener eve
 	parent := tasks[0]
 	a.check(ruleAuthority, taskEndReason(tasks, ev.Time) == "", Unauthorized, "the parent or one of its ancestors is closed or has expired")
 	if opener.Role == events.RoleProducer {
-		a.check(ruleAuthority, a.mayUse(parent, ev.Actor), Unauthorized, "the producer is not a holder of the parent task")
+		a.check(ruleAuthority, a.canUseTask(parent, ev.Actor), Unauthorized, "the producer is not a holder of the parent task")
 	}
 	a.checkWithinParent(parent, opener, d.Budgets, d.Holders, d.ExpiresAt)
 }
@@ -77,7 +77,7 @@ func (a *Audit) checkWithinParent(parent *task, by events.User, budgets events.A
 	}
 	if by.Role == events.RoleProducer {
 		for _, h := range holders {
-			a.check(ruleAuthority, a.mayUse(parent, h), Unauthorized, "a holder of the child task is not a holder of the parent task")
+			a.check(ruleAuthority, a.canUseTask(parent, h), Unauthorized, "a holder of the child task is not a holder of the parent task")
 		}
 	}
 }
@@ -88,6 +88,6 @@ func (a *Audit) checkTaskClosed(ev *events.Event) {
 		return
 	}
 	u, _ := a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator, events.RoleProducer)
-	a.check(ruleAuthority, u.Role == events.RoleOperator || (a.mayUse(t, ev.Actor) || a.openedBy(t, ev.Actor)) && t.Parent != "", Unauthorized, "the actor is not allowed to close the task")
+	a.check(ruleAuthority, u.Role == events.RoleOperator || (a.canUseTask(t, ev.Actor) || a.isOpenedBy(t, ev.Actor)) && t.Parent != "", Unauthorized, "the actor is not allowed to close the task")
 	t.Closed = true
 }

@@ -10,9 +10,9 @@ import (
 // number tells these users apart, and a user does not inherit anything from the name's earlier
 // users. Log format 1 does not distinguish between generations.
 
-// generation returns the generation of the name's current user. If the name is unassigned, it
-// returns the generation that the next user will have.
-func (r *rules) generation(name events.Actor) int {
+// currentGeneration returns the generation of the name's current user. If the name is unassigned,
+// it returns the generation that the next user will have.
+func (r *rules) currentGeneration(name events.Actor) int {
 	n := len(r.generations[name])
 	if _, has := r.users[name]; has && n > 0 {
 		return n - 1
@@ -20,8 +20,9 @@ func (r *rules) generation(name events.Actor) int {
 	return n
 }
 
-// isCurrent reports whether the name currently belongs to the user of the given generation.
-func (r *rules) isCurrent(name events.Actor, generation int) bool {
+// isCurrentGeneration reports whether the name currently belongs to the user of the given
+// generation.
+func (r *rules) isCurrentGeneration(name events.Actor, generation int) bool {
 	u, has := r.users[name]
 	had := r.generations[name]
 	return r.format < 2 || has && generation < len(had) && had[generation] == u.Identity()
@@ -56,36 +57,39 @@ func (r *rules) claimKeys(u events.User) bool {
 	return true
 }
 
-// userID returns the value that `user_id` must have in the context of an effect that u requested.
-func (r *rules) userID(u events.User) string {
+// expectedUserID returns the value that `user_id` must have in the context of an effect that u
+// requested.
+func (r *rules) expectedUserID(u events.User) string {
 	if r.format < 2 {
 		return ""
 	}
 	return u.Identity()
 }
 
-// ownedBy reports whether u prepared the effect, even if u had a different principal name at the
+// isOwnedBy reports whether u prepared the effect, even if u had a different principal name at the
 // time.
-func (e *effectRecord) ownedBy(u events.User) bool {
+func (e *effectRecord) isOwnedBy(u events.User) bool {
 	return e.actor() == events.ActorOf(u.Tenant, u.Principal) || e.Prepared.Context.Auth.UserID == u.Identity()
 }
 
-// isOwned reports whether the effect's principal name still belongs to the user who prepared the
-// effect.
-func (a *Audit) isOwned(e *effectRecord) bool { return a.rules.isCurrent(e.actor(), e.Owner) }
+// isOwnedByCurrentUser reports whether the effect's principal name still belongs to the user who
+// prepared the effect.
+func (a *Audit) isOwnedByCurrentUser(e *effectRecord) bool {
+	return a.rules.isCurrentGeneration(e.actor(), e.Owner)
+}
 
-// mayUse reports whether the user who currently has the given principal name is allowed to use task
-// t. A task can list a name as a holder before any user has that name. As long as the name remains
-// unassigned, the result applies to the next user who receives it.
-func (a *Audit) mayUse(t *task, name events.Actor) bool {
+// canUseTask reports whether the user who currently has the given principal name is allowed to use
+// task t. A task can list a name as a holder before any user has that name. As long as the name
+// remains unassigned, the result applies to the next user who receives it.
+func (a *Audit) canUseTask(t *task, name events.Actor) bool {
 	generation, named := t.Holders[name]
 	granted := cmp.Or(t.Granted[name], t.Opened)
 	awaited := generation == len(a.rules.generations[name])
-	return named && (awaited || a.rules.isCurrent(name, generation)) && !a.isRemovedAfter(t, name, granted)
+	return named && (awaited || a.rules.isCurrentGeneration(name, generation)) && !a.wasHolderRemovedAfter(t, name, granted)
 }
 
-// openedBy reports whether task t was opened by the user who currently has the given principal
+// isOpenedBy reports whether task t was opened by the user who currently has the given principal
 // name.
-func (a *Audit) openedBy(t *task, name events.Actor) bool {
-	return t.By == name && a.rules.isCurrent(name, t.Opener)
+func (a *Audit) isOpenedBy(t *task, name events.Actor) bool {
+	return t.By == name && a.rules.isCurrentGeneration(name, t.Opener)
 }

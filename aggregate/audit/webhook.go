@@ -12,7 +12,7 @@ func (a *Audit) checkWebhook(e *effectRecord, o events.Outcome, evidence *events
 		return
 	}
 	a.requireFormat3("evidence from a webhook")
-	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil {
+	if c := a.rules.lookupContract(&e.Prepared.Binding); c != nil {
 		a.check(ruleContracts, c.Webhook.Proves(o), ContractMismatch, "the contract has no webhook rule with this outcome")
 	}
 }

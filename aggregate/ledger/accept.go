@@ -17,14 +17,14 @@ func (e *Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.Submi
 		return wire.FieldError(wire.InvalidRequest, "retry", "retries are not supported for queued requests; use "+
 			"\"effect.submit\" instead")
 	}
-	cmd, refusal := e.prepareCommand(ctx, c, r, true)
+	cmd, refusal := e.buildPrepareCommand(ctx, c, r, true)
 	cmd.Queued = since
 	// A relative expiry is measured from the time when the request was queued.
 	if r.ExpiresInMS > 0 {
-		cmd.ExpiresAt, _ = requestedExpiry("", r.ExpiresInMS, since)
+		cmd.ExpiresAt, _ = parseRequestedExpiry("", r.ExpiresInMS, since)
 	}
 	if refusal == nil {
-		_, refusal = e.bind(ctx, &cmd)
+		_, refusal = e.submitPrepare(ctx, &cmd)
 	}
 	return refusal
 }

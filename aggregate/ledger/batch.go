@@ -40,7 +40,7 @@ type batch struct {
 // events might not fit in the entry, decide returns false and the caller must put the command in a
 // new batch.
 func (l *Ledger) decide(t *batch, p *pendingCommand) bool {
-	if len(t.events) > 0 && !l.fits(t, p.command) || p.slow && len(t.commands) > 0 {
+	if len(t.events) > 0 && !l.canFitInBatch(t, p.command) || p.slow && len(t.commands) > 0 {
 		return false
 	}
 	began := l.cfg.Read().Mono
@@ -71,8 +71,8 @@ func (l *Ledger) decide(t *batch, p *pendingCommand) bool {
 	return true
 }
 
-// fits reports whether a command's events are certain to fit in the entry.
-func (l *Ledger) fits(t *batch, c aggregate.Command) bool {
+// canFitInBatch reports whether a command's events are certain to fit in the entry.
+func (l *Ledger) canFitInBatch(t *batch, c aggregate.Command) bool {
 	switch c := c.(type) {
 	case aggregate.ChangeAccess, aggregate.ChangePolicy:
 		// The event for either of these commands can be as large as a whole NATS message.
@@ -97,7 +97,7 @@ func (b *batch) seal(writer events.Incarnation) events.Stored {
 		Writer: writer, Events: b.events}, b.encoded)
 	b.branch.Seal(entry.Seq, entry.SHA256, b.at)
 	b.encoded, b.buffer = nil, nil
-	b.size = int64(len(entry.Body)) + entryBytes
+	b.size = int64(len(entry.Body)) + entryOverheadBytes
 	return entry
 }
 

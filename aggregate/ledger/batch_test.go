@@ -10,7 +10,7 @@ import (
 
 // Once the log becomes untrusted, the writer does not append a batch, even if that batch has
 // already been decided (invariant W6).
-func TestBatchIsNotAppendedAfterDistrust(t *testing.T) {
+func TestBatchIsNotAppendedToUntrustedLog(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	release := w.blockAppend()
 	first := w.enqueueTask(t, "o", "first")
@@ -64,7 +64,7 @@ func TestStaleBatchIsDecidedAgain(t *testing.T) {
 
 // Each append error is reported with the appropriate error code. In particular,
 // `ledger_unavailable` is used only if the entry was definitely not stored (invariant W4).
-func TestAppendErrorCodes(t *testing.T) {
+func TestAppendErrorsMapToErrorCodes(t *testing.T) {
 	for appendErr, code := range map[error]wire.Code{
 		eventlog.ErrAppendUnknown: wire.CommitUnknown, eventlog.ErrUnavailable: wire.LedgerUnavailable, eventlog.ErrClosed: wire.LedgerUnavailable,
 		eventlog.ErrFull: wire.CapacityExhausted, &eventlog.Distrust{Reason: "test"}: wire.LedgerUntrusted,

@@ -13,13 +13,14 @@ type Capacity struct{ Free, Appended int64 }
 // These constants are the numbers of bytes reserved in the log for work that has already been
 // accepted.
 const (
-	entryBytes = 1 << 10 // per entry, in addition to its events
+	entryOverheadBytes = 1 << 10 // per entry, in addition to its events
 	// reserved per unclaimed effect, to record its refusal and any rejected attempts to admit it
-	endBytes      = 2 << 10
-	admittedBytes = 16 << 10  // per admitted effect, for its claim, result and one reconciliation
-	spareBytes    = 256 << 10 // reserved for leader changes, task closures and pauses
+	unclaimedReserveBytes = 2 << 10
+	// per admitted effect, for its claim, result and one reconciliation
+	admittedReserveBytes = 16 << 10
+	spareBytes           = 256 << 10 // reserved for leader changes, task closures and pauses
 
-	collectedBytes = 32 // bytes written for each garbage-collected record
+	bytesPerCollectedRecord = 32 // bytes written for each garbage-collected record
 )
 
 // checkCapacity refuses a command that starts new work if doing so could leave too little space in
@@ -30,22 +31,22 @@ func (l *Ledger) checkCapacity(t *batch, c aggregate.Command) *wire.Error {
 		return nil
 	}
 	room := l.cfg.Capacity()
-	left := room.Free - (l.appended.Load() - room.Appended) - int64(t.bytes) - entryBytes - Kept(t.branch)
+	left := room.Free - (l.appended.Load() - room.Appended) - int64(t.bytes) - entryOverheadBytes - Kept(t.branch)
 	// fast path: the command fits even in the worst case, so skip the lookups
-	if left >= maxSpace(c) {
+	if left >= maxCommandBytes(c) {
 		return nil
 	}
 	// Pauses are allowed while the log is full, but repeated pauses must not use up the space
 	// reserved for results.
 	_, pauses := c.(aggregate.Pause)
-	if bytes, effects := newWorkSize(t.branch, c, t.at); bytes > 0 && left < bytes+effects*admittedBytes || pauses && left < -spareBytes/2 {
+	if bytes, effects := estimateNewWork(t.branch, c, t.at); bytes > 0 && left < bytes+effects*admittedReserveBytes || pauses && left < -spareBytes/2 {
 		return wire.NewError(wire.CapacityExhausted, "the log has reached its maximum size")
 	}
 	return nil
 }
 
-// maxSpace returns an upper bound on the space that a command can need.
-func maxSpace(c aggregate.Command) int64 {
+// maxCommandBytes returns an upper bound on the space that a command can need.
+func maxCommandBytes(c aggregate.Command) int64 {
 	const small = 64 << 10
 	switch c := c.(type) {
 	case aggregate.Prepare:
@@ -62,16 +63,16 @@ func maxSpace(c aggregate.Command) int64 {
 // Kept returns the number of bytes that must stay free in the log, so that all the work that is
 // already accepted in state s can record its remaining events.
 func Kept(s *aggregate.State) int64 {
-	return int64(s.Open())*endBytes + int64(s.Holding())*admittedBytes + s.ResultSpace() + spareBytes
+	return int64(s.Open())*unclaimedReserveBytes + int64(s.Holding())*admittedReserveBytes + s.ResultSpace() + spareBytes
 }
 
-// newWorkSize returns the maximum number of bytes that a command writes immediately when it starts
-// new work, and the number of effects that the command admits. Both results are zero if the command
-// does not start new work.
+// estimateNewWork returns the maximum number of bytes that a command writes immediately when it
+// starts new work, and the number of effects that the command admits. Both results are zero if the
+// command does not start new work.
 //
 // Garbage collection counts as new work, because it also writes to the log, and shrinking the state
 // does not help when the log is full.
-func newWorkSize(s *aggregate.State, c aggregate.Command, at events.Instant) (bytes, effects int64) {
+func estimateNewWork(s *aggregate.State, c aggregate.Command, at events.Instant) (bytes, effects int64) {
 	const small = 8 << 10
 	switch c := c.(type) {
 	case aggregate.Prepare:
@@ -99,7 +100,7 @@ func newWorkSize(s *aggregate.State, c aggregate.Command, at events.Instant) (by
 	case aggregate.AutoAttempt:
 		if e := s.Effect(c.EffectID); e.Accepted() {
 			// space for the poll, and for recording the job's completion and result
-			return small + admittedBytes, 0
+			return small + admittedReserveBytes, 0
 		}
 	case aggregate.SettleByOperator:
 		if e := s.Effect(c.EffectID); e != nil && e.Tenant == c.Tenant && e.Accepted() {
@@ -110,7 +111,7 @@ func newWorkSize(s *aggregate.State, c aggregate.Command, at events.Instant) (by
 			return small, 0
 		}
 	case aggregate.Collect:
-		return aggregate.MaxCollected * collectedBytes, 0
+		return aggregate.MaxCollected * bytesPerCollectedRecord, 0
 	default: // The other commands only continue or finish work that has already been accepted.
 	}
 	return 0, 0

@@ -13,7 +13,7 @@ import (
 func TestBatchCountsAgainstCapacity(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	before := w.Appended()
-	room := Capacity{Free: spareBytes + entryBytes + 10<<10, Appended: before}
+	room := Capacity{Free: spareBytes + entryOverheadBytes + 10<<10, Appended: before}
 	w.cfg.Capacity = func() Capacity { return room }
 	release := w.blockAppend()
 	const requests = 50

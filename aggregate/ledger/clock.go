@@ -54,11 +54,11 @@ func (c *clock) now() (events.Instant, bool) {
 	defer c.mu.Unlock()
 	r := c.read()
 	c.observe(r)
-	return c.at(r), c.trusted
+	return c.toLedgerTime(r), c.trusted
 }
 
-// at converts an observed reading to ledger time.
-func (c *clock) at(r Reading) events.Instant {
+// toLedgerTime converts an observed reading to ledger time.
+func (c *clock) toLedgerTime(r Reading) events.Instant {
 	wall := r.Wall
 	if !c.trusted {
 		wall = c.good.Wall.Add(r.Mono - c.good.Mono)
@@ -96,6 +96,6 @@ func (c *clock) confirm() {
 	defer c.mu.Unlock()
 	r := c.read()
 	c.observe(r)
-	c.base = Reading{Wall: c.at(r), Mono: r.Mono}
+	c.base = Reading{Wall: c.toLedgerTime(r), Mono: r.Mono}
 	c.good, c.ahead, c.trusted = r, 0, true
 }

@@ -36,7 +36,7 @@ func TestLedgerTimeIsMonotonic(t *testing.T) {
 
 // While the wall clock is untrusted, ledger time advances from the last trusted reading, so a clock
 // jump cannot make an effect expire early and then become valid again.
-func TestLedgerTimeWithoutWallClock(t *testing.T) {
+func TestLedgerTimeIgnoresUntrustedWallClock(t *testing.T) {
 	for _, step := range []time.Duration{24 * time.Hour, -24 * time.Hour} {
 		r := Reading{Wall: startTime, Mono: time.Hour}
 		c := newClock(func() Reading { return r }, startTime.Add(-10*time.Hour))

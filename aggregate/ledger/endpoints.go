@@ -65,9 +65,9 @@ func NewEndpoints(l decider, w watcher, a reconciler, p payloadStore, d events.D
 // Serve returns the handler for each verb that this package implements.
 func (e *Endpoints) Serve() map[wire.Verb]endpoint.Serve {
 	return map[wire.Verb]endpoint.Serve{
-		wire.TaskOpen:          endpoint.Decoded(e.taskOpen),
-		wire.TaskAmend:         endpoint.Decoded(e.taskAmend),
-		wire.TaskCloseVerb:     endpoint.Decoded(e.taskClose),
+		wire.TaskOpen:          endpoint.Decoded(e.openTask),
+		wire.TaskAmend:         endpoint.Decoded(e.amendTask),
+		wire.TaskCloseVerb:     endpoint.Decoded(e.closeTask),
 		wire.EffectPrepare:     endpoint.Decoded(e.prepare),
 		wire.EffectAdmit:       endpoint.Decoded(e.admit),
 		wire.EffectSubmit:      endpoint.Decoded(e.submit),
@@ -80,8 +80,8 @@ func (e *Endpoints) Serve() map[wire.Verb]endpoint.Serve {
 		wire.EffectAcknowledge: endpoint.Decoded(e.acknowledge),
 		wire.LedgerPause:       endpoint.Decoded(e.pause),
 		wire.LedgerResume:      endpoint.Decoded(e.resume),
-		wire.RunCancel:         endpoint.Decoded(e.runCancel),
-		wire.RunFinish:         endpoint.Decoded(e.runFinish),
+		wire.RunCancel:         endpoint.Decoded(e.cancelRun),
+		wire.RunFinish:         endpoint.Decoded(e.finishRun),
 		wire.LedgerConfirm:     endpoint.Decoded(e.confirmClock),
 		wire.PayloadShred:      endpoint.Decoded(e.shred),
 	}
@@ -97,7 +97,7 @@ func (e *Endpoints) do(ctx context.Context, c aggregate.Caller, cmd aggregate.Co
 	}
 	if o.Refusal != nil {
 		refusal := *o.Refusal
-		refusal.Effect = o.effect()
+		refusal.Effect = o.effectView()
 		if v := refusal.Effect; v != nil && v.State == wire.StateRefused && *o.Refusal == *wire.RefusalError(v.Reason) {
 			return o, v.RefusalError()
 		}
@@ -114,9 +114,9 @@ func toWireError(err error) *wire.Error {
 	return wire.NewError(wire.LedgerUnavailable, "the ledger could not process the request")
 }
 
-// effect returns the API representation of the effect that the command applied to, or nil if there
-// is none.
-func (o Outcome) effect() *wire.Effect {
+// effectView returns the API representation of the effect that the command applied to, or nil if
+// there is none.
+func (o Outcome) effectView() *wire.Effect {
 	if o.EffectID == "" {
 		return nil
 	}
@@ -134,18 +134,18 @@ func (o Outcome) effect() *wire.Effect {
 	return v
 }
 
-// effectReply is like [Outcome.effect], but returns an error instead of nil if the effect's record
-// cannot be read.
+// effectReply is like [Outcome.effectView], but returns an error instead of nil if the effect's
+// record cannot be read.
 func (o Outcome) effectReply() (*wire.Effect, *wire.Error) {
-	if v := o.effect(); v != nil {
+	if v := o.effectView(); v != nil {
 		return v, nil
 	}
-	return nil, unreadableOutcomeError()
+	return nil, newUnreadableOutcomeError()
 }
 
-// unreadableOutcomeError returns the error for a decision whose record cannot be read back, for
+// newUnreadableOutcomeError returns the error for a decision whose record cannot be read back, for
 // example because the store failed after the decision.
-func unreadableOutcomeError() *wire.Error {
+func newUnreadableOutcomeError() *wire.Error {
 	return wire.NewError(wire.CommitUnknown, "the request may have been committed, but its result cannot be read right now; "+
 		"retry the same request")
 }
@@ -159,8 +159,8 @@ func toHandlerResult(v *wire.Effect, refusal *wire.Error) (any, *wire.Error) {
 	return v, nil
 }
 
-// requestedExpiry returns the expiry that a request specifies, or zero if it specifies none.
-func requestedExpiry(at string, inMS int64, since events.Instant) (events.Instant, *wire.Error) {
+// parseRequestedExpiry returns the expiry that a request specifies, or zero if it specifies none.
+func parseRequestedExpiry(at string, inMS int64, since events.Instant) (events.Instant, *wire.Error) {
 	switch {
 	case inMS > 0:
 		return since.Add(time.Duration(inMS) * time.Millisecond), nil
@@ -175,21 +175,21 @@ func requestedExpiry(at string, inMS int64, since events.Instant) (events.Instan
 }
 
 func (e *Endpoints) prepare(ctx context.Context, c aggregate.Caller, r wire.PrepareRequest) (any, *wire.Error) {
-	cmd, refusal := e.prepareCommand(ctx, c, wire.SubmitRequest{PrepareRequest: r}, false)
+	cmd, refusal := e.buildPrepareCommand(ctx, c, wire.SubmitRequest{PrepareRequest: r}, false)
 	if refusal != nil {
 		return nil, refusal
 	}
-	o, refusal := e.bind(ctx, &cmd)
+	o, refusal := e.submitPrepare(ctx, &cmd)
 	if refusal != nil {
 		return nil, refusal
 	}
 	return toHandlerResult(o.effectReply())
 }
 
-// prepareCommand builds the [aggregate.Prepare] command for a request. It computes the digests and
-// evaluates the payload in advance, so that the writer does not have to. If the ledger is full, it
-// refuses the request unless the request repeats an earlier one.
-func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, admit bool) (aggregate.Prepare, *wire.Error) {
+// buildPrepareCommand builds the [aggregate.Prepare] command for a request. It computes the digests
+// and evaluates the payload in advance, so that the writer does not have to. If the ledger is full,
+// it refuses the request unless the request repeats an earlier one.
+func (e *Endpoints) buildPrepareCommand(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, admit bool) (aggregate.Prepare, *wire.Error) {
 	cmd := aggregate.Prepare{Caller: c, Request: r.PrepareRequest, RequestSHA256: r.Digest(), Admit: admit, Retry: r.Retry,
 		Traceparent: tracecontext.Of(ctx), Tracestate: tracecontext.StateOf(ctx)}
 	if refusal := e.refuseIfFull(cmd); refusal != nil {
@@ -200,7 +200,7 @@ func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wi
 	}
 	now, _ := e.ledger.Now()
 	var refusal *wire.Error
-	if cmd.ExpiresAt, refusal = requestedExpiry(r.ExpiresAt, r.ExpiresInMS, now); refusal != nil {
+	if cmd.ExpiresAt, refusal = parseRequestedExpiry(r.ExpiresAt, r.ExpiresInMS, now); refusal != nil {
 		return cmd, refusal
 	}
 	if e.ledger.State().Protects(r.Operation) {
@@ -211,7 +211,7 @@ func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wi
 		}
 	}
 	if o := e.ledger.State().Operation(r.Operation, r.Version); o != nil {
-		cmd.Credential = e.credential(o.Contract)
+		cmd.Credential = e.credentialFingerprint(o.Contract)
 	}
 	return cmd, nil
 }
@@ -228,23 +228,24 @@ func (e *Endpoints) refuseIfFull(cmd aggregate.Prepare) *wire.Error {
 	known, retries := state.Repeated(cmd, now)
 	switch {
 	case state.Unread() != nil:
-		return unreadableRecordError()
+		return newUnreadableRecordError()
 	case known == nil || retries:
 		return wire.NewError(wire.CapacityExhausted, why)
 	}
 	return nil
 }
 
-func unreadableRecordError() *wire.Error {
-	return unavailableError("a record that this request depends on cannot be read right now; nothing was written")
+func newUnreadableRecordError() *wire.Error {
+	return newUnavailableError("a record that this request depends on cannot be read right now; nothing was written")
 }
 
-// bind submits a Prepare command to the writer. The writer may reply that it first needs a preview,
-// a credential fingerprint or a sealed payload. In that case, bind performs the step and submits
-// the command again. These steps run outside the writer so that they delay only this caller.
+// submitPrepare submits a Prepare command to the writer. The writer may reply that it first needs a
+// preview, a credential fingerprint or a sealed payload. In that case, bind performs the step and
+// submits the command again. These steps run outside the writer so that they delay only this
+// caller.
 //
 // If the request is refused after its payload has been stored, the payload is removed later.
-func (e *Endpoints) bind(ctx context.Context, cmd *aggregate.Prepare) (Outcome, *wire.Error) {
+func (e *Endpoints) submitPrepare(ctx context.Context, cmd *aggregate.Prepare) (Outcome, *wire.Error) {
 	for {
 		o, refusal := e.do(ctx, cmd.Caller, *cmd)
 		if o.Preview != nil && refusal == nil {
@@ -255,7 +256,7 @@ func (e *Endpoints) bind(ctx context.Context, cmd *aggregate.Prepare) (Outcome, 
 		// The contract was registered after the command was built, so the command does not have its
 		// credential fingerprint yet.
 		if o.Decision.Credential != nil && refusal == nil {
-			cmd.Credential = e.credential(o.Decision.Credential)
+			cmd.Credential = e.credentialFingerprint(o.Decision.Credential)
 			continue
 		}
 		if refusal != nil || !o.Seal {
@@ -270,8 +271,8 @@ func (e *Endpoints) bind(ctx context.Context, cmd *aggregate.Prepare) (Outcome, 
 	}
 }
 
-// credential returns the credential fingerprint to record in a permit for the contract.
-func (e *Endpoints) credential(c *operation.Contract) aggregate.Credential {
+// credentialFingerprint returns the credential fingerprint to record in a permit for the contract.
+func (e *Endpoints) credentialFingerprint(c *operation.Contract) aggregate.Credential {
 	if !c.ShowsSecrets() {
 		return aggregate.Credential{}
 	}

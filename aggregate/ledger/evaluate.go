@@ -14,14 +14,14 @@ const (
 	// maxEvaluationWait is the maximum time that a request waits for earlier payloads from the same
 	// principal to be evaluated.
 	maxEvaluationWait = 3 * time.Second
-	// costlyEvaluation is the duration above which an evaluation counts against the principal's CPU
-	// share. Evaluating a typical payload takes about a tenth of this duration.
-	costlyEvaluation = 200 * time.Microsecond
+	// costlyEvaluationThreshold is the duration above which an evaluation counts against the
+	// principal's CPU share. Evaluating a typical payload takes about a tenth of this duration.
+	costlyEvaluationThreshold = 200 * time.Microsecond
 	// contentionWindow is how long a principal counts as active after its last evaluation.
 	contentionWindow = time.Minute
-	// evaluationShare limits each principal's CPU share: a principal can spend at most
-	// 1/evaluationShare of the elapsed time on costly evaluations.
-	evaluationShare = 4
+	// evaluationShareDivisor limits each principal's CPU share: a principal can spend at most
+	// 1/evaluationShareDivisor of the elapsed time on costly evaluations.
+	evaluationShareDivisor = 4
 	// evaluationBurst is how far a principal may exceed its CPU share before being throttled. The
 	// allowance avoids throttling when an ordinary evaluation is slow only because its goroutine
 	// was preempted.
@@ -82,14 +82,14 @@ func (e *evaluationLimiter) run(who events.Actor, maxWait time.Duration, evaluat
 		start = time.Now()
 	}
 	evaluate()
-	if took := time.Since(start); contended && took > costlyEvaluation {
+	if took := time.Since(start); contended && took > costlyEvaluationThreshold {
 		// Cap the penalty, so that one evaluation on a stalled machine cannot lock a principal out.
-		turn.withinShareAt = laterOf(turn.withinShareAt, start).Add(min(evaluationShare*took, took+maxEvaluationWait/3))
+		turn.withinShareAt = maxTime(turn.withinShareAt, start).Add(min(evaluationShareDivisor*took, took+maxEvaluationWait/3))
 	}
 	return true
 }
 
-func laterOf(a, b time.Time) time.Time {
+func maxTime(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}

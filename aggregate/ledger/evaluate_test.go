@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestCostlyEvaluationsArePaced(t *testing.T) {
+func TestCostlyEvaluationsAreThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var e evaluationLimiter
 		elapsed := func(n int, each time.Duration) time.Duration {

@@ -179,11 +179,11 @@ func (l *Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 	}
 	if since := l.appendStarted.Load(); since != nil && who != events.SystemActor && l.cfg.Read().Mono-since.Mono > l.cfg.AnswerTimeout/2 {
 		// fail fast while an append is stalled
-		return Outcome{}, unavailableError("the log is not accepting entries right now; nothing was written")
+		return Outcome{}, newUnavailableError("the log is not accepting entries right now; nothing was written")
 	}
 	p := &pendingCommand{who: who, command: c, reply: make(chan Outcome, 1)}
 	if !l.queue.put(p) {
-		return Outcome{}, unavailableError("the node is stopping")
+		return Outcome{}, newUnavailableError("the node is stopping")
 	}
 	maxWait := l.cfg.CommitTimeout
 	if who != events.SystemActor {
@@ -209,7 +209,7 @@ func (l *Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 		}
 	}
 	if l.queue.abandon(p) {
-		return Outcome{}, unavailableError("timed out waiting for the ledger to start processing the request; nothing was written")
+		return Outcome{}, newUnavailableError("timed out waiting for the ledger to start processing the request; nothing was written")
 	}
 	select {
 	case o := <-p.reply:
@@ -240,4 +240,4 @@ func (o Outcome) splitError() (Outcome, error) {
 	return o, nil
 }
 
-func unavailableError(why string) *wire.Error { return wire.NewError(wire.LedgerUnavailable, why) }
+func newUnavailableError(why string) *wire.Error { return wire.NewError(wire.LedgerUnavailable, why) }

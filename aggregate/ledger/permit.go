@@ -19,7 +19,7 @@ func (e *Endpoints) approve(ctx context.Context, c aggregate.Caller, r wire.Appr
 		cmd := aggregate.Approve{Caller: c, EffectID: one.EffectID, Signed: signed}
 		o, refusal := e.do(ctx, c, cmd)
 		if refusal == nil && o.Decision.Credential != nil {
-			cmd.Credential = e.credential(o.Decision.Credential)
+			cmd.Credential = e.credentialFingerprint(o.Decision.Credential)
 			o, refusal = e.do(ctx, c, cmd)
 		}
 		if refusal != nil {

@@ -22,9 +22,9 @@ type pendingCommand struct {
 type pendingState int
 
 const (
-	waiting   pendingState = iota
-	taken                  // part of an entry that was sent to the log
-	abandoned              // the caller stopped waiting, so the command will never be sent
+	commandWaiting   pendingState = iota
+	commandTaken                  // part of an entry that was sent to the log
+	commandAbandoned              // the caller stopped waiting, so the command will never be sent
 )
 
 // A queue contains the commands that are waiting for the writer, and serves the principals in
@@ -74,24 +74,24 @@ func (q *queue) next() *pendingCommand {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for {
-		if p := q.pop(); p == nil || p.state != abandoned {
+		if p := q.pop(); p == nil || p.state != commandAbandoned {
 			return p
 		}
 	}
 }
 
-// take marks a batch of commands as sent to the log. If any caller has stopped waiting, take leaves
-// all commands unmarked and returns false.
-func (q *queue) take(batch []*pendingCommand) bool {
+// markBatchTaken marks a batch of commands as sent to the log. If any caller has stopped waiting,
+// take leaves all commands unmarked and returns false.
+func (q *queue) markBatchTaken(batch []*pendingCommand) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, p := range batch {
-		if p.state == abandoned {
+		if p.state == commandAbandoned {
 			return false
 		}
 	}
 	for _, p := range batch {
-		p.state = taken
+		p.state = commandTaken
 	}
 	return true
 }
@@ -100,7 +100,7 @@ func (q *queue) take(batch []*pendingCommand) bool {
 func (q *queue) isAbandoned(p *pendingCommand) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return p.state == abandoned
+	return p.state == commandAbandoned
 }
 
 func (q *queue) pop() *pendingCommand {
@@ -130,10 +130,10 @@ func (q *queue) pop() *pendingCommand {
 func (q *queue) abandon(p *pendingCommand) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if p.state == waiting {
-		p.state = abandoned
+	if p.state == commandWaiting {
+		p.state = commandAbandoned
 	}
-	return p.state == abandoned
+	return p.state == commandAbandoned
 }
 
 // wait blocks until a command is queued or ctx is canceled.

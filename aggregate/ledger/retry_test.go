@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// retryableStep returns a simulated ledger in which the step "pay" can be retried, along with a
-// request that retries the step.
-func retryableStep() (*rehearsal.World, wire.SubmitRequest) {
+// setUpRetryableStep returns a simulated ledger in which the step "pay" can be retried, along with
+// a request that retries the step.
+func setUpRetryableStep() (*rehearsal.World, wire.SubmitRequest) {
 	w := rehearsal.New()
 	submit := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "pay")
 	w.Do(w.Abandon(w.Do(submit).EffectID))
@@ -31,9 +31,9 @@ func (f watcherFunc) Await(_ context.Context, seen *wire.Effect, _ func(*wire.Ef
 // request to the writer again in order to admit the effect. The attempt might have ended with a
 // retryable outcome by then, but the same request must not create a second attempt.
 func TestOneRequestCreatesOneAttempt(t *testing.T) {
-	w, request := retryableStep()
+	w, request := setUpRetryableStep()
 	request.Wait = wire.WaitTerminal
-	l := runWriter(t, writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), w.State))
+	l := runWriter(t, newWriterWithFrozenClock(rehearsal.Start.Add(time.Minute), newMemoryLog(t, w), w.State))
 	ends := watcherFunc(func(seen *wire.Effect) *wire.Effect {
 		abandon := aggregate.Abandon{EffectID: seen.EffectID, IntentSHA256: seen.IntentSHA256}
 		if _, err := l.Do(t.Context(), events.SystemActor, abandon); err != nil {
@@ -50,9 +50,9 @@ func TestOneRequestCreatesOneAttempt(t *testing.T) {
 	}
 }
 
-func TestQueueRefusesRetry(t *testing.T) {
-	w, request := retryableStep()
-	l := runWriter(t, writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), w.State))
+func TestQueuedRequestCannotRequestRetry(t *testing.T) {
+	w, request := setUpRetryableStep()
+	l := runWriter(t, newWriterWithFrozenClock(rehearsal.Start.Add(time.Minute), newMemoryLog(t, w), w.State))
 	refusal := NewEndpoints(l, nil, nil, nil, events.Dispatcher{}).Accept(t.Context(), rehearsal.Producer, request, w.At)
 	if refusal == nil || refusal.Code != wire.InvalidRequest || refusal.Field != "retry" || l.State().EffectCount() != 1 {
 		t.Errorf("%v, with %d effects", refusal, l.State().EffectCount())
@@ -61,14 +61,14 @@ func TestQueueRefusesRetry(t *testing.T) {
 
 // A retry creates a new effect, so it requires free space in the log. Repeating an earlier request
 // does not require any space.
-func TestRetryNeedsCapacity(t *testing.T) {
+func TestRetryRequiresFreeSpace(t *testing.T) {
 	for name, fill := range map[string]func(*Config){
 		"disk": func(c *Config) { c.Full = func() string { return "the disk is full" } },
 		"log":  func(c *Config) { c.Capacity = func() Capacity { return Capacity{Free: spareBytes} } },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, request := retryableStep()
-			l := writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), w.State)
+			w, request := setUpRetryableStep()
+			l := newWriterWithFrozenClock(rehearsal.Start.Add(time.Minute), newMemoryLog(t, w), w.State)
 			fill(&l.cfg)
 			e := NewEndpoints(runWriter(t, l), nil, nil, nil, events.Dispatcher{})
 			if _, refusal := e.submit(t.Context(), rehearsal.Producer, request); refusal == nil || refusal.Code != wire.CapacityExhausted {

@@ -7,16 +7,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// runCancel cancels a run, so that no more of its effects can be admitted.
-func (e *Endpoints) runCancel(ctx context.Context, c aggregate.Caller, r wire.RunRequest) (any, *wire.Error) {
+// cancelRun cancels a run, so that no more of its effects can be admitted.
+func (e *Endpoints) cancelRun(ctx context.Context, c aggregate.Caller, r wire.RunRequest) (any, *wire.Error) {
 	if r.Outcome != "" {
 		return nil, wire.FieldError(wire.InvalidRequest, "outcome", "an outcome is allowed only in a \"run.finish\" request")
 	}
 	return e.doAndReplyWithRun(ctx, c, aggregate.CancelRun{Caller: c, RunID: r.RunID, Reason: r.Reason})
 }
 
-// runFinish records the final outcome of a run.
-func (e *Endpoints) runFinish(ctx context.Context, c aggregate.Caller, r wire.RunRequest) (any, *wire.Error) {
+// finishRun records the final outcome of a run.
+func (e *Endpoints) finishRun(ctx context.Context, c aggregate.Caller, r wire.RunRequest) (any, *wire.Error) {
 	if r.Reason != "" {
 		return nil, wire.FieldError(wire.InvalidRequest, "reason", "a reason is allowed only in a \"run.cancel\" request")
 	}
@@ -30,7 +30,7 @@ func (e *Endpoints) doAndReplyWithRun(ctx context.Context, c aggregate.Caller, c
 	}
 	r := o.State.Run(c.Tenant, o.RunID)
 	if r == nil {
-		return nil, unreadableOutcomeError()
+		return nil, newUnreadableOutcomeError()
 	}
 	v := o.State.RunView(r, o.At)
 	v.Repeat = o.Repeat

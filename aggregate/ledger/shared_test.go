@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// logOf returns an in-memory log that contains the entries of the simulated ledger w.
-func logOf(t *testing.T, w *rehearsal.World) *eventlog.Memory {
+// newMemoryLog returns an in-memory log that contains the entries of the simulated ledger w.
+func newMemoryLog(t *testing.T, w *rehearsal.World) *eventlog.Memory {
 	t.Helper()
 	log := eventlog.NewMemory(rehearsal.LedgerID, rehearsal.Start.Time())
 	for _, e := range w.Entries {
@@ -29,9 +29,9 @@ func logOf(t *testing.T, w *rehearsal.World) *eventlog.Memory {
 	return log
 }
 
-// writerAt returns a writer whose wall clock is frozen at the given time. It does not start the
-// writer.
-func writerAt(wall events.Instant, log *eventlog.Memory, state *aggregate.State) *Ledger {
+// newWriterWithFrozenClock returns a writer whose wall clock is frozen at the given time. It does
+// not start the writer.
+func newWriterWithFrozenClock(wall events.Instant, log *eventlog.Memory, state *aggregate.State) *Ledger {
 	return New(Config{Writer: "W", Read: func() Reading { return Reading{Wall: wall} }, Entropy: rand.Reader, Shared: true}, log, state.Branch())
 }
 
@@ -44,7 +44,7 @@ func runWriter(t *testing.T, l *Ledger) *Ledger {
 	return l
 }
 
-func openTaskCommand(id events.TaskID) aggregate.OpenTask {
+func newOpenTaskCommand(id events.TaskID) aggregate.OpenTask {
 	return aggregate.OpenTask{Caller: rehearsal.Operator, ExpiresAt: rehearsal.Start.Add(time.Hour),
 		Request: wire.TaskOpenRequest{TaskID: id, Budgets: events.Amounts{"calls": 1}}}
 }
@@ -53,12 +53,12 @@ func openTaskCommand(id events.TaskID) aggregate.OpenTask {
 // and W6).
 func TestDivergedLogIsUntrusted(t *testing.T) {
 	ours, theirs := rehearsal.New(), rehearsal.New()
-	ours.Do(openTaskCommand("ours"))
-	theirs.Do(openTaskCommand("theirs"))
-	theirs.Do(openTaskCommand("more"))
-	log := logOf(t, theirs)
-	l := runWriter(t, writerAt(rehearsal.Start.Add(time.Minute), log, ours.State))
-	_, err := l.Do(t.Context(), rehearsal.Operator.Actor(), openTaskCommand("next"))
+	ours.Do(newOpenTaskCommand("ours"))
+	theirs.Do(newOpenTaskCommand("theirs"))
+	theirs.Do(newOpenTaskCommand("more"))
+	log := newMemoryLog(t, theirs)
+	l := runWriter(t, newWriterWithFrozenClock(rehearsal.Start.Add(time.Minute), log, ours.State))
+	_, err := l.Do(t.Context(), rehearsal.Operator.Actor(), newOpenTaskCommand("next"))
 	var e *wire.Error
 	if !errors.As(err, &e) || e.Code != wire.LedgerUntrusted || !strings.Contains(l.Distrusted(), "does not contain the hash") {
 		t.Fatalf("%v %q", err, l.Distrusted())
@@ -75,12 +75,12 @@ func TestDivergedLogIsUntrusted(t *testing.T) {
 // clock is ahead (invariant W5).
 func TestTimeIsMonotonicAcrossWriters(t *testing.T) {
 	w := rehearsal.New()
-	log := logOf(t, w)
+	log := newMemoryLog(t, w)
 	now := rehearsal.Start.Add(time.Minute)
-	behind := runWriter(t, writerAt(now, log, w.State))
-	ahead := runWriter(t, writerAt(now.Add(4*time.Second), log, w.State))
+	behind := runWriter(t, newWriterWithFrozenClock(now, log, w.State))
+	ahead := runWriter(t, newWriterWithFrozenClock(now.Add(4*time.Second), log, w.State))
 	for i, l := range []*Ledger{behind, ahead, behind, ahead, behind} {
-		if o, err := l.Do(t.Context(), rehearsal.Operator.Actor(), openTaskCommand(events.TaskID(fmt.Sprint(i)))); err != nil || o.Refusal != nil {
+		if o, err := l.Do(t.Context(), rehearsal.Operator.Actor(), newOpenTaskCommand(events.TaskID(fmt.Sprint(i)))); err != nil || o.Refusal != nil {
 			t.Fatal(err, o.Refusal)
 		}
 	}
@@ -108,10 +108,10 @@ func (a notifyingContext) Done() <-chan struct{} {
 }
 
 // An entry never exceeds its size limits, no matter how many commands are queued.
-func TestEntriesAreBounded(t *testing.T) {
+func TestEntriesStayWithinSizeLimits(t *testing.T) {
 	w := rehearsal.New()
-	log := logOf(t, w)
-	l := writerAt(rehearsal.Start.Add(time.Minute), log, w.State)
+	log := newMemoryLog(t, w)
+	l := newWriterWithFrozenClock(rehearsal.Start.Add(time.Minute), log, w.State)
 	var waiting, answered sync.WaitGroup
 	for i := range 400 {
 		size := 50_000

@@ -23,7 +23,7 @@ func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.Effect
 	}
 	switch {
 	case state.Unread() != nil:
-		return nil, unreadableRecordError()
+		return nil, newUnreadableRecordError()
 	case x == nil || x.Tenant != c.Tenant:
 		return nil, wire.NoSuchEffect()
 	case x.Prepared.PayloadRef == "":

@@ -13,10 +13,10 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
 
-// stall makes the next decisions take the given durations, in order. Later decisions are not
-// delayed. The delay is injected through the entropy source, which the writer reads once per
+// delayDecisions makes the next decisions take the given durations, in order. Later decisions are
+// not delayed. The delay is injected through the entropy source, which the writer reads once per
 // decision.
-func (w *writeLoop) stall(durations ...time.Duration) {
+func (w *writeLoop) delayDecisions(durations ...time.Duration) {
 	var elapsed time.Duration
 	read := func() Reading { return Reading{Wall: startTime.Add(elapsed), Mono: elapsed} }
 	w.cfg.Read, w.clock.read = read, read
@@ -30,9 +30,9 @@ func (w *writeLoop) stall(durations ...time.Duration) {
 
 // A command is eventually committed even if deciding it always takes longer than maxBatchAge. The
 // commands that were queued before it are committed first (invariant W12).
-func TestSlowDecisionCommits(t *testing.T) {
+func TestSlowCommandIsEventuallyCommitted(t *testing.T) {
 	w := newWriteLoop(t, "a", "b", "c")
-	w.stall(0, 2*maxBatchAge, 0, 2*maxBatchAge, 2*maxBatchAge, 2*maxBatchAge)
+	w.delayDecisions(0, 2*maxBatchAge, 0, 2*maxBatchAge, 2*maxBatchAge, 2*maxBatchAge)
 	before, slow, after := w.enqueueTask(t, "a", "before"), w.enqueueTask(t, "b", "slow"), w.enqueueTask(t, "c", "after")
 	// After this step, the batch that contains the first two commands is too old to append.
 	w.step(t.Context())
@@ -60,7 +60,7 @@ func TestBatchClosesAtDecisionTimeLimit(t *testing.T) {
 		durations = append(durations, 10*time.Millisecond)
 		w.enqueueTask(t, "a", "task-"+string(rune('a'+i/10))+string(rune('a'+i%10)))
 	}
-	w.stall(durations...)
+	w.delayDecisions(durations...)
 	w.mustStartAppend(t)
 	if n := len(w.inFlight.commands); n != 3 {
 		t.Errorf("the entry has %d commands", n)

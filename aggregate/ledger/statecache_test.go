@@ -12,7 +12,7 @@ import (
 // The cached state that the writer passes to the projection is identical to the state that results
 // from applying the entry, including its set of modified records (invariant W10). Each state is
 // passed only once, and only if its entry was stored in the log.
-func TestHandedOverStateMatchesFold(t *testing.T) {
+func TestCachedStateMatchesAppliedEntry(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	state, trace := aggregate.New(), aggregate.Trace{}
 	fold := func() (last events.Stored) {

@@ -20,13 +20,13 @@ type watcher interface {
 // does not happen for an effect that was created by an earlier prepare request, so submit admits
 // such an effect explicitly.
 func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest) (any, *wire.Error) {
-	cmd, refusal := e.prepareCommand(ctx, c, r, true)
+	cmd, refusal := e.buildPrepareCommand(ctx, c, r, true)
 	if refusal != nil {
 		return nil, refusal
 	}
 	ctx, cancel := context.WithTimeout(ctx, wire.WaitFor(r.TimeoutMS))
 	defer cancel()
-	o, refusal := e.bind(ctx, &cmd)
+	o, refusal := e.submitPrepare(ctx, &cmd)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -40,7 +40,7 @@ func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.Submi
 	// The effect was created by an earlier prepare request and has now been approved, so submit the
 	// command again to admit it.
 	if refusal == nil && !awaited(v) {
-		if o, refusal = e.bind(ctx, &cmd); refusal == nil {
+		if o, refusal = e.submitPrepare(ctx, &cmd); refusal == nil {
 			v, refusal = o.effectReply()
 		}
 		if refusal == nil {
@@ -50,7 +50,7 @@ func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.Submi
 	if refusal != nil {
 		return nil, refusal
 	}
-	return v, refusalOf(v)
+	return v, errorIfRefused(v)
 }
 
 // await blocks until the effect satisfies the given condition.
@@ -71,9 +71,9 @@ func (e *Endpoints) await(ctx context.Context, v *wire.Effect, done func(*wire.E
 	return later, nil
 }
 
-// refusalOf returns the error for a submitted effect that was refused. It returns nil for a
+// errorIfRefused returns the error for a submitted effect that was refused. It returns nil for a
 // garbage-collected effect, because the refusal reason is no longer known.
-func refusalOf(v *wire.Effect) *wire.Error {
+func errorIfRefused(v *wire.Effect) *wire.Error {
 	if v.State != wire.StateRefused || v.Reason == "" {
 		return nil
 	}

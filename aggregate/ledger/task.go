@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func (e *Endpoints) taskOpen(ctx context.Context, c aggregate.Caller, r wire.TaskOpenRequest) (any, *wire.Error) {
+func (e *Endpoints) openTask(ctx context.Context, c aggregate.Caller, r wire.TaskOpenRequest) (any, *wire.Error) {
 	now, _ := e.ledger.Now()
-	at, refusal := requestedExpiry(r.ExpiresAt, r.ExpiresInMS, now)
+	at, refusal := parseRequestedExpiry(r.ExpiresAt, r.ExpiresInMS, now)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -24,8 +24,8 @@ func (e *Endpoints) taskOpen(ctx context.Context, c aggregate.Caller, r wire.Tas
 	return e.doAndReplyWithTask(ctx, c, aggregate.OpenTask{Caller: c, Request: r, ExpiresAt: at, Location: location})
 }
 
-func (e *Endpoints) taskAmend(ctx context.Context, c aggregate.Caller, r wire.TaskAmendRequest) (any, *wire.Error) {
-	at, refusal := requestedExpiry(r.ExpiresAt, 0, 0)
+func (e *Endpoints) amendTask(ctx context.Context, c aggregate.Caller, r wire.TaskAmendRequest) (any, *wire.Error) {
+	at, refusal := parseRequestedExpiry(r.ExpiresAt, 0, 0)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -57,7 +57,7 @@ func loadLocation(name string) (*time.Location, *wire.Error) {
 	return location, nil
 }
 
-func (e *Endpoints) taskClose(ctx context.Context, c aggregate.Caller, r wire.TaskCloseRequest) (any, *wire.Error) {
+func (e *Endpoints) closeTask(ctx context.Context, c aggregate.Caller, r wire.TaskCloseRequest) (any, *wire.Error) {
 	return e.doAndReplyWithTask(ctx, c, aggregate.CloseTask{Caller: c, TaskID: r.TaskID, Reason: r.Reason})
 }
 
@@ -70,11 +70,11 @@ func (e *Endpoints) doAndReplyWithTask(ctx context.Context, c aggregate.Caller, 
 	state := o.State.Reading()
 	t := state.Task(c.Tenant, o.TaskID)
 	if t == nil {
-		return nil, unreadableOutcomeError()
+		return nil, newUnreadableOutcomeError()
 	}
 	v := state.TaskViewAt(t, o.At, state.ScopeOf(c))
 	if state.Unread() != nil {
-		return nil, unreadableOutcomeError()
+		return nil, newUnreadableOutcomeError()
 	}
 	v.Repeat = o.Repeat
 	return v, nil

@@ -13,16 +13,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// failedSnapshot is a snapshot whose reads all fail.
-type failedSnapshot struct{ aggregate.Head }
+// failingSnapshot is a snapshot whose reads all fail.
+type failingSnapshot struct{ aggregate.Head }
 
-func (f failedSnapshot) At() (uint64, events.Digest) { return f.Seq, f.SHA256 }
+func (f failingSnapshot) At() (uint64, events.Digest) { return f.Seq, f.SHA256 }
 
-func (failedSnapshot) Record(aggregate.Key) ([]byte, error) {
+func (failingSnapshot) Record(aggregate.Key) ([]byte, error) {
 	return nil, errors.New("the disk is gone")
 }
 
-func (failedSnapshot) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) {
+func (failingSnapshot) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) {
 	return nil, errors.New("the disk is gone")
 }
 
@@ -33,8 +33,8 @@ func TestUnreadableRecordIsNotTreatedAsAbsent(t *testing.T) {
 	id := w.Do(submit).EffectID
 	w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id})
 	evicted := w.State.Branch()
-	evicted.Evict(failedSnapshot{evicted.Head()}, 0)
-	l := writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), evicted)
+	evicted.Evict(failingSnapshot{evicted.Head()}, 0)
+	l := newWriterWithFrozenClock(rehearsal.Start.Add(time.Minute), newMemoryLog(t, w), evicted)
 	l.cfg.Full = func() string { return "the disk is full" }
 	runWriter(t, l)
 	e := NewEndpoints(l, nil, nil, nil, events.Dispatcher{})
@@ -81,7 +81,7 @@ func (flakySnapshot) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) 
 // If the store fails while a command is being decided or while its reply is being built, the caller
 // receives `ledger_unavailable` or `commit_unknown`. If the store keeps working, the caller
 // receives the result of the decision.
-func TestStoreFailsBeforeReply(t *testing.T) {
+func TestStoreFailureBeforeReplyIsReported(t *testing.T) {
 	w := rehearsal.New()
 	submit := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")
 	id := w.Do(submit).EffectID
@@ -100,10 +100,10 @@ func TestStoreFailsBeforeReply(t *testing.T) {
 			return e.withdraw(t.Context(), rehearsal.Producer, wire.EffectReasonRequest{EffectID: id})
 		},
 		"run.cancel": func(e *Endpoints) (any, *wire.Error) {
-			return e.runCancel(t.Context(), rehearsal.Producer, wire.RunRequest{RunID: "run", Reason: "over"})
+			return e.cancelRun(t.Context(), rehearsal.Producer, wire.RunRequest{RunID: "run", Reason: "over"})
 		},
 		"task.close": func(e *Endpoints) (any, *wire.Error) {
-			return e.taskClose(t.Context(), rehearsal.Operator, wire.TaskCloseRequest{TaskID: "brief", Reason: "over"})
+			return e.closeTask(t.Context(), rehearsal.Operator, wire.TaskCloseRequest{TaskID: "brief", Reason: "over"})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -113,7 +113,7 @@ func TestStoreFailsBeforeReply(t *testing.T) {
 				left.Store(1 << 20)
 				evicted := w.State.Branch()
 				evicted.Evict(flakySnapshot{w.State, left}, 0)
-				l := writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), evicted)
+				l := newWriterWithFrozenClock(rehearsal.Start.Add(time.Minute), newMemoryLog(t, w), evicted)
 				runWriter(t, l)
 				left.Store(reads)
 				reply, refusal := repeat(NewEndpoints(l, nil, nil, nil, events.Dispatcher{}))

@@ -87,7 +87,7 @@ func (w *writeLoop) fill(limit int) {
 			continue
 		}
 		if w.open == nil {
-			w.open = w.begin()
+			w.open = w.beginBatch()
 		}
 		if !w.decide(w.open, p) {
 			w.requeued = slices.Insert(w.requeued, 0, p)
@@ -103,7 +103,7 @@ func (w *writeLoop) fill(limit int) {
 // open batch and requeues the batch's other commands.
 func (w *writeLoop) refuseUnreadable(p *pendingCommand, err error) {
 	w.cfg.Logger.Warn("refusing a command because a stored record cannot be read", "error", err)
-	failAll([]*pendingCommand{p}, unreadableRecordError())
+	failAll([]*pendingCommand{p}, newUnreadableRecordError())
 	w.requeued = slices.Concat(w.open.commands[:len(w.open.commands)-1], w.requeued)
 	w.open = nil
 }
@@ -139,14 +139,16 @@ func (l *Ledger) checkLeader(c aggregate.Command) *wire.Error {
 	if _, opens := c.(aggregate.OpenLedger); opens || !l.state.Load().Head().Succeeded(l.cfg.Writer) {
 		return nil
 	}
-	return unavailableError("another node is now the leader; nothing was written")
+	return newUnavailableError("another node is now the leader; nothing was written")
 }
 
-func refusedOutcome(e *wire.Error) Outcome { return Outcome{Decision: aggregate.Decision{Refusal: e}} }
+func newRefusedOutcome(e *wire.Error) Outcome {
+	return Outcome{Decision: aggregate.Decision{Refusal: e}}
+}
 
-// begin opens a new batch. If an append is in flight, the batch builds on the state that the append
-// will produce. Otherwise the batch builds on the published state.
-func (w *writeLoop) begin() *batch {
+// beginBatch opens a new batch. If an append is in flight, the batch builds on the state that the
+// append will produce. Otherwise the batch builds on the published state.
+func (w *writeLoop) beginBatch() *batch {
 	base := w.state.Load()
 	if w.inFlight != nil {
 		base = w.inFlight.branch
@@ -171,7 +173,7 @@ func (w *writeLoop) startAppend(ctx context.Context) {
 		failAll(t.commands, f)
 		return
 	}
-	if now, trusted := w.clock.now(); !trusted || now.Sub(t.at)-t.excused > maxBatchAge || !w.queue.take(t.commands) {
+	if now, trusted := w.clock.now(); !trusted || now.Sub(t.at)-t.excused > maxBatchAge || !w.queue.markBatchTaken(t.commands) {
 		w.requeued = slices.Concat(t.commands, w.requeued)
 		return
 	}
@@ -214,7 +216,7 @@ func (w *writeLoop) finishAppend(ctx context.Context, err error) {
 			return
 		}
 	}
-	w.fail(t.commands, err)
+	w.failBatch(t.commands, err)
 }
 
 // stop fails every command that was never sent to the log.
@@ -223,7 +225,7 @@ func (w *writeLoop) stop() {
 	if w.open != nil {
 		left = slices.Concat(w.open.commands, left)
 	}
-	failAll(slices.Concat(left, w.queue.close()), unavailableError("the node is stopping"))
+	failAll(slices.Concat(left, w.queue.close()), newUnavailableError("the node is stopping"))
 }
 
 // confirmLatestState checks that `base` is still the latest state, meaning that the log does not
@@ -240,8 +242,8 @@ func (l *Ledger) confirmLatestState(ctx context.Context, base *aggregate.State) 
 	return err
 }
 
-// fail sends an error reply to every command in a batch whose entry was not acknowledged.
-func (l *Ledger) fail(batch []*pendingCommand, err error) {
+// failBatch sends an error reply to every command in a batch whose entry was not acknowledged.
+func (l *Ledger) failBatch(batch []*pendingCommand, err error) {
 	var refusal *wire.Error
 	switch {
 	case errors.Is(err, eventlog.ErrUntrusted):
@@ -254,7 +256,7 @@ func (l *Ledger) fail(batch []*pendingCommand, err error) {
 		refusal = wire.NewError(wire.RecordTooLarge, "the entry exceeds the NATS server's maximum message size, so nothing "+
 			"was written; raise the server's max_payload")
 	case errors.Is(err, eventlog.ErrUnavailable), errors.Is(err, eventlog.ErrClosed):
-		refusal = unavailableError("the log is not accepting entries; nothing was written")
+		refusal = newUnavailableError("the log is not accepting entries; nothing was written")
 	default:
 		refusal = wire.NewError(wire.CommitUnknown, "the log has not acknowledged the write; retry the same request")
 	}
@@ -264,7 +266,7 @@ func (l *Ledger) fail(batch []*pendingCommand, err error) {
 
 func failAll(batch []*pendingCommand, e *wire.Error) {
 	for _, p := range batch {
-		p.reply <- refusedOutcome(e)
+		p.reply <- newRefusedOutcome(e)
 	}
 }
 

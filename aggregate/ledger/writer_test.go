@@ -31,7 +31,7 @@ func newWriteLoop(t *testing.T, operators ...events.Principal) *writeLoop {
 		aggregate.OpenLedger{LedgerID: "01LEDGER", Writer: "W", Node: "n", Program: "p", Fingerprint: events.ZeroDigest},
 		aggregate.ChangeAccess{Users: users},
 	} {
-		p := w.put(t, events.SystemActor, c)
+		p := w.enqueueCommand(t, events.SystemActor, c)
 		w.mustStartAppend(t)
 		w.awaitAppend(t)
 		if o := <-p.reply; o.Refusal != nil {
@@ -41,7 +41,7 @@ func newWriteLoop(t *testing.T, operators ...events.Principal) *writeLoop {
 	return w
 }
 
-func (w *writeLoop) put(t *testing.T, who events.Actor, c aggregate.Command) *pendingCommand {
+func (w *writeLoop) enqueueCommand(t *testing.T, who events.Actor, c aggregate.Command) *pendingCommand {
 	t.Helper()
 	p := &pendingCommand{who: who, command: c, reply: make(chan Outcome, 1)}
 	if !w.queue.put(p) {
@@ -54,7 +54,7 @@ func (w *writeLoop) put(t *testing.T, who events.Actor, c aggregate.Command) *pe
 func (w *writeLoop) enqueueTask(t *testing.T, who events.Principal, task string) *pendingCommand {
 	t.Helper()
 	c := aggregate.Caller{Tenant: "main", Principal: who}
-	return w.put(t, c.Actor(), aggregate.OpenTask{Caller: c, ExpiresAt: startTime.Add(time.Hour),
+	return w.enqueueCommand(t, c.Actor(), aggregate.OpenTask{Caller: c, ExpiresAt: startTime.Add(time.Hour),
 		Request: wire.TaskOpenRequest{TaskID: events.TaskID(task), Budgets: events.Amounts{"calls": 1}}})
 }
 
@@ -142,7 +142,7 @@ func TestBatchAfterFailedAppendIsDecidedAgain(t *testing.T) {
 
 // The writer sends a reply only after the entry that the reply depends on has been acknowledged
 // (invariant W1). It never writes a command whose caller has abandoned it (invariant W4).
-func TestReplyWaitsAndAbandonedCommandIsDropped(t *testing.T) {
+func TestReplyWaitsForAckAndAbandonedCommandIsDropped(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	release := w.blockAppend()
 	w.enqueueTask(t, "o", "same")
@@ -220,7 +220,7 @@ func TestStaleClaimIsNotAppended(t *testing.T) {
 
 // After another writer has taken over, the previous writer refuses all commands until it reopens
 // the ledger (invariant W9).
-func TestSupersededWriterDecidesNothing(t *testing.T) {
+func TestSupersededWriterRefusesCommands(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	head := w.State().Head()
 	opens := func(writer events.Incarnation) aggregate.OpenLedger {
@@ -239,7 +239,7 @@ func TestSupersededWriterDecidesNothing(t *testing.T) {
 		t.Fatalf("%+v", o.Decision)
 	}
 	w.clock.read = func() Reading { return Reading{Wall: startTime + 1, Mono: 1} }
-	again := w.put(t, events.SystemActor, opens("W"))
+	again := w.enqueueCommand(t, events.SystemActor, opens("W"))
 	w.mustStartAppend(t)
 	w.awaitAppend(t)
 	if o := <-again.reply; o.Refusal != nil {
@@ -263,7 +263,7 @@ func (s endHookLog) Read(ctx context.Context, from uint64, most int) ([]events.S
 
 // If an entry is acknowledged while [Ledger.CatchUp] is running, the published state still includes
 // that entry (invariant W3).
-func TestCatchUpConcurrentWithWriter(t *testing.T) {
+func TestCatchUpPreservesConcurrentAppend(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	w.log = endHookLog{w.log, func() {
 		w.enqueueTask(t, "o", "meanwhile")

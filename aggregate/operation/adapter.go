@@ -43,19 +43,19 @@ type Idempotency struct {
 	MismatchReplayed   bool
 	coversResubmission bool
 	// converts the key to the format that the service expects; if nil, the key is sent as is
-	form *keyForm
+	form *keyTemplate
 }
 
 // MismatchHarmless reports whether the service performs no action when a known idempotency key
 // arrives with a different payload.
 func (i *Idempotency) MismatchHarmless() bool { return i.MismatchRejected || i.MismatchReplayed }
 
-// expression compiles a CEL expression written as a string, a bare number or a boolean.
-func (c *compiler) expression(n *node, l *language, s varSet, results ...types.Kind) *program {
+// compileExpression compiles a CEL expression written as a string, a bare number or a boolean.
+func (c *compiler) compileExpression(n *node, l *exprCompiler, s varSet, results ...types.Kind) *program {
 	if n == nil {
 		return nil
 	}
-	if n.shape == null || n.shape == list || n.shape == object {
+	if n.shape == nullNode || n.shape == listNode || n.shape == objectNode {
 		c.errorf(n, "must be a CEL expression, got %s", n.shape)
 		return nil
 	}
@@ -67,37 +67,37 @@ func (c *compiler) expression(n *node, l *language, s varSet, results ...types.K
 	return p
 }
 
-// adapter parses the adapter section and the settings that depend on its kind.
-func (c *compiler) adapter(out *Contract, s section, l *language) {
-	n := s.need("adapter")
+// parseAdapter parses the adapter section and the settings that depend on its kind.
+func (c *compiler) parseAdapter(out *Contract, s section, l *exprCompiler) {
+	n := s.requireField("adapter")
 	if n == nil {
 		return
 	}
-	if n.shape == object {
-		out.Kind = c.oneOf(c.requiredField(n, "kind"), c.withFormat3Keys([]string{KindHTTP, KindNATS, KindExec, KindFile}, KindMCP)...)
+	if n.shape == objectNode {
+		out.Kind = c.parseEnumValue(c.requiredField(n, "kind"), c.withFormat3Keys([]string{KindHTTP, KindNATS, KindExec, KindFile}, KindMCP)...)
 	}
 	var headers headerNames
 	switch out.Kind {
 	case KindHTTP:
-		out.send = c.httpSend(n, l, out.Exposes, &headers)
+		out.send = c.parseHTTPAdapter(n, l, out.Exposes, &headers)
 	case KindNATS:
-		c.section(n, "kind")
+		c.parseSection(n, "kind")
 	case KindExec:
-		out.Exec = c.exec(n)
+		out.Exec = c.parseExecAdapter(n)
 		if out.Exec.SecretsInEnv {
 			c.checkEnvNames(s.get("secrets"))
 		}
 	case KindMCP:
-		out.MCP = c.mcp(n, s, l)
+		out.MCP = c.parseMCPAdapter(n, s, l)
 	case KindFile:
-		out.file = c.fileWrite(n, l, out.Exposes)
+		out.file = c.parseFileAdapter(n, l, out.Exposes)
 	default:
 		keys := []string{"kind", "method", "url", "headers", "body", "argv", "sha256", "guarantees", "root", "path", "content", "mode"}
-		c.section(n, c.withFormat3Keys(c.withFormat3Keys(keys, format3RequestKeys...), "keep_alive", "secrets_in", "params",
+		c.parseSection(n, c.withFormat3Keys(c.withFormat3Keys(keys, format3RequestKeys...), "keep_alive", "secrets_in", "params",
 			"command", "dir", "env", "tool", "schema_sha256")...)
 	}
-	out.Precondition = c.precondition(out.Kind, s.get("precondition"), l, out.send, &headers)
-	out.Idempotency = c.idempotency(out.Kind, s.get("idempotency"), &headers)
+	out.Precondition = c.parsePrecondition(out.Kind, s.get("precondition"), l, out.send, &headers)
+	out.Idempotency = c.parseIdempotency(out.Kind, s.get("idempotency"), &headers)
 	if out.send != nil && out.send.transport != nil && out.send.transport.Auth != nil {
 		names := []string{out.KeyHeader()}
 		if out.Precondition != nil {
@@ -116,17 +116,17 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 	}
 }
 
-func (c *compiler) requiredField(n *node, name string) *node { return section{n, c}.need(name) }
+func (c *compiler) requiredField(n *node, name string) *node { return section{n, c}.requireField(name) }
 
-func (c *compiler) exec(n *node) *Exec {
-	s := c.section(n, c.withFormat3Keys(c.withFormat2Keys([]string{"kind", "argv", "sha256"}, "guarantees"), "secrets_in")...)
-	out := &Exec{SecretsInEnv: c.oneOf(s.get("secrets_in"), "env") != ""}
+func (c *compiler) parseExecAdapter(n *node) *Exec {
+	s := c.parseSection(n, c.withFormat3Keys(c.withFormat2Keys([]string{"kind", "argv", "sha256"}, "guarantees"), "secrets_in")...)
+	out := &Exec{SecretsInEnv: c.parseEnumValue(s.get("secrets_in"), "env") != ""}
 	if why := s.get("guarantees"); why != nil {
-		out.Guarantees = c.explanation(why)
+		out.Guarantees = c.parseExplanation(why)
 	}
-	argv := s.need("argv")
-	for _, item := range c.list(argv, maxNames) {
-		if item.shape != text {
+	argv := s.requireField("argv")
+	for _, item := range c.parseListItems(argv, maxListItems) {
+		if item.shape != stringNode {
 			c.errorf(item, "must be a string, got %s", item.shape)
 		}
 		if strings.Contains(item.text, "${") {
@@ -137,7 +137,7 @@ func (c *compiler) exec(n *node) *Exec {
 	if argv != nil && (len(out.Argv) == 0 || !path.IsAbs(out.Argv[0])) {
 		c.errorf(argv, "the first item must be the absolute path of the executable")
 	}
-	out.SHA256 = events.Digest(c.str(s.need("sha256")))
+	out.SHA256 = events.Digest(c.parseStringValue(s.requireField("sha256")))
 	if sum := s.get("sha256"); out.SHA256 != "" && !isDigest(string(out.SHA256)) {
 		c.errorf(sum, "must be 64 lower-case hexadecimal characters")
 	}
@@ -157,11 +157,11 @@ func (c *compiler) checkEnvNames(secrets *node) {
 	}
 }
 
-var hexDigest = regexp.MustCompile(`^[0-9a-f]{64}$`)
+var hexDigestPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
-func isDigest(s string) bool { return hexDigest.MatchString(s) }
+func isDigest(s string) bool { return hexDigestPattern.MatchString(s) }
 
-func (c *compiler) idempotency(kind string, n *node, taken *headerNames) *Idempotency {
+func (c *compiler) parseIdempotency(kind string, n *node, taken *headerNames) *Idempotency {
 	if n == nil {
 		return nil
 	}
@@ -173,27 +173,27 @@ func (c *compiler) idempotency(kind string, n *node, taken *headerNames) *Idempo
 		c.errorf(n, "the file adapter does not support idempotency; use a precondition instead")
 		return nil
 	}
-	s := c.section(n, keys...)
+	s := c.parseSection(n, keys...)
 	out := &Idempotency{
-		Retention:        c.duration(s.get("retention"), time.Second, maxRetention, 0),
-		Concurrent:       c.boolean(s.get("concurrent")),
-		MismatchRejected: c.boolean(s.get("mismatch_rejected")),
+		Retention:        c.parseDurationValue(s.get("retention"), time.Second, maxRetention, 0),
+		Concurrent:       c.parseBoolValue(s.get("concurrent")),
+		MismatchRejected: c.parseBoolValue(s.get("mismatch_rejected")),
 	}
-	if mismatch := c.oneOf(s.get("mismatch"), "rejected", "replayed"); mismatch != "" {
+	if mismatch := c.parseEnumValue(s.get("mismatch"), "rejected", "replayed"); mismatch != "" {
 		if older := s.get("mismatch_rejected"); older != nil && out.MismatchRejected != (mismatch == "rejected") {
 			c.errorf(older, "conflicts with \"mismatch: %s\"; remove one of the two settings", mismatch)
 		}
 		out.MismatchRejected, out.MismatchReplayed = mismatch == "rejected", mismatch == "replayed"
 	}
 	if scope := s.get("scope"); scope != nil {
-		out.Scope = c.str(scope)
+		out.Scope = c.parseStringValue(scope)
 	}
 	if kind == KindHTTP {
-		out.form = c.keyForm(s.get("format"))
-		out.Header = keyHeader
+		out.form = c.parseKeyTemplate(s.get("format"))
+		out.Header = defaultKeyHeader
 		if header := s.get("header"); header != nil {
-			out.Header = c.headerName(header, taken)
-		} else if s.shape == object {
+			out.Header = c.parseHeaderName(header, taken)
+		} else if s.shape == objectNode {
 			taken.add(out.Header)
 		}
 	}
@@ -201,31 +201,31 @@ func (c *compiler) idempotency(kind string, n *node, taken *headerNames) *Idempo
 	return out
 }
 
-// fileWrite holds the compiled settings of a `file` adapter.
-type fileWrite struct {
+// fileAdapterConfig holds the compiled settings of a `file` adapter.
+type fileAdapterConfig struct {
 	root    string
 	path    *template
 	content *program // computes the file's content; if nil, the payload itself is written
 	mode    uint32
 }
 
-func (c *compiler) fileWrite(n *node, l *language, exposes []string) *fileWrite {
-	s := c.section(n, "kind", "root", "path", "content", "mode")
-	out := &fileWrite{root: c.str(s.need("root")), mode: defaultMode}
+func (c *compiler) parseFileAdapter(n *node, l *exprCompiler, exposes []string) *fileAdapterConfig {
+	s := c.parseSection(n, "kind", "root", "path", "content", "mode")
+	out := &fileAdapterConfig{root: c.parseStringValue(s.requireField("root")), mode: defaultFileMode}
 	if root := s.get("root"); out.root != "" && (!path.IsAbs(out.root) || path.Clean(out.root) != out.root || out.root == "/") {
 		c.errorf(root, "must be a clean absolute path to a directory other than \"/\", with no trailing slash and no empty, "+
 			"\".\" or \"..\" segments")
 	}
-	if n := s.need("path"); n != nil {
-		out.path = c.target(n, l, targetVars, exposes, segmentEscape)
-		if out.path != nil && !isLocalPath(out.path.sample()) {
+	if n := s.requireField("path"); n != nil {
+		out.path = c.compileTargetTemplate(n, l, targetVars, exposes, selectSegmentEscaper)
+		if out.path != nil && !isLocalPath(out.path.renderSample()) {
 			c.errorf(n, `must be a relative path without empty, "." or ".." segments`)
 		}
 	}
-	out.content = c.expression(s.get("content"), l, contentVars, jsonKinds...)
+	out.content = c.compileExpression(s.get("content"), l, contentVars, jsonKinds...)
 	if n := s.get("mode"); n != nil {
 		mode, err := strconv.ParseUint(n.text, 8, 32)
-		if err != nil || mode > 0o777 || !slices.Contains([]nodeKind{text, integer}, n.shape) {
+		if err != nil || mode > 0o777 || !slices.Contains([]nodeKind{stringNode, integerNode}, n.shape) {
 			c.errorf(n, "must be a file mode in octal, such as 0644")
 		}
 		out.mode = uint32(mode)
@@ -233,7 +233,7 @@ func (c *compiler) fileWrite(n *node, l *language, exposes []string) *fileWrite 
 	return out
 }
 
-const defaultMode = 0o644
+const defaultFileMode = 0o644
 
 // isLocalPath reports whether p, when joined to a root directory, stays inside that directory.
 func isLocalPath(p string) bool {

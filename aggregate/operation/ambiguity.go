@@ -8,7 +8,7 @@ import (
 )
 
 var (
-	leadingZero = regexp.MustCompile(`^[+-]?0[0-9_]`)
+	leadingZeroPattern = regexp.MustCompile(`^[+-]?0[0-9_]`)
 	// thousandsPattern matches numbers that appear to use a dot as a thousands separator, such as
 	// 20.000 and 1.500. It matches only numbers that end in zero, because an author who really
 	// means a fraction such as 1.125 has no other way to write it.
@@ -20,7 +20,7 @@ var (
 func Ambiguity(t *token.Token) string {
 	switch t.Type {
 	case token.IntegerType, token.OctetIntegerType, token.FloatType:
-		if leadingZero.MatchString(t.Value) {
+		if leadingZeroPattern.MatchString(t.Value) {
 			return t.Value + " is ambiguous in YAML: write it without leading zeros or separators, or quote it if it is a string"
 		}
 		if thousandsPattern.MatchString(t.Value) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func noteWith(version, text string) []byte {
+func noteContractSource(version, text string) []byte {
 	return []byte("name: note\nversion: " + version + "\ninput: {type: object, properties: {n: " + text + "}}\n" +
 		"resource: note\nadapter: {kind: file, root: /notes, path: note, mode: 0640}\n")
 }
@@ -22,7 +22,7 @@ func TestProposeRejectsAmbiguousValues(t *testing.T) {
 		{"1", "{type: number, maximum: 20.000}", "write 20000 or 20"},
 		{"1", "{type: string, description: a\tb}", "drops tabs"},
 	} {
-		text := noteWith(c.version, c.schema)
+		text := noteContractSource(c.version, c.schema)
 		if _, err := Propose("note.yaml", text); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", text, err, c.want)
 		}
@@ -32,8 +32,8 @@ func TestProposeRejectsAmbiguousValues(t *testing.T) {
 	}
 }
 
-func TestPreservedTabsAreAllowed(t *testing.T) {
-	text := string(noteWith("1\t# first\tversion", "{type: string}")) + "description: |\n  a\tb\n  \tc\n"
+func TestProposeAllowsTabsThatYAMLPreserves(t *testing.T) {
+	text := string(noteContractSource("1\t# first\tversion", "{type: string}")) + "description: |\n  a\tb\n  \tc\n"
 	if _, err := Propose("note.yaml", []byte(text)); err != nil {
 		t.Error(err)
 	}

@@ -80,7 +80,8 @@ func arithmeticOperators(exact bool) cel.EnvOption {
 		}
 		declared, err := decls.NewFunction(f.Name(), append(opts, decls.SingletonBinaryBinding(calculate, op.trait))...)
 		if err != nil {
-			panic("operation: cannot declare a CEL arithmetic operator: " + err.Error()) // programming error
+			// programming error
+			panic("operation: cannot declare a CEL arithmetic operator: " + err.Error())
 		}
 		out = append(out, declared)
 	}
@@ -101,7 +102,7 @@ func (o operator) calculate(a, b ref.Val, binary bool) ref.Val {
 	if !ok || !okB {
 		return types.MaybeNoSuchOverloadErr(b)
 	}
-	return types.Double(o.decimal(x, y))
+	return types.Double(o.calculateDecimal(x, y))
 }
 
 func toFloat64(v ref.Val) (float64, bool) {
@@ -117,22 +118,22 @@ func toFloat64(v ref.Val) (float64, bool) {
 	}
 }
 
-// decimal applies the operator using decimal arithmetic. It converts each operand to its shortest
-// decimal representation, computes the exact result, and returns the nearest float64.
+// calculateDecimal applies the operator using decimal arithmetic. It converts each operand to its
+// shortest decimal representation, computes the exact result, and returns the nearest float64.
 //
 // It falls back to floating-point arithmetic if b is zero, or if an operand is far too large or too
 // small to be a price or a measurement.
-func (o operator) decimal(a, b float64) float64 {
+func (o operator) calculateDecimal(a, b float64) float64 {
 	const minMagnitude, maxMagnitude = 1e-30, 1e30
 	within := func(f float64) bool { return f == 0 || math.Abs(f) > minMagnitude && math.Abs(f) < maxMagnitude }
 	if !within(a) || !within(b) || b == 0 {
 		return o.doubles(a, b)
 	}
-	out, _ := o.exact(new(big.Rat), exactDecimal(a), exactDecimal(b)).Float64()
+	out, _ := o.exact(new(big.Rat), toExactDecimal(a), toExactDecimal(b)).Float64()
 	return out
 }
 
-func exactDecimal(f float64) *big.Rat {
+func toExactDecimal(f float64) *big.Rat {
 	r, _ := new(big.Rat).SetString(strconv.FormatFloat(f, 'e', -1, 64))
 	return r
 }

@@ -90,110 +90,110 @@ func (a *Auth) setsHeader(name string) bool {
 	return slices.ContainsFunc(names, func(set string) bool { return strings.EqualFold(set, name) })
 }
 
-func (c *compiler) auth(n *node, l *language) *Auth {
+func (c *compiler) parseAuth(n *node, l *exprCompiler) *Auth {
 	if n.isDisabled() {
 		return nil
 	}
-	if n.shape != object {
+	if n.shape != objectNode {
 		c.errorf(n, "must be a mapping, got %s", n.shape)
 		return nil
 	}
-	out := &Auth{Kind: c.oneOf(c.requiredField(n, "kind"), AuthBasic, AuthOAuth2, AuthSigV4)}
+	out := &Auth{Kind: c.parseEnumValue(c.requiredField(n, "kind"), AuthBasic, AuthOAuth2, AuthSigV4)}
 	switch out.Kind {
 	case AuthBasic:
-		c.basicAuth(out, n, l)
+		c.parseBasicAuth(out, n, l)
 	case AuthOAuth2:
-		c.oauth(out, n, l)
+		c.parseOAuth(out, n, l)
 	case AuthSigV4:
-		s := c.section(n, "kind", "service", "region", "access_key_id", "secret_access_key", "session_token")
-		out.Service, out.Region = c.awsName(s.need("service")), c.awsName(s.need("region"))
-		out.AccessKeyID = c.secret(s.need("access_key_id"), l, checkHeaderValue)
-		out.SecretAccessKey = c.secret(s.need("secret_access_key"), l, nil)
-		out.SessionToken = c.secret(s.get("session_token"), l, checkHeaderValue)
+		s := c.parseSection(n, "kind", "service", "region", "access_key_id", "secret_access_key", "session_token")
+		out.Service, out.Region = c.parseAWSName(s.requireField("service")), c.parseAWSName(s.requireField("region"))
+		out.AccessKeyID = c.parseSecretName(s.requireField("access_key_id"), l, checkHeaderValue)
+		out.SecretAccessKey = c.parseSecretName(s.requireField("secret_access_key"), l, nil)
+		out.SessionToken = c.parseSecretName(s.get("session_token"), l, checkHeaderValue)
 	default:
 		return nil
 	}
 	return out
 }
 
-func (c *compiler) basicAuth(out *Auth, n *node, l *language) {
-	s := c.section(n, "kind", "user", "password")
-	user := s.need("user")
+func (c *compiler) parseBasicAuth(out *Auth, n *node, l *exprCompiler) {
+	s := c.parseSection(n, "kind", "user", "password")
+	user := s.requireField("user")
 	// Without a password the user name is the credential, so it must be a secret.
-	if user != nil && (s.get("password") == nil || upperCaseName.MatchString(user.text) || slices.Contains(l.secrets, user.text)) {
-		out.User.Secret = c.secret(user, l, checkUser)
-	} else if out.User.Literal = c.literal(user); strings.Contains(out.User.Literal, ":") {
+	if user != nil && (s.get("password") == nil || secretNameStylePattern.MatchString(user.text) || slices.Contains(l.secrets, user.text)) {
+		out.User.Secret = c.parseSecretName(user, l, checkUsername)
+	} else if out.User.Literal = c.parseLiteral(user); strings.Contains(out.User.Literal, ":") {
 		c.errorf(user, "a user name cannot contain a colon")
 	}
-	out.Password = c.secret(s.get("password"), l, nil)
+	out.Password = c.parseSecretName(s.get("password"), l, nil)
 }
 
 // reservedOAuthParams lists the token request parameters that a contract cannot set in `params`,
 // because effectd derives them from other settings.
 var reservedOAuthParams = []string{"grant_type", "scope", "client_id", "client_secret"}
 
-func (c *compiler) oauth(out *Auth, n *node, l *language) {
+func (c *compiler) parseOAuth(out *Auth, n *node, l *exprCompiler) {
 	out.Grant = GrantClientCredentials
 	if grant := n.get("grant"); grant != nil {
-		out.Grant = c.oneOf(grant, GrantClientCredentials, GrantJWTBearer)
+		out.Grant = c.parseEnumValue(grant, GrantClientCredentials, GrantJWTBearer)
 	}
 	keys := []string{"kind", "grant", "token_url", "scopes", "header"}
 	switch out.Grant {
 	case GrantJWTBearer:
-		s := c.section(n, append(keys, "issuer", "key", "key_id", "subject", "audience")...)
-		out.Issuer = c.identity(s.need("issuer"), l)
-		out.Key = c.secret(s.need("key"), l, checkRSAKey)
-		out.KeyID, out.Subject = c.literal(s.get("key_id")), c.literal(s.get("subject"))
-		out.Audience = c.literal(s.get("audience"))
+		s := c.parseSection(n, append(keys, "issuer", "key", "key_id", "subject", "audience")...)
+		out.Issuer = c.parseIdentity(s.requireField("issuer"), l)
+		out.Key = c.parseSecretName(s.requireField("key"), l, checkRSAKey)
+		out.KeyID, out.Subject = c.parseLiteral(s.get("key_id")), c.parseLiteral(s.get("subject"))
+		out.Audience = c.parseLiteral(s.get("audience"))
 	case GrantClientCredentials:
-		s := c.section(n, append(keys, "client_id", "client_secret", "client_auth", "params")...)
-		out.ClientID = c.identity(s.need("client_id"), l)
-		out.ClientSecret = c.secret(s.need("client_secret"), l, nil)
-		out.ClientAuth = cmp.Or(c.oneOf(s.get("client_auth"), ClientAuthBasic, ClientAuthBody), ClientAuthBasic)
-		for _, f := range c.mapFields(s.get("params"), maxNames) {
+		s := c.parseSection(n, append(keys, "client_id", "client_secret", "client_auth", "params")...)
+		out.ClientID = c.parseIdentity(s.requireField("client_id"), l)
+		out.ClientSecret = c.parseSecretName(s.requireField("client_secret"), l, nil)
+		out.ClientAuth = cmp.Or(c.parseEnumValue(s.get("client_auth"), ClientAuthBasic, ClientAuthBody), ClientAuthBasic)
+		for _, f := range c.parseMapFields(s.get("params"), maxListItems) {
 			if slices.Contains(reservedOAuthParams, f.name) {
 				c.errorf(f.value, "this OAuth parameter is reserved, because effectd sets it automatically")
 			}
-			out.Params = append(out.Params, [2]string{f.name, c.literal(f.value)})
+			out.Params = append(out.Params, [2]string{f.name, c.parseLiteral(f.value)})
 		}
 	}
 	tokenURL := c.requiredField(n, "token_url")
-	if out.TokenURL = c.literal(tokenURL); out.TokenURL != "" {
-		if message := urlProblem(&template{parts: []templatePart{{literal: out.TokenURL}}}); message != "" {
+	if out.TokenURL = c.parseLiteral(tokenURL); out.TokenURL != "" {
+		if message := findURLProblem(&template{parts: []templatePart{{literal: out.TokenURL}}}); message != "" {
 			c.errorf(tokenURL, "%s", message)
 		}
 	}
 	if out.Grant == GrantJWTBearer {
 		out.Audience = cmp.Or(out.Audience, out.TokenURL)
 	}
-	out.Scopes = c.names(n.get("scopes"), maxNames, oauthScope.MatchString, "a single OAuth scope, without spaces or quotes")
-	out.Header = c.headerName(n.get("header"), &headerNames{})
+	out.Scopes = c.parseNameList(n.get("scopes"), maxListItems, oauthScopePattern.MatchString, "a single OAuth scope, without spaces or quotes")
+	out.Header = c.parseHeaderName(n.get("header"), &headerNames{})
 	if strings.EqualFold(out.Header, "Authorization") {
 		out.Header = ""
 	}
 }
 
-// oauthScope matches a single OAuth scope, as defined by the `scope-token` rule in RFC 6749,
+// oauthScopePattern matches a single OAuth scope, as defined by the `scope-token` rule in RFC 6749,
 // section 3.3.
-var oauthScope = regexp.MustCompile(`^[!#-\[\]-~]+$`)
+var oauthScopePattern = regexp.MustCompile(`^[!#-\[\]-~]+$`)
 
-// identity parses a user name or client ID. A value that matches the name of a declared secret
+// parseIdentity parses a user name or client ID. A value that matches the name of a declared secret
 // refers to that secret. Any other value is a literal.
-func (c *compiler) identity(n *node, l *language) Identity {
-	value := c.literal(n)
+func (c *compiler) parseIdentity(n *node, l *exprCompiler) Identity {
+	value := c.parseLiteral(n)
 	if slices.Contains(l.secrets, value) {
 		return Identity{Secret: value}
 	}
-	if upperCaseName.MatchString(value) && strings.Contains(value, "_") {
+	if secretNameStylePattern.MatchString(value) && strings.Contains(value, "_") {
 		c.warn(n, "this value looks like the name of a secret, but it will be sent literally", "if it is a secret, add its name to the \"secrets\" list")
 	}
 	return Identity{Literal: value}
 }
 
-// literal parses a string that is used verbatim. It reports an error if the string contains a
+// parseLiteral parses a string that is used verbatim. It reports an error if the string contains a
 // template expression.
-func (c *compiler) literal(n *node) string {
-	value := c.str(n)
+func (c *compiler) parseLiteral(n *node) string {
+	value := c.parseStringValue(n)
 	if strings.Contains(value, "${") {
 		c.errorf(n, "this value is used literally and cannot contain a ${…} expression")
 		return ""
@@ -201,11 +201,11 @@ func (c *compiler) literal(n *node) string {
 	return value
 }
 
-var awsName = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
+var awsNamePattern = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
 
-func (c *compiler) awsName(n *node) string {
-	name := c.str(n)
-	if name != "" && !awsName.MatchString(name) {
+func (c *compiler) parseAWSName(n *node) string {
+	name := c.parseStringValue(n)
+	if name != "" && !awsNamePattern.MatchString(name) {
 		c.errorf(n, "must be a literal name such as s3 or us-east-1")
 	}
 	return name

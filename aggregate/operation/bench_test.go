@@ -8,7 +8,7 @@ import (
 
 // BenchmarkPrepare measures the Contract methods that are called when an effect is prepared.
 func BenchmarkPrepare(b *testing.B) {
-	c := mustCompile(b, chargeText(b))
+	c := mustCompile(b, chargeContractSource(b))
 	p := mustPayload(b, `{"account":"acct_1","amount":1500}`)
 	b.ReportAllocs()
 	for b.Loop() {
@@ -36,7 +36,7 @@ func BenchmarkParsePayload(b *testing.B) {
 }
 
 func BenchmarkHTTPSend(b *testing.B) {
-	c := mustCompile(b, chargeText(b))
+	c := mustCompile(b, chargeContractSource(b))
 	in := testInput(b)
 	b.ReportAllocs()
 	for b.Loop() {
@@ -47,7 +47,7 @@ func BenchmarkHTTPSend(b *testing.B) {
 }
 
 func BenchmarkClassify(b *testing.B) {
-	c := mustCompile(b, chargeText(b))
+	c := mustCompile(b, chargeContractSource(b))
 	in, r := testInput(b), Response{Status: 200, Body: []byte(`{"id":"ch_1","amount":1500}`)}
 	b.ReportAllocs()
 	for b.Loop() {
@@ -58,7 +58,7 @@ func BenchmarkClassify(b *testing.B) {
 }
 
 func BenchmarkCompile(b *testing.B) {
-	text := []byte(chargeText(b))
+	text := []byte(chargeContractSource(b))
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := Compile("charge.yaml", text); err != nil {

@@ -38,15 +38,15 @@ const noBody = "none"
 // maxBodyBytes limits the size of a body, in bytes.
 const maxBodyBytes = 4 << 20
 
-// body parses the request body and encoding into r. If the contract specifies no body and
+// parseBody parses the request body and encoding into r. If the contract specifies no body and
 // sendsPayload is true, the payload is sent as the body.
-func (c *compiler) body(r *request, s section, l *language, vars varSet, sendsPayload bool) {
+func (c *compiler) parseBody(r *request, s section, l *exprCompiler, vars varSet, sendsPayload bool) {
 	body := s.get("body")
 	r.encoding = encodingJSON
 	if c.format >= 3 {
-		r.encoding = cmp.Or(c.oneOf(s.get("encoding"), encodingJSON, encodingForm, encodingRaw), encodingJSON)
+		r.encoding = cmp.Or(c.parseEnumValue(s.get("encoding"), encodingJSON, encodingForm, encodingRaw), encodingJSON)
 		lists := s.get("form_lists")
-		r.repeatLists = c.oneOf(lists, "indexed", "repeat") == "repeat"
+		r.repeatLists = c.parseEnumValue(lists, "indexed", "repeat") == "repeat"
 		if lists != nil && r.encoding != encodingForm && s.get("params") == nil {
 			c.errorf(lists, "this setting requires \"encoding: form\"")
 		}
@@ -54,9 +54,9 @@ func (c *compiler) body(r *request, s section, l *language, vars varSet, sendsPa
 	switch {
 	case body == nil:
 		r.defaultBody = sendsPayload
-	case c.format >= 2 && body.shape == text && body.text == noBody:
+	case c.format >= 2 && body.shape == stringNode && body.text == noBody:
 	default:
-		r.body = c.expression(body, l, vars, bodyKinds[r.encoding]...)
+		r.body = c.compileExpression(body, l, vars, bodyKinds[r.encoding]...)
 		if isSafeMethod(r.method) {
 			c.errorf(body, "a %s request cannot have a body", r.method)
 		}
@@ -74,7 +74,7 @@ func (c *compiler) body(r *request, s section, l *language, vars varSet, sendsPa
 
 // checkContentType warns if a JSON body has a non-JSON Content-Type.
 func (c *compiler) checkContentType(headers *node) {
-	for _, f := range headers.members() {
+	for _, f := range headers.mappingFields() {
 		mediaType, _, _ := strings.Cut(strings.ToLower(f.value.text), ";")
 		if strings.EqualFold(f.name, "Content-Type") && !strings.Contains(mediaType, "json") {
 			c.warn(f.value, "Content-Type is not JSON, but the body is sent as JSON because \"encoding\" is not set",
@@ -90,36 +90,36 @@ func (r *request) renderBody(v *scope) ([]byte, error) {
 		case !r.defaultBody:
 			return nil, nil
 		case r.encoding == encodingForm:
-			return limitBody(encodeForm(v.Payload.value, r.repeatLists))
+			return checkBodySize(encodeForm(v.Payload.value, r.repeatLists))
 		default:
 			return v.Payload.raw, nil
 		}
 	}
 	value, err := r.body.eval(v)
 	if err != nil {
-		return nil, errBody
+		return nil, errValueExpressionFailed
 	}
 	switch r.encoding {
 	case encodingRaw:
-		out, ok := bytesOf(value)
+		out, ok := toBytes(value)
 		if !ok {
 			return nil, errors.New("raw encoding requires the body to evaluate to a string or bytes")
 		}
-		return limitBody(out, nil)
+		return checkBodySize(out, nil)
 	case encodingForm:
 		native, err := toNative(value)
 		if err != nil {
 			return nil, err
 		}
-		return limitBody(encodeForm(native, r.repeatLists))
+		return checkBodySize(encodeForm(native, r.repeatLists))
 	default:
-		return limitBody(toCanonicalJSON(value))
+		return checkBodySize(toCanonicalJSON(value))
 	}
 }
 
 var errBodyTooLong = fmt.Errorf("the request body is longer than %d bytes", maxBodyBytes)
 
-func limitBody(body []byte, err error) ([]byte, error) {
+func checkBodySize(body []byte, err error) ([]byte, error) {
 	if err == nil && len(body) > maxBodyBytes {
 		return nil, errBodyTooLong
 	}

@@ -24,7 +24,7 @@ func TestEncodedBodies(t *testing.T) {
 		{"encoding: raw\nheaders: {Content-Type: text/plain}\nbody: base64.encode(payload.t) + base64.encode(b'a') + url.encode(' +/')", `{"t":"hi"}`, "aGk=YQ==%20%2B%2F", "text/plain"},
 		{"encoding: json\nbody: '[payload.?a.orValue(null), payload.?b.orValue(2)]'", `{}`, "[null,2]", "application/json"},
 	} {
-		call, err := mustPropose(t, postContract(tc.adapter, "")).HTTPSend(inputWith(t, tc.payload))
+		call, err := mustPropose(t, postContract(tc.adapter, "")).HTTPSend(newInputWithPayload(t, tc.payload))
 		if err != nil || call.Body == nil || string(call.Body) != tc.want || !slices.Contains(call.Header, [2]string{"Content-Type", tc.contentType}) {
 			t.Errorf("%s, %s:\ngot  %q, %v, %v\nwant %q", tc.adapter, tc.payload, call.Body, call.Header, err, tc.want)
 		}
@@ -35,7 +35,7 @@ func TestQueryBodyIsEncoded(t *testing.T) {
 	c := mustPropose(t, postContract("", `reconcile:
   query: {method: POST, url: "https://api.example/", encoding: form, form_lists: repeat, body: '{"Token": [idempotency_key]}'}
   rules: [{when: "true", not_found: true}]`))
-	if call, err := c.HTTPQuery(inputWith(t, `{}`)); err != nil || string(call.Body) != "Token=ek_1" {
+	if call, err := c.HTTPQuery(newInputWithPayload(t, `{}`)); err != nil || string(call.Body) != "Token=ek_1" {
 		t.Errorf("got %q, %v", call.Body, err)
 	}
 }
@@ -53,7 +53,7 @@ func TestUnencodableBodiesAreRejected(t *testing.T) {
 		{"encoding: raw\nbody: payload.a", `{"a":{"private":1}}`, "requires a string or bytes"},
 		{"encoding: raw\nbody: base64.decode(payload.a)", `{"a":"private!"}`, "cannot be computed"},
 	} {
-		_, err := mustPropose(t, postContract(tc.adapter, "")).HTTPSend(inputWith(t, tc.payload))
+		_, err := mustPropose(t, postContract(tc.adapter, "")).HTTPSend(newInputWithPayload(t, tc.payload))
 		if !errors.Is(err, ErrUnsendable) || !strings.Contains(err.Error(), tc.want) || strings.Contains(err.Error(), "private") {
 			t.Errorf("%s, %.40s: got %v, want %s", tc.adapter, tc.payload, err, tc.want)
 		}
@@ -76,7 +76,7 @@ func TestFormErrorsAtCompileTime(t *testing.T) {
 		"body: '{\"a\": [{\"b\": 1}]}'\nform_lists: repeat": "10 adapter.body: a form with \"form_lists: repeat",
 	} {
 		schema := "{type: object, properties: {l: {type: array}, grid: {type: array, items: {type: array}}}}"
-		wantFault(t, strings.Replace(postContract("encoding: form\n"+adapter, ""), "{type: object}", schema, 1), want)
+		assertCompileError(t, strings.Replace(postContract("encoding: form\n"+adapter, ""), "{type: object}", schema, 1), want)
 	}
 }
 

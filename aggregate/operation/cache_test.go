@@ -12,7 +12,7 @@ import (
 // numberedContract returns the source of the example contract, with i appended to the operation
 // name and the secret name to make them unique.
 func numberedContract(t testing.TB, i int) []byte {
-	text := strings.ReplaceAll(chargeText(t), "CHARGE_TOKEN", fmt.Sprintf("TOKEN_%d", i))
+	text := strings.ReplaceAll(chargeContractSource(t), "CHARGE_TOKEN", fmt.Sprintf("TOKEN_%d", i))
 	renamed := strings.Replace(text, "name: charge", fmt.Sprintf("name: charge-%d", i), 1)
 	if renamed == text {
 		t.Fatal("the example contract has no name to replace")
@@ -66,7 +66,7 @@ func TestContractCache(t *testing.T) {
 // Propose applies its stricter checks even if Compile has already accepted and cached the same
 // source.
 func TestCacheDoesNotBypassPropose(t *testing.T) {
-	text := []byte(strings.Replace(chargeText(t), "name: charge", "name: charge-long", 1) +
+	text := []byte(strings.Replace(chargeContractSource(t), "name: charge", "name: charge-long", 1) +
 		"preview: {query: {method: GET, url: \"http://127.0.0.1:8099/x\"}, show: response.json, guarantees: " + strings.Repeat("x", maxExplanationBytes+1) + ", checked_again: y}\n")
 	for range 2 {
 		if _, err := Compile("log", text); err != nil {

@@ -41,14 +41,14 @@ func (c *Contract) HTTPSend(in Input) (Call, error) {
 	if c.send == nil {
 		return Call{}, fmt.Errorf("the %s adapter does not send HTTP requests: %w", c.Kind, ErrUnsupported)
 	}
-	call, err := c.send.build(c.scope(in))
+	call, err := c.send.build(c.newScope(in))
 	if err != nil {
 		return Call{}, fmt.Errorf("adapter.%w", err)
 	}
 	if name := c.KeyHeader(); name != "" {
 		call.Header = append(call.Header, [2]string{name, string(c.KeySent(in.IdempotencyKey))})
 	}
-	state, err := c.precondition(in.Precondition)
+	state, err := c.renderPrecondition(in.Precondition)
 	if err != nil {
 		return Call{}, fmt.Errorf("%w: %w", ErrUnsendable, err)
 	}
@@ -68,7 +68,7 @@ func (c *Contract) HTTPQuery(in Input) (Call, error) {
 	if c.Reconcile == nil || c.Reconcile.query == nil {
 		return Call{}, fmt.Errorf("query: %w", ErrUnsupported)
 	}
-	v := c.scope(in)
+	v := c.newScope(in)
 	call, err := c.Reconcile.query.build(v)
 	// Do not send a query that does not identify the effect, because the response could be about a
 	// different effect.

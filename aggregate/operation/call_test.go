@@ -10,7 +10,7 @@ import (
 )
 
 func TestHTTPSend(t *testing.T) {
-	c := mustCompile(t, chargeText(t))
+	c := mustCompile(t, chargeContractSource(t))
 	in := testInput(t)
 	in.Precondition = events.Raw(`{"etag":"\"v1\""}`)
 	got, err := c.HTTPSend(in)
@@ -101,7 +101,7 @@ func TestRenderErrorOmitsValues(t *testing.T) {
 	}
 }
 
-func TestBody(t *testing.T) {
+func TestBodyExpressionIsRenderedAsJSON(t *testing.T) {
 	cases := []struct{ body, want string }{
 		{"payload", `{"a":[1,2.5,"x",null,true],"n":5}`},
 		{`{"id": effect_id, "n": payload.n + 1, "token": secret.TOKEN, "all": payload.a}`, `{"all":[1,2.5,"x",null,true],"id":"01E","n":6,"token":"tok"}`},
@@ -128,8 +128,8 @@ func TestBody(t *testing.T) {
 }
 
 func TestCheckPrecondition(t *testing.T) {
-	charge := mustCompile(t, chargeText(t))
-	file := mustCompile(t, fileText)
+	charge := mustCompile(t, chargeContractSource(t))
+	file := mustCompile(t, fileContractSource)
 	none := mustCompile(t, minimalContract(""))
 	sum := strings.Repeat("0a", 32)
 	cases := []struct {
@@ -151,7 +151,7 @@ func TestCheckPrecondition(t *testing.T) {
 	}
 }
 
-const fileText = `
+const fileContractSource = `
 name: report
 version: 1
 input: {type: object}
@@ -162,7 +162,7 @@ precondition: {from: precondition.sha256}
 `
 
 func TestFileWrite(t *testing.T) {
-	c := mustCompile(t, fileText)
+	c := mustCompile(t, fileContractSource)
 	write := func(name string) (Write, error) {
 		p := mustPayload(t, string(events.CanonicalOf(map[string]any{"name": name, "text": "hello"})))
 		return c.FileWrite(Input{Payload: p, Precondition: events.Raw(`{"sha256":"` + strings.Repeat("0a", 32) + `"}`)})
@@ -184,14 +184,14 @@ func TestFileWrite(t *testing.T) {
 	if _, err := write(strings.Repeat("a", 300)); !errors.Is(err, ErrUnsendable) {
 		t.Errorf("got %v", err)
 	}
-	plain := mustCompile(t, strings.Replace(fileText, `, content: "payload.text + '\\n'"`, "", 1))
+	plain := mustCompile(t, strings.Replace(fileContractSource, `, content: "payload.text + '\\n'"`, "", 1))
 	if got, err := plain.FileWrite(Input{Payload: mustPayload(t, `{"name":"x"}`)}); err != nil || string(got.Content) != `{"name":"x"}` || got.Expected != "" {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }
 
-func TestPreview(t *testing.T) {
-	c := mustCompile(t, chargeText(t)+"preview:\n  query: {url: \"http://127.0.0.1:8099/accounts/${payload.account}\", headers: {Authorization: \"Bearer ${secret.CHARGE_TOKEN}\"}}\n  show: '{\"balance\": response.json.balance}'\n  guarantees: nothing; the balance may change\n  checked_again: the service checks the balance\n")
+func TestPreviewBuildsRequestAndShowsResponse(t *testing.T) {
+	c := mustCompile(t, chargeContractSource(t)+"preview:\n  query: {url: \"http://127.0.0.1:8099/accounts/${payload.account}\", headers: {Authorization: \"Bearer ${secret.CHARGE_TOKEN}\"}}\n  show: '{\"balance\": response.json.balance}'\n  guarantees: nothing; the balance may change\n  checked_again: the service checks the balance\n")
 	if !c.Supports()["preview"] {
 		t.Error("preview is not supported")
 	}
@@ -233,7 +233,7 @@ func TestScrub(t *testing.T) {
 // A preview request that uses an unsafe HTTP method, such as POST, is never sent, even if the
 // contract has already been registered. A reconciliation query, in contrast, is allowed to use
 // POST.
-func TestPreviewOnlyReads(t *testing.T) {
+func TestPreviewRejectsUnsafeMethods(t *testing.T) {
 	const preview = "preview: {query: {method: METHOD, url: \"http://localhost/charges\"}, show: response.status, guarantees: none, checked_again: all}\n" +
 		"reconcile: {query: {method: METHOD, url: \"http://localhost/charges\"}, rules: [{when: \"true\", not_found: true}]}\n"
 	for method, sent := range map[string]bool{"GET": true, "HEAD": true, "POST": false} {

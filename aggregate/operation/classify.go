@@ -76,13 +76,13 @@ func (v Verdict) NoMatch() string {
 // Classify applies the contract's outcome rules to the service's response to the original request.
 // It returns false if no rule matches, in which case the outcome is unknown.
 func (c *Contract) Classify(r Response, in Input) (Verdict, bool) {
-	return c.match(c.outcomes, c.responseScope(r, in))
+	return c.match(c.outcomes, c.newResponseScope(r, in))
 }
 
 // ClassifyResubmit is like [Contract.Classify] for a request that was resent with the same
 // idempotency key.
 func (c *Contract) ClassifyResubmit(r Response, in Input) (Verdict, bool) {
-	return c.match(c.resubmitRules, c.responseScope(r, in))
+	return c.match(c.resubmitRules, c.newResponseScope(r, in))
 }
 
 // ClassifyQuery classifies a single response to the reconciliation query. It does not conclude that
@@ -91,7 +91,7 @@ func (c *Contract) ClassifyQuery(r Response, in Input) (Verdict, bool) {
 	if c.Reconcile == nil {
 		return Verdict{}, false
 	}
-	v := c.responseScope(r, in)
+	v := c.newResponseScope(r, in)
 	verdict, ok := c.match(c.Reconcile.rules, v)
 	if ok && verdict.claimsAbsence() {
 		next, err := c.nextPage(c.Reconcile.query.origin(), v)
@@ -107,10 +107,10 @@ func (c *Contract) ClassifyQuery(r Response, in Input) (Verdict, bool) {
 
 // match returns the verdict of the first rule that matches the response in v.
 func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
-	scrubber := func(limit int) *Scrubber { return c.scrubberWithin(limit, v.Input, v.response.Tokens) }
+	scrubber := func(limit int) *Scrubber { return c.newScrubberWithLimit(limit, v.Input, v.response.Tokens) }
 	nameless, lacks := "", ""
 	for i := range rules {
-		verdict, ok := rules[i].read(v, scrubber)
+		verdict, ok := rules[i].evaluate(v, scrubber)
 		if ok && verdict.claimsAbsence() && v.response.aborted != "" {
 			return Verdict{Incomplete: v.response.aborted + ".when exceeded the expression evaluation limits on this response, " +
 				"so the response does not prove that the effect is absent"}, false
@@ -130,15 +130,15 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 	return Verdict{Nameless: nameless, Lacks: lacks, Garbled: v.response.garbled}, false
 }
 
-// read evaluates the rule against a response. It returns false if the rule does not match or cannot
-// be evaluated (invariant O6). The rule's `cost` and `result` expressions have no influence on
-// whether it matches, because an invalid cost or result must not change the outcome.
-func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool) {
+// evaluate evaluates the rule against a response. It returns false if the rule does not match or
+// cannot be evaluated (invariant O6). The rule's `cost` and `result` expressions have no influence
+// on whether it matches, because an invalid cost or result must not change the outcome.
+func (r *rule) evaluate(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool) {
 	match, err := r.when.eval(v)
 	if errors.As(err, new(interpreter.EvalCancelledError)) {
 		v.response.aborted = r.name
 	}
-	if err != nil && v.response.isSuccess() && r.when.reads("response", "xml") {
+	if err != nil && v.response.isSuccess() && r.when.readsPath("response", "xml") {
 		// An XML element parses to a different type depending on whether it occurs once or several
 		// times. The condition may have failed for that reason, even though the response contains
 		// the effect (invariant O9).
@@ -160,7 +160,7 @@ func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool
 		}
 		named.ProviderRef = out.ProviderRef
 	}
-	if lacks := r.extractRequired(v, &named, scrub); lacks != "" {
+	if lacks := r.evalRequirements(v, &named, scrub); lacks != "" {
 		return Verdict{Nameless: r.name, Lacks: lacks}, false
 	}
 	for _, term := range r.cost {
@@ -168,25 +168,25 @@ func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool
 		amount, ok := toAmount(value)
 		if err != nil || !ok {
 			out.CostInvalid = true
-			named.invalidCost(term.unit, value, scrub)
+			named.setInvalidCost(term.unit, value, scrub)
 			continue
 		}
 		if out.Cost == nil {
 			out.Cost = events.Amounts{}
 		}
 		out.Cost[term.unit] = amount
-		named.cost(term.unit, amount)
+		named.setCost(term.unit, amount)
 	}
-	if out.Named = named.raw(); out.Named == nil && len(r.audit)+len(r.cleanup) > 0 {
+	if out.Named = named.canonicalJSON(); out.Named == nil && len(r.audit)+len(r.cleanup) > 0 {
 		return Verdict{Nameless: r.name, Lacks: "audit produces values that are too long to record in the log"}, false
 	}
 	if r.result != nil {
-		out.Result, out.ResultError = r.readResult(v, scrubber)
+		out.Result, out.ResultError = r.evaluateResult(v, scrubber)
 	}
 	return out, true
 }
 
-func (r *rule) readResult(v *scope, scrubber func(limit int) *Scrubber) (result events.Raw, problem string) {
+func (r *rule) evaluateResult(v *scope, scrubber func(limit int) *Scrubber) (result events.Raw, problem string) {
 	value, err := r.result.eval(v)
 	if err != nil {
 		return nil, r.name + ".result cannot be computed from the response"
@@ -222,7 +222,7 @@ type parsedBody struct {
 	value any // nil if the body could not be parsed
 }
 
-func (r *responseVars) parsed(body *parsedBody, parse func([]byte) (any, bool)) any {
+func (r *responseVars) parseBodyOnce(body *parsedBody, parse func([]byte) (any, bool)) any {
 	if !body.done {
 		value, ok := parse(r.Body)
 		*body = parsedBody{true, value}
@@ -236,13 +236,13 @@ func (r *responseVars) resolve(name string) (any, bool) {
 	case "response.status":
 		return r.Status, true
 	case "response.headers":
-		return validHeaders(r.Headers), true
+		return filterValidHeaders(r.Headers), true
 	case "response.text":
 		return strings.ToValidUTF8(string(r.Body), "\uFFFD"), true
 	case "response.json":
-		return r.parsed(&r.json, decodeLenient), true
+		return r.parseBodyOnce(&r.json, decodeLenient), true
 	case "response.xml":
-		return r.parsed(&r.xml, parseXML), true
+		return r.parseBodyOnce(&r.xml, parseXML), true
 	case "response.links":
 		return parseLinks(r.Headers["link"]), true
 	default:
@@ -250,7 +250,7 @@ func (r *responseVars) resolve(name string) (any, bool) {
 	}
 }
 
-func validHeaders(headers map[string]string) map[string]string {
+func filterValidHeaders(headers map[string]string) map[string]string {
 	out := make(map[string]string, len(headers))
 	for name, value := range headers {
 		if utf8.ValidString(name) && utf8.ValidString(value) {

@@ -25,7 +25,7 @@ func formatVerdict(v Verdict, ok bool) string {
 // The first matching rule determines the outcome. A rule that cannot be evaluated does not match,
 // and if no rule matches, the outcome is unknown (invariant O6).
 func TestClassify(t *testing.T) {
-	c := mustCompile(t, chargeText(t))
+	c := mustCompile(t, chargeContractSource(t))
 	cases := []struct {
 		status int64
 		body   string
@@ -63,7 +63,7 @@ func TestClassify(t *testing.T) {
 }
 
 // A computed cost such as 1e300 or 2^53 is invalid even though CEL can represent it.
-func TestClassifyComputedCost(t *testing.T) {
+func TestComputedCostMustBeInRange(t *testing.T) {
 	for expression, valid := range map[string]bool{
 		"double(response.json.n) * 1e300": false, "9007199254740991 + response.json.n": false, "response.json.n / 0": false,
 		"0.0 / 0.0": false, "response.json.n": true, "double(response.json.n)": true,
@@ -76,7 +76,7 @@ func TestClassifyComputedCost(t *testing.T) {
 	}
 }
 
-func TestRuleVariables(t *testing.T) {
+func TestRulesCanReadResponseAndRequestVariables(t *testing.T) {
 	for _, when := range []string{
 		`response.headers["x-request"] == "r1"`, `"x-none" in response.headers == false`, `response.text.contains("hello")`,
 		`payload.account == "acct_1" && resource == "account/acct_1"`, `effect_id == "01E" && idempotency_key == "ek_1"`,
@@ -99,7 +99,7 @@ func TestRuleVariables(t *testing.T) {
 
 // A placeholder value such as null, "" or "-" is not a valid provider reference, so the rule does
 // not match (invariant O9). A numeric reference is recorded without losing any digits.
-func TestReference(t *testing.T) {
+func TestPlaceholderIsNotAProviderReference(t *testing.T) {
 	c := mustCompile(t, minimalContract("outcomes:\n  - {when: response.status == 200, outcome: succeeded, provider_ref: response.json.id}\n"+
 		"  - {when: response.json.error == 'card_declined', outcome: failed}\n"))
 	for id, want := range map[string]string{
@@ -120,8 +120,8 @@ func TestReference(t *testing.T) {
 
 // A query response is not classified as "not found" if it contains an item without an ID, or if it
 // is an HTML page instead of JSON (invariant O9).
-func TestNotFoundNeedsValidResponse(t *testing.T) {
-	c := mustCompile(t, chargeText(t))
+func TestMalformedResponseDoesNotMeanNotFound(t *testing.T) {
+	c := mustCompile(t, chargeContractSource(t))
 	for body, notFound := range map[string]bool{
 		`{"items":[]}`: true, `{}`: true, `{"items":[{}]}`: false, `{"items":[{"id":null}]}`: false, `<html>sign in</html>`: false, ``: true,
 	} {
@@ -132,7 +132,7 @@ func TestNotFoundNeedsValidResponse(t *testing.T) {
 }
 
 func TestClassifyQuery(t *testing.T) {
-	c := mustCompile(t, chargeText(t))
+	c := mustCompile(t, chargeContractSource(t))
 	cases := []struct {
 		status int64
 		body   string
@@ -163,7 +163,7 @@ func TestClassifyQuery(t *testing.T) {
 
 // A rejected resubmission proves nothing about the first request.
 func TestClassifyResubmit(t *testing.T) {
-	c := mustCompile(t, chargeText(t))
+	c := mustCompile(t, chargeContractSource(t))
 	if v, ok := c.ClassifyResubmit(Response{Status: 400}, testInput(t)); ok {
 		t.Errorf("got %+v", v)
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// chargeText returns the source of the example "charge" contract from section 13 of the
+// chargeContractSource returns the source of the example "charge" contract from section 13 of the
 // specification.
-func chargeText(t testing.TB) string {
+func chargeContractSource(t testing.TB) string {
 	t.Helper()
 	b, err := os.ReadFile("testdata/charge.yaml")
 	if err != nil {
@@ -25,7 +25,7 @@ func chargeText(t testing.TB) string {
 // editedContract returns the example contract with one substring replaced.
 func editedContract(t testing.TB, before, after string) string {
 	t.Helper()
-	text := chargeText(t)
+	text := chargeContractSource(t)
 	if strings.Count(text, before) != 1 {
 		t.Fatalf("%q occurs %d times in the example", before, strings.Count(text, before))
 	}
@@ -55,7 +55,7 @@ func mustPayload(t testing.TB, text string) Payload {
 }
 
 func TestCompileExample(t *testing.T) {
-	c := mustCompile(t, chargeText(t))
+	c := mustCompile(t, chargeContractSource(t))
 	if c.Name != "charge" || c.Version != 1 || c.Kind != KindHTTP || c.Payload != PayloadPlain {
 		t.Errorf("got %s %d %s %s", c.Name, c.Version, c.Kind, c.Payload)
 	}
@@ -83,9 +83,9 @@ func TestCompileExample(t *testing.T) {
 
 // A contract's digest does not depend on its formatting, and stays the same across versions of
 // effectd (invariant O1).
-func TestDigest(t *testing.T) {
+func TestDigestIsStableAndIgnoresFormatting(t *testing.T) {
 	const want = "6999bb6ffcc63e8847eccd06864c083933a2a825150d5c7d0294640eb1a5cd0d"
-	text := chargeText(t)
+	text := chargeContractSource(t)
 	if got := mustCompile(t, text).Digest; got != want {
 		t.Errorf("digest %s", got)
 	}
@@ -99,7 +99,7 @@ func TestDigest(t *testing.T) {
 	}
 }
 
-func TestDefaults(t *testing.T) {
+func TestOmittedSettingsUseDefaults(t *testing.T) {
 	c := mustCompile(t, minimalContract(""))
 	if c.Expires != DefaultExpires || c.Timeout != DefaultTimeout || c.Concurrency != DefaultConcurrency || c.Payload != PayloadPlain {
 		t.Errorf("got %s %s %d %s", c.Expires, c.Timeout, c.Concurrency, c.Payload)
@@ -119,7 +119,7 @@ func minimalContract(more string) string {
 	return "name: ping\nversion: 1\ninput: {type: object}\nresource: ping\nadapter:\n  kind: http\n  method: POST\n  url: http://localhost/ping\n" + more
 }
 
-func TestOtherKinds(t *testing.T) {
+func TestCompileNonHTTPAdapters(t *testing.T) {
 	head := "name: job\nversion: 1\ninput: {type: object}\nresource: job\nadapter:\n"
 	sum := strings.Repeat("0a", 32)
 	cases := map[string]string{
@@ -251,7 +251,7 @@ func TestCompileErrors(t *testing.T) {
 	}
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {
-			fault := onlyFault(t, editedContract(t, tc.before, tc.after))
+			fault := requireSingleCompileError(t, editedContract(t, tc.before, tc.after))
 			if fault.Line != tc.line || fault.Key != tc.key || !strings.Contains(fault.Message, tc.want) || fault.File != "charge.yaml" {
 				t.Errorf("got  %s\nwant line %d, key %s: …%s…", fault, tc.line, tc.key, tc.want)
 			}
@@ -259,7 +259,7 @@ func TestCompileErrors(t *testing.T) {
 	}
 }
 
-func onlyFault(t *testing.T, text string) Fault {
+func requireSingleCompileError(t *testing.T, text string) Fault {
 	t.Helper()
 	_, err := Compile("charge.yaml", []byte(text))
 	var faults Faults
@@ -272,7 +272,7 @@ func onlyFault(t *testing.T, text string) Fault {
 	return faults[0]
 }
 
-func TestCompileErrorsForOtherKinds(t *testing.T) {
+func TestCompileErrorsForNonHTTPAdapters(t *testing.T) {
 	head := "name: job\nversion: 1\ninput: {type: object}\nresource: job\nadapter:\n"
 	sum := strings.Repeat("0a", 32)
 	file := head + "  kind: file\n  root: /srv/out\n"
@@ -317,7 +317,7 @@ func TestCompileErrorsForOtherKinds(t *testing.T) {
 	}
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {
-			fault := onlyFault(t, tc.text)
+			fault := requireSingleCompileError(t, tc.text)
 			if fault.Line != tc.line || fault.Key != tc.key || !strings.Contains(fault.Message, tc.want) {
 				t.Errorf("got  %s\nwant line %d, key %s: …%s…", fault, tc.line, tc.key, tc.want)
 			}
@@ -346,7 +346,7 @@ func TestErrorsIdentifyLookalikeCharacters(t *testing.T) {
 
 // Propose rejects a YAML or CEL comment that contains a character, such as U+2028, that looks like
 // a line break but does not end the comment. A byte order mark is ignored.
-func TestFalseLineBreakInComment(t *testing.T) {
+func TestProposeRejectsLookalikeLineBreakInComment(t *testing.T) {
 	for _, end := range []string{"\v", "\f", "\u0085", "\u2028", "\u2029"} {
 		for _, text := range []string{
 			minimalContract("# plain" + end + "payload: protected\n"),
@@ -371,7 +371,7 @@ func TestFalseLineBreakInComment(t *testing.T) {
 // Propose rejects a preview that uses values from the binding, because the preview runs before the
 // binding exists. Compile still accepts such a preview, because the contract may already have been
 // registered (invariant O1).
-func TestProposedPreview(t *testing.T) {
+func TestProposeRejectsInvalidPreview(t *testing.T) {
 	preview := "preview: {query: {url: \"http://localhost/${resource}\"}, show: response.json, guarantees: none, checked_again: all}\n"
 	if _, err := Propose("charge.yaml", []byte(minimalContract(preview))); err != nil {
 		t.Fatal(err)
@@ -418,7 +418,7 @@ func TestAllErrorsAreReportedTogether(t *testing.T) {
 }
 
 func FuzzCompile(f *testing.F) {
-	f.Add(chargeText(f))
+	f.Add(chargeContractSource(f))
 	f.Add(minimalContract("reconcile: {resubmit_same_key: true}\n"))
 	f.Add("a: [")
 	f.Add("? a\n: b")

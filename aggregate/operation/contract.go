@@ -20,7 +20,7 @@ const (
 	KindFile = "file"
 )
 
-// Payload storage modes (SPEC 14).
+// Payload storage modes (specification section 14).
 const (
 	PayloadPlain     = "plain"
 	PayloadProtected = "protected"
@@ -36,7 +36,7 @@ const (
 	maxTimeout     = 10 * time.Minute
 	maxConcurrency = 1024
 	maxRetention   = 10 * 365 * 24 * time.Hour
-	maxNames       = 64 // maximum length of each list of exposed fields, secrets, headers or rules
+	maxListItems   = 64 // maximum length of each list of exposed fields, secrets, headers or rules
 	maxUnits       = 16
 )
 
@@ -101,9 +101,9 @@ type Contract struct {
 	fields        schemaFields
 	refs          []string // payload fields that refer to other effects
 	resource      *template
-	cost          []costTerm // sorted by unit
-	send          *request   // set only for the `http` adapter
-	file          *fileWrite // set only for the `file` adapter
+	cost          []costTerm         // sorted by unit
+	send          *request           // set only for the `http` adapter
+	file          *fileAdapterConfig // set only for the `file` adapter
 	outcomes      []rule
 	resubmitRules []rule
 	referenceUses []referenceUse
@@ -112,7 +112,7 @@ type Contract struct {
 	warnings      []Doubt
 
 	guarantees []events.Guarantee
-	decimals   bool // the schema uses the type "number"; see [Contract.scope]
+	decimals   bool // the schema uses the type "number"; see [Contract.newScope]
 	// If this contract is a copy of a cached contract, `original` points to the cached contract,
 	// with which it shares its compiled parts. Otherwise it is nil.
 	original *Contract
@@ -220,7 +220,7 @@ func CompileIn(format int, file string, source []byte) (*Contract, error) {
 		return c, nil
 	}
 	// Try the stricter rules first, because almost every registered contract passes them.
-	if c, err := propose(format, file, source); err == nil {
+	if c, err := compileProposal(format, file, source); err == nil {
 		return c, nil
 	}
 	c, err := (&compiler{file: file, format: format}).compile(source)
@@ -241,10 +241,10 @@ func Propose(file string, source []byte) (*Contract, error) {
 	case err != nil:
 		return nil, Faults{{File: file, Line: 1, Column: 1, Message: err.Error()}}
 	}
-	return propose(events.NewestLogFormat, file, events.SavedAnew(text))
+	return compileProposal(events.NewestLogFormat, file, events.SavedAnew(text))
 }
 
-func propose(format int, file string, source []byte) (*Contract, error) {
+func compileProposal(format int, file string, source []byte) (*Contract, error) {
 	if c := loadCached(format, file, source, true); c != nil {
 		return c, nil
 	}
@@ -258,11 +258,11 @@ func propose(format int, file string, source []byte) (*Contract, error) {
 func (c *compiler) compile(source []byte) (*Contract, error) {
 	var out *Contract
 	if root := c.parse(source); root != nil {
-		out = c.contract(root)
+		out = c.parseContract(root)
 		out.Text, out.File = string(source), c.file
 		// skip the digest if there were errors, because the values may not be valid JSON
 		if len(c.faults) == 0 {
-			doc := root.json().(map[string]any)
+			doc := root.toJSONValue().(map[string]any)
 			doc["v"] = int64(events.Format)
 			out.Digest = events.DigestOf(doc)
 		}
@@ -273,71 +273,71 @@ func (c *compiler) compile(source []byte) (*Contract, error) {
 	return out, nil
 }
 
-func (c *compiler) contract(root *node) *Contract {
+func (c *compiler) parseContract(root *node) *Contract {
 	keys := c.withFormat2Keys([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
 		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")
-	s := c.section(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response", "webhook")...)
-	c.integer(s.get("format"), 1, 1, 1) // validate the file format version, which must be 1
+	s := c.parseSection(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response", "webhook")...)
+	c.parseIntValue(s.get("format"), 1, 1, 1) // validate the file format version, which must be 1
 	out := &Contract{
 		Format:      c.format,
-		Name:        events.OperationName(c.token(s.need("name"))),
-		Version:     c.integer(s.need("version"), 1, events.MaxAmount, 0),
-		Expires:     c.duration(s.get("expires"), time.Second, maxExpires, DefaultExpires),
-		Timeout:     c.duration(s.get("timeout"), time.Millisecond, maxTimeout, DefaultTimeout),
-		Concurrency: int(c.integer(s.get("concurrency"), 1, maxConcurrency, DefaultConcurrency)),
+		Name:        events.OperationName(c.parseTokenValue(s.requireField("name"))),
+		Version:     c.parseIntValue(s.requireField("version"), 1, events.MaxAmount, 0),
+		Expires:     c.parseDurationValue(s.get("expires"), time.Second, maxExpires, DefaultExpires),
+		Timeout:     c.parseDurationValue(s.get("timeout"), time.Millisecond, maxTimeout, DefaultTimeout),
+		Concurrency: int(c.parseIntValue(s.get("concurrency"), 1, maxConcurrency, DefaultConcurrency)),
 		Payload:     PayloadPlain,
 		Priced:      s.get("cost") != nil,
-		Exposes:     c.names(s.get("exposes"), maxNames, func(string) bool { return true }, ""),
-		Secrets:     c.names(s.get("secrets"), maxNames, secretName.MatchString, "a name such as CHARGE_TOKEN"),
+		Exposes:     c.parseNameList(s.get("exposes"), maxListItems, func(string) bool { return true }, ""),
+		Secrets:     c.parseNameList(s.get("secrets"), maxListItems, secretNamePattern.MatchString, "a name such as CHARGE_TOKEN"),
 	}
 	if n := s.get("description"); n != nil {
-		out.Description = c.str(n)
+		out.Description = c.parseStringValue(n)
 	}
 	if n := s.get("payload"); n != nil {
-		out.Payload = c.oneOf(n, PayloadPlain, PayloadProtected)
+		out.Payload = c.parseEnumValue(n, PayloadPlain, PayloadProtected)
 	}
-	if out.graph, out.Input = c.compileInputSchema(s.need("input")); out.graph != nil {
+	if out.graph, out.Input = c.compileInputSchema(s.requireField("input")); out.graph != nil {
 		out.schema = out.graph.root
 	}
 	c.inputSchema = s.get("input")
-	out.fields = schemaFieldsOf(s.get("input"))
+	out.fields = parseSchemaFields(s.get("input"))
 	c.checkExposes(s.get("exposes"), s.get("input"))
-	out.refs = c.references(s.get("input"), s.get("exposes"))
+	out.refs = c.parseReferenceFields(s.get("input"), s.get("exposes"))
 	out.decimals = c.decimals && c.format >= 2
-	l := &language{secrets: out.Secrets, refs: out.refs, proposed: c.proposed, format: c.format}
-	out.resource = c.target(s.need("resource"), l, boundVars, out.Exposes, segmentEscape)
-	out.Unique = c.unique(s.get("unique"), l, out.Exposes)
-	c.costs(out, s.get("cost"), l)
+	l := &exprCompiler{secrets: out.Secrets, refs: out.refs, proposed: c.proposed, format: c.format}
+	out.resource = c.compileTargetTemplate(s.requireField("resource"), l, payloadVars, out.Exposes, selectSegmentEscaper)
+	out.Unique = c.parseUniqueSection(s.get("unique"), l, out.Exposes)
+	c.parseCostSection(out, s.get("cost"), l)
 	c.parseRequirements(out, s)
-	c.adapter(out, s, l)
+	c.parseAdapter(out, s, l)
 	c.acceptedOnly = out.Exec != nil && out.Exec.Guarantees == ""
-	out.outcomes = c.rules(s.get("outcomes"), l, ruleOutcome)
-	c.reconcile(out, s.get("reconcile"), l)
-	out.Preview = c.preview(s.get("preview"), l, out.Exposes)
-	out.Webhook = c.webhook(s.get("webhook"), l)
-	c.pacing(out, s)
-	c.readOnly(out, s)
-	c.responseRetention(out, s)
-	c.checkSecretsUsed(out, s.get("secrets"))
+	out.outcomes = c.parseRules(s.get("outcomes"), l, ruleOutcome)
+	c.parseReconcile(out, s.get("reconcile"), l)
+	out.Preview = c.parsePreview(s.get("preview"), l, out.Exposes)
+	out.Webhook = c.parseWebhookSection(s.get("webhook"), l)
+	c.parsePacing(out, s)
+	c.parseReadOnly(out, s)
+	c.parseResponseRetention(out, s)
+	c.warnAboutUnusedSecrets(out, s.get("secrets"))
 	out.referenceUses, out.secretUses, out.warnings = l.referenceUses, c.secretUses, c.warnings
 	out.sampled = l.sampled
 	out.computeGuarantees()
 	return out
 }
 
-var secretName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
+var secretNamePattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 
-func segmentEscape(string) func(string) (string, error) { return escapeSegment }
+func selectSegmentEscaper(string) func(string) (string, error) { return escapeSegment }
 
 // checkExposes rejects an exposed field that the schema does not allow, because a misspelled name
 // would hide the real field from the policy.
 func (c *compiler) checkExposes(exposes, input *node) {
-	declared := schemaFieldsOf(input)
+	declared := parseSchemaFields(input)
 	if exposes == nil || !declared.closed {
 		return
 	}
 	for _, item := range exposes.items {
-		if _, named := declared.types[item.text]; item.shape == text && !named {
+		if _, named := declared.types[item.text]; item.shape == stringNode && !named {
 			c.errorf(item, "the input schema has no property with this name")
 		}
 	}
@@ -350,7 +350,7 @@ type schemaFields struct {
 	required []string
 }
 
-func schemaFieldsOf(input *node) schemaFields {
+func parseSchemaFields(input *node) schemaFields {
 	out := schemaFields{types: map[string]string{}}
 	if input == nil {
 		return out
@@ -373,13 +373,13 @@ func schemaFieldsOf(input *node) schemaFields {
 	return out
 }
 
-// target compiles a template that identifies the target of an effect. Every payload field that the
-// template uses must be listed in `exposes` (invariant O4).
-func (c *compiler) target(n *node, l *language, s varSet, exposes []string, escape func(string) func(string) (string, error)) *template {
+// compileTargetTemplate compiles a template that identifies the target of an effect. Every payload
+// field that the template uses must be listed in `exposes` (invariant O4).
+func (c *compiler) compileTargetTemplate(n *node, l *exprCompiler, s varSet, exposes []string, escape func(string) func(string) (string, error)) *template {
 	if n == nil {
 		return nil
 	}
-	t := c.templateAt(n, l, s, escape)
+	t := c.compileEscapedTemplate(n, l, s, escape)
 	if t == nil {
 		return nil
 	}
@@ -394,7 +394,7 @@ func (c *compiler) target(n *node, l *language, s varSet, exposes []string, esca
 // Resource returns the name of the resource that an effect acts on, by rendering the contract's
 // `resource` template with the given payload.
 func (c *Contract) Resource(p Payload) (string, error) {
-	out, err := c.resource.render(c.scope(Input{Payload: p}), &segmentChecker{})
+	out, err := c.resource.render(c.newScope(Input{Payload: p}), &segmentChecker{})
 	if err != nil {
 		return "", fmt.Errorf("resource: %w", err)
 	}

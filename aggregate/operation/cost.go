@@ -24,11 +24,11 @@ type costTerm struct {
 // in this unit, and a contract cannot override that cost.
 const EffectsUnit events.Unit = "effects"
 
-// costTerms compiles a YAML mapping from units to cost expressions, and returns the terms sorted by
-// unit.
-func (c *compiler) costTerms(n *node, l *language, s varSet) []costTerm {
+// compileCostTerms compiles a YAML mapping from units to cost expressions, and returns the terms
+// sorted by unit.
+func (c *compiler) compileCostTerms(n *node, l *exprCompiler, s varSet) []costTerm {
 	var out []costTerm
-	for _, f := range c.mapFields(n, maxUnits) {
+	for _, f := range c.parseMapFields(n, maxUnits) {
 		switch {
 		case events.Unit(f.name) == EffectsUnit:
 			c.errorf(f.value, "the unit \"effects\" is reserved, because the ledger counts it automatically")
@@ -36,7 +36,7 @@ func (c *compiler) costTerms(n *node, l *language, s varSet) []costTerm {
 			c.errorAt(f.line, f.column, f.value.key, "a unit name must be 1 to 64 characters long and contain only a-z, 0-9, "+
 				"\"-\" and \"_\"")
 		}
-		if p := c.expression(f.value, l, s, amountKinds...); p != nil {
+		if p := c.compileExpression(f.value, l, s, amountKinds...); p != nil {
 			out = append(out, costTerm{unit: events.Unit(f.name), program: p, source: f.value.text})
 		}
 	}
@@ -44,8 +44,8 @@ func (c *compiler) costTerms(n *node, l *language, s varSet) []costTerm {
 	return out
 }
 
-func (c *compiler) costs(out *Contract, n *node, l *language) {
-	out.cost = c.costTerms(n, l, boundVars)
+func (c *compiler) parseCostSection(out *Contract, n *node, l *exprCompiler) {
+	out.cost = c.compileCostTerms(n, l, payloadVars)
 	out.Units = make([]events.Unit, len(out.cost))
 	for i, term := range out.cost {
 		out.Units[i] = term.unit
@@ -65,7 +65,7 @@ func (c *Contract) BoundText() map[events.Unit]string {
 // Bound returns an error that wraps [ErrUnbounded] and names the unit.
 func (c *Contract) Bound(p Payload) (events.Amounts, error) {
 	out := make(events.Amounts, len(c.cost))
-	v := c.scope(Input{Payload: p})
+	v := c.newScope(Input{Payload: p})
 	for _, term := range c.cost {
 		value, err := term.program.eval(v)
 		if err != nil {

@@ -122,7 +122,7 @@ func TestEvaluationIsBounded(t *testing.T) {
 
 // Maps are always iterated in key order, whether they come from the payload or from a map literal
 // (invariant O7).
-func TestMapsAreOrdered(t *testing.T) {
+func TestMapsAreIteratedInKeyOrder(t *testing.T) {
 	given := `payload.m.map(k, k).join("")`
 	written := `{"h": 1, "b": 1, "d": 1, "a": 1, "g": 1, "c": 1, "f": 1, "e": 1}.map(k, k).join("")`
 	nested := `[{"h": 1, "b": 1, "d": 1, "a": 1, "g": 1, "c": 1, "f": 1, "e": 1}].map(m, m.map(k, k).join(""))[0]`

@@ -22,7 +22,7 @@ func (c *Contract) sentSecrets() []string {
 	case c.send != nil:
 		return c.send.secrets
 	case c.MCP != nil:
-		return c.MCP.secrets(c.Secrets)
+		return c.MCP.secretNames(c.Secrets)
 	case c.Exec != nil && c.Exec.SecretsInEnv:
 		return c.Secrets
 	default:
@@ -37,10 +37,10 @@ func (c *Contract) ExecEnv(secret func(name string) (string, bool)) (env []strin
 	if c.Exec == nil {
 		return nil, nil
 	}
-	return secretEnv(c.sentSecrets(), secret)
+	return buildSecretEnv(c.sentSecrets(), secret)
 }
 
-func secretEnv(names []string, secret func(name string) (string, bool)) (env []string, err error) {
+func buildSecretEnv(names []string, secret func(name string) (string, bool)) (env []string, err error) {
 	for _, name := range names {
 		value, ok := secret(name)
 		if !ok {

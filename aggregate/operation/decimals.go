@@ -82,13 +82,13 @@ func itemSchemas(of []*jsonschema.Schema, i int) (out []*jsonschema.Schema) {
 			out = append(out, s.Items2020)
 		}
 	}
-	return orUnevaluated(out, of, func(s *jsonschema.Schema) *jsonschema.Schema { return s.UnevaluatedItems })
+	return fallBackToUnevaluated(out, of, func(s *jsonschema.Schema) *jsonschema.Schema { return s.UnevaluatedItems })
 }
 
-// orUnevaluated returns the subschemas in `about` if any of them is non-nil. Otherwise it falls
-// back to the `unevaluatedItems` or `unevaluatedProperties` schemas, which it gets by calling
+// fallBackToUnevaluated returns the subschemas in `about` if any of them is non-nil. Otherwise it
+// falls back to the `unevaluatedItems` or `unevaluatedProperties` schemas, which it gets by calling
 // `rest` on each parent schema in `of`.
-func orUnevaluated(about, of []*jsonschema.Schema, rest func(*jsonschema.Schema) *jsonschema.Schema) []*jsonschema.Schema {
+func fallBackToUnevaluated(about, of []*jsonschema.Schema, rest func(*jsonschema.Schema) *jsonschema.Schema) []*jsonschema.Schema {
 	if slices.ContainsFunc(about, func(s *jsonschema.Schema) bool { return s != nil }) {
 		return about
 	}
@@ -111,12 +111,12 @@ func memberSchemas(of []*jsonschema.Schema, name string) (out []*jsonschema.Sche
 			out = append(out, rest)
 		}
 	}
-	return orUnevaluated(out, of, func(s *jsonschema.Schema) *jsonschema.Schema { return s.UnevaluatedProperties })
+	return fallBackToUnevaluated(out, of, func(s *jsonschema.Schema) *jsonschema.Schema { return s.UnevaluatedProperties })
 }
 
-// decimalToString returns an option that makes CEL's `string()` function format doubles the same
-// way as JSON. Without it, CEL would format a number such as 1234567.5 in exponent notation.
-func decimalToString() cel.EnvOption {
+// decimalToStringOption returns an option that makes CEL's `string()` function format doubles the
+// same way as JSON. Without it, CEL would format a number such as 1234567.5 in exponent notation.
+func decimalToStringOption() cel.EnvOption {
 	return cel.Function(overloads.TypeConvertString, cel.Overload(overloads.DoubleToString, []*cel.Type{cel.DoubleType}, cel.StringType,
 		cel.UnaryBinding(func(v ref.Val) ref.Val {
 			text, err := toTemplateText(v)

@@ -26,16 +26,16 @@ const (
 type nodeKind uint8
 
 const (
-	null nodeKind = iota
-	text
-	integer
-	double
-	boolean
-	list
-	object
+	nullNode nodeKind = iota
+	stringNode
+	integerNode
+	doubleNode
+	booleanNode
+	listNode
+	objectNode
 )
 
-var nodeKindNames = [...]string{null: "nothing", text: "a string", integer: "an integer", double: "a number", boolean: "true or false", list: "a list", object: "a mapping"}
+var nodeKindNames = [...]string{nullNode: "nothing", stringNode: "a string", integerNode: "an integer", doubleNode: "a number", booleanNode: "true or false", listNode: "a list", objectNode: "a mapping"}
 
 func (s nodeKind) String() string { return nodeKindNames[s] }
 
@@ -71,19 +71,19 @@ func (n *node) get(name string) *node {
 	return nil
 }
 
-// json converts n to a value that can be encoded as JSON.
-func (n *node) json() any {
+// toJSONValue converts n to a value that can be encoded as JSON.
+func (n *node) toJSONValue() any {
 	switch n.shape {
-	case list:
+	case listNode:
 		out := make([]any, len(n.items))
 		for i, item := range n.items {
-			out[i] = item.json()
+			out[i] = item.toJSONValue()
 		}
 		return out
-	case object:
+	case objectNode:
 		out := make(map[string]any, len(n.fields))
 		for _, f := range n.fields {
-			out[f.name] = f.value.json()
+			out[f.name] = f.value.toJSONValue()
 		}
 		return out
 	default:
@@ -106,7 +106,7 @@ func (c *compiler) parse(source []byte) *node {
 		c.errorAt(line, column, "", "the document is nested more than %d levels deep", maxDepth)
 		return nil
 	}
-	if line, by := findFalseCommentBreak(tokens); by != "" && c.proposed {
+	if line, by := findFalseLineBreakInYAML(tokens); by != "" && c.proposed {
 		c.errorAt(line, 1, "", "%s", falseLineBreakMessage(by))
 		return nil
 	}
@@ -124,7 +124,7 @@ func (c *compiler) parse(source []byte) *node {
 		c.errorAt(line, column, "", "%s", events.WithLookalike(message, string(source), line))
 		return nil
 	}
-	return c.document(file)
+	return c.convertDocument(file)
 }
 
 // Unquoted adds a hint to an error message from the YAML library. It recognizes tabs, Markdown code
@@ -153,24 +153,24 @@ func parseYAML(tokens token.Tokens) (file *ast.File, err error) {
 	return parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
 }
 
-func (c *compiler) document(file *ast.File) *node {
+func (c *compiler) convertDocument(file *ast.File) *node {
 	var root *node
 	for _, doc := range file.Docs {
 		if doc == nil || doc.Body == nil {
 			continue
 		}
 		if root != nil {
-			line, column := positionOf(doc.Body)
+			line, column := nodePosition(doc.Body)
 			c.errorAt(line, column, "", "found a second YAML document, but a file can contain only one contract")
 			return nil
 		}
-		root = c.node(doc.Body, "", 0)
+		root = c.convertNode(doc.Body, "", 0)
 	}
 	if root == nil {
 		c.errorAt(1, 1, "", "the file contains no contract")
 		return nil
 	}
-	if root.shape != object {
+	if root.shape != objectNode {
 		c.errorf(root, "must be a mapping, got %s", root.shape)
 		return nil
 	}
@@ -185,18 +185,18 @@ func falseLineBreakMessage(by string) string {
 	return by + " is not a line break in YAML, so it does not end this comment; save the file with LF or CRLF line endings"
 }
 
-func positionOf(n ast.Node) (line, column int) {
+func nodePosition(n ast.Node) (line, column int) {
 	if tk := n.GetToken(); tk != nil && tk.Position != nil {
 		return tk.Position.Line, tk.Position.Column
 	}
 	return 1, 1
 }
 
-func (c *compiler) node(n ast.Node, key string, depth int) *node {
+func (c *compiler) convertNode(n ast.Node, key string, depth int) *node {
 	if n == nil {
 		return &node{line: 1, column: 1, key: key}
 	}
-	line, column := positionOf(n)
+	line, column := nodePosition(n)
 	out := &node{line: line, column: column, key: key}
 	if depth > maxDepth {
 		c.markInvalid(out, fmt.Sprintf("the document is nested more than %d levels deep", maxDepth))
@@ -204,24 +204,24 @@ func (c *compiler) node(n ast.Node, key string, depth int) *node {
 	}
 	switch n := n.(type) {
 	case *ast.MappingNode:
-		c.mapping(out, n.Values, depth)
+		c.convertMapping(out, n.Values, depth)
 	case *ast.MappingValueNode:
-		c.mapping(out, []*ast.MappingValueNode{n}, depth)
+		c.convertMapping(out, []*ast.MappingValueNode{n}, depth)
 	case *ast.SequenceNode:
-		out.shape = list
+		out.shape = listNode
 		for i, item := range n.Values {
-			out.items = append(out.items, c.node(item, fmt.Sprintf("%s[%d]", key, i), depth+1))
+			out.items = append(out.items, c.convertNode(item, fmt.Sprintf("%s[%d]", key, i), depth+1))
 		}
 	default:
-		c.scalar(out, n)
+		c.convertScalar(out, n)
 	}
 	return out
 }
 
-func (c *compiler) mapping(out *node, values []*ast.MappingValueNode, depth int) {
-	out.shape = object
+func (c *compiler) convertMapping(out *node, values []*ast.MappingValueNode, depth int) {
+	out.shape = objectNode
 	for i, v := range values {
-		line, column := positionOf(v.Key)
+		line, column := nodePosition(v.Key)
 		if i == 0 {
 			out.line, out.column = line, column
 		}
@@ -236,8 +236,8 @@ func (c *compiler) mapping(out *node, values []*ast.MappingValueNode, depth int)
 			c.errorAt(line, column, joinKey(out.key, name.Value), "duplicate key")
 			continue
 		}
-		child := c.node(v.Value, joinKey(out.key, name.Value), depth+1)
-		if child.shape == object || child.shape == list || child.shape == null {
+		child := c.convertNode(v.Value, joinKey(out.key, name.Value), depth+1)
+		if child.shape == objectNode || child.shape == listNode || child.shape == nullNode {
 			child.line, child.column = line, column
 		}
 		out.fields = append(out.fields, field{name: name.Value, line: line, column: column, value: child})
@@ -259,34 +259,34 @@ func (c *compiler) checkAmbiguity(key string, n ast.Node) {
 		return
 	}
 	if why := Ambiguity(n.GetToken()); why != "" {
-		line, column := positionOf(n)
+		line, column := nodePosition(n)
 		c.errorAt(line, column, key, "%s", why)
 	}
 }
 
-func (c *compiler) scalar(out *node, n ast.Node) {
+func (c *compiler) convertScalar(out *node, n ast.Node) {
 	c.checkAmbiguity(out.key, n)
 	switch n := n.(type) {
 	case *ast.NullNode:
-		out.shape = null
+		out.shape = nullNode
 	case *ast.StringNode:
-		out.shape, out.text, out.value = text, n.Value, n.Value
+		out.shape, out.text, out.value = stringNode, n.Value, n.Value
 		if c.proposed && n.Token.Type == token.StringType && hasSmartQuotes(n.Value) {
 			c.errorf(out, "the value is enclosed in typographic quotes, which YAML treats as part of the value: %s", events.Lookalike(n.Value))
 		}
 	case *ast.LiteralNode:
-		out.shape, out.text, out.value = text, n.Value.Value, n.Value.Value
+		out.shape, out.text, out.value = stringNode, n.Value.Value, n.Value.Value
 	case *ast.BoolNode:
-		out.shape, out.text, out.value = boolean, n.Token.Value, n.Value
+		out.shape, out.text, out.value = booleanNode, n.Token.Value, n.Value
 	case *ast.IntegerNode:
-		out.shape, out.text = integer, n.Token.Value
-		v, ok := exactInteger(n.Value)
+		out.shape, out.text = integerNode, n.Token.Value
+		v, ok := toSafeInteger(n.Value)
 		if !ok {
 			c.markInvalid(out, "integer beyond ±(2^53−1)")
 		}
 		out.value = v
 	case *ast.FloatNode:
-		out.shape, out.text, out.value = double, n.Token.Value, n.Value
+		out.shape, out.text, out.value = doubleNode, n.Token.Value, n.Value
 		if math.IsInf(n.Value, 0) || math.Abs(n.Value) > float64(events.MaxAmount) {
 			c.markInvalid(out, "number beyond ±(2^53−1)")
 		}
@@ -309,7 +309,7 @@ func (c *compiler) markInvalid(n *node, message string) {
 	n.invalid = true
 }
 
-func exactInteger(v any) (int64, bool) {
+func toSafeInteger(v any) (int64, bool) {
 	switch v := v.(type) {
 	case int64:
 		return v, v >= -events.MaxAmount

@@ -57,7 +57,7 @@ func newBaseEnv(format int) *cel.Env {
 	}
 	if exact {
 		subset.AddExcludedFunctions(env.NewFunction(overloads.TypeConvertString, env.NewOverload(overloads.DoubleToString, nil, nil)))
-		opts = append(opts, decimalToString())
+		opts = append(opts, decimalToStringOption())
 	}
 	if format >= 3 {
 		opts = append(opts, format3Library()...)
@@ -66,9 +66,9 @@ func newBaseEnv(format int) *cel.Env {
 	return mustEnv(e, err)
 }
 
-// environment returns the CEL environment that declares the variables in s. It does not declare
+// cachedEnv returns the CEL environment that declares the variables in s. It does not declare
 // secrets, which are added by [withSecrets].
-func environment(s varSet, format int) *cel.Env {
+func cachedEnv(s varSet, format int) *cel.Env {
 	key := envKey{s, min(max(format, 1), len(baseEnvs))}
 	if e, ok := environments.Load(key); ok {
 		return e.(*cel.Env)
@@ -122,7 +122,8 @@ func withSecrets(e *cel.Env, names []string) *cel.Env {
 
 func mustEnv(e *cel.Env, err error) *cel.Env {
 	if err != nil {
-		panic(fmt.Sprintf("operation: cannot create the CEL environment: %v", err)) // programming error
+		// programming error
+		panic(fmt.Sprintf("operation: cannot create the CEL environment: %v", err))
 	}
 	return e
 }

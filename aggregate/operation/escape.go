@@ -15,9 +15,10 @@ import (
 func escapePath(s string) (string, error)  { return url.PathEscape(s), nil }
 func escapeQuery(s string) (string, error) { return url.QueryEscape(s), nil }
 
-// escapeLine returns s unchanged for use in a header value. It returns an error if s contains a
-// control character other than a tab, because headers have no way to escape such characters.
-func escapeLine(s string) (string, error) {
+// escapeHeaderValue returns s unchanged for use in a header value. It returns an error if s
+// contains a control character other than a tab, because headers have no way to escape such
+// characters.
+func escapeHeaderValue(s string) (string, error) {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' && c != '\t' || c == 0x7f {
 			return "", errors.New("contains a control character, which is not allowed in a header")
@@ -82,15 +83,15 @@ type segmentChecker struct {
 	ended    bool // the end of the path has been reached
 }
 
-func (c *segmentChecker) markValue() {
+func (c *segmentChecker) recordSubstitution() {
 	if c != nil {
 		c.hasValue = true
 	}
 }
 
-// literal scans out[from:], the literal text that was just appended, and checks each path segment
-// that ends within that text.
-func (c *segmentChecker) literal(out []byte, from int) error {
+// scanLiteral scans out[from:], the literal text that was just appended, and checks each path
+// segment that ends within that text.
+func (c *segmentChecker) scanLiteral(out []byte, from int) error {
 	if c == nil {
 		return nil
 	}
@@ -99,7 +100,7 @@ func (c *segmentChecker) literal(out []byte, from int) error {
 		if c.ended || out[i] != '/' && !query {
 			continue
 		}
-		if err := c.close(out[:i]); err != nil {
+		if err := c.checkSegment(out[:i]); err != nil {
 			return err
 		}
 		c.start, c.hasValue, c.ended = i+1, false, query
@@ -107,16 +108,16 @@ func (c *segmentChecker) literal(out []byte, from int) error {
 	return nil
 }
 
-func (c *segmentChecker) end(out []byte) error {
+func (c *segmentChecker) finish(out []byte) error {
 	if c == nil || c.ended {
 		return nil
 	}
-	return c.close(out)
+	return c.checkSegment(out)
 }
 
 var errInvalidPathSegment = errors.New(`a path segment is empty, "." or ".."`)
 
-func (c *segmentChecker) close(out []byte) error {
+func (c *segmentChecker) checkSegment(out []byte) error {
 	if !c.hasValue {
 		return nil
 	}

@@ -99,7 +99,7 @@ func TestValuesCannotChangeResourceStructure(t *testing.T) {
 	}
 }
 
-func TestResourceValues(t *testing.T) {
+func TestResourceAcceptsOnlyScalarValuesWithinSizeLimit(t *testing.T) {
 	resource := func(payload string) string {
 		got, err := mustCompile(t, injectionContract).Resource(mustPayload(t, payload))
 		if err != nil {

@@ -48,32 +48,32 @@ type examiner struct {
 // Examine evaluates every expression of a proposed contract on sample inputs.
 func Examine(c *Contract) Examination {
 	x := &examiner{Contract: c, root: (&compiler{format: c.Format}).parse([]byte(c.Text))}
-	samples := c.samples()
+	samples := c.generateSamples()
 	for i := range samples {
 		samples[i].Payload = c.withSampleReferences(samples[i].Payload)
 	}
 	x.out.Payloads = len(samples)
 	if len(samples) == 0 {
-		x.reportDoubt("input", "cannot generate a payload that satisfies this schema, so no expression was tested", "add a valid payload to \"examples\" at the "+
+		x.reportProblem("input", "cannot generate a payload that satisfies this schema, so no expression was tested", "add a valid payload to \"examples\" at the "+
 			"top level of the input schema", true)
 		x.out.Doubts = append(x.out.Doubts, c.warnings...)
 		return x.out
 	}
 	x.precondition = x.choosePrecondition(samples[0])
 	for _, s := range samples {
-		x.checkTarget(s)
+		x.checkResourceKeyAndCost(s)
 		x.checkRequests(s)
 	}
 	x.checkRules("outcomes", c.outcomes, samples)
 	x.checkAmbiguousStatuses(samples[0])
-	x.checkRepeatedMethod(samples[0])
+	x.checkNotFoundAfterProxyRetry(samples[0])
 	if r := c.Reconcile; r != nil {
 		x.checkRules("reconcile.rules", r.rules, samples)
 		if x.find("reconcile.resubmit_rules") != nil {
 			x.checkRules("reconcile.resubmit_rules", c.resubmitRules, samples)
 		}
 		if next := x.find("reconcile.query.next"); next != nil {
-			x.checkExpression(next.key, r.query.next, x.sampleResponses(next, samples[0]), samples)
+			x.checkExpression(next.key, r.query.next, x.buildSampleResponses(next, samples[0]), samples)
 		}
 		for i := range r.rules {
 			x.checkListRule(&r.rules[i])
@@ -84,23 +84,23 @@ func Examine(c *Contract) Examination {
 	return x.out
 }
 
-// reportDoubt records a problem at a contract key, unless that key already has a problem of equal
+// reportProblem records a problem at a contract key, unless that key already has a problem of equal
 // or higher severity.
-func (x *examiner) reportDoubt(key, message, next string, warning bool) {
+func (x *examiner) reportProblem(key, message, next string, warning bool) {
 	if slices.ContainsFunc(x.out.Doubts, func(d Doubt) bool { return d.Key == key && (!d.Warning || warning) }) {
 		return
 	}
 	// Ignore evaluation failures in expressions that read the result of a referenced effect.
 	// Results do not have a schema, so the sample result is only a guess, and the failure does not
 	// mean that the contract is wrong.
-	if n := x.find(key); n != nil && strings.HasPrefix(message, "cannot be evaluated") && readsResult.MatchString(n.text) {
+	if n := x.find(key); n != nil && strings.HasPrefix(message, "cannot be evaluated") && referenceResultPattern.MatchString(n.text) {
 		return
 	}
 	x.out.Doubts = slices.DeleteFunc(x.out.Doubts, func(d Doubt) bool { return d.Key == key })
 	x.add(key, message, next, warning)
 }
 
-var readsResult = regexp.MustCompile(`\breferences\b\S*\bresult\b`)
+var referenceResultPattern = regexp.MustCompile(`\breferences\b\S*\bresult\b`)
 
 // add records a problem at key without checking whether one has already been reported there.
 func (x *examiner) add(key, message, next string, warning bool) {
@@ -145,23 +145,23 @@ func (s sample) hint() string {
 	return "make the expression handle every payload that the input schema allows, or make the schema stricter"
 }
 
-// checkTarget evaluates the resource, business key and cost bound for the sample payload, and
-// reports any failures.
-func (x *examiner) checkTarget(s sample) {
+// checkResourceKeyAndCost evaluates the resource, business key and cost bound for the sample
+// payload, and reports any failures.
+func (x *examiner) checkResourceKeyAndCost(s sample) {
 	if _, err := x.Resource(s.Payload); err != nil {
 		x.reportRenderError("resource", err, s)
 	}
 	if _, err := x.BusinessKey(s.Payload); err != nil {
 		x.reportRenderError("unique.key", err, s)
 	}
-	v := x.scope(Input{Payload: s.Payload})
+	v := x.newScope(Input{Payload: s.Payload})
 	for _, term := range x.cost {
 		key := "cost." + string(term.unit)
 		value, err := term.program.eval(v)
 		if err != nil {
-			x.reportDoubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
+			x.reportProblem(key, "cannot be evaluated "+s.describe(), s.hint(), false)
 		} else if _, ok := toAmount(value); !ok {
-			x.reportDoubt(key, "the cost is not an integer from 0 to 2^53−1 "+s.describe(), "round the cost up, as in int(payload.amount "+
+			x.reportProblem(key, "the cost is not an integer from 0 to 2^53−1 "+s.describe(), "round the cost up, as in int(payload.amount "+
 				"* 100 + 0.999), or make the input schema stricter", false)
 		}
 	}
@@ -171,20 +171,20 @@ func (x *examiner) checkTarget(s sample) {
 // evaluate is reported as an error. A value that is deliberately rejected, such as an empty path
 // segment, is reported only as a warning.
 func (x *examiner) reportRenderError(key string, err error, s sample) {
-	if errors.Is(err, errExpression) || errors.Is(err, errBody) {
-		x.reportDoubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
+	if errors.Is(err, errTemplateExpressionFailed) || errors.Is(err, errValueExpressionFailed) {
+		x.reportProblem(key, "cannot be evaluated "+s.describe(), s.hint(), false)
 		return
 	}
 	message := err.Error()
 	if i := strings.LastIndex(message, ": "); i >= 0 {
 		message = message[i+2:]
 	}
-	x.reportDoubt(key, "the value is refused "+s.describe()+": "+message, "add a constraint such as \"minLength: 1\" to the input schema, so "+
+	x.reportProblem(key, "the value is refused "+s.describe()+": "+message, "add a constraint such as \"minLength: 1\" to the input schema, so "+
 		"that callers get the error earlier", true)
 }
 
-// input returns an [Input] that describes a hypothetical effect with the sample's payload.
-func (x *examiner) input(s sample) Input {
+// sampleInput returns an [Input] that describes a hypothetical effect with the sample's payload.
+func (x *examiner) sampleInput(s sample) Input {
 	resource, _ := x.Resource(s.Payload)
 	return Input{Payload: s.Payload, Precondition: x.precondition, Resource: resource, EffectID: "01JZ8M6B7C8D9E0F1G2H3J4K5M", IdempotencyKey: events.IdempotencyKey("ek_" + events.ZeroDigest),
 		ProviderRef: "ref-1", SentAt: time.Unix(1_700_000_000, 0), Secret: func(string) (string, bool) { return "secret", true }}
@@ -198,11 +198,11 @@ func (x *examiner) choosePrecondition(s sample) (chosen events.Raw) {
 		return nil
 	}
 	for _, filler := range []any{"x1", "1", int64(1), string(events.ZeroDigest)} {
-		in := x.input(s)
+		in := x.sampleInput(s)
 		if in.Precondition = x.samplePrecondition(filler); x.CheckPrecondition(in.Precondition) != nil {
 			continue
 		}
-		if len(x.buildErrors(in)) == 0 {
+		if len(x.tryBuildRequests(in)) == 0 {
 			return in.Precondition
 		}
 		if chosen == nil {
@@ -212,9 +212,9 @@ func (x *examiner) choosePrecondition(s sample) (chosen events.Raw) {
 	return chosen
 }
 
-// buildErrors tries to build the contract's send, query and preview requests. It returns a map from
-// each contract key that failed to its error.
-func (x *examiner) buildErrors(in Input) map[string]error {
+// tryBuildRequests tries to build the contract's send, query and preview requests. It returns a map
+// from each contract key that failed to its error.
+func (x *examiner) tryBuildRequests(in Input) map[string]error {
 	_, send := x.HTTPSend(in)
 	_, write := x.FileWrite(in)
 	_, call := x.ToolCall(in)
@@ -234,27 +234,27 @@ func (x *examiner) buildErrors(in Input) map[string]error {
 // sample precondition. If the precondition is optional, it also checks that they can be built
 // without one.
 func (x *examiner) checkRequests(s sample) {
-	in, p := x.input(s), x.Precondition
+	in, p := x.sampleInput(s), x.Precondition
 	if p != nil && p.Required && in.Precondition == nil {
 		return // no sample could be generated for the required precondition
 	}
-	failed := x.buildErrors(in)
+	failed := x.tryBuildRequests(in)
 	for key, err := range failed {
 		x.reportRenderError(key, err, s)
 	}
 	if p != nil && !p.Required {
 		without := in
 		without.Precondition = nil
-		for key := range x.buildErrors(without) {
+		for key := range x.tryBuildRequests(without) {
 			if len(failed) == 0 {
-				x.reportDoubt(key, "cannot be evaluated for a request without a precondition, so the outcome of such a "+
+				x.reportProblem(key, "cannot be evaluated for a request without a precondition, so the outcome of such a "+
 					"request is always no_effect", "set \"precondition.required\" to true", true)
 			}
 		}
 	}
 	in.ProviderRef = ""
 	if _, err := x.HTTPQuery(in); errors.Is(err, ErrNameless) && x.Reconcile.AutoFor == 0 {
-		x.reportDoubt("reconcile.query", "the query identifies the effect only by provider_ref, which comes from the service's response; "+
+		x.reportProblem("reconcile.query", "the query identifies the effect only by provider_ref, which comes from the service's response; "+
 			"if that response is lost, the effect stays unknown", "change the query to use idempotency_key", true)
 	}
 }
@@ -276,9 +276,9 @@ func (x *examiner) checkRules(key string, rules []rule, samples []sample) {
 		if at == nil {
 			continue
 		}
-		responses := x.sampleResponses(at, samples[0])
+		responses := x.buildSampleResponses(at, samples[0])
 		matching := slices.DeleteFunc(slices.Clone(responses), func(a Response) bool {
-			v, err := r.when.eval(x.scopeFor(samples[0], a))
+			v, err := r.when.eval(x.sampleScope(samples[0], a))
 			return err != nil || v != types.True
 		})
 		if len(matching) == 0 {
@@ -287,18 +287,18 @@ func (x *examiner) checkRules(key string, rules []rule, samples []sample) {
 		}
 		x.out.Rules++
 		for _, s := range samples {
-			if _, err := r.when.eval(x.scopeFor(s, matching[0])); err != nil {
-				x.reportDoubt(r.name+".when", "cannot be evaluated "+s.describe()+", so the rule does not match", s.hint(), false)
+			if _, err := r.when.eval(x.sampleScope(s, matching[0])); err != nil {
+				x.reportProblem(r.name+".when", "cannot be evaluated "+s.describe()+", so the rule does not match", s.hint(), false)
 			}
 		}
-		for name, p := range r.terms() {
+		for name, p := range r.expressionsByKey() {
 			x.checkExpression(r.name+"."+name, p, matching, samples)
 		}
 	}
 }
 
-// terms returns all of the rule's expressions except `when`, indexed by contract key.
-func (r *rule) terms() map[string]*program {
+// expressionsByKey returns all of the rule's expressions except `when`, indexed by contract key.
+func (r *rule) expressionsByKey() map[string]*program {
 	out := map[string]*program{}
 	if r.providerRef != nil {
 		out["provider_ref"] = r.providerRef
@@ -322,16 +322,16 @@ func (r *rule) terms() map[string]*program {
 // response for which the expression succeeds with every sample payload. The expression must also
 // work regardless of whether the numbers in the response are integers or decimals.
 func (x *examiner) checkExpression(key string, p *program, responses []Response, samples []sample) {
-	fails := func(s sample, a Response) bool { _, err := p.eval(x.scopeFor(s, a)); return err != nil }
+	fails := func(s sample, a Response) bool { _, err := p.eval(x.sampleScope(s, a)); return err != nil }
 	good := slices.IndexFunc(responses, func(a Response) bool { return !fails(samples[0], a) })
 	if good < 0 {
-		x.reportDoubt(key, "cannot be evaluated for any sample response that the rule matches", "check the expression against a real "+
+		x.reportProblem(key, "cannot be evaluated for any sample response that the rule matches", "check the expression against a real "+
 			"response from the service", true)
 		return
 	}
 	for _, s := range samples {
 		if fails(s, responses[good]) {
-			x.reportDoubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
+			x.reportProblem(key, "cannot be evaluated "+s.describe(), s.hint(), false)
 		}
 	}
 	var whole, fraction *Response
@@ -344,7 +344,7 @@ func (x *examiner) checkExpression(key string, p *program, responses []Response,
 		}
 	}
 	if whole != nil && fraction != nil && fails(samples[0], *whole) != fails(samples[0], *fraction) {
-		x.reportDoubt(key, "cannot be evaluated for both kinds of number that the response may contain, integers (20) and "+
+		x.reportProblem(key, "cannot be evaluated for both kinds of number that the response may contain, integers (20) and "+
 			"decimals (20.5)", "wrap the number in double(…)", false)
 	}
 }
@@ -353,17 +353,17 @@ func (x *examiner) checkExpression(key string, p *program, responses []Response,
 // only if its condition failed to evaluate on every response.
 func (x *examiner) reportUnmatched(r *rule, responses []Response, s sample) {
 	for _, a := range responses {
-		if _, err := r.when.eval(x.scopeFor(s, a)); err == nil {
+		if _, err := r.when.eval(x.sampleScope(s, a)); err == nil {
 			x.out.Untried = append(x.out.Untried, r.name)
 			return
 		}
 	}
-	x.reportDoubt(r.name+".when", "cannot be evaluated for any sample response, so the rule does not match", "check the expression against a real "+
+	x.reportProblem(r.name+".when", "cannot be evaluated for any sample response, so the rule does not match", "check the expression against a real "+
 		"response from the service, and test optional fields with has(…)", true)
 }
 
-func (x *examiner) scopeFor(s sample, a Response) *scope {
-	return x.responseScope(a, x.input(s))
+func (x *examiner) sampleScope(s sample, a Response) *scope {
+	return x.newResponseScope(a, x.sampleInput(s))
 }
 
 // withSampleReferences returns p with a sample provider reference and a sample result for each

@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// examineText compiles the contract in text and calls [Examine] on it. It returns the result, along
-// with a string that lists the reported problems, one per line.
-func examineText(t *testing.T, text string) (Examination, string) {
+// examineSource compiles the contract in text and calls [Examine] on it. It returns the result,
+// along with a string that lists the reported problems, one per line.
+func examineSource(t *testing.T, text string) (Examination, string) {
 	t.Helper()
 	c, err := Propose("x.yaml", []byte(text))
 	if err != nil {
@@ -26,15 +26,15 @@ func examineText(t *testing.T, text string) (Examination, string) {
 }
 
 // Examine reports no problems for a contract whose expressions work for every valid input.
-func TestExamineValidContracts(t *testing.T) {
+func TestExamineAcceptsValidContracts(t *testing.T) {
 	for name, text := range map[string]string{
 		"erase": strings.NewReplacer("{type: string}", "{type: string, minLength: 1}", "status == 404", "status == 400").Replace(eraseContract),
 		"pay":   strings.Replace(payContract("int(payload.amount * 100 + 0.999)"), "{type: object,", "{type: object, required: [amount],", 1),
 		"charge": strings.NewReplacer("account: {type: string}", "account: {type: string, pattern: '^acct_[0-9]{4}$'}",
-			"response.status == 200 && size(response.json.items) > 0", "'response.json.items[0].key == idempotency_key'").Replace(chargeText(t)),
+			"response.status == 200 && size(response.json.items) > 0", "'response.json.items[0].key == idempotency_key'").Replace(chargeContractSource(t)),
 		"file": "name: x\nversion: 1\ninput: {type: object, required: [page], properties: {page: {type: string, minLength: 1, maxLength: 200}}}\nresource: ${payload.page}\nexposes: [page]\nadapter: {kind: file, root: /srv, path: \"${payload.page}.html\", content: payload.page}\nprecondition: {from: precondition.sha256}\n",
 	} {
-		x, got := examineText(t, text)
+		x, got := examineSource(t, text)
 		if got != "" || x.Payloads < 1 || x.Rules == 0 && name != "file" || len(x.Untried) > 0 {
 			t.Errorf("%s: %+v", name, x)
 		}
@@ -42,7 +42,7 @@ func TestExamineValidContracts(t *testing.T) {
 }
 
 // Every rule in the bundled contracts matches at least one of the generated sample responses.
-func TestExamineContracts(t *testing.T) {
+func TestBundledContractRulesMatchSampleResponses(t *testing.T) {
 	files, err := filepath.Glob("../../cmd/effectd/contracts/*.yaml")
 	if err != nil || len(files) == 0 {
 		t.Fatal(files, err)
@@ -52,7 +52,7 @@ func TestExamineContracts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		x, got := examineText(t, string(text))
+		x, got := examineSource(t, string(text))
 		// Skip rules that use a regular expression, because Examine does not generate responses to
 		// match them.
 		find := (&examiner{root: (&compiler{}).parse(text)}).find
@@ -64,7 +64,7 @@ func TestExamineContracts(t *testing.T) {
 }
 
 // An expression that fails for a valid payload is reported, with a description of that payload.
-func TestExamineDoubts(t *testing.T) {
+func TestExamineReportsFailingExpressions(t *testing.T) {
 	const plain = `name: x
 version: 1
 input: {type: object, required: [n, s], additionalProperties: false, properties: {n: NUMBER, s: {type: string}, memo: {type: string, minLength: 1}, tags: {type: array, items: {enum: [a, b]}}}}
@@ -102,7 +102,7 @@ outcomes:
 			}
 			text = strings.ReplaceAll(text, key, value)
 		}
-		x, got := examineText(t, text)
+		x, got := examineSource(t, text)
 		if len(x.Doubts) > 0 && x.Doubts[0].Warning {
 			got = "warning: " + got
 		}
@@ -119,7 +119,7 @@ func TestWarnAboutAmbiguousStatuses(t *testing.T) {
 		"response.status >= 400 && response.status < 500": "matches status 408", "response.status in [400, 409]": "matches status 409", "response.status != 200": "matches status 408",
 		"response.status >= 500": "matches status 500", "response.status in [400, 401, 404, 422, 429]": "", "response.status == 409 && response.json.code == 'exists'": "",
 	} {
-		x, _ := examineText(t, "name: x\nversion: 1\ninput: {type: object}\nresource: x\nadapter: {kind: http, method: POST, url: 'http://localhost/'}\noutcomes:\n  - {when: \""+when+"\", outcome: no_effect}\n")
+		x, _ := examineSource(t, "name: x\nversion: 1\ninput: {type: object}\nresource: x\nadapter: {kind: http, method: POST, url: 'http://localhost/'}\noutcomes:\n  - {when: \""+when+"\", outcome: no_effect}\n")
 		if got := fmt.Sprint(x.Doubts); (len(x.Doubts) > 0) != (want != "") || !strings.Contains(got, want) || want != "" && !x.Doubts[0].Warning {
 			t.Errorf("%s: %s, want %s", when, got, want)
 		}
@@ -140,7 +140,7 @@ func TestSamplePayloadsAreGenerated(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(c.samples()) == 0 {
+		if len(c.generateSamples()) == 0 {
 			t.Errorf("no payload for %s", schema)
 		}
 	}

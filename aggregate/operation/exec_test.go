@@ -11,7 +11,7 @@ import (
 // unless the contract sets `adapter.guarantees`. Exit status 0 is not enough, because a program
 // that merely echoes its input also exits with 0. This applies to both proposed and registered
 // contracts.
-func TestExecSuccessIsOnlyAccepted(t *testing.T) {
+func TestExecSuccessMeansAcceptedByDefault(t *testing.T) {
 	text := func(guarantees, means string) string {
 		return "name: job\nversion: 1\ninput: {type: object}\nresource: job\nadapter:\n  kind: exec\n  argv: [/usr/bin/job]\n  sha256: " +
 			strings.Repeat("0a", 32) + "\n" + guarantees + "outcomes:\n  - {when: response.status == 0, outcome: succeeded" + means + "}\n"

@@ -22,7 +22,7 @@ const (
 	maxEvalMemory    = 8 << 20 // bytes
 	maxRegexpSize    = 2000    // size of a compiled regular expression
 	// maximum length in bytes of the replacement in `replace` or the separator in `join`
-	maxRepeatedConstant = 64
+	maxRepeatedConstantLen = 64
 )
 
 // deepSizeCalculator computes the size of a value, so that the memory limit can be enforced. It is
@@ -51,18 +51,18 @@ const (
 
 // The variables that are available in each part of a contract.
 const (
-	boundVars   = varPayload | varReferences
-	targetVars  = boundVars | varResource | varBinding
+	payloadVars = varPayload | varReferences
+	targetVars  = payloadVars | varResource | varBinding
 	queryVars   = targetVars | varProviderRef | varSentAt
 	contentVars = targetVars | varPrecondition
 	ruleVars    = contentVars | varResponse
 	// A preview runs before the effect has a binding, so it cannot use `effect_id` or
 	// `idempotency_key`.
-	previewVars = boundVars | varResource | varPrecondition
+	previewVars = payloadVars | varResource | varPrecondition
 )
 
-// A language compiles the CEL expressions in a single contract.
-type language struct {
+// A exprCompiler compiles the CEL expressions in a single contract.
+type exprCompiler struct {
 	secrets  []string
 	proposed bool // the contract has not been registered yet
 	// format version of the log that contains, or will contain, the contract
@@ -91,37 +91,37 @@ type program struct {
 
 // check parses and type-checks an expression. The returned program describes the expression but
 // cannot be evaluated yet.
-func (l *language) check(source string, s varSet) (*program, *cel.Ast, *cel.Env, error) {
+func (l *exprCompiler) check(source string, s varSet) (*program, *cel.Ast, *cel.Env, error) {
 	if by := findFalseLineBreak(source); by != "" && l.proposed {
 		return nil, nil, nil, errors.New(falseLineBreakMessage(by))
 	}
-	e := environment(s, l.format)
+	e := cachedEnv(s, l.format)
 	parsed, issues := e.Parse(source)
-	if err := issueError(issues); err != nil {
+	if err := issuesToError(issues); err != nil {
 		return nil, nil, nil, err
 	}
-	p := &program{uses: variableUses(parsed.NativeRep())}
+	p := &program{uses: findVariableUses(parsed.NativeRep())}
 	p.walk(parsed.NativeRep().Expr())
 	if err := l.checkSecrets(p.secrets, s); err != nil {
 		return nil, nil, nil, err
 	}
 	if p.canBlowUp {
 		return nil, nil, nil, fmt.Errorf("CEL: the replacement in replace() and the separator in join() must be constants of "+
-			"at most %d bytes", maxRepeatedConstant)
+			"at most %d bytes", maxRepeatedConstantLen)
 	}
 	if len(p.secrets) > 0 {
 		e = withSecrets(e, p.secrets)
 	}
 	if l.format >= 3 {
-		allowNull(parsed.NativeRep())
+		wrapNullsInDyn(parsed.NativeRep())
 	}
 	checked, issues := e.Check(parsed)
-	return p, checked, e, issueError(issues)
+	return p, checked, e, issuesToError(issues)
 }
 
 // compile compiles an expression, and checks that it uses only the variables in s and returns one
 // of the given result kinds. Error messages are written for the contract's author.
-func (l *language) compile(source string, s varSet, results ...types.Kind) (*program, error) {
+func (l *exprCompiler) compile(source string, s varSet, results ...types.Kind) (*program, error) {
 	p, checked, e, err := l.check(source, s)
 	if err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func (l *language) compile(source string, s varSet, results ...types.Kind) (*pro
 	if err := l.recordReferenceUses(p.uses); err != nil {
 		return nil, err
 	}
-	if p.reads("precondition") || p.reads("references") {
+	if p.readsPath("precondition") || p.readsPath("references") {
 		l.sampled = append(l.sampled, source)
 	}
 	result := checked.OutputType()
@@ -143,7 +143,7 @@ func (l *language) compile(source string, s varSet, results ...types.Kind) (*pro
 		return nil, fmt.Errorf("CEL: the result has type %s, which cannot be used here", checked.OutputType())
 	}
 	options := []cel.ProgramOption{cel.CostLimit(maxEvalCost), cel.MemoryLimit(maxEvalMemory),
-		cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(orderLiterals)}
+		cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(orderMapLiterals)}
 	if l.format >= 3 {
 		options = append(options, cel.MemoryTracking(types.MemoryTrackerSizeCalculator(deepSizeCalculator)))
 	}
@@ -171,7 +171,7 @@ func findFalseLineBreak(source string) (by string) {
 	return ""
 }
 
-func (l *language) checkSecrets(names []string, s varSet) error {
+func (l *exprCompiler) checkSecrets(names []string, s varSet) error {
 	for _, name := range names {
 		switch {
 		case s&varSecrets == 0:
@@ -185,7 +185,7 @@ func (l *language) checkSecrets(names []string, s varSet) error {
 	return nil
 }
 
-func issueError(issues *cel.Issues) error {
+func issuesToError(issues *cel.Issues) error {
 	if issues == nil || len(issues.Errors()) == 0 {
 		return nil
 	}
@@ -210,7 +210,7 @@ func (p *program) eval(v *scope) (ref.Val, error) {
 		return nil, fmt.Errorf("the expression did not produce a value")
 	}
 	if p.convert {
-		out = plainValue(out, p.convertDeep)
+		out = toPlainValue(out, p.convertDeep)
 	}
 	return out, nil
 }
@@ -219,7 +219,7 @@ func (p *program) eval(v *scope) (ref.Val, error) {
 func (p *program) walk(e ast.Expr) {
 	switch e.Kind() {
 	case ast.IdentKind:
-		switch identifier(e) {
+		switch identName(e) {
 		case "payload":
 			p.usesWholePayload = true
 		case "secret":
@@ -235,7 +235,7 @@ func (p *program) walk(e ast.Expr) {
 				return
 			}
 		}
-		if operand, name, optional := selection(e); optional && operand.Kind() == ast.IdentKind && identifier(operand) == "payload" {
+		if operand, name, optional := splitFieldSelection(e); optional && operand.Kind() == ast.IdentKind && identName(operand) == "payload" {
 			p.fields = append(p.fields, name)
 			return
 		}
@@ -274,7 +274,7 @@ func mayExpandQuadratically(call ast.CallExpr) bool {
 		return true
 	}
 	s, ok := args[i].AsLiteral().(types.String)
-	return !ok || len(s) > maxRepeatedConstant
+	return !ok || len(s) > maxRepeatedConstantLen
 }
 
 func (p *program) walkAll(es ...ast.Expr) {
@@ -285,7 +285,7 @@ func (p *program) walkAll(es ...ast.Expr) {
 
 func (p *program) walkMember(operand ast.Expr, name string) {
 	if operand.Kind() == ast.IdentKind {
-		switch identifier(operand) {
+		switch identName(operand) {
 		case "payload":
 			p.fields = append(p.fields, name)
 			return
@@ -297,4 +297,4 @@ func (p *program) walkMember(operand ast.Expr, name string) {
 	p.walk(operand)
 }
 
-func identifier(e ast.Expr) string { return strings.TrimPrefix(e.AsIdent(), ".") }
+func identName(e ast.Expr) string { return strings.TrimPrefix(e.AsIdent(), ".") }

@@ -31,26 +31,26 @@ type extractedValues struct {
 	Cleanup     map[string]bool     `json:"cleanup,omitempty"`
 }
 
-func (x *extractedValues) cost(unit events.Unit, value any) {
+func (x *extractedValues) setCost(unit events.Unit, value any) {
 	if x.Cost == nil {
 		x.Cost = map[events.Unit]any{}
 	}
 	x.Cost[unit] = value
 }
 
-// invalidCost records an invalid cost value as a string.
-func (x *extractedValues) invalidCost(unit events.Unit, value ref.Val, scrub func(string) string) {
+// setInvalidCost records an invalid cost value as a string.
+func (x *extractedValues) setInvalidCost(unit events.Unit, value ref.Val, scrub func(string) string) {
 	text, err := toTemplateText(value)
 	if text = scrub(text); err != nil || len(text) > maxInvalidCostLen {
-		x.cost(unit, nil)
+		x.setCost(unit, nil)
 		return
 	}
-	x.cost(unit, text)
+	x.setCost(unit, text)
 }
 
-// raw returns the values as canonical JSON. It returns nil if there are none or if they exceed
-// [maxExtractedBytes] bytes.
-func (x *extractedValues) raw() events.Raw {
+// canonicalJSON returns the values as canonical JSON. It returns nil if there are none or if they
+// exceed [maxExtractedBytes] bytes.
+func (x *extractedValues) canonicalJSON() events.Raw {
 	if x.ProviderRef == "" && x.Cost == nil && x.Audit == nil && x.Cleanup == nil {
 		return nil
 	}

@@ -24,7 +24,7 @@ func (c *Contract) FileWrite(in Input) (Write, error) {
 	if c.file == nil {
 		return Write{}, fmt.Errorf("the %s adapter does not write files: %w", c.Kind, ErrUnsupported)
 	}
-	v := c.scope(in)
+	v := c.newScope(in)
 	out := Write{Root: c.file.root, Mode: c.file.mode}
 	var err error
 	if out.Path, err = c.file.path.render(v, &segmentChecker{}); err != nil {
@@ -36,7 +36,7 @@ func (c *Contract) FileWrite(in Input) (Write, error) {
 	if out.Content, err = c.file.render(v); err != nil {
 		return Write{}, fmt.Errorf("adapter.content: %w: %w", ErrUnsendable, err)
 	}
-	expected, err := c.precondition(in.Precondition)
+	expected, err := c.renderPrecondition(in.Precondition)
 	if err != nil {
 		return Write{}, fmt.Errorf("%w: %w", ErrUnsendable, err)
 	}
@@ -46,13 +46,13 @@ func (c *Contract) FileWrite(in Input) (Write, error) {
 
 // render returns the file's content. Strings and bytes are used unchanged, and any other value is
 // encoded as canonical JSON.
-func (f *fileWrite) render(v *scope) ([]byte, error) {
+func (f *fileAdapterConfig) render(v *scope) ([]byte, error) {
 	if f.content == nil {
 		return v.Payload.raw, nil
 	}
 	value, err := f.content.eval(v)
 	if err != nil {
-		return nil, errBody
+		return nil, errValueExpressionFailed
 	}
 	var out []byte
 	switch value := value.(type) {

@@ -15,10 +15,10 @@ import (
 )
 
 var (
-	errFormNotMap   = errors.New("form encoding requires the expression to evaluate to a map")
-	errNestedList   = errors.New("a form cannot contain a nested list (a list directly inside a list)")
-	errRepeatedMap  = errors.New("a form with \"form_lists: repeat\" cannot contain a map inside a list")
-	errFormBrackets = errors.New("a nested form field has an empty name, or a name that contains a bracket")
+	errFormNotMap           = errors.New("form encoding requires the expression to evaluate to a map")
+	errNestedList           = errors.New("a form cannot contain a nested list (a list directly inside a list)")
+	errMapInRepeatedList    = errors.New("a form with \"form_lists: repeat\" cannot contain a map inside a list")
+	errInvalidFormFieldName = errors.New("a nested form field has an empty name, or a name that contains a bracket")
 )
 
 // encodeForm encodes a JSON object as application/x-www-form-urlencoded, with fields sorted by
@@ -90,14 +90,14 @@ func (f *formEncoder) addList(name string, items []any, inList bool) error {
 
 func (f *formEncoder) addMap(name string, members map[string]any, inList bool) error {
 	if inList && f.repeatLists {
-		return errRepeatedMap
+		return errMapInRepeatedList
 	}
 	for _, member := range slices.Sorted(maps.Keys(members)) {
 		// Reject names that would change the structure of the form (invariant O3). Escaping the
 		// brackets would not help, because services decode a parameter name before they split it at
 		// the brackets.
 		if member == "" || strings.ContainsAny(member, "[]") {
-			return errFormBrackets
+			return errInvalidFormFieldName
 		}
 		if err := f.add(name+"["+url.QueryEscape(member)+"]", members[member], false); err != nil {
 			return err
@@ -108,7 +108,7 @@ func (f *formEncoder) addMap(name string, members map[string]any, inList bool) e
 
 // checkForm reports an error if the body expression and the payload schema show that the body
 // cannot be form-encoded. encodeForm catches the remaining cases when the request is rendered.
-func (c *compiler) checkForm(r *request, at *node, l *language, vars varSet) {
+func (c *compiler) checkForm(r *request, at *node, l *exprCompiler, vars varSet) {
 	source := "payload"
 	if r.body != nil {
 		source = at.text
@@ -116,10 +116,10 @@ func (c *compiler) checkForm(r *request, at *node, l *language, vars varSet) {
 	_, checked, _, err := l.check(source, vars)
 	if err == nil {
 		f := formChecker{tree: checked.NativeRep(), input: c.inputSchema, repeatLists: r.repeatLists}
-		if kinds := f.schemaOf(f.tree.Expr()).get("type").stringValues(); len(kinds) > 0 && !slices.Contains(kinds, "object") {
+		if kinds := f.selectedSchema(f.tree.Expr()).get("type").stringValues(); len(kinds) > 0 && !slices.Contains(kinds, "object") {
 			err = errFormNotMap
 		} else {
-			err = f.expression(f.tree.Expr(), false)
+			err = f.checkExpr(f.tree.Expr(), false)
 		}
 	}
 	if err != nil {
@@ -139,59 +139,59 @@ func (f formChecker) checkNesting(isList, isMap, inList bool) error {
 	case inList && isList:
 		return errNestedList
 	case inList && isMap && f.repeatLists:
-		return errRepeatedMap
+		return errMapInRepeatedList
 	}
 	return nil
 }
 
-func (f formChecker) expression(e ast.Expr, inList bool) error {
-	err := cmp.Or(f.celType(f.tree.GetType(e.ID()), inList), f.schema(f.schemaOf(e), inList))
+func (f formChecker) checkExpr(e ast.Expr, inList bool) error {
+	err := cmp.Or(f.checkCELType(f.tree.GetType(e.ID()), inList), f.checkSchema(f.selectedSchema(e), inList))
 	switch e.Kind() {
 	case ast.ListKind:
 		for _, item := range e.AsList().Elements() {
-			err = cmp.Or(err, f.expression(item, true))
+			err = cmp.Or(err, f.checkExpr(item, true))
 		}
 	case ast.MapKind:
 		for _, entry := range e.AsMap().Entries() {
-			err = cmp.Or(err, f.expression(entry.AsMapEntry().Value(), false))
+			err = cmp.Or(err, f.checkExpr(entry.AsMapEntry().Value(), false))
 		}
 	case ast.CallKind:
 		if call := e.AsCall(); call.FunctionName() == operators.Conditional {
-			err = cmp.Or(err, f.expression(call.Args()[1], inList), f.expression(call.Args()[2], inList))
+			err = cmp.Or(err, f.checkExpr(call.Args()[1], inList), f.checkExpr(call.Args()[2], inList))
 		}
 	}
 	return err
 }
 
-func (f formChecker) celType(t *types.Type, inList bool) error {
+func (f formChecker) checkCELType(t *types.Type, inList bool) error {
 	isList, isMap := t.Kind() == types.ListKind, t.Kind() == types.MapKind
 	if err := f.checkNesting(isList, isMap, inList); err != nil || !isList && !isMap {
 		return err
 	}
-	return f.celType(t.Parameters()[len(t.Parameters())-1], isList)
+	return f.checkCELType(t.Parameters()[len(t.Parameters())-1], isList)
 }
 
-func (f formChecker) schema(n *node, inList bool) error {
+func (f formChecker) checkSchema(n *node, inList bool) error {
 	if n == nil {
 		return nil
 	}
 	kinds := n.get("type").stringValues()
 	err := cmp.Or(f.checkNesting(slices.Contains(kinds, "array"), slices.Contains(kinds, "object"), inList),
-		f.schema(n.get("items"), true), f.schema(n.get("additionalProperties"), false))
-	for _, property := range n.get("properties").members() {
-		err = cmp.Or(err, f.schema(property.value, false))
+		f.checkSchema(n.get("items"), true), f.checkSchema(n.get("additionalProperties"), false))
+	for _, property := range n.get("properties").mappingFields() {
+		err = cmp.Or(err, f.checkSchema(property.value, false))
 	}
 	return err
 }
 
-// schemaOf returns the schema for the part of the payload that e selects, or nil if e does not
-// select from the payload.
-func (f formChecker) schemaOf(e ast.Expr) *node {
-	if e.Kind() == ast.IdentKind && identifier(e) == "payload" {
+// selectedSchema returns the schema for the part of the payload that e selects, or nil if e does
+// not select from the payload.
+func (f formChecker) selectedSchema(e ast.Expr) *node {
+	if e.Kind() == ast.IdentKind && identName(e) == "payload" {
 		return f.input
 	}
-	if operand, name, _ := selection(e); operand != nil {
-		return f.schemaOf(operand).get("properties").get(name)
+	if operand, name, _ := splitFieldSelection(e); operand != nil {
+		return f.selectedSchema(operand).get("properties").get(name)
 	}
 	return nil
 }

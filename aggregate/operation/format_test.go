@@ -17,7 +17,7 @@ func contractWithField(schema string) []byte {
 // Strings are validated against the schema's `format` keyword. Because an accepted payload stays in
 // the log permanently, these cases must continue to pass when the schema library is upgraded
 // (invariant O1).
-func TestFormats(t *testing.T) {
+func TestStringFormatsAreValidated(t *testing.T) {
 	table := map[string][2]string{ // valid and invalid values, separated by spaces
 		"email":                 {"a@b.example first.last+tag@mail.example", "a a@ @b a@b@c.example a@-b.example"},
 		"date-time":             {"2026-01-02T03:04:05Z 2026-01-02T03:04:05.123+01:00", "2026-01-02 2026-13-02T03:04:05Z 2026-02-30T03:04:05Z 2026-01-02T03:04:05 x"},
@@ -52,7 +52,7 @@ func TestFormats(t *testing.T) {
 				if (err == nil) != (verdict == "accepted") {
 					t.Errorf("%s of format %s is not %s: %v", value, format, verdict, err)
 				}
-				if want := strings.Replace("a valid "+format, "a valid "+effectRef, "an effect id (26 characters)", 1); err != nil && err.Error() != "payload/v: must be "+want {
+				if want := strings.Replace("a valid "+format, "a valid "+effectRefFormatName, "an effect id (26 characters)", 1); err != nil && err.Error() != "payload/v: must be "+want {
 					t.Errorf("%s: unexpected error: %s", format, err)
 				}
 			}
@@ -82,7 +82,7 @@ func TestLogFormat1IgnoresStringFormats(t *testing.T) {
 
 // If the schema specifies an encoding for a string, the string is decoded and its content is
 // validated.
-func TestEncodedContent(t *testing.T) {
+func TestEncodedContentIsValidated(t *testing.T) {
 	c, err := Propose("x.yaml", contractWithField("{type: string, contentEncoding: base64, contentMediaType: application/json, contentSchema: {required: [a]}}"))
 	if err != nil {
 		t.Fatal(err)

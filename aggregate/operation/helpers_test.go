@@ -26,17 +26,17 @@ func mustPropose(t testing.TB, text string) *Contract {
 	return c
 }
 
-// inputWith returns an input in which each secret has the value "value-of-NAME".
-func inputWith(t testing.TB, payload string) Input {
+// newInputWithPayload returns an input in which each secret has the value "value-of-NAME".
+func newInputWithPayload(t testing.TB, payload string) Input {
 	return Input{Payload: mustPayload(t, payload), EffectID: "01E", IdempotencyKey: "ek_1",
 		Secret: func(name string) (string, bool) { return "value-of-" + name, true }}
 }
 
-// wantFault checks that compiling text produces exactly one error. The error is formatted as "LINE
-// KEY: MESSAGE", and the result must start with `want`.
-func wantFault(t *testing.T, text, want string) {
+// assertCompileError checks that compiling text produces exactly one error. The error is formatted
+// as "LINE KEY: MESSAGE", and the result must start with `want`.
+func assertCompileError(t *testing.T, text, want string) {
 	t.Helper()
-	f := onlyFault(t, text)
+	f := requireSingleCompileError(t, text)
 	if got := fmt.Sprintf("%d %s: %s", f.Line, f.Key, f.Message); !strings.HasPrefix(got, want) {
 		t.Errorf("got  %s\nwant %s…", got, want)
 	}

@@ -13,9 +13,9 @@ import (
 // stores the full key, but a contract can specify a different format to send to the service. Every
 // format retains at least 122 bits of the key's digest, so keys remain unique.
 
-// keyForms maps each idempotency.format placeholder to a function that formats the key's 64 hex
-// digits.
-var keyForms = map[string]func(hex string) string{
+// keyFormatters maps each idempotency.format placeholder to a function that formats the key's 64
+// hex digits.
+var keyFormatters = map[string]func(hex string) string{
 	"key":   func(hex string) string { return "ek_" + hex },
 	"hex32": func(hex string) string { return hex[:32] },
 	"hex40": func(hex string) string { return hex[:40] },
@@ -37,9 +37,9 @@ func formatUUIDv4(hex string) string {
 	return id[:14] + "4" + id[15:]
 }
 
-// A keyForm is a parsed `idempotency.format` template. It consists of a placeholder for the key and
-// the literal text before and after the placeholder.
-type keyForm struct {
+// A keyTemplate is a parsed `idempotency.format` template. It consists of a placeholder for the key
+// and the literal text before and after the placeholder.
+type keyTemplate struct {
 	before, after string
 	form          func(hex string) string
 }
@@ -48,12 +48,12 @@ type keyForm struct {
 // around an idempotency key.
 const maxKeyAffixLen = 64
 
-func (c *compiler) keyForm(n *node) *keyForm {
-	source := c.str(n)
+func (c *compiler) parseKeyTemplate(n *node) *keyTemplate {
+	source := c.parseStringValue(n)
 	if source == "" {
 		return nil
 	}
-	out, forms := &keyForm{}, maps.Clone(keyForms)
+	out, forms := &keyTemplate{}, maps.Clone(keyFormatters)
 	if c.format < 3 {
 		delete(forms, "uuid4")
 	}
@@ -79,8 +79,8 @@ func (c *compiler) keyForm(n *node) *keyForm {
 	return out
 }
 
-// keyHeader is the conventional header for an idempotency key.
-const keyHeader = "Idempotency-Key"
+// defaultKeyHeader is the conventional header for an idempotency key.
+const defaultKeyHeader = "Idempotency-Key"
 
 // KeyHeader returns the name of the header that carries the idempotency key.
 //
@@ -91,10 +91,10 @@ func (c *Contract) KeyHeader() string {
 	switch {
 	case c.Idempotency != nil:
 		return c.Idempotency.Header
-	case c.Format < 2 || c.send == nil || c.send.hasHeader(keyHeader):
+	case c.Format < 2 || c.send == nil || c.send.hasHeader(defaultKeyHeader):
 		return ""
 	}
-	return keyHeader
+	return defaultKeyHeader
 }
 
 // KeyIn reports whether text, such as a line from a service's log, contains the idempotency key in

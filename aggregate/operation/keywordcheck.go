@@ -10,11 +10,12 @@ import (
 // would otherwise rely on a check that is never performed (invariant O2).
 
 // validatedFormats lists the values of the `format` keyword that are validated.
-var validatedFormats = []string{"date", "date-time", "duration", effectRef, "email", "hostname", "ipv4", "ipv6", "iri", "iri-reference", "json-pointer",
+var validatedFormats = []string{"date", "date-time", "duration", effectRefFormatName, "email", "hostname", "ipv4", "ipv6", "iri", "iri-reference", "json-pointer",
 	"regex", "relative-json-pointer", "time", "uri", "uri-reference", "uri-template", "uuid"}
 
-// checkedValues lists, for each of these schema keywords, the values that the validator supports.
-var checkedValues = map[string][]string{
+// supportedKeywordValues lists, for each of these schema keywords, the values that the validator
+// supports.
+var supportedKeywordValues = map[string][]string{
 	"format": validatedFormats, "contentEncoding": {"base64"}, "contentMediaType": {"application/json"},
 }
 
@@ -49,7 +50,7 @@ func (c *compiler) checkIneffectiveKeywords(schema *node) {
 		fault := func(format string, args ...any) {
 			c.errorAt(f.line, f.column, joinKey(schema.key, f.name), format, args...)
 		}
-		if can, known := checkedValues[f.name]; known && f.value.shape == text && !slices.Contains(can, f.value.text) {
+		if can, known := supportedKeywordValues[f.name]; known && f.value.shape == stringNode && !slices.Contains(can, f.value.text) {
 			fault("%q is not supported; expected one of %s", f.value.text, strings.Join(can, ", "))
 		}
 		if of, some := keywordTypes[f.name]; some && len(types) > 0 && !slices.ContainsFunc(of, func(t string) bool { return slices.Contains(types, t) }) {
@@ -67,7 +68,7 @@ func (n *node) stringValues() (out []string) {
 		return nil
 	}
 	for _, item := range append(slices.Clone(n.items), n) {
-		if item.shape == text {
+		if item.shape == stringNode {
 			out = append(out, item.text)
 		}
 	}

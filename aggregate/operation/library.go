@@ -23,7 +23,7 @@ func format3Library() []cel.EnvOption {
 		return cel.Overload(id, []*cel.Type{from}, to, cel.UnaryBinding(f))
 	}
 	encode := func(v ref.Val) ref.Val {
-		b, _ := bytesOf(v)
+		b, _ := toBytes(v)
 		return types.String(base64.StdEncoding.EncodeToString(b))
 	}
 	return []cel.EnvOption{
@@ -40,8 +40,8 @@ func format3Library() []cel.EnvOption {
 	}
 }
 
-// bytesOf returns the contents of a CEL string or bytes value.
-func bytesOf(v ref.Val) ([]byte, bool) {
+// toBytes returns the contents of a CEL string or bytes value.
+func toBytes(v ref.Val) ([]byte, bool) {
 	switch v := v.(type) {
 	case types.String:
 		return []byte(v), true
@@ -82,10 +82,10 @@ func xmlChildren(element, name ref.Val) ref.Val {
 	return types.NewRefValList(orderedMapAdapter{}, children)
 }
 
-// allowNull replaces `null` with `dyn(null)` in expressions such as `c ? "text" : null` and
+// wrapNullsInDyn replaces `null` with `dyn(null)` in expressions such as `c ? "text" : null` and
 // `o.orValue(null)`, which CEL's type checker would otherwise reject. Contracts need these
 // expressions, because null is used to omit a form field and to indicate the last page.
-func allowNull(tree *ast.AST) {
+func wrapNullsInDyn(tree *ast.AST) {
 	factory, id := ast.NewExprFactory(), ast.MaxID(tree)
 	ast.PostOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if e.Kind() != ast.CallKind {
@@ -108,23 +108,23 @@ func allowNull(tree *ast.AST) {
 	}))
 }
 
-// plainValue converts optionals and timestamps, which JSON cannot represent. An optional becomes
+// toPlainValue converts optionals and timestamps, which JSON cannot represent. An optional becomes
 // its value or null, and a timestamp becomes an RFC 3339 string in UTC. Lists and maps are
 // converted only if `deep` is true.
-func plainValue(v ref.Val, deep bool) ref.Val {
+func toPlainValue(v ref.Val, deep bool) ref.Val {
 	switch v := v.(type) {
 	case *types.Optional:
 		if !v.HasValue() {
 			return types.NullValue
 		}
-		return plainValue(v.GetValue(), deep)
+		return toPlainValue(v.GetValue(), deep)
 	case types.Timestamp:
 		return types.String(v.UTC().Format(time.RFC3339Nano))
 	case traits.Lister:
 		if deep {
 			var items []ref.Val
 			for it := v.Iterator(); it.HasNext() == types.True; {
-				items = append(items, plainValue(it.Next(), true))
+				items = append(items, toPlainValue(it.Next(), true))
 			}
 			return types.NewRefValList(orderedMapAdapter{}, items)
 		}
@@ -133,7 +133,7 @@ func plainValue(v ref.Val, deep bool) ref.Val {
 			members := map[ref.Val]ref.Val{}
 			for it := v.Iterator(); it.HasNext() == types.True; {
 				if key := it.Next(); key.Type() == types.StringType {
-					members[key] = plainValue(v.Get(key), true)
+					members[key] = toPlainValue(v.Get(key), true)
 				} else {
 					return v // a map with a non-string key cannot be encoded as JSON anyway
 				}
@@ -144,7 +144,7 @@ func plainValue(v ref.Val, deep bool) ref.Val {
 	return v
 }
 
-// plainType returns the CEL type of the value that [plainValue] produces from a value of type t.
+// plainType returns the CEL type of the value that [toPlainValue] produces from a value of type t.
 func plainType(t *types.Type) *types.Type {
 	switch {
 	case t.Kind() == types.TimestampKind:

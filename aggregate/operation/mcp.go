@@ -45,39 +45,39 @@ type ToolCall struct {
 	SecretEnv []string   // secrets to pass to a stdio server, as NAME=value pairs
 }
 
-// mcp parses an adapter of kind mcp. The server address and the headers cannot depend on the
-// effect, because all effects of an operation share one MCP session.
-func (c *compiler) mcp(n *node, top section, l *language) *MCP {
+// parseMCPAdapter parses an adapter of kind mcp. The server address and the headers cannot depend
+// on the effect, because all effects of an operation share one MCP session.
+func (c *compiler) parseMCPAdapter(n *node, top section, l *exprCompiler) *MCP {
 	keys := []string{"kind", "tool", "schema_sha256", "body"}
 	out := &MCP{}
 	switch command, url := n.get("command"), n.get("url"); {
 	case (command == nil) == (url == nil):
 		c.errorf(n, `must set exactly one of "command" (for a server that effectd starts) and "url"`)
 	case url != nil:
-		s := c.section(n, slices.Concat(keys, transportKeys, []string{"url", "headers", "keep_alive"})...)
+		s := c.parseSection(n, slices.Concat(keys, transportKeys, []string{"url", "headers", "keep_alive"})...)
 		out.endpoint = &request{method: "POST"}
 		taken := &headerNames{[]string{"accept", "content-type", "mcp-session-id", "mcp-protocol-version", "mcp-method", "mcp-name"}}
-		c.request(out.endpoint, s, l, 0, nil, taken)
+		c.parseRequest(out.endpoint, s, l, 0, nil, taken)
 		c.send = out.endpoint
 	default:
-		c.stdioServer(out, c.section(n, append(keys, "command", "dir", "env", "secrets_in")...), top, l)
+		c.parseStdioServer(out, c.parseSection(n, append(keys, "command", "dir", "env", "secrets_in")...), top, l)
 	}
-	out.Tool = c.str(c.requiredField(n, "tool"))
-	out.SchemaSHA256 = events.Digest(c.str(n.get("schema_sha256")))
+	out.Tool = c.parseStringValue(c.requiredField(n, "tool"))
+	out.SchemaSHA256 = events.Digest(c.parseStringValue(n.get("schema_sha256")))
 	if out.SchemaSHA256 != "" && !isDigest(string(out.SchemaSHA256)) {
 		c.errorf(n.get("schema_sha256"), "must be 64 lower-case hexadecimal characters")
 	}
-	out.arguments = c.expression(n.get("body"), l, contentVars|varSecrets, types.MapKind)
-	c.checkToolGetsKey(out, top)
+	out.arguments = c.compileExpression(n.get("body"), l, contentVars|varSecrets, types.MapKind)
+	c.checkToolReceivesKey(out, top)
 	return out
 }
 
-// checkToolGetsKey reports an error if a setting relies on an idempotency key that the tool never
-// receives. In MCP, the key can be passed only in the tool's arguments.
-func (c *compiler) checkToolGetsKey(m *MCP, top section) {
+// checkToolReceivesKey reports an error if a setting relies on an idempotency key that the tool
+// never receives. In MCP, the key can be passed only in the tool's arguments.
+func (c *compiler) checkToolReceivesKey(m *MCP, top section) {
 	const remedy = "pass idempotency_key to the tool in adapter.body"
 	switch resubmit := top.get("reconcile").get("resubmit_same_key"); {
-	case m.arguments.reads("idempotency_key"):
+	case m.arguments.readsPath("idempotency_key"):
 	case resubmit != nil && resubmit.value == true:
 		c.errorf(resubmit, "the tool does not receive the idempotency key, so a resubmission would repeat the action; %s", remedy)
 	case top.get("idempotency") != nil:
@@ -85,10 +85,10 @@ func (c *compiler) checkToolGetsKey(m *MCP, top section) {
 	}
 }
 
-func (c *compiler) stdioServer(out *MCP, s, top section, l *language) {
+func (c *compiler) parseStdioServer(out *MCP, s, top section, l *exprCompiler) {
 	literal := func(n *node) string {
 		switch {
-		case n.shape != text:
+		case n.shape != stringNode:
 			c.errorf(n, "must be a string, got %s; put the value in quotes", n.shape)
 		case strings.Contains(n.text, "\x00"):
 			c.errorf(n, "contains a NUL character")
@@ -98,7 +98,7 @@ func (c *compiler) stdioServer(out *MCP, s, top section, l *language) {
 		}
 		return n.text
 	}
-	for _, item := range c.list(s.get("command"), maxNames) {
+	for _, item := range c.parseListItems(s.get("command"), maxListItems) {
 		out.Command = append(out.Command, literal(item))
 	}
 	if len(out.Command) == 0 || !path.IsAbs(out.Command[0]) {
@@ -109,11 +109,11 @@ func (c *compiler) stdioServer(out *MCP, s, top section, l *language) {
 			c.errorf(dir, "must be the absolute path of a directory")
 		}
 	}
-	if out.SecretsInEnv = c.oneOf(s.get("secrets_in"), "env") != ""; out.SecretsInEnv {
+	if out.SecretsInEnv = c.parseEnumValue(s.get("secrets_in"), "env") != ""; out.SecretsInEnv {
 		c.checkEnvNames(top.get("secrets"))
 	}
-	for _, f := range c.mapFields(s.get("env"), maxNames) {
-		if !secretName.MatchString(f.name) || slices.Contains(l.secrets, f.name) {
+	for _, f := range c.parseMapFields(s.get("env"), maxListItems) {
+		if !secretNamePattern.MatchString(f.name) || slices.Contains(l.secrets, f.name) {
 			c.errorf(f.value, "the key must be a valid environment variable name that is not also the name of a secret")
 		}
 		out.Env = append(out.Env, f.name+"="+literal(f.value))
@@ -124,8 +124,8 @@ func (c *compiler) stdioServer(out *MCP, s, top section, l *language) {
 	}
 }
 
-// secrets returns the sorted names of the secrets that a call passes to the server.
-func (m *MCP) secrets(declared []string) (names []string) {
+// secretNames returns the sorted names of the secrets that a call passes to the server.
+func (m *MCP) secretNames(declared []string) (names []string) {
 	if m.SecretsInEnv {
 		return declared
 	}
@@ -146,7 +146,7 @@ func (c *Contract) ToolCall(in Input) (ToolCall, error) {
 	if m == nil {
 		return ToolCall{}, fmt.Errorf("the %s adapter does not call MCP tools: %w", c.Kind, ErrUnsupported)
 	}
-	v := c.scope(in)
+	v := c.newScope(in)
 	var out ToolCall
 	var err error
 	if out.Arguments, err = (&request{body: m.arguments, defaultBody: true}).renderBody(v); err != nil {
@@ -163,7 +163,7 @@ func (c *Contract) ToolCall(in Input) (ToolCall, error) {
 		out.Endpoint = &call
 	}
 	if m.SecretsInEnv {
-		out.SecretEnv, err = secretEnv(c.Secrets, in.Secret)
+		out.SecretEnv, err = buildSecretEnv(c.Secrets, in.Secret)
 	}
 	return out, err
 }

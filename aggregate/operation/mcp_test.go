@@ -7,28 +7,28 @@ import (
 	"testing"
 )
 
-// toolContract returns the source of an MCP contract. The settings in `adapter` are added to the
-// adapter section on line 6, and the text in `more` is appended at the top level.
-func toolContract(adapter, more string) string {
+// mcpContractSource returns the source of an MCP contract. The settings in `adapter` are added to
+// the adapter section on line 6, and the text in `more` is appended at the top level.
+func mcpContractSource(adapter, more string) string {
 	return "name: move\nversion: 1\ninput: {}\nresource: files\nexposes: [a, b]\nadapter: {kind: mcp, tool: move, " + adapter + "}\n" + more
 }
 
-func TestToolCall(t *testing.T) {
-	c := mustPropose(t, toolContract(`command: [/bin/server, -v], env: {MODE: fast}, secrets_in: env`, "secrets: [TOKEN]\n"))
-	call, err := c.ToolCall(inputWith(t, `{"a":1}`))
+func TestToolCallRendersArgumentsAndSecrets(t *testing.T) {
+	c := mustPropose(t, mcpContractSource(`command: [/bin/server, -v], env: {MODE: fast}, secrets_in: env`, "secrets: [TOKEN]\n"))
+	call, err := c.ToolCall(newInputWithPayload(t, `{"a":1}`))
 	if err != nil || string(call.Arguments) != `{"a":1}` || !slices.Equal(call.SecretEnv, []string{"TOKEN=value-of-TOKEN"}) || call.Endpoint != nil {
 		t.Errorf("stdio: %+v, %v", call, err)
 	}
-	if _, err := c.ToolCall(inputWith(t, `[1]`)); !errors.Is(err, ErrUnsendable) {
+	if _, err := c.ToolCall(newInputWithPayload(t, `[1]`)); !errors.Is(err, ErrUnsendable) {
 		t.Errorf("arguments that are not an object: %v", err)
 	}
 	if c.MinFormat() != 3 || !c.ShowsSecrets() {
 		t.Errorf("format %d; binds its secrets: %t", c.MinFormat(), c.ShowsSecrets())
 	}
 
-	c = mustPropose(t, toolContract(`url: "https://tools.example/mcp", headers: {X-Key: "${secret.KEY}"}, auth: {kind: basic, user: USER}, `+
+	c = mustPropose(t, mcpContractSource(`url: "https://tools.example/mcp", headers: {X-Key: "${secret.KEY}"}, auth: {kind: basic, user: USER}, `+
 		`body: '{"key": idempotency_key, "pin": secret.PIN}'`, "secrets: [KEY, PIN, USER]\n"))
-	call, err = c.ToolCall(inputWith(t, `{}`))
+	call, err = c.ToolCall(newInputWithPayload(t, `{}`))
 	if err != nil || string(call.Arguments) != `{"key":"ek_1","pin":"value-of-PIN"}` || call.Endpoint.Body != nil ||
 		!slices.Equal(call.Endpoint.Header, [][2]string{{"X-Key", "value-of-KEY"}}) {
 		t.Errorf("url: %+v, %v", call, err)
@@ -38,65 +38,65 @@ func TestToolCall(t *testing.T) {
 	}
 }
 
-func TestMCPFaults(t *testing.T) {
+func TestInvalidMCPAdapterIsRejected(t *testing.T) {
 	const stdio = "command: [/bin/server]"
 	for text, want := range map[string]string{
-		toolContract(stdio+`, url: "http://localhost/mcp"`, ""):                               "6 adapter: must have either",
-		toolContract("command: [server]", ""):                                                 "6 adapter.command: the first item",
-		toolContract(`command: [/bin/server, "${secret.KEY}"]`, ""):                           "6 adapter.command[1]: this value is literal",
-		toolContract(stdio+", schema_sha256: abc", ""):                                        "6 adapter.schema_sha256: must be 64",
-		toolContract(stdio+", auth: none", ""):                                                "6 adapter.auth: unknown key",
-		toolContract(`url: "http://localhost/${payload.a}"`, ""):                              "6 adapter.url: ",
-		toolContract(`url: "http://localhost/", headers: {Mcp-Name: "x"}`, ""):                "6 adapter.headers.Mcp-Name: ",
-		toolContract(stdio, "read_only: true\ncost: {}\npause_after_unknown: 3\n"):            "7 read_only: cannot be combined with pause_after_unknown",
-		toolContract(stdio, "read_only: true\n"):                                              "7 read_only: requires",
-		toolContract(stdio, "read_only: true\ncost: {calls: 1}\n"):                            "7 read_only: requires",
-		toolContract(stdio, "read_only: true\ncost: {}\nunique: {key: \"k/${payload.a}\"}\n"): "7 read_only: cannot be combined with \"unique\"",
-		toolContract(stdio, "reconcile: {not_found_is_conclusive: true, query: {url: \"http://localhost/\"}, rules: [{when: 'true', not_found: true}]}\n"): "7 reconcile.not_found_is_conclusive: not allowed",
+		mcpContractSource(stdio+`, url: "http://localhost/mcp"`, ""):                               "6 adapter: must have either",
+		mcpContractSource("command: [server]", ""):                                                 "6 adapter.command: the first item",
+		mcpContractSource(`command: [/bin/server, "${secret.KEY}"]`, ""):                           "6 adapter.command[1]: this value is literal",
+		mcpContractSource(stdio+", schema_sha256: abc", ""):                                        "6 adapter.schema_sha256: must be 64",
+		mcpContractSource(stdio+", auth: none", ""):                                                "6 adapter.auth: unknown key",
+		mcpContractSource(`url: "http://localhost/${payload.a}"`, ""):                              "6 adapter.url: ",
+		mcpContractSource(`url: "http://localhost/", headers: {Mcp-Name: "x"}`, ""):                "6 adapter.headers.Mcp-Name: ",
+		mcpContractSource(stdio, "read_only: true\ncost: {}\npause_after_unknown: 3\n"):            "7 read_only: cannot be combined with pause_after_unknown",
+		mcpContractSource(stdio, "read_only: true\n"):                                              "7 read_only: requires",
+		mcpContractSource(stdio, "read_only: true\ncost: {calls: 1}\n"):                            "7 read_only: requires",
+		mcpContractSource(stdio, "read_only: true\ncost: {}\nunique: {key: \"k/${payload.a}\"}\n"): "7 read_only: cannot be combined with \"unique\"",
+		mcpContractSource(stdio, "reconcile: {not_found_is_conclusive: true, query: {url: \"http://localhost/\"}, rules: [{when: 'true', not_found: true}]}\n"): "7 reconcile.not_found_is_conclusive: not allowed",
 	} {
-		wantFault(t, text, want)
+		assertCompileError(t, text, want)
 	}
 }
 
-func TestToolIsResubmittedOnlyWithItsKey(t *testing.T) {
+func TestMCPResubmissionRequiresIdempotencyKey(t *testing.T) {
 	const resubmit = "idempotency: {scope: account, retention: 24h, concurrent: true, mismatch: rejected}\nreconcile: {resubmit_same_key: true}\n"
-	wantFault(t, toolContract("command: [/bin/server]", resubmit), "8 reconcile.resubmit_same_key: the tool does not receive")
-	wantFault(t, toolContract(`url: "http://localhost/", body: '{"a": payload.a}'`, resubmit), "8 reconcile.resubmit_same_key: the tool does not receive")
-	mustPropose(t, toolContract(`command: [/bin/server], body: '{"key": idempotency_key}'`, resubmit))
+	assertCompileError(t, mcpContractSource("command: [/bin/server]", resubmit), "8 reconcile.resubmit_same_key: the tool does not receive")
+	assertCompileError(t, mcpContractSource(`url: "http://localhost/", body: '{"a": payload.a}'`, resubmit), "8 reconcile.resubmit_same_key: the tool does not receive")
+	mustPropose(t, mcpContractSource(`command: [/bin/server], body: '{"key": idempotency_key}'`, resubmit))
 }
 
-func TestParams(t *testing.T) {
+func TestParamsAreEncodedInQueryString(t *testing.T) {
 	const params = `params: '{?"a": payload.?a, ?"b": payload.?b}'`
 	text := postContract(params+"\nform_lists: repeat\n", "exposes: [a, b]\n")
 	c := mustPropose(t, text)
 	for payload, want := range map[string]string{`{}`: "", `{"b":"x&y=#"}`: "?b=x%26y%3D%23", `{"a":[1,2],"b":true}`: "?a=1&a=2&b=true"} {
-		if call, err := c.HTTPSend(inputWith(t, payload)); err != nil || call.URL != "https://api.example/ping"+want {
+		if call, err := c.HTTPSend(newInputWithPayload(t, payload)); err != nil || call.URL != "https://api.example/ping"+want {
 			t.Errorf("%s: %s, %v", payload, call.URL, err)
 		}
 	}
-	if _, err := c.HTTPSend(inputWith(t, `{"a":"`+strings.Repeat("x", maxRenderedBytes)+`"}`)); !errors.Is(err, ErrUnsendable) {
+	if _, err := c.HTTPSend(newInputWithPayload(t, `{"a":"`+strings.Repeat("x", maxRenderedBytes)+`"}`)); !errors.Is(err, ErrUnsendable) {
 		t.Errorf("a long URL: %v", err)
 	}
 	// The expression in `adapter.params` can use only the payload fields that the contract exposes
 	// (invariant O4).
-	wantFault(t, postContract(params, "exposes: [a]\n"), "9 adapter.params: payload.b is used here")
-	wantFault(t, postContract(`params: '{"key": secret.KEY}'`, "secrets: [KEY]\n"), "9 adapter.params: secrets can")
+	assertCompileError(t, postContract(params, "exposes: [a]\n"), "9 adapter.params: payload.b is used here")
+	assertCompileError(t, postContract(`params: '{"key": secret.KEY}'`, "secrets: [KEY]\n"), "9 adapter.params: secrets can")
 }
 
 // An expression can use a deeply nested value without exceeding the memory limit (invariant O7).
 // Contracts in earlier log formats keep their original behavior and still reject such a value
 // (invariant O11).
-func TestDeepValuesInExpressions(t *testing.T) {
+func TestDeeplyNestedValuesDoNotExceedMemoryLimit(t *testing.T) {
 	deep := strings.Repeat(`{"a":[`, 20) + "1" + strings.Repeat("]}", 20)
 	text := postContract(`body: '{"a": payload.a}'`, "")
-	if call, err := mustPropose(t, text).HTTPSend(inputWith(t, deep)); err != nil || string(call.Body) != deep {
+	if call, err := mustPropose(t, text).HTTPSend(newInputWithPayload(t, deep)); err != nil || string(call.Body) != deep {
 		t.Errorf("%s, %v", call.Body, err)
 	}
 	old, err := CompileIn(2, "x.yaml", []byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := old.HTTPSend(inputWith(t, deep)); !errors.Is(err, ErrUnsendable) {
+	if _, err := old.HTTPSend(newInputWithPayload(t, deep)); !errors.Is(err, ErrUnsendable) {
 		t.Errorf("format 2: %v", err)
 	}
 }

@@ -19,10 +19,10 @@ func Nested(source string, levels int) (line, column int, deeper bool) {
 // returns the line number and a description of the character, or 0 and "" if there is no such
 // comment.
 func Comments(source string) (line int, by string) {
-	return findFalseCommentBreak(lexer.Tokenize(source))
+	return findFalseLineBreakInYAML(lexer.Tokenize(source))
 }
 
-func findFalseCommentBreak(tokens token.Tokens) (line int, by string) {
+func findFalseLineBreakInYAML(tokens token.Tokens) (line int, by string) {
 	for _, t := range tokens {
 		if t.Type == token.CommentType && t.Position != nil {
 			if by := events.Swallowed(t.Value); by != "" {

@@ -65,20 +65,20 @@ func compareKeys(a, b ref.Val) int {
 	}
 }
 
-// orderLiterals wraps each map literal in an expression so that the resulting map is iterated in
+// orderMapLiterals wraps each map literal in an expression so that the resulting map is iterated in
 // key order.
-func orderLiterals(i interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
+func orderMapLiterals(i interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
 	if c, ok := i.(interpreter.InterpretableConstructor); ok && c.Type() == types.MapType {
-		return orderedLiteral{c}, nil
+		return orderedMapLiteral{c}, nil
 	}
 	return i, nil
 }
 
-type orderedLiteral struct {
+type orderedMapLiteral struct {
 	interpreter.InterpretableConstructor
 }
 
-func (l orderedLiteral) Exec(frame *interpreter.ExecutionFrame) ref.Val {
+func (l orderedMapLiteral) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	out := l.InterpretableConstructor.Exec(frame)
 	if m, ok := out.(traits.Mapper); ok {
 		return orderedMap{m}
@@ -86,6 +86,6 @@ func (l orderedLiteral) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	return out
 }
 
-func (l orderedLiteral) Eval(vars interpreter.Activation) ref.Val {
+func (l orderedMapLiteral) Eval(vars interpreter.Activation) ref.Val {
 	return interpreter.EvalActivation(vars, l.Exec)
 }

@@ -38,7 +38,7 @@ const maxPauseAfterUnknown = 1_000_000
 
 var rateSyntax = regexp.MustCompile(`^([1-9][0-9]{0,8})/([smh])$`)
 
-func (c *compiler) pacing(out *Contract, s section) {
+func (c *compiler) parsePacing(out *Contract, s section) {
 	if n := s.get("rate"); n != nil {
 		if m := rateSyntax.FindStringSubmatch(n.text); m != nil {
 			// cannot fail, because the pattern allows at most nine digits
@@ -48,9 +48,9 @@ func (c *compiler) pacing(out *Contract, s section) {
 			c.errorf(n, "must be a whole number of sends per second, minute or hour, such as 25/s, 100/m or 500/h")
 		}
 	}
-	out.PauseAfterUnknown = c.integer(s.get("pause_after_unknown"), 1, maxPauseAfterUnknown, 0)
+	out.PauseAfterUnknown = c.parseIntValue(s.get("pause_after_unknown"), 1, maxPauseAfterUnknown, 0)
 	n := s.get("on_unreachable")
-	out.WaitsIfUnreachable = c.oneOf(n, "fail", "wait") == "wait"
+	out.WaitsIfUnreachable = c.parseEnumValue(n, "fail", "wait") == "wait"
 	if out.WaitsIfUnreachable && out.Kind != KindHTTP && out.Kind != KindMCP && out.Kind != "" {
 		c.errorf(n, "\"wait\" requires the http or mcp adapter, because only these adapters connect before the effect is claimed")
 	}
@@ -73,7 +73,7 @@ func (r Response) RetryAfter(now time.Time) time.Duration {
 	if r.Status != 429 && r.Status != 503 {
 		return 0
 	}
-	if delaySeconds.MatchString(value) {
+	if delaySecondsPattern.MatchString(value) {
 		seconds, _ := strconv.ParseFloat(value, 64) // +Inf if it is out of range
 		return time.Duration(min(seconds, MaxRetryAfter.Seconds()) * float64(time.Second))
 	}
@@ -87,9 +87,9 @@ func (r Response) RetryAfter(now time.Time) time.Duration {
 	return max(0, min(until.Sub(now), MaxRetryAfter))
 }
 
-// delaySeconds matches a Retry-After value that is given in seconds. It accepts fractional values
-// because Shopify sends them, even though RFC 9110 does not allow them.
-var delaySeconds = regexp.MustCompile(`^[0-9]+(\.[0-9]+)?$`)
+// delaySecondsPattern matches a Retry-After value that is given in seconds. It accepts fractional
+// values because Shopify sends them, even though RFC 9110 does not allow them.
+var delaySecondsPattern = regexp.MustCompile(`^[0-9]+(\.[0-9]+)?$`)
 
 // parseHTTPDate parses a date in any of the three formats defined in RFC 9110, section 5.6.7.
 func parseHTTPDate(value string) (time.Time, bool) {

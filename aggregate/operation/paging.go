@@ -42,7 +42,7 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 		}
 		f.Response = response
 		f.Pages++
-		v := c.responseScope(response, in)
+		v := c.newResponseScope(response, in)
 		f.Verdict, f.Matched = c.match(c.Reconcile.rules, v)
 		if f.Matched && !f.Verdict.claimsAbsence() {
 			return f, nil
@@ -54,25 +54,25 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 		next, err := c.nextPage(call.URL, v)
 		switch {
 		case err != nil:
-			return f.inconclusive(err.Error()), nil
+			return f.markInconclusive(err.Error()), nil
 		case next == "":
 			for _, page := range inconclusivePages {
-				if page.Pages == f.Pages || !c.showsAbsenceAsLastPage(page.Response, v) {
-					return f.inconclusive(page.describeUncertainPage()), nil
+				if page.Pages == f.Pages || !c.wouldProveAbsenceIfLastPage(page.Response, v) {
+					return f.markInconclusive(page.describeInconclusivePage()), nil
 				}
 			}
 			return f, nil
 		case f.Pages == MaxPages:
-			return f.inconclusive(fmt.Sprintf("the effect was not found in the first %d pages of results, and more pages "+
+			return f.markInconclusive(fmt.Sprintf("the effect was not found in the first %d pages of results, and more pages "+
 				"remain; narrow the query, for example by filtering on sent_at", MaxPages)), nil
 		}
 		call.URL = next
 	}
 }
 
-// describeUncertainPage returns a message explaining that the page in f does not prove that the
+// describeInconclusivePage returns a message explaining that the page in f does not prove that the
 // effect is absent.
-func (f Finding) describeUncertainPage() string {
+func (f Finding) describeInconclusivePage() string {
 	doubt := fmt.Sprintf("page %d of the query results (status %d) does not prove that the effect is absent", f.Pages, f.Response.Status)
 	if f.Verdict.Nameless != "" || f.Verdict.Incomplete != "" {
 		doubt += ": " + f.Verdict.NoMatch()
@@ -80,7 +80,7 @@ func (f Finding) describeUncertainPage() string {
 	return doubt
 }
 
-// showsAbsenceAsLastPage reports whether the rules would conclude that the effect is absent if
+// wouldProveAbsenceIfLastPage reports whether the rules would conclude that the effect is absent if
 // `page`, an earlier page of the results, had been the last one. This allows a `not_found` rule to
 // test a pagination field such as `has_more`, which indicates the end of the list only on the last
 // page.
@@ -88,11 +88,11 @@ func (f Finding) describeUncertainPage() string {
 // To make the earlier page look like the last one, the function copies into it the headers and
 // scalar fields that `reconcile.query.next` reads. It leaves all other fields unchanged, so the
 // rules still see the earlier page's own items.
-func (c *Contract) showsAbsenceAsLastPage(page Response, last *scope) bool {
+func (c *Contract) wouldProveAbsenceIfLastPage(page Response, last *scope) bool {
 	headers := map[string]string{}
 	maps.Copy(headers, page.Headers)
 	page.Headers = headers
-	v := c.responseScope(page, last.Input)
+	v := c.newResponseScope(page, last.Input)
 	for _, use := range c.Reconcile.query.next.uses {
 		switch path := use.path; {
 		case len(path) < 2 || path[0] != "response":
@@ -140,10 +140,10 @@ func copyEntry[V any](to, from map[string]V, key string) {
 	}
 }
 
-// inconclusive returns a copy of f that has no verdict, and that records why the query was
+// markInconclusive returns a copy of f that has no verdict, and that records why the query was
 // inconclusive. If the query returned only one page and no rule matched it, f is returned
 // unchanged.
-func (f Finding) inconclusive(reason string) Finding {
+func (f Finding) markInconclusive(reason string) Finding {
 	if f.Matched || f.Pages > 1 {
 		f.Verdict, f.Matched = Verdict{Incomplete: reason}, false
 	}
@@ -188,7 +188,7 @@ func (c *Contract) nextPage(current string, v *scope) (string, error) {
 		return "", errors.New("reconcile.query.next evaluates to neither a URL nor null, so more pages may remain")
 	}
 	next = base.ResolveReference(next)
-	if next.User != nil || next.Opaque != "" || origin(next.Scheme, next.Host) != q.origin() {
+	if next.User != nil || next.Opaque != "" || formatOrigin(next.Scheme, next.Host) != q.origin() {
 		return "", errors.New("reconcile.query.next evaluates to a URL outside the query's origin, so the next page was not fetched")
 	}
 	next.Host, next.Fragment, next.RawFragment = q.host, "", ""
@@ -214,7 +214,7 @@ func parseLinks(header string) map[string]string {
 			}
 		}
 	}
-	return validHeaders(links)
+	return filterValidHeaders(links)
 }
 
 // splitUnquoted splits s at each separator that is not enclosed in double quotes or angle brackets.

@@ -28,8 +28,8 @@ reconcile:
 `)
 }
 
-// page returns a list response whose "next" field has the given JSON value.
-func page(items, next string) Response {
+// newPageResponse returns a list response whose "next" field has the given JSON value.
+func newPageResponse(items, next string) Response {
 	return Response{Status: 200, Body: []byte(`{"data":[` + items + `],"next":` + next + `}`)}
 }
 
@@ -39,7 +39,7 @@ func withLink(r Response, link string) Response {
 }
 
 // A reconciliation query follows a paginated list from one page to the next (invariant O13).
-func TestRunQuery(t *testing.T) {
+func TestRunQueryFollowsPagination(t *testing.T) {
 	const (
 		member  = "response.json.next"
 		other   = `{"key":"ek_2","done":true,"id":"theirs"}`
@@ -47,42 +47,42 @@ func TestRunQuery(t *testing.T) {
 		pending = `{"key":"ek_1","done":false}`
 		link    = `<https://api.example/p?a=1,2>; rel="next"`
 	)
-	more, last := page(other, `"/p"`), page(other, "null")
+	more, last := newPageResponse(other, `"/p"`), newPageResponse(other, "null")
 	body := func(text string) Response { return Response{Status: 200, Body: []byte(text)} }
 	for _, tc := range []struct {
 		name, next string
 		pages      []Response
 		want       string
 	}{
-		{"found on the first page", member, []Response{page(ours, `"/p"`)}, "succeeded ours"},
-		{"found on the last page allowed", member, append(slices.Repeat([]Response{more}, MaxPages-1), page(other+","+ours, `"/p"`)), "succeeded ours"},
+		{"found on the first page", member, []Response{newPageResponse(ours, `"/p"`)}, "succeeded ours"},
+		{"found on the last page allowed", member, append(slices.Repeat([]Response{more}, MaxPages-1), newPageResponse(other+","+ours, `"/p"`)), "succeeded ours"},
 		{"absent from all pages", member, []Response{more, more, last}, "not found"},
 		{"too many pages", member, slices.Repeat([]Response{more}, MaxPages), "more remain"},
-		{"pending on an earlier page", member, []Response{page(pending, `"/p"`), last}, "page 1 (status 200) does not show"},
-		{"without an id on an earlier page", member, []Response{page(`{"key":"ek_1","done":true}`, `"/p"`), last}, "provider_ref is not a valid reference"},
-		{"found after an unmatched page", member, []Response{page(pending, `"/p"`), page(ours, "null")}, "succeeded ours"},
+		{"pending on an earlier page", member, []Response{newPageResponse(pending, `"/p"`), last}, "page 1 (status 200) does not show"},
+		{"without an id on an earlier page", member, []Response{newPageResponse(`{"key":"ek_1","done":true}`, `"/p"`), last}, "provider_ref is not a valid reference"},
+		{"found after an unmatched page", member, []Response{newPageResponse(pending, `"/p"`), newPageResponse(ours, "null")}, "succeeded ours"},
 		{"expired cursor", member, []Response{more, {Status: 404}}, "page 2 (status 404)"},
 		{"404 at once", member, []Response{{Status: 404}}, "not found"},
 		{"rate limit on a later page", member, []Response{more, {Status: 429}}, "page 2 (status 429)"},
 		{"next is missing", member, []Response{body(`{"data":[]}`)}, "cannot be computed"},
-		{"next is empty", member, []Response{page("", `""`)}, "neither a URL nor null"},
-		{"next is a number", member, []Response{page("", `2`)}, "neither a URL nor null"},
-		{"next has a space", member, []Response{page("", `"/p?a b"`)}, "neither a URL nor null"},
-		{"another host", member, []Response{page("", `"//other.example/p"`)}, "outside of the query's origin"},
-		{"another port", member, []Response{page("", `"https://api.example:444/p"`)}, "outside of the query's origin"},
-		{"another scheme", member, []Response{page("", `"http://api.example/p"`)}, "outside of the query's origin"},
-		{"credentials", member, []Response{page("", `"https://u@api.example/p"`)}, "outside of the query's origin"},
-		{"the default port", member, []Response{page("", `"https://API.example:443/p#f"`), last}, "not found"},
-		{"cursor", `response.json.next != null ? "/p?after=" + url.encode(response.json.next) : null`, []Response{page("", `"a b"`), last}, "not found"},
+		{"next is empty", member, []Response{newPageResponse("", `""`)}, "neither a URL nor null"},
+		{"next is a number", member, []Response{newPageResponse("", `2`)}, "neither a URL nor null"},
+		{"next has a space", member, []Response{newPageResponse("", `"/p?a b"`)}, "neither a URL nor null"},
+		{"another host", member, []Response{newPageResponse("", `"//other.example/p"`)}, "outside of the query's origin"},
+		{"another port", member, []Response{newPageResponse("", `"https://api.example:444/p"`)}, "outside of the query's origin"},
+		{"another scheme", member, []Response{newPageResponse("", `"http://api.example/p"`)}, "outside of the query's origin"},
+		{"credentials", member, []Response{newPageResponse("", `"https://u@api.example/p"`)}, "outside of the query's origin"},
+		{"the default port", member, []Response{newPageResponse("", `"https://API.example:443/p#f"`), last}, "not found"},
+		{"cursor", `response.json.next != null ? "/p?after=" + url.encode(response.json.next) : null`, []Response{newPageResponse("", `"a b"`), last}, "not found"},
 		{"Link", "response.links.?next", []Response{withLink(last, link), last}, "not found"},
 		{"Link without next", "", []Response{withLink(last, link)}, "set reconcile.query.next"},
 		{"Link to earlier pages", "", []Response{withLink(last, `</p?rel=next>; rel="prev"`)}, "not found"},
-		{"found in spite of Link", "", []Response{withLink(page(ours, "null"), link)}, "succeeded ours"},
+		{"found in spite of Link", "", []Response{withLink(newPageResponse(ours, "null"), link)}, "succeeded ours"},
 		{"no_effect by absence", "", []Response{withLink(body(`{"nothing":true}`), link)}, "more pages remain"},
 		{"no_effect by a record", "", []Response{withLink(body(`{"canceled":true,"id":"c"}`), link)}, "no_effect c"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c, in, requests := mustPropose(t, pagedContract(tc.next)), inputWith(t, `{}`), 0
+			c, in, requests := mustPropose(t, pagedContract(tc.next)), newInputWithPayload(t, `{}`), 0
 			f, err := c.RunQuery(in, func(call Call) (Response, error) {
 				if !strings.HasPrefix(call.URL, "https://api.example/") || strings.Contains(call.URL, "#") || call.Secrets["U"] == "" || requests == len(tc.pages) {
 					t.Fatalf("unexpected request %d: %+v", requests+1, call)
@@ -111,7 +111,7 @@ func TestRunQuery(t *testing.T) {
 
 // A `not_found` rule is allowed to check whether the response is the last page of the results
 // (invariant O13).
-func TestNotFoundRuleMayTestForTheLastPage(t *testing.T) {
+func TestNotFoundRuleCanCheckForLastPage(t *testing.T) {
 	const (
 		absent  = " && !response.json.data.exists(x, x.key == idempotency_key)"
 		hasMore = `response.json.has_more ? "/p?after=" + response.json.data[0].key : null`
@@ -147,7 +147,7 @@ func TestNotFoundRuleMayTestForTheLastPage(t *testing.T) {
 			c := mustPropose(t, postContract("", "reconcile:\n  query: {url: https://api.example/list, next: "+quoteYAML(tc.next)+"}\n"+
 				"  rules: [{when: "+quoteYAML(tc.when)+", not_found: true}]"))
 			requests := 0
-			f, err := c.RunQuery(inputWith(t, `{}`), func(Call) (Response, error) {
+			f, err := c.RunQuery(newInputWithPayload(t, `{}`), func(Call) (Response, error) {
 				requests++
 				return tc.pages[requests-1], nil
 			})
@@ -158,13 +158,13 @@ func TestNotFoundRuleMayTestForTheLastPage(t *testing.T) {
 	}
 }
 
-func TestRunQueryStopsAtAnError(t *testing.T) {
+func TestRunQueryStopsOnSendError(t *testing.T) {
 	lost := errors.New("connection lost")
-	f, err := mustPropose(t, pagedContract("response.json.next")).RunQuery(inputWith(t, `{}`), func(call Call) (Response, error) {
+	f, err := mustPropose(t, pagedContract("response.json.next")).RunQuery(newInputWithPayload(t, `{}`), func(call Call) (Response, error) {
 		if strings.HasSuffix(call.URL, "/p") {
 			return Response{}, lost
 		}
-		return page("", `"/p"`), nil
+		return newPageResponse("", `"/p"`), nil
 	})
 	if !errors.Is(err, lost) || f.Matched || f.Verdict.NotFound {
 		t.Errorf("got %+v, %v", f, err)
@@ -178,14 +178,14 @@ func TestParseLinks(t *testing.T) {
 	}
 }
 
-func TestSentAt(t *testing.T) {
+func TestQueryExpressionsCanUseSentAt(t *testing.T) {
 	c := mustPropose(t, postContract("", `reconcile:
   query:
     method: POST
     url: https://api.example/q?a=${sent_at}&b=${int(sent_at) - 60}&c=${string(sent_at - duration("1h"))}
     body: '{"from": [sent_at]}'
   rules: [{when: timestamp(response.json.at) >= sent_at, outcome: succeeded}]`))
-	in := inputWith(t, `{}`)
+	in := newInputWithPayload(t, `{}`)
 	if _, err := c.HTTPQuery(in); !errors.Is(err, ErrUnsendable) {
 		t.Errorf("without a time: %v", err)
 	}

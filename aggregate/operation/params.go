@@ -8,11 +8,12 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// params parses `adapter.params`, a map that is form-encoded into the URL's query string. Using a
-// map makes it possible to omit a parameter, which a URL template cannot do. Because the parameters
-// become part of the URL, they must not contain secrets or unexposed payload fields (invariant O4).
-func (c *compiler) params(r *request, n *node, l *language, exposes []string) {
-	if r.params = c.expression(n, l, contentVars, types.MapKind); r.params == nil {
+// parseParams parses `adapter.params`, a map that is form-encoded into the URL's query string.
+// Using a map makes it possible to omit a parameter, which a URL template cannot do. Because the
+// parameters become part of the URL, they must not contain secrets or unexposed payload fields
+// (invariant O4).
+func (c *compiler) parseParams(r *request, n *node, l *exprCompiler, exposes []string) {
+	if r.params = c.compileExpression(n, l, contentVars, types.MapKind); r.params == nil {
 		return
 	}
 	c.checkExposed(n, r.params, exposes)

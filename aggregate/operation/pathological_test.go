@@ -7,13 +7,13 @@ import (
 )
 
 // A contract that is crafted to exhaust the parser's resources is rejected with an ordinary error.
-func TestPathologicalSources(t *testing.T) {
+func TestPathologicalSourcesAreRejected(t *testing.T) {
 	const n = maxSourceSize / 4
 	texts := map[string]string{
 		"lists":       strings.Repeat("[", n),
 		"mappings":    strings.Repeat("{a: ", n),
 		"closed":      "a: " + strings.Repeat("[", n) + strings.Repeat("]", n),
-		"blocks":      nestedBlocks(150),
+		"blocks":      buildNestedYAML(150),
 		"dashes":      strings.Repeat("- ", n),
 		"keys":        strings.Repeat("? ", n),
 		"quotes":      "a: " + strings.Repeat(`"`, n),
@@ -29,7 +29,7 @@ func TestPathologicalSources(t *testing.T) {
 	}
 }
 
-func nestedBlocks(depth int) string {
+func buildNestedYAML(depth int) string {
 	var out strings.Builder
 	for i := range depth {
 		out.WriteString(strings.Repeat(" ", i) + "a:\n")
@@ -39,7 +39,7 @@ func nestedBlocks(depth int) string {
 
 // A deeply nested document is rejected before it is parsed, because the cost of parsing grows
 // quadratically with the depth.
-func TestDeepNesting(t *testing.T) {
+func TestDeepNestingIsRejectedBeforeParsing(t *testing.T) {
 	for name, text := range map[string]string{
 		"brackets":      strings.Repeat("[", maxSourceSize-1), // leave space for a final newline
 		"block lists":   strings.Repeat("- ", maxSourceSize/2),

@@ -37,12 +37,13 @@ func ParsePayload(raw events.Raw) (Payload, error) {
 // Raw returns the canonical JSON that the payload was parsed from.
 func (p Payload) Raw() events.Raw { return p.raw }
 
-// decoders pools JSON decoders, because allocating one costs more than decoding a typical payload.
-var decoders = sync.Pool{New: func() any { return new(jsontext.Decoder) }}
+// decoderPool pools JSON decoders, because allocating one costs more than decoding a typical
+// payload.
+var decoderPool = sync.Pool{New: func() any { return new(jsontext.Decoder) }}
 
 func decode(raw []byte) (any, error) {
-	dec := decoders.Get().(*jsontext.Decoder)
-	defer decoders.Put(dec)
+	dec := decoderPool.Get().(*jsontext.Decoder)
+	defer decoderPool.Put(dec)
 	dec.Reset(bytes.NewReader(raw))
 	v, err := decodeValue(dec, parseNumber)
 	if err != nil || dec.InputOffset() != int64(len(raw)) {
@@ -130,8 +131,8 @@ func parseAnyNumber(s string) (any, error) {
 func decodeLenient(body []byte) (any, bool) {
 	// RFC 8259 allows parsers to ignore a byte order mark
 	body = bytes.TrimPrefix(body, []byte("\uFEFF"))
-	dec := decoders.Get().(*jsontext.Decoder)
-	defer decoders.Put(dec)
+	dec := decoderPool.Get().(*jsontext.Decoder)
+	defer decoderPool.Put(dec)
 	dec.Reset(bytes.NewReader(body), jsontext.AllowInvalidUTF8(true))
 	v, err := decodeValue(dec, parseAnyNumber)
 	if err != nil {

@@ -26,9 +26,9 @@ type Precondition struct {
 	from *program
 }
 
-// precondition parses the contract's `precondition` section. The `send` argument is nil unless the
-// contract uses the HTTP adapter.
-func (c *compiler) precondition(kind string, n *node, l *language, send *request, taken *headerNames) *Precondition {
+// parsePrecondition parses the contract's `precondition` section. The `send` argument is nil unless
+// the contract uses the HTTP adapter.
+func (c *compiler) parsePrecondition(kind string, n *node, l *exprCompiler, send *request, taken *headerNames) *Precondition {
 	if n == nil {
 		return nil
 	}
@@ -40,12 +40,12 @@ func (c *compiler) precondition(kind string, n *node, l *language, send *request
 		c.errorf(n, "the %s adapter does not support preconditions", kind)
 		return nil
 	}
-	s := c.section(n, keys...)
-	out := &Precondition{Validity: c.duration(s.get("validity"), time.Second, maxExpires, 0), Required: c.boolean(s.get("required"))}
-	if kind == KindHTTP && (s.get("header") != nil || c.format < 3 || !send.reads("precondition")) {
-		out.Header = c.headerName(s.need("header"), taken)
+	s := c.parseSection(n, keys...)
+	out := &Precondition{Validity: c.parseDurationValue(s.get("validity"), time.Second, maxExpires, 0), Required: c.parseBoolValue(s.get("required"))}
+	if kind == KindHTTP && (s.get("header") != nil || c.format < 3 || !send.readsPath("precondition")) {
+		out.Header = c.parseHeaderName(s.requireField("header"), taken)
 	}
-	out.from = c.expression(s.need("from"), l, varPrecondition, types.StringKind)
+	out.from = c.compileExpression(s.requireField("from"), l, varPrecondition, types.StringKind)
 	return out
 }
 
@@ -60,7 +60,7 @@ func (c *Contract) CheckPrecondition(raw events.Raw) error {
 // been recorded in a log of the given format. Logs older than format 3 are allowed to contain blank
 // and wildcard preconditions.
 func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
-	state, err := c.precondition(raw)
+	state, err := c.renderPrecondition(raw)
 	if err != nil || c.Precondition == nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	members, _ := value.(map[string]any)
 	for _, name := range c.requiredFields() {
 		if _, ok := members[name]; !ok {
-			return incompleteError("the precondition is missing the field " + name + ", which the operation needs to send to the service")
+			return incompletePreconditionError("the precondition is missing the field " + name + ", which the operation needs to send to the service")
 		}
 	}
 	if err := p.checkValue("the precondition's value", state); err != nil || c.send == nil || p.Header != "" {
@@ -85,7 +85,7 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	// request includes. Check each of those fields, because they can differ from the ones that the
 	// `from` expression reads.
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		if text, ok := members[name].(string); ok && c.send.reads("precondition", name) {
+		if text, ok := members[name].(string); ok && c.send.readsPath("precondition", name) {
 			if err := p.checkValue("the precondition's field "+name, text); err != nil {
 				return err
 			}
@@ -94,26 +94,26 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	return nil
 }
 
-// An incompleteError reports that a precondition was provided but is incomplete. It wraps
-// [ErrNoPrecondition].
-type incompleteError string
+// An incompletePreconditionError reports that a precondition was provided but is incomplete. It
+// wraps [ErrNoPrecondition].
+type incompletePreconditionError string
 
-func (e incompleteError) Error() string {
+func (e incompletePreconditionError) Error() string {
 	return string(e) + "; send the version or digest that the resource had when you last read it"
 }
 
-func (incompleteError) Unwrap() error { return ErrNoPrecondition }
+func (incompletePreconditionError) Unwrap() error { return ErrNoPrecondition }
 
 // checkValue validates a precondition value that the service might compare with the resource's
 // current version. The label identifies the value in error messages.
 func (p *Precondition) checkValue(label, value string) error {
-	tags := entityTags(value)
+	tags := parseEntityTags(value)
 	// A "*" normally matches any version, but "If-None-Match: *" is allowed because it prevents an
 	// existing resource from being changed.
 	wildcard := slices.Contains(tags, "*") && !strings.EqualFold(p.Header, "If-None-Match")
 	switch {
 	case p.Required && (len(tags) == 0 || wildcard):
-		return incompleteError(label + " is blank or \"*\", which does not identify a version")
+		return incompletePreconditionError(label + " is blank or \"*\", which does not identify a version")
 	case len(tags) == 0:
 		return fmt.Errorf("%w: %s is blank", ErrPrecondition, label)
 	}
@@ -127,7 +127,7 @@ func (c *Contract) requiredFields() (names []string) {
 	if c.send == nil {
 		return nil
 	}
-	for _, use := range c.send.uses() {
+	for _, use := range c.send.collectVariableUses() {
 		if use.path[0] == "precondition" && len(use.path) > 1 && !use.optional && !use.tested && !use.conditional {
 			names = append(names, use.path[1])
 		}
@@ -135,10 +135,10 @@ func (c *Contract) requiredFields() (names []string) {
 	return names
 }
 
-// entityTags splits a comma-separated list of ETags and returns those that are not blank. It strips
-// spaces, quotes and the "W/" prefix from each tag, as a lenient server would. It also strips
-// invisible characters.
-func entityTags(list string) (tags []string) {
+// parseEntityTags splits a comma-separated list of ETags and returns those that are not blank. It
+// strips spaces, quotes and the "W/" prefix from each tag, as a lenient server would. It also
+// strips invisible characters.
+func parseEntityTags(list string) (tags []string) {
 	ignored := func(r rune) bool { return r == '"' || unicode.IsSpace(r) || r != '/' && r != '%' && isDeceptive(r) }
 	for tag := range strings.SplitSeq(list, ",") {
 		tag = strings.TrimPrefix(strings.TrimFunc(tag, ignored), "W/")
@@ -149,16 +149,16 @@ func entityTags(list string) (tags []string) {
 	return tags
 }
 
-// precondition returns the precondition text to send to the service, or "" if the request has no
-// precondition.
-func (c *Contract) precondition(raw events.Raw) (string, error) {
+// renderPrecondition returns the precondition text to send to the service, or "" if the request has
+// no precondition.
+func (c *Contract) renderPrecondition(raw events.Raw) (string, error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return "", nil
 	}
 	if c.Precondition == nil {
 		return "", ErrPrecondition
 	}
-	value, err := c.Precondition.from.eval(c.scope(Input{Precondition: raw}))
+	value, err := c.Precondition.from.eval(c.newScope(Input{Precondition: raw}))
 	if err != nil {
 		return "", fmt.Errorf("%w: precondition.from cannot be computed", ErrPrecondition)
 	}
@@ -169,7 +169,7 @@ func (c *Contract) precondition(raw events.Raw) (string, error) {
 	case c.Kind == KindFile && !isDigest(state):
 		return "", fmt.Errorf("%w: precondition.from does not evaluate to a SHA-256 digest in lower-case hex", ErrPrecondition)
 	}
-	if _, err := escapeLine(state); err != nil {
+	if _, err := escapeHeaderValue(state); err != nil {
 		return "", fmt.Errorf("%w: the value of precondition.from %w", ErrPrecondition, err)
 	}
 	return state, nil

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-func TestEmptyPreconditionsDoNotSatisfyRequired(t *testing.T) {
+func TestRequiredPreconditionRejectsBlankAndWildcard(t *testing.T) {
 	contract := func(settings string) *Contract {
 		return mustPropose(t, postContract("", "precondition: {from: precondition.v, "+settings+"}"))
 	}
@@ -53,13 +53,13 @@ func TestEmptyPreconditionsDoNotSatisfyRequired(t *testing.T) {
 	}
 }
 
-func TestPreconditionWithoutHeader(t *testing.T) {
+func TestPreconditionCanBeSentInBodyOrURL(t *testing.T) {
 	const section = "precondition: {from: precondition.rv, required: true}"
 	for text, want := range map[string]string{
 		postContract(`body: '{"uid": precondition.uid, "rv": precondition.rv}'`, section):                   `/ping {"rv":"7/8","uid":"u"}`,
 		strings.Replace(postContract("body: none", section), "/ping\n", "/ping?rv=${precondition.rv}\n", 1): "/ping?rv=7%2F8 ",
 	} {
-		c, in := mustPropose(t, text), inputWith(t, `{}`)
+		c, in := mustPropose(t, text), newInputWithPayload(t, `{}`)
 		in.Precondition = events.Raw(`{"rv":"7/8","uid":"u"}`)
 		call, err := c.HTTPSend(in)
 		if got := call.URL + " " + string(call.Body); err != nil || got != "https://api.example"+want {

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Preview is a read-only request whose result is shown before the effect is committed (SPEC 13).
-// Guarantees and CheckedAgain are human-readable notes for approvers.
+// A Preview is a read-only request whose result is shown before the effect is committed
+// (specification section 13). Guarantees and CheckedAgain are human-readable notes for approvers.
 type Preview struct {
 	Guarantees   string
 	CheckedAgain string
@@ -29,7 +29,7 @@ const (
 	maxExplanationBytes = 512
 )
 
-func (c *compiler) preview(n *node, l *language, exposes []string) *Preview {
+func (c *compiler) parsePreview(n *node, l *exprCompiler, exposes []string) *Preview {
 	if n == nil {
 		return nil
 	}
@@ -41,22 +41,22 @@ func (c *compiler) preview(n *node, l *language, exposes []string) *Preview {
 		vars |= varBinding
 		methods = append(methods, "POST")
 	}
-	s := c.section(n, "query", "show", "guarantees", "checked_again", "timeout")
+	s := c.parseSection(n, "query", "show", "guarantees", "checked_again", "timeout")
 	out := &Preview{
-		Guarantees:   c.explanation(s.need("guarantees")),
-		CheckedAgain: c.explanation(s.need("checked_again")),
-		Timeout:      c.duration(s.get("timeout"), time.Millisecond, maxPreviewTimeout, defaultPreviewTimeout),
-		show:         c.expression(s.need("show"), l, vars|varResponse, jsonKinds...),
+		Guarantees:   c.parseExplanation(s.requireField("guarantees")),
+		CheckedAgain: c.parseExplanation(s.requireField("checked_again")),
+		Timeout:      c.parseDurationValue(s.get("timeout"), time.Millisecond, maxPreviewTimeout, defaultPreviewTimeout),
+		show:         c.compileExpression(s.requireField("show"), l, vars|varResponse, jsonKinds...),
 	}
-	if q := s.need("query"); q != nil {
-		out.query = c.httpRead(q, l, vars, exposes, false, methods...)
+	if q := s.requireField("query"); q != nil {
+		out.query = c.parseReadRequest(q, l, vars, exposes, false, methods...)
 	}
 	return out
 }
 
-// explanation parses a human-readable string that is stored with every effect.
-func (c *compiler) explanation(n *node) string {
-	text := c.str(n)
+// parseExplanation parses a human-readable string that is stored with every effect.
+func (c *compiler) parseExplanation(n *node) string {
+	text := c.parseStringValue(n)
 	if c.proposed && len(text) > maxExplanationBytes {
 		c.errorf(n, "the text is longer than %d bytes", maxExplanationBytes)
 	}
@@ -75,7 +75,7 @@ func (c *Contract) HTTPPreview(in Input) (Call, error) {
 		return Call{}, fmt.Errorf("preview: the %s request was not sent because it may have side effects; register a version "+
 			"of the operation whose preview uses GET", method)
 	}
-	call, err := c.Preview.query.build(c.scope(in))
+	call, err := c.Preview.query.build(c.newScope(in))
 	if err != nil {
 		return Call{}, fmt.Errorf("preview.query.%w", err)
 	}
@@ -91,7 +91,7 @@ func (c *Contract) Show(r Response, in Input) (events.Raw, error) {
 	if !r.isSuccess() {
 		return nil, fmt.Errorf("the service responded with status %d", r.Status)
 	}
-	value, err := c.Preview.show.eval(c.responseScope(r, in))
+	value, err := c.Preview.show.eval(c.newResponseScope(r, in))
 	if err != nil {
 		return nil, errors.New("preview.show cannot be computed from the response")
 	}

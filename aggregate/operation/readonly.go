@@ -2,10 +2,11 @@ package operation
 
 import "slices"
 
-// readOnly parses the read_only setting, which declares that the operation has no side effects.
-func (c *compiler) readOnly(out *Contract, s section) {
+// parseReadOnly parses the read_only setting, which declares that the operation has no side
+// effects.
+func (c *compiler) parseReadOnly(out *Contract, s section) {
 	n := s.get("read_only")
-	if out.ReadOnly = c.boolean(n); !out.ReadOnly {
+	if out.ReadOnly = c.parseBoolValue(n); !out.ReadOnly {
 		return
 	}
 	if cost := s.get("cost"); cost == nil || len(cost.fields) > 0 {

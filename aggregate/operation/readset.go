@@ -29,27 +29,27 @@ func (r *readSet) addSource(source string) {
 	}
 }
 
-// path returns the field path that e refers to, such as ["response", "json", "id"]. It returns nil
-// if e is not a variable or a field selection.
-func (r *readSet) path(e ast.Expr) []any {
+// resolvePath returns the field path that e refers to, such as ["response", "json", "id"]. It
+// returns nil if e is not a variable or a field selection.
+func (r *readSet) resolvePath(e ast.Expr) []any {
 	switch e.Kind() {
 	case ast.IdentKind:
-		if of, ok := r.loopVars[identifier(e)]; ok {
+		if of, ok := r.loopVars[identName(e)]; ok {
 			return of
 		}
-		return []any{identifier(e)}
+		return []any{identName(e)}
 	case ast.SelectKind:
-		if of := r.path(e.AsSelect().Operand()); of != nil {
+		if of := r.resolvePath(e.AsSelect().Operand()); of != nil {
 			return append(slices.Clip(of), e.AsSelect().FieldName())
 		}
 	case ast.CallKind:
 		call := e.AsCall()
 		selects := slices.Contains([]string{operators.Index, operators.OptIndex, operators.OptSelect}, call.FunctionName())
 		if call.FunctionName() == "orValue" && call.IsMemberFunction() {
-			return r.path(call.Target())
+			return r.resolvePath(call.Target())
 		}
 		if args := call.Args(); call.FunctionName() == "children" && len(args) == 2 && args[1].Kind() == ast.LiteralKind {
-			if of := r.path(args[0]); of != nil {
+			if of := r.resolvePath(args[0]); of != nil {
 				return append(slices.Clip(of), args[1].AsLiteral().Value())
 			}
 		}
@@ -60,13 +60,13 @@ func (r *readSet) path(e ast.Expr) []any {
 			} else if args[1].AsCall().FunctionName() != operators.Subtract {
 				return nil
 			}
-			if of := r.path(args[0]); of != nil {
+			if of := r.resolvePath(args[0]); of != nil {
 				return append(slices.Clip(of), step)
 			}
 		}
 	case ast.ComprehensionKind:
 		if c := e.AsComprehension(); isFilter(c) {
-			return r.path(c.IterRange())
+			return r.resolvePath(c.IterRange())
 		}
 	}
 	return nil
@@ -84,7 +84,7 @@ func isFilter(c ast.ComprehensionExpr) bool {
 }
 
 func (r *readSet) walk(e ast.Expr) {
-	if p := r.path(e); p != nil {
+	if p := r.resolvePath(e); p != nil {
 		r.paths = append(r.paths, p)
 	}
 	switch e.Kind() {
@@ -111,7 +111,7 @@ func (r *readSet) walk(e ast.Expr) {
 	case ast.ComprehensionKind:
 		c := e.AsComprehension()
 		r.walk(c.IterRange())
-		if of := r.path(c.IterRange()); of != nil {
+		if of := r.resolvePath(c.IterRange()); of != nil {
 			r.loopVars[c.IterVar()] = append(slices.Clip(of), int64(0))
 		} else {
 			r.loopVars[c.IterVar()] = nil
@@ -129,18 +129,18 @@ func (r *readSet) recordComparison(call ast.CallExpr) {
 		return
 	}
 	for i, side := range args {
-		p, other := r.path(side), args[1-i]
+		p, other := r.resolvePath(side), args[1-i]
 		if p == nil {
 			continue
 		}
 		key := pathKey(p)
 		switch call.FunctionName() {
 		case operators.Equals:
-			r.equals[key] = append(r.equals[key], r.constant(other)...)
+			r.equals[key] = append(r.equals[key], r.constantValue(other)...)
 		case operators.In:
 			if i == 0 && other.Kind() == ast.ListKind {
 				for _, item := range other.AsList().Elements() {
-					r.equals[key] = append(r.equals[key], literal(item)...)
+					r.equals[key] = append(r.equals[key], literalValue(item)...)
 				}
 			}
 		}
@@ -151,7 +151,7 @@ func (r *readSet) recordComparison(call ast.CallExpr) {
 // that the call does not fail and, if it is a condition, evaluates to true.
 func (r *readSet) recordHints(call ast.CallExpr) {
 	note := func(e ast.Expr, value any) {
-		if p := r.path(e); p != nil && !isPresenceTest(e) {
+		if p := r.resolvePath(e); p != nil && !isPresenceTest(e) {
 			r.hints[pathKey(p)] = value
 		}
 	}
@@ -168,7 +168,7 @@ func (r *readSet) recordHints(call ast.CallExpr) {
 	case operators.LogicalNot:
 		note(args[0], false)
 		if isPresenceTest(args[0]) {
-			r.absent[pathKey(r.path(args[0]))] = true
+			r.absent[pathKey(r.resolvePath(args[0]))] = true
 		}
 	case operators.Add:
 		if slices.ContainsFunc(args, isConcatenation) {
@@ -176,7 +176,7 @@ func (r *readSet) recordHints(call ast.CallExpr) {
 			note(args[1], "x1")
 		}
 	case "contains", "startsWith", "endsWith":
-		for _, value := range r.constant(args[0]) {
+		for _, value := range r.constantValue(args[0]) {
 			note(call.Target(), value)
 		}
 	case "encode", "decode": // the base64 and URL encoding functions
@@ -195,11 +195,11 @@ func isConcatenation(e ast.Expr) bool {
 	return e.AsCall().FunctionName() == operators.Add && slices.ContainsFunc(e.AsCall().Args(), isConcatenation)
 }
 
-// constant returns the value of e if e is a literal, or if it refers to a scalar whose value is
-// stored in r.known. It returns nil for any other expression.
-func (r *readSet) constant(e ast.Expr) []any {
+// constantValue returns the value of e if e is a literal, or if it refers to a scalar whose value
+// is stored in r.known. It returns nil for any other expression.
+func (r *readSet) constantValue(e ast.Expr) []any {
 	var value any = r.known
-	for _, step := range r.path(e) {
+	for _, step := range r.resolvePath(e) {
 		members, _ := value.(map[string]any)
 		name, _ := step.(string)
 		value = members[name]
@@ -208,11 +208,11 @@ func (r *readSet) constant(e ast.Expr) []any {
 	case string, int64, float64, bool:
 		return []any{value}
 	default:
-		return literal(e)
+		return literalValue(e)
 	}
 }
 
-func literal(e ast.Expr) []any {
+func literalValue(e ast.Expr) []any {
 	if e.Kind() != ast.LiteralKind {
 		return nil
 	}

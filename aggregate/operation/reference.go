@@ -11,11 +11,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// effectRef is the JSON Schema format that marks a payload field as a reference to another effect.
-// For example, a refund can refer to the charge that it reverses. Because the ledger resolves the
-// reference on the caller's behalf, the field must be at the top level of the payload, and must be
-// exposed to the policy and to approvers.
-const effectRef = "effect-ref"
+// effectRefFormatName is the JSON Schema format that marks a payload field as a reference to
+// another effect. For example, a refund can refer to the charge that it reverses. Because the
+// ledger resolves the reference on the caller's behalf, the field must be at the top level of the
+// payload, and must be exposed to the policy and to approvers.
+const effectRefFormatName = "effect-ref"
 
 // A Reference is a payload field that refers to an effect.
 type Reference struct {
@@ -23,15 +23,15 @@ type Reference struct {
 	Effect events.EffectID
 }
 
-// references returns the fields of a schema that refer to effects.
-func (c *compiler) references(input, exposes *node) (names []string) {
+// parseReferenceFields returns the fields of a schema that refer to effects.
+func (c *compiler) parseReferenceFields(input, exposes *node) (names []string) {
 	if c.format < 2 && !c.proposed {
 		return nil // log format 1 treats such fields as ordinary strings
 	}
 	var here []*node
 	if input != nil && input.get("properties") != nil {
 		for _, f := range input.get("properties").fields {
-			if format := f.value.get("format"); format != nil && format.text == effectRef {
+			if format := f.value.get("format"); format != nil && format.text == effectRefFormatName {
 				names, here = append(names, f.name), append(here, format)
 				if exposes == nil || !slices.Contains(exposes.stringValues(), f.name) {
 					c.errorf(format, "payload.%s refers to another effect, so it must be listed in \"exposes\"", f.name)
@@ -44,7 +44,7 @@ func (c *compiler) references(input, exposes *node) (names []string) {
 		case c.format < 2:
 			c.errorf(format, "references to other effects are not supported in log format 1; first run effectd ledger upgrade")
 		case !slices.Contains(here, format):
-			c.errorf(format, "the format %s is only allowed on a top-level field of the payload", effectRef)
+			c.errorf(format, "the format %s is only allowed on a top-level field of the payload", effectRefFormatName)
 		}
 	}
 	return names
@@ -60,8 +60,8 @@ func (c *Contract) References(exposed map[string]any) (out []Reference) {
 	return out
 }
 
-// effectFormat validates the syntax of an effect ID.
-var effectFormat = &jsonschema.Format{Name: effectRef, Validate: func(v any) error {
+// effectRefFormat validates the syntax of an effect ID.
+var effectRefFormat = &jsonschema.Format{Name: effectRefFormatName, Validate: func(v any) error {
 	text, ok := v.(string)
 	if !ok {
 		return nil

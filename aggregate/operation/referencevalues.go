@@ -72,12 +72,12 @@ func (c *Contract) CheckReferences(p Payload) error {
 var referenceMembers = []string{"provider_ref", "result"}
 
 // recordReferenceUses validates and records an expression's uses of the `references` variable.
-func (l *language) recordReferenceUses(uses []variableUse) error {
+func (l *exprCompiler) recordReferenceUses(uses []variableUse) error {
 	for _, use := range uses {
 		switch path := use.path; {
 		case path[0] != "references":
 		case len(path) > 1 && !slices.Contains(l.refs, path[1]):
-			return fmt.Errorf("references.%s: the input schema has no such field with \"format: %s\"", path[1], effectRef)
+			return fmt.Errorf("references.%s: the input schema has no such field with \"format: %s\"", path[1], effectRefFormatName)
 		case len(path) == 2 && use.tested:
 			l.referenceUses = append(l.referenceUses, referenceUse{field: path[1]})
 		case len(path) > 2 && slices.Contains(referenceMembers, path[2]):

@@ -24,12 +24,12 @@ adapter:
   body: '{"currency": "c:" + references.charge.result.?currency.orValue("usd"), ?"note": references.?note.?provider_ref}'
 `
 
-func TestReferencedValues(t *testing.T) {
+func TestExpressionsCanReadReferencedEffects(t *testing.T) {
 	c := mustPropose(t, refundContract)
 	if ref, result := c.ReadsReference("note"); !ref || result {
 		t.Errorf("note: got %t, %t", ref, result)
 	}
-	in := inputWith(t, `{"charge":"C","note":"N"}`)
+	in := newInputWithPayload(t, `{"charge":"C","note":"N"}`)
 	if _, err := c.HTTPSend(in); !errors.Is(err, ErrUnsendable) {
 		t.Errorf("without references: %v", err)
 	}
@@ -50,8 +50,8 @@ func TestReferencedValues(t *testing.T) {
 			t.Errorf("without %s: %v", lacks, err)
 		}
 	}
-	wantFault(t, strings.Replace(refundContract, "result.amount", "cost.amount", 1), "9 cost.cents: a reference must have the form references.MEMBER")
-	if _, got := examineText(t, strings.Replace(refundContract, `.?currency.orValue("usd")`, ".currency", 1)); got != "" {
+	assertCompileError(t, strings.Replace(refundContract, "result.amount", "cost.amount", 1), "9 cost.cents: a reference must have the form references.MEMBER")
+	if _, got := examineSource(t, strings.Replace(refundContract, `.?currency.orValue("usd")`, ".currency", 1)); got != "" {
 		t.Errorf("operation check: %s", got)
 	}
 }

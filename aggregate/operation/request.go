@@ -37,35 +37,35 @@ type header struct {
 // format3RequestKeys are the request settings that were added in log format 3.
 var format3RequestKeys = append([]string{"encoding", "form_lists"}, transportKeys...)
 
-// httpSend parses the `adapter` section of a contract that uses the HTTP adapter.
-func (c *compiler) httpSend(n *node, l *language, exposes []string, taken *headerNames) *request {
-	s := c.section(n, c.withFormat3Keys(c.withFormat3Keys([]string{"kind", "method", "url", "headers", "body"}, format3RequestKeys...), "keep_alive", "params")...)
-	out := &request{method: c.oneOf(s.need("method"), "POST", "PUT", "PATCH", "DELETE", "GET")}
-	c.body(out, s, l, contentVars|varSecrets, out.method != "GET")
-	c.request(out, s, l, contentVars, exposes, taken)
+// parseHTTPAdapter parses the `adapter` section of a contract that uses the HTTP adapter.
+func (c *compiler) parseHTTPAdapter(n *node, l *exprCompiler, exposes []string, taken *headerNames) *request {
+	s := c.parseSection(n, c.withFormat3Keys(c.withFormat3Keys([]string{"kind", "method", "url", "headers", "body"}, format3RequestKeys...), "keep_alive", "params")...)
+	out := &request{method: c.parseEnumValue(s.requireField("method"), "POST", "PUT", "PATCH", "DELETE", "GET")}
+	c.parseBody(out, s, l, contentVars|varSecrets, out.method != "GET")
+	c.parseRequest(out, s, l, contentVars, exposes, taken)
 	if c.format >= 3 {
-		c.params(out, s.get("params"), l, exposes)
+		c.parseParams(out, s.get("params"), l, exposes)
 	}
 	c.send = out
 	return out
 }
 
-// httpRead parses the request of a query or a preview. The request must use one of the given HTTP
-// methods. If `paged` is true, it can also have a `next` key.
-func (c *compiler) httpRead(n *node, l *language, vars varSet, exposes []string, paged bool, methods ...string) *request {
+// parseReadRequest parses the request of a query or a preview. The request must use one of the
+// given HTTP methods. If `paged` is true, it can also have a `next` key.
+func (c *compiler) parseReadRequest(n *node, l *exprCompiler, vars varSet, exposes []string, paged bool, methods ...string) *request {
 	keys := c.withFormat3Keys([]string{"method", "url", "headers", "body"}, format3RequestKeys...)
 	if paged {
 		keys = c.withFormat3Keys(keys, "next")
 	}
-	s := c.section(n, keys...)
+	s := c.parseSection(n, keys...)
 	out := &request{method: "GET"}
 	if method := s.get("method"); method != nil {
-		out.method = c.oneOf(method, methods...)
+		out.method = c.parseEnumValue(method, methods...)
 	}
-	c.body(out, s, l, vars|varSecrets, false)
-	c.request(out, s, l, vars, exposes, &headerNames{})
+	c.parseBody(out, s, l, vars|varSecrets, false)
+	c.parseRequest(out, s, l, vars, exposes, &headerNames{})
 	if paged {
-		out.next = c.expression(s.get("next"), l, vars|varResponse, types.StringKind, types.NullTypeKind)
+		out.next = c.compileExpression(s.get("next"), l, vars|varResponse, types.StringKind, types.NullTypeKind)
 	}
 	return out
 }
@@ -73,26 +73,26 @@ func (c *compiler) httpRead(n *node, l *language, vars varSet, exposes []string,
 // isSafeMethod reports whether the method is read-only (RFC 9110, section 9.2.1).
 func isSafeMethod(method string) bool { return method == "GET" || method == "HEAD" }
 
-// request parses a request's URL, headers and transport settings into `out`. The caller must have
-// parsed the body already.
-func (c *compiler) request(out *request, s section, l *language, vars varSet, exposes []string, taken *headerNames) {
+// parseRequest parses a request's URL, headers and transport settings into `out`. The caller must
+// have parsed the body already.
+func (c *compiler) parseRequest(out *request, s section, l *exprCompiler, vars varSet, exposes []string, taken *headerNames) {
 	inURL, inContent := vars, vars|varSecrets
 	if c.format < 3 {
 		inURL &^= varPrecondition
 	}
-	if n := s.need("url"); n != nil {
-		c.url(out, n, l, inURL, exposes)
+	if n := s.requireField("url"); n != nil {
+		c.compileURL(out, n, l, inURL, exposes)
 	}
-	for _, f := range c.mapFields(s.get("headers"), maxNames) {
-		name := &node{shape: text, text: f.name, line: f.line, column: f.column, key: f.value.key}
-		value := c.templateAt(f.value, l, inContent, func(string) func(string) (string, error) { return escapeLine })
+	for _, f := range c.parseMapFields(s.get("headers"), maxListItems) {
+		name := &node{shape: stringNode, text: f.name, line: f.line, column: f.column, key: f.value.key}
+		value := c.compileEscapedTemplate(f.value, l, inContent, func(string) func(string) (string, error) { return escapeHeaderValue })
 		if value != nil {
-			if _, err := escapeLine(value.sample()); err != nil {
+			if _, err := escapeHeaderValue(value.renderSample()); err != nil {
 				c.errorf(f.value, "%s", err)
 			}
 			out.secrets = append(out.secrets, value.secrets...)
 		}
-		out.headers = append(out.headers, header{name: c.headerName(name, taken), value: value})
+		out.headers = append(out.headers, header{name: c.parseHeaderName(name, taken), value: value})
 	}
 	if out.body != nil {
 		out.secrets = append(out.secrets, out.body.secrets...)
@@ -100,7 +100,7 @@ func (c *compiler) request(out *request, s section, l *language, vars varSet, ex
 	if taken.add("Content-Type") {
 		out.contentType = defaultContentTypes[out.encoding]
 	}
-	out.transport = c.transport(s, out, c.send, l)
+	out.transport = c.parseTransportSettings(s, out, c.send, l)
 	out.secrets = append(out.secrets, out.transport.Secrets()...)
 	slices.Sort(out.secrets)
 	out.secrets = slices.Compact(out.secrets)
@@ -123,9 +123,9 @@ func (c *Contract) requests() []*request {
 	return slices.DeleteFunc(all, func(r *request) bool { return r == nil })
 }
 
-// url compiles a request's URL template. The scheme, host and port must be literal text.
-func (c *compiler) url(out *request, n *node, l *language, s varSet, exposes []string) {
-	t := c.target(n, l, s, exposes, func(before string) func(string) (string, error) {
+// compileURL compiles a request's URL template. The scheme, host and port must be literal text.
+func (c *compiler) compileURL(out *request, n *node, l *exprCompiler, s varSet, exposes []string) {
+	t := c.compileTargetTemplate(n, l, s, exposes, func(before string) func(string) (string, error) {
 		if strings.Contains(before, "?") {
 			return escapeQuery
 		}
@@ -134,17 +134,17 @@ func (c *compiler) url(out *request, n *node, l *language, s varSet, exposes []s
 	if t == nil || len(t.parts) == 0 {
 		return
 	}
-	if message := urlProblem(t); message != "" {
+	if message := findURLProblem(t); message != "" {
 		c.errorf(n, "%s", message)
 		return
 	}
-	u, _ := url.Parse(t.sample())
+	u, _ := url.Parse(t.renderSample())
 	out.url, out.scheme, out.host = t, u.Scheme, u.Host
 }
 
-// urlProblem checks the literal parts of a URL template. It returns a description of the first
+// findURLProblem checks the literal parts of a URL template. It returns a description of the first
 // problem that it finds, or "" if the template is valid.
-func urlProblem(t *template) string {
+func findURLProblem(t *template) string {
 	first := t.parts[0].literal
 	scheme, rest, found := strings.Cut(first, "://")
 	if !found || scheme != "http" && scheme != "https" {
@@ -154,7 +154,7 @@ func urlProblem(t *template) string {
 	if len(authority) == len(rest) && len(t.parts) > 1 {
 		return "the host must be literal; ${…} is only allowed after the / that follows the host"
 	}
-	sample := t.sample()
+	sample := t.renderSample()
 	for i := range len(sample) {
 		if c := sample[i]; c <= ' ' || c >= 0x7f || strings.IndexByte("\"<>\\^`{|}", c) >= 0 {
 			return "contains a character that is not allowed in a URL; percent-encode it"
@@ -168,14 +168,14 @@ func urlProblem(t *template) string {
 		return "credentials in a URL are not allowed; send them in a header instead"
 	case strings.Contains(sample, "#"):
 		return "the URL contains a fragment (#…), which is never sent to the server; remove the fragment"
-	case u.Hostname() == "" || !validPort(u):
+	case u.Hostname() == "" || !hasValidPort(u):
 		return "the URL must have a host, and its port, if any, must be between 1 and 65535"
 	default:
 		return ""
 	}
 }
 
-func validPort(u *url.URL) bool {
+func hasValidPort(u *url.URL) bool {
 	if strings.HasSuffix(u.Host, ":") {
 		return false
 	}
@@ -186,8 +186,8 @@ func validPort(u *url.URL) bool {
 	return err == nil && port > 0
 }
 
-// sample renders the template with an x in place of each expression.
-func (t *template) sample() string {
+// renderSample renders the template with an x in place of each expression.
+func (t *template) renderSample() string {
 	var out strings.Builder
 	for _, p := range t.parts {
 		if p.program == nil {
@@ -215,8 +215,8 @@ func (h *headerNames) add(name string) (added bool) {
 // by the HTTP connection or by the adapter.
 var reservedHeaders = []string{"host", "content-length", "transfer-encoding", "connection", "keep-alive", "te", "trailer", "upgrade", "expect"}
 
-func (c *compiler) headerName(n *node, taken *headerNames) string {
-	name := c.str(n)
+func (c *compiler) parseHeaderName(n *node, taken *headerNames) string {
+	name := c.parseStringValue(n)
 	switch {
 	case name == "":
 	case !isToken(name):

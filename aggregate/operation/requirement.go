@@ -31,10 +31,10 @@ const maxRequirements = 8
 func (c *compiler) parseRequirements(out *Contract, s section) {
 	read := func(key string) []string {
 		n := s.get(key)
-		if n != nil && n.shape == list && len(n.items) == 0 {
+		if n != nil && n.shape == listNode && len(n.items) == 0 {
 			c.errorf(n, "the list is empty; remove this setting")
 		}
-		return c.names(n, maxRequirements, events.ValidToken, "1 to 64 characters long and contain only a-z, 0-9, \"-\" and \"_\"")
+		return c.parseNameList(n, maxRequirements, events.ValidToken, "1 to 64 characters long and contain only a-z, 0-9, \"-\" and \"_\"")
 	}
 	if c.format < 2 {
 		return
@@ -43,9 +43,9 @@ func (c *compiler) parseRequirements(out *Contract, s section) {
 	c.required = requirements{out.Audit, out.Cleanup}
 }
 
-// ruleRequirements parses the expressions that a rule provides for the names in the contract's
+// parseRuleRequirements parses the expressions that a rule provides for the names in the contract's
 // `audit` and `cleanup` sections.
-func (c *compiler) ruleRequirements(r *rule, s section, l *language, vars varSet) {
+func (c *compiler) parseRuleRequirements(r *rule, s section, l *exprCompiler, vars varSet) {
 	if c.format < 2 {
 		return
 	}
@@ -56,11 +56,11 @@ func (c *compiler) ruleRequirements(r *rule, s section, l *language, vars varSet
 			c.errorf(n, "%q is only allowed with \"outcome: succeeded\"", key)
 			return nil
 		}
-		for _, f := range c.mapFields(n, maxRequirements) {
+		for _, f := range c.parseMapFields(n, maxRequirements) {
 			if !slices.Contains(names, f.name) {
 				c.errorAt(f.line, f.column, f.value.key, "this name is not declared by the contract; add it to the top-level %q list", key)
 			}
-			out = append(out, requirement{f.name, c.expression(f.value, l, vars, results...)})
+			out = append(out, requirement{f.name, c.compileExpression(f.value, l, vars, results...)})
 		}
 		for _, name := range names {
 			if needed && !slices.ContainsFunc(out, func(d requirement) bool { return d.name == name }) {
@@ -74,9 +74,9 @@ func (c *compiler) ruleRequirements(r *rule, s section, l *language, vars varSet
 	r.cleanup = read("cleanup", c.required.cleanup, success && r.means != events.MeansAccepted, boolKinds)
 }
 
-// extractRequired evaluates the rule's audit and cleanup expressions and collects their values. It
+// evalRequirements evaluates the rule's audit and cleanup expressions and collects their values. It
 // returns a description of the first unmet requirement, or "" if all are met.
-func (r *rule) extractRequired(v *scope, named *extractedValues, scrub func(string) string) (lacks string) {
+func (r *rule) evalRequirements(v *scope, named *extractedValues, scrub func(string) string) (lacks string) {
 	for _, d := range r.audit {
 		value, err := d.program.eval(v)
 		recorded := ""

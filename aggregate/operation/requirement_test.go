@@ -31,7 +31,7 @@ outcomes:
 
 // A response proves success only if it provides every value required by the contract's `audit` and
 // `cleanup` sections.
-func TestAuditAndCleanupRequirements(t *testing.T) {
+func TestSuccessRequiresAuditAndCleanupValues(t *testing.T) {
 	c, err := Propose("erase.yaml", []byte(eraseContract))
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func TestAuditAndCleanupRequirements(t *testing.T) {
 
 // If an `audit` or `cleanup` expression is missing, or appears where it is not allowed, the
 // compiler reports an error at the corresponding key.
-func TestRequirementErrors(t *testing.T) {
+func TestInvalidAuditAndCleanupSettingsAreRejected(t *testing.T) {
 	for _, tc := range [][3]string{
 		{"audit: {receipt: response.json.receipt, by: response.json.by}, cleanup", "audit: {receipt: response.json.receipt}, cleanup", "outcomes[0].audit.by: missing"},
 		{", cleanup: {hold: response.json.held == false}", "", "outcomes[0].cleanup.hold: missing"},
@@ -104,7 +104,7 @@ func TestRequirementErrors(t *testing.T) {
 
 // Settings that were added in log format 2, such as `audit` and `cleanup`, are rejected in log
 // format 1.
-func TestRequirementsNeedFormat2(t *testing.T) {
+func TestFormat1RejectsFormat2Settings(t *testing.T) {
 	_, err := CompileIn(1, "erase.yaml", []byte(eraseContract))
 	var faults Faults
 	if !errors.As(err, &faults) {
@@ -123,7 +123,7 @@ func TestRequirementsNeedFormat2(t *testing.T) {
 
 // The idempotency key appears in the contract's declared format wherever it is used, and two
 // different keys are still different after formatting.
-func TestKeyHasDeclaredForm(t *testing.T) {
+func TestIdempotencyKeyUsesDeclaredFormat(t *testing.T) {
 	const a = events.IdempotencyKey("ek_0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef")
 	for format, want := range map[string]string{
 		"":                "ek_0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef",

@@ -108,15 +108,15 @@ func toNative(v ref.Val) (any, error) {
 		}
 		return float64(v), nil
 	case traits.Lister:
-		return nativeList(v)
+		return toNativeList(v)
 	case traits.Mapper:
-		return nativeMap(v)
+		return toNativeMap(v)
 	default:
 		return nil, errNotJSON
 	}
 }
 
-func nativeList(l traits.Lister) (any, error) {
+func toNativeList(l traits.Lister) (any, error) {
 	out := []any{}
 	for it := l.Iterator(); it.HasNext() == types.True; {
 		item, err := toNative(it.Next())
@@ -128,7 +128,7 @@ func nativeList(l traits.Lister) (any, error) {
 	return out, nil
 }
 
-func nativeMap(m traits.Mapper) (any, error) {
+func toNativeMap(m traits.Mapper) (any, error) {
 	out := map[string]any{}
 	for it := m.Iterator(); it.HasNext() == types.True; {
 		key := it.Next()

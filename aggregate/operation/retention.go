@@ -10,16 +10,16 @@ import (
 const (
 	DefaultResponseKeep = 7 * 24 * time.Hour
 
-	maxResponseKeep     = 365 * 24 * time.Hour
-	maxKeptResponse     = 16 << 10 // bytes
-	maxReturnedResponse = 1 << 20  // bytes
+	maxResponseRetention    = 365 * 24 * time.Hour
+	maxStoredResponseSize   = 16 << 10 // bytes
+	maxReturnedResponseSize = 1 << 20  // bytes
 )
 
-func (c *compiler) responseRetention(out *Contract, s section) {
+func (c *compiler) parseResponseRetention(out *Contract, s section) {
 	keep, returned := s.get("response_keep"), s.get("return_response")
-	out.ResponseKeep = c.duration(keep, 0, maxResponseKeep, DefaultResponseKeep)
+	out.ResponseKeep = c.parseDurationValue(keep, 0, maxResponseRetention, DefaultResponseKeep)
 	out.ResponseKeepDeclared = keep != nil
-	out.ReturnResponse = c.boolean(returned)
+	out.ReturnResponse = c.parseBoolValue(returned)
 	switch {
 	case out.ReturnResponse && out.Kind == KindFile:
 		c.errorf(returned, "the file adapter does not produce a response that could be returned")
@@ -33,10 +33,10 @@ func (c *compiler) responseRetention(out *Contract, s section) {
 func (c *Contract) ResponseLimit(outcome events.Outcome) int {
 	switch {
 	case c.ReturnResponse:
-		return maxReturnedResponse
+		return maxReturnedResponseSize
 	case c.ResponseKeep == 0 || c.Payload == PayloadProtected || outcome == events.OutcomeSucceeded:
 		return 0
 	default:
-		return maxKeptResponse
+		return maxStoredResponseSize
 	}
 }

@@ -24,24 +24,24 @@ type rule struct {
 	cleanup     []requirement
 }
 
-// A ruleSet identifies the kind of a rule: an outcome rule, a query rule or a webhook rule.
-type ruleSet uint8
+// A ruleKind identifies the kind of a rule: an outcome rule, a query rule or a webhook rule.
+type ruleKind uint8
 
 const (
-	ruleOutcome ruleSet = iota
-	ruleQuery           // can set `not_found` and read `provider_ref`
-	ruleWebhook         // reads `request` instead of `response`, and can set `final`
+	ruleOutcome ruleKind = iota
+	ruleQuery            // can set `not_found` and read `provider_ref`
+	ruleWebhook          // reads `request` instead of `response`, and can set `final`
 )
 
-func (c *compiler) rules(n *node, l *language, set ruleSet) []rule {
+func (c *compiler) parseRules(n *node, l *exprCompiler, set ruleKind) []rule {
 	var out []rule
-	for i, item := range c.list(n, maxNames) {
-		out = append(out, c.rule(item, fmt.Sprintf("%s[%d]", n.key, i), l, set))
+	for i, item := range c.parseListItems(n, maxListItems) {
+		out = append(out, c.parseRule(item, fmt.Sprintf("%s[%d]", n.key, i), l, set))
 	}
 	return out
 }
 
-func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
+func (c *compiler) parseRule(n *node, name string, l *exprCompiler, set ruleKind) rule {
 	keys := c.withFormat3Keys(c.withFormat2Keys([]string{"when", "outcome", "means", "provider_ref", "cost"}, "audit", "cleanup"), "retry", "result")
 	vars := ruleVars
 	if set == ruleQuery {
@@ -50,10 +50,10 @@ func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
 	if set == ruleWebhook {
 		keys, vars = append(keys, "final"), contentVars|queryVars|varRequest
 	}
-	s := c.section(n, keys...)
-	out := rule{name: name, when: c.expression(s.need("when"), l, vars, boolKinds...)}
+	s := c.parseSection(n, keys...)
+	out := rule{name: name, when: c.compileExpression(s.requireField("when"), l, vars, boolKinds...)}
 	if set == ruleQuery {
-		out.notFound = c.boolean(s.get("not_found"))
+		out.notFound = c.parseBoolValue(s.get("not_found"))
 	}
 	if out.notFound {
 		for _, key := range []string{"outcome", "means", "provider_ref", "cost", "audit", "cleanup", "retry", "result"} {
@@ -63,8 +63,8 @@ func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
 		}
 		return out
 	}
-	out.outcome = events.Outcome(c.oneOf(s.need("outcome"), "succeeded", "failed", "partial", "no_effect"))
-	out.means = c.means(s.get("means"), out.outcome)
+	out.outcome = events.Outcome(c.parseEnumValue(s.requireField("outcome"), "succeeded", "failed", "partial", "no_effect"))
+	out.means = c.parseMeans(s.get("means"), out.outcome)
 	if set == ruleOutcome && c.acceptedOnly && out.means == events.MeansCompleted {
 		out.means = events.MeansAccepted
 		// An explicit `means: completed` is an error only in a proposed contract. In a registered
@@ -74,33 +74,33 @@ func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
 				"output is reliable, or use \"means: accepted\"")
 		}
 	}
-	out.providerRef = c.expression(s.get("provider_ref"), l, vars, textKinds...)
+	out.providerRef = c.compileExpression(s.get("provider_ref"), l, vars, textKinds...)
 	if cost := s.get("cost"); cost != nil {
 		if out.outcome == events.OutcomeNoEffect {
 			c.errorf(cost, "a no_effect rule cannot have a cost")
 		}
-		out.cost = c.costTerms(cost, l, vars)
+		out.cost = c.compileCostTerms(cost, l, vars)
 	}
-	out.retry = c.boolean(s.get("retry"))
+	out.retry = c.parseBoolValue(s.get("retry"))
 	if out.retry && out.outcome != events.OutcomeNoEffect && out.outcome != "" {
 		c.errorf(s.get("retry"), "requires \"outcome: no_effect\", because only an effect that provably did not happen can be retried")
 	}
-	out.result = c.expression(s.get("result"), l, vars, jsonKinds...)
-	c.ruleRequirements(&out, s, l, vars)
+	out.result = c.compileExpression(s.get("result"), l, vars, jsonKinds...)
+	c.parseRuleRequirements(&out, s, l, vars)
 	if set == ruleWebhook {
 		c.checkWebhookRule(&out, s)
 	}
 	return out
 }
 
-func (c *compiler) means(n *node, outcome events.Outcome) events.Means {
+func (c *compiler) parseMeans(n *node, outcome events.Outcome) events.Means {
 	if n == nil {
 		if outcome == events.OutcomeSucceeded {
 			return events.MeansCompleted
 		}
 		return ""
 	}
-	means := events.Means(c.oneOf(n, string(events.MeansAccepted), string(events.MeansCompleted)))
+	means := events.Means(c.parseEnumValue(n, string(events.MeansAccepted), string(events.MeansCompleted)))
 	if outcome != "" && outcome != events.OutcomeSucceeded {
 		c.errorf(n, "this setting is allowed only with \"outcome: succeeded\"")
 	}
@@ -126,38 +126,38 @@ type Reconcile struct {
 // take to make an effect visible to queries.
 const maxSettlingWindow = 7 * 24 * time.Hour
 
-const maxAutoFor = 365 * 24 * time.Hour
+const maxAutoReconcileDuration = 365 * 24 * time.Hour
 
-func (c *compiler) reconcile(out *Contract, n *node, l *language) {
+func (c *compiler) parseReconcile(out *Contract, n *node, l *exprCompiler) {
 	if n == nil {
 		out.resubmitRules = defaultResubmitRules(out.outcomes)
 		return
 	}
 	keys := []string{"query", "rules", "not_found_is_conclusive", "settling_window", "resubmit_same_key", "resubmit_rules", "auto"}
-	s := c.section(n, c.withFormat3Keys(keys, "auto_for")...)
+	s := c.parseSection(n, c.withFormat3Keys(keys, "auto_for")...)
 	r := &Reconcile{
-		NotFoundIsConclusive: c.boolean(s.get("not_found_is_conclusive")),
-		SettlingWindow:       c.duration(s.get("settling_window"), 0, maxSettlingWindow, 0),
-		ResubmitSameKey:      c.boolean(s.get("resubmit_same_key")),
-		Auto:                 c.boolean(s.get("auto")),
-		AutoFor:              c.duration(s.get("auto_for"), time.Second, maxAutoFor, 0),
-		rules:                c.rules(s.get("rules"), l, ruleQuery),
+		NotFoundIsConclusive: c.parseBoolValue(s.get("not_found_is_conclusive")),
+		SettlingWindow:       c.parseDurationValue(s.get("settling_window"), 0, maxSettlingWindow, 0),
+		ResubmitSameKey:      c.parseBoolValue(s.get("resubmit_same_key")),
+		Auto:                 c.parseBoolValue(s.get("auto")),
+		AutoFor:              c.parseDurationValue(s.get("auto_for"), time.Second, maxAutoReconcileDuration, 0),
+		rules:                c.parseRules(s.get("rules"), l, ruleQuery),
 	}
 	if q := s.get("query"); q != nil {
 		r.Query = true
-		r.query = c.httpRead(q, l, queryVars|contentVars, out.Exposes, true, "GET", "HEAD", "POST")
+		r.query = c.parseReadRequest(q, l, queryVars|contentVars, out.Exposes, true, "GET", "HEAD", "POST")
 		if len(r.rules) == 0 {
-			s.need("rules")
+			s.requireField("rules")
 		}
 	}
-	c.checkNeedsQuery(s, r)
-	c.resubmission(out, s, r, l)
+	c.checkQueryDependentSettings(s, r)
+	c.parseResubmission(out, s, r, l)
 	out.Reconcile = r
 }
 
-// checkNeedsQuery reports an error for each setting that depends on `reconcile.query` if the
-// contract does not declare a query.
-func (c *compiler) checkNeedsQuery(s section, r *Reconcile) {
+// checkQueryDependentSettings reports an error for each setting that depends on `reconcile.query`
+// if the contract does not declare a query.
+func (c *compiler) checkQueryDependentSettings(s section, r *Reconcile) {
 	if r.query != nil {
 		return
 	}
@@ -175,7 +175,7 @@ func (c *compiler) checkNeedsQuery(s section, r *Reconcile) {
 	}
 }
 
-func (c *compiler) resubmission(out *Contract, s section, r *Reconcile, l *language) {
+func (c *compiler) parseResubmission(out *Contract, s section, r *Reconcile, l *exprCompiler) {
 	own := s.get("resubmit_rules")
 	if r.ResubmitSameKey && (out.Idempotency == nil || !out.Idempotency.coversResubmission) {
 		c.errorf(s.get("resubmit_same_key"), "this setting requires an \"idempotency\" section with %s",
@@ -188,7 +188,7 @@ func (c *compiler) resubmission(out *Contract, s section, r *Reconcile, l *langu
 	if !r.ResubmitSameKey {
 		c.errorf(own, "this setting requires \"resubmit_same_key: true\"")
 	}
-	out.resubmitRules = c.rules(own, l, ruleOutcome)
+	out.resubmitRules = c.parseRules(own, l, ruleOutcome)
 }
 
 // defaultResubmitRules returns the rules to apply to the response to a resubmitted request. These

@@ -19,8 +19,8 @@ import (
 // 500. A service can return such a status even if it has already started or finished the action.
 func (x *examiner) checkAmbiguousStatuses(s sample) {
 	for _, status := range []int64{408, 409, 500, 502, 503, 504} {
-		if rule := x.noEffectRule(status, s); rule != "" {
-			x.reportDoubt(rule+".when", fmt.Sprintf("the rule matches status %d, which a service can also return while or after it performs the "+
+		if rule := x.findNoEffectRule(status, s); rule != "" {
+			x.reportProblem(rule+".when", fmt.Sprintf("the rule matches status %d, which a service can also return while or after it performs the "+
 				"action; recording no_effect in that case would allow the action to be repeated", status),
 				"remove that status from the rule, unless the service guarantees that it did nothing; without a matching rule, the effect stays unknown until "+
 					"it is reconciled", true)
@@ -28,16 +28,16 @@ func (x *examiner) checkAmbiguousStatuses(s sample) {
 	}
 }
 
-// checkRepeatedMethod warns if a rule records `no_effect` for a 404 or 410 response to a request
-// with an idempotent HTTP method. A proxy can retry such a request, and the retry can return that
-// status even though the first attempt took effect. There is no warning if the rule also checks the
-// response body, because it is then assumed to interpret the status correctly.
-func (x *examiner) checkRepeatedMethod(s sample) {
+// checkNotFoundAfterProxyRetry warns if a rule records `no_effect` for a 404 or 410 response to a
+// request with an idempotent HTTP method. A proxy can retry such a request, and the retry can
+// return that status even though the first attempt took effect. There is no warning if the rule
+// also checks the response body, because it is then assumed to interpret the status correctly.
+func (x *examiner) checkNotFoundAfterProxyRetry(s sample) {
 	if x.send == nil || !slices.Contains([]string{"GET", "PUT", "DELETE"}, x.send.method) {
 		return
 	}
 	for _, status := range []int64{404, 410} {
-		if rule := x.noEffectRule(status, s); rule != "" {
+		if rule := x.findNoEffectRule(status, s); rule != "" {
 			x.add(rule+".when", fmt.Sprintf("the rule records no_effect for status %d, but a proxy may retry a %s request, and the "+
 				"retry can return %[1]d even though the first request took effect", status, x.send.method),
 				"remove that status from the rule, so that the effect stays unknown until it is reconciled", true)
@@ -46,13 +46,13 @@ func (x *examiner) checkRepeatedMethod(s sample) {
 	}
 }
 
-// noEffectRule returns the name of the rule that records `no_effect` based only on the given status
-// code. It returns "" if there is no such rule.
-func (x *examiner) noEffectRule(status int64, s sample) string {
+// findNoEffectRule returns the name of the rule that records `no_effect` based only on the given
+// status code. It returns "" if there is no such rule.
+func (x *examiner) findNoEffectRule(status int64, s sample) string {
 	if x.Kind != KindHTTP {
 		return ""
 	}
-	if v, ok := x.Classify(Response{Status: status, Body: []byte("{}")}, x.input(s)); ok && v.Outcome == events.OutcomeNoEffect {
+	if v, ok := x.Classify(Response{Status: status, Body: []byte("{}")}, x.sampleInput(s)); ok && v.Outcome == events.OutcomeNoEffect {
 		return v.Rule
 	}
 	return ""
@@ -68,13 +68,13 @@ func (x *examiner) checkListRule(r *rule) {
 		"idempotency_key)[0]"
 	providerRef := x.find(r.name + ".provider_ref")
 	when := analyzeListUse(x.find(r.name+".when"), providerRef)
-	for _, key := range slices.Sorted(maps.Keys(r.terms())) {
+	for _, key := range slices.Sorted(maps.Keys(r.expressionsByKey())) {
 		use := analyzeListUse(x.find(r.name+"."+key), nil)
 		// the `result` expression does not affect the outcome
 		if key == "result" && !identifiesEffect(r.when) {
 			continue
 		}
-		when.any = when.any || use.any && !identifiesEffect(r.terms()[key])
+		when.any = when.any || use.any && !identifiesEffect(r.expressionsByKey()[key])
 		if use.indexed && when.searched && !when.indexed && identifiesEffect(r.when) {
 			x.add(r.name+"."+key, "the expression selects a list item by index, so it may read a different item from the one "+
 				"that the \"when\" condition matched", next, true)
@@ -90,7 +90,7 @@ func (x *examiner) checkListRule(r *rule) {
 }
 
 func identifiesEffect(p *program) bool {
-	return p.reads("idempotency_key") || p.reads("effect_id") || p.reads("provider_ref")
+	return p.readsPath("idempotency_key") || p.readsPath("effect_id") || p.readsPath("provider_ref")
 }
 
 // A listUse describes how an expression uses the lists in a response.
@@ -110,10 +110,10 @@ func analyzeListUse(n, scalar *node) (use listUse) {
 	}
 	var scalarPath []any
 	if other := parseExpression(scalar); other != nil {
-		scalarPath = newReadSet().path(other.Expr())
+		scalarPath = newReadSet().resolvePath(other.Expr())
 	}
 	inBody := func(e ast.Expr) bool {
-		p := newReadSet().path(e)
+		p := newReadSet().resolvePath(e)
 		return len(p) >= 2 && p[0] == "response" && (p[1] == "json" || p[1] == "xml") && pathKey(p) != pathKey(scalarPath)
 	}
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
@@ -150,7 +150,7 @@ func parseExpression(n *node) *ast.AST {
 	if n == nil {
 		return nil
 	}
-	parsed, issues := environment(ruleVars, events.NewestLogFormat).Parse(n.text)
+	parsed, issues := cachedEnv(ruleVars, events.NewestLogFormat).Parse(n.text)
 	if issues.Err() != nil {
 		return nil
 	}

@@ -5,17 +5,17 @@ import (
 	"testing"
 )
 
-// wantDoubt checks that Examine reports exactly one warning, which starts with `want`. If `want` is
-// empty, Examine must report nothing.
-func wantDoubt(t *testing.T, text, want string) {
+// assertExamineWarning checks that Examine reports exactly one warning, which starts with `want`.
+// If `want` is empty, Examine must report nothing.
+func assertExamineWarning(t *testing.T, text, want string) {
 	t.Helper()
-	x, got := examineText(t, text)
+	x, got := examineSource(t, text)
 	if want == "" && got != "" || want != "" && (len(x.Doubts) != 1 || !x.Doubts[0].Warning || !strings.HasPrefix(got, want)) {
 		t.Errorf("got  %s\nwant %s…\nfor\n%s", got, want, text)
 	}
 }
 
-func TestWarnAboutLists(t *testing.T) {
+func TestWarnAboutRulesThatCanMatchWrongListItem(t *testing.T) {
 	const (
 		unchecked = "12 reconcile.rules[0].when: derives the outcome from a list"
 		exists    = "response.json.data.exists(x, x.key == idempotency_key)"
@@ -38,14 +38,14 @@ func TestWarnAboutLists(t *testing.T) {
 	} {
 		text := postContract("", "reconcile:\n  query: {url: 'https://api.example/?k=${idempotency_key}', next: response.links.next}\n  rules:\n    - when: "+quoteYAML(tc.when)+
 			"\n      outcome: succeeded\n      provider_ref: "+quoteYAML(tc.ref)+"\n    - {when: size(response.json.data) == 0, not_found: true}")
-		wantDoubt(t, text, tc.want)
-		if x, _ := examineText(t, text); len(x.Untried) > 0 {
+		assertExamineWarning(t, text, tc.want)
+		if x, _ := examineSource(t, text); len(x.Untried) > 0 {
 			t.Errorf("%s: no sample response matches %v", tc.when, x.Untried)
 		}
 	}
 }
 
-func TestWarnAboutRepeatedMethods(t *testing.T) {
+func TestWarnAboutNoEffectOn404ForIdempotentMethods(t *testing.T) {
 	const warning = "9 outcomes[0].when: concludes no_effect for status 404, but a proxy may retry"
 	for _, tc := range []struct{ method, rule, want string }{
 		{"DELETE", "when: response.status == 404, outcome: no_effect", warning},
@@ -54,36 +54,36 @@ func TestWarnAboutRepeatedMethods(t *testing.T) {
 		{"DELETE", "when: response.status == 404, outcome: failed", ""},
 		{"DELETE", `when: 'response.status == 404 && response.xml.Error.Code == "NoSuchBucket"', outcome: no_effect`, ""},
 	} {
-		wantDoubt(t, strings.Replace(postContract("", "outcomes: [{"+tc.rule+"}]"), "POST", tc.method, 1), tc.want)
+		assertExamineWarning(t, strings.Replace(postContract("", "outcomes: [{"+tc.rule+"}]"), "POST", tc.method, 1), tc.want)
 	}
 }
 
-func TestLoadWarnings(t *testing.T) {
+func TestWarnAboutLikelyMistakesInSettings(t *testing.T) {
 	const form = "headers: {content-type: application/x-www-form-urlencoded}\n"
 	for text, want := range map[string]string{
 		postContract(form, ""):                  "9 adapter.headers.content-type: Content-Type is not JSON",
 		postContract(form+"encoding: json", ""): "",
 		postContract(form+"body: none", ""):     "",
 		postContract("headers: {Content-Type: 'application/merge-patch+JSON; charset=utf-8'}", ""): "",
-		execHead + "secrets: [A]":                    "9 secrets: the program does not receive A",
-		execHead + "  secrets_in: env\nsecrets: [A]": "",
-		execHead + "secrets: [A]\n" + strings.Replace(querySection, "{url", "{auth: {kind: basic, user: A}, url", 1): "",
+		execContractPrefix + "secrets: [A]":                    "9 secrets: the program does not receive A",
+		execContractPrefix + "  secrets_in: env\nsecrets: [A]": "",
+		execContractPrefix + "secrets: [A]\n" + strings.Replace(reconcileQueryYAML, "{url", "{auth: {kind: basic, user: A}, url", 1): "",
 		postContract("", "secrets: [A]"): "9 secrets: no request uses A",
 		postContract("auth: {kind: oauth2, token_url: 'https://id.example/', client_id: CLIENT_ID, client_secret: A}", "secrets: [A]"): "9 adapter.auth.client_id: looks like",
 	} {
-		wantDoubt(t, text, want)
+		assertExamineWarning(t, text, want)
 		if warnings := mustPropose(t, text).Warnings(); (len(warnings) == 1) != (want != "") || want != "" && !strings.HasPrefix(warnings[0].String(), "x.yaml:9:") {
 			t.Errorf("Warnings: got %v, want %s", warnings, want)
 		}
 	}
 }
 
-func TestExamineReadsTheWholePrecondition(t *testing.T) {
+func TestSamplePreconditionHasEveryUsedField(t *testing.T) {
 	const body = `body: '{"uid": precondition.uid, "rv": precondition.rv}'`
-	wantDoubt(t, postContract(body, "precondition: {from: precondition.rv, required: true}"), "")
-	wantDoubt(t, postContract(body, "precondition: {header: If-Match, from: precondition.rv, required: true}"), "")
-	wantDoubt(t, postContract("body: precondition.n + 1", "precondition: {from: string(precondition.n), required: true}"), "")
-	wantDoubt(t, postContract(body, "precondition: {from: precondition.rv}"), "9 adapter.body: cannot be evaluated for a request without a precondition")
+	assertExamineWarning(t, postContract(body, "precondition: {from: precondition.rv, required: true}"), "")
+	assertExamineWarning(t, postContract(body, "precondition: {header: If-Match, from: precondition.rv, required: true}"), "")
+	assertExamineWarning(t, postContract("body: precondition.n + 1", "precondition: {from: string(precondition.n), required: true}"), "")
+	assertExamineWarning(t, postContract(body, "precondition: {from: precondition.rv}"), "9 adapter.body: cannot be evaluated for a request without a precondition")
 }
 
 // Each field of a sample response has the type that the expressions expect, so Examine does not
@@ -96,11 +96,11 @@ func TestExamineBuildsMatchingResponses(t *testing.T) {
 	} {
 		text := postContract("", "precondition: {header: If-Match, from: precondition.uid}\nreconcile:\n  query: {url: 'https://api.example/', next: "+quoteYAML(tc.next)+
 			"}\n  rules: [{when: "+quoteYAML(tc.when)+", outcome: succeeded}]")
-		if x, got := examineText(t, text); got != "" || x.Rules != 1 {
+		if x, got := examineSource(t, text); got != "" || x.Rules != 1 {
 			t.Errorf("%s: %+v", tc.when, x)
 		}
 	}
-	wantDoubt(t, postContract("", strings.Replace(querySection, "{url", "{next: 'string(response.status / 0)', url", 1)), "10 reconcile.query.next: cannot be evaluated")
+	assertExamineWarning(t, postContract("", strings.Replace(reconcileQueryYAML, "{url", "{next: 'string(response.status / 0)', url", 1)), "10 reconcile.query.next: cannot be evaluated")
 	// An expression that parses but is otherwise invalid must not cause a panic.
 	newReadSet("contains()", "a.encode()", "children(a)", "a.orValue()").sampleValue("x", "a")
 }

@@ -27,10 +27,10 @@ const (
 	maxCandidates = 4000
 )
 
-// samples returns payloads that satisfy the schema. The first payload is the baseline, and each of
-// the others differs from the baseline in one value. The result is nil if no valid baseline was
-// found.
-func (c *Contract) samples() []sample {
+// generateSamples returns payloads that satisfy the schema. The first payload is the baseline, and
+// each of the others differs from the baseline in one value. The result is nil if no valid baseline
+// was found.
+func (c *Contract) generateSamples() []sample {
 	var baseline any
 	var out []sample
 	add := func(v any, about string) bool {
@@ -54,7 +54,7 @@ func (c *Contract) samples() []sample {
 		}
 	}
 	for branch := 0; branch < 4 && len(out) == 0; branch++ {
-		if v := (sampleBuilder{branch: branch, size: new(int)}).baseline(0, c.schema); add(v, "") {
+		if v := (sampleBuilder{branch: branch, size: new(int)}).buildBaseline(0, c.schema); add(v, "") {
 			baseline = v
 		}
 	}
@@ -62,7 +62,7 @@ func (c *Contract) samples() []sample {
 		return nil
 	}
 	tries := 0
-	sampleBuilder{}.eachVariant(baseline, "", 0, []*jsonschema.Schema{c.schema}, func(v any, about string) bool {
+	sampleBuilder{}.forEachVariant(baseline, "", 0, []*jsonschema.Schema{c.schema}, func(v any, about string) bool {
 		add(v, about)
 		tries++
 		return tries < maxCandidates && len(out) < maxSamples
@@ -71,7 +71,7 @@ func (c *Contract) samples() []sample {
 }
 
 // A sampleBuilder generates values that satisfy a JSON Schema. When a schema uses `anyOf` or
-// `oneOf`, the `branch` field selects which alternative to follow.
+// `parseEnumValue`, the `branch` field selects which alternative to follow.
 type sampleBuilder struct {
 	branch int
 	// size is the total size of the values generated so far. Each value counts as 1, and a string
@@ -82,8 +82,8 @@ type sampleBuilder struct {
 // Limits on the size of a single sample. They are needed because a schema can allow, or even
 // require, arbitrarily large values.
 const (
-	maxSampleSize   = 5000
-	maxSampleString = 1 << 20 // bytes
+	maxSampleSize      = 5000
+	maxSampleStringLen = 1 << 20 // bytes
 )
 
 // maxSampleDepth is the maximum depth at which optional fields are generated.
@@ -108,8 +108,8 @@ func (b sampleBuilder) expand(schemas ...*jsonschema.Schema) (all []*jsonschema.
 	return all
 }
 
-// baseline returns a value that contains every field that the schemas declare.
-func (b sampleBuilder) baseline(depth int, schemas ...*jsonschema.Schema) any {
+// buildBaseline returns a value that contains every field that the schemas declare.
+func (b sampleBuilder) buildBaseline(depth int, schemas ...*jsonschema.Schema) any {
 	if *b.size++; *b.size > maxSampleSize || depth >= events.MaxDepth {
 		return nil
 	}
@@ -130,12 +130,12 @@ func (b sampleBuilder) baseline(depth int, schemas ...*jsonschema.Schema) any {
 		for _, s := range all {
 			for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
 				if depth < maxSampleDepth || slices.Contains(s.Required, name) && depth < 2*maxSampleDepth {
-					out[name] = b.baseline(depth+1, memberSchemas(all, name)...)
+					out[name] = b.buildBaseline(depth+1, memberSchemas(all, name)...)
 				}
 			}
 			for _, name := range s.Required {
 				if _, ok := out[name]; !ok {
-					out[name] = b.baseline(depth+1, memberSchemas(all, name)...)
+					out[name] = b.buildBaseline(depth+1, memberSchemas(all, name)...)
 				}
 			}
 		}
@@ -150,7 +150,7 @@ func (b sampleBuilder) baseline(depth int, schemas ...*jsonschema.Schema) any {
 		}
 		out := make([]any, min(n, 100))
 		for i := range out {
-			out[i] = b.baseline(depth+1, itemSchemas(all, i)...)
+			out[i] = b.buildBaseline(depth+1, itemSchemas(all, i)...)
 		}
 		return out
 	case "number", "integer":
@@ -210,7 +210,7 @@ func candidateNumbers(all []*jsonschema.Schema) []any {
 	}
 	// put valid numbers first, because the first one is used as the baseline
 	for _, s := range all {
-		slices.SortStableFunc(out, func(a, b any) int { return fitScore(s, b) - fitScore(s, a) })
+		slices.SortStableFunc(out, func(a, b any) int { return scoreNumberAgainstSchema(s, b) - scoreNumberAgainstSchema(s, a) })
 	}
 	return out
 }
@@ -220,7 +220,7 @@ func toJSONNumber(r *big.Rat) json.Number {
 	return json.Number(strings.TrimSuffix(strings.TrimRight(text, "0"), "."))
 }
 
-func fitScore(s *jsonschema.Schema, v any) int {
+func scoreNumberAgainstSchema(s *jsonschema.Schema, v any) int {
 	n, ok := new(big.Rat).SetString(string(v.(json.Number)))
 	outside := !ok || s.Minimum != nil && n.Cmp(s.Minimum) < 0 || s.Maximum != nil && n.Cmp(s.Maximum) > 0 ||
 		s.ExclusiveMinimum != nil && n.Cmp(s.ExclusiveMinimum) <= 0 || s.ExclusiveMaximum != nil && n.Cmp(s.ExclusiveMaximum) >= 0 ||
@@ -233,7 +233,7 @@ func fitScore(s *jsonschema.Schema, v any) int {
 
 // formatSamples maps each supported string format to a valid example.
 var formatSamples = map[string]string{
-	"date": "2026-03-14", "date-time": "2026-03-14T09:26:53Z", "duration": "P1D", effectRef: "01JZ8M6B7C8D9E0F1G2H3J4K5M", "email": "a@b.example", "hostname": "a.example", "ipv4": "192.0.2.1",
+	"date": "2026-03-14", "date-time": "2026-03-14T09:26:53Z", "duration": "P1D", effectRefFormatName: "01JZ8M6B7C8D9E0F1G2H3J4K5M", "email": "a@b.example", "hostname": "a.example", "ipv4": "192.0.2.1",
 	"ipv6": "2001:db8::1", "iri": "https://a.example/", "iri-reference": "/a", "json-pointer": "/a", "regex": "a", "relative-json-pointer": "0/a", "time": "09:26:53Z",
 	"uri": "https://a.example/", "uri-reference": "/a", "uri-template": "/{a}", "uuid": "2eb8aa08-aa98-41ea-b4aa-73b441d16380",
 }
@@ -252,12 +252,12 @@ func candidateStrings(all []*jsonschema.Schema) []any {
 			typical = "{}"
 		case s.Pattern != nil:
 			if re, err := syntax.Parse(s.Pattern.String(), syntax.Perl); err == nil {
-				typical = matchingString(re.Simplify())
+				typical = generateMatchingString(re.Simplify())
 			}
 		}
 	}
 	for _, s := range all {
-		typical += strings.Repeat("x", max(0, min(intOrZero(s.MinLength), maxSampleString)-len([]rune(typical))))
+		typical += strings.Repeat("x", max(0, min(intOrZero(s.MinLength), maxSampleStringLen)-len([]rune(typical))))
 		if s.MaxLength != nil && *s.MaxLength < len([]rune(typical)) {
 			typical = string([]rune(typical)[:*s.MaxLength])
 		}
@@ -272,8 +272,8 @@ func candidateStrings(all []*jsonschema.Schema) []any {
 	return out
 }
 
-// matchingString returns a short string that re matches.
-func matchingString(re *syntax.Regexp) string {
+// generateMatchingString returns a short string that re matches.
+func generateMatchingString(re *syntax.Regexp) string {
 	switch re.Op {
 	case syntax.OpLiteral:
 		return string(re.Rune)
@@ -286,21 +286,21 @@ func matchingString(re *syntax.Regexp) string {
 	case syntax.OpConcat:
 		out := ""
 		for _, sub := range re.Sub {
-			out += matchingString(sub)
+			out += generateMatchingString(sub)
 		}
 		return out
 	case syntax.OpCapture, syntax.OpPlus, syntax.OpAlternate:
-		return matchingString(re.Sub[0])
+		return generateMatchingString(re.Sub[0])
 	case syntax.OpRepeat:
-		return strings.Repeat(matchingString(re.Sub[0]), re.Min)
+		return strings.Repeat(generateMatchingString(re.Sub[0]), re.Min)
 	default: // all other operators can match the empty string
 	}
 	return ""
 }
 
-// eachVariant generates variants of v, each of which differs from v in a single value. It calls
+// forEachVariant generates variants of v, each of which differs from v in a single value. It calls
 // yield for each variant, and stops if yield returns false.
-func (b sampleBuilder) eachVariant(v any, path string, depth int, schemas []*jsonschema.Schema, yield func(v any, about string) bool) (more bool) {
+func (b sampleBuilder) forEachVariant(v any, path string, depth int, schemas []*jsonschema.Schema, yield func(v any, about string) bool) (more bool) {
 	all := b.expand(schemas...)
 	if depth > maxSampleDepth {
 		return true
@@ -319,14 +319,14 @@ func (b sampleBuilder) eachVariant(v any, path string, depth int, schemas []*jso
 			less := maps.Clone(v)
 			delete(less, name)
 			emit(less, "without "+joinKey(path, name))
-			if more = more && b.eachVariant(v[name], joinKey(path, name), depth+1, memberSchemas(all, name), with); !more {
+			if more = more && b.forEachVariant(v[name], joinKey(path, name), depth+1, memberSchemas(all, name), with); !more {
 				return false
 			}
 		}
 	case []any:
 		emit([]any{}, describe("empty"))
 		if len(v) > 0 {
-			more = more && b.eachVariant(v[0], path+"[0]", depth+1, itemSchemas(all, 0), func(item any, about string) bool { return yield(append([]any{item}, v[1:]...), about) })
+			more = more && b.forEachVariant(v[0], path+"[0]", depth+1, itemSchemas(all, 0), func(item any, about string) bool { return yield(append([]any{item}, v[1:]...), about) })
 		}
 	case string:
 		for _, text := range candidateStrings(all)[1:] {

@@ -22,12 +22,12 @@ func (emptyList) MarshalJSON() ([]byte, error) { return []byte("[]"), nil }
 
 func (emptyList) String() string { return "[]" }
 
-// sampleResponses builds responses that contain the fields that a rule reads.
-func (x *examiner) sampleResponses(rule *node, s sample) (out []Response) {
+// buildSampleResponses builds responses that contain the fields that a rule reads.
+func (x *examiner) buildSampleResponses(rule *node, s sample) (out []Response) {
 	var sources []string
 	var collect func(n *node)
 	collect = func(n *node) {
-		if n.shape == text {
+		if n.shape == stringNode {
 			sources = append(sources, n.text)
 		}
 		for _, f := range n.fields {
@@ -37,8 +37,8 @@ func (x *examiner) sampleResponses(rule *node, s sample) (out []Response) {
 		}
 	}
 	collect(rule)
-	in, r := x.input(s), newReadSet()
-	v := x.scope(in)
+	in, r := x.sampleInput(s), newReadSet()
+	v := x.newScope(in)
 	r.known = map[string]any{"payload": v.payload, "precondition": v.precondition,
 		"idempotency_key": string(x.KeySent(in.IdempotencyKey)), "effect_id": string(in.EffectID), "provider_ref": in.ProviderRef}
 	for _, source := range sources {

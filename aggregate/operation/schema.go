@@ -23,28 +23,28 @@ const schemaDialect = "https://json-schema.org/draft/2020-12/schema"
 type keywordKind uint8
 
 const (
-	plain       keywordKind = iota // the value does not contain a schema
-	schemaOne                      // a schema
-	schemaList                     // a list of schemas
-	schemaNamed                    // a mapping of names to schemas
+	noSubschema     keywordKind = iota // the value does not contain a schema
+	singleSubschema                    // a schema
+	subschemaList                      // a list of schemas
+	subschemaMap                       // a mapping of names to schemas
 )
 
-// keywords lists the keywords of JSON Schema 2020-12. Although JSON Schema ignores unknown
+// schemaKeywords lists the keywords of JSON Schema 2020-12. Although JSON Schema ignores unknown
 // keywords, they are errors in a contract, because a misspelled keyword would otherwise silently
 // disable a check (invariant O2).
-var keywords = map[string]keywordKind{
-	"$schema": plain, "$id": plain, "$ref": plain, "$anchor": plain, "$dynamicRef": plain, "$dynamicAnchor": plain,
-	"$comment": plain, "$defs": schemaNamed,
-	"allOf": schemaList, "anyOf": schemaList, "oneOf": schemaList, "not": schemaOne, "if": schemaOne, "then": schemaOne,
-	"else": schemaOne, "dependentSchemas": schemaNamed, "prefixItems": schemaList, "items": schemaOne, "contains": schemaOne,
-	"properties": schemaNamed, "patternProperties": schemaNamed, "additionalProperties": schemaOne, "propertyNames": schemaOne,
-	"unevaluatedItems": schemaOne, "unevaluatedProperties": schemaOne,
-	"type": plain, "enum": plain, "const": plain, "multipleOf": plain, "maximum": plain, "exclusiveMaximum": plain,
-	"minimum": plain, "exclusiveMinimum": plain, "maxLength": plain, "minLength": plain, "pattern": plain, "maxItems": plain,
-	"minItems": plain, "uniqueItems": plain, "maxContains": plain, "minContains": plain, "maxProperties": plain,
-	"minProperties": plain, "required": plain, "dependentRequired": plain,
-	"title": plain, "description": plain, "default": plain, "deprecated": plain, "readOnly": plain, "writeOnly": plain,
-	"examples": plain, "format": plain, "contentEncoding": plain, "contentMediaType": plain, "contentSchema": schemaOne,
+var schemaKeywords = map[string]keywordKind{
+	"$schema": noSubschema, "$id": noSubschema, "$ref": noSubschema, "$anchor": noSubschema, "$dynamicRef": noSubschema, "$dynamicAnchor": noSubschema,
+	"$comment": noSubschema, "$defs": subschemaMap,
+	"allOf": subschemaList, "anyOf": subschemaList, "oneOf": subschemaList, "not": singleSubschema, "if": singleSubschema, "then": singleSubschema,
+	"else": singleSubschema, "dependentSchemas": subschemaMap, "prefixItems": subschemaList, "items": singleSubschema, "contains": singleSubschema,
+	"properties": subschemaMap, "patternProperties": subschemaMap, "additionalProperties": singleSubschema, "propertyNames": singleSubschema,
+	"unevaluatedItems": singleSubschema, "unevaluatedProperties": singleSubschema,
+	"type": noSubschema, "enum": noSubschema, "const": noSubschema, "multipleOf": noSubschema, "maximum": noSubschema, "exclusiveMaximum": noSubschema,
+	"minimum": noSubschema, "exclusiveMinimum": noSubschema, "maxLength": noSubschema, "minLength": noSubschema, "pattern": noSubschema, "maxItems": noSubschema,
+	"minItems": noSubschema, "uniqueItems": noSubschema, "maxContains": noSubschema, "minContains": noSubschema, "maxProperties": noSubschema,
+	"minProperties": noSubschema, "required": noSubschema, "dependentRequired": noSubschema,
+	"title": noSubschema, "description": noSubschema, "default": noSubschema, "deprecated": noSubschema, "readOnly": noSubschema, "writeOnly": noSubschema,
+	"examples": noSubschema, "format": noSubschema, "contentEncoding": noSubschema, "contentMediaType": noSubschema, "contentSchema": singleSubschema,
 }
 
 // compileInputSchema compiles the payload schema.
@@ -52,7 +52,7 @@ func (c *compiler) compileInputSchema(n *node) (*schemaGraph, events.Raw) {
 	if n == nil {
 		return nil, nil
 	}
-	if n.shape != object {
+	if n.shape != objectNode {
 		c.errorf(n, "must be a JSON Schema, got %s", n.shape)
 		return nil, nil
 	}
@@ -61,11 +61,11 @@ func (c *compiler) compileInputSchema(n *node) (*schemaGraph, events.Raw) {
 	if len(c.faults) > before {
 		return nil, nil
 	}
-	raw := events.CanonicalOf(n.json())
+	raw := events.CanonicalOf(n.toJSONValue())
 	doc, err := jsonschema.UnmarshalJSON(bytes.NewReader(raw))
 	if err == nil {
 		var schema *schemaGraph
-		if schema, err = compileSchema(doc, c.format >= 2, c.textFormats()...); err == nil {
+		if schema, err = compileSchema(doc, c.format >= 2, c.formatOverrides()...); err == nil {
 			return schema, raw
 		}
 	}
@@ -82,7 +82,7 @@ func compileSchema(doc any, assertFormats bool, formats ...*jsonschema.Format) (
 		jc.AssertFormat()
 		jc.AssertContent()
 		jc.RegisterFormat(&jsonschema.Format{Name: "email", Validate: validateEmail})
-		jc.RegisterFormat(effectFormat)
+		jc.RegisterFormat(effectRefFormat)
 		for _, f := range formats {
 			jc.RegisterFormat(f)
 		}
@@ -97,9 +97,9 @@ func compileSchema(doc any, assertFormats bool, formats ...*jsonschema.Format) (
 
 // emailPattern matches a valid email address, as defined by the HTML standard. It replaces the
 // schema library's own check, which accepts invalid addresses such as "@b".
-var emailPattern = regexp.MustCompile("^[a-zA-Z0-9.!#$%&'*+/=?^_`{|}~-]+@" + domainLabel + `(?:\.` + domainLabel + ")*$")
+var emailPattern = regexp.MustCompile("^[a-zA-Z0-9.!#$%&'*+/=?^_`{|}~-]+@" + domainLabelPattern + `(?:\.` + domainLabelPattern + ")*$")
 
-const domainLabel = "[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"
+const domainLabelPattern = "[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"
 
 func validateEmail(v any) error {
 	if s, ok := v.(string); ok && !emailPattern.MatchString(s) {
@@ -118,15 +118,15 @@ func (rejectingLoader) Load(string) (any, error) {
 // checkKeywords walks a schema and reports an error for each keyword that JSON Schema would ignore
 // and for each external reference.
 func (c *compiler) checkKeywords(n *node) {
-	if n.shape == boolean {
+	if n.shape == booleanNode {
 		return
 	}
-	if n.shape != object {
+	if n.shape != objectNode {
 		c.errorf(n, "must be a schema, got %s", n.shape)
 		return
 	}
 	for _, f := range n.fields {
-		kind, known := keywords[f.name]
+		kind, known := schemaKeywords[f.name]
 		if !known {
 			c.errorAt(f.line, f.column, joinKey(n.key, f.name), "unknown JSON Schema keyword")
 			continue
@@ -141,14 +141,14 @@ func (c *compiler) checkKeywords(n *node) {
 func (c *compiler) checkKeyword(f field, kind keywordKind) {
 	v := f.value
 	switch kind {
-	case schemaOne:
+	case singleSubschema:
 		c.checkKeywords(v)
-	case schemaList:
-		for _, item := range c.list(v, 1000) {
+	case subschemaList:
+		for _, item := range c.parseListItems(v, 1000) {
 			c.checkKeywords(item)
 		}
-	case schemaNamed:
-		for _, named := range c.mapFields(v, 1000) {
+	case subschemaMap:
+		for _, named := range c.parseMapFields(v, 1000) {
 			c.checkKeywords(named.value)
 			if f.name == "patternProperties" {
 				c.checkPattern(named.value, named.name)
@@ -158,9 +158,9 @@ func (c *compiler) checkKeyword(f field, kind keywordKind) {
 		switch {
 		case f.name == "type":
 			c.decimals = c.decimals || slices.Contains(v.stringValues(), "number")
-		case f.name == "format" && v.text == effectRef && c.proposed:
+		case f.name == "format" && v.text == effectRefFormatName && c.proposed:
 			c.refs = append(c.refs, v)
-		case f.name == "pattern" && v.shape == text:
+		case f.name == "pattern" && v.shape == stringNode:
 			c.checkPattern(v, v.text)
 		case f.name == "$schema" && v.text != schemaDialect:
 			c.errorf(v, "must be %s", schemaDialect)
@@ -185,7 +185,7 @@ func (c *compiler) reportSchemaError(n *node, err error) {
 		return
 	}
 	seen := map[*node]bool{}
-	for _, leaf := range leafErrors(detail, nil) {
+	for _, leaf := range appendLeafErrors(detail, nil) {
 		at := n.descend(leaf.InstanceLocation)
 		if !seen[at] {
 			c.errorf(at, "invalid JSON Schema: %s", describeViolation(leaf))
@@ -199,7 +199,7 @@ func (c *compiler) reportSchemaError(n *node, err error) {
 func (n *node) descend(path []string) *node {
 	for _, step := range path {
 		next := n.get(step)
-		if i, err := strconv.Atoi(step); err == nil && n.shape == list && i >= 0 && i < len(n.items) {
+		if i, err := strconv.Atoi(step); err == nil && n.shape == listNode && i >= 0 && i < len(n.items) {
 			next = n.items[i]
 		}
 		if next == nil {
@@ -221,7 +221,7 @@ func (v *Violation) Error() string { return fmt.Sprintf("%s: %s", v.Field, v.Mes
 
 // Validate checks a payload against the schema. The error is a *[Violation] or [ErrTooComplex].
 func (c *Contract) Validate(p Payload) error {
-	return c.validate(p, baseSteps+stepsPerByte*int64(len(p.raw)), maxApplyDepth)
+	return c.validate(p, baseStepLimit+stepsPerByte*int64(len(p.raw)), maxSchemaNestingDepth)
 }
 
 // ValidateLogged is like [Contract.Validate], but without a complexity limit. Use it for a payload
@@ -244,17 +244,17 @@ func (c *Contract) validate(p Payload, steps int64, depth int) error {
 		return nil
 	}
 	var found []Violation
-	for _, leaf := range result.errors(maxViolations) {
-		found = append(found, c.violation(leaf))
+	for _, leaf := range result.collectErrors(maxViolations) {
+		found = append(found, c.newViolation(leaf))
 	}
 	first := slices.MinFunc(found, func(a, b Violation) int { return strings.Compare(a.Field+"\x00"+a.Message, b.Field+"\x00"+b.Message) })
 	return &first
 }
 
-// violation converts a validation error to a [Violation]. If the payload is protected, the result
-// includes only field names that appear in the schema. Any other names were chosen by the sender,
-// so they could be just as sensitive as the values.
-func (c *Contract) violation(e *jsonschema.ValidationError) Violation {
+// newViolation converts a validation error to a [Violation]. If the payload is protected, the
+// result includes only field names that appear in the schema. Any other names were chosen by the
+// sender, so they could be just as sensitive as the values.
+func (c *Contract) newViolation(e *jsonschema.ValidationError) Violation {
 	path, message := e.InstanceLocation, describeViolation(e)
 	if c.Payload == PayloadProtected {
 		if _, ok := e.ErrorKind.(*kind.AdditionalProperties); ok {
@@ -264,15 +264,15 @@ func (c *Contract) violation(e *jsonschema.ValidationError) Violation {
 			path = path[:i]
 		}
 	}
-	return Violation{Field: jsonPointer(path), Message: message}
+	return Violation{Field: formatJSONPointer(path), Message: message}
 }
 
-func leafErrors(e *jsonschema.ValidationError, out []*jsonschema.ValidationError) []*jsonschema.ValidationError {
+func appendLeafErrors(e *jsonschema.ValidationError, out []*jsonschema.ValidationError) []*jsonschema.ValidationError {
 	if len(e.Causes) == 0 {
 		return append(out, e)
 	}
 	for _, cause := range e.Causes {
-		out = leafErrors(cause, out)
+		out = appendLeafErrors(cause, out)
 	}
 	return out
 }
@@ -281,7 +281,7 @@ func leafErrors(e *jsonschema.ValidationError, out []*jsonschema.ValidationError
 // sender chooses the field names, and can make them arbitrarily long.
 const maxPointerLen = 256
 
-func jsonPointer(path []string) string {
+func formatJSONPointer(path []string) string {
 	out := "payload"
 	for _, step := range path {
 		if out += "/" + pointerEscaper.Replace(step[:min(len(step), maxPointerLen)]); len(out) > maxPointerLen {

@@ -8,7 +8,7 @@ import (
 
 // A validation error for a protected payload mentions only field names that appear in the schema
 // (invariant O8).
-func TestValidateProtected(t *testing.T) {
+func TestViolationHidesUndeclaredNamesInProtectedPayload(t *testing.T) {
 	c := mustCompile(t, strings.Replace(minimalContract("")+"payload: protected\n", "input: {type: object}",
 		`input: {type: object, additionalProperties: false, properties: {to: {type: string}, by: {type: object, additionalProperties: {type: integer}}}}`, 1))
 	for payload, want := range map[string]string{
@@ -24,7 +24,7 @@ func TestValidateProtected(t *testing.T) {
 
 // A validation error identifies the invalid field, but never includes the field's value (invariant
 // O8).
-func TestValidate(t *testing.T) {
+func TestViolationReportsFieldButNotValue(t *testing.T) {
 	const schema = `{type: object, required: [account, amount], additionalProperties: false, properties: {account: {type: string, minLength: 2, maxLength: 9, pattern: "^[a-z]+$"}, amount: {type: integer, minimum: 1, maximum: 100}, kind: {enum: [one, two]}, tags: {type: array, maxItems: 2, uniqueItems: true, items: {type: string}}, "a/b": {const: 1}, never: false, either: {anyOf: [{type: integer}, {type: "null"}]}}}`
 	text := strings.Replace(minimalContract(""), "input: {type: object}", "input: "+schema, 1)
 	c := mustCompile(t, text)
@@ -77,7 +77,7 @@ func TestValidate(t *testing.T) {
 }
 
 // All of the errors in a schema are reported at once, each with its position in the source.
-func TestSchemaErrors(t *testing.T) {
+func TestAllSchemaErrorsAreReportedWithPositions(t *testing.T) {
 	text := strings.Replace(minimalContract(""), "input: {type: object}", `input:
   type: object
   requires: [a]
@@ -124,8 +124,8 @@ func TestParsePayload(t *testing.T) {
 	}
 }
 
-func TestExposed(t *testing.T) {
-	c := mustCompile(t, chargeText(t))
+func TestExposedReturnsOnlyExposedFields(t *testing.T) {
+	c := mustCompile(t, chargeContractSource(t))
 	got := c.Exposed(mustPayload(t, `{"account":"a","memo":"x"}`))
 	if len(got) != 1 || got["account"] != "a" {
 		t.Errorf("got %v", got)

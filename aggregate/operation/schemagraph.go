@@ -89,20 +89,20 @@ func (g *schemaGraph) findResources(jc *jsonschema.Compiler, location string, do
 		}
 	}
 	for name, member := range members {
-		switch below := location + "/" + name; keywords[name] {
-		case schemaOne:
+		switch below := location + "/" + name; schemaKeywords[name] {
+		case singleSubschema:
 			g.findResources(jc, below, member, in)
-		case schemaList:
+		case subschemaList:
 			items, _ := member.([]any)
 			for i, item := range items {
 				g.findResources(jc, below+"/"+strconv.Itoa(i), item, in)
 			}
-		case schemaNamed:
+		case subschemaMap:
 			named, _ := member.(map[string]any)
 			for key, item := range named {
 				g.findResources(jc, below+"/"+url.PathEscape(pointerEscaper.Replace(key)), item, in)
 			}
-		case plain:
+		case noSubschema:
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (g *schemaGraph) add(s *jsonschema.Schema) {
 		known.uses++
 		return
 	}
-	n := &subschema{Schema: s, assertions: assertionsOf(s), uses: 1, steps: fixedSteps(s),
+	n := &subschema{Schema: s, assertions: stripSubschemas(s), uses: 1, steps: countFixedSteps(s),
 		dependents: slices.Sorted(maps.Keys(s.DependentSchemas))}
 	g.nodes[s] = n
 	g.tracksEvaluated = g.tracksEvaluated || s.UnevaluatedProperties != nil || s.UnevaluatedItems != nil
@@ -129,10 +129,10 @@ func (g *schemaGraph) add(s *jsonschema.Schema) {
 		n.resource = nil
 	}
 	if s.Pattern != nil {
-		n.patternLen = programSize(s.Pattern.String())
+		n.patternLen = maxActiveInstructions(s.Pattern.String())
 	}
 	for pattern, schema := range s.PatternProperties {
-		n.patterns = append(n.patterns, patternProperty{pattern, programSize(pattern.String()), schema})
+		n.patterns = append(n.patterns, patternProperty{pattern, maxActiveInstructions(pattern.String()), schema})
 	}
 	slices.SortFunc(n.patterns, func(a, b patternProperty) int { return strings.Compare(a.pattern.String(), b.pattern.String()) })
 
@@ -150,8 +150,8 @@ func (g *schemaGraph) add(s *jsonschema.Schema) {
 	}
 }
 
-// assertionsOf returns a copy of s without the keywords that apply subschemas.
-func assertionsOf(s *jsonschema.Schema) *jsonschema.Schema {
+// stripSubschemas returns a copy of s without the keywords that apply subschemas.
+func stripSubschemas(s *jsonschema.Schema) *jsonschema.Schema {
 	a := *s
 	a.Ref, a.DynamicRef, a.Not, a.If, a.Then, a.Else = nil, nil, nil, nil, nil, nil
 	a.AllOf, a.AnyOf, a.OneOf = nil, nil, nil
@@ -161,10 +161,10 @@ func assertionsOf(s *jsonschema.Schema) *jsonschema.Schema {
 	return &a
 }
 
-// programSize returns the maximum number of instructions that can be active at the same time while
-// the given regular expression is being matched. This is an upper bound on the work needed for each
-// byte of input.
-func programSize(expression string) int64 {
+// maxActiveInstructions returns the maximum number of instructions that can be active at the same
+// time while the given regular expression is being matched. This is an upper bound on the work
+// needed for each byte of input.
+func maxActiveInstructions(expression string) int64 {
 	parsed, err := syntax.Parse(expression, syntax.Perl)
 	if err != nil {
 		return maxRegexpSize // unreachable: the schema library has already compiled the expression
@@ -175,23 +175,23 @@ func programSize(expression string) int64 {
 	}
 	size := int64(len(compiled.Inst))
 	if parsed.Op == syntax.OpConcat && parsed.Sub[0].Op == syntax.OpBeginText {
-		size = min(size, anchoredSize(parsed.Sub[1:]))
+		size = min(size, maxActiveInstructionsAnchored(parsed.Sub[1:]))
 	}
 	return size
 }
 
-// anchoredSize is like programSize, but takes the parts of a regular expression that follow a
-// leading `^`. Anchoring allows a tighter bound. If a part can only start matching at one offset in
-// the input, then even a repeated character class such as `[a-z]{1,255}` has just a few
-// instructions active at a time, regardless of the repeat count.
-func anchoredSize(parts []*syntax.Regexp) (size int64) {
+// maxActiveInstructionsAnchored is like maxActiveInstructions, but takes the parts of a regular
+// expression that follow a leading `^`. Anchoring allows a tighter bound. If a part can only start
+// matching at one offset in the input, then even a repeated character class such as `[a-z]{1,255}`
+// has just a few instructions active at a time, regardless of the repeat count.
+func maxActiveInstructionsAnchored(parts []*syntax.Regexp) (size int64) {
 	oneOffset := true
 	for i, part := range parts {
 		isRepeat := slices.Contains([]syntax.Op{syntax.OpRepeat, syntax.OpStar, syntax.OpPlus, syntax.OpQuest}, part.Op)
 		switch {
-		case oneOffset && (part.Op == syntax.OpLiteral || isCharacter(part)):
+		case oneOffset && (part.Op == syntax.OpLiteral || matchesSingleChar(part)):
 			size += 4
-		case oneOffset && isRepeat && isCharacter(part.Sub[0]):
+		case oneOffset && isRepeat && matchesSingleChar(part.Sub[0]):
 			size += 4
 			oneOffset = part.Op == syntax.OpRepeat && part.Min == part.Max || i+1 < len(parts) && isDelimiter(parts[i+1], part.Sub[0])
 		default:
@@ -202,8 +202,8 @@ func anchoredSize(parts []*syntax.Regexp) (size int64) {
 	return size
 }
 
-// isCharacter reports whether re matches exactly one character.
-func isCharacter(re *syntax.Regexp) bool {
+// matchesSingleChar reports whether re matches exactly one character.
+func matchesSingleChar(re *syntax.Regexp) bool {
 	return re.Op == syntax.OpCharClass || re.Op == syntax.OpAnyChar || re.Op == syntax.OpAnyCharNotNL ||
 		re.Op == syntax.OpLiteral && len(re.Rune) == 1
 }

@@ -39,9 +39,9 @@ type scope struct {
 
 var _ cel.Activation = (*scope)(nil)
 
-// scope returns the scope for an effect. A precondition that is not valid JSON is treated as
+// newScope returns the scope for an effect. A precondition that is not valid JSON is treated as
 // absent.
-func (c *Contract) scope(in Input) *scope {
+func (c *Contract) newScope(in Input) *scope {
 	in.IdempotencyKey = c.KeySent(in.IdempotencyKey)
 	s := &scope{Input: in, payload: in.Payload.value}
 	if c.decimals {
@@ -53,9 +53,9 @@ func (c *Contract) scope(in Input) *scope {
 	return s
 }
 
-// responseScope returns the scope for expressions that read a response.
-func (c *Contract) responseScope(r Response, in Input) *scope {
-	s := c.scope(in)
+// newResponseScope returns the scope for expressions that read a response.
+func (c *Contract) newResponseScope(r Response, in Input) *scope {
+	s := c.newScope(in)
 	s.response = &responseVars{Response: r}
 	return s
 }

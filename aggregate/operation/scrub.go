@@ -27,7 +27,7 @@ type Scrubber struct {
 	// it, longest first.
 	lengths map[string][]int
 	filter  [64]uint64 // bit set indexed by prefixHash; avoids most lookups in lengths
-	limit   int        // maximum length of the text to scrub, or 0; see scrubberWithin
+	limit   int        // maximum length of the text to scrub, or 0; see newScrubberWithLimit
 }
 
 // A needle is a string that the Scrubber searches for. It represents one encoded form of a secret.
@@ -41,13 +41,13 @@ type needle struct {
 // Scrubber returns a scrubber for the contract's secrets and the given tokens. If the payload is
 // protected, the scrubber also covers the payload's hidden fields.
 func (c *Contract) Scrubber(in Input, tokens ...string) *Scrubber {
-	return c.scrubberWithin(0, in, tokens)
+	return c.newScrubberWithLimit(0, in, tokens)
 }
 
-// scrubberWithin returns a scrubber for strings of at most `limit` bytes, or of any length if
+// newScrubberWithLimit returns a scrubber for strings of at most `limit` bytes, or of any length if
 // `limit` is 0. Secrets that are too long to occur in such strings are omitted, which avoids
 // indexing long PEM secrets on every send.
-func (c *Contract) scrubberWithin(limit int, in Input, tokens []string) *Scrubber {
+func (c *Contract) newScrubberWithLimit(limit int, in Input, tokens []string) *Scrubber {
 	s := &Scrubber{limit: limit}
 	if in.Secret != nil {
 		for _, name := range c.Secrets {
@@ -164,10 +164,10 @@ func (s *Scrubber) find(text string, layers int) []match {
 	if layers == 0 {
 		return matches
 	}
-	for _, e := range escapings {
+	for _, e := range escapeSyntaxes {
 		if decoded, changed := e.decode(text); changed {
 			for _, m := range s.find(decoded.text, layers-1) {
-				matches = append(matches, match{decoded.source(m.start), decoded.source(m.end), m.placeholder})
+				matches = append(matches, match{decoded.sourceOffset(m.start), decoded.sourceOffset(m.end), m.placeholder})
 			}
 		}
 	}
@@ -194,10 +194,10 @@ func (s *Scrubber) findLiteral(text string) (matches []match) {
 			m := match{i, i + length, n.placeholder}
 			overlaps := i < covered
 			covered = m.end
-			if n.before && m.start > 0 && isBase64(text[m.start-1]) {
+			if n.before && m.start > 0 && isBase64Char(text[m.start-1]) {
 				m.start--
 			}
-			if n.after && m.end < len(text) && isBase64(text[m.end]) {
+			if n.after && m.end < len(text) && isBase64Char(text[m.end]) {
 				m.end++
 			}
 			if overlaps {
@@ -211,7 +211,7 @@ func (s *Scrubber) findLiteral(text string) (matches []match) {
 	return matches
 }
 
-func isBase64(c byte) bool { return isWordChar(c) || c == '+' || c == '/' || c == '-' }
+func isBase64Char(c byte) bool { return isWordChar(c) || c == '+' || c == '/' || c == '-' }
 
 // Text returns text with each secret replaced by a placeholder. Scrub text before truncating it,
 // because a short fragment of a secret is not recognized.

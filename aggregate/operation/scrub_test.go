@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-func eachRune(f func(r rune) string) func(string) string {
+func newRuneEscaper(f func(r rune) string) func(string) string {
 	return func(s string) (out string) {
 		for _, r := range s {
 			out += f(r)
@@ -26,7 +26,7 @@ func eachRune(f func(r rune) string) func(string) string {
 	}
 }
 
-func jsonEscaped(s string) string {
+func escapeJSONString(s string) string {
 	b, _ := json.Marshal(s)
 	return string(b[1 : len(b)-1])
 }
@@ -38,9 +38,9 @@ var escapers = map[string]func(string) string{
 	"query":     url.QueryEscape,
 	"path":      url.PathEscape,
 	"lower hex": func(s string) string { return "%" + strings.ReplaceAll(fmt.Sprintf("% x", s), " ", "%") },
-	"json":      jsonEscaped,
-	"php json":  func(s string) string { return strings.ReplaceAll(jsonEscaped(s), "/", `\/`) },
-	"ascii json": eachRune(func(r rune) (out string) {
+	"json":      escapeJSONString,
+	"php json":  func(s string) string { return strings.ReplaceAll(escapeJSONString(s), "/", `\/`) },
+	"ascii json": newRuneEscaper(func(r rune) (out string) {
 		for _, unit := range utf16.Encode([]rune{r}) {
 			out += fmt.Sprintf(`\u%04X`, unit)
 		}
@@ -48,7 +48,7 @@ var escapers = map[string]func(string) string{
 	}),
 	"html":        html.EscapeString,
 	"xml":         strings.NewReplacer("&", "&amp;", "<", "&lt;", `"`, "&quot;", "'", "&apos;").Replace,
-	"xml numeric": eachRune(func(r rune) string { return fmt.Sprintf("&#x%X;", r) }),
+	"xml numeric": newRuneEscaper(func(r rune) string { return fmt.Sprintf("&#x%X;", r) }),
 }
 
 // The scrubber finds a secret even after any two layers of escaping, and leaves the surrounding
@@ -98,7 +98,7 @@ func TestScrubBase64AtAnyOffset(t *testing.T) {
 	}
 }
 
-func TestScrubOverlapsAndShortValues(t *testing.T) {
+func TestScrubMergesOverlapsAndIgnoresShortValues(t *testing.T) {
 	var s Scrubber
 	s.Add("abcdef", "defghi", "abc", "", strings.Repeat("z", 100))
 	for text, want := range map[string]string{
@@ -180,7 +180,7 @@ outcomes:
 		`<html>`:                          {"", "cannot be computed"},
 	} {
 		for status, outcome := range map[int64]events.Outcome{200: events.OutcomeSucceeded, 402: events.OutcomeFailed, 429: events.OutcomeNoEffect} {
-			v, ok := c.Classify(Response{Status: status, Body: []byte(body), Tokens: []string{"derived"}}, inputWith(t, `{}`))
+			v, ok := c.Classify(Response{Status: status, Body: []byte(body), Tokens: []string{"derived"}}, newInputWithPayload(t, `{}`))
 			if !ok || v.Outcome != outcome || v.Retry != (status == 429) || string(v.Result) != want[0] ||
 				!strings.Contains(v.ResultError, want[1]) || (v.ResultError == "") != (want[1] == "") {
 				t.Errorf("%d %.40s: got %s, %.60s, %q", status, body, v.Outcome, v.Result, v.ResultError)

@@ -60,9 +60,9 @@ func checkCertificates(value string, _ func(string) (string, bool)) error {
 	return nil
 }
 
-// privateKeyCheck returns a secretCheck that verifies that a private key matches the certificate
+// newPrivateKeyCheck returns a secretCheck that verifies that a private key matches the certificate
 // stored in the secret named certName.
-func privateKeyCheck(certName string) secretCheck {
+func newPrivateKeyCheck(certName string) secretCheck {
 	return func(value string, secret func(string) (string, bool)) error {
 		if _, err := parsePrivateKey(value); err != nil {
 			return err
@@ -111,7 +111,7 @@ func checkUserPassword(value string, _ func(string) (string, bool)) error {
 	return nil
 }
 
-func checkUser(value string, _ func(string) (string, bool)) error {
+func checkUsername(value string, _ func(string) (string, bool)) error {
 	if strings.Contains(value, ":") {
 		return errors.New("contains a colon, which is not allowed in a user name")
 	}
@@ -119,6 +119,6 @@ func checkUser(value string, _ func(string) (string, bool)) error {
 }
 
 func checkHeaderValue(value string, _ func(string) (string, bool)) error {
-	_, err := escapeLine(value)
+	_, err := escapeHeaderValue(value)
 	return err
 }

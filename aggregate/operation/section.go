@@ -15,12 +15,12 @@ type section struct {
 	c *compiler
 }
 
-// section checks that n is a mapping that has only the given keys. If n is not a mapping, it
+// parseSection checks that n is a mapping that has only the given keys. If n is not a mapping, it
 // reports an error and returns an empty section.
-func (c *compiler) section(n *node, keys ...string) section {
-	if n.shape != object {
+func (c *compiler) parseSection(n *node, keys ...string) section {
+	if n.shape != objectNode {
 		c.errorf(n, "must be a mapping, got %s", n.shape)
-		return section{&node{shape: null, line: n.line, column: n.column, key: n.key}, c}
+		return section{&node{shape: nullNode, line: n.line, column: n.column, key: n.key}, c}
 	}
 	for _, f := range n.fields {
 		if !slices.Contains(keys, f.name) {
@@ -48,10 +48,11 @@ func (c *compiler) withFormat3Keys(keys []string, added ...string) []string {
 	return append(slices.Clip(keys), added...)
 }
 
-// need returns a required field. If the field is missing, it reports an error and returns nil.
-func (s section) need(name string) *node {
+// requireField returns a required field. If the field is missing, it reports an error and returns
+// nil.
+func (s section) requireField(name string) *node {
 	n := s.get(name)
-	if n == nil && s.shape == object {
+	if n == nil && s.shape == objectNode {
 		s.c.errorAt(s.line, s.column, joinKey(s.key, name), "missing")
 	}
 	return n
@@ -60,11 +61,11 @@ func (s section) need(name string) *node {
 // The parse methods below treat a nil node as a value that was omitted. They return the zero value
 // if the value is omitted or invalid.
 
-func (c *compiler) str(n *node) string {
+func (c *compiler) parseStringValue(n *node) string {
 	if n == nil {
 		return ""
 	}
-	if n.shape != text {
+	if n.shape != stringNode {
 		c.errorf(n, "must be a string, got %s", n.shape)
 		return ""
 	}
@@ -74,7 +75,7 @@ func (c *compiler) str(n *node) string {
 	return n.text
 }
 
-func (c *compiler) boolean(n *node) bool {
+func (c *compiler) parseBoolValue(n *node) bool {
 	if n == nil {
 		return false
 	}
@@ -85,13 +86,13 @@ func (c *compiler) boolean(n *node) bool {
 	return v
 }
 
-func (c *compiler) integer(n *node, low, high, absent int64) int64 {
+func (c *compiler) parseIntValue(n *node, low, high, absent int64) int64 {
 	if n == nil {
 		return absent
 	}
 	v, ok := n.value.(int64)
 	switch {
-	case !ok || n.shape != integer:
+	case !ok || n.shape != integerNode:
 		c.errorf(n, "must be an integer, got %s", n.shape)
 	case v < low || v > high:
 		c.errorf(n, "must be between %d and %d", low, high)
@@ -99,18 +100,18 @@ func (c *compiler) integer(n *node, low, high, absent int64) int64 {
 	return v
 }
 
-var wholeDays = regexp.MustCompile(`^([0-9]{1,5})d$`)
+var wholeDaysPattern = regexp.MustCompile(`^([0-9]{1,5})d$`)
 
-func (c *compiler) duration(n *node, low, high, absent time.Duration) time.Duration {
+func (c *compiler) parseDurationValue(n *node, low, high, absent time.Duration) time.Duration {
 	if n == nil {
 		return absent
 	}
-	if n.shape != text && (c.format < 3 || n.text != "0") {
+	if n.shape != stringNode && (c.format < 3 || n.text != "0") {
 		c.errorf(n, "must be a duration such as 10m, 2s or 24h, got %s", n.shape)
 		return absent
 	}
 	d, err := time.ParseDuration(n.text)
-	if m := wholeDays.FindStringSubmatch(n.text); m != nil && c.format >= 3 {
+	if m := wholeDaysPattern.FindStringSubmatch(n.text); m != nil && c.format >= 3 {
 		d, err = time.ParseDuration(m[1] + "h")
 		d *= 24
 	}
@@ -123,8 +124,8 @@ func (c *compiler) duration(n *node, low, high, absent time.Duration) time.Durat
 	return d
 }
 
-func (c *compiler) token(n *node) string {
-	s := c.str(n)
+func (c *compiler) parseTokenValue(n *node) string {
+	s := c.parseStringValue(n)
 	if s != "" && !events.ValidToken(s) {
 		c.errorf(n, "must be 1 to 64 characters long and contain only a-z, 0-9, \"-\" and \"_\"")
 		return ""
@@ -132,9 +133,9 @@ func (c *compiler) token(n *node) string {
 	return s
 }
 
-// oneOf parses a string that must be one of the given words.
-func (c *compiler) oneOf(n *node, words ...string) string {
-	s := c.str(n)
+// parseEnumValue parses a string that must be one of the given words.
+func (c *compiler) parseEnumValue(n *node, words ...string) string {
+	s := c.parseStringValue(n)
 	if s != "" && !slices.Contains(words, s) {
 		c.errorf(n, "must be one of %s", strings.Join(words, ", "))
 		return ""
@@ -142,13 +143,13 @@ func (c *compiler) oneOf(n *node, words ...string) string {
 	return s
 }
 
-// list returns the items of the YAML list n. It reports an error if there are more than `limit`
-// items.
-func (c *compiler) list(n *node, limit int) []*node {
+// parseListItems returns the items of the YAML list n. It reports an error if there are more than
+// `limit` items.
+func (c *compiler) parseListItems(n *node, limit int) []*node {
 	if n == nil {
 		return nil
 	}
-	if n.shape != list {
+	if n.shape != listNode {
 		c.errorf(n, "must be a list, got %s", n.shape)
 		return nil
 	}
@@ -159,11 +160,12 @@ func (c *compiler) list(n *node, limit int) []*node {
 	return n.items
 }
 
-// names parses a list of distinct strings, each of which must satisfy the `valid` predicate.
-func (c *compiler) names(n *node, limit int, valid func(string) bool, want string) []string {
+// parseNameList parses a list of distinct strings, each of which must satisfy the `valid`
+// predicate.
+func (c *compiler) parseNameList(n *node, limit int, valid func(string) bool, want string) []string {
 	var out []string
-	for _, item := range c.list(n, limit) {
-		s := c.str(item)
+	for _, item := range c.parseListItems(n, limit) {
+		s := c.parseStringValue(item)
 		switch {
 		case s == "":
 		case !valid(s):
@@ -177,13 +179,13 @@ func (c *compiler) names(n *node, limit int, valid func(string) bool, want strin
 	return out
 }
 
-// mapFields returns the fields of the YAML mapping n. It reports an error if there are more than
-// `limit` fields.
-func (c *compiler) mapFields(n *node, limit int) []field {
+// parseMapFields returns the fields of the YAML mapping n. It reports an error if there are more
+// than `limit` fields.
+func (c *compiler) parseMapFields(n *node, limit int) []field {
 	if n == nil {
 		return nil
 	}
-	if n.shape != object {
+	if n.shape != objectNode {
 		c.errorf(n, "must be a mapping, got %s", n.shape)
 		return nil
 	}

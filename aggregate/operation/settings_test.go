@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	querySection = "reconcile:\n  query: {url: 'https://api.example/q?k=${idempotency_key}'}\n  rules: [{when: 'true', not_found: true}]\n"
-	execHead     = "name: job\nversion: 1\ninput: {type: object}\nresource: job\nadapter:\n  kind: exec\n  argv: [/bin/job]\n" +
+	reconcileQueryYAML = "reconcile:\n  query: {url: 'https://api.example/q?k=${idempotency_key}'}\n  rules: [{when: 'true', not_found: true}]\n"
+	execContractPrefix = "name: job\nversion: 1\ninput: {type: object}\nresource: job\nadapter:\n  kind: exec\n  argv: [/bin/job]\n" +
 		"  sha256: '" + string(events.ZeroDigest) + "'\n"
 )
 
@@ -79,10 +79,10 @@ func TestInvalidSettings(t *testing.T) {
 		{"", "response_keep: 0\nreturn_response: true", "10 return_response: requires response_keep"},
 		{"", "outcomes: [{when: 'true', outcome: failed, retry: true}]", "9 outcomes[0].retry: requires \"outcome: no_effect"},
 		{"", "outcomes: [{when: 'true', outcome: failed, result: secret.A}]\n" + secrets, "9 outcomes[0].result: secrets can only be used"},
-		{"", strings.Replace(querySection, "not_found: true", "not_found: true, result: '1'", 1), "11 reconcile.rules[0].result: a not_found rule"},
-		{"", strings.Replace(querySection, "{url", "{next: '1', url", 1), "10 reconcile.query.next: CEL: the result has type int"},
-		{"", strings.Replace(querySection, "{url", "{keep_alive: 1s, url", 1), "10 reconcile.query.keep_alive: unknown key"},
-		{"", strings.Replace(querySection, "{url: 'https", "{tls: {ca: A}, url: 'http", 1) + secrets, "10 reconcile.query.tls: has no effect"},
+		{"", strings.Replace(reconcileQueryYAML, "not_found: true", "not_found: true, result: '1'", 1), "11 reconcile.rules[0].result: a not_found rule"},
+		{"", strings.Replace(reconcileQueryYAML, "{url", "{next: '1', url", 1), "10 reconcile.query.next: CEL: the result has type int"},
+		{"", strings.Replace(reconcileQueryYAML, "{url", "{keep_alive: 1s, url", 1), "10 reconcile.query.keep_alive: unknown key"},
+		{"", strings.Replace(reconcileQueryYAML, "{url: 'https", "{tls: {ca: A}, url: 'http", 1) + secrets, "10 reconcile.query.tls: has no effect"},
 		{"", "reconcile: {auto_for: 1h}", "9 reconcile.auto_for: requires a query"},
 		{"", "idempotency: {mismatch: ignored}", "9 idempotency.mismatch: must be one of"},
 		{"", "idempotency: {mismatch: replayed, mismatch_rejected: true}", "9 idempotency.mismatch_rejected: conflicts with"},
@@ -94,22 +94,22 @@ func TestInvalidSettings(t *testing.T) {
 	} {
 		t.Run(tc.want, func(t *testing.T) {
 			text := postContract(tc.adapter, tc.more)
-			wantFault(t, text, tc.want)
-			if message := onlyFault(t, text).Message; strings.Contains(message, "hunter2") || strings.Contains(message, "sk_live") {
+			assertCompileError(t, text, tc.want)
+			if message := requireSingleCompileError(t, text).Message; strings.Contains(message, "hunter2") || strings.Contains(message, "sk_live") {
 				t.Errorf("the message repeats a credential: %s", message)
 			}
 		})
 	}
-	wantFault(t, execHead+"  secrets_in: argv\n", "9 adapter.secrets_in: must be one of env")
-	wantFault(t, execHead+"  secrets_in: env\nsecrets: [EFFECTD_EFFECT_ID]", "10 secrets[0]: PATH, LANG and EFFECTD_")
-	wantFault(t, execHead+"on_unreachable: wait\n", "9 on_unreachable: \"wait\" requires the http or mcp adapter")
+	assertCompileError(t, execContractPrefix+"  secrets_in: argv\n", "9 adapter.secrets_in: must be one of env")
+	assertCompileError(t, execContractPrefix+"  secrets_in: env\nsecrets: [EFFECTD_EFFECT_ID]", "10 secrets[0]: PATH, LANG and EFFECTD_")
+	assertCompileError(t, execContractPrefix+"on_unreachable: wait\n", "9 on_unreachable: \"wait\" requires the http or mcp adapter")
 	// Invariant O4 also applies to fields that are accessed with CEL's optional syntax.
-	wantFault(t, strings.Replace(postContract("", ""), "/ping\n", "/${payload.?a.orValue('x')}\n", 1), "8 adapter.url: payload.a is used here, so it must be listed in")
+	assertCompileError(t, strings.Replace(postContract("", ""), "/ping\n", "/${payload.?a.orValue('x')}\n", 1), "8 adapter.url: payload.a is used here, so it must be listed in")
 }
 
 // Settings that were introduced in log format 3 require that format, and MinFormat reports this
 // (invariant O11).
-func TestNewSettingsNeedFormat3(t *testing.T) {
+func TestNewerSettingsRequireLogFormat3(t *testing.T) {
 	for _, text := range []string{
 		postContract("encoding: json", ""),
 		postContract("auth: {kind: basic, user: A}", "secrets: [A]"),
@@ -131,16 +131,16 @@ func TestNewSettingsNeedFormat3(t *testing.T) {
 		postContract("", "outcomes: [{when: 'true', outcome: no_effect, retry: true}]"),
 		postContract("", "outcomes: [{when: 'true', outcome: failed, result: '1'}]"),
 		postContract("", "outcomes: [{when: response.xml != null, outcome: failed}]"),
-		postContract("", querySection+"  auto_for: 1h"),
-		postContract("", strings.Replace(querySection, "{url", "{next: 'null', url", 1)),
-		postContract("", strings.Replace(querySection, "idempotency_key", "int(sent_at)", 1)),
-		execHead + "  secrets_in: env\n",
+		postContract("", reconcileQueryYAML+"  auto_for: 1h"),
+		postContract("", strings.Replace(reconcileQueryYAML, "{url", "{next: 'null', url", 1)),
+		postContract("", strings.Replace(reconcileQueryYAML, "idempotency_key", "int(sent_at)", 1)),
+		execContractPrefix + "  secrets_in: env\n",
 	} {
 		if got := mustPropose(t, text).MinFormat(); got != 3 {
 			t.Errorf("MinFormat is %d for\n%s", got, text)
 		}
 	}
-	for text, want := range map[string]int{chargeText(t): 1, postContract("body: none", ""): 2, postContract("body: '[1].map(references, references)'", ""): 1} {
+	for text, want := range map[string]int{chargeContractSource(t): 1, postContract("body: none", ""): 2, postContract("body: '[1].map(references, references)'", ""): 1} {
 		c := mustPropose(t, text)
 		old, err := CompileIn(want, "x.yaml", []byte(text))
 		if c.MinFormat() != want || err != nil || old.Digest != c.Digest {
@@ -151,22 +151,22 @@ func TestNewSettingsNeedFormat3(t *testing.T) {
 
 // An operation version that was registered in log format 2 cannot use the JSON conversions that
 // were added in format 3 (invariant O11).
-func TestFormat2HasNoTimestampsInJSON(t *testing.T) {
+func TestFormat2DoesNotConvertTimestampsToJSON(t *testing.T) {
 	c, err := CompileIn(2, "x.yaml", []byte(postContract(`body: '[timestamp(0)]'`, "")))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if call, err := c.HTTPSend(inputWith(t, `{}`)); err == nil {
+	if call, err := c.HTTPSend(newInputWithPayload(t, `{}`)); err == nil {
 		t.Errorf("got %s", call.Body)
 	}
 }
 
-func TestSettings(t *testing.T) {
+func TestSettingDefaultsAndOverrides(t *testing.T) {
 	c := mustPropose(t, postContract("", ""))
 	if c.Rate.Interval() != 0 || c.HonorsRetryAfter() || c.ResponseKeep != 168*time.Hour || c.ResponseKeepDeclared || c.HasResult() || c.ReadsReferences() {
 		t.Errorf("defaults: %+v", c)
 	}
-	c = mustPropose(t, postContract("", "rate: 7/m\nresponse_keep: 2d\n"+querySection+"  auto_for: 168h\n"))
+	c = mustPropose(t, postContract("", "rate: 7/m\nresponse_keep: 2d\n"+reconcileQueryYAML+"  auto_for: 168h\n"))
 	if c.Rate.String() != "7/m" || c.Rate.Interval() != 8571428572 || !c.HonorsRetryAfter() || c.WaitsIfUnreachable ||
 		c.ResponseKeep != 48*time.Hour || !c.ResponseKeepDeclared || c.Reconcile.AutoFor != 168*time.Hour || c.Reconcile.Auto {
 		t.Errorf("got %+v", c)
@@ -198,7 +198,7 @@ func TestResponseLimit(t *testing.T) {
 	}
 }
 
-func TestRetryAfter(t *testing.T) {
+func TestRetryAfterHeaderParsing(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	for value, want := range map[string]time.Duration{
 		"30": 30 * time.Second, " 2.5 ": 2500 * time.Millisecond, "601": MaxRetryAfter, strings.Repeat("9", 400): MaxRetryAfter,
@@ -218,7 +218,7 @@ func TestRetryAfter(t *testing.T) {
 	}
 }
 
-func TestUUID4(t *testing.T) {
+func TestIdempotencyKeyFormattedAsUUID4(t *testing.T) {
 	key := events.IdempotencyKey("ek_" + strings.Repeat("0123456789abcdef", 4))
 	sent := string(mustPropose(t, postContract("", "idempotency: {format: '${uuid4}'}")).KeySent(key))
 	if sent != "01234567-89ab-4def-8123-456789abcdef" {

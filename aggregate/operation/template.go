@@ -16,10 +16,10 @@ type templatePiece struct {
 var (
 	errUnclosedExpression = errors.New("an expression that starts with \"${\" is missing its closing \"}\"")
 	// used when the expression is part of a template
-	errExpression = errors.New("an expression in the template cannot be computed")
-	// errBody is used instead of errExpression when the expression is the entire value of a
-	// setting, rather than part of a template.
-	errBody = errors.New("the expression cannot be computed")
+	errTemplateExpressionFailed = errors.New("an expression in the template cannot be computed")
+	// errValueExpressionFailed is used instead of errTemplateExpressionFailed when the expression
+	// is the entire value of a setting, rather than part of a template.
+	errValueExpressionFailed = errors.New("the expression cannot be computed")
 )
 
 // splitTemplate splits a template into literal text and expressions. The sequence `$${` produces a
@@ -34,7 +34,7 @@ func splitTemplate(s string) ([]templatePiece, error) {
 			literal.WriteString("${")
 			s = s[3:]
 		case strings.HasPrefix(s, "${"):
-			end := expressionEnd(s[2:])
+			end := findExpressionEnd(s[2:])
 			if end < 0 {
 				return nil, errUnclosedExpression
 			}
@@ -59,9 +59,9 @@ func splitTemplate(s string) ([]templatePiece, error) {
 	return out, nil
 }
 
-// expressionEnd returns the index of the brace that closes the expression at the start of s, or -1
-// if the expression is not closed.
-func expressionEnd(s string) int {
+// findExpressionEnd returns the index of the brace that closes the expression at the start of s, or
+// -1 if the expression is not closed.
+func findExpressionEnd(s string) int {
 	depth := 0
 	for i := 0; i < len(s); {
 		switch c := s[i]; {
@@ -137,10 +137,10 @@ type templatePart struct {
 	escape  func(string) (string, error)
 }
 
-// templateAt compiles a template that may use the variables in s. The literal text before each
-// expression determines how the expression's value is escaped.
-func (c *compiler) templateAt(n *node, l *language, s varSet, escape func(before string) func(string) (string, error)) *template {
-	source := c.str(n)
+// compileEscapedTemplate compiles a template that may use the variables in s. The literal text
+// before each expression determines how the expression's value is escaped.
+func (c *compiler) compileEscapedTemplate(n *node, l *exprCompiler, s varSet, escape func(before string) func(string) (string, error)) *template {
+	source := c.parseStringValue(n)
 	if source == "" {
 		return nil
 	}
@@ -177,14 +177,14 @@ func (t *template) render(v *scope, path *segmentChecker) (string, error) {
 	for _, p := range t.parts {
 		if p.program == nil {
 			out = append(out, p.literal...)
-			if err := path.literal(out, len(out)-len(p.literal)); err != nil {
+			if err := path.scanLiteral(out, len(out)-len(p.literal)); err != nil {
 				return "", err
 			}
 			continue
 		}
 		value, err := p.program.eval(v)
 		if err != nil {
-			return "", errExpression
+			return "", errTemplateExpressionFailed
 		}
 		s, err := toTemplateText(value)
 		if err != nil {
@@ -194,12 +194,12 @@ func (t *template) render(v *scope, path *segmentChecker) (string, error) {
 			return "", err
 		}
 		out = append(out, s...)
-		path.markValue()
+		path.recordSubstitution()
 		if len(out) > maxRenderedBytes {
 			return "", fmt.Errorf("the rendered value is longer than %d bytes", maxRenderedBytes)
 		}
 	}
-	return string(out), path.end(out)
+	return string(out), path.finish(out)
 }
 
 // maxRenderedBytes is the maximum size of a rendered template, in bytes.

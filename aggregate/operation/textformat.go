@@ -11,10 +11,10 @@ import (
 // Regular expression fragments for formatSyntax. The character classes come from RFCs 3986, 3987
 // and 6570.
 const (
-	uriCharacters = `A-Za-z0-9\-._~:/?#\[\]@!$&'()*+,;=`
-	iriCharacters = uriCharacters + `\x{A0}-\x{D7FF}\x{E000}-\x{FDCF}\x{FDF0}-\x{FFEF}\x{10000}-\x{10FFFD}`
-	percentEscape = `|%[0-9A-Fa-f]{2})*$`
-	clockTime     = `\d\d:\d\d:\d\d(\.\d+)?([Zz]|[+-]\d\d:\d\d)$`
+	uriCharacters          = `A-Za-z0-9\-._~:/?#\[\]@!$&'()*+,;=`
+	iriCharacters          = uriCharacters + `\x{A0}-\x{D7FF}\x{E000}-\x{FDCF}\x{FDF0}-\x{FFEF}\x{10000}-\x{10FFFD}`
+	orPercentEscapePattern = `|%[0-9A-Fa-f]{2})*$`
+	timeOfDayPattern       = `\d\d:\d\d:\d\d(\.\d+)?([Zz]|[+-]\d\d:\d\d)$`
 )
 
 // formatSyntax restricts the characters that are allowed in the formats that the schema library
@@ -22,19 +22,19 @@ const (
 // an IP address, and almost any character in a URI.
 var formatSyntax = map[string]string{
 	"ipv4":          `^[0-9.]+$`,
-	"time":          `^` + clockTime,
-	"date-time":     `^\d{4}-\d\d-\d\d[Tt]` + clockTime,
-	"uri":           `^([` + uriCharacters + `]` + percentEscape,
-	"uri-reference": `^([` + uriCharacters + `]` + percentEscape,
-	"iri":           `^([` + iriCharacters + `]` + percentEscape,
-	"iri-reference": `^([` + iriCharacters + `]` + percentEscape,
-	"uri-template":  `^([{}` + iriCharacters + `]` + percentEscape,
+	"time":          `^` + timeOfDayPattern,
+	"date-time":     `^\d{4}-\d\d-\d\d[Tt]` + timeOfDayPattern,
+	"uri":           `^([` + uriCharacters + `]` + orPercentEscapePattern,
+	"uri-reference": `^([` + uriCharacters + `]` + orPercentEscapePattern,
+	"iri":           `^([` + iriCharacters + `]` + orPercentEscapePattern,
+	"iri-reference": `^([` + iriCharacters + `]` + orPercentEscapePattern,
+	"uri-template":  `^([{}` + iriCharacters + `]` + orPercentEscapePattern,
 }
 
-// textFormats returns the strict formats that override the schema library's built-in formats.
+// formatOverrides returns the strict formats that override the schema library's built-in formats.
 // Contracts registered before log format 3 keep the built-in formats, so that they accept the same
 // payloads as before.
-func (c *compiler) textFormats() []*jsonschema.Format {
+func (c *compiler) formatOverrides() []*jsonschema.Format {
 	if c.format < 3 {
 		return nil
 	}
@@ -45,7 +45,7 @@ func (c *compiler) textFormats() []*jsonschema.Format {
 // then pass it to the schema library's built-in format of the same name.
 var strictFormats = sync.OnceValue(func() (formats []*jsonschema.Format) {
 	for name, pattern := range formatSyntax {
-		syntax, lenient := regexp.MustCompile(pattern), libraryFormat(name)
+		syntax, lenient := regexp.MustCompile(pattern), lookupBuiltinFormat(name)
 		formats = append(formats, &jsonschema.Format{Name: name, Validate: func(v any) error {
 			if s, ok := v.(string); ok && !syntax.MatchString(s) {
 				return fmt.Errorf("not a valid %s", name)
@@ -56,9 +56,9 @@ var strictFormats = sync.OnceValue(func() (formats []*jsonschema.Format) {
 	return formats
 })
 
-// libraryFormat returns one of the schema library's built-in formats. The library exposes formats
-// only through compiled schemas.
-func libraryFormat(name string) *jsonschema.Format {
+// lookupBuiltinFormat returns one of the schema library's built-in formats. The library exposes
+// formats only through compiled schemas.
+func lookupBuiltinFormat(name string) *jsonschema.Format {
 	const url = "urn:effectd:format"
 	jc := jsonschema.NewCompiler()
 	jc.AssertFormat()

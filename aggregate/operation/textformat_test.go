@@ -19,7 +19,7 @@ func TestStrictFormats(t *testing.T) {
 		"uri-template":  {[]string{"https://a.example/{b}"}, []string{"https://a.example/{b c}"}},
 	}
 	for format, c := range cases {
-		text := noteWith("1", "{type: string, format: "+format+"}")
+		text := noteContractSource("1", "{type: string, format: "+format+"}")
 		accepts := func(logFormat int, value string) bool {
 			contract, err := CompileIn(logFormat, "note.yaml", text)
 			if err != nil {

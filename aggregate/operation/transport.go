@@ -49,10 +49,10 @@ const settingDisabled = "none"
 
 const maxKeepAlive = 10 * time.Minute
 
-// transport parses a request's transport settings. If the request has the same origin as `parent`,
-// it inherits every setting that it does not declare itself. The result is nil if there are no
-// settings.
-func (c *compiler) transport(s section, r, parent *request, l *language) *Transport {
+// parseTransportSettings parses a request's transport settings. If the request has the same origin
+// as `parent`, it inherits every setting that it does not declare itself. The result is nil if
+// there are no settings.
+func (c *compiler) parseTransportSettings(s section, r, parent *request, l *exprCompiler) *Transport {
 	if c.format < 3 {
 		return nil
 	}
@@ -63,19 +63,19 @@ func (c *compiler) transport(s section, r, parent *request, l *language) *Transp
 			out.Auth = nil
 		}
 	}
-	out.KeepAlive = c.duration(s.get("keep_alive"), 0, maxKeepAlive, 0)
+	out.KeepAlive = c.parseDurationValue(s.get("keep_alive"), 0, maxKeepAlive, 0)
 	if n := s.get("auth"); n != nil {
-		out.Auth = c.auth(n, l)
+		out.Auth = c.parseAuth(n, l)
 	}
 	if out.Auth != nil {
-		for _, f := range s.get("headers").members() {
+		for _, f := range s.get("headers").mappingFields() {
 			if out.Auth.setsHeader(f.name) {
 				c.errorAt(f.line, f.column, f.value.key, "this header is already set by \"auth\"; remove one of the two settings")
 			}
 		}
 	}
 	if n := s.get("tls"); n != nil {
-		out.TLS = c.tls(n, l)
+		out.TLS = c.parseTLSSettings(n, l)
 		secureToken := out.Auth != nil && strings.HasPrefix(out.Auth.TokenURL, "https:")
 		if out.TLS != (TLS{}) && r.scheme == "http" && !secureToken {
 			c.errorf(n, "TLS settings have no effect on an http:// URL; use an https:// URL")
@@ -83,10 +83,10 @@ func (c *compiler) transport(s section, r, parent *request, l *language) *Transp
 	}
 	if n := s.get("proxy"); n != nil {
 		// Clear any inherited proxy credentials, so that they are not sent to a different proxy.
-		out.Proxy, out.ProxyAuth = c.proxy(n), ""
+		out.Proxy, out.ProxyAuth = c.parseProxyURL(n), ""
 	}
 	if n := s.get("proxy_auth"); n != nil {
-		out.ProxyAuth = c.secret(n, l, checkUserPassword)
+		out.ProxyAuth = c.parseSecretName(n, l, checkUserPassword)
 		if proxy := s.get("proxy"); out.Proxy == "" && (proxy == nil || proxy.isDisabled()) {
 			c.errorf(n, "requires \"proxy\" to be set")
 		}
@@ -97,35 +97,36 @@ func (c *compiler) transport(s section, r, parent *request, l *language) *Transp
 	return &out
 }
 
-func (n *node) isDisabled() bool { return n.shape == text && n.text == settingDisabled }
+func (n *node) isDisabled() bool { return n.shape == stringNode && n.text == settingDisabled }
 
-// members returns the fields of a mapping, or nil if n is absent.
-func (n *node) members() []field {
+// mappingFields returns the fields of a mapping, or nil if n is absent.
+func (n *node) mappingFields() []field {
 	if n == nil {
 		return nil
 	}
 	return n.fields
 }
 
-func (c *compiler) tls(n *node, l *language) TLS {
+func (c *compiler) parseTLSSettings(n *node, l *exprCompiler) TLS {
 	if n.isDisabled() {
 		return TLS{}
 	}
-	s := c.section(n, "ca", "cert", "key")
-	out := TLS{CA: c.secret(s.get("ca"), l, checkCertificates)}
+	s := c.parseSection(n, "ca", "cert", "key")
+	out := TLS{CA: c.parseSecretName(s.get("ca"), l, checkCertificates)}
 	if s.get("cert") != nil || s.get("key") != nil {
-		out.Cert = c.secret(s.need("cert"), l, checkCertificates)
-		out.Key = c.secret(s.need("key"), l, privateKeyCheck(out.Cert))
+		out.Cert = c.parseSecretName(s.requireField("cert"), l, checkCertificates)
+		out.Key = c.parseSecretName(s.requireField("key"), l, newPrivateKeyCheck(out.Cert))
 	}
-	if n.shape == object && len(n.fields) == 0 {
+	if n.shape == objectNode && len(n.fields) == 0 {
 		c.errorf(n, "must set \"ca\", both \"cert\" and \"key\", or all three")
 	}
 	return out
 }
 
-// proxy parses the `proxy` setting and returns the proxy's URL, which always includes a port.
-func (c *compiler) proxy(n *node) string {
-	source := c.str(n)
+// parseProxyURL parses the `proxy` setting and returns the proxy's URL, which always includes a
+// port.
+func (c *compiler) parseProxyURL(n *node) string {
+	source := c.parseStringValue(n)
 	if source == "" || n.isDisabled() {
 		return ""
 	}
@@ -133,17 +134,18 @@ func (c *compiler) proxy(n *node) string {
 	switch {
 	case strings.Contains(source, "@"):
 		c.errorf(n, "credentials in a URL are not allowed; store user:password in a secret, and set proxy_auth to the secret's name")
-	case err != nil || u.Scheme != "http" || u.Hostname() == "" || !validPort(u) ||
+	case err != nil || u.Scheme != "http" || u.Hostname() == "" || !hasValidPort(u) ||
 		strings.ContainsAny(source, "?#$") || u.Path != "" && u.Path != "/":
 		c.errorf(n, "must be a literal URL of the form http://HOST:PORT")
 	default:
-		return origin(u.Scheme, u.Host)
+		return formatOrigin(u.Scheme, u.Host)
 	}
 	return ""
 }
 
-// origin returns the normalized scheme://host:port, so that origins can be compared as strings.
-func origin(scheme, host string) string {
+// formatOrigin returns the normalized scheme://host:port, so that origins can be compared as
+// strings.
+func formatOrigin(scheme, host string) string {
 	u := url.URL{Host: strings.ToLower(host)}
 	if u.Port() == "" {
 		u.Host += map[string]string{"http": ":80", "https": ":443"}[scheme]
@@ -151,17 +153,18 @@ func origin(scheme, host string) string {
 	return scheme + "://" + u.Host
 }
 
-func (r *request) origin() string { return origin(r.scheme, r.host) }
+func (r *request) origin() string { return formatOrigin(r.scheme, r.host) }
 
-// upperCaseName matches names such as API_KEY, which is how secrets are conventionally named.
-var upperCaseName = regexp.MustCompile(`^[A-Z][A-Z0-9_]*$`)
+// secretNameStylePattern matches names such as API_KEY, which is how secrets are conventionally
+// named.
+var secretNameStylePattern = regexp.MustCompile(`^[A-Z][A-Z0-9_]*$`)
 
-// secret parses a setting that refers to a declared secret, and returns the secret's name. If
-// `check` is not nil, [Contract.CheckSecrets] later calls it with the secret's value. Error
+// parseSecretName parses a setting that refers to a declared secret, and returns the secret's name.
+// If `check` is not nil, [Contract.CheckSecrets] later calls it with the secret's value. Error
 // messages never quote the setting's text, because the author may have pasted in a credential
 // instead of a name (invariant O8).
-func (c *compiler) secret(n *node, l *language, check secretCheck) string {
-	name := c.str(n)
+func (c *compiler) parseSecretName(n *node, l *exprCompiler, check secretCheck) string {
+	name := c.parseStringValue(n)
 	if name == "" {
 		return ""
 	}

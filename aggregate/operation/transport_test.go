@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-func TestCallCarriesAuthSettings(t *testing.T) {
+func TestHTTPCallIncludesAuthSettings(t *testing.T) {
 	const token = "https://id.example/t"
 	for auth, want := range map[string]Auth{
 		"{kind: basic, user: A, password: B}":   {Kind: AuthBasic, User: Identity{Secret: "A"}, Password: "B"},
@@ -35,7 +35,7 @@ func TestCallCarriesAuthSettings(t *testing.T) {
 			Service: "s3", Region: "us-east-1", AccessKeyID: "A", SecretAccessKey: "B", SessionToken: "C"},
 	} {
 		c := mustPropose(t, postContract("auth: "+auth, "secrets: [A, B, C]"))
-		in := inputWith(t, `{}`)
+		in := newInputWithPayload(t, `{}`)
 		call, err := c.HTTPSend(in)
 		if err != nil || !reflect.DeepEqual(*call.Transport.Auth, want) {
 			t.Fatalf("%s: got %+v, %v", auth, call.Transport.Auth, err)
@@ -52,7 +52,7 @@ func TestCallCarriesAuthSettings(t *testing.T) {
 	}
 }
 
-const fullTransport = "auth: {kind: basic, user: U, password: P}\ntls: {ca: CA, cert: CERT, key: KEY}\n" +
+const allTransportSettingsYAML = "auth: {kind: basic, user: U, password: P}\ntls: {ca: CA, cert: CERT, key: KEY}\n" +
 	"proxy: http://Proxy.example\nproxy_auth: PROXY\nkeep_alive: 2s"
 
 // A query or preview inherits the adapter's credentials only if its URL has the same origin as the
@@ -73,11 +73,11 @@ func TestTransportInheritance(t *testing.T) {
 		"url: 'https://api.example/q', proxy: 'http://other:1'":          "CA CERT KEY P U",
 		"url: 'https://api.example/q', proxy: none, tls: none":           "P U",
 	} {
-		c := mustPropose(t, postContract(fullTransport, "secrets: [U, P, CA, CERT, KEY, PROXY, R]\n"+
+		c := mustPropose(t, postContract(allTransportSettingsYAML, "secrets: [U, P, CA, CERT, KEY, PROXY, R]\n"+
 			"reconcile: {query: {"+read+"}, rules: [{when: 'true', not_found: true}]}\n"+
 			"preview: {query: {"+read+"}, show: '1', guarantees: a, checked_again: b}"))
 		for _, build := range []func(Input) (Call, error){c.HTTPQuery, c.HTTPPreview} {
-			call, err := build(inputWith(t, `{}`))
+			call, err := build(newInputWithPayload(t, `{}`))
 			if got := strings.Join(call.Transport.Secrets(), " "); err != nil || got != want || len(call.Secrets) != len(strings.Fields(want)) {
 				t.Errorf("%s: got %q, %v, want %q", read, got, err, want)
 			}
@@ -88,7 +88,7 @@ func TestTransportInheritance(t *testing.T) {
 		if c.AsksWithSecrets() != (want != "") {
 			t.Errorf("%s: AsksWithSecrets is wrong", read)
 		}
-		if send, _ := c.HTTPSend(inputWith(t, `{}`)); send.Transport.KeepAlive != 2*time.Second ||
+		if send, _ := c.HTTPSend(newInputWithPayload(t, `{}`)); send.Transport.KeepAlive != 2*time.Second ||
 			send.Transport.Proxy != "http://proxy.example:80" || strings.Join(send.Transport.Secrets(), " ") != all {
 			t.Errorf("%s changes the send: %+v", read, send.Transport)
 		}
@@ -101,12 +101,12 @@ var fingerprintKey = []byte("key")
 // others (invariant O14).
 func TestFingerprintCoversConfiguredSecrets(t *testing.T) {
 	for text, unbound := range map[string]string{
-		postContract(fullTransport+"\nheaders: {X-A: '${secret.H}'}", "secrets: [U, P, CA, CERT, KEY, PROXY, H, R]"): "R",
-		execHead + "  secrets_in: env\nsecrets: [A, B]":                                                              "",
-		execHead + "secrets: [A]": "A",
+		postContract(allTransportSettingsYAML+"\nheaders: {X-A: '${secret.H}'}", "secrets: [U, P, CA, CERT, KEY, PROXY, H, R]"): "R",
+		execContractPrefix + "  secrets_in: env\nsecrets: [A, B]":                                                               "",
+		execContractPrefix + "secrets: [A]":                                                                                     "A",
 	} {
 		c := mustPropose(t, text)
-		held := c.Hold(inputWith(t, `{}`).Secret)
+		held := c.Hold(newInputWithPayload(t, `{}`).Secret)
 		for _, name := range c.Secrets {
 			changed := maps.Clone(held)
 			changed[name] = "other"
@@ -117,7 +117,7 @@ func TestFingerprintCoversConfiguredSecrets(t *testing.T) {
 	}
 }
 
-func TestHoldBound(t *testing.T) {
+func TestHoldBoundFindsSecretsAfterRotation(t *testing.T) {
 	c := mustPropose(t, postContract("auth: {kind: basic, user: A, password: B}\nproxy: http://p\nproxy_auth: C", "secrets: [A, B, C, Q, C_PREVIOUS]"))
 	source := Held{"A": "a2", "A.previous": "a1", "B": "b2", "B_PREVIOUS": "b1", "C": "c2", "C_PREVIOUS": "c1", "Q": "q2", "Q.previous": "q1"}
 	for _, tc := range []struct {
@@ -152,13 +152,13 @@ func TestHoldBound(t *testing.T) {
 	if got, ok := c.HoldBound(fingerprintKey, bound, source.Value, nil); !ok || got["A"] != "a1" {
 		t.Errorf("without a current value: got %v, %t", got, ok)
 	}
-	if masks := nonEmptySubsets(maxNames); len(masks) != maxNames+1 || masks[maxNames] != 1<<maxNames-1 {
+	if masks := nonEmptySubsets(maxListItems); len(masks) != maxListItems+1 || masks[maxListItems] != 1<<maxListItems-1 {
 		t.Errorf("subsets of all secrets: %x", masks)
 	}
 }
 
-func TestExecEnv(t *testing.T) {
-	c := mustPropose(t, execHead+"  secrets_in: env\nsecrets: [A, B]")
+func TestExecEnvContainsDeclaredSecrets(t *testing.T) {
+	c := mustPropose(t, execContractPrefix+"  secrets_in: env\nsecrets: [A, B]")
 	if env, err := c.ExecEnv(Held{"A": "1", "B": "x=y", "C": "3"}.Value); err != nil || !slices.Equal(env, []string{"A=1", "B=x=y"}) {
 		t.Errorf("got %q, %v", env, err)
 	}
@@ -167,12 +167,12 @@ func TestExecEnv(t *testing.T) {
 			t.Errorf("%q: got %v", held, err)
 		}
 	}
-	if env, err := mustPropose(t, execHead+"secrets: [A]").ExecEnv(Held{"A": "1"}.Value); env != nil || err != nil {
+	if env, err := mustPropose(t, execContractPrefix+"secrets: [A]").ExecEnv(Held{"A": "1"}.Value); env != nil || err != nil {
 		t.Errorf("without secrets_in: got %q, %v", env, err)
 	}
 }
 
-func pemOf(t *testing.T, kind string) func([]byte, error) string {
+func newPEMEncoder(t *testing.T, kind string) func([]byte, error) string {
 	return func(der []byte, err error) string {
 		if err != nil {
 			t.Fatal(err)
@@ -181,19 +181,19 @@ func pemOf(t *testing.T, kind string) func([]byte, error) string {
 	}
 }
 
-func selfSigned(t *testing.T) (cert, key string) {
+func newSelfSignedCert(t *testing.T) (cert, key string) {
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
 	template := &x509.Certificate{SerialNumber: big.NewInt(1)}
-	return pemOf(t, "CERTIFICATE")(x509.CreateCertificate(rand.Reader, template, template, k.Public(), k)),
-		pemOf(t, "EC PRIVATE KEY")(x509.MarshalECPrivateKey(k))
+	return newPEMEncoder(t, "CERTIFICATE")(x509.CreateCertificate(rand.Reader, template, template, k.Public(), k)),
+		newPEMEncoder(t, "EC PRIVATE KEY")(x509.MarshalECPrivateKey(k))
 }
 
 func TestCheckSecrets(t *testing.T) {
-	cert, key := selfSigned(t)
-	otherCert, otherKey := selfSigned(t)
+	cert, key := newSelfSignedCert(t)
+	otherCert, otherKey := newSelfSignedCert(t)
 	signer, err := rsa.GenerateKey(rand.Reader, 1024)
 	if err != nil {
 		t.Fatal(err)
@@ -204,9 +204,9 @@ func TestCheckSecrets(t *testing.T) {
   key: KEY
 auth: {kind: oauth2, grant: jwt_bearer, token_url: "https://id.example/", issuer: a, key: JWT}
 proxy: http://p
-proxy_auth: PROXY`, "secrets: [CA, CERT, KEY, JWT, PROXY]\n"+querySection))
+proxy_auth: PROXY`, "secrets: [CA, CERT, KEY, JWT, PROXY]\n"+reconcileQueryYAML))
 	good := Held{"CA": cert + otherCert, "CERT": strings.TrimSpace(cert), "KEY": key, "PROXY": "u:p",
-		"JWT": pemOf(t, "PRIVATE KEY")(x509.MarshalPKCS8PrivateKey(signer))}
+		"JWT": newPEMEncoder(t, "PRIVATE KEY")(x509.MarshalPKCS8PrivateKey(signer))}
 	for _, held := range []Held{good, {}, {"KEY": key}} {
 		if faults := c.CheckSecrets(held.Value); faults != nil {
 			t.Errorf("got %v", faults)
@@ -215,9 +215,9 @@ proxy_auth: PROXY`, "secrets: [CA, CERT, KEY, JWT, PROXY]\n"+querySection))
 	for _, tc := range []struct{ name, value, want string }{
 		{"CA", "/etc/ca.pem", "x.yaml:10:9: adapter.tls.ca: secret CA contains no PEM certificate"},
 		{"CA", cert + otherCert[:100], "x.yaml:10:9: adapter.tls.ca: secret CA has a truncated"},
-		{"CERT", pemOf(t, "CERTIFICATE")([]byte("junk"), nil), "x.yaml:11:11: adapter.tls.cert: secret CERT has an unreadable certificate"},
+		{"CERT", newPEMEncoder(t, "CERTIFICATE")([]byte("junk"), nil), "x.yaml:11:11: adapter.tls.cert: secret CERT has an unreadable certificate"},
 		{"KEY", cert, "x.yaml:12:10: adapter.tls.key: secret KEY contains no PEM private key"},
-		{"KEY", pemOf(t, "ENCRYPTED PRIVATE KEY")([]byte("junk"), nil), "secret KEY has an unreadable private key"},
+		{"KEY", newPEMEncoder(t, "ENCRYPTED PRIVATE KEY")([]byte("junk"), nil), "secret KEY has an unreadable private key"},
 		{"KEY", otherKey, "secret KEY is not the private key of the first certificate in CERT"},
 		{"JWT", key, "adapter.auth.key: secret JWT is not an RSA key"},
 		{"PROXY", "hunter2", "adapter.proxy_auth: secret PROXY does not have the form"},

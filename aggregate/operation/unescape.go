@@ -8,16 +8,16 @@ import (
 	"unicode/utf16"
 )
 
-// An escaping describes an escape syntax, such as URL encoding, that a [Scrubber] can decode.
+// An escapeSyntax describes an escape syntax, such as URL encoding, that a [Scrubber] can decode.
 // Decoding never fails, because anything that is not a valid escape sequence is left unchanged.
-type escaping struct {
+type escapeSyntax struct {
 	starts string // the bytes that can start an escape sequence
 	// unescape decodes the escape sequence at the start of s. It returns a size of 0 if s does not
 	// start with a valid sequence.
 	unescape func(s string) (value string, size int)
 }
 
-var escapings = []escaping{
+var escapeSyntaxes = []escapeSyntax{
 	{"%", unescapeURL},
 	{`\`, unescapeJSON},
 	{"&", unescapeXML},
@@ -28,15 +28,15 @@ var escapings = []escaping{
 // offsets in the result back to the original string.
 type decodedText struct {
 	text   string
-	shifts []shift // sorted by offset
+	shifts []offsetPair // sorted by offset
 }
 
-// A shift records the position just after an escape sequence, as an offset in both the decoded text
-// and the source text.
-type shift struct{ decoded, source int32 }
+// A offsetPair records the position just after an escape sequence, as an offset in both the decoded
+// text and the source text.
+type offsetPair struct{ decoded, source int32 }
 
-// source returns the offset in the source text that corresponds to an offset in d.text.
-func (d decodedText) source(offset int) int {
+// sourceOffset returns the offset in the source text that corresponds to an offset in d.text.
+func (d decodedText) sourceOffset(offset int) int {
 	i := sort.Search(len(d.shifts), func(i int) bool { return int(d.shifts[i].decoded) > offset })
 	if i == 0 {
 		return offset
@@ -44,7 +44,7 @@ func (d decodedText) source(offset int) int {
 	return offset + int(d.shifts[i-1].source-d.shifts[i-1].decoded)
 }
 
-func (e escaping) decode(text string) (d decodedText, changed bool) {
+func (e escapeSyntax) decode(text string) (d decodedText, changed bool) {
 	var out strings.Builder
 	copied := 0
 	for i := 0; ; {
@@ -65,7 +65,7 @@ func (e escaping) decode(text string) (d decodedText, changed bool) {
 		out.WriteString(value)
 		i += size
 		copied = i
-		d.shifts = append(d.shifts, shift{int32(out.Len()), int32(i)})
+		d.shifts = append(d.shifts, offsetPair{int32(out.Len()), int32(i)})
 	}
 	if copied == 0 {
 		return d, false
@@ -75,8 +75,9 @@ func (e escaping) decode(text string) (d decodedText, changed bool) {
 	return d, true
 }
 
-// parseHexAfter parses a fixed number of hexadecimal digits that follow prefix at the start of s.
-func parseHexAfter(s, prefix string, digits int) (rune, bool) {
+// parsePrefixedHex parses a fixed number of hexadecimal digits that follow prefix at the start of
+// s.
+func parsePrefixedHex(s, prefix string, digits int) (rune, bool) {
 	s, ok := strings.CutPrefix(s, prefix)
 	if !ok || len(s) < digits {
 		return 0, false
@@ -86,15 +87,15 @@ func parseHexAfter(s, prefix string, digits int) (rune, bool) {
 }
 
 func unescapeURL(s string) (string, int) {
-	if b, ok := parseHexAfter(s, "%", 2); ok {
+	if b, ok := parsePrefixedHex(s, "%", 2); ok {
 		return string([]byte{byte(b)}), 3
 	}
 	return "", 0
 }
 
 func unescapeJSON(s string) (string, int) {
-	if r, ok := parseHexAfter(s, `\u`, 4); ok {
-		if low, ok := parseHexAfter(s[6:], `\u`, 4); ok && utf16.IsSurrogate(r) {
+	if r, ok := parsePrefixedHex(s, `\u`, 4); ok {
+		if low, ok := parsePrefixedHex(s[6:], `\u`, 4); ok && utf16.IsSurrogate(r) {
 			return string(utf16.DecodeRune(r, low)), 12
 		}
 		return string(r), 6

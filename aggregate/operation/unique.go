@@ -15,7 +15,7 @@ import (
 )
 
 // Unique declares an operation's business key. The key is built from exposed payload fields and
-// identifies a real-world action, such as paying a particular invoice (SPEC 7).
+// identifies a real-world action, such as paying a particular invoice (specification section 7).
 type Unique struct {
 	Key string // template for the key, as written in the operation file
 	// Within is how long the key stays reserved for an effect that has succeeded. Zero means
@@ -32,16 +32,16 @@ type Unique struct {
 // maxBusinessKeyLen is the maximum length of a normalized business key, in bytes.
 const maxBusinessKeyLen = 1024
 
-func (c *compiler) unique(n *node, l *language, exposes []string) *Unique {
+func (c *compiler) parseUniqueSection(n *node, l *exprCompiler, exposes []string) *Unique {
 	if n == nil || c.format < 3 {
 		return nil
 	}
-	s := c.section(n, "key", "within", "duplicate")
-	key := s.need("key")
+	s := c.parseSection(n, "key", "within", "duplicate")
+	key := s.requireField("key")
 	u := &Unique{
-		Within:   c.duration(s.get("within"), time.Second, maxRetention, 0),
-		Approval: c.oneOf(s.get("duplicate"), "refuse", "approval") == "approval",
-		template: c.target(key, l, varPayload, exposes, func(string) func(string) (string, error) { return normalizeKeyValue }),
+		Within:   c.parseDurationValue(s.get("within"), time.Second, maxRetention, 0),
+		Approval: c.parseEnumValue(s.get("duplicate"), "refuse", "approval") == "approval",
+		template: c.compileTargetTemplate(key, l, varPayload, exposes, func(string) func(string) (string, error) { return normalizeKeyValue }),
 	}
 	if u.template == nil {
 		return u
@@ -57,7 +57,7 @@ func (c *compiler) unique(n *node, l *language, exposes []string) *Unique {
 			continue
 		}
 		if later && parts[i+1].program == nil {
-			parts[i].escape = escapeSeparator(parts[i+1].literal[0])
+			parts[i].escape = newSeparatorEscaper(parts[i+1].literal[0])
 		}
 		later = true
 	}
@@ -68,10 +68,10 @@ func (c *compiler) unique(n *node, l *language, exposes []string) *Unique {
 	return u
 }
 
-// escapeSeparator returns the escape function for a value that is followed by `separator` and
+// newSeparatorEscaper returns the escape function for a value that is followed by `separator` and
 // another value. Without escaping, the values ("a/b", "c") and ("a", "b/c") would produce the same
 // key.
-func escapeSeparator(separator byte) func(string) (string, error) {
+func newSeparatorEscaper(separator byte) func(string) (string, error) {
 	if separator >= utf8.RuneSelf || separator == '%' || separator != '_' && isWordChar(separator) {
 		return normalizeKeyValue
 	}
@@ -88,7 +88,7 @@ func (c *Contract) BusinessKey(p Payload) (string, error) {
 	if c.Unique == nil {
 		return "", nil
 	}
-	key, err := c.Unique.template.render(c.scope(Input{Payload: p}), nil)
+	key, err := c.Unique.template.render(c.newScope(Input{Payload: p}), nil)
 	if err == nil {
 		key, err = normalizeKeyPart(key)
 	}

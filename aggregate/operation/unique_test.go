@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-const uniqueBase = `name: pay
+const paymentContractYAML = `name: pay
 version: 1
 input: {type: object, properties: {invoice: {}, vendor: {type: string}, iban: {type: string}}}
 resource: payments
@@ -20,16 +20,16 @@ adapter: {kind: http, method: POST, url: "http://127.0.0.1:9/pay"}
 outcomes: [{when: response.status == 200, outcome: succeeded}]
 `
 
-func compileUnique(t *testing.T, declaration string) *operation.Contract {
+func compileWithUniqueKey(t *testing.T, declaration string) *operation.Contract {
 	t.Helper()
-	c, err := operation.Propose("pay.yaml", []byte(uniqueBase+declaration))
+	c, err := operation.Propose("pay.yaml", []byte(paymentContractYAML+declaration))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return c
 }
 
-func businessKey(t *testing.T, c *operation.Contract, fields map[string]any) (string, error) {
+func computeBusinessKey(t *testing.T, c *operation.Contract, fields map[string]any) (string, error) {
 	t.Helper()
 	p, err := operation.ParsePayload(events.CanonicalOf(fields))
 	if err != nil {
@@ -39,7 +39,7 @@ func businessKey(t *testing.T, c *operation.Contract, fields map[string]any) (st
 }
 
 func TestBusinessKeyIsNormalized(t *testing.T) {
-	c := compileUnique(t, `unique: {key: "Invoice/${payload.invoice}"}`)
+	c := compileWithUniqueKey(t, `unique: {key: "Invoice/${payload.invoice}"}`)
 	for want, spellings := range map[string][]any{
 		"invoice/inv-7":   {"inv-7", "INV-7", "  Inv-7\n", "\u00a0ＩＮＶ－７\u3000", "inv-⁷"},
 		"invoice/strasse": {"Straße", "STRASSE", "STRAẞE", "ſtraſſe"},
@@ -48,14 +48,14 @@ func TestBusinessKeyIsNormalized(t *testing.T) {
 		"invoice/2026/1":  {"2026/1"},
 	} {
 		for _, invoice := range spellings {
-			if got, err := businessKey(t, c, map[string]any{"invoice": invoice}); got != want || err != nil {
+			if got, err := computeBusinessKey(t, c, map[string]any{"invoice": invoice}); got != want || err != nil {
 				t.Errorf("%q: got %q, %v; want %q", invoice, got, err, want)
 			}
 		}
 	}
 	for _, invoice := range []any{"sec\u200bret", "secret\u200d", "\ufeffsecret", "sec\u00adret", "sec\nret", "secret\x00", "secret\u3164", "secret\ufe0f",
 		"secret\u2800", "sec\u2028ret", "secret\U000e0041", "secret\u0378", "secret\ue000", "secret" + strings.Repeat("x", 1024), nil, []any{"secret"}, "", " \u3000"} {
-		if key, err := businessKey(t, c, map[string]any{"invoice": invoice}); err == nil || strings.Contains(err.Error(), "sec") {
+		if key, err := computeBusinessKey(t, c, map[string]any{"invoice": invoice}); err == nil || strings.Contains(err.Error(), "sec") {
 			t.Errorf("%q: got %q, %v", invoice, key, err)
 		}
 	}
@@ -73,10 +73,10 @@ func TestNormalizeKeyIgnoresCase(t *testing.T) {
 	}
 }
 
-func TestDistinctValuesGiveDistinctKeys(t *testing.T) {
-	c, seen := compileUnique(t, `unique: {key: "${payload.vendor}/${payload.invoice}"}`), map[string]bool{}
+func TestDistinctValuesProduceDistinctBusinessKeys(t *testing.T) {
+	c, seen := compileWithUniqueKey(t, `unique: {key: "${payload.vendor}/${payload.invoice}"}`), map[string]bool{}
 	for _, values := range [][2]string{{"a/b", "c"}, {"a", "b/c"}, {"a%2Fb", "c"}} {
-		key, err := businessKey(t, c, map[string]any{"vendor": values[0], "invoice": values[1]})
+		key, err := computeBusinessKey(t, c, map[string]any{"vendor": values[0], "invoice": values[1]})
 		if err != nil || seen[key] {
 			t.Errorf("%q: %q, %v", values, key, err)
 		}
@@ -86,7 +86,7 @@ func TestDistinctValuesGiveDistinctKeys(t *testing.T) {
 
 // A business key is logged and displayed, so it must not depend on the hidden fields of a protected
 // payload.
-func TestInvalidUniqueIsRejected(t *testing.T) {
+func TestInvalidBusinessKeyDeclarationIsRejected(t *testing.T) {
 	for declaration, want := range map[string]string{
 		`{key: "${payload.iban}"}`:                          "must be listed in",
 		`{key: "${payload['iban']}"}`:                       "must be listed in",
@@ -103,14 +103,14 @@ func TestInvalidUniqueIsRejected(t *testing.T) {
 		`{key: "${payload.invoice}", duplicates: approval}`: "unknown key",
 		`"${payload.invoice}"`:                              "must be a mapping",
 	} {
-		if _, err := operation.Propose("pay.yaml", []byte(uniqueBase+"unique: "+declaration)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := operation.Propose("pay.yaml", []byte(paymentContractYAML+"unique: "+declaration)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", declaration, err, want)
 		}
 	}
 }
 
-func TestKeyFromOptionalFieldGetsWarning(t *testing.T) {
-	c := compileUnique(t, `unique: {key: "${payload.invoice}"}`)
+func TestBusinessKeyFromOptionalFieldCausesWarning(t *testing.T) {
+	c := compileWithUniqueKey(t, `unique: {key: "${payload.invoice}"}`)
 	if !slices.ContainsFunc(operation.Examine(c).Doubts, func(d operation.Doubt) bool { return d.Key == "unique.key" }) {
 		t.Error("operation check accepts a key that some payloads lack")
 	}

@@ -13,17 +13,17 @@ import (
 // A validation holds the state for checking one payload against a schema. It applies each subschema
 // to each value at most once, and enforces a limit on the total work (invariant O15). We cannot
 // rely on the schema library's own traversal, because it does not memoize results or limit its
-// work, and so takes exponential time on a recursive `oneOf`.
+// work, and so takes exponential time on a recursive `parseEnumValue`.
 type validation struct {
 	graph     *schemaGraph
 	left      int64 // remaining steps; negative once the limit is exceeded
 	depthLeft int
 	// a nil result means that the evaluation is still in progress
-	memo   map[application]*schemaResult
+	memo   map[schemaApplication]*schemaResult
 	cycles int // number of reference cycles found so far
 }
 
-type application struct {
+type schemaApplication struct {
 	schema *subschema
 	value  *instance
 	scope  *dynamicScope
@@ -60,16 +60,16 @@ func (v *instance) expand() []instance {
 	return v.children
 }
 
-func (v *instance) weight() int64 {
+func (v *instance) comparisonCost() int64 {
 	if v.cost == 0 {
 		v.cost = valueCost(v.value)
 	}
 	return v.cost
 }
 
-// derived returns an instance for a value derived from v, such as a field name or a string's
-// decoded content. The instance has the same location as v.
-func (v *instance) derived(value any) *instance {
+// newDerivedInstance returns an instance for a value derived from v, such as a field name or a
+// string's decoded content. The instance has the same location as v.
+func (v *instance) newDerivedInstance(value any) *instance {
 	return &instance{value: value, parent: v.parent, name: v.name, index: v.index}
 }
 
@@ -136,9 +136,9 @@ type schemaResult struct {
 
 func (f *schemaResult) isValid() bool { return len(f.violations)+len(f.causes) == 0 }
 
-// errors collects the violations in f and its failed subschemas, and returns up to `limit` of them
-// in a deterministic order.
-func (f *schemaResult) errors(limit int) (all []*jsonschema.ValidationError) {
+// collectErrors collects the violations in f and its failed subschemas, and returns up to `limit`
+// of them in a deterministic order.
+func (f *schemaResult) collectErrors(limit int) (all []*jsonschema.ValidationError) {
 	seen := map[*schemaResult]bool{}
 	var walk func(*schemaResult)
 	walk = func(f *schemaResult) {
@@ -167,9 +167,9 @@ func (g *schemaGraph) validate(value any, steps int64, depth int) *schemaResult 
 	return f
 }
 
-// spend deducts the steps for work that is about to be done, and reports whether the total is still
-// within the limit.
-func (val *validation) spend(steps int64) bool {
+// spendSteps deducts the steps for work that is about to be done, and reports whether the total is
+// still within the limit.
+func (val *validation) spendSteps(steps int64) bool {
 	val.left = max(val.left-steps, -1)
 	return val.left >= 0
 }
@@ -182,10 +182,10 @@ func (val *validation) apply(schema *jsonschema.Schema, v *instance, scope *dyna
 	if val.depthLeft == 0 {
 		val.left = -1
 	}
-	if !val.spend(1) {
+	if !val.spendSteps(1) {
 		return limitExceededResult
 	}
-	a := application{val.graph.nodes[schema], v, scope}
+	a := schemaApplication{val.graph.nodes[schema], v, scope}
 	if r := a.schema.resource; r != nil {
 		a.scope = scope.enter(r)
 	}
@@ -196,13 +196,13 @@ func (val *validation) apply(schema *jsonschema.Schema, v *instance, scope *dyna
 		return f
 	} else if known {
 		val.cycles++
-		val.spend(retainedSteps)
+		val.spendSteps(retainedResultSteps)
 		return &schemaResult{value: v, violations: []jsonschema.ErrorKind{&kind.RefCycle{}}}
 	}
 	if val.memo == nil {
-		val.memo = map[application]*schemaResult{}
+		val.memo = map[schemaApplication]*schemaResult{}
 	}
-	val.spend(retainedSteps)
+	val.spendSteps(retainedResultSteps)
 	val.memo[a] = nil
 	cycles := val.cycles
 	f := val.evaluate(a)
@@ -213,25 +213,25 @@ func (val *validation) apply(schema *jsonschema.Schema, v *instance, scope *dyna
 	return f
 }
 
-// A visit is the in-progress evaluation of one schema against one value.
-type visit struct {
+// A schemaEvaluation is the in-progress evaluation of one schema against one value.
+type schemaEvaluation struct {
 	*validation
-	application
+	schemaApplication
 	*schemaResult
 }
 
-func (val *validation) evaluate(a application) *schemaResult {
-	if !val.spend(a.schema.assertionSteps(a.value)) {
+func (val *validation) evaluate(a schemaApplication) *schemaResult {
+	if !val.spendSteps(a.schema.estimateAssertionSteps(a.value)) {
 		return limitExceededResult
 	}
 	val.depthLeft--
 	defer func() { val.depthLeft++ }()
-	t := visit{val, a, &schemaResult{value: a.value}}
+	t := schemaEvaluation{val, a, &schemaResult{value: a.value}}
 	if !t.checkAssertions() {
 		return t.schemaResult
 	}
 	children := a.value.expand()
-	if val.graph.tracksEvaluated && val.spend(int64(len(children))/8) {
+	if val.graph.tracksEvaluated && val.spendSteps(int64(len(children))/8) {
 		t.evaluated = make([]bool, len(children))
 	}
 	var unevaluated *jsonschema.Schema
@@ -245,7 +245,7 @@ func (val *validation) evaluate(a application) *schemaResult {
 	case string:
 		t.checkContent(value)
 	}
-	t.checkInPlace()
+	t.checkInPlaceKeywords()
 	for i := 0; unevaluated != nil && i < len(t.evaluated); i++ {
 		if !t.evaluated[i] {
 			t.checkChild(unevaluated, children, i)
@@ -256,7 +256,7 @@ func (val *validation) evaluate(a application) *schemaResult {
 
 // checkAssertions checks the keywords that have no subschemas. It returns false if the value fails
 // in a way that makes the remaining keywords irrelevant.
-func (v visit) checkAssertions() bool {
+func (v schemaEvaluation) checkAssertions() bool {
 	err := v.schema.assertions.Validate(v.schemaResult.value.value)
 	if err == nil {
 		return true
@@ -265,8 +265,8 @@ func (v visit) checkAssertions() bool {
 	if !errors.As(err, &detail) {
 		detail = &jsonschema.ValidationError{ErrorKind: &kind.Group{}}
 	}
-	for _, leaf := range leafErrors(detail, nil) {
-		v.fail(leaf.ErrorKind)
+	for _, leaf := range appendLeafErrors(detail, nil) {
+		v.addViolation(leaf.ErrorKind)
 	}
 	switch v.violations[0].(type) {
 	case *kind.FalseSchema, *kind.Type, *kind.Const, *kind.Enum, *kind.Format:
@@ -275,35 +275,35 @@ func (v visit) checkAssertions() bool {
 	return true
 }
 
-func (v visit) fail(k jsonschema.ErrorKind) {
-	v.spend(retainedSteps)
+func (v schemaEvaluation) addViolation(k jsonschema.ErrorKind) {
+	v.spendSteps(retainedResultSteps)
 	v.violations = append(v.violations, k)
 }
 
-// require marks the current schema as failed if the subschema result f is a failure.
-func (v visit) require(f *schemaResult) {
+// requireValid marks the current schema as failed if the subschema result f is a failure.
+func (v schemaEvaluation) requireValid(f *schemaResult) {
 	if !f.isValid() {
 		v.causes = append(v.causes, f)
 	}
 }
 
-func (v visit) markEvaluated(i int) {
+func (v schemaEvaluation) markEvaluated(i int) {
 	if v.evaluated != nil {
 		v.evaluated[i] = true
 	}
 }
 
-func (v visit) checkChild(s *jsonschema.Schema, children []instance, i int) {
-	v.require(v.apply(s, &children[i], v.scope))
+func (v schemaEvaluation) checkChild(s *jsonschema.Schema, children []instance, i int) {
+	v.requireValid(v.apply(s, &children[i], v.scope))
 	v.markEvaluated(i)
 }
 
 // applyInPlace applies a subschema to the current value itself, rather than to one of its children.
 // If the subschema matches, any children that it evaluated are also marked as evaluated by the
 // current schema.
-func (v visit) applyInPlace(s *jsonschema.Schema) *schemaResult {
+func (v schemaEvaluation) applyInPlace(s *jsonschema.Schema) *schemaResult {
 	f := v.apply(s, v.schemaResult.value, v.scope)
-	if f.isValid() && v.spend(int64(len(f.evaluated))/32) {
+	if f.isValid() && v.spendSteps(int64(len(f.evaluated))/32) {
 		for i, evaluated := range f.evaluated {
 			if evaluated {
 				v.markEvaluated(i)
@@ -313,12 +313,12 @@ func (v visit) applyInPlace(s *jsonschema.Schema) *schemaResult {
 	return f
 }
 
-func (v visit) checkMembers(object map[string]any, members []instance) {
+func (v schemaEvaluation) checkMembers(object map[string]any, members []instance) {
 	s := v.schema
 	var unknown []string
 	for i := range members {
 		name := members[i].name
-		if !v.spend(1 + int64(len(name))/(8*bytesPerStep)) {
+		if !v.spendSteps(1 + int64(len(name))/(8*bytesPerStep)) {
 			return
 		}
 		property, matched := s.Properties[name]
@@ -326,7 +326,7 @@ func (v visit) checkMembers(object map[string]any, members []instance) {
 			v.checkChild(property, members, i)
 		}
 		for _, p := range s.patterns {
-			if v.spend(1+int64(len(name))*p.size/matchPerStep) && p.pattern.MatchString(name) {
+			if v.spendSteps(1+int64(len(name))*p.size/regexpOpsPerStep) && p.pattern.MatchString(name) {
 				matched = true
 				v.checkChild(p.schema, members, i)
 			}
@@ -342,20 +342,20 @@ func (v visit) checkMembers(object map[string]any, members []instance) {
 			}
 		}
 		if s.PropertyNames != nil {
-			v.require(v.apply(s.PropertyNames, v.schemaResult.value.derived(name), &dynamicScope{}))
+			v.requireValid(v.apply(s.PropertyNames, v.schemaResult.value.newDerivedInstance(name), &dynamicScope{}))
 		}
 	}
 	if unknown != nil {
-		v.fail(&kind.AdditionalProperties{Properties: unknown})
+		v.addViolation(&kind.AdditionalProperties{Properties: unknown})
 	}
 	for _, name := range s.dependents {
 		if _, present := object[name]; present {
-			v.require(v.applyInPlace(s.DependentSchemas[name]))
+			v.requireValid(v.applyInPlace(s.DependentSchemas[name]))
 		}
 	}
 }
 
-func (v visit) checkItems(items []instance) {
+func (v schemaEvaluation) checkItems(items []instance) {
 	s := v.schema
 	for i := 0; i < len(items) && v.left >= 0; i++ {
 		if i < len(s.PrefixItems) {
@@ -383,19 +383,19 @@ func (v visit) checkItems(items []instance) {
 	}
 	if matched < least {
 		if v.causes = append(v.causes, failed...); failed == nil {
-			v.fail(tooFew)
+			v.addViolation(tooFew)
 		}
 	}
 	if s.MaxContains != nil && matched > *s.MaxContains {
-		v.fail(&kind.MaxContains{})
+		v.addViolation(&kind.MaxContains{})
 	}
 }
 
 // checkContent applies contentSchema. It skips content that cannot be decoded, because
 // checkAssertions has already reported the decoding error.
-func (v visit) checkContent(text string) {
+func (v schemaEvaluation) checkContent(text string) {
 	s := v.schema
-	if s.ContentSchema == nil || s.ContentMediaType == nil || !v.spend(int64(len(text))) {
+	if s.ContentSchema == nil || s.ContentMediaType == nil || !v.spendSteps(int64(len(text))) {
 		return
 	}
 	content := []byte(text)
@@ -406,25 +406,25 @@ func (v visit) checkContent(text string) {
 		}
 	}
 	if value, err := s.ContentMediaType.UnmarshalJSON(content); err == nil {
-		v.require(v.apply(s.ContentSchema, v.schemaResult.value.derived(value), &dynamicScope{}))
+		v.requireValid(v.apply(s.ContentSchema, v.schemaResult.value.newDerivedInstance(value), &dynamicScope{}))
 	}
 }
 
-// checkInPlace evaluates the keywords that apply subschemas to the current value itself, such as
-// `$ref`, `not` and `oneOf`.
-func (v visit) checkInPlace() {
+// checkInPlaceKeywords evaluates the keywords that apply subschemas to the current value itself,
+// such as `$ref`, `not` and `parseEnumValue`.
+func (v schemaEvaluation) checkInPlaceKeywords() {
 	s := v.schema
 	if s.Ref != nil {
-		v.require(v.applyInPlace(s.Ref))
+		v.requireValid(v.applyInPlace(s.Ref))
 	}
 	if s.DynamicRef != nil {
-		v.require(v.applyInPlace(v.scope.resolve(s.DynamicRef)))
+		v.requireValid(v.applyInPlace(v.scope.resolve(s.DynamicRef)))
 	}
 	if s.Not != nil && v.applyInPlace(s.Not).isValid() {
-		v.fail(&kind.Not{})
+		v.addViolation(&kind.Not{})
 	}
 	for _, part := range s.AllOf {
-		v.require(v.applyInPlace(part))
+		v.requireValid(v.applyInPlace(part))
 	}
 	enough := 1
 	// try every alternative, since each match can mark children as evaluated
@@ -433,7 +433,7 @@ func (v visit) checkInPlace() {
 	}
 	v.countMatches(s.AnyOf, enough)
 	if v.countMatches(s.OneOf, 2) > 1 {
-		v.fail(&kind.OneOf{})
+		v.addViolation(&kind.OneOf{})
 	}
 	if s.If != nil {
 		branch := s.Else
@@ -441,14 +441,14 @@ func (v visit) checkInPlace() {
 			branch = s.Then
 		}
 		if branch != nil {
-			v.require(v.applyInPlace(branch))
+			v.requireValid(v.applyInPlace(branch))
 		}
 	}
 }
 
 // countMatches applies the alternatives until `enough` of them match, and returns the number of
 // matches. If none matches, the current schema fails.
-func (v visit) countMatches(alternatives []*jsonschema.Schema, enough int) (matched int) {
+func (v schemaEvaluation) countMatches(alternatives []*jsonschema.Schema, enough int) (matched int) {
 	var failed []*schemaResult
 	for _, s := range alternatives {
 		if f := v.applyInPlace(s); !f.isValid() {

@@ -13,24 +13,24 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-func withInput(schema string) string {
+func contractWithInputSchema(schema string) string {
 	return "name: x\nversion: 1\ninput: " + schema + "\nresource: x\nadapter: {kind: nats}\n"
 }
 
-// filterSchema describes a recursive filter. Two of its `oneOf` alternatives recurse into `args`,
-// so a naive validator visits the innermost value 2^depth times.
+// filterSchema describes a recursive filter. Two of its `parseEnumValue` alternatives recurse into
+// `args`, so a naive validator visits the innermost value 2^depth times.
 const filterSchema = `{"$ref": "#/$defs/f", "$defs": {"f": {"oneOf": [
   {"type": "object", "required": ["op"], "properties": {"op": {"const": "and"}, "args": {"items": {"$ref": "#/$defs/f"}}}},
   {"type": "object", "required": ["op"], "properties": {"op": {"const": "or"}, "args": {"items": {"$ref": "#/$defs/f"}}}},
   {"type": "string"}]}}}`
 
-func nestedFilter(depth int, innermost string) string {
+func buildNestedFilter(depth int, innermost string) string {
 	return strings.Repeat(`{"args":[`, depth) + innermost + strings.Repeat(`],"op":"or"}`, depth)
 }
 
-// doublingSchema returns a schema with a chain of n definitions, each of which refers to the next
-// one twice.
-func doublingSchema(keyword string, n int, last string) string {
+// buildExponentialSchema returns a schema with a chain of n definitions, each of which refers to
+// the next one twice.
+func buildExponentialSchema(keyword string, n int, last string) string {
 	var defs strings.Builder
 	for i := range n {
 		fmt.Fprintf(&defs, `"d%d": {%q: [{"$ref": "#/$defs/d%d"}, {"$ref": "#/$defs/d%[3]d"}]}, `, i, keyword, i+1)
@@ -38,7 +38,7 @@ func doublingSchema(keyword string, n int, last string) string {
 	return fmt.Sprintf(`{"$ref": "#/$defs/d0", "$defs": {%s"d%d": %s}}`, defs.String(), n, last)
 }
 
-func repeatedArray(item string, n int) string {
+func buildRepeatedArray(item string, n int) string {
 	return "[" + strings.Repeat(item+",", n-1) + item + "]"
 }
 
@@ -48,16 +48,16 @@ func TestValidationIsNotExponential(t *testing.T) {
 		schema, payload string
 		valid           bool
 	}{
-		"oneOf":          {filterSchema, nestedFilter(30, `"x"`), true},
-		"oneOf, invalid": {filterSchema, nestedFilter(30, `1`), false},
-		"anyOf":          {strings.Replace(filterSchema, "oneOf", "anyOf", 1), nestedFilter(30, `"x"`), true},
-		"$dynamicRef":    {dynamic, nestedFilter(30, `"x"`), true},
-		"allOf":          {doublingSchema("allOf", 40, `{"type": "object"}`), `{}`, true},
-		"allOf, invalid": {doublingSchema("allOf", 40, `{"type": "object"}`), `1`, false},
-		"anyOf, invalid": {doublingSchema("anyOf", 40, `{"type": "object"}`), `1`, false},
+		"oneOf":          {filterSchema, buildNestedFilter(30, `"x"`), true},
+		"oneOf, invalid": {filterSchema, buildNestedFilter(30, `1`), false},
+		"anyOf":          {strings.Replace(filterSchema, "oneOf", "anyOf", 1), buildNestedFilter(30, `"x"`), true},
+		"$dynamicRef":    {dynamic, buildNestedFilter(30, `"x"`), true},
+		"allOf":          {buildExponentialSchema("allOf", 40, `{"type": "object"}`), `{}`, true},
+		"allOf, invalid": {buildExponentialSchema("allOf", 40, `{"type": "object"}`), `1`, false},
+		"anyOf, invalid": {buildExponentialSchema("anyOf", 40, `{"type": "object"}`), `1`, false},
 	} {
-		contract := mustPropose(t, withInput(c.schema))
-		err := contract.validate(mustPayload(t, c.payload), 20_000, maxApplyDepth)
+		contract := mustPropose(t, contractWithInputSchema(c.schema))
+		err := contract.validate(mustPayload(t, c.payload), 20_000, maxSchemaNestingDepth)
 		var violation *Violation
 		if c.valid && err != nil || !c.valid && !errors.As(err, &violation) {
 			t.Errorf("%s: %v", name, err)
@@ -67,15 +67,15 @@ func TestValidationIsNotExponential(t *testing.T) {
 
 // The sample payloads that Examine generates stay small, even if the schema allows or requires
 // arbitrarily large values.
-func TestExaminationIsBounded(t *testing.T) {
+func TestExamineGeneratesBoundedSamples(t *testing.T) {
 	for schema, hasSample := range map[string]bool{
 		`{"type": "array", "items": {"$ref": "#"}}`:                                         true,
 		`{"type": "array", "minItems": 100, "items": {"$ref": "#"}}`:                        false,
 		`{"type": "object", "required": ["a", "b"], "additionalProperties": {"$ref": "#"}}`: false,
 		`{"type": "string", "minLength": 900000000000}`:                                     false,
-		doublingSchema("allOf", 40, `{"type": "string"}`):                                   true,
+		buildExponentialSchema("allOf", 40, `{"type": "string"}`):                           true,
 	} {
-		if got := Examine(mustPropose(t, withInput(schema))).Payloads; got > 0 != hasSample {
+		if got := Examine(mustPropose(t, contractWithInputSchema(schema))).Payloads; got > 0 != hasSample {
 			t.Errorf("%s: %d payloads", schema, got)
 		}
 	}
@@ -88,16 +88,16 @@ var costlyInputs = map[string][2]string{
 	"two repeats":   {`{"pattern": "^a*[ab]{1000}c"}`, `"` + strings.Repeat("a", 60_000) + `c"`},
 	"member names":  {`{"patternProperties": {"[ab]{1000}c": true}}`, `{"` + strings.Repeat("a", 60_000) + `":1}`},
 	"regex format":  {`{"format": "regex"}`, `"` + strings.Repeat("a{999}", 2000) + `"`},
-	"enum":          {`{"items": {"enum": ` + strings.Replace(repeatedArray("0", 900), "0]", "1]", 1) + `}}`, repeatedArray("1", 20_000)},
+	"enum":          {`{"items": {"enum": ` + strings.Replace(buildRepeatedArray("0", 900), "0]", "1]", 1) + `}}`, buildRepeatedArray("1", 20_000)},
 	"huge exponent": {`{"contentMediaType": "application/json", "contentSchema": {"minimum": 0}}`, `"1e99999999"`},
 	"deep content": {`{"contentMediaType": "application/json", "contentSchema": {"$ref": "#/$defs/a"}, "$defs": {"a": {"items": {"$ref": "#/$defs/a"}}}}`,
 		`"` + strings.Repeat("[", 9000) + strings.Repeat("]", 9000) + `"`},
-	"cycles": {doublingSchema("allOf", 40, `{"not": {"$ref": "#/$defs/d0"}}`), `1`},
+	"cycles": {buildExponentialSchema("allOf", 40, `{"not": {"$ref": "#/$defs/d0"}}`), `1`},
 }
 
 func TestCostlyPayloadIsRefused(t *testing.T) {
 	for name, c := range costlyInputs {
-		if err := mustCompile(t, withInput(c[0])).Validate(mustPayload(t, c[1])); !errors.Is(err, ErrTooComplex) {
+		if err := mustCompile(t, contractWithInputSchema(c[0])).Validate(mustPayload(t, c[1])); !errors.Is(err, ErrTooComplex) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -105,10 +105,10 @@ func TestCostlyPayloadIsRefused(t *testing.T) {
 
 // The complexity limit is high enough for a payload of the maximum size that contains ordinary
 // values. The limit does not apply to payloads that are already in the log.
-func TestValidationLimit(t *testing.T) {
-	lines := mustCompile(t, withInput(`{"items": {"additionalProperties": false, "properties": {"n": {"type": "integer", "minimum": 0},
+func TestComplexityLimitAllowsOrdinaryAndLoggedPayloads(t *testing.T) {
+	lines := mustCompile(t, contractWithInputSchema(`{"items": {"additionalProperties": false, "properties": {"n": {"type": "integer", "minimum": 0},
   "to": {"format": "email"}, "sku": {"pattern": "^[a-z0-9-]{1,64}$"}}}}`))
-	if err := lines.Validate(mustPayload(t, repeatedArray(`{"n":5,"sku":"abc-123456","to":"a@b.example"}`, 1400))); err != nil {
+	if err := lines.Validate(mustPayload(t, buildRepeatedArray(`{"n":5,"sku":"abc-123456","to":"a@b.example"}`, 1400))); err != nil {
 		t.Error(err)
 	}
 	for pattern, item := range map[string]string{
@@ -116,47 +116,47 @@ func TestValidationLimit(t *testing.T) {
 		`^.{1,1000}$`:              strings.Repeat("a", 1000),
 		`^[^@]{1,64}@[^@]{1,255}$`: "a@" + strings.Repeat("a", 255),
 	} {
-		c := mustCompile(t, withInput(`{"items": {"pattern": "`+pattern+`"}}`))
-		if err := c.Validate(mustPayload(t, repeatedArray(`"`+item+`"`, 60_000/len(item)))); err != nil {
+		c := mustCompile(t, contractWithInputSchema(`{"items": {"pattern": "`+pattern+`"}}`))
+		if err := c.Validate(mustPayload(t, buildRepeatedArray(`"`+item+`"`, 60_000/len(item)))); err != nil {
 			t.Errorf("%s: %v", pattern, err)
 		}
 	}
-	anchored, long := mustCompile(t, withInput(`{"pattern": "^(b{1000})?a"}`)), mustPayload(t, `"`+strings.Repeat("a", 60_000)+`"`)
+	anchored, long := mustCompile(t, contractWithInputSchema(`{"pattern": "^(b{1000})?a"}`)), mustPayload(t, `"`+strings.Repeat("a", 60_000)+`"`)
 	if live, logged := anchored.Validate(long), anchored.ValidateLogged(long); !errors.Is(live, ErrTooComplex) || logged != nil {
 		t.Errorf("new payload: %v; logged payload: %v", live, logged)
 	}
 }
 
-// generator creates small random schemas and values from the same few field names, so that values
-// often match the schemas.
-type generator struct{ *rand.Rand }
+// schemaGenerator creates small random schemas and values from the same few field names, so that
+// values often match the schemas.
+type schemaGenerator struct{ *rand.Rand }
 
-func (g generator) pick(of ...any) any { return of[g.IntN(len(of))] }
+func (g schemaGenerator) pick(of ...any) any { return of[g.IntN(len(of))] }
 
-func (g generator) value(depth int) any {
+func (g schemaGenerator) randomValue(depth int) any {
 	switch n := g.IntN(3); {
 	case depth > 0 && n == 0:
 		items := []any{}
 		for range g.IntN(4) {
-			items = append(items, g.value(depth-1))
+			items = append(items, g.randomValue(depth-1))
 		}
 		return items
 	case depth > 0 && n == 1:
 		members := map[string]any{}
 		for range g.IntN(4) {
-			members[g.pick("a", "b", "ab").(string)] = g.value(depth - 1)
+			members[g.pick("a", "b", "ab").(string)] = g.randomValue(depth - 1)
 		}
 		return members
 	}
 	return g.pick(nil, true, 1, 2, 2.5, "a", "ab", "[1]", `{"a":1}`)
 }
 
-func (g generator) schema(depth int) any {
+func (g schemaGenerator) randomSchema(depth int) any {
 	if depth == 0 {
 		return g.pick(true, true, false, map[string]any{"type": g.pick("string", "integer", "array", "object")})
 	}
 	s := map[string]any{}
-	sub := func() any { return g.schema(g.IntN(depth)) }
+	sub := func() any { return g.randomSchema(g.IntN(depth)) }
 	for range 1 + g.IntN(3) {
 		switch g.IntN(9) {
 		case 0, 1:
@@ -174,20 +174,20 @@ func (g generator) schema(depth int) any {
 		case 7:
 			s[g.pick("minItems", "maxProperties", "minimum", "maxLength", "minContains", "maxContains", "const").(string)] = g.IntN(3)
 		default:
-			s["contentMediaType"], s["contentSchema"] = "application/json", g.schema(0)
+			s["contentMediaType"], s["contentSchema"] = "application/json", g.randomSchema(0)
 		}
 	}
 	return s
 }
 
-// resource returns a random schema whose `$defs` contain the targets of the generated references.
-// If `nests` is true, one of the definitions is a nested schema resource.
-func (g generator) resource(nests bool) map[string]any {
-	root, node := g.schema(3).(map[string]any), g.schema(2).(map[string]any)
+// randomSchemaResource returns a random schema whose `$defs` contain the targets of the generated
+// references. If `nests` is true, one of the definitions is a nested schema resource.
+func (g schemaGenerator) randomSchemaResource(nests bool) map[string]any {
+	root, node := g.randomSchema(3).(map[string]any), g.randomSchema(2).(map[string]any)
 	node["$dynamicAnchor"] = "node"
-	defs := map[string]any{"x": g.schema(2), "y": g.schema(1), "a/b c": node}
+	defs := map[string]any{"x": g.randomSchema(2), "y": g.randomSchema(1), "a/b c": node}
 	if nests {
-		inner := g.resource(false)
+		inner := g.randomSchemaResource(false)
 		inner["$id"], defs["x"] = "urn:inner", inner
 	}
 	root["$defs"] = defs
@@ -197,10 +197,10 @@ func (g generator) resource(nests bool) map[string]any {
 // Our validator must accept exactly the same values as the schema library's validator, because the
 // payloads in older logs were validated by the library.
 func TestValidationAgreesWithLibrary(t *testing.T) {
-	g := generator{rand.New(rand.NewPCG(1, 2))}
+	g := schemaGenerator{rand.New(rand.NewPCG(1, 2))}
 	verdicts := map[bool]int{}
 	for range tiertest.Pick(300, 1000, 40_000) {
-		text := events.CanonicalOf(g.resource(g.IntN(2) == 0))
+		text := events.CanonicalOf(g.randomSchemaResource(g.IntN(2) == 0))
 		var doc any
 		if err := json.Unmarshal(text, &doc); err != nil {
 			t.Fatal(err)
@@ -210,9 +210,9 @@ func TestValidationAgreesWithLibrary(t *testing.T) {
 			t.Fatalf("%s: %v", text, err)
 		}
 		for range 20 {
-			p := mustPayload(t, string(events.CanonicalOf([]any{g.value(2)})))
+			p := mustPayload(t, string(events.CanonicalOf([]any{g.randomValue(2)})))
 			value := p.value.([]any)[0]
-			got := graph.validate(value, 50_000, maxApplyDepth)
+			got := graph.validate(value, 50_000, maxSchemaNestingDepth)
 			if got == nil {
 				continue
 			}
@@ -231,13 +231,13 @@ func TestValidationAgreesWithLibrary(t *testing.T) {
 // count indicates. Work is measured as allocated memory, which does not depend on the machine's
 // load.
 func FuzzSlowInput(f *testing.F) {
-	f.Add(filterSchema, nestedFilter(30, `"x"`))
-	f.Add(doublingSchema("oneOf", 40, `{"uniqueItems": true}`), `[1,2.5,[3]]`)
+	f.Add(filterSchema, buildNestedFilter(30, `"x"`))
+	f.Add(buildExponentialSchema("oneOf", 40, `{"uniqueItems": true}`), `[1,2.5,[3]]`)
 	f.Add(`{"items": {"format": "regex"}, "unevaluatedItems": false}`, `["(?i)[a-z]\\pL{9}"]`)
 	f.Add(costlyInputs["huge exponent"][0], `"1e999"`)
 	f.Add(costlyInputs["cycles"][0], `1`)
 	f.Fuzz(func(t *testing.T, schema, payload string) {
-		c, err := Compile("x.yaml", []byte(withInput(schema)))
+		c, err := Compile("x.yaml", []byte(contractWithInputSchema(schema)))
 		raw, invalid := events.Canonicalize([]byte(payload))
 		if err != nil || invalid != nil {
 			return
@@ -249,12 +249,12 @@ func FuzzSlowInput(f *testing.F) {
 		const steps, allowance = 10_000, 4096 // allowance is in bytes per step or per payload byte
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		first := c.validate(p, steps, maxApplyDepth)
+		first := c.validate(p, steps, maxSchemaNestingDepth)
 		runtime.ReadMemStats(&after)
 		if used := after.TotalAlloc - before.TotalAlloc; used > uint64(steps+len(raw))*allowance {
 			t.Errorf("%d steps allocated %d MiB", steps, used>>20)
 		}
-		if second := c.validate(p, steps, maxApplyDepth); fmt.Sprint(first) != fmt.Sprint(second) {
+		if second := c.validate(p, steps, maxSchemaNestingDepth); fmt.Sprint(first) != fmt.Sprint(second) {
 			t.Errorf("results differ: %v, then %v", first, second)
 		}
 	})

@@ -16,16 +16,16 @@ type variableUse struct {
 	conditional bool     // whether this use is evaluated depends on the input
 }
 
-// variableUses lists the uses of variables in a parsed expression. It omits comprehension
+// findVariableUses lists the uses of variables in a parsed expression. It omits comprehension
 // variables, even if they shadow another variable.
-func variableUses(tree *ast.AST) (uses []variableUse) {
+func findVariableUses(tree *ast.AST) (uses []variableUse) {
 	for _, e := range ast.MatchDescendants(ast.NavigateAST(tree), ast.KindMatcher(ast.IdentKind)) {
 		if isLoopVariable(e) {
 			continue
 		}
-		use := variableUse{path: []string{identifier(e)}, conditional: isConditional(e)}
+		use := variableUse{path: []string{identName(e)}, conditional: isConditional(e)}
 		for parent, ok := e.Parent(); ok; parent, ok = e.Parent() {
-			operand, name, optional := selection(parent)
+			operand, name, optional := splitFieldSelection(parent)
 			if operand == nil || operand.ID() != e.ID() {
 				break
 			}
@@ -85,10 +85,10 @@ func isLoopVariable(ident ast.NavigableExpr) bool {
 	return false
 }
 
-// selection splits a field selection into its operand and field name. It recognizes the forms
-// `x.name`, `x["name"]`, `x.?name` and `x[?"name"]`. For any other expression, the returned operand
-// is nil.
-func selection(e ast.Expr) (operand ast.Expr, name string, optional bool) {
+// splitFieldSelection splits a field selection into its operand and field name. It recognizes the
+// forms `x.name`, `x["name"]`, `x.?name` and `x[?"name"]`. For any other expression, the returned
+// operand is nil.
+func splitFieldSelection(e ast.Expr) (operand ast.Expr, name string, optional bool) {
 	if e.Kind() == ast.SelectKind {
 		return e.AsSelect().Operand(), e.AsSelect().FieldName(), false
 	}
@@ -105,9 +105,9 @@ func selection(e ast.Expr) (operand ast.Expr, name string, optional bool) {
 	return nil, "", false
 }
 
-// reads reports whether the expression uses the variable or field at the given path. It returns
+// readsPath reports whether the expression uses the variable or field at the given path. It returns
 // false for a nil program.
-func (p *program) reads(path ...string) bool {
+func (p *program) readsPath(path ...string) bool {
 	if p == nil {
 		return false
 	}
@@ -119,20 +119,21 @@ func (p *program) reads(path ...string) bool {
 	return false
 }
 
-// reads reports whether any expression in the template uses the variable or field at the given
+// readsPath reports whether any expression in the template uses the variable or field at the given
 // path.
-func (t *template) reads(path ...string) bool {
-	return t != nil && slices.ContainsFunc(t.parts, func(p templatePart) bool { return p.program.reads(path...) })
+func (t *template) readsPath(path ...string) bool {
+	return t != nil && slices.ContainsFunc(t.parts, func(p templatePart) bool { return p.program.readsPath(path...) })
 }
 
-// reads reports whether the URL, a header or the body uses the variable or field at the given path.
-func (r *request) reads(path ...string) bool {
-	return r.url.reads(path...) || r.params.reads(path...) || r.body.reads(path...) ||
-		slices.ContainsFunc(r.headers, func(h header) bool { return h.value.reads(path...) })
+// readsPath reports whether the URL, a header or the body uses the variable or field at the given
+// path.
+func (r *request) readsPath(path ...string) bool {
+	return r.url.readsPath(path...) || r.params.readsPath(path...) || r.body.readsPath(path...) ||
+		slices.ContainsFunc(r.headers, func(h header) bool { return h.value.readsPath(path...) })
 }
 
-// uses returns every variable reference in the request's URL, headers and body.
-func (r *request) uses() (all []variableUse) {
+// collectVariableUses returns every variable reference in the request's URL, headers and body.
+func (r *request) collectVariableUses() (all []variableUse) {
 	add := func(p *program) {
 		if p != nil {
 			all = append(all, p.uses...)

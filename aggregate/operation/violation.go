@@ -34,7 +34,7 @@ func describeViolation(e *jsonschema.ValidationError) string {
 	case *kind.MaxLength, *kind.MaxItems, *kind.MaxProperties:
 		return "too long"
 	case *kind.Format:
-		if k.Want == effectRef {
+		if k.Want == effectRefFormatName {
 			return "must be an effect ID (26 characters)"
 		}
 		return "must be a valid " + k.Want

@@ -22,8 +22,8 @@ func (c *Contract) Warnings() []Fault {
 	return report.faults
 }
 
-// checkSecretsUsed warns about secrets that are declared but never used.
-func (c *compiler) checkSecretsUsed(out *Contract, n *node) {
+// warnAboutUnusedSecrets warns about secrets that are declared but never used.
+func (c *compiler) warnAboutUnusedSecrets(out *Contract, n *node) {
 	unused := slices.DeleteFunc(slices.Clone(out.OutgoingSecrets()), out.isPassedToService)
 	names := strings.Join(unused, ", ")
 	switch {

@@ -50,34 +50,34 @@ func (s WebhookSignature) Key(secret string) ([]byte, error) {
 	return key, nil
 }
 
-func (c *compiler) webhook(n *node, l *language) *Webhook {
+func (c *compiler) parseWebhookSection(n *node, l *exprCompiler) *Webhook {
 	if n == nil {
 		return nil
 	}
-	s := c.section(n, "verify", "key", "provider_ref", "rules")
+	s := c.parseSection(n, "verify", "key", "provider_ref", "rules")
 	out := &Webhook{ByReference: s.get("provider_ref") != nil}
-	if verify := s.need("verify"); verify != nil {
-		out.Verify = c.webhookSignature(verify, l)
+	if verify := s.requireField("verify"); verify != nil {
+		out.Verify = c.parseWebhookSignature(verify, l)
 	}
 	subject := s.get("provider_ref")
 	if !out.ByReference {
-		subject = s.need("key")
+		subject = s.requireField("key")
 	} else if s.get("key") != nil {
 		c.errorf(subject, "cannot be combined with \"key\"; remove one of the two settings")
 	}
-	out.subject = c.expression(subject, l, varRequest, textKinds...)
-	rules := s.need("rules")
-	if rules != nil && rules.shape == list && len(rules.items) == 0 {
+	out.subject = c.compileExpression(subject, l, varRequest, textKinds...)
+	rules := s.requireField("rules")
+	if rules != nil && rules.shape == listNode && len(rules.items) == 0 {
 		c.errorf(rules, "must have at least one rule")
 	}
-	out.rules = c.rules(rules, l, ruleWebhook)
+	out.rules = c.parseRules(rules, l, ruleWebhook)
 	return out
 }
 
-func (c *compiler) webhookSignature(n *node, l *language) (out WebhookSignature) {
-	s := c.section(n, "scheme", "secret", "header", "prefix", "encoding")
-	out.Scheme = c.oneOf(s.need("scheme"), SchemeStripe, SchemeStandard, SchemeHMAC)
-	out.Secret = c.secret(s.need("secret"), l, func(value string, _ func(string) (string, bool)) error {
+func (c *compiler) parseWebhookSignature(n *node, l *exprCompiler) (out WebhookSignature) {
+	s := c.parseSection(n, "scheme", "secret", "header", "prefix", "encoding")
+	out.Scheme = c.parseEnumValue(s.requireField("scheme"), SchemeStripe, SchemeStandard, SchemeHMAC)
+	out.Secret = c.parseSecretName(s.requireField("secret"), l, func(value string, _ func(string) (string, bool)) error {
 		_, err := out.Key(value)
 		return err
 	})
@@ -89,14 +89,14 @@ func (c *compiler) webhookSignature(n *node, l *language) (out WebhookSignature)
 		}
 		return out
 	}
-	if out.Header = c.str(s.need("header")); strings.ContainsFunc(out.Header, func(r rune) bool { return r <= ' ' || r == ':' || r > '~' }) {
+	if out.Header = c.parseStringValue(s.requireField("header")); strings.ContainsFunc(out.Header, func(r rune) bool { return r <= ' ' || r == ':' || r > '~' }) {
 		c.errorf(s.get("header"), "must be the name of a header, such as X-Hub-Signature-256")
 	}
-	if prefix := s.get("prefix"); prefix != nil && (prefix.shape != text || prefix.text != "") {
-		out.Prefix = c.str(prefix)
+	if prefix := s.get("prefix"); prefix != nil && (prefix.shape != stringNode || prefix.text != "") {
+		out.Prefix = c.parseStringValue(prefix)
 	}
 	if out.Encoding = "hex"; s.get("encoding") != nil {
-		out.Encoding = c.oneOf(s.get("encoding"), "hex", "base64")
+		out.Encoding = c.parseEnumValue(s.get("encoding"), "hex", "base64")
 	}
 	return out
 }
@@ -104,7 +104,7 @@ func (c *compiler) webhookSignature(n *node, l *language) (out WebhookSignature)
 // checkWebhookRule reports an error if a rule declares an outcome that cannot be proven by a
 // webhook.
 func (c *compiler) checkWebhookRule(r *rule, s section) {
-	final := c.boolean(s.get("final"))
+	final := c.parseBoolValue(s.get("final"))
 	switch {
 	case r.outcome == events.OutcomeNoEffect:
 		c.errorf(s.get("outcome"), "cannot be no_effect, because a webhook cannot prove that the action did not happen; use "+"reconcile.query instead")
@@ -143,7 +143,7 @@ func (c *Contract) ClassifyWebhook(r *WebhookRequest, in Input) (Verdict, bool) 
 	if c.Webhook == nil {
 		return Verdict{}, false
 	}
-	v := c.scope(in)
+	v := c.newScope(in)
 	v.response = &r.vars
 	return c.match(c.Webhook.rules, v)
 }

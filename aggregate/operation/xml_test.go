@@ -26,7 +26,7 @@ func TestParseXML(t *testing.T) {
 
 // If a rule cannot be evaluated against the XML response, a later rule must not conclude "not
 // found" (invariant O9).
-func TestXMLRules(t *testing.T) {
+func TestReconcileRulesOnXMLResponses(t *testing.T) {
 	const ours, other = "<item><token>ek_1</token></item>", "<item><token>ek_2</token></item>"
 	for _, tc := range []struct{ items, body, want string }{
 		{`xml.children(response.xml.R.set, "item")`, "<R><set>" + ours + "</set></R>", "succeeded"},
@@ -38,9 +38,9 @@ func TestXMLRules(t *testing.T) {
 		{`response.xml.R.set.item`, "<R><set>" + other + ours + "</set></R>", "succeeded"},
 		{`response.xml.R.set.item`, "<R><set>" + ours + "</set></R>", ""},
 	} {
-		c := mustPropose(t, postContract("", strings.Replace(querySection, "rules: [",
+		c := mustPropose(t, postContract("", strings.Replace(reconcileQueryYAML, "rules: [",
 			"rules: [{when: '"+tc.items+".exists(i, i.token == idempotency_key)', outcome: succeeded}, ", 1)))
-		v, ok := c.ClassifyQuery(Response{Status: 200, Body: []byte(tc.body)}, inputWith(t, `{}`))
+		v, ok := c.ClassifyQuery(Response{Status: 200, Body: []byte(tc.body)}, newInputWithPayload(t, `{}`))
 		got := string(v.Outcome)
 		if v.NotFound {
 			got = "not found"

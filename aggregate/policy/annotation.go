@@ -24,7 +24,7 @@ func (p *Policy) Misspellings() (faults Faults) {
 			}
 		}
 	}
-	return faults.sorted()
+	return faults.sortByLine()
 }
 
 // closestAnnotation returns the known annotation that name most resembles, or "" if none is close.

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestMisspellings(t *testing.T) {
+func TestMisspelledAnnotationsAreReported(t *testing.T) {
 	for name, meant := range map[string]string{
 		"approval": "approvals", "Approvals": "approvals", "aprovals": "approvals", "approver": "approvers", "APPROVER": "approvers",
 		"raeson": "reason", "show": "shows", "ID": "id",

@@ -15,8 +15,8 @@ import (
 // for a `forbid`.
 
 var (
-	contextNames = []string{"target", "task", "version", "max_cost", "auth", "subject", "payload", "supports"}
-	authNames    = []string{"source", "strength"}
+	contextAttributeNames = []string{"target", "task", "version", "max_cost", "auth", "subject", "payload", "supports"}
+	authAttributeNames    = []string{"source", "strength"}
 )
 
 // comparableTypes lists the entity types that each variable can meaningfully be compared with, for
@@ -40,7 +40,7 @@ func (nc *nameChecker) checkEntityKind(p policySpan, variable, operator string, 
 	if operator == "==" && slices.Contains(allowed["in"], t) {
 		message += "; use " + variable + " in " + text
 	}
-	nc.faults.add(nc.lineOf(p, variable+" "+operator+" "+text, text), "%s", message)
+	nc.faults.add(nc.findLineNumber(p, variable+" "+operator+" "+text, text), "%s", message)
 }
 
 // checkComparison checks a condition that compares a variable with an entity.
@@ -55,9 +55,9 @@ func (nc *nameChecker) checkComparison(p policySpan, n ast.IsNode) {
 	case ast.NodeTypeIn:
 		nc.checkOperands(p, n.Left, "in", n.Right)
 	case ast.NodeTypeIs:
-		nc.checkIs(p, n)
+		nc.checkIsOperator(p, n)
 	case ast.NodeTypeIsIn:
-		nc.checkIs(p, n.NodeTypeIs)
+		nc.checkIsOperator(p, n.NodeTypeIs)
 		nc.checkOperands(p, n.Left, "in", n.Entity)
 	default: // not an entity comparison
 	}
@@ -81,7 +81,7 @@ func (nc *nameChecker) checkOperands(p policySpan, left ast.IsNode, operator str
 	}
 }
 
-func (nc *nameChecker) checkIs(p policySpan, n ast.NodeTypeIs) {
+func (nc *nameChecker) checkIsOperator(p policySpan, n ast.NodeTypeIs) {
 	if variable, ok := n.Left.(ast.NodeTypeVariable); ok && comparableTypes[string(variable.Name)] != nil {
 		nc.checkEntityKind(p, string(variable.Name), "is", n.EntityType, string(n.EntityType))
 	}
@@ -102,18 +102,18 @@ func (nc *nameChecker) checkAttribute(p policySpan, n ast.IsNode) {
 		tagged = n.Left
 	default: // not an attribute access
 	}
-	if path, ok := pathOf(tagged); ok {
-		nc.faults.add(nc.lineOf(p, "hasTag", "getTag"), "%s has no tags", strings.Join(path, "."))
+	if path, ok := attributePath(tagged); ok {
+		nc.faults.add(nc.findLineNumber(p, "hasTag", "getTag"), "%s has no tags", strings.Join(path, "."))
 	}
 }
 
 func (nc *nameChecker) checkAccess(p policySpan, n ast.StrOpNode) {
-	of, ok := pathOf(n.Arg)
+	of, ok := attributePath(n.Arg)
 	if !ok {
 		return
 	}
 	owner, name := strings.Join(of, "."), string(n.Value)
-	known, decidable := nc.attributesOf(of)
+	known, decidable := nc.possibleAttributes(of)
 	if !decidable || slices.Contains(known, name) {
 		return
 	}
@@ -121,28 +121,28 @@ func (nc *nameChecker) checkAccess(p policySpan, n ast.StrOpNode) {
 	if len(known) == 0 {
 		hint = "it does not have any attributes"
 	}
-	line := nc.lineOf(p, owner+"."+name, owner+" has "+name, owner+`["`+name+`"]`, "."+name, name)
+	line := nc.findLineNumber(p, owner+"."+name, owner+" has "+name, owner+`["`+name+`"]`, "."+name, name)
 	nc.faults.add(line, "unknown attribute %s of %s; %s", name, owner, hint)
 }
 
-// attributesOf returns the names of the attributes that the value at the given path can have. It
-// returns false if they cannot be determined. This happens for any path inside a payload field, and
-// for `payload` and `max_cost` if there are no operations.
-func (nc *nameChecker) attributesOf(of []string) (names []string, decidable bool) {
+// possibleAttributes returns the names of the attributes that the value at the given path can have.
+// It returns false if they cannot be determined. This happens for any path inside a payload field,
+// and for `payload` and `max_cost` if there are no operations.
+func (nc *nameChecker) possibleAttributes(of []string) (names []string, decidable bool) {
 	if of[0] != "context" {
 		return nil, true
 	}
 	switch strings.Join(of[1:], ".") {
 	case "":
-		return contextNames, true
+		return contextAttributeNames, true
 	case "auth":
-		return authNames, true
+		return authAttributeNames, true
 	case "target", "task", "version", "subject", "supports":
 		return nil, true
 	case "payload":
-		return union(nc.operations, func(o Operation) []string { return o.Exposes }), len(nc.operations) > 0
+		return collectDistinctNames(nc.operations, func(o Operation) []string { return o.Exposes }), len(nc.operations) > 0
 	case "max_cost":
-		return union(nc.operations, func(o Operation) []string { return unitNames(o.Units) }), len(nc.operations) > 0
+		return collectDistinctNames(nc.operations, func(o Operation) []string { return unitNames(o.Units) }), len(nc.operations) > 0
 	}
 	return nil, false
 }
@@ -155,7 +155,7 @@ func unitNames(units []events.Unit) []string {
 	return out
 }
 
-func union(operations []Operation, of func(Operation) []string) []string {
+func collectDistinctNames(operations []Operation, of func(Operation) []string) []string {
 	var out []string
 	for _, o := range operations {
 		out = append(out, of(o)...)
@@ -164,13 +164,13 @@ func union(operations []Operation, of func(Operation) []string) []string {
 	return slices.Compact(out)
 }
 
-// pathOf returns the attribute path that n selects, starting with the variable name.
-func pathOf(n ast.IsNode) ([]string, bool) {
+// attributePath returns the attribute path that n selects, starting with the variable name.
+func attributePath(n ast.IsNode) ([]string, bool) {
 	switch n := n.(type) {
 	case ast.NodeTypeVariable:
 		return []string{string(n.Name)}, true
 	case ast.NodeTypeAccess:
-		path, ok := pathOf(n.Arg)
+		path, ok := attributePath(n.Arg)
 		return append(path, string(n.Value)), ok
 	default:
 		return nil, false

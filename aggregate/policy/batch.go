@@ -40,13 +40,13 @@ func ParseBatch(text string) (Batch, error) {
 // `text`, and its fields must be consistent with the expected statement, `want`. IssuedAt is
 // checked in the same way as in [Statement.Check].
 func (b Batch) check(text string, want Statement, since events.Instant) error {
-	var d mismatches
-	d.field("v", b.V == BatchVersion)
-	d.field("ledger_id", b.LedgerID == want.LedgerID)
-	d.field("approver", b.Approver == want.Approver)
-	d.field("decision", b.Decision == want.Decision)
-	d.field("issued_at", isValidIssueTime(b.IssuedAt, want.IssuedAt) && b.IssuedAt >= since-maxClockSkew)
-	d.field("nonce", isValidNonce(b.Nonce))
+	var d fieldMismatches
+	d.checkField("v", b.V == BatchVersion)
+	d.checkField("ledger_id", b.LedgerID == want.LedgerID)
+	d.checkField("approver", b.Approver == want.Approver)
+	d.checkField("decision", b.Decision == want.Decision)
+	d.checkField("issued_at", isValidIssueTime(b.IssuedAt, want.IssuedAt) && b.IssuedAt >= since-maxClockSkew)
+	d.checkField("nonce", isValidNonce(b.Nonce))
 	if err := d.err(); err != nil {
 		return fmt.Errorf("batch statement: %w", err)
 	}

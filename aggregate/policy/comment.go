@@ -6,10 +6,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// findFalseLineBreak searches the comments in a policy file for a character that editors display as
-// a line break, but that Cedar does not treat as one. Such a character is dangerous, because a
-// policy that appears to start on the next line is actually still part of the comment.
-func findFalseLineBreak(text string) (line int, by string) {
+// findMisleadingLineBreak searches the comments in a policy file for a character that editors
+// display as a line break, but that Cedar does not treat as one. Such a character is dangerous,
+// because a policy that appears to start on the next line is actually still part of the comment.
+func findMisleadingLineBreak(text string) (line int, by string) {
 	for i := 0; i < len(text); {
 		switch {
 		case text[i] == '"':

@@ -56,14 +56,14 @@ func isCOSEKey(data []byte, key crypto.PublicKey) bool {
 // parseCOSE parses a CBOR map with integer keys. Integer values are returned as int64, and byte
 // strings as string.
 func parseCOSE(b *bytes.Buffer) (map[int64]any, bool) {
-	major, size, ok := cborHead(b)
+	major, size, ok := parseCBORHeader(b)
 	if !ok || major != cborMap {
 		return nil, false
 	}
 	out := map[int64]any{}
 	for range size {
-		label, isInteger := cborScalar(b).(int64)
-		value := cborScalar(b)
+		label, isInteger := parseCBORScalar(b).(int64)
+		value := parseCBORScalar(b)
 		if !isInteger || value == nil || out[label] != nil {
 			return nil, false
 		}
@@ -72,9 +72,9 @@ func parseCOSE(b *bytes.Buffer) (map[int64]any, bool) {
 	return out, true
 }
 
-// cborScalar parses an integer or a byte string. It returns nil for anything else.
-func cborScalar(b *bytes.Buffer) any {
-	major, n, ok := cborHead(b)
+// parseCBORScalar parses an integer or a byte string. It returns nil for anything else.
+func parseCBORScalar(b *bytes.Buffer) any {
+	major, n, ok := parseCBORHeader(b)
 	switch {
 	case ok && major == cborUnsigned:
 		return int64(n)
@@ -86,9 +86,9 @@ func cborScalar(b *bytes.Buffer) any {
 	return nil
 }
 
-// cborHead parses the header of a CBOR data item and returns its major type and argument. Arguments
-// longer than two bytes are not supported.
-func cborHead(b *bytes.Buffer) (major byte, argument int, ok bool) {
+// parseCBORHeader parses the header of a CBOR data item and returns its major type and argument.
+// Arguments longer than two bytes are not supported.
+func parseCBORHeader(b *bytes.Buffer) (major byte, argument int, ok bool) {
 	first, err := b.ReadByte()
 	major, argument = first>>5, int(first&0x1f)
 	if err != nil || argument < 24 {

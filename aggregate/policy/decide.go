@@ -54,7 +54,7 @@ type Decision struct {
 	Errors []string
 }
 
-func (d *Decision) fail(policy cedar.PolicyID, message string) {
+func (d *Decision) recordFailure(policy cedar.PolicyID, message string) {
 	d.Failed = append(d.Failed, events.PolicyError{Policy: string(policy), Says: message})
 	d.Errors = append(d.Errors, string(policy)) //nolint:staticcheck // it is kept for programs that read it
 }
@@ -65,14 +65,14 @@ func (p *Policy) Decide(r Request) Decision {
 	if p == nil {
 		return out
 	}
-	readings := r.views(p.hasUnnormalized)
+	readings := r.newViews(p.hasUnnormalized)
 	var permits, forbids []string
 	for i := range p.policies {
 		n := &p.policies[i]
 		forbid := n.policy.Effect() == cedar.Forbid
 		applies, f := n.appliesTo(readings, forbid)
 		if f != nil && !f.foreign {
-			out.fail(n.id, f.message)
+			out.recordFailure(n.id, f.message)
 			applies = forbid
 		}
 		switch {
@@ -134,10 +134,10 @@ func Loggable(errors []events.PolicyError) []events.PolicyError {
 // matches, whereas a `permit` applies only if both do (invariant P8).
 func (n *namedPolicy) appliesTo(r *requestViews, forbid bool) (applies bool, f *evalError) {
 	decided := false
-	r.each(func(q *requestEnv) bool {
+	r.forEach(func(q *requestEnv) bool {
 		holds, failed := (&evaluation{q, forbid, forbid && n.singleOperation}).evalBool(n.condition)
 		decided = failed == nil && holds == forbid
-		f = moreSevere(f, failed)
+		f = moreSevereError(f, failed)
 		return !decided
 	})
 	if decided {
@@ -153,19 +153,19 @@ func (p *Policy) DecideAsCedar(r Request) Decision {
 	if p == nil {
 		return out
 	}
-	who := principal(r)
+	who := newPrincipalEntity(r)
 	decision, diagnostic := cedar.Authorize(p.policies, who, cedar.Request{
 		Principal: who.UID,
 		Action:    types.NewEntityUID(typeAction, types.String(r.Action)),
 		Resource:  types.NewEntityUID(typeOperation, types.String(r.Operation)),
-		Context:   r.Context.record(),
+		Context:   r.Context.toCedarRecord(),
 	})
 	out.Allow = decision == cedar.Allow
 	for _, reason := range diagnostic.Reasons {
 		out.Determining = append(out.Determining, string(reason.PolicyID))
 	}
 	for _, failed := range diagnostic.Errors {
-		out.fail(failed.PolicyID, "cannot be evaluated")
+		out.recordFailure(failed.PolicyID, "cannot be evaluated")
 	}
 	return out
 }
@@ -177,7 +177,7 @@ type principalEntity struct{ types.Entity }
 // Get implements [cedar.EntityGetter].
 func (p principalEntity) Get(uid types.EntityUID) (types.Entity, bool) { return p.Entity, uid == p.UID }
 
-func principal(r Request) principalEntity {
+func newPrincipalEntity(r Request) principalEntity {
 	return principalEntity{types.Entity{
 		UID: types.NewEntityUID(typePrincipal, types.String(events.ActorOf(r.Tenant, r.Principal))),
 		Parents: types.NewEntityUIDSet(
@@ -195,7 +195,7 @@ func (c *Context) Fields() map[string]any {
 	return c.Payload
 }
 
-func (c *Context) record() types.Record {
+func (c *Context) toCedarRecord() types.Record {
 	costs := make(types.RecordMap, len(c.MaxCost))
 	for unit, amount := range c.MaxCost {
 		costs[types.String(unit)] = types.Long(amount)
@@ -206,6 +206,6 @@ func (c *Context) record() types.Record {
 		"version":  types.Long(c.Version),
 		"max_cost": types.NewRecord(costs),
 		"auth":     types.NewRecord(types.RecordMap{"source": types.String(c.Auth.Source), "strength": types.String(c.Auth.Strength)}),
-		"payload":  recordOf(c.Fields()),
+		"payload":  toCedarRecord(c.Fields()),
 	})
 }

@@ -36,10 +36,10 @@ type evalError struct {
 
 func newEvalError(words ...string) *evalError { return &evalError{message: strings.Join(words, "")} }
 
-// moreSevere returns the more severe of two errors. An error with the `open` flag is the most
+// moreSevereError returns the more severe of two errors. An error with the `open` flag is the most
 // severe, and one with the `foreign` flag is the least severe. If both are equally severe, it
 // returns the first.
-func moreSevere(a, b *evalError) *evalError {
+func moreSevereError(a, b *evalError) *evalError {
 	if a == nil || b != nil && (a.foreign || b.open) {
 		return b
 	}
@@ -58,13 +58,13 @@ func (x *evaluation) evalBool(n ast.IsNode) (bool, *evalError) {
 		return !v, f
 	default: // not a logical operator
 	}
-	v, f := x.value(n)
+	v, f := x.evalExpr(n)
 	if f != nil {
 		return false, f
 	}
 	b, ok := v.(types.Boolean)
 	if !ok {
-		return false, newEvalError("a condition is ", typeOf(v), ", not a boolean")
+		return false, newEvalError("a condition is ", describeValueType(v), ", not a boolean")
 	}
 	return bool(b), nil
 }
@@ -82,11 +82,11 @@ func (x *evaluation) evalLogical(n ast.BinaryNode, decides bool) (bool, *evalErr
 	if g == nil && (f == nil || right == decides) {
 		return right, nil
 	}
-	return false, moreSevere(f, g)
+	return false, moreSevereError(f, g)
 }
 
-// value evaluates an expression of any type and returns its value.
-func (x *evaluation) value(n ast.IsNode) (types.Value, *evalError) {
+// evalExpr evaluates an expression of any type and returns its value.
+func (x *evaluation) evalExpr(n ast.IsNode) (types.Value, *evalError) {
 	switch n := n.(type) {
 	case ast.NodeValue:
 		if s, ok := n.Value.(types.String); ok && x.folded {
@@ -94,11 +94,11 @@ func (x *evaluation) value(n ast.IsNode) (types.Value, *evalError) {
 		}
 		return n.Value, nil
 	case ast.NodeTypeVariable:
-		return x.variable(string(n.Name)), nil
+		return x.lookupVariable(string(n.Name)), nil
 	case ast.NodeTypeAccess:
-		return x.member(n)
+		return x.evalAttributeAccess(n)
 	case ast.NodeTypeHas:
-		return x.has(n)
+		return x.evalHas(n)
 	case ast.NodeTypeAnd, ast.NodeTypeOr, ast.NodeTypeNot:
 		v, f := x.evalBool(n)
 		return types.Boolean(v), f
@@ -108,57 +108,57 @@ func (x *evaluation) value(n ast.IsNode) (types.Value, *evalError) {
 			return nil, f
 		}
 		if first {
-			return x.value(n.Then)
+			return x.evalExpr(n.Then)
 		}
-		return x.value(n.Else)
+		return x.evalExpr(n.Else)
 	case ast.NodeTypeIs:
-		return x.is(n)
+		return x.evalIs(n)
 	case ast.NodeTypeIsIn:
-		if v, f := x.is(n.NodeTypeIs); f != nil || v != types.True {
+		if v, f := x.evalIs(n.NodeTypeIs); f != nil || v != types.True {
 			return v, f
 		}
-		return x.in(ast.BinaryNode{Left: n.Left, Right: n.Entity})
+		return x.evalIn(ast.BinaryNode{Left: n.Left, Right: n.Entity})
 	case ast.NodeTypeIn:
-		return x.in(n.BinaryNode)
+		return x.evalIn(n.BinaryNode)
 	case ast.NodeTypeLike:
-		return x.like(n)
+		return x.evalLike(n)
 	case ast.NodeTypeSet:
-		return x.set(n)
+		return x.evalSetLiteral(n)
 	case ast.NodeTypeRecord:
-		return x.record(n)
+		return x.evalRecordLiteral(n)
 	case ast.NodeTypeNegate:
-		v, f := x.value(n.Arg)
+		v, f := x.evalExpr(n.Arg)
 		if f != nil {
 			return nil, f
 		}
-		return calculate("-", types.Long(0), v)
+		return evalArithmetic("-", types.Long(0), v)
 	case ast.NodeTypeExtensionCall:
-		return x.call(n)
+		return x.evalExtensionCall(n)
 	case ast.NodeTypeHasTag, ast.NodeTypeGetTag:
 		return nil, newEvalError("entity tags are not supported")
 	case ast.NodeTypeIsEmpty:
-		v, f := x.value(n.Arg)
+		v, f := x.evalExpr(n.Arg)
 		if f != nil {
 			return nil, f
 		}
 		return evalSetMethod("isEmpty", v, nil)
 	default:
-		return x.binary(n)
+		return x.evalBinary(n)
 	}
 }
 
-// binary evaluates a binary operator that does not short-circuit.
-func (x *evaluation) binary(n ast.IsNode) (types.Value, *evalError) {
-	sides, operator := operands(n)
+// evalBinary evaluates a binary operator that does not short-circuit.
+func (x *evaluation) evalBinary(n ast.IsNode) (types.Value, *evalError) {
+	sides, operator := splitBinaryOperator(n)
 	if operator == "" {
 		return nil, newEvalError("this kind of expression is not supported")
 	}
-	a, f := x.value(sides.Left)
+	a, f := x.evalExpr(sides.Left)
 	if f != nil && !f.foreign {
 		return nil, f
 	}
-	b, g := x.value(sides.Right)
-	if f = moreSevere(f, g); f != nil {
+	b, g := x.evalExpr(sides.Right)
+	if f = moreSevereError(f, g); f != nil {
 		return nil, f
 	}
 	switch operator {
@@ -167,7 +167,7 @@ func (x *evaluation) binary(n ast.IsNode) (types.Value, *evalError) {
 	case "!=":
 		return types.Boolean(!valuesEqual(a, b)), nil
 	case "+", "-", "*":
-		return calculate(operator, a, b)
+		return evalArithmetic(operator, a, b)
 	case "contains", "containsAll", "containsAny":
 		return evalSetMethod(operator, a, b)
 	default:
@@ -175,9 +175,9 @@ func (x *evaluation) binary(n ast.IsNode) (types.Value, *evalError) {
 	}
 }
 
-// operands returns the operands and the symbol of a binary operator. The symbol is empty for any
-// other node.
-func operands(n ast.IsNode) (sides ast.BinaryNode, operator string) {
+// splitBinaryOperator returns the operands and the symbol of a binary operator. The symbol is empty
+// for any other node.
+func splitBinaryOperator(n ast.IsNode) (sides ast.BinaryNode, operator string) {
 	switch n := n.(type) {
 	case ast.NodeTypeEquals:
 		return n.BinaryNode, "=="

@@ -55,8 +55,8 @@ func (f *Faults) add(line int, format string, args ...any) {
 	}
 }
 
-// sorted sorts the errors by line and returns them.
-func (f Faults) sorted() Faults {
+// sortByLine sorts the errors by line and returns them.
+func (f Faults) sortByLine() Faults {
 	slices.SortStableFunc(f, func(a, b Fault) int { return a.Line - b.Line })
 	return f
 }

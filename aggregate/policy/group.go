@@ -25,7 +25,7 @@ func (p *Policy) Coverage(r Request) Coverage {
 		return CoversNone
 	}
 	var permitted, mayPermit, mayForbid bool
-	views := r.views(p.hasUnnormalized)
+	views := r.newViews(p.hasUnnormalized)
 	for i := range p.policies {
 		n := &p.policies[i]
 		forbid := n.policy.Effect() == cedar.Forbid
@@ -33,7 +33,7 @@ func (p *Policy) Coverage(r Request) Coverage {
 		if f != nil && !f.foreign {
 			applies = forbid
 		}
-		literal, folded := views.literal.takeVaryingReads(), views.folded.takeVaryingReads()
+		literal, folded := views.literal.checkAndResetVaryingReads(), views.folded.checkAndResetVaryingReads()
 		switch {
 		case literal || folded:
 			mayForbid, mayPermit = mayForbid || forbid, mayPermit || !forbid
@@ -52,21 +52,21 @@ func (p *Policy) Coverage(r Request) Coverage {
 	return CoversNone
 }
 
-// takeVaryingReads reports whether, since the previous call, a policy has read any context field
-// whose value can differ between the effects in a group. The receiver may be nil.
-func (e *requestEnv) takeVaryingReads() bool {
+// checkAndResetVaryingReads reports whether, since the previous call, a policy has read any context
+// field whose value can differ between the effects in a group. The receiver may be nil.
+func (e *requestEnv) checkAndResetVaryingReads() bool {
 	if e == nil {
 		return false
 	}
 	varies := e.context != nil
 	for name := range e.cache {
-		varies = varies || !e.isSharedByGroup(name)
+		varies = varies || !e.isConstantWithinGroup(name)
 	}
 	e.context = nil
 	clear(e.cache)
 	return varies
 }
 
-func (e *requestEnv) isSharedByGroup(member types.String) bool {
+func (e *requestEnv) isConstantWithinGroup(member types.String) bool {
 	return member == "version" || member == "supports" || member == "task" && e.request.Context.Task != ""
 }

@@ -94,13 +94,13 @@ func (nc *nameChecker) checkEntityType(p policySpan, t types.EntityType) {
 	switch t {
 	case typePrincipal, typeRole, typeTenant, typeOperation, typeAction:
 	default:
-		nc.faults.add(nc.lineOf(p, string(t)), "unknown entity type %s; expected Principal, Role, Tenant, Operation or Action", t)
+		nc.faults.add(nc.findLineNumber(p, string(t)), "unknown entity type %s; expected Principal, Role, Tenant, Operation or Action", t)
 	}
 }
 
 func (nc *nameChecker) checkEntity(p policySpan, uid types.EntityUID) {
 	id := string(uid.ID)
-	line := nc.lineOf(p, uid.String())
+	line := nc.findLineNumber(p, uid.String())
 	switch uid.Type {
 	case typeAction:
 		if !slices.Contains(actions, id) {
@@ -128,9 +128,9 @@ func (nc *nameChecker) checkEntity(p policySpan, uid types.EntityUID) {
 	}
 }
 
-// lineOf searches the policy for each of the given words in turn, and returns the line of the first
-// match. If no word occurs, it returns the policy's first line.
-func (nc *nameChecker) lineOf(p policySpan, words ...string) int {
+// findLineNumber searches the policy for each of the given words in turn, and returns the line of
+// the first match. If no word occurs, it returns the policy's first line.
+func (nc *nameChecker) findLineNumber(p policySpan, words ...string) int {
 	begin := p.Position()
 	if begin.Offset > p.end || p.end > len(nc.text) {
 		return begin.Line

@@ -124,7 +124,7 @@ func decodeLeadingRune(s string) string {
 
 // normalizePattern normalizes the literal parts of a pattern.
 func normalizePattern(p types.Pattern) types.Pattern {
-	parts := patternParts(p)
+	parts := splitPattern(p)
 	for i, part := range parts {
 		if literal, ok := part.(string); ok {
 			for literal = normalizeFragment(literal); strings.Contains(literal, "  "); {
@@ -139,7 +139,7 @@ func normalizePattern(p types.Pattern) types.Pattern {
 // patternLiterals returns the literal parts of a pattern.
 func patternLiterals(p types.Pattern) []string {
 	var out []string
-	for _, part := range patternParts(p) {
+	for _, part := range splitPattern(p) {
 		if literal, ok := part.(string); ok {
 			out = append(out, literal)
 		}
@@ -147,9 +147,9 @@ func patternLiterals(p types.Pattern) []string {
 	return out
 }
 
-// patternParts splits a pattern into its literal strings and wildcards, in the form that
+// splitPattern splits a pattern into its literal strings and wildcards, in the form that
 // [types.NewPattern] accepts.
-func patternParts(p types.Pattern) []any {
+func splitPattern(p types.Pattern) []any {
 	raw, err := p.MarshalJSON()
 	var parts []any
 	if err == nil {

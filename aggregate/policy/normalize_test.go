@@ -44,7 +44,7 @@ func TestLookalikeStrings(t *testing.T) {
 		t.Helper()
 		for _, c := range conditions {
 			c = strings.NewReplacer("NAME", name, "NAM*", name+"*").Replace(c)
-			if decide(forbidIf+c+" };", account) {
+			if decide(forbidWhenPrefix+c+" };", account) {
 				t.Errorf("forbid %+q allows %+q", c, account)
 			}
 			if decide(allowAll+"forbid (principal, action, resource) when { !("+c+") };", account) != same {
@@ -68,17 +68,17 @@ func TestLookalikeStrings(t *testing.T) {
 	// These names differ only in whitespace, so a service might treat them as the same account.
 	for _, account := range []string{"acct 1 ", " acct 1", "acct  1", "acct 1\n", "\tacct\u00a01"} {
 		for _, c := range []string{`context.payload.account == "acct 1"`, `["x", "acct 1"].contains(context.payload.account)`, `context.payload.account like "acct 1"`} {
-			if decide(forbidIf+c+" };", account) || decide("permit (principal, action, resource) when { "+c+" };", account) {
+			if decide(forbidWhenPrefix+c+" };", account) || decide("permit (principal, action, resource) when { "+c+" };", account) {
 				t.Errorf("%s allows %q", c, account)
 			}
 		}
 	}
 	for _, like := range []string{"* 1", "acct *", "* *"} {
-		if decide(forbidIf+`context.payload.account like "`+like+`" };`, "acct 1") || !decide("permit (principal, action, resource) when { context.payload.account like \""+like+"\" };", "acct 1") {
+		if decide(forbidWhenPrefix+`context.payload.account like "`+like+`" };`, "acct 1") || !decide("permit (principal, action, resource) when { context.payload.account like \""+like+"\" };", "acct 1") {
 			t.Errorf("like %q does not match acct 1", like)
 		}
 	}
-	if !decide(forbidIf+`context.payload.account == "Müller" };`, "Muller") {
+	if !decide(forbidWhenPrefix+`context.payload.account == "Müller" };`, "Muller") {
 		t.Error("a different name is forbidden")
 	}
 }
@@ -113,7 +113,7 @@ adapter: {kind: nats}
 		`context.target like "*Mu` + "\u0308" + `ller"`:              `not in Unicode's composed form`,
 		`context.target == "a\u{200b}"`:                              `which has invisible characters`,
 	} {
-		p, err := Parse([]byte(forbidIf+condition+" };"), known)
+		p, err := Parse([]byte(forbidWhenPrefix+condition+" };"), known)
 		if err != nil {
 			t.Fatal(err)
 		}

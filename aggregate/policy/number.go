@@ -69,8 +69,8 @@ func normalizeNumber(v types.Value) types.Value {
 	return v
 }
 
-// numberFrom returns the canonical representation of r. It returns false if r is out of range.
-func numberFrom(r *big.Rat) (types.Value, bool) {
+// numberFromRat returns the canonical representation of r. It returns false if r is out of range.
+func numberFromRat(r *big.Rat) (types.Value, bool) {
 	if r.IsInt() {
 		return types.Long(r.Num().Int64()), r.Num().IsInt64()
 	}
@@ -103,12 +103,12 @@ func compare(operator string, a, b types.Value) (types.Value, *evalError) {
 	} else {
 		other, ok := a.(orderedValue)
 		if !ok || m != nil || n != nil {
-			return nil, newEvalError(typeOf(a), " ", operator, " ", typeOf(b), " is not a valid comparison")
+			return nil, newEvalError(describeValueType(a), " ", operator, " ", describeValueType(b), " is not a valid comparison")
 		}
 		below, err := other.LessThan(b)
 		within, _ := other.LessThanOrEqual(b)
 		if err != nil {
-			return nil, newEvalError(typeOf(a), " ", operator, " ", typeOf(b), " is not a valid comparison")
+			return nil, newEvalError(describeValueType(a), " ", operator, " ", describeValueType(b), " is not a valid comparison")
 		}
 		less, equal = below, within && !below
 	}
@@ -124,12 +124,12 @@ func compare(operator string, a, b types.Value) (types.Value, *evalError) {
 	}
 }
 
-// calculate adds, subtracts or multiplies two numbers. As in Cedar, it fails if an integer result
-// overflows 64 bits.
-func calculate(operator string, a, b types.Value) (types.Value, *evalError) {
+// evalArithmetic adds, subtracts or multiplies two numbers. As in Cedar, it fails if an integer
+// result overflows 64 bits.
+func evalArithmetic(operator string, a, b types.Value) (types.Value, *evalError) {
 	m, n := toRat(a), toRat(b)
 	if m == nil || n == nil {
-		return nil, newEvalError(typeOf(a), " ", operator, " ", typeOf(b), " is not a valid arithmetic operation")
+		return nil, newEvalError(describeValueType(a), " ", operator, " ", describeValueType(b), " is not a valid arithmetic operation")
 	}
 	switch operator {
 	case "+":
@@ -139,7 +139,7 @@ func calculate(operator string, a, b types.Value) (types.Value, *evalError) {
 	default:
 		m.Mul(m, n)
 	}
-	out, ok := numberFrom(m)
+	out, ok := numberFromRat(m)
 	if !ok {
 		return nil, newEvalError("the result of an arithmetic operation is out of range")
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	allowAll = "permit (principal, action, resource);\n"
-	forbidIf = allowAll + `@id("x") forbid (principal, action, resource) when { `
+	allowAll         = "permit (principal, action, resource);\n"
+	forbidWhenPrefix = allowAll + `@id("x") forbid (principal, action, resource) when { `
 )
 
 // isForbidden reports whether a `forbid` policy with the given condition denies a request whose
@@ -27,7 +27,7 @@ func isForbidden(t *testing.T, condition, amount string) (bool, []events.PolicyE
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := mustParse(t, forbidIf+condition+" };").Decide(newRequest(func(r *Request) {
+	d := mustParse(t, forbidWhenPrefix+condition+" };").Decide(newRequest(func(r *Request) {
 		r.Context.Payload = (&operation.Contract{Exposes: []string{"amount"}}).Exposed(payload)
 	}))
 	return !d.Allow, d.Failed
@@ -76,7 +76,7 @@ func TestNumbersCompareByValue(t *testing.T) {
 // Log format 1 keeps Cedar's behavior of skipping a forbid that compares a decimal with an integer.
 func TestDecideAsCedar(t *testing.T) {
 	r := newRequest(func(r *Request) { r.Context.Payload["amount"] = 20000.5 })
-	p := mustParse(t, forbidIf+"context.payload.amount > 10000 };")
+	p := mustParse(t, forbidWhenPrefix+"context.payload.amount > 10000 };")
 	if d := p.DecideAsCedar(r); !d.Allow || failedIDs(d) != "x" {
 		t.Errorf("as Cedar: %+v", d)
 	}
@@ -87,7 +87,7 @@ func TestDecideAsCedar(t *testing.T) {
 
 // A `forbid` that cannot be evaluated denies the request, unless another operand makes the
 // condition false or the policy was written for other operations (invariant P3).
-func TestUnevaluableForbidDenies(t *testing.T) {
+func TestForbidWithEvaluationErrorDeniesRequest(t *testing.T) {
 	closed := func(r *Request) {
 		r.Context.Lacks = func(field string) bool { return field != "account" && field != "amount" && field != "memo" }
 	}
@@ -121,7 +121,7 @@ func TestUnevaluableForbidDenies(t *testing.T) {
 		{`principal.name == "x"`, true, "principal.name is absent"},
 	}
 	for _, tc := range cases {
-		d := mustParse(t, forbidIf+tc.condition+" };").Decide(newRequest(closed))
+		d := mustParse(t, forbidWhenPrefix+tc.condition+" };").Decide(newRequest(closed))
 		message := ""
 		for _, e := range d.Failed {
 			message += e.Says
@@ -130,7 +130,7 @@ func TestUnevaluableForbidDenies(t *testing.T) {
 			t.Errorf("%s: got %+v", tc.condition, d)
 		}
 		for _, action := range actions { // the result must be the same for every action
-			if got := mustParse(t, forbidIf+tc.condition+" };").Decide(newRequest(closed, func(r *Request) { r.Action = action })); got.Allow != d.Allow {
+			if got := mustParse(t, forbidWhenPrefix+tc.condition+" };").Decide(newRequest(closed, func(r *Request) { r.Action = action })); got.Allow != d.Allow {
 				t.Errorf("%s: action %s has a different result", tc.condition, action)
 			}
 		}
@@ -150,10 +150,10 @@ func TestUnevaluableForbidDenies(t *testing.T) {
 			t.Errorf("%s scoped to this operation: %+v", condition, d)
 		}
 	}
-	if d := mustParse(t, forbidIf+"context.max_cost.eur_cents > 5 };").Decide(newRequest(func(r *Request) { r.Context.Free = func(string) bool { return false } })); d.Allow {
+	if d := mustParse(t, forbidWhenPrefix+"context.max_cost.eur_cents > 5 };").Decide(newRequest(func(r *Request) { r.Context.Free = func(string) bool { return false } })); d.Allow {
 		t.Errorf("a unit of an earlier version: %+v", d)
 	}
-	if d := mustParse(t, forbidIf+"context.payload.amount > 5 };").Decide(newRequest(func(r *Request) { r.Context.Payload["amount"] = math.NaN() })); d.Allow {
+	if d := mustParse(t, forbidWhenPrefix+"context.payload.amount > 5 };").Decide(newRequest(func(r *Request) { r.Context.Payload["amount"] = math.NaN() })); d.Allow {
 		t.Errorf("NaN: %+v", d)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // This file evaluates the operands of conditions: variables, attributes, entities, strings, sets
 // and Cedar's extension functions.
 
-func (x *evaluation) variable(name string) types.Value {
+func (x *evaluation) lookupVariable(name string) types.Value {
 	switch name {
 	case "principal":
 		return x.principalUID
@@ -24,11 +24,11 @@ func (x *evaluation) variable(name string) types.Value {
 	}
 }
 
-// member evaluates an attribute access, and returns an error if the attribute is absent. If the
-// attribute can never exist for this operation, the error's `foreign` flag is set.
-func (x *evaluation) member(n ast.NodeTypeAccess) (types.Value, *evalError) {
+// evalAttributeAccess evaluates an attribute access, and returns an error if the attribute is
+// absent. If the attribute can never exist for this operation, the error's `foreign` flag is set.
+func (x *evaluation) evalAttributeAccess(n ast.NodeTypeAccess) (types.Value, *evalError) {
 	if isContext(n.Arg) {
-		v, ok := x.requestEnv.member(n.Value)
+		v, ok := x.requestEnv.contextField(n.Value)
 		if _, depends := v.(unknownValue); depends {
 			return nil, newUndecidedError()
 		}
@@ -37,7 +37,7 @@ func (x *evaluation) member(n ast.NodeTypeAccess) (types.Value, *evalError) {
 		}
 		return v, nil
 	}
-	of, f := x.value(n.Arg)
+	of, f := x.evalExpr(n.Arg)
 	if f != nil && !f.open {
 		return nil, f
 	}
@@ -50,16 +50,17 @@ func (x *evaluation) member(n ast.NodeTypeAccess) (types.Value, *evalError) {
 			return v, nil
 		}
 	}
-	path, _ := pathOf(n)
-	foreign := len(path) == 3 && path[0] == "context" && x.isForeign(path[1], path[2])
+	path, _ := attributePath(n)
+	foreign := len(path) == 3 && path[0] == "context" && x.isForeignAttribute(path[1], path[2])
 	if f != nil && !foreign {
 		return nil, f
 	}
 	return nil, &evalError{message: strings.Join(path, ".") + " is absent", foreign: foreign}
 }
 
-// isForeign reports whether the named attribute can never occur in a request for the operation.
-func (x *evaluation) isForeign(of, name string) bool {
+// isForeignAttribute reports whether the named attribute can never occur in a request for the
+// operation.
+func (x *evaluation) isForeignAttribute(of, name string) bool {
 	switch {
 	case x.singleOperation:
 		return false
@@ -76,15 +77,15 @@ func isContext(n ast.IsNode) bool {
 	return ok && v.Name == "context"
 }
 
-func (x *evaluation) has(n ast.NodeTypeHas) (types.Value, *evalError) {
+func (x *evaluation) evalHas(n ast.NodeTypeHas) (types.Value, *evalError) {
 	if isContext(n.Arg) {
-		v, ok := x.requestEnv.member(n.Value)
+		v, ok := x.requestEnv.contextField(n.Value)
 		if v, depends := v.(unknownValue); depends && v.optional {
 			return nil, newUndecidedError()
 		}
 		return types.Boolean(ok), nil
 	}
-	of, f := x.value(n.Arg)
+	of, f := x.evalExpr(n.Arg)
 	if f != nil {
 		return nil, f
 	}
@@ -98,35 +99,35 @@ func (x *evaluation) has(n ast.NodeTypeHas) (types.Value, *evalError) {
 	case types.EntityUID:
 		return types.False, nil
 	default:
-		return nil, newEvalError("the \"has\" operator cannot be applied to ", typeOf(of))
+		return nil, newEvalError("the \"has\" operator cannot be applied to ", describeValueType(of))
 	}
 }
 
-func (x *evaluation) entity(n ast.IsNode) (types.EntityUID, *evalError) {
-	v, f := x.value(n)
+func (x *evaluation) evalEntity(n ast.IsNode) (types.EntityUID, *evalError) {
+	v, f := x.evalExpr(n)
 	if f != nil {
 		return types.EntityUID{}, f
 	}
 	uid, ok := v.(types.EntityUID)
 	if !ok {
-		return uid, newEvalError(typeOf(v), " is used where an entity is required")
+		return uid, newEvalError(describeValueType(v), " is used where an entity is required")
 	}
 	return uid, nil
 }
 
-func (x *evaluation) is(n ast.NodeTypeIs) (types.Value, *evalError) {
-	uid, f := x.entity(n.Left)
+func (x *evaluation) evalIs(n ast.NodeTypeIs) (types.Value, *evalError) {
+	uid, f := x.evalEntity(n.Left)
 	return types.Boolean(uid.Type == n.EntityType), f
 }
 
-// in evaluates Cedar's `in` operator, which tests whether an entity or one of its parents matches
-// the right operand. In effectd, only the principal has parents.
-func (x *evaluation) in(n ast.BinaryNode) (types.Value, *evalError) {
-	uid, f := x.entity(n.Left)
+// evalIn evaluates Cedar's `in` operator, which tests whether an entity or one of its parents
+// matches the right operand. In effectd, only the principal has parents.
+func (x *evaluation) evalIn(n ast.BinaryNode) (types.Value, *evalError) {
+	uid, f := x.evalEntity(n.Left)
 	if f != nil {
 		return nil, f
 	}
-	of, f := x.value(n.Right)
+	of, f := x.evalExpr(n.Right)
 	if f != nil {
 		return nil, f
 	}
@@ -141,24 +142,24 @@ func (x *evaluation) in(n ast.BinaryNode) (types.Value, *evalError) {
 		for item := range of.All() {
 			parent, ok := item.(types.EntityUID)
 			if !ok {
-				return nil, newEvalError("the \"in\" operator cannot be applied to a set that contains ", typeOf(item))
+				return nil, newEvalError("the \"in\" operator cannot be applied to a set that contains ", describeValueType(item))
 			}
 			found = found || within(parent)
 		}
 		return types.Boolean(found), nil
 	default:
-		return nil, newEvalError("the \"in\" operator cannot be applied to ", typeOf(of))
+		return nil, newEvalError("the \"in\" operator cannot be applied to ", describeValueType(of))
 	}
 }
 
-func (x *evaluation) like(n ast.NodeTypeLike) (types.Value, *evalError) {
-	v, f := x.value(n.Arg)
+func (x *evaluation) evalLike(n ast.NodeTypeLike) (types.Value, *evalError) {
+	v, f := x.evalExpr(n.Arg)
 	if f != nil {
 		return nil, f
 	}
-	s, ok := textOf(v)
+	s, ok := asCedarString(v)
 	if !ok {
-		return nil, newEvalError("the \"like\" operator cannot be applied to ", typeOf(v))
+		return nil, newEvalError("the \"like\" operator cannot be applied to ", describeValueType(v))
 	}
 	pattern := n.Value
 	if x.folded {
@@ -167,28 +168,28 @@ func (x *evaluation) like(n ast.NodeTypeLike) (types.Value, *evalError) {
 	return types.Boolean(pattern.Match(s)), nil
 }
 
-func (x *evaluation) values(nodes []ast.IsNode) ([]types.Value, *evalError) {
+func (x *evaluation) evalExprs(nodes []ast.IsNode) ([]types.Value, *evalError) {
 	out := make([]types.Value, len(nodes))
 	var worst *evalError
 	for i, n := range nodes {
-		v, f := x.value(n)
-		out[i], worst = v, moreSevere(worst, f)
+		v, f := x.evalExpr(n)
+		out[i], worst = v, moreSevereError(worst, f)
 	}
 	return out, worst
 }
 
-func (x *evaluation) set(n ast.NodeTypeSet) (types.Value, *evalError) {
-	items, f := x.values(n.Elements)
+func (x *evaluation) evalSetLiteral(n ast.NodeTypeSet) (types.Value, *evalError) {
+	items, f := x.evalExprs(n.Elements)
 	if f != nil {
 		return nil, f
 	}
 	return types.NewSet(items...), nil
 }
 
-func (x *evaluation) record(n ast.NodeTypeRecord) (types.Value, *evalError) {
+func (x *evaluation) evalRecordLiteral(n ast.NodeTypeRecord) (types.Value, *evalError) {
 	out := make(types.RecordMap, len(n.Elements))
 	for _, e := range n.Elements {
-		v, f := x.value(e.Value)
+		v, f := x.evalExpr(e.Value)
 		if f != nil {
 			return nil, f
 		}
@@ -201,7 +202,7 @@ func (x *evaluation) record(n ast.NodeTypeRecord) (types.Value, *evalError) {
 func evalSetMethod(operator string, in, arg types.Value) (types.Value, *evalError) {
 	set, ok := in.(types.Set)
 	if !ok {
-		return nil, newEvalError(operator, " cannot be applied to ", typeOf(in))
+		return nil, newEvalError(operator, " cannot be applied to ", describeValueType(in))
 	}
 	switch operator {
 	case "isEmpty":
@@ -211,7 +212,7 @@ func evalSetMethod(operator string, in, arg types.Value) (types.Value, *evalErro
 	}
 	items, ok := arg.(types.Set)
 	if !ok {
-		return nil, newEvalError(operator, " requires a set as its argument, but got ", typeOf(arg))
+		return nil, newEvalError(operator, " requires a set as its argument, but got ", describeValueType(arg))
 	}
 	all, some := true, false
 	for item := range items.All() {
@@ -230,10 +231,10 @@ func setContains(set types.Set, item types.Value) bool {
 // the methods can be used on any kind of number.
 var decimalComparisons = map[types.Path]string{"lessThan": "<", "lessThanOrEqual": "<=", "greaterThan": ">", "greaterThanOrEqual": ">="}
 
-// call evaluates an extension function. Decimal comparisons are evaluated here, and all other
-// functions are delegated to Cedar.
-func (x *evaluation) call(n ast.NodeTypeExtensionCall) (types.Value, *evalError) {
-	args, f := x.values(n.Args)
+// evalExtensionCall evaluates an extension function. Decimal comparisons are evaluated here, and
+// all other functions are delegated to Cedar.
+func (x *evaluation) evalExtensionCall(n ast.NodeTypeExtensionCall) (types.Value, *evalError) {
+	args, f := x.evalExprs(n.Args)
 	if f != nil {
 		return nil, f
 	}
@@ -242,7 +243,7 @@ func (x *evaluation) call(n ast.NodeTypeExtensionCall) (types.Value, *evalError)
 	}
 	given := make([]ast.IsNode, len(args))
 	for i, v := range args {
-		if s, ok := textOf(v); ok {
+		if s, ok := asCedarString(v); ok {
 			v = s
 		}
 		given[i] = ast.NodeValue{Value: v}
@@ -254,8 +255,8 @@ func (x *evaluation) call(n ast.NodeTypeExtensionCall) (types.Value, *evalError)
 	return normalizeNumber(v), nil
 }
 
-// textOf returns the content of a string, or the text of a bigNumber.
-func textOf(v types.Value) (types.String, bool) {
+// asCedarString returns the content of a string, or the text of a bigNumber.
+func asCedarString(v types.Value) (types.String, bool) {
 	switch v := v.(type) {
 	case types.String:
 		return v, true
@@ -266,7 +267,7 @@ func textOf(v types.Value) (types.String, bool) {
 	}
 }
 
-func typeOf(v types.Value) string {
+func describeValueType(v types.Value) string {
 	switch v := v.(type) {
 	case types.Boolean:
 		return "a boolean"

@@ -20,9 +20,9 @@ import (
 
 // Size limits for WebAuthn fields (in bytes) and RSA keys (in bits).
 const (
-	maxWebAuthn = 4 << 10
-	minRSA      = 2048
-	maxRSA      = 4096
+	maxWebAuthnFieldBytes = 4 << 10
+	minRSAKeyBits         = 2048
+	maxRSAKeyBits         = 4096
 )
 
 // Flag bits and offsets in WebAuthn authenticator data.
@@ -64,7 +64,7 @@ func originHost(origin string) (string, error) {
 func parsePasskeyKey(text string) (crypto.PublicKey, error) {
 	unknown := errors.New("public_key: must be an ES256, EdDSA or RS256 key in SubjectPublicKeyInfo format, encoded as base64url")
 	der, err := fromBase64URL(text)
-	if err != nil || len(der) > maxWebAuthn {
+	if err != nil || len(der) > maxWebAuthnFieldBytes {
 		return nil, unknown
 	}
 	key, err := x509.ParsePKIXPublicKey(der)
@@ -82,7 +82,7 @@ func parsePasskeyKey(text string) (crypto.PublicKey, error) {
 	case ed25519.PublicKey:
 		return k, nil
 	case *rsa.PublicKey:
-		if bits := k.N.BitLen(); bits >= minRSA && bits <= maxRSA {
+		if bits := k.N.BitLen(); bits >= minRSAKeyBits && bits <= maxRSAKeyBits {
 			return k, nil
 		}
 	}
@@ -183,7 +183,7 @@ func isValidSignature(key crypto.PublicKey, message, signature []byte) bool {
 // fromBase64URL decodes unpadded base64url and rejects non-canonical encodings.
 func fromBase64URL(text string) ([]byte, error) {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
-	if err != nil || len(b) > maxWebAuthn || base64.RawURLEncoding.EncodeToString(b) != text {
+	if err != nil || len(b) > maxWebAuthnFieldBytes || base64.RawURLEncoding.EncodeToString(b) != text {
 		return nil, errBase64URL
 	}
 	return b, nil

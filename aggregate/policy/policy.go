@@ -102,7 +102,7 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 		return nil, Faults{{line, fmt.Sprintf("this policy is longer than %d bytes (48 KiB); split it into several policies", maxPolicyStatementBytes)}}
 	}
 	text = events.WithoutMark(text)
-	if line, by := findFalseLineBreak(string(text)); by != "" && operations != nil {
+	if line, by := findMisleadingLineBreak(string(text)); by != "" && operations != nil {
 		return nil, Faults{{line, by + " is not a line break in Cedar, so it does not end this comment; save the file with LF or CRLF line endings"}}
 	}
 	list, faults := parseCedar(text)
@@ -124,7 +124,7 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 		}
 		tree := (*ast.Policy)(p.AST())
 		out.policies[i] = namedPolicy{id: id, policy: p, condition: eval.PolicyToNode(tree).AsIsNode(), singleOperation: isSingleOperation(tree.Resource)}
-		out.hasUnnormalized, out.readsGuarantees = out.hasUnnormalized || hasUnnormalizedString(tree), out.readsGuarantees || readsSupports(tree)
+		out.hasUnnormalized, out.readsGuarantees = out.hasUnnormalized || hasUnnormalizedString(tree), out.readsGuarantees || readsContextSupports(tree)
 		v.check(p, policyEndOffset(list, i, len(text)))
 		out.addQuorum(string(id), p)
 		if ids[id] {
@@ -137,7 +137,7 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 	}
 	slices.SortFunc(out.policies, func(a, b namedPolicy) int { return strings.Compare(string(a.id), string(b.id)) })
 	if len(v.faults) > 0 {
-		return nil, v.faults.sorted()
+		return nil, v.faults.sortByLine()
 	}
 	return out, nil
 }
@@ -168,14 +168,14 @@ func policyEndOffset(list cedar.PolicyList, i, length int) int {
 	return length
 }
 
-// unexpectedToken matches Cedar's error message for a missing token, and captures the token that
-// was found instead.
-var unexpectedToken = regexp.MustCompile(`(?s)^(\d+) ".*": (?:exact )?got (.*) want (\S+)$`)
+// unexpectedTokenPattern matches Cedar's error message for a missing token, and captures the token
+// that was found instead.
+var unexpectedTokenPattern = regexp.MustCompile(`(?s)^(\d+) ".*": (?:exact )?got (.*) want (\S+)$`)
 
-// rewordMissingToken rewrites Cedar's error for a missing token. It returns other messages
+// rewriteMissingTokenError rewrites Cedar's error for a missing token. It returns other messages
 // unchanged.
-func rewordMissingToken(message string) string {
-	m := unexpectedToken.FindStringSubmatch(message)
+func rewriteMissingTokenError(message string) string {
+	m := unexpectedTokenPattern.FindStringSubmatch(message)
 	switch {
 	case m == nil:
 		return message
@@ -200,7 +200,7 @@ func parseCedar(text []byte) (list cedar.PolicyList, faults Faults) {
 	if rest, ok := strings.CutPrefix(strings.TrimPrefix(message, "parse error at "), "<input>:"); ok {
 		if digits, rest, ok := strings.Cut(rest, ":"); ok {
 			if line, err := strconv.Atoi(digits); err == nil {
-				return nil, Faults{{line, events.WithLookalike("column "+rewordMissingToken(rest), string(text), line)}}
+				return nil, Faults{{line, events.WithLookalike("column "+rewriteMissingTokenError(rest), string(text), line)}}
 			}
 		}
 	}

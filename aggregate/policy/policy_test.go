@@ -39,8 +39,8 @@ func newRequest(changes ...func(*Request)) Request {
 	return r
 }
 
-// The default policy allows exactly the actions that SPEC 20 lists.
-func TestDefault(t *testing.T) {
+// The default policy allows exactly the actions that specification section 20 lists.
+func TestDefaultPolicyAllowsOnlySpecifiedActions(t *testing.T) {
 	p, err := Parse([]byte(Default), []Operation{})
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +102,7 @@ func TestDefaultPolicyExamples(t *testing.T) {
 	}
 }
 
-func TestConditions(t *testing.T) {
+func TestConditionEvaluation(t *testing.T) {
 	const permit = `permit (principal, action, resource) when { `
 	hold := []string{
 		`principal == Principal::"main/producer"`, `principal in Role::"producer"`, `principal in Tenant::"main"`, `principal is Principal`,
@@ -139,7 +139,7 @@ func TestConditions(t *testing.T) {
 
 // Each combination of `permit` and `forbid` policies produces the expected decision, deciding
 // policies and errors (invariants P1, P2 and P3).
-func TestDecisions(t *testing.T) {
+func TestDecideCombinesPermitsAndForbids(t *testing.T) {
 	const all = `permit (principal, action, resource);`
 	cases := []struct {
 		name, text  string
@@ -267,7 +267,7 @@ when { context.payload has amount && context.payload.amount > 5 && context.paylo
 
 // Parse rejects a proposed policy file in which an unusual line break makes commented-out text look
 // like a policy on the next line.
-func TestFalseLineBreakInComment(t *testing.T) {
+func TestMisleadingLineBreakInCommentIsRejected(t *testing.T) {
 	const text = "permit (principal, action, resource); // \"all\nNOTE // no charges;END@id(\"no\") forbid (principal, action, resource);"
 	for end, ok := range map[string]bool{"\n": true, "\r\n": true, "\r": false, "\v": false, "\f": false, "\u0085": false, "\u2028": false, "\u2029": false} {
 		proposal := []byte("\ufeff" + strings.NewReplacer("END", end, "NOTE", "/* \" // */").Replace(text))
@@ -348,7 +348,7 @@ func BenchmarkRequestJSON(b *testing.B) {
 }
 
 // A policy file that is crafted to exhaust the parser's resources results in an ordinary error.
-func TestPathologicalSources(t *testing.T) {
+func TestDeeplyNestedPolicyDoesNotCrashParser(t *testing.T) {
 	for _, deep := range []string{"(", "[", "!", "-", "{a:", "if ", "principal.a.", "1+", "@a"} {
 		text := "permit (principal, action, resource) when { " + strings.Repeat(deep, (maxPolicyStatementBytes-100)/len(deep))
 		if _, err := Parse([]byte(text), nil); err == nil {

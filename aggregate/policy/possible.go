@@ -24,7 +24,7 @@ func (p *Policy) Possible(r Request) bool {
 	if p == nil {
 		return false
 	}
-	q, permitted := r.partialEnv(), false
+	q, permitted := r.newPartialEnv(), false
 	for i := range p.policies {
 		n := &p.policies[i]
 		holds, f := (&evaluation{q, true, n.singleOperation && n.policy.Effect() == cedar.Forbid}).evalBool(n.condition)
@@ -40,10 +40,11 @@ func (p *Policy) Possible(r Request) bool {
 	return permitted
 }
 
-// partialEnv returns an environment in which the attributes that vary between requests are unknown.
-func (r Request) partialEnv() *requestEnv {
+// newPartialEnv returns an environment in which the attributes that vary between requests are
+// unknown.
+func (r Request) newPartialEnv() *requestEnv {
 	q := r.newEnv(&converter{})
-	actual := q.conv.context(&r.Context)
+	actual := q.conv.convertContext(&r.Context)
 	context := types.RecordMap{
 		"target": unknownValue{}, "task": unknownValue{}, "payload": unknownValue{}, "subject": unknownValue{optional: true},
 	}

@@ -4,7 +4,7 @@ import "testing"
 
 // Possible returns false only if the policy denies every request. If the decision depends on the
 // content of the request, Possible returns true.
-func TestPossible(t *testing.T) {
+func TestPossibleIsFalseOnlyIfEveryRequestIsDenied(t *testing.T) {
 	const producers = `permit (principal in Role::"producer", action == Action::"commit", resource is Operation);`
 	for name, c := range map[string]struct {
 		policy string

@@ -82,7 +82,7 @@ func (p *Policy) UnmetQuorums(users []events.User) (faults Faults) {
 		faults.add(n.policy.Position().Line, "too few approvers%s: this policy requires %d but the user list has %d, so the effects that it covers "+
 			"cannot be approved; to add an approver, run effectd user add NAME --role approver%s", group, q.Count, most, flag)
 	}
-	return faults.sorted()
+	return faults.sortByLine()
 }
 
 // addQuorum records the quorum that a policy declares in its annotations. If the declaration is

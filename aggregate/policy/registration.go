@@ -10,9 +10,9 @@ import (
 // These constants locate the credential within WebAuthn authenticator data. It comes after the
 // signature counter and the 16-byte authenticator model ID (AAGUID).
 const (
-	hasCredential    = 0x40
-	idLengthOffset   = minAuthDataSize + 16
-	credentialOffset = idLengthOffset + 2
+	flagHasCredential = 0x40
+	idLengthOffset    = minAuthDataSize + 16
+	credentialOffset  = idLengthOffset + 2
 )
 
 // Registered validates a passkey registration and returns the new passkey (WebAuthn, section 7.1).
@@ -42,7 +42,7 @@ func Registered(text string, w events.WebAuthn, publicKey, origin string) (event
 		return p, err
 	}
 	id, _ := fromBase64URL(p.ID) // CheckPasskey has already validated the ID
-	if data[flagsOffset]&hasCredential == 0 || len(data) < credentialOffset+len(id) || int(binary.BigEndian.Uint16(data[idLengthOffset:])) != len(id) ||
+	if data[flagsOffset]&flagHasCredential == 0 || len(data) < credentialOffset+len(id) || int(binary.BigEndian.Uint16(data[idLengthOffset:])) != len(id) ||
 		string(data[credentialOffset:credentialOffset+len(id)]) != string(id) {
 		return p, errors.New("webauthn.authenticator_data: does not contain the credential specified by credential_id")
 	}

@@ -15,10 +15,10 @@ func (r Request) JSON() events.Raw {
 		costs = events.Amounts{}
 	}
 	return events.CanonicalOf(loggedRequest{
-		Principal: entity{typePrincipal, string(events.ActorOf(r.Tenant, r.Principal))},
-		Parents:   []entity{{typeRole, string(r.Role)}, {typeTenant, string(r.Tenant)}},
-		Action:    entity{typeAction, r.Action},
-		Resource:  entity{typeOperation, string(r.Operation)},
+		Principal: loggedEntity{typePrincipal, string(events.ActorOf(r.Tenant, r.Principal))},
+		Parents:   []loggedEntity{{typeRole, string(r.Role)}, {typeTenant, string(r.Tenant)}},
+		Action:    loggedEntity{typeAction, r.Action},
+		Resource:  loggedEntity{typeOperation, string(r.Operation)},
 		Context: loggedContext{
 			Target: r.Context.Target, Task: r.Context.Task, Version: r.Context.Version, MaxCost: costs, Subject: r.Context.Subject,
 			// Log only the authentication fields that a policy can read.
@@ -40,14 +40,14 @@ func WithoutPayload(logged events.Raw) events.Raw {
 }
 
 type loggedRequest struct {
-	Principal entity        `json:"principal"`
-	Parents   []entity      `json:"parents"`
-	Action    entity        `json:"action"`
-	Resource  entity        `json:"resource"`
-	Context   loggedContext `json:"context"`
+	Principal loggedEntity   `json:"principal"`
+	Parents   []loggedEntity `json:"parents"`
+	Action    loggedEntity   `json:"action"`
+	Resource  loggedEntity   `json:"resource"`
+	Context   loggedContext  `json:"context"`
 }
 
-type entity struct {
+type loggedEntity struct {
 	Type string `json:"type"`
 	ID   string `json:"id"`
 }
@@ -63,20 +63,20 @@ type loggedContext struct {
 	Supports []events.Guarantee `json:"supports,omitzero"`
 }
 
-// toCedarJSON converts a JSON value to Cedar's JSON form. Keep it consistent with [valueOf].
+// toCedarJSON converts a JSON value to Cedar's JSON form. Keep it consistent with [toCedarValue].
 func toCedarJSON(v any) (any, bool) {
 	switch v := v.(type) {
 	case bool, string, int64:
 		return v, true
 	case float64:
-		value, ok := numberOf(v)
+		value, ok := toCedarNumber(v)
 		switch value := value.(type) {
 		case types.Long:
 			return int64(value), ok
 		case types.String:
 			return string(value), ok
 		case types.Decimal:
-			return map[string]any{"__extn": map[string]any{"fn": "decimal", "arg": decimalText(v)}}, ok
+			return map[string]any{"__extn": map[string]any{"fn": "decimal", "arg": formatDecimal(v)}}, ok
 		}
 		return nil, false
 	case []any:

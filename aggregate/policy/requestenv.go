@@ -18,14 +18,14 @@ type requestViews struct {
 	hasUnnormalized bool // whether the policy contains a string that is not in normalized form
 }
 
-func (r *Request) views(folds bool) *requestViews {
+func (r *Request) newViews(folds bool) *requestViews {
 	return &requestViews{literal: r.newEnv(&converter{}), hasUnnormalized: folds}
 }
 
-// each calls f with the literal view of the request and then, if f returns true, with the
+// forEach calls f with the literal view of the request and then, if f returns true, with the
 // normalized view. The normalized view is skipped if all the strings that the policy has read are
 // already normalized.
-func (r *requestViews) each(f func(*requestEnv) bool) {
+func (r *requestViews) forEach(f func(*requestEnv) bool) {
 	if f(r.literal) && (r.hasUnnormalized || r.literal.conv.differs) {
 		if r.folded == nil {
 			r.folded = r.literal.request.newEnv(&converter{folded: true})
@@ -55,7 +55,7 @@ type requestEnv struct {
 
 func (r *Request) newEnv(as *converter) *requestEnv {
 	q := &requestEnv{
-		request: r, conv: as, principal: principal(*r), lacks: r.Context.Lacks, free: r.Context.Free, folded: as.folded,
+		request: r, conv: as, principal: newPrincipalEntity(*r), lacks: r.Context.Lacks, free: r.Context.Free, folded: as.folded,
 		action:   types.NewEntityUID(typeAction, types.String(r.Action)),
 		resource: types.NewEntityUID(typeOperation, types.String(r.Operation)),
 	}
@@ -66,20 +66,20 @@ func (r *Request) newEnv(as *converter) *requestEnv {
 // fullContext returns the whole context record.
 func (e *requestEnv) fullContext() types.Value {
 	if e.context == nil {
-		e.context = e.conv.context(&e.request.Context)
+		e.context = e.conv.convertContext(&e.request.Context)
 	}
 	return e.context
 }
 
-// member returns one field of the context, or false if the field is absent. Fields are converted
-// lazily, because most conditions read only one or two.
-func (e *requestEnv) member(name types.String) (types.Value, bool) {
+// contextField returns one field of the context, or false if the field is absent. Fields are
+// converted lazily, because most conditions read only one or two.
+func (e *requestEnv) contextField(name types.String) (types.Value, bool) {
 	if all, ok := e.context.(types.Record); ok {
 		return all.Get(name)
 	}
 	v, seen := e.cache[name]
 	if !seen {
-		if v = e.conv.member(&e.request.Context, name); e.cache == nil {
+		if v = e.conv.convertContextField(&e.request.Context, name); e.cache == nil {
 			e.cache = map[types.String]types.Value{}
 		}
 		e.cache[name] = v
@@ -90,23 +90,24 @@ func (e *requestEnv) member(name types.String) (types.Value, bool) {
 // contextFields lists the fields of the context record.
 var contextFields = [...]types.String{"target", "task", "version", "max_cost", "auth", "payload", "supports", "subject"}
 
-func (cv *converter) context(c *Context) types.Record {
+func (cv *converter) convertContext(c *Context) types.Record {
 	all := make(types.RecordMap, len(contextFields))
 	for _, name := range contextFields {
-		if v := cv.member(c, name); v != nil {
+		if v := cv.convertContextField(c, name); v != nil {
 			all[name] = v
 		}
 	}
 	return types.NewRecord(all)
 }
 
-// member converts the named context field to a Cedar value. It returns nil if the field is absent.
-func (cv *converter) member(c *Context, name types.String) types.Value {
+// convertContextField converts the named context field to a Cedar value. It returns nil if the
+// field is absent.
+func (cv *converter) convertContextField(c *Context, name types.String) types.Value {
 	switch name {
 	case "target":
-		return cv.target(c.Target)
+		return cv.convertTarget(c.Target)
 	case "task":
-		return cv.text(string(c.Task))
+		return cv.convertString(string(c.Task))
 	case "version":
 		return types.Long(c.Version)
 	case "max_cost":
@@ -118,7 +119,7 @@ func (cv *converter) member(c *Context, name types.String) types.Value {
 	case "auth":
 		return types.NewRecord(types.RecordMap{"source": types.String(c.Auth.Source), "strength": types.String(c.Auth.Strength)})
 	case "payload":
-		return cv.record(c.Fields())
+		return cv.convertRecord(c.Fields())
 	case "supports":
 		supports := make([]types.Value, len(c.Supports))
 		for i, g := range c.Supports {
@@ -127,14 +128,14 @@ func (cv *converter) member(c *Context, name types.String) types.Value {
 		return types.NewSet(supports...)
 	case "subject":
 		if c.Subject != "" {
-			return cv.text(c.Subject)
+			return cv.convertString(c.Subject)
 		}
 	}
 	return nil
 }
 
-func (cv *converter) target(s string) types.String {
-	seen := cv.text(s)
+func (cv *converter) convertTarget(s string) types.String {
+	seen := cv.convertString(s)
 	if folded := normalizeTarget(s); folded != s {
 		if cv.differs = true; cv.folded {
 			return types.String(folded)
@@ -150,7 +151,7 @@ type converter struct {
 	differs bool // whether any of the input strings differed from its normalized form
 }
 
-func (cv *converter) text(s string) types.String {
+func (cv *converter) convertString(s string) types.String {
 	if isPlainASCII(s) {
 		return types.String(s)
 	}
@@ -162,14 +163,14 @@ func (cv *converter) text(s string) types.String {
 	return types.String(s)
 }
 
-// value converts a decoded JSON value to a Cedar value. It returns false if v is null or is not a
-// JSON value.
-func (cv *converter) value(v any) (types.Value, bool) {
+// convertValue converts a decoded JSON value to a Cedar value. It returns false if v is null or is
+// not a JSON value.
+func (cv *converter) convertValue(v any) (types.Value, bool) {
 	switch v := v.(type) {
 	case bool:
 		return types.Boolean(v), true
 	case string:
-		return cv.text(v), true
+		return cv.convertString(v), true
 	case int64:
 		return types.Long(v), true
 	case float64:
@@ -177,22 +178,22 @@ func (cv *converter) value(v any) (types.Value, bool) {
 	case []any:
 		items := make([]types.Value, 0, len(v))
 		for _, item := range v {
-			if value, ok := cv.value(item); ok {
+			if value, ok := cv.convertValue(item); ok {
 				items = append(items, value)
 			}
 		}
 		return types.NewSet(items...), true
 	case map[string]any:
-		return cv.record(v), true
+		return cv.convertRecord(v), true
 	default:
 		return nil, false
 	}
 }
 
-func (cv *converter) record(m map[string]any) types.Record {
+func (cv *converter) convertRecord(m map[string]any) types.Record {
 	out := make(types.RecordMap, len(m))
 	for name, v := range m {
-		if value, ok := cv.value(v); ok {
+		if value, ok := cv.convertValue(v); ok {
 			out[types.String(name)] = value
 		}
 	}
@@ -207,7 +208,7 @@ func numberFromFloat(f float64) (types.Value, bool) {
 	if f == math.Trunc(f) && math.Abs(f) <= float64(events.MaxAmount) {
 		return types.Long(f), true
 	}
-	digits := decimalText(f)
+	digits := formatDecimal(f)
 	if d, err := types.ParseDecimal(digits); err == nil {
 		return d, true
 	}
@@ -218,12 +219,12 @@ func numberFromFloat(f float64) (types.Value, bool) {
 // hasUnnormalizedString reports whether normalization changes any string in a policy.
 func hasUnnormalizedString(tree *ast.Policy) bool {
 	found := false
-	eachString(tree, func(s string) { found = found || normalizeText(s) != s })
+	forEachString(tree, func(s string) { found = found || normalizeText(s) != s })
 	return found
 }
 
-// eachString calls f for every string literal and pattern in the conditions of a policy.
-func eachString(tree *ast.Policy, f func(string)) {
+// forEachString calls f for every string literal and pattern in the conditions of a policy.
+func forEachString(tree *ast.Policy, f func(string)) {
 	for _, c := range tree.Conditions {
 		ast.Inspect(ast.NewNode(c.Body), func(n ast.IsNode) bool {
 			switch n := n.(type) {

@@ -53,8 +53,8 @@ type Keys struct {
 	Passkeys []events.Passkey // always empty in log format 1
 }
 
-// passkey returns the passkey with the given ID.
-func (k Keys) passkey(id string) (events.Passkey, bool) {
+// findPasskey returns the passkey with the given ID.
+func (k Keys) findPasskey(id string) (events.Passkey, bool) {
 	i := slices.IndexFunc(k.Passkeys, func(p events.Passkey) bool { return p.ID == id })
 	if i < 0 {
 		return events.Passkey{}, false
@@ -66,7 +66,7 @@ func (k Keys) passkey(id string) (events.Passkey, bool) {
 // the passkey that signed it, so By looks up the passkey in k and fills in its public key.
 func (s Signed) By(k Keys) Signed {
 	if s.WebAuthn != nil {
-		p, _ := k.passkey(s.WebAuthn.CredentialID)
+		p, _ := k.findPasskey(s.WebAuthn.CredentialID)
 		s.PublicKey = p.PublicKey
 	}
 	return s
@@ -152,7 +152,7 @@ func (s Signed) verify(keys Keys) error {
 		return fmt.Errorf("statement: must not be longer than %d bytes", maxStatementBytes)
 	}
 	if s.WebAuthn != nil {
-		p, known := keys.passkey(s.WebAuthn.CredentialID)
+		p, known := keys.findPasskey(s.WebAuthn.CredentialID)
 		if !known || s.PublicKey != p.PublicKey || s.Signature != "" {
 			return errors.New("webauthn.credential_id: does not match any of the signer's registered passkeys")
 		}

@@ -22,9 +22,9 @@ func CheckFields(fields map[string]any) error {
 		return nil
 	}
 	m := &comparisonMeter{left: maxComparisons}
-	if m.value(fields); m.differs && m.left >= 0 {
+	if m.convertAndCount(fields); m.differs && m.left >= 0 {
 		m = &comparisonMeter{converter: converter{folded: true}, left: maxComparisons}
-		m.value(fields)
+		m.convertAndCount(fields)
 	}
 	if m.left < 0 {
 		return ErrTooComplex
@@ -50,15 +50,15 @@ type comparisonMeter struct {
 	left int
 }
 
-// value converts v to a Cedar value, and also returns the number of values that v contains. The
-// Cedar value is nil if v cannot be converted.
-func (m *comparisonMeter) value(v any) (types.Value, int) {
+// convertAndCount converts v to a Cedar value, and also returns the number of values that v
+// contains. The Cedar value is nil if v cannot be converted.
+func (m *comparisonMeter) convertAndCount(v any) (types.Value, int) {
 	size := 1
 	switch v := v.(type) {
 	case []any:
 		var items, counted []types.Value
 		for _, item := range v {
-			if value, n := m.value(item); value != nil {
+			if value, n := m.convertAndCount(item); value != nil {
 				items, counted = append(items, value), append(counted, meteredValue{value, 1 + n/4, m})
 				size += n
 			}
@@ -70,14 +70,14 @@ func (m *comparisonMeter) value(v any) (types.Value, int) {
 	case map[string]any:
 		members := make(types.RecordMap, len(v))
 		for name, member := range v {
-			if value, n := m.value(member); value != nil {
+			if value, n := m.convertAndCount(member); value != nil {
 				members[types.String(name)] = value
 				size += n
 			}
 		}
 		return types.NewRecord(members), size
 	}
-	if value, ok := m.converter.value(v); ok {
+	if value, ok := m.converter.convertValue(v); ok {
 		return value, size
 	}
 	return nil, size

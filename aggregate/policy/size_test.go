@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestCheckFields(t *testing.T) {
+func TestCheckFieldsRejectsOnlyExpensiveArrays(t *testing.T) {
 	for name, c := range map[string]struct {
 		item func(i int64) any
 		want error

@@ -16,7 +16,8 @@ const (
 	DecisionDeny    = "deny"
 )
 
-// A Statement is an approver's decision on one effect, in the form that is signed (SPEC 11).
+// A Statement is an approver's decision on one effect, in the form that is signed (specification
+// section 11).
 type Statement struct {
 	V             int                  `json:"v"`
 	LedgerID      events.LedgerID      `json:"ledger_id"`
@@ -36,7 +37,8 @@ type Statement struct {
 	Nonce string `json:"nonce,omitzero"`
 }
 
-// A Settlement is an operator's signed declaration of an effect's outcome (SPEC 9).
+// A Settlement is an operator's signed declaration of an effect's outcome (specification section
+// 9).
 type Settlement struct {
 	V              int             `json:"v"`
 	LedgerID       events.LedgerID `json:"ledger_id"`
@@ -114,33 +116,33 @@ func parseStrict[S any](text string) (S, error) {
 // Lifts is ignored, because what an approval has to override depends on the ledger's state at the
 // time the permit is issued.
 func (s Statement) Check(want Statement, since events.Instant) error {
-	var d mismatches
-	d.field("v", s.V == want.V)
-	d.field("ledger_id", s.LedgerID == want.LedgerID)
-	d.field("effect_id", s.EffectID == want.EffectID)
-	d.field("binding_digest", s.BindingDigest == want.BindingDigest)
-	d.field("operation", s.Operation == want.Operation)
-	d.field("resource", s.Resource == want.Resource)
-	d.field("max_cost", sameAmounts(s.MaxCost, want.MaxCost))
-	d.field("expires_at", s.ExpiresAt == want.ExpiresAt)
-	d.field("decision", s.Decision == want.Decision && (s.Decision == DecisionApprove || s.Decision == DecisionDeny))
-	d.field("approver", s.Approver == want.Approver)
-	d.field("issued_at", isValidIssueTime(s.IssuedAt, want.IssuedAt) && s.IssuedAt >= since-maxClockSkew)
+	var d fieldMismatches
+	d.checkField("v", s.V == want.V)
+	d.checkField("ledger_id", s.LedgerID == want.LedgerID)
+	d.checkField("effect_id", s.EffectID == want.EffectID)
+	d.checkField("binding_digest", s.BindingDigest == want.BindingDigest)
+	d.checkField("operation", s.Operation == want.Operation)
+	d.checkField("resource", s.Resource == want.Resource)
+	d.checkField("max_cost", amountsEqual(s.MaxCost, want.MaxCost))
+	d.checkField("expires_at", s.ExpiresAt == want.ExpiresAt)
+	d.checkField("decision", s.Decision == want.Decision && (s.Decision == DecisionApprove || s.Decision == DecisionDeny))
+	d.checkField("approver", s.Approver == want.Approver)
+	d.checkField("issued_at", isValidIssueTime(s.IssuedAt, want.IssuedAt) && s.IssuedAt >= since-maxClockSkew)
 	return d.err()
 }
 
 // Check is like [Statement.Check] for a settlement. IssuedAt comes from the operator's clock, and
 // is rejected only if it is in the future.
 func (s Settlement) Check(want Settlement) error {
-	var d mismatches
-	d.field("v", s.V == want.V)
-	d.field("ledger_id", s.LedgerID == want.LedgerID)
-	d.field("effect_id", s.EffectID == want.EffectID)
-	d.field("binding_digest", s.BindingDigest == want.BindingDigest)
-	d.field("outcome", s.Outcome == want.Outcome && s.Outcome != events.OutcomeUnknown)
-	d.field("evidence_sha256", s.EvidenceSHA256 == want.EvidenceSHA256)
-	d.field("operator", s.Operator == want.Operator)
-	d.field("issued_at", isValidIssueTime(s.IssuedAt, want.IssuedAt))
+	var d fieldMismatches
+	d.checkField("v", s.V == want.V)
+	d.checkField("ledger_id", s.LedgerID == want.LedgerID)
+	d.checkField("effect_id", s.EffectID == want.EffectID)
+	d.checkField("binding_digest", s.BindingDigest == want.BindingDigest)
+	d.checkField("outcome", s.Outcome == want.Outcome && s.Outcome != events.OutcomeUnknown)
+	d.checkField("evidence_sha256", s.EvidenceSHA256 == want.EvidenceSHA256)
+	d.checkField("operator", s.Operator == want.Operator)
+	d.checkField("issued_at", isValidIssueTime(s.IssuedAt, want.IssuedAt))
 	return d.err()
 }
 
@@ -152,7 +154,7 @@ func isValidIssueTime(at, now events.Instant) bool {
 	return at > 0 && (now.IsZero() || at <= now+maxClockSkew)
 }
 
-func sameAmounts(a, b events.Amounts) bool {
+func amountsEqual(a, b events.Amounts) bool {
 	if len(a) != len(b) {
 		return false
 	}
@@ -164,16 +166,16 @@ func sameAmounts(a, b events.Amounts) bool {
 	return true
 }
 
-// mismatches collects the names of the fields that differ from the expected statement.
-type mismatches []string
+// fieldMismatches collects the names of the fields that differ from the expected statement.
+type fieldMismatches []string
 
-func (m *mismatches) field(name string, same bool) {
+func (m *fieldMismatches) checkField(name string, same bool) {
 	if !same {
 		*m = append(*m, name)
 	}
 }
 
-func (m mismatches) err() error {
+func (m fieldMismatches) err() error {
 	if len(m) == 0 {
 		return nil
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 var (
-	issuedAt = parseInstant("2026-01-01T00:00:00Z")
-	expires  = parseInstant("2026-01-01T00:10:00Z")
+	issuedAt      = parseInstant("2026-01-01T00:00:00Z")
+	testExpiresAt = parseInstant("2026-01-01T00:10:00Z")
 )
 
 func parseInstant(s string) events.Instant {
@@ -26,7 +26,7 @@ func parseInstant(s string) events.Instant {
 func expectedStatement() Statement {
 	return Statement{
 		V: 1, LedgerID: "01L", EffectID: "01E", BindingDigest: events.Digest(strings.Repeat("0a", 32)), Operation: "charge", Resource: "account/acct_1",
-		MaxCost: events.Amounts{"usd_cents": 1500}, ExpiresAt: expires, Decision: DecisionApprove, Approver: "main/approver", IssuedAt: issuedAt,
+		MaxCost: events.Amounts{"usd_cents": 1500}, ExpiresAt: testExpiresAt, Decision: DecisionApprove, Approver: "main/approver", IssuedAt: issuedAt,
 	}
 }
 
@@ -48,7 +48,7 @@ func testKey(t testing.TB, letter byte) (seed []byte, public string) {
 	return seed, public
 }
 
-func signed(t testing.TB, letter byte, text string) Signed {
+func signWithTestKey(t testing.TB, letter byte, text string) Signed {
 	t.Helper()
 	seed, _ := testKey(t, letter)
 	s, err := Sign(seed, text)
@@ -58,14 +58,14 @@ func signed(t testing.TB, letter byte, text string) Signed {
 	return s
 }
 
-func TestVerify(t *testing.T) {
+func TestVerifyAcceptsValidStatement(t *testing.T) {
 	_, public := testKey(t, 'a')
 	want := expectedStatement()
-	s := signed(t, 'a', want.Text())
+	s := signWithTestKey(t, 'a', want.Text())
 	if s.PublicKey != public {
 		t.Fatalf("signed with %s", s.PublicKey)
 	}
-	want.IssuedAt = expires // the time at which the statement is verified
+	want.IssuedAt = testExpiresAt // the time at which the statement is verified
 	got, err := Verify(s, Keys{Public: public}, want, issuedAt)
 	if err != nil || got.SHA256() != expectedStatement().SHA256() || got.IssuedAt != issuedAt {
 		t.Errorf("got %+v, %v", got, err)
@@ -78,7 +78,7 @@ func TestVerify(t *testing.T) {
 	}
 	free := expectedStatement()
 	free.MaxCost = nil
-	if got, err := Verify(signed(t, 'a', free.Text()), Keys{Public: public}, free, issuedAt); err != nil || len(got.MaxCost) != 0 {
+	if got, err := Verify(signWithTestKey(t, 'a', free.Text()), Keys{Public: public}, free, issuedAt); err != nil || len(got.MaxCost) != 0 {
 		t.Errorf("without cost: %+v, %v", got, err)
 	}
 }
@@ -102,7 +102,7 @@ func TestForgedStatementFieldsAreRejected(t *testing.T) {
 	for field, forge := range forged {
 		s := expectedStatement()
 		forge(&s)
-		_, err := Verify(signed(t, 'a', s.Text()), Keys{Public: public}, expectedStatement(), issuedAt)
+		_, err := Verify(signWithTestKey(t, 'a', s.Text()), Keys{Public: public}, expectedStatement(), issuedAt)
 		if err == nil || err.Error() != "the statement does not match this effect in these fields: "+field {
 			t.Errorf("%s: %v", field, err)
 		}
@@ -118,13 +118,13 @@ func TestForgedStatementFieldsAreRejected(t *testing.T) {
 	for i, forge := range more {
 		s := expectedStatement()
 		forge(&s)
-		if _, err := Verify(signed(t, 'a', s.Text()), Keys{Public: public}, expectedStatement(), issuedAt); err == nil {
+		if _, err := Verify(signWithTestKey(t, 'a', s.Text()), Keys{Public: public}, expectedStatement(), issuedAt); err == nil {
 			t.Errorf("forgery %d is accepted", i)
 		}
 	}
 	odd := expectedStatement()
 	odd.Decision = "maybe"
-	if _, err := Verify(signed(t, 'a', odd.Text()), Keys{Public: public}, odd, issuedAt); err == nil {
+	if _, err := Verify(signWithTestKey(t, 'a', odd.Text()), Keys{Public: public}, odd, issuedAt); err == nil {
 		t.Error("an invalid decision is accepted")
 	}
 }
@@ -135,7 +135,7 @@ func TestClockSkewIsTolerated(t *testing.T) {
 	for _, off := range []events.Instant{-maxClockSkew, maxClockSkew} {
 		s := expectedStatement()
 		s.IssuedAt += off
-		if _, err := Verify(signed(t, 'a', s.Text()), Keys{Public: public}, expectedStatement(), issuedAt); err != nil {
+		if _, err := Verify(signWithTestKey(t, 'a', s.Text()), Keys{Public: public}, expectedStatement(), issuedAt); err != nil {
 			t.Errorf("off by %d s: %v", off/1e9, err)
 		}
 	}
@@ -164,7 +164,7 @@ func TestNonCanonicalStatementsAreRejected(t *testing.T) {
 		"list":            "[" + text + "]",
 		"huge":            `{"` + strings.Repeat("a", maxStatementBytes) + `":1}`,
 	} {
-		if _, err := Verify(signed(t, 'a', forged), Keys{Public: public}, expectedStatement(), issuedAt); err == nil {
+		if _, err := Verify(signWithTestKey(t, 'a', forged), Keys{Public: public}, expectedStatement(), issuedAt); err == nil {
 			t.Errorf("%s is accepted", name)
 		}
 	}
@@ -175,12 +175,12 @@ func TestNonCanonicalStatementsAreRejected(t *testing.T) {
 func TestForgedSignaturesAreRejected(t *testing.T) {
 	_, public := testKey(t, 'a')
 	_, other := testKey(t, 'b')
-	good := signed(t, 'a', expectedStatement().Text())
+	good := signWithTestKey(t, 'a', expectedStatement().Text())
 	raw, _ := base64.StdEncoding.DecodeString(good.Signature)
 	flipped := append([]byte{}, raw...)
 	flipped[0] ^= 1
 	for name, s := range map[string]Signed{
-		"other key":         signed(t, 'b', expectedStatement().Text()),
+		"other key":         signWithTestKey(t, 'b', expectedStatement().Text()),
 		"other key claimed": {Statement: good.Statement, Signature: good.Signature, PublicKey: other},
 		"other statement":   {Statement: strings.Replace(good.Statement, "acct_1", "acct_2", 1), Signature: good.Signature, PublicKey: public},
 		"flipped":           {Statement: good.Statement, Signature: base64.StdEncoding.EncodeToString(flipped), PublicKey: public},
@@ -222,11 +222,11 @@ func TestSignRejectsNonUserSeeds(t *testing.T) {
 	}
 }
 
-func TestSettlement(t *testing.T) {
+func TestVerifySettlementRejectsForgeries(t *testing.T) {
 	_, public := testKey(t, 'o')
 	want := Settlement{V: 1, LedgerID: "01L", EffectID: "01E", BindingDigest: events.Digest(strings.Repeat("0a", 32)), Outcome: events.OutcomeNoEffect,
 		EvidenceSHA256: events.Digest(strings.Repeat("0b", 32)), Operator: "main/operator", IssuedAt: issuedAt}
-	if _, err := VerifySettlement(signed(t, 'o', want.Text()), Keys{Public: public}, want); err != nil {
+	if _, err := VerifySettlement(signWithTestKey(t, 'o', want.Text()), Keys{Public: public}, want); err != nil {
 		t.Fatal(err)
 	}
 	for field, forge := range map[string]func(*Settlement){
@@ -241,15 +241,15 @@ func TestSettlement(t *testing.T) {
 	} {
 		s := want
 		forge(&s)
-		if _, err := VerifySettlement(signed(t, 'o', s.Text()), Keys{Public: public}, want); err == nil || err.Error() != "the statement does not match this effect in these fields: "+field {
+		if _, err := VerifySettlement(signWithTestKey(t, 'o', s.Text()), Keys{Public: public}, want); err == nil || err.Error() != "the statement does not match this effect in these fields: "+field {
 			t.Errorf("%s: %v", field, err)
 		}
 	}
 	// Approvals and settlements are not interchangeable.
-	if _, err := VerifySettlement(signed(t, 'o', expectedStatement().Text()), Keys{Public: public}, want); err == nil {
+	if _, err := VerifySettlement(signWithTestKey(t, 'o', expectedStatement().Text()), Keys{Public: public}, want); err == nil {
 		t.Error("an approval is accepted as a settlement")
 	}
-	if _, err := Verify(signed(t, 'o', want.Text()), Keys{Public: public}, expectedStatement(), issuedAt); err == nil {
+	if _, err := Verify(signWithTestKey(t, 'o', want.Text()), Keys{Public: public}, expectedStatement(), issuedAt); err == nil {
 		t.Error("a settlement is accepted as an approval")
 	}
 	if _, err := ParseSettlement(want.Text() + " "); err == nil {
@@ -270,7 +270,7 @@ func FuzzParseStatement(f *testing.F) {
 
 func BenchmarkVerify(b *testing.B) {
 	_, public := testKey(b, 'a')
-	s := signed(b, 'a', expectedStatement().Text())
+	s := signWithTestKey(b, 'a', expectedStatement().Text())
 	for b.Loop() {
 		if _, err := Verify(s, Keys{Public: public}, expectedStatement(), issuedAt); err != nil {
 			b.Fatal(err)

@@ -6,9 +6,9 @@ type Step struct {
 	Decision
 }
 
-// Steps evaluates the policy for a prepared effect (SPEC 11). It first evaluates the "commit"
-// action and, if that is denied, the "request_approval" action. It returns one step for each
-// evaluation, and the last step determines the result. The value of r.Action is ignored.
+// Steps evaluates the policy for a prepared effect (specification section 11). It first evaluates
+// the "commit" action and, if that is denied, the "request_approval" action. It returns one step
+// for each evaluation, and the last step determines the result. The value of r.Action is ignored.
 func (p *Policy) Steps(r Request) []Step {
 	var out []Step
 	for _, action := range []string{ActionCommit, ActionRequestApproval} {

@@ -12,11 +12,11 @@ import (
 
 // isContextSupports reports whether n is the expression `context.supports`.
 func isContextSupports(n ast.IsNode) bool {
-	path, ok := pathOf(n)
+	path, ok := attributePath(n)
 	return ok && strings.Join(path, ".") == "context.supports"
 }
 
-func readsSupports(tree *ast.Policy) (reads bool) {
+func readsContextSupports(tree *ast.Policy) (reads bool) {
 	for _, c := range tree.Conditions {
 		ast.Inspect(ast.NewNode(c.Body), func(n ast.IsNode) bool {
 			has, isHas := n.(ast.NodeTypeHas)
@@ -30,18 +30,18 @@ func readsSupports(tree *ast.Policy) (reads bool) {
 // checkGuarantee rejects a condition that tests for an unknown guarantee, because no contract could
 // satisfy the condition.
 func (nc *nameChecker) checkGuarantee(p policySpan, n ast.IsNode) {
-	sides, operator := operands(n)
+	sides, operator := splitBinaryOperator(n)
 	if !strings.HasPrefix(operator, "contains") || !isContextSupports(sides.Left) {
 		return
 	}
-	for _, name := range stringLiterals(sides.Right) {
+	for _, name := range collectStringLiterals(sides.Right) {
 		if known := events.Guarantees(); !slices.Contains(known, events.Guarantee(name)) {
-			nc.faults.add(nc.lineOf(p, `"`+name+`"`), "unknown guarantee %q; expected one of %s", name, joinGuarantees(known))
+			nc.faults.add(nc.findLineNumber(p, `"`+name+`"`), "unknown guarantee %q; expected one of %s", name, joinGuarantees(known))
 		}
 	}
 }
 
-func stringLiterals(n ast.IsNode) (out []string) {
+func collectStringLiterals(n ast.IsNode) (out []string) {
 	switch n := n.(type) {
 	case ast.NodeValue:
 		if s, ok := n.Value.(types.String); ok {
@@ -49,7 +49,7 @@ func stringLiterals(n ast.IsNode) (out []string) {
 		}
 	case ast.NodeTypeSet:
 		for _, e := range n.Elements {
-			out = append(out, stringLiterals(e)...)
+			out = append(out, collectStringLiterals(e)...)
 		}
 	default: // not a literal, so its value is not known until a request is evaluated
 	}

@@ -13,9 +13,9 @@ import (
 // fields. A fractional number becomes a Cedar decimal if it has at most four decimal places, and a
 // string otherwise.
 
-// valueOf converts a JSON value to a Cedar value. It returns false for null and for non-JSON
+// toCedarValue converts a JSON value to a Cedar value. It returns false for null and for non-JSON
 // values.
-func valueOf(v any) (types.Value, bool) {
+func toCedarValue(v any) (types.Value, bool) {
 	switch v := v.(type) {
 	case bool:
 		return types.Boolean(v), true
@@ -24,45 +24,45 @@ func valueOf(v any) (types.Value, bool) {
 	case int64:
 		return types.Long(v), true
 	case float64:
-		return numberOf(v)
+		return toCedarNumber(v)
 	case []any:
 		items := make([]types.Value, 0, len(v))
 		for _, item := range v {
-			if value, ok := valueOf(item); ok {
+			if value, ok := toCedarValue(item); ok {
 				items = append(items, value)
 			}
 		}
 		return types.NewSet(items...), true
 	case map[string]any:
-		return recordOf(v), true
+		return toCedarRecord(v), true
 	default:
 		return nil, false
 	}
 }
 
-func recordOf(m map[string]any) types.Record {
+func toCedarRecord(m map[string]any) types.Record {
 	out := make(types.RecordMap, len(m))
 	for name, v := range m {
-		if value, ok := valueOf(v); ok {
+		if value, ok := toCedarValue(v); ok {
 			out[types.String(name)] = value
 		}
 	}
 	return types.NewRecord(out)
 }
 
-func numberOf(f float64) (types.Value, bool) {
+func toCedarNumber(f float64) (types.Value, bool) {
 	if math.IsNaN(f) || math.IsInf(f, 0) {
 		return nil, false
 	}
 	if f == math.Trunc(f) && math.Abs(f) <= float64(events.MaxAmount) {
 		return types.Long(f), true
 	}
-	if d, err := types.ParseDecimal(decimalText(f)); err == nil {
+	if d, err := types.ParseDecimal(formatDecimal(f)); err == nil {
 		return d, true
 	}
 	return types.String(events.CanonicalOf(f)), true
 }
 
-// decimalText returns the shortest representation of f without an exponent. The result is a valid
+// formatDecimal returns the shortest representation of f without an exponent. The result is a valid
 // Cedar decimal if it has one to four decimal places.
-func decimalText(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
+func formatDecimal(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }

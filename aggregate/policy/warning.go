@@ -29,7 +29,7 @@ func (p *Policy) Warnings(operations []Operation, payloads []Payload) Faults {
 	for _, n := range p.policies {
 		tree := (*ast.Policy)(n.policy.AST())
 		line := n.policy.Position().Line
-		eachString(tree, func(s string) {
+		forEachString(tree, func(s string) {
 			if !norm.NFC.IsNormalString(s) {
 				out.add(line, "%s contains the string \"%s\", which is not in composed form (Unicode NFC), so it may differ from the same text "+
 					"typed on a keyboard", n.id, Legible(s))
@@ -45,11 +45,11 @@ func (p *Policy) Warnings(operations []Operation, payloads []Payload) Faults {
 						return operations[slices.Index(payloads, p)].Name == o.Name && !p.Lacks(field)
 					})
 				}
-				for _, message := range unsafeReads(tree, o, payloads[i], had) {
+				for _, message := range findUnsafeReads(tree, o, payloads[i], had) {
 					out.add(line, "%s cannot be evaluated for %s %s; when evaluation fails, a \"forbid\" policy denies the request and a "+
 						"\"permit\" policy is ignored", n.id, o.Name, message)
 				}
-				for _, message := range typeMismatches(tree, payloads[i]) {
+				for _, message := range findTypeMismatches(tree, payloads[i]) {
 					out.add(line, "%s compares %s, so the two values are never equal for operation %s", n.id, message, o.Name)
 				}
 			}
@@ -84,9 +84,10 @@ func isSingleOperation(scope ast.IsScopeNode) bool {
 	}
 }
 
-// unsafeReads returns a warning for each payload field that a policy reads without first testing it
-// with `has`, and for each non-numeric field that the policy compares as if it were a number.
-func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field string) bool) []string {
+// findUnsafeReads returns a warning for each payload field that a policy reads without first
+// testing it with `has`, and for each non-numeric field that the policy compares as if it were a
+// number.
+func findUnsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field string) bool) []string {
 	var tested, out []string
 	each := func(f func(ast.IsNode)) {
 		for _, c := range tree.Conditions {
@@ -99,7 +100,7 @@ func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field 
 		}
 	})
 	each(func(n ast.IsNode) {
-		if field, ok := payloadFieldOf(n); ok && !slices.Contains(tested, field) {
+		if field, ok := payloadFieldName(n); ok && !slices.Contains(tested, field) {
 			switch {
 			case payload.Lacks(field):
 				if isSingleOperation(tree.Resource) || had(field) {
@@ -111,12 +112,12 @@ func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field 
 				out = append(out, "when the field "+field+" is absent (check for it with \"has\" first)")
 			}
 		}
-		sides, operator := operands(n)
+		sides, operator := splitBinaryOperator(n)
 		if !strings.ContainsAny(operator, "<>") {
 			return
 		}
 		for _, side := range []ast.IsNode{sides.Left, sides.Right} {
-			if field, ok := payloadFieldOf(side); ok && !payload.Lacks(field) {
+			if field, ok := payloadFieldName(side); ok && !payload.Lacks(field) {
 				if t := payload.TypeOf(field); t != "" && t != "number" && t != "integer" {
 					out = append(out, "because "+field+" is of type "+t+", but the "+operator+" operator only compares numbers")
 				}
@@ -126,23 +127,23 @@ func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field 
 	return out
 }
 
-// typeMismatches returns a warning for each payload field that a policy compares with a constant of
-// a different type.
-func typeMismatches(tree *ast.Policy, payload Payload) (out []string) {
+// findTypeMismatches returns a warning for each payload field that a policy compares with a
+// constant of a different type.
+func findTypeMismatches(tree *ast.Policy, payload Payload) (out []string) {
 	compare := func(a, b ast.IsNode) {
-		field, ok := payloadFieldOf(a)
+		field, ok := payloadFieldName(a)
 		constant, is := b.(ast.NodeValue)
 		if !ok || !is || payload.Lacks(field) {
 			return
 		}
 		t := payload.TypeOf(field)
 		if wants := jsonType(constant.Value); wants != "" && t != "" && t != wants && !(t == "integer" && wants == "number") {
-			out = append(out, field+" (of type "+t+") with "+typeOf(constant.Value))
+			out = append(out, field+" (of type "+t+") with "+describeValueType(constant.Value))
 		}
 	}
 	for _, c := range tree.Conditions {
 		ast.Inspect(ast.NewNode(c.Body), func(n ast.IsNode) bool {
-			if sides, operator := operands(n); operator == "==" || operator == "!=" {
+			if sides, operator := splitBinaryOperator(n); operator == "==" || operator == "!=" {
 				compare(sides.Left, sides.Right)
 				compare(sides.Right, sides.Left)
 			} else if set, ok := sides.Left.(ast.NodeTypeSet); ok && operator == "contains" {
@@ -170,13 +171,13 @@ func jsonType(v types.Value) string {
 	}
 }
 
-// payloadFieldOf returns the payload field that an expression reads.
-func payloadFieldOf(n ast.IsNode) (string, bool) {
+// payloadFieldName returns the payload field that an expression reads.
+func payloadFieldName(n ast.IsNode) (string, bool) {
 	access, ok := n.(ast.NodeTypeAccess)
 	return string(access.Value), ok && isPayload(access.Arg)
 }
 
 func isPayload(n ast.IsNode) bool {
-	path, ok := pathOf(n)
+	path, ok := attributePath(n)
 	return ok && strings.Join(path, ".") == "context.payload"
 }

@@ -27,7 +27,7 @@ func Amend(c aggregate.Caller, r wire.TaskAmendRequest) aggregate.AmendTask {
 
 // Amending returns a random AmendTask command, which may be invalid.
 func (w *Walker) Amending() aggregate.Command {
-	r := wire.TaskAmendRequest{TaskID: []events.TaskID{"t", "t", "t", "child", "child", "grandchild", w.briefTask()}[w.Pick(7)]}
+	r := wire.TaskAmendRequest{TaskID: []events.TaskID{"t", "t", "t", "child", "child", "grandchild", w.shortLivedTaskID()}[w.Pick(7)]}
 	task, who := w.State.Task("main", r.TaskID), w.pickOperator()
 	if r.TaskID != "t" && w.Pick(2) == 0 {
 		who = Producer

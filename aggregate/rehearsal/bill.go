@@ -37,7 +37,7 @@ func Bill(version int64) *operation.Contract {
 // approval, a claim, a result, a job completion, or evidence that contradicts a result.
 func (w *Walker) Billing() aggregate.Command {
 	if w.State.Format() < 3 {
-		return w.prepare()
+		return w.randomPrepare()
 	}
 	for version := int64(1); version <= 3; version++ {
 		if w.State.Operation("bill", version) == nil {
@@ -61,25 +61,25 @@ func (w *Walker) Billing() aggregate.Command {
 			}
 		})}
 	case 3:
-		return w.admit()
+		return w.randomAdmit()
 	case 4, 5, 6:
 		return w.Claim(w.pickEffect(wire.StateAdmitted))
 	case 7, 8:
-		return w.Report(w.pickEffect(wire.StateDispatched), w.outcome(), events.Amounts{"usd_cents": int64(w.Pick(2))})
+		return w.Report(w.pickEffect(wire.StateDispatched), w.pickOutcome(), events.Amounts{"usd_cents": int64(w.Pick(2))})
 	case 9:
-		return w.Report(w.pickEffect(wire.StateSettled), w.outcome(), nil)
+		return w.Report(w.pickEffect(wire.StateSettled), w.pickOutcome(), nil)
 	case 10:
 		if id := w.pickEffect(wire.StateSettled); w.State.Effect(id).Accepted() {
-			return w.Settle(Operator, id, w.outcome())
+			return w.Settle(Operator, id, w.pickOutcome())
 		}
 		return w.Retrying()
 	}
 	account := []string{"a", "A", " a", "ａ", "b", "B\t", "c"}[w.Pick(7)]
 	r := wire.PrepareRequest{TaskID: "t", Operation: "bill", Version: []int64{1, 1, 2, 2, 2, 3}[w.Pick(6)],
 		Payload:       events.Raw(fmt.Sprintf(`{"account":%q,"amount":%d}`, account, []int{0, 5, 5, 101}[w.Pick(4)])),
-		SealedContext: Sealed(w.runID(), events.CausalID(fmt.Sprint("bill-", w.Pick(1000))))}
-	if w.State.Task("main", w.briefTask()) != nil {
-		r.TaskID = w.briefTask()
+		SealedContext: Sealed(w.pickRunID(), events.CausalID(fmt.Sprint("bill-", w.Pick(1000))))}
+	if w.State.Task("main", w.shortLivedTaskID()) != nil {
+		r.TaskID = w.shortLivedTaskID()
 	}
 	cmd := PrepareAs(w.pickProducer(), r)
 	cmd.Admit = w.Pick(4) > 0

@@ -82,9 +82,9 @@ func (w *World) Admit(c aggregate.Caller, id events.EffectID) aggregate.Admit {
 	return aggregate.Admit{Caller: c, Request: r}
 }
 
-// statement builds an approval statement as the specification describes it, independently of the
-// verification code.
-func (w *World) statement(c aggregate.Caller, id events.EffectID, decision string) map[string]any {
+// buildStatement builds an approval statement as the specification describes it, independently of
+// the verification code.
+func (w *World) buildStatement(c aggregate.Caller, id events.EffectID, decision string) map[string]any {
 	text := map[string]any{"v": 1, "ledger_id": LedgerID, "effect_id": id, "decision": decision, "approver": c.Actor(), "issued_at": w.At}
 	if e := w.State.Effect(id); e != nil {
 		b := e.Prepared.Binding
@@ -100,7 +100,7 @@ func (w *World) statement(c aggregate.Caller, id events.EffectID, decision strin
 // Signed returns a signed statement about an effect. The `changes` functions modify the statement
 // before it is signed.
 func (w *World) Signed(c aggregate.Caller, id events.EffectID, decision string, changes ...func(map[string]any)) policy.Signed {
-	statement := w.statement(c, id, decision)
+	statement := w.buildStatement(c, id, decision)
 	for _, change := range changes {
 		change(statement)
 	}
@@ -122,8 +122,8 @@ func (w *World) Deny(c aggregate.Caller, id events.EffectID) aggregate.Deny {
 // Nonce returns the claim nonce that tests use for an effect.
 func Nonce(id events.EffectID) string { return "nonce of " + string(id) }
 
-// intent returns an effect's intent digest, or "" if the effect does not exist.
-func (w *World) intent(id events.EffectID) events.Digest {
+// intentDigest returns an effect's intent digest, or "" if the effect does not exist.
+func (w *World) intentDigest(id events.EffectID) events.Digest {
 	if e := w.State.Effect(id); e != nil {
 		return e.IntentSHA256()
 	}
@@ -132,7 +132,7 @@ func (w *World) intent(id events.EffectID) events.Digest {
 
 // Claim returns a command that claims an effect.
 func (w *World) Claim(id events.EffectID) aggregate.ClaimEffect {
-	return aggregate.ClaimEffect{EffectID: id, IntentSHA256: w.intent(id), NonceSHA256: aggregate.DigestNonce(Nonce(id)), DeadlineMS: 2000,
+	return aggregate.ClaimEffect{EffectID: id, IntentSHA256: w.intentDigest(id), NonceSHA256: aggregate.DigestNonce(Nonce(id)), DeadlineMS: 2000,
 		Dispatcher: w.Dispatcher(), CredentialSHA256: credentialFingerprint}
 }
 
@@ -143,7 +143,7 @@ func (w *World) Dispatcher() events.Dispatcher {
 
 // Abandon returns a command that settles an effect that cannot be sent because a secret is missing.
 func (w *World) Abandon(id events.EffectID) aggregate.Abandon {
-	return aggregate.Abandon{EffectID: id, IntentSHA256: w.intent(id), Detail: "a secret is missing"}
+	return aggregate.Abandon{EffectID: id, IntentSHA256: w.intentDigest(id), Detail: "a secret is missing"}
 }
 
 // Report returns a command that reports the result of sending a claimed effect. An empty outcome
@@ -153,7 +153,7 @@ func (w *World) Report(id events.EffectID, o events.Outcome, cost events.Amounts
 	if o == events.OutcomeUnknown {
 		r.Reason = events.ReasonTimeout
 	}
-	return aggregate.Report{EffectID: id, IntentSHA256: w.intent(id), Nonce: Nonce(id), Result: r}
+	return aggregate.Report{EffectID: id, IntentSHA256: w.intentDigest(id), Nonce: Nonce(id), Result: r}
 }
 
 // Start returns a command that starts a reconciliation attempt.

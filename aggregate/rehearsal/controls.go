@@ -48,22 +48,22 @@ func FragileCharge() *operation.Contract {
 // AddControls sets up a new world for testing quorums and pauses. It adds the [Committee] as users,
 // adds [Quorums] to the policy, and registers [FragileCharge].
 func (w *World) AddControls() *World {
-	w.must(aggregate.ChangeAccess{Users: append(Users(), Committee()...)})
-	w.must(aggregate.ChangePolicy{Text: Policy + Quorums(2)})
-	w.must(aggregate.RegisterOperation{Contract: FragileCharge()})
+	w.mustDo(aggregate.ChangeAccess{Users: append(Users(), Committee()...)})
+	w.mustDo(aggregate.ChangePolicy{Text: Policy + Quorums(2)})
+	w.mustDo(aggregate.RegisterOperation{Contract: FragileCharge()})
 	return w
 }
 
 // annsPhone is Ann's passkey device, which the walker occasionally registers and removes.
 var annsPhone = NewDevice("ann's phone", "https://ledger.example.org")
 
-// withControls returns c, or sometimes replaces it with a random command that exercises pauses or
-// multiple approvers. If c changes the users or the policy, withControls adds a random variation of
-// the committee or the quorums to it, so that they are not lost.
-func (w *Walker) withControls(c aggregate.Command) aggregate.Command {
+// mixInControlCommands returns c, or sometimes replaces it with a random command that exercises
+// pauses or multiple approvers. If c changes the users or the policy, mixInControlCommands adds a
+// random variation of the committee or the quorums to it, so that they are not lost.
+func (w *Walker) mixInControlCommands(c aggregate.Command) aggregate.Command {
 	switch c := c.(type) {
 	case aggregate.ChangeAccess:
-		c.Users = append(c.Users, w.committee()...)
+		c.Users = append(c.Users, w.randomCommittee()...)
 		return c
 	case aggregate.ChangePolicy:
 		c.Text += Quorums(1 + w.Pick(3))
@@ -76,37 +76,38 @@ func (w *Walker) withControls(c aggregate.Command) aggregate.Command {
 	}
 	switch w.Pick(32) {
 	case 0:
-		return aggregate.Pause{Caller: w.pickOperator(), Scope: w.pauseScope(), Reason: "outage"}
+		return aggregate.Pause{Caller: w.pickOperator(), Scope: w.randomPauseScope(), Reason: "outage"}
 	case 1, 2:
 		if all := w.State.AllPauses(); len(all) > 0 && w.Pick(8) > 0 {
 			return aggregate.Resume{Caller: w.pickOperator(), Scope: all[w.Pick(len(all))].PauseScope}
 		}
-		return aggregate.Resume{Caller: w.pickOperator(), Scope: w.pauseScope()}
+		return aggregate.Resume{Caller: w.pickOperator(), Scope: w.randomPauseScope()}
 	case 3, 11, 12, 13:
-		return w.failingSend()
+		return w.nextFailingSendCommand()
 	case 4:
 		account := []string{"a", "b"}[w.Pick(2)]
-		return Submit(Producer, "wire", fmt.Sprintf(`{"account":%q,"amount":1}`, account), w.runID(), events.CausalID(fmt.Sprint("wire-", w.Pick(40))))
+		return Submit(Producer, "wire", fmt.Sprintf(`{"account":%q,"amount":1}`, account), w.pickRunID(), events.CausalID(fmt.Sprint("wire-", w.Pick(40))))
 	case 5, 6, 7, 8, 9:
-		return w.committeeDecision()
+		return w.randomCommitteeDecision()
 	case 10:
 		return []aggregate.Command{w.AddPasskey(Ann, annsPhone), w.AddPasskey(Ann, annsPhone), aggregate.RemovePasskey{User: Ann.Actor(), ID: annsPhone.ID},
-			aggregate.ChangeAccess{Users: append(Users(), w.committee()...)}, aggregate.ChangePolicy{Text: Policy + Quorums(1+w.Pick(3))}}[w.Pick(5)]
+			aggregate.ChangeAccess{Users: append(Users(), w.randomCommittee()...)}, aggregate.ChangePolicy{Text: Policy + Quorums(1+w.Pick(3))}}[w.Pick(5)]
 	}
 	return c
 }
 
-// failingSend returns the next command that moves a "charge" effect toward an unknown outcome.
-func (w *Walker) failingSend() aggregate.Command {
+// nextFailingSendCommand returns the next command that moves a "charge" effect toward an unknown
+// outcome.
+func (w *Walker) nextFailingSendCommand() aggregate.Command {
 	if e := w.State.Effect(w.pickEffect(wire.StateDispatched, wire.StateAdmitted)); e != nil && e.State == wire.StateDispatched {
 		return w.Report(e.ID, events.OutcomeUnknown, nil)
 	} else if e != nil && e.State == wire.StateAdmitted {
 		return w.Claim(e.ID)
 	}
-	return Submit(Producer, "charge", `{"account":"a","amount":1}`, w.runID(), events.CausalID(fmt.Sprint("failing-", w.Pick(40))))
+	return Submit(Producer, "charge", `{"account":"a","amount":1}`, w.pickRunID(), events.CausalID(fmt.Sprint("failing-", w.Pick(40))))
 }
 
-func (w *Walker) pauseScope() wire.PauseScope {
+func (w *Walker) randomPauseScope() wire.PauseScope {
 	return []wire.PauseScope{{}, {Operation: "charge"}, {Operation: "wire"}, {TaskID: "t"}, {TaskID: "child"}, {Principal: "producer"},
 		{Principal: "other"}, {Operation: "none"}}[w.Pick(8)]
 }
@@ -115,9 +116,9 @@ func (w *Walker) pauseScope() wire.PauseScope {
 // user.
 var renamedAnn = aggregate.Caller{Tenant: "main", Principal: "anne"}
 
-// committee returns a random variation of the [Committee], in which one member might have been
-// deleted, renamed or removed from their groups.
-func (w *Walker) committee() []events.User {
+// randomCommittee returns a random variation of the [Committee], in which one member might have
+// been deleted, renamed or removed from their groups.
+func (w *Walker) randomCommittee() []events.User {
 	users := Committee()
 	switch w.Pick(6) {
 	case 0:
@@ -131,7 +132,7 @@ func (w *Walker) committee() []events.User {
 	return users
 }
 
-func (w *Walker) committeeDecision() aggregate.Command {
+func (w *Walker) randomCommitteeDecision() aggregate.Command {
 	id, who := w.pickEffect(wire.StatePrepared), []aggregate.Caller{Ann, Ann, renamedAnn, Ben, Ben, Cal, Dee}[w.Pick(7)]
 	switch {
 	case w.Pick(16) == 0:

@@ -99,7 +99,7 @@ func (w *World) AddPasskey(c aggregate.Caller, d *Device) aggregate.AddPasskey {
 // SignedBy returns a statement about an effect, signed by a device. The `changes` functions modify
 // the statement before it is signed.
 func (w *World) SignedBy(d *Device, c aggregate.Caller, id events.EffectID, decision string, changes ...func(map[string]any)) policy.Signed {
-	statement := w.statement(c, id, decision)
+	statement := w.buildStatement(c, id, decision)
 	statement["nonce"] = StatementNonce(string(id) + decision)
 	for _, change := range changes {
 		change(statement)
@@ -112,7 +112,7 @@ func (w *World) SignedBy(d *Device, c aggregate.Caller, id events.EffectID, deci
 func (w *World) SignedTogether(d *Device, c aggregate.Caller, decision string, ids ...events.EffectID) []policy.Signed {
 	all, digests := make([]policy.Signed, len(ids)), make([]events.Digest, len(ids))
 	for i, id := range ids {
-		all[i].Statement = string(events.CanonicalOf(w.statement(c, id, decision)))
+		all[i].Statement = string(events.CanonicalOf(w.buildStatement(c, id, decision)))
 		digests[i] = events.DigestBytes([]byte(all[i].Statement))
 	}
 	batch := string(events.CanonicalOf(map[string]any{"v": 2, "ledger_id": LedgerID, "approver": c.Actor(), "decision": decision,

@@ -28,8 +28,8 @@ func Transfer() *operation.Contract { return Contract(transferContract) }
 // registered.
 func TransferWorld(policy string) *World {
 	w := New()
-	w.must(aggregate.RegisterOperation{Contract: Transfer()})
-	w.must(aggregate.ChangePolicy{Text: policy})
+	w.mustDo(aggregate.RegisterOperation{Contract: Transfer()})
+	w.mustDo(aggregate.ChangePolicy{Text: policy})
 	return w
 }
 

@@ -54,10 +54,10 @@ func (w *World) Restore(n int) {
 		w.State.Apply(&w.Entries[i])
 	}
 	since := w.State.Head().Time
-	w.must(w.Takeover())
-	w.must(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: Node, Place: "restored"}, HistoryMissing: true, Since: since})
+	w.mustDo(w.Takeover())
+	w.mustDo(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: Node, Place: "restored"}, HistoryMissing: true, Since: since})
 	for len(w.State.Astray(1)) > 0 {
-		w.must(aggregate.LoseTrack{Limit: 8})
+		w.mustDo(aggregate.LoseTrack{Limit: 8})
 	}
 }
 
@@ -85,14 +85,14 @@ func (w *Walker) Retrying() aggregate.Command {
 			w.At = max(w.At, due)
 			return aggregate.AutoAttempt{EffectID: id, Dispatcher: w.Dispatcher()}
 		}
-		return w.End(w.pickEffect(wire.StateSettled), w.outcome(), false)
+		return w.End(w.pickEffect(wire.StateSettled), w.pickOutcome(), false)
 	}
 	e := w.State.Effect(w.pickRetryable())
 	if e == nil {
-		return w.prepare()
+		return w.randomPrepare()
 	}
 	if w.Pick(4) == 0 {
-		return Retry(e, w.taskID())
+		return Retry(e, w.pickTaskID())
 	}
 	return Retry(e, e.TaskID())
 }

@@ -28,14 +28,14 @@ type Walker struct {
 // Random returns a random command, which may be invalid.
 func (w *Walker) Random() aggregate.Command {
 	makers := []func() aggregate.Command{
-		w.prepare, w.prepare, w.prepare, w.prepare, w.prepare, w.prepare, w.prepare, w.admit, w.decideApproval, w.decideApproval, w.claim, w.claim, w.claim, w.claim,
-		w.report, w.report, w.report, w.sweep, w.attempt, w.attempt, w.endAttempt, w.endAttempt, w.operatorCommand, w.withdrawOrRevoke, w.runCommand, w.taskCommand, w.ledgerCommand,
+		w.randomPrepare, w.randomPrepare, w.randomPrepare, w.randomPrepare, w.randomPrepare, w.randomPrepare, w.randomPrepare, w.randomAdmit, w.randomApproveOrDeny, w.randomApproveOrDeny, w.randomClaim, w.randomClaim, w.randomClaim, w.randomClaim,
+		w.randomReport, w.randomReport, w.randomReport, w.randomSweep, w.randomStartAttempt, w.randomStartAttempt, w.randomEndAttempt, w.randomEndAttempt, w.randomOperatorCommand, w.randomWithdrawOrRevoke, w.randomRunCommand, w.randomTaskCommand, w.randomLedgerCommand,
 		w.Retrying, w.Retrying, w.Retrying, w.Retrying,
 		w.Billing, w.Billing, w.Billing,
 		w.Amending,
 	}
 	if w.Controls {
-		return w.withControls(makers[w.Pick(len(makers))]())
+		return w.mixInControlCommands(makers[w.Pick(len(makers))]())
 	}
 	return makers[w.Pick(len(makers))]()
 }
@@ -114,51 +114,51 @@ func (w *Walker) pickOwner(id events.EffectID) aggregate.Caller {
 	return w.pickProducer()
 }
 
-func (w *Walker) taskID() events.TaskID {
+func (w *Walker) pickTaskID() events.TaskID {
 	return []events.TaskID{"t", "t", "t", "t", "t", "t", "t", "t", "child", "child", "grandchild", "side"}[w.Pick(12)]
 }
 
-// briefTask returns the ID of a short-lived task. The task expires soon enough that its effects can
-// be garbage-collected before the simulation ends.
-func (w *Walker) briefTask() events.TaskID {
+// shortLivedTaskID returns the ID of a short-lived task. The task expires soon enough that its
+// effects can be garbage-collected before the simulation ends.
+func (w *Walker) shortLivedTaskID() events.TaskID {
 	return events.TaskID(fmt.Sprintf("brief-%d", len(w.Entries)/32))
 }
 
-// runID picks one of four run IDs at random. The set of IDs changes as the log grows, because a run
-// does not accept new effects once it has finished.
-func (w *Walker) runID() events.RunID {
+// pickRunID picks one of four run IDs at random. The set of IDs changes as the log grows, because a
+// run does not accept new effects once it has finished.
+func (w *Walker) pickRunID() events.RunID {
 	return events.RunID(fmt.Sprintf("run-%d", w.Pick(4)+len(w.Entries)/16))
 }
 
-func (w *Walker) amount() int64 {
+func (w *Walker) pickAmount() int64 {
 	return []int64{0, 1, 5, 5, 5, 5, 100, 100, 700, 5000, -1, events.MaxAmount}[w.Pick(12)]
 }
 
-// prepare returns a random prepare or submit command. The command sometimes repeats an earlier
-// request or contains unusual values.
-func (w *Walker) prepare() aggregate.Command {
+// randomPrepare returns a random prepare or submit command. The command sometimes repeats an
+// earlier request or contains unusual values.
+func (w *Walker) randomPrepare() aggregate.Command {
 	if len(w.requests) > 0 && w.Pick(4) == 0 {
 		again := w.requests[w.Pick(len(w.requests))]
 		again.Admit = w.Pick(2) == 0
 		return again
 	}
 	o := []events.OperationName{"charge", "charge", "charge", "wire", "wire", "note", "none"}[min(w.Pick(14)/2, w.Pick(14))]
-	payload := fmt.Sprintf(`{"account":%q,"amount":%d}`, []string{"a", "b", "a", "b", "a", "forbidden"}[w.Pick(6)], w.amount())
+	payload := fmt.Sprintf(`{"account":%q,"amount":%d}`, []string{"a", "b", "a", "b", "a", "forbidden"}[w.Pick(6)], w.pickAmount())
 	if w.Pick(20) == 0 {
 		payload = `{"nothing":1}`
 	}
 	causal := events.CausalID(fmt.Sprintf("step-%d", w.Pick(40)))
-	task := w.taskID()
-	if w.State.Task("main", w.briefTask()) != nil && w.Pick(2) == 0 {
-		task = w.briefTask()
+	task := w.pickTaskID()
+	if w.State.Task("main", w.shortLivedTaskID()) != nil && w.Pick(2) == 0 {
+		task = w.shortLivedTaskID()
 	}
-	r := wire.PrepareRequest{TaskID: task, Operation: o, Payload: events.Raw(payload), SealedContext: Sealed(w.runID(), causal)}
+	r := wire.PrepareRequest{TaskID: task, Operation: o, Payload: events.Raw(payload), SealedContext: Sealed(w.pickRunID(), causal)}
 	if w.Pick(10) == 0 {
 		text := "service-1"
 		r.Service = &text
 	}
 	if w.Pick(20) == 0 {
-		r.MaxCost = events.Amounts{"usd_cents": w.amount() & events.MaxAmount}
+		r.MaxCost = events.Amounts{"usd_cents": w.pickAmount() & events.MaxAmount}
 	}
 	if w.Pick(20) == 0 {
 		r.ExpiresAt = w.At.Add(time.Duration(w.Pick(60)) * time.Second).String()
@@ -175,7 +175,7 @@ func (w *Walker) prepare() aggregate.Command {
 	return cmd
 }
 
-func (w *Walker) admit() aggregate.Command {
+func (w *Walker) randomAdmit() aggregate.Command {
 	id := w.pickEffect(wire.StatePermitted, wire.StatePrepared)
 	cmd := w.Admit(w.pickOwner(id), id)
 	kinds := 10
@@ -192,10 +192,10 @@ func (w *Walker) admit() aggregate.Command {
 	return cmd
 }
 
-// phone is the approver's passkey device, which the walker occasionally registers.
-var phone = NewDevice("phone", "https://ledger.example.org")
+// approverPhone is the approver's passkey device, which the walker occasionally registers.
+var approverPhone = NewDevice("phone", "https://ledger.example.org")
 
-func (w *Walker) decideApproval() aggregate.Command {
+func (w *Walker) randomApproveOrDeny() aggregate.Command {
 	id, who := w.pickEffect(wire.StatePrepared), Approver
 	if w.Pick(10) == 0 {
 		who = w.pickOperator()
@@ -203,11 +203,11 @@ func (w *Walker) decideApproval() aggregate.Command {
 	deny, byPhone := w.Pick(4) == 0, w.State.Format() >= 2 && w.Pick(3) == 0
 	switch {
 	case deny && byPhone:
-		return aggregate.Deny{Caller: who, EffectID: id, Signed: w.SignedBy(phone, who, id, "deny")}
+		return aggregate.Deny{Caller: who, EffectID: id, Signed: w.SignedBy(approverPhone, who, id, "deny")}
 	case deny:
 		return w.Deny(who, id)
 	case byPhone:
-		return aggregate.Approve{Caller: who, EffectID: id, Signed: w.SignedTogether(phone, who, "approve", id)[0]}
+		return aggregate.Approve{Caller: who, EffectID: id, Signed: w.SignedTogether(approverPhone, who, "approve", id)[0]}
 	}
 	cmd := w.Approve(who, id)
 	if w.Pick(10) == 0 {
@@ -216,7 +216,7 @@ func (w *Walker) decideApproval() aggregate.Command {
 	return cmd
 }
 
-func (w *Walker) claim() aggregate.Command {
+func (w *Walker) randomClaim() aggregate.Command {
 	id := w.pickEffect(wire.StateAdmitted)
 	if w.Pick(12) == 0 {
 		return w.Abandon(id)
@@ -224,24 +224,24 @@ func (w *Walker) claim() aggregate.Command {
 	return w.Claim(id)
 }
 
-func (w *Walker) outcome() events.Outcome {
+func (w *Walker) pickOutcome() events.Outcome {
 	return []events.Outcome{events.OutcomeUnknown, events.OutcomeSucceeded, events.OutcomeSucceeded, events.OutcomeFailed,
 		events.OutcomePartial, events.OutcomeNoEffect}[w.Pick(6)]
 }
 
-// measuredCost returns a random cost for a send to report. The cost can be nil, below or above the
-// effect's maximum, or in a different unit.
-func (w *Walker) measuredCost() events.Amounts {
+// randomMeasuredCost returns a random cost for a send to report. The cost can be nil, below or
+// above the effect's maximum, or in a different unit.
+func (w *Walker) randomMeasuredCost() events.Amounts {
 	unit := []events.Unit{"usd_cents", "usd_cents", "bytes", "effects"}[w.Pick(4)]
 	if w.Pick(3) == 0 {
 		return nil
 	}
-	return events.Amounts{unit: w.amount()}
+	return events.Amounts{unit: w.pickAmount()}
 }
 
-func (w *Walker) report() aggregate.Command {
+func (w *Walker) randomReport() aggregate.Command {
 	id := w.pickEffect(wire.StateDispatched, wire.StateDispatched, wire.StateUnknown)
-	cmd := w.Report(id, w.outcome(), w.measuredCost())
+	cmd := w.Report(id, w.pickOutcome(), w.randomMeasuredCost())
 	cmd.AuditIncomplete = w.Pick(10) == 0
 	if w.Pick(15) == 0 {
 		cmd.Nonce = "guessed"
@@ -249,11 +249,11 @@ func (w *Walker) report() aggregate.Command {
 	return cmd
 }
 
-func (w *Walker) sweep() aggregate.Command {
+func (w *Walker) randomSweep() aggregate.Command {
 	return aggregate.Sweep{Limit: 1 + w.Pick(20), Recheck: w.Pick(2) == 0}
 }
 
-func (w *Walker) attempt() aggregate.Command {
+func (w *Walker) randomStartAttempt() aggregate.Command {
 	if w.Pick(4) == 0 {
 		id, due := w.State.NextAuto()
 		if id == "" || due > w.At.Add(time.Minute) {
@@ -268,22 +268,22 @@ func (w *Walker) attempt() aggregate.Command {
 	return w.Start(w.pickOperator(), w.pickEffect(wire.StateUnknown), method)
 }
 
-func (w *Walker) endAttempt() aggregate.Command {
-	cmd := w.End(w.pickEffect(wire.StateUnknown), w.outcome(), false)
+func (w *Walker) randomEndAttempt() aggregate.Command {
+	cmd := w.End(w.pickEffect(wire.StateUnknown), w.pickOutcome(), false)
 	cmd.NotFound = cmd.Result.Outcome == "" && w.Pick(2) == 0
-	cmd.Result.Cost = w.measuredCost()
+	cmd.Result.Cost = w.randomMeasuredCost()
 	return cmd
 }
 
-func (w *Walker) operatorCommand() aggregate.Command {
+func (w *Walker) randomOperatorCommand() aggregate.Command {
 	id, who := w.pickEffect(wire.StateUnknown), w.pickOperator()
 	if w.Pick(2) == 0 {
 		return aggregate.Acknowledge{Caller: who, EffectID: id, Reason: "accepted"}
 	}
-	return w.Settle(who, id, w.outcome())
+	return w.Settle(who, id, w.pickOutcome())
 }
 
-func (w *Walker) withdrawOrRevoke() aggregate.Command {
+func (w *Walker) randomWithdrawOrRevoke() aggregate.Command {
 	id := w.pickEffect(wire.StatePrepared, wire.StatePermitted, wire.StateAdmitted)
 	if w.Pick(2) == 0 {
 		return aggregate.Withdraw{Caller: w.pickOwner(id), EffectID: id, Reason: "changed my mind"}
@@ -291,8 +291,8 @@ func (w *Walker) withdrawOrRevoke() aggregate.Command {
 	return aggregate.Revoke{Caller: w.pickOperator(), EffectID: id, Reason: "no longer"}
 }
 
-func (w *Walker) runCommand() aggregate.Command {
-	who, id := w.pickProducer(), w.runID()
+func (w *Walker) randomRunCommand() aggregate.Command {
+	who, id := w.pickProducer(), w.pickRunID()
 	if w.Pick(4) == 0 {
 		return aggregate.CancelRun{Caller: who, RunID: id, Reason: "stop"}
 	}
@@ -300,19 +300,19 @@ func (w *Walker) runCommand() aggregate.Command {
 	return aggregate.FinishRun{Caller: who, RunID: id, Outcome: outcomes[w.Pick(len(outcomes))]}
 }
 
-func (w *Walker) taskCommand() aggregate.Command {
+func (w *Walker) randomTaskCommand() aggregate.Command {
 	units := events.Amounts{"usd_cents": []int64{500, 5000, 10_000, 20_000}[w.Pick(4)], "wires": int64(w.Pick(5))}
 	if w.Pick(3) == 0 {
 		units["effects"] = int64(1 + w.Pick(5))
 	}
 	switch w.Pick(8) {
 	case 6, 7:
-		cmd := w.OpenTask(Operator, w.briefTask(), "t", units, Producer)
+		cmd := w.OpenTask(Operator, w.shortLivedTaskID(), "t", units, Producer)
 		cmd.ExpiresAt = w.At.Add(3 * time.Minute)
 		return cmd
 	case 0, 1:
 		cmd := w.OpenTask([]aggregate.Caller{Producer, Operator}[w.Pick(2)], "child", "t", units, Producer)
-		cmd.Request.Exposure = events.Amounts{"usd_cents": w.amount() & events.MaxAmount}
+		cmd.Request.Exposure = events.Amounts{"usd_cents": w.pickAmount() & events.MaxAmount}
 		return cmd
 	case 2, 3:
 		return w.OpenTask(Producer, "grandchild", "child", units)
@@ -326,9 +326,9 @@ func (w *Walker) taskCommand() aggregate.Command {
 	return aggregate.CloseTask{Caller: w.pickOperator(), TaskID: closing[w.Pick(len(closing))], Reason: "enough"}
 }
 
-// collect returns a random Collect command. The caller is either the ledger itself, the operator
-// or, rarely, an unauthorized user.
-func (w *Walker) collect() aggregate.Command {
+// randomCollect returns a random Collect command. The caller is either the ledger itself, the
+// operator or, rarely, an unauthorized user.
+func (w *Walker) randomCollect() aggregate.Command {
 	cmd := aggregate.Collect{Limit: 1 + w.Pick(5)}
 	if w.Pick(2) == 0 {
 		cmd.Caller = w.pickOperator()
@@ -336,30 +336,30 @@ func (w *Walker) collect() aggregate.Command {
 	return cmd
 }
 
-// ledgerCommand returns a random internal or administrative command.
-func (w *Walker) ledgerCommand() aggregate.Command {
+// randomLedgerCommand returns a random internal or administrative command.
+func (w *Walker) randomLedgerCommand() aggregate.Command {
 	switch w.Pick(12) {
 	case 10:
-		return w.AddPasskey(Approver, phone)
+		return w.AddPasskey(Approver, approverPhone)
 	case 11:
 		if !w.Calm || w.Pick(4) == 0 {
-			return aggregate.RemovePasskey{User: Approver.Actor(), ID: phone.ID}
+			return aggregate.RemovePasskey{User: Approver.Actor(), ID: approverPhone.ID}
 		}
-		return w.AddPasskey(Approver, phone)
+		return w.AddPasskey(Approver, approverPhone)
 	case 9:
 		limits := w.State.Head().Limits
 		limits.PermitTTLMS = int64(300_000 + w.Pick(2))
 		return aggregate.ChangeLimits{Limits: limits, Replaces: int64(w.Pick(3))}
 	case 0:
 		if w.Pick(3) == 0 {
-			return w.open(w.State.Head().Limits)
+			return w.startIncarnation(w.State.Head().Limits)
 		}
 	case 1, 2:
 		if orphans := w.State.Orphans(); len(orphans) > 0 {
 			return aggregate.Orphaned{EffectID: orphans[w.Pick(len(orphans))]}
 		}
 	case 3, 8:
-		return w.collect()
+		return w.randomCollect()
 	case 4:
 		texts := []string{Policy, Policy, Policy, Policy + "\n", ApproveAll, DenyAll}
 		if w.Calm {
@@ -367,7 +367,7 @@ func (w *Walker) ledgerCommand() aggregate.Command {
 		}
 		return aggregate.ChangePolicy{Text: texts[w.Pick(len(texts))]}
 	case 5:
-		return aggregate.ChangeAccess{Users: w.users()}
+		return aggregate.ChangeAccess{Users: w.randomUsers()}
 	case 6:
 		return aggregate.RegisterOperation{Contract: Charge(int64(1 + w.Pick(2)))}
 	case 7:
@@ -375,12 +375,12 @@ func (w *Walker) ledgerCommand() aggregate.Command {
 			return aggregate.RetireOperation{Name: "charge", Version: int64(1 + w.Pick(2))}
 		}
 	}
-	return w.sweep()
+	return w.randomSweep()
 }
 
-// users returns the user list. Occasionally the producer is removed, given a new key or replaced by
-// a different user with the same name.
-func (w *Walker) users() []events.User {
+// randomUsers returns the user list. Occasionally the producer is removed, given a new key or
+// replaced by a different user with the same name.
+func (w *Walker) randomUsers() []events.User {
 	users := Users()
 	if w.Calm {
 		return users

@@ -47,7 +47,7 @@ func New() *World { return NewLimited(Limits) }
 // NewLimited is like [New], but uses the given limits.
 func NewLimited(l events.Limits) *World {
 	w := Empty()
-	w.must(w.open(l))
+	w.mustDo(w.startIncarnation(l))
 	return w.populate()
 }
 
@@ -58,7 +58,7 @@ func NewInFormat1() *World { return NewInFormat(1) }
 func NewInFormat(format int) *World {
 	w := Empty()
 	w.At += events.Instant(time.Millisecond)
-	opened := w.State.Branch().Decide(w.open(Limits), w.input(0)).Events[0]
+	opened := w.State.Branch().Decide(w.startIncarnation(Limits), w.nextInput(0)).Events[0]
 	data := opened.Data.(events.LedgerOpened)
 	if data.Format = format; format == 1 {
 		data.Format = 0 // log format 1 does not record a format number
@@ -75,32 +75,32 @@ func NewInFormat(format int) *World {
 // populate adds the default users, operations, policy and root task to a ledger that has just been
 // opened.
 func (w *World) populate() *World {
-	w.must(aggregate.ChangeAccess{Users: Users()})
+	w.mustDo(aggregate.ChangeAccess{Users: Users()})
 	for _, c := range Contracts() {
-		w.must(aggregate.RegisterOperation{Contract: c})
+		w.mustDo(aggregate.RegisterOperation{Contract: c})
 	}
-	w.must(aggregate.ChangePolicy{Text: Policy})
-	w.must(w.OpenTask(Operator, "t", "", events.Amounts{"usd_cents": 10_000, "wires": 20}, Producer, Other))
+	w.mustDo(aggregate.ChangePolicy{Text: Policy})
+	w.mustDo(w.OpenTask(Operator, "t", "", events.Amounts{"usd_cents": 10_000, "wires": 20}, Producer, Other))
 	return w
 }
 
-func (w *World) must(c aggregate.Command) {
+func (w *World) mustDo(c aggregate.Command) {
 	if d := w.Do(c); d.Refusal != nil {
 		panic(d.Refusal)
 	}
 }
 
-// open starts a new incarnation of the node and returns the command with which that incarnation
-// opens the ledger.
-func (w *World) open(l events.Limits) aggregate.OpenLedger {
+// startIncarnation starts a new incarnation of the node and returns the command with which that
+// incarnation opens the ledger.
+func (w *World) startIncarnation(l events.Limits) aggregate.OpenLedger {
 	w.incarnations++
-	w.Life = events.Incarnation(w.id(uint64(w.incarnations) << 40).String())
+	w.Life = events.Incarnation(w.newULID(uint64(w.incarnations) << 40).String())
 	return aggregate.OpenLedger{LedgerID: LedgerID, Writer: w.Life, Node: Node, Program: "rehearsal", Limits: l, Fingerprint: Fingerprint}
 }
 
 // Takeover starts the node's next incarnation and returns the command that makes that incarnation
 // the leader.
-func (w *World) Takeover() aggregate.Command { return w.open(w.State.Head().Limits) }
+func (w *World) Takeover() aggregate.Command { return w.startIncarnation(w.State.Head().Limits) }
 
 // Restart simulates a restart of the node.
 func (w *World) Restart() aggregate.Decision { return w.Do(w.Takeover()) }
@@ -119,9 +119,9 @@ func (w *World) Batch(commands ...aggregate.Command) []aggregate.Decision {
 	var decisions []aggregate.Decision
 	var encoded [][]byte
 	for _, c := range commands {
-		d := branch.Decide(c, w.input(len(entry.Events)))
+		d := branch.Decide(c, w.nextInput(len(entry.Events)))
 		if d.Credential != nil {
-			d = branch.Decide(WithCredential(c, aggregate.Credential{By: d.Credential.Digest, SHA256: credentialFingerprint}), w.input(len(entry.Events)))
+			d = branch.Decide(WithCredential(c, aggregate.Credential{By: d.Credential.Digest, SHA256: credentialFingerprint}), w.nextInput(len(entry.Events)))
 		}
 		entry.Events = append(entry.Events, d.Events...)
 		encoded = append(encoded, d.Encoded...)
@@ -157,13 +157,13 @@ func WithCredential(c aggregate.Command, bound aggregate.Credential) aggregate.C
 	}
 }
 
-// input returns the input for the next decision.
-func (w *World) input(index int) aggregate.Input {
+// nextInput returns the input for the next decision.
+func (w *World) nextInput(index int) aggregate.Input {
 	w.decided++
-	return aggregate.Input{At: w.At, ID: w.id(w.decided << 16), Seq: w.State.Seq() + 1, Index: index}
+	return aggregate.Input{At: w.At, ID: w.newULID(w.decided << 16), Seq: w.State.Seq() + 1, Index: index}
 }
 
-func (w *World) id(n uint64) ulid.ULID {
+func (w *World) newULID(n uint64) ulid.ULID {
 	var id ulid.ULID
 	_ = id.SetTime(uint64(w.At.Time().UnixMilli()))
 	binary.BigEndian.PutUint64(id[8:], n)

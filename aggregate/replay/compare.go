@@ -14,8 +14,8 @@ func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 	if refusal != nil {
 		return nil, refusal
 	}
-	was := from.show(part)
-	d := &wire.Difference{From: instance(was), To: instance(is)}
+	was := from.buildReplay(part)
+	d := &wire.Difference{From: newInstance(was), To: newInstance(is)}
 	if was.Policy != is.Policy {
 		d.Policy = &wire.Change[events.PolicyChanged]{Was: &was.Policy, Is: &is.Policy}
 	}
@@ -27,7 +27,7 @@ func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 	d.Runs = diffLists(was.Runs, is.Runs, func(r *wire.TenantRun) [2]string { return [2]string{string(r.Tenant), string(r.RunID)} },
 		func(r *wire.TenantRun) { r.Position = events.Position{} })
 	d.Effects = diffLists(derefAll(was.Effects), derefAll(is.Effects), func(x *wire.Effect) events.EffectID { return x.EffectID },
-		clearVolatile)
+		clearVolatileFields)
 	for i := range d.Effects {
 		if c := &d.Effects[i]; c.Is == nil { // the effect was garbage-collected
 			c.Is, _ = to.Named(c.Was.Tenant, c.Was.RunID, c.Was.CausalID)
@@ -36,9 +36,9 @@ func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 	return d, nil
 }
 
-// clearVolatile clears the fields that can change even when the effect itself has not changed: the
-// log position of the reply and the list of approvers.
-func clearVolatile(x *wire.Effect) {
+// clearVolatileFields clears the fields that can change even when the effect itself has not
+// changed: the log position of the reply and the list of approvers.
+func clearVolatileFields(x *wire.Effect) {
 	x.Position = events.Position{}
 	if x.Permit != nil {
 		permit := *x.Permit
@@ -47,7 +47,7 @@ func clearVolatile(x *wire.Effect) {
 	}
 }
 
-func instance(r *wire.Replay) wire.Instance {
+func newInstance(r *wire.Replay) wire.Instance {
 	return wire.Instance{Position: r.Position, Time: r.Time, Digest: r.Digest}
 }
 
@@ -64,7 +64,7 @@ func diffLists[T any, K comparable](was, is []T, key func(*T) K, blank func(*T))
 		k := key(&is[i])
 		old := before[k]
 		delete(before, k)
-		if old == nil || !equalIgnoring(*old, is[i], blank) {
+		if old == nil || !isEqualIgnoringFields(*old, is[i], blank) {
 			out = append(out, wire.Change[T]{Was: old, Is: &is[i]})
 		}
 	}
@@ -76,7 +76,7 @@ func diffLists[T any, K comparable](was, is []T, key func(*T) K, blank func(*T))
 	return out
 }
 
-func equalIgnoring[T any](a, b T, blank func(*T)) bool {
+func isEqualIgnoringFields[T any](a, b T, blank func(*T)) bool {
 	if blank != nil {
 		blank(&a)
 		blank(&b)

@@ -36,7 +36,7 @@ type Fold struct {
 func New(points ...Point) *Fold {
 	f := &Fold{state: aggregate.New(), points: points, moments: make([]Moment, len(points)), remaining: len(points)}
 	for i, p := range points {
-		if p.kind == position && p.seq == 0 {
+		if p.kind == pointAtPosition && p.seq == 0 {
 			f.captureMoment(i)
 		}
 	}
@@ -58,7 +58,7 @@ func (f *Fold) Entry(e *events.Stored) error {
 			f.state.Seal(e.Seq, e.SHA256, e.Time)
 		}
 		for i, p := range f.points {
-			if m, reached := p.eventsUpTo(e); reached && m == n && f.moments[i].State == nil {
+			if m, reached := p.countEventsBefore(e); reached && m == n && f.moments[i].State == nil {
 				f.captureMoment(i)
 			}
 		}
@@ -92,7 +92,7 @@ func (f *Fold) finishEntry() error {
 // checkPointsInRange fails if a point refers to an event beyond the end of e.
 func (f *Fold) checkPointsInRange(e *events.Stored) error {
 	for i, p := range f.points {
-		if _, reached := p.eventsUpTo(e); reached && f.moments[i].State == nil {
+		if _, reached := p.countEventsBefore(e); reached && f.moments[i].State == nil {
 			return &BeyondError{fmt.Sprintf("position %s does not exist, because entry %d ends with event %d.%d", p, e.Seq, e.Seq, len(e.Events)-1)}
 		}
 	}
@@ -106,7 +106,7 @@ func (b *BeyondError) Error() string { return b.text }
 
 func (f *Fold) captureMoment(i int) {
 	m := Moment{State: f.state.Branch(), Time: f.time}
-	if p := f.points[i]; p.kind == instant {
+	if p := f.points[i]; p.kind == pointAtTime {
 		m.Time = p.at
 	}
 	f.moments[i] = m
@@ -118,7 +118,7 @@ func (f *Fold) captureMoment(i int) {
 // position was not reached.
 func (f *Fold) Moments() ([]Moment, error) {
 	for i, p := range f.points {
-		if f.moments[i].State == nil && p.kind == position {
+		if f.moments[i].State == nil && p.kind == pointAtPosition {
 			return nil, &BeyondError{fmt.Sprintf("position %s does not exist, because the log ends at %s", p, f.state.Head().Last)}
 		}
 	}

@@ -21,22 +21,22 @@ type Point struct {
 type pointKind int
 
 const (
-	end pointKind = iota
-	position
-	instant
+	pointAtEnd pointKind = iota
+	pointAtPosition
+	pointAtTime
 )
 
 const wholeEntry = -1
 
 // At returns the point just after the event at position p.
-func At(p events.Position) Point { return Point{kind: position, seq: p.Seq, index: p.Index} }
+func At(p events.Position) Point { return Point{kind: pointAtPosition, seq: p.Seq, index: p.Index} }
 
 // Behind returns the point just after the last event of entry `seq`. Behind(0) is the point before
 // the first entry.
-func Behind(seq uint64) Point { return Point{kind: position, seq: seq, index: wholeEntry} }
+func Behind(seq uint64) Point { return Point{kind: pointAtPosition, seq: seq, index: wholeEntry} }
 
 // AsOf returns the point just after the last entry that was written at or before the given time.
-func AsOf(at events.Instant) Point { return Point{kind: instant, at: at} }
+func AsOf(at events.Instant) Point { return Point{kind: pointAtTime, at: at} }
 
 // ParsePoint parses a point. The text can be an entry number ("SEQ"), which includes that whole
 // entry, an event position ("SEQ.INDEX"), a date, or an RFC 3339 time. The empty string means the
@@ -60,9 +60,9 @@ func ParsePoint(text string) (Point, error) {
 
 func (p Point) String() string {
 	switch {
-	case p.kind == instant:
+	case p.kind == pointAtTime:
 		return p.at.String()
-	case p.kind == end:
+	case p.kind == pointAtEnd:
 		return "the end"
 	case p.index == wholeEntry:
 		return fmt.Sprint(p.seq)
@@ -78,25 +78,25 @@ func (p Point) Entry() uint64 { return p.seq }
 // and 1 if the entry is after the point. It always returns -1 if the point is the end of the log.
 func (p Point) Compare(e *events.Stored) int {
 	switch p.kind {
-	case instant:
+	case pointAtTime:
 		return cmp.Compare(e.Time, p.at)
-	case position:
+	case pointAtPosition:
 		return cmp.Compare(e.Seq, p.seq)
 	}
 	return -1
 }
 
-// eventsUpTo returns the number of events in e that precede the point, and reports whether the
-// point is reached after those events.
-func (p Point) eventsUpTo(e *events.Stored) (n int, reached bool) {
+// countEventsBefore returns the number of events in e that precede the point, and reports whether
+// the point is reached after those events.
+func (p Point) countEventsBefore(e *events.Stored) (n int, reached bool) {
 	all := len(e.Events)
 	switch {
-	case p.kind == instant:
+	case p.kind == pointAtTime:
 		if e.Time > p.at {
 			return 0, true
 		}
 		return all, false
-	case p.kind == end || e.Seq < p.seq:
+	case p.kind == pointAtEnd || e.Seq < p.seq:
 		return all, false
 	case e.Seq > p.seq:
 		return 0, true

@@ -17,8 +17,8 @@ import (
 
 const chargePayload = `{"account":"a","amount":100}`
 
-// randomWorld returns a simulated ledger that has run the given number of random steps.
-func randomWorld(steps int) *rehearsal.World {
+// newRandomWorld returns a simulated ledger that has run the given number of random steps.
+func newRandomWorld(steps int) *rehearsal.World {
 	random := rand.New(rand.NewPCG(1, 2))
 	w := &rehearsal.Walker{World: rehearsal.New(), Pick: random.IntN, Calm: true}
 	for range steps {
@@ -27,8 +27,9 @@ func randomWorld(steps int) *rehearsal.World {
 	return w.World
 }
 
-// fold replays the entries until every point has been reached, and returns the state at each point.
-func fold(t *testing.T, entries []events.Stored, points ...replay.Point) ([]replay.Moment, error) {
+// foldEntries replays the entries until every point has been reached, and returns the state at each
+// point.
+func foldEntries(t *testing.T, entries []events.Stored, points ...replay.Point) ([]replay.Moment, error) {
 	t.Helper()
 	f := replay.New(points...)
 	for i := range entries {
@@ -44,7 +45,7 @@ func fold(t *testing.T, entries []events.Stored, points ...replay.Point) ([]repl
 
 func mustFold(t *testing.T, entries []events.Stored, points ...replay.Point) []replay.Moment {
 	t.Helper()
-	m, err := fold(t, entries, points...)
+	m, err := foldEntries(t, entries, points...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +55,7 @@ func mustFold(t *testing.T, entries []events.Stored, points ...replay.Point) []r
 // The state that is captured after an event equals the fold of all events up to and including that
 // event, even when many points are captured in a single pass (invariants R1 and R3).
 func TestStateMatchesFoldAtEveryPosition(t *testing.T) {
-	w := randomWorld(150)
+	w := newRandomWorld(150)
 	var points []replay.Point
 	var want []events.Digest
 	s := aggregate.New()
@@ -78,8 +79,8 @@ func TestStateMatchesFoldAtEveryPosition(t *testing.T) {
 	}
 }
 
-func TestPoints(t *testing.T) {
-	w := randomWorld(30)
+func TestParsedPointsResolveToExpectedEntries(t *testing.T) {
+	w := newRandomWorld(30)
 	last := w.Entries[len(w.Entries)-1]
 	third := w.Entries[2]
 	for text, want := range map[string]uint64{
@@ -108,18 +109,18 @@ func TestPoints(t *testing.T) {
 	}
 	for _, p := range []replay.Point{replay.Behind(last.Seq + 1), replay.At(events.Position{Seq: last.Seq + 1}), replay.At(events.Position{Seq: 3, Index: 99})} {
 		var beyond *replay.BeyondError
-		if _, err := fold(t, w.Entries, p); !errors.As(err, &beyond) {
+		if _, err := foldEntries(t, w.Entries, p); !errors.As(err, &beyond) {
 			t.Errorf("%s: %v", p, err)
 		}
 	}
-	if _, err := fold(t, w.Entries[1:], replay.Point{}); err == nil {
+	if _, err := foldEntries(t, w.Entries[1:], replay.Point{}); err == nil {
 		t.Error("a log without its first entry was folded")
 	}
 }
 
 // Show returns the same data that the ledger itself returned at that point in the log, and a
 // [replay.Part] narrows down the result.
-func TestShow(t *testing.T) {
+func TestShowReturnsFilteredPastState(t *testing.T) {
 	w := rehearsal.New()
 	p := rehearsal.Producer
 	w.Do(w.OpenTask(p, "child", "t", events.Amounts{"usd_cents": 500}))
@@ -174,7 +175,7 @@ func TestShow(t *testing.T) {
 	}
 }
 
-func TestCompare(t *testing.T) {
+func TestCompareReportsChangesBetweenPoints(t *testing.T) {
 	w := rehearsal.New()
 	p := rehearsal.Producer
 	brief := w.OpenTask(rehearsal.Operator, "brief", "", events.Amounts{"usd_cents": 500}, p)
@@ -263,7 +264,7 @@ func TestTrialReplacesOnlyPolicy(t *testing.T) {
 		t.Errorf("denied: %+v", r)
 	}
 	// For the original policy, the trial reports the same decisions as the log.
-	random := randomWorld(400)
+	random := newRandomWorld(400)
 	judged := try(random, rehearsal.DenyAll, replay.Part{})
 	denied := judged.Judged - int64(len(judged.Otherwise))
 	for _, o := range judged.Otherwise {
@@ -277,7 +278,7 @@ func TestTrialReplacesOnlyPolicy(t *testing.T) {
 	}
 	for _, e := range random.Entries {
 		for _, ev := range e.Events {
-			if d, ok := ev.Data.(events.Refused); ok && d.Reason == events.ReasonPolicyDenied && isPreparedIn(e.Events, ev.EffectID) {
+			if d, ok := ev.Data.(events.Refused); ok && d.Reason == events.ReasonPolicyDenied && hasPreparedEvent(e.Events, ev.EffectID) {
 				denied--
 			}
 		}
@@ -287,7 +288,7 @@ func TestTrialReplacesOnlyPolicy(t *testing.T) {
 	}
 }
 
-// isPreparedIn reports whether `all` contains a `prepared` event for the given effect.
-func isPreparedIn(all []events.Event, id events.EffectID) bool {
+// hasPreparedEvent reports whether `all` contains a `prepared` event for the given effect.
+func hasPreparedEvent(all []events.Event, id events.EffectID) bool {
 	return slices.ContainsFunc(all, func(ev events.Event) bool { return ev.Type == events.TypePrepared && ev.EffectID == id })
 }

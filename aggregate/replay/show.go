@@ -12,7 +12,7 @@ import (
 // Show returns the ledger's contents as of m, in the same format as the API replies. It fails if
 // the filter specifies an effect or task that did not exist at that point.
 func (m Moment) Show(part Part) (*wire.Replay, *wire.Error) {
-	out := m.show(part)
+	out := m.buildReplay(part)
 	switch {
 	case part.Effect != "" && len(out.Effects) == 0:
 		return nil, wire.NoSuchEffect()
@@ -22,12 +22,12 @@ func (m Moment) Show(part Part) (*wire.Replay, *wire.Error) {
 	return out, nil
 }
 
-func (m Moment) show(part Part) *wire.Replay {
+func (m Moment) buildReplay(part Part) *wire.Replay {
 	s, head := m.State, m.State.Head()
 	out := &wire.Replay{
 		LedgerID: head.LedgerID, StoreFingerprint: head.Fingerprint, Position: head.Last, Time: m.Time, Digest: s.Digest(),
 		EffectRecords: int64(s.EffectCount()), LiveBytes: head.LiveBytes, Limits: head.Limits, States: map[wire.State]int64{},
-		Effects: m.effects(part),
+		Effects: m.filterEffects(part),
 	}
 	out.Policy.Policy, out.Policy.PolicySHA256, out.Policy.Revision = s.Policy()
 	for _, u := range s.Users() {
@@ -50,7 +50,7 @@ func (m Moment) show(part Part) *wire.Replay {
 	for _, x := range out.Effects {
 		out.States[x.State]++
 	}
-	out.Runs = m.runs(part, out.Effects)
+	out.Runs = m.filterRuns(part, out.Effects)
 	return out
 }
 
@@ -70,10 +70,10 @@ func (m Moment) Tasks(tenant events.Tenant, under events.TaskID) (*wire.List[*wi
 	return out, nil
 }
 
-// effects returns the effects that match the filter, newest first. If the filter specifies an
+// filterEffects returns the effects that match the filter, newest first. If the filter specifies an
 // effect that has been garbage-collected, it returns the summary record that the ledger retains for
 // that effect.
-func (m Moment) effects(part Part) []*wire.Effect {
+func (m Moment) filterEffects(part Part) []*wire.Effect {
 	var out []*wire.Effect
 	m.State.EachEffect(func(e *aggregate.Effect) bool {
 		if part.includesEffect(m.State, e) {
@@ -92,9 +92,9 @@ func (m Moment) effects(part Part) []*wire.Effect {
 	return out
 }
 
-// runs returns the runs that match the filter. If the filter specifies a task or an effect, only
-// the runs of the given effects are returned.
-func (m Moment) runs(part Part, effects []*wire.Effect) []wire.TenantRun {
+// filterRuns returns the runs that match the filter. If the filter specifies a task or an effect,
+// only the runs of the given effects are returned.
+func (m Moment) filterRuns(part Part, effects []*wire.Effect) []wire.TenantRun {
 	type name struct {
 		tenant events.Tenant
 		run    events.RunID
@@ -159,7 +159,7 @@ func (m Moment) Find(tenant events.Tenant, r wire.GetRequest) (*wire.Effect, *wi
 // A limit of 0 means no limit.
 func (m Moment) List(part Part, cursor events.EffectID, limit int) *wire.List[*wire.Effect] {
 	out := &wire.List[*wire.Effect]{Position: m.Position()}
-	for _, x := range m.effects(part) {
+	for _, x := range m.filterEffects(part) {
 		if cursor != "" && x.EffectID >= cursor {
 			continue
 		}

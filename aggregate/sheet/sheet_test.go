@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func reportOf(tasks ...events.TaskID) []byte {
+func buildReportCSV(tasks ...events.TaskID) []byte {
 	r := wire.Report{Units: map[events.Unit]wire.Currency{"usd_cents": {Code: "USD", Exponent: 2}}}
 	for _, task := range tasks {
 		r.Items = append(r.Items, wire.ReportRow{Day: "2026-01-31", TaskID: task, Spending: wire.Spending{Unit: "usd_cents", Count: 2, Spent: 125005, Held: 7}})
@@ -24,13 +24,13 @@ func reportOf(tasks ...events.TaskID) []byte {
 
 // A report is encoded as CSV with exact amounts, and it starts with a byte order mark if it
 // contains non-ASCII text (invariants S2 and S3).
-func TestReport(t *testing.T) {
+func TestReportIsEncodedAsCSV(t *testing.T) {
 	const want = "day,task,parent,unit,count,spent,held,unknown,currency,spent_decimal,held_decimal,unknown_decimal\r\n" +
 		`2026-01-31,"shop",,"usd_cents",2,125005,7,0,"USD",1250.05,0.07,0.00` + "\r\n"
-	if got := string(reportOf("shop")); got != want {
+	if got := string(buildReportCSV("shop")); got != want {
 		t.Errorf("got\n%s", got)
 	}
-	if got := string(reportOf("café")); got != "\ufeff"+strings.Replace(want, "shop", "café", 1) {
+	if got := string(buildReportCSV("café")); got != "\ufeff"+strings.Replace(want, "shop", "café", 1) {
 		t.Errorf("got\n%q", got)
 	}
 }
@@ -42,14 +42,14 @@ func TestTextCellsAreNotInterpreted(t *testing.T) {
 		"=1+1": "'=1+1", "+1": "'+1", "-1": "'-1", "@SUM(A1)": "'@SUM(A1)", " =1": "' =1", "＝1": "'＝1", "\t=1": `'\u0009=1`,
 		`a",=1+1,"b`: `a",=1+1,"b`, "a\n=1": `a\u000a=1`, "\x1b[2J": `\u001b[2J`, "a=1": "a=1", "日本語": "日本語",
 	} {
-		rows, err := csv.NewReader(bytes.NewReader(reportOf(text))).ReadAll()
+		rows, err := csv.NewReader(bytes.NewReader(buildReportCSV(text))).ReadAll()
 		if err != nil || len(rows) != 2 || rows[1][1] != want {
 			t.Errorf("%q: got %q, %v", text, rows, err)
 		}
 	}
 }
 
-func TestEffects(t *testing.T) {
+func TestEffectsExportHasColumnsPerUnit(t *testing.T) {
 	var e Effects
 	reservation := []events.ReservationLine{{TaskID: "a", Unit: "effects", Amount: 1}, {TaskID: "a", Unit: "yen", Amount: 9}, {TaskID: "top", Unit: "yen", Amount: 9}}
 	e.Add(&wire.Effect{EffectID: "E1", State: wire.StateUnknown, Unknown: &wire.Unknown{Reason: events.ReasonTimeout}, TaskID: "a", Reservation: reservation})
@@ -68,7 +68,7 @@ func TestEffects(t *testing.T) {
 // characters (invariants S1 and S3). The import treats both commas and semicolons as separators.
 // The test specifies UTF-8 explicitly, because LibreOffice detects the encoding only in its
 // interactive import dialog.
-func TestLibreOffice(t *testing.T) {
+func TestLibreOfficeImportsReportSafely(t *testing.T) {
 	tiertest.Soak(t)
 	program, err := exec.LookPath("soffice")
 	if err != nil {
@@ -76,7 +76,7 @@ func TestLibreOffice(t *testing.T) {
 	}
 	dir := t.TempDir()
 	// As a control, append an unescaped formula to prove that the import does evaluate formulas.
-	text := append(reportOf("=1+1", "Zürich 日本語", "a;=2+2"), "=3+3\r\n"...)
+	text := append(buildReportCSV("=1+1", "Zürich 日本語", "a;=2+2"), "=3+3\r\n"...)
 	if err := os.WriteFile(filepath.Join(dir, "report.csv"), text, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 func Event(ev *events.Event) string {
 	switch d := ev.Data.(type) {
 	case events.Prepared:
-		return string(ev.Operation) + " → " + d.Binding.Resource + describeMaxCost(d.Binding.MaxCost) + describeRequired(d.Require) + describeRetry(d.Binding.Retry)
+		return string(ev.Operation) + " → " + d.Binding.Resource + describeMaxCost(d.Binding.MaxCost) + describeRequiredGuarantees(d.Require) + describeRetry(d.Binding.Retry)
 	case events.Permitted:
 		return describeAuthorization(d.Permit.Authorization) + describeDuplicate(d.Permit.Authorization.Lifts.OrZero())
 	case events.Approved:
@@ -90,7 +90,7 @@ func describeLedgerEvent(ev *events.Event) string {
 	case events.TokenRemoved:
 		return joinNonEmpty(string(d.User), d.ID)
 	case events.TaskOpened:
-		return joinNonEmpty(Amounts(d.Budgets), describeLimits(d.Limits)) + describeRequired(d.Require)
+		return joinNonEmpty(Amounts(d.Budgets), describeLimits(d.Limits)) + describeRequiredGuarantees(d.Require)
 	case events.TaskAmended:
 		return describeAmendment(d)
 	case events.TaskClosed:
@@ -131,7 +131,7 @@ func describeDuplicate(l events.Lifts) string {
 	return ", as a duplicate of " + string(l.DuplicateOf)
 }
 
-func describeRequired(all []events.Guarantee) string {
+func describeRequiredGuarantees(all []events.Guarantee) string {
 	if len(all) == 0 {
 		return ""
 	}

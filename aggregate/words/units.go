@@ -47,7 +47,7 @@ func (u Units) Format(unit events.Unit, n int64) string {
 	c, known := u.Currency(unit)
 	if !known {
 		if n == 1 {
-			return "1 " + singular(string(unit))
+			return "1 " + singularize(string(unit))
 		}
 		return Number(n) + " " + string(unit)
 	}
@@ -98,9 +98,9 @@ func (u Units) Parse(unit events.Unit, text string) (int64, error) {
 // "emails" or "notes".
 var regularPlural = regexp.MustCompile(`[aeiou][a-z]*([^aeiosu_]|[^hisxz_]e)s$`)
 
-// singular returns the singular form of a regular plural noun. Any other name is returned
+// singularize returns the singular form of a regular plural noun. Any other name is returned
 // unchanged.
-func singular(name string) string {
+func singularize(name string) string {
 	if regularPlural.MatchString(name) {
 		return name[:len(name)-1]
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-var units = words.Units{"yen": {Code: "JPY"}, "fils": {Code: "KWD", Exponent: 3}, "eur_cents": {Code: "EUR", Exponent: 4}}
+var testUnits = words.Units{"yen": {Code: "JPY"}, "fils": {Code: "KWD", Exponent: 3}, "eur_cents": {Code: "EUR", Exponent: 4}}
 
 func TestFormatAmount(t *testing.T) {
 	for _, c := range []struct {
@@ -35,7 +35,7 @@ func TestFormatAmount(t *testing.T) {
 		{"status", 1, "1 status"},
 		{"queries", 1, "1 queries"},
 	} {
-		if got := units.Format(c.unit, c.n); got != c.want {
+		if got := testUnits.Format(c.unit, c.n); got != c.want {
 			t.Errorf("Format(%s, %d) = %q, want %q", c.unit, c.n, got, c.want)
 		}
 	}
@@ -44,16 +44,16 @@ func TestFormatAmount(t *testing.T) {
 func TestParseAmount(t *testing.T) {
 	for _, unit := range []events.Unit{"usd_cents", "yen", "fils", "emails"} {
 		for _, n := range []int64{0, 1, 99, 1000, events.MaxAmount} {
-			if got, err := units.Parse(unit, units.Decimal(unit, n)); got != n || err != nil {
+			if got, err := testUnits.Parse(unit, testUnits.Decimal(unit, n)); got != n || err != nil {
 				t.Errorf("%d %s parses as %d, %v", n, unit, got, err)
 			}
 		}
 	}
-	if n, err := units.Parse("usd_cents", " 12.5 "); n != 1250 || err != nil {
+	if n, err := testUnits.Parse("usd_cents", " 12.5 "); n != 1250 || err != nil {
 		t.Errorf("12.5 parses as %d, %v", n, err)
 	}
 	for _, text := range []string{"", "-1", "1,000", "1.000", "1e3", ".5", "99999999999999999", "99999999999999999999"} {
-		if n, err := units.Parse("usd_cents", text); err == nil {
+		if n, err := testUnits.Parse("usd_cents", text); err == nil {
 			t.Errorf("%q parses as %d", text, n)
 		}
 	}

@@ -30,7 +30,7 @@ func (c *admitCmd) Validate() error {
 // Run implements the command.
 func (c *admitCmd) Run(e *env) error {
 	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
-		r, err := c.request(ctx, l)
+		r, err := c.buildRequest(ctx, l)
 		if err != nil {
 			return err
 		}
@@ -39,8 +39,8 @@ func (c *admitCmd) Run(e *env) error {
 	})
 }
 
-// request builds the admit request. Any values that the user omitted are read from the ledger.
-func (c *admitCmd) request(ctx context.Context, l *client.Client) (wire.AdmitRequest, error) {
+// buildRequest builds the admit request. Any values that the user omitted are read from the ledger.
+func (c *admitCmd) buildRequest(ctx context.Context, l *client.Client) (wire.AdmitRequest, error) {
 	if c.Effect == "" || c.BindingDigest == "" || c.RunID == "" || c.CausalID == "" {
 		ref := wire.GetRequest{EffectID: events.EffectID(c.Effect)}
 		if c.Effect == "" {
@@ -53,5 +53,5 @@ func (c *admitCmd) request(ctx context.Context, l *client.Client) (wire.AdmitReq
 		c.Effect, c.BindingDigest = string(stored.EffectID), cmp.Or(c.BindingDigest, string(stored.BindingDigest))
 		c.RunID, c.CausalID = cmp.Or(c.RunID, string(stored.RunID)), cmp.Or(c.CausalID, string(stored.CausalID))
 	}
-	return wire.AdmitRequest{EffectID: events.EffectID(c.Effect), BindingDigest: events.Digest(c.BindingDigest), SealedContext: c.sealed()}, nil
+	return wire.AdmitRequest{EffectID: events.EffectID(c.Effect), BindingDigest: events.Digest(c.BindingDigest), SealedContext: c.sealedContext()}, nil
 }

@@ -20,21 +20,21 @@ import (
 // When a node's clock jumps by two hours, the clock alert fires. Once the new time has been
 // confirmed, the alerts for effects that have been unknown or pending for too long fire. At each
 // stage, `ledger status`, `doctor` and /readyz report the same problems as the alerts.
-func TestClockAndAgeAlerts(t *testing.T) {
+func TestClockJumpFiresClockAndAgeAlerts(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
-	edit(t, filepath.Join(dir, "operations", "charge.yaml"), func(text string) string { return strings.Replace(text, "expires: 10m", "expires: 48h", 1) })
-	edit(t, filepath.Join(dir, "policy.cedar"), func(text string) string {
+	editFile(t, filepath.Join(dir, "operations", "charge.yaml"), func(text string) string { return strings.Replace(text, "expires: 10m", "expires: 48h", 1) })
+	editFile(t, filepath.Join(dir, "policy.cedar"), func(text string) string {
 		return text + `
 permit (principal in Role::"producer", action == Action::"request_approval", resource);
 @id("large") forbid (principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 1000 };
 `
 	})
 	var clock *wallClock
-	node := startWith(t, exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
-		if clock, err = startWithClock(c); errors.Is(err, errNoClock) {
+	node := startWithLauncher(t, exec.Command(effectdBinaryPath(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
+		if clock, err = startWithClock(c); errors.Is(err, errCannotSetClock) {
 			t.Skip(err)
 		}
 		return err
@@ -43,7 +43,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	if err := json.Unmarshal([]byte(node.first), &ready); err != nil {
 		t.Fatal(err)
 	}
-	rules, err := monitoring.ReadFile("monitoring/alerts.yaml")
+	rules, err := monitoringFiles.ReadFile("monitoring/alerts.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,7 +32,7 @@ func issueToken(t *testing.T, dir, user string) issuedToken {
 func TestCommandsOverHTTP(t *testing.T) {
 	t.Parallel()
 	var node *backgroundCmd
-	dir, service := agentLedgerOn(t, func(t *testing.T, dir string, _ ...string) *backgroundCmd {
+	dir, service := startAgentLedgerUsing(t, func(t *testing.T, dir string, _ ...string) *backgroundCmd {
 		node = serve(t, dir, "--api", "127.0.0.1:0", "--verbose")
 		return node
 	})
@@ -46,8 +46,8 @@ func TestCommandsOverHTTP(t *testing.T) {
 
 	stdin, requests := io.Pipe()
 	responses, stdout := io.Pipe()
-	remote.background(t, stdin, stdout, "mcp", "--task", "bills")
-	connectAgentWith(t, &sdk.IOTransport{Reader: responses, Writer: requests}).pay(t, "rent", "anna", 5)
+	remote.startInBackground(t, stdin, stdout, "mcp", "--task", "bills")
+	connectAgentOverTransport(t, &sdk.IOTransport{Reader: responses, Writer: requests}).pay(t, "rent", "anna", 5)
 	connectAgent(t, dir).pay(t, "rent", "anna", 5)
 	wantCharged(t, service, "anna", 1)
 
@@ -64,7 +64,7 @@ func TestCommandsOverHTTP(t *testing.T) {
 
 	// A token is not enough to approve an effect, because an approval must be signed.
 	approver := issueToken(t, dir, "approver")
-	writeFileIn(t, remote.dir, "token", approver.Token+"\n")
+	writeFileInDir(t, remote.dir, "token", approver.Token+"\n")
 	waiting := decodeJSON[wire.Effect](t, remote.run(t, "prepare", "--json", "-t", "bills", "-o", "charge", `{"account":"cleo","amount":1500}`).want(t, 0))
 	approve := []string{"approve", string(waiting.EffectID), "--yes", "--api-token-file", "token"}
 	remote.run(t, approve...).want(t, 1).wantStderr(t, "a token cannot sign", "--nkey")
@@ -72,11 +72,11 @@ func TestCommandsOverHTTP(t *testing.T) {
 
 	// A token can be revoked even if another configuration file is invalid.
 	effectd(t, "user", "remove-token", "producer", approver.ID, "--data", dir).want(t, 1).wantStderr(t, "has no token")
-	writeFileIn(t, dir, "policy.cedar", "invalid")
+	writeFileInDir(t, dir, "policy.cedar", "invalid")
 	effectd(t, "user", "remove-token", "producer", producer.ID, "--data", dir).want(t, 0)
 	remote.run(t, "list").want(t, 1).wantStderr(t, "unauthenticated", "effectd user token")
 
-	node.signal(t, syscall.SIGTERM)
+	node.signalAndWait(t, syscall.SIGTERM)
 	remote.run(t, "list").want(t, 4).wantStderr(t, "api_url")
 	secret := []byte(producer.Token[strings.LastIndexByte(producer.Token, '.'):])
 	if log := node.errs.String(); !strings.Contains(log, producer.ID) || strings.Contains(log, string(secret)) {
@@ -92,11 +92,11 @@ func TestCommandsOverHTTP(t *testing.T) {
 
 // Tokens can be issued and revoked while the node is stopped. On a non-loopback address, the API is
 // served with the node's certificate.
-func TestTokensOfStoppedNode(t *testing.T) {
+func TestTokensCanBeManagedWhileNodeIsStopped(t *testing.T) {
 	t.Parallel()
-	dir, ca := ledgerDir(t), certtest.New(t)
+	dir, ca := newLedgerDir(t), certtest.New(t)
 	ca.Issue(t, dir, "ledger.test", time.Now().Add(30*24*time.Hour))
-	writeFileIn(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
+	writeFileInDir(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	effectd(t, "user", "token", "nobody", "--data", dir).want(t, 1).wantStderr(t, "user list")
 	effectd(t, "user", "token", "operator", "--expires", "2001-01-01", "--data", dir).want(t, 2)
 	kept, revoked := issueToken(t, dir, "operator"), issueToken(t, dir, "operator")

@@ -13,9 +13,9 @@ import (
 )
 
 // Charges above USD 10.00 wait until an approver signs a decision on the command line.
-func TestApprovals(t *testing.T) {
+func TestLargeChargesWaitForSignedApproval(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
 	file := filepath.Join(dir, "policy.cedar")
 	text, err := os.ReadFile(file)
@@ -52,7 +52,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 
 	// Nothing is signed unless the user answers yes.
 	for _, answer := range []string{"\n", "no\n", "yesterday\n"} {
-		r := effectdWith(t, answer, "approve", string(first.EffectID), "--data", dir).want(t, 1).wantStderr(t, "alice", "maximum cost", "usd_cents 1500", "signed by", "Sign this?", "nothing was signed", "--yes")
+		r := effectdWithStdin(t, answer, "approve", string(first.EffectID), "--data", dir).want(t, 1).wantStderr(t, "alice", "maximum cost", "usd_cents 1500", "signed by", "Sign this?", "nothing was signed", "--yes")
 		if r.out != "" {
 			t.Error(r.out)
 		}
@@ -61,7 +61,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	if len(pending()) != 1 {
 		t.Fatal("the effect is no longer pending")
 	}
-	r := effectdWith(t, "y\n", "approve", string(first.EffectID), "--data", dir).want(t, 0).wantStderr(t, "approve", "reason", "more than 10.00")
+	r := effectdWithStdin(t, "y\n", "approve", string(first.EffectID), "--data", dir).want(t, 0).wantStderr(t, "approve", "reason", "more than 10.00")
 	if !containsInOrder(r.out, "permit", "by main/approver", "receipt") {
 		t.Error(r.out)
 	}
@@ -74,7 +74,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	}
 
 	second := ask("2", `{"account":"bob","amount":2000}`)
-	if r := effectdWith(t, "no\n", "deny", string(second.EffectID), "--data", dir).want(t, 1).wantStderr(t, "deny", "maximum cost"); strings.Contains(r.err, "budget") {
+	if r := effectdWithStdin(t, "no\n", "deny", string(second.EffectID), "--data", dir).want(t, 1).wantStderr(t, "deny", "maximum cost"); strings.Contains(r.err, "budget") {
 		t.Errorf("the prompt for a denial shows the budget: %s", r.err)
 	}
 	if e := decodeJSON[wire.Effect](t, do("deny", "--json", "-y", "--run-id", "r", "--causal-id", "2", "--reason", "the wrong account").want(t, 0)); e.Detail != "the wrong account" || e.EffectID != second.EffectID || e.State != wire.StateRefused || e.Reason != events.ReasonApprovalDenied {
@@ -88,7 +88,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	// processed.
 	several := []string{string(ask("6", `{"account":"frank","amount":1100}`).EffectID), string(first.EffectID), string(ask("7", `{"account":"grace","amount":1200}`).EffectID)}
 	deny := append([]string{"deny", "--data", dir, "--reason", "closed"}, several...)
-	if r := effectdWith(t, "y\n", deny...).want(t, 1).wantStderr(t, "frank", "grace", "illegal_transition"); strings.Count(r.err, "Sign this?") != 1 || strings.Count(r.out, "closed") != 2 {
+	if r := effectdWithStdin(t, "y\n", deny...).want(t, 1).wantStderr(t, "frank", "grace", "illegal_transition"); strings.Count(r.err, "Sign this?") != 1 || strings.Count(r.out, "closed") != 2 {
 		t.Errorf("%s\n%s", r.out, r.err)
 	}
 	if r := do(append(deny, "--yes", "--json")...).want(t, 1); strings.Count(r.out, `"repeat":true`) != 2 {
@@ -126,7 +126,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 		t.Errorf("bob is charged %d times", n)
 	}
 	do("verify").want(t, 0)
-	if code := node.signal(t, 15); code != 0 {
+	if code := node.signalAndWait(t, 15); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 }

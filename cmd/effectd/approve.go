@@ -49,7 +49,7 @@ type approvalOffer struct {
 // decide shows the statement for each selected effect and prompts once for confirmation. It then
 // signs and sends each decision separately.
 func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pending) string, send sendFunc) error {
-	return f.callAs(e, events.RoleApprover, func(who connect.Identity, l *client.Client) error {
+	return f.callWithIdentity(e, events.RoleApprover, func(who connect.Identity, l *client.Client) error {
 		refs := []effectRef{f.effectRef}
 		for _, id := range f.More {
 			refs = append(refs, effectRef{Effect: id})
@@ -86,7 +86,7 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 // fetchOffer fetches the pending effect and the statement that the approver must sign. It returns a
 // nil offer if the same decision has already been recorded.
 func (ref *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor, decision string, text func(wire.Pending) string) (*approvalOffer, error) {
-	id, err := ref.id(e.ctx, l)
+	id, err := ref.resolveID(e.ctx, l)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func (ref *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor
 		return nil, err
 	}
 	if len(list.Pending) == 0 || list.Pending[0].EffectID != id {
-		return nil, e.reportDecided(l, id, decision)
+		return nil, e.reportAlreadyDecided(l, id, decision)
 	}
 	s, err := policy.ParseStatement(text(list.Pending[0]))
 	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver || !matchesShownDuplicate(s.Lifts.OrZero(), &list.Pending[0]) {
@@ -125,9 +125,9 @@ func (e *env) reportErrors(errs []error) error {
 	}
 	worst := 0
 	for _, err := range errs {
-		worst = max(worst, e.fail(err))
+		worst = max(worst, e.reportError(err))
 	}
-	return exit(worst)
+	return exitStatus(worst)
 }
 
 // confirm prints the statement to standard error (invariant M3) and prompts for confirmation,
@@ -213,9 +213,9 @@ func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time
 	p.field("signed by", string(s.Approver))
 }
 
-// reportDecided handles an attempt to approve or deny an effect that is not pending. It succeeds if
-// the same decision has already been recorded, and returns an error otherwise.
-func (e *env) reportDecided(l *client.Client, id events.EffectID, decision string) error {
+// reportAlreadyDecided handles an attempt to approve or deny an effect that is not pending. It
+// succeeds if the same decision has already been recorded, and returns an error otherwise.
+func (e *env) reportAlreadyDecided(l *client.Client, id events.EffectID, decision string) error {
 	x, err := l.Get(e.ctx, wire.GetRequest{EffectID: id})
 	if err != nil {
 		return err

@@ -102,7 +102,7 @@ func (c *archiveRunCmd) Run(e *env) error {
 		s.Removed = s.FirstSeq - first
 		e.show(s, func(p *page) {
 			printArchiveStatus(p, &s)
-			p.field("removed", count(int64(s.Removed), "entry", "entries"))
+			p.field("removed", formatCount(int64(s.Removed), "entry", "entries"))
 		})
 		return nil
 	})
@@ -142,8 +142,8 @@ func archiveAdvice(message string) string {
 }
 
 func printArchiveStatus(p *page, s *wire.Archive) {
-	p.field("enabled", yesNo(s.Enabled))
-	p.field("problem", p.hint(s.Reason))
+	p.field("enabled", formatYesNo(s.Enabled))
+	p.field("problem", p.addConnectionFlags(s.Reason))
 	p.field("directory", s.Dir)
 	if keep := time.Duration(s.KeepMS) * time.Millisecond; s.Enabled && keep > 0 && keep%(24*time.Hour) == 0 {
 		p.field("keep", fmt.Sprintf("%dd", keep/(24*time.Hour)))
@@ -155,8 +155,8 @@ func printArchiveStatus(p *page, s *wire.Archive) {
 		archived = fmt.Sprintf("entries 1 to %d", s.Archived)
 	}
 	if s.Segments > 0 && s.Reason == "" { // the totals are incomplete if a manifest is damaged
-		archived += fmt.Sprintf(", in %s, %s", count(s.Segments, "segment", "segments"), size(s.Bytes))
+		archived += fmt.Sprintf(", in %s, %s", formatCount(s.Segments, "segment", "segments"), formatSize(s.Bytes))
 	}
 	p.field("archived", archived)
-	p.field("stream", fmt.Sprintf("entries %d to %d, %s", s.FirstSeq, s.LastSeq, size(s.StreamBytes)))
+	p.field("stream", fmt.Sprintf("entries %d to %d, %s", s.FirstSeq, s.LastSeq, formatSize(s.StreamBytes)))
 }

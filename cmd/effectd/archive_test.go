@@ -20,13 +20,13 @@ import (
 func addArchive(t *testing.T, dir, keep string) string {
 	t.Helper()
 	segments := filepath.Join(t.TempDir(), "archive")
-	edit(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return text + "\narchive: {dir: " + segments + ", keep: " + keep + "}\n" })
+	editFile(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return text + "\narchive: {dir: " + segments + ", keep: " + keep + "}\n" })
 	return segments
 }
 
 // Ledgers from versions 0.1.0 and 0.2.0 can be migrated and archived, and every command that reads
 // the log can read both archived and live entries.
-func TestArchiveEarlierFormats(t *testing.T) {
+func TestLedgersInOlderFormatsCanBeArchived(t *testing.T) {
 	t.Parallel()
 	for _, fixture := range []string{"format1.tgz", "format2.tgz"} {
 		t.Run(fixture, func(t *testing.T) {
@@ -66,7 +66,7 @@ func TestArchiveEarlierFormats(t *testing.T) {
 			id := string(repeat().EffectID)
 			do("history", id).want(t, 0).wantStdout(t, "prepared", "settled")
 			for _, proof := range []string{filepath.Join(dir, "passport.json"),
-				writeFile(t, "receipt", do("receipt", id, "--json").want(t, 0).out), writeFile(t, "passport", do("export", "--effect", id).want(t, 0).out)} {
+				writeTempFile(t, "receipt", do("receipt", id, "--json").want(t, 0).out), writeTempFile(t, "passport", do("export", "--effect", id).want(t, 0).out)} {
 				effectd(t, "verify", "--passport", proof, "--key", key).want(t, 0)
 			}
 			do("verify", "--head", "latest").want(t, 0)
@@ -109,9 +109,9 @@ func TestArchiveEarlierFormats(t *testing.T) {
 
 // If the archive is unreadable, the commands that look up registered operation versions mention the
 // archive's path in their output.
-func TestVersionsInMissingArchive(t *testing.T) {
+func TestVersionLookupReportsMissingArchive(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	segments := addArchive(t, dir, "30d")
@@ -123,11 +123,11 @@ func TestVersionsInMissingArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 	second := strings.Replace(payments.Contract(service.URL), "version: 1", "version: 2", 1) + `unique: {key: "${payload.account}"}`
-	writeFileIn(t, dir, "operations/charge.yaml", second)
+	writeFileInDir(t, dir, "operations/charge.yaml", second)
 	effectd(t, "operation", "check", filepath.Join(dir, "operations/charge.yaml")).want(t, 0).wantStderr(t, "business keys were not compared", segments)
 	do("doctor").wantStdout(t, "business keys were not compared")
 	do("policy", "check").want(t, 0) // the archive is not needed if all files are valid
-	writeFileIn(t, dir, "operations/broken.yaml", "name: broken\n")
+	writeFileInDir(t, dir, "operations/broken.yaml", "name: broken\n")
 	do("policy", "check").wantStderr(t, "broken.yaml", "already registered", segments)
 }
 
@@ -150,7 +150,7 @@ func TestArchiveSurvivesKill(t *testing.T) {
 		segments := addArchive(t, dir, "30d")
 		enable := append([]string{"archive", "enable", "--data", dir}, flags...)
 		for after, err := 10*time.Millisecond, os.ErrInvalid; err != nil && after < time.Minute; after += after / 8 {
-			cmd := exec.Command(binary(t), enable...)
+			cmd := exec.Command(effectdBinaryPath(t), enable...)
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
 			}
@@ -161,13 +161,13 @@ func TestArchiveSurvivesKill(t *testing.T) {
 		effectd(t, enable...).want(t, 0)
 		const kills = 12
 		for n := 1; n <= kills; n++ {
-			node := serveProcess(t, dir, flags...)
+			node := serveInChildProcess(t, dir, flags...)
 			charge(n)
-			run := invocation{}.background(t, strings.NewReader(""), discard{}, "archive", "run", "--keep", "0s", "--data", dir)
+			run := invocation{}.startInBackground(t, strings.NewReader(""), discardWriteCloser{}, "archive", "run", "--keep", "0s", "--data", dir)
 			// vary the point at which the node is killed
 			time.Sleep(time.Duration(n*n) * time.Millisecond)
-			node.signal(t, syscall.SIGKILL)
-			run.signal(t, syscall.SIGINT)
+			node.signalAndWait(t, syscall.SIGKILL)
+			run.signalAndWait(t, syscall.SIGINT)
 		}
 		serve(t, dir, flags...)
 		for n := range kills + 1 {
@@ -180,15 +180,15 @@ func TestArchiveSurvivesKill(t *testing.T) {
 			t.Errorf("%d charges, %d sent again", n, again)
 		}
 	}
-	t.Run("embedded", func(t *testing.T) { test(t, ledgerDir(t)) })
+	t.Run("embedded", func(t *testing.T) { test(t, newLedgerDir(t)) })
 	t.Run("cluster", func(t *testing.T) {
 		c := startRunbookCluster(t, "")
-		edit(t, filepath.Join(c.data, "effectd.yaml"), func(text string) string { return strings.Replace(text, noFailover, "", 1) })
+		editFile(t, filepath.Join(c.data, "effectd.yaml"), func(text string) string { return strings.Replace(text, longFailoverTimeoutConfig, "", 1) })
 		test(t, c.data, c.flags()...)
 	})
 }
 
-type discard struct{}
+type discardWriteCloser struct{}
 
-func (discard) Write(p []byte) (int, error) { return len(p), nil }
-func (discard) Close() error                { return nil }
+func (discardWriteCloser) Write(p []byte) (int, error) { return len(p), nil }
+func (discardWriteCloser) Close() error                { return nil }

@@ -13,26 +13,27 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// asOf holds the --as-of flag, which makes a read command show a past state by replaying the log up
-// to a given point. The flag requires an auditor's key, and it exposes the data of all tenants.
-type asOf struct {
+// asOfFlag holds the --as-of flag, which makes a read command show a past state by replaying the
+// log up to a given point. The flag requires an auditor's key, and it exposes the data of all
+// tenants.
+type asOfFlag struct {
 	AsOf string `name:"as-of" placeholder:"SEQ.N|TIME|1h" help:"Replay the log to show a past state. Specify a log position, a time, or a duration such as 1h for one hour ago."`
 }
 
 // loadState returns the ledger state at the log position or time given by --as-of.
-func (a *asOf) loadState(e *env, t target) (replay.Moment, *eventlog.Distrust, error) {
-	return (&source{target: t}).stateAt(e, "--as-of", a.AsOf)
+func (a *asOfFlag) loadState(e *env, t target) (replay.Moment, *eventlog.Distrust, error) {
+	return (&logSourceFlags{target: t}).loadStateFromFlag(e, "--as-of", a.AsOf)
 }
 
-// statesAt returns the ledger state at each of the given log positions or times. If the log is
-// damaged before one of those points, statesAt returns the last readable state instead, along with
-// a description of the damage.
-func (s *source) statesAt(e *env, points ...replay.Point) ([]replay.Moment, *eventlog.Distrust, error) {
-	return s.fold(e, replay.New(points...))
+// loadStates returns the ledger state at each of the given log positions or times. If the log is
+// damaged before one of those points, loadStates returns the last readable state instead, along
+// with a description of the damage.
+func (s *logSourceFlags) loadStates(e *env, points ...replay.Point) ([]replay.Moment, *eventlog.Distrust, error) {
+	return s.foldLog(e, replay.New(points...))
 }
 
-func (s *source) fold(e *env, fold *replay.Fold) ([]replay.Moment, *eventlog.Distrust, error) {
-	raiseMemoryForReplay()
+func (s *logSourceFlags) foldLog(e *env, fold *replay.Fold) ([]replay.Moment, *eventlog.Distrust, error) {
+	raiseMemoryLimitForReplay()
 	var scratchErr error
 	scratch := home.ScratchStore()
 	fold.Relieve = func(state *aggregate.State) error {
@@ -73,20 +74,20 @@ func firstReadError(moments []replay.Moment) error {
 	return nil
 }
 
-// stateAt returns the ledger state at the log position or time given by a flag's value.
-func (s *source) stateAt(e *env, flag, text string) (replay.Moment, *eventlog.Distrust, error) {
-	point, err := parsePoint(flag, text, e.now())
+// loadStateFromFlag returns the ledger state at the log position or time given by a flag's value.
+func (s *logSourceFlags) loadStateFromFlag(e *env, flag, text string) (replay.Moment, *eventlog.Distrust, error) {
+	point, err := parseReplayPoint(flag, text, e.now())
 	if err != nil {
 		return replay.Moment{}, nil, err
 	}
-	moments, damage, err := s.statesAt(e, point)
+	moments, damage, err := s.loadStates(e, point)
 	if err != nil {
 		return replay.Moment{}, nil, err
 	}
 	return moments[0], damage, nil
 }
 
-func damageOf(d *eventlog.Distrust) *wire.Damage {
+func toWireDamage(d *eventlog.Distrust) *wire.Damage {
 	if d == nil {
 		return nil
 	}
@@ -100,13 +101,13 @@ func (e *env) reportDamage(d *eventlog.Distrust) error {
 	if d == nil {
 		return nil
 	}
-	refusal, code := classify(d)
+	refusal, code := classifyError(d)
 	next := "for details, run effectd verify"
 	if d.Newer {
 		next = clierr.StartNewer
 	}
 	if d.Seq > 0 {
-		next = "the output only covers the part of the log before entry " + number(int64(d.Seq)) + "; " + next
+		next = "the output only covers the part of the log before entry " + formatNumber(int64(d.Seq)) + "; " + next
 	}
 	e.printError(refusal, true, next)
 	return code

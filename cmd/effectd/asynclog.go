@@ -19,12 +19,12 @@ type asyncLog struct {
 }
 
 const (
-	bufferedLines = 4096
-	flushTimeout  = time.Second
+	maxBufferedLogLines = 4096
+	flushTimeout        = time.Second
 )
 
 func newAsyncLog(to io.Writer, format logFormat) *asyncLog {
-	l := &asyncLog{to: to, direct: format.logger(to, slog.LevelWarn), lines: make(chan []byte, bufferedLines), done: make(chan struct{})}
+	l := &asyncLog{to: to, direct: format.newLogger(to, slog.LevelWarn), lines: make(chan []byte, maxBufferedLogLines), done: make(chan struct{})}
 	go l.drain()
 	return l
 }

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// exampleDir creates a ledger with the example "note" operation, and returns its data directory.
-// The text of a note is not stored anywhere in the ledger except in the payload.
-func exampleDir(t *testing.T) string {
+// newExampleLedgerDir creates a ledger with the example "note" operation, and returns its data
+// directory. The text of a note is not stored anywhere in the ledger except in the payload.
+func newExampleLedgerDir(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	effectd(t, "init", "--example", "--data", dir).want(t, 0)
@@ -18,9 +18,9 @@ func exampleDir(t *testing.T) string {
 
 // An auditor without log access can see effects and their outcomes, but no command reveals a
 // payload.
-func TestAuditorWithoutLog(t *testing.T) {
+func TestAuditorWithoutLogAccessCannotSeePayloads(t *testing.T) {
 	t.Parallel()
-	dir := exampleDir(t)
+	dir := newExampleLedgerDir(t)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	serve(t, dir)
 	do("user", "add", "--role", "producer", "--no-log", "wrong").want(t, 1).wantStderr(t, "only for an auditor")
@@ -71,7 +71,7 @@ func jsonField(t *testing.T, r cmdResult, name string) string {
 // directly from the log.
 func TestDoctorWarnsAboutAuditorLogAccess(t *testing.T) {
 	t.Parallel()
-	dir := exampleDir(t)
+	dir := newExampleLedgerDir(t)
 	effectd(t, "user", "add", "--role", "auditor", "--no-log", "blind", "--data", dir).want(t, 0)
 	if r := effectd(t, "doctor", "--data", dir).want(t, 0); strings.Contains(r.out, "can read every") {
 		t.Errorf("doctor warns about an auditor who may observe:\n%s", r.out)

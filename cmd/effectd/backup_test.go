@@ -19,7 +19,7 @@ import (
 func TestBackupRestoresPayloadsAndQueue(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir, kept, notes := ledgerDir(t), t.TempDir(), t.TempDir()
+	dir, kept, notes := newLedgerDir(t), t.TempDir(), t.TempDir()
 	service := setUpChargeService(t, dir)
 	policy, err := os.ReadFile(filepath.Join(dir, "policy.cedar"))
 	if err != nil {
@@ -36,7 +36,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 			t.Fatal(err)
 		}
 	}
-	node := serveProcess(t, dir)
+	node := serveInChildProcess(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	do("prepare", "-t", "shop", "-o", "hush", "--run-id", "r", "--causal-id", "held", `{"name":"a","text":"b"}`).want(t, 0)
@@ -52,7 +52,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 			t.Fatalf("the backup is incomplete\n%s", node.errs)
 		}
 	}
-	node.signal(t, syscall.SIGKILL)
+	node.signalAndWait(t, syscall.SIGKILL)
 	effectd(t, "verify", "--export", filepath.Join(kept, "log.jsonl")).want(t, 0)
 
 	lost := dir

@@ -64,7 +64,7 @@ func (c *benchCmd) Run(e *env) error {
 		return c.runTransportBench(e, o)
 	}
 	steps := newStepBar(e.err)
-	o.Progress = steps.step
+	o.Progress = steps.setStep
 	result, err := bench.Run(e.ctx, o)
 	steps.close()
 	if err != nil {
@@ -77,7 +77,7 @@ func (c *benchCmd) Run(e *env) error {
 // runAPIBench runs the benchmark that compares the HTTP API with NATS.
 func (c *benchCmd) runAPIBench(e *env, o bench.Options) error {
 	steps := newStepBar(e.err)
-	o.Progress = steps.step
+	o.Progress = steps.setStep
 	result, err := bench.RunAPI(e.ctx, o)
 	steps.close()
 	if err != nil {
@@ -99,7 +99,7 @@ func (c *benchCmd) runAPIBench(e *env, o bench.Options) error {
 // runTransportBench benchmarks the real HTTP adapter.
 func (c *benchCmd) runTransportBench(e *env, o bench.Options) error {
 	steps := newStepBar(e.err)
-	o.Progress = steps.step
+	o.Progress = steps.setStep
 	result, err := bench.RunTransport(e.ctx, o, bench.Transport{Service: c.Service, KeepAlive: c.KeepAlive})
 	steps.close()
 	if err != nil {
@@ -139,7 +139,7 @@ func (c *benchCmd) runControlsBench(e *env) error {
 		return err
 	}
 	steps := newStepBar(e.err)
-	o.Progress = steps.step
+	o.Progress = steps.setStep
 	result, err := bench.RunControls(e.ctx, o)
 	steps.close()
 	if err != nil {
@@ -148,7 +148,7 @@ func (c *benchCmd) runControlsBench(e *env) error {
 	e.show(result, func(p *page) {
 		p.row("CONTROLS", "EFFECTS/S", "SETTLED P50", "P99", "PEAK MEMORY")
 		for i, r := range []bench.ControlsRun{result.Without, result.With} {
-			p.row([]string{"none", "keys and limits"}[i], formatRate(r.EffectsPerS), formatMilliseconds(r.SettledMS.P50), formatMilliseconds(r.SettledMS.P99), size(r.PeakResidentBytes))
+			p.row([]string{"none", "keys and limits"}[i], formatRate(r.EffectsPerS), formatMilliseconds(r.SettledMS.P50), formatMilliseconds(r.SettledMS.P99), formatSize(r.PeakResidentBytes))
 		}
 		p.line("")
 		p.line(fmt.Sprintf("Throughput ratio: %.2f. Each ledger settled %d effects, all with different invoices and "+
@@ -166,7 +166,7 @@ func (c *benchCmd) runGrowthBench(e *env) error {
 		return err
 	}
 	steps := newStepBar(e.err)
-	o.Progress = steps.step
+	o.Progress = steps.setStep
 	if c.Archive {
 		result, err := bench.GrowArchived(e.ctx, o)
 		if steps.close(); err == nil {
@@ -186,7 +186,7 @@ func (c *benchCmd) runGrowthBench(e *env) error {
 			result.InFlight, result.StartMS, result.BareStartMS, result.VerifyMS/1000))
 		p.line(fmt.Sprintf("For comparison, an empty ledger settles %s effects per second. The node's peak memory use was "+
 			"%s. The log uses %s of disk space per effect (compression: %s). The DISK column also includes the feed, the projection "+"and the Merkle tree.",
-			formatRate(result.FreshPerS), size(result.PeakResidentBytes), size(int64(result.LogBytesPerEffect)), c.Compression))
+			formatRate(result.FreshPerS), formatSize(result.PeakResidentBytes), formatSize(int64(result.LogBytesPerEffect)), c.Compression))
 	})
 	return nil
 }
@@ -194,7 +194,7 @@ func (c *benchCmd) runGrowthBench(e *env) error {
 func printGrowthRows(p *page, tenths []bench.Tenth) {
 	p.row("EFFECTS", "EFFECTS/S", "SETTLED P50", "P99", "MEMORY", "DISK")
 	for _, t := range tenths {
-		p.row(strconv.Itoa(t.Effects), formatRate(t.EffectsPerS), formatMilliseconds(t.SettledMS.P50), formatMilliseconds(t.SettledMS.P99), size(t.ResidentBytes), size(t.DiskBytes))
+		p.row(strconv.Itoa(t.Effects), formatRate(t.EffectsPerS), formatMilliseconds(t.SettledMS.P50), formatMilliseconds(t.SettledMS.P99), formatSize(t.ResidentBytes), formatSize(t.DiskBytes))
 	}
 	p.line("")
 }
@@ -202,10 +202,10 @@ func printGrowthRows(p *page, tenths []bench.Tenth) {
 func printArchiveBench(p *page, r *bench.ArchiveGrowth) {
 	printGrowthRows(p, r.Tenths)
 	p.field("rate", fmt.Sprintf("%s/s, which is %.2f times the rate without archiving (%s/s), with %d in flight", formatRate(r.EffectsPerS), r.Ratio, formatRate(r.UnarchivedPerS), r.InFlight))
-	p.field("largest stream", size(r.MaxStreamBytes))
-	p.field("archive", size(int64(r.ArchiveBytesPerEffect))+" per effect")
-	p.field("projection, tree", size(int64(r.OtherBytesPerEffect))+" per effect")
-	p.field("peak memory", size(r.PeakResidentBytes))
+	p.field("largest stream", formatSize(r.MaxStreamBytes))
+	p.field("archive", formatSize(int64(r.ArchiveBytesPerEffect))+" per effect")
+	p.field("projection, tree", formatSize(int64(r.OtherBytesPerEffect))+" per effect")
+	p.field("peak memory", formatSize(r.PeakResidentBytes))
 	p.field("restart after kill", fmt.Sprintf("%.0f ms at the end of the run, %.0f ms after the first 10%% of the effects", r.StartMS, r.FirstStartMS))
 	p.field("verify", fmt.Sprintf("%.1f s", r.VerifyMS/1000))
 }
@@ -216,7 +216,7 @@ func printBenchResult(p *page, r *bench.Result) {
 	for _, row := range r.Rows {
 		p.row(strconv.Itoa(row.InFlight), formatRate(row.EffectsPerS), formatRate(row.BarePerS), fmt.Sprintf("%.2f", row.Ratio),
 			formatMilliseconds(row.AdmittedMS.P50), formatMilliseconds(row.AdmittedMS.P99), formatMilliseconds(row.SettledMS.P50), formatMilliseconds(row.SettledMS.P99),
-			fmt.Sprintf("%.3f", row.EntriesPerEffect), size(int64(row.LogBytesPerEffect)))
+			fmt.Sprintf("%.3f", row.EntriesPerEffect), formatSize(int64(row.LogBytesPerEffect)))
 	}
 	p.line("")
 	p.line("Sequential durable publishes: " + formatRate(r.RawPublishPerS) + "/s. BARE is the baseline, which runs the same pipeline as effectd but without rules, digests, policy or projection.")
@@ -238,13 +238,13 @@ func newStepBar(out io.Writer) *stepBar {
 	return &stepBar{container: mpb.New(mpb.WithOutput(out), mpb.WithWidth(40))}
 }
 
-func (s *stepBar) text(decor.Statistics) string { return s.label.Load().(string) }
+func (s *stepBar) renderLabel(decor.Statistics) string { return s.label.Load().(string) }
 
-// step sets the current step's label and the number of completed steps.
-func (s *stepBar) step(label string, done, total int) {
+// setStep sets the current step's label and the number of completed steps.
+func (s *stepBar) setStep(label string, done, total int) {
 	s.label.Store(label)
 	if s.bar == nil {
-		s.bar = s.container.AddBar(int64(total), mpb.BarRemoveOnComplete(), mpb.AppendDecorators(decor.Any(s.text)))
+		s.bar = s.container.AddBar(int64(total), mpb.BarRemoveOnComplete(), mpb.AppendDecorators(decor.Any(s.renderLabel)))
 	}
 	s.bar.SetCurrent(int64(done))
 }

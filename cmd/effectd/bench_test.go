@@ -9,7 +9,7 @@ import (
 
 // The growth benchmark reports results after every 10% of the effects, and then measures restart
 // and verification times.
-func TestBenchGrowth(t *testing.T) {
+func TestGrowthBenchReportsAllMeasurements(t *testing.T) {
 	tiertest.System(t)
 	r := effectd(t, "bench", "--effects", "40", "--in-flight", "4", "--compression", "s2", "--dir", t.TempDir(), "--json").want(t, 0)
 	g := decodeJSON[bench.Growth](t, r)
@@ -23,7 +23,7 @@ func TestBenchGrowth(t *testing.T) {
 
 // The `bench --controls` command runs and reports its measurements. The test does not need to check
 // that business keys and limits are enforced, because the benchmark verifies that itself.
-func TestBenchControls(t *testing.T) {
+func TestControlsBenchReportsMeasurements(t *testing.T) {
 	tiertest.System(t)
 	r := effectd(t, "bench", "--controls", "--effects", "40", "--in-flight", "4", "--dir", t.TempDir(), "--json").want(t, 0)
 	if got := decodeJSON[bench.Controls](t, r); got.Effects != 40 || got.Ratio <= 0 || got.With.PeakResidentBytes <= 0 || got.Without.EffectsPerS <= 0 {
@@ -31,7 +31,7 @@ func TestBenchControls(t *testing.T) {
 	}
 }
 
-func TestBenchService(t *testing.T) {
+func TestServiceBenchRunsOverHTTPSWithKeepAlive(t *testing.T) {
 	tiertest.System(t)
 	r := effectd(t, "bench", "--service", "https", "--keep-alive", "--in-flight", "2", "--duration", "10ms", "--dir", t.TempDir(), "--json").want(t, 0)
 	if got := decodeJSON[bench.TransportResult](t, r); got.Service != "https" || !got.KeepAlive || len(got.Rows) != 1 || got.Rows[0].Ratio <= 0 {
@@ -39,7 +39,7 @@ func TestBenchService(t *testing.T) {
 	}
 }
 
-func TestBenchUsage(t *testing.T) {
+func TestBenchRejectsInvalidFlags(t *testing.T) {
 	t.Parallel()
 	effectd(t, "bench", "--service", "ftp").want(t, 2).wantStderr(t, "http or https")
 	effectd(t, "bench", "--keep-alive").want(t, 2).wantStderr(t, "--service")

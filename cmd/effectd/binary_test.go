@@ -37,10 +37,10 @@ func removeBuildDir() {
 	}
 }
 
-// binary returns the path of the effectd binary, building it on first use. It fails the test if it
-// is called in the default test tier, because only system and soak tests are allowed to use the
-// binary.
-func binary(t *testing.T) string {
+// effectdBinaryPath returns the path of the effectd binary, building it on first use. It fails the
+// test if it is called in the default test tier, because only system and soak tests are allowed to
+// use the binary.
+func effectdBinaryPath(t *testing.T) string {
 	t.Helper()
 	if tiertest.Pick(true, false, false) {
 		t.Fatal("a test that needs the binary must call tiertest.System or tiertest.Soak")
@@ -52,13 +52,13 @@ func binary(t *testing.T) string {
 	return file
 }
 
-// spawn runs the effectd binary as a child process and waits for it to exit.
-func spawn(t *testing.T, args ...string) cmdResult {
+// runBinary runs the effectd binary as a child process and waits for it to exit.
+func runBinary(t *testing.T, args ...string) cmdResult {
 	t.Helper()
-	return spawnProgram(t, binary(t), args...)
+	return runChildProgram(t, effectdBinaryPath(t), args...)
 }
 
-func spawnProgram(t *testing.T, program string, args ...string) cmdResult {
+func runChildProgram(t *testing.T, program string, args ...string) cmdResult {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
@@ -73,26 +73,28 @@ func spawnProgram(t *testing.T, program string, args ...string) cmdResult {
 	return cmdResult{c.ProcessState.ExitCode(), out.String(), errs.String()}
 }
 
-// serveProcess is like [serve], but the node is a child process, so a test can kill it.
-func serveProcess(t *testing.T, dir string, args ...string) *backgroundCmd {
+// serveInChildProcess is like [serve], but the node is a child process, so a test can kill it.
+func serveInChildProcess(t *testing.T, dir string, args ...string) *backgroundCmd {
 	t.Helper()
-	return start(t, exec.Command(binary(t), serveArgs(dir, args)...)).wantReady(t)
+	return startChildProcess(t, exec.Command(effectdBinaryPath(t), serveArgs(dir, args)...)).wantReady(t)
 }
 
-// start starts a process and waits for its first line on standard output.
-func start(t *testing.T, cmd *exec.Cmd) *backgroundCmd {
+// startChildProcess starts a process and waits for its first line on standard output.
+func startChildProcess(t *testing.T, cmd *exec.Cmd) *backgroundCmd {
 	t.Helper()
-	return startUntil(t, cmd, "")
+	return startAndWaitForOutput(t, cmd, "")
 }
 
-// startUntil starts a process and waits until the process prints a line containing the given text.
-func startUntil(t *testing.T, cmd *exec.Cmd, words string) *backgroundCmd {
+// startAndWaitForOutput starts a process and waits until the process prints a line containing the
+// given text.
+func startAndWaitForOutput(t *testing.T, cmd *exec.Cmd, words string) *backgroundCmd {
 	t.Helper()
-	return startWith(t, cmd, words, (*exec.Cmd).Start)
+	return startWithLauncher(t, cmd, words, (*exec.Cmd).Start)
 }
 
-// startWith is like [startUntil], but uses the `begin` function to start the process.
-func startWith(t *testing.T, cmd *exec.Cmd, words string, begin func(*exec.Cmd) error) *backgroundCmd {
+// startWithLauncher is like [startAndWaitForOutput], but uses the `begin` function to start the
+// process.
+func startWithLauncher(t *testing.T, cmd *exec.Cmd, words string, begin func(*exec.Cmd) error) *backgroundCmd {
 	t.Helper()
 	s := &backgroundCmd{cmd: cmd, errs: &syncBuffer{}, done: make(chan struct{})}
 	if cmd.Stderr == nil {
@@ -106,7 +108,7 @@ func startWith(t *testing.T, cmd *exec.Cmd, words string, begin func(*exec.Cmd) 
 	if err := begin(cmd); err != nil {
 		t.Fatal(err)
 	}
-	line := firstLineWith(out, words, func() {
+	line := watchForLine(out, words, func() {
 		_ = cmd.Wait()
 		s.code = cmd.ProcessState.ExitCode()
 		close(s.done)

@@ -35,7 +35,7 @@ func (c *chaosCmd) Run(e *env) error {
 	if c.Check != "" {
 		return c.checkReport(e)
 	}
-	o, err := c.options(e)
+	o, err := c.buildOptions(e)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (c *chaosCmd) Run(e *env) error {
 // runTrials runs the trials and writes the signed report.
 func (c *chaosCmd) runTrials(e *env, o chaos.Options) (chaos.Report, chaos.Signed, error) {
 	steps := newStepBar(e.err)
-	o.Progress = steps.step
+	o.Progress = steps.setStep
 	report, err := chaos.Run(e.ctx, o)
 	steps.close()
 	if err != nil {
@@ -100,8 +100,8 @@ func writeReport(s chaos.Signed, file string) error {
 	return nil
 }
 
-// options builds the chaos options from the flags.
-func (c *chaosCmd) options(e *env) (o chaos.Options, err error) {
+// buildOptions builds the chaos options from the flags.
+func (c *chaosCmd) buildOptions(e *env) (o chaos.Options, err error) {
 	if o.Program, err = os.Executable(); err != nil {
 		return o, fmt.Errorf("chaos: %w", err)
 	}
@@ -165,7 +165,7 @@ func printChaosReport(p *page, r *chaos.Report, signer string) {
 	}
 	p.line("")
 	p.field("operation", string(r.Operation)+", service "+r.Service)
-	p.field("boundaries tried", fmt.Sprintf("%d, with %s", r.Boundaries, count(r.Struck, "fault", "faults")))
+	p.field("boundaries tried", fmt.Sprintf("%d, with %s", r.Boundaries, formatCount(r.Struck, "fault", "faults")))
 	p.field("not reached", strconv.Itoa(r.NotReached))
 	p.field("sent twice", strconv.Itoa(r.SentTwice))
 	p.field("lost", strconv.Itoa(r.Lost))
@@ -173,7 +173,7 @@ func printChaosReport(p *page, r *chaos.Report, signer string) {
 	p.field("unknown", fmt.Sprintf("%d (their budget stays reserved, because no outcome has been proven)", r.Unknown))
 	p.field("reconciled", fmt.Sprintf("%d (their outcomes were proven by querying the service)", r.Reconciled))
 	p.field("budget leaked", cmp.Or(formatAmounts(r.Leaked), "0"))
-	p.field("log", fmt.Sprintf("%s audited, %s", count(r.Entries, "entry", "entries"), count(r.Violations, "violation", "violations")))
+	p.field("log", fmt.Sprintf("%s audited, %s", formatCount(r.Entries, "entry", "entries"), formatCount(r.Violations, "violation", "violations")))
 	if r.First != nil {
 		p.field("first violation", display.Finding(r.First))
 	}

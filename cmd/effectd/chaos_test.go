@@ -60,7 +60,7 @@ func TestChaosReportPrintsAllTotals(t *testing.T) {
 
 // When `chaos` is run with a custom contract and service, its report on each effect matches the
 // service's own records.
-func TestChaosWithCustomContract(t *testing.T) {
+func TestChaosReportMatchesCustomServiceRecords(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	service, err := payments.Open("tell nobody")
@@ -73,9 +73,9 @@ func TestChaosWithCustomContract(t *testing.T) {
 		}
 	})
 	dir := t.TempDir()
-	file, report := writeFileIn(t, dir, "charge.yaml", payments.Contract(service.URL)), filepath.Join(dir, "report.json")
-	writeFileIn(t, dir, payments.Token, "tell nobody")
-	made := spawn(t, "chaos", "--json", "--contract", file, "--payload", `{"account":"erin","amount":7}`, "--secrets", dir, "--out", report).want(t, 0)
+	file, report := writeFileInDir(t, dir, "charge.yaml", payments.Contract(service.URL)), filepath.Join(dir, "report.json")
+	writeFileInDir(t, dir, payments.Token, "tell nobody")
+	made := runBinary(t, "chaos", "--json", "--contract", file, "--payload", `{"account":"erin","amount":7}`, "--secrets", dir, "--out", report).want(t, 0)
 	r := wantChaosPassed(t, decodeJSON[chaos.Signed](t, made))
 	if !strings.HasPrefix(service.URL, r.Service) || r.Service == "" {
 		t.Errorf("service: %s, want the origin of %s", r.Service, service.URL)
@@ -100,7 +100,7 @@ func TestChaosWithCustomContract(t *testing.T) {
 	if shown := effectd(t, "chaos", "--check", report).want(t, 0); !strings.Contains(shown.out, "sent twice") || !strings.Contains(shown.out, "signed by") {
 		t.Errorf("shown: %s", shown.out)
 	}
-	forged := writeFileIn(t, dir, "forged.json", strings.Replace(string(text), `\"sent_twice\":0`, `\"sent_twice\":1`, 1))
+	forged := writeFileInDir(t, dir, "forged.json", strings.Replace(string(text), `\"sent_twice\":0`, `\"sent_twice\":1`, 1))
 	effectd(t, "chaos", "--check", forged).want(t, 1).wantStderr(t, "signature: does not match the report")
 }
 
@@ -114,13 +114,13 @@ func TestChaosRejectsInvalidInput(t *testing.T) {
 		"invalid payload":            {good, `{"account":"a"}`, "payload: "},
 		"payload without a contract": {"", `{"account":"a","amount":1}`, "payload: "},
 		"invalid contract":           {"name: charge\n", `{}`, "contract: "},
-		"custom idempotency key":     {withCustomKey(good), `{"account":"a","amount":1}`, "no idempotency key header"},
+		"custom idempotency key":     {withCustomIdempotencyKey(good), `{"account":"a","amount":1}`, "no idempotency key header"},
 		"unsupported adapter":        {fileContract, `{}`, "the adapter kind is file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			args := []string{"chaos"}
 			if c.contract != "" {
-				args = append(args, "--contract", writeFileIn(t, dir, strings.ReplaceAll(name, " ", "-")+".yaml", c.contract))
+				args = append(args, "--contract", writeFileInDir(t, dir, strings.ReplaceAll(name, " ", "-")+".yaml", c.contract))
 			}
 			if c.payload != "" {
 				args = append(args, "--payload", c.payload)
@@ -132,8 +132,8 @@ func TestChaosRejectsInvalidInput(t *testing.T) {
 
 const fileContract = "name: x\nversion: 1\ninput: {}\nresource: x\nadapter: {kind: file, root: /srv, path: a, content: \"'x'\"}\n"
 
-// withCustomKey returns a contract that sets the idempotency header explicitly.
-func withCustomKey(contract string) string {
+// withCustomIdempotencyKey returns a contract that sets the idempotency header explicitly.
+func withCustomIdempotencyKey(contract string) string {
 	var kept []string
 	for _, line := range strings.Split(contract, "\n") {
 		if !strings.HasPrefix(line, "idempotency:") {

@@ -19,18 +19,19 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A gate is a proxy in front of a service. It can block one request until the test releases it.
-type gate struct {
+// A blockingProxy is a proxy in front of a service. It can block one request until the test
+// releases it.
+type blockingProxy struct {
 	hold    chan struct{} // send on this channel to block the next request
 	arrived chan struct{} // signals that the request is blocked
 	release chan struct{} // send on this channel to release the blocked request
 }
 
-// newGate starts a proxy in front of the payment service. It routes requests through the proxy by
-// editing the contract that [setUpChargeService] wrote.
-func newGate(t *testing.T, dir, service string) *gate {
+// newBlockingProxy starts a proxy in front of the payment service. It routes requests through the
+// proxy by editing the contract that [setUpChargeService] wrote.
+func newBlockingProxy(t *testing.T, dir, service string) *blockingProxy {
 	t.Helper()
-	g := &gate{make(chan struct{}, 1), make(chan struct{}), make(chan struct{})}
+	g := &blockingProxy{make(chan struct{}, 1), make(chan struct{}), make(chan struct{})}
 	service = strings.TrimSuffix(service, "/charges")
 	to, err := url.Parse(service)
 	if err != nil {
@@ -64,20 +65,20 @@ func newGate(t *testing.T, dir, service string) *gate {
 // A running node tolerates jumps of its wall clock. The clock jumps by a day, returns to the
 // correct time, and then jumps again and stays there. Throughout, the node must not write while the
 // clock is unconfirmed, send an effect twice, lose a result, or reopen a terminal effect.
-func TestWallClockJump(t *testing.T) {
+func TestNodeToleratesWallClockJumps(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	const day = 24 * time.Hour
 	for name, step := range map[string]time.Duration{"a day forward": day, "a day back": -day} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			dir := ledgerDir(t)
+			dir := newLedgerDir(t)
 			service := setUpChargeService(t, dir)
-			gate := newGate(t, dir, service.URL)
+			gate := newBlockingProxy(t, dir, service.URL)
 			var clock *wallClock
 			serveOn := func() *backgroundCmd {
-				return startWith(t, exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
-					if clock, err = startWithClock(c); errors.Is(err, errNoClock) {
+				return startWithLauncher(t, exec.Command(effectdBinaryPath(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
+					if clock, err = startWithClock(c); errors.Is(err, errCannotSetClock) {
 						t.Skip(err)
 					}
 					return err
@@ -157,7 +158,7 @@ func TestWallClockJump(t *testing.T) {
 
 			// Restart the node with the correct clock, keeping the log that it wrote while the
 			// clock was wrong.
-			if node.signal(t, syscall.SIGKILL) == 0 {
+			if node.signalAndWait(t, syscall.SIGKILL) == 0 {
 				t.Fatal("the node exited with code 0 instead of being killed")
 			}
 			serveOn()

@@ -16,7 +16,7 @@ import (
 func TestConfigurationPageListsEveryKey(t *testing.T) {
 	t.Parallel()
 	var documented []string
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\|").FindAllStringSubmatch(docPage(t, "configuration.md"), -1) {
+	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\|").FindAllStringSubmatch(readDocPage(t, "configuration.md"), -1) {
 		documented = append(documented, m[1])
 	}
 	keys := yamlKeyPaths(reflect.TypeFor[home.Config](), "")
@@ -43,7 +43,7 @@ func yamlKeyPaths(typ reflect.Type, prefix string) (paths []string) {
 
 func TestPolicyPageExamplesAreValid(t *testing.T) {
 	t.Parallel()
-	examples := codeBlocks(docPage(t, "policy.md"), "cedar")
+	examples := extractCodeBlocks(readDocPage(t, "policy.md"), "cedar")
 	if len(examples) == 0 {
 		t.Fatal("the page has no examples")
 	}

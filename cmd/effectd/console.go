@@ -20,7 +20,7 @@ import (
 
 // consoleCmd prints a single-use sign-in link for the web console.
 type consoleCmd struct {
-	data
+	dataDirFlag
 	As     string `group:"where" placeholder:"USER" help:"User to sign in as, in the form NAME or TENANT/NAME (default: the operator, or the user that the --nkey file is named after)."`
 	URL    string `group:"where" name:"url" placeholder:"URL" help:"Sign in to the console at this address instead of the local node's console. Requires --nkey."`
 	NKey   string `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the user's nkey seed."`
@@ -37,7 +37,7 @@ type consoleLink struct {
 
 // Run implements the command.
 func (c *consoleCmd) Run(e *env) error {
-	who, at, public, err := c.resolve()
+	who, at, public, err := c.resolveUserAndAddresses()
 	if err != nil {
 		return err
 	}
@@ -61,10 +61,10 @@ func (c *consoleCmd) Run(e *env) error {
 	return nil
 }
 
-// resolve returns the user's identity, the console address from which to request the link, and the
-// public address to print.
-func (c *consoleCmd) resolve() (who connect.Identity, at, public string, err error) {
-	t := target{data: c.data, As: c.As, NKey: cmp.Or(c.NKey, c.Creds), Server: natsFlags{TLSCA: c.TLSCA}}
+// resolveUserAndAddresses returns the user's identity, the console address from which to request
+// the link, and the public address to print.
+func (c *consoleCmd) resolveUserAndAddresses() (who connect.Identity, at, public string, err error) {
+	t := target{dataDirFlag: c.dataDirFlag, As: c.As, NKey: cmp.Or(c.NKey, c.Creds), Server: natsFlags{TLSCA: c.TLSCA}}
 	if (c.URL == "") != (t.NKey == "") {
 		return who, "", "", clierr.Usage("--url and --nkey must be used together", "pass both, or specify a data directory with --data DIR")
 	}

@@ -17,7 +17,7 @@ import (
 
 // The `console` command signs in a user who has a key file. If the console is unavailable, the
 // command explains why.
-func TestConsole(t *testing.T) {
+func TestConsoleSignsInUserWithKeyFile(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	effectd(t, "init", "--example", "--data", dir).want(t, 0)
@@ -46,7 +46,7 @@ func TestConsole(t *testing.T) {
 	effectd(t, "console", "--url", ready.ConsoleURL).want(t, 2).wantStderr(t, "--nkey")
 	effectd(t, "console", "--as", "nobody", "--data", dir).want(t, 2).wantStderr(t, "user list")
 
-	other := ledgerDir(t)
+	other := newLedgerDir(t)
 	effectd(t, "console", "--data", other).want(t, 4).wantStderr(t, "effectd serve")
 	serve(t, other, "--console", "off")
 	effectd(t, "console", "--data", other).want(t, 1).wantStderr(t, "console is disabled", "--console 127.0.0.1:8222")
@@ -93,9 +93,9 @@ func checkDownloadedProof(t *testing.T, dir, link string) {
 
 // Sign-in links use the console URL from the configuration file. If that URL is invalid, the node
 // rejects it at startup.
-func TestPublicConsole(t *testing.T) {
+func TestSignInLinksUseConfiguredConsoleURL(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	config := filepath.Join(dir, "effectd.yaml")
 	if err := os.WriteFile(config, []byte("console: {url: 'http://ledger.example.org'}\n"), 0o600); err != nil {
 		t.Fatal(err)

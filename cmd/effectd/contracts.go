@@ -65,7 +65,7 @@ func (n *exampleName) Decode(ctx *kong.DecodeContext) error {
 // write creates the example's operation file in a data directory and returns the file's path.
 func (n exampleName) write(dir string) (string, error) {
 	if n == noteExample {
-		return writeNote(dir)
+		return writeNoteExample(dir)
 	}
 	text, err := contracts.ReadFile("contracts/" + string(n) + ".yaml")
 	file := filepath.Join(dir, "operations", string(n)+".yaml")
@@ -75,8 +75,9 @@ func (n exampleName) write(dir string) (string, error) {
 	return file, nil
 }
 
-// secrets returns the paths of the files from which the node reads the example operation's secrets.
-func (n exampleName) secrets(dir string) (files []string) {
+// secretPaths returns the paths of the files from which the node reads the example operation's
+// secrets.
+func (n exampleName) secretPaths(dir string) (files []string) {
 	text, err := contracts.ReadFile("contracts/" + string(n) + ".yaml")
 	if err != nil {
 		return nil

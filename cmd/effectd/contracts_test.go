@@ -131,9 +131,9 @@ func TestContractsSurviveChaos(t *testing.T) {
 			text = strings.NewReplacer("required: [charge,", "required: [", "references.charge.provider_ref", `"ch_1"`).Replace(text)
 			dir := t.TempDir()
 			for _, secret := range []string{"PAYMENTS_KEY", "MAIL_KEY", "FACILITATOR_KEY", "STORAGE_KEY"} {
-				writeFileIn(t, dir, secret, "secret")
+				writeFileInDir(t, dir, secret, "secret")
 			}
-			args := []string{"chaos", "--json", "--contract", writeFileIn(t, dir, name+".yaml", text), "--payload", asked[0], "--secrets", dir}
+			args := []string{"chaos", "--json", "--contract", writeFileInDir(t, dir, name+".yaml", text), "--payload", asked[0], "--secrets", dir}
 			if len(asked) > 1 {
 				args = append(args, "--precondition", asked[1])
 			}
@@ -142,7 +142,7 @@ func TestContractsSurviveChaos(t *testing.T) {
 			if err != nil || !r.Passed() || r.NotReached > 0 || r.Struck < 30 {
 				t.Errorf("%v %s", err, signed.Report)
 			}
-			service.check(t)
+			service.checkNoRepeatedRequests(t)
 		})
 	}
 }
@@ -163,7 +163,7 @@ type storedResponse struct {
 	body    map[string]any
 }
 
-func (s *idempotentService) check(t *testing.T) {
+func (s *idempotentService) checkNoRepeatedRequests(t *testing.T) {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -184,7 +184,7 @@ func (s *idempotentService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.Header.Get("Authorization") != "Bearer secret":
 	case isRead:
-		status, answer = s.query(r)
+		status, answer = s.handleQuery(r)
 	default:
 		status, answer = s.executeOnce(r, body)
 	}
@@ -212,7 +212,7 @@ func (s *idempotentService) executeOnce(r *http.Request, body []byte) (int, map[
 	a := storedResponse{request: body, status: http.StatusOK, body: map[string]any{"id": id, "status": "succeeded", "amount": 7, "metadata": map[string]any{"effect": key}}}
 	switch {
 	case r.Method == http.MethodDelete:
-		a.status = s.remove(r)
+		a.status = s.handleDelete(r)
 	case r.URL.Path == "/settle":
 		a.body = map[string]any{"success": true, "transaction": "0x" + id}
 	}
@@ -220,19 +220,19 @@ func (s *idempotentService) executeOnce(r *http.Request, body []byte) (int, map[
 	return a.status, a.body
 }
 
-// remove handles a request to delete the object. It behaves as if another client had immediately
-// stored the same bytes again, so the object still exists afterward. If a reconciliation query
-// wrongly concludes from this that the deletion did not happen, the chaos report counts the effect
-// as misjudged.
-func (s *idempotentService) remove(r *http.Request) int {
+// handleDelete handles a request to delete the object. It behaves as if another client had
+// immediately stored the same bytes again, so the object still exists afterward. If a
+// reconciliation query wrongly concludes from this that the deletion did not happen, the chaos
+// report counts the effect as misjudged.
+func (s *idempotentService) handleDelete(r *http.Request) int {
 	if r.Header.Get("If-Match") != s.object {
 		return http.StatusPreconditionFailed
 	}
 	return http.StatusNoContent
 }
 
-// query handles a reconciliation query.
-func (s *idempotentService) query(r *http.Request) (int, map[string]any) {
+// handleQuery handles a reconciliation query.
+func (s *idempotentService) handleQuery(r *http.Request) (int, map[string]any) {
 	key := r.URL.Query().Get("effect")
 	if strings.HasPrefix(r.URL.Path, "/bucket/") {
 		return http.StatusOK, map[string]any{}

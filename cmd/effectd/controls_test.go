@@ -10,9 +10,9 @@ import (
 
 // An effect that receives both of its required approvals during a pause is sent once the pause is
 // lifted.
-func TestPauseAndSeveralApprovers(t *testing.T) {
+func TestEffectApprovedDuringPauseIsSentAfterResume(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
@@ -37,7 +37,7 @@ func TestPauseAndSeveralApprovers(t *testing.T) {
 		t.Fatal(err)
 	}
 	require := func(count string) {
-		edit(t, file, func(string) string {
+		editFile(t, file, func(string) string {
 			return string(original) + `permit (principal in Role::"producer", action == Action::"request_approval", resource);
 @approvals("` + count + `") @approvers("finance") forbid (principal, action == Action::"commit", resource);`
 		})

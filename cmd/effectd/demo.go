@@ -23,14 +23,14 @@ func (c *demoCmd) Run(e *env) error {
 		return fmt.Errorf("demo: %w", err)
 	}
 	if c.Console {
-		return demo.RunConsole(e.ctx, demo.Options{Keep: c.Keep, Program: program, Now: e.now}, func(l demo.Links) { c.announce(e, l) })
+		return demo.RunConsole(e.ctx, demo.Options{Keep: c.Keep, Program: program, Now: e.now}, func(l demo.Links) { c.printSignInLinks(e, l) })
 	}
-	return e.demoResult(demo.Run(e.ctx, demo.Options{Agent: c.Agent, Keep: c.Keep, Program: program, Now: e.now, Output: demoOutput{e}}))
+	return e.handleDemoError(demo.Run(e.ctx, demo.Options{Agent: c.Agent, Keep: c.Keep, Program: program, Now: e.now, Output: demoOutput{e}}))
 }
 
-// announce prints the sign-in links for the demo's console. If a desktop is available, it opens the
-// first link in a browser.
-func (c *demoCmd) announce(e *env, l demo.Links) {
+// printSignInLinks prints the sign-in links for the demo's console. If a desktop is available, it
+// opens the first link in a browser.
+func (c *demoCmd) printSignInLinks(e *env, l demo.Links) {
 	if e.json {
 		e.printJSON(l)
 		return
@@ -49,10 +49,10 @@ func (c *demoCmd) announce(e *env, l demo.Links) {
 	}
 }
 
-// demoResult checks whether err is a [demo.FalseClaimError], which means that the demo could not
-// verify one of its own statements. If so, it prints that statement and returns exitRefused. Any
-// other error is returned unchanged.
-func (e *env) demoResult(err error) error {
+// handleDemoError checks whether err is a [demo.FalseClaimError], which means that the demo could
+// not verify one of its own statements. If so, it prints that statement and returns exitRefused.
+// Any other error is returned unchanged.
+func (e *env) handleDemoError(err error) error {
 	var claim *demo.FalseClaimError
 	if !errors.As(err, &claim) {
 		return err
@@ -75,7 +75,7 @@ func (o demoOutput) Table(rows [][]string) {
 	if o.e.json {
 		return
 	}
-	o.e.page(func(p *page) {
+	o.e.printPage(func(p *page) {
 		for _, cells := range rows {
 			p.row(cells...)
 		}

@@ -17,10 +17,10 @@ import (
 
 // The console demo prints working links, creates a ledger that passes verification, and cleans up
 // after Ctrl-C.
-func TestDemoConsole(t *testing.T) {
+func TestConsoleDemoPrintsWorkingLinksAndCleansUp(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	running := start(t, exec.Command(binary(t), "demo", "--console", "--json"))
+	running := startChildProcess(t, exec.Command(effectdBinaryPath(t), "demo", "--console", "--json"))
 	var links demo.Links
 	if err := json.Unmarshal([]byte(running.first), &links); err != nil {
 		t.Fatal(running.first, err)
@@ -53,7 +53,7 @@ func TestDemoConsole(t *testing.T) {
 			}
 		}
 	}
-	spawn(t, "verify", "--data", links.Data).want(t, 0)
+	runBinary(t, "verify", "--data", links.Data).want(t, 0)
 	// Send SIGINT to the whole process group, as a terminal does on Ctrl-C.
 	if err := syscall.Kill(-running.cmd.Process.Pid, syscall.SIGINT); err != nil {
 		t.Fatal(err)

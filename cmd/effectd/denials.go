@@ -12,14 +12,14 @@ import (
 // denialsCmd lists denied requests, newest first, with pagination.
 type denialsCmd struct {
 	target
-	paging
+	pagingFlags
 }
 
 // Run implements the command.
 func (c *denialsCmd) Run(e *env) error {
 	r := wire.DenialListRequest{Limit: c.Limit}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		return c.eachPage(e, func(cursor string) (string, error) {
+		return c.forEachPage(e, func(cursor string) (string, error) {
 			r.Cursor = cursor
 			list, err := l.Denials(ctx, r)
 			if err == nil {
@@ -42,14 +42,14 @@ func printDenials(p *page, denials []wire.Denial) {
 		if d.Field != "" {
 			message = d.Field + ": " + message
 		}
-		p.row(clockTime(d.Time), string(d.Principal), string(d.Verb), string(d.Code), denialSubject(d), message)
+		p.row(formatClockTime(d.Time), string(d.Principal), string(d.Verb), string(d.Code), formatDeniedRequestLabel(d), message)
 	}
 }
 
-// denialSubject returns a label that identifies a denied request. It uses the first of these that
-// is available: the effect ID, the run ID and causal ID, or the request's sequence number in the
-// queue.
-func denialSubject(d *wire.Denial) string {
+// formatDeniedRequestLabel returns a label that identifies a denied request. It uses the first of
+// these that is available: the effect ID, the run ID and causal ID, or the request's sequence
+// number in the queue.
+func formatDeniedRequestLabel(d *wire.Denial) string {
 	switch {
 	case d.EffectID != "":
 		return string(d.EffectID)

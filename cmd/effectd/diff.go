@@ -13,7 +13,7 @@ import (
 // diffCmd shows what changed between two points in the log. With --projection, it instead shows how
 // a data directory's projection differs from the log.
 type diffCmd struct {
-	source
+	logSourceFlags
 	From string `arg:"" optional:"" help:"Point to compare from: a log position (SEQ.N), a time (TIME), or a duration such as 1h, which means one hour ago."`
 	To   string `arg:"" optional:"" help:"Point to compare to (default: the end of the log)."`
 	scopeFlags
@@ -35,7 +35,7 @@ type scopeFlags struct {
 	Tenant string `placeholder:"NAME" help:"Show only this tenant."`
 }
 
-func (f *scopeFlags) part() replay.Part {
+func (f *scopeFlags) replayScope() replay.Part {
 	return replay.Part{Tenant: events.Tenant(f.Tenant), Task: events.TaskID(f.Task), Effect: events.EffectID(f.Effect)}
 }
 
@@ -47,22 +47,22 @@ func (c *diffCmd) Run(e *env) error {
 	var points [2]replay.Point
 	var err error
 	for i, text := range []string{c.From, c.To} {
-		if points[i], err = parsePoint([]string{"from", "to"}[i], text, e.now()); err != nil {
+		if points[i], err = parseReplayPoint([]string{"from", "to"}[i], text, e.now()); err != nil {
 			return err
 		}
 	}
-	m, damage, err := c.statesAt(e, points[:]...)
+	m, damage, err := c.loadStates(e, points[:]...)
 	if err != nil {
 		return err
 	}
 	if m[1].Position().Less(m[0].Position()) {
 		return clierr.Usage(m[1].Position().String()+" is before "+m[0].Position().String(), "specify the earlier point first")
 	}
-	d, refusal := replay.Compare(m[0], m[1], c.part())
+	d, refusal := replay.Compare(m[0], m[1], c.replayScope())
 	if refusal != nil {
 		return refusal
 	}
-	d.Damage = damageOf(damage)
+	d.Damage = toWireDamage(damage)
 	e.show(d, func(p *page) { printDifference(p, d) })
 	return e.reportDamage(damage)
 }
@@ -71,13 +71,13 @@ func (c *diffCmd) Run(e *env) error {
 func printDifference(p *page, d *wire.Difference) {
 	if d.From.Time.IsZero() {
 		p.field("from", "before the first entry")
-		p.field("to", d.To.Position.String()+"  "+clockTime(d.To.Time))
+		p.field("to", d.To.Position.String()+"  "+formatClockTime(d.To.Time))
 	} else {
-		p.field("from", d.From.Position.String()+"  "+clockTime(d.From.Time))
-		p.field("to", d.To.Position.String()+"  "+clockTime(d.To.Time)+"  "+duration(d.To.Time.Sub(d.From.Time))+" later")
+		p.field("from", d.From.Position.String()+"  "+formatClockTime(d.From.Time))
+		p.field("to", d.To.Position.String()+"  "+formatClockTime(d.To.Time)+"  "+formatDuration(d.To.Time.Sub(d.From.Time))+" later")
 	}
 	if c := d.Policy; c != nil {
-		p.field("policy", "revision "+number(c.Was.Revision)+" → "+number(c.Is.Revision))
+		p.field("policy", "revision "+formatNumber(c.Was.Revision)+" → "+formatNumber(c.Is.Revision))
 	}
 	for _, c := range d.Users {
 		p.field("user", describeChange(c, func(u *events.User) string {
@@ -85,7 +85,7 @@ func printDifference(p *page, d *wire.Difference) {
 		}))
 	}
 	for _, c := range d.Operations {
-		p.field("operation", describeChange(c, func(o *wire.Operation) string { return operationNames([]wire.Operation{*o}) }))
+		p.field("operation", describeChange(c, func(o *wire.Operation) string { return formatOperationNames([]wire.Operation{*o}) }))
 	}
 	for _, c := range d.Pauses {
 		p.field("pause", describeChange(c, func(x *wire.Pause) string { return x.Describe() + " (tenant " + string(x.Tenant) + "): " + x.Reason }))
@@ -100,10 +100,10 @@ func printDifference(p *page, d *wire.Difference) {
 		p.row("EFFECT", "BEFORE", "AFTER", "OPERATION", "RESOURCE", "TASK")
 	}
 	for _, c := range d.Effects[:min(maxRows, len(d.Effects))] {
-		p.row(effectChangeRow(c)...)
+		p.row(formatEffectChangeRow(c)...)
 	}
 	if more := len(d.Effects) - maxRows; more > 0 {
-		p.line(number(int64(more)) + " older effects are not shown; use --json to see all of them")
+		p.line(formatNumber(int64(more)) + " older effects are not shown; use --json to see all of them")
 	}
 	if d.Policy == nil && len(d.Users)+len(d.Operations)+len(d.Tasks)+len(d.Effects)+len(d.Pauses)+len(ended) == 0 {
 		p.line("Nothing changed.")
@@ -177,12 +177,12 @@ func printBudgetChanges(p *page, tasks []wire.Change[wire.TenantTask]) {
 // just the number.
 func formatChange(was, is int64) string {
 	if was == is {
-		return number(is)
+		return formatNumber(is)
 	}
-	return number(was) + " → " + number(is)
+	return formatNumber(was) + " → " + formatNumber(is)
 }
 
-func effectChangeRow(c wire.Change[wire.Effect]) []string {
+func formatEffectChangeRow(c wire.Change[wire.Effect]) []string {
 	was, is, x := "-", "-", c.Is
 	if c.Was != nil {
 		was, x = describeState(c.Was), c.Was
@@ -193,5 +193,5 @@ func effectChangeRow(c wire.Change[wire.Effect]) []string {
 			is += ", collected"
 		}
 	}
-	return []string{string(x.EffectID), was, is, string(x.Operation) + " v" + number(x.Version), x.Resource, string(x.TaskID)}
+	return []string{string(x.EffectID), was, is, string(x.Operation) + " v" + formatNumber(x.Version), x.Resource, string(x.TaskID)}
 }

@@ -27,7 +27,7 @@ func (c *diffCmd) diffProjection(e *env) error {
 	}
 	defer stored.Close() //nolint:errcheck // a copy
 	found := projectionDiff{Seq: stored.Seq(), Rows: []projector.RowDifference{}}
-	err = stored.Compare(e.ctx, c.log(e, "projection"), func(d projector.RowDifference) {
+	err = stored.Compare(e.ctx, c.logEntries(e, "projection"), func(d projector.RowDifference) {
 		if found.Count++; found.Count <= maxDifferences {
 			found.Rows = append(found.Rows, d)
 		}
@@ -44,7 +44,7 @@ func (c *diffCmd) diffProjection(e *env) error {
 }
 
 func printProjectionDiff(p *page, d *projectionDiff) {
-	upTo := " up to entry " + number(int64(d.Seq))
+	upTo := " up to entry " + formatNumber(int64(d.Seq))
 	if d.Seq == 0 {
 		p.line("The projection is still empty. If the node is running, it adds new entries to the projection within a minute or two.")
 		return
@@ -58,10 +58,10 @@ func printProjectionDiff(p *page, d *projectionDiff) {
 		p.row(row.Table, row.ID, row.How)
 	}
 	p.line("")
-	p.line(p.hint(count(d.Count, "row differs", "rows differ") + " from a fresh projection of the log" + upTo + ". To find the first entry that causes a difference, run effectd doctor --bisect. To rebuild the projection, run: effectd rebuild"))
+	p.line(p.addConnectionFlags(formatCount(d.Count, "row differs", "rows differ") + " from a fresh projection of the log" + upTo + ". To find the first entry that causes a difference, run effectd doctor --bisect. To rebuild the projection, run: effectd rebuild"))
 }
 
-// log returns a [projector.Entries] iterator that reads the log entries from s.
-func (s *source) log(e *env, what string) projector.Entries {
+// logEntries returns a [projector.Entries] iterator that reads the log entries from s.
+func (s *logSourceFlags) logEntries(e *env, what string) projector.Entries {
 	return func(use func(*events.Stored) (bool, error)) error { return s.read(e, what, use) }
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // The command table in the documentation matches the help output in both order and wording.
-func TestCommandTable(t *testing.T) {
+func TestCommandTableMatchesHelpOutput(t *testing.T) {
 	t.Parallel()
 	parser, err := newParser(&cli{})
 	if err != nil {
@@ -32,7 +32,7 @@ func TestCommandTable(t *testing.T) {
 		}
 		commands = append(commands, "| `"+leaf.Path()+"` | "+strings.TrimSuffix(leaf.Help, "."))
 	}
-	for _, m := range commandRow.FindAllStringSubmatch(docPage(t, "commands.md"), -1) {
+	for _, m := range commandRowPattern.FindAllStringSubmatch(readDocPage(t, "commands.md"), -1) {
 		rows = append(rows, m[1])
 	}
 	if diff := cmp.Diff(commands, rows); diff != "" {
@@ -40,12 +40,12 @@ func TestCommandTable(t *testing.T) {
 	}
 }
 
-var commandRow = regexp.MustCompile("(?m)^(## .*|\\| `[a-z -]+` \\| [^|]*[^| ])(?: \\| .*)?$")
+var commandRowPattern = regexp.MustCompile("(?m)^(## .*|\\| `[a-z -]+` \\| [^|]*[^| ])(?: \\| .*)?$")
 
 // The protocol page lists every verb with its allowed roles, and every error code with its status.
-func TestProtocolPage(t *testing.T) {
+func TestProtocolPageListsAllVerbsAndErrorCodes(t *testing.T) {
 	t.Parallel()
-	page := docPage(t, "protocol.md")
+	page := readDocPage(t, "protocol.md")
 	roles := []events.Role{events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor, events.RoleExecutor}
 	asked := map[string]string{}
 	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z.-]+)` \\| ([a-z, ]+) \\|").FindAllStringSubmatch(page, -1) {
@@ -78,10 +78,10 @@ func TestProtocolPage(t *testing.T) {
 }
 
 // The architecture page lists every package, and refers only to files that exist.
-func TestArchitecture(t *testing.T) {
+func TestArchitecturePageMatchesSourceTree(t *testing.T) {
 	t.Parallel()
-	page := docPage(t, "architecture.md")
-	for _, m := range namedFile.FindAllStringSubmatch(page, -1) {
+	page := readDocPage(t, "architecture.md")
+	for _, m := range citedFilePattern.FindAllStringSubmatch(page, -1) {
 		if _, err := os.Stat(filepath.Join("../..", m[1])); err != nil && strings.Contains(m[1], "/") && m[1] != "nats/" {
 			t.Error(err)
 		}
@@ -98,7 +98,7 @@ func TestArchitecture(t *testing.T) {
 		}
 		rooms[name] = true
 	}
-	for path := range goFiles(t) {
+	for path := range readGoFiles(t) {
 		if dir := filepath.ToSlash(filepath.Dir(path)); !rooms[dir] {
 			t.Errorf("%s is not among the rooms", dir)
 			rooms[dir] = true
@@ -111,20 +111,21 @@ func TestArchitecture(t *testing.T) {
 	}
 }
 
-// Every citation of the form "SPEC n" in the code refers to a section that exists in the
-// specification.
+// Every citation of the form "specification section n" in the code refers to a section that exists
+// in the specification.
 func TestCitedSpecSectionsExist(t *testing.T) {
 	t.Parallel()
 	sections := map[string]bool{}
-	for _, m := range regexp.MustCompile(`(?m)^## ([0-9]+) `).FindAllStringSubmatch(docPage(t, "specification.md"), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^## ([0-9]+) `).FindAllStringSubmatch(readDocPage(t, "specification.md"), -1) {
 		sections[m[1]] = true
 	}
 	cited := 0
-	for path, text := range goFiles(t) {
-		for _, m := range regexp.MustCompile(`SPEC ([0-9]+(?:, [0-9]+)*)`).FindAllStringSubmatch(text, -1) {
+	for path, text := range readGoFiles(t) {
+		unwrapped := regexp.MustCompile(`\n\s*// `).ReplaceAllString(text, " ")
+		for _, m := range regexp.MustCompile(`specification sections? ([0-9]+(?:, [0-9]+)*)`).FindAllStringSubmatch(unwrapped, -1) {
 			for section := range strings.SplitSeq(m[1], ", ") {
 				if cited++; !sections[section] {
-					t.Errorf("%s cites SPEC %s, which is no section", path, section)
+					t.Errorf("%s cites section %s of the specification, which does not exist", path, section)
 				}
 			}
 		}
@@ -134,8 +135,8 @@ func TestCitedSpecSectionsExist(t *testing.T) {
 	}
 }
 
-// goFiles returns the contents of the repository's Go files, keyed by relative path.
-func goFiles(t *testing.T) map[string]string {
+// readGoFiles returns the contents of the repository's Go files, keyed by relative path.
+func readGoFiles(t *testing.T) map[string]string {
 	t.Helper()
 	files := map[string]string{}
 	err := filepath.WalkDir("../..", func(path string, d os.DirEntry, err error) error {

@@ -9,7 +9,7 @@ import (
 
 // doctorCmd runs the checks in package doctor and prints the results.
 type doctorCmd struct {
-	data
+	dataDirFlag
 	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the data directory)."`
 	Anchor string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
 	Bisect bool   `help:"Skip the usual checks, and find the first entry at which the projection differs from a replay of the log. If another data directory is given, compare with that directory's projection instead."`
@@ -33,10 +33,10 @@ func (c *doctorCmd) Validate() error {
 func (c *doctorCmd) Run(e *env) error {
 	worst := exitDone
 	found := newPage(e.out)
-	for _, d := range c.examine(e) {
-		worst = max(worst, exitFor(d))
-		if d.Do = e.withFlags(d.Do); d.Verdict != doctor.OK {
-			d.Says = e.withFlags(d.Says)
+	for _, d := range c.runChecks(e) {
+		worst = max(worst, diagnosisExitCode(d))
+		if d.Do = e.addInheritedFlags(d.Do); d.Verdict != doctor.OK {
+			d.Says = e.addInheritedFlags(d.Says)
 		}
 		if e.json {
 			e.printJSON(d)
@@ -54,16 +54,16 @@ func (c *doctorCmd) Run(e *env) error {
 	return nil
 }
 
-func (c *doctorCmd) examine(e *env) []doctor.Diagnosis {
+func (c *doctorCmd) runChecks(e *env) []doctor.Diagnosis {
 	d := doctor.Doctor{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATS: c.NATS, NKey: c.NKey, Settings: c.settings(), Monitors: c.Monitors, Replicas: c.Replicas, Now: e.now, Getenv: e.getenv}
 	if c.Bisect {
-		log := source{target: target{data: c.data}}
-		return []doctor.Diagnosis{d.Bisect(log.log(e, "replay"), c.Other)}
+		log := logSourceFlags{target: target{dataDirFlag: c.dataDirFlag}}
+		return []doctor.Diagnosis{d.Bisect(log.logEntries(e, "replay"), c.Other)}
 	}
 	return d.Examine(e.ctx)
 }
 
-func exitFor(d doctor.Diagnosis) exit {
+func diagnosisExitCode(d doctor.Diagnosis) exitStatus {
 	switch {
 	case d.Unavailable:
 		return exitUnreachable

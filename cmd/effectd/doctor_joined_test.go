@@ -10,11 +10,11 @@ import (
 
 // On a node that was set up with `effectd join`, `doctor` does not require any users, policy or
 // operations to be configured. It also reports why the node is not ready.
-func TestDoctorOnJoinedNode(t *testing.T) {
+func TestDoctorExplainsWhyJoinedNodeIsNotReady(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	requireNATSServer(t)
-	dir, url, own := ledgerOnExternalServer(t)
+	dir, url, own := createLedgerOnExternalServer(t)
 	on := []string{"--nats", url, "--nkey", own}
 	serve(t, dir, on...)
 	second := filepath.Join(t.TempDir(), "second")
@@ -30,12 +30,12 @@ func TestDoctorOnJoinedNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeFileIn(t, second, "keys/heads.key", string(key))
+	writeFileInDir(t, second, "keys/heads.key", string(key))
 	node := serve(t, second, on...)
 	doctor(0, "the signing key is present", "ready, on "+url)
 	stopNode(t, node)
 
-	writeFileIn(t, second, "effectd.yaml", "replicas: 1\ndisk_reserve: 1000TiB\n")
+	writeFileInDir(t, second, "effectd.yaml", "replicas: 1\ndisk_reserve: 1000TiB\n")
 	serve(t, second, on...)
 	doctor(1, "and disk_reserve is")
 }

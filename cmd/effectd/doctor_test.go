@@ -15,7 +15,7 @@ import (
 // exits with code 0.
 func TestDoctorWarnsAboutIgnoredFiles(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	at := func(name string) string { return filepath.Join(dir, "operations", name) }
 	if err := os.Rename(at("charge.yaml"), at("charge.yml")); err != nil {
@@ -55,9 +55,9 @@ func TestDoctorWarnsAboutIgnoredFiles(t *testing.T) {
 
 // `doctor` detects that an operation's file was edited after that version of the operation was
 // registered, whether or not the node is running.
-func TestDoctorFindsChangedVersion(t *testing.T) {
+func TestDoctorDetectsEditToRegisteredContract(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	node := serve(t, dir)
 	file := filepath.Join(dir, "operations", "charge.yaml")
@@ -81,7 +81,7 @@ func TestDoctorFindsChangedVersion(t *testing.T) {
 	doctor(0, "no registered contract was changed")
 	write(changed)
 	doctor(1, file+": operation charge version 1 is registered with another contract")
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d", code)
 	}
 	doctor(1, file+": operation charge version 1 is registered with another contract")
@@ -93,13 +93,13 @@ func TestDoctorFindsChangedVersion(t *testing.T) {
 // operation.
 func TestDoctorChecksPinnedPrograms(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	program := filepath.Join(t.TempDir(), "grant")
 	text := "#!/bin/sh\n"
 	if err := os.WriteFile(program, []byte(text), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	contract := codeBlocks(docPage(t, "adapters.md"), "yaml")[1]
+	contract := extractCodeBlocks(readDocPage(t, "adapters.md"), "yaml")[1]
 	contract = strings.ReplaceAll(contract, "/usr/local/libexec/grant", program)
 	sum := regexp.MustCompile(`[0-9a-f]{64}`).FindString(contract)
 	contract = strings.ReplaceAll(contract, sum, string(events.DigestBytes([]byte(text))))
@@ -154,13 +154,13 @@ func makeWorldReadable(t *testing.T, file string) {
 // directories that contain it.
 func TestDoctorReportsExposedSecrets(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
-	writeFileIn(t, dir, "operations/pay.yaml", "name: pay\nversion: 1\ninput: {type: object}\nresource: x\nsecrets: [TOKEN]\n"+
+	dir := newLedgerDir(t)
+	writeFileInDir(t, dir, "operations/pay.yaml", "name: pay\nversion: 1\ninput: {type: object}\nresource: x\nsecrets: [TOKEN]\n"+
 		"adapter: {kind: http, method: POST, url: \"http://127.0.0.1:1/\", headers: {Authorization: \"${secret.TOKEN}\"}}\n")
 	if err := os.MkdirAll(filepath.Join(dir, "secrets"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	secret := writeFileIn(t, dir, "secrets/TOKEN", "t")
+	secret := writeFileInDir(t, dir, "secrets/TOKEN", "t")
 	if err := os.Chmod(secret, 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -31,17 +31,17 @@ func printEffect(p *page, x *wire.Effect, now time.Time) {
 	p.field("task", string(x.TaskID))
 	p.field("run", string(x.RunID))
 	p.field("causal id", string(x.CausalID))
-	printAttempt(p, x)
+	printRetryInfo(p, x)
 	if x.Principal != "" {
 		p.field("requested by", string(events.ActorOf(x.Tenant, x.Principal)))
 	}
 	p.field("on behalf of", x.Subject)
 	p.field("requires", formatGuarantees(x.Require))
 	p.field("permit", describePermit(x.Permit))
-	p.field("approvals", permitApprovals(x.Permit))
+	p.field("approvals", formatPermitApprovals(x.Permit))
 	printPreview(p, x.Preview, x.Previewed, now)
 	printCost(p, x)
-	printProof(p, x, now)
+	printReceiptAndEvidence(p, x, now)
 	printProblems(p, x, now)
 	p.field("created", formatTime(x.CreatedAt, now))
 	p.field("updated", formatTime(x.UpdatedAt, now))
@@ -56,16 +56,16 @@ func printEffect(p *page, x *wire.Effect, now time.Time) {
 	}
 }
 
-// printAttempt prints an effect's retry information: its retry number, the latest attempt of the
+// printRetryInfo prints an effect's retry information: its retry number, the latest attempt of the
 // same step, and whether it can be retried.
-func printAttempt(p *page, x *wire.Effect) {
+func printRetryInfo(p *page, x *wire.Effect) {
 	if x.RetryNumber > 0 {
 		p.field("retry number", strconv.Itoa(x.RetryNumber))
 	}
 	p.field("latest attempt", string(x.LatestAttempt))
 	switch {
 	case x.Retryable && x.RetryAfterMS > 0:
-		p.field("retryable", "yes, after "+duration(time.Duration(x.RetryAfterMS)*time.Millisecond))
+		p.field("retryable", "yes, after "+formatDuration(time.Duration(x.RetryAfterMS)*time.Millisecond))
 	case x.Retryable:
 		p.field("retryable", "yes")
 	}
@@ -79,7 +79,7 @@ func describeHold(by wire.HeldBy, until events.Instant, detail string, now time.
 		text += " (" + detail + ")"
 	}
 	if by != "" && !until.IsZero() {
-		text += ", next attempt in " + duration(max(0, until.Time().Sub(now)))
+		text += ", next attempt in " + formatDuration(max(0, until.Time().Sub(now)))
 	}
 	return text
 }
@@ -125,7 +125,7 @@ func printCost(p *page, x *wire.Effect) {
 	case x.State == wire.StateSettled:
 		p.field("cost", formatAmounts(x.Cost))
 	case len(x.Reservation) > 0:
-		p.field("holds", formatAmounts(ownLines(x.TaskID, x.Reservation)))
+		p.field("holds", formatAmounts(ownReservationAmounts(x.TaskID, x.Reservation)))
 	default:
 		p.field("maximum cost", formatAmounts(x.MaxCost))
 	}
@@ -134,7 +134,7 @@ func printCost(p *page, x *wire.Effect) {
 	}
 }
 
-func printProof(p *page, x *wire.Effect, now time.Time) {
+func printReceiptAndEvidence(p *page, x *wire.Effect, now time.Time) {
 	if r := x.Receipt; r != nil {
 		p.field("receipt", string(r.ReceiptID)+" at "+r.DurablePosition.String())
 	}
@@ -228,13 +228,13 @@ func printEffectTable(p *page, items []wire.Effect, now time.Time) {
 		if x.Operation != "" {
 			operation = string(x.Operation) + " v" + strconv.FormatInt(x.Version, 10)
 		}
-		p.row(string(x.EffectID), describeState(x), operation, x.Resource, string(x.TaskID), formatAmounts(cost), age(x.CreatedAt, now))
+		p.row(string(x.EffectID), describeState(x), operation, x.Resource, string(x.TaskID), formatAmounts(cost), formatAge(x.CreatedAt, now))
 	}
 }
 
-// outcomeExit returns the exit code for the outcome of an effect that the command waited for
+// outcomeExitCode returns the exit code for the outcome of an effect that the command waited for
 // (invariant M1).
-func outcomeExit(x *wire.Effect) error {
+func outcomeExitCode(x *wire.Effect) error {
 	switch {
 	case x.State == wire.StateUnknown:
 		return exitUnknown

@@ -32,9 +32,9 @@ func validateEffectRef(effect, run, causal string) error {
 	return nil
 }
 
-// id returns the effect's ID, querying the ledger if necessary.
-func (ref *effectRef) id(ctx context.Context, l *client.Client) (events.EffectID, error) {
-	req := ref.getRequest()
+// resolveID returns the effect's ID, querying the ledger if necessary.
+func (ref *effectRef) resolveID(ctx context.Context, l *client.Client) (events.EffectID, error) {
+	req := ref.buildGetRequest()
 	if req.EffectID != "" {
 		return req.EffectID, nil
 	}
@@ -42,16 +42,16 @@ func (ref *effectRef) id(ctx context.Context, l *client.Client) (events.EffectID
 	return x.EffectID, err
 }
 
-// keyPrefix is the prefix of every idempotency key.
-const keyPrefix = "ek_"
+// idempotencyKeyPrefix is the prefix of every idempotency key.
+const idempotencyKeyPrefix = "ek_"
 
-// getRequest builds the request to fetch the effect. Effect IDs are ULIDs, so they cannot be
+// buildGetRequest builds the request to fetch the effect. Effect IDs are ULIDs, so they cannot be
 // mistaken for idempotency keys or digests.
-func (ref *effectRef) getRequest() wire.GetRequest {
+func (ref *effectRef) buildGetRequest() wire.GetRequest {
 	switch {
 	case ref.Effect == "":
 		return wire.GetRequest{RunID: events.RunID(ref.RunID), CausalID: events.CausalID(ref.CausalID)}
-	case strings.HasPrefix(ref.Effect, keyPrefix):
+	case strings.HasPrefix(ref.Effect, idempotencyKeyPrefix):
 		return wire.GetRequest{IdempotencyKey: ref.Effect}
 	case len(ref.Effect) == len(events.ZeroDigest):
 		return wire.GetRequest{IntentSHA256: events.Digest(ref.Effect)}

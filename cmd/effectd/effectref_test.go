@@ -9,7 +9,7 @@ import (
 
 // The format of an argument determines whether it is treated as an effect ID, an idempotency key or
 // a digest.
-func TestEffectRefFormats(t *testing.T) {
+func TestEffectRefIsRecognizedByFormat(t *testing.T) {
 	t.Parallel()
 	const uuid, short = "01234567-89ab-8def-8123-456789abcdef", "0123456789abcdef0123456789abcdef"
 	for name, want := range map[string]wire.GetRequest{
@@ -21,7 +21,7 @@ func TestEffectRefFormats(t *testing.T) {
 		"order-" + short:                  {IdempotencyKey: "order-" + short},
 		"never":                           {EffectID: "never"},
 	} {
-		if got := (&effectRef{Effect: name}).getRequest(); got != want {
+		if got := (&effectRef{Effect: name}).buildGetRequest(); got != want {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}

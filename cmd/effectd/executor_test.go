@@ -16,23 +16,23 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-var cliExecutor = regexp.MustCompile(`(?m)^nats (.* reply .*)$`)
+var natsReplyCommandPattern = regexp.MustCompile(`(?m)^nats (.* reply .*)$`)
 
 // Both of the example executors in the documentation work. One is a Go program, and the other is a
 // script that is run by the `nats` CLI.
-func TestDocumentedExecutors(t *testing.T) {
+func TestDocumentedExecutorsWork(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	page := docPage(t, "adapters.md")
+	page := readDocPage(t, "adapters.md")
 	text, err := os.ReadFile("../../docs/executor/main.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if shown := codeBlocks(page, "go"); len(shown) != 1 || !strings.Contains(string(text), shown[0]) {
+	if shown := extractCodeBlocks(page, "go"); len(shown) != 1 || !strings.Contains(string(text), shown[0]) {
 		t.Error("the page's executor differs from the program")
 	}
-	dir := ledgerDir(t)
-	if err := os.WriteFile(filepath.Join(dir, "operations", "ship.yaml"), []byte(codeBlocks(page, "yaml")[0]), 0o600); err != nil {
+	dir := newLedgerDir(t)
+	if err := os.WriteFile(filepath.Join(dir, "operations", "ship.yaml"), []byte(extractCodeBlocks(page, "yaml")[0]), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	serve(t, dir)
@@ -55,12 +55,12 @@ func TestDocumentedExecutors(t *testing.T) {
 		if _, none := exec.LookPath("jq"); err != nil || none != nil {
 			t.Skip("needs nats and jq")
 		}
-		line := cliExecutor.FindStringSubmatch(page)
+		line := natsReplyCommandPattern.FindStringSubmatch(page)
 		if line == nil {
 			t.Fatal("the page has no nats CLI command")
 		}
 		work := t.TempDir()
-		if err := os.WriteFile(filepath.Join(work, "ship.sh"), []byte(codeBlocks(page, "bash")[0]), 0o700); err != nil {
+		if err := os.WriteFile(filepath.Join(work, "ship.sh"), []byte(extractCodeBlocks(page, "bash")[0]), 0o700); err != nil {
 			t.Fatal(err)
 		}
 		args := strings.NewReplacer("nats://127.0.0.1:4222", node.NATSURL, "effectd-data", dir).Replace(line[1])

@@ -25,43 +25,44 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An existingNATS is a test ledger whose log is stored on a NATS server shared with other accounts.
-type existingNATS struct {
+// An sharedNATSFixture is a test ledger whose log is stored on a NATS server shared with other
+// accounts.
+type sharedNATSFixture struct {
 	*testing.T
 	dir    string
 	server *backgroundCmd
 	url    string
 }
 
-func newExistingNATS(t *testing.T) *existingNATS {
+func newSharedNATSFixture(t *testing.T) *sharedNATSFixture {
 	t.Helper()
 	requireNATSServer(t)
-	x := &existingNATS{T: t, dir: filepath.Join(t.TempDir(), "it's $data")}
-	x.do("init", "--nats", "nats://127.0.0.1:1").want(t, 1).wantStderr(t, "--accounts-only", "--nsc")
-	writeFileIn(t, x.dir, "effectd.yaml", singleReplica)
+	x := &sharedNATSFixture{T: t, dir: filepath.Join(t.TempDir(), "it's $data")}
+	x.runCommand("init", "--nats", "nats://127.0.0.1:1").want(t, 1).wantStderr(t, "--accounts-only", "--nsc")
+	writeFileInDir(t, x.dir, "effectd.yaml", singleReplicaConfig)
 	return x
 }
 
-func (n *existingNATS) do(args ...string) cmdResult {
+func (n *sharedNATSFixture) runCommand(args ...string) cmdResult {
 	n.Helper()
 	return effectd(n.T, append(args, "--data", n.dir)...)
 }
 
-func (n *existingNATS) key(name string) string { return filepath.Join(n.dir, "keys", name) }
+func (n *sharedNATSFixture) keyPath(name string) string { return filepath.Join(n.dir, "keys", name) }
 
 // charge submits one charge, checks that it succeeds, and then verifies the log.
-func (n *existingNATS) charge(step string) {
+func (n *sharedNATSFixture) charge(step string) {
 	n.Helper()
-	r := n.do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", step, "--wait", "terminal", "--timeout", "60s", `{"account":"a","amount":1}`)
+	r := n.runCommand("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", step, "--wait", "terminal", "--timeout", "60s", `{"account":"a","amount":1}`)
 	if e := decodeJSON[wire.Effect](n.T, r.want(n.T, 0)); e.Outcome != events.OutcomeSucceeded {
 		n.Fatalf("%+v", e)
 	}
-	n.do("verify").want(n.T, 0)
+	n.runCommand("verify").want(n.T, 0)
 }
 
-// wantProducerConfined checks that a producer can neither impersonate another user nor access the
-// log (invariants N2 and N3).
-func (n *existingNATS) wantProducerConfined(cfg client.Config) {
+// wantProducerAccessRestricted checks that a producer can neither impersonate another user nor
+// access the log (invariants N2 and N3).
+func (n *sharedNATSFixture) wantProducerAccessRestricted(cfg client.Config) {
 	n.Helper()
 	cfg.Options = []nats.Option{nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})}
 	c, err := client.Open(n.Context(), cfg)
@@ -92,12 +93,12 @@ func (n *existingNATS) wantProducerConfined(cfg client.Config) {
 	if _, err := nc.Request(queue, nil, waitTimeout); err != nil {
 		n.Fatal(err)
 	}
-	n.do("verify").want(n.T, 0)
+	n.runCommand("verify").want(n.T, 0)
 }
 
-// wantTypeScriptConnects checks that the TypeScript client can reach the ledger with the given
-// configuration.
-func (n *existingNATS) wantTypeScriptConnects(config string) {
+// wantTypeScriptClientConnects checks that the TypeScript client can reach the ledger with the
+// given configuration.
+func (n *sharedNATSFixture) wantTypeScriptClientConnects(config string) {
 	n.Helper()
 	cmd := exec.CommandContext(n.Context(), "node", "--input-type=module", "--eval", `
 		import { open } from "@effectd/client";
@@ -110,7 +111,7 @@ func (n *existingNATS) wantTypeScriptConnects(config string) {
 	}
 }
 
-func awaitStatus(t *testing.T, c *client.Client) {
+func awaitReconnect(t *testing.T, c *client.Client) {
 	t.Helper()
 	eventually(t, "the client has reconnected", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -121,13 +122,13 @@ func awaitStatus(t *testing.T, c *client.Client) {
 }
 
 // A ledger that is set up with the `nsc` commands printed by `nats-config` works on a NATS server
-// in operator mode that also hosts an unrelated account (SPEC 12).
-func TestOperatorMode(t *testing.T) {
+// in operator mode that also hosts an unrelated account (specification section 12).
+func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	_, err := exec.LookPath("nsc")
 	skipUnless(t, err == nil, "nsc")
-	x, store := newExistingNATS(t), t.TempDir()
+	x, store := newSharedNATSFixture(t), t.TempDir()
 	shell := func(script string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
 		cmd.Dir = store
@@ -142,7 +143,7 @@ func TestOperatorMode(t *testing.T) {
 		}
 	}
 	script := func(names ...string) string {
-		return "sh " + writeFile(t, "accounts.sh", x.do(append([]string{"nats-config", "--nsc"}, names...)...).want(t, 0).out)
+		return "sh " + writeTempFile(t, "accounts.sh", x.runCommand(append([]string{"nats-config", "--nsc"}, names...)...).want(t, 0).out)
 	}
 	apply := func() {
 		t.Helper()
@@ -166,31 +167,31 @@ func TestOperatorMode(t *testing.T) {
 		t.Fatalf("the script moved the ledger to other accounts: %v\n%s", err, out)
 	}
 
-	sh("nsc describe jwt --file " + shellWord(x.key("producer.creds")) + " --json | grep -q WEBSOCKET")
+	sh("nsc describe jwt --file " + shellQuote(x.keyPath("producer.creds")) + " --json | grep -q WEBSOCKET")
 
-	flags := []string{"--nats", "nats://127.0.0.1:1, " + x.url, "--creds", x.key("ledger.creds")}
-	x.do("init", "--nats", x.url, "--creds", x.key("producer.creds")).want(t, 1).wantStderr(t, "no user JWT", "--nsc")
-	x.do(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--creds")
+	flags := []string{"--nats", "nats://127.0.0.1:1, " + x.url, "--creds", x.keyPath("ledger.creds")}
+	x.runCommand("init", "--nats", x.url, "--creds", x.keyPath("producer.creds")).want(t, 1).wantStderr(t, "no user JWT", "--nsc")
+	x.runCommand(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--creds")
 	setUpChargeService(t, x.dir)
-	writeFileIn(t, x.dir, "operations/ship.yaml", codeBlocks(docPage(t, "adapters.md"), "yaml")[0])
-	edit(t, filepath.Join(x.dir, "policy.cedar"), func(policy string) string {
+	writeFileInDir(t, x.dir, "operations/ship.yaml", extractCodeBlocks(readDocPage(t, "adapters.md"), "yaml")[0])
+	editFile(t, filepath.Join(x.dir, "policy.cedar"), func(policy string) string {
 		return policy + `permit (principal in Role::"producer", action == Action::"request_approval", resource);
 			forbid (principal, action == Action::"commit", resource == Operation::"ship");`
 	})
 	node := serve(t, x.dir, flags...)
-	x.do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+	x.runCommand("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	x.charge("first")
-	x.wantProducerConfined(client.Config{URL: x.url, CredsFile: x.key("producer.creds")})
-	x.wantTypeScriptConnects(fmt.Sprintf("{ url: [%q], credsFile: %q }", x.url, x.key("producer.creds")))
-	x.wantTypeScriptConnects(fmt.Sprintf("{ data: %q, user: 'producer' }", x.dir))
-	effectd(t, "verify", "--nats", x.url, "--creds", x.key("auditor.creds")).want(t, 0)
-	effectd(t, "ledger", "status", "--nats", x.url, "--creds", x.key("producer.creds"), "--as", "operator").want(t, 1)
-	x.do("doctor").want(t, 0).wantStdout(t, "5 of 5 users", "a client cannot check", "--nats-monitor")
+	x.wantProducerAccessRestricted(client.Config{URL: x.url, CredsFile: x.keyPath("producer.creds")})
+	x.wantTypeScriptClientConnects(fmt.Sprintf("{ url: [%q], credsFile: %q }", x.url, x.keyPath("producer.creds")))
+	x.wantTypeScriptClientConnects(fmt.Sprintf("{ data: %q, user: 'producer' }", x.dir))
+	effectd(t, "verify", "--nats", x.url, "--creds", x.keyPath("auditor.creds")).want(t, 0)
+	effectd(t, "ledger", "status", "--nats", x.url, "--creds", x.keyPath("producer.creds"), "--as", "operator").want(t, 1)
+	x.runCommand("doctor").want(t, 0).wantStdout(t, "5 of 5 users", "a client cannot check", "--nats-monitor")
 	effectd(t, append([]string{"join", "--data", filepath.Join(t.TempDir(), "second")}, flags...)...).want(t, 0)
 
 	// An approver can sign an approval using the seed in a credentials file, and an executor then
 	// performs the approved effect.
-	executor, err := client.Open(t.Context(), client.Config{URL: x.url, CredsFile: x.key("executor.creds")})
+	executor, err := client.Open(t.Context(), client.Config{URL: x.url, CredsFile: x.keyPath("executor.creds")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -202,9 +203,9 @@ func TestOperatorMode(t *testing.T) {
 	}); errors.Join(err, executor.Conn().FlushTimeout(waitTimeout)) != nil {
 		t.Fatal("cannot subscribe:", err)
 	}
-	id := string(decodeJSON[wire.Effect](t, x.do("submit", "--json", "-t", "shop", "-o", "ship", "--wait", "none", `{"order":"7"}`).want(t, 0)).EffectID)
-	effectd(t, "approve", id, "--yes", "--nats", x.url, "--creds", x.key("approver.creds")).want(t, 0)
-	x.do("get", id, "--wait", "terminal").want(t, 0).wantStdout(t, "succeeded")
+	id := string(decodeJSON[wire.Effect](t, x.runCommand("submit", "--json", "-t", "shop", "-o", "ship", "--wait", "none", `{"order":"7"}`).want(t, 0)).EffectID)
+	effectd(t, "approve", id, "--yes", "--nats", x.url, "--creds", x.keyPath("approver.creds")).want(t, 0)
+	x.runCommand("get", id, "--wait", "terminal").want(t, 0).wantStdout(t, "succeeded")
 
 	// The other account cannot access the ledger, even with unrestricted permissions.
 	web, err := nats.Connect(x.url, nats.UserCredentials(filepath.Join(store, "web.creds")), nats.Timeout(waitTimeout))
@@ -220,30 +221,30 @@ func TestOperatorMode(t *testing.T) {
 
 	// After a key rotation, running the `nsc` script again revokes the old key, and a client that
 	// is already running picks up the new credentials (invariant C1).
-	text, err := os.ReadFile(x.key("producer.creds"))
+	text, err := os.ReadFile(x.keyPath("producer.creds"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	former := writeFile(t, "producer.creds", string(text))
-	running, err := client.Open(t.Context(), client.Config{URL: x.url, CredsFile: x.key("producer.creds")})
+	former := writeTempFile(t, "producer.creds", string(text))
+	running, err := client.Open(t.Context(), client.Config{URL: x.url, CredsFile: x.keyPath("producer.creds")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer running.Close()
-	x.do("user", "rotate", "producer").want(t, 1).wantStderr(t, "cannot connect yet", "--nsc")
-	x.do("user", "remove", "executor").want(t, 0).wantStderr(t, "--nsc")
-	if exists(x.key("executor.creds")) {
+	x.runCommand("user", "rotate", "producer").want(t, 1).wantStderr(t, "cannot connect yet", "--nsc")
+	x.runCommand("user", "remove", "executor").want(t, 0).wantStderr(t, "--nsc")
+	if exists(x.keyPath("executor.creds")) {
 		t.Error("the removed user's seed is still in its credentials file")
 	}
 	h, err := home.Open(x.dir, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, err := h.CredentialKey(x.key("ledger.nk"))
+	before, err := h.CredentialKey(x.keyPath("ledger.nk"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	x.do("keys", "rotate", "ledger").want(t, 0).wantStdout(t, "operator mode")
+	x.runCommand("keys", "rotate", "ledger").want(t, 0).wantStdout(t, "operator mode")
 	apply()
 	eventually(t, "the previous key is revoked", func() bool {
 		return effectd(t, "ledger", "status", "--nats", x.url, "--creds", former).code != 0
@@ -251,27 +252,27 @@ func TestOperatorMode(t *testing.T) {
 	if err := running.Conn().ForceReconnect(); err != nil {
 		t.Fatal(err)
 	}
-	awaitStatus(t, running)
+	awaitReconnect(t, running)
 
 	// Rotating the ledger's key does not change the key that is used to fingerprint secrets
 	// (invariant C2).
-	x.do("keys", "rotate", "ledger", "--finish").want(t, 0)
-	node.signal(t, syscall.SIGTERM)
+	x.runCommand("keys", "rotate", "ledger", "--finish").want(t, 0)
+	node.signalAndWait(t, syscall.SIGTERM)
 	apply()
-	if after, err := h.CredentialKey(x.key("ledger.creds")); err != nil || !slices.Equal(before, after) {
+	if after, err := h.CredentialKey(x.keyPath("ledger.creds")); err != nil || !slices.Equal(before, after) {
 		t.Errorf("the key for secret fingerprints changed: %v", err)
 	}
 	serve(t, x.dir, flags...)
 	x.charge("second")
 
 	// `doctor` detects a user JWT that grants more permissions than the user should have.
-	public, err := home.PublicKeyOf(x.key("approver.nk"))
+	public, err := home.PublicKeyOf(x.keyPath("approver.nk"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	sh("nsc add user --account PAY --name wide --public-key " + public + "; nsc describe user --account PAY --name wide --raw > " + shellWord(x.key("approver.creds")))
-	x.do("doctor").want(t, 1).wantStdout(t, "main/approver can publish to effects.log", "can subscribe to effects.exec.", "same account as the log")
-	x.do("verify").want(t, 0)
+	sh("nsc add user --account PAY --name wide --public-key " + public + "; nsc describe user --account PAY --name wide --raw > " + shellQuote(x.keyPath("approver.creds")))
+	x.runCommand("doctor").want(t, 1).wantStdout(t, "main/approver can publish to effects.log", "can subscribe to effects.exec.", "same account as the log")
+	x.runCommand("verify").want(t, 0)
 
 	// The script refuses to run if the users are missing from the `nsc` store, because it would not
 	// be able to revoke their keys.
@@ -282,19 +283,19 @@ func TestOperatorMode(t *testing.T) {
 }
 
 // A ledger works when its accounts are merged into the configuration of an existing NATS server
-// that uses a JetStream domain and requires client certificates (SPEC 12).
-func TestMergedAccounts(t *testing.T) {
+// that uses a JetStream domain and requires client certificates (specification section 12).
+func TestLedgerRunsWithAccountsMergedIntoExistingServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	x, ca, serverDir, clientDir := newExistingNATS(t), certtest.New(t), t.TempDir(), t.TempDir()
+	x, ca, serverDir, clientDir := newSharedNATSFixture(t), certtest.New(t), t.TempDir(), t.TempDir()
 	tomorrow := time.Now().Add(24 * time.Hour)
 	ca.Issue(t, serverDir, "localhost", tomorrow)
 	ca.Issue(t, clientDir, "client.test", tomorrow)
 	cert, key := filepath.Join(clientDir, "server.pem"), filepath.Join(clientDir, "server.key")
-	accounts := x.do("nats-config", "--accounts-only", "--account", "pay-ledger", "--users-account", "pay-users", "--js-domain", "hub").want(t, 0).out
+	accounts := x.runCommand("nats-config", "--accounts-only", "--account", "pay-ledger", "--users-account", "pay-users", "--js-domain", "hub").want(t, 0).out
 	// startNATS writes its configuration file to another of this test's temporary directories. They
 	// all have the same parent, so this relative path is also valid from there.
-	included, err := filepath.Rel(t.TempDir(), writeFile(t, "accounts.conf", accounts))
+	included, err := filepath.Rel(t.TempDir(), writeTempFile(t, "accounts.conf", accounts))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -310,19 +311,19 @@ func TestMergedAccounts(t *testing.T) {
 		}`, serverDir, t.TempDir(), filepath.Join(serverDir, "server.pem"), filepath.Join(serverDir, "server.key"), ca.File, included))
 
 	secure := []string{"--nats", "nats://127.0.0.1:1," + x.url, "--tls-ca", ca.File, "--tls-cert", cert, "--tls-key", key}
-	flags := slices.Concat(secure, []string{"--js-domain", "hub", "--nkey", x.key("ledger.nk")})
-	x.do(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--tls-cert", "--js-domain hub")
+	flags := slices.Concat(secure, []string{"--js-domain", "hub", "--nkey", x.keyPath("ledger.nk")})
+	x.runCommand(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--tls-cert", "--js-domain hub")
 	setUpChargeService(t, x.dir)
 	serve(t, x.dir, flags...)
-	x.do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+	x.runCommand("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	x.charge("first")
-	x.do("denials").want(t, 0)
-	remote := client.Config{URL: x.url, KeyFile: x.key("producer.nk"), TLSCA: ca.File, TLSCert: cert, TLSKey: key}
-	x.wantProducerConfined(remote)
-	x.wantProducerConfined(client.Config{Data: x.dir, User: "producer"})
-	x.wantTypeScriptConnects(fmt.Sprintf("{ url: %q, keyFile: %q, tlsCa: %q, tlsCert: %q, tlsKey: %q }", x.url, remote.KeyFile, ca.File, cert, key))
-	x.wantTypeScriptConnects(fmt.Sprintf("{ data: %q, user: 'producer' }", x.dir))
-	verify := []string{"verify", "--nkey", x.key("auditor.nk")}
+	x.runCommand("denials").want(t, 0)
+	remote := client.Config{URL: x.url, KeyFile: x.keyPath("producer.nk"), TLSCA: ca.File, TLSCert: cert, TLSKey: key}
+	x.wantProducerAccessRestricted(remote)
+	x.wantProducerAccessRestricted(client.Config{Data: x.dir, User: "producer"})
+	x.wantTypeScriptClientConnects(fmt.Sprintf("{ url: %q, keyFile: %q, tlsCa: %q, tlsCert: %q, tlsKey: %q }", x.url, remote.KeyFile, ca.File, cert, key))
+	x.wantTypeScriptClientConnects(fmt.Sprintf("{ data: %q, user: 'producer' }", x.dir))
+	verify := []string{"verify", "--nkey", x.keyPath("auditor.nk")}
 	effectd(t, slices.Concat(verify, secure, []string{"--js-domain", "hub"})...).want(t, 0)
 	effectd(t, slices.Concat(verify, secure, []string{"--js-domain", "other"})...).want(t, 1)
 	effectd(t, append(verify, "--nats", x.url, "--tls-ca", ca.File)...).want(t, 4)
@@ -335,7 +336,7 @@ func TestMergedAccounts(t *testing.T) {
 		t.Fatal(files, err)
 	}
 	readJSON(t, files[0], &ports)
-	x.do("doctor", "--nats-monitor", ports.Monitoring[0]).want(t, 0).wantStdout(t, "5 of 5 users", "hub-1 does not sync every write")
+	x.runCommand("doctor", "--nats-monitor", ports.Monitoring[0]).want(t, 0).wantStdout(t, "5 of 5 users", "hub-1 does not sync every write")
 
 	// When a client reconnects, it reloads its certificate file and presents the certificate that
 	// the file contains at that time (invariant C1).
@@ -350,19 +351,19 @@ func TestMergedAccounts(t *testing.T) {
 	}
 	eventually(t, "the server rejects the new certificate", func() bool { return running.Conn().LastError() != nil })
 	ca.Issue(t, clientDir, "renewed.test", tomorrow)
-	awaitStatus(t, running)
+	awaitReconnect(t, running)
 }
 
 func TestNATSConfigDropsPreviousKeyAfterGrace(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	previous, err := home.PublicKeyOf(filepath.Join(dir, "keys", "producer.nk"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	effectd(t, "user", "rotate", "producer", "--grace", "1h", "--data", dir).want(t, 0)
 	effectd(t, "nats-config", "--nsc", "--data", dir).want(t, 0).wantStdout(t, previous)
-	edit(t, filepath.Join(dir, "users.yaml"), func(users string) string {
+	editFile(t, filepath.Join(dir, "users.yaml"), func(users string) string {
 		return regexp.MustCompile(`former_until: .*`).ReplaceAllString(users, `former_until: "2020-01-01T00:00:00Z"`)
 	})
 	if strings.Contains(effectd(t, "nats-config", "--nsc", "--data", dir).want(t, 0).out, previous) {
@@ -370,9 +371,9 @@ func TestNATSConfigDropsPreviousKeyAfterGrace(t *testing.T) {
 	}
 }
 
-func TestExistingNATSUsage(t *testing.T) {
+func TestInvalidExternalNATSFlagsAreUsageErrors(t *testing.T) {
 	t.Parallel()
-	dir, file := filepath.Join(t.TempDir(), "data"), writeFile(t, "some.pem", "text")
+	dir, file := filepath.Join(t.TempDir(), "data"), writeTempFile(t, "some.pem", "text")
 	for message, args := range map[string][]string{
 		"require --nats":      {"serve", "--tls-cert", file, "--tls-key", file},
 		"specified together":  {"init", "--nats", "nats://127.0.0.1:1", "--tls-cert", file},

@@ -18,20 +18,20 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An exit is a process exit code (invariant M1). It implements error, so that a command that has
-// already printed all of its output can return one to set the exit code without printing anything
-// more.
-type exit int
+// An exitStatus is a process exit code (invariant M1). It implements error, so that a command that
+// has already printed all of its output can return one to set the exit code without printing
+// anything more.
+type exitStatus int
 
 const (
-	exitDone exit = iota
+	exitDone exitStatus = iota
 	exitRefused
 	exitUsage
 	exitUnknown
 	exitUnreachable
 )
 
-func (x exit) Error() string { return fmt.Sprintf("exit code %d", int(x)) }
+func (x exitStatus) Error() string { return fmt.Sprintf("exit code %d", int(x)) }
 
 // exitDescriptions documents each exit code for the manual page.
 var exitDescriptions = [...]string{
@@ -42,9 +42,9 @@ var exitDescriptions = [...]string{
 	exitUnreachable: "the ledger is unreachable or not trusted; run effectd doctor",
 }
 
-// fail prints err and returns the corresponding exit code. If err is nil, it returns 0.
-func (e *env) fail(err error) int {
-	var done exit
+// reportError prints err and returns the corresponding exit code. If err is nil, it returns 0.
+func (e *env) reportError(err error) int {
+	var done exitStatus
 	var bad *clierr.UsageError
 	switch {
 	case err == nil:
@@ -58,7 +58,7 @@ func (e *env) fail(err error) int {
 		e.note("effectd: %s\n  → %s", bad.What, bad.Next)
 		return int(exitUsage)
 	}
-	refusal, code := classify(err)
+	refusal, code := classifyError(err)
 	if e.json {
 		e.printJSON(wire.ErrorReply{Error: refusal})
 	}
@@ -66,12 +66,12 @@ func (e *env) fail(err error) int {
 	return int(code)
 }
 
-// classify converts err to a wire error and an exit code.
-func classify(err error) (*wire.Error, exit) {
+// classifyError converts err to a wire error and an exit code.
+func classifyError(err error) (*wire.Error, exitStatus) {
 	var refusal *wire.Error
 	switch {
 	case errors.As(err, &refusal):
-		return refusal, exitForRefusal(refusal)
+		return refusal, exitCodeForRefusal(refusal)
 	case errors.Is(err, events.ErrNewer):
 		return wire.NewError(wire.LedgerUnavailable, err.Error()), exitUnreachable
 	case errors.Is(err, eventlog.ErrUntrusted):
@@ -98,7 +98,7 @@ const codeFailed wire.Code = "failed"
 // errOutcomeUnknown is returned when a mutating request got no reply, so its outcome is unknown.
 var errOutcomeUnknown = errors.New("no reply was received, but the request may have taken effect")
 
-func exitForRefusal(refusal *wire.Error) exit {
+func exitCodeForRefusal(refusal *wire.Error) exitStatus {
 	switch refusal.Code {
 	case wire.CommitUnknown, wire.WaitTimeout, wire.TokenInvalidated:
 		return exitUnknown
@@ -255,10 +255,10 @@ func adviceForLimit(l *wire.LimitStatus) string {
 	}
 	_, window, _ := strings.Cut(l.TaskLimit.String(), "/")
 	return "repeat the command later with the same IDs, adding --retry if the effect has expired by then; alternatively, an operator can raise " +
-		"the limit: effectd task amend " + shellWord(string(l.TaskID)) + " " + flag + string(l.Unit) + "=N/" + window
+		"the limit: effectd task amend " + shellQuote(string(l.TaskID)) + " " + flag + string(l.Unit) + "=N/" + window
 }
 
-func adviceFor(err error, refusal *wire.Error) string {
+func adviceForError(err error, refusal *wire.Error) string {
 	// Skip the hints below, which apply only to requests denied by NATS.
 	if refusal.Code == wire.Unauthenticated {
 		return adviceByCode[refusal.Code]

@@ -15,7 +15,7 @@ import (
 func TestExpiredUserIsRejected(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	node := serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("user", "add", "--role", "auditor", "--expires", "yesterday", "guest").want(t, 2).wantStderr(t, "--expires")

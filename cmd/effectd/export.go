@@ -18,7 +18,7 @@ import (
 
 // exportCmd writes the log as JSON Lines. Each line contains the exact stored bytes of one entry.
 type exportCmd struct {
-	source
+	logSourceFlags
 	Out    string `short:"o" placeholder:"FILE" type:"path" help:"File to write to (default: standard output). The output is compressed if the name ends in .gz or .zst. If the file already contains an export, new entries are appended to it."`
 	From   string `placeholder:"SEQ|TIME|1h" help:"Where to start: an entry number, a time, or a duration such as 1h, which means one hour ago."`
 	Until  string `placeholder:"SEQ|TIME|1h" help:"Where to stop: an entry number, a time, or a duration such as 1h, which means one hour ago."`
@@ -44,10 +44,10 @@ func (c *exportCmd) Run(e *env) error {
 		return c.exportPassport(e)
 	}
 	var err error
-	if c.from, err = parsePoint("--from", c.From, e.now()); err != nil {
+	if c.from, err = parseReplayPoint("--from", c.From, e.now()); err != nil {
 		return err
 	}
-	if c.until, err = parsePoint("--until", c.Until, e.now()); err != nil {
+	if c.until, err = parseReplayPoint("--until", c.Until, e.now()); err != nil {
 		return err
 	}
 	entries, err := c.open(e)
@@ -56,7 +56,7 @@ func (c *exportCmd) Run(e *env) error {
 	}
 	defer entries.Close()
 	if c.Out == "" {
-		return c.write(e, entries, 0, lineWriter{e.out}, &exportResult{})
+		return c.writeEntries(e, entries, 0, lineWriter{e.out}, &exportResult{})
 	}
 	_, absent := os.Lstat(c.Out)
 	file, err := archive.Append(c.Out)
@@ -64,9 +64,9 @@ func (c *exportCmd) Run(e *env) error {
 		return fmt.Errorf("--out: %w", err)
 	}
 	done := exportResult{File: c.Out}
-	from, err := c.resumePoint(e, entries, file)
+	from, err := c.findResumePoint(e, entries, file)
 	if err == nil {
-		err = c.write(e, entries, from, file, &done)
+		err = c.writeEntries(e, entries, from, file, &done)
 	}
 	if closeErr := file.Close(); err == nil && closeErr != nil {
 		err = fmt.Errorf("--out: %w", closeErr)
@@ -80,7 +80,7 @@ func (c *exportCmd) Run(e *env) error {
 	e.show(done, func(p *page) {
 		switch {
 		case done.Entries > 0:
-			p.line(fmt.Sprintf("%s written to %s (sequence numbers %d to %d).", count(done.Entries, "entry", "entries"), c.Out, done.First, done.Last))
+			p.line(fmt.Sprintf("%s written to %s (sequence numbers %d to %d).", formatCount(done.Entries, "entry", "entries"), c.Out, done.First, done.Last))
 		case from > 0:
 			p.line(c.Out + " is already up to date.")
 		default:
@@ -97,9 +97,9 @@ func (l lineWriter) Write(body []byte) (int, error) {
 	return l.w.Write(append(slices.Clip(body), '\n'))
 }
 
-// resumePoint verifies that an existing export file was taken from this log, and returns the
+// findResumePoint verifies that an existing export file was taken from this log, and returns the
 // sequence number of the first entry not yet exported.
-func (c *exportCmd) resumePoint(e *env, entries *logsource.Entries, file *archive.Writer) (uint64, error) {
+func (c *exportCmd) findResumePoint(e *env, entries *logsource.Entries, file *archive.Writer) (uint64, error) {
 	last := file.Last()
 	if last.Seq == 0 {
 		return 0, nil
@@ -125,8 +125,8 @@ func (c *exportCmd) resumePoint(e *env, entries *logsource.Entries, file *archiv
 	return file.Next(), nil
 }
 
-// write writes the selected entries, starting at the given sequence number.
-func (c *exportCmd) write(e *env, entries *logsource.Entries, from uint64, out io.Writer, done *exportResult) error {
+// writeEntries writes the selected entries, starting at the given sequence number.
+func (c *exportCmd) writeEntries(e *env, entries *logsource.Entries, from uint64, out io.Writer, done *exportResult) error {
 	bars := newProgress(e.err)
 	defer bars.close()
 	start, err := c.startSeq(e, entries)
@@ -136,7 +136,7 @@ func (c *exportCmd) write(e *env, entries *logsource.Entries, from uint64, out i
 	if from > 0 && start > from {
 		return clierr.Usage(fmt.Sprintf("--from would leave a gap, because %s ends before entry %d", c.Out, from), "omit --from, or specify another file")
 	}
-	return entries.Each(e.ctx, max(from, start), func(n, total uint64) { bars.step("export", n, total) }, func(s events.Stored) error {
+	return entries.Each(e.ctx, max(from, start), func(n, total uint64) { bars.updateBar("export", n, total) }, func(s events.Stored) error {
 		switch {
 		case c.until.Compare(&s) > 0:
 			return logsource.ErrStop
@@ -165,12 +165,12 @@ func (c *exportCmd) startSeq(e *env, entries *logsource.Entries) (uint64, error)
 	if entries.Log == nil || c.From == "" {
 		return c.from.Entry(), nil
 	}
-	return firstEntryAt(e.ctx, entries.Log, c.from)
+	return findFirstEntryAtOrAfter(e.ctx, entries.Log, c.from)
 }
 
-// firstEntryAt returns the sequence number of the first entry at or after the given log position or
-// time.
-func firstEntryAt(ctx context.Context, log eventlog.Log, at replay.Point) (uint64, error) {
+// findFirstEntryAtOrAfter returns the sequence number of the first entry at or after the given log
+// position or time.
+func findFirstEntryAtOrAfter(ctx context.Context, log eventlog.Log, at replay.Point) (uint64, error) {
 	if at.Entry() > 0 {
 		return at.Entry(), nil
 	}

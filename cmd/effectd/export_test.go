@@ -20,16 +20,16 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// ledgerWithCharges creates a ledger, submits the given number of charges to it, and stops the
+// newLedgerWithCharges creates a ledger, submits the given number of charges to it, and stops the
 // node. It returns the data directory.
-func ledgerWithCharges(t *testing.T, effects int) string {
+func newLedgerWithCharges(t *testing.T, effects int) string {
 	t.Helper()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	node := serve(t, dir)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	submitCharges(t, dir, "r", effects)
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 	return dir
@@ -43,7 +43,7 @@ func submitCharges(t *testing.T, dir, run string, effects int) {
 	}
 }
 
-func linesOf(text string) []string { return slices.Collect(strings.Lines(text)) }
+func splitIntoLines(text string) []string { return slices.Collect(strings.Lines(text)) }
 
 func readFile(t *testing.T, file string) string {
 	t.Helper()
@@ -54,7 +54,7 @@ func readFile(t *testing.T, file string) string {
 	return string(text)
 }
 
-func writeFile(t *testing.T, name, text string) string {
+func writeTempFile(t *testing.T, name, text string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), name)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -71,10 +71,10 @@ func runVerify(t *testing.T, code int, args ...string) audit.Report {
 }
 
 // A running node and a stopped node produce identical exports in every format, and an export can be
-// verified without the ledger (SPEC 17).
-func TestExport(t *testing.T) {
+// verified without the ledger (specification section 17).
+func TestExportIsSameFromRunningAndStoppedNode(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	node := serve(t, dir)
 	do := func(args ...string) cmdResult {
@@ -90,12 +90,12 @@ func TestExport(t *testing.T) {
 	}
 	begun := readFile(t, files["log.jsonl"])
 	submitCharges(t, dir, "second", 1)
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatal(code)
 	}
 	all := do("export").out
 	prev := events.ZeroDigest
-	for i, line := range linesOf(all) {
+	for i, line := range splitIntoLines(all) {
 		s, err := events.Open([]byte(strings.TrimSuffix(line, "\n")))
 		if err != nil || s.Seq != uint64(i)+1 || s.Prev != prev {
 			t.Fatalf("line %d: %v", i+1, err)
@@ -107,7 +107,7 @@ func TestExport(t *testing.T) {
 		do("export", "--out", file) // appends the new entries
 		do("export", "--out", file)
 		if got := effectd(t, "export", "--export", file).want(t, 0).out; got != all {
-			t.Errorf("%s has %d lines, want %d", name, len(linesOf(got)), len(linesOf(all)))
+			t.Errorf("%s has %d lines, want %d", name, len(splitIntoLines(got)), len(splitIntoLines(all)))
 		}
 		if got := runVerify(t, 0, "--export", file); got.Digest != want.Digest || got.Entries != want.Entries {
 			t.Errorf("%s: %+v, want %+v", name, got, want)
@@ -117,7 +117,7 @@ func TestExport(t *testing.T) {
 		t.Error("previously exported lines changed")
 	}
 
-	lines := linesOf(all)
+	lines := splitIntoLines(all)
 	third, err := events.Open([]byte(strings.TrimSuffix(lines[2], "\n")))
 	if err != nil {
 		t.Fatal(err)
@@ -133,17 +133,17 @@ func TestExport(t *testing.T) {
 			return !strings.Contains(l, `"tenant":"main","time"`)
 		})},
 	} {
-		if got := linesOf(do(append([]string{"export"}, c.args...)...).out); !slices.Equal(got, c.want) {
+		if got := splitIntoLines(do(append([]string{"export"}, c.args...)...).out); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %d lines, want %d", what, len(got), len(c.want))
 		}
 	}
 
-	other := ledgerDir(t)
+	other := newLedgerDir(t)
 	effectd(t, "export", "--data", other, "--out", files["log.jsonl"]).want(t, 1).wantStderr(t, "another ledger")
 	effectd(t, "export", "--data", dir, "--out", filepath.Join(t.TempDir(), "new"), "--until", "yesterday").want(t, 2).wantStderr(t, "--until", "RFC 3339")
 	effectd(t, "export", "--data", dir, "--out", filepath.Join(t.TempDir(), "new"), "--tenant", "nobody").want(t, 0).wantStdout(t, "No entries match")
-	short := writeFile(t, "short", begun)
-	effectd(t, "export", "--data", dir, "--from", fmt.Sprint(len(linesOf(begun))+2), "--out", short).want(t, 2).wantStderr(t, "would leave a gap")
+	short := writeTempFile(t, "short", begun)
+	effectd(t, "export", "--data", dir, "--from", fmt.Sprint(len(splitIntoLines(begun))+2), "--out", short).want(t, 2).wantStderr(t, "would leave a gap")
 	effectd(t, "export", "--export", short, "--out", files["log.jsonl.gz"]).want(t, 4).wantStderr(t, "the source ends earlier", "a newer copy")
 }
 
@@ -151,23 +151,24 @@ func TestExport(t *testing.T) {
 // claiming that the log is unavailable.
 func TestInterruptIsNotReportedAsOutage(t *testing.T) {
 	t.Parallel()
-	if said, code := classify(fmt.Errorf("attach: %w: %w", eventlog.ErrUnavailable, context.Canceled)); said.Message != "interrupted" || code != exitRefused {
+	if said, code := classifyError(fmt.Errorf("attach: %w: %w", eventlog.ErrUnavailable, context.Canceled)); said.Message != "interrupted" || code != exitRefused {
 		t.Errorf("%v, exit code %d", said, code)
 	}
-	if _, code := classify(fmt.Errorf("attach: %w: %w", eventlog.ErrUnavailable, context.DeadlineExceeded)); code != exitUnreachable {
+	if _, code := classifyError(fmt.Errorf("attach: %w: %w", eventlog.ErrUnavailable, context.DeadlineExceeded)); code != exitUnreachable {
 		t.Errorf("an unresponsive log: exit code %d", code)
 	}
 }
 
 // `verify` detects when an export has been tampered with, and reports where. If the export covers
-// only part of the log, `verify` lists the rules that it was unable to check (SPEC 17).
-func TestVerifyExport(t *testing.T) {
+// only part of the log, `verify` lists the rules that it was unable to check (specification section
+// 17).
+func TestVerifyDetectsTamperedExport(t *testing.T) {
 	t.Parallel()
-	dir := ledgerWithCharges(t, 2)
+	dir := newLedgerWithCharges(t, 2)
 	zipped := filepath.Join(t.TempDir(), "log.gz")
 	effectd(t, "export", "--data", dir, "--out", zipped).want(t, 0)
 	all := effectd(t, "export", "--data", dir).want(t, 0).out
-	l := linesOf(all)
+	l := splitIntoLines(all)
 	n := len(l)
 	swapped := slices.Clone(l)
 	swapped[3], swapped[4] = swapped[4], swapped[3]
@@ -189,7 +190,7 @@ func TestVerifyExport(t *testing.T) {
 		"partial, entry removed":   {strings.Join(slices.Delete(slices.Clone(l[2:]), 2, 3), ""), 1, 6, audit.SequenceGap},
 		"partial, amount altered":  {strings.Replace(strings.Join(l[2:], ""), `"amount":1`, `"amount":2`, 1), 1, 0, ""},
 	} {
-		r := runVerify(t, c.code, "--export", writeFile(t, "log", c.text))
+		r := runVerify(t, c.code, "--export", writeTempFile(t, "log", c.text))
 		if r.First == nil || c.at > 0 && r.First.Position.Seq != c.at || c.says != "" && r.First.Code != c.says {
 			t.Errorf("%s: %+v", what, r.First)
 		}
@@ -197,7 +198,7 @@ func TestVerifyExport(t *testing.T) {
 			t.Errorf("%s: the audit ended after %d of %d entries", what, r.Entries, n)
 		}
 	}
-	part := writeFile(t, "part", strings.Join(l[2:], ""))
+	part := writeTempFile(t, "part", strings.Join(l[2:], ""))
 	r := runVerify(t, 0, "--export", part)
 	if r.Begins != 3 || r.Digest != "" || r.Entries != int64(n-2) {
 		t.Errorf("%+v", r)
@@ -242,8 +243,8 @@ func startExternalServer(t *testing.T, dir, store string) (url, keeper string) {
 	config := effectd(t, "nats-config", "--data", dir, "--store", store).want(t, 0).out
 	config = strings.Replace(config, "users: [", "users: [\n      {nkey: "+public+"}", 1)
 	server, url := startNATS(t, config)
-	t.Cleanup(func() { server.signal(t, syscall.SIGTERM) })
-	return url, writeFile(t, "keeper.nk", string(seed))
+	t.Cleanup(func() { server.signalAndWait(t, syscall.SIGTERM) })
+	return url, writeTempFile(t, "keeper.nk", string(seed))
 }
 
 // runNATSCLI runs the nats CLI.
@@ -280,12 +281,12 @@ func createBackup(t *testing.T, dir string) string {
 }
 
 // A backup made with the `nats` CLI contains the same log as the original ledger, whether it is
-// read directly from disk or restored on another server (SPEC 17).
-func TestBackup(t *testing.T) {
+// read directly from disk or restored on another server (specification section 17).
+func TestNATSBackupMatchesOriginalLog(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	requireNATSServer(t)
-	dir := ledgerWithCharges(t, 2)
+	dir := newLedgerWithCharges(t, 2)
 	backup := createBackup(t, dir)
 	want := runVerify(t, 0, "--data", dir)
 	if got := runVerify(t, 0, "--backup", backup); got.Digest != want.Digest {

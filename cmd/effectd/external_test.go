@@ -15,8 +15,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// natsServer builds the standalone NATS server once, at the same version as the embedded server.
-var natsServer = sync.OnceValues(func() (string, error) {
+// buildNATSServerOnce builds the standalone NATS server once, at the same version as the embedded
+// server.
+var buildNATSServerOnce = sync.OnceValues(func() (string, error) {
 	file := filepath.Join(buildDir, "nats-server")
 	out, err := exec.Command("go", "build", "-o", file, "github.com/nats-io/nats-server/v2").CombinedOutput()
 	if err != nil {
@@ -29,8 +30,8 @@ var natsServer = sync.OnceValues(func() (string, error) {
 // binary.
 func requireNATSServer(t *testing.T) string {
 	t.Helper()
-	binary(t)
-	file, err := natsServer()
+	effectdBinaryPath(t)
+	file, err := buildNATSServerOnce()
 	if err != nil {
 		t.Fatalf("build the NATS server: %v", err)
 	}
@@ -49,13 +50,13 @@ func startNATS(t *testing.T, config string) (*backgroundCmd, string) {
 		t.Fatal(err)
 	}
 	const listening = "Listening for client connections on "
-	s := startUntil(t, exec.Command("sh", "-c", `exec "$0" "$@" 2>&1`, requireNATSServer(t), "-c", file, "-a", "127.0.0.1", "-p", "-1"), listening)
+	s := startAndWaitForOutput(t, exec.Command("sh", "-c", `exec "$0" "$@" 2>&1`, requireNATSServer(t), "-c", file, "-a", "127.0.0.1", "-p", "-1"), listening)
 	_, address, _ := strings.Cut(s.first, listening)
 	return s, "nats://" + address
 }
 
 // A ledger can be set up on an external server from scratch, with each command printing the next
-// step (SPEC 2, 12, 20).
+// step (specification sections 2, 12, 20).
 func TestSetupOnExternalServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -66,13 +67,13 @@ func TestSetupOnExternalServer(t *testing.T) {
 	// Try first without a server, and then with a server configured for another ledger.
 	do("init", "--nats", "nats://127.0.0.1:1").want(t, 1).wantStderr(t, "effectd nats-config --data "+dir, "effectd init --data "+dir+" --nats nats://127.0.0.1:1", "replicas: 1 in "+dir)
 	config := do("nats-config", "--store", t.TempDir()).want(t, 0).out
-	_, foreign := startNATS(t, effectd(t, "nats-config", "--data", ledgerDir(t), "--store", t.TempDir()).want(t, 0).out)
+	_, foreign := startNATS(t, effectd(t, "nats-config", "--data", newLedgerDir(t), "--store", t.TempDir()).want(t, 0).out)
 	do("init", "--nats", foreign).want(t, 1).wantStderr(t, "Authorization Violation", "effectd nats-config")
 	do("serve", "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "effectd init")
 
 	server, url := startNATS(t, config)
 	do("init", "--nats", url).want(t, 1).wantStderr(t, "configured number of log replicas", "replicas: 1 in "+dir)
-	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplica), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplicaConfig), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	key := filepath.Join(dir, "keys", "ledger.nk")
@@ -103,7 +104,7 @@ func TestSetupOnExternalServer(t *testing.T) {
 		t.Error(r.out)
 	}
 	do("user", "remove", "second").want(t, 0).wantStderr(t, "effectd nats-config --data "+dir)
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 
@@ -122,7 +123,7 @@ func TestSetupOnExternalServer(t *testing.T) {
 	if after := effectd(t, auditor...).want(t, 0).out; after != before {
 		t.Errorf("the log was\n%s\nand is\n%s", before, after)
 	}
-	server.signal(t, syscall.SIGTERM)
+	server.signalAndWait(t, syscall.SIGTERM)
 	do("serve", "--nats", url, "--nkey", key).want(t, 1).wantStderr(t, "cannot use the NATS server for this ledger")
 }
 
@@ -137,9 +138,9 @@ func awaitLeader(t *testing.T, flags ...string) {
 	})
 }
 
-// singleReplica is the configuration for nodes on an external server. These tests stop leaders
-// gracefully, so the long failover timeout serves only to prevent a spurious failover if the
-// machine stalls.
-const singleReplica = "replicas: 1\n" + noFailover
+// singleReplicaConfig is the configuration for nodes on an external server. These tests stop
+// leaders gracefully, so the long failover timeout serves only to prevent a spurious failover if
+// the machine stalls.
+const singleReplicaConfig = "replicas: 1\n" + longFailoverTimeoutConfig
 
-const noFailover = "failover_timeout: 30s\n"
+const longFailoverTimeoutConfig = "failover_timeout: 30s\n"

@@ -26,8 +26,8 @@ import (
 func TestCommandsAfterNodeIsKilled(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir := ledgerDir(t)
-	if code := serveProcess(t, dir).signal(t, syscall.SIGKILL); code == 0 {
+	dir := newLedgerDir(t)
+	if code := serveInChildProcess(t, dir).signalAndWait(t, syscall.SIGKILL); code == 0 {
 		t.Fatal("the node exited with code 0 instead of being killed")
 	}
 	if !exists(filepath.Join(dir, "node.json")) {
@@ -51,7 +51,7 @@ func TestNodeSurvivesBlockedLogOutput(t *testing.T) {
 	t.Parallel()
 	for name, gone := range map[string]bool{"reader stalls": false, "reader exits": true} {
 		t.Run(name, func(t *testing.T) {
-			dir := ledgerDir(t)
+			dir := newLedgerDir(t)
 			read, write, err := os.Pipe()
 			if err != nil {
 				t.Fatal(err)
@@ -60,9 +60,9 @@ func TestNodeSurvivesBlockedLogOutput(t *testing.T) {
 			if !gone {
 				fillPipe(t, write)
 			}
-			cmd := exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
+			cmd := exec.Command(effectdBinaryPath(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
 			cmd.Stderr = write
-			node := startUntil(t, cmd, "effectd serves")
+			node := startAndWaitForOutput(t, cmd, "effectd serves")
 			write.Close()
 			if gone {
 				read.Close()
@@ -72,7 +72,7 @@ func TestNodeSurvivesBlockedLogOutput(t *testing.T) {
 				t.Fatal(err)
 			}
 			effectd(t, "task", "open", "x", "--data", dir).want(t, 0)
-			if code := node.signal(t, syscall.SIGTERM); code != 0 {
+			if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 				t.Errorf("exit code %d", code)
 			}
 		})
@@ -95,7 +95,7 @@ func fillPipe(t *testing.T, pipe *os.File) {
 // with code 4.
 func TestUntrustedLedgerIsReadOnly(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	if err := os.RemoveAll(filepath.Join(dir, "anchor")); err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func TestUntrustedLedgerIsReadOnly(t *testing.T) {
 	if r := effectd(t, "doctor", "--data", dir).want(t, 4); !strings.Contains(r.out, "NOT TRUSTED") {
 		t.Error(r.out)
 	}
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 }
@@ -149,8 +149,8 @@ func flipBit(t *testing.T, block, text string) {
 // discard the projection.
 func TestTruncatedLogIsDetected(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
-	serve(t, dir).signal(t, syscall.SIGTERM)
+	dir := newLedgerDir(t)
+	serve(t, dir).signalAndWait(t, syscall.SIGTERM)
 	block := logBlockFile(t, dir)
 	flipBit(t, block, "access-changed")
 	if err := os.Remove(filepath.Join(filepath.Dir(block), "index.db")); err != nil {
@@ -178,7 +178,7 @@ func TestTruncatedLogIsDetected(t *testing.T) {
 // `verify` fails if a bit is flipped in the store, and reports the position of the damage.
 func TestVerifyDetectsFlippedBit(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	flipBit(t, logBlockFile(t, dir), "access-changed")
 	r := effectd(t, "verify", "--json", "--data", dir)
 	if r.code == 0 {
@@ -193,7 +193,7 @@ func TestVerifyDetectsFlippedBit(t *testing.T) {
 // dynamically.
 func TestServePrintsHealthAddress(t *testing.T) {
 	t.Parallel()
-	node := invocation{}.start(t, "serve", "--data", ledgerDir(t), "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0")
+	node := invocation{}.start(t, "serve", "--data", newLedgerDir(t), "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0")
 	_, at, _ := strings.Cut(node.first, "health and metrics on ")
 	answer, err := http.Get(at + "/readyz")
 	if err != nil {

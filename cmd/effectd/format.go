@@ -10,41 +10,43 @@ import (
 
 // Aliases for commonly used formatting functions.
 var (
-	describeEvent    = words.Event
-	describeState    = words.State
-	describeEvidence = words.Evidence
-	describeAttempt  = words.Attempt
-	formatGuarantees = words.Guarantees
-	formatAmounts    = words.Amounts
-	ownLines         = words.OwnLines
-	duration         = words.Duration
-	number           = words.Number
-	clockTime        = display.Time
-	size             = display.Size
-	shellWord        = display.ShellWord
+	describeEvent         = words.Event
+	describeState         = words.State
+	describeEvidence      = words.Evidence
+	describeAttempt       = words.Attempt
+	formatGuarantees      = words.Guarantees
+	formatAmounts         = words.Amounts
+	ownReservationAmounts = words.OwnLines
+	formatDuration        = words.Duration
+	formatNumber          = words.Number
+	formatClockTime       = display.Time
+	formatSize            = display.Size
+	shellQuote            = display.ShellWord
 )
 
-func count[N int | int64 | uint64](n N, one, many string) string { return words.Count(n, one, many) }
+func formatCount[N int | int64 | uint64](n N, one, many string) string {
+	return words.Count(n, one, many)
+}
 
 // formatTime formats a time in both absolute and relative form.
 func formatTime(at events.Instant, now time.Time) string {
 	if at.IsZero() {
 		return ""
 	}
-	text := clockTime(at)
+	text := formatClockTime(at)
 	if d := at.Time().Sub(now); d >= 0 {
-		return text + "  in " + duration(d)
+		return text + "  in " + formatDuration(d)
 	} else {
-		return text + "  " + duration(-d) + " ago"
+		return text + "  " + formatDuration(-d) + " ago"
 	}
 }
 
-// age formats the time elapsed since the given instant for display in a table.
-func age(at events.Instant, now time.Time) string {
+// formatAge formats the time elapsed since the given instant for display in a table.
+func formatAge(at events.Instant, now time.Time) string {
 	if at.IsZero() {
 		return ""
 	}
-	return duration(max(0, now.Sub(at.Time())))
+	return formatDuration(max(0, now.Sub(at.Time())))
 }
 
 // formatUsage formats usage as "used of limit", or as just the used amount if there is no limit.
@@ -55,7 +57,7 @@ func formatUsage(used, limit int64, format func(int64) string) string {
 	return format(used) + " of " + format(limit)
 }
 
-func yesNo(b bool) string {
+func formatYesNo(b bool) string {
 	if b {
 		return "yes"
 	}

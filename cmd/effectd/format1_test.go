@@ -20,9 +20,9 @@ import (
 // tasks.
 func TestFormat1LedgerOpensUnchanged(t *testing.T) {
 	t.Parallel()
-	t.Run("with its projection", func(t *testing.T) { checkFormat1Ledger(t, format1Ledger(t)) })
+	t.Run("with its projection", func(t *testing.T) { checkFormat1Ledger(t, unpackFormat1Ledger(t)) })
 	t.Run("rebuilt", func(t *testing.T) {
-		dir := format1Ledger(t)
+		dir := unpackFormat1Ledger(t)
 		effectd(t, "rebuild", "--data", filepath.Join(dir, "ledger")).want(t, 0)
 		checkFormat1Ledger(t, dir)
 	})
@@ -63,7 +63,7 @@ func checkFormat1Ledger(t *testing.T, dir string) {
 		readJSON(t, file(task+".json"), &was)
 		wantSubset(t, "task "+task, was, decodeMap(t, effectd(t, "task", "get", "--json", "--data", ledger, task)))
 	}
-	node.signal(t, syscall.SIGTERM)
+	node.signalAndWait(t, syscall.SIGTERM)
 	effectd(t, "verify", "--data", ledger).want(t, 0).wantStdout(t, "Every rule holds.")
 }
 
@@ -71,7 +71,7 @@ func checkFormat1Ledger(t *testing.T, dir string) {
 // in the log before it appends anything else, and uses the newest log format to do so.
 func TestFormat1LedgerRecoversWithLoss(t *testing.T) {
 	t.Parallel()
-	dir := format1Ledger(t)
+	dir := unpackFormat1Ledger(t)
 	fresh := copyKeysAndConfig(t, filepath.Join(dir, "ledger"))
 	effectd(t, "recover", "--data", fresh, "--export", filepath.Join(dir, "log.jsonl"), "--accept-loss").want(t, 0).wantStdout(t, "confirm-place")
 	node := serve(t, fresh)
@@ -91,7 +91,7 @@ func TestFormat1LedgerRecoversWithLoss(t *testing.T) {
 	runVerify(t, 0, "--data", fresh)
 }
 
-func format1Ledger(t *testing.T) string {
+func unpackFormat1Ledger(t *testing.T) string {
 	t.Helper()
 	return unpackFixture(t, "format1.tgz")
 }
@@ -110,7 +110,7 @@ func unpackFixture(t *testing.T, name string) string {
 // was rotated first. A new user with the same name inherits nothing.
 func TestFormat1UsersKeepIdentityAfterUpgrade(t *testing.T) {
 	t.Parallel()
-	ledger := filepath.Join(format1Ledger(t), "ledger")
+	ledger := filepath.Join(unpackFormat1Ledger(t), "ledger")
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", ledger)...) }
 	repeat := []string{"submit", "--task", "office", "--operation", "charge", "--run-id", "monday", "--causal-id", "paid", `{"account":"acct-1","amount":700}`}
 	do("user", "rotate", "producer").want(t, 0)
@@ -121,7 +121,7 @@ func TestFormat1UsersKeepIdentityAfterUpgrade(t *testing.T) {
 	do("task", "get", "office", "--as", "producer").want(t, 0).wantStdout(t, "main/producer")
 	do("get", "--run-id", "monday", "--causal-id", "paid", "--as", "producer").want(t, 0)
 	do(repeat...).want(t, 0).wantStdout(t, "succeeded")
-	node.signal(t, syscall.SIGTERM)
+	node.signalAndWait(t, syscall.SIGTERM)
 	do("user", "remove", "producer").want(t, 0)
 	do("user", "add", "--role", "producer", "producer").want(t, 0)
 	serve(t, ledger)

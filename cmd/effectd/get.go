@@ -16,7 +16,7 @@ type getCmd struct {
 	Wait        string        `enum:"none,admitted,terminal" default:"none" placeholder:"none|admitted|terminal" help:"Wait until the effect is admitted, or until it has a result (terminal)."`
 	Timeout     time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal)."`
 	MinPosition string        `name:"min-position" placeholder:"SEQ.N" help:"Read a state that is at least as recent as this log position."`
-	asOf
+	asOfFlag
 }
 
 // Run implements the command.
@@ -25,8 +25,8 @@ func (c *getCmd) Run(e *env) error {
 		return c.runAsOf(e)
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		r := c.getRequest()
-		r.Wait, r.TimeoutMS, r.MinPosition = c.Wait, waitMS(c.Wait, c.Timeout), c.MinPosition
+		r := c.buildGetRequest()
+		r.Wait, r.TimeoutMS, r.MinPosition = c.Wait, waitTimeoutMillis(c.Wait, c.Timeout), c.MinPosition
 		x, err := l.Get(ctx, r)
 		// Without --wait, a successful read exits with 0 unless the outcome is unknown.
 		return e.showEffect(&x, err, c.Wait != wire.WaitNone || x.State == wire.StateUnknown)
@@ -39,7 +39,7 @@ func (c *getCmd) runAsOf(e *env) error {
 	if err != nil {
 		return err
 	}
-	x, refusal := snapshot.Find(c.tenant(), c.getRequest())
+	x, refusal := snapshot.Find(c.tenant(), c.buildGetRequest())
 	if refusal != nil {
 		return refusal
 	}

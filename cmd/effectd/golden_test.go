@@ -20,11 +20,11 @@ import (
 var update = flag.Bool("update", false, "rewrite the golden files")
 
 var (
-	goldenNow = time.Date(2026, 3, 1, 12, 0, 10, 0, time.UTC)
-	goldenAt  = func(d time.Duration) events.Instant { return events.InstantOf(goldenNow.Add(d)) }
+	goldenNow     = time.Date(2026, 3, 1, 12, 0, 10, 0, time.UTC)
+	goldenInstant = func(d time.Duration) events.Instant { return events.InstantOf(goldenNow.Add(d)) }
 )
 
-func goldenEffect() *wire.Effect {
+func newGoldenEffect() *wire.Effect {
 	return &wire.Effect{
 		EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1D", State: wire.StateSettled, Operation: "charge", Version: 2, Tenant: "main", Principal: "producer",
 		TaskID: "shop", RunID: "run-7", CausalID: "order-1", Resource: "account/alice",
@@ -35,45 +35,45 @@ func goldenEffect() *wire.Effect {
 		Outcome:     events.OutcomeSucceeded, Means: events.MeansCompleted, Reason: events.ReasonClassified, ProviderRef: "ch_1",
 		Evidence: &events.Evidence{Source: "adapter", Status: 201, Rule: "outcomes[0]"},
 		Cost:     events.Amounts{"usd_cents": 1150},
-		Position: events.Position{Seq: 14}, CreatedAt: goldenAt(-10 * time.Second), UpdatedAt: goldenAt(-9800 * time.Millisecond), ExpiresAt: goldenAt(10 * time.Minute),
+		Position: events.Position{Seq: 14}, CreatedAt: goldenInstant(-10 * time.Second), UpdatedAt: goldenInstant(-9800 * time.Millisecond), ExpiresAt: goldenInstant(10 * time.Minute),
 	}
 }
 
-func unknownEffect() *wire.Effect {
-	x := goldenEffect()
+func newUnknownGoldenEffect() *wire.Effect {
+	x := newGoldenEffect()
 	x.State, x.Outcome, x.Means, x.Reason, x.Evidence, x.Cost, x.ProviderRef = wire.StateUnknown, "", "", "", nil, nil, ""
-	x.Unknown = &wire.Unknown{Reason: events.ReasonResponseLost, Since: goldenAt(-time.Second), Evidence: &events.Evidence{Source: "adapter", Detail: "the connection ended"}}
-	x.Attempts = []wire.Attempt{{Method: events.MethodQuery, Result: events.AttemptInconclusive, Deadline: goldenAt(0)}, {Method: events.MethodQuery, Deadline: goldenAt(29 * time.Second)}}
-	x.Acknowledged = &wire.Acknowledged{By: "main/operator", Reason: "seen\x1b[31m", At: goldenAt(0)}
-	x.IdempotencyUntil = goldenAt(24 * time.Hour)
+	x.Unknown = &wire.Unknown{Reason: events.ReasonResponseLost, Since: goldenInstant(-time.Second), Evidence: &events.Evidence{Source: "adapter", Detail: "the connection ended"}}
+	x.Attempts = []wire.Attempt{{Method: events.MethodQuery, Result: events.AttemptInconclusive, Deadline: goldenInstant(0)}, {Method: events.MethodQuery, Deadline: goldenInstant(29 * time.Second)}}
+	x.Acknowledged = &wire.Acknowledged{By: "main/operator", Reason: "seen\x1b[31m", At: goldenInstant(0)}
+	x.IdempotencyUntil = goldenInstant(24 * time.Hour)
 	return x
 }
 
-func waitingEffect() *wire.Effect {
-	x := goldenEffect()
+func newWaitingGoldenEffect() *wire.Effect {
+	x := newGoldenEffect()
 	*x = wire.Effect{EffectID: x.EffectID, State: wire.StatePrepared, Operation: "charge", Version: 2, TaskID: "shop", Resource: x.Resource,
 		Permit: &wire.Permit{State: wire.PermitPendingState}, MaxCost: x.MaxCost, CreatedAt: x.CreatedAt, UpdatedAt: x.CreatedAt, ExpiresAt: x.ExpiresAt, Repeat: true,
 		Previewed: &events.Previewed{At: x.CreatedAt, Failed: "the service answered with status 503"}}
 	return x
 }
 
-func goldenPending() *wire.Pending {
+func newGoldenPendingApproval() *wire.Pending {
 	return &wire.Pending{EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1D", Operation: "charge", Resource: "account/alice",
 		Exposed: events.Raw(`{"account":"alice","amount":150000,"note":"` + "\u202e" + `first\u001b[2Jand a text that is long enough to be shortened"}`), Reason: "charges above 100.00 need approval",
-		Preview: events.Raw(`{"balance":120000,"name":"` + "\u202e" + `Alice"}`), Previewed: &events.Previewed{At: goldenAt(-time.Minute), Guarantees: "nothing", CheckedAgain: "the balance, by the service"},
+		Preview: events.Raw(`{"balance":120000,"name":"` + "\u202e" + `Alice"}`), Previewed: &events.Previewed{At: goldenInstant(-time.Minute), Guarantees: "nothing", CheckedAgain: "the balance, by the service"},
 		Budget:    map[events.Unit]wire.BudgetChange{"usd_cents": {Before: 100000, After: -50000}, "calls": {Before: 9, After: 8}, "effects": {Before: 1000, After: 999}},
-		ExpiresAt: goldenAt(4*time.Minute + 10*time.Second)}
+		ExpiresAt: goldenInstant(4*time.Minute + 10*time.Second)}
 }
 
-func goldenStatement() *policy.Statement {
+func newGoldenStatement() *policy.Statement {
 	return &policy.Statement{V: 1, LedgerID: "01JNB8", EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1D", BindingDigest: "ab12", Operation: "charge", Resource: "account/alice",
-		MaxCost: events.Amounts{"usd_cents": 150000, "calls": 1}, ExpiresAt: goldenAt(4*time.Minute + 10*time.Second), Decision: policy.DecisionApprove,
-		Approver: "main/approver", IssuedAt: goldenAt(0)}
+		MaxCost: events.Amounts{"usd_cents": 150000, "calls": 1}, ExpiresAt: goldenInstant(4*time.Minute + 10*time.Second), Decision: policy.DecisionApprove,
+		Approver: "main/approver", IssuedAt: goldenInstant(0)}
 }
 
-func goldenSteps() []timelineEvent {
+func newGoldenTimeline() []timelineEvent {
 	at := func(d time.Duration, data events.Data, by events.Actor) events.Event {
-		return events.Event{Type: data.Type(), Data: data, Actor: by, Time: goldenAt(d), Operation: "charge", TaskID: "shop"}
+		return events.Event{Type: data.Type(), Data: data, Actor: by, Time: goldenInstant(d), Operation: "charge", TaskID: "shop"}
 	}
 	return []timelineEvent{
 		{events.Position{Seq: 12}, at(0, events.Prepared{Binding: events.Binding{Resource: "account/alice", MaxCost: events.Amounts{"usd_cents": 1200}}}, "main/producer")},
@@ -89,21 +89,21 @@ func goldenSteps() []timelineEvent {
 
 func TestTablesMatchGoldenFiles(t *testing.T) {
 	t.Parallel()
-	task := &wire.Task{TaskID: "shop", Parent: "root", Holders: []events.Actor{"main/producer", "main/second"}, ExpiresAt: goldenAt(25 * time.Hour),
-		Closed:   &wire.TaskClosure{At: goldenAt(-time.Minute), By: "main/operator", Reason: "done"},
+	task := &wire.Task{TaskID: "shop", Parent: "root", Holders: []events.Actor{"main/producer", "main/second"}, ExpiresAt: goldenInstant(25 * time.Hour),
+		Closed:   &wire.TaskClosure{At: goldenInstant(-time.Minute), By: "main/operator", Reason: "done"},
 		Budgets:  map[events.Unit]wire.Budget{"usd_cents": {Max: 10000, Spent: 1200, Reserved: 700, Unknown: 700, Available: 8100}, "effects": {Max: 1000, Spent: 1, Reserved: 1, Unknown: 1, Available: 998}},
 		Exposure: events.Amounts{"usd_cents": 2000}}
 	status := &wire.Status{LedgerID: "01JNB8", Position: events.Position{Seq: 16}, Trusted: false, Reason: "entry 9: missing", Node: "node-a", Program: "effectd/0.1.0",
 		Format: events.NewestLogFormat, PolicyRevision: 3, Limits: events.Limits{Profile: "local", EffectRecords: 10000, LiveBytes: 64 << 20, LogBytes: 1 << 30}, Usage: wire.Usage{EffectRecords: 12, LiveBytes: 40_000, LogBytes: 90_000},
 		Effects: map[wire.State]int64{wire.StateSettled: 11, wire.StateUnknown: 1}, Intake: wire.Intake{Serving: true, Waiting: 3, DenialsDropped: 2},
 		Feed:  wire.Feed{Epoch: "01E", First: 1, Last: 40, Behind: 2},
-		Heads: wire.Heads{Signing: true, Size: 41, Position: events.Position{Seq: 15}}, Time: goldenAt(0)}
-	status.Held = []wire.Held{{Operation: "charge", HeldBy: wire.HeldByUnreachable, Effects: 3, Until: goldenAt(2 * time.Second), Detail: "connection refused"}}
-	held := &wire.Effect{EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1E", State: wire.StateAdmitted, CausalID: "order-1#2", RetryNumber: 2, HeldBy: wire.HeldByRate, HeldUntil: goldenAt(time.Second)}
+		Heads: wire.Heads{Signing: true, Size: 41, Position: events.Position{Seq: 15}}, Time: goldenInstant(0)}
+	status.Held = []wire.Held{{Operation: "charge", HeldBy: wire.HeldByUnreachable, Effects: 3, Until: goldenInstant(2 * time.Second), Detail: "connection refused"}}
+	held := &wire.Effect{EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1E", State: wire.StateAdmitted, CausalID: "order-1#2", RetryNumber: 2, HeldBy: wire.HeldByRate, HeldUntil: goldenInstant(time.Second)}
 	response := &wire.Response{EffectID: held.EffectID, Status: 400, Headers: map[string]string{"retry-after": "2", "content-type": "text/plain"}, Body: "no such\r\n\x1b[2Jcustomer", Truncated: true}
 	denials := []wire.Denial{
-		{Time: goldenAt(0), Principal: "producer", Verb: wire.EffectSubmit, Code: wire.UnknownOperation, Field: "operation", Message: "no such operation", RequestSeq: 9, RunID: "run-7", CausalID: "order-2"},
-		{Time: goldenAt(-time.Second), Principal: "second", Verb: wire.EffectAdmit, Code: wire.UnknownEffect, Message: "no such effect"},
+		{Time: goldenInstant(0), Principal: "producer", Verb: wire.EffectSubmit, Code: wire.UnknownOperation, Field: "operation", Message: "no such operation", RequestSeq: 9, RunID: "run-7", CausalID: "order-2"},
+		{Time: goldenInstant(-time.Second), Principal: "second", Verb: wire.EffectAdmit, Code: wire.UnknownEffect, Message: "no such effect"},
 	}
 	operations := []wire.Operation{
 		{Name: "charge", Version: 2, Adapter: "http", Units: []events.Unit{"usd_cents"}, Supports: map[string]bool{"query": true, "idempotency": true, "preview": false}, Description: "Charge a card account."},
@@ -113,33 +113,33 @@ func TestTablesMatchGoldenFiles(t *testing.T) {
 		return map[events.Unit]wire.Budget{"usd_cents": {Max: most, Spent: spent, Reserved: held, Unknown: unknown, Available: free}, "effects": {Max: 9, Available: 9}}
 	}
 	tasks := []wire.Task{
-		{TaskID: "anna", Parent: "shop", ExpiresAt: goldenAt(time.Hour), Budgets: budgets(2000, 500, 0, 0, 1500)},
-		{TaskID: "bert", Parent: "shop", ExpiresAt: goldenAt(-time.Minute), Budgets: budgets(3000, 700, 700, 700, 1600), Exposure: events.Amounts{"usd_cents": 1000}},
-		{TaskID: "one", Parent: "anna", ExpiresAt: goldenAt(time.Hour), Budgets: budgets(1000, 0, 0, 0, 1000)},
-		{TaskID: "shop", ExpiresAt: goldenAt(time.Hour), Budgets: task.Budgets, Exposure: task.Exposure},
-		{TaskID: "stray", Parent: "not-mine", ExpiresAt: goldenAt(time.Hour), Closed: task.Closed, Budgets: budgets(1, 0, 0, 0, 1)},
-		{TaskID: "two", Parent: "anna", ExpiresAt: goldenAt(time.Hour), Budgets: budgets(1000, 0, 0, 0, 1000)},
+		{TaskID: "anna", Parent: "shop", ExpiresAt: goldenInstant(time.Hour), Budgets: budgets(2000, 500, 0, 0, 1500)},
+		{TaskID: "bert", Parent: "shop", ExpiresAt: goldenInstant(-time.Minute), Budgets: budgets(3000, 700, 700, 700, 1600), Exposure: events.Amounts{"usd_cents": 1000}},
+		{TaskID: "one", Parent: "anna", ExpiresAt: goldenInstant(time.Hour), Budgets: budgets(1000, 0, 0, 0, 1000)},
+		{TaskID: "shop", ExpiresAt: goldenInstant(time.Hour), Budgets: task.Budgets, Exposure: task.Exposure},
+		{TaskID: "stray", Parent: "not-mine", ExpiresAt: goldenInstant(time.Hour), Closed: task.Closed, Budgets: budgets(1, 0, 0, 0, 1)},
+		{TaskID: "two", Parent: "anna", ExpiresAt: goldenInstant(time.Hour), Budgets: budgets(1000, 0, 0, 0, 1000)},
 	}
 	finding := &audit.Finding{Code: "duplicate_causal_id", Position: events.Position{Seq: 9, Index: 1}, Message: "another effect has it"}
 	for name, write := range map[string]func(*page){
-		"effect_settled":  func(p *page) { printEffect(p, goldenEffect(), goldenNow) },
-		"effect_unknown":  func(p *page) { printEffect(p, unknownEffect(), goldenNow) },
-		"effect_prepared": func(p *page) { printEffect(p, waitingEffect(), goldenNow) },
+		"effect_settled":  func(p *page) { printEffect(p, newGoldenEffect(), goldenNow) },
+		"effect_unknown":  func(p *page) { printEffect(p, newUnknownGoldenEffect(), goldenNow) },
+		"effect_prepared": func(p *page) { printEffect(p, newWaitingGoldenEffect(), goldenNow) },
 		"effect_held":     func(p *page) { printEffect(p, held, goldenNow) },
 		"response":        func(p *page) { printResponse(p, response) },
 		"effects": func(p *page) {
-			printEffectTable(p, []wire.Effect{*goldenEffect(), *unknownEffect(), *waitingEffect()}, goldenNow)
+			printEffectTable(p, []wire.Effect{*newGoldenEffect(), *newUnknownGoldenEffect(), *newWaitingGoldenEffect()}, goldenNow)
 		},
 		"pending": func(p *page) {
-			printPending(p, []wire.Pending{*goldenPending(), {EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1E", Operation: "note", Resource: "note/a", Exposed: events.Raw(`{}`),
-				Budget: map[events.Unit]wire.BudgetChange{"effects": {Before: 3, After: 2}}, ExpiresAt: goldenAt(-time.Second)}}, goldenNow)
+			printPending(p, []wire.Pending{*newGoldenPendingApproval(), {EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1E", Operation: "note", Resource: "note/a", Exposed: events.Raw(`{}`),
+				Budget: map[events.Unit]wire.BudgetChange{"effects": {Before: 3, After: 2}}, ExpiresAt: goldenInstant(-time.Second)}}, goldenNow)
 		},
-		"statement": func(p *page) { printStatement(p, goldenStatement(), goldenPending(), goldenNow) },
+		"statement": func(p *page) { printStatement(p, newGoldenStatement(), newGoldenPendingApproval(), goldenNow) },
 		"settlement": func(p *page) {
 			printSettlement(p, &policy.Settlement{V: 1, LedgerID: "01JNB8", EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1D", BindingDigest: "ab12", Outcome: events.OutcomeNoEffect,
-				EvidenceSHA256: "cd34", Operator: "main/operator", IssuedAt: goldenAt(0)}, unknownEffect(), events.Raw(`{"reference":"2026-03/17","source":"the bank's statement","who":"`+"\u202e"+`Anna"}`))
+				EvidenceSHA256: "cd34", Operator: "main/operator", IssuedAt: goldenInstant(0)}, newUnknownGoldenEffect(), events.Raw(`{"reference":"2026-03/17","source":"the bank's statement","who":"`+"\u202e"+`Anna"}`))
 		},
-		"history":    func(p *page) { printTimeline(p, goldenSteps()) },
+		"history":    func(p *page) { printTimeline(p, newGoldenTimeline()) },
 		"task":       func(p *page) { printTask(p, task, goldenNow) },
 		"tree":       func(p *page) { printTaskTree(p, tasks, goldenNow) },
 		"status":     func(p *page) { printStatus(p, status) },
@@ -158,7 +158,7 @@ func TestTablesMatchGoldenFiles(t *testing.T) {
 			p := newPage(&b)
 			write(p)
 			p.flush()
-			golden(t, name, b.Bytes())
+			checkGoldenFile(t, name, b.Bytes())
 		})
 	}
 }
@@ -183,8 +183,8 @@ func TestEmptyListPrintsMessage(t *testing.T) {
 	}
 }
 
-// golden compares got with the contents of testdata/NAME.golden.
-func golden(t *testing.T, name string, got []byte) {
+// checkGoldenFile compares got with the contents of testdata/NAME.golden.
+func checkGoldenFile(t *testing.T, name string, got []byte) {
 	t.Helper()
 	file := filepath.Join("testdata", name+".golden")
 	if *update {
@@ -201,14 +201,14 @@ func golden(t *testing.T, name string, got []byte) {
 	}
 }
 
-func TestDuration(t *testing.T) {
+func TestDurationsAreFormattedReadably(t *testing.T) {
 	t.Parallel()
 	for want, d := range map[string]time.Duration{
 		"0 ms": 0, "0.4 ms": 400 * time.Microsecond, "35 ms": 35 * time.Millisecond, "1.2 s": 1290 * time.Millisecond, "59.9 s": 59999 * time.Millisecond,
 		"1 m": time.Minute, "2 m 5 s": 125 * time.Second, "1 h": time.Hour + 59*time.Second, "3 h 4 m": 3*time.Hour + 4*time.Minute,
 		"2 d 3 h": 51 * time.Hour, "-1.5 s": -1500 * time.Millisecond,
 	} {
-		if got := duration(d); got != want {
+		if got := formatDuration(d); got != want {
 			t.Errorf("%v: got %q, want %q", d, got, want)
 		}
 	}
@@ -223,7 +223,7 @@ func TestFalseClaimFailsDemo(t *testing.T) {
 	wrong := demo.Claim{Text: "one is two", Want: "2", Got: "1"}
 	demoOutput{e}.Claim(demo.Claim{Text: "one is one", OK: true})
 	demoOutput{e}.Claim(wrong)
-	if code := e.fail(e.demoResult(&demo.FalseClaimError{Claim: wrong})); code != int(exitRefused) {
+	if code := e.reportError(e.handleDemoError(&demo.FalseClaimError{Claim: wrong})); code != int(exitRefused) {
 		t.Errorf("exit code %d", code)
 	}
 	if want := "   ✓ one is one\n   ✗ one is two\n"; out.String() != want {

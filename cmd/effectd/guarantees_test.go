@@ -15,15 +15,15 @@ import (
 )
 
 var (
-	namedTest = regexp.MustCompile("`([a-z0-9/]+)\\.(Test\\w+)`(?: \\((system|soak)\\))?")
-	namedFile = regexp.MustCompile("`([a-z0-9_/]+(?:\\.go|/))`")
+	citedTestPattern = regexp.MustCompile("`([a-z0-9/]+)\\.(Test\\w+)`(?: \\((system|soak)\\))?")
+	citedFilePattern = regexp.MustCompile("`([a-z0-9_/]+(?:\\.go|/))`")
 )
 
 // Every file and test cited in docs/concepts/guarantees.md exists, and each test is cited with its
 // correct tier. Each table row cites a test, and each guarantee cites a file.
-func TestGuarantees(t *testing.T) {
+func TestGuaranteesPageCitesExistingFilesAndTests(t *testing.T) {
 	t.Parallel()
-	page := docPage(t, "guarantees.md")
+	page := readDocPage(t, "guarantees.md")
 	rows := 0
 	for line := range strings.Lines(page) {
 		if !strings.HasPrefix(line, "| ") || strings.HasPrefix(line, "| ---") || strings.Contains(line, "| verified by |") {
@@ -35,7 +35,7 @@ func TestGuarantees(t *testing.T) {
 			t.Errorf("%d cells: %s", len(cells), line)
 			continue
 		}
-		if left := strings.Trim(namedTest.ReplaceAllString(cells[2], ""), ", "); left != "" || cells[2] == "" {
+		if left := strings.Trim(citedTestPattern.ReplaceAllString(cells[2], ""), ", "); left != "" || cells[2] == "" {
 			t.Errorf("these are no tests: %s", cells[2])
 		}
 	}
@@ -47,20 +47,20 @@ func TestGuarantees(t *testing.T) {
 		t.Error("the page has no failures of other systems")
 	}
 	for line := range strings.Lines(promises) {
-		if namedTest.MatchString(line) && strings.HasPrefix(line, "| ") && !namedFile.MatchString(line) {
+		if citedTestPattern.MatchString(line) && strings.HasPrefix(line, "| ") && !citedFilePattern.MatchString(line) {
 			t.Errorf("no file keeps it: %s", line)
 		}
 	}
-	for _, m := range namedFile.FindAllStringSubmatch(page, -1) {
+	for _, m := range citedFilePattern.FindAllStringSubmatch(page, -1) {
 		if _, err := os.Stat(filepath.Join("../..", m[1])); err != nil {
 			t.Error(err)
 		}
 	}
 	packages := map[string]map[string]string{}
-	for _, m := range namedTest.FindAllStringSubmatch(page, -1) {
+	for _, m := range citedTestPattern.FindAllStringSubmatch(page, -1) {
 		dir, name, cited := m[1], m[2], cmp.Or(m[3], "default")
 		if packages[dir] == nil {
-			packages[dir] = testTiers(t, filepath.Join("../..", dir))
+			packages[dir] = parseTestTiers(t, filepath.Join("../..", dir))
 		}
 		switch tier := packages[dir][name]; tier {
 		case cited:
@@ -75,20 +75,20 @@ func TestGuarantees(t *testing.T) {
 func TestTierDetection(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	writeFileIn(t, dir, "a_test.go", `package a
+	writeFileInDir(t, dir, "a_test.go", `package a
 func TestPlain(t *testing.T)   { /* tiertest.Soak(t) */ n := tiertest.Pick(1, 2, 3) }
 func TestSystem(t *testing.T)  { tiertest.System(t) }
 func TestSoak(t *testing.T)    { t.Parallel(); tiertest.Soak(t); tiertest.System(t) }
 func TestSubtest(t *testing.T) { t.Run("slow", func(t *testing.T) { tiertest.Soak(t) }) }
 func helper(t *testing.T)      { tiertest.Soak(t) }`)
 	want := map[string]string{"TestPlain": "default", "TestSystem": "system", "TestSoak": "soak", "TestSubtest": "default"}
-	if got := testTiers(t, dir); !maps.Equal(got, want) {
+	if got := parseTestTiers(t, dir); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
-// testTiers returns the tier of each test function in a directory.
-func testTiers(t *testing.T, dir string) map[string]string {
+// parseTestTiers returns the tier of each test function in a directory.
+func parseTestTiers(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
 	if err != nil {
@@ -102,16 +102,16 @@ func testTiers(t *testing.T, dir string) map[string]string {
 		}
 		for _, decl := range file.Decls {
 			if f, ok := decl.(*ast.FuncDecl); ok && f.Recv == nil && strings.HasPrefix(f.Name.Name, "Test") {
-				tiers[f.Name.Name] = tierOf(f)
+				tiers[f.Name.Name] = detectTestTier(f)
 			}
 		}
 	}
 	return tiers
 }
 
-// tierOf returns the tier selected by a test's top-level statements. Calls inside subtests,
+// detectTestTier returns the tier selected by a test's top-level statements. Calls inside subtests,
 // conditionals and helpers are ignored.
-func tierOf(test *ast.FuncDecl) string {
+func detectTestTier(test *ast.FuncDecl) string {
 	tier := "default"
 	for _, statement := range test.Body.List {
 		expression, ok := statement.(*ast.ExprStmt)

@@ -103,8 +103,8 @@ type invocation struct {
 	dir   string // the working directory; if empty, the test's working directory is used
 }
 
-// call runs a command and returns its exit code.
-func (i invocation) call(ctx context.Context, in io.Reader, out, errs io.Writer, args []string) int {
+// execute runs a command and returns its exit code.
+func (i invocation) execute(ctx context.Context, in io.Reader, out, errs io.Writer, args []string) int {
 	return run(ctx, args, &env{process: testProcess(i.env), dir: i.dir, in: in, out: out, err: errs, now: time.Now})
 }
 
@@ -114,24 +114,24 @@ func (i invocation) run(t *testing.T, args ...string) cmdResult {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	var out, errs syncBuffer
-	code := i.call(ctx, strings.NewReader(i.stdin), &out, &errs, args)
+	code := i.execute(ctx, strings.NewReader(i.stdin), &out, &errs, args)
 	if ctx.Err() != nil {
 		t.Fatalf("effectd %s: %v\n%s", strings.Join(args, " "), ctx.Err(), &errs)
 	}
 	return cmdResult{code, out.String(), errs.String()}
 }
 
-// background starts a command in a new goroutine and returns immediately. The command is
+// startInBackground starts a command in a new goroutine and returns immediately. The command is
 // interrupted when the test ends.
-func (i invocation) background(t *testing.T, in io.Reader, out io.WriteCloser, args ...string) *backgroundCmd {
+func (i invocation) startInBackground(t *testing.T, in io.Reader, out io.WriteCloser, args ...string) *backgroundCmd {
 	ctx, interrupt := context.WithCancel(context.Background())
 	s := &backgroundCmd{errs: &syncBuffer{}, done: make(chan struct{}), interrupt: interrupt}
 	go func() {
 		defer close(s.done)
-		s.code = i.call(ctx, in, out, s.errs, args)
+		s.code = i.execute(ctx, in, out, s.errs, args)
 		_ = out.Close()
 	}()
-	t.Cleanup(func() { s.signal(t, syscall.SIGTERM) })
+	t.Cleanup(func() { s.signalAndWait(t, syscall.SIGTERM) })
 	return s
 }
 
@@ -139,8 +139,8 @@ func (i invocation) background(t *testing.T, in io.Reader, out io.WriteCloser, a
 func (i invocation) start(t *testing.T, args ...string) *backgroundCmd {
 	t.Helper()
 	out, in := io.Pipe()
-	s := i.background(t, strings.NewReader(i.stdin), in, args...)
-	s.awaitLine(t, firstLineWith(out, "", func() {}))
+	s := i.startInBackground(t, strings.NewReader(i.stdin), in, args...)
+	s.awaitLine(t, watchForLine(out, "", func() {}))
 	return s
 }
 
@@ -151,8 +151,8 @@ func effectd(t *testing.T, args ...string) cmdResult {
 	return invocation{}.run(t, args...)
 }
 
-// effectdWith is like [effectd], but supplies the given text as the command's standard input.
-func effectdWith(t *testing.T, stdin string, args ...string) cmdResult {
+// effectdWithStdin is like [effectd], but supplies the given text as the command's standard input.
+func effectdWithStdin(t *testing.T, stdin string, args ...string) cmdResult {
 	t.Helper()
 	return invocation{stdin: stdin}.run(t, args...)
 }
@@ -179,10 +179,10 @@ type backgroundCmd struct {
 	code  int           // the exit code; valid only after done is closed
 }
 
-// firstLineWith returns a channel that receives the first line containing the given text. Other
+// watchForLine returns a channel that receives the first line containing the given text. Other
 // lines are discarded, and atEOF is called at the end of the output. The channel is closed if no
 // line matches.
-func firstLineWith(out io.Reader, words string, atEOF func()) <-chan string {
+func watchForLine(out io.Reader, words string, atEOF func()) <-chan string {
 	line := make(chan string, 1)
 	go func() {
 		defer atEOF()
@@ -230,8 +230,8 @@ func (c *backgroundCmd) wait(t *testing.T) int {
 	return c.code
 }
 
-// signal sends a signal, waits for the command to exit, and returns its exit code.
-func (c *backgroundCmd) signal(t *testing.T, sig syscall.Signal) int {
+// signalAndWait sends a signal, waits for the command to exit, and returns its exit code.
+func (c *backgroundCmd) signalAndWait(t *testing.T, sig syscall.Signal) int {
 	t.Helper()
 	switch {
 	case c.cmd != nil:
@@ -264,8 +264,8 @@ func (b *syncBuffer) String() string {
 	return b.text.String()
 }
 
-// ledgerDir creates a ledger and returns its data directory.
-func ledgerDir(t *testing.T) string {
+// newLedgerDir creates a ledger and returns its data directory.
+func newLedgerDir(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	effectd(t, "init", "--data", dir).want(t, 0)
@@ -277,8 +277,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// edit rewrites a text file by applying the given function to its contents.
-func edit(t *testing.T, file string, change func(string) string) {
+// editFile rewrites a text file by applying the given function to its contents.
+func editFile(t *testing.T, file string, change func(string) string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err == nil {

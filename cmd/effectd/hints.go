@@ -24,9 +24,9 @@ type placeholders map[string]string
 // placeholderByArg maps the names of arguments and flags to their placeholders.
 var placeholderByArg = map[string]string{"effect": "EFFECT", "task": "TASK", "parent": "PARENT", "operation": "OPERATION", "run": "RUN", "run-id": "RUN", "causal-id": "ID"}
 
-// placeholders returns the values to substitute for the placeholders in a hint. They are taken from
-// the command line and, if x is not nil, from that effect.
-func (e *env) placeholders(x *wire.Effect) placeholders {
+// collectPlaceholders returns the values to substitute for the placeholders in a hint. They are
+// taken from the command line and, if x is not nil, from that effect.
+func (e *env) collectPlaceholders(x *wire.Effect) placeholders {
 	n := placeholders{}
 	if e.command != nil {
 		n["COMMAND"] = strings.TrimPrefix(e.command.FullPath(), "effectd ")
@@ -64,7 +64,7 @@ func (p placeholders) setFromArg(v *kong.Value) {
 // set shell-quotes value and stores it for the given placeholder. Empty values are ignored.
 func (p placeholders) set(word, value string) {
 	if value != "" {
-		p[word] = shellWord(value)
+		p[word] = shellQuote(value)
 	}
 }
 
@@ -83,8 +83,8 @@ func (p placeholders) expand(hint string) string {
 // placeholderByField maps the fields of a request to their placeholders.
 var placeholderByField = map[string]string{"effect_id": "EFFECT", "task_id": "TASK", "under": "TASK", "parent": "PARENT", "operation": "OPERATION", "run_id": "RUN"}
 
-// addMissingName appends the name of the missing object to a not-found error.
-func (p placeholders) addMissingName(refusal *wire.Error) *wire.Error {
+// addMissingObjectName appends the name of the missing object to a not-found error.
+func (p placeholders) addMissingObjectName(refusal *wire.Error) *wire.Error {
 	switch refusal.Code {
 	case wire.UnknownEffect, wire.UnknownTask, wire.UnknownOperation, wire.UnknownRun:
 	default:
@@ -107,14 +107,14 @@ func (p placeholders) addMissingName(refusal *wire.Error) *wire.Error {
 
 // printErrorWithHint prints an error followed by the suggested next step.
 func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
-	n := e.placeholders(refusal.Effect)
-	detailed := n.addMissingName(refusal)
-	next := adviceFor(err, refusal)
+	n := e.collectPlaceholders(refusal.Effect)
+	detailed := n.addMissingObjectName(refusal)
+	next := adviceForError(err, refusal)
 	switch {
 	case refusal.Code == wire.BudgetExceeded && strings.Contains(refusal.Message, "its parent's"):
 		next = "lower the budget, or raise the parent task's budget first: effectd task amend PARENT --budget UNIT=N"
 	case refusal.Code == wire.BudgetExceeded:
-		n.set("TASK", overBudgetTask(refusal.Message))
+		n.set("TASK", parseOverBudgetTaskID(refusal.Message))
 	case refusal.Code == wire.UnknownTask && (roleByCommand[n["COMMAND"]] == events.RoleOperator || n["COMMAND"] == "report") && n["COMMAND"] != "task open":
 		next = "list the tasks: effectd task tree"
 	}
@@ -171,24 +171,24 @@ var roleByCommand = map[string]events.Role{
 	"diff": events.RoleAuditor, "export": events.RoleAuditor, "witness": events.RoleAuditor,
 }
 
-var commandInText = regexp.MustCompile(`\beffectd(?: [a-z][a-z-]*)+`)
+var effectdCommandPattern = regexp.MustCompile(`\beffectd(?: [a-z][a-z-]*)+`)
 
-// withFlags adds the inherited flags to each command in text. It skips lines that start with + or
-// -, because they may belong to a diff.
-func (e *env) withFlags(text string) string {
+// addInheritedFlags adds the inherited flags to each command in text. It skips lines that start
+// with + or -, because they may belong to a diff.
+func (e *env) addInheritedFlags(text string) string {
 	if len(e.connectionFlags) == 0 {
 		return text
 	}
 	var out strings.Builder
 	done := 0
-	for _, at := range commandInText.FindAllStringIndex(text, -1) {
+	for _, at := range effectdCommandPattern.FindAllStringIndex(text, -1) {
 		line := strings.TrimSpace(text[strings.LastIndexByte(text[:at[0]], '\n')+1 : at[0]])
 		command, length := parseCommand(text[at[0]:at[1]])
 		if command == nil || strings.HasPrefix(line, "+") || strings.HasPrefix(line, "-") {
 			continue
 		}
 		end := at[0] + length
-		out.WriteString(text[done:end] + e.flagsFor(command, text[end:]))
+		out.WriteString(text[done:end] + e.formatInheritedFlags(command, text[end:]))
 		done = end
 	}
 	return out.String() + text[done:]
@@ -220,16 +220,16 @@ func parseCommand(text string) (*kong.Node, int) {
 	return node, length
 }
 
-// flagsFor returns the inherited flags to add to a command, omitting any flag that already appears
-// in the text after the command.
-func (e *env) flagsFor(command *kong.Node, follows string) (flags string) {
+// formatInheritedFlags returns the inherited flags to add to a command, omitting any flag that
+// already appears in the text after the command.
+func (e *env) formatInheritedFlags(command *kong.Node, follows string) (flags string) {
 	follows, _, _ = strings.Cut(follows, "effectd ")
 	follows, _, _ = strings.Cut(follows, ";")
 	if strings.HasPrefix(follows, " --help") {
 		return ""
 	}
 	role := roleByCommand[command.Path()]
-	needsOtherRole := role != "" && role != e.role()
+	needsOtherRole := role != "" && role != e.inferRole()
 	for _, f := range e.connectionFlags {
 		isSameFlag := func(g *kong.Flag) bool { return g.Name == f.Name && isConnectionFlag(g) == isConnectionFlag(f) }
 		switch {
@@ -240,7 +240,7 @@ func (e *env) flagsFor(command *kong.Node, follows string) (flags string) {
 		case (f.Name == "nkey" || f.Name == "creds" || f.Name == "api-token-file") && needsOtherRole:
 			flags += " --" + f.Name + " FILE"
 		default:
-			flags += " --" + f.Name + " " + shellWord(f.Target.String())
+			flags += " --" + f.Name + " " + shellQuote(f.Target.String())
 		}
 	}
 	return flags
@@ -250,8 +250,8 @@ func (e *env) flagsFor(command *kong.Node, follows string) (flags string) {
 // the same name.
 func isConnectionFlag(f *kong.Flag) bool { return f.Group != nil && f.Group.Key == connectionGroup }
 
-// role infers the caller's role from the command line.
-func (e *env) role() events.Role {
+// inferRole infers the caller's role from the command line.
+func (e *env) inferRole() events.Role {
 	for _, f := range e.connectionFlags {
 		name := f.Target.String()
 		switch f.Name {

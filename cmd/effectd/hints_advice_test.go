@@ -13,7 +13,7 @@ import (
 
 // If an effect may have happened, or could still happen, no hint suggests submitting it again as a
 // new step.
-func TestAdviceNeverRepeatsAnEffect(t *testing.T) {
+func TestHintsNeverSuggestDuplicatingAnEffect(t *testing.T) {
 	t.Parallel()
 	for code := range adviceByCode {
 		for _, x := range []wire.Effect{
@@ -38,7 +38,7 @@ func TestAdviceNeverRepeatsAnEffect(t *testing.T) {
 // exactly as printed.
 func TestHintsIncludeCommandArguments(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
@@ -66,9 +66,9 @@ func TestHintsIncludeCommandArguments(t *testing.T) {
 // Hints still direct the user to an effect whose outcome is unknown, even after its run has been
 // canceled or its task has been closed. If a request is repeated with different arguments, the hint
 // suggests inspecting the existing object.
-func TestHintsAfterAuthorityEnds(t *testing.T) {
+func TestHintsAfterRunIsCanceledOrTaskIsClosed(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
 	again := payments.Contract(service.URL) + "  resubmit_same_key: true\n"
 	if err := os.WriteFile(filepath.Join(dir, "operations", "charge.yaml"), []byte(again), 0o600); err != nil {

@@ -15,9 +15,9 @@ import (
 // suggests repeating the request.
 func TestHintNamesTaskWithInsufficientBudget(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
-	edit(t, filepath.Join(dir, "policy.cedar"), func(text string) string {
+	editFile(t, filepath.Join(dir, "policy.cedar"), func(text string) string {
 		return text + `permit (principal, action == Action::"request_approval", resource);
 forbid (principal, action == Action::"commit", resource);`
 	})
@@ -52,29 +52,29 @@ forbid (principal, action == Action::"commit", resource);`
 // explains how to repeat the action, and following the hint works.
 func TestHintForDuplicateOfChargedFailure(t *testing.T) {
 	t.Parallel()
-	do, _ := scriptedLedger(t, strings.Replace(retryableChargeContract, "cost: {}", `cost: {usd_cents: "5"}`, 1)+`unique: {key: "${payload.account}"}`, 400, 200)
+	do, _ := startLedgerWithScriptedService(t, strings.Replace(retryableChargeContract, "cost: {}", `cost: {usd_cents: "5"}`, 1)+`unique: {key: "${payload.account}"}`, 400, 200)
 	do("task", "amend", "shop", "-b", "usd_cents=100").want(t, 0)
-	do(submitArgsFor("first", "a", "--wait", "terminal")...).want(t, 1).wantStdout(t, "failed")
-	do(submitArgsFor("second", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "keeps the key permanently", "duplicate: approval")
+	do(buildSubmitArgsForStep("first", "a", "--wait", "terminal")...).want(t, 1).wantStdout(t, "failed")
+	do(buildSubmitArgsForStep("second", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "keeps the key permanently", "duplicate: approval")
 
 	policyFile := decodeJSON[map[string]any](t, do("policy", "check", "--json"))["file"].(string)
-	edit(t, filepath.Join(filepath.Dir(policyFile), "operations", "charge.yaml"), strings.NewReplacer(
+	editFile(t, filepath.Join(filepath.Dir(policyFile), "operations", "charge.yaml"), strings.NewReplacer(
 		"version: 1", "version: 2", `account}"}`, `account}", duplicate: approval}`).Replace)
 	do("policy", "apply").want(t, 0)
-	do(submitArgsFor("third", "a", "--wait", "none")...).want(t, 0)
+	do(buildSubmitArgsForStep("third", "a", "--wait", "none")...).want(t, 0)
 	do("approve", "--yes", "--run-id", "third", "--step", "third").want(t, 0)
-	do(submitArgsFor("third", "a", "--wait", "terminal")...).want(t, 0)
+	do(buildSubmitArgsForStep("third", "a", "--wait", "terminal")...).want(t, 0)
 }
 
 // A misspelled annotation is an error in a new policy, but only a warning in a policy that is
 // already loaded.
-func TestMisspelledAnnotation(t *testing.T) {
+func TestMisspelledAnnotationIsRejectedOnlyInNewPolicy(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	node := serve(t, dir)
 	file := filepath.Join(dir, "policy.cedar")
-	edit(t, file, func(text string) string {
+	editFile(t, file, func(text string) string {
 		return text + `@approval("2") forbid (principal, action == Action::"commit", resource);`
 	})
 	const want = "did you mean @approvals?"

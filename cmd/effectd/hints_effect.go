@@ -14,10 +14,10 @@ import (
 // never execute the effect a second time.
 
 const (
-	unknownWarning = "the effect may have happened, so do not submit it as a new request; "
-	settleHint     = "an operator can record the proven outcome: effectd settle EFFECT"
-	queryHint      = "an operator can query the service: effectd reconcile EFFECT"
-	resubmitHint   = "an operator can resend the request with the same key: effectd reconcile EFFECT --method resubmit_same_key"
+	unknownOutcomeWarning = "the effect may have happened, so do not submit it as a new request; "
+	settleHint            = "an operator can record the proven outcome: effectd settle EFFECT"
+	queryHint             = "an operator can query the service: effectd reconcile EFFECT"
+	resubmitHint          = "an operator can resend the request with the same key: effectd reconcile EFFECT --method resubmit_same_key"
 )
 
 // recoveryOptions lists the reconciliation methods that are available for unknown effects.
@@ -33,13 +33,13 @@ func (r recoveryOptions) hint() string {
 	if r.resubmit {
 		ways = append(ways, resubmitHint)
 	}
-	return unknownWarning + strings.Join(append(ways, settleHint), "; or ")
+	return unknownOutcomeWarning + strings.Join(append(ways, settleHint), "; or ")
 }
 
-// recoveryOptionsFor returns the reconciliation methods available for at least one of the effects.
-// If a contract cannot be read, the operation is assumed to support queries, because a query is
-// always safe to try.
-func (e *env) recoveryOptionsFor(effects ...wire.Effect) (r recoveryOptions) {
+// lookUpRecoveryOptions returns the reconciliation methods available for at least one of the
+// effects. If a contract cannot be read, the operation is assumed to support queries, because a
+// query is always safe to try.
+func (e *env) lookUpRecoveryOptions(effects ...wire.Effect) (r recoveryOptions) {
 	if e.ledger == nil || len(effects) == 0 {
 		return recoveryOptions{query: true}
 	}
@@ -59,21 +59,21 @@ func (e *env) recoveryOptionsFor(effects ...wire.Effect) (r recoveryOptions) {
 	return r
 }
 
-// adviseUnknown prints the hint for an unknown effect.
-func (e *env) adviseUnknown(x *wire.Effect) {
+// printUnknownEffectHint prints the hint for an unknown effect.
+func (e *env) printUnknownEffectHint(x *wire.Effect) {
 	if !e.json {
-		e.note("  → %s", e.placeholders(x).expand(e.recoveryOptionsFor(*x).hint()))
+		e.note("  → %s", e.collectPlaceholders(x).expand(e.lookUpRecoveryOptions(*x).hint()))
 	}
 }
 
-// adviseUnknowns prints the hint for a listing that contains unknown effects. The effects argument
-// is optional, and is used to make the hint more specific.
-func (e *env) adviseUnknowns(effects ...wire.Effect) {
+// printUnknownListingHint prints the hint for a listing that contains unknown effects. The effects
+// argument is optional, and is used to make the hint more specific.
+func (e *env) printUnknownListingHint(effects ...wire.Effect) {
 	if e.json {
 		return
 	}
 	text := "effects in the unknown state may have happened, so do not submit them as new requests; an operator can query the services: " + "effectd reconcile --all"
-	if e.recoveryOptionsFor(effects...).resubmit {
+	if e.lookUpRecoveryOptions(effects...).resubmit {
 		text += "; or resend the requests with the same keys, if their contracts allow it: effectd reconcile --all --method " +
 			"resubmit_same_key"
 	}
@@ -85,21 +85,21 @@ func (e *env) adviseUnknowns(effects ...wire.Effect) {
 func attemptHint(x *wire.Effect) string {
 	switch {
 	case x.LatestAttempt != "":
-		return "this step has a later attempt; to see it, run: effectd get " + shellWord(string(x.LatestAttempt))
+		return "this step has a later attempt; to see it, run: effectd get " + shellQuote(string(x.LatestAttempt))
 	case !x.Retryable:
 		return ""
 	}
 	delay := ""
 	if x.RetryAfterMS > 0 {
-		delay = "wait " + duration(time.Duration(x.RetryAfterMS)*time.Millisecond) + " as the service requested, then "
+		delay = "wait " + formatDuration(time.Duration(x.RetryAfterMS)*time.Millisecond) + " as the service requested, then "
 	}
 	return "the effect did not happen; to try again, " + delay + "submit the same request with --retry --run-id " +
-		shellWord(string(x.RunID)) + " --step " + shellWord(stepOf(x))
+		shellQuote(string(x.RunID)) + " --step " + shellQuote(originalCausalID(x))
 }
 
-// stepOf returns the causal ID under which the effect's step was first submitted, without the "#n"
-// suffix that later attempts carry.
-func stepOf(x *wire.Effect) string {
+// originalCausalID returns the causal ID under which the effect's step was first submitted, without
+// the "#n" suffix that later attempts carry.
+func originalCausalID(x *wire.Effect) string {
 	if x.RetryNumber == 0 {
 		return string(x.CausalID)
 	}
@@ -135,10 +135,10 @@ func hintAfterAuthorityEnded(x *wire.Effect) string {
 	return "wait for the effect's outcome: effectd get EFFECT --wait terminal"
 }
 
-// adviseEffect prints the next-step hints for an effect after the effect has been displayed.
-func (e *env) adviseEffect(x *wire.Effect) {
+// printEffectHints prints the next-step hints for an effect after the effect has been displayed.
+func (e *env) printEffectHints(x *wire.Effect) {
 	if x.State == wire.StateUnknown && x.Acknowledged == nil {
-		e.adviseUnknown(x)
+		e.printUnknownEffectHint(x)
 	}
 	if next := attemptHint(x); next != "" {
 		e.note("  → %s", next)

@@ -17,7 +17,7 @@ func TestHintsInheritConnectionFlags(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	key := filepath.Join(ledgerDir(t), "keys", "operator.nk")
+	key := filepath.Join(newLedgerDir(t), "keys", "operator.nk")
 	producer := filepath.Join(filepath.Dir(key), "producer.nk")
 	remote := " --nats nats://h --nkey "
 	for _, c := range []struct{ args, says, want string }{
@@ -39,7 +39,7 @@ func TestHintsInheritConnectionFlags(t *testing.T) {
 			t.Fatalf("%s: %v", c.args, err)
 		}
 		e := &env{command: chosen.Selected(), connectionFlags: inheritedFlags(chosen.Path)}
-		if got := e.withFlags(c.says); got != c.want {
+		if got := e.addInheritedFlags(c.says); got != c.want {
 			t.Errorf("%s: %q\nwant %q", c.args, got, c.want)
 		}
 	}
@@ -47,7 +47,7 @@ func TestHintsInheritConnectionFlags(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := (&env{command: chosen.Selected(), connectionFlags: inheritedFlags(chosen.Path)}).withFlags("effectd list"); got != "effectd list --data '/a b'" {
+	if got := (&env{command: chosen.Selected(), connectionFlags: inheritedFlags(chosen.Path)}).addInheritedFlags("effectd list"); got != "effectd list --data '/a b'" {
 		t.Error(got)
 	}
 }
@@ -56,7 +56,7 @@ func TestHintsInheritConnectionFlags(t *testing.T) {
 // particular role.
 func TestCommandRolesMatchDocs(t *testing.T) {
 	t.Parallel()
-	rows := regexp.MustCompile("(?m)^\\| `([a-z -]+)` \\| [^|]* \\| ([^|;]*[^|; ])").FindAllStringSubmatch(docPage(t, "commands.md"), -1)
+	rows := regexp.MustCompile("(?m)^\\| `([a-z -]+)` \\| [^|]* \\| ([^|;]*[^|; ])").FindAllStringSubmatch(readDocPage(t, "commands.md"), -1)
 	if len(rows) < 60 {
 		t.Fatalf("%d commands are on the page", len(rows))
 	}

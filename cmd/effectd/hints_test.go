@@ -12,15 +12,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-var hintedCommand = regexp.MustCompile(`effectd [a-z][^;,\n]*`)
+var hintedCommandPattern = regexp.MustCompile(`effectd [a-z][^;,\n]*`)
 
 // The commands in hints work as printed, from any directory.
 func TestHintsRunAsPrinted(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
-	writeFileIn(t, dir, "policy.cedar", largeChargePolicy)
+	writeFileInDir(t, dir, "policy.cedar", largeChargePolicy)
 	serve(t, dir)
 	var node nodefile.Info
 	readJSON(t, filepath.Join(dir, "node.json"), &node)
@@ -45,12 +45,12 @@ func TestHintsRunAsPrinted(t *testing.T) {
 		"submit, no approval":  {effectd(t, "submit", "-t", "shop", "-o", "charge", "--timeout", "10ms", `{"account":"alice","amount":500}`, "--data", dir).want(t, 3), 2},
 		"user rotate, no user": {effectd(t, "user", "rotate", "nobody", "--data", dir).want(t, 1), 1},
 	} {
-		found := hintedCommand.FindAllString(c.said.err, -1)
+		found := hintedCommandPattern.FindAllString(c.said.err, -1)
 		if len(found) < c.commands {
 			t.Errorf("%s suggests %d commands, want %d: %s", name, len(found), c.commands, c.said.err)
 		}
 		for _, command := range found {
-			run := exec.CommandContext(t.Context(), "sh", "-c", strings.Replace(command, "effectd", binary(t), 1))
+			run := exec.CommandContext(t.Context(), "sh", "-c", strings.Replace(command, "effectd", effectdBinaryPath(t), 1))
 			run.Dir = t.TempDir()
 			out, _ := run.CombinedOutput()
 			text := string(out)

@@ -23,7 +23,7 @@ type historyCmd struct {
 // Run implements the command.
 func (c *historyCmd) Run(e *env) error {
 	err := c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		id, err := c.id(ctx, l)
+		id, err := c.resolveID(ctx, l)
 		if err != nil {
 			return err
 		}
@@ -50,22 +50,22 @@ func (e *env) printHistory(pages []wire.History) error {
 	if err != nil {
 		return err
 	}
-	e.page(func(p *page) { printTimeline(p, steps) })
-	if id := unresolvedEffect(steps); id != "" {
+	e.printPage(func(p *page) { printTimeline(p, steps) })
+	if id := unresolvedEffectID(steps); id != "" {
 		x := wire.Effect{EffectID: id}
 		if e.ledger != nil { // Fetch the effect, because the hint depends on its contract.
 			if current, err := e.ledger.Get(e.ctx, wire.GetRequest{EffectID: id}); err == nil {
 				x = current
 			}
 		}
-		e.adviseUnknown(&x)
+		e.printUnknownEffectHint(&x)
 	}
 	return nil
 }
 
-// unresolvedEffect returns the effect's ID if, after the last event in the timeline, its outcome is
-// still unknown and has not been acknowledged. Otherwise it returns "".
-func unresolvedEffect(steps []timelineEvent) (id events.EffectID) {
+// unresolvedEffectID returns the effect's ID if, after the last event in the timeline, its outcome
+// is still unknown and has not been acknowledged. Otherwise it returns "".
+func unresolvedEffectID(steps []timelineEvent) (id events.EffectID) {
 	for _, s := range steps {
 		switch s.ev.Type {
 		case events.TypeUnknown:
@@ -79,15 +79,15 @@ func unresolvedEffect(steps []timelineEvent) (id events.EffectID) {
 
 // runOffline reads the history from the log of a stopped node.
 func (c *historyCmd) runOffline(e *env) error {
-	effect := c.getRequest().EffectID
+	effect := c.buildGetRequest().EffectID
 	if effect == "" {
 		var err error
-		if effect, err = c.findID(e); err != nil {
+		if effect, err = c.findEffectID(e); err != nil {
 			return err
 		}
 	}
 	var found wire.History
-	err := (&source{target: c.target}).read(e, "history", func(s *events.Stored) (bool, error) {
+	err := (&logSourceFlags{target: c.target}).read(e, "history", func(s *events.Stored) (bool, error) {
 		for i := range s.Events {
 			ev := &s.Events[i]
 			found.Position = events.Position{Seq: s.Seq, Index: i}
@@ -110,11 +110,11 @@ func (c *historyCmd) runOffline(e *env) error {
 	return e.reportDamage(damage)
 }
 
-// findID scans the log for the first event that matches the effect reference, and returns that
-// event's effect ID.
-func (c *historyCmd) findID(e *env) (id events.EffectID, err error) {
-	r := c.getRequest()
-	err = (&source{target: c.target}).read(e, "find", func(s *events.Stored) (bool, error) {
+// findEffectID scans the log for the first event that matches the effect reference, and returns
+// that event's effect ID.
+func (c *historyCmd) findEffectID(e *env) (id events.EffectID, err error) {
+	r := c.buildGetRequest()
+	err = (&logSourceFlags{target: c.target}).read(e, "find", func(s *events.Stored) (bool, error) {
 		for i := range s.Events {
 			ev := &s.Events[i]
 			p, prepared := ev.Data.(events.Prepared)
@@ -159,9 +159,9 @@ func printTimeline(p *page, steps []timelineEvent) {
 	for i, s := range steps {
 		after := ""
 		if i > 0 {
-			after = "+" + duration(s.ev.Time.Sub(steps[i-1].ev.Time))
+			after = "+" + formatDuration(s.ev.Time.Sub(steps[i-1].ev.Time))
 		}
-		p.row(clockTime(s.ev.Time), after, string(s.ev.Type), describeEvent(&s.ev), describeActor(s.ev.Actor), s.at.String())
+		p.row(formatClockTime(s.ev.Time), after, string(s.ev.Type), describeEvent(&s.ev), describeActor(s.ev.Actor), s.at.String())
 	}
 }
 

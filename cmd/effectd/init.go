@@ -12,7 +12,7 @@ import (
 
 // initCmd creates a new ledger in a data directory, along with the JetStream stream for its log.
 type initCmd struct {
-	data
+	dataDirFlag
 	NATS string `name:"nats" placeholder:"URL" help:"Create the log on this NATS server instead of the embedded one."`
 	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats server (default: keys/ledger.nk in the data directory, which is generated if missing)."`
 	natsFlags
@@ -53,16 +53,16 @@ func (c *initCmd) Run(e *env) error {
 			p.row(name, key)
 		}
 		p.line("")
-		serve := "effectd serve --data " + shellWord(created.Data)
+		serve := "effectd serve --data " + shellQuote(created.Data)
 		if c.NATS != "" {
-			serve += c.commandLine(c.NATS, created.NKeyFile)
+			serve += c.formatFlags(c.NATS, created.NKeyFile)
 		}
 		if example == "" {
 			p.line("Add operation files to " + created.Data + "/operations, then run: " + serve)
 			return
 		}
 		if c.Example != noteExample {
-			p.line("Check the URLs and account details in the operation file. Then write the credentials to " + strings.Join(c.Example.secrets(created.Data), " and ") + ", and make sure that only you can read them (chmod 600). For details, see docs/reference/contracts.md.")
+			p.line("Check the URLs and account details in the operation file. Then write the credentials to " + strings.Join(c.Example.secretPaths(created.Data), " and ") + ", and make sure that only you can read them (chmod 600). For details, see docs/reference/contracts.md.")
 		}
 		p.line("Start the node: " + serve)
 	})
@@ -77,9 +77,9 @@ func (c *initCmd) withSetupHint(err error) error {
 	}
 	key := ""
 	if c.NKey != "" {
-		key = " --nkey " + shellWord(c.NKey)
+		key = " --nkey " + shellQuote(c.NKey)
 	}
-	retry := "effectd init --data " + shellWord(c.Data) + c.commandLine(c.NATS, c.NKey)
+	retry := "effectd init --data " + shellQuote(c.Data) + c.formatFlags(c.NATS, c.NKey)
 	replicas := fmt.Sprintf("replicas: 1 in %s/effectd.yaml", c.Data)
 	switch {
 	case c.Creds != "" && (errors.Is(err, embedded.ErrServer) || errors.Is(err, eventlog.ErrUnavailable)):
@@ -91,7 +91,7 @@ func (c *initCmd) withSetupHint(err error) error {
       nats-server -c effectd.conf
       %s
     if you run a single server, it can store only one copy of the log, so first set %s
-    if the server already has a configuration or runs in operator mode, see --accounts-only and --nsc in effectd nats-config --help`, shellWord(c.Data), key, retry, replicas)
+    if the server already has a configuration or runs in operator mode, see --accounts-only and --nsc in effectd nats-config --help`, shellQuote(c.Data), key, retry, replicas)
 	case errors.Is(err, embedded.ErrReplicas):
 		return clierr.Hint(err, `use a cluster with at least one server per replica, or set %s if one copy of the log is enough; then retry:
       %s`, replicas, retry)

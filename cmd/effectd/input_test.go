@@ -43,9 +43,9 @@ func TestMalformedFlagErrors(t *testing.T) {
 
 // Commands accept files with byte-order marks and CRLF line endings wherever it is safe to do so.
 // When they reject such a file, the error explains why.
-func TestFileEncodings(t *testing.T) {
+func TestBOMAndCRLFAreAcceptedWhereSafe(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
@@ -77,7 +77,7 @@ func TestFileEncodings(t *testing.T) {
 		t.Fatal(err)
 	}
 	do("get", string(first.EffectID), "--as", "producer").want(t, 0)
-	do("submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "2", save(utf16LE(payload))).want(t, 1).wantStderr(t, "UTF-16")
+	do("submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "2", save(encodeUTF16LE(payload))).want(t, 1).wantStderr(t, "UTF-16")
 	do("submit", "-t", "shop", "-o", "charge", "{\"account\": \"alice\",\n \"amount\": ten}").want(t, 1).wantStderr(t, "a string needs double quotes at /amount (line 2, column 12)")
 	shown := strings.Fields(do("task", "get", "shop").want(t, 0).out[strings.Index(do("task", "get", "shop").out, "expires"):])
 	do("list", "--until", shown[1]+" "+shown[2]).want(t, 0).wantStdout(t, string(first.EffectID))
@@ -92,7 +92,7 @@ func TestFileEncodings(t *testing.T) {
 		"this copy was converted": strings.ReplaceAll(string(log), "\n", "\r\n"),
 		"this copy was edited":    string(log) + "\n",
 		"a byte-order mark":       "\ufeff" + string(log),
-		"converted to UTF-16":     utf16LE(string(log)),
+		"converted to UTF-16":     encodeUTF16LE(string(log)),
 	} {
 		if err := os.WriteFile(export, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -106,9 +106,9 @@ func TestFileEncodings(t *testing.T) {
 	}
 }
 
-// utf16LE encodes ASCII text as little-endian UTF-16 with a byte-order mark, which is how
+// encodeUTF16LE encodes ASCII text as little-endian UTF-16 with a byte-order mark, which is how
 // PowerShell saves files.
-func utf16LE(text string) string {
+func encodeUTF16LE(text string) string {
 	var out strings.Builder
 	out.WriteString("\xff\xfe")
 	for i := range len(text) {

@@ -10,7 +10,7 @@ import (
 
 // joinCmd creates the data directory for an additional node of a ledger.
 type joinCmd struct {
-	data
+	dataDirFlag
 	NATS string `name:"nats" required:"" placeholder:"URL" help:"NATS server that stores the log."`
 	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats server."`
 	natsFlags
@@ -19,12 +19,12 @@ type joinCmd struct {
 
 // Run implements the command.
 func (c *joinCmd) Run(e *env) error {
-	if err := c.checkWithKey(c.NATS, c.NKey); err != nil {
+	if err := c.checkWithCredentials(c.NATS, c.NKey); err != nil {
 		return err
 	}
 	bars := newProgress(e.err)
 	defer bars.close()
-	joined, err := embedded.Join(e.ctx, embedded.JoinOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, CA: c.TLSCA, NATS: c.settings(), Archive: c.Archive, Progress: bars.step})
+	joined, err := embedded.Join(e.ctx, embedded.JoinOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, CA: c.TLSCA, NATS: c.settings(), Archive: c.Archive, Progress: bars.updateBar})
 	bars.close()
 	if errors.Is(err, eventlog.ErrUntrusted) {
 		return clierr.Hint(err, "the log failed verification, so nothing was created on this machine; for details, run this command on an "+
@@ -38,7 +38,7 @@ func (c *joinCmd) Run(e *env) error {
 		p.field("directory", joined.Data)
 		p.field("log checked", "up to "+joined.Checked.String())
 		p.line("")
-		p.line("Copy the operations' secrets to " + joined.Data + "/secrets, then run: effectd serve --data " + shellWord(joined.Data) + c.commandLine(c.NATS, c.NKey))
+		p.line("Copy the operations' secrets to " + joined.Data + "/secrets, then run: effectd serve --data " + shellQuote(joined.Data) + c.formatFlags(c.NATS, c.NKey))
 	})
 	return nil
 }

@@ -19,7 +19,7 @@ func TestJoinedErrorsPrintOnSeparateLines(t *testing.T) {
 	} {
 		var printed strings.Builder
 		e := &env{process: testProcess{}, err: &printed}
-		if e.fail(err); !strings.Contains(printed.String(), want) {
+		if e.reportError(err); !strings.Contains(printed.String(), want) {
 			t.Errorf("got %q, want %q in it", &printed, want)
 		}
 	}

@@ -18,7 +18,7 @@ type keysCmd struct {
 
 // keysShowCmd prints public keys. It never prints a seed.
 type keysShowCmd struct {
-	data
+	dataDirFlag
 	Ledger bool `help:"Print only the ledger's public key, which auditors need."`
 }
 

@@ -17,7 +17,7 @@ import (
 
 // keysRotateCmd replaces one of the ledger's own keys.
 type keysRotateCmd struct {
-	data
+	dataDirFlag
 	Key    string `arg:"" enum:"heads,payloads,ledger" help:"Key to rotate: ${enum}."`
 	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"Seed file that the node uses, if the file is outside the data directory. Applies only to the \"ledger\" key."`
 	Finish bool   `help:"Switch to the new key once the external NATS server has been configured to accept it. Applies only to the \"ledger\" key."`
@@ -71,7 +71,7 @@ func (c *keysRotateCmd) Run(e *env) error {
 		p.field("key", c.Key)
 		p.field("public", changed.PublicKey)
 		p.field("in use", inUse)
-		p.field("next", p.hint(next))
+		p.field("next", p.addConnectionFlags(next))
 	})
 	return nil
 }
@@ -96,7 +96,7 @@ func (c *keysRotateCmd) rotateLedgerKey(e *env, h *home.Home) (changed events.Ke
 	}
 	isEmbedded := !h.Elsewhere() && left == nil // the node uses its embedded server
 	if c.Finish && !isEmbedded {
-		if err := c.checkServerAccepts(e, h, h.NextLedgerKeyFile(file)); err != nil {
+		if err := c.checkServerAcceptsKey(e, h, h.NextLedgerKeyFile(file)); err != nil {
 			return changed, "", err
 		}
 	}
@@ -120,10 +120,10 @@ func (c *keysRotateCmd) rotateLedgerKey(e *env, h *home.Home) (changed events.Ke
 		"effectd keys rotate ledger --finish", err
 }
 
-// checkServerAccepts returns an error if the NATS server rejects the new key, since the node would
-// then fail at its next startup. The check is skipped if no node is running, because the server's
-// address is unknown in that case.
-func (c *keysRotateCmd) checkServerAccepts(e *env, h *home.Home, next string) error {
+// checkServerAcceptsKey returns an error if the NATS server rejects the new key, since the node
+// would then fail at its next startup. The check is skipped if no node is running, because the
+// server's address is unknown in that case.
+func (c *keysRotateCmd) checkServerAcceptsKey(e *env, h *home.Home, next string) error {
 	if _, err := os.Stat(next); errors.Is(err, os.ErrNotExist) {
 		return clierr.Hint(errors.New("no key rotation is in progress"), "start one first: effectd keys rotate ledger")
 	}

@@ -30,9 +30,9 @@ adapter: {kind: file, root: ROOT, path: "${payload.name}.txt", content: payload.
 
 // After a rotation, data signed or sealed with the previous key stays valid. Anyone who has the
 // previous public key can verify the new key, and the log records the rotation.
-func TestRotateKeys(t *testing.T) {
+func TestKeyRotationKeepsExistingDataValid(t *testing.T) {
 	t.Parallel()
-	dir, notes, away := ledgerDir(t), t.TempDir(), t.TempDir()
+	dir, notes, away := newLedgerDir(t), t.TempDir(), t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "operations", "hush.yaml"), []byte(strings.ReplaceAll(secretNoteContract, "ROOT", notes)), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func TestRotateKeys(t *testing.T) {
 	}
 
 	do("keys", "rotate", "ledger").want(t, 0)
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 	node = serve(t, dir)
@@ -99,16 +99,16 @@ func TestRotateKeys(t *testing.T) {
 		}
 	}
 	do("verify").want(t, 0)
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 }
 
 // After a user's key is rotated, both the old and the new key are valid until the grace period
 // ends.
-func TestRotateWithGrace(t *testing.T) {
+func TestOldUserKeyIsValidDuringGracePeriod(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	node := serve(t, dir)
 	url := nodeURL(t, dir)
 	own, away := filepath.Join(dir, "keys", "operator.nk"), t.TempDir()
@@ -139,7 +139,7 @@ func TestRotateWithGrace(t *testing.T) {
 	asks(own).want(t, 0)
 	effectd(t, "user", "rotate", "operator", "--grace", "-1s", "--data", dir).want(t, 2)
 	effectd(t, "verify", "--data", dir).want(t, 0)
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 }
@@ -150,14 +150,14 @@ func TestRotateLedgerKeyOnExternalServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	requireNATSServer(t)
-	dir, streams := ledgerDir(t), filepath.Join(t.TempDir(), "streams")
+	dir, streams := newLedgerDir(t), filepath.Join(t.TempDir(), "streams")
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
-	if err := errors.Join(os.Rename(filepath.Join(dir, "nats"), streams), os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplica), 0o600)); err != nil {
+	if err := errors.Join(os.Rename(filepath.Join(dir, "nats"), streams), os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplicaConfig), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	config := func() string { return do("nats-config", "--store", streams).want(t, 0).out }
 	server, url := startNATS(t, config())
-	t.Cleanup(func() { server.signal(t, syscall.SIGTERM) })
+	t.Cleanup(func() { server.signalAndWait(t, syscall.SIGTERM) })
 	loads := func(config string) {
 		t.Helper()
 		file := slices.IndexFunc(server.cmd.Args, func(arg string) bool { return strings.HasSuffix(arg, ".conf") })
@@ -166,7 +166,7 @@ func TestRotateLedgerKeyOnExternalServer(t *testing.T) {
 		}
 	}
 	key := filepath.Join(dir, "keys", "ledger.nk")
-	former := writeFile(t, "former.nk", readFile(t, key))
+	former := writeTempFile(t, "former.nk", readFile(t, key))
 	node := serve(t, dir, "--nats", url, "--nkey", key)
 	do("doctor").want(t, 0)
 
@@ -178,7 +178,7 @@ func TestRotateLedgerKeyOnExternalServer(t *testing.T) {
 	if readFile(t, key) == readFile(t, former) {
 		t.Fatal("the key did not change")
 	}
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 	node = serve(t, dir, "--nats", url, "--nkey", key)
@@ -195,7 +195,7 @@ func TestRotateLedgerKeyOnExternalServer(t *testing.T) {
 	}
 	do("task", "open", "press", "--holder", "main/producer").want(t, 0)
 	do("verify").want(t, 0)
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 }

@@ -21,8 +21,8 @@ import (
 func TestZombieNodeCountsAsStopped(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir := ledgerDir(t)
-	cmd := exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
+	dir := newLedgerDir(t)
+	cmd := exec.Command(effectdBinaryPath(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
 	out, in := io.Pipe()
 	cmd.Stdout = in
 	if err := cmd.Start(); err != nil {
@@ -53,10 +53,10 @@ func TestZombieNodeCountsAsStopped(t *testing.T) {
 // If a command is killed and leaves its temporary copy of the store behind, a later command removes
 // that copy. Copies that are still in use, and directories that effectd did not create, are left
 // alone.
-func TestKilledCopyIsRemoved(t *testing.T) {
+func TestStoreCopyLeftByKilledCommandIsRemoved(t *testing.T) {
 	tiertest.System(t)
-	dir, tmp := ledgerDir(t), t.TempDir()
-	program := binary(t) // Build the binary first, so that it is not placed in tmp.
+	dir, tmp := newLedgerDir(t), t.TempDir()
+	program := effectdBinaryPath(t) // Build the binary first, so that it is not placed in tmp.
 	t.Setenv("TMPDIR", tmp)
 	copies := func() []string {
 		all, err := filepath.Glob(filepath.Join(tmp, "effectd-copy-*"))

@@ -15,11 +15,11 @@ import (
 
 // ledgerCmd groups the ledger administration subcommands.
 type ledgerCmd struct {
-	Status       ledgerStatusCmd  `cmd:"" help:"Show whether the ledger is trusted, whether it is sending effects, and how much storage it uses."`
-	Usage        ledgerUsageCmd   `cmd:"" help:"Show how much storage each user and operation uses, and when records can be garbage-collected."`
-	ConfirmPlace ledgerPlaceCmd   `cmd:"" name:"confirm-place" help:"Review a copied, moved or restored ledger, and enable writes in its new location."`
-	ConfirmClock ledgerConfirmCmd `cmd:"" name:"confirm-clock" help:"Accept the current system time after a clock jump, and resume writes."`
-	Upgrade      ledgerUpgradeCmd `cmd:"" help:"Switch the log to the newest format. Upgrade every node to this version of effectd first."`
+	Status       ledgerStatusCmd       `cmd:"" help:"Show whether the ledger is trusted, whether it is sending effects, and how much storage it uses."`
+	Usage        ledgerUsageCmd        `cmd:"" help:"Show how much storage each user and operation uses, and when records can be garbage-collected."`
+	ConfirmPlace ledgerConfirmPlaceCmd `cmd:"" name:"confirm-place" help:"Review a copied, moved or restored ledger, and enable writes in its new location."`
+	ConfirmClock ledgerConfirmClockCmd `cmd:"" name:"confirm-clock" help:"Accept the current system time after a clock jump, and resume writes."`
+	Upgrade      ledgerUpgradeCmd      `cmd:"" help:"Switch the log to the newest format. Upgrade every node to this version of effectd first."`
 }
 
 // ledgerStatusCmd shows the ledger's status. The exit code is 4 if the ledger is not trusted, and 1
@@ -35,7 +35,7 @@ func (c *ledgerStatusCmd) Run(e *env) error {
 		}
 		e.show(s, func(p *page) {
 			printStatus(p, &s)
-			for _, older := range c.outdatedFiles(&s) {
+			for _, older := range c.describeOutdatedFiles(&s) {
 				p.field("outdated file", older)
 			}
 		})
@@ -49,9 +49,9 @@ func (c *ledgerStatusCmd) Run(e *env) error {
 	})
 }
 
-// outdatedFiles returns a description of each local configuration file that is older than the
-// revision recorded in the log.
-func (c *ledgerStatusCmd) outdatedFiles(s *wire.Status) []string {
+// describeOutdatedFiles returns a description of each local configuration file that is older than
+// the revision recorded in the log.
+func (c *ledgerStatusCmd) describeOutdatedFiles(s *wire.Status) []string {
 	h, err := home.Open(c.Data, "")
 	if c.resolver().IsRemote() || err != nil || !h.HoldsFiles() {
 		return nil
@@ -65,7 +65,7 @@ func describeStore(s events.Store) string {
 	if s.Sync == events.SyncServer {
 		synced = "entries are synced to disk according to the servers' sync_interval"
 	}
-	return string(s.Kind) + ", " + count(s.Replicas, "copy", "copies") + "; " + synced
+	return string(s.Kind) + ", " + formatCount(s.Replicas, "copy", "copies") + "; " + synced
 }
 
 func printStatus(p *page, s *wire.Status) {
@@ -80,19 +80,19 @@ func printStatus(p *page, s *wire.Status) {
 	if !s.ClockTrusted {
 		p.field("clock", "NOT TRUSTED: writes are blocked until an operator confirms the clock")
 	}
-	p.field("dispatching", yesNo(s.Dispatching))
+	p.field("dispatching", formatYesNo(s.Dispatching))
 	for i, pause := range s.Pauses {
 		printPauses(p, "paused", s.Pauses[i:i+1], s.Time.Time())
-		p.row("", "→ to lift the pause: "+p.hint(display.ResumeCommand(pause.PauseScope)))
+		p.row("", "→ to lift the pause: "+p.addConnectionFlags(display.ResumeCommand(pause.PauseScope)))
 	}
 	for _, trouble := range s.Troubles {
-		p.field("trouble", p.hint(trouble))
+		p.field("trouble", p.addConnectionFlags(trouble))
 	}
 	for _, w := range s.Warnings {
-		p.field("warning", p.hint(w))
+		p.field("warning", p.addConnectionFlags(w))
 	}
 	for _, h := range s.Held {
-		p.field("held", count(h.Effects, "effect", "effects")+" of operation "+string(h.Operation)+": "+describeHold(h.HeldBy, h.Until, h.Detail, s.Time.Time()))
+		p.field("held", formatCount(h.Effects, "effect", "effects")+" of operation "+string(h.Operation)+": "+describeHold(h.HeldBy, h.Until, h.Detail, s.Time.Time()))
 	}
 	p.field("intake", display.Intake(&s.Intake))
 	p.field("signed", display.Heads(&s.Heads))
@@ -101,38 +101,38 @@ func printStatus(p *page, s *wire.Status) {
 	if s.Store.Kind != "" {
 		p.field("store", describeStore(s.Store))
 	}
-	p.field("log format", number(int64(max(s.Format, 1)))+p.hint(upgradeHint(s.Format)))
-	p.field("ledger time", clockTime(s.Time))
+	p.field("log format", formatNumber(int64(max(s.Format, 1)))+p.addConnectionFlags(upgradeHint(s.Format)))
+	p.field("ledger time", formatClockTime(s.Time))
 	p.field("node", s.Node+", "+s.Program+standbySuffix(s.Standby))
 	if len(s.Nodes) > 1 {
 		for _, n := range s.Nodes {
 			p.field("member", display.Node(n))
 		}
 	}
-	p.field("policy", "revision "+number(s.PolicyRevision))
+	p.field("policy", "revision "+formatNumber(s.PolicyRevision))
 	p.field("profile", s.Limits.Profile)
-	p.field("records", formatUsage(s.Usage.EffectRecords, s.Limits.EffectRecords, number))
-	p.field("live state", formatUsage(s.Usage.LiveBytes, s.Limits.LiveBytes, size))
-	p.field("log", size(s.Usage.LogBytes)+" of "+size(s.Limits.LogBytes))
+	p.field("records", formatUsage(s.Usage.EffectRecords, s.Limits.EffectRecords, formatNumber))
+	p.field("live state", formatUsage(s.Usage.LiveBytes, s.Limits.LiveBytes, formatSize))
+	p.field("log", formatSize(s.Usage.LogBytes)+" of "+formatSize(s.Limits.LogBytes))
 	for _, state := range wire.States() {
 		if n := s.Effects[state]; n > 0 {
-			p.field(string(state), number(n))
+			p.field(string(state), formatNumber(n))
 		}
 	}
 }
 
-// ledgerConfirmCmd resumes writes after the wall clock has jumped.
-type ledgerConfirmCmd struct{ target }
+// ledgerConfirmClockCmd resumes writes after the wall clock has jumped.
+type ledgerConfirmClockCmd struct{ target }
 
 // Run implements the command.
-func (c *ledgerConfirmCmd) Run(e *env) error {
+func (c *ledgerConfirmClockCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		r, err := client.Call[wire.EmptyRequest, wire.ClockReply](ctx, l, wire.LedgerConfirm, wire.EmptyRequest{})
 		if err != nil {
 			return markOutcomeUnknown(err)
 		}
 		e.show(r, func(p *page) {
-			p.field("ledger time", clockTime(r.Time))
+			p.field("ledger time", formatClockTime(r.Time))
 			p.field("clock", map[bool]string{true: "trusted", false: "NOT TRUSTED"}[r.ClockTrusted])
 		})
 		return nil
@@ -158,7 +158,7 @@ func (c *ledgerUpgradeCmd) Run(e *env) error {
 		if err != nil {
 			return markOutcomeUnknown(err)
 		}
-		e.show(r, func(p *page) { p.field("log format", number(int64(r.Format))) })
+		e.show(r, func(p *page) { p.field("log format", formatNumber(int64(r.Format))) })
 		return nil
 	})
 	if errors.Is(err, client.ErrDenied) {

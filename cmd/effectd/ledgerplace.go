@@ -17,16 +17,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ledgerPlaceCmd enables writes to a ledger that was copied, moved or restored. It also prints the
-// users, tasks and policy for review, because they may have changed since the copy was taken.
-type ledgerPlaceCmd struct {
+// ledgerConfirmPlaceCmd enables writes to a ledger that was copied, moved or restored. It also
+// prints the users, tasks and policy for review, because they may have changed since the copy was
+// taken.
+type ledgerConfirmPlaceCmd struct {
 	target
 	Allow []string `placeholder:"OPERATION" help:"Accept new effects for this operation, even though an effect that is missing from the log could then happen twice. You can repeat this flag."`
 	Show  bool     `help:"Show what would be confirmed, without confirming it."`
 }
 
-// confirmedPlace is the command's JSON output.
-type confirmedPlace struct {
+// confirmPlaceResult is the command's JSON output.
+type confirmPlaceResult struct {
 	embedded.ConfirmedPlace
 	Confirmed bool              `json:"confirmed"`
 	Position  events.Position   `json:"position"`
@@ -38,13 +39,13 @@ type confirmedPlace struct {
 }
 
 // Run implements the command.
-func (c *ledgerPlaceCmd) Run(e *env) error {
+func (c *ledgerConfirmPlaceCmd) Run(e *env) error {
 	h, err := home.Open(c.Data, "")
 	if err != nil {
 		return err
 	}
-	from := source{target: c.target}
-	now, damage, err := from.stateAt(e, "", "")
+	from := logSourceFlags{target: c.target}
+	now, damage, err := from.loadStateFromFlag(e, "", "")
 	if err != nil {
 		return err
 	}
@@ -63,19 +64,20 @@ func (c *ledgerPlaceCmd) Run(e *env) error {
 	if refusal != nil {
 		return refusal
 	}
-	r := confirmedPlace{Confirmed: !c.Show, Position: shown.Position, Users: shown.Users, Policy: shown.Policy.Policy, Tasks: shown.Tasks, allowed: c.Allow}
+	r := confirmPlaceResult{Confirmed: !c.Show, Position: shown.Position, Users: shown.Users, Policy: shown.Policy.Policy, Tasks: shown.Tasks, allowed: c.Allow}
 	if r.ConfirmedPlace, err = embedded.ConfirmPlace(o, now.State); err != nil {
 		return err
 	}
-	e.show(&r, func(p *page) { printConfirmedPlace(p, &r, now.Time.Time()) })
+	e.show(&r, func(p *page) { printConfirmPlaceResult(p, &r, now.Time.Time()) })
 	if c.Show {
 		return nil
 	}
-	return e.waitUntilResumed(h)
+	return e.resumeWritesAndWait(h)
 }
 
-// waitUntilResumed signals the running node to resume writes, and blocks until writes are enabled.
-func (e *env) waitUntilResumed(h *home.Home) error {
+// resumeWritesAndWait signals the running node to resume writes, and blocks until writes are
+// enabled.
+func (e *env) resumeWritesAndWait(h *home.Home) error {
 	node, err := connect.Node(h)
 	if err == nil {
 		err = e.signalReload(h, node)
@@ -102,9 +104,9 @@ func (e *env) waitUntilResumed(h *home.Home) error {
 	}
 }
 
-// printConfirmedPlace shows the last state recorded in this copy of the ledger, and explains what
-// could happen if later entries are missing from its log.
-func printConfirmedPlace(p *page, r *confirmedPlace, now time.Time) {
+// printConfirmPlaceResult shows the last state recorded in this copy of the ledger, and explains
+// what could happen if later entries are missing from its log.
+func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 	p.field("place", r.Place)
 	p.field("log ends", r.Position.String()+", "+now.UTC().Format(time.RFC3339))
 	for i, u := range r.Users {
@@ -131,8 +133,8 @@ func printConfirmedPlace(p *page, r *confirmedPlace, now time.Time) {
 		p.line("Confirmation is required because " + r.Reason + ".")
 	}
 	if r.HistoryMissing {
-		p.line("The log has no record of effects after " + clockTime(r.Since) + ". Check each service for effects that happened after that time, and do not submit those effects again.")
-		p.line(count(r.Unknown, "effect was", "effects were") + " open and may have been sent. Confirmation marks open effects as unknown, and this ledger will never send them.")
+		p.line("The log has no record of effects after " + formatClockTime(r.Since) + ". Check each service for effects that happened after that time, and do not submit those effects again.")
+		p.line(formatCount(r.Unknown, "effect was", "effects were") + " open and may have been sent. Confirmation marks open effects as unknown, and this ledger will never send them.")
 		p.line("Everything else that the missing entries recorded is also lost, including unique keys, limit usage, pauses, task amendments and " +
 			"token revocations. Repeat any pauses, amendments and revocations that you still need. Because of this loss, limits and unique " +
 			"keys may allow effects that they would otherwise have refused.")
@@ -148,7 +150,7 @@ func printConfirmedPlace(p *page, r *confirmedPlace, now time.Time) {
 		p.line("These operations do not accept new effects, because a new effect could duplicate one that is missing from the log: " + strings.Join(names, ", ") + ". To accept that risk, pass --allow NAME.")
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Until)) {
-		p.line("Operation " + string(name) + " accepts new effects only until " + clockTime(r.Until[name]) + ". After that time, its service may forget the idempotency keys of effects that are missing from the log, so those effects could happen twice. To accept that risk, pass --allow " + string(name) + ".")
+		p.line("Operation " + string(name) + " accepts new effects only until " + formatClockTime(r.Until[name]) + ". After that time, its service may forget the idempotency keys of effects that are missing from the log, so those effects could happen twice. To accept that risk, pass --allow " + string(name) + ".")
 	}
 	if len(r.allowed) > 0 {
 		p.line("These operations accept new effects because you allowed them: " + strings.Join(r.allowed, ", ") + ".")

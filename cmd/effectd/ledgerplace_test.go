@@ -26,9 +26,9 @@ func deleteRecordedLocation(t *testing.T, dir string) {
 	}
 }
 
-// copyWithCP copies a directory with cp -a. It retries if a running node renames a file during the
-// copy.
-func copyWithCP(t *testing.T, dir string) string {
+// copyDirWithCp copies a directory with cp -a. It retries if a running node renames a file during
+// the copy.
+func copyDirWithCp(t *testing.T, dir string) string {
 	t.Helper()
 	for tries := 1; ; tries++ {
 		to := filepath.Join(t.TempDir(), "copy")
@@ -42,8 +42,9 @@ func copyWithCP(t *testing.T, dir string) string {
 	}
 }
 
-// pay submits a payment of a fixed amount using the given causal ID, and waits for its outcome.
-func pay(t *testing.T, dir, causal string) wire.Effect {
+// submitPayment submits a payment of a fixed amount using the given causal ID, and waits for its
+// outcome.
+func submitPayment(t *testing.T, dir, causal string) wire.Effect {
 	t.Helper()
 	return decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", causal,
 		"--wait", "terminal", "--timeout", "30s", `{"account":"alice","amount":1}`).want(t, 0))
@@ -69,16 +70,16 @@ func verifyReceipt(t *testing.T, dir string, id events.EffectID) string {
 
 func stopNode(t *testing.T, node *backgroundCmd) {
 	t.Helper()
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 }
 
-// openShop creates a ledger with an open task named "shop", and stops its node. It returns the data
-// directory and a fake payment service that deduplicates requests by idempotency key.
-func openShop(t *testing.T) (string, *payments.Service) {
+// newShopLedger creates a ledger with an open task named "shop", and stops its node. It returns the
+// data directory and a fake payment service that deduplicates requests by idempotency key.
+func newShopLedger(t *testing.T) (string, *payments.Service) {
 	t.Helper()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
 	node := serve(t, dir)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
@@ -101,16 +102,16 @@ func wantAliceCharged(t *testing.T, s *payments.Service, want int) {
 // ledger.
 func TestCopiedLedgerRequiresConfirmation(t *testing.T) {
 	t.Parallel()
-	dir, service := openShop(t)
+	dir, service := newShopLedger(t)
 	node := serve(t, dir)
 	held := decodeJSON[wire.Effect](t, effectd(t, "prepare", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "held",
 		`{"account":"alice","amount":1}`).want(t, 0))
-	running := copyWithCP(t, dir) // the node is running, so the copy includes node.json
+	running := copyDirWithCp(t, dir) // the node is running, so the copy includes node.json
 	effectd(t, "ledger", "confirm-place", "--show", "--json", "--data", running).want(t, 0).wantStdout(t, `"unknown":1`)
 	stopNode(t, node)
-	copied := copyWithCP(t, dir)
+	copied := copyDirWithCp(t, dir)
 	node = serve(t, dir)
-	paid := pay(t, dir, "1")
+	paid := submitPayment(t, dir, "1")
 	wantAliceCharged(t, service, 1)
 
 	second := serve(t, copied)
@@ -120,7 +121,7 @@ func TestCopiedLedgerRequiresConfirmation(t *testing.T) {
 	effectd(t, "submit", "--data", copied, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 4)
 	effectd(t, "ledger", "confirm-place", "--data", copied).want(t, 0).wantStdout(t, "main/producer", "usd_cents", "permit", "unknown")
 	effectd(t, "ledger", "status", "--data", copied).want(t, 0)
-	again := pay(t, copied, "1")
+	again := submitPayment(t, copied, "1")
 	if again.EffectID == paid.EffectID || again.IdempotencyKey != paid.IdempotencyKey {
 		t.Errorf("the copy used the key %s, but the original used %s", again.IdempotencyKey, paid.IdempotencyKey)
 	}
@@ -149,7 +150,7 @@ func TestCopiedLedgerRequiresConfirmation(t *testing.T) {
 // backup, but not when it is accessed through a symbolic link.
 func TestLocationChangeDetection(t *testing.T) {
 	t.Parallel()
-	dir, _ := openShop(t)
+	dir, _ := newShopLedger(t)
 	trusted := func(dir string, want bool) {
 		t.Helper()
 		node := serve(t, dir)
@@ -178,7 +179,7 @@ func TestLocationChangeDetection(t *testing.T) {
 	}
 	trusted(dir, true)
 
-	backup := copyWithCP(t, dir)
+	backup := copyDirWithCp(t, dir)
 	trusted(dir, true)
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
@@ -226,10 +227,10 @@ cd "$0" && find . -type f | while read -r f; do
 // Restoring a backup in place requires confirmation, even if only the changed files are replaced.
 func TestBackupRestoredInPlaceRequiresConfirmation(t *testing.T) {
 	t.Parallel()
-	dir, service := openShop(t)
-	backup := copyWithCP(t, dir)
+	dir, service := newShopLedger(t)
+	backup := copyDirWithCp(t, dir)
 	node := serve(t, dir)
-	pay(t, dir, "1")
+	submitPayment(t, dir, "1")
 	stopNode(t, node)
 	restoreLikeRsync(t, backup, dir)
 	node = serve(t, dir)
@@ -246,10 +247,10 @@ func TestBackupRestoredInPlaceRequiresConfirmation(t *testing.T) {
 // original has recorded more entries since the copy was made.
 func TestLiveCopyRestoredInPlaceRequiresConfirmation(t *testing.T) {
 	t.Parallel()
-	dir, service := openShop(t)
+	dir, service := newShopLedger(t)
 	node := serve(t, dir)
-	copied := copyWithCP(t, dir)
-	pay(t, dir, "1")
+	copied := copyDirWithCp(t, dir)
+	submitPayment(t, dir, "1")
 	stopNode(t, node)
 	if out, err := exec.Command("cp", "-a", copied+"/.", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -266,11 +267,11 @@ func TestLiveCopyRestoredInPlaceRequiresConfirmation(t *testing.T) {
 
 // After a move, the ledger keeps running in its new location with all of its state intact. Using
 // the old directory produces an error that says where the ledger was moved to.
-func TestMove(t *testing.T) {
+func TestMovedLedgerKeepsItsState(t *testing.T) {
 	t.Parallel()
-	dir, service := openShop(t)
+	dir, service := newShopLedger(t)
 	node := serve(t, dir)
-	paid := pay(t, dir, "1")
+	paid := submitPayment(t, dir, "1")
 	held := decodeJSON[wire.Effect](t, effectd(t, "prepare", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "held",
 		`{"account":"alice","amount":1}`).want(t, 0))
 	effectd(t, "move", "--data", dir, "--to", dir+"-new").want(t, 1).wantStderr(t, "another effectd process")
@@ -278,7 +279,7 @@ func TestMove(t *testing.T) {
 
 	effectd(t, "move", "--data", dir, "--to", dir+"/nats/new").want(t, 1).wantStderr(t, "inside the directory to be moved")
 
-	far := copyWithCP(t, dir)
+	far := copyDirWithCp(t, dir)
 	effectd(t, "move", "--data", dir, "--to", dir+"-new").want(t, 0)
 	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, dir+"-new")
 	effectd(t, "move", "--data", dir, "--to", "elsewhere:/data").want(t, 1).wantStderr(t, dir+"-new")
@@ -289,7 +290,7 @@ func TestMove(t *testing.T) {
 	if r := parseReadyLine(t, node); !r.Trusted {
 		t.Fatalf("%+v", r)
 	}
-	if again := pay(t, dir+"-new", "1"); !again.Repeat || again.EffectID != paid.EffectID {
+	if again := submitPayment(t, dir+"-new", "1"); !again.Repeat || again.EffectID != paid.EffectID {
 		t.Errorf("%+v", again)
 	}
 	effectd(t, "admit", "--data", dir+"-new", string(held.EffectID)).want(t, 0)
@@ -301,7 +302,7 @@ func TestMove(t *testing.T) {
 	deleteRecordedLocation(t, far)
 	effectd(t, "move", "--data", far, "--to", "host:/data").want(t, 0).wantStdout(t, "confirm-place")
 	effectd(t, "serve", "--data", far, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "host:/data")
-	arrived := copyWithCP(t, far)
+	arrived := copyDirWithCp(t, far)
 	node = serve(t, arrived)
 	if r := parseReadyLine(t, node); r.Trusted {
 		t.Fatalf("%+v", r)
@@ -335,12 +336,12 @@ func copyKeysAndConfig(t *testing.T, dir string) string {
 // service deduplicates any effects that are missing from the export.
 func TestExportRecoversFromTotalLoss(t *testing.T) {
 	t.Parallel()
-	dir, service := openShop(t)
+	dir, service := newShopLedger(t)
 	node := serve(t, dir)
-	known := pay(t, dir, "known")
+	known := submitPayment(t, dir, "known")
 	export := filepath.Join(t.TempDir(), "log.zst")
 	effectd(t, "export", "--data", dir, "--out", export).want(t, 0)
-	forgotten := pay(t, dir, "forgotten")
+	forgotten := submitPayment(t, dir, "forgotten")
 	stopNode(t, node)
 
 	fresh := copyKeysAndConfig(t, dir)
@@ -352,10 +353,10 @@ func TestExportRecoversFromTotalLoss(t *testing.T) {
 	}
 	effectd(t, "task", "open", "x", "--data", fresh).want(t, 4)
 	effectd(t, "ledger", "confirm-place", "--data", fresh).want(t, 0).wantStdout(t, "Check the services")
-	if again := pay(t, fresh, "known"); !again.Repeat || again.EffectID != known.EffectID {
+	if again := submitPayment(t, fresh, "known"); !again.Repeat || again.EffectID != known.EffectID {
 		t.Errorf("%+v", again)
 	}
-	if again := pay(t, fresh, "forgotten"); again.IdempotencyKey != forgotten.IdempotencyKey || again.EffectID == forgotten.EffectID {
+	if again := submitPayment(t, fresh, "forgotten"); again.IdempotencyKey != forgotten.IdempotencyKey || again.EffectID == forgotten.EffectID {
 		t.Errorf("%+v", again)
 	}
 	wantAliceCharged(t, service, 2)
@@ -365,18 +366,18 @@ func TestExportRecoversFromTotalLoss(t *testing.T) {
 
 // If the log on an external server is restored from an incomplete backup, every node can resume
 // from it after `recover --accept-loss`, once the owner has confirmed the restored ledger.
-func TestAcceptLossOnServer(t *testing.T) {
+func TestAcceptLossOnExternalServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	requireNATSServer(t)
 	requireNATSCLI(t)
-	dir, url, own := ledgerOnExternalServer(t)
+	dir, url, own := createLedgerOnExternalServer(t)
 	service := setUpChargeService(t, dir)
 	node := serve(t, dir, "--nats", url, "--nkey", own)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	backup := filepath.Join(t.TempDir(), "backup")
 	runNATSCLI(t, url, own, "--inbox-prefix", "_INBOX._.ledger", "backup", "stream", "--no-progress", "EFFECTS", backup)
-	forgotten := pay(t, dir, "forgotten")
+	forgotten := submitPayment(t, dir, "forgotten")
 	former := verifyReceipt(t, dir, forgotten.EffectID)
 	other := filepath.Join(t.TempDir(), "other")
 	effectd(t, "join", "--data", other, "--nats", url, "--nkey", own).want(t, 0)
@@ -394,7 +395,7 @@ func TestAcceptLossOnServer(t *testing.T) {
 		t.Fatalf("%+v", r)
 	}
 	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).wantStdout(t, "Check the services")
-	if again := pay(t, dir, "forgotten"); again.IdempotencyKey != forgotten.IdempotencyKey {
+	if again := submitPayment(t, dir, "forgotten"); again.IdempotencyKey != forgotten.IdempotencyKey {
 		t.Errorf("the key is %s, but was %s before the loss", again.IdempotencyKey, forgotten.IdempotencyKey)
 	} else if verifyReceipt(t, dir, again.EffectID) == former {
 		t.Error("one key signs two histories")
@@ -426,9 +427,9 @@ func TestAcceptLossOnServer(t *testing.T) {
 // still in the store.
 func TestAcceptLossWithoutCopy(t *testing.T) {
 	t.Parallel()
-	dir, _ := openShop(t)
+	dir, _ := newShopLedger(t)
 	node := serve(t, dir)
-	known := pay(t, dir, "known")
+	known := submitPayment(t, dir, "known")
 	stopNode(t, node)
 	if err := os.RemoveAll(filepath.Join(dir, "anchor")); err != nil {
 		t.Fatal(err)
@@ -437,7 +438,7 @@ func TestAcceptLossWithoutCopy(t *testing.T) {
 	effectd(t, "recover", "--data", dir, "--accept-loss").want(t, 0).wantStdout(t, "confirm-place")
 	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0)
 	node = serve(t, dir)
-	if again := pay(t, dir, "known"); !again.Repeat || again.EffectID != known.EffectID {
+	if again := submitPayment(t, dir, "known"); !again.Repeat || again.EffectID != known.EffectID {
 		t.Errorf("%+v", again)
 	}
 	stopNode(t, node)
@@ -448,8 +449,8 @@ func TestAcceptLossWithoutCopy(t *testing.T) {
 // reason that it is read-only, and then the suggested next step.
 func TestServeReportsCopiedDirectory(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
-	serve(t, dir).signal(t, syscall.SIGTERM)
+	dir := newLedgerDir(t)
+	serve(t, dir).signalAndWait(t, syscall.SIGTERM)
 	moved := dir + "-moved"
 	if err := os.Rename(dir, moved); err != nil {
 		t.Fatal(err)

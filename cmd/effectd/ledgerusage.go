@@ -25,10 +25,10 @@ func (c *ledgerUsageCmd) Run(e *env) error {
 }
 
 func printStorageUsage(p *page, u *wire.UsageReply) {
-	p.field("records", formatUsage(u.Usage.EffectRecords, u.Limits.EffectRecords, number))
-	p.field("live state", formatUsage(u.Usage.LiveBytes, u.Limits.LiveBytes, size)+", "+size(u.LiveKept)+" reserved for unsettled effects")
-	p.field("log", size(u.Usage.LogBytes)+" of "+size(u.Limits.LogBytes)+", "+size(u.LogKept)+" reserved for unsettled effects, "+size(u.LogFree)+" free")
-	payloads := number(u.Payloads.Count) + ", " + size(u.Payloads.Bytes) + " of " + size(u.Payloads.Max)
+	p.field("records", formatUsage(u.Usage.EffectRecords, u.Limits.EffectRecords, formatNumber))
+	p.field("live state", formatUsage(u.Usage.LiveBytes, u.Limits.LiveBytes, formatSize)+", "+formatSize(u.LiveKept)+" reserved for unsettled effects")
+	p.field("log", formatSize(u.Usage.LogBytes)+" of "+formatSize(u.Limits.LogBytes)+", "+formatSize(u.LogKept)+" reserved for unsettled effects, "+formatSize(u.LogFree)+" free")
+	payloads := formatNumber(u.Payloads.Count) + ", " + formatSize(u.Payloads.Bytes) + " of " + formatSize(u.Payloads.Max)
 	if u.Payloads.Reason != "" {
 		payloads = "disabled: " + u.Payloads.Reason
 	}
@@ -41,14 +41,14 @@ func printStorageUsage(p *page, u *wire.UsageReply) {
 			if who == "" {
 				who, what = "(other tenants)", "(all)"
 			}
-			p.row(who, what, number(h.Records), size(h.Bytes), number(h.Open), number(h.Protected))
+			p.row(who, what, formatNumber(h.Records), formatSize(h.Bytes), formatNumber(h.Open), formatNumber(h.Protected))
 		}
 		p.line("")
 	}
 	p.row("CAN BE GARBAGE-COLLECTED BY", "RECORDS")
 	for i, c := range u.Collectable {
 		if i == 0 || c.Records > u.Collectable[i-1].Records {
-			p.row(clockTime(c.By), number(c.Records))
+			p.row(formatClockTime(c.By), formatNumber(c.Records))
 		}
 	}
 }

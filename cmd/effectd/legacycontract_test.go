@@ -24,14 +24,14 @@ func TestLegacyContractKeepsWorking(t *testing.T) {
 	t.Run("stopped", look)
 	node := serve(t, ledger)
 	t.Run("running", look)
-	node.signal(t, syscall.SIGTERM)
+	node.signalAndWait(t, syscall.SIGTERM)
 
 	file := filepath.Join(ledger, "operations", "transfer.yaml")
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeFileIn(t, filepath.Dir(file), "transfer.yaml", strings.Replace(string(text), "version: 1", "version: 2", 1))
+	writeFileInDir(t, filepath.Dir(file), "transfer.yaml", strings.Replace(string(text), "version: 1", "version: 2", 1))
 	effectd(t, "policy", "check", "--data", ledger).want(t, 1).wantStderr(t, "transfer.yaml:14:19: preview.query.method")
 	effectd(t, "doctor", "--data", ledger).want(t, 1).wantStdout(t, "fault")
 }

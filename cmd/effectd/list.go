@@ -29,8 +29,8 @@ type listCmd struct {
 	Since     string `placeholder:"TIME|1h" help:"Show only effects created at or after this time. A duration such as 1h means one hour ago."`
 	Until     string `placeholder:"TIME|1h" help:"Show only effects created before this time. A duration such as 1h means one hour ago."`
 	CSV       bool   `name:"csv" help:"Print all matching effects as CSV, for use in a spreadsheet."`
-	paging
-	asOf
+	pagingFlags
+	asOfFlag
 	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read a state that is at least as recent as this log position."`
 }
 
@@ -41,7 +41,7 @@ func (c *listCmd) Run(e *env) error {
 		c.Limit = maxPageRows
 	}
 	c.All = c.All || c.CSV
-	r, err := c.request(e)
+	r, err := c.buildRequest(e)
 	if err := cmp.Or(checkCSV(e, c.CSV), err); err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (c *listCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		var unknown []wire.Effect
 		var export sheet.Effects
-		err := c.eachPage(e, func(cursor string) (string, error) {
+		err := c.forEachPage(e, func(cursor string) (string, error) {
 			r.Cursor = cursor
 			list, err := l.List(ctx, r)
 			if err == nil {
@@ -71,7 +71,7 @@ func (c *listCmd) Run(e *env) error {
 			_, _ = e.out.Write(export.CSV()) // e.out records any write error itself
 		}
 		if len(unknown) > 0 && !c.CSV {
-			e.adviseUnknowns(unknown...)
+			e.printUnknownListingHint(unknown...)
 		}
 		return err
 	})
@@ -88,7 +88,7 @@ func (c *listCmd) showPage(e *env, export *sheet.Effects, reply any, effects []w
 	}
 }
 
-func (c *listCmd) request(e *env) (wire.ListRequest, error) {
+func (c *listCmd) buildRequest(e *env) (wire.ListRequest, error) {
 	r := wire.ListRequest{State: c.State, Operation: events.OperationName(c.Operation), TaskID: events.TaskID(c.Task),
 		Search: c.Search, Limit: c.Limit, MinPosition: c.MinPosition, EffectFilter: wire.EffectFilter{RunID: events.RunID(c.RunID), Resource: c.Resource,
 			Outcome: events.Outcome(c.Outcome), Reason: events.Reason(c.Reason), Principal: events.Principal(c.User), Subject: c.Subject}}
@@ -111,9 +111,9 @@ func (c *listCmd) runAsOf(e *env, r wire.ListRequest) error {
 	part.Since, _ = events.ParseInstant(r.Since) // already validated; empty means unbounded
 	part.Until, _ = events.ParseInstant(r.Until)
 	var export sheet.Effects
-	err = c.eachPage(e, func(cursor string) (string, error) {
+	err = c.forEachPage(e, func(cursor string) (string, error) {
 		list := snapshot.List(part, events.EffectID(cursor), int(c.Limit))
-		c.showPage(e, &export, list, deref(list.Items), snapshot.Time.Time())
+		c.showPage(e, &export, list, derefAll(list.Items), snapshot.Time.Time())
 		return list.Cursor, nil
 	})
 	if err != nil {

@@ -9,9 +9,9 @@ import (
 
 // The list filters give the same results whether the effects come from a running node or from a
 // replay of the log.
-func TestListFilters(t *testing.T) {
+func TestListFiltersAgreeOnNodeAndReplay(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	node := serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
@@ -38,7 +38,7 @@ func TestListFilters(t *testing.T) {
 	look()
 	look("--as-of", at)
 	do("list", "--reason", "Time Out").want(t, 1).wantStderr(t, "reason")
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// logRecords parses log output in JSON format. It fails the test if any line is not a valid log
-// record.
-func logRecords(t *testing.T, log string) (records []map[string]any) {
+// parseLogRecords parses log output in JSON format. It fails the test if any line is not a valid
+// log record.
+func parseLogRecords(t *testing.T, log string) (records []map[string]any) {
 	t.Helper()
 	for line := range strings.Lines(log) {
 		var r map[string]any
@@ -28,28 +28,28 @@ func logRecords(t *testing.T, log string) (records []map[string]any) {
 }
 
 // With --log-format json, every line on standard error is a JSON record, even for a fatal error.
-func TestJSONLog(t *testing.T) {
+func TestJSONLogFormatAppliesToEveryLine(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	node := serve(t, dir, "--log-format", "json", "-v")
 	second := effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0", "--log-format", "json").want(t, 1)
-	records := logRecords(t, second.err)
+	records := parseLogRecords(t, second.err)
 	if last := records[len(records)-1]; last["level"] != "ERROR" || last["exit_code"] != 1.0 || last["next"] == nil {
 		t.Errorf("last record: %v", last)
 	}
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
-	logRecords(t, node.errs.String())
+	parseLogRecords(t, node.errs.String())
 	effectd(t, "serve", "--data", dir, "--log-format", "xml").want(t, 2).wantStderr(t, "json")
 }
 
 func TestJSONLogReportsDroppedLines(t *testing.T) {
 	t.Parallel()
 	r, w := io.Pipe()
-	lines := newAsyncLog(w, jsonLog)
-	log := jsonLog.logger(lines, slog.LevelInfo)
-	for range bufferedLines + 2 {
+	lines := newAsyncLog(w, logFormatJSON)
+	log := logFormatJSON.newLogger(lines, slog.LevelInfo)
+	for range maxBufferedLogLines + 2 {
 		log.Info("waiting", "for", time.Second)
 	}
 	go func() {
@@ -61,7 +61,7 @@ func TestJSONLogReportsDroppedLines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	logRecords(t, string(text))
+	parseLogRecords(t, string(text))
 	for _, want := range []string{"dropped log lines", `"for":"1s"`} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("the log does not contain %s", want)

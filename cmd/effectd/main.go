@@ -19,7 +19,7 @@ import (
 )
 
 func main() {
-	limitMemory()
+	startMemoryLimiter()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	code := run(ctx, os.Args[1:], &env{process: osProcess{}, in: os.Stdin, out: os.Stdout, err: os.Stderr, now: time.Now})
 	stop()
@@ -63,7 +63,7 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 	parser, err := newParser(&cli, append(options,
 		kong.Writers(help, e.err),
 		// called by kong after it prints --help
-		kong.Exit(func(n int) { exited = n; panic(exit(n)) }),
+		kong.Exit(func(n int) { exited = n; panic(exitStatus(n)) }),
 	)...)
 	if err != nil {
 		panic(err) // can only happen if the definition of the cli struct is invalid
@@ -75,14 +75,14 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 			code = exited
 		}
 		if bare {
-			code = e.fail(clierr.Usage("no command specified", "to see effectd in action, run: effectd demo"))
+			code = e.reportError(clierr.Usage("no command specified", "to see effectd in action, run: effectd demo"))
 		}
 	}()
 	chosen, err := parser.Parse(args)
 	if err != nil {
-		return e.fail(toUsageError(err))
+		return e.reportError(toUsageError(err))
 	}
-	out := &sink{w: e.out}
+	out := &errorRecordingWriter{w: e.out}
 	e.ctx, e.json, e.out, e.command, e.connectionFlags = ctx, cli.JSON, out, chosen.Selected(), inheritedFlags(chosen.Path)
 	if t, ok := e.command.Target.Addr().Interface().(interface{ readEnvironment(*env) }); ok {
 		t.readEnvironment(e)
@@ -95,7 +95,7 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 			err = cleanupErr
 		}
 	}
-	return e.fail(err)
+	return e.reportError(err)
 }
 
 // normalizeArgs rewrites "help", "--version" and "-V" into the equivalent arguments that the parser

@@ -24,53 +24,53 @@ func (manCmd) Run(e *env) error {
 	return nil
 }
 
-// A manual builds a manual page using man(7) macros.
-type manual struct{ strings.Builder }
+// A manPageBuilder builds a manual page using man(7) macros.
+type manPageBuilder struct{ strings.Builder }
 
 func renderManual(app *kong.Application) string {
-	var m manual
-	m.macro("TH", "EFFECTD", "1", "", "effectd "+embedded.Version)
-	m.macro("SH", "NAME")
-	m.text("effectd - a gateway for actions that cannot be undone")
-	m.macro("SH", "SYNOPSIS")
-	m.text("effectd COMMAND [flags]")
-	m.macro("SH", "DESCRIPTION")
-	m.text(app.Help)
-	m.macro("PP")
-	m.text("Run effectd COMMAND --help to see the help for one command.")
+	var m manPageBuilder
+	m.writeMacro("TH", "EFFECTD", "1", "", "effectd "+embedded.Version)
+	m.writeMacro("SH", "NAME")
+	m.writeParagraph("effectd - a gateway for actions that cannot be undone")
+	m.writeMacro("SH", "SYNOPSIS")
+	m.writeParagraph("effectd COMMAND [flags]")
+	m.writeMacro("SH", "DESCRIPTION")
+	m.writeParagraph(app.Help)
+	m.writeMacro("PP")
+	m.writeParagraph("Run effectd COMMAND --help to see the help for one command.")
 	var shared []*kong.Flag
 	group := ""
 	for _, command := range app.Leaves(true) {
 		if title := command.ClosestGroup().Title; title != group {
 			group = title
-			m.macro("SH", strings.ToUpper(strings.TrimSuffix(title, ":")))
+			m.writeMacro("SH", strings.ToUpper(strings.TrimSuffix(title, ":")))
 		}
-		m.macro("SS", strings.TrimPrefix(command.Summary(), app.Name+" "))
-		m.text(command.Help)
+		m.writeMacro("SS", strings.TrimPrefix(command.Summary(), app.Name+" "))
+		m.writeParagraph(command.Help)
 		for _, argument := range command.Positional {
-			m.item(argument.Summary(), argument.Help)
+			m.writeListItem(argument.Summary(), argument.Help)
 		}
 		for _, flag := range command.Flags {
 			if flag.Group != nil && flag.Group.Key == connectionGroup {
-				shared = appendFlag(shared, flag)
+				shared = appendFlagIfMissing(shared, flag)
 			} else {
-				m.item(flag.String(), flag.Help)
+				m.writeListItem(flag.String(), flag.Help)
 			}
 		}
 	}
-	m.macro("SH", "COMMON FLAGS")
+	m.writeMacro("SH", "COMMON FLAGS")
 	for _, flag := range append(shared, app.Flags...) {
-		m.item(flag.String(), flag.Help)
+		m.writeListItem(flag.String(), flag.Help)
 	}
-	m.macro("SH", "EXIT STATUS")
+	m.writeMacro("SH", "EXIT STATUS")
 	for code, means := range exitDescriptions {
-		m.item(strconv.Itoa(code), means)
+		m.writeListItem(strconv.Itoa(code), means)
 	}
 	return m.String()
 }
 
-// appendFlag appends flag unless the list already has a flag with that name.
-func appendFlag(all []*kong.Flag, flag *kong.Flag) []*kong.Flag {
+// appendFlagIfMissing appends flag unless the list already has a flag with that name.
+func appendFlagIfMissing(all []*kong.Flag, flag *kong.Flag) []*kong.Flag {
 	for _, f := range all {
 		if f.Name == flag.Name {
 			return all
@@ -83,7 +83,7 @@ func appendFlag(all []*kong.Flag, flag *kong.Flag) []*kong.Flag {
 // characters become escape sequences.
 func escapeRoff(text string) string {
 	var escaped strings.Builder
-	for _, r := range roffSpecials.Replace(text) {
+	for _, r := range roffEscaper.Replace(text) {
 		if r < utf8.RuneSelf {
 			escaped.WriteRune(r)
 		} else {
@@ -93,9 +93,9 @@ func escapeRoff(text string) string {
 	return escaped.String()
 }
 
-var roffSpecials = strings.NewReplacer(`\`, `\e`, `-`, `\-`, `"`, `\(dq`, "\n", " ")
+var roffEscaper = strings.NewReplacer(`\`, `\e`, `-`, `\-`, `"`, `\(dq`, "\n", " ")
 
-func (m *manual) macro(name string, arguments ...string) {
+func (m *manPageBuilder) writeMacro(name string, arguments ...string) {
 	m.WriteString("." + name)
 	for _, a := range arguments {
 		m.WriteString(` "` + escapeRoff(a) + `"`)
@@ -103,12 +103,12 @@ func (m *manual) macro(name string, arguments ...string) {
 	m.WriteString("\n")
 }
 
-// text writes one paragraph. It starts the paragraph with a zero-width escape sequence, so that
-// roff cannot mistake the text for a macro.
-func (m *manual) text(s string) { m.WriteString(`\&` + escapeRoff(s) + "\n") }
+// writeParagraph writes one paragraph. It starts the paragraph with a zero-width escape sequence,
+// so that roff cannot mistake the text for a macro.
+func (m *manPageBuilder) writeParagraph(s string) { m.WriteString(`\&` + escapeRoff(s) + "\n") }
 
-func (m *manual) item(term, text string) {
-	m.macro("TP")
-	m.macro("B", term)
-	m.text(text)
+func (m *manPageBuilder) writeListItem(term, text string) {
+	m.writeMacro("TP")
+	m.writeMacro("B", term)
+	m.writeParagraph(text)
 }

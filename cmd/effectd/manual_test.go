@@ -14,7 +14,7 @@ import (
 )
 
 // The manual page contains every command, flag and exit code.
-func TestManual(t *testing.T) {
+func TestManPageListsAllCommandsFlagsAndExitCodes(t *testing.T) {
 	t.Parallel()
 	page := effectd(t, "man").want(t, 0).out
 	parser, err := newParser(&cli{})
@@ -31,7 +31,7 @@ func TestManual(t *testing.T) {
 			}
 		}
 	}
-	table := docPage(t, "commands.md")
+	table := readDocPage(t, "commands.md")
 	for code, means := range exitDescriptions {
 		row := fmt.Sprintf("| %d | %s |", code, means)
 		if !strings.Contains(strings.ReplaceAll(table, "`", ""), row) || !strings.Contains(page, escapeRoff(means)) {
@@ -54,7 +54,7 @@ func TestManualRendersWithoutWarnings(t *testing.T) {
 	}
 }
 
-func TestCompletions(t *testing.T) {
+func TestCompletionSuggestsExpectedWords(t *testing.T) {
 	t.Parallel()
 	parser, err := newParser(&cli{})
 	if err != nil {
@@ -93,7 +93,7 @@ func TestShellCompletionScripts(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := t.TempDir()
-	writeFileIn(t, dir, "a file", "")
+	writeFileInDir(t, dir, "a file", "")
 	for _, c := range []struct{ shell, ask, files string }{
 		{"bash", `source <(effectd completion bash); COMP_WORDS=(effectd task cl); COMP_CWORD=2; _effectd; printf '%s\n' "${COMPREPLY[@]}"`,
 			`source <(effectd completion bash); COMP_WORDS=(effectd get --nkey "a "); COMP_CWORD=3; _effectd; printf '%s\n' "${COMPREPLY[@]}"`},
@@ -107,7 +107,7 @@ func TestShellCompletionScripts(t *testing.T) {
 			for ask, want := range map[string]string{c.ask: "close", c.files: "a file"} {
 				cmd := exec.Command(shell, "-c", ask)
 				cmd.Dir = dir
-				cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(binary(t))+":"+os.Getenv("PATH"), "HOME="+dir)
+				cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(effectdBinaryPath(t))+":"+os.Getenv("PATH"), "HOME="+dir)
 				out, err := cmd.CombinedOutput()
 				if lines := strings.Split(string(out), "\n"); err != nil || !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(strings.ReplaceAll(l, `\`, ""), want) }) || len(lines) != 2 {
 					t.Errorf("%v\n%s\n%s", err, ask, out)
@@ -118,7 +118,7 @@ func TestShellCompletionScripts(t *testing.T) {
 }
 
 // The output of `effectd version` includes whatever build information is available.
-func TestVersion(t *testing.T) {
+func TestVersionIncludesBuildInfo(t *testing.T) {
 	t.Parallel()
 	settings := []debug.BuildSetting{{Key: "vcs.revision", Value: "abc"}, {Key: "vcs.time", Value: "2026-03-17T12:00:00Z"}, {Key: "vcs.modified", Value: "true"}}
 	for _, c := range []struct {

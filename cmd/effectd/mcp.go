@@ -58,7 +58,7 @@ func (c *mcpCmd) Run(e *env) error {
 	}
 	// A failed check is not fatal, because the task may be opened later.
 	if err := server.Check(e.ctx); err != nil && !errors.Is(err, client.ErrUnreachable) {
-		refusal, _ := classify(err)
+		refusal, _ := classifyError(err)
 		e.printErrorWithHint(err, refusal)
 	}
 	if c.HTTP != "" {

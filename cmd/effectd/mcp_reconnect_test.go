@@ -14,9 +14,9 @@ import (
 // different port and certificate.
 func TestMCPServerReconnectsToNode(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
-	edit(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return text + "tls: {cert: server.pem, key: server.key}\n" })
+	editFile(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return text + "tls: {cert: server.pem, key: server.key}\n" })
 	a := connectAgent(t, dir)
 	if r := a.pay(t, "first", "first", 100); !strings.Contains(r.text, "nothing") || r.EffectID != "" {
 		t.Fatalf("without a node: %s", r.text)
@@ -29,13 +29,13 @@ func TestMCPServerReconnectsToNode(t *testing.T) {
 		}
 		eventually(t, "the payment", func() bool { return strings.HasPrefix(a.pay(t, step, step, 100).text, "Done") })
 		wantCharged(t, service, step, 1)
-		node.signal(t, syscall.SIGTERM)
+		node.signalAndWait(t, syscall.SIGTERM)
 	}
 }
 
 func TestMCPServerReportsMissingNodeOnce(t *testing.T) {
 	t.Parallel()
-	r := effectd(t, "mcp", "--task", "bills", "--data", ledgerDir(t))
+	r := effectd(t, "mcp", "--task", "bills", "--data", newLedgerDir(t))
 	if strings.Contains(r.err, "unreachable: ledger unreachable") || strings.Count(r.err, "effectd serve") != 1 {
 		t.Error(r.err)
 	}

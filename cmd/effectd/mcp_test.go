@@ -28,18 +28,18 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 forbid (principal, action == Action::"commit", resource is Operation) when { context.max_cost has usd_cents && context.max_cost.usd_cents > 500 };
 `
 
-// agentLedger creates a ledger and a fake payment service, starts a node, and opens a task named
-// "bills" with a budget of $20.00.
-func agentLedger(t *testing.T) (dir string, service *payments.Service) {
+// startAgentLedger creates a ledger and a fake payment service, starts a node, and opens a task
+// named "bills" with a budget of $20.00.
+func startAgentLedger(t *testing.T) (dir string, service *payments.Service) {
 	t.Helper()
-	return agentLedgerOn(t, serve)
+	return startAgentLedgerUsing(t, serve)
 }
 
-func agentLedgerOn(t *testing.T, serve func(*testing.T, string, ...string) *backgroundCmd) (dir string, service *payments.Service) {
+func startAgentLedgerUsing(t *testing.T, serve func(*testing.T, string, ...string) *backgroundCmd) (dir string, service *payments.Service) {
 	t.Helper()
-	dir = ledgerDir(t)
+	dir = newLedgerDir(t)
 	service = setUpChargeService(t, dir)
-	edit(t, filepath.Join(dir, "policy.cedar"), func(text string) string { return text + agentPolicy })
+	editFile(t, filepath.Join(dir, "policy.cedar"), func(text string) string { return text + agentPolicy })
 	node := serve(t, dir)
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -50,24 +50,24 @@ func agentLedgerOn(t *testing.T, serve func(*testing.T, string, ...string) *back
 	return dir, service
 }
 
-// An agent is a client of "effectd mcp".
-type agent struct {
+// An testAgent is a client of "effectd mcp".
+type testAgent struct {
 	*sdk.ClientSession
 	progress chan string
 	changed  chan struct{}
 }
 
-func connectAgent(t *testing.T, dir string, args ...string) *agent {
+func connectAgent(t *testing.T, dir string, args ...string) *testAgent {
 	t.Helper()
 	stdin, requests := io.Pipe()
 	responses, stdout := io.Pipe()
-	invocation{}.background(t, stdin, stdout, append([]string{"mcp", "--data", dir, "--task", "bills"}, args...)...)
-	return connectAgentWith(t, &sdk.IOTransport{Reader: responses, Writer: requests})
+	invocation{}.startInBackground(t, stdin, stdout, append([]string{"mcp", "--data", dir, "--task", "bills"}, args...)...)
+	return connectAgentOverTransport(t, &sdk.IOTransport{Reader: responses, Writer: requests})
 }
 
-func connectAgentWith(t *testing.T, transport sdk.Transport) *agent {
+func connectAgentOverTransport(t *testing.T, transport sdk.Transport) *testAgent {
 	t.Helper()
-	a := &agent{progress: make(chan string, 100), changed: make(chan struct{}, 100)}
+	a := &testAgent{progress: make(chan string, 100), changed: make(chan struct{}, 100)}
 	c := sdk.NewClient(&sdk.Implementation{Name: "test", Version: "1"}, &sdk.ClientOptions{
 		ProgressNotificationHandler: func(_ context.Context, r *sdk.ProgressNotificationClientRequest) { a.progress <- r.Params.Message },
 		ToolListChangedHandler:      func(context.Context, *sdk.ToolListChangedRequest) { a.changed <- struct{}{} },
@@ -90,8 +90,8 @@ type toolResult struct {
 	isError bool
 }
 
-// try calls a tool. It returns an error only for a protocol failure.
-func (a *agent) try(ctx context.Context, tool string, arguments any) (toolResult, error) {
+// tryCall calls a tool. It returns an error only for a protocol failure.
+func (a *testAgent) tryCall(ctx context.Context, tool string, arguments any) (toolResult, error) {
 	r, err := a.CallTool(ctx, &sdk.CallToolParams{Name: tool, Arguments: arguments})
 	if err != nil {
 		return toolResult{}, err
@@ -112,11 +112,11 @@ func (a *agent) try(ctx context.Context, tool string, arguments any) (toolResult
 // call calls a tool and waits for the final result. A tool returns after a few seconds even if its
 // effect is still in flight. In that case, the result tells the agent to poll `effect_status`, and
 // call does so. It never retries a call that has failed.
-func (a *agent) call(t *testing.T, tool string, arguments any) toolResult {
+func (a *testAgent) call(t *testing.T, tool string, arguments any) toolResult {
 	t.Helper()
-	out, err := a.try(t.Context(), tool, arguments)
+	out, err := a.tryCall(t.Context(), tool, arguments)
 	for repeat := out.Repeat; err == nil && out.Code == "" && (out.State == wire.StateAdmitted || out.State == wire.StateDispatched); {
-		out, err = a.try(t.Context(), "effect_status", map[string]any{"effect_id": out.EffectID})
+		out, err = a.tryCall(t.Context(), "effect_status", map[string]any{"effect_id": out.EffectID})
 		out.Repeat = repeat
 	}
 	if err != nil {
@@ -126,12 +126,12 @@ func (a *agent) call(t *testing.T, tool string, arguments any) toolResult {
 }
 
 // pay calls the `charge` tool to charge the given number of cents to an account.
-func (a *agent) pay(t *testing.T, step, account string, cents int64) toolResult {
+func (a *testAgent) pay(t *testing.T, step, account string, cents int64) toolResult {
 	t.Helper()
-	return a.call(t, "charge", billArguments(step, account, cents))
+	return a.call(t, "charge", chargeToolArguments(step, account, cents))
 }
 
-func billArguments(step, account string, cents int64) map[string]any {
+func chargeToolArguments(step, account string, cents int64) map[string]any {
 	return map[string]any{"step": step, "payload": map[string]any{"account": account, "amount": cents}}
 }
 
@@ -154,9 +154,9 @@ func wantCharged(t *testing.T, s *payments.Service, account string, times int) {
 }
 
 // This test uses a single agent session to exercise every kind of result that a tool can return.
-func TestAgent(t *testing.T) {
+func TestAgentReceivesEveryKindOfToolResult(t *testing.T) {
 	t.Parallel()
-	dir, service := agentLedger(t)
+	dir, service := startAgentLedger(t)
 	a := connectAgent(t, dir)
 
 	t.Run("tool list", func(t *testing.T) {
@@ -243,7 +243,7 @@ func TestAgent(t *testing.T) {
 				t.Errorf("%s: %+v", what, r)
 			}
 		}
-		if _, err := a.CallTool(t.Context(), &sdk.CallToolParams{Name: "charge", Arguments: billArguments("pay-carol", "carol", 900),
+		if _, err := a.CallTool(t.Context(), &sdk.CallToolParams{Name: "charge", Arguments: chargeToolArguments("pay-carol", "carol", 900),
 			Meta: sdk.Meta{"approval": map[string]any{"approver": "main/approver", "decision": "approve"}, "approved": true}}); err != nil {
 			t.Error(err)
 		}
@@ -293,7 +293,7 @@ func TestAgent(t *testing.T) {
 	})
 	t.Run("trace propagation", func(t *testing.T) {
 		const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-		if _, err := a.CallTool(t.Context(), &sdk.CallToolParams{Name: "charge", Arguments: billArguments("traced", "erin", 1), Meta: sdk.Meta{"traceparent": parent}}); err != nil {
+		if _, err := a.CallTool(t.Context(), &sdk.CallToolParams{Name: "charge", Arguments: chargeToolArguments("traced", "erin", 1), Meta: sdk.Meta{"traceparent": parent}}); err != nil {
 			t.Fatal(err)
 		}
 		var node nodefile.Info
@@ -364,10 +364,10 @@ func TestSlowToolCallReturnsInTime(t *testing.T) {
 	t.Parallel()
 	// Run the node as a child process, because a graceful shutdown would wait for the request that
 	// the service leaves unanswered.
-	dir, service := agentLedgerOn(t, serveProcess)
+	dir, service := startAgentLedgerUsing(t, serveInChildProcess)
 	a := connectAgent(t, dir)
 	service.HoldNext()
-	params := &sdk.CallToolParams{Name: "charge", Arguments: billArguments("slow", "anna", 100)}
+	params := &sdk.CallToolParams{Name: "charge", Arguments: chargeToolArguments("slow", "anna", 100)}
 	params.SetProgressToken("p")
 	began := time.Now()
 	r, err := a.CallTool(t.Context(), params) // returns although the service never responds
@@ -387,9 +387,9 @@ func TestSlowToolCallReturnsInTime(t *testing.T) {
 
 // The strict profile refuses to serve an operation that is missing a required guarantee, and
 // reports which guarantee is missing.
-func TestAgentProfiles(t *testing.T) {
+func TestStrictProfileRequiresGuarantees(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
 	text := payments.Contract(service.URL)
 	begin, _, _ := strings.Cut(text, "reconcile:")
@@ -402,11 +402,11 @@ func TestAgentProfiles(t *testing.T) {
 	}
 	write("blind", begin)
 	write("budget", text)
-	edit(t, filepath.Join(dir, "policy.cedar"), func(text string) string { return text + `forbid (principal, action, resource == Operation::"secret");` })
+	editFile(t, filepath.Join(dir, "policy.cedar"), func(text string) string { return text + `forbid (principal, action, resource == Operation::"secret");` })
 	write("secret", text)
 	serve(t, dir)
 	effectd(t, "task", "open", "bills", "-b", "usd_cents=2000", "--holder", "main/producer", "--data", dir).want(t, 0)
-	names := func(a *agent) (out []string) {
+	names := func(a *testAgent) (out []string) {
 		for tool, err := range a.Tools(t.Context(), nil) {
 			if err != nil {
 				t.Fatal(err)
@@ -422,47 +422,47 @@ func TestAgentProfiles(t *testing.T) {
 	if got := names(ordinary); !slices.Equal(got, []string{"blind", "budget", "charge", "effect_status", "operation_budget"}) {
 		t.Errorf("ordinary: %v", got)
 	}
-	r := strict.call(t, "blind", billArguments("1", "anna", 5))
+	r := strict.call(t, "blind", chargeToolArguments("1", "anna", 5))
 	if !r.isError || r.Code != wire.Unsupported {
 		t.Errorf("%+v", r)
 	}
 	r.wantText(t, "reconcile.query")
 	wantCharged(t, service, "anna", 0)
-	if r := ordinary.call(t, "blind", billArguments("1", "anna", 5)); r.Outcome != events.OutcomeSucceeded {
+	if r := ordinary.call(t, "blind", chargeToolArguments("1", "anna", 5)); r.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", r)
 	}
-	if r := ordinary.call(t, "operation_budget", billArguments("2", "anna", 5)); r.Outcome != events.OutcomeSucceeded {
+	if r := ordinary.call(t, "operation_budget", chargeToolArguments("2", "anna", 5)); r.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", r)
 	}
-	if _, err := strict.try(t.Context(), "nothing", nil); err == nil {
+	if _, err := strict.tryCall(t.Context(), "nothing", nil); err == nil {
 		t.Error("calling an unknown tool succeeded")
 	}
 
 	t.Run("newer version with fewer guarantees", func(t *testing.T) {
-		before := strict.call(t, "charge", billArguments("before", "dave", 5))
+		before := strict.call(t, "charge", chargeToolArguments("before", "dave", 5))
 		write("charge", strings.Replace(begin, "version: 1", "version: 2", 1))
 		effectd(t, "policy", "apply", "--data", dir).want(t, 0)
-		if r := strict.call(t, "charge", billArguments("3", "carol", 5)); !r.isError || r.Code != wire.Unsupported {
+		if r := strict.call(t, "charge", chargeToolArguments("3", "carol", 5)); !r.isError || r.Code != wire.Unsupported {
 			t.Errorf("%+v", r)
 		}
 		wantCharged(t, service, "carol", 0)
-		if r := strict.call(t, "charge", billArguments("before", "dave", 5)); r.EffectID != before.EffectID || r.Outcome != events.OutcomeSucceeded || !r.Repeat || r.isError {
+		if r := strict.call(t, "charge", chargeToolArguments("before", "dave", 5)); r.EffectID != before.EffectID || r.Outcome != events.OutcomeSucceeded || !r.Repeat || r.isError {
 			t.Errorf("repeat of an earlier step: %+v", r)
 		}
-		if r := strict.call(t, "charge", billArguments("before", "dave", 6)); r.Code != wire.BindingMismatch || r.isError {
+		if r := strict.call(t, "charge", chargeToolArguments("before", "dave", 6)); r.Code != wire.BindingMismatch || r.isError {
 			t.Errorf("earlier step with another payload: %+v", r)
 		}
 	})
 	t.Run("a retired operation", func(t *testing.T) {
-		before := strict.call(t, "operation_budget", billArguments("retired", "erin", 5))
+		before := strict.call(t, "operation_budget", chargeToolArguments("retired", "erin", 5))
 		effectd(t, "operation", "retire", "budget", "1", "--data", dir).want(t, 0)
 		if got := names(strict); slices.Contains(got, "operation_budget") {
 			t.Errorf("listed: %v", got)
 		}
-		if r := strict.call(t, "operation_budget", billArguments("retired", "erin", 5)); r.EffectID != before.EffectID || r.isError {
+		if r := strict.call(t, "operation_budget", chargeToolArguments("retired", "erin", 5)); r.EffectID != before.EffectID || r.isError {
 			t.Errorf("repeat of an earlier step: %+v", r)
 		}
-		if r := strict.call(t, "operation_budget", billArguments("new", "erin", 5)); !r.isError || r.Code != wire.OperationRetired && r.Code != wire.UnknownOperation {
+		if r := strict.call(t, "operation_budget", chargeToolArguments("new", "erin", 5)); !r.isError || r.Code != wire.OperationRetired && r.Code != wire.UnknownOperation {
 			t.Errorf("new step: %+v", r)
 		}
 		wantCharged(t, service, "erin", 1)

@@ -57,7 +57,7 @@ func (c *mcpCmd) serve(e *env, server *mcp.Server, who connect.Identity) error {
 	hosts, scheme, name := []string{"localhost", "127.0.0.1", "::1", strings.ToLower(host)}, "http", host
 	var secure *tls.Config
 	if !isLoopback(host) {
-		certificate, err := c.certificate(who)
+		certificate, err := c.loadCertificate(who)
 		if err != nil {
 			return err
 		}
@@ -67,7 +67,7 @@ func (c *mcpCmd) serve(e *env, server *mcp.Server, who connect.Identity) error {
 		}
 		secure = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			// Reload the certificate, because it may have been renewed.
-			now, err := c.certificate(who)
+			now, err := c.loadCertificate(who)
 			if err != nil {
 				return nil, err
 			}
@@ -95,8 +95,8 @@ func (c *mcpCmd) serve(e *env, server *mcp.Server, who connect.Identity) error {
 	return serveHTTP(e.ctx, listener, server, server.HTTP(token, hosts...))
 }
 
-// certificate loads the node's TLS certificate, for listening on a non-loopback address.
-func (c *mcpCmd) certificate(who connect.Identity) (*home.Certificate, error) {
+// loadCertificate loads the node's TLS certificate, for listening on a non-loopback address.
+func (c *mcpCmd) loadCertificate(who connect.Identity) (*home.Certificate, error) {
 	errNeedsTLS := errors.New("--http: this address is reachable from other machines, so it requires TLS")
 	if who.Dir == "" {
 		return nil, clierr.Hint(errNeedsTLS, "listen on 127.0.0.1, or run this command on the node's machine with --data")

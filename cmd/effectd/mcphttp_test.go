@@ -24,8 +24,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// serveAgents runs "effectd mcp --http" on a free port.
-func serveAgents(t *testing.T, dir string, args ...string) (url string) {
+// startMCPHTTPServer runs "effectd mcp --http" on a free port.
+func startMCPHTTPServer(t *testing.T, dir string, args ...string) (url string) {
 	t.Helper()
 	s := invocation{}.start(t, append([]string{"mcp", "--json", "--data", dir, "--task", "bills", "--http", "127.0.0.1:0"}, args...)...)
 	var ready struct {
@@ -51,11 +51,11 @@ func (b bearerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // The HTTP transport accepts clients that present the token. It rejects all other clients, as well
 // as cross-origin requests.
-func TestAgentOverHTTP(t *testing.T) {
+func TestMCPOverHTTPRequiresToken(t *testing.T) {
 	t.Parallel()
-	dir, service := agentLedger(t)
+	dir, service := startAgentLedger(t)
 	file := filepath.Join(t.TempDir(), "token")
-	url := serveAgents(t, dir, "--token-file", file)
+	url := startMCPHTTPServer(t, dir, "--token-file", file)
 	token, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func TestAgentOverHTTP(t *testing.T) {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
 	shown := strings.TrimSpace(string(token))
-	a := connectAgentWith(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearerTransport{shown, http.DefaultTransport}}})
+	a := connectAgentOverTransport(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearerTransport{shown, http.DefaultTransport}}})
 	for range 2 {
 		if r := a.pay(t, "pay-anna", "anna", 100); r.Outcome != events.OutcomeSucceeded {
 			t.Errorf("%+v", r)
@@ -105,9 +105,9 @@ func TestAgentOverHTTP(t *testing.T) {
 	}
 }
 
-// loopbackAlias returns a host name, other than "localhost", that resolves to a loopback address.
-// effectd treats such a name as remote, even though it refers to this machine.
-func loopbackAlias(t *testing.T) string {
+// findLoopbackAlias returns a host name, other than "localhost", that resolves to a loopback
+// address. effectd treats such a name as remote, even though it refers to this machine.
+func findLoopbackAlias(t *testing.T) string {
 	t.Helper()
 	hosts, err := os.ReadFile("/etc/hosts")
 	if err != nil {
@@ -127,14 +127,14 @@ func loopbackAlias(t *testing.T) string {
 func TestAgentIsServedOverTLS(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir, ca := ledgerDir(t), certtest.New(t)
+	dir, ca := newLedgerDir(t), certtest.New(t)
 	service := setUpChargeService(t, dir)
 	ca.Issue(t, dir, "ledger.test", time.Now().Add(time.Hour))
-	writeFileIn(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
+	writeFileInDir(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	serve(t, dir)
 	effectd(t, "task", "open", "bills", "-b", "usd_cents=2000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	file := filepath.Join(t.TempDir(), "token")
-	url := serveAgents(t, dir, "--http", net.JoinHostPort(loopbackAlias(t), "0"), "--token-file", file)
+	url := startMCPHTTPServer(t, dir, "--http", net.JoinHostPort(findLoopbackAlias(t), "0"), "--token-file", file)
 	_, port, found := strings.Cut(url, "https://ledger.test:")
 	if !found {
 		t.Fatal(url)
@@ -148,10 +148,10 @@ func TestAgentIsServedOverTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	here := func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(loopbackAlias(t), strings.TrimSuffix(port, mcp.Path)))
+		return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(findLoopbackAlias(t), strings.TrimSuffix(port, mcp.Path)))
 	}
 	way := bearerTransport{strings.TrimSpace(string(token)), &http.Transport{TLSClientConfig: trust, DialContext: here}}
-	a := connectAgentWith(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: way}})
+	a := connectAgentOverTransport(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: way}})
 	if r := a.pay(t, "pay-anna", "anna", 100); r.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", r)
 	}
@@ -160,16 +160,16 @@ func TestAgentIsServedOverTLS(t *testing.T) {
 
 // With the example configurations from the agent documentation, the MCP server offers the tools
 // that the documentation describes.
-func TestAgentsPage(t *testing.T) {
+func TestAgentDocExamplesServeDocumentedTools(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	page, dir := docPage(t, "agents.md"), filepath.Join(t.TempDir(), "effectd-data")
+	page, dir := readDocPage(t, "agents.md"), filepath.Join(t.TempDir(), "effectd-data")
 	effectd(t, "init", "--data", dir).want(t, 0)
-	writeFileIn(t, dir, "operations/pay-invoice.yaml", regexp.MustCompile(`(?s)<<'YAML'\n(.*?)YAML\n`).FindStringSubmatch(page)[1])
+	writeFileInDir(t, dir, "operations/pay-invoice.yaml", regexp.MustCompile(`(?s)<<'YAML'\n(.*?)YAML\n`).FindStringSubmatch(page)[1])
 	serve(t, dir)
 	effectd(t, "user", "add", "bookkeeper", "--role", "producer", "--data", dir).want(t, 0)
 	effectd(t, "task", "open", "bills", "--budget", "usd_cents=2000", "--holder", "main/bookkeeper", "--data", dir).want(t, 0)
-	shows := func(a *agent) {
+	shows := func(a *testAgent) {
 		t.Helper()
 		var names []string
 		for tool, err := range a.Tools(t.Context(), nil) {
@@ -188,31 +188,31 @@ func TestAgentsPage(t *testing.T) {
 			Args    []string `json:"args"`
 		} `json:"mcpServers"`
 	}
-	text := strings.ReplaceAll(codeBlocks(page, "json")[0], "/path/to/effectd-data", dir)
+	text := strings.ReplaceAll(extractCodeBlocks(page, "json")[0], "/path/to/effectd-data", dir)
 	if err := json.Unmarshal([]byte(text), &config); err != nil || config.Servers["effectd"].Command != "effectd" {
 		t.Fatalf("%v: %s", err, text)
 	}
-	shows(connectAgentWith(t, &sdk.CommandTransport{Command: exec.Command(binary(t), config.Servers["effectd"].Args...)}))
+	shows(connectAgentOverTransport(t, &sdk.CommandTransport{Command: exec.Command(effectdBinaryPath(t), config.Servers["effectd"].Args...)}))
 
 	line := regexp.MustCompile(`(?m)^effectd (mcp .*) --http 127\.0\.0\.1:8233 --token-file agent\.token$`).FindStringSubmatch(page)
 	if line == nil {
 		t.Fatal("the page has no command for serving over HTTP")
 	}
-	cmd := exec.Command(binary(t), append(strings.Fields(line[1]), "--http", "127.0.0.1:0", "--token-file", "agent.token")...)
+	cmd := exec.Command(effectdBinaryPath(t), append(strings.Fields(line[1]), "--http", "127.0.0.1:0", "--token-file", "agent.token")...)
 	cmd.Dir = filepath.Dir(dir)
-	_, url, _ := strings.Cut(start(t, cmd).first, "on ")
+	_, url, _ := strings.Cut(startChildProcess(t, cmd).first, "on ")
 	token, err := os.ReadFile(filepath.Join(cmd.Dir, "agent.token"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	shows(connectAgentWith(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearerTransport{strings.TrimSpace(string(token)), http.DefaultTransport}}}))
+	shows(connectAgentOverTransport(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearerTransport{strings.TrimSpace(string(token)), http.DefaultTransport}}}))
 }
 
 // An agent that has an HTTP stream open is notified when new tools become available.
 func TestHTTPAgentIsNotifiedOfNewTools(t *testing.T) {
 	t.Parallel()
-	dir, service := agentLedger(t)
-	a := connectAgentWith(t, &sdk.StreamableClientTransport{Endpoint: serveAgents(t, dir, "--open-loopback")})
+	dir, service := startAgentLedger(t)
+	a := connectAgentOverTransport(t, &sdk.StreamableClientTransport{Endpoint: startMCPHTTPServer(t, dir, "--open-loopback")})
 	if _, err := a.ListTools(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -234,7 +234,7 @@ func TestHTTPAgentIsNotifiedOfNewTools(t *testing.T) {
 // Unsafe flag combinations are rejected before the server listens.
 func TestUnsafeMCPFlagsAreRejected(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	for flags, says := range map[string]string{
 		"--http 127.0.0.1:0":                "--token-file",
 		"--http 0.0.0.0:0 --open-loopback":  "loopback",

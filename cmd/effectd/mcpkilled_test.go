@@ -41,7 +41,7 @@ const agentEnv = "EFFECTD_TEST_AGENT"
 // MCP server.
 func payBills(dir string) error {
 	tell := func(format string, args ...any) { fmt.Printf(format+"\n", args...) }
-	connect := func(ctx context.Context) (*agent, error) {
+	connect := func(ctx context.Context) (*testAgent, error) {
 		cmd := exec.Command(os.Getenv("EFFECTD_TEST_BINARY"), "mcp", "--data", dir, "--task", "bills")
 		cmd.Stderr = os.Stderr
 		session, err := sdk.NewClient(&sdk.Implementation{Name: "agent", Version: "1"}, nil).Connect(ctx, &sdk.CommandTransport{Command: cmd}, nil)
@@ -49,10 +49,10 @@ func payBills(dir string) error {
 			return nil, err
 		}
 		tell("server %d", cmd.Process.Pid)
-		return &agent{ClientSession: session}, nil
+		return &testAgent{ClientSession: session}, nil
 	}
 	ctx := context.Background()
-	var a *agent
+	var a *testAgent
 	for orders := bufio.NewScanner(os.Stdin); orders.Scan(); {
 		n := strings.TrimPrefix(orders.Text(), "pay ")
 		for over := false; !over; {
@@ -63,7 +63,7 @@ func payBills(dir string) error {
 					continue // the node is restarting
 				}
 			}
-			r, err := a.try(ctx, "charge", billArguments("bill-"+n, "shop-"+n, 1))
+			r, err := a.tryCall(ctx, "charge", chargeToolArguments("bill-"+n, "shop-"+n, 1))
 			if err != nil { // the outcome is unknown
 				_ = a.Close()
 				a = nil
@@ -88,7 +88,7 @@ type killProxy struct {
 	beforeResponse atomic.Pointer[func()] // runs before the response is returned
 }
 
-func (p *killProxy) open(t *testing.T, service string) string {
+func (p *killProxy) start(t *testing.T, service string) string {
 	t.Helper()
 	at, err := url.Parse(service)
 	if err != nil {
@@ -124,29 +124,29 @@ func (p *killProxy) open(t *testing.T, service string) string {
 
 // An agent pays a series of bills while the node, the MCP server and the agent itself are each
 // killed at every stage of a payment. Each bill must still be charged exactly once.
-func TestAgentPaysOnce(t *testing.T) {
+func TestAgentPaysEachBillOnceDespiteKills(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
 	var g killProxy
-	contract := payments.Contract(g.open(t, service.URL))
+	contract := payments.Contract(g.start(t, service.URL))
 	if err := os.WriteFile(filepath.Join(dir, "operations", "charge.yaml"), []byte(contract), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	node := serveProcess(t, dir)
+	node := serveInChildProcess(t, dir)
 	effectd(t, "task", "open", "bills", "-b", "usd_cents=100", "--holder", "main/producer", "--data", dir).want(t, 0)
-	a := startPayer(t, dir)
+	a := startAgentProcess(t, dir)
 
 	kill := map[string]func(){
-		"node":   func() { node.signal(t, syscall.SIGKILL) },
+		"node":   func() { node.signalAndWait(t, syscall.SIGKILL) },
 		"server": func() { a.killServer(t) },
 		"agent":  func() { a.kill() },
 	}
 	revive := map[string]func(){
-		"node":   func() { node = serveProcess(t, dir) },
+		"node":   func() { node = serveInChildProcess(t, dir) },
 		"server": func() {},
-		"agent":  func() { a = startPayer(t, dir) },
+		"agent":  func() { a = startAgentProcess(t, dir) },
 	}
 	who := []string{"node", "server", "agent"}
 	for n := range billCount {
@@ -183,22 +183,22 @@ func TestAgentPaysOnce(t *testing.T) {
 	effectd(t, "verify", "--data", dir).want(t, 0)
 }
 
-// A payer is a handle to a child process that runs the scripted agent.
-type payer struct {
+// A agentProcess is a handle to a child process that runs the scripted agent.
+type agentProcess struct {
 	cmd    *exec.Cmd
 	orders *bufio.Writer
 	lines  chan string
 	server int
 }
 
-func startPayer(t *testing.T, dir string) *payer {
+func startAgentProcess(t *testing.T, dir string) *agentProcess {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(self)
-	cmd.Env = append(os.Environ(), agentEnv+"="+dir, "EFFECTD_TEST_BINARY="+binary(t))
+	cmd.Env = append(os.Environ(), agentEnv+"="+dir, "EFFECTD_TEST_BINARY="+effectdBinaryPath(t))
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	if err != nil {
@@ -211,7 +211,7 @@ func startPayer(t *testing.T, dir string) *payer {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	p := &payer{cmd: cmd, orders: bufio.NewWriter(in), lines: make(chan string, 10*billCount)}
+	p := &agentProcess{cmd: cmd, orders: bufio.NewWriter(in), lines: make(chan string, 10*billCount)}
 	go func() {
 		defer close(p.lines)
 		for text := bufio.NewScanner(out); text.Scan(); {
@@ -223,10 +223,10 @@ func startPayer(t *testing.T, dir string) *payer {
 	return p
 }
 
-func (p *payer) kill() { _ = p.cmd.Process.Kill() }
+func (p *agentProcess) kill() { _ = p.cmd.Process.Kill() }
 
 // killServer kills the agent's MCP server process, if one is running.
-func (p *payer) killServer(t *testing.T) {
+func (p *agentProcess) killServer(t *testing.T) {
 	t.Helper()
 	for more := true; more; {
 		select {
@@ -241,13 +241,13 @@ func (p *payer) killServer(t *testing.T) {
 	}
 }
 
-func (p *payer) handleLine(line string) {
+func (p *agentProcess) handleLine(line string) {
 	if pid, ok := strings.CutPrefix(line, "server "); ok {
 		p.server, _ = strconv.Atoi(pid)
 	}
 }
 
-func (p *payer) pay(t *testing.T, n int) {
+func (p *agentProcess) pay(t *testing.T, n int) {
 	t.Helper()
 	if _, err := fmt.Fprintf(p.orders, "pay %d\n", n); err != nil {
 		t.Fatal(err)
@@ -258,7 +258,7 @@ func (p *payer) pay(t *testing.T, n int) {
 }
 
 // awaitPaid waits until the agent reports the result for a bill.
-func (p *payer) awaitPaid(t *testing.T, n int) {
+func (p *agentProcess) awaitPaid(t *testing.T, n int) {
 	t.Helper()
 	for late := time.After(waitTimeout); ; {
 		select {

@@ -42,15 +42,15 @@ func runOfficialMCPScript(t *testing.T, script string, args ...string) string {
 }
 
 // Every applicable scenario of the official conformance suite passes.
-func TestAgentConformance(t *testing.T) {
+func TestMCPServerPassesConformanceSuite(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir, _ := agentLedger(t)
+	dir, _ := startAgentLedger(t)
 	known, err := filepath.Abs("testdata/mcp-conformance.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	out := runOfficialMCPScript(t, "@modelcontextprotocol/conformance/dist/index.js", "server", "--url", serveAgents(t, dir, "--open-loopback"), "--expected-failures", known)
+	out := runOfficialMCPScript(t, "@modelcontextprotocol/conformance/dist/index.js", "server", "--url", startMCPHTTPServer(t, dir, "--open-loopback"), "--expected-failures", known)
 	passed := regexp.MustCompile(`(?m)^✓ (\S+):`).FindAllStringSubmatch(out, -1)
 	if len(passed) < 8 || !strings.Contains(out, "✓ dns-rebinding-protection") {
 		t.Errorf("%d scenarios passed:\n%s", len(passed), out)
@@ -59,18 +59,18 @@ func TestAgentConformance(t *testing.T) {
 
 // Both the official TypeScript client and the MCP Inspector can list the tools and call one of
 // them. The clients all submit the same step, and it is charged only once.
-func TestAgentOfficialClients(t *testing.T) {
+func TestOfficialMCPClientsCanCallTools(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir, service := agentLedger(t)
+	dir, service := startAgentLedger(t)
 	const arguments = `{"step":"pay-anna","payload":{"account":"anna","amount":100}}`
-	server := []string{binary(t), "mcp", "--data", dir, "--task", "bills"}
+	server := []string{effectdBinaryPath(t), "mcp", "--data", dir, "--task", "bills"}
 	out := runOfficialMCPScript(t, "testdata/mcp-client.mjs", append([]string{`{"name":"charge","arguments":` + arguments + `}`}, server...)...)
 	if lines := strings.Split(out, "\n"); len(lines) < 3 || lines[0] != `["budget","charge","effect_status"]` || !strings.Contains(lines[1], `"repeat":false`) || !strings.Contains(lines[2], `"repeat":true`) {
 		t.Errorf("the client: %s", out)
 	}
 	const inspector = "@modelcontextprotocol/inspector/clients/launcher/build/index.js"
-	url := serveAgents(t, dir, "--open-loopback")
+	url := startMCPHTTPServer(t, dir, "--open-loopback")
 	for _, era := range []string{"legacy", "modern"} {
 		http := []string{"--cli", "--transport", "http", "--server-url", url, "--protocol-era", era}
 		if out := runOfficialMCPScript(t, inspector, append(http, "--method", "tools/list", "--strict")...); !strings.Contains(out, `"name": "charge"`) {

@@ -19,16 +19,16 @@ var memoryFloor atomic.Int64
 
 func init() { memoryFloor.Store(168 << 20) }
 
-// raiseMemoryForReplay raises the memory limit for commands that read the entire log, to reduce
-// garbage collection overhead.
-func raiseMemoryForReplay() { setMemoryFloor(576 << 20) }
+// raiseMemoryLimitForReplay raises the memory limit for commands that read the entire log, to
+// reduce garbage collection overhead.
+func raiseMemoryLimitForReplay() { setMemoryFloor(576 << 20) }
 
-// setMemoryFloor sets the lowest memory limit that limitMemory applies.
+// setMemoryFloor sets the lowest memory limit that startMemoryLimiter applies.
 func setMemoryFloor(bytes int64) { memoryFloor.Store(bytes) }
 
-// limitMemory periodically adjusts the runtime's soft memory limit based on the live heap size. It
-// does nothing if GOGC or GOMEMLIMIT is set.
-func limitMemory() {
+// startMemoryLimiter periodically adjusts the runtime's soft memory limit based on the live heap
+// size. It does nothing if GOGC or GOMEMLIMIT is set.
+func startMemoryLimiter() {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}

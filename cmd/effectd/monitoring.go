@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// monitoring contains the alert rules and the dashboard.
+// monitoringFiles contains the alert rules and the dashboard.
 //
 //go:embed monitoring
-var monitoring embed.FS
+var monitoringFiles embed.FS
 
 // monitoringCmd writes the alert rules and the dashboard to a directory.
 type monitoringCmd struct {
@@ -20,14 +20,14 @@ type monitoringCmd struct {
 
 // Run implements the command.
 func (c *monitoringCmd) Run(e *env) error {
-	files, err := fs.Glob(monitoring, "monitoring/*")
+	files, err := fs.Glob(monitoringFiles, "monitoring/*")
 	if err == nil {
 		err = os.MkdirAll(c.Out, 0o755)
 	}
 	written := make([]string, len(files))
 	for i, name := range files {
 		var text []byte
-		if text, err = monitoring.ReadFile(name); err != nil {
+		if text, err = monitoringFiles.ReadFile(name); err != nil {
 			return err
 		}
 		written[i] = filepath.Join(c.Out, "effectd-"+filepath.Base(name))

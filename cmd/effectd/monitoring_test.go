@@ -11,7 +11,7 @@ import (
 )
 
 // promtool accepts the generated rules, and the alerts fire when expected.
-func TestAlertRules(t *testing.T) {
+func TestAlertRulesAreValidAndFireWhenExpected(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
 	promtool, err := exec.LookPath("promtool")
@@ -38,9 +38,9 @@ func TestAlertRules(t *testing.T) {
 }
 
 // The monitoring page documents every alert that is defined, and no others.
-func TestMonitoringPage(t *testing.T) {
+func TestMonitoringPageMatchesAlertRules(t *testing.T) {
 	t.Parallel()
-	rules, err := monitoring.ReadFile("monitoring/alerts.yaml")
+	rules, err := monitoringFiles.ReadFile("monitoring/alerts.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func TestMonitoringPage(t *testing.T) {
 	for _, m := range regexp.MustCompile(`alert: (\w+)`).FindAllSubmatch(rules, -1) {
 		alerts[string(m[1])] = true
 	}
-	for _, m := range regexp.MustCompile("(?m)^\\| `(Effectd\\w+)` \\|").FindAllStringSubmatch(docPage(t, "monitoring.md"), -1) {
+	for _, m := range regexp.MustCompile("(?m)^\\| `(Effectd\\w+)` \\|").FindAllStringSubmatch(readDocPage(t, "monitoring.md"), -1) {
 		if !alerts[m[1]] {
 			t.Errorf("%s is no alert", m[1])
 		}

@@ -10,7 +10,7 @@ import (
 
 // moveCmd disables a ledger at its current location so that it can safely be started at a new one.
 type moveCmd struct {
-	data
+	dataDirFlag
 	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the data directory)."`
 	Anchor string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
 	To     string `required:"" placeholder:"DIR|HOST:DIR" help:"New directory to copy the ledger to. If you specify HOST:DIR, the command only records the destination, and you must copy the directory there yourself."`
@@ -21,7 +21,7 @@ func (c *moveCmd) Run(e *env) error {
 	to, dir := c.To, ""
 	if !strings.Contains(to, ":") {
 		var err error
-		if dir, err = filepath.Abs(e.path(to)); err != nil {
+		if dir, err = filepath.Abs(e.resolvePath(to)); err != nil {
 			return err
 		}
 		to = dir
@@ -36,7 +36,7 @@ func (c *moveCmd) Run(e *env) error {
 		p.field("moved to", r.To)
 		p.line("You can no longer start a node in " + r.From + ".")
 		if r.Copied {
-			p.line("Start the node: effectd serve --data " + shellWord(r.To))
+			p.line("Start the node: effectd serve --data " + shellQuote(r.To))
 			return
 		}
 		p.line("Copy the whole directory to the destination and start the node there. Then enable writes: effectd ledger " +

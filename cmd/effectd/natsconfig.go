@@ -16,7 +16,7 @@ import (
 // natsConfigCmd prints the configuration that makes an external server enforce the same permissions
 // as the embedded server.
 type natsConfigCmd struct {
-	data
+	dataDirFlag
 	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed (default: keys/ledger.nk in the data directory, generated if missing)."`
 	Store  string `placeholder:"DIR" help:"Directory in which the NATS server stores its streams. If omitted, the server uses the system's temporary directory."`
 	Stream bool   `help:"Print the configuration of the log's stream instead of the server's configuration. \"effectd init\" creates the stream, unless you have already created it from this output."`
@@ -53,7 +53,7 @@ func (c *natsConfigCmd) Run(e *env) error {
 	if c.Stream {
 		return c.printStreamConfig(e, h)
 	}
-	text, err := c.serverConfig(h, events.InstantOf(e.now()))
+	text, err := c.buildServerConfig(h, events.InstantOf(e.now()))
 	if err != nil {
 		return err
 	}
@@ -67,8 +67,8 @@ func (c *natsConfigCmd) Run(e *env) error {
 	return nil
 }
 
-// serverConfig returns the NATS server configuration for accounts, users and permissions.
-func (c *natsConfigCmd) serverConfig(h *home.Home, now events.Instant) (string, error) {
+// buildServerConfig returns the NATS server configuration for accounts, users and permissions.
+func (c *natsConfigCmd) buildServerConfig(h *home.Home, now events.Instant) (string, error) {
 	file := c.NKey
 	if file == "" {
 		var err error

@@ -31,9 +31,9 @@ func (f natsFlags) check(url string) error {
 	return nil
 }
 
-// checkWithKey is like check, but it also verifies that url and the credentials (`--nkey` or
-// `--creds`) are either both set or both empty.
-func (f natsFlags) checkWithKey(url, nkey string) error {
+// checkWithCredentials is like check, but it also verifies that url and the credentials (`--nkey`
+// or `--creds`) are either both set or both empty.
+func (f natsFlags) checkWithCredentials(url, nkey string) error {
 	if err := f.check(url); err != nil {
 		return err
 	}
@@ -43,16 +43,16 @@ func (f natsFlags) checkWithKey(url, nkey string) error {
 	return nil
 }
 
-// commandLine returns the flags that another effectd command would need in order to connect to the
+// formatFlags returns the flags that another effectd command would need in order to connect to the
 // same server. Each flag is preceded by a space, so the result can be appended directly to a
 // command.
-func (f natsFlags) commandLine(url, nkey string) (text string) {
+func (f natsFlags) formatFlags(url, nkey string) (text string) {
 	if nkey == f.Creds {
 		nkey = ""
 	}
 	for _, flag := range [][2]string{{"nats", url}, {"nkey", nkey}, {"creds", f.Creds}, {"tls-ca", f.TLSCA}, {"tls-cert", f.TLSCert}, {"tls-key", f.TLSKey}, {"js-domain", f.JSDomain}} {
 		if flag[1] != "" {
-			text += " --" + flag[0] + " " + shellWord(flag[1])
+			text += " --" + flag[0] + " " + shellQuote(flag[1])
 		}
 	}
 	return text

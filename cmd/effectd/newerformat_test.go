@@ -58,9 +58,9 @@ func appendNewerEntry(t *testing.T, dir string) (seq uint64) {
 // A log entry that was written by a newer version of effectd is not reported as corruption. The
 // node reads the log up to that entry and then becomes read-only, and every command tells the user
 // what to do next.
-func TestNewerLogIsNotReportedAsDamage(t *testing.T) {
+func TestNewerLogFormatIsNotReportedAsCorruption(t *testing.T) {
 	t.Parallel()
-	dir := ledgerWithCharges(t, 2)
+	dir := newLedgerWithCharges(t, 2)
 	effectd(t, "export", "--data", dir, "--out", filepath.Join(dir, "before.jsonl")).want(t, 0)
 	anchor := readFile(t, filepath.Join(dir, "anchor", "anchor"))
 	appendNewerEntry(t, dir)
@@ -94,7 +94,7 @@ func TestNewerLogIsNotReportedAsDamage(t *testing.T) {
 	}
 	r = effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "late", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, int(exitUnreachable))
 	says("submit", r.out+r.err)
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 	if now := readFile(t, filepath.Join(dir, "anchor", "anchor")); now != anchor {
@@ -104,9 +104,9 @@ func TestNewerLogIsNotReportedAsDamage(t *testing.T) {
 
 // If a file in the data directory, such as ledger.json, was written by a newer version of effectd,
 // it is not reported as corrupt.
-func TestNewerFilesAreNotReportedAsDamage(t *testing.T) {
+func TestNewerFileFormatIsNotReportedAsCorruption(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	file := filepath.Join(dir, "ledger.json")
 	text := strings.Replace(readFile(t, file), `"v":1`, `"v":9,"place":"x"`, 1)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {

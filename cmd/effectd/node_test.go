@@ -58,8 +58,8 @@ func setUpChargeService(t *testing.T, dir string) *payments.Service {
 // In the system and soak tiers, this test runs the node as a child process and sends real signals.
 func TestServe(t *testing.T) {
 	t.Parallel()
-	serve := tiertest.Pick(serve, serveProcess, serveProcess)
-	dir := ledgerDir(t)
+	serve := tiertest.Pick(serve, serveInChildProcess, serveInChildProcess)
+	dir := newLedgerDir(t)
 	node := serve(t, dir)
 	var ready embedded.Ready
 	if err := json.Unmarshal([]byte(node.first), &ready); err != nil || !ready.Ready || !ready.Trusted || ready.NATSURL == "" || ready.LedgerID == "" || ready.Data != dir {
@@ -90,7 +90,7 @@ func TestServe(t *testing.T) {
 		effectd(t, "approve", "01X", "--as", "producer", "--data", dir).want(t, 1).wantStderr(t, "forbidden", "--as approver")
 		effectd(t, "task", "open", "x", "--as", "nobody", "--data", dir).want(t, 2).wantStderr(t, "user list")
 	})
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 	if exists(filepath.Join(dir, "node.json")) {
@@ -98,17 +98,17 @@ func TestServe(t *testing.T) {
 	}
 	effectd(t, "rebuild", "--data", dir).want(t, 0)
 	effectd(t, "verify", "--data", dir).want(t, 0)
-	if again := serve(t, dir); again.signal(t, syscall.SIGINT) != 0 {
+	if again := serve(t, dir); again.signalAndWait(t, syscall.SIGINT) != 0 {
 		t.Errorf("SIGINT: %s", again.errs)
 	}
 }
 
 // Reloading the node registers any new operation files. If an existing file was edited but its
 // version number was not changed, the file is rejected.
-func TestReload(t *testing.T) {
+func TestReloadRegistersNewOperations(t *testing.T) {
 	t.Parallel()
-	serve := tiertest.Pick(serve, serveProcess, serveProcess)
-	dir := ledgerDir(t)
+	serve := tiertest.Pick(serve, serveInChildProcess, serveInChildProcess)
+	dir := newLedgerDir(t)
 	node := serve(t, dir)
 	setUpChargeService(t, dir)
 	known := func() int {
@@ -123,7 +123,7 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "the operation is loaded", func() bool { return known() > 0 })
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 	file := filepath.Join(dir, "operations", "charge.yaml")
@@ -139,9 +139,9 @@ func TestReload(t *testing.T) {
 
 // The test runs each of the effect commands against the "charge" operation, and checks the exit
 // code for each kind of result.
-func TestEffects(t *testing.T) {
+func TestEffectCommandsAndExitCodes(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
 	node := serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
@@ -192,11 +192,11 @@ func TestEffects(t *testing.T) {
 		t.Error(all.out)
 	}
 
-	held := decodeJSON[wire.Effect](t, effectdWith(t, `{"account":"carol","amount":1}`, "prepare", "--json", "-t", "shop", "-o", "charge", "--service", "till", "-", "--data", dir).want(t, 0))
+	held := decodeJSON[wire.Effect](t, effectdWithStdin(t, `{"account":"carol","amount":1}`, "prepare", "--json", "-t", "shop", "-o", "charge", "--service", "till", "-", "--data", dir).want(t, 0))
 	do("admit", string(held.EffectID)).want(t, 1).wantStderr(t, "effect_context_mismatch")
-	held = decodeJSON[wire.Effect](t, effectdWith(t, `{"account":"carol","amount":1}`, "prepare", "--json", "-t", "shop", "-o", "charge", "--service", "till", "-", "--data", dir).want(t, 0))
+	held = decodeJSON[wire.Effect](t, effectdWithStdin(t, `{"account":"carol","amount":1}`, "prepare", "--json", "-t", "shop", "-o", "charge", "--service", "till", "-", "--data", dir).want(t, 0))
 	do("admit", string(held.EffectID), "--service", "till").want(t, 0)
-	held = decodeJSON[wire.Effect](t, effectdWith(t, `{"account":"carol","amount":1}`, "prepare", "--json", "-t", "shop", "-o", "charge", "-", "--data", dir).want(t, 0))
+	held = decodeJSON[wire.Effect](t, effectdWithStdin(t, `{"account":"carol","amount":1}`, "prepare", "--json", "-t", "shop", "-o", "charge", "-", "--data", dir).want(t, 0))
 	do("withdraw", string(held.EffectID)).want(t, 0)
 	do("revoke", string(first.EffectID)).want(t, 1).wantStderr(t, "too_late")
 
@@ -214,7 +214,7 @@ func TestEffects(t *testing.T) {
 		t.Errorf("closed: %+v", r.Error)
 	}
 	do("verify").want(t, 0)
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 	do("verify").want(t, 0)
@@ -230,19 +230,19 @@ func containsInOrder(text string, words ...string) bool {
 }
 
 // Every check that the demo performs and prints must pass (invariant M4).
-func TestDemo(t *testing.T) {
+func TestDemoChecksAllPass(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	for _, story := range []struct {
 		args   []string
 		claims int
 	}{{[]string{"demo"}, 20}, {[]string{"demo", "--agent"}, 15}} {
-		r := spawn(t, story.args...).want(t, 0)
+		r := runBinary(t, story.args...).want(t, 0)
 		if strings.Contains(r.out, "✗") || strings.Count(r.out, "✓") < story.claims {
 			t.Error(r.out)
 		}
 		t.Log(r.out)
-		for line := range strings.Lines(spawn(t, append(story.args, "--json")...).want(t, 0).out) {
+		for line := range strings.Lines(runBinary(t, append(story.args, "--json")...).want(t, 0).out) {
 			var c demo.Claim
 			if err := json.Unmarshal([]byte(line), &c); err != nil || !c.OK {
 				t.Errorf("%s: %v", line, err)

@@ -9,7 +9,7 @@ import (
 )
 
 // noteContract is the operation file for the default example, which publishes each note as a file
-// in a directory. writeNote replaces the placeholder `ROOT` with the path of that directory.
+// in a directory. writeNoteExample replaces the placeholder `ROOT` with the path of that directory.
 const noteContract = `name: note
 version: 1
 description: Publish a note as a file.
@@ -28,9 +28,9 @@ adapter:
   content: payload.text
 `
 
-// writeNote writes the example "note" operation file to the data directory dir, and returns the
-// file's path.
-func writeNote(dir string) (string, error) {
+// writeNoteExample writes the example "note" operation file to the data directory dir, and returns
+// the file's path.
+func writeNoteExample(dir string) (string, error) {
 	root, file := filepath.Join(dir, "notes"), filepath.Join(dir, "operations", "note.yaml")
 	err := os.Mkdir(root, 0o700)
 	if err == nil {

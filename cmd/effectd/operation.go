@@ -48,7 +48,7 @@ func printOperations(p *page, items []wire.Operation) {
 	}
 	p.row("OPERATION", "ADAPTER", "COSTS", "GUARANTEES", "DESCRIPTION")
 	for _, o := range items {
-		name := string(o.Name) + " v" + number(o.Version)
+		name := string(o.Name) + " v" + formatNumber(o.Version)
 		if o.Retired {
 			name += " (retired)"
 		}
@@ -64,7 +64,7 @@ func printOperations(p *page, items []wire.Operation) {
 	}
 	for _, o := range items {
 		if !o.Until.IsZero() && !o.Retired {
-			p.line(p.hint(string(o.Name) + " v" + number(o.Version) + " accepts new effects only until " + clockTime(o.Until) + ". Part of the ledger's history is missing, and after that time an effect from the missing part could happen twice. To accept that risk, run: effectd ledger confirm-place --allow " + string(o.Name)))
+			p.line(p.addConnectionFlags(string(o.Name) + " v" + formatNumber(o.Version) + " accepts new effects only until " + formatClockTime(o.Until) + ". Part of the ledger's history is missing, and after that time an effect from the missing part could happen twice. To accept that risk, run: effectd ledger confirm-place --allow " + string(o.Name)))
 		}
 	}
 }
@@ -99,14 +99,14 @@ func wrapList(words []string, width int) []string {
 
 // operationRetireCmd retires a version of an operation.
 type operationRetireCmd struct {
-	policyFile
+	policyFileFlags
 	Name    string `arg:"" help:"Name of the operation."`
 	Version int64  `arg:"" help:"Version to retire."`
 }
 
 // Run implements the command.
 func (c *operationRetireCmd) Run(e *env) error {
-	h, err := c.home()
+	h, err := c.openHome()
 	if err != nil {
 		return err
 	}
@@ -126,7 +126,7 @@ func (c *operationRetireCmd) Run(e *env) error {
 		home.Retired
 		Known bool `json:"known"`
 	}{retired, known}, func(p *page) {
-		p.field("retired", c.Name+" v"+number(c.Version))
+		p.field("retired", c.Name+" v"+formatNumber(c.Version))
 		p.field("status", map[bool]string{true: "the running node refuses new effects for this version and cancels unsent ones", false: "takes effect the next time the node starts"}[known])
 	})
 	return nil

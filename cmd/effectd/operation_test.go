@@ -13,10 +13,10 @@ import (
 
 // Once an operation version is retired, it does not accept new effects, and any of its effects that
 // have not been sent are refused. Trying to retire an unknown version fails without creating
-// retired.yaml (SPEC 4, 7, 21).
-func TestRetire(t *testing.T) {
+// retired.yaml (specification sections 4, 7, 21).
+func TestRetiredVersionRefusesEffects(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	file := filepath.Join(dir, "retired.yaml")
@@ -44,21 +44,21 @@ func TestRetire(t *testing.T) {
 		}
 	}
 	retired()
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 	contract, err := os.ReadFile(filepath.Join(dir, "operations", "charge.yaml"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeFileIn(t, dir, "operations/next.yaml", strings.Replace(string(contract), "version: 1", "version: 2", 1))
+	writeFileInDir(t, dir, "operations/next.yaml", strings.Replace(string(contract), "version: 1", "version: 2", 1))
 	if r := do("operation", "retire", "charge", "2", "--json").want(t, 0); !strings.Contains(r.out, `"known":false`) {
 		t.Error(r.out)
 	}
 	if err := os.Remove(file); err != nil { // the version stays retired, because the log records it
 		t.Fatal(err)
 	}
-	writeFileIn(t, dir, "retired.yaml", "retired: [{operation: charge, version: 3}]\n")
+	writeFileInDir(t, dir, "retired.yaml", "retired: [{operation: charge, version: 3}]\n")
 	if r := do("doctor"); !strings.Contains(r.out, "no operation charge version 3 is registered") {
 		t.Error(r.out)
 	}
@@ -67,7 +67,7 @@ func TestRetire(t *testing.T) {
 	}
 	node = serve(t, dir)
 	do("submit", "-t", "shop", "-o", "charge", `{"account":"a","amount":100}`).want(t, 0)
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 	do("verify").want(t, 0)

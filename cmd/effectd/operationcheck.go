@@ -73,13 +73,13 @@ var guaranteeDescriptions = map[events.Guarantee][2]string{
 
 // Run implements the command. It checks every file, and the exit code is 1 if any file is invalid.
 func (c *operationCheckCmd) Run(e *env) error {
-	bad, keyWarnings := false, c.keyWarnings(e)
+	bad, keyWarnings := false, c.checkBusinessKeys(e)
 	for i, file := range c.Files {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			return err
 		}
-		k := checkOperationFile(file, source, c.lookup(file))
+		k := checkOperationFile(file, source, c.newLookupFunc(file))
 		for _, d := range keyWarnings[file] {
 			k.Found = append(k.Found, finding{d.Line, d.Column, d.Key, d.Says, d.Next, d.Warning})
 		}
@@ -88,7 +88,7 @@ func (c *operationCheckCmd) Run(e *env) error {
 			e.printJSON(k)
 			continue
 		}
-		e.page(func(p *page) {
+		e.printPage(func(p *page) {
 			if i > 0 {
 				p.line("")
 			}
@@ -141,7 +141,7 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 // that was found and its location in the file.
 func (r *checkResult) show(p *page) {
 	if r.Operation != "" {
-		p.line(string(r.Operation) + " v" + number(r.Version) + ", " + r.File)
+		p.line(string(r.Operation) + " v" + formatNumber(r.Version) + ", " + r.File)
 		for _, part := range []struct {
 			title string
 			all   []guaranteeReport
@@ -155,7 +155,7 @@ func (r *checkResult) show(p *page) {
 			}
 		}
 		p.line("")
-		p.line("Tested with " + count(r.Payloads, "valid payload", "valid payloads") + " and sample responses for " + count(r.Rules, "rule", "rules") + ".")
+		p.line("Tested with " + formatCount(r.Payloads, "valid payload", "valid payloads") + " and sample responses for " + formatCount(r.Rules, "rule", "rules") + ".")
 		if len(r.Untried) > 0 {
 			p.line("These rules were not tested, because no matching response could be generated: " + strings.Join(r.Untried, ", ") + ".")
 		}

@@ -14,15 +14,15 @@ func TestOperationCheck(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "pay.yaml")
-	writeFileIn(t, dir, "pay.yaml", payContract)
-	writeFileIn(t, dir, "bad.yaml", strings.Replace(payContract, "type: number", "type: number, minLength: 2", 1))
-	writeFileIn(t, dir, "good.yaml", strings.NewReplacer("100.0)", "100.0 + 0.999)", "{type: string}", "{type: string, minLength: 1}").Replace(payContract))
+	writeFileInDir(t, dir, "pay.yaml", payContract)
+	writeFileInDir(t, dir, "bad.yaml", strings.Replace(payContract, "type: number", "type: number, minLength: 2", 1))
+	writeFileInDir(t, dir, "good.yaml", strings.NewReplacer("100.0)", "100.0 + 0.999)", "{type: string}", "{type: string, minLength: 1}").Replace(payContract))
 
 	r := effectd(t, "operation", "check", filepath.Join(dir, "good.yaml")).want(t, 0)
 	if !containsInOrder(r.out, "pay v1", "Guarantees", "finite_cost", "the maximum cost is known", "Not guaranteed", "query", "must be resolved manually", "Tested with") || strings.Contains(r.out, "good.yaml:") {
 		t.Error(r.out)
 	}
-	writeFileIn(t, dir, "pay.yaml", strings.Replace(payContract, "int(payload.amount * 100.0)", "payload.amount", 1))
+	writeFileInDir(t, dir, "pay.yaml", strings.Replace(payContract, "int(payload.amount * 100.0)", "payload.amount", 1))
 	if r := effectd(t, "operation", "check", file).want(t, 1); !containsInOrder(r.out, file+":6:", "cost.usd_cents: not an integer from 0 to 2^53−1 for a payload with amount 20.5", "round it up") {
 		t.Error(r.out)
 	}

@@ -66,7 +66,7 @@ func (c *operationImportCmd) Run(e *env) error {
 	if err := c.check(); err != nil {
 		return err
 	}
-	all, err := c.candidates(e)
+	all, err := c.loadCandidates(e)
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (c *operationImportCmd) Run(e *env) error {
 		}
 		report.Imported = append(report.Imported, importedFile{candidate.Source, candidate.Name, path, candidate.ReadOnly,
 			candidate.LooksReadOnly && !candidate.ReadOnly, file.Notes})
-		report.Secrets, report.Origins = appendNew(report.Secrets, file.Secrets...), appendNew(report.Origins, file.Origin)
+		report.Secrets, report.Origins = appendUnique(report.Secrets, file.Secrets...), appendUnique(report.Origins, file.Origin)
 	}
 	e.show(report, func(p *page) { report.show(p, c.Out) })
 	if failed || len(report.Imported) == 0 {
@@ -124,7 +124,7 @@ func (c *operationImportCmd) check() error {
 	return nil
 }
 
-func (c *operationImportCmd) candidates(e *env) (all []*importer.Candidate, err error) {
+func (c *operationImportCmd) loadCandidates(e *env) (all []*importer.Candidate, err error) {
 	if c.OpenAPI != "" {
 		f, err := os.Open(c.OpenAPI)
 		if err != nil {
@@ -187,8 +187,8 @@ func writeNewFile(path string, text []byte) error {
 	return nil
 }
 
-// appendNew appends items to list, skipping empty strings and duplicates.
-func appendNew(list []string, items ...string) []string {
+// appendUnique appends items to list, skipping empty strings and duplicates.
+func appendUnique(list []string, items ...string) []string {
 	for _, item := range items {
 		if item != "" && !slices.Contains(list, item) {
 			list = append(list, item)
@@ -221,7 +221,7 @@ func (r importReport) show(p *page, dir string) {
 	for _, s := range r.Skipped {
 		p.line("skipped " + s.Source + ": " + s.Reason)
 	}
-	p.line("Imported " + count(len(r.Imported), "operation", "operations") + " into " + dir + ", and skipped " + number(int64(len(r.Skipped))) + ".")
+	p.line("Imported " + formatCount(len(r.Imported), "operation", "operations") + " into " + dir + ", and skipped " + formatNumber(int64(len(r.Skipped))) + ".")
 	if len(r.Origins) > 0 {
 		p.line("Requests go to: " + strings.Join(r.Origins, ", "))
 	}

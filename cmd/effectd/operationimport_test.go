@@ -48,11 +48,11 @@ func TestImportMCPURL(t *testing.T) {
 		handler.ServeHTTP(w, r)
 	}))
 	t.Cleanup(service.Close)
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	if err := os.MkdirAll(filepath.Join(dir, "secrets"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	writeFileIn(t, dir, "secrets/ISSUES_TOKEN", token)
+	writeFileInDir(t, dir, "secrets/ISSUES_TOKEN", token)
 	importWith := func(flags ...string) cmdResult {
 		return effectd(t, append([]string{"operation", "import", "--json", "--mcp-url", service.URL, "--out", filepath.Join(dir, "operations")}, flags...)...)
 	}

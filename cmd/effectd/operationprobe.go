@@ -37,7 +37,7 @@ func (s secretSource) dir(file string) string {
 	return ""
 }
 
-func (s secretSource) lookup(file string) func(name string) (string, bool) {
+func (s secretSource) newLookupFunc(file string) func(name string) (string, bool) {
 	return func(name string) (string, bool) {
 		value, err := home.Secret(s.dir(file), name)
 		return value, err == nil
@@ -143,7 +143,7 @@ func (c *operationProbeCmd) Run(e *env) error {
 			"%s, and the service acts on them", probe.MaxSends, c.File),
 			"make sure that the operation file points to the service's sandbox, then add --yes")
 	}
-	o, err := c.options(e)
+	o, err := c.buildOptions(e)
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (c *operationProbeCmd) Run(e *env) error {
 	return nil
 }
 
-func (c *operationProbeCmd) options(e *env) (o probe.Options, err error) {
+func (c *operationProbeCmd) buildOptions(e *env) (o probe.Options, err error) {
 	contract, references, err := c.load(e)
 	if err != nil {
 		return o, err

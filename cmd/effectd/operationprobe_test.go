@@ -13,9 +13,9 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/probe"
 )
 
-// contractDir creates a temporary directory that is laid out like a data directory and contains one
-// operation file and one secret.
-func contractDir(t *testing.T, text, secret, value string) (dir, file string) {
+// createContractDir creates a temporary directory that is laid out like a data directory and
+// contains one operation file and one secret.
+func createContractDir(t *testing.T, text, secret, value string) (dir, file string) {
 	t.Helper()
 	dir = t.TempDir()
 	for _, name := range []string{"operations", "secrets"} {
@@ -23,13 +23,13 @@ func contractDir(t *testing.T, text, secret, value string) (dir, file string) {
 			t.Fatal(err)
 		}
 	}
-	writeFileIn(t, filepath.Join(dir, "secrets"), secret, value)
-	return dir, writeFileIn(t, filepath.Join(dir, "operations"), "operation.yaml", text)
+	writeFileInDir(t, filepath.Join(dir, "secrets"), secret, value)
+	return dir, writeFileInDir(t, filepath.Join(dir, "operations"), "operation.yaml", text)
 }
 
 func TestOperationRender(t *testing.T) {
 	t.Parallel()
-	_, file := contractDir(t, contractText(t, "stripe-refund"), "STRIPE_KEY", "sk_test_real")
+	_, file := createContractDir(t, contractText(t, "stripe-refund"), "STRIPE_KEY", "sk_test_real")
 	args := []string{"operation", "render", file, "--payload", `{"payment":"01JZ8M6B7C8D9E0F1G2H3J4K5M","amount":5}`}
 	r := effectd(t, args...).want(t, 0)
 	if !containsInOrder(r.out, "POST https://api.stripe.com/v1/refunds\n", "Bearer [secret STRIPE_KEY]\n", "\n\namount=5&", "payment_intent=PROVIDER_REF") ||
@@ -53,7 +53,7 @@ func TestOperationProbe(t *testing.T) {
 	keepsKeys := httptest.NewServer(&idempotentService{responses: map[string]storedResponse{}})
 	defer keepsKeys.Close()
 	probeOf := func(url string, flags ...string) cmdResult {
-		_, file := contractDir(t, strings.ReplaceAll(contractText(t, "email"), "https://mail.example", url), "MAIL_KEY", "secret")
+		_, file := createContractDir(t, strings.ReplaceAll(contractText(t, "email"), "https://mail.example", url), "MAIL_KEY", "secret")
 		const payload = `{"to":"erin@example.com","subject":"Hello","text":%q}`
 		return effectd(t, append([]string{"operation", "probe", file, "--payload", fmt.Sprintf(payload, "one"), "--other-payload", fmt.Sprintf(payload, "two")}, flags...)...)
 	}
@@ -75,11 +75,11 @@ func TestOperationProbe(t *testing.T) {
 	probeOf(unauthorized.URL, "--yes").want(t, 0).wantStderr(t, "no guarantee could be tested")
 }
 
-func TestOperationProbeNeedsReferences(t *testing.T) {
+func TestOperationProbeRequiresReferencesFlag(t *testing.T) {
 	t.Parallel()
 	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a request was sent") }))
 	defer service.Close()
-	_, file := contractDir(t, strings.ReplaceAll(contractText(t, "stripe-refund"), "https://api.stripe.com", service.URL), "STRIPE_KEY", "sk_test_1")
+	_, file := createContractDir(t, strings.ReplaceAll(contractText(t, "stripe-refund"), "https://api.stripe.com", service.URL), "STRIPE_KEY", "sk_test_1")
 	args := []string{"operation", "probe", file, "--yes", "--payload", `{"payment":"01JZ8M6B7C8D9E0F1G2H3J4K5M","amount":5}`}
 	const remedy = `--references '{"payment": {"provider_ref": "…"}}'`
 	effectd(t, args...).want(t, 1).wantStderr(t, "cannot look them up", remedy)
@@ -89,7 +89,7 @@ func TestOperationProbeNeedsReferences(t *testing.T) {
 func TestOperationCheckReadsCertificates(t *testing.T) {
 	t.Parallel()
 	text := contractText(t, "kubernetes-delete")
-	dir, file := contractDir(t, text, "KUBE_CA", "not a certificate")
+	dir, file := createContractDir(t, text, "KUBE_CA", "not a certificate")
 	line := strings.Count(text[:strings.Index(text, "\n  tls: ")], "\n") + 2
 	effectd(t, "operation", "check", file).want(t, 1).wantStdout(t, fmt.Sprintf("%s:%d:", file, line), "adapter.tls.ca", "KUBE_CA")
 	effectd(t, "operation", "check", "contracts/kubernetes-delete.yaml", "--data", dir).want(t, 1).wantStdout(t, "adapter.tls.ca")

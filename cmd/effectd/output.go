@@ -31,42 +31,42 @@ func (e *env) show(v any, table func(*page)) {
 		e.printJSON(v)
 		return
 	}
-	e.page(table)
+	e.printPage(table)
 }
 
-// page calls write to fill in a new page, and then prints the page to standard output with its
+// printPage calls write to fill in a new page, and then prints the page to standard output with its
 // columns aligned.
-func (e *env) page(write func(*page)) {
+func (e *env) printPage(write func(*page)) {
 	p := newPage(e.out)
-	p.addFlags = e.withFlags
+	p.addFlags = e.addInheritedFlags
 	write(p)
 	p.flush()
 }
 
-// printf prints a formatted line to standard output. It ignores write errors, because the [sink]
-// that wraps standard output records them.
+// printf prints a formatted line to standard output. It ignores write errors, because the
+// [errorRecordingWriter] that wraps standard output records them.
 func (e *env) printf(format string, args ...any) { _, _ = fmt.Fprintf(e.out, format+"\n", args...) }
 
 // note prints a human-readable message to standard error (invariant M3). If the message suggests an
 // effectd command, note adds the current command's connection flags to the suggestion.
 func (e *env) note(format string, args ...any) {
-	_, _ = io.WriteString(e.err, e.withFlags(fmt.Sprintf(format, args...))+"\n")
+	_, _ = io.WriteString(e.err, e.addInheritedFlags(fmt.Sprintf(format, args...))+"\n")
 }
 
-// A sink wraps standard output and records the first write error, so that the exit code can report
-// the failure.
-type sink struct {
+// A errorRecordingWriter wraps standard output and records the first write error, so that the exit
+// code can report the failure.
+type errorRecordingWriter struct {
 	w   io.Writer
 	err error
 }
 
 // isOutputBroken reports whether a write to standard output has failed.
 func (e *env) isOutputBroken() bool {
-	s, ok := e.out.(*sink)
+	s, ok := e.out.(*errorRecordingWriter)
 	return ok && s.err != nil
 }
 
-func (s *sink) Write(p []byte) (int, error) {
+func (s *errorRecordingWriter) Write(p []byte) (int, error) {
 	if s.err != nil {
 		return 0, s.err
 	}
@@ -81,7 +81,7 @@ type page struct {
 	out      io.Writer
 	width    int // 0 means unlimited
 	rows     [][]string
-	addFlags func(string) string // optional; see [env.withFlags]
+	addFlags func(string) string // optional; see [env.addInheritedFlags]
 }
 
 func newPage(w io.Writer) *page { return &page{out: w, width: terminalWidth(w)} }
@@ -108,9 +108,9 @@ func (p *page) line(text string) {
 	_, _ = io.WriteString(p.out, sanitize(text)+"\n")
 }
 
-// hint returns text with the current command's connection flags added to every effectd command that
-// the text suggests.
-func (p *page) hint(text string) string {
+// addConnectionFlags returns text with the current command's connection flags added to every
+// effectd command that the text suggests.
+func (p *page) addConnectionFlags(text string) string {
 	if p.addFlags == nil {
 		return text
 	}

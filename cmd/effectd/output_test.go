@@ -14,7 +14,7 @@ type cmdResult struct {
 	out, err string
 }
 
-var ledgerFlags = regexp.MustCompile(` --(?:data|config|as|nats|nkey|tls-ca) [^ ;,\n]+`)
+var connectionFlagsPattern = regexp.MustCompile(` --(?:data|config|as|nats|nkey|tls-ca) [^ ;,\n]+`)
 
 // want checks the exit code.
 func (r cmdResult) want(t *testing.T, code int) cmdResult {
@@ -30,7 +30,7 @@ func (r cmdResult) want(t *testing.T, code int) cmdResult {
 func (r cmdResult) wantStderr(t *testing.T, words ...string) cmdResult {
 	t.Helper()
 	for _, w := range words {
-		if !strings.Contains(r.err, w) && !strings.Contains(ledgerFlags.ReplaceAllString(r.err, ""), w) {
+		if !strings.Contains(r.err, w) && !strings.Contains(connectionFlagsPattern.ReplaceAllString(r.err, ""), w) {
 			t.Errorf("stderr lacks %q: %s", w, r.err)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 
 // userInviteCmd creates an invitation link with which a user can register a passkey.
 type userInviteCmd struct {
-	data
+	dataDirFlag
 	Name   string `arg:"" help:"Name of an approver or operator."`
 	Tenant string `default:"main" placeholder:"NAME" help:"Tenant that the user belongs to (default: ${default})."`
 }
@@ -88,7 +88,7 @@ func lookupUser(h *home.Home, tenant events.Tenant, name events.Principal) (even
 
 // userRemovePasskeyCmd removes a passkey, for example after a phone was lost.
 type userRemovePasskeyCmd struct {
-	data
+	dataDirFlag
 	Name   string `arg:"" help:"Name of the user."`
 	ID     string `arg:"" optional:"" help:"Passkey ID, or a unique prefix of it. Omit it to list the user's passkeys."`
 	Tenant string `default:"main" placeholder:"NAME" help:"Tenant that the user belongs to (default: ${default})."`
@@ -143,7 +143,7 @@ func listPasskeys(e *env, who events.Actor, has []events.Passkey) error {
 		e.note("%s does not have any passkeys.", who)
 		return nil
 	}
-	e.page(func(p *page) {
+	e.printPage(func(p *page) {
 		p.row("PASSKEY", "ADDED", "ORIGIN", "INVITED BY")
 		for _, k := range has {
 			p.row(k.ID, formatTime(k.AddedAt, e.now()), k.Origin, cmp.Or(k.InvitedBy, "-"))

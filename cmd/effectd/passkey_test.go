@@ -14,7 +14,7 @@ import (
 // passkey.
 func TestPasskeyInviteAndRemoval(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	effectd(t, "user", "invite", "approver", "--data", dir).want(t, 4).wantStderr(t, "effectd serve")
 	serve(t, dir, "--console", "127.0.0.1:0")
 	effectd(t, "user", "invite", "nobody", "--data", dir).want(t, 1).wantStderr(t, "user list")
@@ -28,7 +28,7 @@ func TestPasskeyInviteAndRemoval(t *testing.T) {
 	if !ok || made.User != "main/approver" {
 		t.Fatalf("%+v", made)
 	}
-	phone := registerPhone(t, made.URL)
+	phone := registerPasskeyOnPhone(t, made.URL)
 	if r := effectd(t, "user", "remove-passkey", "approver", "--data", dir).want(t, 0); !strings.Contains(r.out, phone.ID) || !strings.Contains(r.out, at) {
 		t.Errorf("the list of passkeys: %s", r.out)
 	}
@@ -38,8 +38,8 @@ func TestPasskeyInviteAndRemoval(t *testing.T) {
 	effectd(t, "verify", "--data", dir).want(t, 0)
 }
 
-// registerPhone opens an invitation and registers a passkey, as a browser does.
-func registerPhone(t *testing.T, invitation string) *rehearsal.Device {
+// registerPasskeyOnPhone opens an invitation and registers a passkey, as a browser does.
+func registerPasskeyOnPhone(t *testing.T, invitation string) *rehearsal.Device {
 	t.Helper()
 	at, secret, _ := strings.Cut(invitation, "/invitations/")
 	phone := rehearsal.NewDevice("phone", at)

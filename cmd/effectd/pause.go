@@ -39,10 +39,10 @@ func (sel *pauseSelector) scope() (s wire.PauseScope, err error) {
 // A pauseFunc sends a pause or resume request.
 type pauseFunc func(*client.Client, context.Context, wire.PauseRequest) (wire.PauseReply, error)
 
-// change sends a pause or resume request, and then prints the pauses that are still in effect. The
-// result is labeled with the `done` string, or with the `unchanged` string if the request did not
-// change anything.
-func (sel *pauseSelector) change(e *env, t *target, send pauseFunc, reason, done, unchanged string) error {
+// sendPauseRequest sends a pause or resume request, and then prints the pauses that are still in
+// effect. The result is labeled with the `done` string, or with the `unchanged` string if the
+// request did not change anything.
+func (sel *pauseSelector) sendPauseRequest(e *env, t *target, send pauseFunc, reason, done, unchanged string) error {
 	scope, err := sel.scope()
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ type pauseCmd struct {
 
 // Run implements the command.
 func (c *pauseCmd) Run(e *env) error {
-	return c.change(e, &c.target, (*client.Client).Pause, c.Reason, "paused", "already paused")
+	return c.sendPauseRequest(e, &c.target, (*client.Client).Pause, c.Reason, "paused", "already paused")
 }
 
 // resumeCmd lifts the pause that was created with the same selector flags.
@@ -92,5 +92,5 @@ type resumeCmd struct {
 
 // Run implements the command.
 func (c *resumeCmd) Run(e *env) error {
-	return c.change(e, &c.target, (*client.Client).Resume, c.Reason, "resumed", "no pause to lift")
+	return c.sendPauseRequest(e, &c.target, (*client.Client).Resume, c.Reason, "resumed", "no pause to lift")
 }

@@ -23,7 +23,7 @@ type payloadShredCmd struct {
 // Run implements the command.
 func (c *payloadShredCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		id, err := c.id(ctx, l)
+		id, err := c.resolveID(ctx, l)
 		if err != nil {
 			return err
 		}

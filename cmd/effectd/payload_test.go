@@ -14,7 +14,7 @@ import (
 // counts the record.
 func TestPayloadShred(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	file := filepath.Join(dir, "operations", "charge.yaml")
 	text, err := os.ReadFile(file)
@@ -45,7 +45,7 @@ func TestPayloadShred(t *testing.T) {
 	if r := do("verify").want(t, 0); !strings.Contains(r.out, "1 payload is protected") || !strings.Contains(r.out, "Every rule holds") {
 		t.Error(r.out)
 	}
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 }

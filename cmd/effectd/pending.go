@@ -19,7 +19,7 @@ import (
 // pendingCmd lists the effects that are waiting for approval, newest first.
 type pendingCmd struct {
 	target
-	paging
+	pagingFlags
 	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read a state that is at least as recent as this log position."`
 }
 
@@ -27,7 +27,7 @@ type pendingCmd struct {
 func (c *pendingCmd) Run(e *env) error {
 	r := wire.PendingRequest{Limit: c.Limit, MinPosition: c.MinPosition}
 	return c.call(e, events.RoleApprover, func(ctx context.Context, l *client.Client) error {
-		return c.eachPage(e, func(cursor string) (string, error) {
+		return c.forEachPage(e, func(cursor string) (string, error) {
 			r.Cursor = cursor
 			list, err := l.Pending(ctx, r)
 			if err == nil {
@@ -52,7 +52,7 @@ func printPending(p *page, items []wire.Pending, now time.Time) {
 	for i := range items {
 		x := &items[i]
 		p.row(string(x.EffectID), truncate(display.Request(x)), truncate(describePreview(x.Preview, x.Previewed)), truncate(pendingReason(x)), describeBudget(x.Budget),
-			duration(max(0, x.ExpiresAt.Time().Sub(now))))
+			formatDuration(max(0, x.ExpiresAt.Time().Sub(now))))
 	}
 }
 

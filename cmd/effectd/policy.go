@@ -50,10 +50,10 @@ func (c *policyShowCmd) Run(e *env) error {
 		return err
 	}
 	e.show(found, func(p *page) {
-		p.field("revision", number(found.Revision))
+		p.field("revision", formatNumber(found.Revision))
 		p.field("sha256", string(found.PolicySHA256))
 		p.field("position", found.Position.String())
-		p.field("since", clockTime(found.Time))
+		p.field("since", formatClockTime(found.Time))
 		p.line("")
 		for line := range strings.Lines(found.Policy) {
 			p.line(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))
@@ -67,7 +67,7 @@ const reverseBatchSize = 256
 
 // latestPolicy returns the newest policy in the log.
 func latestPolicy(ctx context.Context, log eventlog.Log) (*loggedPolicy, error) {
-	found, err := findLatest(ctx, log, policyOf)
+	found, err := findLatest(ctx, log, extractPolicy)
 	if err == nil && found == nil {
 		err = errors.New("the log does not contain a policy")
 	}
@@ -101,7 +101,7 @@ func findLatest[T any](ctx context.Context, log eventlog.Log, extract func(*even
 	return found, err
 }
 
-func policyOf(s *events.Stored) (found *loggedPolicy) {
+func extractPolicy(s *events.Stored) (found *loggedPolicy) {
 	for i := range s.Events {
 		if d, ok := s.Events[i].Data.(events.PolicyChanged); ok {
 			found = &loggedPolicy{d, events.Position{Seq: s.Seq, Index: i}, s.Events[i].Time}
@@ -110,14 +110,14 @@ func policyOf(s *events.Stored) (found *loggedPolicy) {
 	return found
 }
 
-// policyFile holds the flags that locate the configuration directory and its policy.
-type policyFile struct {
-	data
+// policyFileFlags holds the flags that locate the configuration directory and its policy.
+type policyFileFlags struct {
+	dataDirFlag
 	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operations and the policy (default: the running node's configuration directory, or the data directory)."`
 }
 
-// home opens the data and configuration directories.
-func (pf *policyFile) home() (*home.Home, error) {
+// openHome opens the data and configuration directories.
+func (pf *policyFileFlags) openHome() (*home.Home, error) {
 	h, err := home.Open(pf.Data, pf.Config)
 	if err != nil || pf.Config != "" {
 		return h, err
@@ -129,7 +129,7 @@ func (pf *policyFile) home() (*home.Home, error) {
 }
 
 // read parses a policy and validates it against the operation files.
-func (pf *policyFile) read(e *env, h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) {
+func (pf *policyFileFlags) read(e *env, h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) {
 	contracts, err := datadir.Contracts(e.ctx, h)
 	if err != nil {
 		return nil, nil, err
@@ -143,13 +143,13 @@ func (pf *policyFile) read(e *env, h *home.Home, file string) (*policy.Policy, [
 
 // policyCheckCmd validates a policy with the same checks that a node applies.
 type policyCheckCmd struct {
-	policyFile
+	policyFileFlags
 	File string `arg:"" optional:"" type:"existingfile" help:"Policy file (default: policy.cedar in the configuration directory)."`
 }
 
 // Run implements the command.
 func (c *policyCheckCmd) Run(e *env) error {
-	h, err := c.home()
+	h, err := c.openHome()
 	if err != nil {
 		return err
 	}
@@ -173,9 +173,9 @@ func (c *policyCheckCmd) Run(e *env) error {
 		Warnings   []string `json:"warnings"`
 	}{file, p.Len(), len(contracts), warnings}, func(out *page) {
 		for _, w := range warnings {
-			out.line("warning: " + out.hint(w))
+			out.line("warning: " + out.addConnectionFlags(w))
 		}
-		out.line(file + ": " + count(p.Len(), "policy", "policies") + ", valid for " + count(len(contracts), "contract", "contracts"))
+		out.line(file + ": " + formatCount(p.Len(), "policy", "policies") + ", valid for " + formatCount(len(contracts), "contract", "contracts"))
 	})
 	return nil
 }
@@ -191,13 +191,13 @@ func policyWarnings(p *policy.Policy, contracts []*operation.Contract) policy.Fa
 
 // policyApplyCmd makes the running node reload its configuration files.
 type policyApplyCmd struct {
-	policyFile
+	policyFileFlags
 	Replace bool `help:"Apply the files even if they are based on an outdated revision, overwriting the newer revision in the log."`
 }
 
 // Run implements the command.
 func (c *policyApplyCmd) Run(e *env) error {
-	h, err := c.home()
+	h, err := c.openHome()
 	if err != nil {
 		return err
 	}
@@ -239,7 +239,7 @@ func (c *policyApplyCmd) Run(e *env) error {
 	for _, w := range warnings {
 		e.note("warning: %s", sanitize(w))
 	}
-	e.noteKeyWarnings(h.Dir(), contracts)
+	e.printBusinessKeyWarnings(h.Dir(), contracts)
 	e.show(struct {
 		PolicySHA256 events.Digest `json:"policy_sha256"`
 		Revision     int64         `json:"revision,omitzero"`
@@ -257,9 +257,9 @@ func (c *policyApplyCmd) Run(e *env) error {
 		case !known:
 			p.field("status", "the policy is valid, and takes effect the next time the node starts")
 		case node.PolicyRevision == before.PolicyRevision:
-			p.field("revision", number(node.PolicyRevision)+", unchanged")
+			p.field("revision", formatNumber(node.PolicyRevision)+", unchanged")
 		default:
-			p.field("revision", number(node.PolicyRevision)+", now applies to all unsent effects")
+			p.field("revision", formatNumber(node.PolicyRevision)+", now applies to all unsent effects")
 		}
 		p.field("also changed", strings.Join(node.AlsoChanged, ", "))
 		if known && len(node.Later) > 0 {

@@ -33,7 +33,7 @@ const policyExamples = `
 - {name: no settle, principal: producer, operation: charge, payload: {account: a, amount: 1}, action: settle, expect: deny}
 `
 
-func writeFileIn(t *testing.T, dir, name, text string) string {
+func writeFileInDir(t *testing.T, dir, name, text string) string {
 	t.Helper()
 	file := filepath.Join(dir, name)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -50,10 +50,10 @@ type appliedPolicy struct {
 }
 
 // A policy can be checked, applied to a running node, and then displayed. Applying an invalid
-// policy leaves the active policy unchanged (SPEC 11, 20).
-func TestPolicy(t *testing.T) {
+// policy leaves the active policy unchanged (specification sections 11, 20).
+func TestPolicyCheckApplyAndShow(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("policy", "check").want(t, 0)
@@ -65,7 +65,7 @@ func TestPolicy(t *testing.T) {
 	}
 
 	node := serve(t, dir)
-	writeFileIn(t, dir, "policy.cedar", largeChargePolicy)
+	writeFileInDir(t, dir, "policy.cedar", largeChargePolicy)
 	a := decodeJSON[appliedPolicy](t, do("policy", "apply", "--json").want(t, 0))
 	if a.Revision != 2 || !a.Changed || !a.Known || a.PolicySHA256 != events.DigestBytes([]byte(largeChargePolicy)) {
 		t.Errorf("applied: %+v", a)
@@ -81,17 +81,17 @@ func TestPolicy(t *testing.T) {
 	}
 
 	bad := strings.Replace(largeChargePolicy, "payload.amount", "payload.amuont", 1)
-	writeFileIn(t, dir, "policy.cedar", bad)
+	writeFileInDir(t, dir, "policy.cedar", bad)
 	for _, verb := range []string{"check", "apply"} {
 		do("policy", verb).want(t, 1).wantStderr(t, "policy.cedar:5: unknown attribute amuont of context.payload")
 	}
 	if p := decodeJSON[loggedPolicy](t, do("policy", "show", "--json").want(t, 0)); p.Revision != 2 {
 		t.Errorf("after a rejected policy, the revision is %d", p.Revision)
 	}
-	do("policy", "check", writeFileIn(t, t.TempDir(), "other.cedar", largeChargePolicy)).want(t, 0)
+	do("policy", "check", writeFileInDir(t, t.TempDir(), "other.cedar", largeChargePolicy)).want(t, 0)
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	do("submit", "-t", "shop", "-o", "charge", "--wait", "terminal", `{"account":"a","amount":100}`).want(t, 0)
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 	do("policy", "apply").want(t, 1).wantStderr(t, "policy.cedar:5")
@@ -101,10 +101,10 @@ func TestPolicy(t *testing.T) {
 // `policy test` reports the decision for each example, and which policies led to that decision.
 func TestPolicyExamples(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
-	file := writeFileIn(t, dir, "examples.yaml", policyExamples)
-	other := writeFileIn(t, dir, "new.cedar", largeChargePolicy)
+	file := writeFileInDir(t, dir, "examples.yaml", policyExamples)
+	other := writeFileInDir(t, dir, "new.cedar", largeChargePolicy)
 	run := func(code int, args ...string) (out []exampleResult) {
 		t.Helper()
 		r := effectd(t, append([]string{"policy", "test", "--json", "--data", dir}, args...)...).want(t, code)
@@ -122,7 +122,7 @@ func TestPolicyExamples(t *testing.T) {
 		t.Fatalf("%d results", len(all))
 	}
 	large := all[1]
-	if len(large.Asked) != 2 || len(large.Asked[0].DecidedBy) != 1 || large.Asked[0].DecidedBy[0] != (citation{ID: "large", Line: 3}) || large.Asked[1].DecidedBy[0] != (citation{ID: "producers", Line: 1}) {
+	if len(large.Asked) != 2 || len(large.Asked[0].DecidedBy) != 1 || large.Asked[0].DecidedBy[0] != (policyCitation{ID: "large", Line: 3}) || large.Asked[1].DecidedBy[0] != (policyCitation{ID: "producers", Line: 1}) {
 		t.Errorf("large: %+v", large)
 	}
 	if nobody := all[2]; len(nobody.Asked) != 2 || len(nobody.Asked[1].DecidedBy) != 0 || nobody.Got != "deny" {
@@ -146,19 +146,19 @@ func TestPolicyExamples(t *testing.T) {
 		`[{name: x, principal: producer, operation: charge, payload: {account: a, amount: 1}, action: charge, expect: deny}]`:        "action: must be one of commit",
 		`[{name: x, principal: producer, operation: charge, payload: {account: a, amount: 1}, action: settle, expect: acknowledge}]`: "expect: must be one of settle, allow, deny",
 	} {
-		if r := effectd(t, "policy", "test", "--data", dir, writeFileIn(t, dir, "bad.yaml", text)).want(t, 1); !strings.Contains(r.out, words) {
+		if r := effectd(t, "policy", "test", "--data", dir, writeFileInDir(t, dir, "bad.yaml", text)).want(t, 1); !strings.Contains(r.out, words) {
 			t.Errorf("%s: %s", text, r.out)
 		}
 	}
-	effectd(t, "policy", "test", "--data", dir, writeFileIn(t, dir, "bad.yaml", "- {name: x, expct: deny}")).want(t, 1).wantStderr(t, "bad.yaml:1")
-	effectd(t, "policy", "test", "--data", dir, writeFileIn(t, dir, "bad.yaml", "[]")).want(t, 1).wantStderr(t, "no examples")
+	effectd(t, "policy", "test", "--data", dir, writeFileInDir(t, dir, "bad.yaml", "- {name: x, expct: deny}")).want(t, 1).wantStderr(t, "bad.yaml:1")
+	effectd(t, "policy", "test", "--data", dir, writeFileInDir(t, dir, "bad.yaml", "[]")).want(t, 1).wantStderr(t, "no examples")
 }
 
 // A removed user is disconnected and cannot reconnect, but their effects remain. The last operator
-// cannot be removed (SPEC 12).
+// cannot be removed (specification section 12).
 func TestUserRemove(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	node := serve(t, dir)
 	var here nodefile.Info
@@ -169,7 +169,7 @@ func TestUserRemove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kept := writeFileIn(t, t.TempDir(), "second.nk", string(seed))
+	kept := writeFileInDir(t, t.TempDir(), "second.nk", string(seed))
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/second").want(t, 0)
 	done := decodeJSON[wire.Effect](t, do("submit", "--json", "--as", "second", "-t", "shop", "-o", "charge", "--wait", "terminal", `{"account":"a","amount":1}`).want(t, 0))
 	held := decodeJSON[wire.Effect](t, do("prepare", "--json", "--as", "second", "-t", "shop", "-o", "charge", `{"account":"a","amount":2}`).want(t, 0))
@@ -208,7 +208,7 @@ func TestUserRemove(t *testing.T) {
 	}
 	do("user", "remove", "second").want(t, 1).wantStderr(t, "unknown user", "user list")
 	do("user", "remove", "operator").want(t, 1).wantStderr(t, "main/operator is the last operator", "user add --role operator")
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 	if r := do("user", "remove", "executor").want(t, 0); !strings.Contains(r.out, "when the node next starts") {
@@ -221,7 +221,7 @@ func TestUserRemove(t *testing.T) {
 // settings that require a restart.
 func TestSettingsThatNeedRestart(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	node := serve(t, dir)
 	do := func(args ...string) cmdResult {
 		t.Helper()
@@ -232,10 +232,10 @@ func TestSettingsThatNeedRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	const waiting = "feed_age, checkpoint_every changed in "
-	writeFileIn(t, dir, "effectd.yaml", string(before)+"\nfeed_age: 48h\ncheckpoint_every: 20s\npermit_ttl: 60s\n")
+	writeFileInDir(t, dir, "effectd.yaml", string(before)+"\nfeed_age: 48h\ncheckpoint_every: 20s\npermit_ttl: 60s\n")
 	do("policy", "apply").wantStdout(t, waiting+filepath.Join(dir, "effectd.yaml"), "when the node restarts")
 	do("doctor").wantStdout(t, waiting)
-	node.signal(t, syscall.SIGTERM)
+	node.signalAndWait(t, syscall.SIGTERM)
 	serve(t, dir)
 	for _, r := range []cmdResult{do("policy", "apply"), do("doctor")} {
 		if strings.Contains(r.out, "feed_age") {

@@ -13,11 +13,11 @@ import (
 )
 
 // policyFetchCmd updates the configuration files with the policy and users recorded in the log.
-type policyFetchCmd struct{ policyFile }
+type policyFetchCmd struct{ policyFileFlags }
 
 // Run implements the command.
 func (c *policyFetchCmd) Run(e *env) error {
-	h, err := c.home()
+	h, err := c.openHome()
 	if err != nil {
 		return err
 	}
@@ -33,14 +33,14 @@ func (c *policyFetchCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	access, err := findLatest(e.ctx, log, accessChangeOf)
+	access, err := findLatest(e.ctx, log, extractAccessChange)
 	if err != nil {
 		return err
 	}
 	if access == nil {
 		return errors.New("the log does not contain a user list")
 	}
-	changed, err := writeFetched(h, policy, access)
+	changed, err := writeFetchedConfig(h, policy, access)
 	if err != nil {
 		return err
 	}
@@ -49,14 +49,14 @@ func (c *policyFetchCmd) Run(e *env) error {
 		UsersRevision  int64    `json:"users_revision"`
 		Changed        []string `json:"changed"`
 	}{policy.Revision, access.Revision, changed}, func(p *page) {
-		p.field("policy", "revision "+number(policy.Revision))
-		p.field("users", "revision "+number(access.Revision))
+		p.field("policy", "revision "+formatNumber(policy.Revision))
+		p.field("users", "revision "+formatNumber(access.Revision))
 		p.field("changed", cmp.Or(strings.Join(changed, ", "), "nothing; the files already match the log"))
 	})
 	return nil
 }
 
-func accessChangeOf(s *events.Stored) (found *events.AccessChanged) {
+func extractAccessChange(s *events.Stored) (found *events.AccessChanged) {
 	for i := range s.Events {
 		if d, ok := s.Events[i].Data.(events.AccessChanged); ok {
 			found = &d
@@ -65,9 +65,9 @@ func accessChangeOf(s *events.Stored) (found *events.AccessChanged) {
 	return found
 }
 
-// writeFetched overwrites any configuration files whose contents differ from the versions in the
-// log. It also records which revision each file is based on.
-func writeFetched(h *home.Home, policy *loggedPolicy, access *events.AccessChanged) (changed []string, err error) {
+// writeFetchedConfig overwrites any configuration files whose contents differ from the versions in
+// the log. It also records which revision each file is based on.
+func writeFetchedConfig(h *home.Home, policy *loggedPolicy, access *events.AccessChanged) (changed []string, err error) {
 	changed = []string{}
 	users, err := h.Users()
 	if err != nil || events.DigestOf(users) != events.DigestOf(access.Users) {

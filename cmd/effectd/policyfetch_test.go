@@ -24,7 +24,7 @@ func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 	first := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	first("init", "--nats", "nats://127.0.0.1:1").want(t, 1)
 	server, url := startNATS(t, first("nats-config", "--store", t.TempDir()).want(t, 0).out)
-	writeFileIn(t, dir, "effectd.yaml", singleReplica)
+	writeFileInDir(t, dir, "effectd.yaml", singleReplicaConfig)
 	first("init", "--nats", url).want(t, 0)
 	setUpChargeService(t, dir)
 	key := filepath.Join(dir, "keys", "ledger.nk")
@@ -39,9 +39,9 @@ func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
-	writeFileIn(t, other, "effectd.yaml", singleReplica)
+	writeFileInDir(t, other, "effectd.yaml", singleReplicaConfig)
 	standby := serve(t, other, "--nats", url, "--nkey", key)
-	writeFileIn(t, other, "policy.cedar", "@id(\"none\")\nforbid (principal, action, resource);\n")
+	writeFileInDir(t, other, "policy.cedar", "@id(\"none\")\nforbid (principal, action, resource);\n")
 	if a := decodeJSON[appliedPolicy](t, second("policy", "apply", "--json").want(t, 0)); a.Revision != 2 || !a.Changed {
 		t.Errorf("applied by a standby: %+v", a)
 	}
@@ -52,7 +52,7 @@ func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 	if r := first("doctor"); !strings.Contains(r.out, "→ update the files from the log: effectd policy fetch") {
 		t.Error(r.out)
 	}
-	writeFileIn(t, dir, "policy.cedar", "permit (principal, action, resource); // mine\n")
+	writeFileInDir(t, dir, "policy.cedar", "permit (principal, action, resource); // mine\n")
 	first("policy", "apply").want(t, 1).wantStderr(t, "+ permit (principal, action, resource); // mine\n", "- forbid (principal, action, resource);\n", "effectd policy fetch")
 	first("policy", "fetch").want(t, 0)
 	if text, err := os.ReadFile(filepath.Join(dir, "policy.cedar")); err != nil || !strings.Contains(string(text), `@id("none")`) {
@@ -68,7 +68,7 @@ func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, "keys", "approver.nk")); err != nil {
 		t.Error("the key was deleted although the user was not removed")
 	}
-	if code := leader.signal(t, syscall.SIGTERM); code != 0 {
+	if code := leader.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatal(leader.errs)
 	}
 	awaitLeader(t, "--data", other)
@@ -80,16 +80,16 @@ func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 		}
 	}
 	denied()
-	writeFileIn(t, other, "policy.cedar", policy.Default)
+	writeFileInDir(t, other, "policy.cedar", policy.Default)
 	second("policy", "apply").want(t, 0)
 	leader = serve(t, dir, "--nats", url, "--nkey", key)
 	first("policy", "apply").want(t, 1)
 	first("policy", "apply", "--replace").want(t, 0)
 	denied()
 	for _, node := range []*backgroundCmd{leader, standby} {
-		if code := node.signal(t, syscall.SIGTERM); code != 0 {
+		if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 			t.Error(node.errs)
 		}
 	}
-	server.signal(t, syscall.SIGTERM)
+	server.signalAndWait(t, syscall.SIGTERM)
 }

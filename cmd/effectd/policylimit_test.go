@@ -31,13 +31,13 @@ forbid (principal, action == Action::"commit", resource) when { context.payload.
 // A `forbid` rule that tests a payload field cannot be bypassed by sending a fractional amount,
 // omitting the field, or using a different Unicode normalization form. The test also checks that
 // the rule does not apply to operations that lack the field, and that no characters are hidden from
-// approvers (SPEC 11).
+// approvers (specification section 11).
 func TestPolicyLimitCannotBeBypassed(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
-	writeFileIn(t, dir, "operations/pay.yaml", payContract)
-	writeFileIn(t, dir, "operations/note.yaml", plainNoteContract)
-	writeFileIn(t, dir, "policy.cedar", payPolicy)
+	dir := newLedgerDir(t)
+	writeFileInDir(t, dir, "operations/pay.yaml", payContract)
+	writeFileInDir(t, dir, "operations/note.yaml", plainNoteContract)
+	writeFileInDir(t, dir, "policy.cedar", payPolicy)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	if r := do("policy", "check").want(t, 0); !strings.Contains(r.out, "memo cannot be evaluated for pay when memo is absent") {
 		t.Error(r.out)

@@ -10,7 +10,7 @@ import (
 
 // policyTestCmd evaluates a policy on example requests.
 type policyTestCmd struct {
-	policyFile
+	policyFileFlags
 	Policy string `placeholder:"FILE" type:"existingfile" help:"Policy file (default: policy.cedar in the configuration directory)."`
 	File   string `arg:"" type:"existingfile" help:"YAML file with a list of examples. The fields of an example are name, principal, role, operation, payload, action and expect."`
 }
@@ -28,15 +28,15 @@ type exampleResult struct {
 // An actionDecision records whether one action is allowed, and which policies led to that decision.
 // DecidedBy is empty if the action is denied because no policy permits it.
 type actionDecision struct {
-	Action    string     `json:"action"`
-	Allow     bool       `json:"allow"`
-	DecidedBy []citation `json:"decided_by"`
+	Action    string           `json:"action"`
+	Allow     bool             `json:"allow"`
+	DecidedBy []policyCitation `json:"decided_by"`
 	// Errors lists the policies that could not be evaluated. A `permit` policy that fails to
 	// evaluate is ignored, whereas a `forbid` policy that fails is treated as if it had matched.
-	Errors []citation `json:"errors,omitzero"`
+	Errors []policyCitation `json:"errors,omitzero"`
 }
 
-type citation struct {
+type policyCitation struct {
 	ID   string `json:"id"`
 	Line int    `json:"line"`
 	Says string `json:"says,omitzero"` // the evaluation error
@@ -44,7 +44,7 @@ type citation struct {
 
 // Run implements the command. The exit code is 1 if any decision is unexpected.
 func (c *policyTestCmd) Run(e *env) error {
-	h, err := c.home()
+	h, err := c.openHome()
 	if err != nil {
 		return err
 	}
@@ -87,11 +87,11 @@ func (e *env) printResults(all []exampleResult) error {
 			e.printJSON(a)
 			continue
 		}
-		out.row(map[bool]string{true: "✓", false: "✗"}[a.OK], a.Name, a.summary(), a.reasons())
+		out.row(map[bool]string{true: "✓", false: "✗"}[a.OK], a.Name, a.summary(), a.formatReasons())
 	}
 	out.flush()
 	if !e.json {
-		e.printf("%d of %s passed", len(all)-wrong, count(len(all), "example", "examples"))
+		e.printf("%d of %s passed", len(all)-wrong, formatCount(len(all), "example", "examples"))
 	}
 	if wrong > 0 {
 		return exitRefused
@@ -109,9 +109,9 @@ func (r *exampleResult) summary() string {
 	return r.Got + ", expected " + r.Expect
 }
 
-// reasons describes which policies decided each action, for example "commit: forbidden by
+// formatReasons describes which policies decided each action, for example "commit: forbidden by
 // no-charges (line 3)".
-func (r *exampleResult) reasons() string {
+func (r *exampleResult) formatReasons() string {
 	var out []string
 	for _, s := range r.Asked {
 		by := "no policy permits it"
@@ -126,7 +126,7 @@ func (r *exampleResult) reasons() string {
 	return strings.Join(out, "; ")
 }
 
-func formatCitations(cs []citation) string {
+func formatCitations(cs []policyCitation) string {
 	out := make([]string, len(cs))
 	for i, c := range cs {
 		out[i] = fmt.Sprintf("%s (line %d)", c.ID, c.Line)

@@ -45,7 +45,7 @@ type evaluator struct {
 // evaluate returns the policy's decision for one example.
 func (ev *evaluator) evaluate(q example) exampleResult {
 	a := exampleResult{Name: q.Name, Expect: q.Expect, Asked: []actionDecision{}}
-	request, err := ev.request(q)
+	request, err := ev.buildRequest(q)
 	if bad := q.check(); bad != nil {
 		err = bad
 	}
@@ -59,7 +59,7 @@ func (ev *evaluator) evaluate(q example) exampleResult {
 	}
 	a.Got = expectDeny
 	for _, s := range steps {
-		a.Asked = append(a.Asked, actionDecision{s.Action, s.Allow, ev.cite(s.Determining), ev.citeErrors(s.Failed)})
+		a.Asked = append(a.Asked, actionDecision{s.Action, s.Allow, ev.citePolicies(s.Determining), ev.citeErrors(s.Failed)})
 		if s.Allow {
 			a.Got = s.Action
 		}
@@ -71,18 +71,18 @@ func (ev *evaluator) evaluate(q example) exampleResult {
 	return a
 }
 
-func (ev *evaluator) cite(ids []string) []citation {
-	out := make([]citation, len(ids))
+func (ev *evaluator) citePolicies(ids []string) []policyCitation {
+	out := make([]policyCitation, len(ids))
 	for i, id := range ids {
-		out[i] = citation{ID: id, Line: ev.policy.Line(id)}
+		out[i] = policyCitation{ID: id, Line: ev.policy.Line(id)}
 	}
 	return out
 }
 
-func (ev *evaluator) citeErrors(errors []events.PolicyError) []citation {
-	out := make([]citation, len(errors))
+func (ev *evaluator) citeErrors(errors []events.PolicyError) []policyCitation {
+	out := make([]policyCitation, len(errors))
 	for i, e := range errors {
-		out[i] = citation{e.Policy, ev.policy.Line(e.Policy), e.Says}
+		out[i] = policyCitation{e.Policy, ev.policy.Line(e.Policy), e.Says}
 	}
 	return out
 }
@@ -102,8 +102,8 @@ func (ex *example) check() error {
 	return nil
 }
 
-// request builds the policy request that the ledger would evaluate for the example.
-func (ev *evaluator) request(q example) (r policy.Request, err error) {
+// buildRequest builds the policy request that the ledger would evaluate for the example.
+func (ev *evaluator) buildRequest(q example) (r policy.Request, err error) {
 	tenant, name, ok := strings.Cut(q.Principal, "/")
 	if !ok {
 		tenant, name = string(home.DefaultTenant), q.Principal
@@ -120,19 +120,19 @@ func (ev *evaluator) request(q example) (r policy.Request, err error) {
 		}
 		r.Role = ev.users[i].Role
 	}
-	c := ev.contract(q)
+	c := ev.findContract(q)
 	if c == nil {
 		return r, fmt.Errorf("operation: no contract has this name and version")
 	}
-	r.Context, err = policyContext(c, q)
+	r.Context, err = buildPolicyContext(c, q)
 	known := operation.VersionsOf(ev.contracts, c.Name)
 	r.Context.Lacks, r.Context.Free = known.Lack, known.Free
 	return r, err
 }
 
-// contract returns the contract for the example's operation and version. If the example does not
-// specify a version, contract returns the newest one.
-func (ev *evaluator) contract(q example) (found *operation.Contract) {
+// findContract returns the contract for the example's operation and version. If the example does
+// not specify a version, contract returns the newest one.
+func (ev *evaluator) findContract(q example) (found *operation.Contract) {
 	for _, c := range ev.contracts {
 		if string(c.Name) == q.Operation && (q.Version == 0 || q.Version == c.Version) && (found == nil || c.Version > found.Version) {
 			found = c
@@ -141,8 +141,8 @@ func (ev *evaluator) contract(q example) (found *operation.Contract) {
 	return found
 }
 
-// policyContext derives the policy context from the contract and the example's payload.
-func policyContext(c *operation.Contract, q example) (policy.Context, error) {
+// buildPolicyContext derives the policy context from the contract and the example's payload.
+func buildPolicyContext(c *operation.Contract, q example) (policy.Context, error) {
 	out := policy.Context{Task: events.TaskID(q.Task), Subject: q.Subject, Version: c.Version, Supports: c.Guarantees(), Auth: events.Auth{Source: "nkey", Strength: "signature"}}
 	if q.Payload == nil {
 		q.Payload = map[string]any{}

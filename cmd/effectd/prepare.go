@@ -12,7 +12,7 @@ type prepareCmd struct{ effectFlags }
 
 // Run implements the command.
 func (c *prepareCmd) Run(e *env) error {
-	r, err := c.request(e)
+	r, err := c.buildRequest(e)
 	if err != nil {
 		return err
 	}

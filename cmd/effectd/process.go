@@ -72,8 +72,8 @@ func (osProcess) notify(state string) error {
 	return err
 }
 
-// path resolves a relative path against the command's working directory.
-func (e *env) path(name string) string {
+// resolvePath resolves a relative path against the command's working directory.
+func (e *env) resolvePath(name string) string {
 	if e.dir == "" || filepath.IsAbs(name) {
 		return name
 	}
@@ -113,7 +113,7 @@ func (e *env) pathMapper(next kong.Mapper) kong.MapperFunc {
 		isSpecial := name == "" || name == "-" || strings.HasPrefix(name, "~/")
 		if target.Kind() == reflect.String && token.IsValue() && !isSpecial {
 			ctx.Scan.Pop()
-			ctx.Scan.PushTyped(e.path(name), kong.FlagValueToken)
+			ctx.Scan.PushTyped(e.resolvePath(name), kong.FlagValueToken)
 		}
 		return next.Decode(ctx, target)
 	}

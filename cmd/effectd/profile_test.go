@@ -31,7 +31,7 @@ func TestInitProfiles(t *testing.T) {
 
 // `policy apply` reports changes to the limits and users exactly once, even if the policy is
 // unchanged.
-func TestApplyReportsOtherChanges(t *testing.T) {
+func TestPolicyApplyReportsLimitAndUserChanges(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	do := func(args ...string) cmdResult {
@@ -48,7 +48,7 @@ func TestApplyReportsOtherChanges(t *testing.T) {
 	node := serve(t, dir)
 	says("profile +local", "ledger", "status")
 
-	writeFileIn(t, dir, "effectd.yaml", "limits: {profile: service}\n")
+	writeFileInDir(t, dir, "effectd.yaml", "limits: {profile: service}\n")
 	says("also changed +limits", "policy", "apply")
 
 	h, err := home.Open(dir, "")

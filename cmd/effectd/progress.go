@@ -19,8 +19,8 @@ type progress struct {
 
 func newProgress(out io.Writer) *progress { return &progress{out: out, bars: map[string]*mpb.Bar{}} }
 
-// step updates the bar with the given label.
-func (p *progress) step(label string, done, total uint64) {
+// updateBar updates the bar with the given label.
+func (p *progress) updateBar(label string, done, total uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.all == nil {

@@ -26,8 +26,8 @@ import (
 // fields.
 func TestDocumentedRawRequest(t *testing.T) {
 	t.Parallel()
-	_, section, _ := strings.Cut(docPage(t, "protocol.md"), "## Writing a client")
-	blocks := codeBlocks(section, "text")
+	_, section, _ := strings.Cut(readDocPage(t, "protocol.md"), "## Writing a client")
+	blocks := extractCodeBlocks(section, "text")
 	if len(blocks) != 2 {
 		t.Fatalf("%d blocks", len(blocks))
 	}
@@ -49,7 +49,7 @@ func TestDocumentedRawRequest(t *testing.T) {
 	if err := json.Unmarshal(reply, &done); err != nil || subject != "_INBOX.main.producer.c1.1" || done.State != wire.StateSettled || done.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%v: %s %s", err, subject, reply)
 	}
-	if diff := cmp.Diff(jsonFieldNames(t, []byte(codeBlocks(section, "json")[0])), jsonFieldNames(t, reply)); diff != "" {
+	if diff := cmp.Diff(jsonFieldNames(t, []byte(extractCodeBlocks(section, "json")[0])), jsonFieldNames(t, reply)); diff != "" {
 		t.Errorf("members of the reply (-page +node):\n%s", diff)
 	}
 
@@ -111,7 +111,7 @@ func dialRaw(t *testing.T, node *backgroundCmd, seedFile string) *rawConn {
 	}
 	s := &rawConn{t, conn, bufio.NewReader(conn)}
 	var info struct{ Nonce string }
-	if err := json.Unmarshal([]byte(strings.TrimPrefix(s.line(), "INFO ")), &info, json.MatchCaseInsensitiveNames(true)); err != nil {
+	if err := json.Unmarshal([]byte(strings.TrimPrefix(s.readLine(), "INFO ")), &info, json.MatchCaseInsensitiveNames(true)); err != nil {
 		t.Fatal(err)
 	}
 	seed, err := os.ReadFile(seedFile)
@@ -142,7 +142,7 @@ func (c *rawConn) send(lines string) {
 	}
 }
 
-func (c *rawConn) line() string {
+func (c *rawConn) readLine() string {
 	c.t.Helper()
 	text, err := c.in.ReadString('\n')
 	if err != nil {
@@ -156,7 +156,7 @@ func (c *rawConn) line() string {
 func (c *rawConn) receive() (about string, body []byte) {
 	c.t.Helper()
 	for {
-		text := c.line()
+		text := c.readLine()
 		var subject string
 		var headers, all int
 		switch {

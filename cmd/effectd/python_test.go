@@ -15,11 +15,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const pythonClient = "../../events/client/python"
+const pythonClientDir = "../../events/client/python"
 
-// python returns the path of the Python interpreter in the named virtual environment, which is
-// installed by `.ci/tools`.
-func python(t *testing.T, environment string) string {
+// findPythonInterpreter returns the path of the Python interpreter in the named virtual
+// environment, which is installed by `.ci/tools`.
+func findPythonInterpreter(t *testing.T, environment string) string {
 	t.Helper()
 	path, err := filepath.Abs(filepath.Join("../../bin/python", environment, "bin/python"))
 	if err != nil {
@@ -35,7 +35,7 @@ func runPython(t *testing.T, interpreter, dir string, args ...string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, interpreter, args...)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), "PYTHONPATH=", "EFFECTD_TEST_BINARY="+binary(t))
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "PYTHONPATH=", "EFFECTD_TEST_BINARY="+effectdBinaryPath(t))
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("python %s: %v\n%s", strings.Join(args, " "), err, out)
@@ -50,7 +50,7 @@ var pytestPassedPattern = regexp.MustCompile(`(?m)^\d+ passed(, \d+ warnings?)? 
 // nodes.
 func runPytest(t *testing.T, environment, path string) {
 	t.Helper()
-	out := runPython(t, python(t, environment), pythonClient,
+	out := runPython(t, findPythonInterpreter(t, environment), pythonClientDir,
 		"-m", "pytest", "-q", "--tb=short", "-p", "no:cacheprovider", "--basetemp", t.TempDir(), path)
 	if !pytestPassedPattern.MatchString(out) {
 		t.Errorf("not all tests were run:\n%s", out)
@@ -62,8 +62,8 @@ func runPytest(t *testing.T, environment, path string) {
 // installed.
 func installPythonClient(t *testing.T, dir string) {
 	t.Helper()
-	tools, dist := python(t, "client"), t.TempDir()
-	runPython(t, tools, pythonClient, "-m", "hatchling", "build", "-t", "wheel", "-d", dist)
+	tools, dist := findPythonInterpreter(t, "client"), t.TempDir()
+	runPython(t, tools, pythonClientDir, "-m", "hatchling", "build", "-t", "wheel", "-d", dist)
 	runPython(t, tools, dir, "-m", "venv", "--without-pip", "--system-site-packages", ".venv")
 	runPython(t, filepath.Join(dir, ".venv/bin/python"), dir,
 		"-m", "pip", "install", "--no-index", "--find-links", dist, "effectd=="+embedded.Version)
@@ -78,7 +78,7 @@ func TestPythonClient(t *testing.T) {
 
 // If an agent is killed after making a payment but before saving its checkpoint, it does not pay a
 // second time when it resumes.
-func TestPythonRecipes(t *testing.T) {
+func TestPythonRecipesPayOnceAfterCrash(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	for _, framework := range []string{"langgraph", "openai_agents"} {
@@ -115,11 +115,11 @@ func checkPythonGuidePayment(t *testing.T, dir string) {
 // The Python guide shows the exact source of every tested recipe.
 func TestPythonGuideShowsTestedRecipes(t *testing.T) {
 	t.Parallel()
-	recipes, err := filepath.Glob(pythonClient + "/recipes/*.py")
+	recipes, err := filepath.Glob(pythonClientDir + "/recipes/*.py")
 	if err != nil || len(recipes) == 0 {
 		t.Fatalf("no recipes: %v", err)
 	}
-	shown := codeBlocks(docPage(t, "agent-frameworks.md"), "python")
+	shown := extractCodeBlocks(readDocPage(t, "agent-frameworks.md"), "python")
 	for _, recipe := range recipes {
 		if !slices.Contains(shown, readFile(t, recipe)) {
 			t.Errorf("docs/guides/agent-frameworks.md does not show %s", recipe)

@@ -30,9 +30,9 @@ func describeApprovals(signed []events.Actor, needed int, quorums []wire.Quorum)
 	return text
 }
 
-// permitApprovals is like [describeApprovals], but takes the approvals from an effect's permit. It
-// returns "" if p is nil.
-func permitApprovals(p *wire.Permit) string {
+// formatPermitApprovals is like [describeApprovals], but takes the approvals from an effect's
+// permit. It returns "" if p is nil.
+func formatPermitApprovals(p *wire.Permit) string {
 	if p == nil || p.Approvals == nil {
 		return ""
 	}

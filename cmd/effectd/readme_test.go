@@ -24,8 +24,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A block is a shell code block in the documentation, together with the HTML comment that precedes
-// it. The comment tells the test how to run the block:
+// A docShellBlock is a shell code block in the documentation, together with the HTML comment that
+// precedes it. The comment tells the test how to run the block:
 //
 //   - `<!-- test: skip REASON -->` skips the block.
 //   - `<!-- test: background -->` runs the block in the background. If the comment also contains
@@ -34,7 +34,7 @@ import (
 //   - `after COMMAND` runs a command that only the test needs, and then runs the block.
 //   - `python` installs the Python client into .venv without using the network, instead of running
 //     the block.
-type block struct{ mark, text string }
+type docShellBlock struct{ mark, text string }
 
 var fencedBlockPattern = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
 
@@ -42,16 +42,16 @@ var fencedBlockPattern = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^
 // where another page's commands left off.
 var continuesMarkPattern = regexp.MustCompile(`(?m)^<!-- test: continues (\S+) -->$`)
 
-// tutorialService is the address of the tutorial's HTTP service. Tests use a free port instead.
-const tutorialService = "127.0.0.1:8099"
+// tutorialServiceAddr is the address of the tutorial's HTTP service. Tests use a free port instead.
+const tutorialServiceAddr = "127.0.0.1:8099"
 
-// defaultAPI is the default URL of the HTTP API. When a test runs the commands on a documentation
-// page, it replaces this URL with that of the node that the page started.
-const defaultAPI = "http://127.0.0.1:8222"
+// defaultAPIURL is the default URL of the HTTP API. When a test runs the commands on a
+// documentation page, it replaces this URL with that of the node that the page started.
+const defaultAPIURL = "http://127.0.0.1:8222"
 
-func shellBlocks(text string) (out []block) {
+func parseShellBlocks(text string) (out []docShellBlock) {
 	for _, m := range fencedBlockPattern.FindAllStringSubmatch(text, -1) {
-		out = append(out, block{m[1], m[2]})
+		out = append(out, docShellBlock{m[1], m[2]})
 	}
 	return out
 }
@@ -61,7 +61,7 @@ func shellBlocks(text string) (out []block) {
 func TestDocumentedCommandsRun(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	files := docPages(t)
+	files := listDocPages(t)
 	for _, file := range append([]string{"../../README.md"}, files...) {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -70,12 +70,12 @@ func TestDocumentedCommandsRun(t *testing.T) {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			t.Parallel()
 			if m := continuesMarkPattern.FindSubmatch(text); m != nil {
-				text = append([]byte(docPage(t, string(m[1]))), text...)
+				text = append([]byte(readDocPage(t, string(m[1]))), text...)
 			}
-			if bytes.Contains(text, []byte(tutorialService)) {
+			if bytes.Contains(text, []byte(tutorialServiceAddr)) {
 				// Replace the port number wherever it appears, not just in the full address,
 				// because the programs on the page may specify the port separately from the host.
-				_, port, _ := strings.Cut(tutorialService, ":")
+				_, port, _ := strings.Cut(tutorialServiceAddr, ":")
 				text = bytes.ReplaceAll(text, []byte(port), []byte(strconv.Itoa(porttest.Free(t))))
 			}
 			if strings.Contains(string(text), "\nnats-server ") {
@@ -86,7 +86,7 @@ func TestDocumentedCommandsRun(t *testing.T) {
 			}
 			dir := t.TempDir()
 			var listeners []func()
-			for _, b := range shellBlocks(string(text)) {
+			for _, b := range parseShellBlocks(string(text)) {
 				if heard := b.run(t, dir); heard != nil {
 					listeners = append(listeners, heard)
 				}
@@ -106,7 +106,7 @@ func TestDocumentedCommandsRun(t *testing.T) {
 
 // run executes the code block. If the block starts the nats CLI in the background, run returns a
 // function that waits for the CLI to exit.
-func (b block) run(t *testing.T, dir string) (heard func()) {
+func (b docShellBlock) run(t *testing.T, dir string) (heard func()) {
 	t.Helper()
 	if reason, skip := strings.CutPrefix(b.mark, "skip"); skip {
 		t.Logf("not run, %s: %s", strings.TrimSpace(reason), strings.TrimSpace(b.text))
@@ -117,20 +117,21 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 		return nil
 	}
 	if before, ok := strings.CutPrefix(b.mark, "after "); ok {
-		b = block{text: before + "\n" + b.text}
+		b = docShellBlock{text: before + "\n" + b.text}
 	}
-	if strings.Contains(b.text, defaultAPI) { // another page's node may be using the default port
+	// another page's node may be using the default port
+	if strings.Contains(b.text, defaultAPIURL) {
 		node, err := nodefile.Read(filepath.Join(dir, "effectd-data"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.text = strings.ReplaceAll(b.text, defaultAPI, node.APIURL)
+		b.text = strings.ReplaceAll(b.text, defaultAPIURL, node.APIURL)
 	}
 	source, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Dir(binary(t)) + ":" + os.Getenv("PATH")
+	path := filepath.Dir(effectdBinaryPath(t)) + ":" + os.Getenv("PATH")
 	kind, words, merged := strings.Cut(b.mark, " until: ")
 	kind, client := strings.CutSuffix(" "+kind, " with nats")
 	found := findNATSCLI()
@@ -156,12 +157,12 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 		awaitFeed(t, dir)
 	}
 	if background {
-		s := startUntil(t, cmd, words)
+		s := startAndWaitForOutput(t, cmd, words)
 		if client {
 			return func() { s.awaitSubscriber(t, dir) }
 		}
 		t.Cleanup(func() {
-			if code := s.signal(t, syscall.SIGTERM); code != 0 && !helper {
+			if code := s.signalAndWait(t, syscall.SIGTERM); code != 0 && !helper {
 				t.Errorf("%s: exit code %d\n%s", b.text, code, s.errs)
 			}
 		})
@@ -229,13 +230,13 @@ func findNATSCLI() string {
 	return ""
 }
 
-var natsCLIRequest = regexp.MustCompile(`(?m)^nats --nkey (\S+) --inbox-prefix (\S+) req (\S+) '(.*)'$`)
+var natsCLIRequestPattern = regexp.MustCompile(`(?m)^nats --nkey (\S+) --inbox-prefix (\S+) req (\S+) '(.*)'$`)
 
 // checkNATSCLIRequest extracts the request from a nats CLI command in the documentation, and checks
 // that it works by sending it with the Go client.
 func checkNATSCLIRequest(t *testing.T, dir, text string) {
 	t.Helper()
-	m := natsCLIRequest.FindStringSubmatch(text)
+	m := natsCLIRequestPattern.FindStringSubmatch(text)
 	if m == nil {
 		t.Fatal("no line for the stock client")
 	}
@@ -262,14 +263,14 @@ func checkNATSCLIRequest(t *testing.T, dir, text string) {
 // Every operation file shown in the documentation compiles, and the reference pages describe every
 // valid key. The test obtains the list of valid keys from the error that the compiler returns for
 // an unknown key.
-func TestOperationFiles(t *testing.T) {
+func TestOperationFileDocsAreValidAndComplete(t *testing.T) {
 	t.Parallel()
-	page := docPage(t, "operation-files.md") + docPage(t, "operation-outcomes.md") + docPage(t, "operation-auth.md")
-	contracts := codeBlocks(docPage(t, "writing-operations.md")+page, "yaml")
+	page := readDocPage(t, "operation-files.md") + readDocPage(t, "operation-outcomes.md") + readDocPage(t, "operation-auth.md")
+	contracts := extractCodeBlocks(readDocPage(t, "writing-operations.md")+page, "yaml")
 	if len(contracts) < 2 {
 		t.Fatalf("%d contracts", len(contracts))
 	}
-	for i, text := range append(contracts, codeBlocks(docPage(t, "adapters.md"), "yaml")...) {
+	for i, text := range append(contracts, extractCodeBlocks(readDocPage(t, "adapters.md"), "yaml")...) {
 		if _, err := operation.Compile("contract.yaml", []byte(text)); err != nil {
 			t.Errorf("contract %d: %v", i, err)
 		}
@@ -311,24 +312,24 @@ func TestClientsPageShowsTestedProgram(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Contains(codeBlocks(docPage(t, "clients.md"), "go"), string(text)) {
+	if !slices.Contains(extractCodeBlocks(readDocPage(t, "clients.md"), "go"), string(text)) {
 		t.Error("docs/guides/clients.md shows another program than docs/payroll is")
 	}
 }
 
 // The quick start shows the operation that "init --example" creates.
-func TestExampleInReadme(t *testing.T) {
+func TestQuickStartShowsExampleOperation(t *testing.T) {
 	t.Parallel()
-	text := docPage(t, "quickstart.md")
-	if want := strings.Replace(noteContract, "ROOT", "/…/effectd-data/notes", 1); !slices.Contains(codeBlocks(text, "yaml"), want) {
+	text := readDocPage(t, "quickstart.md")
+	if want := strings.Replace(noteContract, "ROOT", "/…/effectd-data/notes", 1); !slices.Contains(extractCodeBlocks(text, "yaml"), want) {
 		t.Errorf("the quick start does not show\n%s", want)
 	}
 }
 
 // The documentation does not contain any broken links between pages.
-func TestDocumentLinksHaveTargets(t *testing.T) {
+func TestDocsHaveNoBrokenLinks(t *testing.T) {
 	t.Parallel()
-	files := docPages(t)
+	files := listDocPages(t)
 	for _, file := range append(files, "../../README.md", "../../CHANGELOG.md", "../../CONTRIBUTING.md") {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -356,8 +357,8 @@ func headingAnchors(page string) (out []string) {
 	return out
 }
 
-// docPages returns the paths of all pages of the manual.
-func docPages(t *testing.T) (paths []string) {
+// listDocPages returns the paths of all pages of the manual.
+func listDocPages(t *testing.T) (paths []string) {
 	t.Helper()
 	for _, pattern := range []string{"../../docs/*.md", "../../docs/*/*.md"} {
 		matches, err := filepath.Glob(pattern)
@@ -369,11 +370,11 @@ func docPages(t *testing.T) (paths []string) {
 	return paths
 }
 
-// docPage returns the text of the documentation page whose path ends in name, such as
+// readDocPage returns the text of the documentation page whose path ends in name, such as
 // "commands.md". It fails the test unless exactly one page matches.
-func docPage(t *testing.T, name string) string {
+func readDocPage(t *testing.T, name string) string {
 	t.Helper()
-	paths := slices.DeleteFunc(docPages(t), func(path string) bool {
+	paths := slices.DeleteFunc(listDocPages(t), func(path string) bool {
 		return !strings.HasSuffix(path, "/"+name)
 	})
 	if len(paths) != 1 {
@@ -382,8 +383,8 @@ func docPage(t *testing.T, name string) string {
 	return readFile(t, paths[0])
 }
 
-// codeBlocks returns the fenced code blocks in the given language.
-func codeBlocks(text, language string) (out []string) {
+// extractCodeBlocks returns the fenced code blocks in the given language.
+func extractCodeBlocks(text, language string) (out []string) {
 	for _, m := range regexp.MustCompile("(?ms)^```"+language+"\n(.*?)^```$").FindAllStringSubmatch(text, -1) {
 		out = append(out, m[1])
 	}

@@ -24,7 +24,7 @@ type receiptCmd struct {
 // Run implements the command.
 func (c *receiptCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		id, err := c.id(ctx, l)
+		id, err := c.resolveID(ctx, l)
 		if err != nil {
 			return err
 		}
@@ -48,13 +48,13 @@ func printReceipt(out *page, p *wire.Passport, file string) {
 	out.field("effect", string(r.EffectID))
 	out.field("intent", string(r.IntentSHA256))
 	out.field("position", r.DurablePosition.String())
-	out.field("committed", clockTime(r.CommittedAt))
+	out.field("committed", formatClockTime(r.CommittedAt))
 	out.field("signed by", p.Proof.Key)
 	if file == "" {
 		out.line("To save the receipt as a file that anyone can verify, pass --out FILE.")
 		return
 	}
-	out.line("Anyone can verify the receipt with effectd verify --passport " + file + " --key KEY; to print the ledger's public key, run: " + out.hint("effectd keys"))
+	out.line("Anyone can verify the receipt with effectd verify --passport " + file + " --key KEY; to print the ledger's public key, run: " + out.addConnectionFlags("effectd keys"))
 }
 
 // exportPassport writes a passport, which contains all of one effect's events and no data from
@@ -77,7 +77,7 @@ func (c *exportCmd) exportPassport(e *env) error {
 		}
 		done := exportResult{File: c.Out, Events: len(p.Events)}
 		e.show(done, func(out *page) {
-			out.line(count(len(p.Events), "event", "events") + " written to " + c.Out + ". Anyone can verify the file with effectd verify --passport " + c.Out + " --key KEY; to print the ledger's public key, run: " + out.hint("effectd keys"))
+			out.line(formatCount(len(p.Events), "event", "events") + " written to " + c.Out + ". Anyone can verify the file with effectd verify --passport " + c.Out + " --key KEY; to print the ledger's public key, run: " + out.addConnectionFlags("effectd keys"))
 		})
 		return nil
 	})

@@ -46,20 +46,20 @@ func (c *reconcileCmd) Run(e *env) error {
 		if c.All {
 			return c.reconcileAll(ctx, e, l)
 		}
-		id, err := c.id(ctx, l)
+		id, err := c.resolveID(ctx, l)
 		if err != nil {
 			return err
 		}
-		x, err := l.Reconcile(ctx, c.request(id))
+		x, err := l.Reconcile(ctx, c.newRequest(id))
 		var refusal *wire.Error
 		if errors.As(err, &refusal) && refusal.Code == wire.ReconciliationUnsupported && refusal.Effect != nil && refusal.Effect.State == wire.StateUnknown {
-			return clierr.Hint(err, "%s; or accept the risk: effectd acknowledge EFFECT", e.recoveryOptionsFor(*refusal.Effect).hint())
+			return clierr.Hint(err, "%s; or accept the risk: effectd acknowledge EFFECT", e.lookUpRecoveryOptions(*refusal.Effect).hint())
 		}
 		return e.showEffect(&x, markOutcomeUnknown(err), true)
 	})
 }
 
-func (c *reconcileCmd) request(id events.EffectID) wire.ReconcileRequest {
+func (c *reconcileCmd) newRequest(id events.EffectID) wire.ReconcileRequest {
 	return wire.ReconcileRequest{EffectID: id, Method: events.Method(c.Method), DeadlineMS: c.Deadline.Milliseconds()}
 }
 
@@ -102,7 +102,7 @@ func (c *reconcileCmd) reconcileAll(ctx context.Context, e *env, l *client.Clien
 	for i := range items {
 		g.Go(func() error {
 			err := c.reconcileOne(ctx, l, &items[i])
-			bars.step("reconcile", done.Add(1), uint64(len(items)))
+			bars.updateBar("reconcile", done.Add(1), uint64(len(items)))
 			return err
 		})
 	}
@@ -114,14 +114,15 @@ func (c *reconcileCmd) reconcileAll(ctx context.Context, e *env, l *client.Clien
 	case err != nil:
 		return markOutcomeUnknown(err)
 	case all.Unknown+all.Refused > 0:
-		c.adviseRemaining(e, items)
+		c.printHintForUnknownEffects(e, items)
 		return exitUnknown
 	}
 	return nil
 }
 
-// adviseRemaining prints a hint about what to do with the effects whose outcome is still unknown.
-func (c *reconcileCmd) adviseRemaining(e *env, items []reconcileResult) {
+// printHintForUnknownEffects prints a hint about what to do with the effects whose outcome is still
+// unknown.
+func (c *reconcileCmd) printHintForUnknownEffects(e *env, items []reconcileResult) {
 	if e.json {
 		return
 	}
@@ -133,7 +134,7 @@ func (c *reconcileCmd) adviseRemaining(e *env, items []reconcileResult) {
 	}
 	text := "effects that are still unknown may have happened; check the service's records, then record the proven outcome: " +
 		"effectd settle EFFECT"
-	if events.Method(c.Method) == events.MethodQuery && e.recoveryOptionsFor(remaining...).resubmit {
+	if events.Method(c.Method) == events.MethodQuery && e.lookUpRecoveryOptions(remaining...).resubmit {
 		text += "; or resend the request with the same key, if the contract allows it: effectd reconcile EFFECT --method " +
 			"resubmit_same_key"
 	}
@@ -160,7 +161,7 @@ func (c *reconcileCmd) listUnknown(ctx context.Context, l *client.Client) (items
 // reconcileOne makes one reconciliation attempt. If the ledger refuses the attempt, the refusal is
 // stored in the result instead of being returned as an error.
 func (c *reconcileCmd) reconcileOne(ctx context.Context, l *client.Client, a *reconcileResult) error {
-	x, err := l.Reconcile(ctx, c.request(a.EffectID))
+	x, err := l.Reconcile(ctx, c.newRequest(a.EffectID))
 	var refusal *wire.Error
 	if errors.As(err, &refusal) {
 		a.tried, a.Error = true, &wire.Error{Code: refusal.Code, Message: refusal.Message, Field: refusal.Field}

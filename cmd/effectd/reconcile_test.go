@@ -17,7 +17,7 @@ import (
 // remain.
 func TestReconcileAll(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
 	text, _, _ := strings.Cut(payments.Contract(service.URL), "reconcile:\n")
 	// Create a second operation that does not declare a reconciliation query.

@@ -20,7 +20,7 @@ import (
 // recoverCmd restores the damaged store of a stopped node. If the log has already been restored on
 // an external NATS server, the command instead tells the node to trust that log.
 type recoverCmd struct {
-	data
+	dataDirFlag
 	Config       string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the data directory)."`
 	Anchor       string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
 	Backup       string `placeholder:"DIR" type:"path" xor:"from" aliases:"from-backup" help:"Restore from a backup created by \"nats backup stream\"."`
@@ -68,13 +68,15 @@ func (c *recoverCmd) nextStep(err error) string {
 		return "nothing was changed on the server; use a cluster, or set \"replicas: 1\" in effectd.yaml if one replica is enough"
 	case errors.Is(err, embedded.ErrIncomplete):
 		return "nothing was changed; if you do not have a newer copy of the log, pass --accept-loss to recover from this copy; " + page
-	case c.NATS != "" && !c.hasCopy() && errors.Is(err, eventlog.ErrUntrusted):
+	case c.NATS != "" && !c.hasRecoverySource() && errors.Is(err, eventlog.ErrUntrusted):
 		return "nothing was changed; to restore a copy of the log to this server, add --export, --backup or --mirror; " + page
 	}
 	return "nothing was changed; " + page
 }
 
-func (c *recoverCmd) hasCopy() bool { return c.Backup != "" || c.Export != "" || c.Mirror != "" }
+func (c *recoverCmd) hasRecoverySource() bool {
+	return c.Backup != "" || c.Export != "" || c.Mirror != ""
+}
 
 func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err error) {
 	// Fall back to `--tls-ca`, which was used for the mirror before `--mirror-tls-ca` existed.
@@ -91,22 +93,22 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 		return r, clierr.Usage("--mirror must be used together with --mirror-nkey or --mirror-creds, and "+
 			"--nats must be used together with --nkey or --creds", "effectd recover --help")
 	}
-	if !c.hasCopy() && c.NATS == "" && !c.AcceptLoss {
+	if !c.hasRecoverySource() && c.NATS == "" && !c.AcceptLoss {
 		return r, clierr.Usage("specify a source to recover from: --backup, --export, --mirror or --nats", "effectd recover --help")
 	}
 	log := slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: slog.LevelError}))
-	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings(), Logger: log, Progress: bars.step}
-	if c.NATS != "" && !c.hasCopy() && c.AcceptLoss {
+	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings(), Logger: log, Progress: bars.updateBar}
+	if c.NATS != "" && !c.hasRecoverySource() && c.AcceptLoss {
 		return embedded.AdoptWithLoss(e.ctx, opts)
 	}
-	if c.NATS != "" && !c.hasCopy() {
+	if c.NATS != "" && !c.hasRecoverySource() {
 		return embedded.Adopt(e.ctx, opts)
 	}
-	if !c.hasCopy() {
+	if !c.hasRecoverySource() {
 		return embedded.Recover(e.ctx, embedded.RecoverOptions{Options: opts, From: "damaged store", AcceptLoss: true,
 			Entries: func(context.Context, func(events.Stored) error) error { return nil }})
 	}
-	copied, from, err := c.open(e)
+	copied, from, err := c.openSource(e)
 	if err != nil {
 		return r, err
 	}
@@ -116,13 +118,13 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 		exportDir = filepath.Dir(c.Export)
 	}
 	return embedded.Recover(e.ctx, embedded.RecoverOptions{Options: opts, From: from, AcceptLoss: c.AcceptLoss, Beside: exportDir, Entries: func(ctx context.Context, use func(events.Stored) error) error {
-		return copied.EachAgain(ctx, 1, func(done, total uint64) { bars.step("recover", done, total) }, use)
+		return copied.EachAgain(ctx, 1, func(done, total uint64) { bars.updateBar("recover", done, total) }, use)
 	}})
 }
 
-// open opens the source to recover from. It returns the source's log entries and a string that
-// identifies the kind of source (a backup, an export or a mirror).
-func (c *recoverCmd) open(e *env) (*logsource.Entries, string, error) {
+// openSource opens the source to recover from. It returns the source's log entries and a string
+// that identifies the kind of source (a backup, an export or a mirror).
+func (c *recoverCmd) openSource(e *env) (*logsource.Entries, string, error) {
 	if c.Mirror != "" {
 		who, err := (&target{NATS: c.Mirror, NKey: c.MirrorNKey, Server: c.MirrorServer}).identity(events.RoleAuditor)
 		if err != nil {
@@ -136,7 +138,7 @@ func (c *recoverCmd) open(e *env) (*logsource.Entries, string, error) {
 	if c.Export != "" {
 		from = "export"
 	}
-	copied, err := (&source{Backup: c.Backup, Export: c.Export, ArchiveDir: connect.ArchiveDir(c.Data, c.Config)}).open(e)
+	copied, err := (&logSourceFlags{Backup: c.Backup, Export: c.Export, ArchiveDir: connect.ArchiveDir(c.Data, c.Config)}).open(e)
 	return copied, from, err
 }
 
@@ -146,22 +148,22 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 	p.field("new store", string(r.Store))
 	p.field("damaged store", r.Damaged)
 	if r.Own > 0 {
-		p.line(fmt.Sprintf("Recovered the last %s from the damaged store, because the %s ended earlier.", count(int64(r.Own), "entry", "entries"), r.From))
+		p.line(fmt.Sprintf("Recovered the last %s from the damaged store, because the %s ended earlier.", formatCount(int64(r.Own), "entry", "entries"), r.From))
 	}
 	if len(r.Fresh) > 0 {
 		p.line("These streams were lost and have been recreated as empty streams: " + strings.Join(r.Fresh, ", ") + ". Resubmit any requests that were queued in them.")
 	}
-	next := "effectd serve --data " + shellWord(r.Data)
+	next := "effectd serve --data " + shellQuote(r.Data)
 	if by.NATS != "" {
-		next += by.commandLine(by.NATS, by.NKey)
+		next += by.formatFlags(by.NATS, by.NKey)
 	}
 	if r.Unconfirmed && by.NATS != "" {
 		p.line("The log may be missing effects that were already sent. Start a node, which will be read-only: " + next)
-		p.line("Review the ledger, then enable writes: effectd ledger confirm-place --data " + shellWord(r.Data))
+		p.line("Review the ledger, then enable writes: effectd ledger confirm-place --data " + shellQuote(r.Data))
 		return
 	}
 	if r.Unconfirmed {
-		p.line("The log may be missing effects that were already sent. Review the ledger, then enable writes: effectd ledger confirm-place --data " + shellWord(r.Data))
+		p.line("The log may be missing effects that were already sent. Review the ledger, then enable writes: effectd ledger confirm-place --data " + shellQuote(r.Data))
 		p.line("Then start the node: " + next)
 		return
 	}

@@ -84,7 +84,7 @@ func checkRecovered(t *testing.T, dir string, known wire.Effect) {
 		t.Errorf("%+v", again)
 	}
 	submitCharges(t, dir, "later", 1)
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 	runVerify(t, 0, "--data", dir)
@@ -97,9 +97,9 @@ func checkDamaged(t *testing.T, dir, all string, known wire.Effect) {
 	r := runVerify(t, 4, "--data", dir)
 	left := effectd(t, "export", "--data", dir).want(t, 4)
 	if !strings.HasPrefix(all, left.out) || left.out == all {
-		t.Errorf("%d lines are left", len(linesOf(left.out)))
+		t.Errorf("%d lines are left", len(splitIntoLines(left.out)))
 	}
-	if at := uint64(len(linesOf(left.out))) + 1; r.First == nil || at > 1 && r.First.Position.Seq != at {
+	if at := uint64(len(splitIntoLines(left.out))) + 1; r.First == nil || at > 1 && r.First.Position.Seq != at {
 		t.Errorf("verify reports %+v, but the first missing entry is %d", r.First, at)
 	}
 	// Use a copy, because the NATS server may truncate a damaged store.
@@ -111,20 +111,20 @@ func checkDamaged(t *testing.T, dir, all string, known wire.Effect) {
 	}
 	effectd(t, "get", "--data", looked, string(known.EffectID)).want(t, 0)
 	effectd(t, "task", "open", "x", "--data", looked).want(t, 4)
-	node.signal(t, syscall.SIGTERM)
+	node.signalAndWait(t, syscall.SIGTERM)
 }
 
-// Whichever way the store is damaged, it can be recovered from a copy of the log (SPEC 16, 18). The
-// default test tier runs only the cases in which that copy is an export file.
+// Whichever way the store is damaged, it can be recovered from a copy of the log (specification
+// sections 16, 18). The default test tier runs only the cases in which that copy is an export file.
 func TestRecover(t *testing.T) {
 	t.Parallel()
-	sound := ledgerWithCharges(t, 2)
+	sound := newLedgerWithCharges(t, 2)
 	var known wire.Effect
 	{
 		node := serve(t, sound)
 		list := decodeJSON[wire.List[wire.Effect]](t, effectd(t, "list", "--json", "--data", sound).want(t, 0))
 		known = decodeJSON[wire.Effect](t, effectd(t, "get", "--json", "--data", sound, string(list.Items[len(list.Items)-1].EffectID)).want(t, 0))
-		node.signal(t, syscall.SIGTERM)
+		node.signalAndWait(t, syscall.SIGTERM)
 	}
 	export := filepath.Join(t.TempDir(), "log.zst")
 	effectd(t, "export", "--data", sound, "--out", export).want(t, 0)
@@ -156,7 +156,7 @@ func TestRecover(t *testing.T) {
 			return os.Remove(index(t, dir))
 		}},
 		"a torn tail": {"backup", func(t *testing.T, dir string) error {
-			return truncateAt(logBlockFile(t, dir), string(last.Events[0].ID))
+			return truncateBlockFile(logBlockFile(t, dir), string(last.Events[0].ID))
 		}},
 		"a missing block":                {"export", func(t *testing.T, dir string) error { return os.Remove(logBlockFile(t, dir)) }},
 		"a missing block, missing index": {"backup", func(t *testing.T, dir string) error { return os.RemoveAll(filepath.Dir(logBlockFile(t, dir))) }},
@@ -192,9 +192,9 @@ func lastLine(text string) string {
 	return text[strings.LastIndex(text, "\n")+1:]
 }
 
-// truncateAt truncates the given block file at the first occurrence of text, which cuts off a log
-// entry partway through.
-func truncateAt(block, text string) error {
+// truncateBlockFile truncates the given block file at the first occurrence of text, which cuts off
+// a log entry partway through.
+func truncateBlockFile(block, text string) error {
 	body, err := os.ReadFile(block)
 	if err != nil {
 		return err
@@ -207,16 +207,16 @@ func truncateAt(block, text string) error {
 // recovered from there.
 func TestRecoverFromIncompleteCopy(t *testing.T) {
 	t.Parallel()
-	sound := ledgerWithCharges(t, 2)
+	sound := newLedgerWithCharges(t, 2)
 	all := effectd(t, "export", "--data", sound).want(t, 0).out
-	lines := linesOf(all)
+	lines := splitIntoLines(all)
 	broken := copyDataDir(t, sound)
 	flipBit(t, logBlockFile(t, broken), "policy-changed")
 	torn := copyDataDir(t, sound)
-	if err := truncateAt(logBlockFile(t, torn), "policy-changed"); err != nil {
+	if err := truncateBlockFile(logBlockFile(t, torn), "policy-changed"); err != nil {
 		t.Fatal(err)
 	}
-	other := effectd(t, "export", "--data", ledgerDir(t)).want(t, 0).out
+	other := effectd(t, "export", "--data", newLedgerDir(t)).want(t, 0).out
 	older := strings.Join(lines[:len(lines)-3], "")
 	for what, c := range map[string]struct{ text, says string }{
 		"shorter":        {older, "the anchor has recorded"},
@@ -227,7 +227,7 @@ func TestRecoverFromIncompleteCopy(t *testing.T) {
 		"nothing":        {"", "no entries"},
 	} {
 		before := readFile(t, logBlockFile(t, torn))
-		effectd(t, "recover", "--data", torn, "--export", writeFile(t, "log", c.text)).want(t, 4).wantStderr(t, c.says, "nothing was changed")
+		effectd(t, "recover", "--data", torn, "--export", writeTempFile(t, "log", c.text)).want(t, 4).wantStderr(t, c.says, "nothing was changed")
 		if readFile(t, logBlockFile(t, torn)) != before || exists(filepath.Join(torn, "nats.new")) {
 			t.Errorf("%s: the store was changed", what)
 		}
@@ -242,32 +242,32 @@ func TestRecoverFromIncompleteCopy(t *testing.T) {
 		last = "1"
 	}
 	forged.Events[0].ID = id[:25] + events.EventID(last)
-	effectd(t, "recover", "--data", torn, "--export", writeFile(t, "log", all+string(events.Seal(forged.Entry).Body)+"\n")).want(t, 4).wantStderr(t, fmt.Sprint("entry ", forged.Seq))
+	effectd(t, "recover", "--data", torn, "--export", writeTempFile(t, "log", all+string(events.Seal(forged.Entry).Body)+"\n")).want(t, 4).wantStderr(t, fmt.Sprint("entry ", forged.Seq))
 
-	r := decodeJSON[embedded.Recovered](t, effectd(t, "recover", "--json", "--data", broken, "--export", writeFile(t, "log", older)).want(t, 0))
+	r := decodeJSON[embedded.Recovered](t, effectd(t, "recover", "--json", "--data", broken, "--export", writeTempFile(t, "log", older)).want(t, 0))
 	if r.Own != 3 || r.LastGood.Seq != uint64(len(lines)) {
 		t.Errorf("%+v", r)
 	}
 	runVerify(t, 0, "--data", broken)
 
 	node := serve(t, torn)
-	effectd(t, "recover", "--data", torn, "--export", writeFile(t, "log", all)).want(t, 1).wantStderr(t, "another effectd process")
-	node.signal(t, syscall.SIGTERM)
+	effectd(t, "recover", "--data", torn, "--export", writeTempFile(t, "log", all)).want(t, 1).wantStderr(t, "another effectd process")
+	node.signalAndWait(t, syscall.SIGTERM)
 }
 
 // If `effectd recover` is killed at any point, it can safely be run again.
 func TestRecoverRestartsAfterKill(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir := ledgerWithCharges(t, 2)
+	dir := newLedgerWithCharges(t, 2)
 	export := filepath.Join(t.TempDir(), "log")
 	effectd(t, "export", "--data", dir, "--out", export).want(t, 0)
-	if err := truncateAt(logBlockFile(t, dir), "policy-changed"); err != nil {
+	if err := truncateBlockFile(logBlockFile(t, dir), "policy-changed"); err != nil {
 		t.Fatal(err)
 	}
 	damaged := readFile(t, logBlockFile(t, dir))
 	for after := 5 * time.Millisecond; after < 400*time.Millisecond; after *= 2 {
-		cmd := exec.Command(binary(t), "recover", "--data", dir, "--export", export)
+		cmd := exec.Command(effectdBinaryPath(t), "recover", "--data", dir, "--export", export)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
@@ -288,14 +288,14 @@ func TestRecoverRestartsAfterKill(t *testing.T) {
 	}
 }
 
-// ledgerOnExternalServer creates a ledger on an external server. It returns the data directory, the
-// server's URL and the ledger's seed file.
-func ledgerOnExternalServer(t *testing.T) (dir, url, own string) {
+// createLedgerOnExternalServer creates a ledger on an external server. It returns the data
+// directory, the server's URL and the ledger's seed file.
+func createLedgerOnExternalServer(t *testing.T) (dir, url, own string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "data")
 	// This first `init` fails, but it generates the keys that the server's configuration needs.
 	effectd(t, "init", "--data", dir, "--nats", "nats://127.0.0.1:1").want(t, 1)
-	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplica), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplicaConfig), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	url, _ = startExternalServer(t, dir, t.TempDir())
@@ -311,7 +311,7 @@ func TestRecoverRestoredStream(t *testing.T) {
 	t.Parallel()
 	requireNATSServer(t)
 	requireNATSCLI(t)
-	dir, url, own := ledgerOnExternalServer(t)
+	dir, url, own := createLedgerOnExternalServer(t)
 	on := func(url string) []string {
 		return []string{"--data", dir, "--nats", url, "--nkey", filepath.Join(dir, "keys", "ledger.nk")}
 	}
@@ -326,7 +326,7 @@ func TestRecoverRestoredStream(t *testing.T) {
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	submitCharges(t, dir, "r", 1)
 	known := decodeJSON[wire.List[wire.Effect]](t, effectd(t, "list", "--json", "--data", dir).want(t, 0)).Items[0]
-	node.signal(t, syscall.SIGTERM)
+	node.signalAndWait(t, syscall.SIGTERM)
 	for _, c := range []struct {
 		backup string
 		code   int
@@ -337,7 +337,7 @@ func TestRecoverRestoredStream(t *testing.T) {
 		if !strings.Contains(node.first, `"trusted":false`) {
 			t.Errorf("trusted before it is recovered: %s", node.first)
 		}
-		node.signal(t, syscall.SIGTERM)
+		node.signalAndWait(t, syscall.SIGTERM)
 		effectd(t, append([]string{"recover"}, on(restored)...)...).want(t, c.code)
 		if c.code != 0 {
 			continue
@@ -351,6 +351,6 @@ func TestRecoverRestoredStream(t *testing.T) {
 		}
 		submitCharges(t, dir, "later", 1)
 		effectd(t, "verify", "--data", dir).want(t, 0)
-		node.signal(t, syscall.SIGTERM)
+		node.signalAndWait(t, syscall.SIGTERM)
 	}
 }

@@ -12,10 +12,10 @@ import (
 // fixed.
 func TestRenamedFieldDoesNotBypassLimit(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
-	writeFileIn(t, dir, "operations/pay.yaml", payContract)
-	writeFileIn(t, dir, "operations/refund.yaml", strings.Replace(payContract, "name: pay", "name: refund", 1))
-	writeFileIn(t, dir, "policy.cedar", `permit (principal in Role::"producer", action == Action::"commit", resource);
+	dir := newLedgerDir(t)
+	writeFileInDir(t, dir, "operations/pay.yaml", payContract)
+	writeFileInDir(t, dir, "operations/refund.yaml", strings.Replace(payContract, "name: pay", "name: refund", 1))
+	writeFileInDir(t, dir, "policy.cedar", `permit (principal in Role::"producer", action == Action::"commit", resource);
 permit (principal in Role::"operator", action == Action::"observe", resource);
 @id("large") forbid (principal, action == Action::"commit", resource) when { context.payload.amount > 10000 };
 `)
@@ -30,7 +30,7 @@ permit (principal in Role::"operator", action == Action::"observe", resource);
 		t.Errorf("the small payment is %s", e.State)
 	}
 	renamed := strings.NewReplacer("amount", "total", "version: 1", "version: 2").Replace(payContract)
-	writeFileIn(t, dir, "operations/pay2.yaml", renamed)
+	writeFileInDir(t, dir, "operations/pay2.yaml", renamed)
 	if r := do("policy", "check").want(t, 0); !strings.Contains(r.out, "large cannot be evaluated for pay because it has no field amount") {
 		t.Error(r.out)
 	}

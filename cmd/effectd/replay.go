@@ -11,7 +11,7 @@ import (
 // replayCmd replays the log and shows the full ledger state at a given position or time. It never
 // sends an effect.
 type replayCmd struct {
-	source
+	logSourceFlags
 	Until  string `placeholder:"SEQ.N|TIME|1h" help:"Where to stop: a log position, a time, or a duration such as 1h, which means one hour ago (default: the end of the log)."`
 	Policy string `placeholder:"FILE" type:"existingfile" help:"Instead of showing the ledger's state, list the effects for which this policy file would have made a different decision."`
 	scopeFlags
@@ -22,16 +22,16 @@ func (c *replayCmd) Run(e *env) error {
 	if c.Policy != "" {
 		return c.replayPolicy(e)
 	}
-	now, damage, err := c.stateAt(e, "--until", c.Until)
+	now, damage, err := c.loadStateFromFlag(e, "--until", c.Until)
 	if err != nil {
 		return err
 	}
-	shown, refusal := now.Show(c.part())
+	shown, refusal := now.Show(c.replayScope())
 	if refusal != nil {
 		refusal.Message += " at " + now.Position().String()
 		return refusal
 	}
-	shown.Damage = damageOf(damage)
+	shown.Damage = toWireDamage(damage)
 	e.show(shown, func(p *page) { printReplay(p, shown) })
 	return e.reportDamage(damage)
 }
@@ -48,11 +48,11 @@ func printReplay(p *page, r *wire.Replay) {
 	now := r.Time.Time()
 	p.field("ledger", string(r.LedgerID))
 	p.field("position", r.Position.String())
-	p.field("time", clockTime(r.Time))
+	p.field("time", formatClockTime(r.Time))
 	p.field("digest", string(r.Digest))
-	p.field("records", formatUsage(r.EffectRecords, r.Limits.EffectRecords, number))
-	p.field("policy", "revision "+number(r.Policy.Revision)+", "+string(r.Policy.PolicySHA256))
-	p.field("operations", operationNames(r.Operations))
+	p.field("records", formatUsage(r.EffectRecords, r.Limits.EffectRecords, formatNumber))
+	p.field("policy", "revision "+formatNumber(r.Policy.Revision)+", "+string(r.Policy.PolicySHA256))
+	p.field("operations", formatOperationNames(r.Operations))
 	printPauses(p, "paused", r.Pauses, now)
 	for i, u := range r.Users {
 		name := ""
@@ -74,18 +74,18 @@ func printReplay(p *page, r *wire.Replay) {
 		return
 	}
 	p.line("")
-	p.line(stateCounts(r.States))
+	p.line(formatStateCounts(r.States))
 	items := r.Effects[:min(maxRows, len(r.Effects))]
-	printEffectTable(p, deref(items), now)
+	printEffectTable(p, derefAll(items), now)
 	if more := len(r.Effects) - len(items); more > 0 {
-		p.line(p.hint(number(int64(more)) + " older effects are not shown; to see them, use --json or run effectd list --as-of " + r.Position.String()))
+		p.line(p.addConnectionFlags(formatNumber(int64(more)) + " older effects are not shown; to see them, use --json or run effectd list --as-of " + r.Position.String()))
 	}
 }
 
-func operationNames(all []wire.Operation) string {
+func formatOperationNames(all []wire.Operation) string {
 	names := make([]string, len(all))
 	for i, o := range all {
-		names[i] = string(o.Name) + " v" + number(o.Version)
+		names[i] = string(o.Name) + " v" + formatNumber(o.Version)
 		if o.Retired {
 			names[i] += " (retired)"
 		}
@@ -93,17 +93,17 @@ func operationNames(all []wire.Operation) string {
 	return strings.Join(names, ", ")
 }
 
-// stateCounts returns a summary such as "12 effects: 10 settled, 2 unknown".
-func stateCounts(states map[wire.State]int64) string {
+// formatStateCounts returns a summary such as "12 effects: 10 settled, 2 unknown".
+func formatStateCounts(states map[wire.State]int64) string {
 	var all int64
 	var parts []string
 	for _, s := range wire.States() {
 		if n := states[s]; n > 0 {
 			all += n
-			parts = append(parts, number(n)+" "+string(s))
+			parts = append(parts, formatNumber(n)+" "+string(s))
 		}
 	}
-	return count(all, "effect", "effects") + ": " + strings.Join(parts, ", ")
+	return formatCount(all, "effect", "effects") + ": " + strings.Join(parts, ", ")
 }
 
 type tenantTasks struct {
@@ -123,7 +123,7 @@ func groupByTenant(all []wire.TenantTask) (out []tenantTasks) {
 	return out
 }
 
-func deref[T any](items []*T) []T {
+func derefAll[T any](items []*T) []T {
 	out := make([]T, 0, len(items))
 	for x := range slices.Values(items) {
 		out = append(out, *x)

@@ -17,7 +17,7 @@ import (
 // replayPolicy re-evaluates the effects in the log under the policy given by `--policy`, and lists
 // those that would have been decided differently.
 func (c *replayCmd) replayPolicy(e *env) error {
-	until, err := parsePoint("--until", c.Until, e.now())
+	until, err := parseReplayPoint("--until", c.Until, e.now())
 	if err != nil {
 		return err
 	}
@@ -29,8 +29,8 @@ func (c *replayCmd) replayPolicy(e *env) error {
 	if err != nil {
 		return err
 	}
-	trial := replay.Try(other, until, c.part())
-	m, damage, err := c.fold(e, trial.Fold)
+	trial := replay.Try(other, until, c.replayScope())
+	m, damage, err := c.foldLog(e, trial.Fold)
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (c *replayCmd) replayPolicy(e *env) error {
 		return err
 	}
 	found := trial.Result(m[0])
-	found.PolicySHA256, found.Damage = events.DigestBytes(text), damageOf(damage)
+	found.PolicySHA256, found.Damage = events.DigestBytes(text), toWireDamage(damage)
 	e.show(found, func(p *page) { printPolicyReplay(p, found) })
 	return e.reportDamage(damage)
 }
@@ -75,12 +75,12 @@ func printPolicyReplay(p *page, r *wire.Retrial) {
 	}
 	p.line("")
 	if more := len(r.Otherwise) - len(shown); more > 0 {
-		p.line(number(int64(more)) + " more effects are not shown; use --json to see all of them")
+		p.line(formatNumber(int64(more)) + " more effects are not shown; use --json to see all of them")
 	}
 	for _, f := range r.Errors {
 		p.line("warning: " + aggregate.ErrorWords([]events.PolicyError{f}))
 	}
-	p.line(count(r.Judged, "effect", "effects") + " evaluated up to " + r.Position.String() + ", " + number(int64(len(r.Otherwise))) + " decided differently" + summarizeChanges(r.Otherwise))
+	p.line(formatCount(r.Judged, "effect", "effects") + " evaluated up to " + r.Position.String() + ", " + formatNumber(int64(len(r.Otherwise))) + " decided differently" + summarizeChanges(r.Otherwise))
 }
 
 // describeDecision formats a decision together with the IDs of the policies that determined it, for
@@ -111,7 +111,7 @@ func summarizeChanges(all []wire.Otherwise) string {
 	}
 	slices.Sort(order)
 	for i, change := range order {
-		order[i] = number(int64(counts[change])) + " " + change
+		order[i] = formatNumber(int64(counts[change])) + " " + change
 	}
 	if len(order) == 0 {
 		return ""

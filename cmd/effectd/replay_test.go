@@ -21,7 +21,7 @@ import (
 // was at that position. This is true whether or not the node is still running.
 func TestAsOfMatchesLiveReplies(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	node := serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
@@ -89,7 +89,7 @@ func TestAsOfMatchesLiveReplies(t *testing.T) {
 		}
 	}
 	t.Run("running", look)
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 	t.Run("stopped", look)
@@ -122,8 +122,8 @@ func TestAsOfMatchesLiveReplies(t *testing.T) {
 // the damage. A replay that stops before that entry succeeds.
 func TestReplayOfDamagedLog(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
-	serve(t, dir).signal(t, syscall.SIGTERM)
+	dir := newLedgerDir(t)
+	serve(t, dir).signalAndWait(t, syscall.SIGTERM)
 	flipBit(t, logBlockFile(t, dir), "policy-changed")
 	r := effectd(t, "replay", "--json", "--data", dir).want(t, 4).wantStderr(t, "ledger_untrusted", "effectd verify")
 	whole := decodeJSON[wire.Replay](t, r)
@@ -142,12 +142,12 @@ func TestReplayOfDamagedLog(t *testing.T) {
 // then repairs it.
 func TestBisectFindsProjectionDamage(t *testing.T) {
 	t.Parallel()
-	dir, whole := ledgerDir(t), filepath.Join(t.TempDir(), "whole")
+	dir, whole := newLedgerDir(t), filepath.Join(t.TempDir(), "whole")
 	node := serve(t, dir)
 	for _, id := range []string{"a", "b", "c"} {
 		effectd(t, "task", "open", id, "-b", "usd_cents=10", "--data", dir).want(t, 0)
 	}
-	node.signal(t, syscall.SIGTERM)
+	node.signalAndWait(t, syscall.SIGTERM)
 	if err := os.CopyFS(whole, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}

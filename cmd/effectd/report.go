@@ -27,7 +27,7 @@ type reportCmd struct {
 
 // Run implements the command.
 func (c *reportCmd) Run(e *env) error {
-	r, err := c.request(e)
+	r, err := c.buildRequest(e)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (c *reportCmd) Run(e *env) error {
 	})
 }
 
-func (c *reportCmd) request(e *env) (r wire.ReportRequest, err error) {
+func (c *reportCmd) buildRequest(e *env) (r wire.ReportRequest, err error) {
 	if err := checkCSV(e, c.CSV); err != nil {
 		return r, err
 	}

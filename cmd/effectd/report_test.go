@@ -11,9 +11,9 @@ import (
 
 func TestReport(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
-	edit(t, filepath.Join(dir, "effectd.yaml"), func(s string) string { return s + "\nunits: {usd_cents: {currency: KWD, exponent: 3}}\n" })
+	editFile(t, filepath.Join(dir, "effectd.yaml"), func(s string) string { return s + "\nunits: {usd_cents: {currency: KWD, exponent: 3}}\n" })
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	wantOutput := func(r cmdResult, parts ...string) {

@@ -12,9 +12,9 @@ import (
 // appear in the commands' output.
 func TestRequiredGuaranteesAreEnforcedAndShown(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
-	writeFileIn(t, dir, "operations/note.yaml", plainNoteContract)
+	writeFileInDir(t, dir, "operations/note.yaml", plainNoteContract)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	ops := map[events.OperationName]wire.Operation{}
@@ -53,7 +53,7 @@ func TestRequiredGuaranteesAreEnforcedAndShown(t *testing.T) {
 	}
 	do("verify").want(t, 0)
 
-	writeFileIn(t, dir, "policy.cedar", `permit (principal, action, resource) when { context.supports.contains("query") };`)
+	writeFileInDir(t, dir, "policy.cedar", `permit (principal, action, resource) when { context.supports.contains("query") };`)
 	do("policy", "apply").want(t, 0)
 	do("task", "open", "free", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	do("submit", "-t", "free", "-o", "note", `{"text":"x"}`).want(t, 1).wantStderr(t, "policy_denied")

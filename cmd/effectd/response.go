@@ -22,7 +22,7 @@ type responseCmd struct {
 // Run implements the command.
 func (c *responseCmd) Run(e *env) error {
 	err := c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		ref := c.getRequest()
+		ref := c.buildGetRequest()
 		r, err := l.Response(ctx, wire.ResponseRequest{
 			EffectID: ref.EffectID, RunID: ref.RunID, CausalID: ref.CausalID,
 			IntentSHA256: ref.IntentSHA256, IdempotencyKey: ref.IdempotencyKey,
@@ -43,7 +43,7 @@ func (c *responseCmd) Run(e *env) error {
 // body is available only with --json.
 func printResponse(p *page, r *wire.Response) {
 	p.field("effect", string(r.EffectID))
-	p.field("status", number(r.Status))
+	p.field("status", formatNumber(r.Status))
 	for _, name := range slices.Sorted(maps.Keys(r.Headers)) {
 		p.field("header", name+": "+r.Headers[name])
 	}

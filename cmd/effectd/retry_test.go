@@ -26,11 +26,11 @@ outcomes:
   - {when: response.status == 400, outcome: failed}
 `
 
-// scriptedLedger starts a node that has the task "shop" and the operation "charge". The operation's
-// service responds to successive requests with the given HTTP status codes. The returned function
-// runs a command against the node, and the returned channel receives the idempotency key of each
-// request.
-func scriptedLedger(t *testing.T, contract string, statuses ...int) (do func(...string) cmdResult, keys <-chan string) {
+// startLedgerWithScriptedService starts a node that has the task "shop" and the operation "charge".
+// The operation's service responds to successive requests with the given HTTP status codes. The
+// returned function runs a command against the node, and the returned channel receives the
+// idempotency key of each request.
+func startLedgerWithScriptedService(t *testing.T, contract string, statuses ...int) (do func(...string) cmdResult, keys <-chan string) {
 	t.Helper()
 	received := make(chan string, 2*len(statuses))
 	var requests atomic.Int64
@@ -46,8 +46,8 @@ func scriptedLedger(t *testing.T, contract string, statuses ...int) (do func(...
 		_, _ = fmt.Fprintf(w, `{"request":%d}`, n)
 	}))
 	t.Cleanup(service.Close)
-	dir := ledgerDir(t)
-	writeFileIn(t, dir, "operations/charge.yaml", strings.ReplaceAll(contract, "URL", service.URL))
+	dir := newLedgerDir(t)
+	writeFileInDir(t, dir, "operations/charge.yaml", strings.ReplaceAll(contract, "URL", service.URL))
 	serve(t, dir)
 	do = func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "--holder", "main/producer").want(t, 0)
@@ -62,7 +62,7 @@ func submitStepArgs(more ...string) []string {
 // always refer to the original step name.
 func TestSubmitRetry(t *testing.T) {
 	t.Parallel()
-	do, keys := scriptedLedger(t, retryableChargeContract, 429, 429, 200)
+	do, keys := startLedgerWithScriptedService(t, retryableChargeContract, 429, 429, 200)
 	for _, args := range [][]string{submitStepArgs(), submitStepArgs(), submitStepArgs("--retry")} {
 		r := do(args...).want(t, 1).wantStdout(t, "no_effect", "retryable").wantStderr(t, "--retry --run-id r --step c\n")
 		if strings.Contains(r.err, "new --step") {
@@ -87,7 +87,7 @@ func TestSubmitRetry(t *testing.T) {
 	do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "{}").want(t, 2).wantStderr(t, "--step")
 }
 
-func TestHintsAfterAnAttempt(t *testing.T) {
+func TestHintDependsOnAttemptOutcome(t *testing.T) {
 	t.Parallel()
 	for want, x := range map[string]wire.Effect{
 		"--retry --run-id r --step 'a#1'": {State: wire.StateRefused, Retryable: true, CausalID: "a#1#2", RetryNumber: 2},
@@ -107,10 +107,10 @@ func TestHintsAfterAnAttempt(t *testing.T) {
 
 // The hint for an unknown effect suggests all the reconciliation methods that the effect's contract
 // declares, and no others.
-func TestHintListsDeclaredMethods(t *testing.T) {
+func TestHintListsDeclaredReconcileMethods(t *testing.T) {
 	t.Parallel()
 	const method = "--method resubmit_same_key"
-	do, _ := scriptedLedger(t, retryableChargeContract+"reconcile: {resubmit_same_key: true}\n", 500, 200)
+	do, _ := startLedgerWithScriptedService(t, retryableChargeContract+"reconcile: {resubmit_same_key: true}\n", 500, 200)
 	step := []string{"--run-id", "r", "--causal-id", "c"}
 	if r := do(submitStepArgs()...).want(t, 3).wantStderr(t, method); strings.Contains(r.err, "query the service") {
 		t.Errorf("the hint suggests a query that the contract lacks: %s", r.err)
@@ -122,15 +122,15 @@ func TestHintListsDeclaredMethods(t *testing.T) {
 	do("reconcile", "--all").wantStderr(t, method)
 	do(append([]string{"reconcile", "--method", "resubmit_same_key"}, step...)...).want(t, 0)
 
-	do, _ = scriptedLedger(t, retryableChargeContract, 500)
+	do, _ = startLedgerWithScriptedService(t, retryableChargeContract, 500)
 	if r := do(submitStepArgs()...).want(t, 3).wantStderr(t, "effectd settle"); strings.Contains(r.err, "effectd reconcile") {
 		t.Errorf("the hint suggests a method that the contract lacks: %s", r.err)
 	}
 }
 
-func TestResponse(t *testing.T) {
+func TestResponseCommandShowsStoredResponse(t *testing.T) {
 	t.Parallel()
-	do, _ := scriptedLedger(t, retryableChargeContract, 400)
+	do, _ := startLedgerWithScriptedService(t, retryableChargeContract, 400)
 	id := string(decodeJSON[wire.Effect](t, do(submitStepArgs("--json")...).want(t, 1)).EffectID)
 	do("get", id).want(t, 0).wantStderr(t, "effectd response "+id)
 	var r cmdResult
@@ -152,8 +152,8 @@ func TestResponse(t *testing.T) {
 // Commands that load operation files print any warnings about those files.
 func TestOperationWarnings(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
-	writeFileIn(t, dir, "operations/charge.yaml", strings.Replace(retryableChargeContract, "url: URL/charges",
+	dir := newLedgerDir(t)
+	writeFileInDir(t, dir, "operations/charge.yaml", strings.Replace(retryableChargeContract, "url: URL/charges",
 		`url: "http://127.0.0.1:1/", headers: {Content-Type: text/plain}, body: payload`, 1))
 	const warning = "charge.yaml:7:"
 	for _, command := range [][]string{{"policy", "check"}, {"doctor"}} {
@@ -169,9 +169,9 @@ func TestOperationWarnings(t *testing.T) {
 
 // A hint suggests using a new step name only if the effect is proven not to have happened and
 // cannot be retried.
-func TestHintAfterFinalNoEffect(t *testing.T) {
+func TestHintSuggestsNewStepIfNotRetryable(t *testing.T) {
 	t.Parallel()
-	do, _ := scriptedLedger(t, strings.Replace(retryableChargeContract, ", retry: true", "", 1), 429)
+	do, _ := startLedgerWithScriptedService(t, strings.Replace(retryableChargeContract, ", retry: true", "", 1), 429)
 	for _, args := range [][]string{submitStepArgs(), submitStepArgs("--retry")} {
 		if r := do(args...).want(t, 1).wantStderr(t, "new --step"); strings.Contains(r.err, "--retry") {
 			t.Errorf("the hint suggests a retry that would change nothing: %s", r.err)

@@ -72,7 +72,7 @@ func (c *runGetCmd) Run(e *env) error {
 		}
 		e.show(r, func(p *page) { printRun(p, &r) })
 		if r.Effects[wire.StateUnknown] > 0 {
-			e.adviseUnknowns()
+			e.printUnknownListingHint()
 		}
 		return nil
 	})
@@ -84,16 +84,16 @@ func printRun(p *page, r *wire.Run) {
 	p.field("outcome", cmp.Or(string(r.Outcome), "open"))
 	for _, state := range wire.States() {
 		if n := r.Effects[state]; n > 0 {
-			p.field(string(state), number(n))
+			p.field(string(state), formatNumber(n))
 		}
 	}
 	for _, o := range slices.Sorted(maps.Keys(r.Outcomes)) {
-		p.field("proven", string(o)+": "+number(r.Outcomes[o]))
+		p.field("proven", string(o)+": "+formatNumber(r.Outcomes[o]))
 	}
 	if r.AuditIncomplete > 0 {
-		p.field("audit incomplete", count(int(r.AuditIncomplete), "effect", "effects")+" whose result was saved to the local spool before it was written to the log")
+		p.field("audit incomplete", formatCount(int(r.AuditIncomplete), "effect", "effects")+" whose result was saved to the local spool before it was written to the log")
 	}
 	for _, o := range slices.Sorted(maps.Keys(r.Completions)) {
-		p.field("completion", string(o)+": "+number(r.Completions[o]))
+		p.field("completion", string(o)+": "+formatNumber(r.Completions[o]))
 	}
 }

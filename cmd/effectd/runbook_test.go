@@ -28,7 +28,7 @@ func TestMigrateToCluster(t *testing.T) {
 	data := filepath.Join(dir, "effectd-data")
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", data)...) }
 	do("init").want(t, 0)
-	edit(t, filepath.Join(data, "effectd.yaml"), func(text string) string { return text + noFailover })
+	editFile(t, filepath.Join(data, "effectd.yaml"), func(text string) string { return text + longFailoverTimeoutConfig })
 	service := setUpChargeService(t, data)
 	node := serve(t, data)
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
@@ -38,12 +38,12 @@ func TestMigrateToCluster(t *testing.T) {
 			`{"account":"alice","amount":10}`).want(t, 0))
 	}
 	before := paid("1")
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 
-	var cluster []block
-	for _, b := range shellBlocks(strings.ReplaceAll(string(page), "4222", strconv.Itoa(porttest.Free(t)))) {
+	var cluster []docShellBlock
+	for _, b := range parseShellBlocks(strings.ReplaceAll(string(page), "4222", strconv.Itoa(porttest.Free(t)))) {
 		mark, ours := strings.CutPrefix(b.mark, "skip TestMigrateToCluster runs it")
 		switch {
 		case strings.HasPrefix(b.text, "nats-server -c server-"):
@@ -55,7 +55,7 @@ func TestMigrateToCluster(t *testing.T) {
 					s.run(t, dir)
 				}
 			}
-			block{strings.TrimPrefix(mark, ": "), b.text}.run(t, dir)
+			docShellBlock{strings.TrimPrefix(mark, ": "), b.text}.run(t, dir)
 		}
 	}
 	if len(cluster) != 3 {

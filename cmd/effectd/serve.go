@@ -18,7 +18,7 @@ import (
 
 // nodeFlags specify a node's directories and NATS server.
 type nodeFlags struct {
-	data
+	dataDirFlag
 	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operation files, policy, secrets and settings (default: the data directory)."`
 	Anchor string `placeholder:"DIR" type:"path" help:"Directory for the anchor file, which is used to detect a truncated log. Put it on a separate disk if possible (default: inside the data directory)."`
 	NATS   string `name:"nats" placeholder:"URL" help:"Use this NATS server instead of the embedded one. Separate several URLs with commas. Requires --nkey or --creds."`
@@ -27,10 +27,10 @@ type nodeFlags struct {
 }
 
 func (f *nodeFlags) options(e *env, log *slog.Logger, p *progress) (embedded.Options, error) {
-	if err := f.checkWithKey(f.NATS, f.NKey); err != nil {
+	if err := f.checkWithCredentials(f.NATS, f.NKey); err != nil {
 		return embedded.Options{}, err
 	}
-	return embedded.Options{Data: f.Data, Config: f.Config, Anchor: f.Anchor, NATSURL: f.NATS, NKeyFile: f.NKey, NATS: f.settings(), Logger: log, Progress: p.step}, nil
+	return embedded.Options{Data: f.Data, Config: f.Config, Anchor: f.Anchor, NATSURL: f.NATS, NKeyFile: f.NKey, NATS: f.settings(), Logger: log, Progress: p.updateBar}, nil
 }
 
 // serveCmd runs the node until the process receives a termination signal or the node fails.
@@ -53,12 +53,12 @@ func (c *serveCmd) Run(e *env) error {
 	}
 	lines := newAsyncLog(e.err, c.LogFormat)
 	defer lines.flush()
-	log := c.LogFormat.logger(lines, level)
-	if c.LogFormat != jsonLog {
+	log := c.LogFormat.newLogger(lines, level)
+	if c.LogFormat != logFormatJSON {
 		return c.serve(e, log, newProgress(e.err))
 	}
 	if err := c.serve(e, log, newProgress(io.Discard)); err != nil {
-		return e.failToLog(log, err)
+		return e.reportErrorToLog(log, err)
 	}
 	return nil
 }
@@ -168,11 +168,11 @@ func (e *env) printReady(r embedded.Ready) {
 		e.printJSON(r)
 		return
 	}
-	e.printf("%s", readyLine(r))
+	e.printf("%s", formatReadyLine(r))
 }
 
-// readyLine formats the node's addresses and status as one line.
-func readyLine(r embedded.Ready) string {
+// formatReadyLine formats the node's addresses and status as one line.
+func formatReadyLine(r embedded.Ready) string {
 	// Scripts wait for a line that starts with these words, so they must not change.
 	text := fmt.Sprintf("effectd serves ledger %s on %s", r.LedgerID, r.NATSURL)
 	if r.Standby {

@@ -26,7 +26,7 @@ import (
 type runbookCluster struct {
 	*testing.T
 	dir, data string
-	blocks    []block
+	blocks    []docShellBlock
 	servers   [3]*backgroundCmd
 	url       string
 }
@@ -38,11 +38,13 @@ func startRunbookCluster(t *testing.T, settings string) *runbookCluster {
 	requireNATSCLI(t)
 	port := strconv.Itoa(porttest.Free(t))
 	c := &runbookCluster{T: t, dir: t.TempDir(), url: "tls://127.0.0.1:" + port,
-		blocks: shellBlocks(strings.ReplaceAll(docPage(t, "runbook.md"), "4222", port))}
+		blocks: parseShellBlocks(strings.ReplaceAll(readDocPage(t, "runbook.md"), "4222", port))}
 	c.data = filepath.Join(c.dir, "effectd-data")
 	c.runBlock("openssl ")
 	c.runBlock("effectd init ")
-	edit(t, filepath.Join(c.data, "effectd.yaml"), func(text string) string { return text + noFailover + strings.ReplaceAll(settings, "DIR", c.dir) })
+	editFile(t, filepath.Join(c.data, "effectd.yaml"), func(text string) string {
+		return text + longFailoverTimeoutConfig + strings.ReplaceAll(settings, "DIR", c.dir)
+	})
 	for i := range c.servers {
 		c.startServer(i)
 	}
@@ -54,19 +56,19 @@ func (c *runbookCluster) runBlock(prefix string) {
 	c.Helper()
 	for _, b := range c.blocks {
 		if strings.HasPrefix(b.text, prefix) {
-			block{text: b.text}.run(c.T, c.dir)
+			docShellBlock{text: b.text}.run(c.T, c.dir)
 			return
 		}
 	}
 	c.Fatalf("no block starts with %q", prefix)
 }
 
-// blocksForTest returns the code blocks in the runbook whose `<!-- test: … -->` marker says that
-// the current test runs them.
-func (c *runbookCluster) blocksForTest() (own []block) {
+// blocksForCurrentTest returns the code blocks in the runbook whose `<!-- test: … -->` marker says
+// that the current test runs them.
+func (c *runbookCluster) blocksForCurrentTest() (own []docShellBlock) {
 	for _, b := range c.blocks {
 		if mark, ok := strings.CutPrefix(b.mark, "skip "+strings.Split(c.Name(), "/")[0]+" runs it"); ok {
-			own = append(own, block{strings.TrimPrefix(mark, ": "), b.text})
+			own = append(own, docShellBlock{strings.TrimPrefix(mark, ": "), b.text})
 		}
 	}
 	return own
@@ -75,14 +77,14 @@ func (c *runbookCluster) blocksForTest() (own []block) {
 func (c *runbookCluster) startServer(i int) {
 	cmd := exec.Command("sh", "-c", `exec "$0" "$@" 2>&1`, requireNATSServer(c.T), "-c", fmt.Sprintf("server-%d.conf", i+1))
 	cmd.Dir = c.dir
-	c.servers[i] = startUntil(c.T, cmd, "Listening for client connections")
+	c.servers[i] = startAndWaitForOutput(c.T, cmd, "Listening for client connections")
 }
 
 func (c *runbookCluster) flags() []string {
 	return []string{"--nats", c.url, "--nkey", filepath.Join(c.data, "keys", "ledger.nk")}
 }
 
-func (c *runbookCluster) do(args ...string) cmdResult {
+func (c *runbookCluster) runCommand(args ...string) cmdResult {
 	c.Helper()
 	return effectd(c.T, append(args, "--data", c.data)...)
 }
@@ -93,7 +95,7 @@ func (c *runbookCluster) submit(operation, causal, payload string) (e wire.Effec
 	c.Helper()
 	// Retry, because the cluster is unavailable while it is electing a leader.
 	eventually(c.T, "the effect settles", func() bool {
-		r := c.do("submit", "--json", "-t", "shop", "-o", operation, "--run-id", "r", "--causal-id", causal, "--wait", "terminal", payload)
+		r := c.runCommand("submit", "--json", "-t", "shop", "-o", operation, "--run-id", "r", "--causal-id", causal, "--wait", "terminal", payload)
 		if r.code == 0 {
 			e = decodeJSON[wire.Effect](c.T, r)
 		}
@@ -117,22 +119,22 @@ func TestRepairReplica(t *testing.T) {
 			c := startRunbookCluster(t, "")
 			service := setUpChargeService(t, c.data)
 			serve(t, c.data, c.flags()...)
-			c.do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+			c.runCommand("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 			charge := func(n int) { c.submit("charge", fmt.Sprint("step-", n), `{"account":"alice","amount":1}`) }
 			for n := range 10 {
 				charge(n)
 			}
-			steps := c.blocksForTest()
+			steps := c.blocksForCurrentTest()
 			steps[len(steps)-1].run(t, c.dir) // waits until all servers have caught up
 			steps[0].run(t, c.dir)
 
-			c.servers[2].signal(t, syscall.SIGTERM)
-			edit(t, filepath.Join(c.dir, "streams-3/jetstream/EFFECTD/streams/EFFECTS/msgs/1.blk"), func(text string) string { return string(damage([]byte(text))) })
+			c.servers[2].signalAndWait(t, syscall.SIGTERM)
+			editFile(t, filepath.Join(c.dir, "streams-3/jetstream/EFFECTD/streams/EFFECTS/msgs/1.blk"), func(text string) string { return string(damage([]byte(text))) })
 			charge(10)
 			c.startServer(2)
 			for _, command := range [][]string{{"doctor"}, {"ledger", "status"}} {
 				eventually(t, command[0]+" reports the server", func() bool {
-					r := c.do(command...)
+					r := c.runCommand(command...)
 					t.Log(r.out)
 					return r.code == 1 && strings.Contains(r.out, "the log replica on NATS server s3")
 				})
@@ -142,7 +144,7 @@ func TestRepairReplica(t *testing.T) {
 			for _, step := range steps[1:] {
 				step.run(t, c.dir)
 			}
-			c.do("verify").want(t, 0)
+			c.runCommand("verify").want(t, 0)
 			if n, again := service.Charges(); n != 12 || again != 0 {
 				t.Errorf("%d charges, %d sent again, want 12", n, again)
 			}
@@ -157,9 +159,9 @@ func TestRestoreToCluster(t *testing.T) {
 	for _, loss := range []string{"stores", "stores and data directory"} {
 		t.Run(loss, func(t *testing.T) {
 			c := startRunbookCluster(t, "backup: DIR/backup\nbackup_every: 50ms\n")
-			writeFileIn(t, c.data, "operations/hush.yaml", strings.ReplaceAll(secretNoteContract, "ROOT", t.TempDir()))
+			writeFileInDir(t, c.data, "operations/hush.yaml", strings.ReplaceAll(secretNoteContract, "ROOT", t.TempDir()))
 			node, backup := serve(t, c.data, c.flags()...), filepath.Join(c.dir, "backup")
-			c.do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+			c.runCommand("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 			check := func(err error) {
 				t.Helper()
 				if err != nil {
@@ -168,7 +170,7 @@ func TestRestoreToCluster(t *testing.T) {
 			}
 			payload := func(n int) string { return fmt.Sprintf(`{"name":"n%d","text":"b"}`, n) }
 			prepare := func(n int) {
-				c.do("prepare", "-t", "shop", "-o", "hush", "--run-id", "r", "--causal-id", strconv.Itoa(n), payload(n)).want(t, 0)
+				c.runCommand("prepare", "-t", "shop", "-o", "hush", "--run-id", "r", "--causal-id", strconv.Itoa(n), payload(n)).want(t, 0)
 				eventually(t, "the backup has all payloads", func() bool {
 					text, _ := os.ReadFile(filepath.Join(backup, "payloads.jsonl"))
 					return bytes.Count(text, []byte("\n")) == n
@@ -179,19 +181,19 @@ func TestRestoreToCluster(t *testing.T) {
 			prepare(2)
 			eventually(t, "the directory returns", func() bool { return os.RemoveAll(backup) == nil && os.Rename(backup+".away", backup) == nil })
 			prepare(3)
-			node.signal(t, syscall.SIGTERM)
+			node.signalAndWait(t, syscall.SIGTERM)
 
 			for i, s := range c.servers {
-				s.signal(t, syscall.SIGTERM)
+				s.signalAndWait(t, syscall.SIGTERM)
 				check(os.RemoveAll(filepath.Join(c.dir, fmt.Sprint("streams-", i+1))))
 			}
 			for i := range c.servers {
 				c.startServer(i)
 			}
 			eventually(t, "the cluster has formed", func() bool {
-				return strings.Contains(c.do(append([]string{"recover"}, c.flags()...)...).err, "add --export")
+				return strings.Contains(c.runCommand(append([]string{"recover"}, c.flags()...)...).err, "add --export")
 			})
-			steps := c.blocksForTest()
+			steps := c.blocksForCurrentTest()
 			if loss != "stores" {
 				check(os.Rename(c.data, c.data+".lost"))
 				check(os.Mkdir(c.data, 0o700))
@@ -204,17 +206,17 @@ func TestRestoreToCluster(t *testing.T) {
 				step.run(t, c.dir)
 			}
 			if loss != "stores" {
-				c.do("ledger", "confirm-place", "--allow", "hush").want(t, 0)
+				c.runCommand("ledger", "confirm-place", "--allow", "hush").want(t, 0)
 				awaitLeader(t, "--data", c.data)
 			}
-			if s := decodeJSON[wire.UsageReply](t, c.do("ledger", "usage", "--json").want(t, 0)); s.Payloads.Count != 3 {
+			if s := decodeJSON[wire.UsageReply](t, c.runCommand("ledger", "usage", "--json").want(t, 0)); s.Payloads.Count != 3 {
 				t.Errorf("payloads: %+v", s.Payloads)
 			}
 			if loss == "stores" {
 				c.submit("hush", "2", payload(2))
 			}
 			c.submit("hush", "4", payload(4))
-			c.do("verify").want(t, 0)
+			c.runCommand("verify").want(t, 0)
 		})
 	}
 }
@@ -225,9 +227,9 @@ func TestRestoreToCluster(t *testing.T) {
 func TestRecoverToServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
-	writeFileIn(t, dir, "effectd.yaml", singleReplica)
+	writeFileInDir(t, dir, "effectd.yaml", singleReplicaConfig)
 	export := filepath.Join(t.TempDir(), "log.jsonl")
 	do("export", "--out", export).want(t, 0)
 	whole, err := os.ReadFile(export)
@@ -242,7 +244,7 @@ func TestRecoverToServer(t *testing.T) {
 	}
 
 	first, _, _ := strings.Cut(string(whole), "\n")
-	restore("--export", writeFile(t, "short", first+"\n")).want(t, 4).wantStderr(t, "nothing was changed", "--accept-loss")
+	restore("--export", writeTempFile(t, "short", first+"\n")).want(t, 4).wantStderr(t, "nothing was changed", "--accept-loss")
 	if r := restore("--accept-loss").want(t, 4).wantStderr(t, "is missing", "add --export"); strings.Contains(r.err, "--accept-loss") {
 		t.Error(r.err)
 	}
@@ -262,7 +264,7 @@ func TestAccountLimits(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("init", "--nats", "nats://127.0.0.1:1").want(t, 1)
-	writeFileIn(t, dir, "effectd.yaml", singleReplica)
+	writeFileInDir(t, dir, "effectd.yaml", singleReplicaConfig)
 	limited := func(limits string) string {
 		_, url := startNATS(t, strings.Replace(do("nats-config", "--store", t.TempDir()).want(t, 0).out, "jetstream: enabled", "jetstream: {"+limits+"}", 1))
 		return url
@@ -272,7 +274,7 @@ func TestAccountLimits(t *testing.T) {
 	url := limited("max_file: 4GB, max_streams: 7, max_ack_pending: 1024")
 	do("init", "--nats", url).want(t, 0)
 	do("doctor", "--nats", url).want(t, 0)
-	writeFileIn(t, dir, "effectd.yaml", singleReplica+"feed_bytes: 2GiB\n")
+	writeFileInDir(t, dir, "effectd.yaml", singleReplicaConfig+"feed_bytes: 2GiB\n")
 	if r := do("doctor", "--nats", url).want(t, 1); !strings.Contains(r.out, "max_file") {
 		t.Error(r.out)
 	}
@@ -281,7 +283,7 @@ func TestAccountLimits(t *testing.T) {
 // Paying with approval, publishing the feed and sending notifications all work on the oldest
 // supported versions of nats-server. The test downloads those versions from the Go module proxy and
 // builds them.
-func TestOldestServer(t *testing.T) {
+func TestOldestSupportedNATSServer(t *testing.T) {
 	tiertest.Soak(t)
 	for _, version := range []string{"2.11.0", "2.12.7"} {
 		t.Run(version, func(t *testing.T) {
@@ -302,13 +304,13 @@ func TestOldestServer(t *testing.T) {
 			url := "nats://127.0.0.1:" + strconv.Itoa(porttest.Free(t))
 			monitoring := "http://127.0.0.1:" + strconv.Itoa(porttest.Free(t))
 			do("init", "--nats", url).want(t, 1)
-			writeFileIn(t, dir, "effectd.yaml", singleReplica+"notify: {url: "+receiver.URL+"}\n")
-			config := writeFile(t, "server.conf", do("nats-config", "--store", t.TempDir()).want(t, 0).out+"listen: "+strings.TrimPrefix(url, "nats://")+
+			writeFileInDir(t, dir, "effectd.yaml", singleReplicaConfig+"notify: {url: "+receiver.URL+"}\n")
+			config := writeTempFile(t, "server.conf", do("nats-config", "--store", t.TempDir()).want(t, 0).out+"listen: "+strings.TrimPrefix(url, "nats://")+
 				"\nhttp: "+strings.TrimPrefix(monitoring, "http://")+"\n")
-			startUntil(t, exec.Command("sh", "-c", `exec "$0" "$@" 2>&1`, filepath.Join(bin, "nats-server"), "-c", config), "Server is ready")
+			startAndWaitForOutput(t, exec.Command("sh", "-c", `exec "$0" "$@" 2>&1`, filepath.Join(bin, "nats-server"), "-c", config), "Server is ready")
 			do("init", "--nats", url).want(t, 0)
 			setUpChargeService(t, dir)
-			edit(t, filepath.Join(dir, "policy.cedar"), func(text string) string {
+			editFile(t, filepath.Join(dir, "policy.cedar"), func(text string) string {
 				return text + `
 permit (principal in Role::"producer", action == Action::"request_approval", resource);
 @id("looked-at") forbid (principal, action == Action::"commit", resource);`

@@ -43,7 +43,7 @@ func (c *settleCmd) Validate() error {
 
 // Run implements the command.
 func (c *settleCmd) Run(e *env) error {
-	return c.callAs(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error { return c.settle(e, who, l) })
+	return c.callWithIdentity(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error { return c.settle(e, who, l) })
 }
 
 // settle sends the settlement request to the ledger. If the outcome is `no_effect`, the operator
@@ -57,7 +57,7 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 			return err
 		}
 	}
-	id, err := c.id(e.ctx, l)
+	id, err := c.resolveID(e.ctx, l)
 	if err != nil {
 		return err
 	}

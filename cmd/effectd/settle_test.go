@@ -11,9 +11,9 @@ import (
 )
 
 // An operator acknowledges and settles unknown effects, and a producer finishes and cancels runs.
-func TestSettleAndRuns(t *testing.T) {
+func TestSettleAndRunCommands(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
@@ -36,8 +36,8 @@ func TestSettleAndRuns(t *testing.T) {
 		t.Fatalf("%+v", x)
 	}
 	// A no_effect settlement is signed only after the user confirms it.
-	effectdWith(t, "no\n", settle(first.EffectID, "no_effect")...).want(t, 1).wantStderr(t, "had no effect", "frees", "the bank's statement", "Sign this?", "nothing was signed")
-	effectdWith(t, "yes\n", settle(first.EffectID, "no_effect")...).want(t, 0)
+	effectdWithStdin(t, "no\n", settle(first.EffectID, "no_effect")...).want(t, 1).wantStderr(t, "had no effect", "frees", "the bank's statement", "Sign this?", "nothing was signed")
+	effectdWithStdin(t, "yes\n", settle(first.EffectID, "no_effect")...).want(t, 0)
 	if x := decodeJSON[wire.Effect](t, effectd(t, append(settle(second.EffectID, "succeeded"), "--json")...).want(t, 0)); x.Outcome != events.OutcomeSucceeded ||
 		x.Reason != events.ReasonOperatorEstablished || x.Evidence.Reference != "2026-03/17" {
 		t.Fatalf("%+v", x)
@@ -58,7 +58,7 @@ func TestSettleAndRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	partial := []string{"settle", string(third.EffectID), "--data", dir, "--outcome", "partial", "--sign", "--evidence", "@" + file}
-	effectdWith(t, "no\n", partial...).want(t, 1).wantStderr(t, "partially succeeded", "charges", "usd_cents 500", `said ["half","of it"]`, "Sign this?")
+	effectdWithStdin(t, "no\n", partial...).want(t, 1).wantStderr(t, "partially succeeded", "charges", "usd_cents 500", `said ["half","of it"]`, "Sign this?")
 	x := decodeJSON[wire.Effect](t, effectd(t, append(partial, "--yes", "--json")...).want(t, 0))
 	if x.Outcome != events.OutcomePartial || string(x.Evidence.Named) != `{"reference":"ticket 12","said":["half","of it"],"source":"a call","who":"Anna"}` {
 		t.Fatalf("%+v", x)
@@ -66,8 +66,8 @@ func TestSettleAndRuns(t *testing.T) {
 	if r := effectd(t, append(partial, "--source", "me")...).want(t, 2); !strings.Contains(r.err, "--evidence") {
 		t.Error(r.err)
 	}
-	effectdWith(t, `{"a":1,"a":2}`, "settle", string(third.EffectID), "--data", dir, "--outcome", "partial", "--evidence", "-").want(t, 1).wantStderr(t, "invalid_payload", "evidence")
-	effectdWith(t, `{"said":"trust me"}`, "settle", string(lose("4").EffectID), "--data", dir, "--outcome", "partial", "--evidence", "-").want(t, 1).wantStderr(t, "invalid_request", "evidence")
+	effectdWithStdin(t, `{"a":1,"a":2}`, "settle", string(third.EffectID), "--data", dir, "--outcome", "partial", "--evidence", "-").want(t, 1).wantStderr(t, "invalid_payload", "evidence")
+	effectdWithStdin(t, `{"said":"trust me"}`, "settle", string(lose("4").EffectID), "--data", dir, "--outcome", "partial", "--evidence", "-").want(t, 1).wantStderr(t, "invalid_request", "evidence")
 	effectd(t, "settle", "--run-id", "r", "--causal-id", "4", "--data", dir, "--outcome", "failed", "--source", "the books", "--reference", "4").want(t, 0)
 
 	if r := do("run", "finish", "r", "succeeded").want(t, 0); !containsInOrder(r.out, "outcome", "succeeded", "settled", "4") {
@@ -85,7 +85,7 @@ func TestSettleAndRuns(t *testing.T) {
 // run's effects.
 func TestOversizedEvidenceIsRefused(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }

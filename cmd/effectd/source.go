@@ -9,9 +9,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A source holds the flags that specify where to read log entries from: a ledger, a backup or an
-// export file.
-type source struct {
+// A logSourceFlags holds the flags that specify where to read log entries from: a ledger, a backup
+// or an export file.
+type logSourceFlags struct {
 	target
 	Backup string `placeholder:"DIR" type:"path" xor:"taken" help:"Instead of a ledger, read a backup that was created by \"nats backup stream\"."`
 	Export string `placeholder:"FILE" type:"path" xor:"taken" help:"Instead of a ledger, read a file that was written by \"effectd export\"."`
@@ -20,7 +20,7 @@ type source struct {
 }
 
 // open opens the source. The caller must close the result.
-func (s *source) open(e *env) (*logsource.Entries, error) {
+func (s *logSourceFlags) open(e *env) (*logsource.Entries, error) {
 	ledger := s.resolver()
 	ledger.Archive = s.ArchiveDir
 	return logsource.Source{Ledger: ledger, Backup: s.Backup, Export: s.Export}.Open(e.ctx)
@@ -28,7 +28,7 @@ func (s *source) open(e *env) (*logsource.Entries, error) {
 
 // read calls `use` for each log entry in order, and stops early if `use` returns false. It displays
 // a progress bar while it is reading.
-func (s *source) read(e *env, what string, use func(*events.Stored) (more bool, err error)) error {
+func (s *logSourceFlags) read(e *env, what string, use func(*events.Stored) (more bool, err error)) error {
 	log, err := s.open(e)
 	if err != nil && !errors.Is(err, connect.ErrNotRunning) && s.APIURL == "" && (s.As != "" || s.NKey != "" || s.Server.Creds != "") {
 		return clierr.Hint(err, "reading the log requires the %s role; pass --as %s", events.RoleAuditor, events.RoleAuditor)
@@ -39,7 +39,7 @@ func (s *source) read(e *env, what string, use func(*events.Stored) (more bool, 
 	defer log.Close()
 	bars := newProgress(e.err)
 	defer bars.close()
-	return log.Each(e.ctx, 1, func(done, total uint64) { bars.step(what, done, total) }, func(stored events.Stored) error {
+	return log.Each(e.ctx, 1, func(done, total uint64) { bars.updateBar(what, done, total) }, func(stored events.Stored) error {
 		more, err := use(&stored)
 		if err == nil && !more {
 			return logsource.ErrStop

@@ -37,7 +37,7 @@ func TestEveryCausalIDFlagHasStepAlias(t *testing.T) {
 
 func TestStepAndCausalIDReferToSameEffect(t *testing.T) {
 	t.Parallel()
-	dir := exampleDir(t)
+	dir := newExampleLedgerDir(t)
 	serve(t, dir)
 	do := func(args ...string) cmdResult {
 		t.Helper()

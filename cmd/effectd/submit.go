@@ -33,7 +33,7 @@ type provenance struct {
 	Subject     *string `placeholder:"WHO" help:"Person or system on whose behalf you request the effect. The subject is recorded in the effect's context, and is visible to the policy and approvers."`
 }
 
-func (p *provenance) sealed() wire.SealedContext {
+func (p *provenance) sealedContext() wire.SealedContext {
 	run, causal := events.RunID(p.RunID), events.CausalID(p.CausalID)
 	return wire.SealedContext{RunID: &run, CausalID: &causal, Service: p.Service, Session: p.Session, Process: p.Process, HostBinding: p.HostBinding, Subject: p.Subject}
 }
@@ -52,10 +52,10 @@ type effectFlags struct {
 	Payload      string         `arg:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input."`
 }
 
-// request builds the request to prepare an effect. If the user did not specify a run ID or step,
-// request generates the missing IDs and prints them before anything is sent, because the user will
-// need them to retry if the reply is lost.
-func (f *effectFlags) request(e *env) (wire.PrepareRequest, error) {
+// buildRequest builds the request to prepare an effect. If the user did not specify a run ID or
+// step, request generates the missing IDs and prints them before anything is sent, because the user
+// will need them to retry if the reply is lost.
+func (f *effectFlags) buildRequest(e *env) (wire.PrepareRequest, error) {
 	r := wire.PrepareRequest{TaskID: events.TaskID(f.Task), Operation: events.OperationName(f.Operation), Version: f.Version, MaxCost: f.MaxCost,
 		Require: toGuarantees(f.Require)}
 	var err error
@@ -74,7 +74,7 @@ func (f *effectFlags) request(e *env) (wire.PrepareRequest, error) {
 		f.RunID, f.CausalID = cmp.Or(f.RunID, newID(e.now())), cmp.Or(f.CausalID, newID(e.now()))
 		e.note("to repeat this request, pass --run-id %s --step %s", f.RunID, f.CausalID)
 	}
-	r.SealedContext = f.sealed()
+	r.SealedContext = f.sealedContext()
 	return r, nil
 }
 
@@ -106,7 +106,7 @@ func (e *env) readJSON(field, text string) (events.Raw, error) {
 		raw, err = readDocument(e.in)
 	case strings.HasPrefix(text, "@"):
 		var file *os.File
-		if file, err = os.Open(e.path(text[1:])); err == nil {
+		if file, err = os.Open(e.resolvePath(text[1:])); err == nil {
 			raw, err = readDocument(file)
 			err = errors.Join(err, file.Close())
 		}
@@ -153,9 +153,9 @@ func (c *submitCmd) Validate() error {
 // longer timeout.
 const terminalWaitTimeout = 2 * operation.DefaultTimeout
 
-// waitMS returns the timeout, in milliseconds, to use for the given `--wait` mode. A result of zero
-// tells the ledger to use its default timeout.
-func waitMS(wait string, timeout time.Duration) int64 {
+// waitTimeoutMillis returns the timeout, in milliseconds, to use for the given `--wait` mode. A
+// result of zero tells the ledger to use its default timeout.
+func waitTimeoutMillis(wait string, timeout time.Duration) int64 {
 	if timeout == 0 && wait == wire.WaitTerminal {
 		timeout = terminalWaitTimeout
 	}
@@ -164,13 +164,13 @@ func waitMS(wait string, timeout time.Duration) int64 {
 
 // Run implements the command.
 func (c *submitCmd) Run(e *env) error {
-	r, err := c.request(e)
+	r, err := c.buildRequest(e)
 	if err != nil {
 		return err
 	}
 	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
 		if c.Queue {
-			return c.queue(ctx, e, l, r)
+			return c.enqueue(ctx, e, l, r)
 		}
 		x, err := c.submitAndWait(ctx, e, l, r)
 		if err == nil && x.State == wire.StateSettled && x.Outcome == events.OutcomeNoEffect && attemptHint(&x) == "" && !isContradicted(&x) {
@@ -197,14 +197,14 @@ func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client,
 	repeat := x.Repeat
 	// The second request is sent only to wait for the result. It does not set Retry, because that
 	// could create another attempt.
-	x, err = l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: c.Wait, TimeoutMS: waitMS(c.Wait, c.Timeout)})
+	x, err = l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: c.Wait, TimeoutMS: waitTimeoutMillis(c.Wait, c.Timeout)})
 	// Use the first reply's Repeat flag, because the second request is always a repeat.
 	x.Repeat = repeat
 	return x, err
 }
 
-// queue adds the request to the durable queue, where it stays until the ledger processes it.
-func (c *submitCmd) queue(ctx context.Context, e *env, l *client.Client, r wire.PrepareRequest) error {
+// enqueue adds the request to the durable queue, where it stays until the ledger processes it.
+func (c *submitCmd) enqueue(ctx context.Context, e *env, l *client.Client, r wire.PrepareRequest) error {
 	q, err := l.Queue(ctx, wire.SubmitRequest{PrepareRequest: r})
 	if errors.Is(err, client.ErrNoIntake) {
 		return clierr.Hint(err, "submit without --queue, or find the cause with effectd doctor")
@@ -226,9 +226,9 @@ func (e *env) showEffect(x *wire.Effect, err error, awaited bool) error {
 		return e.explainDuplicate(err)
 	}
 	e.show(x, func(p *page) { printEffect(p, x, e.now()) })
-	e.adviseEffect(x)
+	e.printEffectHints(x)
 	if awaited {
-		return outcomeExit(x)
+		return outcomeExitCode(x)
 	}
 	return nil
 }

@@ -15,9 +15,9 @@ import (
 // an effect did not happen, `submit` explains how to retry it.
 func TestSubmitPrintsNextStep(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
-	writeFileIn(t, dir, "policy.cedar", `permit (principal, action, resource); forbid (principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 1000 };`)
+	writeFileInDir(t, dir, "policy.cedar", `permit (principal, action, resource); forbid (principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 1000 };`)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=10000", "--holder", "main/producer").want(t, 0)
@@ -25,7 +25,7 @@ func TestSubmitPrintsNextStep(t *testing.T) {
 		return []string{"submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", id, "--wait", "terminal", "--timeout", waitTimeout.String(), "--data", dir, payload}
 	}
 
-	asks := invocation{}.background(t, strings.NewReader(""), discardCloser{io.Discard}, submit("large", `{"account":"alice","amount":1500}`)...)
+	asks := invocation{}.startInBackground(t, strings.NewReader(""), discardCloser{io.Discard}, submit("large", `{"account":"alice","amount":1500}`)...)
 	eventually(t, "submit prints a note", func() bool { return asks.errs.String() != "" })
 	said := asks.errs.String()
 	if !strings.Contains(said, "waiting for approval") {

@@ -30,7 +30,7 @@ func (s *supervisor) report(state string) {
 // notifyReady tells the service manager that the node is ready to serve requests.
 func (s *supervisor) notifyReady(node *embedded.Node) {
 	s.node.Store(node)
-	s.report(daemon.SdNotifyReady + "\nSTATUS=" + readyLine(node.Ready()))
+	s.report(daemon.SdNotifyReady + "\nSTATUS=" + formatReadyLine(node.Ready()))
 }
 
 // notifyStopping tells the service manager that the node is shutting down. The supervisor continues
@@ -50,13 +50,13 @@ func (s *supervisor) runWatchdog(ctx context.Context) {
 	if timeout <= 0 {
 		return
 	}
-	s.feed(ctx, timeout/4, s.checkLive)
+	s.feedWatchdog(ctx, timeout/4, s.checkLive)
 }
 
-// feed pings the watchdog once per interval, skipping the ping whenever the liveness check fails. A
-// node that is not ready is still considered live, because if the service manager killed it, the
-// outcomes of its in-flight effects would become unknown.
-func (s *supervisor) feed(ctx context.Context, interval time.Duration, live func(within time.Duration) error) {
+// feedWatchdog pings the watchdog once per interval, skipping the ping whenever the liveness check
+// fails. A node that is not ready is still considered live, because if the service manager killed
+// it, the outcomes of its in-flight effects would become unknown.
+func (s *supervisor) feedWatchdog(ctx context.Context, interval time.Duration, live func(within time.Duration) error) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {

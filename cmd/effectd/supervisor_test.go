@@ -38,8 +38,8 @@ func newNotifySocket(t *testing.T) (notifySocket, string) {
 	return notifySocket{socket}, path
 }
 
-// next waits for a message that contains the given line, and returns the whole message.
-func (n notifySocket) next(t *testing.T, line string) string {
+// waitForMessage waits for a message that contains the given line, and returns the whole message.
+func (n notifySocket) waitForMessage(t *testing.T, line string) string {
 	t.Helper()
 	if err := n.socket.SetReadDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
@@ -87,21 +87,21 @@ func newBlockingService(t *testing.T, token string) *blockingService {
 func TestGracefulShutdownUnderLoad(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	dir, credentials := ledgerDir(t), t.TempDir()
+	dir, credentials := newLedgerDir(t), t.TempDir()
 	service := newBlockingService(t, "a credential")
-	writeFileIn(t, dir, "operations/charge.yaml", payments.Contract(service.URL))
-	writeFileIn(t, credentials, payments.Token, "a credential\n")
+	writeFileInDir(t, dir, "operations/charge.yaml", payments.Contract(service.URL))
+	writeFileInDir(t, credentials, payments.Token, "a credential\n")
 	manager, socket := newNotifySocket(t)
 	serving := func() *exec.Cmd {
-		cmd := exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
+		cmd := exec.Command(effectdBinaryPath(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
 		cmd.Env = append(os.Environ(), "CREDENTIALS_DIRECTORY="+credentials, "NOTIFY_SOCKET="+socket, "WATCHDOG_USEC=400000")
 		return cmd
 	}
-	node := start(t, serving())
-	if said := manager.next(t, "READY=1"); !strings.Contains(said, "\nSTATUS="+node.first) {
+	node := startChildProcess(t, serving())
+	if said := manager.waitForMessage(t, "READY=1"); !strings.Contains(said, "\nSTATUS="+node.first) {
 		t.Errorf("%q, and on standard output %q", said, node.first)
 	}
-	manager.next(t, "WATCHDOG=1")
+	manager.waitForMessage(t, "WATCHDOG=1")
 	effectd(t, "doctor", "--data", dir).wantStdout(t, payments.Token+" of charge: provided as a systemd credential")
 
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
@@ -119,16 +119,16 @@ func TestGracefulShutdownUnderLoad(t *testing.T) {
 		asking.Go(func() { charge(sent + n) }) // any result is acceptable
 	}
 	stopped := make(chan int, 1)
-	go func() { stopped <- node.signal(t, syscall.SIGTERM) }()
-	manager.next(t, "STOPPING=1")
-	manager.next(t, "WATCHDOG=1")
+	go func() { stopped <- node.signalAndWait(t, syscall.SIGTERM) }()
+	manager.waitForMessage(t, "STOPPING=1")
+	manager.waitForMessage(t, "WATCHDOG=1")
 	close(service.open)
 	if code := <-stopped; code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 	asking.Wait()
 
-	start(t, serving())
+	startChildProcess(t, serving())
 	for n := range sent + late {
 		x := decodeJSON[wire.Effect](t, charge(n, "--wait", "terminal").want(t, 0))
 		if x.State != wire.StateSettled || x.Outcome != events.OutcomeSucceeded || n < sent && !x.Repeat {
@@ -159,7 +159,7 @@ func TestWatchdogIsFedOnlyWhileLive(t *testing.T) {
 	asked, answers, ended := make(chan bool), make(chan error), make(chan bool)
 	go func() {
 		defer close(ended)
-		s.feed(ctx, time.Millisecond, func(time.Duration) error { asked <- true; return <-answers })
+		s.feedWatchdog(ctx, time.Millisecond, func(time.Duration) error { asked <- true; return <-answers })
 	}()
 	for range 3 {
 		<-asked

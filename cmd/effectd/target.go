@@ -17,14 +17,14 @@ import (
 // defaultDataDir is the default data directory.
 const defaultDataDir = "effectd-data"
 
-// data holds the --data flag.
-type data struct {
+// dataDirFlag holds the --data flag.
+type dataDirFlag struct {
 	Data string `group:"where" env:"EFFECTD_DATA" default:"${data}" placeholder:"DIR" type:"path" help:"Data directory (default: ./${default})."`
 }
 
 // target holds the flags that select which ledger to connect to and which user to act as.
 type target struct {
-	data
+	dataDirFlag
 	As     string    `group:"where" placeholder:"USER" help:"Act as this user, given as NAME or TENANT/NAME. Defaults to the user who has the role that the command requires. With --nkey or --creds, defaults to the name of that file."`
 	NATS   string    `group:"where" name:"nats" placeholder:"URL" help:"Connect to the ledger on this NATS server instead of the local node. Separate several URLs with commas. Requires --nkey or --creds."`
 	NKey   string    `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File containing the nkey seed to use for authentication and signing."`
@@ -64,12 +64,12 @@ func (t *target) identity(role events.Role) (connect.Identity, error) {
 // call connects to the ledger and runs f. It connects as the user specified by the flags,
 // defaulting to the user with the given role.
 func (t *target) call(e *env, role events.Role, f func(context.Context, *client.Client) error) error {
-	return t.callAs(e, role, func(_ connect.Identity, l *client.Client) error { return f(e.ctx, l) })
+	return t.callWithIdentity(e, role, func(_ connect.Identity, l *client.Client) error { return f(e.ctx, l) })
 }
 
-// callAs is like [target.call], but it also passes the user's identity to f, so that f can sign
-// statements as that user.
-func (t *target) callAs(e *env, role events.Role, f func(connect.Identity, *client.Client) error) error {
+// callWithIdentity is like [target.call], but it also passes the user's identity to f, so that f
+// can sign statements as that user.
+func (t *target) callWithIdentity(e *env, role events.Role, f func(connect.Identity, *client.Client) error) error {
 	who, err := t.identity(role)
 	if err != nil {
 		return err

@@ -46,7 +46,7 @@ func (c *taskOpenCmd) Run(e *env) error {
 		return err
 	}
 	r := wire.TaskOpenRequest{TaskID: events.TaskID(c.Task), Parent: events.TaskID(c.Parent), Budgets: c.Budget, Exposure: c.Exposure, ExpiresAt: at, ExpiresInMS: inMS, Require: toGuarantees(c.Require)}
-	r.Holders, r.Timezone = holdersOf(c.Holder, c.tenant()), c.Timezone
+	r.Holders, r.Timezone = parseHolders(c.Holder, c.tenant()), c.Timezone
 	if r.Limits, err = c.parseLimits(); err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (e *env) warnAboutTask(ctx context.Context, l *client.Client, c *target, t 
 	for _, limit := range t.Limits {
 		if _, budgeted := t.Budgets[limit.Unit]; !budgeted && !slices.Contains(unused, limit.Unit) {
 			e.note("warning: the task has a limit for %s but no budget, so any effect with a cost in that unit will be refused; "+
-				"to add a budget, run: effectd task amend %s --budget %[1]s=N", limit.Unit, shellWord(string(t.TaskID)))
+				"to add a budget, run: effectd task amend %s --budget %[1]s=N", limit.Unit, shellQuote(string(t.TaskID)))
 		}
 	}
 }
@@ -133,7 +133,7 @@ type taskGetCmd struct {
 	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
 	Resource    string `placeholder:"NAME" help:"Show how much of each per-resource limit has been used for this resource."`
 	Principal   string `placeholder:"NAME" help:"Show how much of each per-principal limit this user has used."`
-	asOf
+	asOfFlag
 }
 
 // Run implements the command.
@@ -222,7 +222,7 @@ func printTask(p *page, t *wire.Task, now time.Time) {
 	p.row("UNIT", "MAXIMUM", "SPENT", "HELD", "(UNKNOWN)", "FREE")
 	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
 		b := t.Budgets[u]
-		p.row(string(u), number(b.Max), number(b.Spent), number(b.Reserved), number(b.Unknown), number(b.Available))
+		p.row(string(u), formatNumber(b.Max), formatNumber(b.Spent), formatNumber(b.Reserved), formatNumber(b.Unknown), formatNumber(b.Available))
 	}
 	printLimits(p, t, now)
 	if len(t.Exposure) > 0 {

@@ -37,9 +37,9 @@ func (c *taskAmendCmd) Run(e *env) error {
 	}
 	changesLimits := len(limits)+len(c.RemoveLimit)+len(c.RemoveApproveAbove) > 0
 	if !changesLimits && len(c.Budget)+len(c.Exposure)+len(c.Holder) == 0 && expires == "" && c.Timezone == "" {
-		return clierr.Usage("nothing to amend", "for example: effectd task amend "+shellWord(c.Task)+" --budget usd_cents=5000")
+		return clierr.Usage("nothing to amend", "for example: effectd task amend "+shellQuote(c.Task)+" --budget usd_cents=5000")
 	}
-	r := wire.TaskAmendRequest{TaskID: events.TaskID(c.Task), Budgets: c.Budget, Exposure: c.Exposure, Holders: holdersOf(c.Holder, c.tenant()),
+	r := wire.TaskAmendRequest{TaskID: events.TaskID(c.Task), Budgets: c.Budget, Exposure: c.Exposure, Holders: parseHolders(c.Holder, c.tenant()),
 		ExpiresAt: expires, Timezone: c.Timezone, Revision: c.Revision}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		before, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: r.TaskID})
@@ -106,8 +106,8 @@ func (e *env) warnAboutAmendment(before, after *wire.Task, expires string) {
 	}
 }
 
-// holdersOf converts user names to task holders. Unqualified names default to the given tenant.
-func holdersOf(names []string, tenant events.Tenant) (holders []events.Actor) {
+// parseHolders converts user names to task holders. Unqualified names default to the given tenant.
+func parseHolders(names []string, tenant events.Tenant) (holders []events.Actor) {
 	for _, name := range names {
 		if !strings.Contains(name, "/") {
 			name = string(tenant) + "/" + name

@@ -15,7 +15,7 @@ import (
 // beginning after its budget is increased. Each bill is still paid only once.
 func TestAgentContinuesAfterTopUp(t *testing.T) {
 	t.Parallel()
-	dir, service := agentLedger(t)
+	dir, service := startAgentLedger(t)
 	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }
 	accounts := []string{"anna", "bob", "carol", "dave", "erin", "fred"}
 	first := connectAgent(t, dir)
@@ -30,7 +30,7 @@ func TestAgentContinuesAfterTopUp(t *testing.T) {
 
 	restarted := connectAgent(t, dir)
 	for i, account := range accounts {
-		arguments := billArguments("pay-"+account, account, 500)
+		arguments := chargeToolArguments("pay-"+account, account, 500)
 		arguments["retry"] = i%2 == 0
 		if r := restarted.call(t, "charge", arguments); r.Outcome != events.OutcomeSucceeded || r.RetryNumber != 0 {
 			t.Errorf("%s: %+v", account, r)
@@ -44,8 +44,8 @@ func TestAgentContinuesAfterTopUp(t *testing.T) {
 	do("task", "open", "more", "-b", "usd_cents=2000", "--holder", "producer").want(t, 0)
 	stdin, requests := io.Pipe()
 	responses, stdout := io.Pipe()
-	server := invocation{}.background(t, stdin, stdout, "mcp", "--data", dir, "--task", "more")
-	connectAgentWith(t, &sdk.IOTransport{Reader: responses, Writer: requests})
+	server := invocation{}.startInBackground(t, stdin, stdout, "mcp", "--data", dir, "--task", "more")
+	connectAgentOverTransport(t, &sdk.IOTransport{Reader: responses, Writer: requests})
 	eventually(t, "the server warns about the new run", func() bool {
 		log := server.errs.String()
 		return strings.Contains(log, "starting a new run") && strings.Contains(log, "mcp-producer-bills")
@@ -54,7 +54,7 @@ func TestAgentContinuesAfterTopUp(t *testing.T) {
 
 func TestTaskLimits(t *testing.T) {
 	t.Parallel()
-	dir, service := agentLedger(t)
+	dir, service := startAgentLedger(t)
 	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }
 	amend := func(args ...string) cmdResult { return do(append([]string{"task", "amend", "bills"}, args...)...) }
 	amend("--limit", "usd_cents=700/24h", "--approve-above", "usd_cents=300/24h", "--limit", "effects=9/month/resource", "--timezone", "Europe/Berlin").

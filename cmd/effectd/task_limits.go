@@ -124,13 +124,13 @@ func printLimits(p *page, t *wire.Task, now time.Time) {
 			p.row(name, beyond, "-", "-", "-", "-")
 			unselected = append(unselected, l.Per)
 		case l.ResetsAt == 0:
-			p.row(name, beyond, number(l.Used), number(l.Held), number(l.Available), "-")
+			p.row(name, beyond, formatNumber(l.Used), formatNumber(l.Held), formatNumber(l.Available), "-")
 		default:
-			p.row(name, beyond, number(l.Used), number(l.Held), number(l.Available), formatTime(l.ResetsAt, now))
+			p.row(name, beyond, formatNumber(l.Used), formatNumber(l.Held), formatNumber(l.Available), formatTime(l.ResetsAt, now))
 		}
 	}
 	slices.Sort(unselected)
 	for _, per := range slices.Compact(unselected) {
-		p.line("to see the usage for a specific " + string(per) + ", run: effectd task get " + shellWord(string(t.TaskID)) + " --" + string(per) + " NAME")
+		p.line("to see the usage for a specific " + string(per) + ", run: effectd task get " + shellQuote(string(t.TaskID)) + " --" + string(per) + " NAME")
 	}
 }

@@ -17,7 +17,7 @@ type taskTreeCmd struct {
 	target
 	Task        string `arg:"" optional:"" help:"Show only this task and its subtasks (default: all tasks that you are allowed to read)."`
 	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
-	asOf
+	asOfFlag
 }
 
 // Run implements the command.
@@ -43,7 +43,7 @@ func (c *taskTreeCmd) Run(e *env) error {
 			r.Cursor, r.MinPosition = events.TaskID(list.Cursor), list.Position.String()
 		}
 		if !e.json {
-			e.page(func(p *page) { printTaskTree(p, all, e.now()) })
+			e.printPage(func(p *page) { printTaskTree(p, all, e.now()) })
 		}
 		return nil
 	})
@@ -59,7 +59,7 @@ func (c *taskTreeCmd) runAsOf(e *env) error {
 	if refusal != nil {
 		return refusal
 	}
-	e.show(list, func(p *page) { printTaskTree(p, deref(list.Items), snapshot.Time.Time()) })
+	e.show(list, func(p *page) { printTaskTree(p, derefAll(list.Items), snapshot.Time.Time()) })
 	return e.reportDamage(damage)
 }
 
@@ -83,14 +83,14 @@ func printTaskTree(p *page, tasks []wire.Task, now time.Time) {
 		below[parent] = append(below[parent], t)
 	}
 	p.row("TASK", "UNIT", "MAXIMUM", "SPENT", "HELD", "(UNKNOWN)", "FREE", "EXPOSURE")
-	t := tree{page: p, children: below, now: now}
+	t := taskTreePrinter{page: p, children: below, now: now}
 	for _, root := range below[""] {
 		t.draw(root, "", "")
 	}
 }
 
-// A tree renders a task hierarchy.
-type tree struct {
+// A taskTreePrinter renders a task hierarchy.
+type taskTreePrinter struct {
 	page     *page
 	children map[events.TaskID][]*wire.Task
 	now      time.Time
@@ -98,9 +98,9 @@ type tree struct {
 
 // draw writes one row for each budget unit of a task, and then draws its children. `branch` is the
 // prefix of the first row, and `trunk` is the prefix of later rows.
-func (t *tree) draw(x *wire.Task, branch, trunk string) {
+func (t *taskTreePrinter) draw(x *wire.Task, branch, trunk string) {
 	children := t.children[x.TaskID]
-	name, continuation := branch+t.name(x, branch == ""), trunk
+	name, continuation := branch+t.formatLabel(x, branch == ""), trunk
 	if len(children) > 0 {
 		continuation += "│"
 	}
@@ -108,9 +108,9 @@ func (t *tree) draw(x *wire.Task, branch, trunk string) {
 		b := x.Budgets[u]
 		exposure := ""
 		if most, capped := x.Exposure[u]; capped {
-			exposure = number(b.Reserved) + " of " + number(most)
+			exposure = formatNumber(b.Reserved) + " of " + formatNumber(most)
 		}
-		t.page.row(name, string(u), number(b.Max), number(b.Spent), number(b.Reserved), number(b.Unknown), number(b.Available), exposure)
+		t.page.row(name, string(u), formatNumber(b.Max), formatNumber(b.Spent), formatNumber(b.Reserved), formatNumber(b.Unknown), formatNumber(b.Available), exposure)
 		name = continuation
 	}
 	for i, child := range children {
@@ -122,10 +122,10 @@ func (t *tree) draw(x *wire.Task, branch, trunk string) {
 	}
 }
 
-// name returns the label for a task in the tree. The label is the task's ID, followed by notes on
-// its status and required guarantees. It also identifies the task's parent if the parent does not
-// appear in the tree.
-func (t *tree) name(x *wire.Task, top bool) string {
+// formatLabel returns the label for a task in the tree. The label is the task's ID, followed by
+// notes on its status and required guarantees. It also identifies the task's parent if the parent
+// does not appear in the tree.
+func (t *taskTreePrinter) formatLabel(x *wire.Task, top bool) string {
 	text := string(x.TaskID)
 	switch {
 	case x.Closed != nil:

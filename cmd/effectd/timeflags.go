@@ -52,9 +52,9 @@ func parseTime(flag, text string, now time.Time, sign time.Duration) (string, er
 	return text, nil
 }
 
-// parsePoint parses a point in the log's history, given as a log position, an absolute time, or a
-// duration before the current time.
-func parsePoint(name, text string, now time.Time) (replay.Point, error) {
+// parseReplayPoint parses a point in the log's history, given as a log position, an absolute time,
+// or a duration before the current time.
+func parseReplayPoint(name, text string, now time.Time) (replay.Point, error) {
 	if d, err := time.ParseDuration(text); err == nil && !digitsPattern.MatchString(text) {
 		return replay.AsOf(events.InstantOf(now.Add(-d))), nil
 	}
@@ -77,9 +77,9 @@ func toRFC3339(text string) string {
 }
 
 var (
-	datePattern     = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
-	noZonePattern   = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?$`)
-	quantityPattern = regexp.MustCompile(`^[0-9][0-9.,]* *[a-zµ]*$`)
+	datePattern            = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
+	timeWithoutZonePattern = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?$`)
+	quantityPattern        = regexp.MustCompile(`^[0-9][0-9.,]* *[a-zµ]*$`)
 )
 
 // explainBadTime explains why text is neither a time nor a duration.
@@ -87,7 +87,7 @@ func explainBadTime(text string, err error) string {
 	switch {
 	case datePattern.MatchString(text):
 		return text + " is not a valid date: expected YEAR-MONTH-DAY, after 1970-01-01 and before 2201"
-	case noZonePattern.MatchString(text):
+	case timeWithoutZonePattern.MatchString(text):
 		if len(text) == len("2006-01-02T15:04") {
 			text += ":00"
 		}

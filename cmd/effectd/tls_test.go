@@ -15,13 +15,13 @@ import (
 
 // When TLS is enabled, commands that use the data directory trust the node's certificate
 // automatically, while remote commands must be given --tls-ca.
-func TestTLS(t *testing.T) {
+func TestCommandsConnectOverTLS(t *testing.T) {
 	t.Parallel()
-	dir, ca := ledgerDir(t), certtest.New(t)
+	dir, ca := newLedgerDir(t), certtest.New(t)
 	setUpChargeService(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	ca.Issue(t, dir, "ledger.test", time.Now().Add(30*24*time.Hour))
-	writeFileIn(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
+	writeFileInDir(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	node := serve(t, dir, "--listen", "0.0.0.0:0")
 	var here nodefile.Info
 	readJSON(t, filepath.Join(dir, "node.json"), &here)
@@ -64,32 +64,32 @@ func TestTLS(t *testing.T) {
 	do("ledger", "status").want(t, 0)
 	makeWorldReadable(t, filepath.Join(dir, "server.key"))
 	do("doctor").want(t, 1)
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 	do("verify").want(t, 0)
-	writeFileIn(t, dir, "server.pem", "damaged")
+	writeFileInDir(t, dir, "server.pem", "damaged")
 	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "tls")
 	do("verify").want(t, 0) // verify does not open a listener, so it does not need the certificate
 }
 
 // Both `serve` and `doctor` print a warning if the node listens on a non-loopback address without
 // TLS.
-func TestListenerWithoutTLSGetsWarning(t *testing.T) {
+func TestWarnsAboutListenerWithoutTLS(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	node := serve(t, dir, "--listen", "0.0.0.0:0")
 	if r := effectd(t, "doctor", "--data", dir).want(t, 0); !strings.Contains(r.out, "warning") || !strings.Contains(r.out, "without TLS") {
 		t.Error(r.out)
 	}
-	if code := node.signal(t, syscall.SIGTERM); code != 0 || !strings.Contains(node.errs.String(), "without TLS") {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 || !strings.Contains(node.errs.String(), "without TLS") {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 	node = serve(t, dir)
 	if r := effectd(t, "doctor", "--data", dir).want(t, 0); strings.Contains(r.out, "without TLS") {
 		t.Error(r.out)
 	}
-	if node.signal(t, syscall.SIGTERM); strings.Contains(node.errs.String(), "without TLS") {
+	if node.signalAndWait(t, syscall.SIGTERM); strings.Contains(node.errs.String(), "without TLS") {
 		t.Error(node.errs)
 	}
 }

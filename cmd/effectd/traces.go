@@ -22,7 +22,7 @@ import (
 // Unsupported values are logged and ignored, as the OpenTelemetry specification requires, because
 // these variables are often shared by all programs on a machine.
 func (e *env) newTracerProvider(log *slog.Logger) *trace.TracerProvider {
-	if strings.EqualFold(e.getenv("OTEL_SDK_DISABLED"), "true") || !e.wantsOTLP(log) {
+	if strings.EqualFold(e.getenv("OTEL_SDK_DISABLED"), "true") || !e.shouldExportOTLP(log) {
 		return nil
 	}
 	for _, name := range []string{"OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL"} {
@@ -51,10 +51,10 @@ func (e *env) newTracerProvider(log *slog.Logger) *trace.TracerProvider {
 	return trace.NewTracerProvider(trace.WithBatcher(out), trace.WithResource(res))
 }
 
-// wantsOTLP reports whether traces should be exported over OTLP. That is the case if
+// shouldExportOTLP reports whether traces should be exported over OTLP. That is the case if
 // `OTEL_TRACES_EXPORTER` includes "otlp", or if that variable does not list any supported value and
 // an OTLP endpoint is set.
-func (e *env) wantsOTLP(log *slog.Logger) bool {
+func (e *env) shouldExportOTLP(log *slog.Logger) bool {
 	var otlp, none bool
 	for name := range strings.SplitSeq(e.getenv("OTEL_TRACES_EXPORTER"), ",") {
 		switch strings.ToLower(strings.TrimSpace(name)) {

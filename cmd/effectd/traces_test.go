@@ -32,16 +32,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A receiver is a fake OpenTelemetry collector that accepts OTLP traces.
-type receiver struct {
+// A fakeTraceCollector is a fake OpenTelemetry collector that accepts OTLP traces.
+type fakeTraceCollector struct {
 	*httptest.Server
 	mu    sync.Mutex
 	raw   []byte
 	spans []*otlp.Span
 }
 
-func newReceiver(t *testing.T) *receiver {
-	r := &receiver{}
+func newFakeTraceCollector(t *testing.T) *fakeTraceCollector {
+	r := &fakeTraceCollector{}
 	r.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		body, err := io.ReadAll(q.Body)
 		if q.Header.Get("Content-Encoding") == "gzip" {
@@ -69,7 +69,7 @@ func newReceiver(t *testing.T) *receiver {
 }
 
 // awaitSpans waits until a span with each of the given names has been received for the trace.
-func (r *receiver) awaitSpans(t *testing.T, trace string, names ...string) map[string]*otlp.Span {
+func (r *fakeTraceCollector) awaitSpans(t *testing.T, trace string, names ...string) map[string]*otlp.Span {
 	t.Helper()
 	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		found := map[string]*otlp.Span{}
@@ -116,7 +116,7 @@ outcomes: [{when: response.status == 200, outcome: succeeded, means: completed}]
 
 // Each effect produces a single trace. The trace covers the producer's request, the approval and
 // the send, and also the reconciliation that takes place after the node restarts.
-func TestTraces(t *testing.T) {
+func TestEffectProducesSingleTrace(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	const trace, token = "0af7651916cd43dd8448eb211c80319c", "secret-token"
@@ -133,9 +133,9 @@ func TestTraces(t *testing.T) {
 		}
 	}))
 	defer service.Close()
-	collects := newReceiver(t)
+	collects := newFakeTraceCollector(t)
 
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	policy, err := os.ReadFile(filepath.Join(dir, "policy.cedar"))
 	if err != nil {
 		t.Fatal(err)
@@ -154,9 +154,9 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 		}
 	}
 	run := func() *backgroundCmd {
-		cmd := exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json")
+		cmd := exec.Command(effectdBinaryPath(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json")
 		cmd.Env = append(os.Environ(), "OTEL_EXPORTER_OTLP_ENDPOINT="+collects.URL, "OTEL_BSP_SCHEDULE_DELAY=50")
-		return start(t, cmd)
+		return startChildProcess(t, cmd)
 	}
 	node := run()
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
@@ -197,7 +197,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 		t.Errorf("the send has the traceparent %s, want %s", got, want)
 	}
 
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 	node = run()
@@ -231,7 +231,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	if got := <-executes; !strings.HasPrefix(got, "00-"+trace) {
 		t.Errorf("the executor got the traceparent %q", got)
 	}
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
 	collects.mu.Lock()
@@ -248,7 +248,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 func TestUnsupportedTraceSettingsAreIgnored(t *testing.T) {
 	t.Parallel()
 	const endpoint = "OTEL_EXPORTER_OTLP_ENDPOINT"
-	collects := newReceiver(t)
+	collects := newFakeTraceCollector(t)
 	for _, c := range []struct {
 		env     map[string]string
 		exports bool

@@ -25,7 +25,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const typeScriptClient = "../../events/client/typescript"
+const typeScriptClientDir = "../../events/client/typescript"
 
 // setUpNodeJSProject copies the TypeScript client to a temporary directory, and links it to the npm
 // dependencies that `.ci/run` has installed. It returns the path of the copy.
@@ -50,12 +50,12 @@ func copyTypeScriptClient(t *testing.T) string {
 	t.Helper()
 	client := filepath.Join(t.TempDir(), "client")
 	for _, part := range []string{"lib", "test"} {
-		if err := os.CopyFS(filepath.Join(client, part), os.DirFS(filepath.Join(typeScriptClient, part))); err != nil {
+		if err := os.CopyFS(filepath.Join(client, part), os.DirFS(filepath.Join(typeScriptClientDir, part))); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, file := range []string{"package.json", "prepare.js", "tsconfig.json", "index.d.ts", "wire.d.ts", "README.md"} {
-		text, err := os.ReadFile(filepath.Join(typeScriptClient, file))
+		text, err := os.ReadFile(filepath.Join(typeScriptClientDir, file))
 		if err == nil {
 			err = os.WriteFile(filepath.Join(client, file), text, 0o600)
 		}
@@ -93,17 +93,17 @@ func runNodeJSTests(t *testing.T, client string, env []string, files ...string) 
 
 // The TypeScript client has the same version as effectd, and its wire.d.ts matches the generated
 // types.
-func TestTypeScriptVersion(t *testing.T) {
+func TestTypeScriptClientIsUpToDate(t *testing.T) {
 	t.Parallel()
 	var packed struct{ Version string }
-	text, err := os.ReadFile(filepath.Join(typeScriptClient, "package.json"))
+	text, err := os.ReadFile(filepath.Join(typeScriptClientDir, "package.json"))
 	if err == nil {
 		err = json.Unmarshal(text, &packed, json.MatchCaseInsensitiveNames(true))
 	}
 	if err != nil || packed.Version != embedded.Version {
 		t.Errorf("%v: version %s, the program is %s", err, packed.Version, embedded.Version)
 	}
-	declared, err := os.ReadFile(filepath.Join(typeScriptClient, "wire.d.ts"))
+	declared, err := os.ReadFile(filepath.Join(typeScriptClientDir, "wire.d.ts"))
 	if err != nil || effectd(t, "schema", "--typescript").want(t, 0).out != string(declared) {
 		t.Errorf("%v: effectd schema --typescript > events/client/typescript/wire.d.ts", err)
 	}
@@ -111,13 +111,13 @@ func TestTypeScriptVersion(t *testing.T) {
 }
 
 // The TypeScript client and the documented examples pass the type checker.
-func TestTypeScriptTypes(t *testing.T) {
+func TestTypeScriptClientPassesTypeCheck(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	client := setUpNodeJSProject(t)
 	compiler := filepath.Join(filepath.Dir(client), "node_modules", "typescript", "bin", "tsc")
 	skipUnless(t, exists(compiler), "typescript in bin")
-	for i, program := range codeBlocks(docPage(t, "clients.md"), "ts") {
+	for i, program := range extractCodeBlocks(readDocPage(t, "clients.md"), "ts") {
 		if err := os.WriteFile(filepath.Join(client, "test", fmt.Sprintf("page%d.ts", i)), []byte(program), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -132,7 +132,7 @@ func TestTypeScriptTypes(t *testing.T) {
 }
 
 // The TypeScript client passes the test cases that all client libraries share.
-func TestTypeScriptCases(t *testing.T) {
+func TestTypeScriptClientPassesSharedCases(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	client := setUpNodeJSProject(t)
@@ -168,11 +168,11 @@ outcomes:
 `
 
 // The TypeScript client can submit effects, sign approvals and run executors against a real ledger.
-func TestTypeScriptClient(t *testing.T) {
+func TestTypeScriptClientEndToEnd(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	client := setUpNodeJSProject(t)
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	if err := os.WriteFile(filepath.Join(dir, "operations", "ship.yaml"), []byte(shipContract), 0o600); err != nil {
 		t.Fatal(err)
@@ -197,9 +197,9 @@ func TestTypeScriptClientWithTLS(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	client := setUpNodeJSProject(t)
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	certtest.New(t).Issue(t, dir, "ledger.test", time.Now().Add(time.Hour))
-	writeFileIn(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
+	writeFileInDir(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	serve(t, dir)
 	out := runNodeJS(t, client, []string{"EFFECTD_TEST_DATA=" + dir}, "--input-type=module", "--eval", `
 		import { open } from "@effectd/client";
@@ -214,11 +214,11 @@ func TestTypeScriptClientWithTLS(t *testing.T) {
 
 // A client reconnects after its user's key is rotated, and reports an error after the user is
 // removed.
-func TestTypeScriptClientFollowsKeyRotation(t *testing.T) {
+func TestTypeScriptClientReconnectsAfterKeyRotation(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	client := setUpNodeJSProject(t)
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	serve(t, dir)
 	cmd := exec.Command("node", "--input-type=module", "--eval", `
 		import { createInterface } from "node:readline";
@@ -269,11 +269,11 @@ func TestTypeScriptClientSurvivesNodeKill(t *testing.T) {
 	t.Parallel()
 	const payments = 200
 	client := setUpNodeJSProject(t)
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
 	address := fmt.Sprint("127.0.0.1:", porttest.Free(t))
 	begin := func() *backgroundCmd {
-		return start(t, exec.Command(binary(t), "serve", "--data", dir, "--listen", address, "--json"))
+		return startChildProcess(t, exec.Command(effectdBinaryPath(t), "serve", "--data", dir, "--listen", address, "--json"))
 	}
 	node := begin()
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
@@ -291,7 +291,7 @@ func TestTypeScriptClientSurvivesNodeKill(t *testing.T) {
 			t.Fatalf("%d charges", n)
 		}
 	}
-	node.signal(t, syscall.SIGKILL)
+	node.signalAndWait(t, syscall.SIGKILL)
 	before, _ := service.Charges()
 	begin()
 	<-ended
@@ -312,7 +312,7 @@ func TestTypeScriptClientSurvivesNodeKill(t *testing.T) {
 
 // The steps in the TypeScript client's README work when the client is installed from its source
 // directory. The client can also be installed from a package archive.
-func TestTypeScriptPage(t *testing.T) {
+func TestTypeScriptReadmeInstructionsWork(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
 	client, dir := copyTypeScriptClient(t), t.TempDir()
@@ -321,13 +321,13 @@ func TestTypeScriptPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := strings.ReplaceAll(string(text), "/path/to/effectd/events/client/typescript", client)
-	for _, program := range codeBlocks(page, "js") {
+	for _, program := range extractCodeBlocks(page, "js") {
 		name, _, _ := strings.Cut(strings.TrimPrefix(program, "// "), "\n")
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(program), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for _, b := range shellBlocks(page) {
+	for _, b := range parseShellBlocks(page) {
 		b.run(t, dir)
 	}
 	task := decodeJSON[wire.Task](t, effectd(t, "task", "get", "march", "--json", "--data", filepath.Join(dir, "effectd-data")).want(t, 0))
@@ -335,6 +335,6 @@ func TestTypeScriptPage(t *testing.T) {
 		t.Errorf("%d cents are spent", spent)
 	}
 
-	packed := block{text: "npm pack --silent --pack-destination " + dir + " " + client + "\nnpm uninstall --silent @effectd/client\nnpm install --silent ./effectd-client-*.tgz\nnode pay.mjs | grep succeeded\n"}
+	packed := docShellBlock{text: "npm pack --silent --pack-destination " + dir + " " + client + "\nnpm uninstall --silent @effectd/client\nnpm install --silent ./effectd-client-*.tgz\nnode pay.mjs | grep succeeded\n"}
 	packed.run(t, dir)
 }

@@ -18,10 +18,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// keyWarnings compares the business key of each contract with the keys that earlier versions of the
-// same operation use, and returns the resulting warnings, grouped by file. It looks for earlier
-// versions both in `contracts` and in the ledger.
-func (e *env) keyWarnings(data string, contracts []*operation.Contract) map[string][]operation.Doubt {
+// checkBusinessKeys compares the business key of each contract with the keys that earlier versions
+// of the same operation use, and returns the resulting warnings, grouped by file. It looks for
+// earlier versions both in `contracts` and in the ledger.
+func (e *env) checkBusinessKeys(data string, contracts []*operation.Contract) map[string][]operation.Doubt {
 	known, err := datadir.Versions(e.ctx, data, contracts)
 	if err != nil {
 		e.note("warning: %s", sanitize(err.Error()))
@@ -36,9 +36,9 @@ func (e *env) keyWarnings(data string, contracts []*operation.Contract) map[stri
 	return warnings
 }
 
-// noteKeyWarnings prints the result of [env.keyWarnings].
-func (e *env) noteKeyWarnings(data string, contracts []*operation.Contract) {
-	warnings := e.keyWarnings(data, contracts)
+// printBusinessKeyWarnings prints the result of [env.checkBusinessKeys].
+func (e *env) printBusinessKeyWarnings(data string, contracts []*operation.Contract) {
+	warnings := e.checkBusinessKeys(data, contracts)
 	for _, c := range contracts {
 		for _, w := range warnings[c.File] {
 			e.note("warning: %s", sanitize(fmt.Sprintf("%s:%d:%d: %s: %s; %s", c.File, w.Line, w.Column, w.Key, w.Says, w.Next)))
@@ -46,10 +46,10 @@ func (e *env) noteKeyWarnings(data string, contracts []*operation.Contract) {
 	}
 }
 
-// keyWarnings returns warnings about the business keys of the files being checked, grouped by file.
-// It compares each file with earlier versions of the same operation, which it looks for in the
-// other files on the command line, in neighboring files and in the ledger.
-func (c *operationCheckCmd) keyWarnings(e *env) map[string][]operation.Doubt {
+// checkBusinessKeys returns warnings about the business keys of the files being checked, grouped by
+// file. It compares each file with earlier versions of the same operation, which it looks for in
+// the other files on the command line, in neighboring files and in the ledger.
+func (c *operationCheckCmd) checkBusinessKeys(e *env) map[string][]operation.Doubt {
 	var contracts []*operation.Contract
 	read := func(file string) {
 		if source, err := os.ReadFile(file); err == nil {
@@ -73,7 +73,7 @@ func (c *operationCheckCmd) keyWarnings(e *env) map[string][]operation.Doubt {
 			read(file)
 		}
 	}
-	return e.keyWarnings(cmp.Or(data, defaultDataDir), contracts)
+	return e.checkBusinessKeys(cmp.Or(data, defaultDataDir), contracts)
 }
 
 // printDuplicate shows an approver the earlier effect that has the same business key.
@@ -98,7 +98,7 @@ func printDuplicate(p *page, d *wire.Duplicate, now time.Time) {
 		p.field("earlier time", formatTime(x.CreatedAt, now))
 	}
 	if d.Others > 0 {
-		p.field("also held by", count(d.Others, "other effect", "other effects"))
+		p.field("also held by", formatCount(d.Others, "other effect", "other effects"))
 	}
 }
 
@@ -119,9 +119,9 @@ func duplicateHint(x *wire.Effect) string {
 	case x.Reason != events.ReasonDuplicate:
 		return ""
 	case x.DuplicateOf != "":
-		return "this effect was not sent, because the same action was already requested; to see the outcome of the earlier effect, run: effectd get " + shellWord(string(x.DuplicateOf))
+		return "this effect was not sent, because the same action was already requested; to see the outcome of the earlier effect, run: effectd get " + shellQuote(string(x.DuplicateOf))
 	}
-	return "this effect was not sent, because the same action was already requested; an operator can find the earlier effect by running: effectd get " + shellWord(string(x.EffectID))
+	return "this effect was not sent, because the same action was already requested; an operator can find the earlier effect by running: effectd get " + shellQuote(string(x.EffectID))
 }
 
 // explainDuplicate adds a hint to a `duplicate_effect` error if the original effect failed but
@@ -133,7 +133,7 @@ func (e *env) explainDuplicate(err error) error {
 	}
 	// Ignore the error, because a failed lookup only results in a less specific hint.
 	first, _ := e.ledger.Get(e.ctx, wire.GetRequest{EffectID: refusal.Effect.DuplicateOf})
-	if !hasFailedAtCost(&first) {
+	if !isFailureWithCost(&first) {
 		return err
 	}
 	return clierr.Hint(err, "this effect was not sent, because the business key is held permanently by an earlier effect that failed but incurred a cost "+
@@ -141,9 +141,9 @@ func (e *env) explainDuplicate(err error) error {
 		"then submit the action with a new --step and have it approved", first.EffectID)
 }
 
-// hasFailedAtCost reports whether an effect failed but still incurred a cost. It returns false if
+// isFailureWithCost reports whether an effect failed but still incurred a cost. It returns false if
 // other evidence contradicts the failure.
-func hasFailedAtCost(x *wire.Effect) bool {
+func isFailureWithCost(x *wire.Effect) bool {
 	if x.Outcome != events.OutcomeFailed || isContradicted(x) {
 		return false
 	}

@@ -10,35 +10,35 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func submitArgsFor(step, account string, more ...string) []string {
+func buildSubmitArgsForStep(step, account string, more ...string) []string {
 	return append([]string{"submit", "-t", "shop", "-o", "charge", "--run-id", step, "--causal-id", step, `{"account":"` + account + `"}`}, more...)
 }
 
 func TestDuplicateIsRefused(t *testing.T) {
 	t.Parallel()
-	do, _ := scriptedLedger(t, retryableChargeContract+`unique: {key: "account/${payload.account}"}`, 429, 200)
-	do(submitArgsFor("rejected", "Ab", "--wait", "terminal")...).want(t, 1)
-	first := string(decodeJSON[wire.Effect](t, do(submitArgsFor("first", "Ab", "--wait", "terminal", "--json")...).want(t, 0)).EffectID)
+	do, _ := startLedgerWithScriptedService(t, retryableChargeContract+`unique: {key: "account/${payload.account}"}`, 429, 200)
+	do(buildSubmitArgsForStep("rejected", "Ab", "--wait", "terminal")...).want(t, 1)
+	first := string(decodeJSON[wire.Effect](t, do(buildSubmitArgsForStep("first", "Ab", "--wait", "terminal", "--json")...).want(t, 0)).EffectID)
 	for range 2 { // repeating the request returns the same reply
-		do(submitArgsFor("renamed", " ａB")...).want(t, 1).wantStderr(t, "duplicate_effect: effect "+first, "effectd get "+first)
+		do(buildSubmitArgsForStep("renamed", " ａB")...).want(t, 1).wantStderr(t, "duplicate_effect: effect "+first, "effectd get "+first)
 	}
-	do(submitArgsFor("rejected", "Ab", "--retry")...).want(t, 1).wantStderr(t, "duplicate_effect")
+	do(buildSubmitArgsForStep("rejected", "Ab", "--retry")...).want(t, 1).wantStderr(t, "duplicate_effect")
 	do("get", "--run-id", "renamed", "--causal-id", "renamed").want(t, 0).wantStdout(t, "refused: duplicate_effect", "account/ab", first)
-	do(submitArgsFor("invisible", `a\u200bb`)...).want(t, 1).wantStderr(t, "input_schema_violation", "invisible")
+	do(buildSubmitArgsForStep("invisible", `a\u200bb`)...).want(t, 1).wantStderr(t, "input_schema_violation", "invisible")
 	do("verify").want(t, 0)
 }
 
-func TestDuplicateIsApproved(t *testing.T) {
+func TestDuplicateCanBeApproved(t *testing.T) {
 	t.Parallel()
-	do, _ := scriptedLedger(t, retryableChargeContract+`unique: {key: "account/${payload.account}", duplicate: approval}`, 500, 200)
-	do(submitArgsFor("first", "a", "--wait", "terminal")...).want(t, int(exitUnknown))
+	do, _ := startLedgerWithScriptedService(t, retryableChargeContract+`unique: {key: "account/${payload.account}", duplicate: approval}`, 500, 200)
+	do(buildSubmitArgsForStep("first", "a", "--wait", "terminal")...).want(t, int(exitUnknown))
 	first := string(decodeJSON[wire.Effect](t, do("get", "--run-id", "first", "--causal-id", "first", "--json")).EffectID)
-	second := string(decodeJSON[wire.Effect](t, do(submitArgsFor("second", "a", "--wait", "none", "--json")...).want(t, 0)).EffectID)
+	second := string(decodeJSON[wire.Effect](t, do(buildSubmitArgsForStep("second", "a", "--wait", "none", "--json")...).want(t, 0)).EffectID)
 	r := do("approve", second, "--yes").want(t, 0).wantStderr(t, first+", unknown").wantStdout(t, "duplicate of", first)
 	if !strings.HasPrefix(r.err, "UNSETTLED") {
 		t.Errorf("the page does not begin with the warning:\n%s", r.err)
 	}
-	do(submitArgsFor("second", "a", "--wait", "terminal")...).want(t, 0)
+	do(buildSubmitArgsForStep("second", "a", "--wait", "terminal")...).want(t, 0)
 	do("history", second).want(t, 0).wantStdout(t, "as a duplicate of "+first)
 	do("verify").want(t, 0)
 }
@@ -47,10 +47,10 @@ func TestDuplicateIsApproved(t *testing.T) {
 // key reveals only the payload fields that the operation exposes.
 func TestBusinessKeyOfProtectedPayloadSurvivesRebuild(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	service := setUpChargeService(t, dir)
 	contract := strings.NewReplacer("payload: plain", "payload: protected", "properties: {", "properties: {iban: {type: string}, ").Replace(payments.Contract(service.URL))
-	writeFileIn(t, dir, "operations/charge.yaml", contract+`unique: {key: "${payload.account}"}`)
+	writeFileInDir(t, dir, "operations/charge.yaml", contract+`unique: {key: "${payload.account}"}`)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	submit := func(step, iban string) cmdResult {
 		return do("submit", "-t", "shop", "-o", "charge", "--run-id", step, "--causal-id", step, "--wait", "terminal", `{"account":"a","amount":1,"iban":"`+iban+`"}`)
@@ -58,7 +58,7 @@ func TestBusinessKeyOfProtectedPayloadSurvivesRebuild(t *testing.T) {
 	node := serve(t, dir)
 	do("task", "open", "shop", "-b", "usd_cents=100", "--holder", "main/producer").want(t, 0)
 	submit("first", "hidden-1").want(t, 0)
-	node.signal(t, syscall.SIGTERM)
+	node.signalAndWait(t, syscall.SIGTERM)
 	do("rebuild").want(t, 0)
 	serve(t, dir)
 	submit("second", "hidden-2").want(t, 1).wantStderr(t, "duplicate_effect")
@@ -69,12 +69,12 @@ func TestBusinessKeyOfProtectedPayloadSurvivesRebuild(t *testing.T) {
 	wantCharged(t, service, "a", 1)
 }
 
-func TestChangedKeyIsReported(t *testing.T) {
+func TestWarnsWhenBusinessKeyChanges(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	file := filepath.Join(dir, "operations", "charge.yaml")
 	write := func(version, unique string) {
-		writeFileIn(t, dir, "operations/charge.yaml", strings.NewReplacer("URL", "http://127.0.0.1:9", "version: 1", "version: "+version).Replace(retryableChargeContract)+unique)
+		writeFileInDir(t, dir, "operations/charge.yaml", strings.NewReplacer("URL", "http://127.0.0.1:9", "version: 1", "version: "+version).Replace(retryableChargeContract)+unique)
 	}
 	write("1", "")
 	serve(t, dir)
@@ -96,26 +96,26 @@ func TestChangedKeyIsReported(t *testing.T) {
 	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, "this version has no key")
 }
 
-func TestRefusalShowsTheReason(t *testing.T) {
+func TestRefusalShowsPolicyReason(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
-	writeFileIn(t, dir, "operations/charge.yaml", strings.ReplaceAll(retryableChargeContract, "URL", "http://127.0.0.1:9"))
-	writeFileIn(t, dir, "policy.cedar", `permit(principal, action == Action::"observe", resource);
+	dir := newLedgerDir(t)
+	writeFileInDir(t, dir, "operations/charge.yaml", strings.ReplaceAll(retryableChargeContract, "URL", "http://127.0.0.1:9"))
+	writeFileInDir(t, dir, "policy.cedar", `permit(principal, action == Action::"observe", resource);
 @id("frozen") @reason("the books are closed") forbid(principal, action == Action::"commit", resource);`)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "--holder", "main/producer").want(t, 0)
-	do(submitArgsFor("s", "a")...).want(t, 1).wantStderr(t, "policy_denied", "the books are closed")
+	do(buildSubmitArgsForStep("s", "a")...).want(t, 1).wantStderr(t, "policy_denied", "the books are closed")
 	do("get", "--run-id", "s", "--causal-id", "s").want(t, 0).wantStdout(t, "frozen", "the books are closed")
 	do("get", "--run-id", "s", "--causal-id", "s", "--json").want(t, 0).wantStdout(t, `"refusal":{"policies":["frozen"],"reason":"the books are closed"}`)
 }
 
 // An agent is told why its request was refused, and is never advised to retry a duplicate under a
 // new step.
-func TestAgentSeesDuplicatesAndReasons(t *testing.T) {
+func TestAgentIsToldWhyRequestWasRefused(t *testing.T) {
 	t.Parallel()
-	dir, service := agentLedger(t)
-	writeFileIn(t, dir, "operations/charge.yaml", strings.Replace(payments.Contract(service.URL), "version: 1", "version: 2", 1)+`unique: {key: "${payload.account}"}`)
+	dir, service := startAgentLedger(t)
+	writeFileInDir(t, dir, "operations/charge.yaml", strings.Replace(payments.Contract(service.URL), "version: 1", "version: 2", 1)+`unique: {key: "${payload.account}"}`)
 	effectd(t, "policy", "apply", "--data", dir).want(t, 0)
 	a := connectAgent(t, dir)
 	first := a.pay(t, "pay", "anna", 100)

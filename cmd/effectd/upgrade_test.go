@@ -71,9 +71,9 @@ reconcile:
   rules: [{when: response.status == 200, outcome: succeeded}]
 `
 
-// A customer generates load by submitting charges one at a time. It retries each charge until the
-// ledger accepts it.
-type customer struct {
+// A chargeSubmitter generates load by submitting charges one at a time. It retries each charge
+// until the ledger accepts it.
+type chargeSubmitter struct {
 	*testing.T
 	mu       sync.Mutex
 	accepted []events.EffectID
@@ -83,7 +83,7 @@ type customer struct {
 	phase atomic.Int64
 }
 
-func (c *customer) submitLoop(ctx context.Context, l *client.Client) {
+func (c *chargeSubmitter) submitLoop(ctx context.Context, l *client.Client) {
 	often := time.NewTicker(20 * time.Millisecond) // stay below the ledger's record limit
 	defer often.Stop()
 	for n := 0; ctx.Err() == nil; n++ {
@@ -118,7 +118,7 @@ func (c *customer) submitLoop(ctx context.Context, l *client.Client) {
 }
 
 // awaitProgress waits until 20 more charges are accepted.
-func (c *customer) awaitProgress(when string) {
+func (c *chargeSubmitter) awaitProgress(when string) {
 	c.Helper()
 	late := time.After(waitTimeout)
 	for range 20 {
@@ -150,7 +150,7 @@ func TestRollingUpgrade(t *testing.T) {
 func TestRollingReplacement(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	replaceNodes(t, binary(t))
+	replaceNodes(t, effectdBinaryPath(t))
 }
 
 // replaceNodes performs a rolling replacement of nodes that initially run the binary at the path
@@ -171,7 +171,7 @@ func replaceNodes(t *testing.T, before string) {
 	dirs := [2]string{filepath.Join(t.TempDir(), "first"), filepath.Join(t.TempDir(), "second")}
 	old := func(args ...string) {
 		t.Helper()
-		spawnProgram(t, before, args...).want(t, 0)
+		runChildProgram(t, before, args...).want(t, 0)
 	}
 	// The NATS server does not exist yet, so point the first `init` at a listener that closes every
 	// connection. That `init` only needs to generate the keys.
@@ -203,20 +203,20 @@ func replaceNodes(t *testing.T, before string) {
 	run := func(i int, program string) {
 		t.Helper()
 		if nodes[i] != nil {
-			if code := nodes[i].signal(t, syscall.SIGTERM); code != 0 {
+			if code := nodes[i].signalAndWait(t, syscall.SIGTERM); code != 0 {
 				t.Fatalf("node %d: exit code %d\n%s", i, code, nodes[i].errs)
 			}
 		}
 		args := []string{"serve", "--data", dirs[i], "--nats", url, "--nkey", key, "--json"}
 		config := fmt.Sprintf("node: node-%d\nreplicas: 1\n", i)
-		if program == binary(t) { // released versions do not support this setting
-			config += noFailover
+		if program == effectdBinaryPath(t) { // released versions do not support this setting
+			config += longFailoverTimeoutConfig
 		}
-		writeFileIn(t, dirs[i], "effectd.yaml", config)
+		writeFileInDir(t, dirs[i], "effectd.yaml", config)
 		if !strings.HasSuffix(program, release1.version) { // Version 0.1.0 has no console.
 			args = append(args, "--console", "off")
 		}
-		nodes[i] = start(t, exec.Command(program, args...))
+		nodes[i] = startChildProcess(t, exec.Command(program, args...))
 		if !strings.Contains(nodes[i].first, `"trusted":true`) {
 			t.Fatalf("node %d: %s\n%s", i, nodes[i].first, nodes[i].errs)
 		}
@@ -232,7 +232,7 @@ func replaceNodes(t *testing.T, before string) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	c := &customer{T: t, more: make(chan struct{}, 1)}
+	c := &chargeSubmitter{T: t, more: make(chan struct{}, 1)}
 	ctx, stopLoad := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); c.submitLoop(ctx, l) }()
@@ -242,15 +242,15 @@ func replaceNodes(t *testing.T, before string) {
 		node    int
 		program string
 		when    string
-	}{{1, binary(t), "with one new node"}, {0, binary(t), "with new nodes"}, {0, before, "with one node rolled back"}, {1, before, "with both nodes rolled back"},
-		{0, binary(t), "with one new node again"}, {1, binary(t), "with new nodes again"}} {
+	}{{1, effectdBinaryPath(t), "with one new node"}, {0, effectdBinaryPath(t), "with new nodes"}, {0, before, "with one node rolled back"}, {1, before, "with both nodes rolled back"},
+		{0, effectdBinaryPath(t), "with one new node again"}, {1, effectdBinaryPath(t), "with new nodes again"}} {
 		c.phase.Add(1)
 		run(step.node, step.program)
 		c.awaitProgress(step.when)
 		c.phase.Add(1)
 		c.awaitProgress(step.when)
 	}
-	if before != binary(t) {
+	if before != effectdBinaryPath(t) {
 		do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "0", `{"account":"a","amount":1}`).want(t, 1).wantStderr(t, "unsupported", "effectd ledger upgrade")
 	}
 	if reply := decodeJSON[wire.UpgradeReply](t, do("ledger", "upgrade", "--json").want(t, 0)); reply.Format != events.NewestLogFormat {
@@ -282,10 +282,10 @@ func replaceNodes(t *testing.T, before string) {
 
 // If a node's configuration files use a newer format than it supports, the node logs a message
 // about them and keeps serving.
-func TestConfigFilesInNewerFormat(t *testing.T) {
+func TestNodeToleratesNewerConfigFormat(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
-	serve(t, dir).signal(t, syscall.SIGTERM)
+	dir := newLedgerDir(t)
+	serve(t, dir).signalAndWait(t, syscall.SIGTERM)
 	users, err := os.ReadFile(filepath.Join(dir, "users.yaml"))
 	if err != nil {
 		t.Fatal(err)
@@ -298,7 +298,7 @@ func TestConfigFilesInNewerFormat(t *testing.T) {
 	node := serve(t, dir)
 	effectd(t, "task", "open", "shop", "--data", dir).want(t, 0)
 	effectd(t, "policy", "apply", "--data", dir).want(t, 1).wantStderr(t, "users.yaml", "newer version")
-	if code := node.signal(t, syscall.SIGTERM); code != 0 {
+	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 	for _, words := range []string{"effectd.yaml", "newer version", "users.yaml"} {

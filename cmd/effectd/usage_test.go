@@ -14,7 +14,7 @@ import (
 )
 
 // If the command line is invalid, effectd prints a hint and exits with code 2 (invariant M1).
-func TestUsage(t *testing.T) {
+func TestInvalidCommandLineIsUsageError(t *testing.T) {
 	t.Parallel()
 	for name, args := range map[string]string{
 		"no command":             "",
@@ -55,12 +55,12 @@ func TestOutputWriteErrorFailsCommand(t *testing.T) {
 		t.Skip("no /dev/full here")
 	}
 	defer full.Close()
-	if code := (invocation{}).call(t.Context(), nil, full, io.Discard, []string{"version"}); code != 1 {
+	if code := (invocation{}).execute(t.Context(), nil, full, io.Discard, []string{"version"}); code != 1 {
 		t.Errorf("exit code %d", code)
 	}
 }
 
-func TestHelp(t *testing.T) {
+func TestHelpFlagPrintsUsage(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{{"--help"}, {"submit", "--help"}, {"task", "open", "--help"}} {
 		if r := effectd(t, args...).want(t, 0); !strings.Contains(r.out, "Usage: effectd") || r.err != "" {
@@ -116,7 +116,7 @@ func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 // If the ledger exists but no node is running, every client command exits with code 4.
 func TestClientCommandsFailWithoutNode(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	for _, args := range [][]string{{"get", "x"}, {"list"}, {"watch"}, {"ledger", "status"}, {"task", "get", "x"}, {"submit", "-t", "x", "-o", "x", "{}"}} {
 		effectd(t, append(args, "--data", dir)...).want(t, 4).wantStderr(t, "effectd serve")
 	}
@@ -127,7 +127,7 @@ func TestClientCommandsFailWithoutNode(t *testing.T) {
 	effectd(t, "submit", "-t", "x", "-o", "x", `{"a":1,"a":2}`, "--data", dir).want(t, 1).wantStderr(t, "invalid_payload", "payload")
 }
 
-func TestInit(t *testing.T) {
+func TestInitCreatesLedgerAndUsers(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	made := decodeJSON[struct {
@@ -152,12 +152,12 @@ func TestInit(t *testing.T) {
 
 // A command uses the working directory and the environment variables of its `invocation`, rather
 // than those of the test process.
-func TestWorkingDirectoryAndEnvironment(t *testing.T) {
+func TestCommandUsesInvocationDirAndEnv(t *testing.T) {
 	t.Parallel()
 	here := invocation{dir: t.TempDir()}
 	here.run(t, "init").want(t, 0).wantStdout(t, filepath.Join(here.dir, defaultDataDir))
-	writeFileIn(t, here.dir, "note.yaml", plainNoteContract)
-	writeFileIn(t, here.dir, "twice.json", `{"a":1,"a":2}`)
+	writeFileInDir(t, here.dir, "note.yaml", plainNoteContract)
+	writeFileInDir(t, here.dir, "twice.json", `{"a":1,"a":2}`)
 	here.run(t, "operation", "check", "note.yaml").wantStdout(t, filepath.Join(here.dir, "note.yaml"))
 	here.run(t, "submit", "-t", "x", "-o", "x", "@twice.json").want(t, 1).wantStderr(t, "invalid_payload")
 

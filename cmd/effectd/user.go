@@ -27,7 +27,7 @@ type userCmd struct {
 
 // userAddCmd adds a user to the user list and generates their key.
 type userAddCmd struct {
-	data
+	dataDirFlag
 	Name       string   `arg:"" help:"Name of the user. It can contain lowercase letters, digits, hyphens and underscores."`
 	Role       string   `required:"" enum:"producer,approver,operator,auditor,executor" placeholder:"ROLE" help:"Role of the user: ${enum}."`
 	Tenant     string   `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
@@ -94,7 +94,7 @@ func describeUserStatus(known bool) string {
 // checkUserCanConnect checks that a user who has just been added can connect to the external NATS
 // server.
 func checkUserCanConnect(h *home.Home, u events.User) error {
-	t := target{data: data{h.Dir()}, As: string(events.ActorOf(u.Tenant, u.Principal))}
+	t := target{dataDirFlag: dataDirFlag{h.Dir()}, As: string(events.ActorOf(u.Tenant, u.Principal))}
 	who, err := t.identity(u.Role)
 	if err != nil {
 		return err
@@ -106,11 +106,11 @@ func checkUserCanConnect(h *home.Home, u events.User) error {
 	if who.Settings.Creds != "" && (errors.Is(err, natsconn.ErrNoJWT) || errors.Is(err, client.ErrDenied)) {
 		return clierr.Hint(fmt.Errorf("the node has loaded the user, but the user cannot connect yet: %w", err),
 			"run the script that the following command prints, then push the users' account with \"nsc push\": effectd "+
-				"nats-config --nsc --data %s", shellWord(h.Dir()))
+				"nats-config --nsc --data %s", shellQuote(h.Dir()))
 	}
 	if errors.Is(err, client.ErrDenied) {
 		return clierr.Hint(fmt.Errorf("the node has loaded the user, but the NATS server rejects the connection: %w", err),
-			"regenerate the server's configuration and reload it: effectd nats-config --data %s", shellWord(h.Dir()))
+			"regenerate the server's configuration and reload it: effectd nats-config --data %s", shellQuote(h.Dir()))
 	}
 	return err
 }
@@ -130,7 +130,7 @@ func newRollbackError(refused, undone error) error {
 
 // userRemoveCmd removes a user from the user list.
 type userRemoveCmd struct {
-	data
+	dataDirFlag
 	Name   string `arg:"" help:"Name of the user."`
 	Tenant string `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
 }
@@ -164,10 +164,10 @@ func (c *userRemoveCmd) Run(e *env) error {
 	}
 	if node.Creds != "" {
 		e.note("The ledger rejects this user, but the NATS server still accepts their JWT. To revoke the JWT, run the script that the following "+
-			"command prints, then push the users' account: effectd nats-config --nsc --data %s", shellWord(h.Dir()))
+			"command prints, then push the users' account: effectd nats-config --nsc --data %s", shellQuote(h.Dir()))
 	} else if node.External {
 		e.note("The ledger rejects this user, but the NATS server accepts their connections until you regenerate and reload "+
-			"its configuration: effectd nats-config --data %s", shellWord(h.Dir()))
+			"its configuration: effectd nats-config --data %s", shellQuote(h.Dir()))
 	}
 	e.show(struct {
 		Removed events.Actor `json:"removed"`
@@ -181,7 +181,7 @@ func (c *userRemoveCmd) Run(e *env) error {
 }
 
 // userListCmd lists the users in a data directory.
-type userListCmd struct{ data }
+type userListCmd struct{ dataDirFlag }
 
 // Run implements the command.
 func (c *userListCmd) Run(e *env) error {
@@ -199,7 +199,7 @@ func (c *userListCmd) Run(e *env) error {
 		}
 		return nil
 	}
-	e.page(func(p *page) {
+	e.printPage(func(p *page) {
 		p.row("USER", "ROLE", "EXPIRES", "OPERATIONS", "PUBLIC KEY")
 		for _, u := range users {
 			expires := ""

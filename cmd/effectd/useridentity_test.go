@@ -19,27 +19,27 @@ type producerFixture struct {
 func newProducerFixture(t *testing.T, dir string) *producerFixture {
 	t.Helper()
 	s := &producerFixture{t: t, dir: dir, node: serve(t, dir)}
-	s.do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
-	s.held = decodeJSON[wire.Effect](t, s.request("prepare").want(t, 0))
+	s.runCommand("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+	s.held = decodeJSON[wire.Effect](t, s.sendFixedRequest("prepare").want(t, 0))
 	return s
 }
 
-func (p *producerFixture) do(args ...string) cmdResult {
+func (p *producerFixture) runCommand(args ...string) cmdResult {
 	p.t.Helper()
 	return effectd(p.t, append(args, "--data", p.dir)...)
 }
 
-// request runs the command in args with a fixed task, step and payload, so that every call refers
-// to the same effect.
-func (p *producerFixture) request(args ...string) cmdResult {
+// sendFixedRequest runs the command in args with a fixed task, step and payload, so that every call
+// refers to the same effect.
+func (p *producerFixture) sendFixedRequest(args ...string) cmdResult {
 	p.t.Helper()
-	return p.do(append(args, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "c", "--json", `{"account":"a","amount":5}`)...)
+	return p.runCommand(append(args, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "c", "--json", `{"account":"a","amount":5}`)...)
 }
 
-// whileStopped stops the node, calls f, and restarts the node.
-func (p *producerFixture) whileStopped(f func()) {
+// withNodeStopped stops the node, calls f, and restarts the node.
+func (p *producerFixture) withNodeStopped(f func()) {
 	p.t.Helper()
-	p.node.signal(p.t, syscall.SIGTERM)
+	p.node.signalAndWait(p.t, syscall.SIGTERM)
 	f()
 	p.node = serve(p.t, p.dir)
 }
@@ -47,10 +47,10 @@ func (p *producerFixture) whileStopped(f func()) {
 // wantSameUser checks that the producer still owns its task and its effect.
 func (p *producerFixture) wantSameUser() {
 	p.t.Helper()
-	p.do("task", "get", "shop", "--as", "producer").want(p.t, 0).wantStdout(p.t, "main/producer")
-	p.do("admit", string(p.held.EffectID)).want(p.t, 0)
-	p.do("prepare", "-t", "shop", "-o", "charge", "--run-id", "r", `{"account":"a","amount":6}`).want(p.t, 0)
-	p.do("verify").want(p.t, 0)
+	p.runCommand("task", "get", "shop", "--as", "producer").want(p.t, 0).wantStdout(p.t, "main/producer")
+	p.runCommand("admit", string(p.held.EffectID)).want(p.t, 0)
+	p.runCommand("prepare", "-t", "shop", "-o", "charge", "--run-id", "r", `{"account":"a","amount":6}`).want(p.t, 0)
+	p.runCommand("verify").want(p.t, 0)
 }
 
 // wantNewUser checks that the ledger treats the producer as a new user, who has no access to the
@@ -58,7 +58,7 @@ func (p *producerFixture) wantSameUser() {
 func (p *producerFixture) wantNewUser() {
 	p.t.Helper()
 	// The effect becomes `refused` as soon as the ledger records that the old user was removed.
-	again := p.request("submit", "--wait", "none")
+	again := p.sendFixedRequest("submit", "--wait", "none")
 	if e := decodeJSON[wire.Effect](p.t, again); e.EffectID != p.held.EffectID || e.State != wire.StatePermitted && e.State != wire.StateRefused {
 		p.t.Errorf("a repeat by the new user: %+v", e)
 	}
@@ -69,22 +69,22 @@ func (p *producerFixture) wantNewUser() {
 		"uses the old user's task":     {"prepare", "-t", "shop", "-o", "charge", `{"account":"a","amount":6}`},
 		"cancels the old user's run":   {"run", "cancel", "r"},
 	} {
-		if r := p.do(args...); r.code != 1 {
+		if r := p.runCommand(args...); r.code != 1 {
 			p.t.Errorf("the new user %s: %d %s%s", what, r.code, r.out, r.err)
 		}
 	}
-	p.do("verify").want(p.t, 0)
+	p.runCommand("verify").want(p.t, 0)
 }
 
 // A user who is removed and re-added while the node is stopped is treated as a new user.
 func TestRecreatedUserInheritsNothing(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	s := newProducerFixture(t, dir)
-	s.whileStopped(func() {
-		s.do("user", "remove", "producer").want(t, 0)
-		s.do("user", "add", "--role", "producer", "producer").want(t, 0)
+	s.withNodeStopped(func() {
+		s.runCommand("user", "remove", "producer").want(t, 0)
+		s.runCommand("user", "add", "--role", "producer", "producer").want(t, 0)
 	})
 	s.wantNewUser()
 }
@@ -93,13 +93,13 @@ func TestRecreatedUserInheritsNothing(t *testing.T) {
 // previous key is rejected.
 func TestUserKeepsIdentityAfterRotation(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	s := newProducerFixture(t, dir)
-	s.whileStopped(func() {
-		s.do("user", "rotate", "producer").want(t, 0)
-		s.do("user", "rotate", "producer").want(t, 0)
+	s.withNodeStopped(func() {
+		s.runCommand("user", "rotate", "producer").want(t, 0)
+		s.runCommand("user", "rotate", "producer").want(t, 0)
 	})
-	s.do("user", "rotate", "producer").want(t, 0).wantStdout(t, "rejects the previous key")
+	s.runCommand("user", "rotate", "producer").want(t, 0).wantStdout(t, "rejects the previous key")
 	s.wantSameUser()
 }

@@ -12,7 +12,7 @@ import (
 
 // userRotateCmd replaces a user's key. The user keeps their identity, tasks and effects.
 type userRotateCmd struct {
-	data
+	dataDirFlag
 	Name      string        `arg:"" help:"Name of the user."`
 	Tenant    string        `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
 	Grace     time.Duration `placeholder:"24h" help:"How long the previous key stays valid (default: it is revoked immediately)."`
@@ -68,7 +68,7 @@ func (c *userRotateCmd) Run(e *env) error {
 		case !known:
 			p.field("status", "takes effect when the node next starts")
 		case until != 0:
-			p.field("status", "the running node accepts both keys until "+clockTime(until))
+			p.field("status", "the running node accepts both keys until "+formatClockTime(until))
 		default:
 			p.field("status", "the running node rejects the previous key")
 		}

@@ -15,15 +15,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// tokenOwner holds the arguments that identify a token's owner.
-type tokenOwner struct {
-	data
+// tokenOwnerArgs holds the arguments that identify a token's owner.
+type tokenOwnerArgs struct {
+	dataDirFlag
 	Name   string `arg:"" help:"Name of the user."`
 	Tenant string `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
 }
 
 // open opens the data directory, which must contain the user list.
-func (o *tokenOwner) open() (*home.Home, error) {
+func (o *tokenOwnerArgs) open() (*home.Home, error) {
 	h, err := home.Open(o.Data, "")
 	if err == nil && !h.HoldsFiles() {
 		err = clierr.Hint(fmt.Errorf("%s: the user list is in another node's data directory", h.Dir()), "run this command on that node; tokens "+
@@ -34,7 +34,7 @@ func (o *tokenOwner) open() (*home.Home, error) {
 
 // userTokenCmd creates a bearer token for the HTTP API.
 type userTokenCmd struct {
-	tokenOwner
+	tokenOwnerArgs
 	Expires string `placeholder:"720h|TIME" help:"When the token expires, as a duration or a time (default: never)."`
 }
 
@@ -82,7 +82,7 @@ func (c *userTokenCmd) Run(e *env) error {
 		Known     bool           `json:"known"`
 	}{token, t.ID, t.User, t.ExpiresAt, known}, func(*page) { e.printf("%s", token) })
 	if !e.json {
-		e.note("This token authenticates as %s and will not be shown again. To revoke it, run: effectd user remove-token %s %s", t.User, c.arguments(), t.ID)
+		e.note("This token authenticates as %s and will not be shown again. To revoke it, run: effectd user remove-token %s %s", t.User, c.formatArgs(), t.ID)
 	}
 	if !known {
 		e.note("The token takes effect when the node next starts.")
@@ -90,13 +90,13 @@ func (c *userTokenCmd) Run(e *env) error {
 	return nil
 }
 
-// arguments returns the command-line arguments that identify this user, for use in a suggested
+// formatArgs returns the command-line arguments that identify this user, for use in a suggested
 // command.
-func (o *tokenOwner) arguments() string {
+func (o *tokenOwnerArgs) formatArgs() string {
 	if events.Tenant(o.Tenant) != home.DefaultTenant {
-		return "--tenant " + shellWord(o.Tenant) + " " + shellWord(o.Name)
+		return "--tenant " + shellQuote(o.Tenant) + " " + shellQuote(o.Name)
 	}
-	return shellWord(o.Name)
+	return shellQuote(o.Name)
 }
 
 // awaitTokenChange asks the running node to load a queued token change, and waits for the result.
@@ -135,7 +135,7 @@ func (e *env) awaitTokenChange(h *home.Home, id string, remove bool) (known bool
 
 // userRemoveTokenCmd revokes a bearer token.
 type userRemoveTokenCmd struct {
-	tokenOwner
+	tokenOwnerArgs
 	ID string `arg:"" optional:"" help:"ID of the token, or the token itself. Omit it to list the user's tokens."`
 }
 
@@ -155,14 +155,14 @@ func (c *userRemoveTokenCmd) Run(e *env) error {
 		}
 		return e.listTokens(h, who)
 	}
-	listThem := "to list the user's tokens, run: effectd user remove-token " + c.arguments()
+	listThem := "to list the user's tokens, run: effectd user remove-token " + c.formatArgs()
 	// Never print or store an invalid argument, because the user may have passed the secret token
 	// instead of its ID.
 	if len(id) != 16 || !events.ValidDigest(id+id+id+id) {
 		return clierr.Hint(errors.New("no such token: a token ID must be 16 hexadecimal characters"), "%s", listThem)
 	}
 	if home.Unlocked(h.Dir()) == nil { // if a node is running, it checks the ID itself
-		if tokens, err := e.tokensOf(h, who); err == nil && !slices.ContainsFunc(tokens, func(t events.Token) bool { return t.ID == id }) {
+		if tokens, err := e.loadUserTokens(h, who); err == nil && !slices.ContainsFunc(tokens, func(t events.Token) bool { return t.ID == id }) {
 			return clierr.Hint(fmt.Errorf("%s has no token with ID %s", who, id), "%s", listThem)
 		}
 	}
@@ -190,9 +190,9 @@ func (c *userRemoveTokenCmd) Run(e *env) error {
 	return nil
 }
 
-// tokensOf returns a user's tokens, including new tokens that are still queued for the node to
-// load. If a node is running, the result reflects the state after its last reload.
-func (e *env) tokensOf(h *home.Home, who events.Actor) ([]events.Token, error) {
+// loadUserTokens returns a user's tokens, including new tokens that are still queued for the node
+// to load. If a node is running, the result reflects the state after its last reload.
+func (e *env) loadUserTokens(h *home.Home, who events.Actor) ([]events.Token, error) {
 	node, err := connect.Node(h)
 	tokens := node.Tokens
 	if err != nil || home.Unlocked(h.Dir()) == nil {
@@ -212,7 +212,7 @@ func (e *env) tokensOf(h *home.Home, who events.Actor) ([]events.Token, error) {
 }
 
 func (e *env) listTokens(h *home.Home, who events.Actor) error {
-	tokens, err := e.tokensOf(h, who)
+	tokens, err := e.loadUserTokens(h, who)
 	switch {
 	case err != nil:
 		return err
@@ -223,7 +223,7 @@ func (e *env) listTokens(h *home.Home, who events.Actor) error {
 	case len(tokens) == 0:
 		e.note("%s has no tokens.", who)
 	default:
-		e.page(func(p *page) {
+		e.printPage(func(p *page) {
 			p.row("TOKEN", "EXPIRES")
 			for _, t := range tokens {
 				expires := "never"

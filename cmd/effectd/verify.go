@@ -24,8 +24,8 @@ const codeUnreadable audit.Code = "ledger_untrusted"
 // or an export. It can also read a data directory that no process has locked, including one whose
 // node was killed.
 type verifyCmd struct {
-	source
-	signedFlags
+	logSourceFlags
+	signatureCheckFlags
 	Archive  string `placeholder:"DIR" type:"existingdir" xor:"taken" help:"Verify the segments in an archive directory instead of a ledger. Only --key is needed."`
 	Anchor   string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor file, which is used to detect a truncated log (default: inside the data directory)."`
 	Verified string `placeholder:"DIR" type:"path" help:"Save progress in this directory, so that the next run checks only new entries."`
@@ -74,7 +74,7 @@ func (c *verifyCmd) Run(e *env) error {
 // audit verifies the source's entries. For a data directory, it also checks the log against the
 // anchor.
 func (c *verifyCmd) audit(e *env) (audit.Report, error) {
-	raiseMemoryForReplay()
+	raiseMemoryLimitForReplay()
 	headFlag := "--head"
 	if c.FromHead != "" {
 		if c.Head != "" {
@@ -82,7 +82,7 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 		}
 		c.Head, headFlag = c.FromHead, "--from-head"
 	}
-	head, err := c.head(e, headFlag)
+	head, err := c.loadSignedHead(e, headFlag)
 	if err != nil {
 		return audit.New().Report(), err
 	}
@@ -93,10 +93,10 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 	defer entries.Close()
 	o := verify.Options{Head: head}
 	if c.FromHead != "" && c.Verified == "" {
-		c.Verified = resumeDirInCache(e, head.LedgerID)
+		c.Verified = ensureResumeCacheDir(e, head.LedgerID)
 	}
 	if c.Verified != "" {
-		if o.Resume, err = verify.OpenResumeDir(c.Verified, programIdentity()); err != nil {
+		if o.Resume, err = verify.OpenResumeDir(c.Verified, describeCurrentBuild()); err != nil {
 			return audit.New().Report(), err
 		}
 		defer o.Resume.Close()
@@ -106,7 +106,7 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 	if entries.Log != nil && c.NATS == "" {
 		o.Anchor = &embedded.Options{Data: c.Data, Anchor: c.Anchor}
 	}
-	o.Progress = func(done, total uint64) { bars.step("verify", done, total) }
+	o.Progress = func(done, total uint64) { bars.updateBar("verify", done, total) }
 	return verify.Log(e.ctx, entries, o)
 }
 
@@ -134,10 +134,10 @@ func (c *verifyCmd) openEntries(e *env) (*logsource.Entries, error) {
 func printAuditReport(p *page, r *audit.Report) {
 	p.row("RULE", "CHECKED", "RESULT")
 	for _, rule := range r.Rules {
-		p.row(rule.Title(), number(rule.Checked), describeRule(rule))
+		p.row(rule.Title(), formatNumber(rule.Checked), describeRuleResult(rule))
 	}
 	p.line("")
-	size := count(r.Entries, "entry", "entries") + ", " + count(r.Events, "event", "events")
+	size := formatCount(r.Entries, "entry", "entries") + ", " + formatCount(r.Events, "event", "events")
 	if r.Begins > 0 {
 		p.line(fmt.Sprintf("%s. This is a partial log that starts at entry %d, so rules that depend on earlier entries were not checked.", size, r.Begins))
 	} else if r.Before > 0 {
@@ -146,10 +146,10 @@ func printAuditReport(p *page, r *audit.Report) {
 		p.line(size + ", state digest " + string(r.Digest))
 	}
 	if r.Open > 0 {
-		p.line(count(r.Open, "admitted effect has", "admitted effects have") + " no result yet")
+		p.line(formatCount(r.Open, "admitted effect has", "admitted effects have") + " no result yet")
 	}
 	if r.Protected > 0 {
-		p.line(count(r.Protected, "protected payload is", "protected payloads are") + " not in the log. Values derived from protected payloads were not recomputed, regardless of whether the payloads have been shredded.")
+		p.line(formatCount(r.Protected, "protected payload is", "protected payloads are") + " not in the log. Values derived from protected payloads were not recomputed, regardless of whether the payloads have been shredded.")
 	}
 	if r.First != nil && eventlog.SaysNewer(r.First.Message) {
 		p.line(fmt.Sprintf("Every rule holds before entry %d. That entry was %s: %s.", r.First.Position.Seq, r.First.Message, clierr.StartNewer))
@@ -166,10 +166,10 @@ func printAuditReport(p *page, r *audit.Report) {
 	p.line("Every rule holds.")
 }
 
-func describeRule(r audit.Rule) string {
+func describeRuleResult(r audit.Rule) string {
 	switch {
 	case r.Violations > 0:
-		text := count(r.Violations, "violation", "violations")
+		text := formatCount(r.Violations, "violation", "violations")
 		if r.First != nil {
 			text += "; the first is " + display.Finding(r.First)
 		}

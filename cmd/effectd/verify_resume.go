@@ -10,12 +10,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// resumeDirInCache returns the directory in the user's cache where the progress of verifying a
+// ensureResumeCacheDir returns the directory in the user's cache where the progress of verifying a
 // ledger is saved, or "" if the cache is unavailable.
 //
 // It would be unsafe to save the progress next to the signed head, because the owner of the ledger
 // being audited could then supply a forged progress file along with the head.
-func resumeDirInCache(e *env, ledger events.LedgerID) string {
+func ensureResumeCacheDir(e *env, ledger events.LedgerID) string {
 	cache, err := e.cacheDir()
 	dir := filepath.Join(cache, "effectd", "verified-"+url.PathEscape(string(ledger)))
 	if err == nil {
@@ -30,8 +30,8 @@ func resumeDirInCache(e *env, ledger events.LedgerID) string {
 	return dir
 }
 
-// programIdentity returns a string that identifies this build of effectd.
-func programIdentity() string {
+// describeCurrentBuild returns a string that identifies this build of effectd.
+func describeCurrentBuild() string {
 	info, _ := debug.ReadBuildInfo()
 	return newBuildInfo(info).String()
 }

@@ -23,10 +23,10 @@ import (
 // detects a different or damaged log, the saved state is left unchanged.
 func TestVerifyResumesFromSavedState(t *testing.T) {
 	t.Parallel()
-	dir, kept := ledgerWithCharges(t, 2), filepath.Join(t.TempDir(), "verified")
-	all := linesOf(effectd(t, "export", "--data", dir).want(t, 0).out)
+	dir, kept := newLedgerWithCharges(t, 2), filepath.Join(t.TempDir(), "verified")
+	all := splitIntoLines(effectd(t, "export", "--data", dir).want(t, 0).out)
 	n := uint64(len(all))
-	file := func(lines ...string) string { return writeFile(t, "log.jsonl", strings.Join(lines, "")) }
+	file := func(lines ...string) string { return writeTempFile(t, "log.jsonl", strings.Join(lines, "")) }
 
 	if r := runVerify(t, 0, "--verified", kept, "--export", file(all[:4]...)); r.Before != 0 || r.Entries != 4 {
 		t.Errorf("first run: %+v", r)
@@ -52,7 +52,7 @@ func TestVerifyResumesFromSavedState(t *testing.T) {
 	if r := runVerify(t, 0, "--verified", filepath.Join(t.TempDir(), "none"), "--export", file(all[3:]...)); r.Begins != 4 {
 		t.Errorf("partial log without saved state: %+v", r)
 	}
-	checkRestartByOtherVersion(t, kept, all)
+	checkOtherVersionStartsOver(t, kept, all)
 
 	other := slices.Clone(all)
 	other[n-1] = strings.Replace(other[n-1], `"actor":"`, `"actor":"x`, 1)
@@ -75,10 +75,10 @@ func TestVerifyResumesFromSavedState(t *testing.T) {
 	effectd(t, "verify", "--data", dir, "--verified", kept).want(t, 0).wantStdout(t, "verified in an earlier run")
 }
 
-// checkRestartByOtherVersion checks that a different version of effectd verifies the log from the
+// checkOtherVersionStartsOver checks that a different version of effectd verifies the log from the
 // beginning instead of resuming. That version must still fail if the log is missing the last entry
 // that was verified earlier.
-func checkRestartByOtherVersion(t *testing.T, kept string, all []string) {
+func checkOtherVersionStartsOver(t *testing.T, kept string, all []string) {
 	t.Helper()
 	for _, lost := range []int{0, 1} {
 		dir := t.TempDir()
@@ -89,7 +89,7 @@ func checkRestartByOtherVersion(t *testing.T, kept string, all []string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		entries, err := logsource.Source{Export: writeFile(t, "log.jsonl", strings.Join(all[:len(all)-lost], ""))}.Open(t.Context())
+		entries, err := logsource.Source{Export: writeTempFile(t, "log.jsonl", strings.Join(all[:len(all)-lost], ""))}.Open(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -104,23 +104,23 @@ func checkRestartByOtherVersion(t *testing.T, kept string, all []string) {
 
 // `verify` refuses a --verified directory that contains unrelated files, and leaves the directory
 // unchanged.
-func TestVerifyRefusesForeignDirectory(t *testing.T) {
+func TestVerifyRefusesDirWithUnrelatedFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	mine := filepath.Join(dir, "next", "mine")
 	if err := errors.Join(os.Mkdir(filepath.Dir(mine), 0o700), os.WriteFile(mine, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	effectd(t, "verify", "--verified", dir, "--export", writeFile(t, "log.jsonl", "{}\n")).want(t, 2).wantStderr(t, "specify a new or empty directory")
+	effectd(t, "verify", "--verified", dir, "--export", writeTempFile(t, "log.jsonl", "{}\n")).want(t, 2).wantStderr(t, "specify a new or empty directory")
 	if _, err := os.Stat(mine); err != nil {
 		t.Error(err)
 	}
-	effectd(t, "verify", "--verified", mine, "--export", writeFile(t, "log.jsonl", "{}\n")).want(t, 1).wantStderr(t, "--verified: ").wantStderr(t, "specify a directory")
+	effectd(t, "verify", "--verified", mine, "--export", writeTempFile(t, "log.jsonl", "{}\n")).want(t, 1).wantStderr(t, "--verified: ").wantStderr(t, "specify a directory")
 }
 
 // With --from-head, each run of `verify` checks only the entries that were added since the previous
 // run, but still verifies the log against the signed head.
-func TestVerifyFromHead(t *testing.T) {
+func TestVerifyFromHeadChecksOnlyNewEntries(t *testing.T) {
 	t.Parallel()
 	headOf := func(dir string) string {
 		t.Helper()
@@ -128,9 +128,9 @@ func TestVerifyFromHead(t *testing.T) {
 		if err != nil || note == "" {
 			t.Fatalf("%q, %v", note, err)
 		}
-		return writeFile(t, "head", note)
+		return writeTempFile(t, "head", note)
 	}
-	dir, stranger := ledgerWithCharges(t, 1), ledgerWithCharges(t, 0)
+	dir, stranger := newLedgerWithCharges(t, 1), newLedgerWithCharges(t, 0)
 	cache := t.TempDir()
 	effectd := invocation{env: map[string]string{"XDG_CACHE_HOME": cache}}.run
 	verified := func(t *testing.T, code int, args ...string) audit.Report {
@@ -145,7 +145,7 @@ func TestVerifyFromHead(t *testing.T) {
 	}
 	node := serve(t, dir)
 	submitCharges(t, dir, "more", 1)
-	node.signal(t, syscall.SIGTERM)
+	node.signalAndWait(t, syscall.SIGTERM)
 	// A run that fails must not save its progress.
 	verified(t, 4, "--data", dir, "--from-head", head, "--anchor", filepath.Join(stranger, "anchor"))
 	second := verified(t, 0, "--data", dir, "--from-head", head)
@@ -160,11 +160,11 @@ func TestVerifyFromHead(t *testing.T) {
 	if err != nil || len(kept) != 1 {
 		t.Fatal(kept, err)
 	}
-	all := linesOf(effectd(t, "export", "--data", dir).want(t, 0).out)
+	all := splitIntoLines(effectd(t, "export", "--data", dir).want(t, 0).out)
 	shorter, last := strings.Join(all[:len(all)-1], ""), all[len(all)-1]
 	own := strings.TrimSpace(effectd(t, "keys", "--ledger", "--data", dir).want(t, 0).out)
 	for what, log := range map[string]string{"a shorter log": shorter, "another log": shorter + strings.Replace(last, `"actor":"`, `"actor":"x`, 1)} {
-		r := verified(t, 1, "--export", writeFile(t, "log.jsonl", log), "--from-head", head, "--key", own)
+		r := verified(t, 1, "--export", writeTempFile(t, "log.jsonl", log), "--from-head", head, "--key", own)
 		if i := slices.IndexFunc(r.Rules, func(r audit.Rule) bool { return strings.Contains(r.Name, "signed head") }); r.Rules[i].Checked != 0 {
 			t.Errorf("%s was checked against the saved state of the original: %+v", what, r.Rules[i])
 		}

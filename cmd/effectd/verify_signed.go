@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// signedFlags holds the flags that `verify` uses to check signed heads and passports.
-type signedFlags struct {
+// signatureCheckFlags holds the flags that `verify` uses to check signed heads and passports.
+type signatureCheckFlags struct {
 	Passport string `placeholder:"FILE" type:"existingfile" help:"Verify this receipt or passport instead of a log. Only --key is needed."`
 	Head     string `placeholder:"FILE|latest" help:"Also verify the log against a signed head. Specify a file that contains the head, such as a witness's state file, or \"latest\" for the most recently published head."`
 	Key      string `placeholder:"KEY" help:"The ledger's public key, as printed by \"effectd keys\" (default: the key in the data directory)."`
@@ -24,7 +24,7 @@ func printPassportReport(out *page, p *wire.Passport, r *audit.Report) {
 	out.row("RULE", "CHECKED", "RESULT")
 	for _, rule := range r.Rules {
 		if rule.Checked > 0 {
-			out.row(rule.Title(), number(rule.Checked), describeRule(rule))
+			out.row(rule.Title(), formatNumber(rule.Checked), describeRuleResult(rule))
 		}
 	}
 	out.line("")
@@ -35,7 +35,7 @@ func printPassportReport(out *page, p *wire.Passport, r *audit.Report) {
 	last := p.Proof.Events[len(p.Proof.Events)-1]
 	if p.Proof.Complete {
 		out.line(fmt.Sprintf("Effect %s: the ledger signed %s, up to position %s. Budgets and policy decisions can only be verified "+
-			"with the whole log.", p.Proof.EffectID, count(r.Events, "event", "events"), last.Position))
+			"with the whole log.", p.Proof.EffectID, formatCount(r.Events, "event", "events"), last.Position))
 		return
 	}
 	out.line(fmt.Sprintf("Effect %s was admitted at position %s, and the proof is signed by the ledger.", p.Proof.EffectID, last.Position))
@@ -66,9 +66,9 @@ func (c *verifyCmd) checkPassport(e *env, file string) error {
 	return nil
 }
 
-// head returns the signed head that the log should be verified against. If the user did not specify
-// a head, it returns an empty head of size 0.
-func (c *verifyCmd) head(e *env, flag string) (head checkpoint.Head, err error) {
+// loadSignedHead returns the signed head that the log should be verified against. If the user did
+// not specify a head, it returns an empty head of size 0.
+func (c *verifyCmd) loadSignedHead(e *env, flag string) (head checkpoint.Head, err error) {
 	if c.Head == "" {
 		return head, nil
 	}
@@ -80,7 +80,7 @@ func (c *verifyCmd) head(e *env, flag string) (head checkpoint.Head, err error) 
 	if c.Head == latestHead {
 		signed, err = verify.LatestHead(e.ctx, c.resolver(), c.Anchor)
 	} else {
-		signed, err = verify.ReadHead(e.path(c.Head))
+		signed, err = verify.ReadHead(e.resolvePath(c.Head))
 	}
 	if err == nil {
 		head, err = verify.OpenHead(signed, keys)

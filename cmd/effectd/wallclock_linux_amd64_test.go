@@ -26,7 +26,7 @@ type wallClock struct {
 	offset int64  // the address at which the clock offset (in seconds) is stored
 }
 
-// clockGettime is the machine code that replaces `clock_gettime` in the vDSO:
+// clockGettimePatch is the machine code that replaces `clock_gettime` in the vDSO:
 //
 //	mov  eax, 228; syscall     read the kernel's clock
 //	test edi, edi; jne out     CLOCK_REALTIME is 0
@@ -34,7 +34,7 @@ type wallClock struct {
 //	out: ret
 //
 // The code is followed by eight bytes that hold the clock offset.
-var clockGettime = []byte{
+var clockGettimePatch = []byte{
 	0xb8, 228, 0, 0, 0, 0x0f, 0x05,
 	0x85, 0xff, 0x75, 0x0a,
 	0x48, 0x8b, 0x0d, 6, 0, 0, 0, 0x48, 0x01, 0x0e,
@@ -42,8 +42,8 @@ var clockGettime = []byte{
 	0, 0, 0, 0, 0, 0, 0, 0,
 }
 
-// errNoClock is returned if the system does not allow patching another process.
-var errNoClock = errors.New("the clock of a process cannot be set here")
+// errCannotSetClock is returned if the system does not allow patching another process.
+var errCannotSetClock = errors.New("the clock of a process cannot be set here")
 
 // startWithClock starts a process whose wall clock can be set. The vDSO is patched before the
 // process executes its first instruction, so no thread can be running the patched code.
@@ -59,7 +59,7 @@ func startWithClock(cmd *exec.Cmd) (c *wallClock, err error) {
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(errNoClock, err, cmd.Process.Kill())
+			err = errors.Join(errCannotSetClock, err, cmd.Process.Kill())
 		}
 	}()
 	pid := cmd.Process.Pid
@@ -68,19 +68,19 @@ func startWithClock(cmd *exec.Cmd) (c *wallClock, err error) {
 		return nil, fmt.Errorf("the process did not stop at startup: %v, %w", status, err)
 	}
 	c = &wallClock{mem: fmt.Sprintf("/proc/%d/mem", pid)}
-	at, err := findClock(pid)
+	at, err := findClockGettime(pid)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.poke(at, clockGettime); err != nil {
+	if err := c.writeMemory(at, clockGettimePatch); err != nil {
 		return nil, err
 	}
-	c.offset = at + int64(len(clockGettime)) - 8
+	c.offset = at + int64(len(clockGettimePatch)) - 8
 	return c, syscall.PtraceDetach(pid)
 }
 
-// findClock returns the address of the vDSO's clock_gettime in a process.
-func findClock(pid int) (int64, error) {
+// findClockGettime returns the address of the vDSO's clock_gettime in a process.
+func findClockGettime(pid int) (int64, error) {
 	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
 	if err != nil {
 		return 0, err
@@ -117,7 +117,7 @@ func findClock(pid int) (int64, error) {
 			return 0, err
 		}
 		for _, s := range symbols {
-			if s.Name == "__vdso_clock_gettime" && s.Size >= uint64(len(clockGettime)) {
+			if s.Name == "__vdso_clock_gettime" && s.Size >= uint64(len(clockGettimePatch)) {
 				return start + int64(s.Value), nil
 			}
 		}
@@ -127,10 +127,10 @@ func findClock(pid int) (int64, error) {
 
 // setOffset sets the wall clock's offset from the system clock, in whole seconds.
 func (c *wallClock) setOffset(by time.Duration) error {
-	return c.poke(c.offset, endian.LittleEndian.AppendUint64(nil, uint64(int64(by/time.Second))))
+	return c.writeMemory(c.offset, endian.LittleEndian.AppendUint64(nil, uint64(int64(by/time.Second))))
 }
 
-func (c *wallClock) poke(at int64, data []byte) error {
+func (c *wallClock) writeMemory(at int64, data []byte) error {
 	mem, err := os.OpenFile(c.mem, os.O_WRONLY, 0)
 	if err != nil {
 		return err

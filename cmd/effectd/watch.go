@@ -36,7 +36,7 @@ func (c *watchCmd) Run(e *env) error {
 			return clierr.Usage("--type: unknown event type "+t, "effectd schema --list")
 		}
 	}
-	point, err := parsePoint("--from", c.From, e.now())
+	point, err := parseReplayPoint("--from", c.From, e.now())
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (c *watchCmd) Run(e *env) error {
 		return err
 	}
 	defer closeLog()
-	from, err := c.startSeq(e, log, point)
+	from, err := c.findStartSeq(e, log, point)
 	if err != nil {
 		return err
 	}
@@ -68,9 +68,9 @@ func (c *watchCmd) Run(e *env) error {
 	return err
 }
 
-func (c *watchCmd) startSeq(e *env, log eventlog.Log, from replay.Point) (uint64, error) {
+func (c *watchCmd) findStartSeq(e *env, log eventlog.Log, from replay.Point) (uint64, error) {
 	if c.From != "" {
-		return firstEntryAt(e.ctx, log, from)
+		return findFirstEntryAtOrAfter(e.ctx, log, from)
 	}
 	last, err := log.Last(e.ctx)
 	return last + 1, err
@@ -91,6 +91,6 @@ func (e *env) printEvent(at events.Position, ev *events.Event) {
 	if about == "" {
 		about = cmp.Or(string(ev.TaskID), string(ev.RunID))
 	}
-	text := fmt.Sprintf("%s  %-8s  %-20s  %-26s", clockTime(ev.Time), at, ev.Type, about)
+	text := fmt.Sprintf("%s  %-8s  %-20s  %-26s", formatClockTime(ev.Time), at, ev.Type, about)
 	e.printf("%s", strings.TrimRight(sanitize(text+"  "+describeEvent(ev)), " "))
 }

@@ -12,7 +12,7 @@ import (
 
 // terminalWidth returns the terminal's width in columns, or 0 if w is not a terminal.
 func terminalWidth(w io.Writer) int {
-	if s, ok := w.(*sink); ok {
+	if s, ok := w.(*errorRecordingWriter); ok {
 		w = s.w
 	}
 	f, ok := w.(*os.File)

@@ -15,7 +15,7 @@ import (
 // not a terminal, each row is printed on a single line.
 func TestTableFitsTerminal(t *testing.T) {
 	t.Parallel()
-	dir := ledgerDir(t)
+	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)
 	serve(t, dir)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=10000", "--holder", "main/producer", "--data", dir).want(t, 0)
@@ -57,7 +57,7 @@ func runOnTerminal(t *testing.T, columns uint16, args []string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	command := invocation{}.background(t, nil, end, args...)
+	command := invocation{}.startInBackground(t, nil, end, args...)
 	out, _ := io.ReadAll(terminal) // the read fails once the command closes its end of the terminal
 	if code := command.wait(t); code != 0 {
 		t.Errorf("%v: exit code %d", args, code)

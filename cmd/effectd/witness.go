@@ -47,7 +47,7 @@ func (c *witnessCmd) Run(e *env) error {
 	}
 	for {
 		err := c.poll(e, key)
-		var contradicted exit
+		var contradicted exitStatus
 		if c.Once || errors.As(err, &contradicted) {
 			return err
 		}
@@ -130,9 +130,9 @@ func (e *env) printWitnessResult(w witnessResult) {
 		return
 	}
 	if w.Says != "" {
-		e.printf("%s  CONTRADICTED: %s", clockTime(events.InstantOf(e.now())), sanitize(w.Says))
+		e.printf("%s  CONTRADICTED: %s", formatClockTime(events.InstantOf(e.now())), sanitize(w.Says))
 		return
 	}
-	words := map[checkpoint.Verdict]string{checkpoint.VerdictFirst: "accepted as the first head", checkpoint.VerdictSame: "unchanged", checkpoint.VerdictContinues: "consistent with the previous " + number(w.Before) + " events"}
-	e.printf("%s  %s events up to %s, %s", clockTime(events.InstantOf(e.now())), number(w.Size), w.Position, words[w.Verdict])
+	words := map[checkpoint.Verdict]string{checkpoint.VerdictFirst: "accepted as the first head", checkpoint.VerdictSame: "unchanged", checkpoint.VerdictContinues: "consistent with the previous " + formatNumber(w.Before) + " events"}
+	e.printf("%s  %s events up to %s, %s", formatClockTime(events.InstantOf(e.now())), formatNumber(w.Size), w.Position, words[w.Verdict])
 }

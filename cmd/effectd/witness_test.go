@@ -21,7 +21,7 @@ func submitCharge(t *testing.T, dir, causal string) string {
 
 func stopGracefully(t *testing.T, s *backgroundCmd) {
 	t.Helper()
-	if code := s.signal(t, syscall.SIGTERM); code != 0 {
+	if code := s.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, s.errs)
 	}
 }
@@ -29,9 +29,9 @@ func stopGracefully(t *testing.T, s *backgroundCmd) {
 // This test checks that a receipt can be verified using only the ledger's public key. It also
 // checks that a remote witness detects when the ledger's entire disk is rolled back, which the
 // ledger cannot detect on its own.
-func TestWitness(t *testing.T) {
+func TestWitnessDetectsDiskRollback(t *testing.T) {
 	t.Parallel()
-	dir, elsewhere := ledgerDir(t), t.TempDir()
+	dir, elsewhere := newLedgerDir(t), t.TempDir()
 	setUpChargeService(t, dir)
 	effectd(t, "keys", "--ledger", "--data", dir).want(t, 1).wantStderr(t, "effectd serve")
 	node := serve(t, dir)

@@ -53,7 +53,7 @@ func newCgroup(owner string) (*cgroup, error) {
 		return nil, err
 	}
 	// this file does not exist before Linux 5.14
-	if _, err := os.Stat(g.file("cgroup.kill")); err != nil {
+	if _, err := os.Stat(g.filePath("cgroup.kill")); err != nil {
 		g.remove()
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func findCgroupDir(groups, mounts string) (string, error) {
 	return "", errNoCgroup
 }
 
-func (g *cgroup) file(name string) string { return filepath.Join(g.path, name) }
+func (g *cgroup) filePath(name string) string { return filepath.Join(g.path, name) }
 
 // start starts cmd directly inside the cgroup, so that the command never runs outside it.
 func (g *cgroup) start(cmd *exec.Cmd) error {
@@ -110,7 +110,7 @@ func (g *cgroup) start(cmd *exec.Cmd) error {
 	return cmd.Start()
 }
 
-func (g *cgroup) kill() { _ = os.WriteFile(g.file("cgroup.kill"), []byte("1"), 0) }
+func (g *cgroup) kill() { _ = os.WriteFile(g.filePath("cgroup.kill"), []byte("1"), 0) }
 
 func (g *cgroup) wait() runResult {
 	waitExited(g.cmd.Process.Pid)
@@ -136,7 +136,7 @@ func (g *cgroup) countProcesses() (n int) {
 // waitEmpty waits until the cgroup and its descendants contain no processes. It returns false on
 // timeout.
 func (g *cgroup) waitEmpty() bool {
-	f, err := os.Open(g.file("cgroup.events"))
+	f, err := os.Open(g.filePath("cgroup.events"))
 	if err != nil {
 		return false
 	}

@@ -16,7 +16,7 @@ import (
 var (
 	errDeadline        = errors.New("the deadline passed before the program was started")
 	errStdoutTooLarge  = errors.New("stdout exceeds the size limit")
-	errStdoutOpen      = errors.New("stdout was not closed, because an unrelated process still has it open")
+	errStdoutStillOpen = errors.New("stdout was not closed, because an unrelated process still has it open")
 	errProcessSurvived = errors.New("the program left behind a process that could not be killed")
 )
 
@@ -29,12 +29,12 @@ type startFunc func(runSpec) (run, error)
 
 func do(ctx context.Context, call Call, opts Options, start startFunc) Answer {
 	if err := errors.Join(opts.Validate(), call.Validate()); err != nil {
-		return notSent(err)
+		return newNotSentAnswer(err)
 	}
 	opts.MaxStdout = cmp.Or(opts.MaxStdout, DefaultMaxStdout)
-	program, err := openPinned(call)
+	program, err := openVerifiedProgram(call)
 	if err != nil {
-		return notSent(err)
+		return newNotSentAnswer(err)
 	}
 	defer program.Close()
 	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
@@ -52,43 +52,43 @@ func do(ctx context.Context, call Call, opts Options, start startFunc) Answer {
 		return nil
 	}})
 	if err != nil {
-		return notSent(fmt.Errorf("start: %w", err))
+		return newNotSentAnswer(fmt.Errorf("start: %w", err))
 	}
 	defer context.AfterFunc(ctx, run.kill)()
-	return answerFor(ctx, run.wait(), io, opts)
+	return newAnswerFromRun(ctx, run.wait(), io, opts)
 }
 
-// answerFor converts the result of a finished run to an [Answer].
-func answerFor(ctx context.Context, e runResult, io pipes, opts Options) (a Answer) {
+// newAnswerFromRun converts the result of a finished run to an [Answer].
+func newAnswerFromRun(ctx context.Context, e runResult, io pipes, opts Options) (a Answer) {
 	defer func() { a.Held, a.Over = e.containedBy, e.allExited }()
 	switch {
 	case e.lostErr != nil:
-		return adapterError(e.lostErr)
+		return newAdapterErrorAnswer(e.lostErr)
 	case e.status.Signaled():
-		return lostAnswer(ctx, fmt.Errorf("the program was terminated by %s", unix.SignalName(e.status.Signal())), opts)
+		return newLostAnswer(ctx, fmt.Errorf("the program was terminated by %s", unix.SignalName(e.status.Signal())), opts)
 	case !e.allExited:
-		return adapterError(errProcessSurvived)
+		return newAdapterErrorAnswer(errProcessSurvived)
 	case errors.Is(e.outputErr, exec.ErrWaitDelay):
-		return adapterError(errStdoutOpen)
+		return newAdapterErrorAnswer(errStdoutStillOpen)
 	case io.stdout.overflowed:
-		a = adapterError(errStdoutTooLarge)
+		a = newAdapterErrorAnswer(errStdoutTooLarge)
 		a.Partial = io.stdout.data
 		return a
 	}
 	return Answer{Sent: Answered, Code: e.status.ExitStatus(), Stdout: io.stdout.data, Stderr: io.stderr.data, Killed: e.killed}
 }
 
-func notSent(err error) Answer {
+func newNotSentAnswer(err error) Answer {
 	return Answer{Sent: NotSent, Reason: events.ReasonNotSent, Detail: err.Error()}
 }
 
-func adapterError(err error) Answer {
+func newAdapterErrorAnswer(err error) Answer {
 	return Answer{Sent: Lost, Reason: events.ReasonAdapterError, Detail: err.Error()}
 }
 
-// lostAnswer returns the result for a program that was terminated by a signal.
-func lostAnswer(ctx context.Context, err error, opts Options) Answer {
-	a := adapterError(err)
+// newLostAnswer returns the result for a program that was terminated by a signal.
+func newLostAnswer(ctx context.Context, err error, opts Options) Answer {
+	a := newAdapterErrorAnswer(err)
 	switch cause := context.Cause(ctx); {
 	case ctx.Err() == nil:
 	case opts.Shutdown != nil && errors.Is(cause, opts.Shutdown):

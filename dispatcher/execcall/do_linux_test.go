@@ -25,9 +25,9 @@ var errStop = errors.New("stop")
 
 type doFunc func(context.Context, Call, Options) Answer
 
-// forEachContainment runs a test once for each way of tracking a program's processes: under a
+// forEachContainmentMode runs a test once for each way of tracking a program's processes: under a
 // supervisor process and, if this system allows it, in a cgroup.
-func forEachContainment(t *testing.T, test func(*testing.T, doFunc)) {
+func forEachContainmentMode(t *testing.T, test func(*testing.T, doFunc)) {
 	with := func(start startFunc) doFunc {
 		return func(ctx context.Context, c Call, o Options) Answer { return do(ctx, c, o, start) }
 	}
@@ -48,10 +48,10 @@ func defaultOptions() Options {
 // and specifies its SHA-256 digest.
 func writeScript(t *testing.T, text string) Call {
 	t.Helper()
-	return pinnedCall(t, filepath.Join(t.TempDir(), "program"), "#!/bin/sh\n"+text)
+	return writePinnedProgram(t, filepath.Join(t.TempDir(), "program"), "#!/bin/sh\n"+text)
 }
 
-func pinnedCall(t *testing.T, path, text string) Call {
+func writePinnedProgram(t *testing.T, path, text string) Call {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(text), 0o700); err != nil {
 		t.Fatal(err)
@@ -59,7 +59,7 @@ func pinnedCall(t *testing.T, path, text string) Call {
 	return Call{Argv: []string{path}, SHA256: events.DigestBytes([]byte(text)), Env: []string{"PATH=/usr/bin:/bin"}}
 }
 
-func wantResult(t *testing.T, a Answer, sent Sent, reason events.Reason, detail string) {
+func assertAnswer(t *testing.T, a Answer, sent Sent, reason events.Reason, detail string) {
 	t.Helper()
 	if a.Sent != sent || a.Reason != reason || !strings.Contains(a.Detail, detail) || (a.Detail == "") != (sent == Answered) {
 		t.Fatalf("got %+v, want %s %s with detail %q", a, sent, reason, detail)
@@ -68,35 +68,37 @@ func wantResult(t *testing.T, a Answer, sent Sent, reason events.Reason, detail 
 
 // The program receives its input, arguments and environment, and its output is returned to the
 // caller (invariants X5 and X8).
-func TestAnswered(t *testing.T) { forEachContainment(t, testAnswered) }
+func TestProgramReceivesInputAndReturnsOutput(t *testing.T) {
+	forEachContainmentMode(t, testProgramReceivesInputAndReturnsOutput)
+}
 
-func testAnswered(t *testing.T, do doFunc) {
+func testProgramReceivesInputAndReturnsOutput(t *testing.T, do doFunc) {
 	call := writeScript(t, `cat; echo "$#,$1,$2,$A,$HOME,$(pwd)"; echo oops >&2; exit 7`)
 	call.Argv = append(call.Argv, "$(touch x)", "a b")
 	call.Stdin, call.Env = []byte(`{"n":1}`), append(call.Env, "A=b")
 	t.Setenv("HOME", "/not/inherited")
 	a := do(t.Context(), call, defaultOptions())
-	wantResult(t, a, Answered, "", "")
+	assertAnswer(t, a, Answered, "", "")
 	if a.Code != 7 || string(a.Stdout) != "{\"n\":1}2,$(touch x),a b,b,,/\n" || string(a.Stderr) != "oops\n" {
 		t.Fatalf("%d %q %q", a.Code, a.Stdout, a.Stderr)
 	}
 }
 
 // A program is allowed to exit without reading its input (invariant X5).
-func TestProgramMayIgnoreInput(t *testing.T) { forEachContainment(t, testProgramMayIgnoreInput) }
+func TestProgramMayIgnoreInput(t *testing.T) { forEachContainmentMode(t, testProgramMayIgnoreInput) }
 
 func testProgramMayIgnoreInput(t *testing.T, do doFunc) {
 	call := writeScript(t, `exit 0`)
 	call.Stdin = make([]byte, 1<<20)
-	wantResult(t, do(t.Context(), call, defaultOptions()), Answered, "", "")
+	assertAnswer(t, do(t.Context(), call, defaultOptions()), Answered, "", "")
 }
 
 // If the program cannot be started, the result is NotSent (invariants X2 and X4).
-func TestUnstartableProgramIsNotSent(t *testing.T) {
-	forEachContainment(t, testUnstartableProgramIsNotSent)
+func TestStartFailureIsReportedAsNotSent(t *testing.T) {
+	forEachContainmentMode(t, testStartFailureIsReportedAsNotSent)
 }
 
-func testUnstartableProgramIsNotSent(t *testing.T, do doFunc) {
+func testStartFailureIsReportedAsNotSent(t *testing.T, do doFunc) {
 	ran := filepath.Join(t.TempDir(), "ran")
 	text := "touch " + ran
 	over, cancel := context.WithCancelCause(t.Context())
@@ -125,8 +127,8 @@ func testUnstartableProgramIsNotSent(t *testing.T, do doFunc) {
 		"missing file":        {call: missing, want: "no such file"},
 		"digest mismatch":     {call: changed, want: "SHA-256"},
 		"not executable":      {call: mode, want: "permission denied"},
-		"invalid executable":  {call: pinnedCall(t, filepath.Join(t.TempDir(), "p"), "\x7fELF"), want: "exec format error"},
-		"no interpreter":      {call: pinnedCall(t, filepath.Join(t.TempDir(), "p"), "#!/nowhere/sh\n"+text), want: "no such file"},
+		"invalid executable":  {call: writePinnedProgram(t, filepath.Join(t.TempDir(), "p"), "\x7fELF"), want: "exec format error"},
+		"no interpreter":      {call: writePinnedProgram(t, filepath.Join(t.TempDir(), "p"), "#!/nowhere/sh\n"+text), want: "no such file"},
 		"a pipe":              {call: pipe, want: "not a regular file"},
 		"a relative path":     {call: Call{Argv: []string{"sh"}}, want: "absolute"},
 		"past the deadline":   {call: writeScript(t, text), opts: late, want: "deadline"},
@@ -141,7 +143,7 @@ func testUnstartableProgramIsNotSent(t *testing.T, do doFunc) {
 				row.opts = defaultOptions()
 			}
 			a := do(row.ctx, row.call, row.opts)
-			wantResult(t, a, NotSent, events.ReasonNotSent, row.want)
+			assertAnswer(t, a, NotSent, events.ReasonNotSent, row.want)
 			if strings.Contains(a.Detail, t.TempDir()) {
 				t.Errorf("the detail contains the path: %s", a.Detail)
 			}
@@ -161,13 +163,15 @@ func writeProgram(t *testing.T, path, text string) {
 
 // The deadline is checked after the program's digest has been computed, just before the program is
 // started (invariant X3).
-func TestDeadlineBeforeTheStart(t *testing.T) { forEachContainment(t, testDeadlineBeforeTheStart) }
+func TestProgramIsNotStartedAfterDeadline(t *testing.T) {
+	forEachContainmentMode(t, testProgramIsNotStartedAfterDeadline)
+}
 
-func testDeadlineBeforeTheStart(t *testing.T, do doFunc) {
+func testProgramIsNotStartedAfterDeadline(t *testing.T, do doFunc) {
 	ran := filepath.Join(t.TempDir(), "ran")
 	o := defaultOptions()
 	o.Now = func() time.Time { return o.Deadline }
-	wantResult(t, do(t.Context(), writeScript(t, "touch "+ran), o), NotSent, events.ReasonNotSent, "deadline")
+	assertAnswer(t, do(t.Context(), writeScript(t, "touch "+ran), o), NotSent, events.ReasonNotSent, "deadline")
 	if _, err := os.Stat(ran); !os.IsNotExist(err) {
 		t.Fatal("the program ran")
 	}
@@ -176,7 +180,7 @@ func testDeadlineBeforeTheStart(t *testing.T, do doFunc) {
 // The file whose digest was verified is the one that runs, even if another file has replaced it at
 // the same path in the meantime (invariant X2).
 func TestHashedFileRunsAfterPathIsReplaced(t *testing.T) {
-	forEachContainment(t, testHashedFileRunsAfterPathIsReplaced)
+	forEachContainmentMode(t, testHashedFileRunsAfterPathIsReplaced)
 }
 
 func testHashedFileRunsAfterPathIsReplaced(t *testing.T, do doFunc) {
@@ -190,27 +194,31 @@ func testHashedFileRunsAfterPathIsReplaced(t *testing.T, do doFunc) {
 		return time.Now()
 	}
 	a := do(t.Context(), call, o)
-	wantResult(t, a, Answered, "", "")
+	assertAnswer(t, a, Answered, "", "")
 	if string(a.Stdout) != "first\n" {
 		t.Fatalf("ran %q", a.Stdout)
 	}
-	wantResult(t, do(t.Context(), call, defaultOptions()), NotSent, events.ReasonNotSent, "SHA-256")
+	assertAnswer(t, do(t.Context(), call, defaultOptions()), NotSent, events.ReasonNotSent, "SHA-256")
 }
 
 // Termination by a signal leaves the outcome unknown, regardless of who sent the signal.
-func TestExitBySignal(t *testing.T) { forEachContainment(t, testExitBySignal) }
+func TestTerminationBySignalIsReportedAsLost(t *testing.T) {
+	forEachContainmentMode(t, testTerminationBySignalIsReportedAsLost)
+}
 
-func testExitBySignal(t *testing.T, do doFunc) {
+func testTerminationBySignalIsReportedAsLost(t *testing.T, do doFunc) {
 	for _, signal := range []string{"TERM", "KILL", "SEGV"} {
-		wantResult(t, do(t.Context(), writeScript(t, "kill -"+signal+" $$"), defaultOptions()), Lost, events.ReasonAdapterError, "SIG"+signal)
+		assertAnswer(t, do(t.Context(), writeScript(t, "kill -"+signal+" $$"), defaultOptions()), Lost, events.ReasonAdapterError, "SIG"+signal)
 	}
 }
 
 // The program and its children are killed at the deadline, even if they ignore signals or are
 // stopped (invariant X6).
-func TestDeadlineKillsTheGroup(t *testing.T) { forEachContainment(t, testDeadlineKillsTheGroup) }
+func TestDeadlineKillsProgramAndChildren(t *testing.T) {
+	forEachContainmentMode(t, testDeadlineKillsProgramAndChildren)
+}
 
-func testDeadlineKillsTheGroup(t *testing.T, do doFunc) {
+func testDeadlineKillsProgramAndChildren(t *testing.T, do doFunc) {
 	for name, text := range map[string]string{
 		"waits":   `sleep 100 & echo $! >FILE; wait`,
 		"ignores": `trap '' TERM INT HUP; (trap '' TERM; sleep 100) & echo $! >FILE; while :; do wait; done`,
@@ -225,16 +233,18 @@ func testDeadlineKillsTheGroup(t *testing.T, do doFunc) {
 				o := defaultOptions()
 				o.Deadline = time.Now().Add(within)
 				return do(t.Context(), program, o)
-			}, func(Answer) bool { return exists(file) })
-			wantResult(t, a, Lost, events.ReasonTimeout, "deadline")
-			wantDead(t, file)
+			}, func(Answer) bool { return fileExists(file) })
+			assertAnswer(t, a, Lost, events.ReasonTimeout, "deadline")
+			waitForProcessExit(t, file)
 		})
 	}
 }
 
 // Canceling the context kills the program, and the cancellation cause determines which reason is
 // reported (invariant X6).
-func TestCancellationKillsProgram(t *testing.T) { forEachContainment(t, testCancellationKillsProgram) }
+func TestCancellationKillsProgram(t *testing.T) {
+	forEachContainmentMode(t, testCancellationKillsProgram)
+}
 
 func testCancellationKillsProgram(t *testing.T, do doFunc) {
 	for reason, cause := range map[events.Reason]error{events.ReasonShutdown: errStop, events.ReasonAdapterError: errors.New("something else")} {
@@ -244,32 +254,34 @@ func testCancellationKillsProgram(t *testing.T, do doFunc) {
 		go func() {
 			answer <- do(ctx, writeScript(t, "sleep 100 & echo $! >"+file+".new; mv "+file+".new "+file+"; wait"), defaultOptions())
 		}()
-		for !exists(file) {
+		for !fileExists(file) {
 			time.Sleep(time.Millisecond)
 		}
 		cancel(cause)
-		wantResult(t, <-answer, Lost, reason, "killed")
-		wantDead(t, file)
+		assertAnswer(t, <-answer, Lost, reason, "killed")
+		waitForProcessExit(t, file)
 	}
 }
 
 // Any processes that are still running when the program exits are killed before the result is
 // returned (invariant X6).
-func TestExitKillsTheGroup(t *testing.T) { forEachContainment(t, testExitKillsTheGroup) }
+func TestChildrenAreKilledWhenProgramExits(t *testing.T) {
+	forEachContainmentMode(t, testChildrenAreKilledWhenProgramExits)
+}
 
-func testExitKillsTheGroup(t *testing.T, do doFunc) {
+func testChildrenAreKilledWhenProgramExits(t *testing.T, do doFunc) {
 	file := filepath.Join(t.TempDir(), "child")
 	a := do(t.Context(), writeScript(t, "sleep 100 & echo $! >"+file+"; echo done"), defaultOptions())
-	wantResult(t, a, Answered, "", "")
+	assertAnswer(t, a, Answered, "", "")
 	if string(a.Stdout) != "done\n" {
 		t.Fatalf("%q", a.Stdout)
 	}
-	wantDead(t, file)
+	waitForProcessExit(t, file)
 }
 
 // A program whose output exceeds the size limit still runs to completion, but the result is Lost
 // because the output was truncated (invariants X5 and X7).
-func TestOutputExceedsLimit(t *testing.T) { forEachContainment(t, testOutputExceedsLimit) }
+func TestOutputExceedsLimit(t *testing.T) { forEachContainmentMode(t, testOutputExceedsLimit) }
 
 func testOutputExceedsLimit(t *testing.T, do doFunc) {
 	for bytes, sent := range map[int]Sent{1 << 20: Answered, 1<<20 + 1: Lost, 4 << 20: Lost} {
@@ -278,18 +290,18 @@ func testOutputExceedsLimit(t *testing.T, do doFunc) {
 		if a.Sent != sent || sent == Lost && !strings.Contains(a.Detail, "size limit") || sent == Answered && len(a.Stdout) != bytes {
 			t.Errorf("%d bytes: %s %s %d", bytes, a.Sent, a.Detail, len(a.Stdout))
 		}
-		if !exists(file) {
+		if !fileExists(file) {
 			t.Error("the program did not run to completion")
 		}
 	}
 }
 
 // If stderr exceeds its size limit, only the last MaxStderr bytes are kept.
-func TestStderrTailIsKept(t *testing.T) { forEachContainment(t, testStderrTailIsKept) }
+func TestStderrTailIsKept(t *testing.T) { forEachContainmentMode(t, testStderrTailIsKept) }
 
 func testStderrTailIsKept(t *testing.T, do doFunc) {
 	a := do(t.Context(), writeScript(t, "head -c 1000000 /dev/zero >&2; printf end >&2"), defaultOptions())
-	wantResult(t, a, Answered, "", "")
+	assertAnswer(t, a, Answered, "", "")
 	if len(a.Stderr) != MaxStderr || !strings.HasSuffix(string(a.Stderr), "\x00end") {
 		t.Fatalf("%d bytes", len(a.Stderr))
 	}
@@ -298,31 +310,31 @@ func testStderrTailIsKept(t *testing.T, do doFunc) {
 // Processes that move to another session or process group are also killed before the result is
 // returned, and so are their children (invariant X6).
 func TestDetachedProcessesAreKilled(t *testing.T) {
-	forEachContainment(t, testDetachedProcessesAreKilled)
+	forEachContainmentMode(t, testDetachedProcessesAreKilled)
 }
 
 func testDetachedProcessesAreKilled(t *testing.T, do doFunc) {
 	file := filepath.Join(t.TempDir(), "child")
 	a := do(t.Context(), writeScript(t, `setsid sh -c 'setsid sleep 100 & echo $! >`+file+`; exec sleep 100' & while [ ! -s `+file+` ]; do :; done; echo done`), defaultOptions())
-	wantResult(t, a, Answered, "", "")
+	assertAnswer(t, a, Answered, "", "")
 	if string(a.Stdout) != "done\n" || a.Killed != 2 || !a.Over {
 		t.Fatalf("%+v", a)
 	}
-	wantDead(t, file)
+	waitForProcessExit(t, file)
 }
 
 // If the program waits for its children to exit, the result reports that no processes were killed
 // (invariant X6).
-func TestCleanExitKillsNothing(t *testing.T) { forEachContainment(t, testCleanExitKillsNothing) }
+func TestCleanExitKillsNothing(t *testing.T) { forEachContainmentMode(t, testCleanExitKillsNothing) }
 
 func testCleanExitKillsNothing(t *testing.T, do doFunc) {
 	a := do(t.Context(), writeScript(t, "sleep 0 & wait"), defaultOptions())
-	if wantResult(t, a, Answered, "", ""); a.Killed != 0 || !a.Over || a.Held != filepath.Base(t.Name()) {
+	if assertAnswer(t, a, Answered, "", ""); a.Killed != 0 || !a.Over || a.Held != filepath.Base(t.Name()) {
 		t.Fatalf("%+v", a)
 	}
 }
 
-func exists(file string) bool {
+func fileExists(file string) bool {
 	_, err := os.Stat(file)
 	return err == nil
 }
@@ -340,8 +352,8 @@ func readPID(t *testing.T, file string) int {
 	return pid
 }
 
-// wantDead waits until the process whose PID is in file has exited or is a zombie.
-func wantDead(t *testing.T, file string) {
+// waitForProcessExit waits until the process whose PID is in file has exited or is a zombie.
+func waitForProcessExit(t *testing.T, file string) {
 	t.Helper()
 	pid := readPID(t, file)
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
@@ -356,19 +368,19 @@ func wantDead(t *testing.T, file string) {
 }
 
 // If the supervisor is killed, the program is killed too and the result is Lost (invariant X5).
-func TestKilledSupervisorLosesResult(t *testing.T) {
+func TestResultIsLostIfSupervisorIsKilled(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "program")
 	text := `grep -q ` + supervisorName + ` /proc/$PPID/cmdline || exit 9; echo $$ >` + file + `; kill -KILL $PPID; exec sleep 100`
 	a := do(t.Context(), writeScript(t, text), defaultOptions(), startSupervised)
-	if wantResult(t, a, Lost, events.ReasonAdapterError, "supervisor"); a.Over {
+	if assertAnswer(t, a, Lost, events.ReasonAdapterError, "supervisor"); a.Over {
 		t.Fatalf("%+v", a)
 	}
-	wantDead(t, file)
+	waitForProcessExit(t, file)
 }
 
 // The supervisor kills the program and its descendants when the calling process dies, even if that
 // process is killed with SIGKILL (invariant X6).
-func TestSupervisorKillsRunWhenParentDies(t *testing.T) {
+func TestSupervisorKillsProgramWhenParentDies(t *testing.T) {
 	const variable = "EXECCALL_TEST_FILE"
 	if file := os.Getenv(variable); file != "" { // this is the subprocess that gets killed
 		do(t.Context(), writeScript(t, "setsid sleep 100 & echo $! >"+file+".new; mv "+file+".new "+file+"; wait"), defaultOptions(), startSupervised)
@@ -380,14 +392,14 @@ func TestSupervisorKillsRunWhenParentDies(t *testing.T) {
 	if err := node.Start(); err != nil {
 		t.Fatal(err)
 	}
-	for !exists(file) {
+	for !fileExists(file) {
 		time.Sleep(time.Millisecond)
 	}
 	if err := node.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	_ = node.Wait()
-	wantDead(t, file)
+	waitForProcessExit(t, file)
 }
 
 // findCgroupDir locates the process's cgroup directory regardless of how the cgroup file system is

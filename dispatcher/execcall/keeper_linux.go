@@ -19,7 +19,7 @@ import (
 // supervisorName is the argv[0] that identifies the supervisor process.
 const supervisorName = "effectd-keeper"
 
-func supervisorCommand(args ...string) *exec.Cmd {
+func newSupervisorCommand(args ...string) *exec.Cmd {
 	return &exec.Cmd{Path: "/proc/self/exe", Args: append([]string{supervisorName}, args...), Dir: "/", Env: []string{},
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true}}
 }
@@ -75,7 +75,7 @@ func startSupervised(o runSpec) (run, error) {
 	if err != nil {
 		return nil, errors.Join(err, reports.Close(), reporting.Close())
 	}
-	k := &supervisedRun{cmd: supervisorCommand(append([]string{"run"}, o.call.Argv...)...), reports: reports, control: controlWriter}
+	k := &supervisedRun{cmd: newSupervisorCommand(append([]string{"run"}, o.call.Argv...)...), reports: reports, control: controlWriter}
 	k.cmd.Env, k.cmd.ExtraFiles = o.call.Env, []*os.File{o.program.File, reporting, controlReader}
 	o.io.connect(k.cmd)
 	err = k.cmd.Start()

@@ -85,7 +85,7 @@ func (t *processTree) supervise(program int) (out supervisorStatus) {
 			return out
 		}
 		if killTick != nil {
-			for _, pid := range childPIDs(os.Getpid(), parentPIDs()) {
+			for _, pid := range findChildPIDs(os.Getpid(), readParentPIDs()) {
 				_ = syscall.Kill(pid, syscall.SIGKILL)
 			}
 		}
@@ -119,8 +119,8 @@ func reap(program int, status *syscall.WaitStatus) (ended, none bool) {
 	}
 }
 
-// parentPIDs maps the PID of each visible live process to the PID of its parent.
-func parentPIDs() map[int]int {
+// readParentPIDs maps the PID of each visible live process to the PID of its parent.
+func readParentPIDs() map[int]int {
 	out := map[int]int{}
 	entries, _ := os.ReadDir("/proc")
 	for _, e := range entries {
@@ -138,7 +138,7 @@ func parentPIDs() map[int]int {
 	return out
 }
 
-func childPIDs(of int, parents map[int]int) (out []int) {
+func findChildPIDs(of int, parents map[int]int) (out []int) {
 	for pid, parent := range parents {
 		if parent == of {
 			out = append(out, pid)
@@ -149,10 +149,10 @@ func childPIDs(of int, parents map[int]int) (out []int) {
 
 // descendantPIDs returns the PIDs of all descendants of this process.
 func descendantPIDs() []int {
-	known := parentPIDs()
-	out := childPIDs(os.Getpid(), known)
+	known := readParentPIDs()
+	out := findChildPIDs(os.Getpid(), known)
 	for i := 0; i < len(out); i++ {
-		out = append(out, childPIDs(out[i], known)...)
+		out = append(out, findChildPIDs(out[i], known)...)
 	}
 	return out
 }

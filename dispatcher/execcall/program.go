@@ -23,13 +23,13 @@ var (
 // A program is an open executable whose SHA-256 has been verified.
 type program struct{ *os.File }
 
-// openPinned opens the program and verifies that its SHA-256 digest matches the one in the call
-// (invariant X2).
-func openPinned(call Call) (program, error) {
+// openVerifiedProgram opens the program and verifies that its SHA-256 digest matches the one in the
+// call (invariant X2).
+func openVerifiedProgram(call Call) (program, error) {
 	// Use O_NONBLOCK so that the open does not block if the path refers to a FIFO.
 	f, err := os.OpenFile(call.Argv[0], os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
-		return program{}, fmt.Errorf("program: %w", withoutPath(err))
+		return program{}, fmt.Errorf("program: %w", stripPathFromError(err))
 	}
 	if err := checkDigest(f, call.SHA256); err != nil {
 		_ = f.Close()
@@ -41,14 +41,14 @@ func openPinned(call Call) (program, error) {
 func checkDigest(f *os.File, want events.Digest) error {
 	info, err := f.Stat()
 	if err != nil {
-		return fmt.Errorf("program: %w", withoutPath(err))
+		return fmt.Errorf("program: %w", stripPathFromError(err))
 	}
 	if !info.Mode().IsRegular() {
 		return errNotRegular
 	}
 	sum := sha256.New()
 	if _, err := io.Copy(sum, f); err != nil {
-		return fmt.Errorf("program: %w", withoutPath(err))
+		return fmt.Errorf("program: %w", stripPathFromError(err))
 	}
 	if hex.EncodeToString(sum.Sum(nil)) != string(want) {
 		return errDigestMismatch
@@ -56,8 +56,8 @@ func checkDigest(f *os.File, want events.Digest) error {
 	return nil
 }
 
-// withoutPath strips the path from a file system error.
-func withoutPath(err error) error {
+// stripPathFromError strips the path from a file system error.
+func stripPathFromError(err error) error {
 	var p *fs.PathError
 	if errors.As(err, &p) {
 		return p.Err
@@ -71,7 +71,7 @@ func Check(call Call) error {
 	if err := call.Validate(); err != nil {
 		return err
 	}
-	p, err := openPinned(call)
+	p, err := openVerifiedProgram(call)
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ func documentedOutcome(a Answer) string {
 
 // This test runs a real program to check each row of the outcome table in
 // docs/reference/adapters.md.
-func TestDocumentedOutcomes(t *testing.T) { forEachContainment(t, testDocumentedOutcomes) }
+func TestDocumentedOutcomes(t *testing.T) { forEachContainmentMode(t, testDocumentedOutcomes) }
 
 func testDocumentedOutcomes(t *testing.T, do doFunc) {
 	runs := func(text string) func(*testing.T) string {
@@ -50,7 +50,7 @@ func testDocumentedOutcomes(t *testing.T, do doFunc) {
 			return documentedOutcome(do(t.Context(), call, defaultOptions()))
 		},
 		"it is not a valid executable for this system": func(t *testing.T) string {
-			return documentedOutcome(do(t.Context(), pinnedCall(t, filepath.Join(t.TempDir(), "p"), "\x7fELF"), defaultOptions()))
+			return documentedOutcome(do(t.Context(), writePinnedProgram(t, filepath.Join(t.TempDir(), "p"), "\x7fELF"), defaultOptions()))
 		},
 		"the deadline passes before the start": func(t *testing.T) string {
 			o := defaultOptions()
@@ -77,7 +77,7 @@ func testDocumentedOutcomes(t *testing.T, do doFunc) {
 			file := filepath.Join(t.TempDir(), "runs")
 			ctx, stop := context.WithCancelCause(t.Context())
 			go func() {
-				for !exists(file) && t.Context().Err() == nil {
+				for !fileExists(file) && t.Context().Err() == nil {
 					time.Sleep(time.Millisecond)
 				}
 				stop(errStop)

@@ -52,9 +52,9 @@ func waitExited(pid int) {
 func Holder() (string, error) {
 	if g, err := newCgroup(""); err == nil {
 		defer g.remove()
-		if g.start(supervisorCommand("check")) == nil && g.cmd.Wait() == nil {
+		if g.start(newSupervisorCommand("check")) == nil && g.cmd.Wait() == nil {
 			return HeldByCgroup, nil
 		}
 	}
-	return HeldBySubreaper, supervisorCommand("check").Run()
+	return HeldBySubreaper, newSupervisorCommand("check").Run()
 }

@@ -34,13 +34,13 @@ func newNotWrittenError(fault Fault, message string) error {
 	return &notWrittenError{fault: fault, message: message}
 }
 
-// ioError wraps a file system error that occurred before the target file changed.
-func ioError(op string, err error) error {
-	return &notWrittenError{fault: FaultIO, message: op, err: withoutPath(err)}
+// newIOError wraps a file system error that occurred before the target file changed.
+func newIOError(op string, err error) error {
+	return &notWrittenError{fault: FaultIO, message: op, err: stripPathFromError(err)}
 }
 
-// withoutPath strips the path from an error, because the path may contain payload values.
-func withoutPath(err error) error {
+// stripPathFromError strips the path from an error, because the path may contain payload values.
+func stripPathFromError(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) {
 		return path.Err
@@ -63,25 +63,25 @@ func Do(ctx context.Context, w Write, opts Options) Answer {
 // inject failures.
 func do(ctx context.Context, w Write, opts Options, sync func(*target) error) Answer {
 	if err := w.Validate(); err != nil {
-		return answerFor(newNotWrittenError(FaultInvalid, err.Error()), "")
+		return newAnswerFromError(newNotWrittenError(FaultInvalid, err.Error()), "")
 	}
 	if opts.Now == nil {
-		return answerFor(newNotWrittenError(FaultInvalid, "now: a clock is required"), "")
+		return newAnswerFromError(newNotWrittenError(FaultInvalid, "now: a clock is required"), "")
 	}
 	if !filepath.IsLocal(w.Path) {
-		return answerFor(newNotWrittenError(FaultEscape, "path: must not point outside the root directory"), "")
+		return newAnswerFromError(newNotWrittenError(FaultEscape, "path: must not point outside the root directory"), "")
 	}
 	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
 	defer cancel()
 	p, err := openTarget(w)
 	if err != nil {
-		return answerFor(err, "")
+		return newAnswerFromError(err, "")
 	}
 	defer p.close()
 	if opts.network != nil {
 		p.network = opts.network
 	}
-	return answerFor(p.write(ctx, w, opts, sync), events.DigestBytes(w.Content))
+	return newAnswerFromError(p.write(ctx, w, opts, sync), events.DigestBytes(w.Content))
 }
 
 func (t *target) write(ctx context.Context, w Write, opts Options, sync func(*target) error) error {
@@ -98,10 +98,10 @@ func (t *target) write(ctx context.Context, w Write, opts Options, sync func(*ta
 			w.Mode = old.Mode().Perm()
 		}
 	}
-	if err := t.stage(w); err != nil {
+	if err := t.writeTempFile(w); err != nil {
 		return err
 	}
-	defer t.unstage()
+	defer t.removeTempFile()
 	if w.Expect == "" {
 		if err := checkDeadline(ctx, opts); err != nil {
 			return err
@@ -140,15 +140,15 @@ func checkDeadline(ctx context.Context, opts Options) error {
 func (t *target) finish(moveErr error, sync func(*target) error) error {
 	if moveErr != nil {
 		if inPlace, err := t.isStagedFile(); err != nil || !inPlace && isAmbiguous(moveErr) {
-			return errors.Join(fmt.Errorf("move the file into place: %w", withoutPath(moveErr)), err)
+			return errors.Join(fmt.Errorf("move the file into place: %w", stripPathFromError(moveErr)), err)
 		} else if !inPlace && errors.Is(moveErr, fs.ErrExist) {
 			return newNotWrittenError(FaultExists, "the file already exists")
 		} else if !inPlace {
-			return ioError("move the file into place", moveErr)
+			return newIOError("move the file into place", moveErr)
 		}
 	}
 	// do this before the fsync, so that the removal of the temporary file is also durable
-	t.unstage()
+	t.removeTempFile()
 	return sync(t)
 }
 
@@ -162,7 +162,7 @@ func isAmbiguous(moveErr error) bool {
 	return false
 }
 
-func answerFor(err error, sum events.Digest) Answer {
+func newAnswerFromError(err error, sum events.Digest) Answer {
 	var notWritten *notWrittenError
 	switch {
 	case err == nil:

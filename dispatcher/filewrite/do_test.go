@@ -27,7 +27,7 @@ func write(t *testing.T, w Write) Answer {
 	return Do(context.Background(), w, defaultOptions())
 }
 
-func digestOf(s string) string { return string(events.DigestBytes([]byte(s))) }
+func digestString(s string) string { return string(events.DigestBytes([]byte(s))) }
 
 // newRoot creates a root directory and a sibling directory that no write may touch.
 func newRoot(t *testing.T) (root, outside string) {
@@ -50,16 +50,16 @@ func writeFile(t *testing.T, path, content string) {
 	}
 }
 
-func wantContent(t *testing.T, path, content string) {
+func assertFileContent(t *testing.T, path, content string) {
 	t.Helper()
 	if got, err := os.ReadFile(path); err != nil || string(got) != content {
 		t.Fatalf("%s contains %q (%v), want %q", filepath.Base(path), got, err, content)
 	}
 }
 
-// wantNames checks that dir contains exactly the given names, so it also detects leftover temporary
-// files (invariant W7).
-func wantNames(t *testing.T, dir string, names ...string) {
+// assertDirEntries checks that dir contains exactly the given names, so it also detects leftover
+// temporary files (invariant W7).
+func assertDirEntries(t *testing.T, dir string, names ...string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -74,56 +74,56 @@ func wantNames(t *testing.T, dir string, names ...string) {
 	}
 }
 
-func wantNotWritten(t *testing.T, got Answer, fault Fault) {
+func assertNotWritten(t *testing.T, got Answer, fault Fault) {
 	t.Helper()
 	if got.Proof != NotWritten || got.Fault != fault || got.Reason != events.ReasonNotSent || got.Detail == "" || got.SHA256 != "" {
 		t.Fatalf("got %+v, want not written for %s", got, fault)
 	}
 }
 
-func wantWritten(t *testing.T, got Answer, content string) {
+func assertWritten(t *testing.T, got Answer, content string) {
 	t.Helper()
-	if got != (Answer{Proof: Written, SHA256: events.Digest(digestOf(content))}) {
+	if got != (Answer{Proof: Written, SHA256: events.Digest(digestString(content))}) {
 		t.Fatalf("got %+v, want written", got)
 	}
 }
 
-func TestCreate(t *testing.T) {
+func TestCreateSucceedsOnlyIfFileIsAbsent(t *testing.T) {
 	root, _ := newRoot(t)
 	w := Write{Root: root, Path: "dir/a", Content: []byte("new")}
-	wantWritten(t, write(t, w), "new")
-	wantContent(t, filepath.Join(root, "dir/a"), "new")
-	wantNotWritten(t, write(t, Write{Root: root, Path: "dir/a", Content: []byte("newer")}), FaultExists)
-	wantContent(t, filepath.Join(root, "dir/a"), "new")
-	wantWritten(t, write(t, Write{Root: root, Path: "empty", Mode: 0o666}), "")
-	wantMode(t, filepath.Join(root, "dir/a"), 0o600)
-	wantMode(t, filepath.Join(root, "empty"), 0o666) // the umask does not affect the mode
-	wantNames(t, filepath.Join(root, "dir"), "a")
-	wantNames(t, root, "dir", "empty")
+	assertWritten(t, write(t, w), "new")
+	assertFileContent(t, filepath.Join(root, "dir/a"), "new")
+	assertNotWritten(t, write(t, Write{Root: root, Path: "dir/a", Content: []byte("newer")}), FaultExists)
+	assertFileContent(t, filepath.Join(root, "dir/a"), "new")
+	assertWritten(t, write(t, Write{Root: root, Path: "empty", Mode: 0o666}), "")
+	assertFileMode(t, filepath.Join(root, "dir/a"), 0o600)
+	assertFileMode(t, filepath.Join(root, "empty"), 0o666) // the umask does not affect the mode
+	assertDirEntries(t, filepath.Join(root, "dir"), "a")
+	assertDirEntries(t, root, "dir", "empty")
 }
 
-func wantMode(t *testing.T, path string, mode fs.FileMode) {
+func assertFileMode(t *testing.T, path string, mode fs.FileMode) {
 	t.Helper()
 	if got, err := os.Stat(path); err != nil || got.Mode() != mode {
 		t.Fatalf("mode %v (%v), want %v", got.Mode(), err, mode)
 	}
 }
 
-func TestReplace(t *testing.T) {
+func TestReplaceSucceedsOnlyIfContentMatches(t *testing.T) {
 	root, _ := newRoot(t)
 	path := filepath.Join(root, "a")
 	writeFile(t, path, "old")
-	wantNotWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestOf("other")}), FaultMismatch)
-	wantNotWritten(t, write(t, Write{Root: root, Path: "b", Content: []byte("new"), Expect: digestOf("")}), FaultAbsent)
-	wantNotWritten(t, write(t, Write{Root: root, Path: "dir", Content: []byte("new"), Expect: digestOf("")}), FaultNotRegular)
-	wantContent(t, path, "old")
-	wantWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestOf("old")}), "new")
-	wantContent(t, path, "new")
-	wantMode(t, path, 0o640) // the mode is preserved
-	wantWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("newer"), Expect: digestOf("new"), Mode: 0o644}), "newer")
-	wantMode(t, path, 0o644)
-	wantNotWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("newer"), Expect: digestOf("old")}), FaultMismatch)
-	wantNames(t, root, "a", "dir")
+	assertNotWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestString("other")}), FaultMismatch)
+	assertNotWritten(t, write(t, Write{Root: root, Path: "b", Content: []byte("new"), Expect: digestString("")}), FaultAbsent)
+	assertNotWritten(t, write(t, Write{Root: root, Path: "dir", Content: []byte("new"), Expect: digestString("")}), FaultNotRegular)
+	assertFileContent(t, path, "old")
+	assertWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestString("old")}), "new")
+	assertFileContent(t, path, "new")
+	assertFileMode(t, path, 0o640) // the mode is preserved
+	assertWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("newer"), Expect: digestString("new"), Mode: 0o644}), "newer")
+	assertFileMode(t, path, 0o644)
+	assertNotWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("newer"), Expect: digestString("old")}), FaultMismatch)
+	assertDirEntries(t, root, "a", "dir")
 }
 
 // Checking the existing file's content must not block on a FIFO or follow a symbolic link.
@@ -139,12 +139,12 @@ func TestReplaceOnlyRegularFiles(t *testing.T) {
 		if err := make(filepath.Join(root, name)); err != nil {
 			t.Fatal(err)
 		}
-		wantNotWritten(t, write(t, Write{Root: root, Path: name, Content: []byte("new"), Expect: digestOf("old")}), FaultNotRegular)
-		wantNotWritten(t, write(t, Write{Root: root, Path: name, Content: []byte("new")}), FaultExists)
+		assertNotWritten(t, write(t, Write{Root: root, Path: name, Content: []byte("new"), Expect: digestString("old")}), FaultNotRegular)
+		assertNotWritten(t, write(t, Write{Root: root, Path: name, Content: []byte("new")}), FaultExists)
 	}
-	wantContent(t, filepath.Join(root, "target"), "old")
-	wantContent(t, filepath.Join(outside, "old"), "old")
-	wantNames(t, root, "dangles", "dir", "inside", "outside", "pipe", "target")
+	assertFileContent(t, filepath.Join(root, "target"), "old")
+	assertFileContent(t, filepath.Join(outside, "old"), "old")
+	assertDirEntries(t, root, "dangles", "dir", "inside", "outside", "pipe", "target")
 }
 
 // A path cannot escape the root directory (invariant W1).
@@ -157,45 +157,45 @@ func TestPathCannotEscapeRoot(t *testing.T) {
 	}
 	for _, path := range []string{"../outside/new", "dir/../../outside/new", filepath.Join(outside, "new"),
 		"/etc/new", "up/new", "absolute/new", "twice/new", "dir/../up/new", ".."} {
-		for _, expect := range []string{"", digestOf("old")} {
+		for _, expect := range []string{"", digestString("old")} {
 			got := write(t, Write{Root: root, Path: path, Content: []byte("new"), Expect: expect})
-			wantNotWritten(t, got, FaultEscape)
+			assertNotWritten(t, got, FaultEscape)
 			if strings.Contains(got.Detail, outside) {
 				t.Fatalf("the detail repeats the path: %s", got.Detail)
 			}
 		}
-		wantNotWritten(t, write(t, Write{Root: root, Path: strings.Replace(path, "new", "old", 1), Expect: digestOf("old")}), FaultEscape)
+		assertNotWritten(t, write(t, Write{Root: root, Path: strings.Replace(path, "new", "old", 1), Expect: digestString("old")}), FaultEscape)
 	}
-	wantNames(t, outside, "old")
-	wantContent(t, filepath.Join(outside, "old"), "old")
-	wantNames(t, filepath.Join(root, "dir"))
-	wantWritten(t, write(t, Write{Root: root, Path: "within/new", Content: []byte("new")}), "new")
-	wantNames(t, filepath.Join(root, "dir"), "new")
+	assertDirEntries(t, outside, "old")
+	assertFileContent(t, filepath.Join(outside, "old"), "old")
+	assertDirEntries(t, filepath.Join(root, "dir"))
+	assertWritten(t, write(t, Write{Root: root, Path: "within/new", Content: []byte("new")}), "new")
+	assertDirEntries(t, filepath.Join(root, "dir"), "new")
 }
 
 func TestInvalidWritesAreRejected(t *testing.T) {
 	root, _ := newRoot(t)
 	for _, w := range []Write{
 		{Path: "a"}, {Root: root}, {Root: root, Path: "dir/"}, {Root: root, Path: "."}, {Root: root, Path: "dir/."}, {Root: root, Path: "a\x00b"},
-		{Root: root, Path: "a", Expect: "sum"}, {Root: root, Path: "a", Expect: strings.ToUpper(digestOf("a"))},
+		{Root: root, Path: "a", Expect: "sum"}, {Root: root, Path: "a", Expect: strings.ToUpper(digestString("a"))},
 		{Root: root, Path: "a", Mode: fs.ModeSetuid | 0o755}, {Root: root, Path: "dir/.effectd-X.tmp"},
 	} {
-		wantNotWritten(t, write(t, w), FaultInvalid)
+		assertNotWritten(t, write(t, w), FaultInvalid)
 	}
-	wantNotWritten(t, Do(context.Background(), Write{Root: root, Path: "a"}, Options{Deadline: time.Now().Add(time.Hour)}), FaultInvalid)
-	wantNotWritten(t, write(t, Write{Root: root, Path: "none/a"}), FaultIO)
-	wantNotWritten(t, write(t, Write{Root: filepath.Join(root, "none"), Path: "a"}), FaultIO)
-	wantNames(t, root, "dir")
+	assertNotWritten(t, Do(context.Background(), Write{Root: root, Path: "a"}, Options{Deadline: time.Now().Add(time.Hour)}), FaultInvalid)
+	assertNotWritten(t, write(t, Write{Root: root, Path: "none/a"}), FaultIO)
+	assertNotWritten(t, write(t, Write{Root: filepath.Join(root, "none"), Path: "a"}), FaultIO)
+	assertDirEntries(t, root, "dir")
 }
 
 // When many writers try to create the same file concurrently, exactly one succeeds (invariant W2).
 func TestOneConcurrentCreateSucceeds(t *testing.T) {
 	root, _ := newRoot(t)
-	won := raceWrites(t, 32, func(i int) (Write, Fault) {
+	won := runConcurrentWrites(t, 32, func(i int) (Write, Fault) {
 		return Write{Root: root, Path: "a", Content: bytes.Repeat([]byte{byte(i)}, 5000)}, FaultExists
 	})
-	wantContent(t, filepath.Join(root, "a"), string(bytes.Repeat([]byte{byte(won)}, 5000)))
-	wantNames(t, root, "a", "dir")
+	assertFileContent(t, filepath.Join(root, "a"), string(bytes.Repeat([]byte{byte(won)}, 5000)))
+	assertDirEntries(t, root, "a", "dir")
 }
 
 // When many writers try to replace a file concurrently with the same precondition, exactly one
@@ -203,15 +203,16 @@ func TestOneConcurrentCreateSucceeds(t *testing.T) {
 func TestOneConcurrentReplaceSucceeds(t *testing.T) {
 	root, _ := newRoot(t)
 	writeFile(t, filepath.Join(root, "a"), "old")
-	won := raceWrites(t, 32, func(i int) (Write, Fault) {
-		return Write{Root: root, Path: "a", Content: bytes.Repeat([]byte{byte(i)}, 5000), Expect: digestOf("old")}, FaultMismatch
+	won := runConcurrentWrites(t, 32, func(i int) (Write, Fault) {
+		return Write{Root: root, Path: "a", Content: bytes.Repeat([]byte{byte(i)}, 5000), Expect: digestString("old")}, FaultMismatch
 	})
-	wantContent(t, filepath.Join(root, "a"), string(bytes.Repeat([]byte{byte(won)}, 5000)))
-	wantNames(t, root, "a", "dir")
+	assertFileContent(t, filepath.Join(root, "a"), string(bytes.Repeat([]byte{byte(won)}, 5000)))
+	assertDirEntries(t, root, "a", "dir")
 }
 
-// raceWrites runs n writes concurrently and returns the index of the only successful write.
-func raceWrites(t *testing.T, n int, of func(i int) (Write, Fault)) int {
+// runConcurrentWrites runs n writes concurrently and returns the index of the only successful
+// write.
+func runConcurrentWrites(t *testing.T, n int, of func(i int) (Write, Fault)) int {
 	t.Helper()
 	answers := make([]Answer, n)
 	start := make(chan struct{})
@@ -229,13 +230,13 @@ func raceWrites(t *testing.T, n int, of func(i int) (Write, Fault)) int {
 	for i, got := range answers {
 		w, fault := of(i)
 		if got.Proof != Written {
-			wantNotWritten(t, got, fault)
+			assertNotWritten(t, got, fault)
 			continue
 		}
 		if won >= 0 {
 			t.Fatalf("writes %d and %d both succeeded", won, i)
 		}
-		wantWritten(t, got, string(w.Content))
+		assertWritten(t, got, string(w.Content))
 		won = i
 	}
 	if won < 0 {
@@ -245,27 +246,28 @@ func raceWrites(t *testing.T, n int, of func(i int) (Write, Fault)) int {
 }
 
 // The deadline is checked after the temporary file has been written (invariant W5).
-func TestDeadline(t *testing.T) {
+func TestDeadlineIsCheckedAfterWritingTempFile(t *testing.T) {
 	root, _ := newRoot(t)
 	writeFile(t, filepath.Join(root, "a"), "old")
-	for _, w := range []Write{{Root: root, Path: "b"}, {Root: root, Path: "a", Expect: digestOf("old")}} {
+	for _, w := range []Write{{Root: root, Path: "b"}, {Root: root, Path: "a", Expect: digestString("old")}} {
 		opts := defaultOptions()
 		opts.Now = func() time.Time {
-			wantStaged(t, root)
+			assertTempFileExists(t, root)
 			return opts.Deadline
 		}
-		wantNotWritten(t, Do(context.Background(), w, opts), FaultDeadline)
+		assertNotWritten(t, Do(context.Background(), w, opts), FaultDeadline)
 		ctx, cancel := context.WithCancelCause(context.Background())
 		cancel(errors.New("stop"))
-		wantNotWritten(t, Do(ctx, w, defaultOptions()), FaultDeadline)
-		wantNotWritten(t, Do(context.Background(), w, Options{Now: time.Now}), FaultDeadline)
+		assertNotWritten(t, Do(ctx, w, defaultOptions()), FaultDeadline)
+		assertNotWritten(t, Do(context.Background(), w, Options{Now: time.Now}), FaultDeadline)
 	}
-	wantContent(t, filepath.Join(root, "a"), "old")
-	wantNames(t, root, "a", "dir")
+	assertFileContent(t, filepath.Join(root, "a"), "old")
+	assertDirEntries(t, root, "a", "dir")
 }
 
-// wantStaged checks that dir contains a temporary file that [IsLeftover] recognizes (invariant W7).
-func wantStaged(t *testing.T, dir string) {
+// assertTempFileExists checks that dir contains a temporary file that [IsLeftover] recognizes
+// (invariant W7).
+func assertTempFileExists(t *testing.T, dir string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -291,14 +293,14 @@ func TestLockWaitStopsAtDeadline(t *testing.T) {
 	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
-	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestOf("old")}
+	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestString("old")}
 	opts := Options{Now: time.Now, Deadline: time.Now().Add(50 * time.Millisecond)}
-	wantNotWritten(t, Do(context.Background(), w, opts), FaultDeadline)
-	wantContent(t, filepath.Join(root, "a"), "old")
+	assertNotWritten(t, Do(context.Background(), w, opts), FaultDeadline)
+	assertFileContent(t, filepath.Join(root, "a"), "old")
 	if err := unix.Flock(int(dir.Fd()), unix.LOCK_UN); err != nil {
 		t.Fatal(err)
 	}
-	wantWritten(t, write(t, w), "new")
+	assertWritten(t, write(t, w), "new")
 }
 
 // If the target file changes after the temporary file is written but before the lock is acquired,
@@ -306,7 +308,7 @@ func TestLockWaitStopsAtDeadline(t *testing.T) {
 func TestChangeBeforeLockIsDetected(t *testing.T) {
 	root, _ := newRoot(t)
 	writeFile(t, filepath.Join(root, "a"), "old")
-	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestOf("old")}
+	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestString("old")}
 	p, err := openTarget(w)
 	if err != nil {
 		t.Fatal(err)
@@ -326,26 +328,26 @@ func TestChangeBeforeLockIsDetected(t *testing.T) {
 	}
 	writeFile(t, filepath.Join(root, "a"), "changed")
 	unlock()
-	wantNotWritten(t, <-answered, FaultMismatch)
-	wantContent(t, filepath.Join(root, "a"), "changed")
+	assertNotWritten(t, <-answered, FaultMismatch)
+	assertFileContent(t, filepath.Join(root, "a"), "changed")
 }
 
 // If the fsync fails after the link or rename, the result is Lost, never NotWritten (invariant W6).
-func TestFailedDirectorySyncIsLost(t *testing.T) {
+func TestFailedDirectorySyncIsReportedAsLost(t *testing.T) {
 	root, _ := newRoot(t)
 	writeFile(t, filepath.Join(root, "a"), "old")
-	for _, w := range []Write{{Root: root, Path: "b"}, {Root: root, Path: "a", Expect: digestOf("old")}} {
+	for _, w := range []Write{{Root: root, Path: "b"}, {Root: root, Path: "a", Expect: digestString("old")}} {
 		got := do(context.Background(), w, defaultOptions(), func(*target) error { return unix.EIO })
 		if got.Proof != Lost || got.Reason != events.ReasonAdapterError || got.Fault != "" || got.SHA256 != "" {
 			t.Fatalf("%+v", got)
 		}
 	}
-	wantNames(t, root, "a", "b", "dir")
+	assertDirEntries(t, root, "a", "b", "dir")
 }
 
 // If the link or rename returns an error, the result depends on which file is actually at the
 // target path (invariant W6).
-func TestFailedMove(t *testing.T) {
+func TestResultAfterFailedLinkDependsOnTarget(t *testing.T) {
 	root, _ := newRoot(t)
 	w := Write{Root: root, Path: "a", Content: []byte("new")}
 	for name, c := range map[string]struct {
@@ -369,17 +371,17 @@ func TestFailedMove(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer p.close()
-			if err := p.stage(w); err != nil {
+			if err := p.writeTempFile(w); err != nil {
 				t.Fatal(err)
 			}
-			defer p.unstage()
+			defer p.removeTempFile()
 			if c.moved {
 				if err := p.parent.Link(p.temp, p.name); err != nil {
 					t.Fatal(err)
 				}
 			}
 			moved := &os.LinkError{Op: "linkat", Old: "hush", New: "hush", Err: c.err}
-			got := answerFor(p.finish(moved, (*target).sync), "sum")
+			got := newAnswerFromError(p.finish(moved, (*target).sync), "sum")
 			if got.Proof != c.proof || got.Fault != c.fault || strings.Contains(got.Detail, "hush") {
 				t.Fatalf("%+v", got)
 			}
@@ -395,7 +397,7 @@ func TestCrashLeftoversAreHarmless(t *testing.T) {
 	if err := os.Link(filepath.Join(root, "a"), filepath.Join(root, ".effectd-CRASHED.tmp")); err != nil {
 		t.Fatal(err)
 	}
-	wantWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestOf("old")}), "new")
-	wantContent(t, filepath.Join(root, ".effectd-CRASHED.tmp"), "old")
-	wantNames(t, root, ".effectd-CRASHED.tmp", "a", "dir")
+	assertWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestString("old")}), "new")
+	assertFileContent(t, filepath.Join(root, ".effectd-CRASHED.tmp"), "old")
+	assertDirEntries(t, root, ".effectd-CRASHED.tmp", "a", "dir")
 }

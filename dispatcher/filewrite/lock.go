@@ -44,7 +44,7 @@ func (t *target) lockAcrossMachines(ctx context.Context) (*os.File, error) {
 	for {
 		file, err := t.parent.OpenFile(lockFileName, os.O_CREATE|os.O_RDWR|unix.O_NONBLOCK, 0o666)
 		if err != nil {
-			return nil, ioError("cannot open "+lockFileName+" (it must be writable by every node that replaces files in this directory)", err)
+			return nil, newIOError("cannot open "+lockFileName+" (it must be writable by every node that replaces files in this directory)", err)
 		}
 		if err := acquireLock(ctx, func() error { return lockRange(file) }); err != nil {
 			file.Close()
@@ -67,19 +67,19 @@ func (t *target) lockAcrossMachines(ctx context.Context) (*os.File, error) {
 func (t *target) isCurrentLockFile(file *os.File) (bool, error) {
 	dir, err := t.parent.Open(".")
 	if err != nil {
-		return false, ioError("open the directory", err)
+		return false, newIOError("open the directory", err)
 	}
 	dir.Close()
 	opened, err := file.Stat()
 	if err != nil {
-		return false, ioError("stat "+lockFileName, err)
+		return false, newIOError("stat "+lockFileName, err)
 	}
 	now, err := t.parent.Lstat(lockFileName)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, nil
 	case err != nil:
-		return false, ioError("stat "+lockFileName, err)
+		return false, newIOError("stat "+lockFileName, err)
 	case !now.Mode().IsRegular():
 		return false, newNotWrittenError(FaultIO, lockFileName+" is not a regular file; remove it so that effectd can recreate it")
 	}
@@ -109,5 +109,5 @@ func classifyLockError(err error) error {
 	if !errors.As(err, &errno) {
 		return newNotWrittenError(FaultDeadline, "canceled while waiting for another writer to release the directory lock")
 	}
-	return ioError("cannot lock the directory (mount its file system with lock support, or store the file elsewhere)", err)
+	return newIOError("cannot lock the directory (mount its file system with lock support, or store the file elsewhere)", err)
 }

@@ -41,11 +41,11 @@ func TestIncrementSubprocess(t *testing.T) {
 		}
 		opts := defaultOptions()
 		opts.network = fakeNetworkFS
-		got := Do(context.Background(), Write{Root: root, Path: "count", Content: []byte(strconv.Itoa(n + 1)), Expect: digestOf(string(old))}, opts)
+		got := Do(context.Background(), Write{Root: root, Path: "count", Content: []byte(strconv.Itoa(n + 1)), Expect: digestString(string(old))}, opts)
 		if got.Proof == Written {
 			done++
 		} else {
-			wantNotWritten(t, got, FaultMismatch)
+			assertNotWritten(t, got, FaultMismatch)
 		}
 	}
 }
@@ -71,8 +71,8 @@ func TestReplaceAcrossMachines(t *testing.T) {
 			t.Errorf("%v: %s", err, output[i].String())
 		}
 	}
-	wantContent(t, filepath.Join(root, "count"), strconv.Itoa(machines*incrementsPerProcess))
-	wantNames(t, root, lockFileName, "count", "dir")
+	assertFileContent(t, filepath.Join(root, "count"), strconv.Itoa(machines*incrementsPerProcess))
+	assertDirEntries(t, root, lockFileName, "count", "dir")
 }
 
 // A writer that is waiting for a lock held by another machine gives up at the deadline (invariant
@@ -80,7 +80,7 @@ func TestReplaceAcrossMachines(t *testing.T) {
 func TestLockHeldByAnotherMachine(t *testing.T) {
 	root, _ := newRoot(t)
 	writeFile(t, filepath.Join(root, "a"), "old")
-	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestOf("old")}
+	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestString("old")}
 	p, err := openTarget(w)
 	if err != nil {
 		t.Fatal(err)
@@ -92,12 +92,12 @@ func TestLockHeldByAnotherMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	opts := Options{Now: time.Now, Deadline: time.Now().Add(50 * time.Millisecond), network: fakeNetworkFS}
-	wantNotWritten(t, Do(context.Background(), w, opts), FaultDeadline)
-	wantContent(t, filepath.Join(root, "a"), "old")
+	assertNotWritten(t, Do(context.Background(), w, opts), FaultDeadline)
+	assertFileContent(t, filepath.Join(root, "a"), "old")
 	unlock()
 	opts.Deadline = time.Now().Add(time.Minute)
-	wantWritten(t, Do(context.Background(), w, opts), "new")
-	wantNotWritten(t, write(t, Write{Root: root, Path: lockFileName, Expect: digestOf("")}), FaultInvalid)
+	assertWritten(t, Do(context.Background(), w, opts), "new")
+	assertNotWritten(t, write(t, Write{Root: root, Path: lockFileName, Expect: digestString("")}), FaultInvalid)
 }
 
 // If the lock cannot be acquired on a network file system, the file is not replaced and the error
@@ -110,17 +110,17 @@ func TestNetworkLockUnavailable(t *testing.T) {
 	}
 	opts := defaultOptions()
 	opts.network = fakeNetworkFS
-	got := Do(context.Background(), Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestOf("old")}, opts)
-	wantNotWritten(t, got, FaultIO)
+	got := Do(context.Background(), Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestString("old")}, opts)
+	assertNotWritten(t, got, FaultIO)
 	if !strings.Contains(got.Detail, "remove it") {
 		t.Errorf("detail is %q", got.Detail)
 	}
-	wantContent(t, filepath.Join(root, "a"), "old")
+	assertFileContent(t, filepath.Join(root, "a"), "old")
 	// creating a file does not require the lock
-	wantWritten(t, Do(context.Background(), Write{Root: root, Path: "new"}, opts), "")
+	assertWritten(t, Do(context.Background(), Write{Root: root, Path: "new"}, opts), "")
 	for _, err := range []error{unix.ENOLCK, unix.EOPNOTSUPP, &fs.PathError{Err: unix.EINVAL}} {
-		got := answerFor(classifyLockError(err), "")
-		if wantNotWritten(t, got, FaultIO); !strings.Contains(got.Detail, "lock support") {
+		got := newAnswerFromError(classifyLockError(err), "")
+		if assertNotWritten(t, got, FaultIO); !strings.Contains(got.Detail, "lock support") {
 			t.Errorf("%v: detail is %q", err, got.Detail)
 		}
 	}

@@ -36,29 +36,29 @@ var networkFileSystems = map[uint32]bool{
 func isOnNetworkFS(dir *os.File) (bool, error) {
 	var system unix.Statfs_t
 	if err := unix.Fstatfs(int(dir.Fd()), &system); err != nil {
-		return false, ioError("stat the file system", err)
+		return false, newIOError("stat the file system", err)
 	}
 	if !networkFileSystems[uint32(system.Type)] {
 		return false, nil
 	}
 	var stat unix.Stat_t
 	if err := unix.Fstat(int(dir.Fd()), &stat); err != nil {
-		return false, ioError("stat the directory", err)
+		return false, newIOError("stat the directory", err)
 	}
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
-		return false, ioError("read the mount table", err)
+		return false, newIOError("read the mount table", err)
 	}
-	if option := unsafeMountOption(string(mounts), unix.Major(uint64(stat.Dev)), unix.Minor(uint64(stat.Dev))); option != "" { //nolint:unconvert // Dev has 32 bits on some machines
+	if option := findUnsafeMountOption(string(mounts), unix.Major(uint64(stat.Dev)), unix.Minor(uint64(stat.Dev))); option != "" { //nolint:unconvert // Dev has 32 bits on some machines
 		return false, newNotWrittenError(FaultIO, "the directory is mounted with "+option+", so file locks do not exclude writers on other machines; remount the directory without that option, or store the file elsewhere")
 	}
 	return true, nil
 }
 
-// unsafeMountOption returns a mount option of the given device that makes locking unsafe, or "" if
-// there is none. An option is unsafe if it hides locks from other machines, or if it allows this
+// findUnsafeMountOption returns a mount option of the given device that makes locking unsafe, or ""
+// if there is none. An option is unsafe if it hides locks from other machines, or if it allows this
 // machine to see stale directory entries while holding a lock.
-func unsafeMountOption(mounts string, major, minor uint32) string {
+func findUnsafeMountOption(mounts string, major, minor uint32) string {
 	for line := range strings.Lines(mounts) {
 		mount, system, _ := strings.Cut(line, " - ")
 		fields, options := strings.Fields(mount), strings.Fields(system)

@@ -14,7 +14,7 @@ func TestUnsafeMountOptions(t *testing.T) {
 45 22 0:54 / /srv/f rw - nfs host:/f rw,local_lock=flock
 `
 	for minor, want := range map[uint32]string{50: "", 51: "nolock", 52: "nocto", 53: "nobrl", 5: "local_lock=posix", 54: "", 99: ""} {
-		if got := unsafeMountOption(mounts, 0, minor); got != want {
+		if got := findUnsafeMountOption(mounts, 0, minor); got != want {
 			t.Errorf("0:%d: %q, want %q", minor, got, want)
 		}
 	}

@@ -46,25 +46,25 @@ func TestDocumentedOutcomes(t *testing.T) {
 				t.Fatal(failed)
 			}
 			defer p.close()
-			if failed := p.stage(w); failed != nil {
+			if failed := p.writeTempFile(w); failed != nil {
 				t.Fatal(failed)
 			}
-			defer p.unstage()
+			defer p.removeTempFile()
 			if moved {
 				if failed := p.parent.Link(p.temp, p.name); failed != nil {
 					t.Fatal(failed)
 				}
 			}
-			return documentedOutcome(answerFor(p.finish(&os.LinkError{Op: "linkat", Err: err}, (*target).sync), "sum"))
+			return documentedOutcome(newAnswerFromError(p.finish(&os.LinkError{Op: "linkat", Err: err}, (*target).sync), "sum"))
 		}
 	}
 	prooftest.Check(t, "file", map[string]func(*testing.T) string{
 		"create: the name already exists":           writes(Write{Path: "a"}),
-		"replace: the file does not exist":          writes(Write{Path: "b", Expect: digestOf("old")}),
-		"replace: the content differs":              writes(Write{Path: "a", Expect: digestOf("older")}),
-		"replace: the target is not a regular file": writes(Write{Path: "dir", Expect: digestOf("old")}),
+		"replace: the file does not exist":          writes(Write{Path: "b", Expect: digestString("old")}),
+		"replace: the content differs":              writes(Write{Path: "a", Expect: digestString("older")}),
+		"replace: the target is not a regular file": writes(Write{Path: "dir", Expect: digestString("old")}),
 		"replace: the file system has no reliable lock": func(*testing.T) string {
-			return documentedOutcome(answerFor(classifyLockError(unix.ENOLCK), ""))
+			return documentedOutcome(newAnswerFromError(classifyLockError(unix.ENOLCK), ""))
 		},
 		"the path escapes the root":                                    writes(Write{Path: "up/b"}),
 		"the directory does not exist":                                 writes(Write{Path: "none/b"}),
@@ -92,7 +92,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 			return documentedOutcome(Do(ctx, w, defaultOptions()))
 		},
 		"another writer holds the directory lock until the deadline": func(t *testing.T) string {
-			w := Write{Path: "a", Expect: digestOf("old")}
+			w := Write{Path: "a", Expect: digestString("old")}
 			w.Root, _ = newRoot(t)
 			writeFile(t, filepath.Join(w.Root, "a"), "old")
 			p, err := openTarget(w)

@@ -30,7 +30,7 @@ type target struct {
 func openTarget(w Write) (*target, error) {
 	root, err := os.OpenRoot(w.Root)
 	if err != nil {
-		return nil, ioError("open the root directory", err)
+		return nil, newIOError("open the root directory", err)
 	}
 	defer root.Close()
 	parent, err := root.OpenRoot(filepath.Dir(w.Path))
@@ -40,7 +40,7 @@ func openTarget(w Write) (*target, error) {
 	dir, err := parent.Open(".")
 	if err != nil {
 		parent.Close()
-		return nil, ioError("open the directory", err)
+		return nil, newIOError("open the directory", err)
 	}
 	return &target{parent: parent, dir: dir, name: filepath.Base(w.Path), network: isOnNetworkFS}, nil
 }
@@ -50,10 +50,10 @@ func openTarget(w Write) (*target, error) {
 // [os.Root] that is not an errno.
 func classifyOpenError(op string, err error) error {
 	var errno unix.Errno
-	if e := withoutPath(err); !errors.As(e, &errno) {
+	if e := stripPathFromError(err); !errors.As(e, &errno) {
 		return &notWrittenError{fault: FaultEscape, message: op, err: e}
 	}
-	return ioError(op, err)
+	return newIOError(op, err)
 }
 
 func (t *target) close() {
@@ -70,7 +70,7 @@ func (t *target) checkAbsent() error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	default:
-		return ioError("stat the file", err)
+		return newIOError("stat the file", err)
 	}
 }
 
@@ -81,19 +81,19 @@ func (t *target) checkContent(ctx context.Context, digest string) (fs.FileInfo, 
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, newNotWrittenError(FaultAbsent, "the file does not exist")
 	case err != nil:
-		return nil, ioError("stat the file", err)
+		return nil, newIOError("stat the file", err)
 	case !seen.Mode().IsRegular():
 		return nil, newNotWrittenError(FaultNotRegular, "the path is not a regular file")
 	}
 	// Without O_NONBLOCK, the open would block if a FIFO had replaced the file in the meantime.
 	file, err := t.parent.OpenFile(t.name, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
-		return nil, ioError("open the file", err)
+		return nil, newIOError("open the file", err)
 	}
 	defer file.Close()
 	opened, err := file.Stat()
 	if err != nil {
-		return nil, ioError("stat the file", err)
+		return nil, newIOError("stat the file", err)
 	}
 	if !os.SameFile(seen, opened) {
 		return nil, newNotWrittenError(FaultMismatch, "the file is being replaced by another writer")
@@ -103,7 +103,7 @@ func (t *target) checkContent(ctx context.Context, digest string) (fs.FileInfo, 
 		if ctx.Err() != nil {
 			return nil, newNotWrittenError(FaultDeadline, "canceled while reading the file")
 		}
-		return nil, ioError("read the file", err)
+		return nil, newIOError("read the file", err)
 	}
 	if hex.EncodeToString(hash.Sum(nil)) != digest {
 		return nil, newNotWrittenError(FaultMismatch, "the file's content does not match the precondition")
@@ -124,43 +124,43 @@ func (c *contextReader) Read(b []byte) (int, error) {
 	return c.r.Read(b)
 }
 
-// stage durably writes the content to a temporary file in the target's directory.
-func (t *target) stage(w Write) error {
-	temp := leftoverPrefix + rand.Text() + leftoverSuffix
+// writeTempFile durably writes the content to a temporary file in the target's directory.
+func (t *target) writeTempFile(w Write) error {
+	temp := tempFilePrefix + rand.Text() + tempFileSuffix
 	file, err := t.parent.OpenFile(temp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
-		return ioError("create the temporary file", err)
+		return newIOError("create the temporary file", err)
 	}
 	t.temp = temp
 	if err := errors.Join(t.writeContent(file, w), file.Close()); err != nil {
-		t.unstage()
-		return ioError("write the temporary file", err)
+		t.removeTempFile()
+		return newIOError("write the temporary file", err)
 	}
 	return nil
 }
 
 func (t *target) writeContent(file *os.File, w Write) error {
 	if _, err := file.Write(w.Content); err != nil {
-		return withoutPath(err)
+		return stripPathFromError(err)
 	}
 	mode := w.Mode
 	if mode == 0 {
 		mode = 0o600
 	}
 	if err := file.Chmod(mode); err != nil {
-		return withoutPath(err)
+		return stripPathFromError(err)
 	}
 	if err := file.Sync(); err != nil {
-		return withoutPath(err)
+		return stripPathFromError(err)
 	}
 	var err error
 	t.staged, err = file.Stat()
 	return err
 }
 
-// unstage removes the temporary file if it still exists. Errors are ignored, because a leftover
-// temporary file is harmless (invariant W7).
-func (t *target) unstage() {
+// removeTempFile removes the temporary file if it still exists. Errors are ignored, because a
+// leftover temporary file is harmless (invariant W7).
+func (t *target) removeTempFile() {
 	if t.temp != "" {
 		_ = t.parent.Remove(t.temp)
 		t.temp = ""
@@ -177,14 +177,14 @@ func (t *target) isStagedFile() (bool, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, nil
 	default:
-		return false, fmt.Errorf("stat the file after moving it: %w", withoutPath(err))
+		return false, fmt.Errorf("stat the file after moving it: %w", stripPathFromError(err))
 	}
 }
 
 // sync makes the directory entry durable.
 func (t *target) sync() error {
 	if err := t.dir.Sync(); err != nil {
-		return fmt.Errorf("fsync the directory: %w", withoutPath(err))
+		return fmt.Errorf("fsync the directory: %w", stripPathFromError(err))
 	}
 	return nil
 }

@@ -108,12 +108,12 @@ func (w Write) Validate() error {
 }
 
 const (
-	leftoverPrefix = ".effectd-"
-	leftoverSuffix = ".tmp"
+	tempFilePrefix = ".effectd-"
+	tempFileSuffix = ".tmp"
 )
 
 // IsLeftover reports whether name matches the pattern that this package uses for temporary files.
 // It is safe to remove such a file as long as no write in progress is using it.
 func IsLeftover(name string) bool {
-	return strings.HasPrefix(name, leftoverPrefix) && strings.HasSuffix(name, leftoverSuffix)
+	return strings.HasPrefix(name, tempFilePrefix) && strings.HasSuffix(name, tempFileSuffix)
 }

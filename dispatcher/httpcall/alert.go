@@ -7,9 +7,9 @@ import (
 	"slices"
 )
 
-// certificateError returns the error for a handshake that the server aborted because of the client
-// certificate.
-func certificateError(c *Client) error {
+// newClientCertificateError returns the error for a handshake that the server aborted because of
+// the client certificate.
+func newClientCertificateError(c *Client) error {
 	if c.Certificate == nil {
 		return errors.New("TLS handshake: the server requires a client certificate; set tls.cert and tls.key")
 	}

@@ -34,11 +34,11 @@ func TestServerRequiresCertificate(t *testing.T) {
 	for name, version := range map[string]uint16{"TLS 1.2": tls.VersionTLS12, "TLS 1.3": tls.VersionTLS13} {
 		t.Run(name, func(t *testing.T) {
 			s, trusting, requests := newClientAuthServer(t, version, tls.RequireAnyClientCert)
-			large := post(s.URL)
+			large := newPostCall(s.URL)
 			large.Body = make([]byte, 16<<20) // exceeds the socket buffer, so the write fails too
-			for _, call := range []Call{post(s.URL), large} {
+			for _, call := range []Call{newPostCall(s.URL), large} {
 				for range tiertest.Pick(3, 20, 20) {
-					wantResult(t, do(t, call, trusting), NotSent, "not_sent")
+					wantResult(t, doCall(t, call, trusting), NotSent, "not_sent")
 				}
 			}
 			if n := requests.Load(); n != 0 {
@@ -51,13 +51,13 @@ func TestServerRequiresCertificate(t *testing.T) {
 // A server that requests a certificate but does not require one responds normally.
 func TestOptionalClientCertificate(t *testing.T) {
 	s, trusting, _ := newClientAuthServer(t, tls.VersionTLS13, tls.RequestClientCert)
-	wantResult(t, do(t, post(s.URL), trusting), Answered, "")
+	wantResult(t, doCall(t, newPostCall(s.URL), trusting), Answered, "")
 }
 
 // In TLS versions before 1.3, a completed handshake means that the server has accepted the
 // certificate. An alert that arrives later therefore does not prove that the server did not read
 // the request (invariant H3).
-func TestLateAlertCountsOnlyInTLS13(t *testing.T) {
+func TestLateAlertProvesNotSentOnlyInTLS13(t *testing.T) {
 	for version, counts := range map[uint16]bool{tls.VersionTLS12: false, tls.VersionTLS13: true} {
 		s, trusting, _ := newClientAuthServer(t, version, tls.RequestClientCert)
 		_, to, _ := parseTarget(s.URL)

@@ -47,7 +47,7 @@ type originState struct {
 	idle []*connection // ordered from least to most recently used
 }
 
-func (c *Client) stateOf(o origin) *originState {
+func (c *Client) getOriginState(o origin) *originState {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	state := c.origins[o]

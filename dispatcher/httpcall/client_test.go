@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-func withClient(c *Client) Options {
+func optionsWithClient(c *Client) Options {
 	opts := defaultOptions()
 	opts.Client = c
 	return opts
@@ -53,7 +53,7 @@ func newTLSStateServer(t *testing.T, config *tls.Config) (*httptest.Server, *Cli
 	return s, &Client{RootCAs: s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs}
 }
 
-func wantBody(t *testing.T, got Answer, body string) {
+func assertResponseBody(t *testing.T, got Answer, body string) {
 	t.Helper()
 	wantResult(t, got, Answered, "")
 	if string(got.Body) != body {
@@ -62,25 +62,25 @@ func wantBody(t *testing.T, got Answer, body string) {
 }
 
 // A TLS session is resumed only by the client that established it (invariant H10).
-func TestSessionsBelongToOneClient(t *testing.T) {
+func TestTLSSessionsAreNotSharedBetweenClients(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		s, client := newTLSStateServer(t, &tls.Config{ClientAuth: tls.RequestClientCert, MaxVersion: version})
 		client.Certificate = &s.TLS.Certificates[0]
-		wantBody(t, do(t, post(s.URL), withClient(client)), "full with certificate")
-		wantBody(t, do(t, post(s.URL), withClient(client)), "resumed with certificate")
-		wantBody(t, do(t, post(s.URL), withClient(&Client{RootCAs: client.RootCAs})), "full")
-		wantResult(t, do(t, post(s.URL), withClient(&Client{RootCAs: x509.NewCertPool()})), NotSent, "not_sent")
+		assertResponseBody(t, doCall(t, newPostCall(s.URL), optionsWithClient(client)), "full with certificate")
+		assertResponseBody(t, doCall(t, newPostCall(s.URL), optionsWithClient(client)), "resumed with certificate")
+		assertResponseBody(t, doCall(t, newPostCall(s.URL), optionsWithClient(&Client{RootCAs: client.RootCAs})), "full")
+		wantResult(t, doCall(t, newPostCall(s.URL), optionsWithClient(&Client{RootCAs: x509.NewCertPool()})), NotSent, "not_sent")
 	}
 }
 
 func TestRejectedCertificate(t *testing.T) {
 	s, client := newTLSStateServer(t, &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: x509.NewCertPool()})
 	client.Certificate = &s.TLS.Certificates[0]
-	got := do(t, post(s.URL), withClient(client))
+	got := doCall(t, newPostCall(s.URL), optionsWithClient(client))
 	if wantResult(t, got, NotSent, "not_sent"); !strings.Contains(got.Detail, "rejected the client certificate") {
 		t.Error(got.Detail)
 	}
-	opts := withClient(client).withDefaults()
+	opts := optionsWithClient(client).withDefaults()
 	_, to, _ := parseTarget(s.URL)
 	conn, err := dial(t.Context(), to, opts)
 	if err != nil {
@@ -93,15 +93,15 @@ func TestRejectedCertificate(t *testing.T) {
 
 // A connection that was opened in advance is used for the request, even if the server has sent TLS
 // session tickets that have not been read yet.
-func TestConnectAhead(t *testing.T) {
+func TestPreopenedConnectionIsUsed(t *testing.T) {
 	s, client := newTLSStateServer(t, &tls.Config{ClientAuth: tls.RequireAnyClientCert})
 	client.Certificate = &s.TLS.Certificates[0]
-	conn, err := Connect(t.Context(), s.URL, withClient(client))
+	conn, err := Connect(t.Context(), s.URL, optionsWithClient(client))
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.Listener.Close()
-	wantBody(t, conn.Do(t.Context(), post(s.URL), defaultOptions()), "full with certificate")
+	assertResponseBody(t, conn.Do(t.Context(), newPostCall(s.URL), defaultOptions()), "full with certificate")
 }
 
 // awaitReadable waits until the connection has data or EOF ready to read.
@@ -121,7 +121,7 @@ func awaitReadable(t *testing.T, c *connection) {
 
 func TestClosedPreopenedConnectionIsReplaced(t *testing.T) {
 	var accepted atomic.Int64
-	s := serve(t, func(s *service, c *net.TCPConn) {
+	s := serve(t, func(s *fakeService, c *net.TCPConn) {
 		if accepted.Add(1) > 1 {
 			respondAndClose(okResponse)(s, c)
 		}
@@ -131,7 +131,7 @@ func TestClosedPreopenedConnectionIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitReadable(t, conn.conn)
-	wantResult(t, conn.Do(t.Context(), post(s.url()), defaultOptions()), Answered, "")
+	wantResult(t, conn.Do(t.Context(), newPostCall(s.url()), defaultOptions()), Answered, "")
 	if n := s.requests.Load(); n != 1 {
 		t.Errorf("%d requests", n)
 	}
@@ -139,7 +139,7 @@ func TestClosedPreopenedConnectionIsReplaced(t *testing.T) {
 
 // A connection is reused for a second request only if it meets the conditions in the package
 // documentation (invariant H9).
-func TestKeepAlive(t *testing.T) {
+func TestConnectionIsReusedOnlyWhenSafe(t *testing.T) {
 	for name, tc := range map[string]struct {
 		response    string
 		idle        time.Duration
@@ -156,7 +156,7 @@ func TestKeepAlive(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			accepted := make(chan *net.TCPConn, 3)
-			s := serve(t, func(s *service, c *net.TCPConn) {
+			s := serve(t, func(s *fakeService, c *net.TCPConn) {
 				accepted <- c
 				for s.readRequest(c) != nil {
 					_, _ = io.WriteString(c, tc.response)
@@ -164,14 +164,14 @@ func TestKeepAlive(t *testing.T) {
 			})
 			client, now := newKeepAliveClient(t), time.Now()
 			opts := Options{Client: client, Now: func() time.Time { return now }, Deadline: now.Add(2 * time.Hour)}
-			first := do(t, post(s.url()), opts)
+			first := doCall(t, newPostCall(s.url()), opts)
 			if tc.whileIdle != nil {
 				tc.whileIdle(<-accepted)
 				_, to, _ := parseTarget(s.url())
-				awaitReadable(t, client.stateOf(to).idle[0])
+				awaitReadable(t, client.getOriginState(to).idle[0])
 			}
 			now = now.Add(tc.idle)
-			wantResult(t, do(t, post(s.url()), opts), first.Sent, string(first.Reason))
+			wantResult(t, doCall(t, newPostCall(s.url()), opts), first.Sent, string(first.Reason))
 			if connections, requests := s.connectionCount(), s.requests.Load(); connections != tc.connections || requests != 2 {
 				t.Errorf("%d requests on %d connections", requests, connections)
 			}
@@ -179,19 +179,19 @@ func TestKeepAlive(t *testing.T) {
 	}
 }
 
-// lostOnReuse sends a request on a reused connection, which the service then closes without
-// responding. An [http.Transport] would resend the request in this situation, but this package must
-// not (invariant H1).
-func lostOnReuse(t *testing.T) string {
-	s := serve(t, func(s *service, c *net.TCPConn) {
+// simulateCloseOnReusedConnection sends a request on a reused connection, which the service then
+// closes without responding. An [http.Transport] would resend the request in this situation, but
+// this package must not (invariant H1).
+func simulateCloseOnReusedConnection(t *testing.T) string {
+	s := serve(t, func(s *fakeService, c *net.TCPConn) {
 		if s.readRequest(c) != nil {
 			_, _ = io.WriteString(c, okResponse)
 			s.readRequest(c)
 		}
 	})
-	opts := withClient(newKeepAliveClient(t))
-	wantResult(t, do(t, post(s.url()), opts), Answered, "")
-	got := do(t, post(s.url()), opts)
+	opts := optionsWithClient(newKeepAliveClient(t))
+	wantResult(t, doCall(t, newPostCall(s.url()), opts), Answered, "")
+	got := doCall(t, newPostCall(s.url()), opts)
 	if connections, requests := s.connectionCount(), s.requests.Load(); connections != 1 || requests != 2 {
 		t.Errorf("%d requests on %d connections", requests, connections)
 	}
@@ -199,8 +199,8 @@ func lostOnReuse(t *testing.T) string {
 }
 
 // newProxy starts a CONNECT proxy that requires the username "me" and the password "open".
-func newProxy(t *testing.T) (*service, *url.URL) {
-	s := serve(t, func(s *service, c *net.TCPConn) {
+func newProxy(t *testing.T) (*fakeService, *url.URL) {
+	s := serve(t, func(s *fakeService, c *net.TCPConn) {
 		r, err := http.ReadRequest(bufio.NewReader(c))
 		if err != nil {
 			return
@@ -222,22 +222,22 @@ func newProxy(t *testing.T) (*service, *url.URL) {
 	return s, &url.URL{Scheme: "http", Host: s.listener.Addr().String()}
 }
 
-func TestProxy(t *testing.T) {
+func TestRequestsAreTunneledThroughProxy(t *testing.T) {
 	p, address := newProxy(t)
 	secure, client := newTLSStateServer(t, nil)
 	client.Proxy, client.ProxyAuth = address, "me:open"
-	wantBody(t, do(t, post(secure.URL), withClient(client)), "full")
-	wantResult(t, do(t, post(serve(t, respondAndClose(okResponse)).url()), withClient(client)), Answered, "")
-	wantResult(t, do(t, post(serve(t, respondAndClose("")).url()), withClient(client)), Lost, "response_lost")
+	assertResponseBody(t, doCall(t, newPostCall(secure.URL), optionsWithClient(client)), "full")
+	wantResult(t, doCall(t, newPostCall(serve(t, respondAndClose(okResponse)).url()), optionsWithClient(client)), Answered, "")
+	wantResult(t, doCall(t, newPostCall(serve(t, respondAndClose("")).url()), optionsWithClient(client)), Lost, "response_lost")
 	if n := p.requests.Load(); n != 3 {
 		t.Errorf("%d tunnels", n)
 	}
 }
 
-func refusedByProxy(t *testing.T) string {
+func simulateProxyRefusal(t *testing.T) string {
 	_, address := newProxy(t)
 	s := serve(t, respondAndClose(okResponse))
-	got := do(t, post(s.url()), withClient(&Client{Proxy: address, ProxyAuth: "me:wrong"}))
+	got := doCall(t, newPostCall(s.url()), optionsWithClient(&Client{Proxy: address, ProxyAuth: "me:wrong"}))
 	if n := s.connectionCount(); n != 0 || !strings.Contains(got.Detail, "407") {
 		t.Errorf("%d connections: %s", n, got.Detail)
 	}
@@ -247,16 +247,16 @@ func refusedByProxy(t *testing.T) string {
 func TestPartialResponse(t *testing.T) {
 	opts := defaultOptions()
 	opts.MaxBody = 4
-	got := do(t, post(serve(t, respondKeepOpen("HTTP/1.1 200 OK\r\nX-Id: 7\r\nContent-Length: 9\r\n\r\n123456789")).url()), opts)
+	got := doCall(t, newPostCall(serve(t, respondAndKeepOpen("HTTP/1.1 200 OK\r\nX-Id: 7\r\nContent-Length: 9\r\n\r\n123456789")).url()), opts)
 	if wantResult(t, got, Lost, "adapter_error"); string(got.Partial.Body) != "12345" || got.Partial.Headers["x-id"] != "7" {
 		t.Errorf("got %+v", got.Partial)
 	}
 }
 
-func TestHeadOfLargeObject(t *testing.T) {
-	s := serve(t, respondKeepOpen("HTTP/1.1 200 OK\r\nContent-Length: 5000000000\r\n\r\n"))
-	got := do(t, Call{Method: "HEAD", URL: s.url()}, defaultOptions())
-	if wantBody(t, got, ""); got.Headers["content-length"] != "5000000000" {
+func TestHEADResponseIgnoresBodySizeLimit(t *testing.T) {
+	s := serve(t, respondAndKeepOpen("HTTP/1.1 200 OK\r\nContent-Length: 5000000000\r\n\r\n"))
+	got := doCall(t, Call{Method: "HEAD", URL: s.url()}, defaultOptions())
+	if assertResponseBody(t, got, ""); got.Headers["content-length"] != "5000000000" {
 		t.Errorf("got %v", got.Headers)
 	}
 }

@@ -71,7 +71,7 @@ func (c *Conn) take(to origin, opts Options) *connection {
 
 // connect returns one of the client's idle connections, or opens a new connection.
 func connect(ctx context.Context, to origin, opts Options) (*connection, error) {
-	if conn := opts.Client.stateOf(to).takeIdle(opts); conn != nil {
+	if conn := opts.Client.getOriginState(to).takeIdle(opts); conn != nil {
 		return conn, nil
 	}
 	return dial(ctx, to, opts)
@@ -102,7 +102,7 @@ func (c *connection) awaitCertificateAlert(ctx context.Context, wait time.Durati
 	}
 	c.close(false)
 	if isCertificateRejection(noResponseError{err}) {
-		return certificateError(opts.Client)
+		return newClientCertificateError(opts.Client)
 	}
 	return errClosedEarly
 }

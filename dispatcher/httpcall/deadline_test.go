@@ -16,16 +16,16 @@ import (
 
 var discardLogger = log.New(io.Discard, "", 0)
 
-func (s *service) drainTCP(c *net.TCPConn) { s.drain(c) }
+func (s *fakeService) drainTCP(c *net.TCPConn) { s.drain(c) }
 
 // If the deadline passes after the dial but before the first byte is written, nothing is sent
 // (invariant H2).
-func TestDeadlineBeforeTheFirstByte(t *testing.T) {
+func TestNothingIsSentIfDeadlinePassesAfterDial(t *testing.T) {
 	ended := make(chan struct{})
-	s := serve(t, func(s *service, c *net.TCPConn) { s.drain(c); close(ended) })
+	s := serve(t, func(s *fakeService, c *net.TCPConn) { s.drain(c); close(ended) })
 	opts := defaultOptions()
-	opts.Now = onSecondClockRead(func() time.Time { return opts.Deadline })
-	wantResult(t, do(t, post(s.url()), opts), NotSent, "not_sent")
+	opts.Now = overrideSecondClockRead(func() time.Time { return opts.Deadline })
+	wantResult(t, doCall(t, newPostCall(s.url()), opts), NotSent, "not_sent")
 	<-ended
 	if n := s.bytes.Load(); n != 0 {
 		t.Fatalf("%d bytes were sent after the deadline", n)
@@ -33,10 +33,10 @@ func TestDeadlineBeforeTheFirstByte(t *testing.T) {
 }
 
 // If the deadline has already passed, no connection is opened (invariant H2).
-func TestDeadlineBeforeTheDial(t *testing.T) {
-	s := serve(t, (*service).drainTCP)
-	wantResult(t, do(t, post(s.url()), optionsWithTimeout(-time.Nanosecond)), NotSent, "not_sent")
-	wantResult(t, do(t, post(s.url()), Options{Now: time.Now}), NotSent, "not_sent")
+func TestExpiredDeadlinePreventsDial(t *testing.T) {
+	s := serve(t, (*fakeService).drainTCP)
+	wantResult(t, doCall(t, newPostCall(s.url()), optionsWithTimeout(-time.Nanosecond)), NotSent, "not_sent")
+	wantResult(t, doCall(t, newPostCall(s.url()), Options{Now: time.Now}), NotSent, "not_sent")
 	if n := s.connectionCount(); n != 0 {
 		t.Fatalf("%d connections after the deadline", n)
 	}
@@ -44,12 +44,12 @@ func TestDeadlineBeforeTheDial(t *testing.T) {
 
 // If the dial times out, the result is NotSent (invariant H3).
 func TestDialTimeoutIsNotSent(t *testing.T) {
-	address := backloggedPort(t)
-	wantResult(t, do(t, post("http://"+address+"/"), optionsWithTimeout(50*time.Millisecond)), NotSent, "not_sent")
+	address := listenWithFullAcceptQueue(t)
+	wantResult(t, doCall(t, newPostCall("http://"+address+"/"), optionsWithTimeout(50*time.Millisecond)), NotSent, "not_sent")
 }
 
-// backloggedPort returns the address of a listener whose accept queue is full.
-func backloggedPort(t *testing.T) string {
+// listenWithFullAcceptQueue returns the address of a listener whose accept queue is full.
+func listenWithFullAcceptQueue(t *testing.T) string {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -81,7 +81,7 @@ func backloggedPort(t *testing.T) string {
 // H7).
 func TestSlowBodyDoesNotExtendDeadline(t *testing.T) {
 	t.Parallel()
-	s := serve(t, func(s *service, c *net.TCPConn) {
+	s := serve(t, func(s *fakeService, c *net.TCPConn) {
 		s.readRequest(c)
 		_, err := io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 100000\r\n\r\n")
 		tick := time.NewTicker(time.Millisecond)
@@ -95,7 +95,7 @@ func TestSlowBodyDoesNotExtendDeadline(t *testing.T) {
 			}
 		}
 	})
-	got := prooftest.Soon(func(d time.Duration) Answer { return do(t, post(s.url()), optionsWithTimeout(d)) }, func(a Answer) bool { return a.Status != 0 })
+	got := prooftest.Soon(func(d time.Duration) Answer { return doCall(t, newPostCall(s.url()), optionsWithTimeout(d)) }, func(a Answer) bool { return a.Status != 0 })
 	wantResult(t, got, Lost, "timeout")
 	if got.Status != 200 {
 		t.Fatalf("status is %d, want 200", got.Status)
@@ -103,10 +103,10 @@ func TestSlowBodyDoesNotExtendDeadline(t *testing.T) {
 }
 
 // If the service never responds, the call times out and the result is Lost (invariant H4).
-func TestNoResponse(t *testing.T) {
+func TestCallTimesOutIfServiceNeverResponds(t *testing.T) {
 	t.Parallel()
-	s := serve(t, (*service).drainTCP)
-	wantResult(t, doUntilTimeout(t, post(s.url())), Lost, "timeout")
+	s := serve(t, (*fakeService).drainTCP)
+	wantResult(t, doUntilTimeout(t, newPostCall(s.url())), Lost, "timeout")
 }
 
 // If the service has not read the request by the deadline, the request is not delivered later,
@@ -116,7 +116,7 @@ func TestUnreadRequestIsDiscarded(t *testing.T) {
 	const size = 16 << 20
 	over := make(chan struct{})
 	read := make(chan int64, 16)
-	s := serve(t, func(_ *service, c *net.TCPConn) {
+	s := serve(t, func(_ *fakeService, c *net.TCPConn) {
 		<-over
 		n, err := io.Copy(io.Discard, c)
 		if n == 0 && err == nil {
@@ -128,7 +128,7 @@ func TestUnreadRequestIsDiscarded(t *testing.T) {
 		}
 		read <- n
 	})
-	call := post(s.url())
+	call := newPostCall(s.url())
 	call.Body = make([]byte, size)
 	got := doUntilTimeout(t, call)
 	close(over)
@@ -143,7 +143,7 @@ func TestUnreadRequestIsDiscarded(t *testing.T) {
 
 // If the call is canceled after the first byte is written, the result is Lost, and the cancellation
 // cause determines which reason is reported (invariant H4).
-func TestCancelledAfterTheFirstByte(t *testing.T) {
+func TestCancelAfterFirstByteIsReportedAsLost(t *testing.T) {
 	stop := errors.New("stop")
 	for name, c := range map[string]struct {
 		cause  error
@@ -151,26 +151,26 @@ func TestCancelledAfterTheFirstByte(t *testing.T) {
 	}{"shutdown": {stop, "shutdown"}, "other": {errors.New("other"), "adapter_error"}, "none": {nil, "adapter_error"}} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithCancelCause(context.Background())
-			s := serve(t, func(s *service, conn *net.TCPConn) {
+			s := serve(t, func(s *fakeService, conn *net.TCPConn) {
 				s.readRequest(conn)
 				cancel(c.cause)
 				s.drain(conn)
 			})
 			opts := defaultOptions()
 			opts.Shutdown = stop
-			wantResult(t, doWithContext(t, ctx, post(s.url()), opts), Lost, c.reason)
+			wantResult(t, doWithContext(t, ctx, newPostCall(s.url()), opts), Lost, c.reason)
 		})
 	}
 }
 
 // If the call is canceled before the first byte is written, the result is NotSent (invariant H3).
-func TestCancelledBeforeTheFirstByte(t *testing.T) {
-	s := serve(t, (*service).drainTCP)
+func TestCancelBeforeFirstByteIsReportedAsNotSent(t *testing.T) {
+	s := serve(t, (*fakeService).drainTCP)
 	ctx, cancel := context.WithCancelCause(context.Background())
 	cancel(errors.New("stop"))
-	wantResult(t, doWithContext(t, ctx, post(s.url()), defaultOptions()), NotSent, "not_sent")
+	wantResult(t, doWithContext(t, ctx, newPostCall(s.url()), defaultOptions()), NotSent, "not_sent")
 	ctx, late := context.WithCancel(context.Background())
 	opts := defaultOptions()
-	opts.Now = onSecondClockRead(func() time.Time { late(); return opts.Deadline })
-	wantResult(t, doWithContext(t, ctx, post(s.url()), opts), NotSent, "not_sent")
+	opts.Now = overrideSecondClockRead(func() time.Time { late(); return opts.Deadline })
+	wantResult(t, doWithContext(t, ctx, newPostCall(s.url()), opts), NotSent, "not_sent")
 }

@@ -18,7 +18,7 @@ func dial(ctx context.Context, to origin, opts Options) (*connection, error) {
 	client := opts.Client
 	first, step := to, "connect"
 	if client.Proxy != nil {
-		first, step = originOf(client.Proxy), "connect to the proxy"
+		first, step = originFromURL(client.Proxy), "connect to the proxy"
 	}
 	dialer := net.Dialer{KeepAlive: -1}
 	raw, err := dialer.DialContext(ctx, "tcp", first.address)
@@ -26,12 +26,12 @@ func dial(ctx context.Context, to origin, opts Options) (*connection, error) {
 		return nil, fmt.Errorf("%s: %w", step, err)
 	}
 	tcp := &countingConn{Conn: raw}
-	c := &connection{tcp: tcp, stream: tcp, origin: client.stateOf(to)}
+	c := &connection{tcp: tcp, stream: tcp, origin: client.getOriginState(to)}
 	if err = raw.SetDeadline(opts.Deadline); err != nil {
 		err = fmt.Errorf("set the deadline: %w", err)
 	}
 	if err == nil && client.Proxy != nil {
-		err = c.tunnel(ctx, to, opts)
+		err = c.openTunnel(ctx, to, opts)
 	}
 	if err == nil && to.https {
 		err = c.handshake(ctx, to, opts)
@@ -43,8 +43,8 @@ func dial(ctx context.Context, to origin, opts Options) (*connection, error) {
 	return c, nil
 }
 
-// tunnel asks the connected proxy to open a tunnel to the origin.
-func (c *connection) tunnel(ctx context.Context, to origin, opts Options) error {
+// openTunnel asks the connected proxy to open a tunnel to the origin.
+func (c *connection) openTunnel(ctx context.Context, to origin, opts Options) error {
 	defer context.AfterFunc(ctx, c.interrupt)()
 	request := "CONNECT " + to.address + " HTTP/1.1\r\nHost: " + to.address + "\r\nUser-Agent: effectd\r\n"
 	if auth := opts.Client.ProxyAuth; auth != "" {
@@ -55,7 +55,7 @@ func (c *connection) tunnel(ctx context.Context, to origin, opts Options) error 
 	}
 	in := &limitedReader{r: c.stream, left: opts.MaxHead}
 	buffer := bufio.NewReader(in)
-	response, err := readFinalHead(buffer, http.MethodConnect)
+	response, err := readFinalResponseHeaders(buffer, http.MethodConnect)
 	switch {
 	case err != nil:
 		return fmt.Errorf("read the proxy's response to CONNECT: %w", classifyReadError(in, err))

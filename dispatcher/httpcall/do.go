@@ -18,23 +18,23 @@ func Do(ctx context.Context, call Call, opts Options) Answer { return send(ctx, 
 // still usable.
 func send(ctx context.Context, ahead *Conn, call Call, opts Options) Answer {
 	if err := opts.Validate(); err != nil {
-		return notSent(err)
+		return newNotSentAnswer(err)
 	}
 	opts = opts.withDefaults()
 	keepAlive := opts.Client.KeepAlive
 	request, err := encode(call, keepAlive > 0)
 	if err != nil {
-		return notSent(err)
+		return newNotSentAnswer(err)
 	}
 	if !opts.Now().Before(opts.Deadline) {
-		return notSent(errDeadline)
+		return newNotSentAnswer(errDeadline)
 	}
 	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
 	defer cancel()
 	conn := ahead.take(request.origin, opts)
 	if conn == nil {
 		if conn, err = connect(ctx, request.origin, opts); err != nil {
-			return notSent(err)
+			return newNotSentAnswer(err)
 		}
 	}
 	stop := context.AfterFunc(ctx, conn.interrupt)
@@ -78,14 +78,14 @@ func exchange(ctx context.Context, conn *connection, r *request, opts Options) (
 	switch {
 	case conn.certificateRequested && isCertificateRejection(err):
 		conn.origin.certificateAccepted.Store(false)
-		return notSent(certificateError(opts.Client)), connBroken
+		return newNotSentAnswer(newClientCertificateError(opts.Client)), connBroken
 	case !conn.hasStartedWriting():
 		if errors.Is(writeErr, os.ErrDeadlineExceeded) && ctx.Err() == nil {
 			writeErr = errClosedEarly // the timeout came from interruptWrite
 		}
-		return notSent(writeErr), connBroken
+		return newNotSentAnswer(writeErr), connBroken
 	case err != nil:
-		failed := lostAnswer(ctx, answer.Status, err, writeErr, opts)
+		failed := newLostAnswer(ctx, answer.Status, err, writeErr, opts)
 		failed.Partial = answer.Partial
 		return failed, connBroken
 	}
@@ -100,11 +100,11 @@ func exchange(ctx context.Context, conn *connection, r *request, opts Options) (
 	return answer, connReusable
 }
 
-func notSent(err error) Answer {
+func newNotSentAnswer(err error) Answer {
 	return Answer{Sent: NotSent, Reason: events.ReasonNotSent, Detail: truncateDetail(err.Error())}
 }
 
-func lostAnswer(ctx context.Context, status int, err, writeErr error, opts Options) Answer {
+func newLostAnswer(ctx context.Context, status int, err, writeErr error, opts Options) Answer {
 	a := Answer{Sent: Lost, Status: status, Reason: events.ReasonResponseLost, Detail: err.Error()}
 	var f responseError
 	switch {

@@ -25,7 +25,7 @@ type origin struct {
 	address string // host:port
 }
 
-func originOf(u *url.URL) origin {
+func originFromURL(u *url.URL) origin {
 	o, port := origin{https: u.Scheme == "https", host: u.Hostname()}, "80"
 	if o.https {
 		port = "443"
@@ -51,13 +51,13 @@ func encode(c Call, keepAlive bool) (*request, error) {
 	if err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
-	header, err := headerOf(c.Header)
+	header, err := buildHeader(c.Header)
 	if err != nil {
 		return nil, err
 	}
 	req := &http.Request{Method: c.Method, URL: u, Host: u.Host, Header: header, Close: !keepAlive, Body: http.NoBody}
 	if len(c.Body) > 0 {
-		req.Body = readOnce{bytes.NewReader(c.Body)}
+		req.Body = nonRewindableBody{bytes.NewReader(c.Body)}
 		req.ContentLength = int64(len(c.Body))
 	}
 	wire := bytes.NewBuffer(make([]byte, 0, len(c.Body)+len(c.URL)+1024))
@@ -81,7 +81,7 @@ func parseTarget(raw string) (*url.URL, origin, error) {
 	case !isVisibleASCII(u.RequestURI()):
 		err = errors.New("the path or query contains characters that must be escaped")
 	default:
-		return u, originOf(u), nil
+		return u, originFromURL(u), nil
 	}
 	return nil, origin{}, err
 }
@@ -93,7 +93,7 @@ var reservedHeaders = map[string]bool{
 	"Proxy-Authorization": true, "Proxy-Connection": true, "Te": true, "Trailer": true, "Transfer-Encoding": true, "Upgrade": true,
 }
 
-func headerOf(fields [][2]string) (http.Header, error) {
+func buildHeader(fields [][2]string) (http.Header, error) {
 	header := http.Header{"User-Agent": {"effectd"}, "Accept-Encoding": {"identity"}}
 	given := http.Header{}
 	for _, field := range fields {
@@ -114,11 +114,11 @@ func headerOf(fields [][2]string) (http.Header, error) {
 	return header, nil
 }
 
-// readOnce hides the underlying reader's type, so that net/http cannot rewind the body.
-type readOnce struct{ r *bytes.Reader }
+// nonRewindableBody hides the underlying reader's type, so that net/http cannot rewind the body.
+type nonRewindableBody struct{ r *bytes.Reader }
 
-func (r readOnce) Read(p []byte) (int, error) { return r.r.Read(p) }
-func (readOnce) Close() error                 { return nil }
+func (r nonRewindableBody) Read(p []byte) (int, error) { return r.r.Read(p) }
+func (nonRewindableBody) Close() error                 { return nil }
 
 // isToken reports whether s is a valid token, as defined in RFC 9110, section 5.6.2.
 func isToken(s string) bool {

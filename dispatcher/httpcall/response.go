@@ -17,10 +17,10 @@ type responseError string
 func (e responseError) Error() string { return string(e) }
 
 const (
-	errMalformed     responseError = "the response is not a well-formed HTTP/1.x message"
-	errHeadSize      responseError = "the response headers exceed the size limit"
-	errBodySize      responseError = "the response body exceeds the size limit"
-	errTrailingBytes responseError = "received unexpected data after the end of the response"
+	errMalformed       responseError = "the response is not a well-formed HTTP/1.x message"
+	errHeadersTooLarge responseError = "the response headers exceed the size limit"
+	errBodyTooLarge    responseError = "the response body exceeds the size limit"
+	errTrailingBytes   responseError = "received unexpected data after the end of the response"
 )
 
 // errTruncated is returned when the connection closes before the response is complete.
@@ -45,7 +45,7 @@ func (e noResponseError) Unwrap() error { return e.error }
 
 func (r *limitedReader) Read(p []byte) (int, error) {
 	if r.left <= 0 {
-		return 0, errHeadSize
+		return 0, errHeadersTooLarge
 	}
 	n, err := r.r.Read(p[:min(int64(len(p)), r.left)])
 	r.left -= int64(n)
@@ -69,7 +69,7 @@ func receive(conn io.Reader, method string, opts Options) (answer Answer, closes
 	buffer.Reset(in)
 	defer readerPool.Put(buffer)
 	defer buffer.Reset(nil)
-	response, err := readFinalHead(buffer, method)
+	response, err := readFinalResponseHeaders(buffer, method)
 	if err != nil {
 		return Answer{}, true, classifyReadError(in, err)
 	}
@@ -79,7 +79,7 @@ func receive(conn io.Reader, method string, opts Options) (answer Answer, closes
 	body, err := io.ReadAll(io.LimitReader(content, opts.MaxBody+1))
 	switch {
 	case int64(len(body)) > opts.MaxBody:
-		err = errBodySize
+		err = errBodyTooLarge
 	case err != nil:
 		err = classifyReadError(in, err)
 	case buffer.Buffered() > 0 && !content.stopped:
@@ -109,8 +109,9 @@ func (u *untilReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// readFinalHead skips informational responses and returns the final response with its body unread.
-func readFinalHead(buffer *bufio.Reader, method string) (*http.Response, error) {
+// readFinalResponseHeaders skips informational responses and returns the final response with its
+// body unread.
+func readFinalResponseHeaders(buffer *bufio.Reader, method string) (*http.Response, error) {
 	for {
 		response, err := http.ReadResponse(buffer, &http.Request{Method: method})
 		if err != nil {

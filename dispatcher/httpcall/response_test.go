@@ -15,7 +15,7 @@ const okResponse = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
 // Every complete response is reported as [Answered], regardless of its status code or how its body
 // is framed (invariant H4).
-func TestAnswered(t *testing.T) {
+func TestCompleteResponsesAreAnswered(t *testing.T) {
 	for name, c := range map[string]struct {
 		text   string
 		status int
@@ -33,8 +33,8 @@ func TestAnswered(t *testing.T) {
 		"no reason given":  {"HTTP/1.1 200\r\nContent-Length: 2\r\n\r\nok", 200, "ok"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := serve(t, respondKeepOpen(c.text))
-			got := do(t, post(s.url()), defaultOptions())
+			s := serve(t, respondAndKeepOpen(c.text))
+			got := doCall(t, newPostCall(s.url()), defaultOptions())
 			wantResult(t, got, Answered, "")
 			if got.Status != c.status || string(got.Body) != c.body || s.requests.Load() != 1 {
 				t.Fatalf("status %d, body %q, %d requests", got.Status, got.Body, s.requests.Load())
@@ -48,17 +48,17 @@ func TestAnswered(t *testing.T) {
 func TestBodyDelimitedByClose(t *testing.T) {
 	const text = "HTTP/1.1 200 OK\r\nX-A: 1\r\nx-a: 2\r\n\r\nok"
 	s := serve(t, respondAndClose(text))
-	got := do(t, post(s.url()), defaultOptions())
+	got := doCall(t, newPostCall(s.url()), defaultOptions())
 	wantResult(t, got, Answered, "")
 	if string(got.Body) != "ok" || got.Headers["x-a"] != "1, 2" {
 		t.Fatalf("%+v", got)
 	}
-	s = serve(t, func(s *service, c *net.TCPConn) {
+	s = serve(t, func(s *fakeService, c *net.TCPConn) {
 		s.readRequest(c)
 		_, _ = io.WriteString(c, text)
 		resetConn(c)
 	})
-	wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
+	wantResult(t, doCall(t, newPostCall(s.url()), defaultOptions()), Lost, "response_lost")
 }
 
 // A malformed or oversized response is reported as [Lost] (invariant H4).
@@ -85,8 +85,8 @@ func TestInvalidResponsesAreLost(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			// The connection stays open, so the client must detect each error without waiting for
 			// EOF.
-			s := serve(t, respondKeepOpen(c.text))
-			got := do(t, post(s.url()), defaultOptions())
+			s := serve(t, respondAndKeepOpen(c.text))
+			got := doCall(t, newPostCall(s.url()), defaultOptions())
 			wantResult(t, got, Lost, c.reason)
 			if strings.Contains(got.Detail, "hush") {
 				t.Fatalf("the detail quotes the response: %s", got.Detail)
@@ -99,21 +99,21 @@ func TestInvalidResponsesAreLost(t *testing.T) {
 }
 
 func TestBodyAtSizeLimit(t *testing.T) {
-	large := serve(t, respondKeepOpen(fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", DefaultMaxBody, make([]byte, DefaultMaxBody))))
-	if got := do(t, post(large.url()), defaultOptions()); len(got.Body) != DefaultMaxBody {
+	large := serve(t, respondAndKeepOpen(fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", DefaultMaxBody, make([]byte, DefaultMaxBody))))
+	if got := doCall(t, newPostCall(large.url()), defaultOptions()); len(got.Body) != DefaultMaxBody {
 		t.Fatalf("%v, %d bytes: %s", got.Sent, len(got.Body), got.Detail)
 	}
-	s := serve(t, respondKeepOpen(okResponse))
+	s := serve(t, respondAndKeepOpen(okResponse))
 	opts := defaultOptions()
 	opts.MaxBody = 2
-	wantResult(t, do(t, post(s.url()), opts), Answered, "")
+	wantResult(t, doCall(t, newPostCall(s.url()), opts), Answered, "")
 	opts.MaxBody = 1
-	wantResult(t, do(t, post(s.url()), opts), Lost, "adapter_error")
+	wantResult(t, doCall(t, newPostCall(s.url()), opts), Lost, "adapter_error")
 }
 
 // A response that is cut off at any byte is never treated as complete, regardless of how the data
 // is split across reads (invariant H4).
-func TestEveryPrefixIsLost(t *testing.T) {
+func TestResponseCutAtAnyByteIsLost(t *testing.T) {
 	for _, text := range []string{
 		okResponse,
 		"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 402 No\r\nContent-Length: 3\r\nContent-Type: a/b\r\n\r\n{}\n",
@@ -144,30 +144,30 @@ func TestTruncatedResponsesAreLost(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := serve(t, respondAndClose(text))
-			wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
+			wantResult(t, doCall(t, newPostCall(s.url()), defaultOptions()), Lost, "response_lost")
 		})
 	}
 }
 
 // If the peer resets the connection before the request is written, the kernel does not accept any
 // data, so the result is [NotSent] (invariant H3).
-func TestResetBeforeTheFirstByte(t *testing.T) {
+func TestResetBeforeFirstByteIsNotSent(t *testing.T) {
 	gone := make(chan struct{})
-	s := serve(t, func(_ *service, c *net.TCPConn) { resetConn(c); close(gone) })
+	s := serve(t, func(_ *fakeService, c *net.TCPConn) { resetConn(c); close(gone) })
 	opts := defaultOptions()
-	opts.Now = onSecondClockRead(func() time.Time { <-gone; return time.Now() })
-	wantResult(t, do(t, post(s.url()), opts), NotSent, "not_sent")
+	opts.Now = overrideSecondClockRead(func() time.Time { <-gone; return time.Now() })
+	wantResult(t, doCall(t, newPostCall(s.url()), opts), NotSent, "not_sent")
 }
 
 // In this test, the peer closes the connection cleanly before the request is written. The result is
 // [NotSent] if the client notices the close first, and [Lost] if the kernel accepts the request
 // (invariants H3 and H4).
-func TestClosedAfterAccept(t *testing.T) {
+func TestPeerClosesBeforeRequestIsWritten(t *testing.T) {
 	gone := make(chan struct{})
-	s := serve(t, func(_ *service, c *net.TCPConn) { c.Close(); close(gone) })
+	s := serve(t, func(_ *fakeService, c *net.TCPConn) { c.Close(); close(gone) })
 	opts := defaultOptions()
-	opts.Now = onSecondClockRead(func() time.Time { <-gone; return time.Now() })
-	if got := do(t, post(s.url()), opts); got.Sent == NotSent {
+	opts.Now = overrideSecondClockRead(func() time.Time { <-gone; return time.Now() })
+	if got := doCall(t, newPostCall(s.url()), opts); got.Sent == NotSent {
 		wantResult(t, got, NotSent, "not_sent")
 		if got.Detail != errClosedEarly.Error() {
 			t.Fatal(got.Detail)
@@ -179,43 +179,43 @@ func TestClosedAfterAccept(t *testing.T) {
 
 // A response that the server sends without having received a request does not prove that the
 // request was sent (invariant H3).
-func TestUnsolicitedResponse(t *testing.T) {
+func TestUnsolicitedResponseIsIgnored(t *testing.T) {
 	gone := make(chan struct{})
-	s := serve(t, func(_ *service, c *net.TCPConn) { _, _ = io.WriteString(c, okResponse); c.Close(); close(gone) })
+	s := serve(t, func(_ *fakeService, c *net.TCPConn) { _, _ = io.WriteString(c, okResponse); c.Close(); close(gone) })
 	opts := defaultOptions()
-	opts.Now = onSecondClockRead(func() time.Time { <-gone; return opts.Deadline })
-	wantResult(t, do(t, post(s.url()), opts), NotSent, "not_sent")
+	opts.Now = overrideSecondClockRead(func() time.Time { <-gone; return opts.Deadline })
+	wantResult(t, doCall(t, newPostCall(s.url()), opts), NotSent, "not_sent")
 }
 
 // If the connection is reset after the request has been sent, the result is [Lost] (invariant H4).
 func TestResetAfterRequestIsLost(t *testing.T) {
-	s := serve(t, func(s *service, c *net.TCPConn) { s.readRequest(c); resetConn(c) })
-	wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
+	s := serve(t, func(s *fakeService, c *net.TCPConn) { s.readRequest(c); resetConn(c) })
+	wantResult(t, doCall(t, newPostCall(s.url()), defaultOptions()), Lost, "response_lost")
 }
 
 // If the connection is reset while the request is being written, the result is [Lost] (invariant
 // H4).
 func TestResetDuringRequestIsLost(t *testing.T) {
-	s := serve(t, func(_ *service, c *net.TCPConn) {
+	s := serve(t, func(_ *fakeService, c *net.TCPConn) {
 		_, _ = io.ReadFull(c, make([]byte, 1))
 		resetConn(c)
 	})
-	call := post(s.url())
+	call := newPostCall(s.url())
 	call.Body = make([]byte, 16<<20)
-	wantResult(t, do(t, call, defaultOptions()), Lost, "response_lost")
+	wantResult(t, doCall(t, call, defaultOptions()), Lost, "response_lost")
 }
 
 // A response is accepted even if it arrives before the whole request has been written (invariant
 // H4).
-func TestEarlyResponse(t *testing.T) {
-	s := serve(t, func(s *service, c *net.TCPConn) {
+func TestEarlyResponseIsAccepted(t *testing.T) {
+	s := serve(t, func(s *fakeService, c *net.TCPConn) {
 		_, _ = io.ReadFull(c, make([]byte, 1))
 		_, _ = io.WriteString(c, "HTTP/1.1 413 Too Large\r\nContent-Length: 0\r\n\r\n")
 		<-s.done // keep the connection open without reading the rest of the request
 	})
-	call := post(s.url())
+	call := newPostCall(s.url())
 	call.Body = make([]byte, 16<<20)
-	got := do(t, call, defaultOptions())
+	got := doCall(t, call, defaultOptions())
 	wantResult(t, got, Answered, "")
 	if got.Status != 413 {
 		t.Fatalf("status %d", got.Status)

@@ -15,7 +15,7 @@ import (
 func TestRequestHasExpectedBytes(t *testing.T) {
 	const body = `{"amount":5}`
 	got := make(chan string, 1)
-	s := serve(t, func(_ *service, c *net.TCPConn) {
+	s := serve(t, func(_ *fakeService, c *net.TCPConn) {
 		var text strings.Builder
 		for b := make([]byte, 1); !strings.HasSuffix(text.String(), body); text.Write(b) {
 			if _, err := c.Read(b); err != nil {
@@ -25,9 +25,9 @@ func TestRequestHasExpectedBytes(t *testing.T) {
 		got <- text.String()
 		_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 	})
-	call := post(s.url() + "?a=b%20c")
+	call := newPostCall(s.url() + "?a=b%20c")
 	call.Header = append(call.Header, [2]string{"x-trace", "1"}, [2]string{"X-Trace", "2"})
-	wantResult(t, do(t, call, defaultOptions()), Answered, "")
+	wantResult(t, doCall(t, call, defaultOptions()), Answered, "")
 	expected := strings.Join([]string{
 		"POST /charges?a=b%20c HTTP/1.1", "Host: " + s.listener.Addr().String(), "User-Agent: effectd",
 		"Connection: close", "Content-Length: 12", "Accept-Encoding: identity", "Content-Type: application/json",
@@ -40,9 +40,9 @@ func TestRequestHasExpectedBytes(t *testing.T) {
 // A request is not resent when the server closes the connection without responding (invariant H1).
 // net/http would resend it, because it considers any request with an idempotency key safe to retry.
 func TestCloseWithoutResponseIsNotRetried(t *testing.T) {
-	s := serve(t, func(s *service, c *net.TCPConn) { s.readRequest(c) })
+	s := serve(t, func(s *fakeService, c *net.TCPConn) { s.readRequest(c) })
 	for range 3 { // with connection pooling, the later calls would reuse a connection
-		wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
+		wantResult(t, doCall(t, newPostCall(s.url()), defaultOptions()), Lost, "response_lost")
 	}
 	if r, c := s.requests.Load(), s.connectionCount(); r != 3 || c != 3 {
 		t.Fatalf("3 calls made %d requests on %d connections", r, c)
@@ -51,13 +51,13 @@ func TestCloseWithoutResponseIsNotRetried(t *testing.T) {
 
 // By default, connections are not reused even if the service keeps them open (invariant H1).
 func TestKeepAliveIsNotUsed(t *testing.T) {
-	s := serve(t, func(s *service, c *net.TCPConn) {
+	s := serve(t, func(s *fakeService, c *net.TCPConn) {
 		for s.readRequest(c) != nil {
 			_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nConnection: keep-alive\r\nContent-Length: 2\r\n\r\nok")
 		}
 	})
 	for range 3 {
-		wantResult(t, do(t, post(s.url()), defaultOptions()), Answered, "")
+		wantResult(t, doCall(t, newPostCall(s.url()), defaultOptions()), Answered, "")
 	}
 	if r, c := s.requests.Load(), s.connectionCount(); r != 3 || c != 3 {
 		t.Fatalf("3 calls made %d requests on %d connections", r, c)
@@ -68,7 +68,7 @@ func TestKeepAliveIsNotUsed(t *testing.T) {
 func TestRedirectIsNotFollowed(t *testing.T) {
 	other := serve(t, respondAndClose("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"))
 	s := serve(t, respondAndClose("HTTP/1.1 307 Temporary Redirect\r\nLocation: "+other.url()+"\r\nContent-Length: 0\r\n\r\n"))
-	got := do(t, post(s.url()), defaultOptions())
+	got := doCall(t, newPostCall(s.url()), defaultOptions())
 	wantResult(t, got, Answered, "")
 	if got.Status != 307 || got.Headers["location"] != other.url() || other.connectionCount() != 0 || s.requests.Load() != 1 {
 		t.Fatalf("status %d, %d requests", got.Status, s.requests.Load())
@@ -83,7 +83,7 @@ func TestProxyEnvironmentIsIgnored(t *testing.T) {
 		t.Setenv(name, "http://"+proxy.listener.Addr().String())
 	}
 	s := serve(t, respondAndClose("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"))
-	got := do(t, post(strings.Replace(s.url(), "127.0.0.1", "0.0.0.0", 1)), defaultOptions())
+	got := doCall(t, newPostCall(strings.Replace(s.url(), "127.0.0.1", "0.0.0.0", 1)), defaultOptions())
 	wantResult(t, got, Answered, "")
 	if got.Status != 200 || proxy.connectionCount() != 0 {
 		t.Fatalf("status %d; the request went through the proxy", got.Status)
@@ -97,7 +97,7 @@ func TestRefusedConnectionIsNotSent(t *testing.T) {
 		t.Fatal(err)
 	}
 	listener.Close()
-	got := do(t, post("http://"+listener.Addr().String()), defaultOptions())
+	got := doCall(t, newPostCall("http://"+listener.Addr().String()), defaultOptions())
 	wantResult(t, got, NotSent, "not_sent")
 	if !strings.Contains(got.Detail, "refused") {
 		t.Fatal(got.Detail)
@@ -120,21 +120,21 @@ func startTLSService(t *testing.T) (*httptest.Server, *atomic.Int64) {
 
 // If the server's certificate cannot be verified, the call fails before the request is sent
 // (invariant H3).
-func TestTLS(t *testing.T) {
+func TestInvalidServerCertificateIsNotSent(t *testing.T) {
 	s, requests := startTLSService(t)
 	trusting := defaultOptions()
 	trusting.RootCAs = s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
-	wantResult(t, do(t, post(s.URL), defaultOptions()), NotSent, "not_sent")
-	wantResult(t, do(t, post(strings.Replace(s.URL, "127.0.0.1", "localhost", 1)), trusting), NotSent, "not_sent")
+	wantResult(t, doCall(t, newPostCall(s.URL), defaultOptions()), NotSent, "not_sent")
+	wantResult(t, doCall(t, newPostCall(strings.Replace(s.URL, "127.0.0.1", "localhost", 1)), trusting), NotSent, "not_sent")
 	if n := requests.Load(); n != 0 {
 		t.Fatalf("%d requests despite the invalid certificate", n)
 	}
-	got := do(t, post(s.URL), trusting)
+	got := doCall(t, newPostCall(s.URL), trusting)
 	wantResult(t, got, Answered, "")
 	if string(got.Body) != "HTTP/1.1" || requests.Load() != 1 {
 		t.Fatalf("%s, %d requests", got.Body, requests.Load())
 	}
-	if plain := do(t, post(strings.Replace(s.URL, "https", "http", 1)), defaultOptions()); plain.Sent == NotSent {
+	if plain := doCall(t, newPostCall(strings.Replace(s.URL, "https", "http", 1)), defaultOptions()); plain.Sent == NotSent {
 		t.Fatal("plain text that was written to a TLS port is reported as NotSent")
 	}
 }
@@ -145,8 +145,8 @@ func TestDeadlineAfterTheHandshake(t *testing.T) {
 	s, requests := startTLSService(t)
 	opts := defaultOptions()
 	opts.RootCAs = s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
-	opts.Now = onSecondClockRead(func() time.Time { return opts.Deadline })
-	wantResult(t, do(t, post(s.URL), opts), NotSent, "not_sent")
+	opts.Now = overrideSecondClockRead(func() time.Time { return opts.Deadline })
+	wantResult(t, doCall(t, newPostCall(s.URL), opts), NotSent, "not_sent")
 	if n := requests.Load(); n != 0 {
 		t.Fatalf("%d requests after the deadline", n)
 	}
@@ -154,8 +154,8 @@ func TestDeadlineAfterTheHandshake(t *testing.T) {
 
 // If the TLS handshake times out, the result is [NotSent] (invariant H3).
 func TestHandshakeTimeoutIsNotSent(t *testing.T) {
-	s := serve(t, (*service).drainTCP)
-	wantResult(t, do(t, post(strings.Replace(s.url(), "http", "https", 1)), optionsWithTimeout(50*time.Millisecond)), NotSent, "not_sent")
+	s := serve(t, (*fakeService).drainTCP)
+	wantResult(t, doCall(t, newPostCall(strings.Replace(s.url(), "http", "https", 1)), optionsWithTimeout(50*time.Millisecond)), NotSent, "not_sent")
 }
 
 // If a call cannot be encoded, the result is [NotSent] (invariant H3), and the error message does
@@ -185,20 +185,20 @@ func TestInvalidCallsAreNotSent(t *testing.T) {
 		"empty header name": {Method: "GET", URL: "http://127.0.0.1:1/", Header: [][2]string{{"", "hush"}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := do(t, call, defaultOptions())
+			got := doCall(t, call, defaultOptions())
 			wantResult(t, got, NotSent, "not_sent")
 			if strings.Contains(got.Detail, "hush") || strings.Contains(got.Detail, "refused") || call.Validate() == nil {
 				t.Fatal(got.Detail)
 			}
 		})
 	}
-	if err := post("https://service.test/charges").Validate(); err != nil {
+	if err := newPostCall("https://service.test/charges").Validate(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestOptionsWithoutAClock(t *testing.T) {
-	got := do(t, post("http://127.0.0.1:1/"), Options{Deadline: time.Now().Add(time.Hour), MaxBody: -1})
+func TestAllInvalidOptionsAreReported(t *testing.T) {
+	got := doCall(t, newPostCall("http://127.0.0.1:1/"), Options{Deadline: time.Now().Add(time.Hour), MaxBody: -1})
 	wantResult(t, got, NotSent, "not_sent")
 	if !strings.Contains(got.Detail, "now:") || !strings.Contains(got.Detail, "max_body:") {
 		t.Fatalf("not every invalid option is reported: %s", got.Detail)

@@ -19,8 +19,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// A service is a raw TCP server that counts connections, requests and bytes.
-type service struct {
+// A fakeService is a raw TCP server that counts connections, requests and bytes.
+type fakeService struct {
 	t        *testing.T
 	listener net.Listener
 	requests atomic.Int64 // incremented by readRequest
@@ -35,13 +35,13 @@ type service struct {
 
 // serve starts a TCP server that calls handle for each connection. The server is stopped when the
 // test ends.
-func serve(t *testing.T, handle func(s *service, c *net.TCPConn)) *service {
+func serve(t *testing.T, handle func(s *fakeService, c *net.TCPConn)) *fakeService {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &service{t: t, listener: listener, done: make(chan struct{}), seen: make(chan struct{})}
+	s := &fakeService{t: t, listener: listener, done: make(chan struct{}), seen: make(chan struct{})}
 	s.open.Add(1)
 	go func() {
 		defer s.open.Done()
@@ -50,7 +50,7 @@ func serve(t *testing.T, handle func(s *service, c *net.TCPConn)) *service {
 			if err != nil {
 				return
 			}
-			s.recordArrival(c.RemoteAddr().String())
+			s.recordConnection(c.RemoteAddr().String())
 			s.open.Add(1)
 			go func() {
 				defer s.open.Done()
@@ -63,7 +63,7 @@ func serve(t *testing.T, handle func(s *service, c *net.TCPConn)) *service {
 	return s
 }
 
-func (s *service) recordArrival(peer string) {
+func (s *fakeService) recordConnection(peer string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.peers = append(s.peers, peer)
@@ -74,7 +74,7 @@ func (s *service) recordArrival(peer string) {
 // connectionCount returns the number of connections that have been made to the service. To avoid
 // missing any that are still queued, it dials one more connection and waits for the service to
 // accept it. This works because connections are accepted in order.
-func (s *service) connectionCount() int {
+func (s *fakeService) connectionCount() int {
 	s.t.Helper()
 	own, err := net.Dial("tcp", s.listener.Addr().String())
 	if err != nil {
@@ -92,10 +92,10 @@ func (s *service) connectionCount() int {
 	}
 }
 
-func (s *service) url() string { return "http://" + s.listener.Addr().String() + "/charges" }
+func (s *fakeService) url() string { return "http://" + s.listener.Addr().String() + "/charges" }
 
 // readRequest reads one complete request. It returns nil if the connection closes.
-func (s *service) readRequest(c net.Conn) *http.Request {
+func (s *fakeService) readRequest(c net.Conn) *http.Request {
 	r, err := http.ReadRequest(bufio.NewReader(c))
 	if err != nil {
 		return nil
@@ -106,7 +106,7 @@ func (s *service) readRequest(c net.Conn) *http.Request {
 }
 
 // drain reads until the connection ends, counting bytes.
-func (s *service) drain(c net.Conn) {
+func (s *fakeService) drain(c net.Conn) {
 	n, _ := io.Copy(io.Discard, c)
 	s.bytes.Add(n)
 }
@@ -117,9 +117,9 @@ func resetConn(c *net.TCPConn) {
 	_ = c.Close()
 }
 
-// respondKeepOpen returns a handler that responds with text and keeps the connection open.
-func respondKeepOpen(text string) func(*service, *net.TCPConn) {
-	return func(s *service, c *net.TCPConn) {
+// respondAndKeepOpen returns a handler that responds with text and keeps the connection open.
+func respondAndKeepOpen(text string) func(*fakeService, *net.TCPConn) {
+	return func(s *fakeService, c *net.TCPConn) {
 		if s.readRequest(c) != nil {
 			_, _ = io.WriteString(c, text)
 			s.drain(c)
@@ -128,8 +128,8 @@ func respondKeepOpen(text string) func(*service, *net.TCPConn) {
 }
 
 // respondAndClose returns a handler that responds with text and closes the connection cleanly.
-func respondAndClose(text string) func(*service, *net.TCPConn) {
-	return func(s *service, c *net.TCPConn) {
+func respondAndClose(text string) func(*fakeService, *net.TCPConn) {
+	return func(s *fakeService, c *net.TCPConn) {
 		if s.readRequest(c) != nil {
 			_, _ = io.WriteString(c, text)
 		}
@@ -144,17 +144,17 @@ func optionsWithTimeout(d time.Duration) Options {
 // machine is so busy that the call times out before sending, it tries again with a longer timeout.
 func doUntilTimeout(t *testing.T, call Call) Answer {
 	t.Helper()
-	return prooftest.Soon(func(d time.Duration) Answer { return do(t, call, optionsWithTimeout(d)) }, func(a Answer) bool { return a.Sent != NotSent })
+	return prooftest.Soon(func(d time.Duration) Answer { return doCall(t, call, optionsWithTimeout(d)) }, func(a Answer) bool { return a.Sent != NotSent })
 }
 
 func defaultOptions() Options { return optionsWithTimeout(time.Minute) }
 
-func post(url string) Call {
+func newPostCall(url string) Call {
 	return Call{Method: "POST", URL: url, Body: []byte(`{"amount":5}`),
 		Header: [][2]string{{"Content-Type", "application/json"}, {"Idempotency-Key", "ek_1"}}}
 }
 
-func do(t *testing.T, call Call, opts Options) Answer {
+func doCall(t *testing.T, call Call, opts Options) Answer {
 	t.Helper()
 	return doWithContext(t, context.Background(), call, opts)
 }
@@ -184,10 +184,10 @@ func wantResult(t *testing.T, got Answer, sent Sent, reason string) {
 	}
 }
 
-// onSecondClockRead returns a clock that reports the real time, except on its second call, when it
-// returns the result of at(). The second call is the deadline check that [Do] makes just before it
-// writes the request.
-func onSecondClockRead(at func() time.Time) func() time.Time {
+// overrideSecondClockRead returns a clock that reports the real time, except on its second call,
+// when it returns the result of at(). The second call is the deadline check that [Do] makes just
+// before it writes the request.
+func overrideSecondClockRead(at func() time.Time) func() time.Time {
 	var n atomic.Int64
 	return func() time.Time {
 		if n.Add(1) == 2 {

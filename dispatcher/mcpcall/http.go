@@ -34,13 +34,13 @@ func (s *Session) post(ctx context.Context, r request, body []byte, header [][2]
 	if got.Sent != httpcall.Answered {
 		return Answer{Sent: got.Sent, Reason: got.Reason, Detail: got.Detail}
 	}
-	a := answerOf(got, r.ID)
+	a := parseHTTPAnswer(got, r.ID)
 	a.Headers = got.Headers
 	return a
 }
 
-// answerOf extracts the JSON-RPC response with the given ID from a complete HTTP response.
-func answerOf(got httpcall.Answer, id int64) Answer {
+// parseHTTPAnswer extracts the JSON-RPC response with the given ID from a complete HTTP response.
+func parseHTTPAnswer(got httpcall.Answer, id int64) Answer {
 	switch {
 	case got.Status < 200 || got.Status > 299:
 		return Answer{Status: got.Status, Body: got.Body, Reason: events.ReasonUnclassified,
@@ -49,19 +49,19 @@ func answerOf(got httpcall.Answer, id int64) Answer {
 		return Answer{Sent: Answered}
 	case strings.HasPrefix(strings.ToLower(got.Headers["content-type"]), "text/event-stream"):
 		if stream := (&eventScanner{id: id}); stream.scan(got.Body) {
-			return stream.response.answer()
+			return stream.response.toAnswer()
 		}
-		return lostAnswer(events.ReasonResponseLost, "the event stream ended without a response")
+		return newLostAnswer(events.ReasonResponseLost, "the event stream ended without a response")
 	}
 	if m := parseMessage(got.Body); m.responseID() == id {
-		return m.answer()
+		return m.toAnswer()
 	}
-	return lostAnswer(events.ReasonAdapterError, "the HTTP response does not contain a JSON-RPC response to the request")
+	return newLostAnswer(events.ReasonAdapterError, "the HTTP response does not contain a JSON-RPC response to the request")
 }
 
-// callHeaders returns the HTTP headers that the stateless version of MCP requires for a tool call.
-// They repeat the tool's name and some of its arguments.
-func callHeaders(tool Tool, arguments []byte) [][2]string {
+// buildCallHeaders returns the HTTP headers that the stateless version of MCP requires for a tool
+// call. They repeat the tool's name and some of its arguments.
+func buildCallHeaders(tool Tool, arguments []byte) [][2]string {
 	var schema, value object
 	// Decoding errors can be ignored, because the server rejects the call if a header is missing.
 	_, _ = decode(tool.InputSchema, &schema), decode(arguments, &value)

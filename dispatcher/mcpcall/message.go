@@ -37,9 +37,11 @@ type Answer struct {
 	Detail  string            // description of the error
 }
 
-func notSent(detail string) Answer { return Answer{Sent: NotSent, Detail: detail} }
+func newNotSentAnswer(detail string) Answer { return Answer{Sent: NotSent, Detail: detail} }
 
-func lostAnswer(why events.Reason, detail string) Answer { return Answer{Reason: why, Detail: detail} }
+func newLostAnswer(why events.Reason, detail string) Answer {
+	return Answer{Reason: why, Detail: detail}
+}
 
 type object = map[string]any
 
@@ -85,9 +87,9 @@ func (m *message) responseID() int64 {
 	return id
 }
 
-// answer converts a JSON-RPC response to an [Answer]. Only a complete result is reported as
+// toAnswer converts a JSON-RPC response to an [Answer]. Only a complete result is reported as
 // [Answered] (invariant P4).
-func (m *message) answer() Answer {
+func (m *message) toAnswer() Answer {
 	var result struct {
 		IsError    bool   `json:"isError"`
 		ResultType string `json:"resultType"`

@@ -40,21 +40,22 @@ type Pool struct {
 	Shutdown error
 
 	mu        sync.Mutex
-	links     map[string]*link
-	newest    map[string]serverUse // keyed by operation name
+	links     map[string]*serverConn
+	newest    map[string]operationServer // keyed by operation name
 	closed    bool
 	processes sync.WaitGroup
 }
 
-// A serverUse records the newest version of an operation that the pool has seen, and the ID of the
-// server that this version uses.
-type serverUse struct {
+// A operationServer records the newest version of an operation that the pool has seen, and the ID
+// of the server that this version uses.
+type operationServer struct {
 	version int64
 	id      string
 }
 
-// A link holds the connection to one server, which is shared by all of that server's sessions.
-type link struct {
+// A serverConn holds the connection to one server, which is shared by all of that server's
+// sessions.
+type serverConn struct {
 	credential string
 	lastID     atomic.Int64
 	ready      chan struct{} // closed once the handshake has set the next four fields
@@ -128,9 +129,9 @@ func (p *Pool) acquire(server Server) (s *Session, isNew bool) {
 	}
 	if isNew = l == nil; isNew {
 		if p.links == nil {
-			p.links = map[string]*link{}
+			p.links = map[string]*serverConn{}
 		}
-		l = &link{credential: server.Credential, ready: make(chan struct{})}
+		l = &serverConn{credential: server.Credential, ready: make(chan struct{})}
 		p.links[server.ID] = l
 	}
 	l.users++
@@ -146,9 +147,9 @@ func (p *Pool) retireSuperseded(server Server) {
 		return
 	}
 	if p.newest == nil {
-		p.newest = map[string]serverUse{}
+		p.newest = map[string]operationServer{}
 	}
-	p.newest[server.Operation] = serverUse{server.Version, server.ID}
+	p.newest[server.Operation] = operationServer{server.Version, server.ID}
 	for _, use := range p.newest {
 		if use.id == previous.id {
 			return
@@ -162,7 +163,7 @@ func (p *Pool) retireSuperseded(server Server) {
 }
 
 // retire prevents new sessions from using a link. The caller must have an open session on the link.
-func (p *Pool) retire(id string, l *link) {
+func (p *Pool) retire(id string, l *serverConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l.retired = true; p.links[id] == l {
@@ -170,7 +171,7 @@ func (p *Pool) retire(id string, l *link) {
 	}
 }
 
-func (p *Pool) release(l *link) {
+func (p *Pool) release(l *serverConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l.users--
@@ -178,7 +179,7 @@ func (p *Pool) release(l *link) {
 	p.processes.Done()
 }
 
-func (l *link) stopIfUnused() {
+func (l *serverConn) stopIfUnused() {
 	if l.retired && l.users == 0 && l.process != nil {
 		l.process.stop()
 	}

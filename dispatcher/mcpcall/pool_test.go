@@ -34,24 +34,24 @@ func TestConcurrentCallsShareOneServer(t *testing.T) {
 		})
 	}
 	calls.Wait()
-	if starts, lists, sent := f.count("start"), f.count("tools/list"), f.count("tools/call"); starts != 1 || lists != 40 || sent != 20 {
+	if starts, lists, sent := f.countJournalLines("start"), f.countJournalLines("tools/list"), f.countJournalLines("tools/call"); starts != 1 || lists != 40 || sent != 20 {
 		t.Errorf("%d starts, %d pages of tools, %d calls", starts, lists, sent)
 	}
 }
 
 // The pool replaces a server that has exited or is otherwise unusable, and does not resend any
 // calls (invariants P1 and P6).
-func TestServerIsReplaced(t *testing.T) {
+func TestUnusableServerIsReplaced(t *testing.T) {
 	f := newFixture(t)
 	f.call("exit")
-	if a := f.call("is-error"); a.Status != 1 || a.Sent != Answered || f.count("start") != 2 || f.count("tools/call") != 2 {
-		t.Errorf("after an exit: %+v, %d starts, %d calls", a, f.count("start"), f.count("tools/call"))
+	if a := f.call("is-error"); a.Status != 1 || a.Sent != Answered || f.countJournalLines("start") != 2 || f.countJournalLines("tools/call") != 2 {
+		t.Errorf("after an exit: %+v, %d starts, %d calls", a, f.countJournalLines("start"), f.countJournalLines("tools/call"))
 	}
-	old := f.session()
+	old := f.openSession()
 	f.server.Credential = "rotated"
 	f.call("any")
-	if a := old.Call(t.Context(), Tool{Name: "any"}, []byte(`{}`), distantDeadline()); a.Sent != Answered || f.count("start") != 3 {
-		t.Errorf("an open session during a rotation: %+v, %d starts", a, f.count("start"))
+	if a := old.Call(t.Context(), Tool{Name: "any"}, []byte(`{}`), distantDeadline()); a.Sent != Answered || f.countJournalLines("start") != 3 {
+		t.Errorf("an open session during a rotation: %+v, %d starts", a, f.countJournalLines("start"))
 	}
 	old.Close()
 	<-old.link.process.exited
@@ -61,9 +61,9 @@ func TestServerIsReplaced(t *testing.T) {
 // (invariant P6).
 func TestSupersededServerIsStopped(t *testing.T) {
 	f := newFixture(t)
-	use := func(operation string, version int64, id string) *link {
+	use := func(operation string, version int64, id string) *serverConn {
 		f.server.Operation, f.server.Version, f.server.ID = operation, version, id
-		s := f.session()
+		s := f.openSession()
 		defer s.Close()
 		return s.link
 	}
@@ -98,7 +98,7 @@ func TestSchemaDigestIsCanonical(t *testing.T) {
 
 // The client works with the official SDK's HTTP server in three situations: with a session, after
 // the server has lost the session, and in stateless mode, where there is no `initialize` request.
-func TestOfficialHTTPServer(t *testing.T) {
+func TestCallsWorkWithOfficialSDKServer(t *testing.T) {
 	for name, options := range map[string]sdk.StreamableHTTPOptions{"sessions": {}, "json": {JSONResponse: true}, "stateless": {Stateless: true}} {
 		t.Run(name, func(t *testing.T) {
 			var calls atomic.Int32
@@ -126,7 +126,7 @@ func TestOfficialHTTPServer(t *testing.T) {
 			f.useURL(server.URL)
 			for i := range int32(2) {
 				restart()
-				s := f.session()
+				s := f.openSession()
 				a := s.Call(t.Context(), s.Tools[0], []byte(`{"who":"Zoë"}`), distantDeadline())
 				s.Close()
 				if a.Sent != Answered || !strings.Contains(string(a.Body), "hello") || calls.Load() != i+1 {

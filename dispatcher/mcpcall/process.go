@@ -33,9 +33,9 @@ type process struct {
 	pool          *Pool
 	cmd           *exec.Cmd
 	stdin, stdout *os.File
-	stderr        headWriter    // must not be read until `exited` is closed
-	writing       chan struct{} // acts as a mutex for writes to stdin
-	notices       chan []byte   // outgoing messages that do not expect a response
+	stderr        truncatingBuffer // must not be read until `exited` is closed
+	writing       chan struct{}    // acts as a mutex for writes to stdin
+	notices       chan []byte      // outgoing messages that do not expect a response
 
 	stop    context.CancelFunc
 	exited  chan struct{}
@@ -75,7 +75,7 @@ func startProcess(pool *Pool, server Server) (*process, error) {
 	}
 	stopping, stop := context.WithCancel(context.Background())
 	p.stop = stop
-	pool.processes.Go(p.read)
+	pool.processes.Go(p.readLoop)
 	pool.processes.Go(func() { p.supervise(stopping) })
 	return p, nil
 }
@@ -89,7 +89,7 @@ func (p *process) run(started chan<- error) {
 	if started <- err; err != nil {
 		return
 	}
-	_ = p.cmd.Wait() // exitReport gets the exit status from ProcessState
+	_ = p.cmd.Wait() // formatExitReport gets the exit status from ProcessState
 	p.killGroup()
 	// Set a read deadline, because a process outside the killed group could keep the pipe open.
 	_ = p.stdout.SetReadDeadline(p.pool.Now().Add(stopGracePeriod))
@@ -118,9 +118,9 @@ func (p *process) supervise(stopping context.Context) {
 	}
 }
 
-// read delivers responses to waiting callers until the server's output is closed. It skips lines
-// that are not JSON-RPC messages, because some servers log to standard output.
-func (p *process) read() {
+// readLoop delivers responses to waiting callers until the server's output is closed. It skips
+// lines that are not JSON-RPC messages, because some servers log to standard output.
+func (p *process) readLoop() {
 	defer p.stdout.Close()
 	lines := bufio.NewScanner(p.stdout)
 	lines.Buffer(nil, maxMessageBytes)
@@ -160,8 +160,8 @@ func (p *process) takeWaiter(id int64) chan *message {
 }
 
 var (
-	errDeadline = errors.New("the deadline passed before the first byte was sent")
-	errEnded    = errors.New("the server has exited or closed its output")
+	errDeadline     = errors.New("the deadline passed before the first byte was sent")
+	errServerExited = errors.New("the server has exited or closed its output")
 )
 
 // write writes one message, and returns the number of bytes that the kernel accepted. If only part
@@ -175,7 +175,7 @@ func (p *process) write(ctx context.Context, body []byte, deadline time.Time) (i
 		return 0, context.Cause(ctx)
 	}
 	if isClosed(p.ended) || isClosed(p.exited) || p.stdin.SetWriteDeadline(deadline) != nil {
-		return 0, errEnded
+		return 0, errServerExited
 	}
 	interrupted := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() { _ = p.stdin.SetWriteDeadline(time.Unix(1, 0)); close(interrupted) })
@@ -213,47 +213,47 @@ func (p *process) exchange(ctx context.Context, id int64, body []byte, deadline 
 	}
 	switch n, err := p.write(ctx, body, deadline); {
 	case err != nil && n == 0:
-		return notSent(err.Error())
+		return newNotSentAnswer(err.Error())
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return p.interruptedAnswer(ctx)
+		return p.newInterruptedAnswer(ctx)
 	case err != nil:
-		return lostAnswer(events.ReasonResponseLost, "the server closed its standard input while the request was being written")
+		return newLostAnswer(events.ReasonResponseLost, "the server closed its standard input while the request was being written")
 	case id == 0:
 		return Answer{Sent: Answered}
 	}
 	select {
 	case m := <-response:
-		return m.answer()
+		return m.toAnswer()
 	case <-p.ended:
 	case <-ctx.Done():
 	}
 	switch {
 	case len(response) > 0:
-		return (<-response).answer()
+		return (<-response).toAnswer()
 	case !isClosed(p.ended):
 		p.notify(`{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":%d}}`, id)
-		return p.interruptedAnswer(ctx)
+		return p.newInterruptedAnswer(ctx)
 	case errors.Is(p.readErr, bufio.ErrTooLong):
-		return lostAnswer(events.ReasonAdapterError, fmt.Sprintf("a message from the server exceeds %d MiB", maxMessageBytes>>20))
+		return newLostAnswer(events.ReasonAdapterError, fmt.Sprintf("a message from the server exceeds %d MiB", maxMessageBytes>>20))
 	}
-	return lostAnswer(events.ReasonResponseLost, "the server exited or closed its output before it responded")
+	return newLostAnswer(events.ReasonResponseLost, "the server exited or closed its output before it responded")
 }
 
-// interruptedAnswer returns the result of a request that timed out or was canceled before its
+// newInterruptedAnswer returns the result of a request that timed out or was canceled before its
 // response arrived.
-func (p *process) interruptedAnswer(ctx context.Context) Answer {
+func (p *process) newInterruptedAnswer(ctx context.Context) Answer {
 	switch {
 	case p.pool.Shutdown != nil && errors.Is(context.Cause(ctx), p.pool.Shutdown):
-		return lostAnswer(events.ReasonShutdown, "the node shut down before the server responded")
+		return newLostAnswer(events.ReasonShutdown, "the node shut down before the server responded")
 	case errors.Is(ctx.Err(), context.Canceled):
-		return lostAnswer(events.ReasonAdapterError, "the request was canceled before the server responded")
+		return newLostAnswer(events.ReasonAdapterError, "the request was canceled before the server responded")
 	}
-	return lostAnswer(events.ReasonTimeout, "the deadline passed before the server responded")
+	return newLostAnswer(events.ReasonTimeout, "the deadline passed before the server responded")
 }
 
-// exitReport formats the server's exit status and standard error output so that they can be
+// formatExitReport formats the server's exit status and standard error output so that they can be
 // appended to a handshake error. It returns an empty string if the server is still running.
-func (p *process) exitReport(ctx context.Context) string {
+func (p *process) formatExitReport(ctx context.Context) string {
 	select {
 	case <-p.exited:
 		return strings.TrimSuffix(fmt.Sprintf(" (%s): %s", p.cmd.ProcessState, strings.TrimSpace(string(p.stderr))), ": ")
@@ -272,10 +272,11 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// A headWriter keeps the first maxStderrBytes bytes that are written to it, and discards the rest.
-type headWriter []byte
+// A truncatingBuffer keeps the first maxStderrBytes bytes that are written to it, and discards the
+// rest.
+type truncatingBuffer []byte
 
-func (h *headWriter) Write(b []byte) (int, error) {
+func (h *truncatingBuffer) Write(b []byte) (int, error) {
 	*h = append(*h, b[:min(len(b), maxStderrBytes-len(*h))]...)
 	return len(b), nil
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/effectd/effectd/events/wait"
 )
 
-// overHTTP returns a test that calls a tool on an HTTP server. The `reply` callback writes the
-// server's response to tools/call.
-func overHTTP(reply func(w http.ResponseWriter, r *http.Request, response string)) func(*testing.T) string {
+// newHTTPTestCase returns a test that calls a tool on an HTTP server. The `reply` callback writes
+// the server's response to tools/call.
+func newHTTPTestCase(reply func(w http.ResponseWriter, r *http.Request, response string)) func(*testing.T) string {
 	return func(t *testing.T) string {
 		f := newFixture(t)
 		log, _ := os.Create(f.journal)
@@ -27,14 +27,14 @@ func overHTTP(reply func(w http.ResponseWriter, r *http.Request, response string
 			var m receivedRequest
 			json.UnmarshalRead(r.Body, &m)
 			if fmt.Fprintln(log, m.Method); m.Method == "tools/call" {
-				reply(w, r, respond(m))
+				reply(w, r, buildResponse(m))
 			} else {
-				fmt.Fprint(w, respond(m))
+				fmt.Fprint(w, buildResponse(m))
 			}
 		}))
 		defer server.Close()
 		f.useURL(server.URL)
-		return f.finalOutcome(f.call("any"))
+		return f.stopAndCheckOutcome(f.call("any"))
 	}
 }
 
@@ -42,7 +42,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 	overStdio := func(tool string) func(*testing.T) string {
 		return func(t *testing.T) string {
 			f := newFixture(t)
-			return f.finalOutcome(f.call(tool))
+			return f.stopAndCheckOutcome(f.call(tool))
 		}
 	}
 	stream := func(w http.ResponseWriter, text string) {
@@ -57,45 +57,45 @@ func TestDocumentedOutcomes(t *testing.T) {
 			if _, err := f.Open(t.Context(), f.server, distantDeadline()); err == nil || !strings.Contains(err.Error(), "initialize") {
 				t.Fatal(err)
 			}
-			return f.finalOutcome(notSent(""))
+			return f.stopAndCheckOutcome(newNotSentAnswer(""))
 		},
 		"the server exits before the call": func(t *testing.T) string {
 			f := newFixture(t)
-			s := f.session()
+			s := f.openSession()
 			s.link.process.killGroup()
 			<-s.link.process.exited
 			a := s.Call(t.Context(), Tool{Name: "any"}, []byte(`{}`), distantDeadline())
 			s.Close()
-			return f.finalOutcome(a)
+			return f.stopAndCheckOutcome(a)
 		},
 		"the deadline passes before the first byte": func(t *testing.T) string {
 			f := newFixture(t)
-			s := f.session()
+			s := f.openSession()
 			a := s.Call(t.Context(), Tool{Name: "any"}, []byte(`{}`), time.Now())
 			s.Close()
-			return f.finalOutcome(a)
+			return f.stopAndCheckOutcome(a)
 		},
 		"no response by the deadline": func(t *testing.T) string {
 			f := newFixture(t)
-			s := f.session()
+			s := f.openSession()
 			a := prooftest.Soon(func(within time.Duration) Answer {
 				return s.Call(t.Context(), Tool{Name: "hang"}, []byte(`{}`), time.Now().Add(within))
 			}, func(a Answer) bool { return a.Sent != NotSent })
 			s.Close()
-			return f.finalOutcome(a)
+			return f.stopAndCheckOutcome(a)
 		},
 		"the node stops during the call": func(t *testing.T) string {
 			f := newFixture(t)
-			s := f.session()
+			s := f.openSession()
 			ctx, cancel := context.WithCancelCause(t.Context())
 			go func() {
-				for f.count("tools/call") == 0 && wait.For(ctx, time.Millisecond) {
+				for f.countJournalLines("tools/call") == 0 && wait.For(ctx, time.Millisecond) {
 				}
 				cancel(errShutdown)
 			}()
 			a := s.Call(ctx, Tool{Name: "hang"}, []byte(`{}`), distantDeadline())
 			s.Close()
-			return f.finalOutcome(a)
+			return f.stopAndCheckOutcome(a)
 		},
 		"a result":                         overStdio("any"),
 		"a result with `isError`":          overStdio("is-error"),
@@ -104,14 +104,14 @@ func TestDocumentedOutcomes(t *testing.T) {
 		"the server requests more input":   overStdio("input-required"),
 		"the result is malformed":          overStdio("malformed"),
 		"a message exceeds 16 MiB":         overStdio("huge"),
-		"an HTTP error or a redirect": overHTTP(func(w http.ResponseWriter, r *http.Request, _ string) {
+		"an HTTP error or a redirect": newHTTPTestCase(func(w http.ResponseWriter, r *http.Request, _ string) {
 			http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
 		}),
-		"the HTTP connection closes without a response": overHTTP(func(http.ResponseWriter, *http.Request, string) { panic(http.ErrAbortHandler) }),
-		"the event stream ends without a response": overHTTP(func(w http.ResponseWriter, _ *http.Request, response string) {
+		"the HTTP connection closes without a response": newHTTPTestCase(func(http.ResponseWriter, *http.Request, string) { panic(http.ErrAbortHandler) }),
+		"the event stream ends without a response": newHTTPTestCase(func(w http.ResponseWriter, _ *http.Request, response string) {
 			stream(w, "data: "+response+"\r\n") // omit the blank line that would end the event
 		}),
-		"the event stream stays open after the result": overHTTP(func(w http.ResponseWriter, r *http.Request, response string) {
+		"the event stream stays open after the result": newHTTPTestCase(func(w http.ResponseWriter, r *http.Request, response string) {
 			stream(w, `data: {"id":99,"result":{"isError":"yes"}}`+"\n\ndata: "+strings.Replace(response, ",", ",\r\ndata: ", 1)+"\r\n\r\n")
 			<-r.Context().Done()
 		}),

@@ -38,9 +38,9 @@ type receivedRequest struct {
 	} `json:"params"`
 }
 
-// respond returns the fake server's response to a request. For a tool call, the tool's name
+// buildResponse returns the fake server's response to a request. For a tool call, the tool's name
 // determines which response is returned.
-func respond(r receivedRequest) string {
+func buildResponse(r receivedRequest) string {
 	member := `"result":{"content":[],"n":` + fmt.Sprint(r.Params.Arguments.N) + `}`
 	switch {
 	case r.Method == "initialize":
@@ -85,7 +85,7 @@ func serveStdio(journal string) {
 			os.Exit(1)
 		default:
 			// first send a request with the same ID, which must not be mistaken for the response
-			fmt.Printf(`{"jsonrpc":"2.0","id":%d,"method":"roots/list"}`+"\n%s\n", r.ID, respond(r))
+			fmt.Printf(`{"jsonrpc":"2.0","id":%d,"method":"roots/list"}`+"\n%s\n", r.ID, buildResponse(r))
 		}
 	}
 }
@@ -122,7 +122,7 @@ func (f *fixture) useURL(url string) {
 // distantDeadline returns a deadline that only a failing test would reach.
 func distantDeadline() time.Time { return time.Now().Add(2 * time.Minute) }
 
-func (f *fixture) session() *Session {
+func (f *fixture) openSession() *Session {
 	f.t.Helper()
 	s, err := f.Open(f.t.Context(), f.server, distantDeadline())
 	if err != nil {
@@ -133,22 +133,22 @@ func (f *fixture) session() *Session {
 
 func (f *fixture) call(tool string) Answer {
 	f.t.Helper()
-	s := f.session()
+	s := f.openSession()
 	defer s.Close()
 	return s.Call(f.t.Context(), Tool{Name: tool}, []byte(`{}`), distantDeadline())
 }
 
-func (f *fixture) count(line string) int {
+func (f *fixture) countJournalLines(line string) int {
 	text, _ := os.ReadFile(f.journal)
 	return strings.Count(string(text), line+"\n")
 }
 
-// finalOutcome stops the server, checks that it received the call at most once, and returns the
-// outcome.
-func (f *fixture) finalOutcome(a Answer) string {
+// stopAndCheckOutcome stops the server, checks that it received the call at most once, and returns
+// the outcome.
+func (f *fixture) stopAndCheckOutcome(a Answer) string {
 	f.t.Helper()
 	f.Close()
-	calls := f.count("tools/call")
+	calls := f.countJournalLines("tools/call")
 	if calls > 1 || calls == 1 && a.Sent == NotSent {
 		f.t.Errorf("the server received %d calls: %+v", calls, a)
 	}

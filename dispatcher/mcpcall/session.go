@@ -17,9 +17,9 @@ import (
 // statelessVersion is the protocol version that has no `initialize` handshake.
 const statelessVersion = "2026-07-28"
 
-// initializeVersions are the supported protocol versions that use the `initialize` handshake,
+// handshakeVersions are the supported protocol versions that use the `initialize` handshake,
 // newest first.
-var initializeVersions = []string{"2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"}
+var handshakeVersions = []string{"2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"}
 
 // maxToolPages is the maximum number of pages to read from tools/list.
 const maxToolPages = 1000
@@ -49,7 +49,7 @@ type Session struct {
 
 	pool   *Pool
 	server Server
-	link   *link
+	link   *serverConn
 }
 
 // Close ends the session, but leaves the server running. Call it exactly once.
@@ -65,7 +65,7 @@ func (s *Session) Call(ctx context.Context, tool Tool, arguments []byte, deadlin
 	}
 	var header [][2]string
 	if s.link.version == statelessVersion && s.server.Post != nil {
-		header = callHeaders(tool, arguments)
+		header = buildCallHeaders(tool, arguments)
 	}
 	return s.send(ctx, request{ID: s.link.lastID.Add(1), Method: "tools/call", Params: params}, header, deadline)
 }
@@ -86,7 +86,7 @@ func (s *Session) send(ctx context.Context, r request, header [][2]string, deadl
 	}
 	body, err := json.Marshal(r, json.Deterministic(true))
 	if err != nil {
-		return notSent("the request cannot be encoded")
+		return newNotSentAnswer("the request cannot be encoded")
 	}
 	if s.server.Post != nil {
 		return s.post(ctx, r, body, header, deadline)
@@ -116,7 +116,7 @@ func (s *Session) connect(ctx context.Context, deadline time.Time) (err error) {
 		return fmt.Errorf("start %s: %w", s.server.Command[0], err)
 	}
 	if err = s.handshake(ctx, deadline); err != nil {
-		return fmt.Errorf("%w%s", err, s.link.process.exitReport(ctx))
+		return fmt.Errorf("%w%s", err, s.link.process.formatExitReport(ctx))
 	}
 	return nil
 }
@@ -125,14 +125,14 @@ func (s *Session) handshake(ctx context.Context, deadline time.Time) error {
 	var result struct {
 		ProtocolVersion string `json:"protocolVersion"`
 	}
-	params := object{"protocolVersion": initializeVersions[0], "capabilities": object{}, "clientInfo": clientInfo}
+	params := object{"protocolVersion": handshakeVersions[0], "capabilities": object{}, "clientInfo": clientInfo}
 	a, err := s.query(ctx, "initialize", params, &result, deadline)
 	switch {
-	case err != nil && a.Reason == events.ReasonUnclassified && s.discover(ctx, deadline):
+	case err != nil && a.Reason == events.ReasonUnclassified && s.probeStatelessSupport(ctx, deadline):
 		return nil
 	case err != nil:
 		return err
-	case !slices.Contains(initializeVersions, result.ProtocolVersion):
+	case !slices.Contains(handshakeVersions, result.ProtocolVersion):
 		return fmt.Errorf("initialize: the server's protocol version %.20q is not supported", result.ProtocolVersion)
 	}
 	s.link.version, s.link.sessionID = result.ProtocolVersion, a.Headers["mcp-session-id"]
@@ -142,8 +142,8 @@ func (s *Session) handshake(ctx context.Context, deadline time.Time) error {
 	return nil
 }
 
-// discover reports whether the server supports the stateless protocol.
-func (s *Session) discover(ctx context.Context, deadline time.Time) bool {
+// probeStatelessSupport reports whether the server supports the stateless protocol.
+func (s *Session) probeStatelessSupport(ctx context.Context, deadline time.Time) bool {
 	var result struct {
 		SupportedVersions []string `json:"supportedVersions"`
 	}

@@ -13,9 +13,9 @@ import (
 )
 
 var (
-	errDeadline   = errors.New("the deadline passed before the request was published")
-	errNoExecutor = errors.New("no executor is serving this operation")
-	errRefused    = errors.New("the NATS server denied permission for the request")
+	errDeadline         = errors.New("the deadline passed before the request was published")
+	errNoExecutor       = errors.New("no executor is serving this operation")
+	errPermissionDenied = errors.New("the NATS server denied permission for the request")
 )
 
 // Do publishes the request at most once and returns an [Answer] that reports only what is known for
@@ -23,11 +23,11 @@ var (
 // documentation lists its guarantees (invariants N1 to N7).
 func Do(ctx context.Context, call Call, opts Options) Answer {
 	if err := opts.Validate(); err != nil {
-		return notSent(err)
+		return newNotSentAnswer(err)
 	}
 	opts.MaxBody = cmp.Or(opts.MaxBody, DefaultMaxBody)
 	if !opts.Now().Before(opts.Deadline) {
-		return notSent(errDeadline)
+		return newNotSentAnswer(errDeadline)
 	}
 	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
 	defer cancel()
@@ -35,7 +35,7 @@ func Do(ctx context.Context, call Call, opts Options) Answer {
 	defer context.AfterFunc(ctx, l.abort)()
 	s, err := openSession(ctx, l, opts)
 	if err != nil {
-		return notSent(err)
+		return newNotSentAnswer(err)
 	}
 	defer s.close()
 	return s.request(ctx, call, opts)
@@ -72,14 +72,14 @@ func openSession(ctx context.Context, l *socket, opts Options) (*session, error)
 	return s, nil
 }
 
-// flush waits until the server has processed everything that was written. It returns errRefused
-// after a permission violation.
+// flush waits until the server has processed everything that was written. It returns
+// errPermissionDenied after a permission violation.
 func (s *session) flush(ctx context.Context) error {
 	if err := s.nc.FlushWithContext(ctx); err != nil {
 		return err
 	}
 	if err := s.nc.LastError(); errors.Is(err, nats.ErrPermissionViolation) {
-		return errRefused
+		return errPermissionDenied
 	}
 	return nil
 }
@@ -95,62 +95,63 @@ func (s *session) close() {
 func (s *session) request(ctx context.Context, call Call, opts Options) Answer {
 	before := s.socket.written.Load()
 	if ctx.Err() != nil {
-		return notSent(context.Cause(ctx))
+		return newNotSentAnswer(context.Cause(ctx))
 	}
 	if !opts.Now().Before(opts.Deadline) {
-		return notSent(errDeadline)
+		return newNotSentAnswer(errDeadline)
 	}
 	err := s.nc.PublishMsg(&nats.Msg{Subject: call.Subject, Reply: s.replies.Subject, Header: call.Header, Data: call.Body})
 	if err == nil {
 		err = s.flush(ctx)
 	}
-	if errors.Is(err, errRefused) {
-		return notSent(err)
+	if errors.Is(err, errPermissionDenied) {
+		return newNotSentAnswer(err)
 	}
 	if err != nil {
 		s.close() // stop all writes, so that the byte count is final
 		if s.socket.written.Load() == before {
-			return notSent(err)
+			return newNotSentAnswer(err)
 		}
-		return lostAnswer(ctx, err, 0, opts)
+		return newLostAnswer(ctx, err, 0, opts)
 	}
-	return s.wait(ctx, call.EffectID, opts)
+	return s.waitForReply(ctx, call.EffectID, opts)
 }
 
-// wait reads the inbox until a reply for the effect arrives.
-func (s *session) wait(ctx context.Context, id events.EffectID, opts Options) Answer {
+// waitForReply reads the inbox until a reply for the effect arrives.
+func (s *session) waitForReply(ctx context.Context, id events.EffectID, opts Options) Answer {
 	for foreign := 0; ; foreign++ {
 		m, err := s.replies.NextMsgWithContext(ctx)
 		if foreign == 0 && errors.Is(err, nats.ErrNoResponders) {
-			return notSent(errNoExecutor)
+			return newNotSentAnswer(errNoExecutor)
 		}
 		if err != nil {
-			return lostAnswer(ctx, err, foreign, opts)
+			return newLostAnswer(ctx, err, foreign, opts)
 		}
 		if len(m.Data) > opts.MaxBody {
-			return invalidReply("the reply exceeds the size limit")
+			return newInvalidReplyAnswer("the reply exceeds the size limit")
 		}
 		r := parseReply(m.Data)
 		if r.effect != id {
 			continue // not a reply to this request (invariant N4)
 		}
 		if !r.hasStatus {
-			return invalidReply("the executor's reply does not include a status")
+			return newInvalidReplyAnswer("the executor's reply does not include a status")
 		}
 		return Answer{Sent: Answered, Status: r.status, Headers: flattenHeaders(m.Header), Body: m.Data}
 	}
 }
 
-func notSent(err error) Answer {
+func newNotSentAnswer(err error) Answer {
 	return Answer{Sent: NotSent, Reason: events.ReasonNotSent, Detail: truncateDetail(err.Error())}
 }
 
-func invalidReply(why string) Answer {
+func newInvalidReplyAnswer(why string) Answer {
 	return Answer{Sent: Lost, Reason: events.ReasonAdapterError, Detail: why}
 }
 
-// lostAnswer returns the result for a request that may have been published but received no reply.
-func lostAnswer(ctx context.Context, err error, foreign int, opts Options) Answer {
+// newLostAnswer returns the result for a request that may have been published but received no
+// reply.
+func newLostAnswer(ctx context.Context, err error, foreign int, opts Options) Answer {
 	a := Answer{Sent: Lost, Reason: events.ReasonResponseLost, Detail: err.Error()}
 	switch cause := context.Cause(ctx); {
 	case ctx.Err() == nil:

@@ -31,7 +31,7 @@ const subject = "effects.exec.main.job"
 func startServer(t *testing.T) *server.Server {
 	t.Helper()
 	allow := func(subjects ...string) *server.SubjectPermission { return &server.SubjectPermission{Allow: subjects} }
-	return startServerWith(t, &server.Options{MaxPayload: 2 << 20, JetStream: true, StoreDir: t.TempDir(),
+	return startServerWithOptions(t, &server.Options{MaxPayload: 2 << 20, JetStream: true, StoreDir: t.TempDir(),
 		Users: []*server.User{
 			{Username: "asker", Password: "p"},
 			{Username: "mute", Password: "p", Permissions: &server.Permissions{Publish: allow("other")}},
@@ -39,7 +39,7 @@ func startServer(t *testing.T) *server.Server {
 		}})
 }
 
-func startServerWith(t *testing.T, o *server.Options) *server.Server {
+func startServerWithOptions(t *testing.T, o *server.Options) *server.Server {
 	t.Helper()
 	o.Host, o.Port, o.NoSigs, o.NoLog, o.AuthTimeout = "127.0.0.1", server.RANDOM_PORT, true, true, testTimeout.Seconds()
 	s, err := server.NewServer(o)
@@ -54,7 +54,7 @@ func startServerWith(t *testing.T, o *server.Options) *server.Server {
 	return s
 }
 
-func optionsFor(s *server.Server, user string) Options {
+func newUserOptions(s *server.Server, user string) Options {
 	return Options{Now: time.Now, Deadline: time.Now().Add(testTimeout), Shutdown: errStop,
 		Connect: func(_ context.Context, opts ...nats.Option) (*nats.Conn, error) {
 			return nats.Connect(s.ClientURL(), append([]nats.Option{nats.UserInfo(user, "p"), nats.Timeout(time.Minute)}, opts...)...)
@@ -86,7 +86,7 @@ func replyWith(body string) func(*nats.Msg) { return func(m *nats.Msg) { _ = m.R
 
 const successReply = `{"effect_id":"E1","status":200}`
 
-func testCall() Call {
+func newTestCall() Call {
 	return Call{Subject: subject, EffectID: "E1", Body: []byte(`{"effect_id":"E1"}`)}
 }
 
@@ -105,10 +105,10 @@ func wantRequests(t *testing.T, requests *atomic.Int64, want int64) {
 	}
 }
 
-// onSecondClockRead replaces o.Now with a clock that reports the real time, except on its second
-// call, when it returns the result of then(). The second call is the deadline check that [Do] makes
-// just before it publishes the request.
-func onSecondClockRead(o *Options, then func() time.Time) {
+// overrideSecondClockRead replaces o.Now with a clock that reports the real time, except on its
+// second call, when it returns the result of then(). The second call is the deadline check that
+// [Do] makes just before it publishes the request.
+func overrideSecondClockRead(o *Options, then func() time.Time) {
 	reads := 0
 	o.Now = func() time.Time {
 		if reads++; reads == 2 {
@@ -127,7 +127,7 @@ func TestOneExecutorPerRequest(t *testing.T) {
 		requests = append(requests, startExecutor(t, s, replyWith(successReply)))
 	}
 	for range 20 {
-		a := Do(t.Context(), testCall(), optionsFor(s, "asker"))
+		a := Do(t.Context(), newTestCall(), newUserOptions(s, "asker"))
 		wantResult(t, a, Answered, "", "")
 		if a.Status != 200 || string(a.Body) != successReply {
 			t.Fatalf("%+v", a)
@@ -138,10 +138,10 @@ func TestOneExecutorPerRequest(t *testing.T) {
 	}
 }
 
-// capturedByStream tests a subject that is also captured by a JetStream stream. The stream
+// checkStreamAckIsIgnored tests a subject that is also captured by a JetStream stream. The stream
 // acknowledges every request, but its ack must not be treated as a reply, whether or not an
 // executor is running (invariant N4).
-func capturedByStream(t *testing.T) string {
+func checkStreamAckIsIgnored(t *testing.T) string {
 	s := startServer(t)
 	nc, err := nats.Connect(s.ClientURL(), nats.UserInfo("asker", "p"), nats.Timeout(time.Minute))
 	if err != nil {
@@ -155,13 +155,13 @@ func capturedByStream(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	withoutExecutor := doUntilTimeout(t, testCall(), optionsFor(s, "asker"), func(a Answer) bool { return strings.Contains(a.Detail, "id: 1") })
+	withoutExecutor := doUntilTimeout(t, newTestCall(), newUserOptions(s, "asker"), func(a Answer) bool { return strings.Contains(a.Detail, "id: 1") })
 	wantResult(t, withoutExecutor, Lost, events.ReasonTimeout, "did not contain this effect's id: 1")
 	requests := startExecutor(t, s, func(m *nats.Msg) {
 		// Delay the reply so that it arrives after the stream's ack.
 		time.AfterFunc(100*time.Millisecond, func() { _ = m.Respond([]byte(successReply)) })
 	})
-	wantResult(t, Do(t.Context(), testCall(), optionsFor(s, "asker")), Answered, "", "")
+	wantResult(t, Do(t.Context(), newTestCall(), newUserOptions(s, "asker")), Answered, "", "")
 	wantRequests(t, requests, 1)
 	return documentedOutcome(withoutExecutor)
 }
@@ -172,12 +172,12 @@ func TestNoBytesArriveAfterDeadline(t *testing.T) {
 	s := startServer(t)
 	requests := startExecutor(t, s, replyWith(successReply))
 	var d *stallingProxy
-	o := optionsFor(s, "asker")
+	o := newUserOptions(s, "asker")
 	o.Connect = func(_ context.Context, opts ...nats.Option) (*nats.Conn, error) {
 		d = newStallingProxy(t, s.Addr().String())
 		return nats.Connect(d.url, append([]nats.Option{nats.UserInfo("asker", "p")}, opts...)...)
 	}
-	large := testCall()
+	large := newTestCall()
 	large.Body = bytes.Repeat([]byte(" "), 64<<10)
 	wantResult(t, doUntilTimeout(t, large, o, wasSent), Lost, events.ReasonTimeout, "")
 	<-d.stalled
@@ -189,7 +189,7 @@ func TestNoBytesArriveAfterDeadline(t *testing.T) {
 	}
 	// Send a second request. If the first one had been delivered, the executor would receive it
 	// before this one.
-	wantResult(t, Do(t.Context(), testCall(), optionsFor(s, "asker")), Answered, "", "")
+	wantResult(t, Do(t.Context(), newTestCall(), newUserOptions(s, "asker")), Answered, "", "")
 	wantRequests(t, requests, 1)
 }
 
@@ -206,12 +206,12 @@ func doUntilTimeout(t *testing.T, c Call, o Options, reached func(Answer) bool) 
 func wasSent(a Answer) bool { return a.Sent != NotSent }
 
 // Reply headers are returned with lower-case names.
-func TestReplyHeaders(t *testing.T) {
+func TestReplyHeaderNamesAreLowerCased(t *testing.T) {
 	s := startServer(t)
 	startExecutor(t, s, func(m *nats.Msg) {
 		_ = m.RespondMsg(&nats.Msg{Data: []byte(`{"effect_id":"E1","status":409,"why":"x"}`), Header: nats.Header{"Retry-After": {"7"}}})
 	})
-	a := Do(t.Context(), testCall(), optionsFor(s, "asker"))
+	a := Do(t.Context(), newTestCall(), newUserOptions(s, "asker"))
 	if a.Sent != Answered || a.Status != 409 || a.Headers["retry-after"] != "7" {
 		t.Fatalf("%+v", a)
 	}
@@ -221,7 +221,7 @@ func TestOptionsValidate(t *testing.T) {
 	if err := (Options{MaxBody: -1}).Validate(); err == nil || strings.Count(err.Error(), "\n") != 2 {
 		t.Fatal(err)
 	}
-	wantResult(t, Do(t.Context(), testCall(), Options{}), NotSent, events.ReasonNotSent, "clock")
+	wantResult(t, Do(t.Context(), newTestCall(), Options{}), NotSent, events.ReasonNotSent, "clock")
 	if fmt.Sprint(NotSent, Lost, Answered) != "not sent lost answered" {
 		t.Fatal("unexpected String values")
 	}

@@ -36,18 +36,18 @@ func TestDocumentedOutcomes(t *testing.T) {
 		"a reply with effect id and status": func(t *testing.T) string {
 			s := startServer(t)
 			startExecutor(t, s, replyWith(successReply))
-			return documentedOutcome(Do(t.Context(), testCall(), optionsFor(s, "asker")))
+			return documentedOutcome(Do(t.Context(), newTestCall(), newUserOptions(s, "asker")))
 		},
-		"a stream captures the subject, and acknowledges": capturedByStream,
+		"a stream captures the subject, and acknowledges": checkStreamAckIsIgnored,
 	}
-	addNotSentRows(rows)
-	addLostRows(rows)
+	addNotSentCases(rows)
+	addLostCases(rows)
 	prooftest.Check(t, "nats", rows)
 }
 
-// addNotSentRows adds the test cases in which it is certain that no executor received the request
+// addNotSentCases adds the test cases in which it is certain that no executor received the request
 // (invariant N3).
-func addNotSentRows(rows map[string]func(*testing.T) string) {
+func addNotSentCases(rows map[string]func(*testing.T) string) {
 	for name, row := range map[string]struct {
 		change  func(t *testing.T, s *server.Server, c *Call, o *Options)
 		idle    bool // no executor is running
@@ -62,19 +62,19 @@ func addNotSentRows(rows map[string]func(*testing.T) string) {
 			}
 		}},
 		"the server does not know the key": {want: "connect", change: func(_ *testing.T, s *server.Server, _ *Call, o *Options) {
-			*o = optionsFor(s, "nobody")
+			*o = newUserOptions(s, "nobody")
 		}},
 		"TLS handshake failed": {want: "certificate", change: func(t *testing.T, _ *server.Server, _ *Call, o *Options) {
 			other := httptest.NewTLSServer(nil)
 			defer other.Close()
-			secured := startServerWith(t, &server.Options{TLSConfig: &tls.Config{Certificates: other.TLS.Certificates}})
+			secured := startServerWithOptions(t, &server.Options{TLSConfig: &tls.Config{Certificates: other.TLS.Certificates}})
 			o.Connect = func(_ context.Context, opts ...nats.Option) (*nats.Conn, error) {
 				return nats.Connect(secured.ClientURL(), append(opts, nats.Secure())...)
 			}
 		}},
-		"the server refuses the inbox": {want: "inbox", change: func(_ *testing.T, s *server.Server, _ *Call, o *Options) { *o = optionsFor(s, "deaf") }},
+		"the server refuses the inbox": {want: "inbox", change: func(_ *testing.T, s *server.Server, _ *Call, o *Options) { *o = newUserOptions(s, "deaf") }},
 		"the server refuses the request": {want: "denied permission", change: func(_ *testing.T, s *server.Server, _ *Call, o *Options) {
-			*o = optionsFor(s, "mute")
+			*o = newUserOptions(s, "mute")
 		}},
 		"no responders": {idle: true, want: "no executor", change: func(*testing.T, *server.Server, *Call, *Options) {}},
 		"the request exceeds the server's size limit": {want: "payload", change: func(_ *testing.T, _ *server.Server, c *Call, _ *Options) {
@@ -82,7 +82,7 @@ func addNotSentRows(rows map[string]func(*testing.T) string) {
 		}},
 		"the deadline passes before the connection": {want: "deadline", change: func(_ *testing.T, _ *server.Server, _ *Call, o *Options) { o.Deadline = o.Now() }},
 		"the deadline passes before the publish": {want: "deadline", change: func(_ *testing.T, _ *server.Server, _ *Call, o *Options) {
-			onSecondClockRead(o, func() time.Time { return o.Deadline })
+			overrideSecondClockRead(o, func() time.Time { return o.Deadline })
 		}},
 		"the node stops before the publish": {stopped: true, want: "connect", change: func(_ *testing.T, _ *server.Server, _ *Call, o *Options) {
 			open := o.Connect
@@ -102,7 +102,7 @@ func addNotSentRows(rows map[string]func(*testing.T) string) {
 				nc, err = open(ctx, append(opts, nats.ClosedHandler(func(*nats.Conn) { close(closed) }))...)
 				return nc, err
 			}
-			onSecondClockRead(o, func() time.Time {
+			overrideSecondClockRead(o, func() time.Time {
 				id, _ := nc.GetClientID()
 				_ = s.DisconnectClientByID(id)
 				<-closed
@@ -112,7 +112,7 @@ func addNotSentRows(rows map[string]func(*testing.T) string) {
 	} {
 		rows[name] = func(t *testing.T) string {
 			s := startServer(t)
-			c, o := testCall(), optionsFor(s, "asker")
+			c, o := newTestCall(), newUserOptions(s, "asker")
 			row.change(t, s, &c, &o)
 			asked := &atomic.Int64{}
 			if !row.idle {
@@ -131,9 +131,9 @@ func addNotSentRows(rows map[string]func(*testing.T) string) {
 	}
 }
 
-// addLostRows adds the cases in which an executor may have received the request but no valid reply
+// addLostCases adds the cases in which an executor may have received the request but no valid reply
 // arrives.
-func addLostRows(rows map[string]func(*testing.T) string) {
+func addLostCases(rows map[string]func(*testing.T) string) {
 	for name, row := range map[string]struct {
 		serve  func(s *server.Server, m *nats.Msg, cancel context.CancelCauseFunc)
 		short  bool // the call is expected to time out
@@ -172,9 +172,9 @@ func addLostRows(rows map[string]func(*testing.T) string) {
 				// attempt is not counted.
 				s := startServer(t)
 				asked = startExecutor(t, s, func(m *nats.Msg) { row.serve(s, m, cancel) })
-				o := optionsFor(s, "asker")
+				o := newUserOptions(s, "asker")
 				o.Deadline = time.Now().Add(within)
-				return Do(ctx, testCall(), o)
+				return Do(ctx, newTestCall(), o)
 			}
 			var a Answer
 			if row.short {

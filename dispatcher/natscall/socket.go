@@ -37,14 +37,14 @@ func (s *socket) install(o *nats.Options) error {
 }
 
 // InProcessConn implements [nats.InProcessConnProvider].
-func (s *socket) InProcessConn() (net.Conn, error) { return s.track(s.server.InProcessConn()) }
+func (s *socket) InProcessConn() (net.Conn, error) { return s.trackConn(s.server.InProcessConn()) }
 
 // Dial implements [nats.CustomDialer].
 func (s *socket) Dial(network, address string) (net.Conn, error) {
-	return s.track(s.dialer.Dial(network, address))
+	return s.trackConn(s.dialer.Dial(network, address))
 }
 
-func (s *socket) track(c net.Conn, err error) (net.Conn, error) {
+func (s *socket) trackConn(c net.Conn, err error) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}

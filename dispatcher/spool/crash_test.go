@@ -15,44 +15,44 @@ import (
 // smallLimit is a spool size limit that allows just enough slots for the crash tests.
 const smallLimit = 5 * slotSize
 
-// A phase is the state of a record from the caller's point of view.
-type phase int
+// A recordState is the state of a record from the caller's point of view.
+type recordState int
 
 const (
-	absent        phase = iota // the record was never stored, or Remove succeeded
-	indeterminate              // a Put or Remove is in progress or has failed
-	retained                   // Put succeeded, and Remove has not been called
+	recordAbsent        recordState = iota // the record was never stored, or Remove succeeded
+	recordIndeterminate                    // a Put or Remove is in progress or has failed
+	recordStored                           // Put succeeded, and Remove has not been called
 )
 
 // A scenario runs a sequence of spool operations and tracks the state that each record is expected
 // to be in.
-type scenario struct{ phases map[int]phase }
+type scenario struct{ phases map[int]recordState }
 
 // run executes all operations, continuing after errors, and reports whether all succeeded.
 func (sc *scenario) run(fs vfs.FS) (ok bool) {
-	sc.phases = map[int]phase{}
-	s, err := Open(fs, dir, smallLimit)
+	sc.phases = map[int]recordState{}
+	s, err := Open(fs, testSpoolDir, smallLimit)
 	if err != nil {
 		return false
 	}
 	ok = true
 	put := func(n int) {
-		if sc.phases[n] == absent {
-			sc.phases[n] = indeterminate
+		if sc.phases[n] == recordAbsent {
+			sc.phases[n] = recordIndeterminate
 		}
 		if err := s.Put(testRecord(n)); err != nil {
 			ok = false
 			return
 		}
-		sc.phases[n] = retained
+		sc.phases[n] = recordStored
 	}
 	remove := func(n int) {
-		sc.phases[n] = indeterminate
+		sc.phases[n] = recordIndeterminate
 		if err := s.Remove(testRecord(n).EffectID); err != nil {
 			ok = false
 			return
 		}
-		sc.phases[n] = absent
+		sc.phases[n] = recordAbsent
 	}
 	put(1)
 	put(2)
@@ -68,7 +68,7 @@ func (sc *scenario) run(fs vfs.FS) (ok bool) {
 // (invariants S1, S2 and S3).
 func (sc *scenario) check(t *testing.T, fs vfs.FS, k int) {
 	t.Helper()
-	s, err := Open(fs, dir, smallLimit)
+	s, err := Open(fs, testSpoolDir, smallLimit)
 	if err != nil {
 		t.Fatalf("operation %d: %v", k, err)
 	}
@@ -86,9 +86,9 @@ func (sc *scenario) check(t *testing.T, fs vfs.FS, k int) {
 		switch {
 		case found && got.Checksum != expected.Checksum:
 			t.Fatalf("operation %d: record %d differs", k, n)
-		case sc.phases[n] == retained && !found:
+		case sc.phases[n] == recordStored && !found:
 			t.Fatalf("operation %d: record %d is lost", k, n)
-		case sc.phases[n] == absent && found:
+		case sc.phases[n] == recordAbsent && found:
 			t.Fatalf("operation %d: record %d should be absent", k, n)
 		}
 	}
@@ -132,7 +132,7 @@ func TestCrashAtEveryOperation(t *testing.T) {
 				var known, y scenario
 				y.run(at(func() error {
 					crashed = mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rand.New(rand.NewPCG(seed, uint64(k)))})
-					known.phases = map[int]phase{}
+					known.phases = map[int]recordState{}
 					for n, p := range y.phases {
 						known.phases[n] = p
 					}
@@ -214,7 +214,7 @@ func TestRetryRemoveAfterError(t *testing.T) {
 
 // If a process dies after writing a record but before syncing it, repeating the Put after the
 // restart makes the record durable (invariant S1).
-func TestPutAfterRestart(t *testing.T) {
+func TestPutAfterRestartMakesRecordDurable(t *testing.T) {
 	mem, syncs := newMemFS(t), 0
 	s := mustOpen(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFileSyncData {

@@ -12,7 +12,7 @@ import (
 
 // An intact record that was written by a later version of effectd is reported as newer. A record
 // whose version number has merely been corrupted is not mistaken for a newer one.
-func TestNewerRecord(t *testing.T) {
+func TestRecordFromLaterVersionIsDetected(t *testing.T) {
 	_, body, err := encodeRecord(testRecord(1))
 	if err != nil {
 		t.Fatal(err)

@@ -46,7 +46,7 @@ func encodeRecord(r Record) (Record, []byte, error) {
 // produce (invariant S3). Its error messages never include any part of the input.
 func decodeRecord(name string, body []byte) (Record, error) {
 	var r Record
-	if err := checkNewer(body); err != nil {
+	if err := checkRecordVersion(body); err != nil {
 		return Record{}, err
 	}
 	if err := json.Unmarshal(body, &r, json.RejectUnknownMembers(true)); err != nil {
@@ -68,10 +68,10 @@ func decodeRecord(name string, body []byte) (Record, error) {
 	return resealed, nil
 }
 
-// checkNewer returns an error that wraps [events.ErrNewer] if body is an intact record that was
-// written by a later version of effectd. It can tell whether such a record is intact because all
-// versions compute the checksum in the same way.
-func checkNewer(body []byte) error {
+// checkRecordVersion returns an error that wraps [events.ErrNewer] if body is an intact record that
+// was written by a later version of effectd. It can tell whether such a record is intact because
+// all versions compute the checksum in the same way.
+func checkRecordVersion(body []byte) error {
 	err := events.Newer(body, events.Format)
 	if err == nil {
 		return nil

@@ -7,9 +7,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// slotsPerGrow is the number of slots that are added each time the slot file grows. Allocating them
-// in batches lets concurrent claims share one fsync.
-const slotsPerGrow = 16
+// slotBatchSize is the number of slots that are added each time the slot file grows. Allocating
+// them in batches lets concurrent claims share one fsync.
+const slotBatchSize = 16
 
 // A Slot is disk space that has been reserved for one record (invariant S4). The caller must call
 // [Slot.Release] when it is done with the slot.
@@ -93,7 +93,7 @@ func (slot *Slot) Put(r Record) error {
 
 // grow allocates more slots. The caller must hold s.space.
 func (s *Spool) grow() error {
-	n := min(slotsPerGrow, (s.max-s.used)/slotSize-int64(s.slots.len))
+	n := min(slotBatchSize, (s.max-s.used)/slotSize-int64(s.slots.len))
 	if n < 1 {
 		return errors.New("the size limit has been reached")
 	}

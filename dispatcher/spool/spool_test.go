@@ -20,7 +20,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const dir = "/data/spool"
+const testSpoolDir = "/data/spool"
 
 // newMemFS returns an in-memory file system that contains the spool's parent directory.
 func newMemFS(t testing.TB) *vfs.MemFS {
@@ -36,7 +36,7 @@ func newMemFS(t testing.TB) *vfs.MemFS {
 
 func mustOpen(t testing.TB, fs vfs.FS, max int64) *Spool {
 	t.Helper()
-	s, err := Open(fs, dir, max)
+	s, err := Open(fs, testSpoolDir, max)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func mustReserve(t testing.TB, s *Spool) *Slot {
 	return slot
 }
 
-func TestPutAllRemove(t *testing.T) {
+func TestRecordsPersistUntilRemoved(t *testing.T) {
 	mem := newMemFS(t)
 	s := mustOpen(t, mem, 1<<20)
 	wantRecords(t, s)
@@ -153,7 +153,7 @@ func TestInvalidRecordsAreRejected(t *testing.T) {
 		}
 	}
 	wantRecords(t, s)
-	if _, err := Open(newMemFS(t), dir, slotSize-1); err == nil {
+	if _, err := Open(newMemFS(t), testSpoolDir, slotSize-1); err == nil {
 		t.Fatal("opened a spool that is too small for one record")
 	}
 }
@@ -197,7 +197,7 @@ func TestReserveRespectsSizeLimit(t *testing.T) {
 }
 
 // Lowering the size limit shrinks the slot file, but only once the file contains no records.
-func TestLoweredSizeLimit(t *testing.T) {
+func TestLoweringSizeLimitShrinksEmptySlotFile(t *testing.T) {
 	mem := newMemFS(t)
 	s := mustOpen(t, mem, 10*slotSize)
 	slots := make([]*Slot, 10)
@@ -220,7 +220,7 @@ func TestLoweredSizeLimit(t *testing.T) {
 	}
 }
 
-func TestReserveIsConcurrent(t *testing.T) {
+func TestReserveIsSafeForConcurrentUse(t *testing.T) {
 	s := mustOpen(t, newMemFS(t), 8*slotSize)
 	var all sync.WaitGroup
 	for range 8 {
@@ -243,7 +243,7 @@ func TestReserveIsConcurrent(t *testing.T) {
 
 // When the disk is full, slots that are already reserved can still be written and freed, but new
 // slots cannot be allocated (invariant S4).
-func TestFullDisk(t *testing.T) {
+func TestReservedSlotsAreUsableOnFullDisk(t *testing.T) {
 	mem, full := newMemFS(t), false
 	mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 2*slotSize + 100, TotalBytes: 1 << 30})
 	noRoom := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -280,7 +280,7 @@ func TestFullDisk(t *testing.T) {
 }
 
 // Reserve returns [ErrFull] if the disk usage cannot be determined or a write fails (invariant S4).
-func TestReserveOnDiskError(t *testing.T) {
+func TestReserveReturnsErrFullOnDiskError(t *testing.T) {
 	for _, kind := range []errorfs.OpKind{errorfs.OpGetDiskUsage, errorfs.OpFileWriteAt} {
 		s := mustOpen(t, errorfs.Wrap(newMemFS(t), errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if op.Kind == kind {
@@ -295,7 +295,7 @@ func TestReserveOnDiskError(t *testing.T) {
 }
 
 // Earlier versions stored each record in its own file. Those files can still be read and removed.
-func TestLegacyRecordFiles(t *testing.T) {
+func TestLegacyRecordFilesAreReadAndRemoved(t *testing.T) {
 	mem := newMemFS(t)
 	mustOpen(t, mem, 1<<20)
 	for _, n := range []int{1, 2} {
@@ -316,7 +316,7 @@ func TestLegacyRecordFiles(t *testing.T) {
 		}
 	}
 	wantRecords(t, s)
-	if names, err := mem.List(dir); err != nil || len(names) != 1 || s.used != 0 {
+	if names, err := mem.List(testSpoolDir); err != nil || len(names) != 1 || s.used != 0 {
 		t.Fatalf("%v are left, %d bytes, %v", names, s.used, err)
 	}
 }
@@ -324,7 +324,7 @@ func TestLegacyRecordFiles(t *testing.T) {
 // writeFile creates a file in the spool directory.
 func writeFile(t testing.TB, mem *vfs.MemFS, name, content string) {
 	t.Helper()
-	f, err := mem.Create(mem.PathJoin(dir, name), vfs.WriteCategoryUnspecified)
+	f, err := mem.Create(mem.PathJoin(testSpoolDir, name), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -335,7 +335,7 @@ func writeFile(t testing.TB, mem *vfs.MemFS, name, content string) {
 }
 
 // A record is rejected if any one of its bits is flipped or if it is truncated (invariant S3).
-func TestDamage(t *testing.T) {
+func TestCorruptedRecordIsRejected(t *testing.T) {
 	_, body, err := encodeRecord(testRecord(1))
 	if err != nil {
 		t.Fatal(err)
@@ -431,7 +431,7 @@ func TestTemporarilyUnreadableRecordIsReturnedLater(t *testing.T) {
 	if records, damaged := mustReadAll(t, s); len(records) != 0 || len(damaged) != 1 {
 		t.Fatalf("%v, damaged %v", records, damaged)
 	}
-	if _, err := Open(fs, dir, 1<<20); err == nil {
+	if _, err := Open(fs, testSpoolDir, 1<<20); err == nil {
 		t.Fatal("Open succeeded although the spool is unreadable")
 	}
 	failing = false

@@ -44,8 +44,8 @@ func RunAPI(ctx context.Context, o Options) (APIResult, error) {
 			InFlight:      n,
 			HTTPPerS:      rate(byHTTP.settled.within, byHTTP.settled.elapsed),
 			NATSPerS:      rate(byNATS.settled.within, byNATS.settled.elapsed),
-			HTTPSettledMS: quantilesOf(byHTTP.settled.latencies),
-			NATSSettledMS: quantilesOf(byNATS.settled.latencies),
+			HTTPSettledMS: computeQuantiles(byHTTP.settled.latencies),
+			NATSSettledMS: computeQuantiles(byNATS.settled.latencies),
 		}
 		row.Ratio = roundedRatio(row.HTTPPerS, row.NATSPerS, 3)
 		result.Rows = append(result.Rows, row)
@@ -56,7 +56,7 @@ func RunAPI(ctx context.Context, o Options) (APIResult, error) {
 func (b *bench) runAPIRound(ctx context.Context, byHTTP bool, n int, sum *tally) error {
 	b.reportStep("%d in flight: %s", n, map[bool]string{true: "HTTP", false: "NATS"}[byHTTP])
 	return b.withScratchDir(func(dir string) error {
-		r, err := openCustomLedgerPipeline(ctx, dir, &ledgerPipeline{service: &service{sent: b.sent}, api: "127.0.0.1:0"})
+		r, err := openCustomLedgerPipeline(ctx, dir, &ledgerPipeline{service: &stubAdapter{sent: b.sent}, api: "127.0.0.1:0"})
 		if err != nil {
 			return err
 		}
@@ -64,7 +64,7 @@ func (b *bench) runAPIRound(ctx context.Context, byHTTP bool, n int, sum *tally)
 			err = r.switchToHTTP(ctx)
 		}
 		if err == nil {
-			_, err = b.settle(ctx, r, n, sum)
+			_, err = b.measureSettlement(ctx, r, n, sum)
 		}
 		return errors.Join(err, r.close(ctx))
 	})
@@ -92,7 +92,7 @@ func (lp *ledgerPipeline) switchToHTTP(ctx context.Context) error {
 	}
 	closeAll(lp.producers)
 	lp.producers = nil
-	for err == nil && len(lp.producers) < connections {
+	for err == nil && len(lp.producers) < producerConnections {
 		var c *client.Client
 		if c, err = client.Open(ctx, client.Config{APIURL: lp.node.Ready().APIURL, Token: token}); err == nil {
 			lp.producers = append(lp.producers, c)

@@ -46,7 +46,7 @@ const (
 	// boundedFeedSetting caps the size of the feed. The NATS server rereads the feed as well as the
 	// log after it has been killed, so a large feed would slow down startup.
 	boundedFeedSetting = "feed_bytes: 64MiB\n"
-	archiving          = "archive: {dir: archive, keep: 1s}\n"
+	archiveSetting     = "archive: {dir: archive, keep: 1s}\n"
 )
 
 // GrowArchived grows two ledgers to o.Effects effects each, and archives the log of only one of
@@ -57,7 +57,7 @@ func GrowArchived(ctx context.Context, o GrowthOptions) (result ArchiveGrowth, e
 	if o.Effects < tenths || o.InFlight < 1 || o.InFlight > MaxInFlight {
 		return result, fmt.Errorf("the benchmark requires at least %d effects and between 1 and %d requests in flight", tenths, MaxInFlight)
 	}
-	dir, remove, err := Options{Dir: o.Dir}.scratch()
+	dir, remove, err := Options{Dir: o.Dir}.createScratchDir()
 	if err != nil {
 		return result, err
 	}
@@ -114,7 +114,7 @@ func (a *archiveRun) run(ctx context.Context) error {
 }
 
 func (a *archiveRun) growUnarchived(ctx context.Context, n int) error {
-	s, err := a.without.settle(ctx, fmt.Sprint("tenth-", n), a.without.Effects/tenths)
+	s, err := a.without.settleEffects(ctx, fmt.Sprint("tenth-", n), a.without.Effects/tenths)
 	s.latencies = nil
 	a.unarchived.add(s)
 	return err
@@ -126,11 +126,11 @@ func (a *archiveRun) growUnarchived(ctx context.Context, n int) error {
 func (a *archiveRun) growArchived(ctx context.Context, n int) error {
 	g := &a.with
 	stop := a.watchStream(ctx)
-	s, err := g.settle(ctx, fmt.Sprint("tenth-", n), g.Effects/tenths)
+	s, err := g.settleEffects(ctx, fmt.Sprint("tenth-", n), g.Effects/tenths)
 	if stop(); err != nil {
 		return err
 	}
-	t := Tenth{Effects: g.settled, SettledMS: quantilesOf(s.latencies)}
+	t := Tenth{Effects: g.settled, SettledMS: computeQuantiles(s.latencies)}
 	if t.ResidentBytes, err = g.node.Resident(); err != nil {
 		return err
 	}

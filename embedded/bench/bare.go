@@ -28,7 +28,7 @@ import (
 // entry, the pipeline records a claim, fsyncs the claim's position to the anchor, records a result,
 // and replies to the request.
 type barePipeline struct {
-	shape      effectShape
+	shape      effectTemplate
 	server     *server
 	log        *eventlog.Stream
 	anchor     *anchor.Anchor
@@ -36,7 +36,7 @@ type barePipeline struct {
 	deliveries eventlog.Deliveries
 	producers  []*client.Client
 
-	queue     queue
+	queue     commandQueue
 	last      events.Stored // the last entry appended; accessed only by the writer
 	submitted atomic.Int64  // number of effects submitted
 	stop      context.CancelCauseFunc
@@ -47,7 +47,7 @@ type barePipeline struct {
 	waiting map[events.EffectID]chan struct{}
 }
 
-func openBarePipeline(ctx context.Context, dir string, s effectShape) (*barePipeline, error) {
+func openBarePipeline(ctx context.Context, dir string, s effectTemplate) (*barePipeline, error) {
 	b := &barePipeline{shape: s, waiting: map[events.EffectID]chan struct{}{}, queue: newQueue(),
 		last: events.Stored{SHA256: events.ZeroDigest}}
 	if err := b.open(ctx, dir); err != nil {
@@ -65,11 +65,11 @@ func (b *barePipeline) open(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	if b.log, err = eventlog.Create(ctx, js, eventlog.Config{LedgerID: bareLedger, MaxBytes: 64 << 30}); err != nil {
+	if b.log, err = eventlog.Create(ctx, js, eventlog.Config{LedgerID: bareLedgerID, MaxBytes: 64 << 30}); err != nil {
 		return err
 	}
 	b.server.nats.BoundCaches()
-	if err := anchor.Create(vfs.Default, filepath.Join(dir, "anchor"), emptyMark); err != nil {
+	if err := anchor.Create(vfs.Default, filepath.Join(dir, "anchor"), emptyAnchorMark); err != nil {
 		return err
 	}
 	if b.anchor, err = anchor.Open(vfs.Default, filepath.Join(dir, "anchor")); err != nil {
@@ -80,7 +80,7 @@ func (b *barePipeline) open(ctx context.Context, dir string) error {
 	}
 	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	b.stop = stop
-	b.ended.Go(func() { b.write(running) })
+	b.ended.Go(func() { b.runWriter(running) })
 	b.ended.Go(func() { b.consume(running) })
 	if b.service, err = endpoint.New(running, b.server.answer, "0.0.0", slog.New(slog.DiscardHandler)); err != nil {
 		return err
@@ -95,10 +95,10 @@ func (b *barePipeline) open(ctx context.Context, dir string) error {
 	return err
 }
 
-const bareLedger events.LedgerID = "bare"
+const bareLedgerID events.LedgerID = "bare"
 
-// emptyMark is the value that the anchor holds while the log is empty.
-var emptyMark = anchor.Mark{LedgerID: bareLedger, Fingerprint: events.ZeroDigest, SHA256: events.ZeroDigest}
+// emptyAnchorMark is the value that the anchor holds while the log is empty.
+var emptyAnchorMark = anchor.Mark{LedgerID: bareLedgerID, Fingerprint: events.ZeroDigest, SHA256: events.ZeroDigest}
 
 // fail stops the pipeline, which aborts the measurement.
 func (b *barePipeline) fail(err error) {
@@ -117,18 +117,18 @@ func (b *barePipeline) submit(ctx context.Context, r endpoint.Request) (any, *wi
 	b.mu.Lock()
 	b.waiting[effect] = settled
 	b.mu.Unlock()
-	if !b.queue.do(newCommand(effect, b.shape.submitted)) {
-		return nil, stoppedError(ctx)
+	if !b.queue.enqueueAndWait(newCommand(effect, b.shape.submitted)) {
+		return nil, newStoppedError(ctx)
 	}
 	select {
 	case <-settled:
 		return b.shape.reply, nil
 	case <-ctx.Done():
-		return nil, stoppedError(ctx)
+		return nil, newStoppedError(ctx)
 	}
 }
 
-func stoppedError(ctx context.Context) *wire.Error {
+func newStoppedError(ctx context.Context) *wire.Error {
 	return wire.NewError(wire.LedgerUnavailable, fmt.Sprint("the bare pipeline stopped: ", context.Cause(ctx)))
 }
 
@@ -155,16 +155,16 @@ func (b *barePipeline) consume(ctx context.Context) {
 // request.
 func (b *barePipeline) dispatch(effect events.EffectID) {
 	claim := newCommand(effect, b.shape.claimed)
-	if !b.queue.do(claim) {
+	if !b.queue.enqueueAndWait(claim) {
 		return
 	}
-	mark := emptyMark
+	mark := emptyAnchorMark
 	mark.Seq, mark.SHA256 = claim.entry.Seq, claim.entry.SHA256
 	if err := b.anchor.Ensure(context.Background(), mark); err != nil {
 		b.fail(err)
 		return
 	}
-	if !b.queue.do(newCommand(effect, b.shape.settled)) {
+	if !b.queue.enqueueAndWait(newCommand(effect, b.shape.settled)) {
 		return
 	}
 	b.mu.Lock()

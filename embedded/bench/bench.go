@@ -25,7 +25,7 @@ type pipeline interface {
 // bench holds the state of one benchmark run.
 type bench struct {
 	Options
-	shape effectShape
+	shape effectTemplate
 	done  int // number of completed steps
 	all   int
 }
@@ -76,7 +76,7 @@ func (b *bench) reportStep(format string, args ...any) {
 
 // withScratchDir runs f in a temporary directory.
 func (b *bench) withScratchDir(f func(dir string) error) error {
-	dir, remove, err := b.scratch()
+	dir, remove, err := b.createScratchDir()
 	if err != nil {
 		return err
 	}
@@ -132,8 +132,8 @@ func (b *bench) measureRow(ctx context.Context, n int) (Row, error) {
 		InFlight:             n,
 		EffectsPerS:          rate(real.settled.within, real.settled.elapsed),
 		BarePerS:             rate(bare.settled.within, bare.settled.elapsed),
-		AdmittedMS:           quantilesOf(real.admitted.latencies),
-		SettledMS:            quantilesOf(real.settled.latencies),
+		AdmittedMS:           computeQuantiles(real.admitted.latencies),
+		SettledMS:            computeQuantiles(real.settled.latencies),
 		EntriesPerEffect:     roundedRatio(float64(real.used.entries), float64(real.settled.all), 4),
 		BareEntriesPerEffect: roundedRatio(float64(bare.used.entries), float64(bare.settled.all), 4),
 		LogBytesPerEffect:    roundedRatio(float64(real.used.bytes), float64(real.settled.all), 1),
@@ -149,19 +149,19 @@ func (b *bench) runLedgerRound(ctx context.Context, n int, t *tally) error {
 		if err != nil {
 			return err
 		}
-		return errors.Join(b.runLedgerLoads(ctx, r, n, t), r.close(ctx))
+		return errors.Join(b.runLedgerWorkloads(ctx, r, n, t), r.close(ctx))
 	})
 }
 
-// runLedgerLoads runs two workloads against the ledger. In the first, each request waits for its
-// effect to be settled. In the second, it waits only for the effect to be admitted.
-func (b *bench) runLedgerLoads(ctx context.Context, r *ledgerPipeline, n int, t *tally) error {
-	served, err := b.settle(ctx, r, n, t)
+// runLedgerWorkloads runs two workloads against the ledger. In the first, each request waits for
+// its effect to be settled. In the second, it waits only for the effect to be admitted.
+func (b *bench) runLedgerWorkloads(ctx context.Context, r *ledgerPipeline, n int, t *tally) error {
+	served, err := b.measureSettlement(ctx, r, n, t)
 	if err != nil {
 		return err
 	}
-	l := load{clients: r.clients(), inFlight: n, wait: wire.WaitAdmitted, name: "admitted", warmUp: b.WarmUp / 4, measured: b.Duration / rounds / 2}
-	admitted, err := l.drive(ctx)
+	l := workload{clients: r.clients(), inFlight: n, wait: wire.WaitAdmitted, name: "admitted", warmUp: b.WarmUp / 4, measured: b.Duration / rounds / 2}
+	admitted, err := l.run(ctx)
 	if err != nil {
 		return err
 	}
@@ -176,20 +176,20 @@ func (b *bench) runBareRound(ctx context.Context, n int, t *tally) error {
 		if err != nil {
 			return err
 		}
-		_, err = b.settle(ctx, p, n, t)
+		_, err = b.measureSettlement(ctx, p, n, t)
 		return errors.Join(err, p.close(ctx))
 	})
 }
 
-// settle measures the time from request to settlement, and returns the number of effects that it
-// submitted.
-func (b *bench) settle(ctx context.Context, s pipeline, n int, t *tally) (int, error) {
+// measureSettlement measures the time from request to settlement, and returns the number of effects
+// that it submitted.
+func (b *bench) measureSettlement(ctx context.Context, s pipeline, n int, t *tally) (int, error) {
 	before, err := s.usage(ctx)
 	if err != nil {
 		return 0, err
 	}
-	l := load{clients: s.clients(), inFlight: n, wait: wire.WaitTerminal, name: "settled", warmUp: b.WarmUp, measured: b.Duration / rounds}
-	sample, err := l.drive(ctx)
+	l := workload{clients: s.clients(), inFlight: n, wait: wire.WaitTerminal, name: "settled", warmUp: b.WarmUp, measured: b.Duration / rounds}
+	sample, err := l.run(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -221,13 +221,13 @@ func (b *bench) measureRawPublish(ctx context.Context) (out publishResult, err e
 		if err != nil {
 			return err
 		}
-		out, err = b.publish(ctx, server)
+		out, err = b.runPublishLoop(ctx, server)
 		return errors.Join(err, server.close(ctx))
 	})
 	return out, err
 }
 
-func (b *bench) publish(ctx context.Context, server *server) (publishResult, error) {
+func (b *bench) runPublishLoop(ctx context.Context, server *server) (publishResult, error) {
 	s, err := openStream(ctx, server.ledger)
 	if err != nil {
 		return publishResult{}, err

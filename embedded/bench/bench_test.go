@@ -46,11 +46,12 @@ func TestRun(t *testing.T) {
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v %v", left, err)
 	}
-	checkShape(t, result)
+	checkResultFields(t, result)
 }
 
-// checkShape checks that the result has a positive number for each field listed in SPEC 20.
-func checkShape(t *testing.T, result Result) {
+// checkResultFields checks that the result has a positive number for each field listed in
+// specification section 20.
+func checkResultFields(t *testing.T, result Result) {
 	t.Helper()
 	text, err := json.Marshal(result)
 	if err != nil {
@@ -87,7 +88,7 @@ func checkShape(t *testing.T, result Result) {
 	}
 }
 
-func TestOptionsAreChecked(t *testing.T) {
+func TestRunRejectsInvalidOptions(t *testing.T) {
 	for _, o := range []Options{{InFlight: []int{0}}, {InFlight: []int{MaxInFlight + 1}}, {Duration: -1}, {Duration: time.Hour}, {WarmUp: -1}} {
 		if _, err := Run(t.Context(), o); err == nil {
 			t.Errorf("%+v was accepted", o)
@@ -100,22 +101,22 @@ func TestQuantiles(t *testing.T) {
 	for i := 200; i > 0; i-- {
 		latencies = append(latencies, time.Duration(i)*time.Millisecond)
 	}
-	if got, want := quantilesOf(latencies), (Quantiles{P50: 100, P99: 198}); got != want {
+	if got, want := computeQuantiles(latencies), (Quantiles{P50: 100, P99: 198}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	if got := quantilesOf([]time.Duration{time.Second}); got != (Quantiles{P50: 1000, P99: 1000}) {
+	if got := computeQuantiles([]time.Duration{time.Second}); got != (Quantiles{P50: 1000, P99: 1000}) {
 		t.Errorf("one sample: %+v", got)
 	}
-	if got := quantilesOf(nil); got != (Quantiles{}) {
+	if got := computeQuantiles(nil); got != (Quantiles{}) {
 		t.Errorf("no samples: %+v", got)
 	}
 }
 
 // An unexpected reply aborts the measurement.
-func TestRepliesAreChecked(t *testing.T) {
+func TestUnexpectedReplyIsAnError(t *testing.T) {
 	good := wire.Effect{EffectID: "e", State: wire.StateSettled, Outcome: events.OutcomeSucceeded, Receipt: &events.Receipt{}}
-	l := load{wait: wire.WaitTerminal}
-	if err := l.check(&good); err != nil {
+	l := workload{wait: wire.WaitTerminal}
+	if err := l.checkReply(&good); err != nil {
 		t.Error(err)
 	}
 	for name, spoil := range map[string]func(*wire.Effect){
@@ -125,7 +126,7 @@ func TestRepliesAreChecked(t *testing.T) {
 		"failed":     func(e *wire.Effect) { e.Outcome = events.OutcomeFailed },
 	} {
 		bad := good
-		if spoil(&bad); l.check(&bad) == nil {
+		if spoil(&bad); l.checkReply(&bad) == nil {
 			t.Errorf("%s passes", name)
 		}
 	}

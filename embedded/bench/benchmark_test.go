@@ -34,7 +34,7 @@ func BenchmarkSettled(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			measure(b, r, n)
+			measurePipeline(b, r, n)
 		})
 	}
 }
@@ -47,11 +47,11 @@ func BenchmarkTransport(b *testing.B) {
 				b.Fatal(err)
 			}
 			defer web.close()
-			r, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), &ledgerPipeline{service: &web.service, web: web})
+			r, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), &ledgerPipeline{service: &web.stubAdapter, web: web})
 			if err != nil {
 				b.Fatal(err)
 			}
-			measure(b, r, 64)
+			measurePipeline(b, r, 64)
 		})
 	}
 }
@@ -74,13 +74,13 @@ func BenchmarkBare(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			measure(b, p, n)
+			measurePipeline(b, p, n)
 		})
 	}
 }
 
-// measure settles b.N effects at the given concurrency.
-func measure(b *testing.B, s pipeline, inFlight int) {
+// measurePipeline settles b.N effects at the given concurrency.
+func measurePipeline(b *testing.B, s pipeline, inFlight int) {
 	defer func() {
 		if err := s.close(context.Background()); err != nil {
 			b.Error(err)
@@ -92,7 +92,7 @@ func measure(b *testing.B, s pipeline, inFlight int) {
 	}
 	b.ReportAllocs()
 	b.ResetTimer()
-	spent := submit(b, s, inFlight, "b", b.N)
+	spent := settleEffects(b, s, inFlight, "b", b.N)
 	b.StopTimer()
 	if err := s.checkSettled(b.Context(), b.N); err != nil {
 		b.Fatal(err)
@@ -106,18 +106,18 @@ func measure(b *testing.B, s pipeline, inFlight int) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "effects/s")
 }
 
-// submit settles the given number of effects and returns the CPU time used.
-func submit(b *testing.B, s pipeline, inFlight int, name string, effects int) time.Duration {
-	l := load{clients: s.clients(), inFlight: inFlight, wait: wire.WaitTerminal, name: name}
+// settleEffects settles the given number of effects and returns the CPU time used.
+func settleEffects(b *testing.B, s pipeline, inFlight int, name string, effects int) time.Duration {
+	l := workload{clients: s.clients(), inFlight: inFlight, wait: wire.WaitTerminal, name: name}
 	var group errgroup.Group
 	var taken atomic.Int64
 	began := cpuTime(b)
 	for w := range inFlight {
 		group.Go(func() error {
 			for n := 0; taken.Add(1) <= int64(effects); n++ {
-				e, err := l.clients[w%len(l.clients)].Submit(b.Context(), l.request(w, n))
+				e, err := l.clients[w%len(l.clients)].Submit(b.Context(), l.newRequest(w, n))
 				if err == nil {
-					err = l.check(&e)
+					err = l.checkReply(&e)
 				}
 				if err != nil {
 					return err
@@ -139,13 +139,13 @@ func submit(b *testing.B, s pipeline, inFlight int, name string, effects int) ti
 //   - "rate-ratio" compares the throughput while effects are being submitted.
 //   - "cpu-ratio" compares the CPU time used until the feed has caught up.
 //   - "behind" is the number of events by which the feed lagged when the last effect was settled.
-func BenchmarkFeed(b *testing.B) { compare(b, embedded.Options{NoFeed: true}) }
+func BenchmarkFeed(b *testing.B) { compareWithDefaults(b, embedded.Options{NoFeed: true}) }
 
 // BenchmarkMetrics is like BenchmarkFeed, but compares a ledger that collects metrics with one that
 // does not.
-func BenchmarkMetrics(b *testing.B) { compare(b, embedded.Options{NoMetrics: true}) }
+func BenchmarkMetrics(b *testing.B) { compareWithDefaults(b, embedded.Options{NoMetrics: true}) }
 
-func compare(b *testing.B, without embedded.Options) {
+func compareWithDefaults(b *testing.B, without embedded.Options) {
 	// Use the same GC target as the effectd command.
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	for _, n := range concurrencyLevels {
@@ -155,7 +155,7 @@ func compare(b *testing.B, without embedded.Options) {
 			}
 			var rates, spents, behinds []float64
 			for pair := range roundPairs {
-				var of [2]round
+				var of [2]roundResult
 				for _, with := range [][]int{{0, 1}, {1, 0}}[pair%2] {
 					of[with] = runRound(b, n, []embedded.Options{without, {}}[with])
 				}
@@ -179,15 +179,15 @@ func median(of []float64) float64 {
 	return of[len(of)/2]
 }
 
-// A round holds the measurements from settling b.N effects on one ledger.
-type round struct {
+// A roundResult holds the measurements from settling b.N effects on one ledger.
+type roundResult struct {
 	elapsed, spent time.Duration
 	behind         uint64
 }
 
 // runRound measures one ledger after a warm-up.
-func runRound(b *testing.B, inFlight int, without embedded.Options) (out round) {
-	r, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), &ledgerPipeline{service: &service{sent: func(events.EffectID) {}}, without: without})
+func runRound(b *testing.B, inFlight int, without embedded.Options) (out roundResult) {
+	r, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), &ledgerPipeline{service: &stubAdapter{sent: func(events.EffectID) {}}, without: without})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -196,11 +196,11 @@ func runRound(b *testing.B, inFlight int, without embedded.Options) (out round) 
 			b.Error(err)
 		}
 	}()
-	submit(b, r, inFlight, "warm-up", max(inFlight, 100))
+	settleEffects(b, r, inFlight, "warm-up", max(inFlight, 100))
 	waitForFeed(b, r, !without.NoFeed)
 	runtime.GC() // collect earlier garbage so that it does not affect this round
 	began, before := time.Now(), cpuTime(b)
-	submit(b, r, inFlight, "b", b.N)
+	settleEffects(b, r, inFlight, "b", b.N)
 	out.elapsed = time.Since(began)
 	out.behind = waitForFeed(b, r, !without.NoFeed)
 	out.spent = cpuTime(b) - before

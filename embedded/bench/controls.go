@@ -49,14 +49,14 @@ func RunControls(ctx context.Context, o GrowthOptions) (result Controls, err err
 	if err := o.validate(); err != nil {
 		return result, err
 	}
-	dir, remove, err := Options{Dir: o.Dir}.scratch()
+	dir, remove, err := Options{Dir: o.Dir}.createScratchDir()
 	if err != nil {
 		return result, err
 	}
 	without := &growthRun{GrowthOptions: o, data: filepath.Join(dir, "without"), contract: invoiceContract, distinct: true}
 	with := &growthRun{GrowthOptions: o, data: filepath.Join(dir, "with"), distinct: true,
 		contract: invoiceContract + `unique: {key: "invoice/${payload.invoice}", within: 30d}` + "\n",
-		limits:   []events.TaskLimit{{Unit: "usd_cents", Max: amount, Window: "24h", Per: events.PerResource}}}
+		limits:   []events.TaskLimit{{Unit: "usd_cents", Max: chargeAmount, Window: "24h", Per: events.PerResource}}}
 	result, err = compareControls(ctx, with, without)
 	if err = errors.Join(err, with.close(), without.close(), remove()); err != nil {
 		return result, fmt.Errorf("bench: %w", err)
@@ -81,7 +81,7 @@ func compareControls(ctx context.Context, with, without *growthRun) (out Control
 		for turn := range runs {
 			// Use the order A B B A, so that a steady drift in machine speed cancels out.
 			i := (n + turn) % len(runs)
-			s, err := runs[i].settle(ctx, fmt.Sprint("tenth-", n), with.Effects/tenths)
+			s, err := runs[i].settleEffects(ctx, fmt.Sprint("tenth-", n), with.Effects/tenths)
 			if err != nil {
 				return out, err
 			}
@@ -89,7 +89,7 @@ func compareControls(ctx context.Context, with, without *growthRun) (out Control
 		}
 	}
 	for i, run := range []*ControlsRun{&out.With, &out.Without} {
-		run.EffectsPerS, run.SettledMS = rate(samples[i].within, samples[i].elapsed), quantilesOf(samples[i].latencies)
+		run.EffectsPerS, run.SettledMS = rate(samples[i].within, samples[i].elapsed), computeQuantiles(samples[i].latencies)
 		if run.PeakResidentBytes, err = runs[i].node.Peak(); err != nil {
 			return out, err
 		}
@@ -106,12 +106,12 @@ func (g *growthRun) checkControls(ctx context.Context) error {
 		return err
 	}
 	defer closeAll(clients)
-	first := load{name: "first"}.request(0, 0)
-	account, invoice := distinctNames(*first.RunID, *first.CausalID)
+	first := workload{name: "first"}.newRequest(0, 0)
+	account, invoice := uniqueAccountAndInvoice(*first.RunID, *first.CausalID)
 	for code, payload := range map[wire.Code]events.Raw{
 		wire.DuplicateEffect: invoicePayload("another", invoice), wire.LimitExceeded: invoicePayload(account, "another"),
 	} {
-		request := load{name: string(code)}.request(0, 0)
+		request := workload{name: string(code)}.newRequest(0, 0)
 		request.Payload = payload
 		var refusal *wire.Error
 		if _, err := clients[0].Submit(ctx, request); !errors.As(err, &refusal) || refusal.Code != code {
@@ -121,14 +121,14 @@ func (g *growthRun) checkControls(ctx context.Context) error {
 	return nil
 }
 
-// distinctNames returns an account name and an invoice name that are unique to a step. The names
-// are derived from a hash, so they are inserted in random key order, which is the worst case for
-// the projection.
-func distinctNames(run events.RunID, step events.CausalID) (account, invoice string) {
+// uniqueAccountAndInvoice returns an account name and an invoice name that are unique to a step.
+// The names are derived from a hash, so they are inserted in random key order, which is the worst
+// case for the projection.
+func uniqueAccountAndInvoice(run events.RunID, step events.CausalID) (account, invoice string) {
 	digest := string(events.DigestBytes([]byte(string(run) + " " + string(step))))
 	return "acct-" + digest[:16], "INV-" + digest[16:32]
 }
 
 func invoicePayload(account, invoice string) events.Raw {
-	return fmt.Appendf(nil, `{"account":%q,"amount":%d,"invoice":%q}`, account, amount, invoice)
+	return fmt.Appendf(nil, `{"account":%q,"amount":%d,"invoice":%q}`, account, chargeAmount, invoice)
 }

@@ -65,8 +65,8 @@ type Tenth struct {
 }
 
 const (
-	tenths       = 10
-	freshEffects = 10_000
+	tenths             = 10
+	freshLedgerEffects = 10_000
 
 	defaultGrowthInFlight = 256
 )
@@ -86,7 +86,7 @@ func Grow(ctx context.Context, o GrowthOptions) (result Growth, err error) {
 	if err := o.validate(); err != nil {
 		return result, err
 	}
-	dir, remove, err := Options{Dir: o.Dir}.scratch()
+	dir, remove, err := Options{Dir: o.Dir}.createScratchDir()
 	if err != nil {
 		return result, err
 	}
@@ -130,7 +130,7 @@ func (g *growthRun) run(ctx context.Context) (out Growth, err error) {
 	var fresh sample
 	for n := range tenths {
 		g.Progress(fmt.Sprintf("%d effects", g.Effects/tenths*(n+1)), n, tenths+1)
-		tenth, err := g.grow(ctx, n, &fresh)
+		tenth, err := g.growOneTenth(ctx, n, &fresh)
 		if err != nil {
 			return out, err
 		}
@@ -147,7 +147,7 @@ func (g *growthRun) run(ctx context.Context) (out Growth, err error) {
 		return out, err
 	}
 	out.LogBytesPerEffect = roundedRatio(float64(log), float64(g.sends.Load()), 1)
-	err = g.restart(ctx, &out)
+	err = g.measureRestart(ctx, &out)
 	return out, err
 }
 
@@ -157,7 +157,7 @@ func (g *growthRun) measureFreshLedger(ctx context.Context, sum *sample) error {
 	err := other.open(ctx)
 	if err == nil {
 		var s sample
-		s, err = other.settle(ctx, "fresh", min(freshEffects, g.Effects/tenths))
+		s, err = other.settleEffects(ctx, "fresh", min(freshLedgerEffects, g.Effects/tenths))
 		sum.add(s)
 	}
 	return errors.Join(err, other.close(), os.RemoveAll(other.data))
@@ -178,12 +178,12 @@ func (g *growthRun) open(ctx context.Context) error {
 	})}
 	go func() { _ = g.service.Serve(l) }()
 	if g.archives {
-		g.settings += archiving
+		g.settings += archiveSetting
 	}
 	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: g.data}); err != nil {
 		return err
 	}
-	for name, text := range map[string]string{"effectd.yaml": settings + "compression: " + cmp.Or(g.Compression, "none") + "\n" + g.settings,
+	for name, text := range map[string]string{"effectd.yaml": unlimitedConfigYAML + "compression: " + cmp.Or(g.Compression, "none") + "\n" + g.settings,
 		"operations/charge.yaml": strings.Replace(cmp.Or(g.contract, contract), "127.0.0.1:8099", l.Addr().String(), 1)} {
 		if err := os.WriteFile(filepath.Join(g.data, name), []byte(text), 0o600); err != nil {
 			return err
@@ -207,8 +207,8 @@ func (g *growthRun) start(ctx context.Context) (err error) {
 	return err
 }
 
-// settle submits the given number of effects and verifies that each was sent once.
-func (g *growthRun) settle(ctx context.Context, name string, effects int) (sample, error) {
+// settleEffects submits the given number of effects and verifies that each was sent once.
+func (g *growthRun) settleEffects(ctx context.Context, name string, effects int) (sample, error) {
 	return g.settleWithWorkers(ctx, g.InFlight, name, effects)
 }
 
@@ -216,14 +216,14 @@ func (g *growthRun) dial() ([]*client.Client, error) {
 	return dialProducers(g.node.Ready.NATSURL, filepath.Join(g.data, "keys", string(producer)+".nk"))
 }
 
-// settleWithWorkers is like [growthRun.settle], but uses the given number of workers.
+// settleWithWorkers is like [growthRun.settleEffects], but uses the given number of workers.
 func (g *growthRun) settleWithWorkers(ctx context.Context, workers int, name string, effects int) (sample, error) {
 	clients, err := g.dial()
 	if err != nil {
 		return sample{}, err
 	}
 	defer closeAll(clients)
-	s, err := load{clients: clients, inFlight: workers, wait: wire.WaitTerminal, name: name, distinct: g.distinct}.runFixedCount(ctx, effects)
+	s, err := workload{clients: clients, inFlight: workers, wait: wire.WaitTerminal, name: name, distinct: g.distinct}.runFixedCount(ctx, effects)
 	g.settled += effects
 	if sends := g.sends.Load(); err == nil && sends != int64(g.settled) {
 		err = fmt.Errorf("expected one send for each of the %d effects, got %d sends", g.settled, sends)
@@ -231,26 +231,26 @@ func (g *growthRun) settleWithWorkers(ctx context.Context, workers int, name str
 	return s, err
 }
 
-// grow settles the nth tenth of the effects. During the last tenth, it pauses regularly to measure
-// a new, empty ledger for comparison, and adds those measurements to `fresh`.
-func (g *growthRun) grow(ctx context.Context, n int, fresh *sample) (t Tenth, err error) {
+// growOneTenth settles the nth tenth of the effects. During the last tenth, it pauses regularly to
+// measure a new, empty ledger for comparison, and adds those measurements to `fresh`.
+func (g *growthRun) growOneTenth(ctx context.Context, n int, fresh *sample) (t Tenth, err error) {
 	var s sample
 	for left := g.Effects / tenths; left > 0; {
 		turn := left
 		if n == tenths-1 {
-			turn = min(left, 2*freshEffects)
+			turn = min(left, 2*freshLedgerEffects)
 			if err := g.measureFreshLedger(ctx, fresh); err != nil {
 				return t, err
 			}
 		}
-		part, err := g.settle(ctx, fmt.Sprintf("tenth-%d-%d", n, s.all/freshEffects), turn)
+		part, err := g.settleEffects(ctx, fmt.Sprintf("tenth-%d-%d", n, s.all/freshLedgerEffects), turn)
 		if err != nil {
 			return t, err
 		}
 		s.add(part)
 		left -= turn
 	}
-	t.Effects, t.EffectsPerS, t.SettledMS = g.settled, rate(s.within, s.elapsed), quantilesOf(s.latencies)
+	t.Effects, t.EffectsPerS, t.SettledMS = g.settled, rate(s.within, s.elapsed), computeQuantiles(s.latencies)
 	if t.ResidentBytes, err = g.node.Resident(); err != nil {
 		return t, err
 	}
@@ -258,9 +258,9 @@ func (g *growthRun) grow(ctx context.Context, n int, fresh *sample) (t Tenth, er
 	return t, err
 }
 
-// restart measures how long the NATS server and the node take to start after a kill, and how long
-// the `verify` command takes.
-func (g *growthRun) restart(ctx context.Context, out *Growth) error {
+// measureRestart measures how long the NATS server and the node take to start after a kill, and how
+// long the `verify` command takes.
+func (g *growthRun) measureRestart(ctx context.Context, out *Growth) error {
 	// Measure twice. The first run warms the page cache, which is also warm when the node starts.
 	for range 2 {
 		if err := g.measureBareStart(ctx, out); err != nil {

@@ -15,9 +15,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A load generates requests in a closed loop: each worker waits for a reply before it sends its
+// A workload generates requests in a closed loop: each worker waits for a reply before it sends its
 // next request.
-type load struct {
+type workload struct {
 	clients  []*client.Client
 	inFlight int
 	wait     string
@@ -44,9 +44,9 @@ func (s *sample) add(o sample) {
 	s.latencies = append(s.latencies, o.latencies...)
 }
 
-// drive runs the load. If no request completes within the measurement window, as can happen on a
+// run runs the load. If no request completes within the measurement window, as can happen on a
 // busy machine, drive retries with a longer window.
-func (l load) drive(ctx context.Context) (sample, error) {
+func (l workload) run(ctx context.Context) (sample, error) {
 	total, err := l.runOnce(ctx)
 	for err == nil && total.within == 0 {
 		l.name, l.warmUp, l.measured = l.name+"-again", 0, max(2*l.measured, time.Millisecond)
@@ -58,7 +58,7 @@ func (l load) drive(ctx context.Context) (sample, error) {
 }
 
 // runFixedCount runs the load for a fixed number of requests, with no time limit.
-func (l load) runFixedCount(ctx context.Context, requests int) (sample, error) {
+func (l workload) runFixedCount(ctx context.Context, requests int) (sample, error) {
 	l.measured, l.left = 1000*time.Hour, new(atomic.Int64)
 	l.left.Store(int64(requests))
 	began := time.Now()
@@ -69,7 +69,7 @@ func (l load) runFixedCount(ctx context.Context, requests int) (sample, error) {
 
 // runOnce runs the load and waits for all requests to finish. It stops at the first unexpected
 // reply.
-func (l load) runOnce(ctx context.Context) (sample, error) {
+func (l workload) runOnce(ctx context.Context) (sample, error) {
 	begin := time.Now().Add(l.warmUp)
 	end := begin.Add(l.measured)
 	var mu sync.Mutex
@@ -77,7 +77,7 @@ func (l load) runOnce(ctx context.Context) (sample, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	for i := range l.inFlight {
 		group.Go(func() error {
-			own, err := l.work(ctx, i, begin, end)
+			own, err := l.runWorker(ctx, i, begin, end)
 			mu.Lock()
 			defer mu.Unlock()
 			total.add(own)
@@ -88,9 +88,9 @@ func (l load) runOnce(ctx context.Context) (sample, error) {
 	return total, err
 }
 
-// work runs one worker, which sends requests one at a time until the workload's time limit or
+// runWorker runs one worker, which sends requests one at a time until the workload's time limit or
 // request count is reached.
-func (l load) work(ctx context.Context, worker int, begin, end time.Time) (sample, error) {
+func (l workload) runWorker(ctx context.Context, worker int, begin, end time.Time) (sample, error) {
 	c := l.clients[worker%len(l.clients)]
 	var s sample
 	for n := 0; ; n++ {
@@ -98,9 +98,9 @@ func (l load) work(ctx context.Context, worker int, begin, end time.Time) (sampl
 		if !sent.Before(end) || l.left != nil && l.left.Add(-1) < 0 {
 			return s, nil
 		}
-		effect, err := c.Submit(ctx, l.request(worker, n))
+		effect, err := c.Submit(ctx, l.newRequest(worker, n))
 		if err == nil {
-			err = l.check(&effect)
+			err = l.checkReply(&effect)
 		}
 		if err != nil {
 			return s, fmt.Errorf("%d in flight: %w", l.inFlight, err)
@@ -116,14 +116,14 @@ func (l load) work(ctx context.Context, worker int, begin, end time.Time) (sampl
 // effectsPerRun is the number of effects that share a run ID.
 const effectsPerRun = 10
 
-// request builds a worker's nth charge request. Consecutive requests share a run ID in small
+// newRequest builds a worker's nth charge request. Consecutive requests share a run ID in small
 // groups, as they would with a real producer.
-func (l load) request(worker, n int) wire.SubmitRequest {
+func (l workload) newRequest(worker, n int) wire.SubmitRequest {
 	run := events.RunID(fmt.Sprintf("%s-%d-%d", l.name, worker, n/effectsPerRun))
 	step := events.CausalID(fmt.Sprintf("step-%d", n%effectsPerRun))
-	body := payload
+	body := chargePayload
 	if l.distinct {
-		body = invoicePayload(distinctNames(run, step))
+		body = invoicePayload(uniqueAccountAndInvoice(run, step))
 	}
 	return wire.SubmitRequest{
 		PrepareRequest: wire.PrepareRequest{TaskID: taskID, Operation: "charge", Payload: body,
@@ -135,19 +135,19 @@ func (l load) request(worker, n int) wire.SubmitRequest {
 // replyTimeout is the maximum time to wait for a single reply.
 const replyTimeout = time.Minute
 
-var payload = events.CanonicalOf(struct {
+var chargePayload = events.CanonicalOf(struct {
 	Account string `json:"account"`
 	Amount  int64  `json:"amount"`
 	Memo    string `json:"memo"`
-}{"acct-7f3a91", amount, "invoice 2024-118, second part"})
+}{"acct-7f3a91", chargeAmount, "invoice 2024-118, second part"})
 
-const amount = 5
+const chargeAmount = 5
 
 var errUnexpectedReply = errors.New("unexpected reply")
 
-// check returns an error unless the reply describes a new effect that has a receipt. If the request
-// waited for settlement, the effect must also have succeeded (invariant B2).
-func (l load) check(e *wire.Effect) error {
+// checkReply returns an error unless the reply describes a new effect that has a receipt. If the
+// request waited for settlement, the effect must also have succeeded (invariant B2).
+func (l workload) checkReply(e *wire.Effect) error {
 	switch {
 	case e.EffectID == "" || e.Repeat || e.Receipt == nil:
 		return fmt.Errorf("%w: expected a new effect with a receipt", errUnexpectedReply)

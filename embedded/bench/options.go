@@ -34,10 +34,10 @@ type Options struct {
 const MaxInFlight = 4096
 
 const (
-	rounds      = 2 // rounds for each pipeline at each concurrency level
-	connections = 4 // number of connections that the producer opens
-	minDuration = time.Millisecond
-	maxDuration = 10 * time.Minute
+	rounds              = 2 // rounds for each pipeline at each concurrency level
+	producerConnections = 4 // number of connections that the producer opens
+	minDuration         = time.Millisecond
+	maxDuration         = 10 * time.Minute
 )
 
 // Validate checks the options. If there are several problems, the returned error reports them all.
@@ -74,9 +74,9 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// scratch creates a temporary directory, and returns its path and a function that removes it. The
-// caller must call that function so that no files are left on disk (invariant B3).
-func (o Options) scratch() (dir string, remove func() error, err error) {
+// createScratchDir creates a temporary directory, and returns its path and a function that removes
+// it. The caller must call that function so that no files are left on disk (invariant B3).
+func (o Options) createScratchDir() (dir string, remove func() error, err error) {
 	if dir, err = os.MkdirTemp(o.Dir, "effectd-bench-"); err != nil {
 		return "", nil, fmt.Errorf("create scratch directory: %w", err)
 	}

@@ -31,8 +31,8 @@ func newCommand(effect events.EffectID, like []events.Event) *command {
 	return c
 }
 
-// queue buffers commands until the writer is free.
-type queue struct {
+// commandQueue buffers commands until the writer is free.
+type commandQueue struct {
 	ready chan struct{} // signaled when commands are pending
 
 	mu      sync.Mutex
@@ -40,10 +40,11 @@ type queue struct {
 	failed  bool
 }
 
-func newQueue() queue { return queue{ready: make(chan struct{}, 1)} }
+func newQueue() commandQueue { return commandQueue{ready: make(chan struct{}, 1)} }
 
-// do enqueues c and waits until it is durable. It returns false if the pipeline has failed.
-func (q *queue) do(c *command) bool {
+// enqueueAndWait enqueues c and waits until it is durable. It returns false if the pipeline has
+// failed.
+func (q *commandQueue) enqueueAndWait(c *command) bool {
 	q.mu.Lock()
 	if q.failed {
 		q.mu.Unlock()
@@ -65,8 +66,8 @@ const (
 	maxBytes  = 512 << 10
 )
 
-// next dequeues as many commands as fit in one entry.
-func (q *queue) next() []*command {
+// nextBatch dequeues as many commands as fit in one entry.
+func (q *commandQueue) nextBatch() []*command {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	count, bytes, n := 0, 0, 0
@@ -86,7 +87,7 @@ func (q *queue) next() []*command {
 }
 
 // fail rejects all pending and future commands.
-func (q *queue) fail() {
+func (q *commandQueue) fail() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.failed = true
@@ -96,9 +97,9 @@ func (q *queue) fail() {
 	q.pending = nil
 }
 
-// write appends the queued commands to the log, one entry at a time, until ctx is canceled or an
-// append fails.
-func (b *barePipeline) write(ctx context.Context) {
+// runWriter appends the queued commands to the log, one entry at a time, until ctx is canceled or
+// an append fails.
+func (b *barePipeline) runWriter(ctx context.Context) {
 	defer b.queue.fail()
 	for {
 		select {
@@ -106,8 +107,8 @@ func (b *barePipeline) write(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for batch := b.queue.next(); len(batch) > 0; batch = b.queue.next() {
-			entry := b.entry(batch)
+		for batch := b.queue.nextBatch(); len(batch) > 0; batch = b.queue.nextBatch() {
+			entry := b.buildEntry(batch)
 			err := b.log.Append(ctx, entry)
 			if err != nil {
 				b.fail(err)
@@ -124,9 +125,9 @@ func (b *barePipeline) write(ctx context.Context) {
 	}
 }
 
-// entry builds the next log entry from a batch of commands.
-func (b *barePipeline) entry(batch []*command) events.Stored {
-	e := events.Entry{V: events.Format, LedgerID: bareLedger, Seq: b.last.Seq + 1, Prev: b.last.SHA256, Time: events.InstantOf(time.Now()), Writer: "bare"}
+// buildEntry builds the next log entry from a batch of commands.
+func (b *barePipeline) buildEntry(batch []*command) events.Stored {
+	e := events.Entry{V: events.Format, LedgerID: bareLedgerID, Seq: b.last.Seq + 1, Prev: b.last.SHA256, Time: events.InstantOf(time.Now()), Writer: "bare"}
 	var encoded [][]byte
 	for _, c := range batch {
 		e.Events, encoded = append(e.Events, c.events...), append(encoded, c.encoded...)

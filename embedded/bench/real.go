@@ -17,9 +17,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// settings is the scratch ledger's effectd.yaml. It sets the limits so high that the benchmark
-// never reaches them.
-const settings = `limits:
+// unlimitedConfigYAML is the scratch ledger's effectd.yaml. It sets the limits so high that the
+// benchmark never reaches them.
+const unlimitedConfigYAML = `limits:
   effect_records: 100000000
   live_bytes: 1024GiB
   log_bytes: 64GiB
@@ -40,7 +40,7 @@ const (
 // ledgerPipeline is a scratch ledger with its node and client connections.
 type ledgerPipeline struct {
 	node    *embedded.Node
-	service *service
+	service *stubAdapter
 	// If web is set, effects are sent to that server with the real HTTP adapter.
 	web       *webService
 	api       string             // if set, the address of the HTTP API
@@ -52,7 +52,7 @@ type ledgerPipeline struct {
 
 // openLedgerPipeline creates a ledger in an empty directory and starts its node.
 func openLedgerPipeline(ctx context.Context, dir string, sent func(events.EffectID)) (*ledgerPipeline, error) {
-	return openCustomLedgerPipeline(ctx, dir, &ledgerPipeline{service: &service{sent: sent}})
+	return openCustomLedgerPipeline(ctx, dir, &ledgerPipeline{service: &stubAdapter{sent: sent}})
 }
 
 func openCustomLedgerPipeline(ctx context.Context, dir string, r *ledgerPipeline) (*ledgerPipeline, error) {
@@ -72,7 +72,7 @@ func (lp *ledgerPipeline) open(ctx context.Context, data string) error {
 		sender.RootCAs = lp.web.roots
 		operationFile, adapter = lp.web.contract, sender
 	}
-	for name, text := range map[string]string{"effectd.yaml": settings, "operations/charge.yaml": operationFile} {
+	for name, text := range map[string]string{"effectd.yaml": unlimitedConfigYAML, "operations/charge.yaml": operationFile} {
 		if err := os.WriteFile(filepath.Join(data, name), []byte(text), 0o600); err != nil {
 			return err
 		}
@@ -104,7 +104,7 @@ func (lp *ledgerPipeline) connect(ctx context.Context, data, url string) (err er
 // dialProducers opens several connections for the same producer.
 func dialProducers(url, seedFile string) ([]*client.Client, error) {
 	var out []*client.Client
-	for range connections {
+	for range producerConnections {
 		c, err := client.Dial(url, seedFile, home.DefaultTenant, producer)
 		if err != nil {
 			closeAll(out)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Result contains the measurements of a benchmark (SPEC 20).
+// Result contains the measurements of a benchmark (specification section 20).
 type Result struct {
 	// RawPublishPerS is the number of 1 KiB messages per second that can be durably published one
 	// at a time. Each publish specifies the stream's expected last sequence number.
@@ -33,8 +33,8 @@ type Quantiles struct {
 	P99 float64 `json:"p99"`
 }
 
-// quantilesOf computes exact nearest-rank quantiles. It sorts latencies in place.
-func quantilesOf(latencies []time.Duration) Quantiles {
+// computeQuantiles computes exact nearest-rank quantiles. It sorts latencies in place.
+func computeQuantiles(latencies []time.Duration) Quantiles {
 	if len(latencies) == 0 {
 		return Quantiles{}
 	}

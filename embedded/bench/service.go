@@ -12,7 +12,7 @@ import (
 )
 
 // contract is the operation file that the benchmark uses. It defines an HTTP operation, but the
-// benchmark substitutes [service] for the real HTTP adapter.
+// benchmark substitutes [stubAdapter] for the real HTTP adapter.
 const contract = `name: charge
 version: 1
 description: Charge a card account.
@@ -41,32 +41,32 @@ outcomes:
 var cannedResponse = operation.Response{Status: 201, Headers: map[string]string{"content-type": "application/json"},
 	Body: []byte(`{"id":"ch_4eC39HqLyjWDarjtT1zdp7dc","amount":5}`)}
 
-// service is an adapter that simulates a service with zero latency. It uses the contract to render
-// the request and classify a canned response, but never opens a connection.
-type service struct {
+// stubAdapter is an adapter that simulates a service with zero latency. It uses the contract to
+// render the request and classify a canned response, but never opens a connection.
+type stubAdapter struct {
 	sends atomic.Int64
 	sent  func(events.EffectID)
 }
 
 // Render builds the HTTP request as the real adapter would, and returns a [dispatcher.Shot] that
 // simulates sending it.
-func (s *service) Render(send dispatcher.Send) (dispatcher.Shot, error) {
+func (s *stubAdapter) Render(send dispatcher.Send) (dispatcher.Shot, error) {
 	in := operation.Input{Payload: send.Payload, Precondition: send.Binding.Precondition, Resource: send.Binding.Resource,
 		EffectID: send.EffectID, IdempotencyKey: send.IdempotencyKey, Secret: send.Secret}
 	if _, err := send.Contract.HTTPSend(in); err != nil {
 		return nil, err
 	}
-	return shot{service: s, contract: send.Contract, in: in}, nil
+	return stubSend{stubAdapter: s, contract: send.Contract, in: in}, nil
 }
 
-type shot struct {
-	*service
+type stubSend struct {
+	*stubAdapter
 	contract *operation.Contract
 	in       operation.Input
 }
 
 // Fire counts the send and classifies the canned response.
-func (s shot) Fire(context.Context, time.Time) aggregate.Result {
+func (s stubSend) Fire(context.Context, time.Time) aggregate.Result {
 	s.sends.Add(1)
 	s.sent(s.in.EffectID)
 	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(time.Now()), Status: cannedResponse.Status, SHA256: events.DigestBytes(cannedResponse.Body)}

@@ -14,9 +14,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// effectShape contains the events and the reply that the ledger produced for one effect. The bare
-// pipeline reproduces them for every request.
-type effectShape struct {
+// effectTemplate contains the events and the reply that the ledger produced for one effect. The
+// bare pipeline reproduces them for every request.
+type effectTemplate struct {
 	// submitted holds the `prepared`, `permitted` and `admitted` events, which share one entry.
 	submitted []events.Event
 	claimed   []events.Event
@@ -25,28 +25,28 @@ type effectShape struct {
 }
 
 // captureShape submits one effect to a ledger and captures its events and reply.
-func captureShape(ctx context.Context, r *ledgerPipeline) (effectShape, error) {
-	one := load{wait: wire.WaitTerminal, name: "learn"}
-	effect, err := r.producers[0].Submit(ctx, one.request(0, 0))
+func captureShape(ctx context.Context, r *ledgerPipeline) (effectTemplate, error) {
+	one := workload{wait: wire.WaitTerminal, name: "learn"}
+	effect, err := r.producers[0].Submit(ctx, one.newRequest(0, 0))
 	if err == nil {
-		err = one.check(&effect)
+		err = one.checkReply(&effect)
 	}
 	if err != nil {
-		return effectShape{}, err
+		return effectTemplate{}, err
 	}
-	entries, err := r.entriesOf(ctx, effect.EffectID)
+	entries, err := r.readEffectEntries(ctx, effect.EffectID)
 	if err != nil {
-		return effectShape{}, err
+		return effectTemplate{}, err
 	}
 	if len(entries) != 3 || len(entries[0]) != 3 || len(entries[1]) != 1 || len(entries[2]) != 1 {
-		return effectShape{}, fmt.Errorf("expected a settled effect to have 5 events in 3 entries, got %d entries", len(entries))
+		return effectTemplate{}, fmt.Errorf("expected a settled effect to have 5 events in 3 entries, got %d entries", len(entries))
 	}
 	// Re-encoding the decoded effect yields the same JSON fields as the real reply.
-	return effectShape{entries[0], entries[1], entries[2], events.CanonicalOf(effect)}, nil
+	return effectTemplate{entries[0], entries[1], entries[2], events.CanonicalOf(effect)}, nil
 }
 
-// entriesOf reads an effect's events from the log, grouped by entry.
-func (lp *ledgerPipeline) entriesOf(ctx context.Context, id events.EffectID) (found [][]events.Event, err error) {
+// readEffectEntries reads an effect's events from the log, grouped by entry.
+func (lp *ledgerPipeline) readEffectEntries(ctx context.Context, id events.EffectID) (found [][]events.Event, err error) {
 	ready := lp.node.Ready()
 	auditor, err := client.Dial(ready.NATSURL, filepath.Join(ready.Data, "keys", "auditor.nk"), home.DefaultTenant, "auditor")
 	if err != nil {

@@ -16,9 +16,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A stream publishes messages to the log's JetStream stream, one at a time. It is not safe for
-// concurrent use.
-type stream struct {
+// A streamPublisher publishes messages to the log's JetStream stream, one at a time. It is not safe
+// for concurrent use.
+type streamPublisher struct {
 	js      jetstream.JetStream
 	nc      *nats.Conn
 	inbox   string
@@ -27,7 +27,7 @@ type stream struct {
 }
 
 // openStream creates a stream with the same configuration as a ledger's log.
-func openStream(ctx context.Context, nc *nats.Conn) (*stream, error) {
+func openStream(ctx context.Context, nc *nats.Conn) (*streamPublisher, error) {
 	js, err := jetstream.New(nc)
 	if err != nil {
 		return nil, err
@@ -35,7 +35,7 @@ func openStream(ctx context.Context, nc *nats.Conn) (*stream, error) {
 	if _, err := js.CreateStream(ctx, eventlog.Config{MaxBytes: 64 << 30}.StreamConfig()); err != nil {
 		return nil, fmt.Errorf("create the stream: %w", err)
 	}
-	s := &stream{js: js, nc: nc, inbox: nc.NewInbox(), replies: make(chan *nats.Msg, 1)}
+	s := &streamPublisher{js: js, nc: nc, inbox: nc.NewInbox(), replies: make(chan *nats.Msg, 1)}
 	_, err = nc.ChanSubscribe(s.inbox, s.replies)
 	return s, err
 }
@@ -44,7 +44,7 @@ func openStream(ctx context.Context, nc *nats.Conn) (*stream, error) {
 const ackTimeout = 30 * time.Second
 
 // append publishes the next message and waits until it is durable.
-func (s *stream) append(ctx context.Context, body []byte) error {
+func (s *streamPublisher) append(ctx context.Context, body []byte) error {
 	err := s.nc.PublishMsg(&nats.Msg{Subject: wire.LogSubject, Reply: s.inbox, Data: body, Header: nats.Header{
 		nats.MsgIdHdr:           {ulid.Make().String()},
 		nats.ExpectedLastSeqHdr: {strconv.FormatUint(s.seq, 10)},

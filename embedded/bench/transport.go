@@ -60,7 +60,7 @@ func RunTransport(ctx context.Context, o Options, t Transport) (TransportResult,
 			InFlight:                n,
 			EffectsPerS:             rate(measured.settled.within, measured.settled.elapsed),
 			PlainHTTPPerS:           rate(plain.settled.within, plain.settled.elapsed),
-			SettledMS:               quantilesOf(measured.settled.latencies),
+			SettledMS:               computeQuantiles(measured.settled.latencies),
 			ConnectionsPerEffect:    roundedRatio(float64(measured.connections), effects, 3),
 			FullHandshakesPerEffect: roundedRatio(float64(measured.fullHandshakes), effects, 3),
 		}
@@ -84,11 +84,11 @@ func (b *bench) runTransportRound(ctx context.Context, t Transport, n int, sum *
 			return err
 		}
 		defer web.close()
-		r, err := openCustomLedgerPipeline(ctx, dir, &ledgerPipeline{service: &web.service, web: web})
+		r, err := openCustomLedgerPipeline(ctx, dir, &ledgerPipeline{service: &web.stubAdapter, web: web})
 		if err != nil {
 			return err
 		}
-		_, err = b.settle(ctx, r, n, &sum.tally)
+		_, err = b.measureSettlement(ctx, r, n, &sum.tally)
 		sum.connections += web.connections.Load()
 		sum.fullHandshakes += web.fullHandshakes.Load()
 		return errors.Join(err, r.close(ctx))

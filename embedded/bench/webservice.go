@@ -17,7 +17,7 @@ import (
 
 // A webService is a loopback web server that responds to every request immediately.
 type webService struct {
-	service                     // counts the requests
+	stubAdapter                 // counts the requests
 	connections, fullHandshakes atomic.Int64
 
 	server   *http.Server

@@ -22,9 +22,9 @@ type requestSpec struct {
 // errUntestable is returned for a contract that uses features that a chaos run does not support.
 var errUntestable = errors.New("this contract cannot be tested")
 
-// renderSend renders the HTTP request that the contract would send for a payload, using
+// renderRequestSpec renders the HTTP request that the contract would send for a payload, using
 // placeholders for the secrets, and returns a description of that request.
-func renderSend(c *operation.Contract, payload, precondition events.Raw) (requestSpec, error) {
+func renderRequestSpec(c *operation.Contract, payload, precondition events.Raw) (requestSpec, error) {
 	if c.Kind != operation.KindHTTP {
 		return requestSpec{}, fmt.Errorf("%w: the adapter kind is %s, but faults can only be injected into HTTP requests", errUntestable, c.Kind)
 	}
@@ -73,7 +73,7 @@ func routeThroughGateway(text string, s requestSpec, payload, precondition event
 	if err != nil {
 		return "", err
 	}
-	got, err := renderSend(c, payload, precondition)
+	got, err := renderRequestSpec(c, payload, precondition)
 	if err == nil && got.url.Host != gateway {
 		err = fmt.Errorf("%w: the origin %s must appear literally in the contract, so that requests can be redirected to the "+
 			"fault-injection proxy", errUntestable, origin)

@@ -51,9 +51,9 @@ func (g *gateway) dropNextResponse() {
 	g.dropNext = true
 }
 
-// sends returns the number of sends that were started with the given idempotency key, and the
+// sendCounts returns the number of sends that were started with the given idempotency key, and the
 // number of them that the service responded to.
-func (g *gateway) sends(key string) (begun, done int) {
+func (g *gateway) sendCounts(key string) (begun, done int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.started[key], g.done[key]
@@ -62,7 +62,7 @@ func (g *gateway) sends(key string) (begun, done int) {
 // serve handles one request from the node. If a fault is injected, all that the node sees is a
 // closed connection.
 func (g *gateway) serve(node net.Conn) {
-	if g.trap.hold(Connected) {
+	if g.trap.blockIfArmed(Connected) {
 		return
 	}
 	request, err := http.ReadRequest(bufio.NewReader(node))
@@ -70,29 +70,29 @@ func (g *gateway) serve(node net.Conn) {
 		return
 	}
 	if key := request.Header.Get(g.key); key != "" && request.Method == g.method {
-		g.send(node, request, key)
+		g.handleSend(node, request, key)
 	} else {
-		g.query(node, request)
+		g.handleQuery(node, request)
 	}
 }
 
-func (g *gateway) send(node net.Conn, request *http.Request, key string) {
+func (g *gateway) handleSend(node net.Conn, request *http.Request, key string) {
 	g.mu.Lock()
 	g.started[key]++
 	g.mu.Unlock()
-	if g.trap.hold(Asked) {
+	if g.trap.blockIfArmed(Asked) {
 		return
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(nil, request.Body, maxBody))
-	if err != nil || g.trap.hold(Received) {
+	if err != nil || g.trap.blockIfArmed(Received) {
 		return
 	}
 	response, err := g.forward(request, body)
-	if err != nil || g.recordResponse(key) || g.trap.hold(Done) {
+	if err != nil || g.recordResponse(key) || g.trap.blockIfArmed(Done) {
 		return
 	}
 	half := len(response) / 2
-	if _, err := node.Write(response[:half]); err != nil || g.trap.hold(Half) {
+	if _, err := node.Write(response[:half]); err != nil || g.trap.blockIfArmed(Half) {
 		return
 	}
 	_, _ = node.Write(response[half:])
@@ -107,13 +107,13 @@ func (g *gateway) recordResponse(key string) (lost bool) {
 	return lost
 }
 
-func (g *gateway) query(node net.Conn, request *http.Request) {
+func (g *gateway) handleQuery(node net.Conn, request *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, request.Body, maxBody))
-	if err != nil || g.trap.hold(Questioned) {
+	if err != nil || g.trap.blockIfArmed(Questioned) {
 		return
 	}
 	response, err := g.forward(request, body)
-	if err != nil || g.trap.hold(Found) {
+	if err != nil || g.trap.blockIfArmed(Found) {
 		return
 	}
 	_, _ = node.Write(response)

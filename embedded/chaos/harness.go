@@ -27,7 +27,7 @@ const (
 
 	readyTimeout = time.Minute
 	stopTimeout  = 30 * time.Second
-	settings     = "replicas: 1\n"
+	configYAML   = "replicas: 1\n"
 )
 
 // A harness contains the scratch ledger and its servers, proxies and clients.
@@ -55,7 +55,7 @@ func (hn *harness) open(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	s, err := renderSend(hn.contract, hn.opts.Payload, hn.opts.Precondition)
+	s, err := renderRequestSpec(hn.contract, hn.opts.Payload, hn.opts.Precondition)
 	if err != nil {
 		return err
 	}
@@ -65,13 +65,13 @@ func (hn *harness) open(ctx context.Context, dir string) error {
 	if err := hn.initLedger(ctx, dir); err != nil {
 		return err
 	}
-	if err := hn.configure(s); err != nil {
+	if err := hn.installContract(s); err != nil {
 		return err
 	}
 	if hn.stderr, err = os.Create(filepath.Join(dir, "nodes.log")); err != nil {
 		return err
 	}
-	if err := hn.start(ctx); err != nil {
+	if err := hn.startNode(ctx); err != nil {
 		return err
 	}
 	return hn.connectUsers(ctx, s)
@@ -109,7 +109,7 @@ func (hn *harness) initLedger(ctx context.Context, dir string) (err error) {
 	if err := hn.openServer(h, filepath.Join(dir, "nats")); err != nil {
 		return err
 	}
-	if err := os.WriteFile(h.ConfigFile(), []byte(settings), 0o600); err != nil {
+	if err := os.WriteFile(h.ConfigFile(), []byte(configYAML), 0o600); err != nil {
 		return err
 	}
 	init.NATSURL = hn.server.ClientURL()
@@ -141,9 +141,9 @@ func (hn *harness) openServer(h *home.Home, store string) error {
 	return nil
 }
 
-// configure writes the contract, rewritten to use the gateway, and its secrets to the ledger's data
-// directory.
-func (hn *harness) configure(s requestSpec) error {
+// installContract writes the contract, rewritten to use the gateway, and its secrets to the
+// ledger's data directory.
+func (hn *harness) installContract(s requestSpec) error {
 	text, err := routeThroughGateway(hn.opts.Contract, s, hn.opts.Payload, hn.opts.Precondition, hn.gateway.address())
 	if err != nil {
 		return err
@@ -179,8 +179,8 @@ func (hn *harness) readSecret(name string) ([]byte, error) {
 	return []byte(value), err
 }
 
-// start starts a node in a child process, connected to the NATS server through the proxy.
-func (hn *harness) start(ctx context.Context) (err error) {
+// startNode starts a node in a child process, connected to the NATS server through the proxy.
+func (hn *harness) startNode(ctx context.Context) (err error) {
 	hn.node, err = child.Serve(ctx, hn.opts.Program, hn.stderr, "--data", hn.data, "--nats", "nats://"+hn.proxy.address(), "--nkey", hn.keyFile)
 	return err
 }
@@ -188,7 +188,7 @@ func (hn *harness) start(ctx context.Context) (err error) {
 // connectUsers connects a producer and an operator directly to the NATS server, and opens the task.
 func (hn *harness) connectUsers(ctx context.Context, s requestSpec) (err error) {
 	dial := func(who events.Principal) (*client.Client, error) {
-		return client.Dial(hn.server.ClientURL(), hn.userKey(who), home.DefaultTenant, who)
+		return client.Dial(hn.server.ClientURL(), hn.userKeyPath(who), home.DefaultTenant, who)
 	}
 	if hn.producer, err = dial(producer); err != nil {
 		return err
@@ -205,8 +205,9 @@ func (hn *harness) connectUsers(ctx context.Context, s requestSpec) (err error) 
 	return err
 }
 
-// userKey returns the path of the seed file for one of the users that were created with the ledger.
-func (hn *harness) userKey(who events.Principal) string {
+// userKeyPath returns the path of the seed file for one of the users that were created with the
+// ledger.
+func (hn *harness) userKeyPath(who events.Principal) string {
 	return filepath.Join(hn.data, "keys", string(who)+".nk")
 }
 

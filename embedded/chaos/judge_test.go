@@ -63,17 +63,17 @@ func TestReportWithoutFaultsFails(t *testing.T) {
 // H1).
 func TestTrapBlocksOnlyFirstCaller(t *testing.T) {
 	var w trap
-	if w.hold(Asked) {
+	if w.blockIfArmed(Asked) {
 		t.Fatal("an unset trap blocked a caller")
 	}
 	reached := w.set(Asked)
-	if w.hold(Done) {
+	if w.blockIfArmed(Done) {
 		t.Fatal("blocked at the wrong boundary")
 	}
 	held := make(chan bool)
-	go func() { held <- w.hold(Asked) }()
+	go func() { held <- w.blockIfArmed(Asked) }()
 	<-reached
-	if w.hold(Asked) {
+	if w.blockIfArmed(Asked) {
 		t.Error("blocked a second caller")
 	}
 	select {
@@ -87,7 +87,7 @@ func TestTrapBlocksOnlyFirstCaller(t *testing.T) {
 	}
 	w.set(Asked)
 	w.release()
-	if w.hold(Asked) {
+	if w.blockIfArmed(Asked) {
 		t.Error("blocked after release")
 	}
 }

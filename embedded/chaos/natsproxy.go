@@ -70,12 +70,12 @@ func (p *natsProxy) forward(server io.Writer, node io.Reader, a *replyPipe) {
 				return
 			}
 		}
-		for _, t := range entryTypes(words, body) {
-			if p.trap.hold(Offered(t)) {
+		for _, t := range parseEventTypes(words, body) {
+			if p.trap.blockIfArmed(Offered(t)) {
 				return
 			}
 			if b := Stored(t); p.trap.isSetAt(b) {
-				a.holdAt(b)
+				a.blockAtBoundary(b)
 			}
 		}
 		if _, err := server.Write(append(head, body...)); err != nil {
@@ -84,8 +84,8 @@ func (p *natsProxy) forward(server io.Writer, node io.Reader, a *replyPipe) {
 	}
 }
 
-// entryTypes returns the event types in a published entry, or nil for any other message.
-func entryTypes(words [][]byte, body []byte) (types []events.Type) {
+// parseEventTypes returns the event types in a published entry, or nil for any other message.
+func parseEventTypes(words [][]byte, body []byte) (types []events.Type) {
 	if string(words[0]) != "HPUB" || string(words[1]) != wire.LogSubject {
 		return nil
 	}
@@ -113,7 +113,7 @@ type replyPipe struct {
 	buffered []byte
 }
 
-func (p *replyPipe) holdAt(b Boundary) {
+func (p *replyPipe) blockAtBoundary(b Boundary) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.at = b
@@ -127,11 +127,11 @@ func (p *replyPipe) forward(node io.Writer, server io.Reader) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := server.Read(buf)
-		if at := p.buffer(buf[:n]); at == "" {
+		if at := p.bufferIfBlocked(buf[:n]); at == "" {
 			if _, err := node.Write(buf[:n]); err != nil {
 				return
 			}
-		} else if bytes.Contains(p.buffered, ackPrefix) && p.trap.hold(at) {
+		} else if bytes.Contains(p.buffered, ackPrefix) && p.trap.blockIfArmed(at) {
 			return
 		}
 		if err != nil {
@@ -140,9 +140,9 @@ func (p *replyPipe) forward(node io.Writer, server io.Reader) {
 	}
 }
 
-// buffer returns the boundary at which the pipe is set to block, or "" if there is none. If there
-// is one, it also appends `part` to the buffered data.
-func (p *replyPipe) buffer(part []byte) (at Boundary) {
+// bufferIfBlocked returns the boundary at which the pipe is set to block, or "" if there is none.
+// If there is one, it also appends `part` to the buffered data.
+func (p *replyPipe) bufferIfBlocked(part []byte) (at Boundary) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.at != "" {

@@ -48,7 +48,7 @@ func (o Options) Validate() error {
 	if o.Contract != "" {
 		c, err := operation.Compile(o.File, []byte(o.Contract))
 		if err == nil && len(o.Payload) > 0 {
-			_, err = renderSend(c, o.Payload, o.Precondition)
+			_, err = renderRequestSpec(c, o.Payload, o.Precondition)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("contract: %w", err))
@@ -67,7 +67,7 @@ const (
 	trialTimeout = 2 * time.Minute
 	// retryDelay is the delay before a call is retried.
 	retryDelay = 50 * time.Millisecond
-	// reachTimeout is how long a trial waits for traffic to reach the boundary after the client
+	// boundaryTimeout is how long a trial waits for traffic to reach the boundary after the client
 	// call has returned.
-	reachTimeout = 20 * time.Second
+	boundaryTimeout = 20 * time.Second
 )

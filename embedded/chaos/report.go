@@ -58,7 +58,7 @@ func (t *Tried) judge(x wire.Effect, w *harness) {
 		t.Reason, t.reservation = x.Unknown.Reason, x.Reservation
 	}
 	key := string(w.contract.KeySent(x.IdempotencyKey))
-	t.Sends, t.Served = w.gateway.sends(key)
+	t.Sends, t.Served = w.gateway.sendCounts(key)
 	wrong := t.Served == 0 && x.Outcome != events.OutcomeNoEffect
 	if w.service != nil {
 		wrong = w.service.Booked(key) != (x.Outcome == events.OutcomeSucceeded)
@@ -176,7 +176,7 @@ func boolToInt(yes bool) int {
 // auditLedger runs the audit rules over the log, and checks that the only budget still reserved in
 // the task belongs to unknown effects.
 func (hn *harness) auditLedger(ctx context.Context, r *Report) error {
-	budgets, err := hn.budgets(ctx)
+	budgets, err := hn.fetchBudgets(ctx)
 	if err != nil {
 		return fmt.Errorf("budgets: %w", err)
 	}

@@ -26,7 +26,7 @@ func Run(ctx context.Context, o Options) (r Report, err error) {
 		return r, fmt.Errorf("scratch ledger: %w", err)
 	}
 	r = w.newReport(began)
-	all := trialsFor(w.contract)
+	all := planTrials(w.contract)
 	for i, t := range all {
 		o.Progress(t.String(), i, len(all))
 		tried, err := w.runTrial(ctx, t, i)
@@ -107,7 +107,7 @@ func (inj *injector) submit(ctx context.Context, request wire.PrepareRequest) (x
 	}); err == nil {
 		err = inj.awaitBoundary(ctx)
 	}
-	return inj.read(ctx, inj.producer, x, err)
+	return inj.fetchCurrentEffect(ctx, inj.producer, x, err)
 }
 
 // reconcile makes one attempt to reconcile the effect and returns the effect's resulting state.
@@ -125,11 +125,11 @@ func (inj *injector) reconcile(ctx context.Context, id events.EffectID) (x wire.
 		err = inj.awaitBoundary(ctx)
 	}
 	x.EffectID = id
-	return inj.read(ctx, inj.operator, x, err)
+	return inj.fetchCurrentEffect(ctx, inj.operator, x, err)
 }
 
-// read returns the effect's current state, which may be newer than the last reply.
-func (inj *injector) read(ctx context.Context, c *client.Client, x wire.Effect, err error) (wire.Effect, error) {
+// fetchCurrentEffect returns the effect's current state, which may be newer than the last reply.
+func (inj *injector) fetchCurrentEffect(ctx context.Context, c *client.Client, x wire.Effect, err error) (wire.Effect, error) {
 	if err != nil {
 		return x, err
 	}
@@ -194,7 +194,7 @@ func (inj *injector) callOnce(ctx context.Context, call func(context.Context) er
 }
 
 // awaitBoundary handles the case where traffic reaches the boundary after the call has already
-// returned. If the fault is still pending, it waits up to reachTimeout for the boundary to be
+// returned. If the fault is still pending, it waits up to boundaryTimeout for the boundary to be
 // reached and then injects the fault.
 func (inj *injector) awaitBoundary(ctx context.Context) error {
 	if inj.reached == nil {
@@ -203,7 +203,7 @@ func (inj *injector) awaitBoundary(ctx context.Context) error {
 	select {
 	case <-inj.reached:
 		return inj.inject(ctx)
-	case <-time.After(reachTimeout):
+	case <-time.After(boundaryTimeout):
 		return nil
 	}
 }
@@ -220,14 +220,14 @@ func (inj *injector) inject(ctx context.Context) error {
 	}
 	inj.node.Kill()
 	inj.trap.release()
-	if err := inj.start(context.WithoutCancel(ctx)); err != nil {
+	if err := inj.startNode(context.WithoutCancel(ctx)); err != nil {
 		return fmt.Errorf("%w: %w", errRestart, err)
 	}
 	return nil
 }
 
-// budgets returns the task's budgets.
-func (hn *harness) budgets(ctx context.Context) (map[events.Unit]wire.Budget, error) {
+// fetchBudgets returns the task's budgets.
+func (hn *harness) fetchBudgets(ctx context.Context) (map[events.Unit]wire.Budget, error) {
 	t, err := hn.operator.TaskGet(ctx, wire.TaskGetRequest{TaskID: taskID})
 	return t.Budgets, err
 }
@@ -237,5 +237,5 @@ const auditor = events.Principal(events.RoleAuditor)
 
 // dialAuditor connects as the auditor.
 func (hn *harness) dialAuditor() (*client.Client, error) {
-	return client.Dial(hn.server.ClientURL(), hn.userKey(auditor), home.DefaultTenant, auditor)
+	return client.Dial(hn.server.ClientURL(), hn.userKeyPath(auditor), home.DefaultTenant, auditor)
 }

@@ -44,8 +44,8 @@ func listen(serve func(net.Conn)) (*tcpServer, error) {
 
 func (s *tcpServer) address() string { return s.listener.Addr().String() }
 
-// track registers conn so that [tcpServer.cut] can close it. It returns false if the server is
-// already closed.
+// track registers conn so that [tcpServer.closeConnections] can close it. It returns false if the
+// server is already closed.
 func (s *tcpServer) track(conn net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,8 +63,8 @@ func (s *tcpServer) untrack(conn net.Conn) {
 	delete(s.open, conn)
 }
 
-// cut closes all open connections. The server still accepts new ones.
-func (s *tcpServer) cut() {
+// closeConnections closes all open connections. The server still accepts new ones.
+func (s *tcpServer) closeConnections() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for conn := range s.open {
@@ -77,6 +77,6 @@ func (s *tcpServer) close() {
 	s.closed = true
 	s.mu.Unlock()
 	_ = s.listener.Close()
-	s.cut()
+	s.closeConnections()
 	s.serving.Wait()
 }

@@ -33,9 +33,9 @@ type trial struct {
 
 func (t trial) String() string { return string(t.fault) + " at " + string(t.at) }
 
-// trialsFor returns all the trials to run for a contract, in the order in which their boundaries
+// planTrials returns all the trials to run for a contract, in the order in which their boundaries
 // occur in an effect's lifecycle.
-func trialsFor(c *operation.Contract) []trial {
+func planTrials(c *operation.Contract) []trial {
 	var all []trial
 	add := func(during phase, at ...Boundary) {
 		for _, b := range at {

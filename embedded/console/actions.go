@@ -28,7 +28,7 @@ type action struct {
 	appliesTo   func(*wire.Effect) bool
 }
 
-func withReason(id events.EffectID, form url.Values) any {
+func newReasonRequest(id events.EffectID, form url.Values) any {
 	return wire.EffectReasonRequest{EffectID: id, Reason: strings.TrimSpace(form.Get("reason"))}
 }
 
@@ -40,25 +40,25 @@ func isUnsent(x *wire.Effect) bool {
 
 var actions = []action{
 	{Name: "reconcile", Label: "Query the service", Verb: wire.EffectReconcile, Description: "Queries the service once for the outcome of " +
-		"each effect. Nothing is resent.", appliesTo: isUnknown, guarantee: supportsQuery,
+		"each effect. Nothing is resent.", appliesTo: isUnknown, guarantee: guaranteeQuery,
 		request: func(id events.EffectID, _ url.Values) any { return wire.ReconcileRequest{EffectID: id} }},
 	{Name: "resubmit", Label: "Resend with the same key", Verb: wire.EffectReconcile, Description: "Sends each request again. If the original " +
 		"request never arrived, the effect happens now. According to the contract, the service acts only once per idempotency key.",
-		appliesTo: isUnknown, guarantee: supportsResubmit, Confirms: true,
+		appliesTo: isUnknown, guarantee: guaranteeResubmit, Confirms: true,
 		request: func(id events.EffectID, _ url.Values) any {
 			return wire.ReconcileRequest{EffectID: id, Method: events.MethodResubmitSameKey}
 		}},
 	{Name: "acknowledge", Label: "Accept the risk", Verb: wire.EffectAcknowledge, NeedsReason: true, Description: "Accepting the risk does not resolve the outcome. Each " +
-		"effect stays unknown, and its budget stays reserved.", appliesTo: isUnknown, request: withReason},
-	{Name: "settle", Label: "Record the outcome", Verb: wire.EffectSettle, appliesTo: isUnknown, request: settleRequest},
+		"effect stays unknown, and its budget stays reserved.", appliesTo: isUnknown, request: newReasonRequest},
+	{Name: "settle", Label: "Record the outcome", Verb: wire.EffectSettle, appliesTo: isUnknown, request: newSettleRequest},
 	{Name: "revoke", Label: "Revoke", Verb: wire.PermitRevoke, NeedsReason: true, Description: "Each effect is permanently canceled and " +
-		"will never be sent. The producer that requested it can see the reason you enter.", appliesTo: isUnsent, request: withReason},
+		"will never be sent. The producer that requested it can see the reason you enter.", appliesTo: isUnsent, request: newReasonRequest},
 	{Name: "withdraw", Label: "Withdraw", Verb: wire.EffectWithdraw, NeedsReason: true, Description: "Each effect is permanently canceled and " +
-		"will never be sent.", appliesTo: isUnsent, request: withReason},
+		"will never be sent.", appliesTo: isUnsent, request: newReasonRequest},
 }
 
-// settleRequest builds a request to settle an effect with the operator's outcome and evidence.
-func settleRequest(id events.EffectID, form url.Values) any {
+// newSettleRequest builds a request to settle an effect with the operator's outcome and evidence.
+func newSettleRequest(id events.EffectID, form url.Values) any {
 	return wire.SettleRequest{EffectID: id, Outcome: events.Outcome(form.Get("outcome")), Evidence: parseEvidence(form)}
 }
 
@@ -69,8 +69,8 @@ func parseEvidence(form url.Values) events.Raw {
 
 // findAction returns the action with the given name. It returns nil if there is no such action or
 // if the user's role is not allowed to use it.
-func (v *visit) findAction(name string) *action {
-	i := slices.IndexFunc(actions, func(d action) bool { return d.Name == name && v.may(d.Verb) })
+func (v *userRequest) findAction(name string) *action {
+	i := slices.IndexFunc(actions, func(d action) bool { return d.Name == name && v.canUseVerb(d.Verb) })
 	if i < 0 {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (p *page) Actions(x *wire.Effect) (all []action) {
 }
 
 // isSupported reports whether an effect's contract allows an action.
-func (v *visit) isSupported(d *action, x *wire.Effect) bool {
+func (v *userRequest) isSupported(d *action, x *wire.Effect) bool {
 	return d.guarantee == "" || v.contractGuarantees(x)[d.guarantee]
 }
 
@@ -101,8 +101,8 @@ const (
 	bulkTimeout     = time.Minute // no new requests are started once this time has elapsed
 )
 
-// actPage is the confirmation page of an action.
-type actPage struct {
+// confirmActionPage is the confirmation page of an action.
+type confirmActionPage struct {
 	*action
 	Form        url.Values
 	Items       []*wire.Effect
@@ -111,39 +111,39 @@ type actPage struct {
 	Unsupported int // number of selected effects whose contract disallows the action
 }
 
-// act applies an action. It first asks for confirmation if the action applies to several effects,
-// or if it can cause an effect to be sent.
-func (v *visit) act() {
+// handleAction applies an action. It first asks for confirmation if the action applies to several
+// effects, or if it can cause an effect to be sent.
+func (v *userRequest) handleAction() {
 	form := v.r.PostForm
 	d := v.findAction(form.Get("do"))
 	if d == nil {
-		v.refuse(wire.NewError(wire.Forbidden, "the "+string(v.user.Role)+" role is not allowed to perform this action"))
+		v.renderRefusal(wire.NewError(wire.Forbidden, "the "+string(v.user.Role)+" role is not allowed to perform this action"))
 		return
 	}
 	ids := form["effect"]
 	if len(ids) == 1 && form.Get("sure") == "" && form.Get("all") == "" && !d.Confirms {
-		v.actOn(d, events.EffectID(ids[0]), form)
+		v.applyAction(d, events.EffectID(ids[0]), form)
 		return
 	}
-	body := actPage{action: d, Form: form}
+	body := confirmActionPage{action: d, Form: form}
 	if refusal := v.loadSelection(&body); refusal != nil {
-		v.refuse(refusal)
+		v.renderRefusal(refusal)
 		return
 	}
 	if form.Get("sure") == "" || len(body.Items) == 0 {
-		v.show("act", page{Title: d.Label, Here: "/effects", Body: body})
+		v.showPage("act", page{Title: d.Label, Here: "/effects", Body: body})
 		return
 	}
-	v.show("results", page{Title: d.Label, Here: "/effects", Body: newResultsPage(d.Label, d.Verb, v.actOnAll(d, body.Items, form))})
+	v.showPage("results", page{Title: d.Label, Here: "/effects", Body: newResultsPage(d.Label, d.Verb, v.applyBulkAction(d, body.Items, form))})
 }
 
-// actOn applies an action to one effect and redirects to the effect's page.
-func (v *visit) actOn(d *action, id events.EffectID, form url.Values) {
+// applyAction applies an action to one effect and redirects to the effect's page.
+func (v *userRequest) applyAction(d *action, id events.EffectID, form url.Values) {
 	x, refusal := call[*wire.Effect](v, d.Verb, d.request(id, form))
 	if refusal != nil {
 		v.session.setNotice(&notice{Text: policy.Legible(refusal.Error())})
 	} else {
-		v.session.setNotice(&notice{Good: verdictOf(d.Verb, x, nil).IsGood, Text: policy.Legible(describeResult(d, x))})
+		v.session.setNotice(&notice{Good: newVerdict(d.Verb, x, nil).IsGood, Text: policy.Legible(describeResult(d, x))})
 	}
 	v.redirect("/effects/" + url.PathEscape(string(id)))
 }
@@ -158,8 +158,8 @@ func describeResult(d *action, x *wire.Effect) string {
 
 // loadSelection fills p with the effects that are listed in the form. If the form's "all" field is
 // set, it uses the effects that currently match the form's filter instead.
-func (v *visit) loadSelection(p *actPage) *wire.Error {
-	selected, refusal := v.selection(p.Form)
+func (v *userRequest) loadSelection(p *confirmActionPage) *wire.Error {
+	selected, refusal := v.selectedEffects(p.Form)
 	for _, x := range selected {
 		switch {
 		case !p.appliesTo(x):
@@ -180,11 +180,11 @@ func (v *visit) loadSelection(p *actPage) *wire.Error {
 	return refusal
 }
 
-// selection returns the effects that a form selects.
-func (v *visit) selection(form url.Values) (all []*wire.Effect, refusal *wire.Error) {
+// selectedEffects returns the effects that a form selects.
+func (v *userRequest) selectedEffects(form url.Values) (all []*wire.Effect, refusal *wire.Error) {
 	if form.Get("all") == "" {
 		for _, id := range slices.Compact(slices.Sorted(slices.Values(form["effect"]))) {
-			x, refusal := v.get(events.EffectID(id))
+			x, refusal := v.getEffect(events.EffectID(id))
 			if refusal != nil {
 				return nil, refusal
 			}
@@ -202,7 +202,7 @@ func (v *visit) selection(form url.Values) (all []*wire.Effect, refusal *wire.Er
 	r.Reason = events.Reason(form.Get("seen"))
 	all, refusal = v.listAll(r)
 	if status := form.Get("status"); status != "" {
-		all = slices.DeleteFunc(all, func(x *wire.Effect) bool { return words.Number(statusOf(x)) != status })
+		all = slices.DeleteFunc(all, func(x *wire.Effect) bool { return words.Number(unknownResponseStatus(x)) != status })
 	}
 	return all, refusal
 }
@@ -212,8 +212,8 @@ func (v *visit) selection(form url.Values) (all []*wire.Effect, refusal *wire.Er
 var errNotAttempted = wire.NewError(wire.LedgerUnavailable, "this effect was not attempted because the bulk action ran out "+
 	"of time; try again")
 
-// actOnAll applies an action to each effect, with bounded concurrency.
-func (v *visit) actOnAll(d *action, items []*wire.Effect, form url.Values) []actionResult {
+// applyBulkAction applies an action to each effect, with bounded concurrency.
+func (v *userRequest) applyBulkAction(d *action, items []*wire.Effect, form url.Values) []actionResult {
 	results := make([]actionResult, len(items))
 	began := time.Now()
 	sem := make(chan struct{}, bulkConcurrency)

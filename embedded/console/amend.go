@@ -35,8 +35,8 @@ func (p amendPage) In(unit events.Unit) string {
 // expiryLayout is the format of a datetime-local input.
 const expiryLayout = "2006-01-02T15:04"
 
-// amendForm returns the form's initial values, which reflect the task's current settings.
-func amendForm(t *wire.Task, units words.Units) url.Values {
+// newAmendForm returns the form's initial values, which reflect the task's current settings.
+func newAmendForm(t *wire.Task, units words.Units) url.Values {
 	form := url.Values{"revision": {words.Number(t.Revision)}, "expires": {t.ExpiresAt.Time().Format(expiryLayout)}}
 	for u, b := range t.Budgets {
 		form.Set("budget."+string(u), units.Decimal(u, b.Max))
@@ -55,18 +55,19 @@ func amendForm(t *wire.Task, units words.Units) url.Values {
 	return form
 }
 
-// amend serves the form for amending a task. On a POST request, it applies the submitted changes.
-func (v *visit) amend() {
-	if v.past != nil || !v.may(wire.TaskAmend) {
-		v.refuse(wire.NewError(wire.Forbidden, "the "+string(v.user.Role)+" role is not allowed to amend tasks"))
+// handleAmend serves the form for amending a task. On a POST request, it applies the submitted
+// changes.
+func (v *userRequest) handleAmend() {
+	if v.past != nil || !v.canUseVerb(wire.TaskAmend) {
+		v.renderRefusal(wire.NewError(wire.Forbidden, "the "+string(v.user.Role)+" role is not allowed to amend tasks"))
 		return
 	}
 	t, refusal := v.getTask(events.TaskID(v.r.FormValue("id")))
 	if refusal != nil {
-		v.refuse(refusal)
+		v.renderRefusal(refusal)
 		return
 	}
-	body := amendPage{Task: t, Budgets: budgetsOf(t), Form: amendForm(t, v.units), units: v.units}
+	body := amendPage{Task: t, Budgets: sortedBudgets(t), Form: newAmendForm(t, v.units), units: v.units}
 	status := http.StatusOK
 	if v.r.Method == http.MethodPost {
 		if body.Error = v.submitAmendment(t); body.Error == nil {
@@ -77,12 +78,12 @@ func (v *visit) amend() {
 			body.Form = v.r.PostForm
 		}
 	}
-	v.render(v.w, status, "amend", &page{Title: "Amend " + escapeForDisplay(t.TaskID), Here: "/tasks", visit: v, Body: body})
+	v.render(v.w, status, "amend", &page{Title: "Amend " + escapeForDisplay(t.TaskID), Here: "/tasks", userRequest: v, Body: body})
 }
 
 // submitAmendment compares the posted form with task t and submits the changed values as an
 // amendment.
-func (v *visit) submitAmendment(t *wire.Task) *wire.Error {
+func (v *userRequest) submitAmendment(t *wire.Task) *wire.Error {
 	// The form identifies limits by position, so it is valid only for the task revision that it was
 	// rendered from.
 	if v.r.PostForm.Get("revision") != words.Number(t.Revision) {
@@ -110,7 +111,7 @@ func (v *visit) submitAmendment(t *wire.Task) *wire.Error {
 // it back would make the task expire earlier.
 func parseAmendment(t *wire.Task, form url.Values, units words.Units) (r wire.TaskAmendRequest, refusal *wire.Error) {
 	r = wire.TaskAmendRequest{TaskID: t.TaskID, Revision: t.Revision, Budgets: events.Amounts{}, Exposure: events.Amounts{}}
-	before := amendForm(t, units)
+	before := newAmendForm(t, units)
 	isChanged := func(field string) bool { return form.Has(field) && form.Get(field) != before.Get(field) }
 	amount := func(field, label string, u events.Unit) int64 {
 		n, err := units.Parse(u, form.Get(field))

@@ -17,10 +17,11 @@ type approval struct {
 	// effect without allowing them to observe it, so pages for approvers show only the data in
 	// Pending.
 	Pending         *wire.Pending
-	Fields          []row
-	DuplicateFields []row        // the fields of Pending.Duplicate
+	Fields          []fieldRow
+	DuplicateFields []fieldRow   // the fields of Pending.Duplicate
 	Denied          *wire.Effect // an earlier denial of the same payload
-	// Shortfall explains why the effect would not be admitted. See [visit.forecastShortfalls].
+	// Shortfall explains why the effect would not be admitted. See
+	// [userRequest.forecastShortfalls].
 	Shortfall string
 }
 
@@ -58,15 +59,15 @@ func (in inbox) Cursor() events.EffectID {
 }
 
 // isApprover reports whether the user can approve effects on this page.
-func (v *visit) isApprover() bool { return v.past == nil && v.may(wire.PermitPending) }
+func (v *userRequest) isApprover() bool { return v.past == nil && v.canUseVerb(wire.PermitPending) }
 
 // IsApprover reports whether the user can approve effects on this page.
 func (p *page) IsApprover() bool { return p.isApprover() }
 
-// inbox returns up to `limit` effects that are awaiting approval, starting after the given effect.
-// For an approver, it returns the effects that `permit.pending` lists. For other users, it returns
-// the ones that they are allowed to see.
-func (v *visit) inbox(after events.EffectID, limit int) (b inbox) {
+// loadInbox returns up to `limit` effects that are awaiting approval, starting after the given
+// effect. For an approver, it returns the effects that `permit.pending` lists. For other users, it
+// returns the ones that they are allowed to see.
+func (v *userRequest) loadInbox(after events.EffectID, limit int) (b inbox) {
 	s, now := v.state(), v.now()
 	var all []*approval
 	if v.isApprover() {
@@ -77,7 +78,7 @@ func (v *visit) inbox(after events.EffectID, limit int) (b inbox) {
 			return true
 		})
 	} else {
-		v.eachOpen(wire.StatePrepared, func(x *wire.Effect) { all = append(all, &approval{Effect: x}) })
+		v.forEachOpenEffect(wire.StatePrepared, func(x *wire.Effect) { all = append(all, &approval{Effect: x}) })
 	}
 	slices.SortFunc(all, func(a, b *approval) int { return cmp.Compare(a.EffectID, b.EffectID) })
 	for _, a := range all {
@@ -93,17 +94,17 @@ func (v *visit) inbox(after events.EffectID, limit int) (b inbox) {
 	return b
 }
 
-// approvals serves the approval inbox. The page size is the maximum number of effects that one
+// serveApprovals serves the approval inbox. The page size is the maximum number of effects that one
 // signature can cover.
-func (v *visit) approvals() {
-	body := v.inbox(events.EffectID(v.r.URL.Query().Get("cursor")), events.MaxBatch)
+func (v *userRequest) serveApprovals() {
+	body := v.loadInbox(events.EffectID(v.r.URL.Query().Get("cursor")), events.MaxBatch)
 	if v.isApprover() {
 		v.addDetails(body.Items)
 		for _, a := range body.Items {
 			v.forecastShortfalls([]*approval{a})
 		}
 	}
-	v.show("approvals", page{Title: "Approvals", Here: "/approvals", Live: true, Body: body})
+	v.showPage("approvals", page{Title: "Approvals", Here: "/approvals", Live: true, Body: body})
 }
 
 // maxDenialsSearched is the number of recent denials to search.
@@ -111,7 +112,7 @@ const maxDenialsSearched = 500
 
 // addDetails fills in each approval's payload rows. If an effect with the same payload was denied
 // earlier, it also attaches the most recent denial.
-func (v *visit) addDetails(all []*approval) {
+func (v *userRequest) addDetails(all []*approval) {
 	if len(all) == 0 {
 		return
 	}
@@ -142,17 +143,18 @@ func (v *visit) addDetails(all []*approval) {
 }
 
 // nextApproval returns a link to the oldest effect that still awaits the user's approval, or nil.
-func (v *visit) nextApproval() *nextLink {
+func (v *userRequest) nextApproval() *nextApprovalLink {
 	v.node.Fresh(v.r.Context())
-	b := v.inbox("", 1)
+	b := v.loadInbox("", 1)
 	if b.Count == 0 {
 		return nil
 	}
-	return &nextLink{EffectID: b.Items[0].EffectID, Waiting: b.Count}
+	return &nextApprovalLink{EffectID: b.Items[0].EffectID, Waiting: b.Count}
 }
 
-// A nextLink is a link to the next pending approval. It is shown with the result of a decision.
-type nextLink struct {
+// A nextApprovalLink is a link to the next pending approval. It is shown with the result of a
+// decision.
+type nextApprovalLink struct {
 	EffectID events.EffectID
 	Waiting  int
 }

@@ -21,14 +21,14 @@ func TestApproverSeesExposedFields(t *testing.T) {
 	t.Parallel()
 	const hidden = "not-exposed"
 	w := newFixture(t)
-	id := w.note(hidden).EffectID
+	id := w.submitNote(hidden).EffectID
 	check := func(who string, want bool) {
 		t.Helper()
-		history, err := client.Call[wire.HistoryRequest, wire.History](t.Context(), w.as(who), wire.EffectHistory, wire.HistoryRequest{EffectID: id})
+		history, err := client.Call[wire.HistoryRequest, wire.History](t.Context(), w.clientAs(who), wire.EffectHistory, wire.HistoryRequest{EffectID: id})
 		if err != nil {
 			t.Fatal(err)
 		}
-		status, page := w.signedIn(who).get("/effects/" + string(id))
+		status, page := w.newSignedInBrowser(who).get("/effects/" + string(id))
 		inHistory, onPage := strings.Contains(string(events.CanonicalOf(history)), hidden), strings.Contains(page, hidden)
 		if status != http.StatusOK || inHistory != want || onPage != want || history.Items[0].Redacted == want {
 			t.Errorf("%s: status %d, in the history: %v, on the page: %v; want %v", who, status, inHistory, onPage, want)
@@ -38,7 +38,7 @@ func TestApproverSeesExposedFields(t *testing.T) {
 		}
 	}
 	check("approver", true)
-	w.write("policy.cedar", policy.Default)
+	w.writeFile("policy.cedar", policy.Default)
 	if err := w.node.Reload(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -18,8 +18,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// burst submits payments 64 at a time, and returns the throughput and the CPU time per payment.
-func (f *fixture) burst(run string, most int, d time.Duration) (rate float64, each time.Duration) {
+// submitPaymentBurst submits payments 64 at a time, and returns the throughput and the CPU time per
+// payment.
+func (f *fixture) submitPaymentBurst(run string, most int, d time.Duration) (rate float64, each time.Duration) {
 	f.Helper()
 	spent := f.cpuTime()
 	var count atomic.Int64
@@ -29,7 +30,7 @@ func (f *fixture) burst(run string, most int, d time.Duration) (rate float64, ea
 		all.Go(func() {
 			for i := 0; time.Since(began) < d && count.Load() < int64(most); i++ {
 				r, step := events.RunID(fmt.Sprint(run, began.UnixNano())), events.CausalID(fmt.Sprint(worker, "-", i))
-				_, err := f.as("producer").Submit(f.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "charge",
+				_, err := f.clientAs("producer").Submit(f.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "charge",
 					Payload: events.CanonicalOf(map[string]any{"account": "a", "amount": 1}), SealedContext: wire.SealedContext{RunID: &r, CausalID: &step}}, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 				if err != nil {
 					f.Error(err)
@@ -53,8 +54,8 @@ func (f *fixture) cpuTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// follow simulates a live page by refetching path on every refresh event.
-func (b *browser) follow(ctx context.Context, path string, reads *atomic.Int64) {
+// simulateLivePage simulates a live page by refetching path on every refresh event.
+func (b *browser) simulateLivePage(ctx context.Context, path string, reads *atomic.Int64) {
 	_ = b.streamEvents(ctx, "/live", func() bool {
 		b.send(http.MethodGet, path, nil, "X-Live", "1")
 		reads.Add(1)
@@ -74,8 +75,8 @@ func BenchmarkPages(b *testing.B) {
 		b.Fatal(err)
 	}
 	w := newLargeFixture(b, size, 900) // close to the per-principal limit
-	w.checkFigures()
-	waiting, err := w.as("approver").Pending(b.Context(), wire.PendingRequest{Limit: events.MaxBatch})
+	w.checkCountsAndTotals()
+	waiting, err := w.clientAs("approver").Pending(b.Context(), wire.PendingRequest{Limit: events.MaxBatch})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -92,7 +93,7 @@ func BenchmarkPages(b *testing.B) {
 		{"approver", "approver", "/"}, {"inbox", "approver", "/approvals"}, {"sign", "approver", "/approvals/sign?" + batch.Encode()},
 		{"log", "auditor", "/log"}, {"policy", "auditor", "/policy"},
 	} {
-		user := w.signedIn(page.who)
+		user := w.newSignedInBrowser(page.who)
 		b.Run(page.name, func(b *testing.B) {
 			began := w.cpuTime()
 			for b.Loop() {
@@ -103,18 +104,19 @@ func BenchmarkPages(b *testing.B) {
 			b.ReportMetric(float64((w.cpuTime()-began).Microseconds())/1000/float64(b.N), "cpu-ms/op")
 		})
 	}
-	user := w.signedIn("operator")
+	user := w.newSignedInBrowser("operator")
 	b.Run("followed", func(b *testing.B) {
 		const d = 16 * time.Second
-		rate, before := w.burst("before", 1<<30, d)
+		rate, before := w.submitPaymentBurst("before", 1<<30, d)
 		ctx, leave := context.WithCancel(b.Context())
 		var reads atomic.Int64
 		for i := range 200 {
-			go user.follow(ctx, []string{"/", "/effects"}[i%2], &reads)
+			go user.simulateLivePage(ctx, []string{"/", "/effects"}[i%2], &reads)
 		}
-		followed, during := w.burst("during", 1<<30, d)
+		followed, during := w.submitPaymentBurst("during", 1<<30, d)
 		leave()
-		again, after := w.burst("after", 1<<30, d) // measure again, since a larger ledger is slower
+		// measure again, since a larger ledger is slower
+		again, after := w.submitPaymentBurst("after", 1<<30, d)
 		b.ReportMetric((rate+again)/2, "alone/s")
 		b.ReportMetric(followed, "followed/s")
 		b.ReportMetric(float64((before+after).Microseconds())/2, "cpu-µs/alone")

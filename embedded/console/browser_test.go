@@ -70,8 +70,8 @@ func (w *window) run(actions ...chromedp.Action[chromedp.Void]) {
 	}
 }
 
-// find runs an action and returns its result.
-func find[T any](b *window, a chromedp.Action[T]) T {
+// runWithResult runs an action and returns its result.
+func runWithResult[T any](b *window, a chromedp.Action[T]) T {
 	b.Helper()
 	v, err := chromedp.Run(b.ctx, a)
 	if err != nil {
@@ -124,7 +124,7 @@ func (w *window) visit(path string) {
 // signIn opens a user's sign-in link and clicks the confirmation button.
 func (w *window) signIn(who string) {
 	w.Helper()
-	w.navigate(chromedp.Navigate(w.link(who)))
+	w.navigate(chromedp.Navigate(w.requestSignInLink(who)))
 	w.click("main button.primary")
 	w.run(chromedp.WaitVisible(".top nav"))
 }
@@ -147,15 +147,15 @@ func (w *window) setViewport(width int64, dark bool) {
 	w.run(chromedp.EmulateViewport(width, 800, options...))
 }
 
-// screenshot saves an image of either the whole page or the viewport. The image is reduced to its
-// 256 most common colors.
-func (w *window) screenshot(file string, whole bool) {
+// saveScreenshot saves an image of either the whole page or the viewport. The image is reduced to
+// its 256 most common colors.
+func (w *window) saveScreenshot(file string, whole bool) {
 	w.Helper()
 	take := chromedp.CaptureScreenshot()
 	if whole {
 		take = chromedp.FullScreenshot(100)
 	}
-	shot, err := png.Decode(bytes.NewReader(find(w, take)))
+	shot, err := png.Decode(bytes.NewReader(runWithResult(w, take)))
 	if err != nil {
 		w.Fatal(err)
 	}

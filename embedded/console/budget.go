@@ -40,9 +40,9 @@ func percent(part, of int64) int64 {
 // it.
 const budgetWarnPercent = 80
 
-// budgetsOf returns all of a task's budgets, sorted by unit. The budget that limits the number of
-// effects comes last.
-func budgetsOf(t *wire.Task) (all []budget) {
+// sortedBudgets returns all of a task's budgets, sorted by unit. The budget that limits the number
+// of effects comes last.
+func sortedBudgets(t *wire.Task) (all []budget) {
 	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
 		all = append(all, budget{t.TaskID, u, t.Budgets[u]})
 	}
@@ -51,7 +51,7 @@ func budgetsOf(t *wire.Task) (all []budget) {
 }
 
 // lowBudgets returns the nearly exhausted budgets of all open tasks, highest usage first.
-func (v *visit) lowBudgets() (all []budget) {
+func (v *userRequest) lowBudgets() (all []budget) {
 	s := v.state()
 	s.EachOpenTask(v.now(), func(t *aggregate.Task) bool {
 		for unit, a := range t.Accounts {
@@ -68,9 +68,9 @@ func (v *visit) lowBudgets() (all []budget) {
 	return all
 }
 
-// ancestry looks up a task in the user's tenant and returns it followed by all of its ancestors.
-// The result includes tasks that the user is not allowed to see.
-func (v *visit) ancestry(id events.TaskID) (chain []*aggregate.Task) {
+// taskAndAncestors looks up a task in the user's tenant and returns it followed by all of its
+// ancestors. The result includes tasks that the user is not allowed to see.
+func (v *userRequest) taskAndAncestors(id events.TaskID) (chain []*aggregate.Task) {
 	for s := v.state(); id != ""; {
 		t := s.Task(v.who.Tenant, id)
 		if t == nil {
@@ -82,9 +82,9 @@ func (v *visit) ancestry(id events.TaskID) (chain []*aggregate.Task) {
 }
 
 // hasEnded reports whether a task or one of its ancestors is closed or has expired.
-func (v *visit) hasEnded(id events.TaskID) bool {
+func (v *userRequest) hasEnded(id events.TaskID) bool {
 	now := v.now()
-	return slices.ContainsFunc(v.ancestry(id), func(t *aggregate.Task) bool { return t.Closed != nil || t.ExpiresAt <= now })
+	return slices.ContainsFunc(v.taskAndAncestors(id), func(t *aggregate.Task) bool { return t.Closed != nil || t.ExpiresAt <= now })
 }
 
 // limitPercent returns a limit's usage as a percentage, or 0 if the usage is unknown.
@@ -107,8 +107,9 @@ func describeWindow(l events.TaskLimit) string {
 	return text
 }
 
-// nearLimits returns the hard limits that open tasks are close to reaching, highest usage first.
-func (v *visit) nearLimits() (all []wire.LimitStatus) {
+// nearlyReachedLimits returns the hard limits that open tasks are close to reaching, highest usage
+// first.
+func (v *userRequest) nearlyReachedLimits() (all []wire.LimitStatus) {
 	s, now := v.state(), v.now()
 	s.EachOpenTask(now, func(t *aggregate.Task) bool {
 		for _, l := range s.LimitStatuses(t, now, aggregate.LimitScope{}) {

@@ -66,7 +66,7 @@ type Console struct {
 	public    string
 	units     words.Units
 	logger    *slog.Logger
-	sessions  *sessions
+	sessions  *sessionStore
 	history   *history
 	followers liveTracker
 	pages     map[string]*template.Template
@@ -86,9 +86,9 @@ func New(c Config) (*Console, error) {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	s := &Console{node: c.Node, hosts: c.Hosts, public: c.Public, units: c.Units, logger: c.Logger, sessions: newSessions(c.Now)}
+	s := &Console{node: c.Node, hosts: c.Hosts, public: c.Public, units: c.Units, logger: c.Logger, sessions: newSessionStore(c.Now)}
 	if c.Public != "" {
-		s.hosts = append(slices.Clone(c.Hosts), hostOf(c.Public))
+		s.hosts = append(slices.Clone(c.Hosts), originHostname(c.Public))
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.history = &history{node: c.Node, now: c.Now, ctx: s.ctx}
@@ -100,43 +100,43 @@ func New(c Config) (*Console, error) {
 	mux.Handle("GET /static/", staticHandler())
 	mux.HandleFunc("POST /sign-in/challenges", s.serveChallenge)
 	mux.HandleFunc("POST /sign-in/links", s.serveLink)
-	mux.HandleFunc("GET /sign-in/{link}", s.offerSignIn)
+	mux.HandleFunc("GET /sign-in/{link}", s.serveSignInConfirmation)
 	mux.HandleFunc("POST /sign-in/{link}", s.signIn)
-	mux.HandleFunc("POST /sign-in/passkeys/challenges", s.passkeyChallenge)
+	mux.HandleFunc("POST /sign-in/passkeys/challenges", s.servePasskeyChallenge)
 	mux.HandleFunc("POST /sign-in/passkeys", s.signInWithPasskey)
 	mux.HandleFunc("GET /invitations/{link}", s.serveInvitation)
 	mux.HandleFunc("POST /invitations/{link}", s.register)
-	for pattern, show := range map[string]func(*visit){
-		"GET /{$}":                     (*visit).needs,
-		"GET /effects":                 (*visit).effects,
-		"GET /effects/{id}":            (*visit).effect,
-		"GET /effects/{id}/proof":      (*visit).proof,
-		"POST /effects/{id}/no-effect": (*visit).settleNoEffect,
-		"GET /approvals":               (*visit).approvals,
-		"GET /approvals/sign":          (*visit).sign,
-		"POST /approvals/sign":         (*visit).submitSigned,
-		"GET /tasks":                   (*visit).tasks,
-		"GET /task":                    (*visit).task,
-		"GET /spend":                   (*visit).spend,
-		"GET /spend.csv":               (*visit).exportSpending,
-		"GET /operations":              (*visit).operations,
-		"GET /operations/{name}":       (*visit).operation,
-		"GET /log":                     (*visit).log,
-		"GET /live":                    (*visit).live,
-		"GET /":                        (*visit).notFound,
-		"GET /policy":                  (*visit).policy,
-		"POST /policy":                 (*visit).policy,
-		"GET /pause":                   (*visit).offerPause,
-		"POST /pause":                  (*visit).pause,
-		"GET /task/amend":              (*visit).amend,
-		"POST /task/amend":             (*visit).amend,
-		"POST /act":                    (*visit).act,
-		"POST /switch":                 (*visit).switchUser,
-		"POST /sign-out":               (*visit).signOut,
+	for pattern, show := range map[string]func(*userRequest){
+		"GET /{$}":                     (*userRequest).serveAttentionPage,
+		"GET /effects":                 (*userRequest).serveEffectList,
+		"GET /effects/{id}":            (*userRequest).serveEffect,
+		"GET /effects/{id}/proof":      (*userRequest).servePassport,
+		"POST /effects/{id}/no-effect": (*userRequest).settleNoEffect,
+		"GET /approvals":               (*userRequest).serveApprovals,
+		"GET /approvals/sign":          (*userRequest).serveSigningPage,
+		"POST /approvals/sign":         (*userRequest).submitSignedDecision,
+		"GET /tasks":                   (*userRequest).serveTaskTree,
+		"GET /task":                    (*userRequest).serveTask,
+		"GET /spend":                   (*userRequest).serveSpendPage,
+		"GET /spend.csv":               (*userRequest).exportSpending,
+		"GET /operations":              (*userRequest).serveOperationList,
+		"GET /operations/{name}":       (*userRequest).serveOperation,
+		"GET /log":                     (*userRequest).serveLog,
+		"GET /live":                    (*userRequest).serveLiveUpdates,
+		"GET /":                        (*userRequest).notFound,
+		"GET /policy":                  (*userRequest).servePolicy,
+		"POST /policy":                 (*userRequest).servePolicy,
+		"GET /pause":                   (*userRequest).servePauseConfirmation,
+		"POST /pause":                  (*userRequest).pauseOrResume,
+		"GET /task/amend":              (*userRequest).handleAmend,
+		"POST /task/amend":             (*userRequest).handleAmend,
+		"POST /act":                    (*userRequest).handleAction,
+		"POST /switch":                 (*userRequest).switchUser,
+		"POST /sign-out":               (*userRequest).signOut,
 	} {
 		mux.Handle(pattern, s.requireSession(show))
 	}
-	s.handler = s.guard(mux)
+	s.handler = s.withSecurityChecks(mux)
 	return s, nil
 }
 

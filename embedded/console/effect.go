@@ -14,19 +14,19 @@ import (
 // effectPage shows the details and history of one effect.
 type effectPage struct {
 	*wire.Effect
-	Steps    []step
+	Steps    []timelineStep
 	Request  *events.Prepared      // nil if the effect's events cannot be read
 	Allowed  *events.Authorization // nil until the effect is permitted
 	Redacted bool                  // the user may not see payloads
 	Missing  *wire.Error           // the error from reading the history
 	Supports map[string]bool       // the contract's guarantees
-	Fields   []row                 // the part of the payload that the user may see
+	Fields   []fieldRow            // the part of the payload that the user may see
 	Response *wire.Response        // nil if none was stored or the user may not read it
 	Pending  *wire.Pending         // set if this user can approve or deny the effect
 }
 
-// A step is one event in the timeline.
-type step struct {
+// A timelineStep is one event in the timeline.
+type timelineStep struct {
 	At    events.Position
 	Time  events.Instant
 	After time.Duration // time since the previous step
@@ -38,8 +38,8 @@ type step struct {
 	Raw   events.Raw
 }
 
-// effect serves the details page for a single effect.
-func (v *visit) effect() {
+// serveEffect serves the details page for a single effect.
+func (v *userRequest) serveEffect() {
 	id := events.EffectID(v.r.PathValue("id"))
 	var pending *wire.Pending
 	if v.isApprover() {
@@ -47,27 +47,27 @@ func (v *visit) effect() {
 	}
 	// Notifications link to this page. An approver who follows such a link wants to approve or deny
 	// the effect, so redirect them straight to the signing page.
-	if pending != nil && !pending.Signed && len(v.passkeys()) > 0 && !v.r.URL.Query().Has("history") && !isRefresh(v.r) {
+	if pending != nil && !pending.Signed && len(v.passkeyIDs()) > 0 && !v.r.URL.Query().Has("history") && !isRefresh(v.r) {
 		v.redirect("/approvals/sign?effect=" + url.QueryEscape(string(id)))
 		return
 	}
-	x, refusal := v.get(id)
+	x, refusal := v.getEffect(id)
 	// The policy can allow an approver to sign an effect without being able to view it.
 	if refusal != nil && pending != nil {
 		v.redirect("/approvals")
 		return
 	}
 	if refusal != nil {
-		v.refuse(refusal)
+		v.renderRefusal(refusal)
 		return
 	}
 	body := effectPage{Effect: x, Supports: v.contractGuarantees(x), Pending: pending}
 	body.Missing = v.loadTimeline(&body)
 	body.Fields = v.payloadRows(x, body.Payload())
 	if x.Evidence != nil && x.Evidence.Status != 0 && x.Outcome != events.OutcomeSucceeded {
-		body.Response = v.response(id)
+		body.Response = v.loadStoredResponse(id)
 	}
-	v.show("effect", page{Title: string(x.Operation) + " " + policy.Legible(x.Resource), Here: "/effects", Live: true, Body: body})
+	v.showPage("effect", page{Title: string(x.Operation) + " " + policy.Legible(x.Resource), Here: "/effects", Live: true, Body: body})
 }
 
 // Payload returns the payload, or only its exposed fields if the user may not see the rest.
@@ -83,8 +83,8 @@ func (p effectPage) Payload() events.Raw {
 
 // Names of the contract guarantees that some actions require.
 const (
-	supportsQuery    = "query"
-	supportsResubmit = "resubmit_same_key"
+	guaranteeQuery    = "query"
+	guaranteeResubmit = "resubmit_same_key"
 )
 
 type contractVersion struct {
@@ -93,7 +93,7 @@ type contractVersion struct {
 }
 
 // contractGuarantees returns the guarantees of x's contract.
-func (v *visit) contractGuarantees(x *wire.Effect) map[string]bool {
+func (v *userRequest) contractGuarantees(x *wire.Effect) map[string]bool {
 	key := contractVersion{x.Operation, x.Version}
 	if _, cached := v.supported[key]; !cached {
 		if o := v.state().Operation(x.Operation, x.Version); o != nil {
@@ -104,7 +104,7 @@ func (v *visit) contractGuarantees(x *wire.Effect) map[string]bool {
 }
 
 // loadTimeline reads the effect's events into p, and extracts the request and the authorization.
-func (v *visit) loadTimeline(p *effectPage) *wire.Error {
+func (v *userRequest) loadTimeline(p *effectPage) *wire.Error {
 	for r := (wire.HistoryRequest{EffectID: p.EffectID}); ; {
 		history, refusal := call[*wire.History](v, wire.EffectHistory, r)
 		if refusal != nil {
@@ -119,7 +119,7 @@ func (v *visit) loadTimeline(p *effectPage) *wire.Error {
 				return wire.NewError(wire.Unsupported, err.Error())
 			}
 			p.Redacted = p.Redacted || item.Redacted
-			p.add(item, &ev)
+			p.addTimelineStep(item, &ev)
 		}
 		if r.Cursor = history.Cursor; r.Cursor == "" {
 			return nil
@@ -127,8 +127,8 @@ func (v *visit) loadTimeline(p *effectPage) *wire.Error {
 	}
 }
 
-func (p *effectPage) add(item wire.HistoryItem, ev *events.Event) {
-	s := step{At: item.Position, Time: ev.Time, First: len(p.Steps) == 0, Type: ev.Type, Words: policy.Legible(words.Event(ev)), By: actorLabel(ev.Actor), Raw: item.Event}
+func (p *effectPage) addTimelineStep(item wire.HistoryItem, ev *events.Event) {
+	s := timelineStep{At: item.Position, Time: ev.Time, First: len(p.Steps) == 0, Type: ev.Type, Words: policy.Legible(words.Event(ev)), By: actorLabel(ev.Actor), Raw: item.Event}
 	if !s.First {
 		s.After = ev.Time.Sub(p.Steps[len(p.Steps)-1].Time)
 	}
@@ -201,10 +201,10 @@ func (p *page) Acting(x effectPage) effectActions { return effectActions{p, x, p
 // Unqueryable reports whether the effect is unknown and its contract does not define a
 // reconciliation query.
 func (a effectActions) Unqueryable() bool {
-	return isUnknown(a.Effect.Effect) && !a.Effect.Supports[supportsQuery]
+	return isUnknown(a.Effect.Effect) && !a.Effect.Supports[guaranteeQuery]
 }
 
 // Settles reports whether the user may settle the effect manually.
 func (a effectActions) Settles() bool {
-	return a.past == nil && a.may(wire.EffectSettle) && (isUnknown(a.Effect.Effect) || a.Effect.OpenJob())
+	return a.past == nil && a.canUseVerb(wire.EffectSettle) && (isUnknown(a.Effect.Effect) || a.Effect.OpenJob())
 }

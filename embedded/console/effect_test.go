@@ -29,14 +29,14 @@ outcomes:
 
 // withParcels registers the "parcel" operation for the service at url.
 func withParcels(url string) func(*fixture) {
-	return func(w *fixture) { w.write("operations/parcel.yaml", fmt.Sprintf(parcelContract, url)) }
+	return func(w *fixture) { w.writeFile("operations/parcel.yaml", fmt.Sprintf(parcelContract, url)) }
 }
 
 // sendParcel submits a "parcel" effect with the retry flag set. Every call uses the same step name.
 func (f *fixture) sendParcel(wait string) wire.Effect {
 	f.Helper()
 	run, step := events.RunID("parcels"), events.CausalID("one")
-	x, err := f.as("producer").Submit(f.Context(), wire.SubmitRequest{Retry: true, Wait: wait, TimeoutMS: waitTimeout.Milliseconds(),
+	x, err := f.clientAs("producer").Submit(f.Context(), wire.SubmitRequest{Retry: true, Wait: wait, TimeoutMS: waitTimeout.Milliseconds(),
 		PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "parcel", Payload: events.Raw(`{}`),
 			SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}})
 	if err != nil {
@@ -61,7 +61,7 @@ func (b *browser) assertPage(path string, phrases ...string) {
 
 // The console shows whether an attempt can be retried, links the attempts of a step to each other,
 // and renders the result as plain text.
-func TestShowsRetriesAndResult(t *testing.T) {
+func TestEffectPageShowsRetriesAndResult(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int64
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -72,7 +72,7 @@ func TestShowsRetriesAndResult(t *testing.T) {
 	}))
 	defer service.Close()
 	w := newFixture(t, withParcels(service.URL))
-	b := w.signedIn("operator")
+	b := w.newSignedInBrowser("operator")
 	first := "/effects/" + string(w.sendParcel(wire.WaitTerminal).EffectID)
 	b.assertPage(first, "Can be retried", "!<dt>Attempt", "!<h2>Result")
 	b.assertPage("/effects", "Can be retried")
@@ -88,12 +88,12 @@ func TestShowsRetriesAndResult(t *testing.T) {
 func TestEffectPageShowsHoldReason(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, withParcels(fmt.Sprintf("http://127.0.0.1:%d/", porttest.Free(t))))
-	b := w.signedIn("operator")
+	b := w.newSignedInBrowser("operator")
 	b.assertPage("/", "Nothing needs you")
 	x := w.sendParcel(wire.WaitAdmitted)
 	for deadline := time.Now().Add(waitTimeout); x.HeldBy != wire.HeldByUnreachable; time.Sleep(5 * time.Millisecond) {
 		var err error
-		if x, err = w.as("operator").Get(t.Context(), wire.GetRequest{EffectID: x.EffectID}); err != nil || time.Now().After(deadline) {
+		if x, err = w.clientAs("operator").Get(t.Context(), wire.GetRequest{EffectID: x.EffectID}); err != nil || time.Now().After(deadline) {
 			t.Fatalf("the effect is not held: %s, %v", events.CanonicalOf(x), err)
 		}
 	}

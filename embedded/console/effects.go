@@ -44,8 +44,8 @@ func (e effectsPage) BulkActions(p *page) []action {
 	return p.Actions(&wire.Effect{State: wire.State(e.Filter.State)})
 }
 
-// effects serves the page that lists effects, newest first.
-func (v *visit) effects() {
+// serveEffectList serves the page that lists effects, newest first.
+func (v *userRequest) serveEffectList() {
 	q := v.r.URL.Query()
 	q.Set("resource", strings.TrimSpace(q.Get("resource")))
 	q.Set("search", strings.TrimSpace(q.Get("search")))
@@ -66,11 +66,11 @@ func (v *visit) effects() {
 			body.Older = "/effects?" + q.Encode()
 		}
 	}
-	v.show("effects", page{Title: "Effects", Here: "/effects", Live: body.Filter.Cursor == "" && body.Filter.Search == "", Body: body})
+	v.showPage("effects", page{Title: "Effects", Here: "/effects", Live: body.Filter.Cursor == "" && body.Filter.Search == "", Body: body})
 }
 
 // operationNames returns the names of all operations in the ledger.
-func (v *visit) operationNames() (all []events.OperationName) {
+func (v *userRequest) operationNames() (all []events.OperationName) {
 	for _, o := range v.state().Operations() {
 		if len(all) == 0 || all[len(all)-1] != o.Contract.Name {
 			all = append(all, o.Contract.Name)

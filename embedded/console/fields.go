@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A row is a single value from a JSON document, together with its label. The row's strings are
+// A fieldRow is a single value from a JSON document, together with its label. The row's strings are
 // escaped for display and are never truncated.
-type row struct {
+type fieldRow struct {
 	Label  string // the path to the value, such as items[0].sku
 	Value  string
 	IsJSON bool // true if Value holds JSON rather than a string's contents
@@ -26,21 +26,21 @@ type row struct {
 // parents, so without this limit, long keys would inflate the page size.
 const maxLabelLength = 60
 
-// rowsOf flattens a JSON document into rows, in document order.
-func rowsOf(document events.Raw) []row {
+// flattenJSON flattens a JSON document into rows, in document order.
+func flattenJSON(document events.Raw) []fieldRow {
 	if len(document) == 0 || string(document) == "{}" {
 		return nil
 	}
 	dec := jsontext.NewDecoder(bytes.NewReader(document))
 	rows, err := appendRows(nil, dec, "")
 	if err != nil {
-		return []row{{Label: "value", Value: prettyJSON(document), IsJSON: true}}
+		return []fieldRow{{Label: "value", Value: prettyJSON(document), IsJSON: true}}
 	}
 	return rows
 }
 
 // appendRows reads the next JSON value from dec, flattens it and appends the resulting rows.
-func appendRows(rows []row, dec *jsontext.Decoder, path string) ([]row, error) {
+func appendRows(rows []fieldRow, dec *jsontext.Decoder, path string) ([]fieldRow, error) {
 	kind, label := dec.PeekKind(), policy.Legible(path)
 	if path == "" {
 		label = "value"
@@ -49,9 +49,9 @@ func appendRows(rows []row, dec *jsontext.Decoder, path string) ([]row, error) {
 		value, err := dec.ReadValue()
 		if kind == '"' && len(value) > len(`""`) {
 			text, err := jsontext.AppendUnquote(nil, value)
-			return append(rows, row{Label: label, Value: escapeKeepingNewlines(string(text))}), err
+			return append(rows, fieldRow{Label: label, Value: escapeKeepingNewlines(string(text))}), err
 		}
-		return append(rows, row{Label: label, Value: policy.Legible(string(value)), IsJSON: true}), err
+		return append(rows, fieldRow{Label: label, Value: policy.Legible(string(value)), IsJSON: true}), err
 	}
 	if _, err := dec.ReadToken(); err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func appendRows(rows []row, dec *jsontext.Decoder, path string) ([]row, error) {
 	}
 	end, err := dec.ReadToken()
 	if err == nil && n == 0 {
-		rows = append(rows, row{Label: label, Value: string(rune(kind)) + end.String(), IsJSON: true})
+		rows = append(rows, fieldRow{Label: label, Value: string(rune(kind)) + end.String(), IsJSON: true})
 	}
 	return rows, err
 }
@@ -92,8 +92,8 @@ func fieldPath(parent, key string) string {
 
 // payloadRows flattens an effect's payload into rows. A field is formatted as an amount of money
 // only if the contract uses the field, unmodified, as the cost for exactly one currency.
-func (v *visit) payloadRows(x *wire.Effect, payload events.Raw) []row {
-	rows := rowsOf(payload)
+func (v *userRequest) payloadRows(x *wire.Effect, payload events.Raw) []fieldRow {
+	rows := flattenJSON(payload)
 	o := v.state().Operation(x.Operation, x.Version)
 	if o == nil {
 		return rows

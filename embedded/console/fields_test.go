@@ -10,7 +10,7 @@ import (
 )
 
 // Flattening a JSON document preserves every value, and different documents produce different rows.
-func TestRowsOf(t *testing.T) {
+func TestFlatteningJSONPreservesEveryValue(t *testing.T) {
 	t.Parallel()
 	for document, want := range map[string]string{
 		`{}`:                               ``,
@@ -22,7 +22,7 @@ func TestRowsOf(t *testing.T) {
 		`7`:                                `value=json:7`,
 	} {
 		var got []string
-		for _, r := range rowsOf(events.Raw(document)) {
+		for _, r := range flattenJSON(events.Raw(document)) {
 			got = append(got, r.Label+"="+map[bool]string{true: "json:"}[r.IsJSON]+r.Value)
 		}
 		if strings.Join(got, " ") != want {
@@ -30,14 +30,14 @@ func TestRowsOf(t *testing.T) {
 		}
 	}
 	wide := `{"` + strings.Repeat("k", 10_000) + `":[` + strings.Repeat("1,", 10_000) + `1]}`
-	if size := len(fmt.Sprint(rowsOf(events.Raw(wide)))); size > 2*len(wide) {
+	if size := len(fmt.Sprint(flattenJSON(events.Raw(wide)))); size > 2*len(wide) {
 		t.Errorf("%d bytes of JSON become %d bytes of rows", len(wide), size)
 	}
 }
 
 // An approver sees the preview's guarantees or, if the preview failed, a message that reports the
 // failure.
-func TestPreview(t *testing.T) {
+func TestPreviewShowsGuaranteesOrFailure(t *testing.T) {
 	t.Parallel()
 	pages, err := parsePages(nil)
 	if err != nil {

@@ -22,9 +22,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// mixedContract defines an operation whose service responds with the HTTP status given in the
-// payload. If that status is 0, the service drops the connection instead.
-const mixedContract = `
+// variableStatusContract defines an operation whose service responds with the HTTP status given in
+// the payload. If that status is 0, the service drops the connection instead.
+const variableStatusContract = `
 name: %s
 version: 1
 input: {type: object, properties: {amount: {type: integer}, status: {type: integer}}}
@@ -58,7 +58,7 @@ func newLargeFixture(t testing.TB, size, pending int) *fixture {
 		w.policy += `forbid (principal, action == Action::"commit", resource) when { context.max_cost has usd_cents && context.max_cost.usd_cents > 5000 };`
 		for i := range operationCount {
 			name := fmt.Sprintf("op%02d", i)
-			w.write("operations/"+name+".yaml", fmt.Sprintf(mixedContract, name, service.URL))
+			w.writeFile("operations/"+name+".yaml", fmt.Sprintf(variableStatusContract, name, service.URL))
 		}
 	})
 	w.openTask("company", 1e12)
@@ -97,7 +97,7 @@ func newLargeFixture(t testing.TB, size, pending int) *fixture {
 	return w
 }
 
-// A loggedEffect holds the facts about an effect that checkFigures needs.
+// A loggedEffect holds the facts about an effect that checkCountsAndTotals needs.
 type loggedEffect struct {
 	id        events.EffectID
 	operation events.OperationName
@@ -108,9 +108,9 @@ type loggedEffect struct {
 	cents     int64
 }
 
-// events reads the log as an auditor and yields each event.
-func (f *fixture) events(yield func(*events.Event) bool) {
-	js, err := jetstream.New(f.as("auditor").Conn())
+// eachLogEvent reads the log as an auditor and yields each event.
+func (f *fixture) eachLogEvent(yield func(*events.Event) bool) {
+	js, err := jetstream.New(f.clientAs("auditor").Conn())
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func (f *fixture) events(yield func(*events.Event) bool) {
 // implementation. The effects are sorted by descending ID, as they are in the console's lists.
 func (f *fixture) loggedEffects() (all []*loggedEffect) {
 	byID := map[events.EffectID]*loggedEffect{}
-	for ev := range f.events {
+	for ev := range f.eachLogEvent {
 		e := byID[ev.EffectID]
 		switch d := ev.Data.(type) {
 		case events.Prepared:
@@ -174,13 +174,13 @@ func countAndTotal(all []*loggedEffect, matches func(*loggedEffect) bool) (n int
 }
 
 var (
-	tags   = regexp.MustCompile(`<[^>]*>|\x{202f}`)
-	spaces = regexp.MustCompile(`\s+`)
+	markupPattern     = regexp.MustCompile(`<[^>]*>|\x{202f}`)
+	whitespacePattern = regexp.MustCompile(`\s+`)
 )
 
-// textOf returns the text of an HTML fragment, without thousands separators.
-func textOf(page string) string {
-	return html.UnescapeString(spaces.ReplaceAllString(tags.ReplaceAllString(page, ""), " "))
+// extractPageText returns the text of an HTML fragment, without thousands separators.
+func extractPageText(page string) string {
+	return html.UnescapeString(whitespacePattern.ReplaceAllString(markupPattern.ReplaceAllString(page, ""), " "))
 }
 
 // assertText checks that a page's text contains a phrase. If `from` is not empty, it searches only
@@ -195,13 +195,13 @@ func (f *fixture) assertText(page, from, format string, args ...any) {
 		}
 		page, _, _ = strings.Cut(page, end)
 	}
-	if want, text := fmt.Sprintf(format, args...), textOf(page); !strings.Contains(text, want) {
+	if want, text := fmt.Sprintf(format, args...), extractPageText(page); !strings.Contains(text, want) {
 		f.Errorf("want %q after %q in:\n%.3000s", want, from, text)
 	}
 }
 
-// page returns the HTML of the page at path. It fails the test unless the status is 200 OK.
-func (b *browser) page(path string) string {
+// mustGetPage returns the HTML of the page at path. It fails the test unless the status is 200 OK.
+func (b *browser) mustGetPage(path string) string {
 	b.Helper()
 	status, text := b.get(path)
 	if status != http.StatusOK {
@@ -210,21 +210,21 @@ func (b *browser) page(path string) string {
 	return text
 }
 
-// checkFigures checks that the counts and totals on a large fixture's pages match the log
+// checkCountsAndTotals checks that the counts and totals on a large fixture's pages match the log
 // (invariant C10).
-func (f *fixture) checkFigures() {
-	all, operator, approver := f.loggedEffects(), f.signedIn("operator"), f.signedIn("approver")
-	home, operations, tasks := operator.page("/"), operator.page("/operations"), operator.page("/tasks")
+func (f *fixture) checkCountsAndTotals() {
+	all, operator, approver := f.loggedEffects(), f.newSignedInBrowser("operator"), f.newSignedInBrowser("approver")
+	home, operations, tasks := operator.mustGetPage("/"), operator.mustGetPage("/operations"), operator.mustGetPage("/tasks")
 
 	n, usd := countAndTotal(all, func(e *loggedEffect) bool { return e.state == wire.StateUnknown })
 	f.assertText(home, "", "%s reserved by %d unknown effects", usd, n)
 	n, usd = countAndTotal(all, func(e *loggedEffect) bool { return e.state == wire.StatePrepared })
 	f.assertText(home, "", "%d effects await approval, %s", n, usd)
-	f.assertText(approver.page("/"), "", "%d effects await your approval, %s", n, usd)
-	f.assertText(operator.page("/approvals"), "", "%s in %d effects that await approval", usd, n)
+	f.assertText(approver.mustGetPage("/"), "", "%d effects await your approval, %s", n, usd)
+	f.assertText(operator.mustGetPage("/approvals"), "", "%s in %d effects that await approval", usd, n)
 	listed := 0
 	for next := []string{"", "/approvals"}; next != nil; {
-		page := approver.page(next[1])
+		page := approver.mustGetPage(next[1])
 		f.assertText(page, "", "%s in %d effects that await your approval", usd, n)
 		listed += strings.Count(page, `name="effect"`)
 		next = regexp.MustCompile(`rel="next" href="([^"]*)"`).FindStringSubmatch(page)
@@ -248,7 +248,7 @@ func (f *fixture) checkFigures() {
 			}
 		}
 		if i == 0 {
-			page := operator.page("/operations/op00")
+			page := operator.mustGetPage("/operations/op00")
 			good, _ = countAndTotal(own[:min(len(own), 500)], succeeded)
 			unknown, _ := countAndTotal(own, func(e *loggedEffect) bool { return e.state == wire.StateUnknown })
 			f.assertText(page, "", "The last %d of %d effects", min(len(own), 500), len(own))
@@ -264,21 +264,21 @@ func (f *fixture) checkFigures() {
 		}
 		_, spent := countAndTotal(all, in(wire.StateSettled))
 		_, held := countAndTotal(all, in(wire.StateUnknown))
-		for from, page := range map[string]string{"<b>" + task: tasks, `id="budgets"`: operator.page("/task?id=" + task)} {
+		for from, page := range map[string]string{"<b>" + task: tasks, `id="budgets"`: operator.mustGetPage("/task?id=" + task)} {
 			f.assertText(page, from, "%s spent", spent)
 			f.assertText(page, from, "%s reserved", held)
 		}
 		year := time.Now().Year()
-		spend := operator.page(fmt.Sprintf("/spend?from=%d-01-01&to=%d-12-31&task=%s", year-1, year+1, task))
+		spend := operator.mustGetPage(fmt.Sprintf("/spend?from=%d-01-01&to=%d-12-31&task=%s", year-1, year+1, task))
 		f.assertText(spend, `class="totals"`, "%s spent · %s held, all unknown", spent, held)
 	}
 	// All of the root task's effects belong to its subtasks.
-	if n := strings.Count(operator.page("/effects?task=company"), `<tr id=`); n != 50 {
+	if n := strings.Count(operator.mustGetPage("/effects?task=company"), `<tr id=`); n != 50 {
 		f.Errorf("the first page of the root task lists %d effects", n)
 	}
 }
 
-func TestFiguresMatchLog(t *testing.T) {
+func TestCountsAndTotalsMatchLog(t *testing.T) {
 	t.Parallel()
-	newLargeFixture(t, tiertest.Pick(300, 300, 20_000), 105).checkFigures()
+	newLargeFixture(t, tiertest.Pick(300, 300, 20_000), 105).checkCountsAndTotals()
 }

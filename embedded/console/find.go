@@ -11,7 +11,7 @@ import (
 
 // findEffect looks up an effect by its ID, idempotency key or intent digest. It also accepts an
 // idempotency key in the form in which the service displays it. It returns "" if there is no match.
-func (v *visit) findEffect(text string) events.EffectID {
+func (v *userRequest) findEffect(text string) events.EffectID {
 	r := wire.GetRequest{EffectID: events.EffectID(text)}
 	switch {
 	case len(text) < idLength || strings.ContainsAny(text, "/ "):
@@ -30,23 +30,23 @@ func (v *visit) findEffect(text string) events.EffectID {
 
 // Limits on a search.
 const (
-	searchResults = 50
-	searchPages   = 10 // each page scans 10,000 effects
+	maxSearchResults = 50
+	maxSearchPages   = 10 // each page scans 10,000 effects
 )
 
-// search is like [visit.list], except that when r contains search text, it keeps reading further
-// pages if it has found only a few matches. This is because the effect that the user is looking for
-// is often an old one.
-func (v *visit) search(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error) {
+// search is like [userRequest.listEffects], except that when r contains search text, it keeps
+// reading further pages if it has found only a few matches. This is because the effect that the
+// user is looking for is often an old one.
+func (v *userRequest) search(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error) {
 	var found []*wire.Effect
 	for n := 1; ; n++ {
-		r.Limit = int64(searchResults - len(found))
-		list, refusal := v.list(r)
+		r.Limit = int64(maxSearchResults - len(found))
+		list, refusal := v.listEffects(r)
 		if refusal != nil {
 			return nil, refusal
 		}
 		found, r.Cursor = append(found, list.Items...), list.Cursor
-		if r.Search == "" || r.Cursor == "" || len(found) == searchResults || n == searchPages {
+		if r.Search == "" || r.Cursor == "" || len(found) == maxSearchResults || n == maxSearchPages {
 			list.Items = found
 			return list, nil
 		}
@@ -56,8 +56,8 @@ func (v *visit) search(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Erro
 // idLength is the length of a ULID.
 const idLength = 26
 
-// proof serves the effect's passport, which anyone can verify with the ledger's public key.
-func (v *visit) proof() {
+// servePassport serves the effect's passport, which anyone can verify with the ledger's public key.
+func (v *userRequest) servePassport() {
 	id := events.EffectID(v.r.PathValue("id"))
 	proof, refusal := call[*wire.Inclusion](v, wire.ProofInclusion, wire.InclusionRequest{EffectID: id, TimeoutMS: wire.DefaultWait.Milliseconds()})
 	passport := wire.Passport{V: events.Format}
@@ -82,7 +82,7 @@ func (v *visit) proof() {
 		}
 	}
 	if refusal != nil {
-		v.refuse(refusal)
+		v.renderRefusal(refusal)
 		return
 	}
 	passport.Proof = *proof

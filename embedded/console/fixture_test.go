@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 // waitTimeout is how long any wait may take before the test fails.
 const waitTimeout = 3 * time.Minute
 
-const rules = `
+const fixturePolicy = `
 permit (principal in Role::"producer", action in [Action::"commit", Action::"request_approval"], resource);
 @id("large-payments") @reason("more than USD 50.00 is looked at by a person")
 forbid (principal, action == Action::"commit", resource == Operation::"charge") when { context.max_cost.usd_cents > 5000 };
@@ -86,7 +86,7 @@ func newFixture(t testing.TB, edits ...func(*fixture)) *fixture {
 	if testing.Verbose() {
 		log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
-	w := &fixture{TB: t, dir: filepath.Join(t.TempDir(), "data"), users: map[string]*client.Client{}, policy: rules, config: "node: node-1\nlimits: {effect_records: 1000000, live_bytes: 4GiB}\n"}
+	w := &fixture{TB: t, dir: filepath.Join(t.TempDir(), "data"), users: map[string]*client.Client{}, policy: fixturePolicy, config: "node: node-1\nlimits: {effect_records: 1000000, live_bytes: 4GiB}\n"}
 	w.options = embedded.Options{Data: w.dir, Listen: "127.0.0.1:0", Console: "127.0.0.1:0", Logger: log}
 	var err error
 	if w.service, err = payments.Open("secret"); err != nil {
@@ -101,7 +101,7 @@ func newFixture(t testing.TB, edits ...func(*fixture)) *fixture {
 	}
 	for name, text := range map[string]string{"operations/charge.yaml": payments.Contract(w.service.URL) + "  resubmit_same_key: true\n", "secrets/" + payments.Token: "secret\n", "policy.cedar": w.policy, "effectd.yaml": w.config,
 		"operations/note.yaml": strings.Replace(noteContract, "ROOT", t.TempDir(), 1)} {
-		w.write(name, text)
+		w.writeFile(name, text)
 	}
 	w.node, err = embedded.Start(t.Context(), w.options)
 	if err != nil {
@@ -122,11 +122,11 @@ func newFixture(t testing.TB, edits ...func(*fixture)) *fixture {
 		t.Fatal("the node reports no console URL")
 	}
 	w.openTask("shop", 1_000_000)
-	w.producer = w.as("producer")
+	w.producer = w.clientAs("producer")
 	return w
 }
 
-func (f *fixture) write(name, text string) {
+func (f *fixture) writeFile(name, text string) {
 	f.Helper()
 	file := filepath.Join(f.dir, name)
 	err := os.MkdirAll(filepath.Dir(file), 0o700)
@@ -138,13 +138,13 @@ func (f *fixture) write(name, text string) {
 	}
 }
 
-func (f *fixture) key(who string) string { return filepath.Join(f.dir, "keys", who+".nk") }
+func (f *fixture) keyPath(who string) string { return filepath.Join(f.dir, "keys", who+".nk") }
 
-// as returns a client for a user of the main tenant.
-func (f *fixture) as(who string) *client.Client {
+// clientAs returns a client for a user of the main tenant.
+func (f *fixture) clientAs(who string) *client.Client {
 	f.Helper()
 	if f.users[who] == nil {
-		c, err := client.Dial(f.node.Ready().NATSURL, f.key(who), "main", events.Principal(who), func(o *nats.Options) error { o.TLSConfig = f.trust; return nil })
+		c, err := client.Dial(f.node.Ready().NATSURL, f.keyPath(who), "main", events.Principal(who), func(o *nats.Options) error { o.TLSConfig = f.trust; return nil })
 		if err != nil {
 			f.Fatal(err)
 		}
@@ -155,7 +155,7 @@ func (f *fixture) as(who string) *client.Client {
 
 func (f *fixture) openTask(task events.TaskID, cents int64) {
 	f.Helper()
-	_, err := f.as("operator").TaskOpen(f.Context(), wire.TaskOpenRequest{TaskID: task, Budgets: events.Amounts{"usd_cents": cents, "notes": 10, "effects": 1_000_000}, Holders: []events.Actor{"main/producer"}, ExpiresInMS: (24 * time.Hour).Milliseconds()})
+	_, err := f.clientAs("operator").TaskOpen(f.Context(), wire.TaskOpenRequest{TaskID: task, Budgets: events.Amounts{"usd_cents": cents, "notes": 10, "effects": 1_000_000}, Holders: []events.Actor{"main/producer"}, ExpiresInMS: (24 * time.Hour).Milliseconds()})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -164,7 +164,7 @@ func (f *fixture) openTask(task events.TaskID, cents int64) {
 // openSubtask opens a task under `parent` with a budget of the given number of cents.
 func (f *fixture) openSubtask(parent, task events.TaskID, cents int64) {
 	f.Helper()
-	_, err := f.as("operator").TaskOpen(f.Context(), wire.TaskOpenRequest{TaskID: task, Parent: parent, Budgets: events.Amounts{"usd_cents": cents, "effects": 1_000_000},
+	_, err := f.clientAs("operator").TaskOpen(f.Context(), wire.TaskOpenRequest{TaskID: task, Parent: parent, Budgets: events.Amounts{"usd_cents": cents, "effects": 1_000_000},
 		Holders: []events.Actor{"main/producer"}, ExpiresInMS: (20 * time.Hour).Milliseconds()})
 	if err != nil {
 		f.Fatal(err)
@@ -173,7 +173,7 @@ func (f *fixture) openSubtask(parent, task events.TaskID, cents int64) {
 
 func (f *fixture) pause(scope wire.PauseScope) {
 	f.Helper()
-	if _, err := f.as("operator").Pause(f.Context(), wire.PauseRequest{PauseScope: scope, Reason: "planned maintenance"}); err != nil {
+	if _, err := f.clientAs("operator").Pause(f.Context(), wire.PauseRequest{PauseScope: scope, Reason: "planned maintenance"}); err != nil {
 		f.Fatal(err)
 	}
 }
@@ -199,18 +199,18 @@ func (f *fixture) pay(task events.TaskID, run, step, account string, cents int) 
 	if cents > 5000 {
 		ask.Wait = wire.WaitNone
 	}
-	x, err := f.as("producer").Submit(f.Context(), ask)
+	x, err := f.clientAs("producer").Submit(f.Context(), ask)
 	if err != nil {
 		f.Fatal(err)
 	}
 	return x
 }
 
-// note submits an effect that writes text to a file.
-func (f *fixture) note(text string) wire.Effect {
+// submitNote submits an effect that writes text to a file.
+func (f *fixture) submitNote(text string) wire.Effect {
 	f.Helper()
 	run, step := events.RunID("notes"), events.CausalID("one")
-	x, err := f.as("producer").Submit(f.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "note",
+	x, err := f.clientAs("producer").Submit(f.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "note",
 		Payload: events.CanonicalOf(map[string]string{"text": text}), SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || x.Outcome != events.OutcomeSucceeded {
 		f.Fatal(x.State, x.Outcome, err)
@@ -218,8 +218,8 @@ func (f *fixture) note(text string) wire.Effect {
 	return x
 }
 
-// payUnknown submits a charge whose response is dropped.
-func (f *fixture) payUnknown(run, step, account string, cents int) wire.Effect {
+// payWithLostResponse submits a charge whose response is dropped.
+func (f *fixture) payWithLostResponse(run, step, account string, cents int) wire.Effect {
 	f.Helper()
 	f.service.LoseNext()
 	x := f.pay("shop", run, step, account, cents)
@@ -229,19 +229,19 @@ func (f *fixture) payUnknown(run, step, account string, cents int) wire.Effect {
 	return x
 }
 
-// link returns a sign-in link for a user.
-func (f *fixture) link(who string) string {
+// requestSignInLink returns a sign-in link for a user.
+func (f *fixture) requestSignInLink(who string) string {
 	f.Helper()
-	at, err := console.Link(f.Context(), &http.Client{Transport: f.transport()}, f.url, events.ActorOf("main", events.Principal(who)), f.signer(who))
+	at, err := console.Link(f.Context(), &http.Client{Transport: f.transport()}, f.url, events.ActorOf("main", events.Principal(who)), f.newSigner(who))
 	if err != nil {
 		f.Fatal(err)
 	}
 	return at
 }
 
-func (f *fixture) signer(who string) func(string) (policy.Signed, error) {
+func (f *fixture) newSigner(who string) func(string) (policy.Signed, error) {
 	return func(text string) (policy.Signed, error) {
-		seed, err := os.ReadFile(f.key(who))
+		seed, err := os.ReadFile(f.keyPath(who))
 		if err != nil {
 			return policy.Signed{}, err
 		}
@@ -266,11 +266,11 @@ type browser struct {
 	location string // the target of the last response's redirect
 }
 
-// signedIn returns a browser that is signed in as a user.
-func (f *fixture) signedIn(who string) *browser {
+// newSignedInBrowser returns a browser that is signed in as a user.
+func (f *fixture) newSignedInBrowser(who string) *browser {
 	f.Helper()
 	b := &browser{fixture: f}
-	if status, text := b.post(strings.TrimPrefix(f.link(who), f.url), nil); status != http.StatusSeeOther {
+	if status, text := b.post(strings.TrimPrefix(f.requestSignInLink(who), f.url), nil); status != http.StatusSeeOther {
 		f.Fatalf("sign in as %s: %d\n%s", who, status, text)
 	}
 	return b
@@ -327,8 +327,8 @@ func (b *browser) post(path string, form url.Values) (int, string) {
 	return b.send(http.MethodPost, path, form)
 }
 
-// token returns the session's CSRF token.
-func (b *browser) token() string {
+// csrfToken returns the session's CSRF token.
+func (b *browser) csrfToken() string {
 	b.Helper()
 	_, text := b.get("/")
 	_, text, found := strings.Cut(text, `name="token" value="`)
@@ -349,8 +349,8 @@ func newBusyFixture(t testing.TB) *fixture {
 	w.openTask("returns", 9000)
 	w.pay("returns", "refunds", "r-1", "hana", 4900)
 	w.pay("returns", "refunds", "r-2", "ivan", 3300)
-	w.payUnknown("night", "invoice-7", "mallory", 3450)
-	w.payUnknown("night", "invoice-8", "nadia", 120)
+	w.payWithLostResponse("night", "invoice-7", "mallory", 3450)
+	w.payWithLostResponse("night", "invoice-8", "nadia", 120)
 	w.pay("shop", "night", "invoice-9", "oleg", 250_000)
 	w.pay("shop", "night", "invoice-10", "petra", 7_500)
 	w.pay("shop", "night", "invoice-11", "quentin", 18_000)
@@ -360,7 +360,7 @@ func newBusyFixture(t testing.TB) *fixture {
 // unknownEffectID returns the ID of an unknown effect.
 func (f *fixture) unknownEffectID() events.EffectID {
 	f.Helper()
-	list, err := f.as("operator").List(f.Context(), wire.ListRequest{State: string(wire.StateUnknown)})
+	list, err := f.clientAs("operator").List(f.Context(), wire.ListRequest{State: string(wire.StateUnknown)})
 	if err != nil || len(list.Items) == 0 {
 		f.Fatal("no unknown effect: ", err)
 	}

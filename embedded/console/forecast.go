@@ -20,7 +20,7 @@ type forecastCounter struct {
 // can compete for the budget of a common ancestor.
 //
 // The result is only a warning, because other effects can reserve or release budget at any time.
-func (v *visit) forecastShortfalls(all []*approval) {
+func (v *userRequest) forecastShortfalls(all []*approval) {
 	taken, keys := map[forecastCounter]int64{}, map[string]bool{}
 	for _, a := range all {
 		key := string(a.Operation) + " " + a.Pending.BusinessKey
@@ -33,7 +33,7 @@ func (v *visit) forecastShortfalls(all []*approval) {
 			continue
 		}
 		var after map[forecastCounter]int64
-		if after, a.Shortfall = v.reserve(a, taken); a.Shortfall == "" && v.isAdmittedOnApproval(a) {
+		if after, a.Shortfall = v.simulateAdmission(a, taken); a.Shortfall == "" && v.isAdmittedOnApproval(a) {
 			maps.Copy(taken, after)
 			keys[key] = true
 		}
@@ -42,15 +42,15 @@ func (v *visit) forecastShortfalls(all []*approval) {
 
 // isAdmittedOnApproval reports whether one more approval would trigger an admission attempt for the
 // effect.
-func (v *visit) isAdmittedOnApproval(a *approval) bool {
+func (v *userRequest) isAdmittedOnApproval(a *approval) bool {
 	e := v.state().Effect(a.EffectID)
 	return e != nil && e.Prepared.OnPermit == events.OnPermitAdmit && len(a.Pending.Approvals)+1 >= a.Pending.Needed
 }
 
-// reserve simulates admitting an effect. The `taken` map holds the amounts that earlier effects in
-// the simulation have used. It returns the new values of the affected counters, or the reason why
-// the effect would not be admitted.
-func (v *visit) reserve(a *approval, taken map[forecastCounter]int64) (after map[forecastCounter]int64, shortfall string) {
+// simulateAdmission simulates admitting an effect. The `taken` map holds the amounts that earlier
+// effects in the simulation have used. It returns the new values of the affected counters, or the
+// reason why the effect would not be admitted.
+func (v *userRequest) simulateAdmission(a *approval, taken map[forecastCounter]int64) (after map[forecastCounter]int64, shortfall string) {
 	after = map[forecastCounter]int64{}
 	add := func(c forecastCounter, n int64) int64 {
 		after[c] = taken[c] + n
@@ -58,7 +58,7 @@ func (v *visit) reserve(a *approval, taken map[forecastCounter]int64) (after map
 	}
 	need := addAmounts(nil, a.MaxCost)
 	need[effectCountUnit] = 1
-	for _, t := range v.ancestry(a.TaskID) {
+	for _, t := range v.taskAndAncestors(a.TaskID) {
 		for unit, n := range need {
 			account := t.Accounts[unit]
 			reserved := account.Reserved + add(forecastCounter{task: t.ID, limit: events.TaskLimit{Unit: unit}}, n)

@@ -26,10 +26,10 @@ const effectCountUnit = aggregate.UnitEffects
 // templateFuncs are the functions available to templates.
 var templateFuncs = template.FuncMap{
 	"clock":    func(at events.Instant) template.HTML { return timeElement(at, at.Time().Format("15:04:05 UTC")) },
-	"badge":    badgeOf,
+	"badge":    newStateBadge,
 	"exact":    words.Amounts,
 	"plain":    escapeForDisplay,
-	"rows":     rowsOf,
+	"rows":     flattenJSON,
 	"count":    func(n int, one, many string) string { return words.Count(n, one, many) },
 	"excerpt":  func(s string) string { return escapeKeepingNewlines(truncate(s, 400)) },
 	"short":    func(s any) string { return truncate(escapeForDisplay(s), 120) },
@@ -38,7 +38,7 @@ var templateFuncs = template.FuncMap{
 	"evidence": func(e *events.Evidence) string { return policy.Legible(words.Evidence(e)) },
 	"why":      explainUnknown,
 	"refusal":  explainRefusal,
-	"sentence": refusalSentence,
+	"sentence": formatRefusalSentence,
 	"detail":   refusalDetail,
 	"heldBy":   explainHold,
 	"length":   func(d time.Duration) string { return words.Duration(d) },
@@ -48,7 +48,7 @@ var templateFuncs = template.FuncMap{
 	},
 	"window": describeWindow,
 	"used":   limitPercent,
-	"scope":  scopeParam,
+	"scope":  formatScopeParam,
 	"actor":  actorLabel,
 	"words":  underscoresToSpaces,
 }
@@ -84,7 +84,7 @@ var staticETag = func() string {
 // A badge summarizes an effect's state with a color, a symbol and a word.
 type badge struct{ Kind, Mark, Word string }
 
-func badgeOf(x *wire.Effect) badge {
+func newStateBadge(x *wire.Effect) badge {
 	switch x.State {
 	case wire.StatePrepared:
 		if x.Permit != nil && x.Permit.State == wire.PermitPendingState {
@@ -224,8 +224,8 @@ func displayCost(x *wire.Effect) events.Amounts {
 	return x.MaxCost
 }
 
-// approxDuration formats d in a single unit, such as "3 hours".
-func approxDuration(d time.Duration) string {
+// formatApproxDuration formats d in a single unit, such as "3 hours".
+func formatApproxDuration(d time.Duration) string {
 	for _, unit := range []struct {
 		size time.Duration
 		name string

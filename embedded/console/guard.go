@@ -11,9 +11,10 @@ import (
 // resources that the console itself serves, and forbids inline scripts and styles.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// guard is middleware that sets the security headers. It rejects requests for unknown host names,
-// which prevents DNS rebinding. It also rejects cross-site requests that would change state.
-func (c *Console) guard(next http.Handler) http.Handler {
+// withSecurityChecks is middleware that sets the security headers. It rejects requests for unknown
+// host names, which prevents DNS rebinding. It also rejects cross-site requests that would change
+// state.
+func (c *Console) withSecurityChecks(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", contentSecurityPolicy)

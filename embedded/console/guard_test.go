@@ -26,7 +26,7 @@ func checkResponse(t testing.TB, what string, status, wanted int, text string, w
 
 // A sign-in link works only once. Opening the link does not consume it, but clicking the button on
 // its page does (invariant C3). A session ends when its user is removed (invariant C4).
-func TestSignIn(t *testing.T) {
+func TestSignInLinkWorksOnceAndSessionEndsWhenUserIsRemoved(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	b := &browser{fixture: w}
@@ -34,7 +34,7 @@ func TestSignIn(t *testing.T) {
 	checkResponse(t, "no session", status, http.StatusUnauthorized, text, "effectd console")
 	status, text = b.send(http.MethodGet, "/effects?state=unknown", nil, "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "navigate")
 	checkResponse(t, "cross-site navigation", status, http.StatusOK, text, `content="0; url=/effects?state=unknown"`)
-	link := strings.TrimPrefix(w.link("auditor"), w.url)
+	link := strings.TrimPrefix(w.requestSignInLink("auditor"), w.url)
 	for range 3 {
 		status, text = b.get(link)
 		checkResponse(t, "a preview of the link", status, http.StatusOK, text, "main/auditor")
@@ -66,17 +66,17 @@ func TestSignIn(t *testing.T) {
 }
 
 // Requesting a sign-in link requires the user's key, and cannot be done from a browser.
-func TestLinkNeedsKey(t *testing.T) {
+func TestSignInLinkRequiresUserKey(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
-	_, err := console.Link(t.Context(), http.DefaultClient, w.url, "main/operator", w.signer("producer"))
+	_, err := console.Link(t.Context(), http.DefaultClient, w.url, "main/operator", w.newSigner("producer"))
 	if err == nil || !strings.Contains(err.Error(), "not valid for user") {
 		t.Errorf("signed with another key: %v", err)
 	}
 	var signed policy.Signed
 	_, err = console.Link(t.Context(), http.DefaultClient, w.url, "main/operator", func(text string) (policy.Signed, error) {
 		var err error
-		signed, err = w.signer("operator")(strings.Replace(text, "localhost", "elsewhere", 1))
+		signed, err = w.newSigner("operator")(strings.Replace(text, "localhost", "elsewhere", 1))
 		return signed, err
 	})
 	if err == nil || !strings.Contains(err.Error(), "a different console") {
@@ -90,8 +90,8 @@ func TestLinkNeedsKey(t *testing.T) {
 func TestCrossSiteRequestsAreRejected(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
-	b := w.signedIn("operator")
-	good := url.Values{"token": {b.token()}}
+	b := w.newSignedInBrowser("operator")
+	good := url.Values{"token": {b.csrfToken()}}
 	for _, c := range []struct {
 		what    string
 		form    url.Values
@@ -126,23 +126,23 @@ func TestPolicyTrialIsNotApplied(t *testing.T) {
 	w := newFixture(t)
 	w.pay("shop", "r", "small", "alice", 100)
 	w.pay("shop", "r", "large", "bob", 9000)
-	b := w.signedIn("auditor")
-	token := b.token()
-	status, text := b.post("/policy", url.Values{"token": {token}, "policy": {strings.Replace(rules, "> 5000", "> 50000", 1)}})
+	b := w.newSignedInBrowser("auditor")
+	token := b.csrfToken()
+	status, text := b.post("/policy", url.Values{"token": {token}, "policy": {strings.Replace(fixturePolicy, "> 5000", "> 50000", 1)}})
 	checkResponse(t, "more permissive policy", status, http.StatusOK, text, "1 of 2 effects would have been decided differently", "1 from <b>request approval</b> to <b>commit</b>", "account/bob")
 	// Retest the same policy after the log has grown.
 	for _, known := range []string{"1 of 2", "2 of 3"} {
 		if known == "2 of 3" {
 			w.pay("shop", "r", "larger", "carol", 9500)
 		}
-		status, text = b.post("/policy", url.Values{"token": {token}, "policy": {strings.Replace(rules, "> 5000", "> 50000", 1)}})
+		status, text = b.post("/policy", url.Values{"token": {token}, "policy": {strings.Replace(fixturePolicy, "> 5000", "> 50000", 1)}})
 		checkResponse(t, "more permissive policy, retested", status, http.StatusOK, text, known+" effects would have been decided differently")
 	}
 	status, text = b.post("/policy", url.Values{"token": {token}, "policy": {"permit (principal, action, resource) when { context.payload.nothing };"}})
 	checkResponse(t, "invalid policy", status, http.StatusOK, text, "nothing", `role="alert"`)
 	status, text = b.get("/policy")
 	checkResponse(t, "current policy", status, http.StatusOK, text, "&gt; 5000 }", "revision 2")
-	operator := w.signedIn("operator")
+	operator := w.newSignedInBrowser("operator")
 	for _, path := range []string{"/policy", "/log", "/?at=1"} {
 		status, text = operator.get(path)
 		checkResponse(t, path+" for an operator", status, http.StatusForbidden, text, "Only auditors with log access")
@@ -150,12 +150,12 @@ func TestPolicyTrialIsNotApplied(t *testing.T) {
 }
 
 // A browser can be signed in as several users, but only one of them is active at a time.
-func TestSwitchUser(t *testing.T) {
+func TestBrowserCanSwitchBetweenSignedInUsers(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	waits := w.pay("shop", "r", "large", "bob", 9000)
-	b := w.signedIn("operator")
-	if status, text := b.post(strings.TrimPrefix(w.link("approver"), w.url), nil); status != http.StatusSeeOther {
+	b := w.newSignedInBrowser("operator")
+	if status, text := b.post(strings.TrimPrefix(w.requestSignInLink("approver"), w.url), nil); status != http.StatusSeeOther {
 		t.Fatalf("%d\n%s", status, text)
 	}
 	status, text := b.get("/approvals/sign?effect=" + string(waits.EffectID))
@@ -163,14 +163,14 @@ func TestSwitchUser(t *testing.T) {
 	if _, text = b.get("/approvals/sign?effect=" + string(waits.EffectID) + "&effect=%3Breboot"); strings.Contains(text, ";reboot") {
 		t.Error("a displayed command contains input from the URL")
 	}
-	status, text = b.post("/switch", url.Values{"token": {b.token()}, "user": {"main/auditor"}})
+	status, text = b.post("/switch", url.Values{"token": {b.csrfToken()}, "user": {"main/auditor"}})
 	checkResponse(t, "a user who is not signed in", status, http.StatusForbidden, text)
-	status, text = b.post("/switch", url.Values{"token": {b.token()}, "user": {"main/operator"}})
+	status, text = b.post("/switch", url.Values{"token": {b.csrfToken()}, "user": {"main/operator"}})
 	checkResponse(t, "the other user", status, http.StatusSeeOther, text)
 	status, text = b.get("/approvals")
 	checkResponse(t, "an operator", status, http.StatusOK, text, "effectd console --as approver")
 	before := b.cookies
-	b.post("/sign-out", url.Values{"token": {b.token()}})
+	b.post("/sign-out", url.Values{"token": {b.csrfToken()}})
 	b.cookies = before
 	status, text = b.get("/")
 	checkResponse(t, "signed out", status, http.StatusUnauthorized, text)
@@ -182,7 +182,7 @@ func TestUntrustedLedgerIsReadOnly(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	waits := w.pay("shop", "r", "large", "bob", 9000)
-	b := w.signedIn("operator")
+	b := w.newSignedInBrowser("operator")
 	// Load the effect's page first, so that the node reads the effect's log entry while it still
 	// trusts the log.
 	status, text := b.get("/effects/" + string(waits.EffectID))
@@ -190,7 +190,7 @@ func TestUntrustedLedgerIsReadOnly(t *testing.T) {
 	w.node.Distrust("distrusted by the test")
 	status, text = b.get("/")
 	checkResponse(t, "overview", status, http.StatusOK, text, "The ledger is unhealthy", "distrusted by the test", "account/bob")
-	status, _ = b.post("/act", url.Values{"token": {b.token()}, "do": {"revoke"}, "effect": {string(waits.EffectID)}, "reason": {"x"}})
+	status, _ = b.post("/act", url.Values{"token": {b.csrfToken()}, "do": {"revoke"}, "effect": {string(waits.EffectID)}, "reason": {"x"}})
 	if status != http.StatusSeeOther {
 		t.Errorf("revoke: %d", status)
 	}
@@ -200,11 +200,11 @@ func TestUntrustedLedgerIsReadOnly(t *testing.T) {
 
 // The time filters accept relative times and times without a zone. The form for viewing a past
 // state preserves the current filters.
-func TestTimeFilters(t *testing.T) {
+func TestTimeFiltersAcceptRelativeAndLocalTimes(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	w.pay("shop", "r", "1", "alice", 100)
-	b := w.signedIn("auditor")
+	b := w.newSignedInBrowser("auditor")
 	for path, there := range map[string]bool{"/effects?since=1h": true, "/effects?until=1h": false, "/effects?since=2020-01-31T08:00": true, "/effects?until=2020-01-31T08:00:00Z": false} {
 		if status, text := b.get(path); status != http.StatusOK || strings.Contains(text, "account/alice</a>") != there {
 			t.Errorf("%s: %d, want the effect: %v\n%s", path, status, there, text)

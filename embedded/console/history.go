@@ -19,9 +19,9 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// A moment is the ledger state at a past position or time. The state is computed by folding the log
-// in the background.
-type moment struct {
+// A pastState is the ledger state at a past position or time. The state is computed by folding the
+// log in the background.
+type pastState struct {
 	at       string // the position or time, as it appears in URLs
 	point    replay.Point
 	trial    *replay.Trial // set when testing a candidate policy against the whole log
@@ -35,24 +35,25 @@ type moment struct {
 }
 
 // Progress returns the percentage of the log that has been folded.
-func (m *moment) Progress(of uint64) int64 {
+func (m *pastState) Progress(of uint64) int64 {
 	return min(99, percent(int64(m.folded.Load()), int64(of)))
 }
 
 // At returns the position or time of the past state, as it appears in URLs.
-func (m *moment) At() string { return m.at }
+func (m *pastState) At() string { return m.at }
 
 // Time returns the ledger time of the past state.
-func (m *moment) Time() events.Instant { return m.then.Time }
+func (m *pastState) Time() events.Instant { return m.then.Time }
 
 // Position returns the position of the last folded event.
-func (m *moment) Position() events.Position { return m.then.Position() }
+func (m *pastState) Position() events.Position { return m.then.Position() }
 
 // Limits on the cache of past states. Each one is a complete ledger state with its own
 // temporary store.
 const (
-	maxMoments = 2
-	momentIdle = 10 * time.Minute // a past state is evicted after being unused for this long
+	maxPastStates = 2
+	// a past state is evicted after being unused for this long
+	pastStateIdleTimeout = 10 * time.Minute
 	// provisionalTTL is how long a past state stays cached if new log entries could still change
 	// it. The TTL is long enough for a waiting client to fetch the result.
 	provisionalTTL    = 10 * time.Second
@@ -69,24 +70,25 @@ type history struct {
 	folding sync.Mutex
 
 	mu    sync.Mutex
-	cache []*moment // least recently used first
+	cache []*pastState // least recently used first
 }
 
-// moment returns the cached past state for the given position or time. On a cache miss, it creates
-// a new one and initializes it by calling initMoment. The returned state may not be ready yet.
-func (h *history) moment(at string, initMoment func(*moment)) *moment {
+// getOrCreatePastState returns the cached past state for the given position or time. On a cache
+// miss, it creates a new one and initializes it by calling initMoment. The returned state may not
+// be ready yet.
+func (h *history) getOrCreatePastState(at string, initMoment func(*pastState)) *pastState {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	i := slices.IndexFunc(h.cache, func(m *moment) bool { return m.at == at })
-	var m *moment
+	i := slices.IndexFunc(h.cache, func(m *pastState) bool { return m.at == at })
+	var m *pastState
 	if i >= 0 {
 		m = h.cache[i]
 		h.cache = slices.Delete(h.cache, i, i+1)
 	} else {
-		m = &moment{at: at, ready: make(chan struct{})}
+		m = &pastState{at: at, ready: make(chan struct{})}
 		initMoment(m)
-		go h.fold(m)
-		if len(h.cache) == maxMoments {
+		go h.replayLog(m)
+		if len(h.cache) == maxPastStates {
 			h.cache = slices.Delete(h.cache, 0, 1)
 		}
 	}
@@ -96,7 +98,7 @@ func (h *history) moment(at string, initMoment func(*moment)) *moment {
 }
 
 // isCached reports whether m is still in the cache and the console is still open.
-func (h *history) isCached(m *moment) bool {
+func (h *history) isCached(m *pastState) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Contains(h.cache, m) && h.ctx.Err() == nil
@@ -106,7 +108,7 @@ func (h *history) isCached(m *moment) bool {
 // evicted from the cache.
 var errEvicted = errors.New("the replay was canceled to free resources for other replays; reload the page")
 
-func (h *history) fold(m *moment) {
+func (h *history) replayLog(m *pastState) {
 	defer close(m.ready)
 	h.folding.Lock()
 	defer h.folding.Unlock()
@@ -114,14 +116,14 @@ func (h *history) fold(m *moment) {
 		// Cache the result only briefly if the replay failed or the requested time is in the
 		// future, because entries that are appended later could change the result.
 		if m.err != nil || m.then.Time > h.node.Now() {
-			time.AfterFunc(provisionalTTL, func() { h.forget(m) })
+			time.AfterFunc(provisionalTTL, func() { h.evict(m) })
 		}
 	}()
 	fold := replay.New(m.point)
 	if m.trial != nil {
 		fold = m.trial.Fold
 	}
-	h.attachScratch(m, fold)
+	h.attachScratchStore(m, fold)
 	for next := uint64(1); !fold.Done(); {
 		if !h.isCached(m) {
 			m.err = errEvicted
@@ -156,12 +158,12 @@ func (h *history) fold(m *moment) {
 	if m.trial != nil {
 		m.found = m.trial.Result(m.then)
 	}
-	time.AfterFunc(momentIdle, func() { h.evictWhenIdle(m) })
+	time.AfterFunc(pastStateIdleTimeout, func() { h.evictWhenIdle(m) })
 }
 
-// attachScratch configures `fold` to evict terminal records to a scratch store. The store is closed
-// when m is garbage-collected.
-func (h *history) attachScratch(m *moment, fold *replay.Fold) {
+// attachScratchStore configures `fold` to evict terminal records to a scratch store. The store is
+// closed when m is garbage-collected.
+func (h *history) attachScratchStore(m *pastState, fold *replay.Fold) {
 	scratch := home.ScratchStore()
 	fold.Relieve = scratch.Relieve
 	stop := context.AfterFunc(h.ctx, func() { _ = scratch.Close() })
@@ -173,38 +175,38 @@ func (h *history) attachScratch(m *moment, fold *replay.Fold) {
 	}, scratch)
 }
 
-// evictWhenIdle evicts m once it has been unused for momentIdle.
-func (h *history) evictWhenIdle(m *moment) {
+// evictWhenIdle evicts m once it has been unused for pastStateIdleTimeout.
+func (h *history) evictWhenIdle(m *pastState) {
 	idle := time.Duration(h.now().UnixNano() - m.lastUsed.Load())
-	if idle < momentIdle && h.ctx.Err() == nil {
-		time.AfterFunc(momentIdle-idle, func() { h.evictWhenIdle(m) })
+	if idle < pastStateIdleTimeout && h.ctx.Err() == nil {
+		time.AfterFunc(pastStateIdleTimeout-idle, func() { h.evictWhenIdle(m) })
 		return
 	}
-	h.forget(m)
+	h.evict(m)
 }
 
-// forget evicts m, so that the next request for it replays the log again.
-func (h *history) forget(m *moment) {
+// evict evicts m, so that the next request for it replays the log again.
+func (h *history) evict(m *pastState) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.cache = slices.DeleteFunc(h.cache, func(k *moment) bool { return k == m })
+	h.cache = slices.DeleteFunc(h.cache, func(k *pastState) bool { return k == m })
 }
 
-// loadPast loads the past state that the "at" parameter specifies, if any. It returns false if it
-// has already written a response, for example because the replay is still running or the requested
-// position does not exist.
-func (v *visit) loadPast() bool {
+// loadPastState loads the past state that the "at" parameter specifies, if any. It returns false if
+// it has already written a response, for example because the replay is still running or the
+// requested position does not exist.
+func (v *userRequest) loadPastState() bool {
 	at := v.r.URL.Query().Get("at")
 	if at == "" || v.r.Method != http.MethodGet {
 		return true
 	}
 	if !v.canReadLog() {
-		v.refuse(logForbiddenError())
+		v.renderRefusal(newLogForbiddenError())
 		return false
 	}
 	point, exact, err := parsePoint(at, v.node.Now())
 	if err != nil {
-		v.refuse(wire.FieldError(wire.InvalidRequest, "at", "must be a log position such as 1042, a duration such as 30m or 24h, "+
+		v.renderRefusal(wire.FieldError(wire.InvalidRequest, "at", "must be a log position such as 1042, a duration such as 30m or 24h, "+
 			"a date such as 2026-01-31, or a time such as 2026-01-31T08:00"))
 		return false
 	}
@@ -214,15 +216,15 @@ func (v *visit) loadPast() bool {
 		v.redirect(samePageURL(v.r, q.Encode()))
 		return false
 	}
-	m := v.history.moment(at, func(m *moment) { m.point = point })
+	m := v.history.getOrCreatePastState(at, func(m *pastState) { m.point = point })
 	select {
 	case <-m.ready:
 	case <-time.After(progressPageDelay):
-		v.render(v.w, http.StatusOK, "replaying", &page{Title: "Reading the log", visit: v, Body: m.Progress(v.node.State().Seq())})
+		v.render(v.w, http.StatusOK, "replaying", &page{Title: "Reading the log", userRequest: v, Body: m.Progress(v.node.State().Seq())})
 		return false
 	}
 	if m.err != nil {
-		v.refuse(wire.FieldError(wire.InvalidRequest, "at", m.err.Error()))
+		v.renderRefusal(wire.FieldError(wire.InvalidRequest, "at", m.err.Error()))
 		return false
 	}
 	v.past = m
@@ -241,10 +243,10 @@ func parsePoint(text string, now events.Instant) (point replay.Point, exact stri
 // absoluteTime converts a relative time, or a time without a zone, to a UTC timestamp. Any other
 // input is returned unchanged.
 func absoluteTime(text string, now events.Instant) string {
-	if d, err := time.ParseDuration(text); err == nil && !digits.MatchString(text) {
+	if d, err := time.ParseDuration(text); err == nil && !numberPattern.MatchString(text) {
 		return now.Add(-d).String()
 	}
-	if !local.MatchString(text) {
+	if !localTimePattern.MatchString(text) {
 		return text
 	}
 	if len(text) == len("2026-01-31T08:00") {
@@ -254,16 +256,16 @@ func absoluteTime(text string, now events.Instant) string {
 }
 
 var (
-	digits = regexp.MustCompile(`^[0-9.]+$`)
-	local  = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?$`)
+	numberPattern    = regexp.MustCompile(`^[0-9.]+$`)
+	localTimePattern = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?$`)
 )
 
 // internalLinkPattern matches a page's internal links. User-supplied text cannot match, because
 // quotes in such text are escaped.
 var internalLinkPattern = regexp.MustCompile(`(<a [^>]*?href="/[^"?]*)(\?)?([^"]*")`)
 
-// pinLinks adds the "at" parameter to a page's internal links.
-func pinLinks(text []byte, at string) []byte {
+// addAtParamToLinks adds the "at" parameter to a page's internal links.
+func addAtParamToLinks(text []byte, at string) []byte {
 	return internalLinkPattern.ReplaceAllFunc(text, func(link []byte) []byte {
 		parts := internalLinkPattern.FindSubmatch(link)
 		out := append(slices.Clone(parts[1]), "?at="+url.QueryEscape(at)...)

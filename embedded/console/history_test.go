@@ -67,8 +67,8 @@ func TestPastPageFailsOnUnreadableStore(t *testing.T) {
 	defer s.Close()
 	who := endpoint.Caller{Tenant: "main", Principal: "auditor"}
 	user, _ := w.State.User(rehearsal.Auditor.Actor())
-	link, _ := s.sessions.newOffer(who, user.PublicKey)
-	secret, _ := s.sessions.begin(link, "")
+	link, _ := s.sessions.newSignInLink(who, user.PublicKey)
+	secret, _ := s.sessions.startSession(link, "")
 	get := func() *httptest.ResponseRecorder {
 		r := httptest.NewRequest(http.MethodGet, "http://localhost/effects?at=2026-01-01T00:00:01Z", nil)
 		r.AddCookie(&http.Cookie{Name: "effectd", Value: secret})
@@ -99,7 +99,7 @@ func (n *laggingNode) State() *aggregate.State { return n.state }
 func (n *laggingNode) Fresh(context.Context)   { n.state = n.World.State }
 
 // A page includes every write that was acknowledged before the page was requested (invariant C8).
-func TestPageIsFresh(t *testing.T) {
+func TestPageIncludesAcknowledgedWrites(t *testing.T) {
 	t.Parallel()
 	w := rehearsal.New()
 	n := &laggingNode{fakeNode{World: w}, w.State.Branch()}
@@ -109,8 +109,8 @@ func TestPageIsFresh(t *testing.T) {
 	}
 	defer s.Close()
 	user, _ := w.State.User(rehearsal.Auditor.Actor())
-	link, _ := s.sessions.newOffer(endpoint.Caller{Tenant: "main", Principal: "auditor"}, user.PublicKey)
-	secret, _ := s.sessions.begin(link, "")
+	link, _ := s.sessions.newSignInLink(endpoint.Caller{Tenant: "main", Principal: "auditor"}, user.PublicKey)
+	secret, _ := s.sessions.startSession(link, "")
 	_, _, revision := w.State.Policy()
 	w.Do(aggregate.ChangePolicy{Text: "permit (principal, action, resource); // just now", Replaces: revision})
 	r, answer := httptest.NewRequest(http.MethodGet, "http://localhost/policy", nil), httptest.NewRecorder()
@@ -122,7 +122,7 @@ func TestPageIsFresh(t *testing.T) {
 }
 
 // A position beyond the end of the log can be viewed once the log has reached that position.
-func TestFuturePointLoadsOnceReached(t *testing.T) {
+func TestFuturePositionLoadsOnceLogReachesIt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := rehearsal.New()
@@ -133,7 +133,7 @@ func TestFuturePointLoadsOnceReached(t *testing.T) {
 			t.Fatal(err)
 		}
 		ask := func() error {
-			m := h.moment("next", func(m *moment) { m.point = point })
+			m := h.getOrCreatePastState("next", func(m *pastState) { m.point = point })
 			<-m.ready
 			return m.err
 		}
@@ -155,7 +155,7 @@ func TestCallFailsAfterUserIsReplaced(t *testing.T) {
 	t.Parallel()
 	w := rehearsal.New()
 	user, _ := w.State.User(rehearsal.Operator.Actor())
-	v := &visit{Console: &Console{node: fakeNode{World: w}}, who: endpoint.Caller{Tenant: "main", Principal: "operator"}, user: user}
+	v := &userRequest{Console: &Console{node: fakeNode{World: w}}, who: endpoint.Caller{Tenant: "main", Principal: "operator"}, user: user}
 	if _, refusal := call[int](v, wire.EffectGet, nil); refusal != nil {
 		t.Fatal(refusal)
 	}

@@ -23,8 +23,8 @@ import (
 
 var hiddenInputPattern = regexp.MustCompile(`<input type="hidden" name="([a-z]+)" value="([^"]*)">`)
 
-// formOf returns the hidden fields of the first form after marker.
-func formOf(page, marker string) url.Values {
+// parseHiddenFields returns the hidden fields of the first form after marker.
+func parseHiddenFields(page, marker string) url.Values {
 	_, page, _ = strings.Cut(page, marker)
 	page, _, _ = strings.Cut(page, "</form>")
 	form := url.Values{}
@@ -41,31 +41,31 @@ type approver struct {
 	device *rehearsal.Device
 }
 
-func (f *fixture) approver(name string) approver {
+func (f *fixture) newPasskeyApprover(name string) approver {
 	a := approver{&browser{fixture: f}, rehearsal.NewDevice(name, f.url)}
 	a.register(a.device, f.invite(name))
 	return a
 }
 
-// review returns the HTML of the signing page for the given effects.
-func (a approver) review(effects ...wire.Effect) string {
+// getSigningPage returns the HTML of the signing page for the given effects.
+func (a approver) getSigningPage(effects ...wire.Effect) string {
 	a.Helper()
 	q := url.Values{}
 	for _, x := range effects {
 		q.Add("effect", string(x.EffectID))
 	}
-	return a.page("/approvals/sign?" + q.Encode())
+	return a.mustGetPage("/approvals/sign?" + q.Encode())
 }
 
 // sign signs the statement on the given signing page, submits the signature and returns the result
 // page.
 func (a approver) sign(page string) string {
 	a.Helper()
-	form := formOf(page, `action="/approvals/sign"`)
+	form := parseHiddenFields(page, `action="/approvals/sign"`)
 	maps.Copy(form, passkeyForm(*a.device.Sign(form.Get("statement"))))
 	status, text := a.post("/approvals/sign", form)
 	if status == http.StatusSeeOther {
-		return a.page(a.location)
+		return a.mustGetPage(a.location)
 	}
 	return text
 }
@@ -73,7 +73,7 @@ func (a approver) sign(page string) string {
 // awaitTerminal waits until an effect has an outcome, or its admission is refused.
 func (f *fixture) awaitTerminal(x wire.Effect) wire.Effect {
 	f.Helper()
-	x, err := f.as("operator").Get(f.Context(), wire.GetRequest{EffectID: x.EffectID, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	x, err := f.clientAs("operator").Get(f.Context(), wire.GetRequest{EffectID: x.EffectID, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -83,28 +83,28 @@ func (f *fixture) awaitTerminal(x wire.Effect) wire.Effect {
 // Three effects in sibling tasks together exceed the parent task's budget. The approver is warned
 // before signing. Afterward, the result does not count the third effect as sent, and the home page
 // lists that effect (invariant C11).
-func TestApprovalBeyondBudget(t *testing.T) {
+func TestApprovedEffectOverBudgetIsReportedAsNotSent(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
-	a := w.approver("approver")
+	a := w.newPasskeyApprover("approver")
 	w.openTask("trip", 15_000)
 	var all []wire.Effect
 	for _, name := range []events.TaskID{"a", "b", "c"} {
 		w.openSubtask("trip", name, 8000)
 		all = append(all, w.pay(name, "r", string(name), string(name), 7000))
 	}
-	if text := textOf(a.review(all[:2]...)); strings.Contains(text, "not be sent") || strings.Contains(text, "exceed") {
+	if text := extractPageText(a.getSigningPage(all[:2]...)); strings.Contains(text, "not be sent") || strings.Contains(text, "exceed") {
 		t.Errorf("two effects fit, but the page warns:\n%s", text)
 	}
-	page := a.review(all...)
+	page := a.getSigningPage(all...)
 	w.assertText(page, "", "1 of these 3 effects (USD 70.00) would not be sent")
 	w.assertText(page, "", "account/c This effect exceeds the budget")
 	// On a slow machine, the page may time out waiting for the sends, so also accept a result that
 	// shows them as still in progress.
-	if text := textOf(a.sign(page)); !regexp.MustCompile(`Approve: (2 sent, 1 not|.*be(ing)? sent.*, 1 not( sent)?): budget`).MatchString(text) {
+	if text := extractPageText(a.sign(page)); !regexp.MustCompile(`Approve: (2 sent, 1 not|.*be(ing)? sent.*, 1 not( sent)?): budget`).MatchString(text) {
 		t.Errorf("the result is:\n%s", text)
 	}
-	home := w.signedIn("operator").page("/")
+	home := w.newSignedInBrowser("operator").mustGetPage("/")
 	w.assertText(home, `id="unadmitted"`, "1 effect was permitted, but not sent")
 	w.assertText(home, `id="unadmitted"`, "account/c")
 	w.assertText(home, `id="budgets"`, "3 budgets are nearly spent") // the parent and two children
@@ -114,10 +114,10 @@ func TestApprovalBeyondBudget(t *testing.T) {
 func TestExpiredApprovedEffectStaysListed(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) { w.config += "permit_ttl: 1s\n" })
-	a := w.approver("approver")
+	a := w.newPasskeyApprover("approver")
 	w.openTask("small", 100)
 	x := w.pay("small", "r", "1", "alice", 7000)
-	if text := textOf(a.sign(a.review(x))); !strings.Contains(text, "Result: not sent: budget") {
+	if text := extractPageText(a.sign(a.getSigningPage(x))); !strings.Contains(text, "Result: not sent: budget") {
 		t.Errorf("the result is:\n%s", text)
 	}
 	for deadline := time.Now().Add(waitTimeout); w.awaitTerminal(x).Reason != events.ReasonExpired; time.Sleep(50 * time.Millisecond) {
@@ -125,8 +125,8 @@ func TestExpiredApprovedEffectStaysListed(t *testing.T) {
 			t.Fatal("the effect does not expire")
 		}
 	}
-	b := w.signedIn("operator")
-	w.assertText(b.page("/"), `id="lapsed"`, "account/alice")
+	b := w.newSignedInBrowser("operator")
+	w.assertText(b.mustGetPage("/"), `id="lapsed"`, "account/alice")
 
 	// The approved effect must stay listed even after a full page of other effects have expired
 	// without being approved or denied.
@@ -141,24 +141,24 @@ func TestExpiredApprovedEffectStaysListed(t *testing.T) {
 		}
 	}
 	w.awaitTerminal(x)
-	w.assertText(b.page("/"), `id="lapsed"`, "account/alice")
+	w.assertText(b.mustGetPage("/"), `id="lapsed"`, "account/alice")
 }
 
 // An approver who is not allowed to observe effects can still sign approvals for them and see the
 // result.
-func TestApproverCanSignWithoutObserve(t *testing.T) {
+func TestApproverCanSignWithoutObservePermission(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) {
-		w.policy += hideFromApprovers
+		w.policy += hideFromApproversPolicy
 	})
 	x := w.pay("shop", "r", "1", "alice", 6000)
-	b := w.signedIn("approver") // this approver has not registered a passkey yet
+	b := w.newSignedInBrowser("approver") // this approver has not registered a passkey yet
 	if status, _ := b.get("/effects/" + string(x.EffectID)); status != http.StatusSeeOther || b.location != "/approvals" {
 		t.Errorf("the link of a notification has status %d and leads to %q", status, b.location)
 	}
-	a := w.approver("approver")
-	w.assertText(a.page("/approvals"), "", "USD 60.00 in 1 effect that awaits your approval")
-	w.assertText(a.sign(a.review(x)), "", "Done: ")
+	a := w.newPasskeyApprover("approver")
+	w.assertText(a.mustGetPage("/approvals"), "", "USD 60.00 in 1 effect that awaits your approval")
+	w.assertText(a.sign(a.getSigningPage(x)), "", "Done: ")
 }
 
 const invoiceContract = `
@@ -181,10 +181,10 @@ func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 	defer service.Close()
 	w := newFixture(t, func(w *fixture) {
 		w.config += "units: {yen: {currency: JPY, exponent: 0}}\n"
-		w.write("operations/invoice.yaml", fmt.Sprintf(invoiceContract, service.URL))
+		w.writeFile("operations/invoice.yaml", fmt.Sprintf(invoiceContract, service.URL))
 	})
-	a := w.approver("approver")
-	_, err := w.as("operator").TaskOpen(t.Context(), wire.TaskOpenRequest{TaskID: "japan", Budgets: events.Amounts{"yen": 100_000},
+	a := w.newPasskeyApprover("approver")
+	_, err := w.clientAs("operator").TaskOpen(t.Context(), wire.TaskOpenRequest{TaskID: "japan", Budgets: events.Amounts{"yen": 100_000},
 		Holders: []events.Actor{"main/producer"}, ExpiresInMS: time.Hour.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
@@ -195,8 +195,8 @@ func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 	if first.State != wire.StateUnknown || second.State != wire.StatePrepared {
 		t.Fatal(first.State, err1, second.State, err2)
 	}
-	w.assertText(a.page("/approvals"), "", "duplicate of an unsettled effect")
-	page := a.review(second)
+	w.assertText(a.mustGetPage("/approvals"), "", "duplicate of an unsettled effect")
+	page := a.getSigningPage(second)
 	w.assertText(page, "", "JPY 15000 invoice invoice/a-7 An earlier effect for the same business is unsettled")
 	w.assertText(page, "", "numbera-7supplier<b>Sato</b>yenJPY 15000 (15000)")
 	if !strings.Contains(page, "/effects/"+string(first.EffectID)) {
@@ -204,11 +204,11 @@ func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 	}
 	// The page must show every field of the statement (invariant C7).
 	var statement map[string]events.Raw
-	if err := json.Unmarshal([]byte(formOf(page, `action="/approvals/sign"`).Get("statement")), &statement); err != nil || statement["lifts"] == nil {
+	if err := json.Unmarshal([]byte(parseHiddenFields(page, `action="/approvals/sign"`).Get("statement")), &statement); err != nil || statement["lifts"] == nil {
 		t.Fatal(statement, err)
 	}
 	for name, value := range statement {
-		if want := `"` + name + `":` + string(value); !strings.Contains(strings.ReplaceAll(textOf(page), " ", ""), want) {
+		if want := `"` + name + `":` + string(value); !strings.Contains(strings.ReplaceAll(extractPageText(page), " ", ""), want) {
 			t.Errorf("the page does not show %s", want)
 		}
 	}
@@ -217,7 +217,7 @@ func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 		t.Errorf("the approved duplicate was not admitted: %s", events.CanonicalOf(x))
 	}
 	// The contract does not define a query, so the incident does not offer a query action.
-	home := w.signedIn("operator").page("/")
+	home := w.newSignedInBrowser("operator").mustGetPage("/")
 	w.assertText(home, `id="incident-invoice"`, "2 unknown, JPY 30000: status 502 Bad Gateway")
 	w.assertText(home, `id="incident-invoice"`, "<i>down</i>")
 	if strings.Contains(home, `value="reconcile"`) || strings.Contains(home, `value="resubmit"`) {
@@ -227,12 +227,12 @@ func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 
 // After signing in, the user is redirected to the page that they originally requested, but never to
 // another site.
-func TestSignInReturnsToPage(t *testing.T) {
+func TestSignInRedirectsToRequestedPage(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	signIn := func(b *browser, form url.Values) string {
 		t.Helper()
-		b.post(strings.TrimPrefix(w.link("operator"), w.url), form)
+		b.post(strings.TrimPrefix(w.requestSignInLink("operator"), w.url), form)
 		return b.location
 	}
 	b := &browser{fixture: w}
@@ -281,7 +281,7 @@ func TestApproveFromNotificationInBrowser(t *testing.T) {
 		t.Helper()
 		const button = `form[data-passkey] button:enabled`
 		b.run(chromedp.WaitVisible(button))
-		seen := find(b, chromedp.Evaluate[string](`((b, r = b.getBoundingClientRect()) => r.top >= 0 && r.bottom <= innerHeight && r.height >= 44 ? b.innerText : "")(document.querySelector("`+button+`"))`))
+		seen := runWithResult(b, chromedp.Evaluate[string](`((b, r = b.getBoundingClientRect()) => r.top >= 0 && r.bottom <= innerHeight && r.height >= 44 ? b.innerText : "")(document.querySelector("`+button+`"))`))
 		if seen != label {
 			t.Fatalf("the button in view is %q, want %q", seen, label)
 		}
@@ -291,7 +291,7 @@ func TestApproveFromNotificationInBrowser(t *testing.T) {
 	tap("Sign in with a passkey")
 	tap("Approve USD 60.00")
 	b.waitForText("succeeded")
-	if n, cents := w.service.Charged("alice"); n != 1 || cents != 6000 || !strings.HasPrefix(find(b, chromedp.Location()), link) {
+	if n, cents := w.service.Charged("alice"); n != 1 || cents != 6000 || !strings.HasPrefix(runWithResult(b, chromedp.Location()), link) {
 		t.Errorf("%d charges of %d cents", n, cents)
 	}
 	b.click(`a[rel=next]`)
@@ -304,7 +304,7 @@ func TestApproveFromNotificationInBrowser(t *testing.T) {
 	b.visit("/approvals")
 	b.run(chromedp.Click(`label.every input`))
 	b.click(`button[value=approve]`)
-	waiting, err := w.as("approver").Pending(t.Context(), wire.PendingRequest{})
+	waiting, err := w.clientAs("approver").Pending(t.Context(), wire.PendingRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}

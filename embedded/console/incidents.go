@@ -50,23 +50,24 @@ func (c *unknownCause) StatusText() string {
 	return strings.TrimSpace(text)
 }
 
-// statusOf returns the status of the response that left an effect unknown, or 0.
-func statusOf(x *wire.Effect) int64 {
+// unknownResponseStatus returns the status of the response that left an effect unknown, or 0.
+func unknownResponseStatus(x *wire.Effect) int64 {
 	if x.Unknown == nil || x.Unknown.Evidence == nil {
 		return 0
 	}
 	return x.Unknown.Evidence.Status
 }
 
-// failing returns the operations whose recent sends have all failed. The ledger counts failed sends
-// across all tenants, so the details of a failure are included only if the user is allowed to see
-// all of the operation's effects. Otherwise, only the operation's name is included (invariant C1).
-func (v *visit) failing() (all []monitor.Failure) {
+// failingOperations returns the operations whose recent sends have all failed. The ledger counts
+// failed sends across all tenants, so the details of a failure are included only if the user is
+// allowed to see all of the operation's effects. Otherwise, only the operation's name is included
+// (invariant C1).
+func (v *userRequest) failingOperations() (all []monitor.Failure) {
 	if v.past != nil {
 		return nil
 	}
 	for _, f := range v.health().Failing {
-		if !v.canSeeAllEffectsOf(f.Operation) {
+		if !v.canSeeAllOperationEffects(f.Operation) {
 			f = monitor.Failure{Operation: f.Operation}
 		}
 		all = append(all, f)
@@ -74,11 +75,11 @@ func (v *visit) failing() (all []monitor.Failure) {
 	return all
 }
 
-// canSeeAllEffectsOf reports whether the user may see every effect of an operation, in every
+// canSeeAllOperationEffects reports whether the user may see every effect of an operation, in every
 // tenant.
-func (v *visit) canSeeAllEffectsOf(name events.OperationName) bool {
+func (v *userRequest) canSeeAllOperationEffects(name events.OperationName) bool {
 	s := v.state()
-	seesAll := v.may(wire.EffectList) && v.user.Role != events.RoleProducer
+	seesAll := v.canUseVerb(wire.EffectList) && v.user.Role != events.RoleProducer
 	s.EachTotal(func(t *aggregate.Total) bool {
 		seesAll = seesAll && (t.Operation != name || t.Tenant == v.who.Tenant)
 		return seesAll
@@ -91,10 +92,10 @@ func (v *visit) canSeeAllEffectsOf(name events.OperationName) bool {
 // maxResponsesPerPage limits the number of stored responses that are read to render one page.
 const maxResponsesPerPage = 20
 
-// incidents returns an incident for each operation that needs attention, along with the combined
-// totals of their unknown effects. Ongoing outages are listed first, followed by the operations
-// that have the most unknown effects.
-func (v *visit) incidents(failing []monitor.Failure) (all []*incident, unknown effectGroup) {
+// collectIncidents returns an incident for each operation that needs attention, along with the
+// combined totals of their unknown effects. Ongoing outages are listed first, followed by the
+// operations that have the most unknown effects.
+func (v *userRequest) collectIncidents(failing []monitor.Failure) (all []*incident, unknown effectGroup) {
 	byName := map[events.OperationName]*incident{}
 	of := func(name events.OperationName) *incident {
 		if byName[name] == nil {
@@ -109,7 +110,7 @@ func (v *visit) incidents(failing []monitor.Failure) (all []*incident, unknown e
 		i := of(h.Operation)
 		i.Stalled = append(i.Stalled, h)
 	}
-	v.eachOpen(wire.StateUnknown, func(x *wire.Effect) {
+	v.forEachOpenEffect(wire.StateUnknown, func(x *wire.Effect) {
 		unknown.add(x)
 		of(x.Operation).add(x, v.contractGuarantees(x))
 	})
@@ -122,7 +123,7 @@ func (v *visit) incidents(failing []monitor.Failure) (all []*incident, unknown e
 		for _, c := range i.Causes {
 			if c.Status != 0 && reads < maxResponsesPerPage {
 				reads++
-				c.Response = v.response(c.Latest.EffectID)
+				c.Response = v.loadStoredResponse(c.Latest.EffectID)
 			}
 		}
 	}
@@ -142,17 +143,19 @@ func compareTrueFirst(a, b bool) int {
 // add adds an unknown effect to the incident. Effects must be added from oldest to newest.
 func (i *incident) add(x *wire.Effect, supports map[string]bool) {
 	i.Unknown.add(x)
-	n := slices.IndexFunc(i.Causes, func(c *unknownCause) bool { return c.Reason == x.Unknown.Reason && c.Status == statusOf(x) })
+	n := slices.IndexFunc(i.Causes, func(c *unknownCause) bool {
+		return c.Reason == x.Unknown.Reason && c.Status == unknownResponseStatus(x)
+	})
 	if n < 0 {
-		n, i.Causes = len(i.Causes), append(i.Causes, &unknownCause{Reason: x.Unknown.Reason, Status: statusOf(x)})
+		n, i.Causes = len(i.Causes), append(i.Causes, &unknownCause{Reason: x.Unknown.Reason, Status: unknownResponseStatus(x)})
 	}
 	c := i.Causes[n]
 	c.add(x)
 	c.Latest = x
-	if supports[supportsQuery] {
+	if supports[guaranteeQuery] {
 		c.Queryable++
 	}
-	if supports[supportsResubmit] {
+	if supports[guaranteeResubmit] {
 		c.Resubmittable++
 	}
 	if x.Acknowledged != nil {
@@ -160,10 +163,10 @@ func (i *incident) add(x *wire.Effect, supports map[string]bool) {
 	}
 }
 
-// response returns an effect's stored response. It returns nil if no response was stored or if the
-// user is not allowed to read it.
-func (v *visit) response(id events.EffectID) *wire.Response {
-	if v.past != nil || !v.may(wire.EffectResponse) {
+// loadStoredResponse returns an effect's stored response. It returns nil if no response was stored
+// or if the user is not allowed to read it.
+func (v *userRequest) loadStoredResponse(id events.EffectID) *wire.Response {
+	if v.past != nil || !v.canUseVerb(wire.EffectResponse) {
 		return nil
 	}
 	kept, _ := call[*wire.Response](v, wire.EffectResponse, wire.ResponseRequest{EffectID: id})
@@ -173,7 +176,7 @@ func (v *visit) response(id events.EffectID) *wire.Response {
 // stalledOperations returns the operations that have admitted effects waiting for the service to
 // become available. It ignores effects that are only waiting because of a concurrency or rate
 // limit, since such waits are normal and do not need attention.
-func (v *visit) stalledOperations() (all []wire.Held) {
+func (v *userRequest) stalledOperations() (all []wire.Held) {
 	admitted := false
 	v.state().Longest(wire.StateAdmitted, func(*aggregate.Effect, events.Instant) bool { admitted = true; return false })
 	if !admitted || v.past != nil {

@@ -19,29 +19,29 @@ import (
 func TestRiskyActionsNeedConfirmation(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
-	x := w.payUnknown("r", "1", "alice", 100)
-	b := w.signedIn("operator")
+	x := w.payWithLostResponse("r", "1", "alice", 100)
+	b := w.newSignedInBrowser("operator")
 	b.assertPage("/effects/"+string(x.EffectID), `<select name="outcome" required><option value="">`, "may have reached the service")
-	_, page := b.post("/act", url.Values{"token": {b.token()}, "do": {"resubmit"}, "effect": {string(x.EffectID)}})
+	_, page := b.post("/act", url.Values{"token": {b.csrfToken()}, "do": {"resubmit"}, "effect": {string(x.EffectID)}})
 	if sends := w.service.Sent(string(x.IdempotencyKey)); sends != 1 {
 		t.Fatalf("%d sends before the confirmation", sends)
 	}
-	form := formOf(page, `action="/act"`)
+	form := parseHiddenFields(page, `action="/act"`)
 	form.Set("do", "resubmit")
 	_, page = b.post("/act", form)
 	w.assertText(page, "", "Resend with the same key: 1 succeeded")
 }
 
 // A bulk query skips effects whose contract does not define a query, and reports them as skipped.
-func TestBulkQuerySkipsUnqueryable(t *testing.T) {
+func TestBulkQuerySkipsEffectsWithoutQuerySupport(t *testing.T) {
 	t.Parallel()
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
 	defer service.Close()
 	w := newFixture(t, withParcels(service.URL))
 	w.sendParcel(wire.WaitTerminal)
-	w.payUnknown("r", "1", "alice", 100)
-	b := w.signedIn("operator")
-	_, page := b.post("/act", url.Values{"token": {b.token()}, "do": {"reconcile"}, "all": {"1"}, "state": {"unknown"}})
+	w.payWithLostResponse("r", "1", "alice", 100)
+	b := w.newSignedInBrowser("operator")
+	_, page := b.post("/act", url.Values{"token": {b.csrfToken()}, "do": {"reconcile"}, "all": {"1"}, "state": {"unknown"}})
 	w.assertText(page, "", "Query the service: 1 effect, USD 1.00?")
 	w.assertText(page, "", "Left out: 1 effect")
 }
@@ -52,9 +52,9 @@ func TestPauseAndResume(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	w.openSubtask("shop", "till", 1000)
-	b, auditor := w.signedIn("operator"), w.signedIn("auditor")
+	b, auditor := w.newSignedInBrowser("operator"), w.newSignedInBrowser("auditor")
 	request := func(as *browser, do, scope string) int {
-		status, _ := as.post("/pause", url.Values{"token": {as.token()}, "do": {do}, "scope": {scope}, "reason": {"stocktaking"}})
+		status, _ := as.post("/pause", url.Values{"token": {as.csrfToken()}, "do": {do}, "scope": {scope}, "reason": {"stocktaking"}})
 		return status
 	}
 	for _, scope := range []string{"", "task:", "task", "tenant:other", "run:1"} {
@@ -80,22 +80,22 @@ func TestPauseAndResume(t *testing.T) {
 
 // An operator notices an outage, pauses the affected operation, and reconciles all of its unknown
 // effects at once. When the node stops, a warning appears at the top of the page.
-func TestOutageInBrowser(t *testing.T) {
+func TestOperatorHandlesOutageInBrowser(t *testing.T) {
 	tiertest.System(t)
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
 	defer service.Close()
 	w := newFixture(t, func(w *fixture) {
-		w.write("operations/alert.yaml", strings.ReplaceAll(fmt.Sprintf(parcelContract, service.URL), "parcel", "alert"))
+		w.writeFile("operations/alert.yaml", strings.ReplaceAll(fmt.Sprintf(parcelContract, service.URL), "parcel", "alert"))
 	})
 	if x, err := w.submit("shop", "alert", "older", map[string]any{}, wire.WaitTerminal); x.State != wire.StateUnknown {
 		t.Fatal(x.State, err)
 	}
 	for i := range 18 {
-		w.payUnknown("night", fmt.Sprint(i), "alice", 100)
+		w.payWithLostResponse("night", fmt.Sprint(i), "alice", 100)
 	}
 	b := openChromium(w)
 	b.signIn("operator")
-	if first := find(b, chromedp.Evaluate[string](`document.querySelector("main h2").innerText`)); first != "charge is failing" {
+	if first := runWithResult(b, chromedp.Evaluate[string](`document.querySelector("main h2").innerText`)); first != "charge is failing" {
 		t.Errorf("the first card is %q", first)
 	}
 	b.click(`#incident-charge a[href^="/pause"]`)
@@ -121,7 +121,7 @@ func TestOutageInBrowser(t *testing.T) {
 	b.waitForText("live updates on")
 	w.stop()
 	b.run(chromedp.WaitVisible("#offline"))
-	if title := find(b, chromedp.Title()); !strings.HasPrefix(title, "Offline") {
+	if title := runWithResult(b, chromedp.Title()); !strings.HasPrefix(title, "Offline") {
 		t.Errorf("the title is %q", title)
 	}
 }

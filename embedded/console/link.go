@@ -120,7 +120,7 @@ func (c *Console) serveLink(w http.ResponseWriter, r *http.Request) {
 	case !known || user.Expired(c.node.Now()) || !isSignedBy(signed, user.PublicKey):
 		http.Error(w, "this key is not valid for user "+string(statement.User), http.StatusForbidden)
 	default:
-		secret, ok := c.sessions.newOffer(endpoint.Caller{Tenant: events.Tenant(tenant), Principal: events.Principal(principal)}, user.PublicKey)
+		secret, ok := c.sessions.newSignInLink(endpoint.Caller{Tenant: events.Tenant(tenant), Principal: events.Principal(principal)}, user.PublicKey)
 		if !ok {
 			http.Error(w, "too many unused sign-in links; try again in a minute", http.StatusTooManyRequests)
 			return

@@ -28,16 +28,17 @@ const (
 	// maxRefreshInterval is the interval at which even an idle page refreshes. The refresh updates
 	// relative times and keeps proxies from timing out.
 	maxRefreshInterval = 45 * time.Second
-	cpuShare           = 0.02                 // fraction of one CPU to use when few pages are open
-	manyPages          = 200                  // number of open pages at which cpuShare is halved
-	defaultRenderCost  = 5 * time.Millisecond // render time assumed before the first measurement
+	// fraction of one CPU to use when few pages are open
+	cpuShare              = 0.02
+	halfCPUSharePageCount = 200                  // number of open pages at which cpuShare is halved
+	defaultRenderCost     = 5 * time.Millisecond // render time assumed before the first measurement
 	// heartbeatInterval is the time between heartbeats. static/live.js shows a warning after
 	// several missed heartbeats.
 	heartbeatInterval = 5 * time.Second
 	pollInterval      = 200 * time.Millisecond
 )
 
-func (f *liveTracker) join(n int) {
+func (f *liveTracker) addOpenPages(n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.open += n
@@ -63,24 +64,24 @@ func (f *liveTracker) refreshInterval() time.Duration {
 		cost = defaultRenderCost
 	}
 	open := float64(f.open)
-	return max(minRefreshInterval, time.Duration((0.5+rand.Float64())*open*(1+open/manyPages)*float64(cost)/cpuShare))
+	return max(minRefreshInterval, time.Duration((0.5+rand.Float64())*open*(1+open/halfCPUSharePageCount)*float64(cost)/cpuShare))
 }
 
 // isRefresh reports whether r is the automatic refresh of a live page.
 func isRefresh(r *http.Request) bool { return r.Header.Get("X-Live") != "" }
 
-// live sends a server-sent event whenever a page should refresh. By default, that is whenever the
-// log grows. If the "effect" parameter is set, it is whenever that effect changes. The "after"
-// parameter is the sequence number of the last log entry that the page reflects.
-func (v *visit) live() {
+// serveLiveUpdates sends a server-sent event whenever a page should refresh. By default, that is
+// whenever the log grows. If the "effect" parameter is set, it is whenever that effect changes. The
+// "after" parameter is the sequence number of the last log entry that the page reflects.
+func (v *userRequest) serveLiveUpdates() {
 	out, ok := v.w.(http.Flusher)
 	if !ok {
 		return
 	}
 	v.w.Header().Set("Content-Type", "text/event-stream")
 	v.w.Header().Set("X-Accel-Buffering", "no") // otherwise nginx buffers the events
-	v.followers.join(1)
-	defer v.followers.join(-1)
+	v.followers.addOpenPages(1)
+	defer v.followers.addOpenPages(-1)
 	ctx, cancel := context.WithCancel(v.r.Context())
 	defer cancel()
 	defer context.AfterFunc(v.ctx, cancel)()
@@ -102,18 +103,18 @@ func (v *visit) live() {
 			send("event: alive\ndata\n\n")
 		}
 	})
-	current := pageVersionOf(v.node.State(), id)
+	current := newPageVersion(v.node.State(), id)
 	after, err := strconv.ParseUint(v.r.URL.Query().Get("after"), 10, 64)
 	// Detect changes that happened while the page was loading or disconnected (invariant C9).
 	missed := err == nil && after < current.seq
 	for last := time.Now(); missed || v.waitForChange(ctx, id, current); last, missed = time.Now(), false {
 		// Check the session again after waiting, because it may have ended.
-		if !wait.For(ctx, v.followers.refreshInterval()-time.Since(last)) || v.visit(v.w, v.r) == nil {
+		if !wait.For(ctx, v.followers.refreshInterval()-time.Since(last)) || v.authenticateRequest(v.w, v.r) == nil {
 			return
 		}
 		// Capture the version before notifying the page, so that the refreshed page is at least as
 		// new as that version.
-		current = pageVersionOf(v.node.State(), id)
+		current = newPageVersion(v.node.State(), id)
 		send("data: %d\n\n", current.seq)
 	}
 }
@@ -127,7 +128,7 @@ type pageVersion struct {
 	effectSize int64
 }
 
-func pageVersionOf(s *aggregate.State, id events.EffectID) pageVersion {
+func newPageVersion(s *aggregate.State, id events.EffectID) pageVersion {
 	m := pageVersion{seq: s.Seq()}
 	if e := s.Effect(id); e != nil {
 		m.effectSize = e.Size
@@ -137,12 +138,12 @@ func pageVersionOf(s *aggregate.State, id events.EffectID) pageVersion {
 
 // waitForChange blocks until the page is stale or maxRefreshInterval has passed. It returns false
 // if the stream should close.
-func (v *visit) waitForChange(ctx context.Context, id events.EffectID, current pageVersion) bool {
+func (v *userRequest) waitForChange(ctx context.Context, id events.EffectID, current pageVersion) bool {
 	ctx, cancel := context.WithTimeout(ctx, maxRefreshInterval)
 	defer cancel()
 	for now := current; ; wait.For(ctx, pollInterval) {
 		err := v.node.Await(ctx, now.seq+1)
-		now = pageVersionOf(v.node.State(), id)
+		now = newPageVersion(v.node.State(), id)
 		switch {
 		case ctx.Err() != nil:
 			return errors.Is(ctx.Err(), context.DeadlineExceeded)

@@ -20,9 +20,9 @@ import (
 func TestLivePageRefreshes(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
-	b := w.signedIn("operator")
+	b := w.newSignedInBrowser("operator")
 	var reads atomic.Int64
-	go b.follow(t.Context(), "/effects", &reads)
+	go b.simulateLivePage(t.Context(), "/effects", &reads)
 	for i := 0; reads.Load() < 2; i++ {
 		w.pay("shop", "r", time.Now().String(), "alice", 1)
 		if i > 1000 {
@@ -61,8 +61,8 @@ func (b *browser) streamEvents(ctx context.Context, stream string, read func() b
 func TestLivePageCatchesUpOnConnect(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
-	x := w.payUnknown("r", "lost", "dora", 900)
-	b := w.signedIn("operator")
+	x := w.payWithLostResponse("r", "lost", "dora", 900)
+	b := w.newSignedInBrowser("operator")
 	streams := map[string]string{}
 	for _, path := range []string{"/", "/effects/" + string(x.EffectID)} {
 		_, text := b.get(path)
@@ -72,7 +72,7 @@ func TestLivePageCatchesUpOnConnect(t *testing.T) {
 		}
 		streams[path] = html.UnescapeString(found[1])
 	}
-	if x, err := w.as("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: x.EffectID}); err != nil || x.State != wire.StateSettled {
+	if x, err := w.clientAs("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: x.EffectID}); err != nil || x.State != wire.StateSettled {
 		t.Fatal(x.State, err)
 	}
 	for path, stream := range streams {

@@ -34,18 +34,20 @@ const entriesPerPage = 40
 
 // canReadLog reports whether the user is allowed to read the whole log. It applies the same rule
 // that governs log access over NATS.
-func (v *visit) canReadLog() bool { return v.user.Role == events.RoleAuditor && v.user.ReadsLog() }
+func (v *userRequest) canReadLog() bool {
+	return v.user.Role == events.RoleAuditor && v.user.ReadsLog()
+}
 
-// logForbiddenError returns the error for a user who may not read the log.
-func logForbiddenError() *wire.Error {
+// newLogForbiddenError returns the error for a user who may not read the log.
+func newLogForbiddenError() *wire.Error {
 	return wire.NewError(wire.Forbidden, "only auditors with log access can view the log and past states; sign in with "+
 		"effectd console --as auditor")
 }
 
-// log serves one page of log entries, ending at the sequence number in the "until" parameter.
-func (v *visit) log() {
+// serveLog serves one page of log entries, ending at the sequence number in the "until" parameter.
+func (v *userRequest) serveLog() {
 	if !v.canReadLog() {
-		v.refuse(logForbiddenError())
+		v.renderRefusal(newLogForbiddenError())
 		return
 	}
 	last := v.state().Seq()
@@ -62,7 +64,7 @@ func (v *visit) log() {
 		entries, err := v.node.Read(v.r.Context(), next, int(until-next+1))
 		if err != nil || len(entries) == 0 {
 			v.logger.Warn("the console cannot read the log", "from", next, "error", err)
-			v.refuse(wire.NewError(wire.LedgerUnavailable, "the log is currently unavailable"))
+			v.renderRefusal(wire.NewError(wire.LedgerUnavailable, "the log is currently unavailable"))
 			return
 		}
 		for i := range entries {
@@ -70,7 +72,7 @@ func (v *visit) log() {
 			next = entries[i].Seq + 1
 		}
 	}
-	v.show("log", page{Title: "Log", Here: "/log", Live: body.Newest, Body: body})
+	v.showPage("log", page{Title: "Log", Here: "/log", Live: body.Newest, Body: body})
 }
 
 func newLogEntry(e *events.Stored) logEntry {

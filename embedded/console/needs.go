@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// needsPage lists everything that needs human attention.
-type needsPage struct {
+// attentionPage lists everything that needs human attention.
+type attentionPage struct {
 	Health       Health
 	Contradicted effectGroup
 	Unread       error // set if the contradicted effects cannot be read
@@ -29,7 +29,7 @@ type needsPage struct {
 }
 
 // Calm reports whether nothing needs attention.
-func (p *needsPage) Calm() bool {
+func (p *attentionPage) Calm() bool {
 	return p.Unread == nil && p.Contradicted.Count+len(p.Pauses)+len(p.Incidents)+p.Waiting.Count+p.Unadmitted.Count+len(p.Lapsed)+p.LowBudgets+p.NearLimits+
 		len(p.Health.Lacks)+len(p.Health.Warnings) == 0
 }
@@ -39,10 +39,10 @@ func (p *needsPage) Calm() bool {
 const lapsedDisplayPeriod = 24 * time.Hour
 
 // These constants limit the search for approved effects that expired before being sent. The search
-// reads at most lapsedPages pages of lapsedPage expired effects each.
+// reads at most maxLapsedPages pages of lapsedPageSize expired effects each.
 const (
-	lapsedPage  = 100
-	lapsedPages = 10
+	lapsedPageSize = 100
+	maxLapsedPages = 10
 )
 
 // lapsedApprovals returns the most recent few effects that were approved but expired before being
@@ -50,20 +50,21 @@ const (
 //
 // Two states have to be searched, because an effect that expires before admission is refused, while
 // one that expires after admission is settled as `no_effect`.
-func (v *visit) lapsedApprovals() []*wire.Effect {
-	all := append(v.lapsedIn(wire.StateRefused), v.lapsedIn(wire.StateSettled)...)
+func (v *userRequest) lapsedApprovals() []*wire.Effect {
+	all := append(v.findLapsedApprovalsByState(wire.StateRefused), v.findLapsedApprovalsByState(wire.StateSettled)...)
 	slices.SortStableFunc(all, func(a, b *wire.Effect) int { return cmp.Compare(b.ExpiresAt, a.ExpiresAt) })
 	return all[:min(len(all), maxSummaryItems)]
 }
 
-// lapsedIn is like [visit.lapsedApprovals], but searches only the effects in the given state. Most
-// expired effects may never have been approved, so one page of results is not always enough. The
-// search continues until it reaches a page on which no effect expired within lapsedDisplayPeriod.
-func (v *visit) lapsedIn(state wire.State) (all []*wire.Effect) {
-	r := wire.ListRequest{State: string(state), Limit: lapsedPage}
+// findLapsedApprovalsByState is like [userRequest.lapsedApprovals], but searches only the effects
+// in the given state. Most expired effects may never have been approved, so one page of results is
+// not always enough. The search continues until it reaches a page on which no effect expired within
+// lapsedDisplayPeriod.
+func (v *userRequest) findLapsedApprovalsByState(state wire.State) (all []*wire.Effect) {
+	r := wire.ListRequest{State: string(state), Limit: lapsedPageSize}
 	r.Reason = events.ReasonExpired
-	for range lapsedPages {
-		list, refusal := v.list(r)
+	for range maxLapsedPages {
+		list, refusal := v.listEffects(r)
 		if refusal != nil {
 			break // either the user cannot list effects, or the health status reports the error
 		}
@@ -80,8 +81,8 @@ func (v *visit) lapsedIn(state wire.State) (all []*wire.Effect) {
 	return all
 }
 
-// contradicted returns the contradicted effects that the user may see.
-func (v *visit) contradicted() (g effectGroup, err error) {
+// contradictedEffects returns the contradicted effects that the user may see.
+func (v *userRequest) contradictedEffects() (g effectGroup, err error) {
 	s, now := v.state().Reading(), v.now()
 	add := func(e *aggregate.Effect) bool {
 		if e != nil && len(e.Contradicted) > 0 && v.canSee(e) {
@@ -100,27 +101,27 @@ func (v *visit) contradicted() (g effectGroup, err error) {
 	return g, cmp.Or(err, s.Unread())
 }
 
-// needs serves the "Needs you" page.
-func (v *visit) needs() {
-	body := &needsPage{Pauses: v.pauses(), Waiting: v.inbox("", maxSummaryItems)}
+// serveAttentionPage serves the "Needs you" page.
+func (v *userRequest) serveAttentionPage() {
+	body := &attentionPage{Pauses: v.visiblePauses(), Waiting: v.loadInbox("", maxSummaryItems)}
 	if v.past == nil { // health data and the index of expired effects exist only for the present
 		body.Health, body.Lapsed = v.health(), v.lapsedApprovals()
 	}
-	body.Contradicted, body.Unread = v.contradicted()
-	body.Incidents, body.Unknown = v.incidents(v.failing())
-	v.eachOpen(wire.StatePermitted, func(x *wire.Effect) {
+	body.Contradicted, body.Unread = v.contradictedEffects()
+	body.Incidents, body.Unknown = v.collectIncidents(v.failingOperations())
+	v.forEachOpenEffect(wire.StatePermitted, func(x *wire.Effect) {
 		if x.AdmitError != nil {
 			body.Unadmitted.add(x)
 		}
 	})
 	low := v.lowBudgets()
 	body.Budgets, body.LowBudgets = low[:min(len(low), maxSummaryItems)], len(low)
-	near := v.nearLimits()
+	near := v.nearlyReachedLimits()
 	body.Limits, body.NearLimits = near[:min(len(near), maxSummaryItems)], len(near)
 	title := "Needs you"
 	// Put the count in the title, so that it is visible in the browser tab.
 	if n := body.Contradicted.Count + body.Unknown.Count + body.Waiting.Count + body.Unadmitted.Count; n > 0 {
 		title = fmt.Sprintf("(%d) %s", n, title)
 	}
-	v.show("needs", page{Title: title, Here: "/", Live: true, Body: body})
+	v.showPage("needs", page{Title: title, Here: "/", Live: true, Body: body})
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const hideFromApprovers = `forbid (principal in Role::"approver", action == Action::"observe", resource);`
+const hideFromApproversPolicy = `forbid (principal in Role::"approver", action == Action::"observe", resource);`
 
-const cancelWebhook = `
+const cancelWebhookYAML = `
 webhook:
   verify: {scheme: hmac_sha256, secret: HOOK, header: X-Signature}
   key: request.json.key
@@ -27,15 +27,15 @@ webhook:
 func TestContradictionNeedsAttention(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) {
-		w.policy += hideFromApprovers
-		w.write("secrets/HOOK", "hook-secret")
-		w.write("operations/bill.yaml", strings.NewReplacer("name: charge", "name: bill", "secrets: [", "secrets: [HOOK, ").Replace(payments.Contract(w.service.URL))+cancelWebhook)
+		w.policy += hideFromApproversPolicy
+		w.writeFile("secrets/HOOK", "hook-secret")
+		w.writeFile("operations/bill.yaml", strings.NewReplacer("name: charge", "name: bill", "secrets: [", "secrets: [HOOK, ").Replace(payments.Contract(w.service.URL))+cancelWebhookYAML)
 	})
 	x, err := w.submit("shop", "bill", "one", map[string]any{"account": "alice", "amount": 100}, wire.WaitTerminal)
 	if x.Outcome != events.OutcomeSucceeded {
 		t.Fatal(x.State, err)
 	}
-	b := w.signedIn("operator")
+	b := w.newSignedInBrowser("operator")
 	b.assertPage("/", "Nothing needs you")
 
 	body := fmt.Sprintf(`{"type":"canceled","key":%q}`, x.IdempotencyKey)
@@ -52,35 +52,35 @@ func TestContradictionNeedsAttention(t *testing.T) {
 	}
 	defer response.Body.Close()
 	b.assertPage("/", "1 effect is contradicted", string(x.EffectID), "recorded: succeeded; later evidence: failed", "!Nothing needs you")
-	w.signedIn("approver").assertPage("/", "Nothing needs you")
+	w.newSignedInBrowser("approver").assertPage("/", "Nothing needs you")
 }
 
 // If an approved effect is admitted but then expires during an outage, it is settled as `no_effect`
 // and listed on the home page.
-func TestApprovedEffectThatExpiredAfterAdmission(t *testing.T) {
+func TestApprovedEffectIsListedWhenItExpiresAfterAdmission(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, withParcels(fmt.Sprintf("http://127.0.0.1:%d/", porttest.Free(t))), func(w *fixture) {
 		w.config += "permit_ttl: 2s\n"
 		w.policy += `forbid (principal, action == Action::"commit", resource == Operation::"parcel");`
 	})
-	a := w.approver("approver")
+	a := w.newPasskeyApprover("approver")
 	x := w.sendParcel(wire.WaitNone)
-	a.sign(a.review(x))
+	a.sign(a.getSigningPage(x))
 	if x = w.awaitTerminal(x); x.Outcome != events.OutcomeNoEffect || x.Reason != events.ReasonExpired {
 		t.Fatalf("want an expired admission: %s", events.CanonicalOf(x))
 	}
-	w.assertText(w.signedIn("operator").page("/"), `id="lapsed"`, "parcel")
+	w.assertText(w.newSignedInBrowser("operator").mustGetPage("/"), `id="lapsed"`, "parcel")
 }
 
 // The details of an operation's failed sends are shown only to users who are allowed to see all of
 // that operation's effects.
-func TestFailureOfHiddenEffects(t *testing.T) {
+func TestFailureDetailsRequireAccessToAllEffects(t *testing.T) {
 	t.Parallel()
-	w := newFixture(t, func(w *fixture) { w.policy += hideFromApprovers })
+	w := newFixture(t, func(w *fixture) { w.policy += hideFromApproversPolicy })
 	for i := range 3 {
-		w.payUnknown("r", fmt.Sprint(i), "alice", 100)
+		w.payWithLostResponse("r", fmt.Sprint(i), "alice", 100)
 	}
-	operator, approver := w.signedIn("operator"), w.signedIn("approver")
+	operator, approver := w.newSignedInBrowser("operator"), w.newSignedInBrowser("approver")
 	for _, path := range []string{"/", "/operations/charge"} {
 		operator.assertPage(path, "The last 3 sends</b> got no usable response: ")
 		approver.assertPage(path, "The latest sends got no usable response.", "!3 sends", "!This began")
@@ -91,7 +91,7 @@ func TestFailureOfHiddenEffects(t *testing.T) {
 func TestErrorPagesUseSentences(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
-	b := w.signedIn("auditor")
+	b := w.newSignedInBrowser("auditor")
 	for path, want := range map[string][2]string{
 		"/task?id=nothing": {"Nothing was found", "There is no such task."},
 		"/?at=yesterday":   {"The request is not valid", "a duration such as 30m"},

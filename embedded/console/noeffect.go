@@ -22,7 +22,7 @@ func (p noEffectPage) RawStatement() events.Raw { return events.Raw(p.Statement)
 
 // settleNoEffect shows the statement that an operator must sign to settle an effect as `no_effect`.
 // If the form already includes a signature, it settles the effect instead.
-func (v *visit) settleNoEffect() {
+func (v *userRequest) settleNoEffect() {
 	id, form := events.EffectID(v.r.PathValue("id")), v.r.PostForm
 	r := wire.SettleRequest{EffectID: id, Outcome: events.OutcomeNoEffect, Evidence: parseEvidence(form), Statement: form.Get("statement")}
 	if strings.TrimSpace(form.Get("source")) == "" || strings.TrimSpace(form.Get("reference")) == "" {
@@ -41,12 +41,12 @@ func (v *visit) settleNoEffect() {
 		v.redirect("/effects/" + url.PathEscape(string(id)))
 		return
 	}
-	x, refusal := v.get(id)
+	x, refusal := v.getEffect(id)
 	if refusal != nil {
-		v.refuse(refusal)
+		v.renderRefusal(refusal)
 		return
 	}
 	s := policy.Settlement{V: events.Format, LedgerID: v.state().Head().LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest, Outcome: r.Outcome,
 		EvidenceSHA256: events.DigestBytes(r.Evidence), Operator: v.caller().Actor(), IssuedAt: v.node.Now(), Nonce: newNonce()}
-	v.show("noeffect", page{Title: "Nothing happened", Here: "/effects", Body: noEffectPage{Effect: x, Form: form, Evidence: r.Evidence, Statement: s.Text()}})
+	v.showPage("noeffect", page{Title: "Nothing happened", Here: "/effects", Body: noEffectPage{Effect: x, Form: form, Evidence: r.Evidence, Statement: s.Text()}})
 }

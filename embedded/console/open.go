@@ -8,10 +8,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// eachOpen calls f for each effect in the given non-terminal state that the user is allowed to see,
-// starting with the one that has waited longest. Non-terminal effects are always kept in memory, so
-// totals computed from them are complete (invariant C10).
-func (v *visit) eachOpen(in wire.State, f func(*wire.Effect)) {
+// forEachOpenEffect calls f for each effect in the given non-terminal state that the user is
+// allowed to see, starting with the one that has waited longest. Non-terminal effects are always
+// kept in memory, so totals computed from them are complete (invariant C10).
+func (v *userRequest) forEachOpenEffect(in wire.State, f func(*wire.Effect)) {
 	s, now := v.state(), v.now()
 	s.Longest(in, func(e *aggregate.Effect, _ events.Instant) bool {
 		if v.canSee(e) {

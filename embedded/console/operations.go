@@ -42,7 +42,7 @@ type outcomeTally struct {
 }
 
 func (t *outcomeTally) add(x *wire.Effect) {
-	b := badgeOf(x)
+	b := newStateBadge(x)
 	if b == contradictedBadge {
 		t.Contradicted++
 		return
@@ -92,32 +92,32 @@ type barSegment struct {
 // These constants limit how many of an operation's latest effects are included in a page's outcome
 // statistics.
 const (
-	recentInList = 25
-	recentOnPage = 500
+	recentEffectsPerListRow    = 25
+	recentEffectsPerDetailPage = 500
 )
 
 // operationRows returns a row for the latest version of each contract. The rows' Recent fields are
 // left unset.
-func (v *visit) operationRows() []*operationRow {
+func (v *userRequest) operationRows() []*operationRow {
 	s := v.state()
 	var all []*operationRow
 	byName := map[events.OperationName]*operationRow{}
 	for _, o := range latestVersions(s.Operations()) {
-		row := &operationRow{Operation: s.OperationView(o), Pauses: v.pausesCovering(wire.PauseScope{Operation: o.Contract.Name})}
+		row := &operationRow{Operation: s.OperationView(o), Pauses: v.findCoveringPauses(wire.PauseScope{Operation: o.Contract.Name})}
 		all, byName[row.Name] = append(all, row), row
 	}
-	for _, f := range v.failing() {
+	for _, f := range v.failingOperations() {
 		if row := byName[f.Operation]; row != nil {
 			row.Failing = &f
 		}
 	}
-	v.eachOpen(wire.StateUnknown, func(x *wire.Effect) {
+	v.forEachOpenEffect(wire.StateUnknown, func(x *wire.Effect) {
 		if row := byName[x.Operation]; row != nil {
 			row.Unknown++
 		}
 	})
 	s.EachTotal(func(t *aggregate.Total) bool {
-		if row := byName[t.Operation]; row != nil && t.Tenant == v.who.Tenant && v.may(wire.LedgerUsage) {
+		if row := byName[t.Operation]; row != nil && t.Tenant == v.who.Tenant && v.canUseVerb(wire.LedgerUsage) {
 			row.Total += t.Records()
 		}
 		return true
@@ -125,33 +125,33 @@ func (v *visit) operationRows() []*operationRow {
 	return all
 }
 
-// operations serves the page that lists each operation with the outcomes of its most recent
+// serveOperationList serves the page that lists each operation with the outcomes of its most recent
 // effects.
-func (v *visit) operations() {
+func (v *userRequest) serveOperationList() {
 	body := operationsPage{Items: v.operationRows()}
-	if refusal := v.tallyRecent(body.Items); refusal != nil {
-		v.refuse(refusal)
+	if refusal := v.tallyRecentOutcomes(body.Items); refusal != nil {
+		v.renderRefusal(refusal)
 		return
 	}
-	v.show("operations", page{Title: "Operations", Here: "/operations", Live: true, Body: body})
+	v.showPage("operations", page{Title: "Operations", Here: "/operations", Live: true, Body: body})
 }
 
-// tallyRecent fills in the Recent field of each row.
-func (v *visit) tallyRecent(rows []*operationRow) *wire.Error {
+// tallyRecentOutcomes fills in the Recent field of each row.
+func (v *userRequest) tallyRecentOutcomes(rows []*operationRow) *wire.Error {
 	if v.past != nil { // past states are not indexed, so fill in all rows with a single scan
 		byName := map[events.OperationName]*outcomeTally{}
 		for _, row := range rows {
 			byName[row.Name] = &row.Recent
 		}
 		for _, x := range v.past.then.List(replay.Part{Tenant: v.who.Tenant}, "", 0).Items {
-			if t := byName[x.Operation]; t != nil && t.All() < recentInList {
+			if t := byName[x.Operation]; t != nil && t.All() < recentEffectsPerListRow {
 				t.add(x)
 			}
 		}
 		return nil
 	}
 	for _, row := range rows {
-		recent, refusal := v.recentEffects(row.Name, recentInList)
+		recent, refusal := v.recentEffects(row.Name, recentEffectsPerListRow)
 		if refusal != nil {
 			return refusal
 		}
@@ -164,8 +164,8 @@ func (v *visit) tallyRecent(rows []*operationRow) *wire.Error {
 
 // recentEffects returns the latest n effects of an operation. If the user's role may not list
 // effects, it returns no effects and no error, so that the user can still see the contracts.
-func (v *visit) recentEffects(name events.OperationName, n int) ([]*wire.Effect, *wire.Error) {
-	if !v.may(wire.EffectList) {
+func (v *userRequest) recentEffects(name events.OperationName, n int) ([]*wire.Effect, *wire.Error) {
+	if !v.canUseVerb(wire.EffectList) {
 		return nil, nil
 	}
 	return v.latestEffects(wire.ListRequest{Operation: name}, n)
@@ -191,47 +191,47 @@ type operationPage struct {
 	Text     string
 	MaxSends int // maximum concurrent sends
 	Sending  int64
-	Columns  []column // outcomes over time
+	Columns  []outcomeChartColumn // outcomes over time
 	From     events.Instant
 	Median   time.Duration // median duration
 	P90      time.Duration // 90th percentile duration
 }
 
-// A column is one time bucket of the chart.
-type column struct {
+// A outcomeChartColumn is one time bucket of the chart.
+type outcomeChartColumn struct {
 	X    int
 	Bars []barSegment // stacked from the bottom; the chart's full height is 100
 	outcomeTally
 }
 
 // Left returns the column's x coordinate.
-func (c column) Left() int { return 10 * c.X }
+func (c outcomeChartColumn) Left() int { return 10 * c.X }
 
 // chartColumnCount is the number of time buckets in the chart.
 const chartColumnCount = 48
 
-// operation serves the details page for a single operation.
-func (v *visit) operation() {
+// serveOperation serves the details page for a single operation.
+func (v *userRequest) serveOperation() {
 	name, all := events.OperationName(v.r.PathValue("name")), v.operationRows()
 	i := slices.IndexFunc(all, func(o *operationRow) bool { return o.Name == name })
 	if i < 0 {
-		v.refuse(wire.FieldError(wire.UnknownOperation, "operation", "no such operation"))
+		v.renderRefusal(wire.FieldError(wire.UnknownOperation, "operation", "no such operation"))
 		return
 	}
 	contract := v.state().Operation(name, all[i].Version).Contract
 	body := operationPage{operationRow: all[i], Text: contract.Text, MaxSends: contract.Concurrency}
-	recent, refusal := v.recentEffects(name, recentOnPage)
+	recent, refusal := v.recentEffects(name, recentEffectsPerDetailPage)
 	if refusal != nil {
-		v.refuse(refusal)
+		v.renderRefusal(refusal)
 		return
 	}
 	body.summarize(recent, v.now())
-	v.eachOpen(wire.StateDispatched, func(x *wire.Effect) {
+	v.forEachOpenEffect(wire.StateDispatched, func(x *wire.Effect) {
 		if x.Operation == name {
 			body.Sending++
 		}
 	})
-	v.show("operation", page{Title: string(name), Here: "/operations", Live: true, Body: body})
+	v.showPage("operation", page{Title: string(name), Here: "/operations", Live: true, Body: body})
 }
 
 // summarize buckets effects by creation time and computes their duration percentiles.
@@ -241,7 +241,7 @@ func (p *operationPage) summarize(items []*wire.Effect, now events.Instant) {
 	}
 	p.From = items[len(items)-1].CreatedAt
 	span := max(now.Sub(p.From), time.Second)
-	p.Columns = make([]column, chartColumnCount)
+	p.Columns = make([]outcomeChartColumn, chartColumnCount)
 	var durations []time.Duration
 	highest := int64(1)
 	for _, x := range items {

@@ -39,9 +39,9 @@ func (c *Console) isHTTPS(r *http.Request) bool {
 	return strings.HasPrefix(c.origin(r), "https://")
 }
 
-// hostOf returns an origin's host name, which is also the WebAuthn relying party ID for passkeys on
-// that origin.
-func hostOf(origin string) string {
+// originHostname returns an origin's host name, which is also the WebAuthn relying party ID for
+// passkeys on that origin.
+func originHostname(origin string) string {
 	at, err := url.Parse(origin)
 	if err != nil {
 		return ""

@@ -61,7 +61,7 @@ func startBehindProxy(t *testing.T) (*fixture, *proxy) {
 	_, port, _ := net.SplitHostPort(where)
 	w := newFixture(t, func(w *fixture) {
 		w.config += "console: {url: \"https://" + publicName + ":" + port + "/\"}\n"
-		w.trust, w.dialAddr = tlsConfigTrusting(t, ca), func() string { return where }
+		w.trust, w.dialAddr = newClientTLSConfig(t, ca), func() string { return where }
 	})
 	if w.url != "https://"+publicName+":"+port {
 		t.Fatalf("unexpected console URL %s", w.url)
@@ -70,7 +70,7 @@ func startBehindProxy(t *testing.T) (*fixture, *proxy) {
 	return w, p
 }
 
-func tlsConfigTrusting(t *testing.T, ca *certtest.Authority) *tls.Config {
+func newClientTLSConfig(t *testing.T, ca *certtest.Authority) *tls.Config {
 	t.Helper()
 	trust, err := home.TrustFile(ca.File)
 	if err != nil {
@@ -101,7 +101,7 @@ func (f *fixture) localURL() *url.URL {
 func TestSessionsAreBoundToPublicOrigin(t *testing.T) {
 	t.Parallel()
 	w, p := startBehindProxy(t)
-	b := w.signedIn("operator")
+	b := w.newSignedInBrowser("operator")
 	if c := b.cookies[0]; c.Name != "__Host-effectd-"+p.Listener.Addr().String()[len("127.0.0.1:"):] || !c.Secure || !c.HttpOnly || c.SameSite != http.SameSiteStrictMode {
 		t.Errorf("unexpected session cookie over TLS: %s", c)
 	}
@@ -117,7 +117,7 @@ func TestSessionsAreBoundToPublicOrigin(t *testing.T) {
 
 	// The passkey does not work on the console's local origin.
 	w.url, w.dialAddr = w.localURL().String(), nil
-	status, text = w.signedIn("approver").get(sign)
+	status, text = w.newSignedInBrowser("approver").get(sign)
 	checkResponse(t, "another origin", status, http.StatusOK, text, "Your passkey was registered on", p.Listener.Addr().String()[len("127.0.0.1"):], "effectd user invite approver")
 	if strings.Contains(text, `data-passkey="sign"`) {
 		t.Error("a passkey is offered on the wrong origin")
@@ -125,10 +125,10 @@ func TestSessionsAreBoundToPublicOrigin(t *testing.T) {
 }
 
 // If a proxy rewrites the Host header, sign-in fails with instructions for fixing the proxy.
-func TestProxyRewritingHostIsReported(t *testing.T) {
+func TestSignInExplainsRewrittenHostHeader(t *testing.T) {
 	t.Parallel()
 	w, p := startBehindProxy(t)
-	link := strings.TrimPrefix(w.link("operator"), w.url)
+	link := strings.TrimPrefix(w.requestSignInLink("operator"), w.url)
 	p.rewritesHost = true
 	status, text := (&browser{fixture: w}).post(link, nil)
 	checkResponse(t, "proxy rewrites Host", status, http.StatusForbidden, text, "proxy_set_header Host $http_host")
@@ -139,7 +139,7 @@ func TestProxyRewritingHostIsReported(t *testing.T) {
 
 // Remote clients can connect to the console over TLS, using the node's certificate, and can approve
 // effects with passkeys.
-func TestConsoleOverTLS(t *testing.T) {
+func TestPasskeyApprovalWorksOverTLS(t *testing.T) {
 	tiertest.System(t)
 	stubDNS(t, publicName, [4]byte{127, 0, 0, 2})
 	ca := certtest.New(t)
@@ -148,7 +148,7 @@ func TestConsoleOverTLS(t *testing.T) {
 		ca.Issue(t, certificates, publicName, time.Now().Add(time.Hour))
 		w.config += "tls: {cert: \"" + filepath.Join(certificates, "server.pem") + "\", key: \"" + filepath.Join(certificates, "server.key") + "\"}\n"
 		w.options.Console = publicName + ":0"
-		w.trust, w.dialAddr = tlsConfigTrusting(t, ca), func() string { return "127.0.0.2:" + w.localURL().Port() }
+		w.trust, w.dialAddr = newClientTLSConfig(t, ca), func() string { return "127.0.0.2:" + w.localURL().Port() }
 	})
 	if !strings.HasPrefix(w.url, "https://"+publicName+":") {
 		t.Fatalf("unexpected console URL %s", w.url)
@@ -164,7 +164,7 @@ func TestConsoleOverTLS(t *testing.T) {
 
 // A browser can register and use a passkey when the console is served through a proxy at its public
 // origin.
-func TestPasskeyBehindProxy(t *testing.T) {
+func TestPasskeyApprovalWorksBehindProxy(t *testing.T) {
 	tiertest.System(t)
 	w, _ := startBehindProxy(t)
 	approveWithPasskey(t, w, "127.0.0.1")

@@ -26,14 +26,15 @@ type page struct {
 	Body   any
 	Notice *notice
 
-	*visit // nil if the user is not signed in
+	*userRequest // nil if the user is not signed in
 }
 
 // A notice is a flash message with the result of an action.
 type notice struct {
 	Good bool
 	Text string
-	Next *nextLink // link to the next waiting effect, shown after the user approves or denies one
+	// link to the next waiting effect, shown after the user approves or denies one
+	Next *nextApprovalLink
 }
 
 // parsePages parses each page template together with the shared frame.
@@ -74,21 +75,21 @@ func (c *Console) render(w http.ResponseWriter, status int, name string, p *page
 		// If a record of the past state could not be read, the page may be missing data without any
 		// sign of it, so show an error instead.
 		if err := then.then.State.Unread(); err != nil {
-			p.history.forget(then)
+			p.history.evict(then)
 			p.past = nil
-			p.refuse(wire.NewError(wire.LedgerUnavailable, "cannot show the past state because the node cannot read its temporary store ("+err.Error()+"); reload the page to replay the log from the beginning"))
+			p.renderRefusal(wire.NewError(wire.LedgerUnavailable, "cannot show the past state because the node cannot read its temporary store ("+err.Error()+"); reload the page to replay the log from the beginning"))
 			return
 		}
-		body = pinLinks(body, then.at)
+		body = addAtParamToLinks(body, then.at)
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
 	_, _ = w.Write(body)
 }
 
-// show renders a page for the signed-in user.
-func (v *visit) show(name string, p page) {
-	p.visit = v
+// showPage renders a page for the signed-in user.
+func (v *userRequest) showPage(name string, p page) {
+	p.userRequest = v
 	if p.Live {
 		defer func(began time.Time) { v.followers.recordCost(time.Since(began)) }(v.began)
 	}
@@ -99,14 +100,14 @@ func (v *visit) show(name string, p page) {
 	v.render(v.w, http.StatusOK, name, &p)
 }
 
-// refuse renders an error page that shows the message of e.
-func (v *visit) refuse(e *wire.Error) {
-	v.render(v.w, e.Code.Status(), "refused", &page{Title: refusalHeading(e), visit: v, Body: e})
+// renderRefusal renders an error page that shows the message of e.
+func (v *userRequest) renderRefusal(e *wire.Error) {
+	v.render(v.w, e.Code.Status(), "refused", &page{Title: refusalHeading(e), userRequest: v, Body: e})
 }
 
 // notFound renders the 404 page.
-func (v *visit) notFound() {
-	v.render(v.w, http.StatusNotFound, "notfound", &page{Title: "Page not found", visit: v})
+func (v *userRequest) notFound() {
+	v.render(v.w, http.StatusNotFound, "notfound", &page{Title: "Page not found", userRequest: v})
 }
 
 // A navEntry is a link in the navigation bar.
@@ -115,10 +116,10 @@ type navEntry struct{ Name, Path, Key string }
 // Entries returns the navigation links for the user's role.
 func (p *page) Entries() []navEntry {
 	all := []navEntry{{"Needs you", "/", "h"}}
-	if p.may(wire.EffectList) {
+	if p.canUseVerb(wire.EffectList) {
 		all = append(all, navEntry{"Effects", "/effects", "e"}, navEntry{"Approvals", "/approvals", "a"})
 	}
-	if p.may(wire.TaskList) {
+	if p.canUseVerb(wire.TaskList) {
 		all = append(all, navEntry{"Tasks", "/tasks", "t"})
 	}
 	if p.May(wire.LedgerReport) {
@@ -137,8 +138,8 @@ func (p *page) LiveURL() string {
 }
 
 // Then returns the past ledger state that the page shows, or nil if it shows the current state.
-func (p *page) Then() *moment {
-	if p.visit == nil {
+func (p *page) Then() *pastState {
+	if p.userRequest == nil {
 		return nil
 	}
 	return p.past
@@ -179,7 +180,7 @@ func (p *page) Params() (all []queryParam) {
 func (p *page) CanViewPast() bool { return p.canReadLog() && p.Here != "/spend" }
 
 // SignedIn reports whether a user is signed in.
-func (p *page) SignedIn() bool { return p.visit != nil }
+func (p *page) SignedIn() bool { return p.userRequest != nil }
 
 // User returns the signed-in user.
 func (p *page) User() events.User { return p.user }
@@ -211,7 +212,7 @@ func (p *page) Health() Health { return p.health() }
 
 // May reports whether the user's role is allowed to use verb. It always returns false on a page
 // that shows a past ledger state.
-func (p *page) May(verb wire.Verb) bool { return p.past == nil && p.may(verb) }
+func (p *page) May(verb wire.Verb) bool { return p.past == nil && p.canUseVerb(verb) }
 
 // pageItem is the data for a partial template that needs both the page and one item.
 type pageItem struct {
@@ -242,10 +243,10 @@ func (p *page) Ago(at events.Instant) template.HTML {
 		return ""
 	}
 	d := p.now().Sub(at)
-	text := approxDuration(d) + " ago"
+	text := formatApproxDuration(d) + " ago"
 	switch {
 	case d < 0:
-		text = "in " + approxDuration(-d)
+		text = "in " + formatApproxDuration(-d)
 	case d < 1e9:
 		text = "just now"
 	}

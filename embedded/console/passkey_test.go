@@ -76,7 +76,7 @@ func withNonce(t *testing.T, text string) string {
 
 // A real node accepts a passkey signature only if it was made for the same effect, at the same
 // origin and with the registered passkey.
-func TestPasskeyApproves(t *testing.T) {
+func TestApproveWithPasskey(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	phone, other := rehearsal.NewDevice("phone", w.url), rehearsal.NewDevice("other", w.url)
@@ -100,7 +100,7 @@ func TestPasskeyApproves(t *testing.T) {
 
 	one, two, three := w.pay("shop", "r", "1", "alice", 6000), w.pay("shop", "r", "2", "bob", 7000), w.pay("shop", "r", "3", "carla", 8000)
 	waits := map[events.EffectID]wire.Pending{}
-	list, err := w.as("approver").Pending(t.Context(), wire.PendingRequest{})
+	list, err := w.clientAs("approver").Pending(t.Context(), wire.PendingRequest{})
 	if err != nil || len(list.Pending) != 3 {
 		t.Fatal(len(list.Pending), err)
 	}
@@ -109,7 +109,7 @@ func TestPasskeyApproves(t *testing.T) {
 	}
 	text := withNonce(t, waits[one.EffectID].Statement)
 	approve := func(id events.EffectID, s *events.WebAuthn) (wire.Effect, error) {
-		return w.as("approver").Approve(t.Context(), wire.ApprovalRequest{EffectID: id, Statement: text, WebAuthn: s})
+		return w.clientAs("approver").Approve(t.Context(), wire.ApprovalRequest{EffectID: id, Statement: text, WebAuthn: s})
 	}
 	altered := *phone.Sign(text)
 	altered.ClientDataJSON = altered.ClientDataJSON[:40] + "A" + altered.ClientDataJSON[41:]
@@ -134,10 +134,10 @@ func TestPasskeyApproves(t *testing.T) {
 		several = append(several, wire.Stated{EffectID: id, Statement: waits[id].Statement})
 		batch.Statements = append(batch.Statements, events.DigestBytes([]byte(waits[id].Statement)))
 	}
-	if _, err := w.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: three.EffectID}); err != nil {
+	if _, err := w.clientAs("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: three.EffectID}); err != nil {
 		t.Fatal(err)
 	}
-	all, err := w.as("approver").ApproveAll(t.Context(), wire.ApprovalRequest{Effects: &several, Statement: batch.Text(), WebAuthn: phone.Sign(batch.Text())})
+	all, err := w.clientAs("approver").ApproveAll(t.Context(), wire.ApprovalRequest{Effects: &several, Statement: batch.Text(), WebAuthn: phone.Sign(batch.Text())})
 	if err != nil || len(all.Items) != 2 || all.Items[0].Error != nil || all.Items[0].State != wire.StateAdmitted || all.Items[1].Error == nil || all.Items[1].Error.Code != wire.Revoked {
 		t.Fatalf("%s %v", events.CanonicalOf(all), err)
 	}
@@ -204,7 +204,7 @@ func TestPasskeyInBrowser(t *testing.T) {
 	c.click(`//a[.="Deny…"]`)
 	c.run(chromedp.SendKeys(`input[name=reason]`, "not ours"))
 	sign("not ours")
-	if x, err := w.as("producer").Get(t.Context(), wire.GetRequest{EffectID: denied.EffectID}); err != nil || x.Reason != events.ReasonApprovalDenied || x.Detail != "not ours" {
+	if x, err := w.clientAs("producer").Get(t.Context(), wire.GetRequest{EffectID: denied.EffectID}); err != nil || x.Reason != events.ReasonApprovalDenied || x.Detail != "not ours" {
 		t.Errorf("%s %s %v", x.Reason, x.Detail, err)
 	}
 
@@ -219,7 +219,7 @@ func TestPasskeyInBrowser(t *testing.T) {
 	sign("Approve: 2 sent")
 
 	// An operator settles an unknown effect as no_effect.
-	lost := w.payUnknown("r", "lost", "dora", 900)
+	lost := w.payWithLostResponse("r", "lost", "dora", 900)
 	c.visit(w.invite("operator"))
 	c.click(`form[data-passkey] button:enabled`)
 	c.run(chromedp.WaitVisible(".top nav"))

@@ -63,7 +63,7 @@ func (c *Console) serveInvitation(w http.ResponseWriter, r *http.Request) {
 	user, _ := state.User(who.User)
 	ledger := state.Head().LedgerID
 	c.render(w, http.StatusOK, "invited", &page{Title: "Register a passkey", Body: invitation{Invited: who, Ledger: ledger, Statement: link, Link: link,
-		Origin: here, Unnamed: net.ParseIP(hostOf(here)) != nil,
+		Origin: here, Unnamed: net.ParseIP(originHostname(here)) != nil,
 		Handle: strings.Join([]string{string(ledger), string(who.User), user.Identity(), here}, " "), Existing: passkeysForOrigin(here, state.Passkeys(user))}})
 }
 
@@ -89,16 +89,16 @@ func (c *Console) startPasskeySession(w http.ResponseWriter, r *http.Request, pa
 		c.renderSignedOut(w, http.StatusForbidden, "This passkey no longer belongs to any user of this ledger.")
 		return
 	}
-	link, ok := c.sessions.newOffer(endpoint.Caller{Tenant: user.Tenant, Principal: user.Principal}, passkey)
+	link, ok := c.sessions.newSignInLink(endpoint.Caller{Tenant: user.Tenant, Principal: user.Principal}, passkey)
 	if !ok {
 		c.renderSignedOut(w, http.StatusTooManyRequests, "Too many sign-ins are in progress. Try again in a minute.")
 		return
 	}
-	c.begin(w, r, link, to)
+	c.completeSignIn(w, r, link, to)
 }
 
-// passkeyChallenge issues a sign-in statement for a passkey to sign.
-func (c *Console) passkeyChallenge(w http.ResponseWriter, r *http.Request) {
+// servePasskeyChallenge issues a sign-in statement for a passkey to sign.
+func (c *Console) servePasskeyChallenge(w http.ResponseWriter, r *http.Request) {
 	challenge, ok := c.sessions.newChallenge()
 	if !ok {
 		http.Error(w, "too many pending sign-in requests; try again in 30 seconds", http.StatusTooManyRequests)
@@ -107,7 +107,7 @@ func (c *Console) passkeyChallenge(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, string(events.CanonicalOf(signInStatement{V: 1, Purpose: signInPurpose, Console: r.Host, Challenge: challenge})))
 }
 
-// signInWithPasskey verifies a signed statement from passkeyChallenge and starts a session.
+// signInWithPasskey verifies a signed statement from servePasskeyChallenge and starts a session.
 func (c *Console) signInWithPasskey(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	text, signed := r.PostFormValue("statement"), parseWebAuthn(r)
@@ -149,9 +149,9 @@ func (c *Console) hasKey(u events.User, key string) bool {
 }
 
 // Passkeys returns the IDs of the user's passkeys for this origin.
-func (p *page) Passkeys() []string { return p.passkeys() }
+func (p *page) Passkeys() []string { return p.passkeyIDs() }
 
-func (v *visit) passkeys() []string {
+func (v *userRequest) passkeyIDs() []string {
 	return passkeysForOrigin(v.origin(v.r), v.node.State().Passkeys(v.user))
 }
 
@@ -167,7 +167,7 @@ func passkeysForOrigin(origin string, all []events.Passkey) (ids []string) {
 
 // Approves reports whether the user can approve effects on this page with a passkey.
 func (p *page) Approves() bool {
-	return p.past == nil && p.may(wire.PermitApprove) && len(p.Passkeys()) > 0
+	return p.past == nil && p.canUseVerb(wire.PermitApprove) && len(p.Passkeys()) > 0
 }
 
 // Elsewhere returns the origin of the user's most recent passkey if all of the user's passkeys were

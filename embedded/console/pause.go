@@ -17,14 +17,14 @@ type pausePage struct {
 	Waiting effectGroup       // admitted effects in the scope
 }
 
-// scopeParam encodes a scope for use in URLs and forms, for example as "operation:charge".
-func scopeParam(s wire.PauseScope) string {
+// formatScopeParam encodes a scope for use in URLs and forms, for example as "operation:charge".
+func formatScopeParam(s wire.PauseScope) string {
 	kind, name := s.Selector()
 	return kind + ":" + name
 }
 
-// parseScope is the inverse of scopeParam. It never interprets a malformed parameter as the scope
-// that covers the whole tenant.
+// parseScope is the inverse of formatScopeParam. It never interprets a malformed parameter as the
+// scope that covers the whole tenant.
 func parseScope(param string) (s wire.PauseScope, refusal *wire.Error) {
 	switch kind, name, _ := strings.Cut(param, ":"); kind {
 	case "operation":
@@ -34,53 +34,53 @@ func parseScope(param string) (s wire.PauseScope, refusal *wire.Error) {
 	case "principal":
 		s.Principal = events.Principal(name)
 	}
-	if scopeParam(s) != param {
+	if formatScopeParam(s) != param {
 		return s, wire.FieldError(wire.InvalidRequest, "scope", "choose an operation, a task, a producer or the whole tenant")
 	}
 	return s, nil
 }
 
-// pauses returns the pauses that the user is allowed to see, oldest first.
-func (v *visit) pauses() []wire.Pause {
+// visiblePauses returns the pauses that the user is allowed to see, oldest first.
+func (v *userRequest) visiblePauses() []wire.Pause {
 	if v.past != nil {
 		return v.state().Pauses(v.who.Tenant)
 	}
 	return v.state().PausesSeenBy(v.caller())
 }
 
-// pauseOf returns the pause with exactly the given scope, or nil.
-func (v *visit) pauseOf(scope wire.PauseScope) *wire.Pause {
-	all := v.pauses()
+// findPause returns the pause with exactly the given scope, or nil.
+func (v *userRequest) findPause(scope wire.PauseScope) *wire.Pause {
+	all := v.visiblePauses()
 	if i := slices.IndexFunc(all, func(p wire.Pause) bool { return p.PauseScope == scope }); i >= 0 {
 		return &all[i]
 	}
 	return nil
 }
 
-// pausesCovering returns the pauses that apply to every effect in scope, which selects either an
-// operation or a task.
-func (v *visit) pausesCovering(scope wire.PauseScope) []wire.Pause {
+// findCoveringPauses returns the pauses that apply to every effect in scope, which selects either
+// an operation or a task.
+func (v *userRequest) findCoveringPauses(scope wire.PauseScope) []wire.Pause {
 	covering := []wire.PauseScope{{}, scope}
-	for _, t := range v.ancestry(scope.TaskID) {
+	for _, t := range v.taskAndAncestors(scope.TaskID) {
 		covering = append(covering, wire.PauseScope{TaskID: t.ID})
 	}
-	return slices.DeleteFunc(v.pauses(), func(p wire.Pause) bool { return !slices.Contains(covering, p.PauseScope) })
+	return slices.DeleteFunc(v.visiblePauses(), func(p wire.Pause) bool { return !slices.Contains(covering, p.PauseScope) })
 }
 
 // Pauses returns the pauses that the user is allowed to see.
-func (p *page) Pauses() []wire.Pause { return p.pauses() }
+func (p *page) Pauses() []wire.Pause { return p.visiblePauses() }
 
 // CanPause reports whether the user can pause the named operation or task. It returns false if
 // there is already a pause with exactly that scope.
 func (p *page) CanPause(kind string, name any) bool {
 	scope, _ := parseScope(kind + ":" + escapeForDisplay(name))
-	return p.May(wire.LedgerPause) && p.pauseOf(scope) == nil
+	return p.May(wire.LedgerPause) && p.findPause(scope) == nil
 }
 
-// offerPause serves the confirmation page for pausing or resuming a scope.
-func (v *visit) offerPause() {
-	if v.past != nil || !v.may(wire.LedgerPause) {
-		v.refuse(wire.NewError(wire.Forbidden, "only operators are allowed to pause and resume sending"))
+// servePauseConfirmation serves the confirmation page for pausing or resuming a scope.
+func (v *userRequest) servePauseConfirmation() {
+	if v.past != nil || !v.canUseVerb(wire.LedgerPause) {
+		v.renderRefusal(wire.NewError(wire.Forbidden, "only operators are allowed to pause and resume sending"))
 		return
 	}
 	body, title := &pausePage{}, "Pause"
@@ -89,23 +89,24 @@ func (v *visit) offerPause() {
 	} else {
 		var refusal *wire.Error
 		if body.Scope, refusal = parseScope(param); refusal != nil {
-			v.refuse(refusal)
+			v.renderRefusal(refusal)
 			return
 		}
-		if body.Pause = v.pauseOf(body.Scope); body.Pause != nil {
+		if body.Pause = v.findPause(body.Scope); body.Pause != nil {
 			title = "Resume"
 		}
-		v.eachOpen(wire.StateAdmitted, func(x *wire.Effect) {
-			if v.covers(body.Scope, x) {
+		v.forEachOpenEffect(wire.StateAdmitted, func(x *wire.Effect) {
+			if v.scopeIncludesEffect(body.Scope, x) {
 				body.Waiting.add(x)
 			}
 		})
 	}
-	v.show("pause", page{Title: title, Here: "/operations", Body: body})
+	v.showPage("pause", page{Title: title, Here: "/operations", Body: body})
 }
 
-// covers reports whether scope s includes effect x, which must belong to the user's tenant.
-func (v *visit) covers(s wire.PauseScope, x *wire.Effect) bool {
+// scopeIncludesEffect reports whether scope s includes effect x, which must belong to the user's
+// tenant.
+func (v *userRequest) scopeIncludesEffect(s wire.PauseScope, x *wire.Effect) bool {
 	if s.TaskID != "" {
 		t := v.state().Task(x.Tenant, x.TaskID)
 		return t != nil && v.state().Under(t, s.TaskID)
@@ -115,7 +116,7 @@ func (v *visit) covers(s wire.PauseScope, x *wire.Effect) bool {
 
 // pauseChoices returns the scopes that the user can choose from. Tasks are not included, because a
 // task is paused from its own page.
-func (v *visit) pauseChoices() []wire.PauseScope {
+func (v *userRequest) pauseChoices() []wire.PauseScope {
 	all := []wire.PauseScope{{}}
 	for _, name := range v.operationNames() {
 		all = append(all, wire.PauseScope{Operation: name})
@@ -128,8 +129,8 @@ func (v *visit) pauseChoices() []wire.PauseScope {
 	return all
 }
 
-// pause pauses or resumes a scope.
-func (v *visit) pause() {
+// pauseOrResume pauses or resumes a scope.
+func (v *userRequest) pauseOrResume() {
 	form := v.r.PostForm
 	verb, done := wire.LedgerPause, "Paused "
 	if form.Get("do") == "resume" {
@@ -141,7 +142,7 @@ func (v *visit) pause() {
 		reply, refusal = call[*wire.PauseReply](v, verb, wire.PauseRequest{PauseScope: scope, Reason: strings.TrimSpace(form.Get("reason"))})
 	}
 	if refusal != nil {
-		v.refuse(refusal)
+		v.renderRefusal(refusal)
 		return
 	}
 	text := done + scope.Describe() + "."

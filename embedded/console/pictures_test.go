@@ -14,8 +14,8 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// A picture describes a screenshot of the console as it appears in the demo.
-type picture struct {
+// A screenshotSpec describes a screenshot of the console as it appears in the demo.
+type screenshotSpec struct {
 	file string
 	// route describes how to get to the page. It consists of the user to sign in as, the URL path,
 	// and the CSS selectors to click in order, all separated by " > ".
@@ -25,8 +25,8 @@ type picture struct {
 	whole bool // whether to capture the whole page instead of only the viewport
 }
 
-// pictures lists the screenshots in docs/guides/console.md.
-var pictures = []picture{
+// guideScreenshots lists the screenshots in docs/guides/console.md.
+var guideScreenshots = []screenshotSpec{
 	{"console-needs.png", "operator > /", 1000, false, true},
 	{"console-effect.png", "operator > /effects?state=unknown&operation=pay_invoice > a.what", 1000, false, true},
 	{"console-task.png", "operator > /task?id=invoice-agent", 1000, false, false},
@@ -40,13 +40,13 @@ var pictures = []picture{
 // EFFECTD_PAGES, one per line. Each page is captured at two widths, in both light and dark mode.
 func TestPictures(t *testing.T) {
 	if dir := os.Getenv("EFFECTD_PICTURES"); dir != "" {
-		takePictures(t, dir)
+		takeScreenshots(t, dir)
 	}
 	text, err := os.ReadFile("../../docs/guides/console.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range pictures {
+	for _, p := range guideScreenshots {
 		if !strings.Contains(string(text), "](../images/"+p.file+")") {
 			t.Errorf("docs/guides/console.md does not show %s", p.file)
 		}
@@ -56,13 +56,13 @@ func TestPictures(t *testing.T) {
 	}
 }
 
-func takePictures(t *testing.T, dir string) {
-	var wanted []picture
+func takeScreenshots(t *testing.T, dir string) {
+	var wanted []screenshotSpec
 	for i, route := range strings.FieldsFunc(os.Getenv("EFFECTD_PAGES"), func(r rune) bool { return r == '\n' }) {
-		wanted = append(wanted, picture{file: fmt.Sprintf("%02d", i), route: route})
+		wanted = append(wanted, screenshotSpec{file: fmt.Sprintf("%02d", i), route: route})
 	}
 	if wanted == nil {
-		wanted = pictures
+		wanted = guideScreenshots
 	}
 	b := openChromium(startDemo(t))
 	b.addAuthenticator()
@@ -86,13 +86,13 @@ func takePictures(t *testing.T, dir string) {
 			}
 		}
 		if p.width != 0 {
-			b.screenshot(filepath.Join(dir, p.file), p.whole)
+			b.saveScreenshot(filepath.Join(dir, p.file), p.whole)
 			continue
 		}
 		for _, width := range []int64{1200, 390} {
 			for _, dark := range []bool{false, true} {
 				b.setViewport(width, dark)
-				b.screenshot(filepath.Join(dir, fmt.Sprintf("%s-%d-%t.png", p.file, width, dark)), true)
+				b.saveScreenshot(filepath.Join(dir, fmt.Sprintf("%s-%d-%t.png", p.file, width, dark)), true)
 			}
 		}
 	}

@@ -41,11 +41,11 @@ func (p policyPage) Shown() []wire.Otherwise {
 	return p.Found.Otherwise[:min(maxChangesShown, len(p.Found.Otherwise))]
 }
 
-// policy serves the page that shows the current policy. For a POST request, it tests a candidate
-// policy against every effect in the log.
-func (v *visit) policy() {
+// servePolicy serves the page that shows the current policy. For a POST request, it tests a
+// candidate policy against every effect in the log.
+func (v *userRequest) servePolicy() {
 	if !v.canReadLog() {
-		v.refuse(logForbiddenError())
+		v.renderRefusal(newLogForbiddenError())
 		return
 	}
 	s := v.state()
@@ -53,16 +53,16 @@ func (v *visit) policy() {
 	body.Text, _, body.Revision = s.Policy()
 	if v.r.Method == http.MethodPost {
 		body.Text = v.r.PostFormValue("policy")
-		if !v.runTrial(&body) {
+		if !v.testCandidatePolicy(&body) {
 			return
 		}
 	}
-	v.show("policy", page{Title: "Policy", Here: "/policy", Body: body})
+	v.showPage("policy", page{Title: "Policy", Here: "/policy", Body: body})
 }
 
-// runTrial re-evaluates the logged effects against the candidate policy in p. It returns false if
-// the request is canceled.
-func (v *visit) runTrial(p *policyPage) bool {
+// testCandidatePolicy re-evaluates the logged effects against the candidate policy in p. It returns
+// false if the request is canceled.
+func (v *userRequest) testCandidatePolicy(p *policyPage) bool {
 	var known []policy.Operation
 	for _, o := range v.node.State().Operations() {
 		known = append(known, policy.Operation{Name: o.Contract.Name, Exposes: o.Contract.Exposes, Units: o.Contract.Units})
@@ -80,15 +80,15 @@ func (v *visit) runTrial(p *policyPage) bool {
 		return true
 	}
 	name := "policy " + string(v.who.Tenant) + " " + string(events.DigestBytes([]byte(p.Text)))
-	begin := func(m *moment) { m.trial = replay.Try(candidate, replay.Point{}, replay.Part{Tenant: v.who.Tenant}) }
-	m := v.history.moment(name, begin)
+	begin := func(m *pastState) { m.trial = replay.Try(candidate, replay.Point{}, replay.Part{Tenant: v.who.Tenant}) }
+	m := v.history.getOrCreatePastState(name, begin)
 	if m.isStale(v.node.State().Seq()) {
-		v.history.forget(m)
-		m = v.history.moment(name, begin)
+		v.history.evict(m)
+		m = v.history.getOrCreatePastState(name, begin)
 	}
 	select {
 	case <-m.ready:
-	case <-time.After(trialTimeout):
+	case <-time.After(policyTestTimeout):
 		p.Err = errors.New("the log is still being replayed; try again in a moment to see the result")
 		return true
 	case <-v.r.Context().Done():
@@ -103,8 +103,8 @@ func (v *visit) runTrial(p *policyPage) bool {
 	for _, o := range p.Found.Otherwise {
 		counts[decisionChange{From: o.Logged.Decision, To: o.Other.Decision}]++
 	}
-	for _, from := range decisions {
-		for _, to := range decisions {
+	for _, from := range policyDecisions {
+		for _, to := range policyDecisions {
 			if n := counts[decisionChange{From: from, To: to}]; n > 0 {
 				p.Changes = append(p.Changes, decisionChange{from, to, n})
 			}
@@ -116,11 +116,11 @@ func (v *visit) runTrial(p *policyPage) bool {
 // isStale reports whether the result of a policy test has already been shown and the log has grown
 // since the test ran. A result is never stale before it has been shown. Otherwise a busy ledger
 // would never show one, because its log always grows while the test is replaying it.
-func (m *moment) isStale(seq uint64) bool {
+func (m *pastState) isStale(seq uint64) bool {
 	return m.shown.Load() && m.found.Position.Seq < seq
 }
 
-// trialTimeout is how long a request waits for a policy test to finish replaying the log.
-const trialTimeout = 20 * time.Second
+// policyTestTimeout is how long a request waits for a policy test to finish replaying the log.
+const policyTestTimeout = 20 * time.Second
 
-var decisions = []string{"commit", "request_approval", "deny"}
+var policyDecisions = []string{"commit", "request_approval", "deny"}

@@ -12,7 +12,7 @@ import (
 // view a past state, so a page of a past state can show all of the tenant's data.
 
 // state returns the ledger state that the page shows.
-func (v *visit) state() *aggregate.State {
+func (v *userRequest) state() *aggregate.State {
 	if v.past != nil {
 		return v.past.then.State
 	}
@@ -20,7 +20,7 @@ func (v *visit) state() *aggregate.State {
 }
 
 // now returns the ledger time of the state that the page shows, which may be a past state.
-func (v *visit) now() events.Instant {
+func (v *userRequest) now() events.Instant {
 	if v.past != nil {
 		return v.past.then.Time
 	}
@@ -28,7 +28,7 @@ func (v *visit) now() events.Instant {
 }
 
 // canSee reports whether the user may see an effect.
-func (v *visit) canSee(e *aggregate.Effect) bool {
+func (v *userRequest) canSee(e *aggregate.Effect) bool {
 	if v.past != nil {
 		return e.Tenant == v.who.Tenant
 	}
@@ -36,15 +36,15 @@ func (v *visit) canSee(e *aggregate.Effect) bool {
 }
 
 // canSeeTask reports whether the user may see a task.
-func (v *visit) canSeeTask(t *aggregate.Task) bool {
+func (v *userRequest) canSeeTask(t *aggregate.Task) bool {
 	if v.past != nil {
 		return t.Tenant == v.who.Tenant
 	}
 	return v.node.State().MaySeeTask(v.caller(), t)
 }
 
-// list returns a page of effects, newest first.
-func (v *visit) list(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error) {
+// listEffects returns a page of effects, newest first.
+func (v *userRequest) listEffects(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error) {
 	r.Since, r.Until = absoluteTime(r.Since, v.now()), absoluteTime(r.Until, v.now())
 	if v.past == nil {
 		return call[*wire.List[*wire.Effect]](v, wire.EffectList, r)
@@ -73,10 +73,10 @@ func (v *visit) list(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error)
 // It stops early if a page reaches the scan limit without finding a match, so that a filter that
 // rarely matches cannot cause a scan of the whole ledger. The result may therefore be incomplete,
 // and callers must tell the user how many effects were returned.
-func (v *visit) latestEffects(r wire.ListRequest, n int) (all []*wire.Effect, _ *wire.Error) {
+func (v *userRequest) latestEffects(r wire.ListRequest, n int) (all []*wire.Effect, _ *wire.Error) {
 	for len(all) < n {
 		r.Limit = int64(min(n-len(all), maxListPage))
-		list, refusal := v.list(r)
+		list, refusal := v.listEffects(r)
 		if refusal != nil {
 			return nil, refusal
 		}
@@ -88,9 +88,9 @@ func (v *visit) latestEffects(r wire.ListRequest, n int) (all []*wire.Effect, _ 
 }
 
 // listAll returns every effect that matches r.
-func (v *visit) listAll(r wire.ListRequest) (all []*wire.Effect, _ *wire.Error) {
+func (v *userRequest) listAll(r wire.ListRequest) (all []*wire.Effect, _ *wire.Error) {
 	for r.Limit = maxListPage; ; {
-		list, refusal := v.list(r)
+		list, refusal := v.listEffects(r)
 		if refusal != nil {
 			return nil, refusal
 		}
@@ -103,8 +103,8 @@ func (v *visit) listAll(r wire.ListRequest) (all []*wire.Effect, _ *wire.Error) 
 // maxListPage is the largest page size that a list request can specify.
 const maxListPage = 500
 
-// get returns the effect with the given ID.
-func (v *visit) get(id events.EffectID) (*wire.Effect, *wire.Error) {
+// getEffect returns the effect with the given ID.
+func (v *userRequest) getEffect(id events.EffectID) (*wire.Effect, *wire.Error) {
 	if v.past == nil {
 		return call[*wire.Effect](v, wire.EffectGet, wire.GetRequest{EffectID: id})
 	}
@@ -116,7 +116,7 @@ func (v *visit) get(id events.EffectID) (*wire.Effect, *wire.Error) {
 }
 
 // getTask returns the task with the given ID.
-func (v *visit) getTask(id events.TaskID) (*wire.Task, *wire.Error) {
+func (v *userRequest) getTask(id events.TaskID) (*wire.Task, *wire.Error) {
 	if v.past == nil {
 		return call[*wire.Task](v, wire.TaskGet, wire.TaskGetRequest{TaskID: id})
 	}
@@ -127,8 +127,8 @@ func (v *visit) getTask(id events.TaskID) (*wire.Task, *wire.Error) {
 	return v.state().TaskViewAt(t, v.now(), aggregate.LimitScope{}), nil
 }
 
-// taskList returns a page of tasks, ordered by ID.
-func (v *visit) taskList(r wire.TaskListRequest) (*wire.List[*wire.Task], *wire.Error) {
+// listTasks returns a page of tasks, ordered by ID.
+func (v *userRequest) listTasks(r wire.TaskListRequest) (*wire.List[*wire.Task], *wire.Error) {
 	if v.past == nil {
 		return call[*wire.List[*wire.Task]](v, wire.TaskList, r)
 	}

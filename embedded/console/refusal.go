@@ -23,8 +23,8 @@ func refusalHeading(e *wire.Error) string {
 	return "The request was not completed"
 }
 
-// refusalSentence formats the message of e as a sentence, omitting the error code.
-func refusalSentence(e *wire.Error) string {
+// formatRefusalSentence formats the message of e as a sentence, omitting the error code.
+func formatRefusalSentence(e *wire.Error) string {
 	text := strings.TrimSuffix(e.Message, ".") + "."
 	switch {
 	case strings.HasPrefix(text, "no such "):

@@ -36,8 +36,8 @@ type verdict struct {
 	IsGood bool   // the effect needs no further attention
 }
 
-// verdictOf summarizes the result of a request with the given verb for effect x.
-func verdictOf(verb wire.Verb, x *wire.Effect, refusal *wire.Error) verdict {
+// newVerdict summarizes the result of a request with the given verb for effect x.
+func newVerdict(verb wire.Verb, x *wire.Effect, refusal *wire.Error) verdict {
 	switch {
 	case refusal != nil && (refusal.Code == wire.CommitUnknown || refusal.Code == wire.WaitTimeout):
 		return verdict{Words: "unconfirmed"}
@@ -60,7 +60,7 @@ func verdictOf(verb wire.Verb, x *wire.Effect, refusal *wire.Error) verdict {
 	case x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0:
 		return verdict{"had no effect", true}
 	}
-	b := badgeOf(x)
+	b := newStateBadge(x)
 	return verdict{b.Word, b.Kind != "bad"}
 }
 
@@ -69,7 +69,7 @@ func verdictOf(verb wire.Verb, x *wire.Effect, refusal *wire.Error) verdict {
 const notSentPrefix = "not sent: "
 
 func approvalVerdict(x *wire.Effect) verdict {
-	switch b := badgeOf(x); {
+	switch b := newStateBadge(x); {
 	case x.AdmitError != nil:
 		return verdict{Words: notSentPrefix + underscoresToSpaces(strings.TrimSuffix(string(x.AdmitError.Code), "_exceeded"))}
 	case x.State == wire.StatePrepared:
@@ -97,7 +97,7 @@ type resultsPage struct {
 	Label   string
 	Summary string
 	Results []actionResult // results that need attention come first
-	Next    *nextLink
+	Next    *nextApprovalLink
 }
 
 func newResultsPage(label string, verb wire.Verb, results []actionResult) resultsPage {
@@ -105,7 +105,7 @@ func newResultsPage(label string, verb wire.Verb, results []actionResult) result
 	var verdicts []verdict
 	for i := range results {
 		r := &results[i]
-		r.Verdict = verdictOf(verb, r.Effect, r.Refusal)
+		r.Verdict = newVerdict(verb, r.Effect, r.Refusal)
 		if counts[r.Verdict]++; counts[r.Verdict] == 1 {
 			verdicts = append(verdicts, r.Verdict)
 		}
@@ -123,14 +123,14 @@ func newResultsPage(label string, verb wire.Verb, results []actionResult) result
 	return resultsPage{Label: label, Summary: strings.Join(parts, ", "), Results: results}
 }
 
-// sendWait is how long the console waits for the outcomes of approved effects before it responds to
-// the approver.
-const sendWait = 3 * time.Second
+// sendWaitTimeout is how long the console waits for the outcomes of approved effects before it
+// responds to the approver.
+const sendWaitTimeout = 3 * time.Second
 
-// awaitSends waits up to sendWait for the admitted effects in results to reach an outcome, and then
-// updates their results.
-func (v *visit) awaitSends(results []actionResult) {
-	ctx, cancel := context.WithTimeout(v.r.Context(), sendWait)
+// awaitSends waits up to sendWaitTimeout for the admitted effects in results to reach an outcome,
+// and then updates their results.
+func (v *userRequest) awaitSends(results []actionResult) {
+	ctx, cancel := context.WithTimeout(v.r.Context(), sendWaitTimeout)
 	defer cancel()
 	for {
 		s, isSending := v.node.State(), false

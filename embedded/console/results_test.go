@@ -9,7 +9,7 @@ import (
 
 // If later evidence contradicts an effect's outcome, the console shows the full amount that was
 // charged to the task, and no page presents the original outcome as proven.
-func TestContradictedEffect(t *testing.T) {
+func TestContradictedOutcomeIsNotShownAsProven(t *testing.T) {
 	t.Parallel()
 	x := &wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect,
 		Contradicted: []events.Contradicted{{Outcome: events.OutcomeSucceeded, Cost: events.Amounts{"usd_cents": 700}}}}
@@ -20,14 +20,14 @@ func TestContradictedEffect(t *testing.T) {
 	if counts.add(x); counts != (outcomeTally{Contradicted: 1}) || counts.All() != 1 {
 		t.Errorf("the tally is %+v", counts)
 	}
-	if got := verdictOf(wire.EffectReconcile, x, nil); got != (verdict{Words: "contradicted"}) {
+	if got := newVerdict(wire.EffectReconcile, x, nil); got != (verdict{Words: "contradicted"}) {
 		t.Errorf("the verdict is %+v", got)
 	}
 }
 
 // If the console never sent the request for an effect, the summary reports it as "not attempted"
 // rather than as refused by the ledger.
-func TestResultsOfUnattemptedEffects(t *testing.T) {
+func TestSummaryReportsUnattemptedEffects(t *testing.T) {
 	t.Parallel()
 	page := newResultsPage("", wire.EffectReconcile, []actionResult{{Effect: &wire.Effect{}, Refusal: errNotAttempted}})
 	if page.Summary != "1 not attempted" {

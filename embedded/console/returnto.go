@@ -14,7 +14,7 @@ import (
 // returnTTL is the lifetime of the cookie that stores the return path.
 const returnTTL = 10 * time.Minute
 
-func (c *Console) returnCookie(r *http.Request) string { return c.cookieName(r) + "-next" }
+func (c *Console) returnCookieName(r *http.Request) string { return c.cookieName(r) + "-next" }
 
 // isPageRequest reports whether r comes from a user navigating to a page, as opposed to a
 // background request by the browser or a script.
@@ -23,12 +23,12 @@ func isPageRequest(r *http.Request) bool {
 	return r.Method == http.MethodGet && (dest == "" || dest == "document") && !isRefresh(r) && r.URL.Path != "/live"
 }
 
-// askToSignIn renders the sign-in page for a request without a session.
-func (c *Console) askToSignIn(w http.ResponseWriter, r *http.Request) {
+// promptSignIn renders the sign-in page for a request without a session.
+func (c *Console) promptSignIn(w http.ResponseWriter, r *http.Request) {
 	body := signedOutPage{}
 	if isPageRequest(r) && r.URL.RequestURI() != "/" {
-		body.Next = localPath(r.URL.RequestURI())
-		c.setNamedCookie(w, r, c.returnCookie(r), url.QueryEscape(body.Next), returnTTL)
+		body.Next = sanitizeLocalPath(r.URL.RequestURI())
+		c.setNamedCookie(w, r, c.returnCookieName(r), url.QueryEscape(body.Next), returnTTL)
 	}
 	c.render(w, http.StatusUnauthorized, "signedout", &page{Title: "Sign in", Body: body})
 }
@@ -37,24 +37,25 @@ func (c *Console) askToSignIn(w http.ResponseWriter, r *http.Request) {
 // stored the path.
 func (c *Console) takeReturnPath(w http.ResponseWriter, r *http.Request) string {
 	next := r.PostFormValue("next")
-	if cookie, err := r.Cookie(c.returnCookie(r)); err == nil {
+	if cookie, err := r.Cookie(c.returnCookieName(r)); err == nil {
 		c.setNamedCookie(w, r, cookie.Name, "", -time.Second)
 		if next == "" {
 			next, _ = url.QueryUnescape(cookie.Value) // empty if the cookie's value is malformed
 		}
 	}
-	return localPath(next)
+	return sanitizeLocalPath(next)
 }
 
 // samePageURL returns the URL of the requested page with a different query string. It guards
 // against a decoded path that starts with two slashes, which a browser would interpret as a link to
 // another site.
 func samePageURL(r *http.Request, query string) string {
-	return localPath((&url.URL{Path: r.URL.Path, RawQuery: query}).String())
+	return sanitizeLocalPath((&url.URL{Path: r.URL.Path, RawQuery: query}).String())
 }
 
-// localPath returns path if a browser would resolve it within the console, and "/" otherwise.
-func localPath(path string) string {
+// sanitizeLocalPath returns path if a browser would resolve it within the console, and "/"
+// otherwise.
+func sanitizeLocalPath(path string) string {
 	if _, err := url.Parse(path); err != nil || !strings.HasPrefix(path, "/") || strings.HasPrefix(path, "//") || strings.Contains(path, `\`) {
 		return "/"
 	}

@@ -8,14 +8,14 @@ import (
 
 // Pages contain links to themselves. An escaped slash in the request path must not turn such a link
 // into a link to another site.
-func TestEscapedSlashStaysInConsole(t *testing.T) {
+func TestEscapedSlashCannotRedirectToAnotherSite(t *testing.T) {
 	t.Parallel()
 	const path = "/%2Felsewhere.example"
 	w := newFixture(t)
 	status, text := (&browser{fixture: w}).send(http.MethodGet, path, nil, "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "navigate")
 	checkResponse(t, "cross-site navigation", status, http.StatusOK, text, `content="0; url=/"`)
 
-	b := w.signedIn("auditor")
+	b := w.newSignedInBrowser("auditor")
 	if status, _ := b.get(path + "?at=1s"); status != http.StatusSeeOther || b.location != "/" {
 		t.Errorf("a relative time: status %d, redirect to %q", status, b.location)
 	}

@@ -59,25 +59,26 @@ func (s *session) hasToken(token string) bool {
 	return subtle.ConstantTimeCompare([]byte(s.token), []byte(token)) == 1
 }
 
-// A signInOffer is an unused sign-in link.
-type signInOffer struct {
+// A signInLink is an unused sign-in link.
+type signInLink struct {
 	who   endpoint.Caller
 	key   string
 	until time.Time
 }
 
-// sessions stores sessions, sign-in links and challenges in memory. They do not survive a restart.
-type sessions struct {
+// sessionStore stores sessions, sign-in links and challenges in memory. They do not survive a
+// restart.
+type sessionStore struct {
 	now func() time.Time
 
 	mu         sync.Mutex
-	open       map[string]*session    // keyed by cookie value
-	offers     map[string]signInOffer // keyed by link secret
-	challenges map[string]time.Time   // expiry time of each unused challenge
+	open       map[string]*session   // keyed by cookie value
+	offers     map[string]signInLink // keyed by link secret
+	challenges map[string]time.Time  // expiry time of each unused challenge
 }
 
-func newSessions(now func() time.Time) *sessions {
-	return &sessions{now: now, open: map[string]*session{}, offers: map[string]signInOffer{}, challenges: map[string]time.Time{}}
+func newSessionStore(now func() time.Time) *sessionStore {
+	return &sessionStore{now: now, open: map[string]*session{}, offers: map[string]signInLink{}, challenges: map[string]time.Time{}}
 }
 
 // putWithRandomSecret stores v under a new random secret. It fails if the map is full of unexpired
@@ -99,7 +100,7 @@ func putWithRandomSecret[T any](all map[string]T, v T, expired func(T) bool) (se
 }
 
 // newChallenge creates a single-use challenge.
-func (s *sessions) newChallenge() (string, bool) {
+func (s *sessionStore) newChallenge() (string, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
@@ -107,7 +108,7 @@ func (s *sessions) newChallenge() (string, bool) {
 }
 
 // consumeChallenge deletes a challenge and reports whether it was valid.
-func (s *sessions) consumeChallenge(challenge string) bool {
+func (s *sessionStore) consumeChallenge(challenge string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	until, known := s.challenges[challenge]
@@ -115,25 +116,25 @@ func (s *sessions) consumeChallenge(challenge string) bool {
 	return known && !s.now().After(until)
 }
 
-// newOffer creates a sign-in link for a user.
-func (s *sessions) newOffer(who endpoint.Caller, key string) (link string, ok bool) {
+// newSignInLink creates a sign-in link for a user.
+func (s *sessionStore) newSignInLink(who endpoint.Caller, key string) (link string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	return putWithRandomSecret(s.offers, signInOffer{who, key, now.Add(linkTTL)}, func(o signInOffer) bool { return now.After(o.until) })
+	return putWithRandomSecret(s.offers, signInLink{who, key, now.Add(linkTTL)}, func(o signInLink) bool { return now.After(o.until) })
 }
 
-// peekOffer looks up a sign-in link without consuming it (invariant C3).
-func (s *sessions) peekOffer(link string) (signInOffer, bool) {
+// peekSignInLink looks up a sign-in link without consuming it (invariant C3).
+func (s *sessionStore) peekSignInLink(link string) (signInLink, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o, known := s.offers[link]
 	return o, known && !s.now().After(o.until)
 }
 
-// begin consumes a sign-in link and starts a session. Any other users who are signed in from the
-// same browser stay signed in.
-func (s *sessions) begin(link, cookie string) (secret string, ok bool) {
+// startSession consumes a sign-in link and starts a session. Any other users who are signed in from
+// the same browser stay signed in.
+func (s *sessionStore) startSession(link, cookie string) (secret string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o, known := s.offers[link]
@@ -157,7 +158,7 @@ func (s *sessions) begin(link, cookie string) (secret string, ok bool) {
 
 // siblings returns the other sessions that belong to the same browser as the given session, sorted
 // by user.
-func (s *sessions) siblings(of *session) (all []*session) {
+func (s *sessionStore) siblings(of *session) (all []*session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range s.open {
@@ -170,7 +171,7 @@ func (s *sessions) siblings(of *session) (all []*session) {
 }
 
 // lookup returns the session for a cookie, or nil if it does not exist or has expired.
-func (s *sessions) lookup(secret string) *session {
+func (s *sessionStore) lookup(secret string) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x := s.open[secret]
@@ -181,7 +182,7 @@ func (s *sessions) lookup(secret string) *session {
 	return x
 }
 
-func (s *sessions) end(secret string) {
+func (s *sessionStore) endSession(secret string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.open, secret)

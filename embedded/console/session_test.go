@@ -10,19 +10,19 @@ import (
 // Links expire after a minute, and sessions after twelve hours.
 func TestLinksAndSessionsExpire(t *testing.T) {
 	now := time.Now()
-	s := newSessions(func() time.Time { return now })
+	s := newSessionStore(func() time.Time { return now })
 	who := endpoint.Caller{Tenant: "main", Principal: "operator"}
-	late, _ := s.newOffer(who, "key")
+	late, _ := s.newSignInLink(who, "key")
 	now = now.Add(time.Minute + 1)
-	if _, ok := s.peekOffer(late); ok {
+	if _, ok := s.peekSignInLink(late); ok {
 		t.Error("a link older than a minute is offered")
 	}
-	if _, ok := s.begin(late, ""); ok {
+	if _, ok := s.startSession(late, ""); ok {
 		t.Error("a link older than a minute signs in")
 	}
-	link, _ := s.newOffer(who, "key")
+	link, _ := s.newSignInLink(who, "key")
 	now = now.Add(time.Minute)
-	secret, ok := s.begin(link, "")
+	secret, ok := s.startSession(link, "")
 	if !ok {
 		t.Fatal("a link that is a minute old does not sign in")
 	}

@@ -24,8 +24,9 @@ type signPage struct {
 	Skipped   int           // number of selected effects that are no longer pending
 }
 
-// sign serves the signing page. Nothing on it is truncated, so the signer sees all signed data.
-func (v *visit) sign() {
+// serveSigningPage serves the signing page. Nothing on it is truncated, so the signer sees all
+// signed data.
+func (v *userRequest) serveSigningPage() {
 	q := v.r.URL.Query()
 	body := signPage{Deny: q.Get("do") == "deny"}
 	var ids []string
@@ -41,7 +42,7 @@ func (v *visit) sign() {
 	for _, id := range ids {
 		list, refusal := call[*wire.PendingList](v, wire.PermitPending, wire.PendingRequest{EffectID: events.EffectID(id)})
 		if refusal != nil {
-			v.refuse(refusal)
+			v.renderRefusal(refusal)
 			return
 		}
 		s := v.state()
@@ -60,8 +61,8 @@ func (v *visit) sign() {
 	}
 	if len(body.Items) > 0 {
 		var err error
-		if body.Statement, err = v.statement(&body); err != nil {
-			v.refuse(wire.NewError(wire.LedgerUnavailable, "cannot sign, because the console cannot parse the ledger's approval statement: "+err.Error()))
+		if body.Statement, err = v.buildStatement(&body); err != nil {
+			v.renderRefusal(wire.NewError(wire.LedgerUnavailable, "cannot sign, because the console cannot parse the ledger's approval statement: "+err.Error()))
 			return
 		}
 	}
@@ -69,12 +70,12 @@ func (v *visit) sign() {
 	if !body.Deny {
 		v.forecastShortfalls(body.Items)
 	}
-	v.show("sign", page{Title: body.Verb(), Here: "/approvals", Body: body})
+	v.showPage("sign", page{Title: body.Verb(), Here: "/approvals", Body: body})
 }
 
-// statement returns the statement to sign, with a fresh nonce. For several effects, it returns a
-// batch statement that lists the digests of the individual statements.
-func (v *visit) statement(p *signPage) (string, error) {
+// buildStatement returns the statement to sign, with a fresh nonce. For several effects, it returns
+// a batch statement that lists the digests of the individual statements.
+func (v *userRequest) buildStatement(p *signPage) (string, error) {
 	nonce := newNonce()
 	if len(p.Stated) == 1 {
 		one, err := policy.ParseStatement(p.Stated[0].Statement)
@@ -98,8 +99,8 @@ func newNonce() string {
 	return base64.RawURLEncoding.EncodeToString(random[:])
 }
 
-// submitSigned submits an approval or denial that was signed with a passkey.
-func (v *visit) submitSigned() {
+// submitSignedDecision submits an approval or denial that was signed with a passkey.
+func (v *userRequest) submitSignedDecision() {
 	form := v.r.PostForm
 	assertion := parseWebAuthn(v.r)
 	r := wire.ApprovalRequest{Statement: form.Get("statement"), WebAuthn: &assertion}
@@ -110,13 +111,13 @@ func (v *visit) submitSigned() {
 	}
 	ids, texts := form["effect"], form["stated"]
 	if len(ids) != len(texts) || len(ids) == 0 {
-		v.refuse(wire.NewError(wire.InvalidRequest, "the form is incomplete; reload the page"))
+		v.renderRefusal(wire.NewError(wire.InvalidRequest, "the form is incomplete; reload the page"))
 		return
 	}
 	if len(ids) == 1 {
 		r.EffectID = events.EffectID(ids[0])
 		x, refusal := call[*wire.Effect](v, verb, r)
-		v.session.setNotice(v.decisionNotice(verb, x, refusal))
+		v.session.setNotice(v.newDecisionNotice(verb, x, refusal))
 		if e := v.state().Effect(r.EffectID); e != nil && v.canSee(e) {
 			v.redirect("/effects/" + url.PathEscape(ids[0]))
 		} else {
@@ -133,7 +134,7 @@ func (v *visit) submitSigned() {
 	r.Effects = &stated
 	all, refusal := call[*wire.Decisions](v, verb, r)
 	if refusal != nil {
-		v.refuse(refusal)
+		v.renderRefusal(refusal)
 		return
 	}
 	results := make([]actionResult, len(all.Items))
@@ -143,18 +144,18 @@ func (v *visit) submitSigned() {
 	v.awaitSends(results)
 	body := newResultsPage(label, verb, results)
 	body.Next = v.nextApproval()
-	v.show("results", page{Title: label, Here: "/approvals", Body: body})
+	v.showPage("results", page{Title: label, Here: "/approvals", Body: body})
 }
 
-// decisionNotice returns the flash message that reports the result of approving or denying a single
-// effect.
-func (v *visit) decisionNotice(verb wire.Verb, x *wire.Effect, refusal *wire.Error) *notice {
+// newDecisionNotice returns the flash message that reports the result of approving or denying a
+// single effect.
+func (v *userRequest) newDecisionNotice(verb wire.Verb, x *wire.Effect, refusal *wire.Error) *notice {
 	if refusal != nil {
 		return &notice{Text: policy.Legible(refusal.Error())}
 	}
 	result := []actionResult{{Effect: x}}
 	v.awaitSends(result)
-	is := verdictOf(verb, result[0].Effect, nil)
+	is := newVerdict(verb, result[0].Effect, nil)
 	text := "Done: " + is.Words + "."
 	switch x := result[0].Effect; {
 	case x.State == wire.StatePrepared && x.Permit != nil && x.Permit.Approvals != nil:

@@ -16,11 +16,11 @@ type signInPage struct {
 	Link   string // empty if the link is no longer valid
 }
 
-// offerSignIn serves the confirmation page for a sign-in link, which shows the user that the link
-// belongs to.
-func (c *Console) offerSignIn(w http.ResponseWriter, r *http.Request) {
+// serveSignInConfirmation serves the confirmation page for a sign-in link, which shows the user
+// that the link belongs to.
+func (c *Console) serveSignInConfirmation(w http.ResponseWriter, r *http.Request) {
 	link := r.PathValue("link")
-	o, ok := c.sessions.peekOffer(link)
+	o, ok := c.sessions.peekSignInLink(link)
 	if !ok {
 		c.renderSignedOut(w, http.StatusGone, "This sign-in link has already been used or is more than a minute old.")
 		return
@@ -33,16 +33,16 @@ func (c *Console) offerSignIn(w http.ResponseWriter, r *http.Request) {
 // signIn starts a session for the user that a sign-in link belongs to.
 func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
-	c.begin(w, r, r.PathValue("link"), c.takeReturnPath(w, r))
+	c.completeSignIn(w, r, r.PathValue("link"), c.takeReturnPath(w, r))
 }
 
-// begin consumes a sign-in link, sets the session cookie and redirects to the given path.
-func (c *Console) begin(w http.ResponseWriter, r *http.Request, link, to string) {
+// completeSignIn consumes a sign-in link, sets the session cookie and redirects to the given path.
+func (c *Console) completeSignIn(w http.ResponseWriter, r *http.Request, link, to string) {
 	before := ""
 	if cookie, err := r.Cookie(c.cookieName(r)); err == nil {
 		before = cookie.Value
 	}
-	secret, ok := c.sessions.begin(link, before)
+	secret, ok := c.sessions.startSession(link, before)
 	if !ok {
 		c.renderSignedOut(w, http.StatusGone, "This sign-in link has already been used or is more than a minute old.")
 		return
@@ -61,7 +61,7 @@ func (c *Console) setNamedCookie(w http.ResponseWriter, r *http.Request, name, v
 }
 
 // switchUser switches to another user who is signed in with the same browser.
-func (v *visit) switchUser() {
+func (v *userRequest) switchUser() {
 	for _, sibling := range v.sessions.siblings(v.session) {
 		if string(sibling.name()) == v.r.PostFormValue("user") {
 			v.setCookie(v.w, v.r, sibling.secret, sibling.until.Sub(v.sessions.now()))
@@ -69,13 +69,13 @@ func (v *visit) switchUser() {
 			return
 		}
 	}
-	v.refuse(wire.NewError(wire.Forbidden, "this user is no longer signed in; to sign in again, run effectd console --as NAME"))
+	v.renderRefusal(wire.NewError(wire.Forbidden, "this user is no longer signed in; to sign in again, run effectd console --as NAME"))
 }
 
 // signOut signs out every user who is signed in from this browser.
-func (v *visit) signOut() {
+func (v *userRequest) signOut() {
 	for _, x := range append(v.sessions.siblings(v.session), v.session) {
-		v.sessions.end(x.secret)
+		v.sessions.endSession(x.secret)
 	}
 	v.setCookie(v.w, v.r, "", -time.Second)
 	v.redirect("/")

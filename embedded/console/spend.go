@@ -26,8 +26,8 @@ type preset struct {
 	dateRange
 }
 
-// presetsAt returns the preset date ranges relative to now. The first preset is the default.
-func presetsAt(now time.Time) []preset {
+// dateRangePresets returns the preset date ranges relative to now. The first preset is the default.
+func dateRangePresets(now time.Time) []preset {
 	today := now.Truncate(24 * time.Hour)
 	month, year := today.AddDate(0, 0, 1-today.Day()), today.AddDate(0, 0, 1-today.YearDay())
 	return []preset{
@@ -92,23 +92,23 @@ type taskSpending struct {
 	Depth int // levels of indentation
 }
 
-// spendQuery returns a spendPage with the date range, task and unit that the URL's query parameters
-// select.
-func (v *visit) spendQuery() *spendPage {
+// parseSpendQuery returns a spendPage with the date range, task and unit that the URL's query
+// parameters select.
+func (v *userRequest) parseSpendQuery() *spendPage {
 	q := v.r.URL.Query()
-	p := &spendPage{Presets: presetsAt(v.node.Now().Time()), Task: events.TaskID(q.Get("task")), Unit: events.Unit(q.Get("unit"))}
+	p := &spendPage{Presets: dateRangePresets(v.node.Now().Time()), Task: events.TaskID(q.Get("task")), Unit: events.Unit(q.Get("unit"))}
 	p.dateRange, p.Refusal = parseRange(q, p.Presets[0].dateRange)
 	return p
 }
 
-// canReport reports whether the user may view the spending report. If not, it renders an error
-// page.
-func (v *visit) canReport() bool {
+// checkReportAccess reports whether the user may view the spending report. If not, it renders an
+// error page.
+func (v *userRequest) checkReportAccess() bool {
 	switch {
-	case !v.may(wire.LedgerReport):
-		v.refuse(wire.NewError(wire.Forbidden, "only operators and auditors are allowed to read reports"))
+	case !v.canUseVerb(wire.LedgerReport):
+		v.renderRefusal(wire.NewError(wire.Forbidden, "only operators and auditors are allowed to read reports"))
 	case v.past != nil:
-		v.refuse(wire.NewError(wire.Unsupported, "reports are not available while viewing a past state; return to the "+
+		v.renderRefusal(wire.NewError(wire.Unsupported, "reports are not available while viewing a past state; return to the "+
 			"current state and choose a date range"))
 	default:
 		return true
@@ -116,12 +116,12 @@ func (v *visit) canReport() bool {
 	return false
 }
 
-func (p *spendPage) request(by ...wire.Dimension) wire.ReportRequest {
+func (p *spendPage) newReportRequest(by ...wire.Dimension) wire.ReportRequest {
 	return wire.ReportRequest{Since: p.From(), Until: p.to.AddDate(0, 0, 1).Format(time.DateOnly), TaskID: p.Task, By: by}
 }
 
 // readFullReport returns all pages of a report.
-func (v *visit) readFullReport(r wire.ReportRequest) (whole wire.Report, refusal *wire.Error) {
+func (v *userRequest) readFullReport(r wire.ReportRequest) (whole wire.Report, refusal *wire.Error) {
 	whole, _ = wire.ReadWholeReport(r, func(r wire.ReportRequest) (wire.Report, error) {
 		var page *wire.Report
 		if page, refusal = call[*wire.Report](v, wire.LedgerReport, r); refusal != nil {
@@ -132,20 +132,20 @@ func (v *visit) readFullReport(r wire.ReportRequest) (whole wire.Report, refusal
 	return whole, refusal
 }
 
-// spend serves the page that shows the spending report.
-func (v *visit) spend() {
-	if !v.canReport() {
+// serveSpendPage serves the page that shows the spending report.
+func (v *userRequest) serveSpendPage() {
+	if !v.checkReportAccess() {
 		return
 	}
-	p := v.spendQuery()
+	p := v.parseSpendQuery()
 	if p.Refusal == nil {
 		p.Refusal = v.loadSpending(p)
 	}
-	v.show("spend", page{Title: "Spend", Here: "/spend", Live: true, Body: p})
+	v.showPage("spend", page{Title: "Spend", Here: "/spend", Live: true, Body: p})
 }
 
-func (v *visit) loadSpending(p *spendPage) *wire.Error {
-	report, refusal := v.readFullReport(p.request(p.Step(), wire.ByOperation))
+func (v *userRequest) loadSpending(p *spendPage) *wire.Error {
+	report, refusal := v.readFullReport(p.newReportRequest(p.Step(), wire.ByOperation))
 	if refusal != nil {
 		return refusal
 	}
@@ -168,11 +168,11 @@ func (v *visit) loadSpending(p *spendPage) *wire.Error {
 
 	// Reading the first page of the report is enough, because each row contains a task's complete
 	// totals and only a few rows are displayed.
-	byTask, refusal := call[*wire.Report](v, wire.LedgerReport, p.request(wire.ByTask))
+	byTask, refusal := call[*wire.Report](v, wire.LedgerReport, p.newReportRequest(wire.ByTask))
 	if refusal != nil {
 		return refusal
 	}
-	p.Tasks = taskTree(slices.DeleteFunc(byTask.Items, isOtherUnit))
+	p.Tasks = buildTaskTree(slices.DeleteFunc(byTask.Items, isOtherUnit))
 	p.MoreTasks = byTask.Cursor != "" || len(p.Tasks) > maxSpendTasks
 	p.Tasks = p.Tasks[:min(len(p.Tasks), maxSpendTasks)]
 	return nil
@@ -181,7 +181,7 @@ func (v *visit) loadSpending(p *spendPage) *wire.Error {
 const maxSpendTasks = 50
 
 // unitRank returns a unit's sort key. Currencies come first, and the effect count comes last.
-func (v *visit) unitRank(u events.Unit) int {
+func (v *userRequest) unitRank(u events.Unit) int {
 	switch _, isCurrency := v.units.Currency(u); {
 	case isCurrency:
 		return 0
@@ -193,7 +193,7 @@ func (v *visit) unitRank(u events.Unit) int {
 
 // axisLabel formats an amount as a label for the chart's axis. It omits the unit, and also the
 // decimal places if they are all zero.
-func (v *visit) axisLabel(u events.Unit, n int64) string {
+func (v *userRequest) axisLabel(u events.Unit, n int64) string {
 	c, isCurrency := v.units.Currency(u)
 	if !isCurrency {
 		return words.Number(n)
@@ -216,8 +216,8 @@ func sumByOperation(rows []wire.ReportRow) (sums []wire.ReportRow) {
 	return sums
 }
 
-// taskTree orders rows so that each task is followed by its subtasks, largest first.
-func taskTree(rows []wire.ReportRow) (tree []taskSpending) {
+// buildTaskTree orders rows so that each task is followed by its subtasks, largest first.
+func buildTaskTree(rows []wire.ReportRow) (tree []taskSpending) {
 	listed := map[events.TaskID]bool{}
 	for _, r := range rows {
 		listed[r.TaskID] = true
@@ -242,21 +242,21 @@ func taskTree(rows []wire.ReportRow) (tree []taskSpending) {
 }
 
 // exportSpending serves the selected spending data as CSV, grouped according to the "by" parameter.
-func (v *visit) exportSpending() {
-	if !v.canReport() {
+func (v *userRequest) exportSpending() {
+	if !v.checkReportAccess() {
 		return
 	}
-	p := v.spendQuery()
+	p := v.parseSpendQuery()
 	var by []wire.Dimension
 	for d := range strings.SplitSeq(cmp.Or(v.r.URL.Query().Get("by"), "day,operation"), ",") {
 		by = append(by, wire.Dimension(d))
 	}
 	var report wire.Report
 	if p.Refusal == nil {
-		report, p.Refusal = v.readFullReport(p.request(by...))
+		report, p.Refusal = v.readFullReport(p.newReportRequest(by...))
 	}
 	if p.Refusal != nil {
-		v.refuse(p.Refusal)
+		v.renderRefusal(p.Refusal)
 		return
 	}
 	name := []string{"spend", string(p.Task), p.From(), p.To(), "by"}

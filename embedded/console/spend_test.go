@@ -114,13 +114,13 @@ func newSpendingFixture(t *testing.T) (_ *fixture, january int64) {
 	f := &fixture{TB: t, dir: t.TempDir(), url: server.URL}
 	for _, who := range []aggregate.Caller{rehearsal.Auditor, rehearsal.Approver} {
 		seed, _ := rehearsal.Key(who).Seed()
-		f.write("keys/"+string(who.Principal)+".nk", string(seed))
+		f.writeFile("keys/"+string(who.Principal)+".nk", string(seed))
 	}
 	return f, january
 }
 
-// spentCents sums the "spent" column of a CSV report that is grouped by day and operation.
-func spentCents(t *testing.T, text string) (cents int64) {
+// sumSpentCents sums the "spent" column of a CSV report that is grouped by day and operation.
+func sumSpentCents(t *testing.T, text string) (cents int64) {
 	t.Helper()
 	rows, err := csv.NewReader(strings.NewReader(text)).ReadAll()
 	if err != nil || len(rows) == 0 || strings.Join(rows[0][:5], ",") != "day,operation,unit,count,spent" {
@@ -138,32 +138,32 @@ func spentCents(t *testing.T, text string) (cents int64) {
 func TestSpendPage(t *testing.T) {
 	t.Parallel()
 	w, january := newSpendingFixture(t)
-	b := w.signedIn("auditor")
+	b := w.newSignedInBrowser("auditor")
 	const query = "?from=2026-01-01&to=2026-01-31&task=Z%C3%BCrich"
-	page, usd := b.page("/spend"+query), fmt.Sprintf("USD %d.%02d", january/100, january%100)
+	page, usd := b.mustGetPage("/spend"+query), fmt.Sprintf("USD %d.%02d", january/100, january%100)
 	w.assertText(page, `class="totals"`, "%s spent", usd)
 	w.assertText(page, `id="by-task"`, "%s", usd)
 	w.assertText(page, `id="by-task"`, "=1+1")
 	if days := strings.Count(page, `<rect class="spent"`); days != 31 || strings.Contains(page, "support") {
 		t.Errorf("the chart has %d days, or the page has another task:\n%s", days, page)
 	}
-	if got := spentCents(t, b.page("/spend.csv"+query)); got != january {
+	if got := sumSpentCents(t, b.mustGetPage("/spend.csv"+query)); got != january {
 		t.Errorf("the file has %d cents instead of %d", got, january)
 	}
-	if text := b.page("/spend.csv" + query + "&by=task"); !strings.HasPrefix(text, "\ufefftask,parent,") || !strings.Contains(text, `"'=1+1","Zürich"`) {
+	if text := b.mustGetPage("/spend.csv" + query + "&by=task"); !strings.HasPrefix(text, "\ufefftask,parent,") || !strings.Contains(text, `"'=1+1","Zürich"`) {
 		t.Errorf("the file by task is\n%s", text)
 	}
-	if page := b.page("/spend?from=2026-01-01&to=2026-12-31&unit=wires"); strings.Count(page, `<rect class="spent"`) != 2 || strings.Contains(page, "<b>support") {
+	if page := b.mustGetPage("/spend?from=2026-01-01&to=2026-12-31&unit=wires"); strings.Count(page, `<rect class="spent"`) != 2 || strings.Contains(page, "<b>support") {
 		t.Errorf("a year does not have two columns, or a name is not escaped:\n%s", page)
 	}
 	for query, want := range map[string]string{
 		"from=2025-01-01&to=2025-01-31": "No spending", "from=yesterday": "must be a date", "from=2026-02-02&to=2026-02-01": "before the first day",
 		"from=1971-01-01": "longer than 10 years", "task=nothing": "There is no such task.",
 	} {
-		w.assertText(b.page("/spend?"+query), `id="main"`, "%s", want)
+		w.assertText(b.mustGetPage("/spend?"+query), `id="main"`, "%s", want)
 	}
 	for _, path := range []string{"/spend", "/spend.csv"} {
-		if status, _ := w.signedIn("approver").get(path); status != http.StatusForbidden {
+		if status, _ := w.newSignedInBrowser("approver").get(path); status != http.StatusForbidden {
 			t.Errorf("%s as an approver: %d", path, status)
 		}
 	}
@@ -188,10 +188,10 @@ func TestExportSpendingInBrowser(t *testing.T) {
 		for _, width := range []int64{390, 1200} {
 			for _, dark := range []bool{true, false} {
 				b.setViewport(width, dark)
-				b.screenshot(filepath.Join(dir, fmt.Sprintf("spend-%d-%t.png", width, dark)), true)
+				b.saveScreenshot(filepath.Join(dir, fmt.Sprintf("spend-%d-%t.png", width, dark)), true)
 			}
 		}
-		b.screenshot(filepath.Join(dir, "console-spend.png"), false)
+		b.saveScreenshot(filepath.Join(dir, "console-spend.png"), false)
 	}
 	b.click(`//a[.="Zürich"]`)
 	b.run(chromedp.Click("#download"))
@@ -205,7 +205,7 @@ func TestExportSpendingInBrowser(t *testing.T) {
 			t.Fatal(os.ReadDir(downloads))
 		}
 		text, err := os.ReadFile(files[0])
-		if got := spentCents(t, string(text)); err != nil || got != january {
+		if got := sumSpentCents(t, string(text)); err != nil || got != january {
 			t.Errorf("the file has %d cents instead of %d: %v", got, january, err)
 		}
 		return
@@ -217,7 +217,7 @@ func TestExportSpendingInBrowser(t *testing.T) {
 func TestSearchEffects(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) {
-		w.write("operations/bill.yaml", strings.NewReplacer("name: note", "name: bill", "ROOT", t.TempDir()).Replace(noteContract)+`unique: {key: "invoice/${payload.text}"}
+		w.writeFile("operations/bill.yaml", strings.NewReplacer("name: note", "name: bill", "ROOT", t.TempDir()).Replace(noteContract)+`unique: {key: "invoice/${payload.text}"}
 exposes: [text]`)
 	})
 	paid := w.pay("shop", "payroll-march", "salary-0042", "Müller", 100)
@@ -227,18 +227,18 @@ exposes: [text]`)
 	if err != nil || paid.ProviderRef == "" {
 		t.Fatal(paid.ProviderRef, err)
 	}
-	b := w.signedIn("operator")
+	b := w.newSignedInBrowser("operator")
 	for text, want := range map[string]events.EffectID{"MÜLL": paid.EffectID, "ary-004": paid.EffectID, "roll-ma": paid.EffectID,
 		paid.ProviderRef: paid.EffectID, " Inv-2026 ": bill.EffectID} {
-		if page := b.page("/effects?search=" + url.QueryEscape(text)); strings.Count(page, "<tr id=") != 1 || !strings.Contains(page, "e-"+string(want)) {
+		if page := b.mustGetPage("/effects?search=" + url.QueryEscape(text)); strings.Count(page, "<tr id=") != 1 || !strings.Contains(page, "e-"+string(want)) {
 			t.Errorf("%q does not find exactly %s:\n%s", text, want, page)
 		}
 	}
-	w.assertText(b.page("/effects?search=nothing"), "", "No matching effects")
+	w.assertText(b.mustGetPage("/effects?search=nothing"), "", "No matching effects")
 	if status, _ := b.get("/effects?search=" + string(paid.IdempotencyKey)); status != http.StatusSeeOther || b.location != "/effects/"+string(paid.EffectID) {
 		t.Errorf("an idempotency key leads to %d %s", status, b.location)
 	}
-	form := formOf(b.page("/effects?state=prepared&search=alic"), `class="many"`)
+	form := parseHiddenFields(b.mustGetPage("/effects?state=prepared&search=alic"), `class="many"`)
 	form.Set("all", "1")
 	form.Set("do", "revoke")
 	if _, page := b.post("/act", form); !strings.Contains(page, string(waits.EffectID)) || strings.Contains(page, "bob") {

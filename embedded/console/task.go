@@ -15,30 +15,30 @@ type taskPage struct {
 	Effects      []*wire.Effect // the latest effects of the task and its descendants
 }
 
-// task serves the page for a single task. The task ID is passed as a query parameter because it can
-// contain slashes and dots.
-func (v *visit) task() {
+// serveTask serves the page for a single task. The task ID is passed as a query parameter because
+// it can contain slashes and dots.
+func (v *userRequest) serveTask() {
 	id := events.TaskID(v.r.URL.Query().Get("id"))
 	t, refusal := v.getTask(id)
 	if refusal != nil {
-		v.refuse(refusal)
+		v.renderRefusal(refusal)
 		return
 	}
-	body := taskPage{taskRow: v.taskRow(t, 0), Pauses: v.pausesCovering(wire.PauseScope{TaskID: id})}
-	body.Budgets = budgetsOf(t)
-	below, refusal := v.taskList(wire.TaskListRequest{Under: id, Limit: 100})
+	body := taskPage{taskRow: v.newTaskRow(t, 0), Pauses: v.findCoveringPauses(wire.PauseScope{TaskID: id})}
+	body.Budgets = sortedBudgets(t)
+	below, refusal := v.listTasks(wire.TaskListRequest{Under: id, Limit: 100})
 	if refusal == nil {
 		body.Effects, refusal = v.latestEffects(wire.ListRequest{TaskID: id, Subtasks: true}, 2*maxSummaryItems)
 	}
 	if refusal != nil {
-		v.refuse(refusal)
+		v.renderRefusal(refusal)
 		return
 	}
 	for _, child := range below.Items {
 		if child.Parent == id {
-			body.Children = append(body.Children, v.taskRow(child, 0))
+			body.Children = append(body.Children, v.newTaskRow(child, 0))
 		}
 	}
 	body.MoreChildren = below.Cursor != ""
-	v.show("task", page{Title: "Task " + escapeForDisplay(id), Here: "/tasks", Live: true, Body: body})
+	v.showPage("task", page{Title: "Task " + escapeForDisplay(id), Here: "/tasks", Live: true, Body: body})
 }

@@ -20,7 +20,7 @@ var filledInputPattern = regexp.MustCompile(`<input [^>]*?name="([^"]+)" value="
 // submit it. The changes are alternating names and values.
 func (b *browser) amendForm(task string, changes ...string) url.Values {
 	form := url.Values{}
-	_, page, _ := strings.Cut(b.page("/task/amend?id="+url.QueryEscape(task)), "<main")
+	_, page, _ := strings.Cut(b.mustGetPage("/task/amend?id="+url.QueryEscape(task)), "<main")
 	for _, m := range filledInputPattern.FindAllStringSubmatch(page, -1) {
 		form.Set(m[1], html.UnescapeString(m[2]))
 	}
@@ -30,13 +30,13 @@ func (b *browser) amendForm(task string, changes ...string) url.Values {
 	return form
 }
 
-func (b *browser) amend(task string, changes ...string) wire.Task {
+func (b *browser) amendTask(task string, changes ...string) wire.Task {
 	b.Helper()
 	if status, text := b.post("/task/amend", b.amendForm(task, changes...)); status != http.StatusSeeOther {
-		b.Fatalf("amend %v: %d\n%s", changes, status, textOf(text))
+		b.Fatalf("amend %v: %d\n%s", changes, status, extractPageText(text))
 	}
-	b.page("/") // loading a page waits for the projection to catch up
-	t, err := b.as("operator").TaskGet(b.Context(), wire.TaskGetRequest{TaskID: events.TaskID(task)})
+	b.mustGetPage("/") // loading a page waits for the projection to catch up
+	t, err := b.clientAs("operator").TaskGet(b.Context(), wire.TaskGetRequest{TaskID: events.TaskID(task)})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -48,16 +48,16 @@ func (b *browser) amend(task string, changes ...string) wire.Task {
 func TestAmendTask(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
-	b := w.signedIn("operator")
-	before := b.amend("shop")
+	b := w.newSignedInBrowser("operator")
+	before := b.amendTask("shop")
 	stale := b.amendForm("shop", "budget.usd_cents", "1")
-	after := b.amend("shop", "budget.usd_cents", "12.5", "new.max", "10", "new.unit", "usd_cents", "new.window", "24h")
+	after := b.amendTask("shop", "budget.usd_cents", "12.5", "new.max", "10", "new.unit", "usd_cents", "new.window", "24h")
 	if before.Revision != 1 || after.Budgets["usd_cents"].Max != 1250 || after.ExpiresAt != before.ExpiresAt || len(after.Limits) != 1 || after.Limits[0].Max != 1000 {
 		t.Fatalf("before: %s\nafter: %s", events.CanonicalOf(before), events.CanonicalOf(after))
 	}
 	w.pay("shop", "r", "1", "alice", 900)
-	w.assertText(b.page("/task?id=shop"), `id="limits"`, "USD 9.00 used of USD 10.00 in any 24h")
-	w.assertText(b.page("/"), `id="near-limits"`, "shop USD 9.00 used of USD 10.00")
+	w.assertText(b.mustGetPage("/task?id=shop"), `id="limits"`, "USD 9.00 used of USD 10.00 in any 24h")
+	w.assertText(b.mustGetPage("/"), `id="near-limits"`, "shop USD 9.00 used of USD 10.00")
 
 	for want, form := range map[string]url.Values{
 		"amended after you opened": stale,
@@ -72,10 +72,10 @@ func TestAmendTask(t *testing.T) {
 			t.Errorf("%s: status %d", want, status)
 		}
 	}
-	if status, _ := w.signedIn("auditor").get("/task/amend?id=shop"); status != http.StatusForbidden {
+	if status, _ := w.newSignedInBrowser("auditor").get("/task/amend?id=shop"); status != http.StatusForbidden {
 		t.Errorf("an auditor gets the form: %d", status)
 	}
-	last := b.amend("shop", "limit.0.remove", "on", "expires", "2099-01-31T08:00")
+	last := b.amendTask("shop", "limit.0.remove", "on", "expires", "2099-01-31T08:00")
 	if last.Revision != 3 || len(last.Limits) != 0 || last.ExpiresAt.Time().Year() != 2099 || last.Budgets["usd_cents"].Max != 1250 {
 		t.Errorf("%s", events.CanonicalOf(last))
 	}
@@ -83,17 +83,17 @@ func TestAmendTask(t *testing.T) {
 
 // The signing page shows which soft limit an approval would override. It also warns if the selected
 // effects would exceed a hard limit in total, even though each one fits on its own.
-func TestApprovalAndLimits(t *testing.T) {
+func TestSigningPageWarnsAboutLimits(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
-	a, b := w.approver("approver"), w.signedIn("operator")
-	b.amend("shop", "new.max", "1", "new.unit", "usd_cents", "new.window", "24h", "new.over", "approval")
-	b.amend("shop", "new.max", "100", "new.unit", "usd_cents", "new.window", "24h", "new.per", "resource")
+	a, b := w.newPasskeyApprover("approver"), w.newSignedInBrowser("operator")
+	b.amendTask("shop", "new.max", "1", "new.unit", "usd_cents", "new.window", "24h", "new.over", "approval")
+	b.amendTask("shop", "new.max", "100", "new.unit", "usd_cents", "new.window", "24h", "new.per", "resource")
 	all := []wire.Effect{w.pay("shop", "r", "1", "alice", 6000), w.pay("shop", "r", "2", "bob", 6000), w.pay("shop", "r", "3", "alice", 6000)}
-	w.assertText(a.review(all[0]), "", "Your approval lifts a soft limit of task shop for this effect: USD 1.00 in any 24h, of which USD 0.00 is used")
-	page := a.review(all...)
+	w.assertText(a.getSigningPage(all[0]), "", "Your approval lifts a soft limit of task shop for this effect: USD 1.00 in any 24h, of which USD 0.00 is used")
+	page := a.getSigningPage(all...)
 	w.assertText(page, "", "1 of these 3 effects (USD 60.00) would not be sent")
-	if text := textOf(a.sign(page)); !regexp.MustCompile(`, 1 not( sent)?: limit`).MatchString(text) {
+	if text := extractPageText(a.sign(page)); !regexp.MustCompile(`, 1 not( sent)?: limit`).MatchString(text) {
 		t.Errorf("the result is:\n%s", text)
 	}
 }
@@ -101,24 +101,24 @@ func TestApprovalAndLimits(t *testing.T) {
 // When an effect requires several approvals, each approver sees who has already signed, and the
 // console does not report the effect as sent after the first signature. When the policy refuses an
 // effect, the console shows the reason.
-func TestSeveralApproversAndRefusal(t *testing.T) {
+func TestConsoleShowsSignersAndPolicyReason(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) {
 		w.policy += `@approvals("2") forbid (principal, action == Action::"commit", resource == Operation::"charge") when { context.max_cost.usd_cents > 5000 };
 @id("no-mallory") @reason("this account is blocked") forbid (principal, action in [Action::"commit", Action::"request_approval"], resource) when { context.target == "account/mallory" };`
 		w.addApprover("second")
 	})
-	first, second := w.approver("approver"), w.approver("second")
+	first, second := w.newPasskeyApprover("approver"), w.newPasskeyApprover("second")
 	w.openTask("small", 7000)
 	x, other := w.pay("small", "r", "1", "alice", 6000), w.pay("small", "r", "2", "bob", 6000)
-	if text := textOf(first.review(x, other)); strings.Contains(text, "not be sent") {
+	if text := extractPageText(first.getSigningPage(x, other)); strings.Contains(text, "not be sent") {
 		t.Errorf("a first signature takes no budget, but the page warns:\n%s", text)
 	}
-	page := first.review(x)
+	page := first.getSigningPage(x)
 	w.assertText(page, "", "0 of 2 approvals")
 	w.assertText(first.sign(page), "", "Signed: 1 of 2 approvals. Nothing is sent")
 	first.assertPage("/approvals", "!"+string(x.EffectID), string(other.EffectID))
-	page = second.review(x)
+	page = second.getSigningPage(x)
 	w.assertText(page, "", "1 of 2 approvals. Signed by main/approver.")
 	w.assertText(second.sign(page), "", "main/approver, main/second, each with a signed approval")
 
@@ -126,17 +126,17 @@ func TestSeveralApproversAndRefusal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := w.signedIn("operator")
+	b := w.newSignedInBrowser("operator")
 	b.assertPage("/effects/"+string(refused.EffectID), "the effect: this account is blocked", "no-mallory")
 	b.assertPage("/effects", "policy denied: this account is blocked")
 }
 
 // A task's page also lists the effects of its descendants. This must work even if there are too
 // many subtasks to merge their per-task indexes.
-func TestTaskIncludesDescendants(t *testing.T) {
+func TestTaskPageListsEffectsOfDescendants(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
-	b := w.signedIn("operator")
+	b := w.newSignedInBrowser("operator")
 	w.openTask("other", 100)
 	w.openSubtask("shop", "a/../b", 100)
 	inside, outside := w.pay("a/../b", "r", "1", "alice", 1).EffectID, w.pay("other", "r", "2", "bob", 1).EffectID
@@ -152,18 +152,18 @@ func TestTaskIncludesDescendants(t *testing.T) {
 
 // The pages for a past ledger state show the budgets, pauses and counts as they were at that time,
 // and do not offer any actions.
-func TestPastTaskAndOperations(t *testing.T) {
+func TestTaskAndOperationPagesShowPastState(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	at := fmt.Sprint("at=", w.pay("shop", "r", "1", "alice", 100).Position.Seq)
 	w.pay("shop", "r", "2", "bob", 200)
 	w.pause(wire.PauseScope{})
-	b := w.signedIn("auditor")
+	b := w.newSignedInBrowser("auditor")
 	// no sleep is needed, because each request waits for the replay
-	for strings.Contains(b.page("/?"+at), "Reading the log") {
+	for strings.Contains(b.mustGetPage("/?"+at), "Reading the log") {
 	}
-	w.assertText(b.page("/task?id=shop&"+at), "", "USD 1.00 spent")
-	w.assertText(b.page("/operations?"+at), "<b>charge", "1 on record. 1 of the last 1 succeeded")
+	w.assertText(b.mustGetPage("/task?id=shop&"+at), "", "USD 1.00 spent")
+	w.assertText(b.mustGetPage("/operations?"+at), "<b>charge", "1 on record. 1 of the last 1 succeeded")
 	b.assertPage("/task?id=shop&"+at, "account/alice", "!account/bob", "!paused")
 	b.assertPage("/task?id=shop", "account/bob", "Sending is paused", "!Amend…")
 }
@@ -173,9 +173,9 @@ func TestPastTaskAndOperations(t *testing.T) {
 func TestProducerSeesNoOperatorData(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
-	w.payUnknown("r", "1", "alice", 100)
+	w.payWithLostResponse("r", "1", "alice", 100)
 	w.pay("shop", "r", "2", "bob", 6000)
-	b := w.signedIn("producer")
+	b := w.newSignedInBrowser("producer")
 	for _, path := range []string{"/", "/effects", "/approvals", "/tasks", "/task?id=shop", "/operations", "/operations/charge"} {
 		b.assertPage(path, "!Pause…", `!value="reconcile"`, "!on record")
 	}

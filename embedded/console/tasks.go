@@ -24,26 +24,26 @@ type taskRow struct {
 	Paused   bool
 }
 
-// taskRow returns the row for task t. The row includes the budget that limits the number of effects
-// only if that budget is nearly exhausted or the task has no other budget.
-func (v *visit) taskRow(t *wire.Task, depth int) taskRow {
-	budgets := slices.DeleteFunc(budgetsOf(t), func(b budget) bool {
+// newTaskRow returns the row for task t. The row includes the budget that limits the number of
+// effects only if that budget is nearly exhausted or the task has no other budget.
+func (v *userRequest) newTaskRow(t *wire.Task, depth int) taskRow {
+	budgets := slices.DeleteFunc(sortedBudgets(t), func(b budget) bool {
 		return b.Unit == effectCountUnit && len(t.Budgets) > 1 && b.Percent() < budgetWarnPercent
 	})
 	return taskRow{Task: t, Depth: min(depth, maxIndent), Budgets: budgets, Finished: v.hasEnded(t.TaskID), Expired: t.ExpiresAt <= v.now(),
-		Paused: len(v.pausesCovering(wire.PauseScope{TaskID: t.TaskID})) > 0}
+		Paused: len(v.findCoveringPauses(wire.PauseScope{TaskID: t.TaskID})) > 0}
 }
 
 // maxIndent is the depth beyond which rows are not indented further.
 const maxIndent = 3
 
-// tasks serves the task tree.
-func (v *visit) tasks() {
+// serveTaskTree serves the task tree.
+func (v *userRequest) serveTaskTree() {
 	q := v.r.URL.Query()
 	r := wire.TaskListRequest{Under: events.TaskID(q.Get("under")), Cursor: events.TaskID(q.Get("cursor")), Limit: 500}
-	list, refusal := v.taskList(r)
+	list, refusal := v.listTasks(r)
 	if refusal != nil {
-		v.refuse(refusal)
+		v.renderRefusal(refusal)
 		return
 	}
 	body := tasksPage{Rows: v.buildTaskTree(list.Items), Under: r.Under}
@@ -51,12 +51,12 @@ func (v *visit) tasks() {
 		q.Set("cursor", list.Cursor)
 		body.Older = "/tasks?" + q.Encode()
 	}
-	v.show("tasks", page{Title: "Tasks", Here: "/tasks", Live: true, Body: body})
+	v.showPage("tasks", page{Title: "Tasks", Here: "/tasks", Live: true, Body: body})
 }
 
 // buildTaskTree orders tasks depth-first, with open tasks first. A task whose parent is not in the
 // list becomes a root.
-func (v *visit) buildTaskTree(tasks []*wire.Task) (rows []taskRow) {
+func (v *userRequest) buildTaskTree(tasks []*wire.Task) (rows []taskRow) {
 	children, present := map[events.TaskID][]*wire.Task{}, map[events.TaskID]bool{}
 	for _, t := range tasks {
 		present[t.TaskID] = true
@@ -75,7 +75,7 @@ func (v *visit) buildTaskTree(tasks []*wire.Task) (rows []taskRow) {
 		for _, last := range []bool{false, true} {
 			for _, t := range children[parent] {
 				if isFinished(t) == last {
-					rows = append(rows, v.taskRow(t, depth))
+					rows = append(rows, v.newTaskRow(t, depth))
 					walk(t.TaskID, depth+1)
 				}
 			}

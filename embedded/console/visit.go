@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// A visit is one HTTP request from a signed-in user.
-type visit struct {
+// A userRequest is one HTTP request from a signed-in user.
+type userRequest struct {
 	*Console
 	w       http.ResponseWriter
 	r       *http.Request
@@ -24,37 +24,38 @@ type visit struct {
 	who     endpoint.Caller
 	user    events.User
 	began   time.Time
-	seq     uint64  // last log entry when the request began; the page is at least this up to date
-	past    *moment // past ledger state to show, or nil to show the current state
+	// last log entry when the request began; the page is at least this up to date
+	seq  uint64
+	past *pastState // past ledger state to show, or nil to show the current state
 
 	health    func() Health                       // computed at most once
-	supported map[contractVersion]map[string]bool // cache of [visit.contractGuarantees]
+	supported map[contractVersion]map[string]bool // cache of [userRequest.contractGuarantees]
 }
 
 // maxFormBytes limits the size of a form.
 const maxFormBytes = 1 << 20
 
 // requireSession wraps a page handler with the session and CSRF checks.
-func (c *Console) requireSession(show func(*visit)) http.Handler {
+func (c *Console) requireSession(show func(*userRequest)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		v := c.visit(w, r)
+		v := c.authenticateRequest(w, r)
 		switch {
 		case v == nil && isCrossSiteNavigation(r):
 			c.reloadSameSite(w, r)
 		case v == nil:
-			c.askToSignIn(w, r)
+			c.promptSignIn(w, r)
 		case r.Method == http.MethodPost && !v.hasValidToken():
-			v.refuse(wire.NewError(wire.Forbidden, "this form was opened in a session that has since ended; reload the page"))
-		case v.loadPast():
+			v.renderRefusal(wire.NewError(wire.Forbidden, "this form was opened in a session that has since ended; reload the page"))
+		case v.loadPastState():
 			show(v)
 		}
 	})
 }
 
-// visit authenticates a request. It returns nil if the request does not have a valid session. A
-// session ends when its user is removed, or when the key that the user signed in with is removed
-// (invariant C4).
-func (c *Console) visit(w http.ResponseWriter, r *http.Request) *visit {
+// authenticateRequest authenticates a request. It returns nil if the request does not have a valid
+// session. A session ends when its user is removed, or when the key that the user signed in with is
+// removed (invariant C4).
+func (c *Console) authenticateRequest(w http.ResponseWriter, r *http.Request) *userRequest {
 	cookie, err := r.Cookie(c.cookieName(r))
 	if err != nil {
 		return nil
@@ -67,34 +68,36 @@ func (c *Console) visit(w http.ResponseWriter, r *http.Request) *visit {
 	state := c.node.State()
 	user, known := state.User(events.ActorOf(open.who.Tenant, open.who.Principal))
 	if !known || !c.hasKey(user, open.key) || user.Expired(c.node.Now()) {
-		c.sessions.end(cookie.Value)
+		c.sessions.endSession(cookie.Value)
 		return nil
 	}
-	return &visit{Console: c, w: w, r: r, session: open, who: open.who, user: user, began: time.Now(), seq: state.Seq(),
+	return &userRequest{Console: c, w: w, r: r, session: open, who: open.who, user: user, began: time.Now(), seq: state.Seq(),
 		health: sync.OnceValue(c.node.Health), supported: map[contractVersion]map[string]bool{}}
 }
 
 // hasValidToken reports whether the submitted form includes this session's CSRF token (invariant
 // C2).
-func (v *visit) hasValidToken() bool {
+func (v *userRequest) hasValidToken() bool {
 	v.r.Body = http.MaxBytesReader(v.w, v.r.Body, maxFormBytes)
 	return v.session.hasToken(v.r.PostFormValue("token"))
 }
 
-// may reports whether the user's role is allowed to use verb.
-func (v *visit) may(verb wire.Verb) bool { return slices.Contains(natsserver.Verbs(v.user.Role), verb) }
+// canUseVerb reports whether the user's role is allowed to use verb.
+func (v *userRequest) canUseVerb(verb wire.Verb) bool {
+	return slices.Contains(natsserver.Verbs(v.user.Role), verb)
+}
 
 // redirect sends the browser to path.
-func (v *visit) redirect(path string) { http.Redirect(v.w, v.r, path, http.StatusSeeOther) }
+func (v *userRequest) redirect(path string) { http.Redirect(v.w, v.r, path, http.StatusSeeOther) }
 
 // caller returns the user's identity for authorization checks.
-func (v *visit) caller() aggregate.Caller {
+func (v *userRequest) caller() aggregate.Caller {
 	return aggregate.Caller{Tenant: v.who.Tenant, Principal: v.who.Principal}
 }
 
 // call sends a request to the ledger as the signed-in user (invariant C1). It fails if the user's
 // name has been reassigned to another user since the HTTP request began.
-func call[Reply any](v *visit, verb wire.Verb, request any) (Reply, *wire.Error) {
+func call[Reply any](v *userRequest, verb wire.Verb, request any) (Reply, *wire.Error) {
 	var none Reply
 	// Check that the name still belongs to the same user.
 	if user, known := v.node.State().User(v.caller().Actor()); !known || user.Identity() != v.user.Identity() {

@@ -25,7 +25,7 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 	b.signIn("operator")
 
 	b.waitForText("USD 35.70 reserved by 2 unknown effects")
-	if title := find(b, chromedp.Title()); title != "(5) Needs you · effectd" {
+	if title := runWithResult(b, chromedp.Title()); title != "(5) Needs you · effectd" {
 		t.Errorf("the title is %q", title)
 	}
 	b.click(`//a[contains(., "account/mallory")]`)
@@ -39,17 +39,17 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 	b.visit("/effects/" + string(unknown))
 	b.waitForText("live updates on")
 	b.run(chromedp.Evaluate[chromedp.Void]("void (window.mark = 'the same page')"))
-	if x, err := w.as("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: unknown}); err != nil || x.State != wire.StateSettled {
+	if x, err := w.clientAs("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: unknown}); err != nil || x.State != wire.StateSettled {
 		t.Fatal(x.State, err)
 	}
 	b.waitForText("The service's reference is")
-	if mark := find(b, chromedp.Evaluate[string]("window.mark")); mark != "the same page" {
+	if mark := runWithResult(b, chromedp.Evaluate[string]("window.mark")); mark != "the same page" {
 		t.Errorf("the page was loaded again: %q", mark)
 	}
 
 	// Reconcile all unknown effects from the overview.
-	w.payUnknown("night", "invoice-20", "rosa", 300)
-	w.payUnknown("night", "invoice-21", "sam", 200)
+	w.payWithLostResponse("night", "invoice-20", "rosa", 300)
+	w.payWithLostResponse("night", "invoice-21", "sam", 200)
 	b.visit("/")
 	b.click(`//button[.="Query all 2…"]`)
 	b.waitForText("Query the service: 2 effects, USD 5.00?")
@@ -64,7 +64,7 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 	b.run(chromedp.SendKeys(`input[name=reason]`, "the shop is closed"))
 	b.click(`main button[value=revoke]`)
 	b.waitForText("Revoke: 3 revoked")
-	list, err := w.as("operator").List(t.Context(), wire.ListRequest{State: "refused"})
+	list, err := w.clientAs("operator").List(t.Context(), wire.ListRequest{State: "refused"})
 	if err != nil || len(list.Items) != 3 || list.Items[0].Reason != events.ReasonRevoked || list.Items[0].Detail != "the shop is closed" {
 		t.Errorf("%+v, %v", list.Items, err)
 	}
@@ -96,11 +96,11 @@ func TestPagesAreAccessible(t *testing.T) {
 	// If the axe accessibility checker is not installed, the test runs its other checks and then
 	// reports itself as skipped.
 	axe, _ := os.ReadFile("../../bin/node_modules/axe-core/axe.min.js")
-	w.payUnknown("r", "long", strings.Repeat("A long name without a gap", 40), 10)
+	w.payWithLostResponse("r", "long", strings.Repeat("A long name without a gap", 40), 10)
 	w.openTask("small", 100)
 	batch := "/approvals/sign?effect=" + string(w.pay("small", "r", "a", "alice", 6000).EffectID) + "&effect=" + string(w.pay("shop", "r", "b", "bob", 6000).EffectID)
 	(&browser{fixture: w}).register(rehearsal.NewDevice("phone", w.url), w.invite("approver"))
-	w.signedIn("operator").amend("shop", "new.max", "2000", "new.unit", "usd_cents", "new.window", "24h")
+	w.newSignedInBrowser("operator").amendTask("shop", "new.max", "2000", "new.unit", "usd_cents", "new.window", "24h")
 	w.pause(wire.PauseScope{Operation: "note"})
 	check := func(what string) {
 		t.Helper()
@@ -109,13 +109,13 @@ func TestPagesAreAccessible(t *testing.T) {
 		}
 		for width, dark := range map[int64]bool{360: true, 2000: false} {
 			b.setViewport(width, dark)
-			if cut := find(b, chromedp.Evaluate[int]("document.documentElement.scrollWidth")) - int(width); cut > 0 {
+			if cut := runWithResult(b, chromedp.Evaluate[int]("document.documentElement.scrollWidth")) - int(width); cut > 0 {
 				t.Errorf("%s at %d pixels: overflows by %d", what, width, cut)
 			}
 			if len(axe) == 0 {
 				continue
 			}
-			found := find(b, chromedp.Evaluate[[]string](`axe.run({resultTypes: ["violations"]}).then((r) => r.violations
+			found := runWithResult(b, chromedp.Evaluate[[]string](`axe.run({resultTypes: ["violations"]}).then((r) => r.violations
 				.map((v) => v.id + ": " + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 200) + " " + n.failureSummary).join("; ")))`, chromedp.EvalAwaitPromise))
 			for _, f := range found {
 				t.Errorf("%s at %d pixels: %s", what, width, f)
@@ -189,7 +189,7 @@ func TestConsoleIsUsableByKeyboard(t *testing.T) {
 	b.waitForText("Outcome unknown: this may have happened")
 	for focus := ""; focus != "Query the service"; {
 		press("\t")
-		focus = find(b, chromedp.Evaluate[string]("document.activeElement.innerText || ''"))
+		focus = runWithResult(b, chromedp.Evaluate[string]("document.activeElement.innerText || ''"))
 	}
 	b.navigate(chromedp.KeyEvent("\r"))
 	b.waitForText("Done: settled: succeeded.")
@@ -200,13 +200,13 @@ func TestUserInputIsEscaped(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	evil := `<script>document.title="owned"</script><img src=x onerror='document.title="owned"'>"><a href="/?at=1">` + "\u202eKO\u202c"
-	x := w.payUnknown("run", "evil", evil, 10)
-	long := w.note(strings.Repeat(evil, 500))
+	x := w.payWithLostResponse("run", "evil", evil, 10)
+	long := w.submitNote(strings.Repeat(evil, 500))
 	waits := w.pay("shop", "run", "waits", evil, 6000)
-	if _, err := w.as("operator").Pause(t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{TaskID: "shop"}, Reason: strings.TrimSuffix(evil, "\u202eKO\u202c")}); err != nil {
+	if _, err := w.clientAs("operator").Pause(t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{TaskID: "shop"}, Reason: strings.TrimSuffix(evil, "\u202eKO\u202c")}); err != nil {
 		t.Fatal(err)
 	}
-	b, approver := w.signedIn("operator"), w.signedIn("approver")
+	b, approver := w.newSignedInBrowser("operator"), w.newSignedInBrowser("approver")
 	for _, path := range []string{"/", "/effects", "/effects/" + string(x.EffectID), "/effects/" + string(long.EffectID), "/effects?resource=" + "%22%3E%3Cscript%3E",
 		"/task?id=shop", "/pause?scope=task:shop", "/approvals", "/approvals/sign?effect=" + string(waits.EffectID)} {
 		as := b
@@ -229,7 +229,7 @@ func TestUserInputIsEscaped(t *testing.T) {
 	c := openChromium(w)
 	c.signIn("operator")
 	c.visit("/effects/" + string(x.EffectID))
-	if title := find(c, chromedp.Title()); !strings.HasSuffix(title, "effectd") || strings.HasPrefix(title, "owned") {
+	if title := runWithResult(c, chromedp.Title()); !strings.HasSuffix(title, "effectd") || strings.HasPrefix(title, "owned") {
 		t.Errorf("the title is %q", title)
 	}
 	if !strings.Contains(c.waitForText(""), fmt.Sprintf(`\u{%x}KO`, 0x202e)) {

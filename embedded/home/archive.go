@@ -61,7 +61,7 @@ func ParseRetention(text string) (time.Duration, error) {
 func (r *Retention) UnmarshalYAML(node ast.Node) error {
 	d, err := ParseRetention(scalarText(node))
 	if err != nil {
-		return valueError(node, err.Error())
+		return newValueError(node, err.Error())
 	}
 	*r = Retention(max(d, 1))
 	return nil

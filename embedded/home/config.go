@@ -89,7 +89,7 @@ type Config struct {
 	limited bool // whether the file sets at least one limit
 }
 
-// LimitsConfig selects a limits profile and overrides its values (SPEC 14).
+// LimitsConfig selects a limits profile and overrides its values (specification section 14).
 type LimitsConfig struct {
 	Profile              string `yaml:"profile"`
 	EffectRecords        int64  `yaml:"effect_records"`

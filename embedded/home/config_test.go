@@ -108,7 +108,7 @@ func TestConfigErrors(t *testing.T) {
 }
 
 // The console URL is normalized to match the Origin header that browsers send.
-func TestConsoleURL(t *testing.T) {
+func TestConsoleURLIsNormalized(t *testing.T) {
 	for given, want := range map[string]string{
 		"https://ledger.example.org":      "https://ledger.example.org",
 		"https://Ledger.Example.org:443/": "https://ledger.example.org",
@@ -136,7 +136,7 @@ func TestConfigFileMayBeMissing(t *testing.T) {
 
 // The service profile limits the size of the log but not the number of records. The size limit is
 // derived from the free disk space.
-func TestServiceSettings(t *testing.T) {
+func TestServiceProfileDerivesLogLimitFromFreeSpace(t *testing.T) {
 	for free, want := range map[int64]int64{0: gib, 3 * gib: gib, 100 * gib: 50 * gib, 1 << 60: tib} {
 		c, err := ParseConfig("effectd.yaml", []byte(ServiceSettings(free)))
 		if err != nil {

@@ -16,8 +16,9 @@ const FileFormat = 1
 
 var formatKeyPattern = regexp.MustCompile(`(?m)^format:[ \t]*([0-9]+)`)
 
-// formatOf returns the format version that a file declares, or 0 if it does not declare one.
-func formatOf(text []byte) int {
+// parseFormatVersion returns the format version that a file declares, or 0 if it does not declare
+// one.
+func parseFormatVersion(text []byte) int {
 	m := formatKeyPattern.FindSubmatch(text)
 	if m == nil {
 		return 0
@@ -43,8 +44,8 @@ func (h *Home) NewerFiles() error {
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
-		if err == nil && formatOf(text) > FileFormat {
-			err = fmt.Errorf("%s: %w: the file uses format %d, but this version of effectd supports only formats up to %d", file, events.ErrNewer, formatOf(text), FileFormat)
+		if err == nil && parseFormatVersion(text) > FileFormat {
+			err = fmt.Errorf("%s: %w: the file uses format %d, but this version of effectd supports only formats up to %d", file, events.ErrNewer, parseFormatVersion(text), FileFormat)
 		}
 		if err != nil {
 			errs = append(errs, err)

@@ -50,7 +50,7 @@ func Open(dir, configDir string) (*Home, error) {
 		return nil, fmt.Errorf("cannot read %s: %w; run the command as the owner of the directory", dir, os.ErrPermission)
 	}
 	if !exists(h.identityFile()) {
-		if exists(h.unfinishedFile()) {
+		if exists(h.unfinishedInitFile()) {
 			return nil, fmt.Errorf("%s: %w: run effectd init --data %s again", dir, ErrUnfinished, dir)
 		}
 		if !exists(dir) {
@@ -75,7 +75,7 @@ func OpenBegun(dir string) (*Home, error) {
 	if h = newHome(dir, ""); !exists(h.ConfigFile()) {
 		return nil, err
 	}
-	if err := h.readIdentity(h.unfinishedFile()); err != nil {
+	if err := h.readIdentity(h.unfinishedInitFile()); err != nil {
 		return nil, err
 	}
 	return h, nil
@@ -156,5 +156,5 @@ func (h *Home) OperationsDir() string { return filepath.Join(h.config, "operatio
 func (h *Home) RetiredFile() string   { return filepath.Join(h.config, "retired.yaml") }
 func (h *Home) SecretsDir() string    { return filepath.Join(h.config, "secrets") }
 
-func (h *Home) identityFile() string   { return filepath.Join(h.dir, "ledger.json") }
-func (h *Home) unfinishedFile() string { return filepath.Join(h.dir, "init-unfinished") }
+func (h *Home) identityFile() string       { return filepath.Join(h.dir, "ledger.json") }
+func (h *Home) unfinishedInitFile() string { return filepath.Join(h.dir, "init-unfinished") }

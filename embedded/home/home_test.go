@@ -66,7 +66,7 @@ func TestOpenRejectsInvalidIdentity(t *testing.T) {
 	}
 }
 
-func TestConfigDirectory(t *testing.T) {
+func TestOpenWithSeparateConfigDir(t *testing.T) {
 	h := initHome(t)
 	other, err := Open(h.Dir(), "/etc/effectd")
 	if err != nil {
@@ -85,7 +85,7 @@ func TestConfigDirectory(t *testing.T) {
 
 // While a directory is locked, any attempt to lock it again fails, whether from this process or
 // another (invariant H3). The lock becomes available when its holder releases it or dies.
-func TestLock(t *testing.T) {
+func TestDirectoryLockIsExclusive(t *testing.T) {
 	if dir := os.Getenv("LOCK_DIR"); dir != "" { // running as the child process
 		if _, err := Acquire(dir); err != nil {
 			fmt.Println(err)
@@ -104,7 +104,7 @@ func TestLock(t *testing.T) {
 	}
 	bounded, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	child := exec.CommandContext(bounded, os.Args[0], "-test.run=^TestLock$")
+	child := exec.CommandContext(bounded, os.Args[0], "-test.run=^TestDirectoryLockIsExclusive$")
 	child.Env = append(os.Environ(), "LOCK_DIR="+dir)
 	if out, err := child.Output(); err == nil || !strings.Contains(string(out), ErrLocked.Error()) {
 		t.Errorf("another process: %s %v", out, err)
@@ -112,7 +112,7 @@ func TestLock(t *testing.T) {
 	if err := lock.Release(); err != nil {
 		t.Fatal(err)
 	}
-	child = exec.CommandContext(bounded, os.Args[0], "-test.run=^TestLock$")
+	child = exec.CommandContext(bounded, os.Args[0], "-test.run=^TestDirectoryLockIsExclusive$")
 	child.Env = append(os.Environ(), "LOCK_DIR="+dir)
 	out, err := child.StdoutPipe()
 	if err != nil {

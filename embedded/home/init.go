@@ -55,7 +55,7 @@ func Init(dir string, o InitOptions, establish func(*Home) error) (*Home, error)
 		return nil, fmt.Errorf("init: %w", err)
 	}
 	defer func() { _ = lock.Release() }()
-	if err := h.begin(o); err != nil {
+	if err := h.loadOrGenerateIdentity(o); err != nil {
 		return nil, fmt.Errorf("init: %w", err)
 	}
 	for _, step := range h.initSteps(o, establish) {
@@ -66,14 +66,15 @@ func Init(dir string, o InitOptions, establish func(*Home) error) (*Home, error)
 	return h, nil
 }
 
-// begin loads the ledger identity that an interrupted call to [Init] left behind, if there is one.
-// Otherwise it checks that no file would be overwritten and generates a new identity.
-func (h *Home) begin(o InitOptions) error {
+// loadOrGenerateIdentity loads the ledger identity that an interrupted call to [Init] left behind,
+// if there is one. Otherwise it checks that no file would be overwritten and generates a new
+// identity.
+func (h *Home) loadOrGenerateIdentity(o InitOptions) error {
 	if exists(h.identityFile()) {
 		return fmt.Errorf("%s: a ledger %w", h.dir, ErrExists)
 	}
-	if exists(h.unfinishedFile()) {
-		if err := h.readIdentity(h.unfinishedFile()); err != nil {
+	if exists(h.unfinishedInitFile()) {
+		if err := h.readIdentity(h.unfinishedInitFile()); err != nil {
 			return err
 		}
 		if joins := h.identity.Joined; joins != (o.Joins != "") || joins && h.identity.LedgerID != o.Joins {
@@ -128,7 +129,7 @@ func (h *Home) initPaths() []string {
 // server.
 func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() error {
 	steps := []func() error{
-		func() error { return h.writeIdentity(h.unfinishedFile()) },
+		func() error { return h.writeIdentity(h.unfinishedInitFile()) },
 		func() error { return makeDir(h.KeysDir()) },
 		func() error { return makeDir(h.OperationsDir()) },
 	}
@@ -153,7 +154,7 @@ func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() er
 		})
 	}
 	if o.Joins == "" {
-		steps = append(steps, h.makePayloadKey, func() error { return writeIfMissing(h.PolicyFile(), o.Policy) })
+		steps = append(steps, h.ensurePayloadKey, func() error { return writeIfMissing(h.PolicyFile(), o.Policy) })
 	}
 	return append(steps,
 		func() error { return h.Rebase(func(b *Basis) { b.Inherited = &[]events.Digest{} }) },
@@ -163,7 +164,7 @@ func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() er
 		func() error { return establish(h) },
 		h.recordInitialPlace,
 		func() error { return h.writeIdentity(h.identityFile()) },
-		func() error { return removeFile(h.unfinishedFile()) },
+		func() error { return removeFile(h.unfinishedInitFile()) },
 	)
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Init creates the directory layout described in SPEC 20, and makes secrets readable only by the
-// owner (invariant H5).
+// Init creates the directory layout described in specification section 20, and makes secrets
+// readable only by the owner (invariant H5).
 func TestInitLayout(t *testing.T) {
 	h := initHome(t)
 	want := map[string]os.FileMode{
@@ -52,7 +52,7 @@ func TestInitLayout(t *testing.T) {
 	}
 }
 
-func TestInitRefusals(t *testing.T) {
+func TestInitRefusesToOverwriteExistingFiles(t *testing.T) {
 	h := initHome(t)
 	before := fileModes(t, h.Dir())
 	if _, err := Init(h.Dir(), InitOptions{Now: createdAt}, noopEstablish); !errors.Is(err, ErrExists) {
@@ -123,7 +123,7 @@ func TestInitResumesAfterEveryStep(t *testing.T) {
 		dir := t.TempDir()
 		o := InitOptions{Policy: policyText, Now: createdAt, Tenant: DefaultTenant}
 		h := newHome(dir, "")
-		if err := h.begin(o); err != nil {
+		if err := h.loadOrGenerateIdentity(o); err != nil {
 			t.Fatal(err)
 		}
 		marker := filepath.Join(h.NATSDir(), "stream")
@@ -182,7 +182,7 @@ func TestInitResumesAfterEveryStep(t *testing.T) {
 
 // When the log is on an external NATS server, Init does not create a local store. An interrupted
 // Init cannot be resumed with a different External option.
-func TestInitExternal(t *testing.T) {
+func TestInitWithExternalServer(t *testing.T) {
 	dir := t.TempDir()
 	o := InitOptions{Policy: policyText, Now: createdAt, External: true}
 	none := errors.New("no server")
@@ -221,7 +221,7 @@ func TestInitExternal(t *testing.T) {
 	}
 }
 
-func TestInitWhileRunning(t *testing.T) {
+func TestInitFailsWhileDirectoryIsLocked(t *testing.T) {
 	dir := t.TempDir()
 	lock, err := Acquire(dir)
 	if err != nil {

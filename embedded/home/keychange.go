@@ -22,14 +22,14 @@ import (
 // the record is written before the key is replaced. A crash between the two steps leaves a record
 // for a key that was never installed, which KeyChanges ignores.
 
-// changesFile returns the path of the file that lists the key changes in order. The file does not
-// contain any private keys.
-func (h *Home) changesFile() string { return filepath.Join(h.KeysDir(), "changes.json") }
+// keyChangesFile returns the path of the file that lists the key changes in order. The file does
+// not contain any private keys.
+func (h *Home) keyChangesFile() string { return filepath.Join(h.KeysDir(), "changes.json") }
 
 // KeyChanges returns the rotations of the ledger's own keys that have been performed in this data
 // directory.
 func (h *Home) KeyChanges() ([]events.KeyChanged, error) {
-	text, err := os.ReadFile(h.changesFile())
+	text, err := os.ReadFile(h.keyChangesFile())
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
@@ -38,9 +38,9 @@ func (h *Home) KeyChanges() ([]events.KeyChanged, error) {
 		err = json.Unmarshal(text, &all)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", h.changesFile(), err)
+		return nil, fmt.Errorf("%s: %w", h.keyChangesFile(), err)
 	}
-	present := map[events.LedgerKey]string{events.KeyOfPayloads: h.payloadKeyName()}
+	present := map[events.LedgerKey]string{events.KeyOfPayloads: h.payloadPublicKey()}
 	if key, err := h.HeadKey(); err == nil {
 		present[events.KeyOfHeads] = key.Verifier.String()
 	}
@@ -63,7 +63,7 @@ func (h *Home) recordKeyChange(c events.KeyChanged) error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(h.changesFile(), append(text, '\n'), fileMode)
+	return atomicfile.Write(h.keyChangesFile(), append(text, '\n'), fileMode)
 }
 
 // HeadKeys returns every public key that has signed this ledger's heads, with the current key last.
@@ -135,7 +135,7 @@ func (h *Home) RotatePayloads() (c events.KeyChanged, err error) {
 	if err != nil {
 		return c, err
 	}
-	c = events.KeyChanged{Key: events.KeyOfPayloads, Former: h.payloadKeyName()}
+	c = events.KeyChanged{Key: events.KeyOfPayloads, Former: h.payloadPublicKey()}
 	if c.PublicKey, err = key.PublicKey(); err == nil {
 		err = h.recordKeyChange(c)
 	}
@@ -145,7 +145,7 @@ func (h *Home) RotatePayloads() (c events.KeyChanged, err error) {
 	return c, writeSeed(h.PayloadKeyFile(), bytes.Join([][]byte{seed, bytes.TrimSpace(before)}, []byte("\n")))
 }
 
-func (h *Home) payloadKeyName() string {
+func (h *Home) payloadPublicKey() string {
 	text, err := h.PayloadKey()
 	if err != nil {
 		return ""

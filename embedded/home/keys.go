@@ -53,7 +53,7 @@ func (h *Home) KeyFile(t events.Tenant, p events.Principal) (string, error) {
 
 // findSeedFile returns the path of a user's seed, or "" if it is not in this directory.
 func (h *Home) findSeedFile(u events.User) string {
-	for _, file := range h.keyFiles(u.Tenant, u.Principal) {
+	for _, file := range h.candidateKeyFiles(u.Tenant, u.Principal) {
 		if pub, err := PublicKeyOf(file); err == nil && pub == u.PublicKey {
 			return file
 		}
@@ -61,7 +61,7 @@ func (h *Home) findSeedFile(u events.User) string {
 	return ""
 }
 
-func (h *Home) keyFiles(t events.Tenant, p events.Principal) []string {
+func (h *Home) candidateKeyFiles(t events.Tenant, p events.Principal) []string {
 	own, ofTenant := filepath.Join(h.KeysDir(), string(p)+keySuffix), filepath.Join(h.KeysDir(), string(t)+"."+string(p)+keySuffix)
 	return []string{own, ofTenant, own + nextSuffix, ofTenant + nextSuffix}
 }
@@ -136,9 +136,9 @@ func (h *Home) PayloadKey() ([]byte, error) {
 	return []byte(strings.TrimSpace(seed)), nil
 }
 
-// makePayloadKey creates the payload key unless it exists. Replacing the key would make existing
+// ensurePayloadKey creates the payload key unless it exists. Replacing the key would make existing
 // payloads unreadable.
-func (h *Home) makePayloadKey() error {
+func (h *Home) ensurePayloadKey() error {
 	if exists(h.PayloadKeyFile()) {
 		return nil
 	}

@@ -55,7 +55,7 @@ func Unlocked(dir string) error {
 func tryLock(dir string, how int) (*os.File, error) {
 	f, err := flock(filepath.Join(dir, "lock"), os.O_RDWR|os.O_CREATE, how|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		return nil, fmt.Errorf("lock %s: %w%s", dir, ErrLocked, lockHolder(dir))
+		return nil, fmt.Errorf("lock %s: %w%s", dir, ErrLocked, describeLockHolder(dir))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("lock %s: %w", dir, err)
@@ -63,7 +63,7 @@ func tryLock(dir string, how int) (*os.File, error) {
 	return f, nil
 }
 
-func lockHolder(dir string) string {
+func describeLockHolder(dir string) string {
 	b, err := os.ReadFile(filepath.Join(dir, "lock"))
 	if pid := strings.TrimSpace(string(b)); err == nil && pid != "" {
 		return " (process " + pid + ")"

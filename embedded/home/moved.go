@@ -36,17 +36,17 @@ func (m *Moved) Error() string {
 	return fmt.Sprintf("this ledger was moved to %s on %s; run it from its new location", m.To, m.At.Time().Format(time.DateOnly))
 }
 
-func movedFile(dir string) string { return filepath.Join(dir, "moved.json") }
+func tombstoneFile(dir string) string { return filepath.Join(dir, "moved.json") }
 
 // Moved returns the directory's tombstone, or nil if there is none.
-func (h *Home) Moved() (*Moved, error) { return readMoved(h.dir) }
+func (h *Home) Moved() (*Moved, error) { return readTombstone(h.dir) }
 
 // StoreMoved returns the tombstone in the local NATS store, or nil if there is none. That tombstone
 // is written when the log moves to another NATS server but the data directory stays in place.
-func (h *Home) StoreMoved() (*Moved, error) { return readMoved(h.NATSDir()) }
+func (h *Home) StoreMoved() (*Moved, error) { return readTombstone(h.NATSDir()) }
 
-func readMoved(dir string) (*Moved, error) {
-	text, err := os.ReadFile(movedFile(dir))
+func readTombstone(dir string) (*Moved, error) {
+	text, err := os.ReadFile(tombstoneFile(dir))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
@@ -55,30 +55,30 @@ func readMoved(dir string) (*Moved, error) {
 		err = json.Unmarshal(text, m)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", movedFile(dir), err)
+		return nil, fmt.Errorf("%s: %w", tombstoneFile(dir), err)
 	}
 	return m, nil
 }
 
 // Leave writes a tombstone to the data directory to record that the ledger has moved elsewhere.
-func (h *Home) Leave(m Moved) error { return writeMoved(h.dir, m) }
+func (h *Home) Leave(m Moved) error { return writeTombstone(h.dir, m) }
 
 // LeaveStore writes the tombstone to the local NATS store, if there is one.
 func (h *Home) LeaveStore(m Moved) error {
 	if !exists(h.NATSDir()) {
 		return nil
 	}
-	return writeMoved(h.NATSDir(), m)
+	return writeTombstone(h.NATSDir(), m)
 }
 
-func writeMoved(dir string, m Moved) error {
+func writeTombstone(dir string, m Moved) error {
 	m.V = events.Format
 	text, err := json.Marshal(m)
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(movedFile(dir), append(text, '\n'), fileMode)
+	return atomicfile.Write(tombstoneFile(dir), append(text, '\n'), fileMode)
 }
 
 // Arrived removes the tombstone from the copy of the data directory at the destination of a move.
-func (h *Home) Arrived() error { return removeFile(movedFile(h.dir)) }
+func (h *Home) Arrived() error { return removeFile(tombstoneFile(h.dir)) }

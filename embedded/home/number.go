@@ -10,8 +10,8 @@ import (
 )
 
 var (
-	integerPattern = regexp.MustCompile(`^-?(0|[1-9][0-9]*)$`)
-	number         = regexp.MustCompile(`^[+-]?[0-9][0-9.,_'\x{2019}\x{a0}\x{202f} ]*$`)
+	integerPattern    = regexp.MustCompile(`^-?(0|[1-9][0-9]*)$`)
+	numberLikePattern = regexp.MustCompile(`^[+-]?[0-9][0-9.,_'\x{2019}\x{a0}\x{202f} ]*$`)
 )
 
 // checkIntegers rejects ambiguous numbers such as 20.000, 20,000 and 020000. It can safely require
@@ -58,7 +58,7 @@ func (n *numberChecker) Visit(node ast.Node) ast.Visitor {
 		if at.Type == token.SingleQuoteType || at.Type == token.DoubleQuoteType {
 			return n
 		}
-		if text := at.Value; number.MatchString(text) && !integerPattern.MatchString(text) {
+		if text := at.Value; numberLikePattern.MatchString(text) && !integerPattern.MatchString(text) {
 			n.invalid = node
 		}
 	}

@@ -86,11 +86,11 @@ func (h *Home) Place(c Config) (was, is Place, difference string, err error) {
 		return was, is, "", fmt.Errorf("cannot parse %s: %w", h.PlaceFile(), errors.Join(err, errors.New("expected version 1")))
 	}
 	is.Born, is.Anchor, is.Confirmed = birthTime(h.PlaceFile()), birthTime(h.anchorFile()), was.Confirmed
-	difference = was.difference(is)
+	difference = was.describeDifference(is)
 	// The source and the destination of a move have the same `place` name. So if a tombstone shows
 	// that a move took place, compare the locations again without the name.
-	if difference == "" && exists(movedFile(h.dir)) {
-		difference = was.withoutName().difference(is.withoutName())
+	if difference == "" && exists(tombstoneFile(h.dir)) {
+		difference = was.withoutName().describeDifference(is.withoutName())
 	}
 	return was, is, difference, nil
 }
@@ -105,9 +105,9 @@ func (h *Home) currentPlace(c Config) (Place, error) {
 	return Place{V: events.Format, NodeID: h.identity.NodeID, Name: c.Place, Host: host, Machine: machineDigest(), Path: path}, err
 }
 
-// difference describes how the current location differs from p, or returns "" if there is no sign
-// that the directory has moved.
-func (p Place) difference(is Place) string {
+// describeDifference describes how the current location differs from p, or returns "" if there is
+// no sign that the directory has moved.
+func (p Place) describeDifference(is Place) string {
 	switch {
 	case p.Lost != 0:
 		return "the ledger's history since " + p.Lost.Time().UTC().Format(time.RFC3339) + " is missing"
@@ -147,7 +147,7 @@ func (p Place) Same(is Place) bool {
 // originals rather than copies.
 func (p Place) Namable(is Place) bool {
 	is.Name = "any"
-	return p.Name == "" && p.difference(is) == ""
+	return p.Name == "" && p.describeDifference(is) == ""
 }
 
 func (p Place) withoutName() Place {

@@ -25,7 +25,7 @@ func TestOtherMachineNeedsConfirmation(t *testing.T) {
 	} {
 		is := was
 		is.Machine, is.Born = events.Digest(c.machine), c.born
-		if apart := was.difference(is); (apart != "") != c.asks || was.Namable(is) != c.namable {
+		if apart := was.describeDifference(is); (apart != "") != c.asks || was.Namable(is) != c.namable {
 			t.Errorf("%s: %q, a name is enough: %v", c.about, apart, was.Namable(is))
 		}
 	}

@@ -89,7 +89,7 @@ func (h *Home) RotateUntil(t events.Tenant, p events.Principal, publicKey string
 func (h *Home) prepareKeyFile(u events.User, users []events.User) (string, error) {
 	now := h.findSeedFile(u)
 	if now == "" { // the user's seed is stored elsewhere
-		return h.freeKeyFile(u, users), nil
+		return h.chooseKeyFile(u, users), nil
 	}
 	place, unfinished := strings.CutSuffix(now, nextSuffix)
 	if !unfinished {

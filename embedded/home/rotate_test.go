@@ -68,7 +68,7 @@ func TestInterruptedRotationKeepsAKey(t *testing.T) {
 
 // When a user's key is rotated to a public key that the caller supplies, the user's old seed file
 // is deleted.
-func TestRotateToSuppliedKey(t *testing.T) {
+func TestRotationToSuppliedKeyDeletesSeed(t *testing.T) {
 	h := initHome(t)
 	former, err := h.KeyFile("main", "producer")
 	if err != nil {

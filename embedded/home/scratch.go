@@ -24,7 +24,7 @@ type Scratch struct {
 // directory before giving it its final name, so that another process cannot mistake it for an
 // abandoned directory and remove it.
 func NewScratch() (*Scratch, error) {
-	removeAbandoned()
+	removeAbandonedScratchDirs()
 	tmp, err := os.MkdirTemp("", "effectd-new-")
 	if err != nil {
 		return nil, err
@@ -54,12 +54,12 @@ func (s *Scratch) Remove() error {
 	return errors.Join(os.RemoveAll(s.Dir()), os.RemoveAll(s.dir), s.lock.Release())
 }
 
-// removeAbandoned removes the scratch directories of processes that have exited. It ignores errors,
-// because a directory may belong to another user.
-func removeAbandoned() {
+// removeAbandonedScratchDirs removes the scratch directories of processes that have exited. It
+// ignores errors, because a directory may belong to another user.
+func removeAbandonedScratchDirs() {
 	all, _ := filepath.Glob(filepath.Join(os.TempDir(), scratchPrefix+"*"))
 	for _, dir := range all {
-		if !isOwnScratch(dir) {
+		if !isOwnScratchDir(dir) {
 			continue
 		}
 		if lock, err := Acquire(dir); err == nil {
@@ -68,9 +68,9 @@ func removeAbandoned() {
 	}
 }
 
-// isOwnScratch reports whether dir belongs to this user and contains only the files that
+// isOwnScratchDir reports whether dir belongs to this user and contains only the files that
 // [NewScratch] creates.
-func isOwnScratch(dir string) bool {
+func isOwnScratchDir(dir string) bool {
 	info, err := os.Lstat(dir)
 	if err != nil || !info.IsDir() {
 		return false

@@ -53,16 +53,16 @@ func parseSecret(saved []byte) (string, error) {
 		return "", ErrNoSecret
 	}
 	secret := strings.TrimSuffix(strings.Join(lines, "\n"), "\r")
-	if secret = trimPasted(secret); secret == "" {
+	if secret = trimInvisibleChars(secret); secret == "" {
 		return "", ErrNoSecret
 	}
 	return secret, nil
 }
 
-// trimPasted removes invisible characters, such as U+00A0 and U+200B, that can surround a secret
-// copied from a web page or a chat message. Leading or trailing whitespace that consists only of
-// ASCII characters is preserved, because spaces can be part of a password.
-func trimPasted(secret string) string {
+// trimInvisibleChars removes invisible characters, such as U+00A0 and U+200B, that can surround a
+// secret copied from a web page or a chat message. Leading or trailing whitespace that consists
+// only of ASCII characters is preserved, because spaces can be part of a password.
+func trimInvisibleChars(secret string) string {
 	if !utf8.ValidString(secret) {
 		return secret
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // ReadSecret returns the same secret regardless of how an editor saved it.
-func TestReadSecret(t *testing.T) {
+func TestReadSecretStripsEditorArtifacts(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	for saved, want := range map[string]error{
 		"s3cret": nil, "s3cret\n": nil, "s3cret\r\n": nil, "\ufeffs3cret\n": nil, "s3cret\n\n": nil, "s3cret\r\n  \r\n": nil, "\ns3cret": nil,
@@ -50,7 +50,7 @@ func TestSecretIsTrimmedFromEverySource(t *testing.T) {
 
 // Key, token and policy files can still be read after an editor adds a byte-order mark and CRLF
 // line endings. A file saved as UTF-16 causes an error that includes the file name.
-func TestFilesSurviveEditorEncodings(t *testing.T) {
+func TestFilesAreReadableWithBOMAndCRLF(t *testing.T) {
 	h := initHome(t)
 	saved := func(file string, change func(string) string) {
 		t.Helper()

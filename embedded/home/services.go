@@ -30,11 +30,11 @@ func (h *Home) ServerLayout(keyFile string) (l natsserver.Layout, err error) {
 	if err != nil {
 		return l, err
 	}
-	public, err := publicServiceKeys(keyFile)
+	public, err := loadServicePublicKeys(keyFile)
 	if err != nil {
 		return l, err
 	}
-	next, err := publicServiceKeys(h.NextLedgerKeyFile(keyFile))
+	next, err := loadServicePublicKeys(h.NextLedgerKeyFile(keyFile))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return l, err
 	}
@@ -66,7 +66,7 @@ func (h *Home) KeyFiles(users []events.User) (map[events.Actor]string, error) {
 // SeedFile returns the path of a user's seed, or "" if it is not in this directory.
 func (h *Home) SeedFile(u events.User) string { return h.findSeedFile(u) }
 
-func publicServiceKeys(file string) (map[natsserver.Service]string, error) {
+func loadServicePublicKeys(file string) (map[natsserver.Service]string, error) {
 	keys, err := LoadServiceKeys(file)
 	if err != nil {
 		return nil, err

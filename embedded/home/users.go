@@ -166,7 +166,7 @@ func (h *Home) AddUser(n NewUser) (u events.User, keyFile string, err error) {
 		return u, "", err
 	}
 	if seed != nil {
-		keyFile = h.freeKeyFile(u, users)
+		keyFile = h.chooseKeyFile(u, users)
 		if err := writeSeed(keyFile, seed); err != nil {
 			return u, "", fmt.Errorf("add user: %w", err)
 		}
@@ -201,7 +201,7 @@ func (h *Home) TakeOut(t events.Tenant, p events.Principal) (removed events.User
 		return removed, fmt.Errorf("%s/%s: %w", t, p, ErrUnknownUser)
 	}
 	removed = users[i]
-	if removed.Role == events.RoleOperator && !hasOperator(slices.Delete(slices.Clone(users), i, i+1), t) {
+	if removed.Role == events.RoleOperator && !hasRequiredOperators(slices.Delete(slices.Clone(users), i, i+1), t) {
 		return removed, fmt.Errorf("%s/%s is %w", t, p, ErrLastOperator)
 	}
 	return removed, h.writeUsers(slices.Delete(users, i, i+1))
@@ -271,9 +271,9 @@ func (h *Home) DeleteKey(removed events.User) error {
 	return nil
 }
 
-// hasOperator reports whether the list has the operators that it needs. There must be at least one
-// operator overall, and if tenant t has any users, one of them must be an operator.
-func hasOperator(users []events.User, t events.Tenant) bool {
+// hasRequiredOperators reports whether the list has the operators that it needs. There must be at
+// least one operator overall, and if tenant t has any users, one of them must be an operator.
+func hasRequiredOperators(users []events.User, t events.Tenant) bool {
 	inTenant := slices.DeleteFunc(slices.Clone(users), func(u events.User) bool { return u.Tenant != t })
 	operates := func(u events.User) bool { return u.Role == events.RoleOperator }
 	return slices.ContainsFunc(users, operates) && (len(inTenant) == 0 || slices.ContainsFunc(inTenant, operates))
@@ -299,10 +299,10 @@ func (h *Home) writeUsers(users []events.User) error {
 	return atomicfile.Write(h.UsersFile(), append([]byte(usersHeader), text...), fileMode)
 }
 
-// freeKeyFile chooses the path of u's seed file. It returns the first candidate path that is not
+// chooseKeyFile chooses the path of u's seed file. It returns the first candidate path that is not
 // already being used for another user's key.
-func (h *Home) freeKeyFile(u events.User, users []events.User) string {
-	files := h.keyFiles(u.Tenant, u.Principal)
+func (h *Home) chooseKeyFile(u events.User, users []events.User) string {
+	files := h.candidateKeyFiles(u.Tenant, u.Principal)
 	pub, err := PublicKeyOf(files[0])
 	if err == nil && slices.ContainsFunc(users, func(o events.User) bool { return o.PublicKey == pub }) {
 		return files[1]

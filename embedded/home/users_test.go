@@ -145,7 +145,7 @@ func TestInvalidUsersAreRejected(t *testing.T) {
 }
 
 // No user is lost when users are added concurrently.
-func TestUsersAreSerialized(t *testing.T) {
+func TestConcurrentAddUserLosesNoUsers(t *testing.T) {
 	h := initHome(t)
 	var all sync.WaitGroup
 	for i := range 8 {
@@ -162,7 +162,7 @@ func TestUsersAreSerialized(t *testing.T) {
 }
 
 // The error for an invalid key file includes the file's path but not its contents (invariant H5).
-func TestLoadKey(t *testing.T) {
+func TestLoadKeyErrorOmitsFileContents(t *testing.T) {
 	h := initHome(t)
 	file := filepath.Join(t.TempDir(), "key")
 	for _, text := range []string{"", "SUSECRET", "SAAMHU4H2P4BR4VJJOA5MCPNQ3LYXKMLEMMVS4DD7OCXRQLNTQCVOGXTSA\n"} {

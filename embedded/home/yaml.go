@@ -36,7 +36,7 @@ func parseYAML(file string, text []byte, into any, refuseAmbiguous bool) error {
 		return fmt.Errorf("%s:%d: YAML does not treat %s as a line break, so the text after it is still part of the comment; save the file with LF or "+"CRLF line endings", file, line, by)
 	}
 	strict := []yaml.DecodeOption{yaml.Strict()}
-	if formatOf(text) > FileFormat {
+	if parseFormatVersion(text) > FileFormat {
 		strict = nil
 	} else if refuseAmbiguous {
 		if err := checkValues(text, reflect.TypeOf(into)); err != nil {
@@ -74,7 +74,7 @@ type Duration time.Duration
 func (d *Duration) UnmarshalYAML(node ast.Node) error {
 	v, err := time.ParseDuration(scalarText(node))
 	if err != nil {
-		return valueError(node, "expected a duration such as 30s, 5m or 24h")
+		return newValueError(node, "expected a duration such as 30s, 5m or 24h")
 	}
 	*d = Duration(v)
 	return nil
@@ -123,7 +123,7 @@ func (s *Size) UnmarshalYAML(node ast.Node) error {
 		*s = Size(n * u.bytes)
 		return nil
 	}
-	return valueError(node, "expected a size such as 65536, 64KiB, 64MiB or 1GiB")
+	return newValueError(node, "expected a size such as 65536, 64KiB, 64MiB or 1GiB")
 }
 
 func scalarText(node ast.Node) string {
@@ -133,6 +133,6 @@ func scalarText(node ast.Node) string {
 	return ""
 }
 
-func valueError(node ast.Node, message string) error {
+func newValueError(node ast.Node, message string) error {
 	return &yaml.SyntaxError{Message: message, Token: node.GetToken()}
 }

@@ -28,7 +28,7 @@ func TestParseRejectsExcessiveExpansion(t *testing.T) {
 }
 
 // Ordinary aliases and reasonable nesting are accepted.
-func TestParseAliases(t *testing.T) {
+func TestParseAcceptsOrdinaryAliases(t *testing.T) {
 	text := "base: &base {role: producer, payload: {amount: 5}}\nall:\n" + strings.Repeat("  - <<: *base\n    operation: charge\n", 1000) +
 		"deep: " + strings.Repeat("[", 90) + strings.Repeat("]", 90) + "\n"
 	for i := range 200 { // sibling lists with increasing indentation

@@ -56,7 +56,7 @@ func checkValue(n ast.Node, t reflect.Type, key string) error {
 		why = describeTypeMismatch(n, t)
 	}
 	if why != "" {
-		return valueError(n, strings.TrimPrefix(key+": "+why, ": "))
+		return newValueError(n, strings.TrimPrefix(key+": "+why, ": "))
 	}
 	switch n := n.(type) {
 	case *ast.MappingNode:
@@ -79,9 +79,9 @@ func checkMapping(n *ast.MappingNode, t reflect.Type) error {
 	for _, pair := range n.Values {
 		key := pair.Key.GetToken().Value
 		if why := operation.Ambiguity(pair.Key.GetToken()); why != "" {
-			return valueError(pair.Key, why)
+			return newValueError(pair.Key, why)
 		}
-		field, omitsEmpty := fieldOf(t, key)
+		field, omitsEmpty := lookupFieldType(t, key)
 		if pair.Key.IsMergeKey() && pair.Value.Type() != ast.SequenceType {
 			field = t
 		}
@@ -90,7 +90,7 @@ func checkMapping(n *ast.MappingNode, t reflect.Type) error {
 		// For example, an empty `expires_at` must not mean "never expires".
 		text, isText := pair.Value.(*ast.StringNode)
 		if omitsEmpty && (pair.Value.Type() == ast.NullType || isText && text.Value == "") {
-			return valueError(pair.Key, key+" is empty; set a value or remove the key")
+			return newValueError(pair.Key, key+" is empty; set a value or remove the key")
 		}
 		if err := checkValue(pair.Value, field, key); err != nil {
 			return err
@@ -99,9 +99,9 @@ func checkMapping(n *ast.MappingNode, t reflect.Type) error {
 	return nil
 }
 
-// fieldOf returns the Go type that the value of a YAML key is decoded into, given the type t of the
-// enclosing struct or map. It returns `anyType` if t does not have a matching field.
-func fieldOf(t reflect.Type, key string) (field reflect.Type, omitsEmpty bool) {
+// lookupFieldType returns the Go type that the value of a YAML key is decoded into, given the type
+// t of the enclosing struct or map. It returns `anyType` if t does not have a matching field.
+func lookupFieldType(t reflect.Type, key string) (field reflect.Type, omitsEmpty bool) {
 	if t.Kind() == reflect.Map {
 		return t.Elem(), false
 	}

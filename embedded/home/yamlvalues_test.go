@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-func TestAmbiguousValues(t *testing.T) {
+func TestAmbiguousYAMLValuesAreRejected(t *testing.T) {
 	type example struct {
 		Task    string         `yaml:"task"`
 		Payload map[string]any `yaml:"payload"`
@@ -47,7 +47,7 @@ func TestAmbiguousValues(t *testing.T) {
 
 // If an earlier version of effectd accepted a file with an ambiguous value, the file is still
 // interpreted in the same way until someone edits it.
-func TestInheritedFilesKeepMeaningUntilEdited(t *testing.T) {
+func TestLegacyFilesAreAcceptedUntilEdited(t *testing.T) {
 	h := initHome(t)
 	write := func(text string) {
 		t.Helper()

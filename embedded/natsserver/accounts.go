@@ -24,7 +24,7 @@ func (a Accounts) names() (ledger, users string) {
 }
 
 var (
-	validAccount = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{0,127}$`)
+	accountNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{0,127}$`)
 	// configKeywords lists the words that a server's configuration parser treats as keywords rather
 	// than names.
 	configKeywords = []string{"true", "false", "on", "off", "yes", "no", "include"}
@@ -34,7 +34,7 @@ var (
 func (a Accounts) Validate() error {
 	ledger, users := a.names()
 	for _, name := range []string{ledger, users} {
-		if !validAccount.MatchString(name) || slices.Contains(configKeywords, strings.ToLower(name)) {
+		if !accountNamePattern.MatchString(name) || slices.Contains(configKeywords, strings.ToLower(name)) {
 			return fmt.Errorf("account name %q: must be a letter followed by up to 127 characters from A-Z a-z 0-9 - _, "+
 				"and must not be a NATS configuration keyword", name)
 		}
@@ -46,9 +46,9 @@ func (a Accounts) Validate() error {
 	return natsconn.Settings{Domain: a.Domain}.Validate()
 }
 
-// inDomain returns the domain-qualified form of a JetStream API subject. It returns false for other
-// subjects, or if no domain is configured.
-func (a Accounts) inDomain(subject string) (string, bool) {
+// qualifyWithDomain returns the domain-qualified form of a JetStream API subject. It returns false
+// for other subjects, or if no domain is configured.
+func (a Accounts) qualifyWithDomain(subject string) (string, bool) {
 	call, ok := strings.CutPrefix(subject, jetStreamAPI)
 	return "$JS." + a.Domain + ".API." + call, ok && a.Domain != ""
 }
@@ -57,7 +57,7 @@ func (a Accounts) inDomain(subject string) (string, bool) {
 // needed, because a server may map one to the other before it checks permissions.
 func (a Accounts) withDomain(p Permissions) Permissions {
 	for _, subject := range p.Publish {
-		if other, ok := a.inDomain(subject); ok {
+		if other, ok := a.qualifyWithDomain(subject); ok {
 			p.Publish = append(p.Publish, other)
 		}
 	}
@@ -69,7 +69,7 @@ func (a Accounts) withDomain(p Permissions) Permissions {
 func (l Layout) exports() []serviceExport {
 	all := exports()
 	for _, e := range all {
-		if other, ok := l.Accounts.inDomain(e.subject); ok {
+		if other, ok := l.Accounts.qualifyWithDomain(e.subject); ok {
 			e.subject = other
 			all = append(all, e)
 		}
@@ -147,5 +147,5 @@ func AccountsConfig(l Layout) (string, error) {
 	}
 	return "# effectd's NATS accounts. Include this file inside your accounts block: accounts { include effectd.conf }\n" +
 		"# Do not use either of these names for another account, because the later definition would replace the earlier one.\n" +
-		l.requirementsComment() + l.accountsText(members), nil
+		l.requirementsComment() + l.formatAccountDefinitions(members), nil
 }

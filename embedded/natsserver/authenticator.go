@@ -100,15 +100,15 @@ func (id *identity) verify(nonce []byte, sig string) bool {
 	return id.key.Verify(nonce, raw) == nil
 }
 
-// set builds a key table for the given users and makes it the current table. It returns the
-// previous table, or nil on the first call.
-func (a *authenticator) set(users []events.User) (before keyTable, err error) {
+// replaceUsers builds a key table for the given users and makes it the current table. It returns
+// the previous table, or nil on the first call.
+func (a *authenticator) replaceUsers(users []events.User) (before keyTable, err error) {
 	if err := CheckUsers(users); err != nil {
 		return nil, err
 	}
 	next := make(keyTable, len(users)+len(a.services))
 	for _, u := range users {
-		if err := a.add(next, u, u.PublicKey, u.ExpiresAt); err != nil {
+		if err := a.addUserKey(next, u, u.PublicKey, u.ExpiresAt); err != nil {
 			return nil, err
 		}
 		if u.FormerKey == "" {
@@ -118,7 +118,7 @@ func (a *authenticator) set(users []events.User) (before keyTable, err error) {
 		if u.ExpiresAt != 0 {
 			until = min(until, u.ExpiresAt)
 		}
-		if err := a.add(next, u, u.FormerKey, until); err != nil {
+		if err := a.addUserKey(next, u, u.FormerKey, until); err != nil {
 			return nil, err
 		}
 	}
@@ -131,8 +131,8 @@ func (a *authenticator) set(users []events.User) (before keyTable, err error) {
 	return before, nil
 }
 
-// add authorizes one of a user's keys until the given time.
-func (a *authenticator) add(to keyTable, u events.User, public string, until events.Instant) error {
+// addUserKey authorizes one of a user's keys until the given time.
+func (a *authenticator) addUserKey(to keyTable, u events.User, public string, until events.Instant) error {
 	if a.services[public] != nil {
 		return fmt.Errorf("users: %s/%s: public_key is reserved for the ledger itself", u.Tenant, u.Principal)
 	}
@@ -140,7 +140,7 @@ func (a *authenticator) add(to keyTable, u events.User, public string, until eve
 	if err != nil {
 		return fmt.Errorf("users: %s/%s: %w", u.Tenant, u.Principal, err)
 	}
-	to[public] = &identity{key: key, account: a.accounts[UsersAccount], permissions: PermissionsOf(u).serverPermissions(), user: u, until: until}
+	to[public] = &identity{key: key, account: a.accounts[UsersAccount], permissions: PermissionsOf(u).toServerPermissions(), user: u, until: until}
 	return nil
 }
 
@@ -164,7 +164,7 @@ func (a *authenticator) users() (users []events.User) {
 func (s *Server) SetUsers(users []events.User) error {
 	s.authenticator.mu.Lock()
 	defer s.authenticator.mu.Unlock()
-	before, err := s.authenticator.set(users)
+	before, err := s.authenticator.replaceUsers(users)
 	if err != nil {
 		return err
 	}
@@ -181,7 +181,7 @@ func (s *Server) SetUsers(users []events.User) error {
 	for i := range conns.Conns {
 		key := conns.Conns[i].AuthorizedUser
 		old, was := before[key]
-		if now, is := after[key]; was && (!is || old.until != now.until || !sameUser(old.user, now.user)) {
+		if now, is := after[key]; was && (!is || old.until != now.until || !isSameUser(old.user, now.user)) {
 			// An error means that the client has already disconnected.
 			_ = running.DisconnectClientByID(conns.Conns[i].Cid)
 		}

@@ -19,9 +19,9 @@ const (
 // entry, and for a reply that contains all of the effects in such an entry.
 const MaxPayload = 2 << 20
 
-// connectionTypes lists the allowed connection types. Leaf node connections are excluded because
-// the server does not check their queue groups or their cross-account reply subjects.
-const connectionTypes = "STANDARD,WEBSOCKET"
+// allowedConnectionTypes lists the allowed connection types. Leaf node connections are excluded
+// because the server does not check their queue groups or their cross-account reply subjects.
+const allowedConnectionTypes = "STANDARD,WEBSOCKET"
 
 // Layout is the input from which [Config] generates an external server's configuration.
 type Layout struct {
@@ -46,7 +46,7 @@ func Config(l Layout) (string, error) {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "# NATS server configuration for effectd.\n# Add your own listen and cluster settings.\nmax_payload: %d\n\n", MaxPayload)
-	b.WriteString(tlsText(l))
+	b.WriteString(formatTLSBlock(l))
 	b.WriteString("jetstream {\n")
 	b.WriteString("  # Sync every log entry to disk before acknowledging it.\n  sync_interval: always\n")
 	if l.Accounts.Domain != "" {
@@ -58,7 +58,7 @@ func Config(l Layout) (string, error) {
 		b.WriteString("  # Set store_dir. Otherwise, the streams are stored in the temporary directory.\n  # store_dir: /var/lib/nats\n")
 	}
 	b.WriteString("}\n\n")
-	b.WriteString(l.accountsBlock(members))
+	b.WriteString(l.formatAccountsBlock(members))
 	return b.String(), nil
 }
 
@@ -110,8 +110,8 @@ func consumerExports(stream string) []serviceExport {
 	}
 }
 
-// tlsText returns the tls block for client connections.
-func tlsText(l Layout) string {
+// formatTLSBlock returns the tls block for client connections.
+func formatTLSBlock(l Layout) string {
 	if l.Certificate == "" {
 		return "# Without TLS, traffic from other machines can be read and modified.\n# tls { cert_file: \"server.pem\", " +
 			"key_file: \"server.key\" }\n\n"
@@ -119,14 +119,14 @@ func tlsText(l Layout) string {
 	return fmt.Sprintf("tls {\n  cert_file: %s\n  key_file: %s\n}\n\n", strconv.Quote(l.Certificate), strconv.Quote(l.Key))
 }
 
-// accountsBlock returns the `accounts` block of a server configuration. The embedded server calls
-// it with an empty list of members.
-func (l Layout) accountsBlock(members []member) string {
-	return "accounts {\n" + l.accountsText(members) + "}\n"
+// formatAccountsBlock returns the `accounts` block of a server configuration. The embedded server
+// calls it with an empty list of members.
+func (l Layout) formatAccountsBlock(members []member) string {
+	return "accounts {\n" + l.formatAccountDefinitions(members) + "}\n"
 }
 
-// accountsText returns the account definitions that go inside the `accounts` block.
-func (l Layout) accountsText(members []member) string {
+// formatAccountDefinitions returns the account definitions that go inside the `accounts` block.
+func (l Layout) formatAccountDefinitions(members []member) string {
 	ledger, users := l.Accounts.names()
 	var b strings.Builder
 	fmt.Fprintf(&b, "  %s {\n    jetstream: enabled\n    exports: [\n", ledger)
@@ -165,16 +165,16 @@ func writeMembers(b *strings.Builder, account string, members []member) {
 	b.WriteString("    users: [\n")
 	for _, m := range members {
 		if m.account == account {
-			b.WriteString(userText(m.comment, m.publicKey, m.permissions))
+			b.WriteString(formatUserConfig(m.comment, m.publicKey, m.permissions))
 		}
 	}
 	b.WriteString("    ]\n")
 }
 
-func userText(comment, publicKey string, p Permissions) string {
-	perms := p.serverPermissions()
+func formatUserConfig(comment, publicKey string, p Permissions) string {
+	perms := p.toServerPermissions()
 	var b strings.Builder
-	fmt.Fprintf(&b, "      # %s\n      {nkey: %s, allowed_connection_types: [%s], permissions: {\n", comment, publicKey, connectionTypes)
+	fmt.Fprintf(&b, "      # %s\n      {nkey: %s, allowed_connection_types: [%s], permissions: {\n", comment, publicKey, allowedConnectionTypes)
 	for _, side := range []struct {
 		name  string
 		lists map[string][]string

@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func serviceKeys(t *testing.T) (map[Service]nkeys.KeyPair, map[Service]string) {
+func newTestServiceKeys(t *testing.T) (map[Service]nkeys.KeyPair, map[Service]string) {
 	t.Helper()
 	seed, err := newTestUser(t, "main", "x", events.RoleProducer).key.Seed()
 	if err != nil {
@@ -32,8 +32,8 @@ func serviceKeys(t *testing.T) (map[Service]nkeys.KeyPair, map[Service]string) {
 	return keys, pubs
 }
 
-// runConfig starts an external server from the generated configuration.
-func runConfig(t *testing.T, l Layout) *server.Server {
+// startServerFromConfig starts an external server from the generated configuration.
+func startServerFromConfig(t *testing.T, l Layout) *server.Server {
 	t.Helper()
 	text, err := Config(l)
 	if err != nil {
@@ -62,14 +62,14 @@ func runConfig(t *testing.T, l Layout) *server.Server {
 
 // A server that runs the generated configuration handles services, requests, denials and forged
 // replies in the same way as the embedded server.
-func TestConfigRuns(t *testing.T) {
-	people := everyRole(t)
-	keys, pubs := serviceKeys(t)
+func TestGeneratedConfigBehavesLikeEmbeddedServer(t *testing.T) {
+	people := newUsersForAllRoles(t)
+	keys, pubs := newTestServiceKeys(t)
 	l := Layout{Services: pubs, StoreDir: t.TempDir()}
 	for _, p := range people {
 		l.Users = append(l.Users, p.User)
 	}
-	s := runConfig(t, l)
+	s := startServerFromConfig(t, l)
 	if !s.JetStreamConfig().SyncAlways {
 		t.Error("does not fsync")
 	}
@@ -81,7 +81,7 @@ func TestConfigRuns(t *testing.T) {
 		t.Cleanup(nc.Close)
 		return nc
 	}
-	log := makeStreams(t, conn(Ledger))
+	log := createLedgerStreams(t, conn(Ledger))
 	serveAPI(t, conn(Answer))
 	producer, auditor, executor := dialAs(t, s.ClientURL(), people['P']), dialAs(t, s.ClientURL(), people['U']), dialAs(t, s.ClientURL(), people['E'])
 	if _, err := producer.Request(wire.APISubject("main", "producer", wire.EffectSubmit), nil, waitTimeout); err != nil {
@@ -122,17 +122,17 @@ func TestConfigRuns(t *testing.T) {
 
 // The generated configuration gives every user and service exactly the same permissions as the
 // embedded server does.
-func TestConfigHasTheSamePermissions(t *testing.T) {
-	_, pubs := serviceKeys(t)
+func TestGeneratedConfigMatchesEmbeddedPermissions(t *testing.T) {
+	_, pubs := newTestServiceKeys(t)
 	want := map[string]*server.Permissions{}
 	var l Layout
 	l.Services = pubs
 	for _, svc := range Services() {
-		want[pubs[svc]] = PermissionsOfService(svc).serverPermissions()
+		want[pubs[svc]] = PermissionsOfService(svc).toServerPermissions()
 	}
-	for _, p := range everyRole(t) {
+	for _, p := range newUsersForAllRoles(t) {
 		l.Users = append(l.Users, p.User)
-		want[p.PublicKey] = PermissionsOf(p.User).serverPermissions()
+		want[p.PublicKey] = PermissionsOf(p.User).toServerPermissions()
 	}
 	text, err := Config(l)
 	if err != nil {
@@ -158,8 +158,8 @@ func TestConfigHasTheSamePermissions(t *testing.T) {
 	}
 }
 
-func TestConfigRefusals(t *testing.T) {
-	_, pubs := serviceKeys(t)
+func TestConfigRejectsInvalidUserAndMissingServiceKeys(t *testing.T) {
+	_, pubs := newTestServiceKeys(t)
 	if _, err := Config(Layout{Services: pubs, Users: []events.User{{Tenant: "main", Principal: "a b", Role: events.RoleProducer}}}); err == nil {
 		t.Error("Config accepted an invalid user")
 	}
@@ -175,14 +175,14 @@ func TestEmptyPermissionsDenyAll(t *testing.T) {
 	if len(p.Publish)+len(p.Subscribe) != 0 {
 		t.Errorf("unknown role: %+v", p)
 	}
-	e := p.serverPermissions()
+	e := p.toServerPermissions()
 	if e.Subscribe.Deny[0] != ">" || e.Publish.Deny[0] != ">" {
 		t.Errorf("%+v", e)
 	}
 }
 
 // Each service gets a different key, and the same seed always produces the same keys.
-func TestServiceKeys(t *testing.T) {
+func TestServiceKeysAreDistinctAndDeterministic(t *testing.T) {
 	seed, err := newTestUser(t, "main", "x", events.RoleProducer).key.Seed()
 	if err != nil {
 		t.Fatal(err)

@@ -67,7 +67,8 @@ func Credentials(file string, key nkeys.KeyPair) (nats.Option, error) {
 }
 
 // dial opens a connection that uses the service's own inbox prefix. It disables the reconnect
-// buffer, because a message that could not be sent must never be sent later (see SPEC 8).
+// buffer, because a message that could not be sent must never be sent later (see specification
+// section 8).
 func dial(ctx context.Context, url string, svc Service, key nkeys.KeyPair, log *slog.Logger, extra []nats.Option) (*nats.Conn, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("nats connection: service %s: %w", svc, err)

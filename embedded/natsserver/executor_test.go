@@ -16,11 +16,11 @@ import (
 
 // An executor can subscribe only to its own operations, and only in the shared queue group. It is
 // allowed to reply to the dispatcher.
-func TestExecutor(t *testing.T) {
+func TestExecutorServesOnlyItsOwnOperations(t *testing.T) {
 	one := newTestUser(t, "main", "one", events.RoleExecutor, "charge", "refund")
 	every := newTestUser(t, "main", "every", events.RoleExecutor, AllOperations)
 	s := startServer(t, one, every)
-	dispatch := serviceConn(t, s, Dispatch)
+	dispatch := connectService(t, s, Dispatch)
 	if _, err := dispatch.Request("effects.exec.main.refund", nil, waitTimeout); !errors.Is(err, nats.ErrNoResponders) {
 		t.Fatalf("without a subscriber: %v", err)
 	}
@@ -39,7 +39,7 @@ func TestExecutor(t *testing.T) {
 	for _, subject := range []string{"effects.exec.main.delete.authority", "effects.exec.other.charge.authority", "effects.exec.main.charge.other"} {
 		c.assertForbidden(t, subject, func() error { return c.Publish(subject, nil) })
 	}
-	ledger := serviceConn(t, s, Answer)
+	ledger := connectService(t, s, Answer)
 	if _, err := ledger.Subscribe(wire.AuthorityPattern, func(m *nats.Msg) { _ = m.Respond([]byte(m.Subject)) }); err != nil {
 		t.Fatal(err)
 	}
@@ -79,10 +79,10 @@ func TestExecutor(t *testing.T) {
 
 // A standard NATS `micro` client can discover the service, even though the client is in a different
 // account.
-func TestMicroMonitoring(t *testing.T) {
+func TestMicroDiscoveryWorksAcrossAccounts(t *testing.T) {
 	p := newTestUser(t, "main", "producer", events.RoleProducer)
 	s := startServer(t, p)
-	conn := serviceConn(t, s, Answer)
+	conn := connectService(t, s, Answer)
 	svc, err := micro.AddService(conn, micro.Config{Name: wire.ServiceName, Version: "1.0.0",
 		Endpoint: &micro.EndpointConfig{Subject: wire.APIPattern(wire.EffectGet), Handler: micro.HandlerFunc(func(r micro.Request) { _ = r.Error("404", "unknown_effect", nil) })}})
 	if err != nil {
@@ -120,7 +120,7 @@ func TestAuditConsumerNamesDiffer(t *testing.T) {
 func BenchmarkRequest(b *testing.B) {
 	p := newTestUser(b, "main", "producer", events.RoleProducer)
 	s := startServer(b, p)
-	serveAPI(b, serviceConn(b, s, Answer))
+	serveAPI(b, connectService(b, s, Answer))
 	c := dialAs(b, s.ClientURL(), p)
 	body := make([]byte, 512)
 	for _, width := range []int{1, 64, 512} {

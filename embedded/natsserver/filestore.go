@@ -24,7 +24,7 @@ func (s *Server) BoundCaches() {
 	if running == nil {
 		return
 	}
-	if err := eachStore(running, func(c *server.FileStoreConfig) { c.CacheExpire = blockCacheExpiry }); err != nil {
+	if err := forEachFileStore(running, func(c *server.FileStoreConfig) { c.CacheExpire = blockCacheExpiry }); err != nil {
 		s.log.Warn("cannot limit the NATS server's caches; the server will use more memory under load", "reason", err)
 	}
 }
@@ -40,20 +40,20 @@ func (s *Server) Compress(stream string, s2 bool) error {
 	if s2 {
 		how = server.S2Compression
 	}
-	return eachStore(running, func(c *server.FileStoreConfig) {
+	return forEachFileStore(running, func(c *server.FileStoreConfig) {
 		if filepath.Base(c.StoreDir) == stream {
 			c.Compression = how
 		}
 	})
 }
 
-// eachStore calls f with the configuration of each file-backed stream, while holding the lock of
-// that stream's store.
+// forEachFileStore calls f with the configuration of each file-backed stream, while holding the
+// lock of that stream's store.
 //
-// The server does not expose a stream's [server.FileStoreConfig], so eachStore uses reflection to
-// access it through unexported fields. It checks the name and type of each field, and holds the
-// mutex that guards the field while reading it.
-func eachStore(running *server.Server, f func(*server.FileStoreConfig)) error {
+// The server does not expose a stream's [server.FileStoreConfig], so forEachFileStore uses
+// reflection to access it through unexported fields. It checks the name and type of each field, and
+// holds the mutex that guards the field while reading it.
+func forEachFileStore(running *server.Server, f func(*server.FileStoreConfig)) error {
 	account, err := running.LookupAccount(LedgerAccount)
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 
 // BoundCaches can access the cache setting in the version of the NATS server that we build with,
 // even for streams that were recovered at startup.
-func TestBoundCaches(t *testing.T) {
+func TestBoundCachesShortensCacheExpiry(t *testing.T) {
 	s := startServer(t)
 	nc, err := s.Conn(t.Context(), Ledger)
 	if err != nil {
@@ -25,7 +25,7 @@ func TestBoundCaches(t *testing.T) {
 	keeps := func(when string, want time.Duration) {
 		t.Helper()
 		var got []time.Duration
-		err := eachStore(s.nats.Load(), func(c *server.FileStoreConfig) { got = append(got, c.CacheExpire) })
+		err := forEachFileStore(s.nats.Load(), func(c *server.FileStoreConfig) { got = append(got, c.CacheExpire) })
 		if err != nil || !slices.Equal(got, []time.Duration{want}) {
 			t.Errorf("%s: %v, %v", when, got, err)
 		}

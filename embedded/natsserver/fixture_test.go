@@ -51,7 +51,7 @@ func newTestUser(t testing.TB, tenant, principal string, role events.Role, opera
 		PublicKey: pub, Operations: operations}}
 }
 
-func userList(people ...testUser) []events.User {
+func toUserList(people ...testUser) []events.User {
 	out := make([]events.User, len(people))
 	for i, p := range people {
 		out[i] = p.User
@@ -63,7 +63,7 @@ func discardLogger() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 func startServer(t testing.TB, people ...testUser) *Server {
 	t.Helper()
-	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), Users: userList(people...), Logger: discardLogger()})
+	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), Users: toUserList(people...), Logger: discardLogger()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func (c *userConn) assertAllowed(t testing.TB, what string) {
 	}
 }
 
-func serviceConn(t testing.TB, s *Server, svc Service) *nats.Conn {
+func connectService(t testing.TB, s *Server, svc Service) *nats.Conn {
 	t.Helper()
 	nc, err := s.Conn(t.Context(), svc)
 	if err != nil {
@@ -149,9 +149,9 @@ func serveAPI(t testing.TB, nc *nats.Conn) {
 	}
 }
 
-// makeStreams creates a ledger's streams, publishes initial messages to the log and the feed, and
-// returns the log's stream.
-func makeStreams(t testing.TB, nc *nats.Conn) jetstream.Stream {
+// createLedgerStreams creates a ledger's streams, publishes initial messages to the log and the
+// feed, and returns the log's stream.
+func createLedgerStreams(t testing.TB, nc *nats.Conn) jetstream.Stream {
 	t.Helper()
 	js, err := jetstream.New(nc)
 	if err != nil {

@@ -23,7 +23,7 @@ func openFrames(t *testing.T, s *Server, svc Service) *Frames {
 }
 
 // Raw frames are delivered like ordinary messages, and writes fail after Close.
-func TestFrames(t *testing.T) {
+func TestRawFramesAreDeliveredAsMessages(t *testing.T) {
 	s := startServer(t)
 	nc, err := s.Conn(t.Context(), Ledger)
 	if err != nil {

@@ -47,7 +47,7 @@ func (l *serverLogger) write(level slog.Level, format string, v []any) {
 	}
 }
 
-func (l *serverLogger) err() error {
+func (l *serverLogger) fatalError() error {
 	if p := l.fatal.Load(); p != nil {
 		return *p
 	}

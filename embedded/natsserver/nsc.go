@@ -15,9 +15,9 @@ import (
 //go:embed nsc.sh
 var nscFunctions string
 
-// defaultControlLine is the default value of the server's `max_control_line` setting, which limits
-// the size of a JWT.
-const defaultControlLine = 4096
+// defaultMaxControlLine is the default value of the server's `max_control_line` setting, which
+// limits the size of a JWT.
+const defaultMaxControlLine = 4096
 
 // KeyFiles specifies the paths of the seed files for the script that [NSCScript] generates. The
 // script writes each credentials file next to the corresponding seed file.
@@ -49,10 +49,10 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 	b.WriteString(l.requirementsComment())
 	controlLine := 0
 	for _, m := range members {
-		controlLine = max(controlLine, connectSize(m.permissions))
+		controlLine = max(controlLine, estimateConnectSize(m.permissions))
 	}
-	if controlLine > defaultControlLine {
-		fmt.Fprintf(&b, "#   max_control_line: %d\n", (controlLine/defaultControlLine+1)*defaultControlLine)
+	if controlLine > defaultMaxControlLine {
+		fmt.Fprintf(&b, "#   max_control_line: %d\n", (controlLine/defaultMaxControlLine+1)*defaultMaxControlLine)
 	}
 	ledger, users := l.Accounts.names()
 	fmt.Fprintf(&b, "set -eu\nledger=%s\nusers=%s\ntag=%s\n\n%s\n", shellQuote(ledger), shellQuote(users), shellQuote(strings.ToLower("effectd-"+string(id))), nscFunctions)
@@ -89,7 +89,7 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 		fmt.Fprintf(&b, "\n# %s\n", m.comment)
 		line("forget_user", m.account, m.nscName())
 		fmt.Fprintf(&b, "nsc add user --account %s --name %s --public-key %s", m.account, m.nscName(), shellQuote(m.publicKey))
-		p := m.permissions.serverPermissions()
+		p := m.permissions.toServerPermissions()
 		for _, list := range []struct {
 			flag     string
 			subjects []string
@@ -98,7 +98,7 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 				fmt.Fprintf(&b, " \\\n  --%s %s", list.flag, shellQuote(subject))
 			}
 		}
-		fmt.Fprintf(&b, "\nnsc edit user --account %s --name %s --conn-type %s\n", m.account, m.nscName(), connectionTypes)
+		fmt.Fprintf(&b, "\nnsc edit user --account %s --name %s --conn-type %s\n", m.account, m.nscName(), allowedConnectionTypes)
 	}
 
 	b.WriteString("\nmark_issued \"$ledger\"\nmark_issued \"$users\"\n")
@@ -128,8 +128,9 @@ func nscName(name, identity string) string {
 	return fmt.Sprintf("effectd.%s.%x", name, digest[:8])
 }
 
-// connectSize estimates the size in bytes of a CONNECT message whose JWT has the given permissions.
-func connectSize(p Permissions) int {
+// estimateConnectSize estimates the size in bytes of a CONNECT message whose JWT has the given
+// permissions.
+func estimateConnectSize(p Permissions) int {
 	const otherClaims, otherFields = 700, 700
 	subjects := strings.Join(p.Publish, `","`) + strings.Join(p.Subscribe, `","`)
 	escapes := strings.Count(subjects, ">") * len("u003e")

@@ -40,8 +40,8 @@ type Permissions struct {
 	Subscribe []string
 }
 
-// PermissionsOf returns a user's NATS permissions (see SPEC 6 and 12). A user with an unknown role
-// does not have any permissions.
+// PermissionsOf returns a user's NATS permissions (see specification sections 6 and 12). A user
+// with an unknown role does not have any permissions.
 func PermissionsOf(u events.User) Permissions {
 	allowed := Verbs(u.Role)
 	if len(allowed) == 0 {
@@ -124,9 +124,9 @@ func auditorSubjects(consumer string, streams []string) []string {
 	return out
 }
 
-// serverPermissions converts p to the server's type. An empty list becomes an explicit deny-all,
+// toServerPermissions converts p to the server's type. An empty list becomes an explicit deny-all,
 // because the server treats an empty subscribe list as allow-all.
-func (p Permissions) serverPermissions() *server.Permissions {
+func (p Permissions) toServerPermissions() *server.Permissions {
 	out := &server.Permissions{
 		Publish:   &server.SubjectPermission{Allow: append([]string{}, p.Publish...)},
 		Subscribe: &server.SubjectPermission{Allow: append([]string{}, p.Subscribe...)},

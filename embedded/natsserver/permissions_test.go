@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-var everyVerb = wire.Verbs()
+var allVerbs = wire.Verbs()
 
 // roleMatrix lists the roles that are allowed to call each verb: P (producer), O (operator), A
 // (approver), U (auditor) and E (executor). It is spelled out here, rather than derived from the
@@ -31,7 +31,7 @@ var roleMatrix = map[wire.Verb]string{
 	wire.DenialsRead: "OU", wire.OperationList: "POAUE", wire.LedgerStatus: "POAUE",
 }
 
-func everyRole(t testing.TB) map[byte]testUser {
+func newUsersForAllRoles(t testing.TB) map[byte]testUser {
 	return map[byte]testUser{
 		'P': newTestUser(t, "main", "producer", events.RoleProducer),
 		'O': newTestUser(t, "main", "operator", events.RoleOperator),
@@ -43,7 +43,7 @@ func everyRole(t testing.TB) map[byte]testUser {
 
 // startWithAllRoles starts a server with services, streams and one user per role.
 func startWithAllRoles(t *testing.T) (s *Server, people map[byte]testUser, log jetstream.Stream) {
-	people = everyRole(t)
+	people = newUsersForAllRoles(t)
 	other := newTestUser(t, "main", "other", events.RoleProducer)
 	people['X'] = other
 	var list []testUser
@@ -51,19 +51,19 @@ func startWithAllRoles(t *testing.T) (s *Server, people map[byte]testUser, log j
 		list = append(list, p)
 	}
 	s = startServer(t, list...)
-	serveAPI(t, serviceConn(t, s, Answer))
-	return s, people, makeStreams(t, serviceConn(t, s, Ledger))
+	serveAPI(t, connectService(t, s, Answer))
+	return s, people, createLedgerStreams(t, connectService(t, s, Ledger))
 }
 
 // Each role can call the verbs that `roleMatrix` lists for it, and no others (invariant N2).
-func TestEveryVerbByEveryRole(t *testing.T) {
-	for _, v := range everyVerb {
+func TestRolesCanCallOnlyTheirOwnVerbs(t *testing.T) {
+	for _, v := range allVerbs {
 		if roleMatrix[v] == "" {
 			t.Errorf("roleMatrix has no row for %s", v)
 		}
 	}
-	if len(roleMatrix) != len(everyVerb) {
-		t.Errorf("%d rows for %d verbs", len(roleMatrix), len(everyVerb))
+	if len(roleMatrix) != len(allVerbs) {
+		t.Errorf("%d rows for %d verbs", len(roleMatrix), len(allVerbs))
 	}
 	s, people, _ := startWithAllRoles(t)
 	for _, letter := range []byte("POAUE") {
@@ -71,7 +71,7 @@ func TestEveryVerbByEveryRole(t *testing.T) {
 		t.Run(string(p.Role), func(t *testing.T) {
 			c := dialAs(t, s.ClientURL(), p)
 			var refused []wire.Verb
-			for _, v := range everyVerb {
+			for _, v := range allVerbs {
 				subject := wire.APISubject(p.Tenant, p.Principal, v)
 				if !slices.Contains([]byte(roleMatrix[v]), letter) {
 					refused = append(refused, v)
@@ -219,7 +219,7 @@ func TestAuditorReceivesFeed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ledger := serviceConn(t, s, Ledger)
+	ledger := connectService(t, s, Ledger)
 	m := nats.NewMsg("effects.event.main.charge.settled")
 	m.Reply, m.Data = serviceInbox(Ledger)+".x", []byte("settled")
 	if err := ledger.PublishMsg(m); err != nil {
@@ -239,7 +239,7 @@ func TestAuditorReceivesFeed(t *testing.T) {
 
 // No matter which component replies to a request, a forged reply subject never causes the reply to
 // be stored in a stream (invariant N3).
-func TestForgedReplySubject(t *testing.T) {
+func TestForgedReplySubjectCannotWriteToStream(t *testing.T) {
 	s, people, log := startWithAllRoles(t)
 	if _, err := log.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: AuditConsumer("main", "auditor"), AckPolicy: jetstream.AckExplicitPolicy}); err != nil {
 		t.Fatal(err)
@@ -286,7 +286,7 @@ func TestForgedReplySubject(t *testing.T) {
 	if _, err := auditor.Request("$JS.API.DIRECT.GET.EFFECTS", []byte(`{"seq":1}`), waitTimeout); err != nil {
 		t.Fatal(err)
 	}
-	js, err := jetstream.New(serviceConn(t, s, Ledger))
+	js, err := jetstream.New(connectService(t, s, Ledger))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -303,7 +303,7 @@ func TestForgedReplySubject(t *testing.T) {
 
 // The server publishes to a message's trace destination just as it does to a reply subject, so a
 // forged trace destination must not cause a write to a stream either.
-func TestForgedTraceDestinationReachesNoStream(t *testing.T) {
+func TestForgedTraceDestinationCannotWriteToStream(t *testing.T) {
 	s, people, log := startWithAllRoles(t)
 	producer := dialAs(t, s.ClientURL(), people['P'])
 	m := nats.NewMsg("effects.requests.main.producer")
@@ -399,13 +399,13 @@ func TestAuditorCanReadLog(t *testing.T) {
 
 // An auditor without log access can read signed heads, but not entries or events. This applies to
 // both the embedded server and the generated configuration.
-func TestAuditorWithoutLog(t *testing.T) {
+func TestAuditorWithoutLogAccessReadsOnlyHeads(t *testing.T) {
 	blind := newTestUser(t, "main", "blind", events.RoleAuditor)
 	blind.Log = new(bool)
 	consumer := AuditConsumer("main", "blind")
 	embedded := startServer(t, blind)
-	_, pubs := serviceKeys(t)
-	printed := runConfig(t, Layout{Services: pubs, StoreDir: t.TempDir(), Users: userList(blind)})
+	_, pubs := newTestServiceKeys(t)
+	printed := startServerFromConfig(t, Layout{Services: pubs, StoreDir: t.TempDir(), Users: toUserList(blind)})
 	for where, url := range map[string]string{"embedded": embedded.ClientURL(), "printed": printed.ClientURL()} {
 		t.Run(where, func(t *testing.T) {
 			c := dialAs(t, url, blind)

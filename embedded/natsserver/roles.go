@@ -10,8 +10,8 @@ import (
 // commonVerbs are the verbs that every role may use.
 var commonVerbs = []wire.Verb{wire.OperationList, wire.LedgerStatus}
 
-// verbsByRole maps each role to the verbs that it may call (SPEC 6). The ledger still authorizes
-// each individual request.
+// verbsByRole maps each role to the verbs that it may call (specification section 6). The ledger
+// still authorizes each individual request.
 var verbsByRole = map[events.Role][]wire.Verb{
 	events.RoleProducer: {
 		wire.TaskOpen, wire.TaskAmend, wire.TaskCloseVerb, wire.TaskGet, wire.TaskList,

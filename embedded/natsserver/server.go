@@ -46,9 +46,9 @@ const (
 	// defaultMaxStore is effectively unlimited, because each stream has its own limit. The server
 	// compares this value with the sum of the stream limits, not with actual usage. If that sum
 	// exceeds the value, the server rejects every stream update, even one that shrinks a stream.
-	defaultMaxStore  = 1 << 60
-	defaultMaxMemory = 64 << 20
-	defaultReadyIn   = 30 * time.Second
+	defaultMaxStore       = 1 << 60
+	defaultMaxMemory      = 64 << 20
+	defaultStartupTimeout = 30 * time.Second
 
 	// authTimeoutSeconds is the authentication timeout. It is long enough for clients on busy
 	// machines.
@@ -112,7 +112,7 @@ func (s *Server) run(ctx context.Context, port int, users []events.User) error {
 	running.Start()
 	ctx, cancel := context.WithTimeout(ctx, s.opts.ReadyIn)
 	defer cancel()
-	err := s.serverLog.err()
+	err := s.serverLog.fatalError()
 	if err == nil {
 		err = s.waitReady(ctx)
 	}
@@ -150,7 +150,7 @@ func (o Options) withDefaults() Options {
 	o.ServerName = cmp.Or(o.ServerName, defaultName)
 	o.MaxStore = cmp.Or(o.MaxStore, defaultMaxStore)
 	o.MaxMemory = cmp.Or(o.MaxMemory, defaultMaxMemory)
-	o.ReadyIn = cmp.Or(o.ReadyIn, defaultReadyIn)
+	o.ReadyIn = cmp.Or(o.ReadyIn, defaultStartupTimeout)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o
 }
@@ -158,7 +158,7 @@ func (o Options) withDefaults() Options {
 // build creates the server, its accounts and the initial key table. It does not start listening.
 func (s *Server) build(port int, users []events.User) error {
 	o, so := s.opts, &server.Options{}
-	if err := so.ProcessConfigString(Layout{}.accountsBlock(nil)); err != nil {
+	if err := so.ProcessConfigString(Layout{}.formatAccountsBlock(nil)); err != nil {
 		return err
 	}
 	so.Host, so.Port = o.Host, port
@@ -205,9 +205,9 @@ func (s *Server) initAuth(built *server.Server, users []events.User) (err error)
 			return err
 		}
 		s.authenticator.services[pub] = &identity{key: key, account: s.authenticator.accounts[svc.account()],
-			permissions: PermissionsOfService(svc).serverPermissions(), local: true}
+			permissions: PermissionsOfService(svc).toServerPermissions(), local: true}
 	}
-	_, err = s.authenticator.set(users)
+	_, err = s.authenticator.replaceUsers(users)
 	return err
 }
 

@@ -95,11 +95,11 @@ func TestConnectWaitsForUserList(t *testing.T) {
 }
 
 // Users can be added, removed and changed while other users are sending requests (invariant N7).
-func TestUsersChangeUnderTraffic(t *testing.T) {
+func TestUsersCanBeChangedWhileServingRequests(t *testing.T) {
 	stays, goes := newTestUser(t, "main", "stays", events.RoleProducer), newTestUser(t, "main", "goes", events.RoleProducer)
 	comes, changes := newTestUser(t, "main", "comes", events.RoleProducer), newTestUser(t, "main", "changes", events.RoleProducer)
 	s := startServer(t, stays, goes, changes)
-	serveAPI(t, serviceConn(t, s, Answer))
+	serveAPI(t, connectService(t, s, Answer))
 	stayer := dialAs(t, s.ClientURL(), stays)
 	gone, changed := dialAs(t, s.ClientURL(), goes), dialAs(t, s.ClientURL(), changes)
 
@@ -127,7 +127,7 @@ func TestUsersChangeUnderTraffic(t *testing.T) {
 	})
 	changes.Role = events.RoleOperator
 	for range 10 {
-		if err := s.SetUsers(userList(stays, comes, changes)); err != nil {
+		if err := s.SetUsers(toUserList(stays, comes, changes)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -214,11 +214,11 @@ func TestStartAppliesDefaults(t *testing.T) {
 	if !js.SyncAlways || js.MaxStore != defaultMaxStore || js.MaxMemory != defaultMaxMemory {
 		t.Errorf("jetstream: %+v", js)
 	}
-	nc := serviceConn(t, s, Ledger)
+	nc := connectService(t, s, Ledger)
 	if nc.MaxPayload() != MaxPayload {
 		t.Errorf("max payload %d", nc.MaxPayload())
 	}
-	log := makeStreams(t, nc)
+	log := createLedgerStreams(t, nc)
 	j, err := jetstream.New(nc)
 	if err != nil {
 		t.Fatal(err)
@@ -297,15 +297,15 @@ func TestStartFailureReturnsCause(t *testing.T) {
 	}
 }
 
-func TestTLS(t *testing.T) {
+func TestClientsCanConnectOverTLS(t *testing.T) {
 	cert, pool := newSelfSignedCert(t)
 	p := newTestUser(t, "main", "p", events.RoleProducer)
-	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), Users: userList(p), Logger: discardLogger(), TLS: &tls.Config{Certificates: []tls.Certificate{cert}}})
+	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), Users: toUserList(p), Logger: discardLogger(), TLS: &tls.Config{Certificates: []tls.Certificate{cert}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = s.Shutdown(context.Background()) })
-	serveAPI(t, serviceConn(t, s, Answer))
+	serveAPI(t, connectService(t, s, Answer))
 	c := dialAs(t, s.ClientURL(), p, nats.Secure(&tls.Config{RootCAs: pool}))
 	if _, err := c.Request(wire.APISubject("main", "p", wire.EffectGet), nil, waitTimeout); err != nil {
 		t.Error(err)

@@ -73,7 +73,7 @@ func CheckUsers(users []events.User) error {
 	return nil
 }
 
-func sameUser(a, b events.User) bool {
+func isSameUser(a, b events.User) bool {
 	return a.Tenant == b.Tenant && a.Principal == b.Principal && a.Role == b.Role && a.PublicKey == b.PublicKey && a.ReadsLog() == b.ReadsLog() && a.ExpiresAt == b.ExpiresAt &&
 		slices.Equal(a.Operations, b.Operations)
 }

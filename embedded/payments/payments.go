@@ -49,8 +49,8 @@ func Open(token string) (*Service, error) {
 	}
 	s := &Service{URL: "http://" + listener.Addr().String() + "/charges", token: token, posts: map[string]int{}, ended: make(chan error, 1)}
 	routes := http.NewServeMux()
-	routes.HandleFunc("POST /charges", s.post)
-	routes.HandleFunc("GET /charges", s.get)
+	routes.HandleFunc("POST /charges", s.handleCreateCharge)
+	routes.HandleFunc("GET /charges", s.handleLookup)
 	s.server = &http.Server{Handler: routes, ReadHeaderTimeout: 5 * time.Second}
 	go func() { s.ended <- s.server.Serve(listener) }()
 	return s, nil
@@ -128,7 +128,7 @@ func (s *Service) Questions() int {
 	return s.lookups
 }
 
-func (s *Service) post(w http.ResponseWriter, r *http.Request) {
+func (s *Service) handleCreateCharge(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Authorization") != "Bearer "+s.token {
 		http.Error(w, "invalid or missing bearer token", http.StatusUnauthorized)
 		return
@@ -139,7 +139,7 @@ func (s *Service) post(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	done, status, lose := s.charge(wanted)
-	if held := s.takeHold(); held != nil {
+	if held := s.takeHoldChannel(); held != nil {
 		close(held)
 		<-r.Context().Done() // wait for the client to disconnect
 		lose = true
@@ -147,11 +147,11 @@ func (s *Service) post(w http.ResponseWriter, r *http.Request) {
 	if lose {
 		panic(http.ErrAbortHandler) // closes the connection without a response
 	}
-	reply(w, status, done)
+	writeJSON(w, status, done)
 }
 
-// takeHold returns and clears the channel that [Service.HoldNext] set.
-func (s *Service) takeHold() (held chan struct{}) {
+// takeHoldChannel returns and clears the channel that [Service.HoldNext] set.
+func (s *Service) takeHoldChannel() (held chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	held, s.held = s.held, nil
@@ -180,8 +180,9 @@ func (s *Service) charge(wanted charge) (done charge, status int, lose bool) {
 	return wanted, http.StatusCreated, lose
 }
 
-// get handles a lookup request by listing the charges that have the requested idempotency key.
-func (s *Service) get(w http.ResponseWriter, r *http.Request) {
+// handleLookup handles a lookup request by listing the charges that have the requested idempotency
+// key.
+func (s *Service) handleLookup(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	s.lookups++
 	found := struct {
@@ -193,10 +194,10 @@ func (s *Service) get(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	s.mu.Unlock()
-	reply(w, http.StatusOK, found)
+	writeJSON(w, http.StatusOK, found)
 }
 
-func reply(w http.ResponseWriter, status int, body any) {
+func writeJSON(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.MarshalWrite(w, body)
@@ -207,9 +208,9 @@ func reply(w http.ResponseWriter, status int, body any) {
 const Token = "EFFECTD_DEMO_TOKEN"
 
 // Contract returns the contract of the "charge" operation for a service at url.
-func Contract(url string) string { return strings.ReplaceAll(contract, "SERVICE", url) }
+func Contract(url string) string { return strings.ReplaceAll(chargeContractYAML, "SERVICE", url) }
 
-const contract = `name: charge
+const chargeContractYAML = `name: charge
 version: 1
 description: Charge a card account.
 input:

@@ -64,10 +64,10 @@ func readExport(t *testing.T, file string) (out []events.Stored, err error) {
 		return nil, err
 	}
 	defer r.Close()
-	return drain(r)
+	return readAllEntries(r)
 }
 
-func drain(r *Reader) (out []events.Stored, err error) {
+func readAllEntries(r *Reader) (out []events.Stored, err error) {
 	for {
 		s, err := r.Entry()
 		if errors.Is(err, io.EOF) {
@@ -92,13 +92,13 @@ func checkEntries(t *testing.T, got, want []events.Stored) {
 	}
 }
 
-var fileNames = []string{"log.jsonl", "log.jsonl.gz", "log.jsonl.zst"}
+var exportFileNames = []string{"log.jsonl", "log.jsonl.gz", "log.jsonl.zst"}
 
 // In every compression format, reading an export returns exactly the entries that were written,
 // even if they were appended in several batches (invariant R1).
-func TestRoundTrip(t *testing.T) {
+func TestExportRoundTrip(t *testing.T) {
 	log := newTestLog("L", 50, 300)
-	for _, name := range fileNames {
+	for _, name := range exportFileNames {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), name)
 			writeExport(t, file, log[:20]...)
@@ -117,7 +117,7 @@ func TestRoundTrip(t *testing.T) {
 // export produces a complete file (invariants R3 and R4).
 func TestResumeAfterTruncation(t *testing.T) {
 	log := newTestLog("L", 3, 4)
-	for _, name := range fileNames {
+	for _, name := range exportFileNames {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			whole := filepath.Join(dir, name)
@@ -130,7 +130,7 @@ func TestResumeAfterTruncation(t *testing.T) {
 					t.Fatal(err)
 				}
 				ends[int(info.Size())] = i + 1
-				if name == fileNames[0] { // the last newline may be missing
+				if name == exportFileNames[0] { // the last newline may be missing
 					ends[int(info.Size())-1] = i + 1
 				}
 			}
@@ -170,9 +170,9 @@ func TestResumeAfterTruncation(t *testing.T) {
 
 // A long export is compressed as a series of independent members, so only a few entries are lost if
 // the last member is partially written.
-func TestTornMemberLosesLittle(t *testing.T) {
+func TestTornMemberLosesOnlyRecentEntries(t *testing.T) {
 	log := newTestLog("L", 40, smallMemberBytes/16)
-	for _, name := range fileNames[1:] {
+	for _, name := range exportFileNames[1:] {
 		file := filepath.Join(t.TempDir(), name)
 		writeExport(t, file, log...)
 		info, err := os.Stat(file)
@@ -197,7 +197,7 @@ func TestTornMemberLosesLittle(t *testing.T) {
 
 // If an export's hash chain is broken, the reader returns the entries before the break, and then an
 // error that reports where the break is.
-func TestBrokenExportIsDistrusted(t *testing.T) {
+func TestReaderReportsBrokenHashChain(t *testing.T) {
 	log, other := newTestLog("L", 5, 20), newTestLog("M", 5, 20)
 	fork := newTestLog("L", 5, 22)
 	lines := func(s ...events.Stored) string {
@@ -248,7 +248,7 @@ func TestBrokenExportIsDistrusted(t *testing.T) {
 }
 
 // Append rejects a file that is not an export, and a file that another writer has open.
-func TestAppendRejectsForeignFiles(t *testing.T) {
+func TestAppendRejectsInvalidOrLockedFiles(t *testing.T) {
 	dir := t.TempDir()
 	log := newTestLog("L", 2, 10)
 	var member bytes.Buffer
@@ -296,7 +296,7 @@ func writeBackupWithState(t *testing.T, state string, log []events.Stored, ended
 	a := natsarchive.NewWriter(z)
 	put := func(name string, seq uint64, header, body []byte) {
 		h := natsarchive.Header{Name: name, Sequence: seq, HeaderSize: int64(len(header)), PayloadSize: int64(len(body))}
-		if err := errors.Join(a.WriteHeader(&h), errOf(a.Write(append(header, body...)))); err != nil {
+		if err := errors.Join(a.WriteHeader(&h), onlyError(a.Write(append(header, body...)))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -314,11 +314,11 @@ func writeBackupWithState(t *testing.T, state string, log []events.Stored, ended
 	return dir
 }
 
-func errOf(_ int, err error) error { return err }
+func onlyError(_ int, err error) error { return err }
 
 // A backup is accepted only if it has an end marker and contains as many messages as the server
 // reported, so an incomplete backup is never mistaken for a shorter log (invariant R3).
-func TestBackup(t *testing.T) {
+func TestIncompleteBackupIsDetected(t *testing.T) {
 	log := newTestLog("L", 5, 50)
 	for name, c := range map[string]struct {
 		dir      string
@@ -337,7 +337,7 @@ func TestBackup(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer r.Close()
-			got, err := drain(r)
+			got, err := readAllEntries(r)
 			if len(got) != c.good || (err != nil) != (c.wantText != "") || err != nil && !strings.Contains(err.Error(), c.wantText) {
 				t.Errorf("%d entries, %v", len(got), err)
 			}
@@ -352,7 +352,7 @@ func TestBackup(t *testing.T) {
 // there, which would either cause an error or get the rest of the file truncated if it were read.
 func TestResumeSkipsMiddleOfFile(t *testing.T) {
 	log := newTestLog("L", 5, 2000)
-	for _, name := range fileNames {
+	for _, name := range exportFileNames {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), name)
 			writeExport(t, file, log[0])
@@ -364,11 +364,11 @@ func TestResumeSkipsMiddleOfFile(t *testing.T) {
 			if err := os.WriteFile(file, before, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if next := nextSeqOfExport(t, file); next != 5 {
+			if next := nextExportSeq(t, file); next != 5 {
 				t.Fatalf("resumed at entry %d", next)
 			}
 			writeExport(t, file, log[4])
-			if !bytes.HasPrefix(readFile(t, file), before) || nextSeqOfExport(t, file) != 6 {
+			if !bytes.HasPrefix(readFile(t, file), before) || nextExportSeq(t, file) != 6 {
 				t.Error("existing data changed, or the new entry is missing")
 			}
 		})
@@ -380,7 +380,7 @@ func TestResumeSkipsMiddleOfFile(t *testing.T) {
 // member (invariant R4).
 func TestMagicNumberInTornMemberIsDiscarded(t *testing.T) {
 	log := newTestLog("L", 3, 2000)
-	for name, magic := range map[string][]byte{fileNames[1]: gzipMagic, fileNames[2]: zstdMagic} {
+	for name, magic := range map[string][]byte{exportFileNames[1]: gzipMagic, exportFileNames[2]: zstdMagic} {
 		file := filepath.Join(t.TempDir(), name)
 		writeExport(t, file, log[0])
 		writeExport(t, file, log[1])
@@ -390,7 +390,7 @@ func TestMagicNumberInTornMemberIsDiscarded(t *testing.T) {
 		if err := os.WriteFile(file, torn, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		writeExport(t, file, log[nextSeqOfExport(t, file)-1:]...)
+		writeExport(t, file, log[nextExportSeq(t, file)-1:]...)
 		got, err := readExport(t, file)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
@@ -401,9 +401,9 @@ func TestMagicNumberInTornMemberIsDiscarded(t *testing.T) {
 
 // Although the members of an export are compressed concurrently, they are written to the file in
 // log order (invariant R1).
-func TestMembersKeepTheirOrder(t *testing.T) {
+func TestCompressedMembersAreWrittenInOrder(t *testing.T) {
 	log := newTestLog("L", 100, smallMemberBytes/8)
-	for _, name := range fileNames[1:] {
+	for _, name := range exportFileNames[1:] {
 		file := filepath.Join(t.TempDir(), name)
 		writeExport(t, file, log...)
 		got, err := readExport(t, file)
@@ -436,8 +436,8 @@ func readFile(t *testing.T, file string) []byte {
 	return text
 }
 
-// nextSeqOfExport returns the sequence number of the next entry to be appended to an export.
-func nextSeqOfExport(t *testing.T, file string) uint64 {
+// nextExportSeq returns the sequence number of the next entry to be appended to an export.
+func nextExportSeq(t *testing.T, file string) uint64 {
 	t.Helper()
 	w, err := Append(file)
 	if err != nil {
@@ -465,14 +465,14 @@ func (f *failOnceWriter) Write(p []byte) (int, error) {
 
 // If writing a member fails because the disk is full, the writer writes nothing further, and the
 // next export resumes from the point before the failed member (invariant R4).
-func TestFullDisk(t *testing.T) {
+func TestExportResumesAfterDiskFull(t *testing.T) {
 	log := newTestLog("L", 40, smallMemberBytes/8)
-	for _, name := range fileNames {
+	for _, name := range exportFileNames {
 		file := filepath.Join(t.TempDir(), name)
 		writeExport(t, file, log[0])
 		w, err := Append(file)
 		if err == nil {
-			err = w.begin()
+			err = w.prepareForFirstWrite()
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -485,7 +485,7 @@ func TestFullDisk(t *testing.T) {
 		if err := w.Close(); !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("%s: %v", name, err)
 		}
-		writeExport(t, file, log[nextSeqOfExport(t, file)-1:]...)
+		writeExport(t, file, log[nextExportSeq(t, file)-1:]...)
 		got, err := readExport(t, file)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)

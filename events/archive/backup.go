@@ -29,7 +29,7 @@ func OpenBackup(dir string) (*Reader, error) { return OpenBackupWith(dir, NewSeg
 // OpenBackupWith is like [OpenBackup], but also takes the ledger's archive. Entries that had
 // already been purged from the stream when the backup was created are read from the archive.
 func OpenBackupWith(dir string, archived *Segments) (*Reader, error) {
-	first, newest, err := findPrefix(dir)
+	first, newest, err := findArchivedPrefix(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func OpenBackupWith(dir string, archived *Segments) (*Reader, error) {
 	if err != nil || first == 1 {
 		return r, err
 	}
-	before, rest := archived.entryIterator(newest, first-1), r.next
+	before, rest := archived.newEntryIterator(newest, first-1), r.next
 	r.next = func() ([]byte, error) {
 		if body, err := before(); !errors.Is(err, io.EOF) {
 			return body, err
@@ -47,11 +47,11 @@ func OpenBackupWith(dir string, archived *Segments) (*Reader, error) {
 	return r, nil
 }
 
-// findPrefix returns the sequence number of the first entry in a backup, along with the `archived`
-// event which shows that all earlier entries were moved to the archive. If the backup has no such
-// event, findPrefix returns sequence number 1, so that the reader will report the earlier entries
-// as missing.
-func findPrefix(dir string) (first uint64, newest events.Archived, err error) {
+// findArchivedPrefix returns the sequence number of the first entry in a backup, along with the
+// `archived` event which shows that all earlier entries were moved to the archive. If the backup
+// has no such event, findArchivedPrefix returns sequence number 1, so that the reader will report
+// the earlier entries as missing.
+func findArchivedPrefix(dir string) (first uint64, newest events.Archived, err error) {
 	r, b, err := openBackup(dir, 0)
 	if err != nil {
 		return 0, newest, err
@@ -115,27 +115,27 @@ func (b *backupReader) next() ([]byte, error) {
 		case err != nil:
 			return nil, err
 		case h.Sequence > 0:
-			return b.message(h)
+			return b.readMessage(h)
 		case h.Name == "state.json":
 			if err := json.UnmarshalRead(io.LimitReader(b.in, maxLineBytes), &b.state); err != nil {
 				return nil, err
 			}
 		case h.Name == "" && b.last < b.state.LastSeq:
-			return nil, b.missing()
+			return nil, b.missingEntryError()
 		case h.Name == "":
 			return nil, io.EOF
 		}
 	}
 }
 
-func (b *backupReader) missing() error {
+func (b *backupReader) missingEntryError() error {
 	return &eventlog.Distrust{Seq: b.last + 1, Reason: "the entry is missing from the backup"}
 }
 
-func (b *backupReader) message(h *natsarchive.Header) ([]byte, error) {
+func (b *backupReader) readMessage(h *natsarchive.Header) ([]byte, error) {
 	switch {
 	case h.Sequence != b.last+1 && (b.last > 0 || !b.anyFirst):
-		return nil, b.missing()
+		return nil, b.missingEntryError()
 	case h.Name != wire.LogSubject:
 		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "the entry is stored under the wrong NATS subject"}
 	case h.HeaderSize > maxLineBytes || h.PayloadSize > maxLineBytes:

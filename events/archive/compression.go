@@ -18,20 +18,20 @@ import (
 type compression int
 
 const (
-	plain compression = iota
-	gzipped
-	zstandard
+	compressionNone compression = iota
+	compressionGzip
+	compressionZstd
 )
 
-// compressionForName returns the compression format that corresponds to a file's extension.
-func compressionForName(file string) compression {
+// compressionFromExtension returns the compression format that corresponds to a file's extension.
+func compressionFromExtension(file string) compression {
 	switch filepath.Ext(file) {
 	case ".gz":
-		return gzipped
+		return compressionGzip
 	case ".zst":
-		return zstandard
+		return compressionZstd
 	}
-	return plain
+	return compressionNone
 }
 
 const magicSize = 4
@@ -48,18 +48,18 @@ func detectCompression(in *bufio.Reader) compression {
 	magic, _ := in.Peek(magicSize)
 	switch {
 	case bytes.HasPrefix(magic, gzipMagic[:2]):
-		return gzipped
+		return compressionGzip
 	case bytes.Equal(magic, zstdMagic):
-		return zstandard
+		return compressionZstd
 	}
-	return plain
+	return compressionNone
 }
 
 // compress compresses text into a single gzip member or zstd frame.
 func compress(text []byte, f compression) (_ []byte, err error) {
 	var out bytes.Buffer
 	var z io.WriteCloser
-	if f == gzipped {
+	if f == compressionGzip {
 		z = fastgzip.NewWriter(&out)
 	} else if z, err = zstd.NewWriter(&out, zstd.WithEncoderConcurrency(1)); err != nil {
 		return nil, err
@@ -77,13 +77,13 @@ const maxDecoderWindow = 64 << 20
 // [io.ErrUnexpectedEOF].
 func decompress(in io.Reader, f compression) (io.Reader, func(), error) {
 	switch f {
-	case gzipped:
+	case compressionGzip:
 		z, err := gzip.NewReader(in)
 		if errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
 		return z, func() {}, err
-	case zstandard:
+	case compressionZstd:
 		z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxDecoderWindow))
 		if err != nil {
 			return nil, nil, err

@@ -22,8 +22,8 @@
 //	R5  Resuming an export reads only the first few bytes of the file, and the part from the
 //	    last complete line or member to the end. A crash cannot damage earlier members.
 //
-// The package also stores the segments of a ledger's archive (SPEC 16). Each segment is an export
-// of consecutive entries, compressed as zstd frames:
+// The package also stores the segments of a ledger's archive (specification section 16). Each
+// segment is an export of consecutive entries, compressed as zstd frames:
 //
 //	FIRST-LAST.DIGEST.jsonl.zst ◀── digest of each frame ── FIRST.manifest.json, signed
 //	                                                           ▲ digest

@@ -27,8 +27,8 @@ var (
 		"convert the line endings back to LF")
 	errByteOrderMark = errors.New("this copy of the export was converted and begins with a byte-order mark; use the original file, or save " +
 		"the copy as UTF-8 without a byte-order mark")
-	errUTF16 = errors.New("this copy of the export was converted to UTF-16; use the original file")
-	errBlank = errors.New("this copy of the export was edited and contains an empty line; use the original file, or remove " +
+	errUTF16     = errors.New("this copy of the export was converted to UTF-16; use the original file")
+	errBlankLine = errors.New("this copy of the export was edited and contains an empty line; use the original file, or remove " +
 		"the empty line")
 )
 
@@ -64,7 +64,7 @@ func (l *lineReader) next() ([]byte, error) {
 			case l.end == 0 && bytes.HasSuffix(line, []byte("}\r\n")):
 				return nil, errCRLF
 			case len(line) == 1:
-				return nil, errBlank
+				return nil, errBlankLine
 			}
 			l.end += int64(len(line))
 			return bytes.TrimSuffix(line, []byte("\n")), nil

@@ -108,7 +108,7 @@ func (m *Manifest) IsSignedBy(keys ...checkpoint.Verifier) bool {
 // missing.
 func ReadManifest(dir string, first uint64) (*Manifest, error) {
 	path := manifestPath(dir, first)
-	f, _, err := openRegular(path, "manifest")
+	f, _, err := openRegularFile(path, "manifest")
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func ReadManifest(dir string, first uint64) (*Manifest, error) {
 	}
 	m := &Manifest{sha256: events.DigestBytes(text), size: int64(len(text))}
 	if json.Unmarshal(text, m) != nil || m.First != first || !m.isWellFormed() || string(text) != string(m.encode()) {
-		return nil, alteredError("manifest", path)
+		return nil, newAlteredError("manifest", path)
 	}
 	return m, nil
 }
@@ -141,11 +141,11 @@ func (m *Manifest) isWellFormed() bool {
 		m.PreviousFirst < m.First && (m.PreviousFirst == 0) == (m.First == 1)
 }
 
-// readPinned is like [ReadManifest], but requires the file to have the given digest.
-func readPinned(dir string, first uint64, sha events.Digest) (*Manifest, error) {
+// readManifestWithDigest is like [ReadManifest], but requires the file to have the given digest.
+func readManifestWithDigest(dir string, first uint64, sha events.Digest) (*Manifest, error) {
 	m, err := ReadManifest(dir, first)
 	if err == nil && m.sha256 != sha {
-		return nil, alteredError("manifest", manifestPath(dir, first))
+		return nil, newAlteredError("manifest", manifestPath(dir, first))
 	}
 	return m, err
 }
@@ -164,7 +164,8 @@ func Newest(dir string) (*Manifest, error) {
 // damaged manifests, and does not verify that the others are authentic.
 func NewestFirst(dir string) iter.Seq[*Manifest] {
 	return func(yield func(*Manifest) bool) {
-		firsts, _ := listFirstSeqs(dir, manifestSuffix) // an unreadable directory has nothing to yield
+		// an unreadable directory has nothing to yield
+		firsts, _ := listFirstSeqs(dir, manifestSuffix)
 		for _, first := range firsts {
 			if m, err := ReadManifest(dir, first); err == nil && !yield(m) {
 				return
@@ -190,13 +191,13 @@ func listFirstSeqs(dir, suffix string) (firsts []uint64, err error) {
 	return firsts, err
 }
 
-// openRegular opens a regular file and also returns its size. The `what` argument describes the
+// openRegularFile opens a regular file and also returns its size. The `what` argument describes the
 // file in error messages.
-func openRegular(path, what string) (*os.File, int64, error) {
+func openRegularFile(path, what string) (*os.File, int64, error) {
 	info, err := os.Stat(path) // stat before opening, because opening a pipe would block
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return nil, 0, missingError{what + " " + path}
+		return nil, 0, missingFileError{what + " " + path}
 	case err != nil:
 		return nil, 0, err
 	case !info.Mode().IsRegular():
@@ -206,18 +207,18 @@ func openRegular(path, what string) (*os.File, int64, error) {
 	return f, info.Size(), err
 }
 
-type missingError struct{ what string }
+type missingFileError struct{ what string }
 
-func (e missingError) Error() string {
+func (e missingFileError) Error() string {
 	return e.what + " is missing; mount the archive directory, or restore the file from a copy of the archive"
 }
 
-func (missingError) Unwrap() error { return os.ErrNotExist }
+func (missingFileError) Unwrap() error { return os.ErrNotExist }
 
 // ErrAltered indicates that a segment or manifest has been modified since it was written. Use
 // [errors.Is] to check for it.
 var ErrAltered = errors.New("was altered")
 
-func alteredError(what, path string) error {
+func newAlteredError(what, path string) error {
 	return fmt.Errorf("%s %s %w; restore the file from a copy of the archive", what, path, ErrAltered)
 }

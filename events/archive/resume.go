@@ -29,10 +29,10 @@ func (w *Writer) findResumePoint() error {
 		return err
 	}
 	switch w.compression {
-	case gzipped:
-		return w.resumeCompressed(info.Size(), gzipMagic, w.gzipMember)
-	case zstandard:
-		return w.resumeCompressed(info.Size(), zstdMagic, w.zstdMember)
+	case compressionGzip:
+		return w.resumeCompressed(info.Size(), gzipMagic, w.readGzipMember)
+	case compressionZstd:
+		return w.resumeCompressed(info.Size(), zstdMagic, w.readZstdFrame)
 	}
 	return w.resumePlain(info.Size())
 }
@@ -41,7 +41,7 @@ func (w *Writer) findResumePoint() error {
 // export that has been truncated.
 func (w *Writer) checkHeader(size int64) error {
 	in := bufio.NewReader(io.NewSectionReader(w.file, 0, size))
-	if w.compression != plain && size < magicSize {
+	if w.compression != compressionNone && size < magicSize {
 		return nil
 	}
 	if detectCompression(in) != w.compression {
@@ -75,7 +75,7 @@ func (w *Writer) resumePlain(size int64) error {
 		return err
 	}
 	start := before + 1
-	found := tailOf(io.NewSectionReader(w.file, start, size-start))
+	found := readTail(io.NewSectionReader(w.file, start, size-start))
 	if found.err != nil || found.end > 0 && found.last.Seq == 0 {
 		return errors.New("the last line of the existing file is not a valid entry; export to another file")
 	}
@@ -101,17 +101,17 @@ func lastIndex(r io.ReaderAt, before int64, pattern []byte) (int64, error) {
 	return -1, nil
 }
 
-// A tail describes how a stream of JSON Lines ends: its last complete entry, and what comes after
-// that entry.
-type tail struct {
+// A exportTail describes how a stream of JSON Lines ends: its last complete entry, and what comes
+// after that entry.
+type exportTail struct {
 	last events.Stored // the last entry; Seq is 0 if there is none
 	end  int64         // offset after the last complete line
 	torn bool          // whether the input ends with an incomplete line
 	err  error         // the error that stopped reading early
 }
 
-// tailOf reads r to the end and decodes only the last complete line.
-func tailOf(r io.Reader) (t tail) {
+// readTail reads r to the end and decodes only the last complete line.
+func readTail(r io.Reader) (t exportTail) {
 	var line []byte
 	in := newLineReader(r)
 	for {
@@ -136,12 +136,12 @@ func tailOf(r io.Reader) (t tail) {
 // A memberReader reads the member (a gzip member or a zstd frame) that starts at the given offset
 // in a compressed file. It returns a description of how the decompressed data ends, the offset at
 // which the member ends, and whether the member is complete.
-type memberReader func(at, size int64) (t tail, end int64, whole bool)
+type memberReader func(at, size int64) (t exportTail, end int64, whole bool)
 
 // resumeCompressed determines where to resume writing a compressed export. It finds the last
 // complete gzip member or zstd frame that contains an entry, and reads forward from there.
 func (w *Writer) resumeCompressed(size int64, magic []byte, read memberReader) error {
-	at, err := w.lastMember(size, magic, read)
+	at, err := w.findLastMember(size, magic, read)
 	for err == nil && at < size {
 		t, end, whole := read(at, size)
 		if t.last.Seq > 0 {
@@ -158,14 +158,14 @@ func (w *Writer) resumeCompressed(size int64, magic []byte, read memberReader) e
 	return err
 }
 
-// lastMember returns the offset of the last complete gzip member or zstd frame that contains an
+// findLastMember returns the offset of the last complete gzip member or zstd frame that contains an
 // entry, or 0 if there is none.
 //
 // It searches backward for the format's magic number. Compressed data can contain that number by
 // chance, but a false match is rejected because it does not decode to an entry with a valid
 // checksum. A fake member cannot be hidden inside an entry either, because neither format's magic
 // number can occur in JSON.
-func (w *Writer) lastMember(size int64, magic []byte, read memberReader) (int64, error) {
+func (w *Writer) findLastMember(size int64, magic []byte, read memberReader) (int64, error) {
 	for before := size; ; {
 		at, err := lastIndex(w.file, before, magic)
 		if at <= 0 || err != nil {
@@ -178,7 +178,7 @@ func (w *Writer) lastMember(size int64, magic []byte, read memberReader) (int64,
 	}
 }
 
-func (w *Writer) gzipMember(at, size int64) (t tail, end int64, whole bool) {
+func (w *Writer) readGzipMember(at, size int64) (t exportTail, end int64, whole bool) {
 	in := &byteCounter{r: bufio.NewReader(io.NewSectionReader(w.file, at, size-at))}
 	z, err := gzip.NewReader(in)
 	if err != nil {
@@ -186,7 +186,7 @@ func (w *Writer) gzipMember(at, size int64) (t tail, end int64, whole bool) {
 		return t, size, false
 	}
 	z.Multistream(false)
-	t = tailOf(z)
+	t = readTail(z)
 	return t, at + in.n, t.err == nil
 }
 
@@ -211,20 +211,20 @@ func (c *byteCounter) ReadByte() (byte, error) {
 	return b, err
 }
 
-func (w *Writer) zstdMember(at, size int64) (t tail, end int64, whole bool) {
-	end, whole = frameEnd(w.file, at, size)
-	z, release, err := decompress(io.NewSectionReader(w.file, at, end-at), zstandard)
+func (w *Writer) readZstdFrame(at, size int64) (t exportTail, end int64, whole bool) {
+	end, whole = findFrameEnd(w.file, at, size)
+	z, release, err := decompress(io.NewSectionReader(w.file, at, end-at), compressionZstd)
 	if err != nil {
 		return t, size, false
 	}
 	defer release()
-	t = tailOf(z)
+	t = readTail(z)
 	return t, end, whole && t.err == nil
 }
 
-// frameEnd returns the end offset of a zstd frame (RFC 8878, 3.1.1). If the frame is truncated, it
-// returns the file size and false.
-func frameEnd(r io.ReaderAt, at, size int64) (int64, bool) {
+// findFrameEnd returns the end offset of a zstd frame (RFC 8878, 3.1.1). If the frame is truncated,
+// it returns the file size and false.
+func findFrameEnd(r io.ReaderAt, at, size int64) (int64, bool) {
 	head := make([]byte, zstd.HeaderMaxSize)
 	n, _ := r.ReadAt(head, at)
 	var h zstd.Header

@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	// frameBytes is the target uncompressed size of a frame. Reading a single entry requires
+	// targetFrameBytes is the target uncompressed size of a frame. Reading a single entry requires
 	// decompressing the whole frame.
-	frameBytes = 1 << 20
+	targetFrameBytes = 1 << 20
 	// maxFrameBytes is the maximum uncompressed size of a frame. It is larger than the target size
 	// because a frame always includes the whole of its last entry.
-	maxFrameBytes = frameBytes + maxLineBytes
+	maxFrameBytes = targetFrameBytes + maxLineBytes
 	// SegmentBytes is the uncompressed size at which a segment is full.
 	SegmentBytes = 32 << 20
 )
@@ -33,7 +33,7 @@ const (
 // are ignored because the options are known to be valid.
 var (
 	frameEncoder = sync.OnceValue(func() *zstd.Encoder {
-		z, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(frameBytes))
+		z, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(targetFrameBytes))
 		return z
 	})
 	frameDecoder = sync.OnceValue(func() *zstd.Decoder {
@@ -84,19 +84,19 @@ func NewSegment(dir string, ledger events.LedgerID, newest events.Archived) (*Se
 	// Remove any temporary files left behind by a crash, so that they do not fill up the disk. If
 	// one of the files is still in use by a concurrent writer, removing it causes that writer to
 	// fail.
-	if err := removeUnpublished(dir, w.manifest.First, func(name string) bool { return strings.HasSuffix(name, temporarySuffix) }); err != nil {
+	if err := removeUnpublishedFiles(dir, w.manifest.First, func(name string) bool { return strings.HasSuffix(name, temporarySuffix) }); err != nil {
 		return nil, err
 	}
 	var err error
-	w.file, err = createTemporary(dir, w.manifest.First)
+	w.file, err = createTempFile(dir, w.manifest.First)
 	return w, err
 }
 
 const temporarySuffix = ".tmp"
 
-// createTemporary creates a temporary file in dir. The file is group-readable because nodes and
+// createTempFile creates a temporary file in dir. The file is group-readable because nodes and
 // auditors may run as different users.
-func createTemporary(dir string, first uint64) (*os.File, error) {
+func createTempFile(dir string, first uint64) (*os.File, error) {
 	f, err := os.CreateTemp(dir, namePrefix(first)+"-*"+temporarySuffix)
 	if err == nil {
 		_ = f.Chmod(0o640) // some network file systems do not support file modes
@@ -104,8 +104,9 @@ func createTemporary(dir string, first uint64) (*os.File, error) {
 	return f, err
 }
 
-// removeUnpublished removes the matching files left behind by earlier attempts to write a segment.
-func removeUnpublished(dir string, first uint64, match func(name string) bool) error {
+// removeUnpublishedFiles removes the matching files left behind by earlier attempts to write a
+// segment.
+func removeUnpublishedFiles(dir string, first uint64, match func(name string) bool) error {
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
 		if strings.HasPrefix(f.Name(), namePrefix(first)+"-") && match(f.Name()) {
@@ -126,13 +127,13 @@ func (w *SegmentWriter) Add(body []byte) error {
 	}
 	m.Last, m.LastSHA256 = m.Last+1, events.DigestBytes(body)
 	w.text, w.bytes = append(append(w.text, body...), '\n'), w.bytes+len(body)+1
-	if len(w.text) < frameBytes {
+	if len(w.text) < targetFrameBytes {
 		return nil
 	}
-	return w.endFrame()
+	return w.flushFrame()
 }
 
-func (w *SegmentWriter) endFrame() error {
+func (w *SegmentWriter) flushFrame() error {
 	if len(w.text) == 0 {
 		return nil
 	}
@@ -150,7 +151,7 @@ func (w *SegmentWriter) IsFull() bool { return w.bytes >= SegmentBytes }
 
 // Store makes the segment's file durable under its final name, and verifies it by reading it back.
 func (w *SegmentWriter) Store(ctx context.Context) error {
-	if err := w.endFrame(); err != nil {
+	if err := w.flushFrame(); err != nil {
 		return err
 	}
 	if err := errors.Join(w.file.Sync(), w.file.Close()); err != nil {
@@ -174,7 +175,7 @@ func (w *SegmentWriter) Publish(key *checkpoint.Key, successors []string) (_ *Ma
 	if m.Signature, err = key.SignDocument(manifestKind, events.DigestOf(&m)); err != nil {
 		return nil, err
 	}
-	f, err := createTemporary(w.dir, m.First)
+	f, err := createTempFile(w.dir, m.First)
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +188,7 @@ func (w *SegmentWriter) Publish(key *checkpoint.Key, successors []string) (_ *Ma
 	if err := linkIfAbsent(f.Name(), manifestPath(w.dir, m.First)); err != nil {
 		return nil, err
 	}
-	return readPinned(w.dir, m.First, events.DigestBytes(text))
+	return readManifestWithDigest(w.dir, m.First, events.DigestBytes(text))
 }
 
 // linkIfAbsent links a file to a new name, and fails if that name already exists. On a file system
@@ -215,7 +216,7 @@ func (w *SegmentWriter) Close() {
 // authoritative.
 func RemoveAttempts(dir string, m *Manifest) error {
 	own := m.File()
-	return removeUnpublished(dir, m.First, func(name string) bool {
+	return removeUnpublishedFiles(dir, m.First, func(name string) bool {
 		return name != own && (strings.HasSuffix(name, temporarySuffix) || strings.HasSuffix(name, segmentSuffix))
 	})
 }
@@ -228,16 +229,16 @@ type segment struct {
 
 func openSegment(dir string, m *Manifest) (segment, error) {
 	path := filepath.Join(dir, m.File())
-	f, size, err := openRegular(path, "segment")
+	f, size, err := openRegularFile(path, "segment")
 	if err == nil && size != m.Bytes() {
-		err = errors.Join(alteredError("segment", path), f.Close())
+		err = errors.Join(newAlteredError("segment", path), f.Close())
 	}
 	return segment{f, m}, err
 }
 
-// frame reads frame i, verifies its digest (invariant S3), and returns the entries that it
+// readFrame reads frame i, verifies its digest (invariant S3), and returns the entries that it
 // contains.
-func (s segment) frame(i int) (bodies [][]byte, err error) {
+func (s segment) readFrame(i int) (bodies [][]byte, err error) {
 	offset, first := int64(0), s.manifest.First
 	for _, f := range s.manifest.Frames[:i] {
 		offset, first = offset+f.Bytes, f.Last+1
@@ -248,11 +249,11 @@ func (s segment) frame(i int) (bodies [][]byte, err error) {
 		return nil, fmt.Errorf("read segment %s: %w", s.Name(), err)
 	}
 	if events.DigestBytes(compressed) != f.SHA256 {
-		return nil, alteredError("segment", s.Name())
+		return nil, newAlteredError("segment", s.Name())
 	}
 	text, err := frameDecoder().DecodeAll(compressed, nil)
 	if err != nil || uint64(bytes.Count(text, []byte{'\n'})) != f.Last-first+1 || text[len(text)-1] != '\n' {
-		return nil, alteredError("segment", s.Name())
+		return nil, newAlteredError("segment", s.Name())
 	}
 	return bytes.Split(text[:len(text)-1], []byte{'\n'}), nil
 }
@@ -267,19 +268,19 @@ func VerifySegment(ctx context.Context, dir string, m *Manifest) error {
 	defer s.Close()
 	next, prev := m.First, events.Digest("")
 	for i := range m.Frames {
-		bodies, err := s.frame(i)
+		bodies, err := s.readFrame(i)
 		if err = errors.Join(err, ctx.Err()); err != nil {
 			return err
 		}
 		for _, body := range bodies {
 			if h := HeaderOf(body); h.Seq != next || prev != "" && h.Prev != prev || h.LedgerID != m.LedgerID {
-				return alteredError("segment", s.Name())
+				return newAlteredError("segment", s.Name())
 			}
 			next, prev = next+1, events.DigestBytes(body)
 		}
 	}
 	if prev != m.LastSHA256 {
-		return alteredError("segment", s.Name())
+		return newAlteredError("segment", s.Name())
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func readSegments(dir string, key *checkpoint.Key) ([]events.Stored, error) {
 	if err != nil {
 		return nil, err
 	}
-	return drain(r)
+	return readAllEntries(r)
 }
 
 // Entries can be read in any order across frames and segments, and each segment is a valid export.
@@ -139,7 +139,7 @@ func TestErrorIdentifiesDamagedSegment(t *testing.T) {
 
 // When two writers write the same segment concurrently, only one of them can publish it, and the
 // files left by the other attempts are removed (invariant S1).
-func TestOneWriterPublishes(t *testing.T) {
+func TestOnlyOneWriterPublishesSegment(t *testing.T) {
 	key, log, dir := newKey(t), newTestLog("L", 5, 10), t.TempDir()
 	crashed, err := NewSegment(dir, "L", events.Archived{})
 	if err != nil {
@@ -167,7 +167,7 @@ func TestOneWriterPublishes(t *testing.T) {
 
 // If the oldest entries were purged from the stream before it was backed up, the backup reader gets
 // them from the archive. It does so only if an `archived` event covers all of the purged entries.
-func TestBackupOfPurgedStream(t *testing.T) {
+func TestBackupReadsPurgedEntriesFromArchive(t *testing.T) {
 	log := newTestLog("L", 5, 10)
 	next := log[4].Entry
 	next.Seq, next.Prev = 6, log[4].SHA256
@@ -179,7 +179,7 @@ func TestBackupOfPurgedStream(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := drain(r)
+		got, err := readAllEntries(r)
 		if covered := first <= 4; covered != (err == nil) {
 			t.Fatalf("from %d: %v", first, err)
 		} else if covered {

@@ -23,7 +23,7 @@ type Segments struct {
 	mu sync.Mutex
 	// pins contains the digests of the manifests that are known to be authentic. It is sorted by
 	// the sequence number at which each segment starts.
-	pins []manifestPin
+	pins []trustedManifestRef
 	// failed holds the sequence numbers of up to maxFailedReads entries that could not be read, so
 	// that [Segments.Recheck] can retry them.
 	failed []uint64
@@ -34,7 +34,7 @@ type Segments struct {
 	}
 }
 
-type manifestPin struct {
+type trustedManifestRef struct {
 	first  uint64
 	sha256 events.Digest
 }
@@ -86,7 +86,7 @@ func (s *Segments) read(newest events.Archived, from uint64, limit int) ([][]byt
 		}
 		defer file.Close()
 		i := sort.Search(len(m.Frames), func(i int) bool { return m.Frames[i].Last >= from })
-		bodies, err := file.frame(i)
+		bodies, err := file.readFrame(i)
 		if err != nil {
 			return nil, err
 		}
@@ -109,42 +109,42 @@ func (s *Segments) findManifest(newest events.Archived, seq uint64) (*Manifest, 
 		return nil, fmt.Errorf("entry %d is not archived", seq)
 	}
 	dir := s.Dir(newest)
-	s.pinManifest(newest.First, newest.ManifestSHA256)
+	s.rememberManifestDigest(newest.First, newest.ManifestSHA256)
 	i := sort.Search(len(s.pins), func(i int) bool { return s.pins[i].first > seq })
 	if i > 0 {
-		m, err := readPinned(dir, s.pins[i-1].first, s.pins[i-1].sha256)
+		m, err := readManifestWithDigest(dir, s.pins[i-1].first, s.pins[i-1].sha256)
 		if i == len(s.pins) || err == nil && seq <= m.Last {
 			return m, err
 		}
 	}
 	for next := s.pins[i]; ; {
-		m, err := readPinned(dir, next.first, next.sha256)
+		m, err := readManifestWithDigest(dir, next.first, next.sha256)
 		switch {
 		case err != nil:
 			return nil, err
 		case seq > m.Last:
-			return nil, alteredError("manifest", manifestPath(dir, m.First))
+			return nil, newAlteredError("manifest", manifestPath(dir, m.First))
 		case seq >= m.First:
 			return m, nil
 		}
-		next = manifestPin{m.PreviousFirst, m.PreviousSHA256}
-		s.pinManifest(next.first, next.sha256)
+		next = trustedManifestRef{m.PreviousFirst, m.PreviousSHA256}
+		s.rememberManifestDigest(next.first, next.sha256)
 	}
 }
 
-func (s *Segments) pinManifest(first uint64, sha events.Digest) {
-	if i, known := slices.BinarySearchFunc(s.pins, first, func(p manifestPin, first uint64) int { return cmp.Compare(p.first, first) }); !known {
-		s.pins = slices.Insert(s.pins, i, manifestPin{first, sha})
+func (s *Segments) rememberManifestDigest(first uint64, sha events.Digest) {
+	if i, known := slices.BinarySearchFunc(s.pins, first, func(p trustedManifestRef, first uint64) int { return cmp.Compare(p.first, first) }); !known {
+		s.pins = slices.Insert(s.pins, i, trustedManifestRef{first, sha})
 	}
 }
 
 // Walk calls the callback with the verified manifest of each segment that contains entries at or
 // after the given sequence number, newest first. It stops at the first error.
 func Walk(dir string, newest events.Archived, from uint64, visit func(*Manifest) error) error {
-	for next, last := (manifestPin{newest.First, newest.ManifestSHA256}), newest.Last; last >= max(from, 1); {
-		m, err := readPinned(dir, next.first, next.sha256)
+	for next, last := (trustedManifestRef{newest.First, newest.ManifestSHA256}), newest.Last; last >= max(from, 1); {
+		m, err := readManifestWithDigest(dir, next.first, next.sha256)
 		if err == nil && m.Last != last {
-			err = alteredError("manifest", manifestPath(dir, m.First))
+			err = newAlteredError("manifest", manifestPath(dir, m.First))
 		}
 		if err == nil {
 			err = visit(m)
@@ -152,7 +152,7 @@ func Walk(dir string, newest events.Archived, from uint64, visit func(*Manifest)
 		if err != nil {
 			return err
 		}
-		next, last = manifestPin{m.PreviousFirst, m.PreviousSHA256}, m.First-1
+		next, last = trustedManifestRef{m.PreviousFirst, m.PreviousSHA256}, m.First-1
 	}
 	return nil
 }
@@ -202,7 +202,7 @@ func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 			"that \"effectd keys\" prints", checkpoint.ErrInvalid, manifestPath(dir, m.First))
 	}
 	r := &Reader{read: &countingReader{}, size: int64(m.Last)}
-	next := NewSegments(dir).entryIterator(m.Event(dir), m.Last)
+	next := NewSegments(dir).newEntryIterator(m.Event(dir), m.Last)
 	r.next = func() ([]byte, error) {
 		r.read.n++ // for an archive, progress is measured in entries rather than bytes
 		return next()
@@ -210,8 +210,8 @@ func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 	return r, nil
 }
 
-// entryIterator returns a function that yields entries 1 through `last`, followed by io.EOF.
-func (s *Segments) entryIterator(newest events.Archived, last uint64) func() ([]byte, error) {
+// newEntryIterator returns a function that yields entries 1 through `last`, followed by io.EOF.
+func (s *Segments) newEntryIterator(newest events.Archived, last uint64) func() ([]byte, error) {
 	seq := uint64(1)
 	return func() ([]byte, error) {
 		if seq > last {

@@ -23,8 +23,8 @@ const memberBytes = 8 << 20
 // concurrently.
 const maxCompressors = 8
 
-// member is the result of compressing a group of lines.
-type member struct {
+// compressedMember is the result of compressing a group of lines.
+type compressedMember struct {
 	bytes []byte
 	err   error
 }
@@ -40,9 +40,9 @@ type Writer struct {
 
 	memberBytes int // uncompressed size of each member; tests use a smaller value
 
-	out         *bufio.Writer // nil until the first entry is written
-	text        []byte        // lines that are buffered but not yet being compressed
-	compressing []chan member // pending compression results, oldest first
+	out         *bufio.Writer           // nil until the first entry is written
+	text        []byte                  // lines that are buffered but not yet being compressed
+	compressing []chan compressedMember // pending compression results, oldest first
 	// failed is the first error from compressing or writing a member. Once it is set, no more
 	// members are written, because that would leave a gap in the file.
 	failed error
@@ -57,7 +57,7 @@ func Append(name string) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{file: f, compression: compressionForName(name), next: 1, memberBytes: memberBytes}
+	w := &Writer{file: f, compression: compressionFromExtension(name), next: 1, memberBytes: memberBytes}
 	if err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
 		err = errors.New("another process is writing to this file")
 	}
@@ -79,8 +79,8 @@ func (w *Writer) Last() events.Stored { return w.last }
 // it returns 1.
 func (w *Writer) Next() uint64 { return w.next }
 
-// begin truncates the file to the resume point before the first write.
-func (w *Writer) begin() error {
+// prepareForFirstWrite truncates the file to the resume point before the first write.
+func (w *Writer) prepareForFirstWrite() error {
 	if w.out != nil {
 		return nil
 	}
@@ -97,10 +97,10 @@ func (w *Writer) begin() error {
 // Write appends one encoded entry to the export. Compression runs in the background, so the
 // returned error may have been caused by an earlier entry.
 func (w *Writer) Write(body []byte) (int, error) {
-	if err := w.begin(); err != nil {
+	if err := w.prepareForFirstWrite(); err != nil {
 		return 0, err
 	}
-	if w.compression == plain {
+	if w.compression == compressionNone {
 		n, err := w.out.Write(body)
 		if err == nil {
 			err = w.out.WriteByte('\n')
@@ -111,23 +111,23 @@ func (w *Writer) Write(body []byte) (int, error) {
 		return 0, w.failed
 	}
 	if w.text = append(append(w.text, body...), '\n'); len(w.text) >= w.memberBytes {
-		w.endMember()
+		w.startCompression()
 		w.writeMembers(min(runtime.GOMAXPROCS(0), maxCompressors))
 		w.text = make([]byte, 0, w.memberBytes+w.memberBytes/8)
 	}
 	return len(body), w.failed
 }
 
-// endMember starts compressing the buffered lines.
-func (w *Writer) endMember() {
-	text, done := w.text, make(chan member, 1)
+// startCompression starts compressing the buffered lines.
+func (w *Writer) startCompression() {
+	text, done := w.text, make(chan compressedMember, 1)
 	if len(text) == 0 {
 		return
 	}
 	w.text, w.compressing = nil, append(w.compressing, done)
 	go func() {
 		compressed, err := compress(text, w.compression)
-		done <- member{compressed, err}
+		done <- compressedMember{compressed, err}
 	}()
 }
 
@@ -155,7 +155,7 @@ func (w *Writer) sync() error {
 
 // Close flushes, syncs and closes the file. Callers must call it and check its error.
 func (w *Writer) Close() error {
-	w.endMember()
+	w.startCompression()
 	w.writeMembers(0)
 	err := w.failed
 	if err == nil && w.out != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestReplace(t *testing.T) {
+func TestReplaceIsAtomic(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "file")
 	check := func(want string) {

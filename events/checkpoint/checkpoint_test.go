@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-const ledger events.LedgerID = "01JLEDGER"
+const testLedgerID events.LedgerID = "01JLEDGER"
 
 func newKey(t *testing.T, id events.LedgerID) *Key {
 	t.Helper()
@@ -26,17 +26,17 @@ func newKey(t *testing.T, id events.LedgerID) *Key {
 	return k
 }
 
-func headOf(f *Frontier) Head {
-	return Head{LedgerID: ledger, Size: f.Size(), Root: f.Root(), Position: events.Position{Seq: 7, Index: 2}, Entry: events.ZeroDigest, Time: 1e18}
+func newTestHead(f *Frontier) Head {
+	return Head{LedgerID: testLedgerID, Size: f.Size(), Root: f.Root(), Position: events.Position{Seq: 7, Index: 2}, Entry: events.ZeroDigest, Time: 1e18}
 }
 
 // A signed head is valid only if it has not been modified, was signed with the expected key, and
 // belongs to that key's ledger (invariants T1 and T2).
-func TestHead(t *testing.T) {
-	k := newKey(t, ledger)
+func TestSignedHeadRejectsTamperingAndWrongKey(t *testing.T) {
+	k := newKey(t, testLedgerID)
 	var f Frontier
 	f.Add([]byte("a"))
-	h := headOf(&f)
+	h := newTestHead(&f)
 	signed, err := k.Sign(h)
 	if err != nil {
 		t.Fatal(err)
@@ -62,15 +62,15 @@ func TestHead(t *testing.T) {
 	if err := v.CheckDocument(document, "passport", events.ZeroDigest); err != nil {
 		t.Error(err)
 	}
-	other := newKey(t, ledger)
-	stranger, err := k.sign(strings.Replace(h.Text(), string(ledger), "01JOTHER", 1))
+	other := newKey(t, testLedgerID)
+	stranger, err := k.sign(strings.Replace(h.Text(), string(testLedgerID), "01JOTHER", 1))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, err := range map[string]error{
-		"another key":        errOf(other.Verifier.Open(signed)),
-		"another ledger":     errOf(v.Open(stranger)),
-		"a document":         errOf(v.Open(document)),
+		"another key":        dropValue(other.Verifier.Open(signed)),
+		"another ledger":     dropValue(v.Open(stranger)),
+		"a document":         dropValue(v.Open(document)),
 		"a head as document": v.CheckDocument(signed, "passport", events.ZeroDigest),
 		"another kind":       v.CheckDocument(document, "receipt", events.ZeroDigest),
 		"another digest":     v.CheckDocument(document, "passport", events.DigestBytes(nil)),
@@ -84,14 +84,14 @@ func TestHead(t *testing.T) {
 	}
 }
 
-func errOf[T any](_ T, err error) error { return err }
+func dropValue[T any](_ T, err error) error { return err }
 
 // A head has exactly one valid text encoding, so ParseText rejects every variation of it (invariant
 // T1).
-func TestHeadText(t *testing.T) {
+func TestParseTextRejectsNonCanonicalHead(t *testing.T) {
 	var f Frontier
 	f.Add([]byte("a"))
-	good := headOf(&f).Text()
+	good := newTestHead(&f).Text()
 	if _, err := ParseText(good); err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func TestHeadText(t *testing.T) {
 
 // A Frontier computes the same root hashes and stored hashes as package tlog, and the proofs that
 // tlog builds from those hashes are valid (invariant T3).
-func TestFrontier(t *testing.T) {
+func TestFrontierMatchesTlog(t *testing.T) {
 	var f Frontier
 	var stored []tlog.Hash
 	read := tlog.HashReaderFunc(func(indexes []int64) (out []tlog.Hash, _ error) {
@@ -132,7 +132,7 @@ func TestFrontier(t *testing.T) {
 		if err != nil || again.Root() != root || again.Size() != n+1 {
 			t.Fatalf("resumed at %d: %v", n+1, err)
 		}
-		heads = append(heads, headOf(&f))
+		heads = append(heads, newTestHead(&f))
 	}
 	last := heads[len(heads)-1]
 	for _, h := range heads {
@@ -169,8 +169,8 @@ func TestFrontier(t *testing.T) {
 
 // The Merkle tree leaves for an entry are the exact bytes that the log stores for each of the
 // entry's events.
-func TestBodies(t *testing.T) {
-	e := events.Seal(events.Entry{V: 1, LedgerID: ledger, Seq: 1, Prev: events.ZeroDigest, Time: 1, Events: []events.Event{
+func TestBodiesReturnsStoredEventBytes(t *testing.T) {
+	e := events.Seal(events.Entry{V: 1, LedgerID: testLedgerID, Seq: 1, Prev: events.ZeroDigest, Time: 1, Events: []events.Event{
 		{V: 1, ID: "a", Data: events.TaskClosed{Reason: "x"}}, {V: 1, ID: "b", Data: events.RunFinished{}}}})
 	for i, body := range Bodies(&e) {
 		if string(body) != string(events.CanonicalOf(&e.Events[i])) {

@@ -1,6 +1,6 @@
-// Package checkpoint implements signed heads (SPEC 17). A signed head is a few lines of text that
-// cryptographically commit to the entire contents of a log. Anyone who has the ledger's public key
-// can verify it.
+// Package checkpoint implements signed heads (specification section 17). A signed head is a few
+// lines of text that cryptographically commit to the entire contents of a log. Anyone who has the
+// ledger's public key can verify it.
 //
 //	events 0…n−1 ──leaf hashes──▶ Merkle tree (RFC 6962) ──root──▶ Head ──Key──▶ signed note
 //	                                   │                                           │

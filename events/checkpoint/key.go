@@ -123,31 +123,31 @@ func (v Verifier) open(signed string) (string, error) {
 	return n.Text, nil
 }
 
-// documentText returns the text to sign for a document. The text can never be mistaken for a head
-// (invariant T2), because its first line is not a ledger origin and its second line, the digest, is
-// not a valid tree size.
-func documentText(id events.LedgerID, what string, digest events.Digest) string {
+// formatDocumentStatement returns the text to sign for a document. The text can never be mistaken
+// for a head (invariant T2), because its first line is not a ledger origin and its second line, the
+// digest, is not a valid tree size.
+func formatDocumentStatement(id events.LedgerID, what string, digest events.Digest) string {
 	return Origin(id) + " " + what + "\n" + string(digest) + "\n"
 }
 
 // SignDocument signs the digest of a document of the given kind.
 func (k *Key) SignDocument(what string, digest events.Digest) (string, error) {
-	return k.sign(documentText(k.Verifier.Ledger, what, digest))
+	return k.sign(formatDocumentStatement(k.Verifier.Ledger, what, digest))
 }
 
 // CheckDocument verifies a signature created by [Key.SignDocument].
 func (v Verifier) CheckDocument(signed, what string, digest events.Digest) error {
 	text, err := v.open(signed)
-	if err == nil && text != documentText(v.Ledger, what, digest) {
+	if err == nil && text != formatDocumentStatement(v.Ledger, what, digest) {
 		err = fmt.Errorf("%w: the signature is for another document", ErrInvalid)
 	}
 	return err
 }
 
-// successorText returns the statement that a key signs to designate `next` as its successor. The
-// statement contains a public key where a document would have a digest, so it cannot be mistaken
-// for a document or a head (invariant T2).
-func successorText(next Verifier) string {
+// formatSuccessorStatement returns the statement that a key signs to designate `next` as its
+// successor. The statement contains a public key where a document would have a digest, so it cannot
+// be mistaken for a document or a head (invariant T2).
+func formatSuccessorStatement(next Verifier) string {
 	return Origin(next.Ledger) + " successor\n" + next.String() + "\n"
 }
 
@@ -157,7 +157,7 @@ func (k *Key) Succeed(next Verifier) (string, error) {
 	if next.Ledger != k.Verifier.Ledger {
 		return "", fmt.Errorf("sign the successor key: the new key belongs to another ledger")
 	}
-	return k.sign(successorText(next))
+	return k.sign(formatSuccessorStatement(next))
 }
 
 // Successor verifies a statement from [Key.Succeed] and returns the key that it specifies.
@@ -168,7 +168,7 @@ func (v Verifier) Successor(statement string) (Verifier, error) {
 	}
 	_, key, _ := strings.Cut(text, "\n")
 	next, err := ParseVerifier(key)
-	if err != nil || successorText(next) != text || next.Ledger != v.Ledger {
+	if err != nil || formatSuccessorStatement(next) != text || next.Ledger != v.Ledger {
 		return Verifier{}, fmt.Errorf("%w: the statement does not name a valid successor key for this ledger", ErrInvalid)
 	}
 	return next, nil

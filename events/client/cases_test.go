@@ -39,7 +39,7 @@ type caseArgs struct {
 	HostBinding                string `json:"host_binding"`
 }
 
-func (a *caseArgs) request() Request {
+func (a *caseArgs) toRequest() Request {
 	r := Request{Task: a.Task, Run: a.Run, Step: a.Step, Operation: a.Operation, Payload: a.Payload, Version: a.Version, MaxCost: a.MaxCost, Require: a.Require,
 		Subject: a.Subject, ExpiresAt: a.ExpiresAt, Service: a.Service, Session: a.Session, Process: a.Process, HostBinding: a.HostBinding}
 	if a.Precondition != nil {
@@ -69,11 +69,11 @@ type clientCase struct {
 // TestConformanceCases runs the conformance cases that all of the client libraries share. It uses a
 // fake clock.
 func TestConformanceCases(t *testing.T) {
-	for _, c := range clientCases(t) {
+	for _, c := range loadClientCases(t) {
 		t.Run(c.Name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := &script{t: t, of: &c}
-				c.run(t, s, fakeClient(time.Duration(c.NobodyForMS)*time.Millisecond, s.replies))
+				s := &scriptedLedger{t: t, of: &c}
+				c.run(t, s, newFakeClient(time.Duration(c.NobodyForMS)*time.Millisecond, s.handleRequest))
 			})
 		})
 	}
@@ -82,20 +82,20 @@ func TestConformanceCases(t *testing.T) {
 // TestConformanceCasesOnNATS runs the shared client conformance cases against a real NATS server.
 func TestConformanceCasesOnNATS(t *testing.T) {
 	tiertest.System(t)
-	for _, c := range clientCases(t) {
+	for _, c := range loadClientCases(t) {
 		t.Run(c.Name, func(t *testing.T) {
 			if c.WithinMS <= 1000 {
 				// This case is timing-sensitive: a 250 ms stall would change its result.
 				tiertest.Soak(t)
 			}
 			t.Parallel()
-			s := &script{t: t, of: &c}
+			s := &scriptedLedger{t: t, of: &c}
 			c.run(t, s, c.connect(t, s))
 		})
 	}
 }
 
-func clientCases(t *testing.T) []clientCase {
+func loadClientCases(t *testing.T) []clientCase {
 	var list struct {
 		Ask     caseArgs
 		Request events.Raw
@@ -124,8 +124,8 @@ func clientCases(t *testing.T) []clientCase {
 
 // connect starts a NATS server and returns a client that is connected to it. The script s replies
 // to the client's requests in place of a real ledger.
-func (c clientCase) connect(t *testing.T, s *script) *Client {
-	url := startBareServer(t)
+func (c clientCase) connect(t *testing.T, s *scriptedLedger) *Client {
+	url := startPlainNATSServer(t)
 	ledger, err := nats.Connect(url, nats.Timeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
@@ -138,7 +138,7 @@ func (c clientCase) connect(t *testing.T, s *script) *Client {
 	t.Cleanup(program.Close)
 	listen := func() {
 		_, err := ledger.Subscribe("effects.api.main.agent.effect.submit", func(m *nats.Msg) {
-			for _, reply := range s.replies(m) {
+			for _, reply := range s.handleRequest(m) {
 				_ = m.RespondMsg(reply)
 			}
 		})
@@ -159,11 +159,11 @@ func (c clientCase) connect(t *testing.T, s *script) *Client {
 }
 
 // run runs the case, and checks the result and the number of requests.
-func (c clientCase) run(t *testing.T, s *script, program *Client) {
+func (c clientCase) run(t *testing.T, s *scriptedLedger, program *Client) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(c.WithinMS)*time.Millisecond)
 	defer cancel()
-	got, err := program.Do(ctx, c.Ask.request())
-	if diff := cmp.Diff(c.Result, summarize(got, err, c.Result)); diff != "" {
+	got, err := program.Do(ctx, c.Ask.toRequest())
+	if diff := cmp.Diff(c.Result, summarizeResult(got, err, c.Result)); diff != "" {
 		t.Errorf("result (-want +got):\n%s\n%v, %v", diff, got, err)
 	}
 	s.mu.Lock()
@@ -173,19 +173,19 @@ func (c clientCase) run(t *testing.T, s *script, program *Client) {
 	}
 }
 
-// A script is a fake ledger that sends the replies specified by a test case.
-type script struct {
+// A scriptedLedger is a fake ledger that sends the replies specified by a test case.
+type scriptedLedger struct {
 	t        *testing.T
 	of       *clientCase
 	mu       sync.Mutex
 	requests int
 }
 
-func (s *script) replies(m *nats.Msg) []*nats.Msg {
+func (s *scriptedLedger) handleRequest(m *nats.Msg) []*nats.Msg {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.requests++
-	s.check(m.Data)
+	s.checkRequestBody(m.Data)
 	n := min(s.requests, len(s.of.Ledger))
 	if n == 0 || s.requests > n && !s.of.Ledger[n-1].Always {
 		return nil // clientCase.run fails the test if there are extra requests
@@ -208,9 +208,9 @@ func (s *script) replies(m *nats.Msg) []*nats.Msg {
 	}
 }
 
-// check verifies that the request body is the one that the test case expects. The `wait` and
-// `timeout_ms` fields are excluded from the comparison.
-func (s *script) check(body []byte) {
+// checkRequestBody verifies that the request body is the one that the test case expects. The `wait`
+// and `timeout_ms` fields are excluded from the comparison.
+func (s *scriptedLedger) checkRequestBody(body []byte) {
 	var members map[string]events.Raw
 	if err := json.Unmarshal(body, &members); err != nil {
 		s.t.Error(err)
@@ -228,9 +228,9 @@ func (s *script) check(body []byte) {
 	}
 }
 
-// summarize converts a result to the format used in cases.json. It includes only the fields that
-// the test case checks.
-func summarize(r Result, err error, asked map[string]any) map[string]any {
+// summarizeResult converts a result to the format used in cases.json. It includes only the fields
+// that the test case checks.
+func summarizeResult(r Result, err error, asked map[string]any) map[string]any {
 	all := map[string]any{}
 	var refusal *wire.Error
 	switch {
@@ -270,7 +270,7 @@ func summarize(r Result, err error, asked map[string]any) map[string]any {
 	return all
 }
 
-func startBareServer(t *testing.T) string {
+func startPlainNATSServer(t *testing.T) string {
 	t.Helper()
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true})
 	if err != nil {

@@ -99,14 +99,14 @@ func DialCreds(url, credsFile, seedFile string, t events.Tenant, p events.Princi
 	}
 	next := o.AsyncErrorCB
 	o.AsyncErrorCB = func(nc *nats.Conn, sub *nats.Subscription, err error) {
-		c.cancelDenied(err)
+		c.cancelDeniedCalls(err)
 		if next != nil {
 			next(nc, sub, err)
 		}
 	}
 	onDisconnect, onDisconnectLegacy := o.DisconnectedErrCB, o.DisconnectedCB //nolint:staticcheck // a caller may have set it
 	o.DisconnectedErrCB = func(nc *nats.Conn, err error) {
-		c.connectionLost()
+		c.handleDisconnect()
 		switch {
 		case onDisconnect != nil:
 			onDisconnect(nc, err)
@@ -145,10 +145,10 @@ func (c *Client) Close() {
 // User returns the user that the client acts as.
 func (c *Client) User() events.Actor { return events.ActorOf(c.tenant, c.principal) }
 
-// cancelDenied cancels the calls that are affected by a NATS permission violation. When the server
-// denies a publish or an inbox subscription, it reports the error asynchronously rather than as a
-// reply, so those calls would otherwise wait until they time out.
-func (c *Client) cancelDenied(err error) {
+// cancelDeniedCalls cancels the calls that are affected by a NATS permission violation. When the
+// server denies a publish or an inbox subscription, it reports the error asynchronously rather than
+// as a reply, so those calls would otherwise wait until they time out.
+func (c *Client) cancelDeniedCalls(err error) {
 	if !errors.Is(err, nats.ErrPermissionViolation) {
 		return
 	}
@@ -161,9 +161,9 @@ func (c *Client) cancelDenied(err error) {
 	}
 }
 
-// connectionLost is called when the connection drops. It cancels every call that can be resent,
+// handleDisconnect is called when the connection drops. It cancels every call that can be resent,
 // because any replies that were in flight have been lost.
-func (c *Client) connectionLost() {
+func (c *Client) handleDisconnect() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for open := range c.calls {
@@ -185,7 +185,7 @@ func callSubject[Req, Reply any](ctx context.Context, c *Client, verb, subject s
 	if err != nil {
 		return reply, fmt.Errorf("%s: encode request: %w", verb, err)
 	}
-	m, err := c.roundTrip(ctx, subject, body, timeoutFor(req))
+	m, err := c.roundTrip(ctx, subject, body, defaultTimeout(req))
 	if err != nil {
 		return reply, fmt.Errorf("%s: %w", verb, err)
 	}
@@ -220,11 +220,11 @@ func (c *Client) roundTrip(ctx context.Context, subject string, body []byte, pat
 		ctx, stop = context.WithTimeout(ctx, patience)
 		defer stop()
 	}
-	return c.exchange(ctx, &call{subject: subject}, body)
+	return c.sendAndWait(ctx, &call{subject: subject}, body)
 }
 
-// exchange sends a request and waits for the reply until ctx is done.
-func (c *Client) exchange(ctx context.Context, open *call, body []byte) (*nats.Msg, error) {
+// sendAndWait sends a request and waits for the reply until ctx is done.
+func (c *Client) sendAndWait(ctx context.Context, open *call, body []byte) (*nats.Msg, error) {
 	request := &nats.Msg{Subject: open.subject, Header: traceHeaders(ctx), Data: body}
 	if t, isHTTP := c.link.(*httpTransport); isHTTP {
 		return t.RequestMsgWithContext(ctx, request)
@@ -249,8 +249,9 @@ func (c *Client) exchange(ctx context.Context, open *call, body []byte) (*nats.M
 	return m, classifyNATSError(err)
 }
 
-// timeoutFor returns the default timeout for req, which is the request's wait time plus [Patience].
-func timeoutFor(req any) time.Duration {
+// defaultTimeout returns the default timeout for req, which is the request's wait time plus
+// [Patience].
+func defaultTimeout(req any) time.Duration {
 	var ms int64
 	switch r := req.(type) {
 	case wire.SubmitRequest:

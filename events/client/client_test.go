@@ -17,15 +17,15 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// A ledger is a test NATS server on which a fake service answers API requests. Its user
-// main/producer is allowed to send only `effect.*` and `ledger.status` requests.
-type ledger struct {
+// A fakeLedger is a test NATS server on which a fake service answers API requests. Its user
+// main/producer is allowed to send only `effect.*` and `fakeLedger.status` requests.
+type fakeLedger struct {
 	url, seedFile string
 	server        *server.Server
 	service       *endpoint.Service
 }
 
-func start(t *testing.T) ledger {
+func startFakeLedger(t *testing.T) fakeLedger {
 	t.Helper()
 	producer, service := newKey(t), newKey(t)
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true, AuthTimeout: 60, Nkeys: []*server.NkeyUser{
@@ -43,7 +43,7 @@ func start(t *testing.T) ledger {
 	if !srv.ReadyForConnections(time.Minute) {
 		t.Fatal("server not ready")
 	}
-	key, err := nats.NkeyOptionFromSeed(seedFile(t, service))
+	key, err := nats.NkeyOptionFromSeed(writeSeedFile(t, service))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,17 +60,17 @@ func start(t *testing.T) ledger {
 		if v == wire.EffectList {
 			continue // tests use this verb to check the "no responders" case
 		}
-		if err := s.Add(v, serve); err != nil {
+		if err := s.Add(v, handleFakeRequest); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if err := conn.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	return ledger{srv.ClientURL(), seedFile(t, producer), srv, s}
+	return fakeLedger{srv.ClientURL(), writeSeedFile(t, producer), srv, s}
 }
 
-func serve(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+func handleFakeRequest(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	switch r.Verb {
 	case wire.EffectGet:
 		req, refusal := wire.Decode[wire.GetRequest](r.Body)
@@ -104,7 +104,7 @@ func publicKey(t *testing.T, k nkeys.KeyPair) string {
 	return p
 }
 
-func seedFile(t *testing.T, k nkeys.KeyPair) string {
+func writeSeedFile(t *testing.T, k nkeys.KeyPair) string {
 	t.Helper()
 	seed, err := k.Seed()
 	if err != nil {
@@ -117,7 +117,7 @@ func seedFile(t *testing.T, k nkeys.KeyPair) string {
 	return file
 }
 
-func dial(t *testing.T, l ledger) *Client {
+func dial(t *testing.T, l fakeLedger) *Client {
 	t.Helper()
 	c, err := Dial(l.url, l.seedFile, "main", "producer")
 	if err != nil {
@@ -127,8 +127,8 @@ func dial(t *testing.T, l ledger) *Client {
 	return c
 }
 
-func TestReplyAndRefusal(t *testing.T) {
-	c := dial(t, start(t))
+func TestCallDecodesRepliesAndRefusals(t *testing.T) {
+	c := dial(t, startFakeLedger(t))
 	got, err := c.Get(t.Context(), wire.GetRequest{EffectID: "E"})
 	if err != nil || got.EffectID != "E" || got.State != wire.StatePermitted || got.Principal != "producer" || !got.Repeat {
 		t.Errorf("%+v, %v", got, err)
@@ -150,7 +150,7 @@ func TestReplyAndRefusal(t *testing.T) {
 // When the NATS server denies permission to publish a request, the call fails immediately instead
 // of waiting for a reply that will never arrive.
 func TestDeniedPublishFailsImmediately(t *testing.T) {
-	l := start(t)
+	l := startFakeLedger(t)
 	c := dial(t, l)
 	if _, err := c.TaskOpen(t.Context(), wire.TaskOpenRequest{TaskID: "t"}); !errors.Is(err, ErrDenied) || errors.Is(err, ErrUnreachable) {
 		t.Errorf("denied verb: %v", err)
@@ -167,13 +167,13 @@ func TestDeniedPublishFailsImmediately(t *testing.T) {
 	if _, err := other.Get(t.Context(), wire.GetRequest{EffectID: "E"}); !errors.Is(err, ErrDenied) {
 		t.Errorf("foreign principal: %v", err)
 	}
-	if _, err := Dial(l.url, seedFile(t, newKey(t)), "main", "producer"); !errors.Is(err, ErrDenied) {
+	if _, err := Dial(l.url, writeSeedFile(t, newKey(t)), "main", "producer"); !errors.Is(err, ErrDenied) {
 		t.Errorf("unknown key: %v", err)
 	}
 }
 
-func TestUnreachable(t *testing.T) {
-	l := start(t)
+func TestCallReportsUnreachableLedger(t *testing.T) {
+	l := startFakeLedger(t)
 	closed := make(chan struct{})
 	c, err := Dial(l.url, l.seedFile, "main", "producer", nats.DisconnectErrHandler(func(*nats.Conn, error) { close(closed) }))
 	if err != nil {
@@ -198,7 +198,7 @@ func TestUnreachable(t *testing.T) {
 	}
 }
 
-func TestDefaultTimeout(t *testing.T) {
+func TestDefaultTimeoutIncludesWaitTime(t *testing.T) {
 	for req, want := range map[any]time.Duration{
 		wire.GetRequest{TimeoutMS: 60_000}:       Patience + time.Minute,
 		wire.ReconcileRequest{DeadlineMS: 1000}:  Patience + time.Second,
@@ -206,7 +206,7 @@ func TestDefaultTimeout(t *testing.T) {
 		wire.GetRequest{TimeoutMS: wire.MaxMS}:   Patience + time.Duration(wire.MaxMS/2)*time.Millisecond,
 		wire.ReconcileRequest{DeadlineMS: -1000}: Patience + time.Duration(wire.MaxMS/2)*time.Millisecond,
 	} {
-		if got := timeoutFor(req); got != want {
+		if got := defaultTimeout(req); got != want {
 			t.Errorf("%+v: %v, want %v", req, got, want)
 		}
 	}

@@ -27,7 +27,7 @@ func TestDialRetriesHandshakeTimeout(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	l, way := start(t), &stallingDialer{silent: silent}
+	l, way := startFakeLedger(t), &stallingDialer{silent: silent}
 	c, err := Dial(l.url, l.seedFile, "main", "producer", nats.SetCustomDialer(way))
 	if err != nil {
 		t.Fatal(err)

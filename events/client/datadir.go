@@ -59,7 +59,7 @@ func findKeyFile(dir string, tenant events.Tenant, name events.Principal) (strin
 	base := filepath.Join(dir, "keys", string(name)+".nk")
 	ofTenant := filepath.Join(dir, "keys", string(tenant)+"."+string(name)+".nk")
 	for _, file := range []string{base, ofTenant, base + ".next", ofTenant + ".next"} {
-		if own, err := publicKeyOf(file); err == nil && (public == "" || own == public) {
+		if own, err := readPublicKey(file); err == nil && (public == "" || own == public) {
 			return file, nil
 		}
 	}

@@ -60,5 +60,5 @@ func (c *Client) Wait(ctx context.Context, run, step string) (Result, error) {
 	return q.do(ctx)
 }
 
-// label identifies the step in error messages.
-func (sc *stepCall) label() string { return fmt.Sprintf("run %q, step %q", sc.run, sc.step) }
+// describeStep identifies the step in error messages.
+func (sc *stepCall) describeStep() string { return fmt.Sprintf("run %q, step %q", sc.run, sc.step) }

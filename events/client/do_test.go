@@ -19,12 +19,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func paymentRequest(step string, amount int64) client.Request {
+func newPaymentRequest(step string, amount int64) client.Request {
 	return client.Request{Task: "march", Run: "tests", Step: step, Operation: "charge", Payload: Charge{Account: step, Amount: amount}}
 }
 
-// resultAs asserts that r has type R and returns it, or fails the test.
-func resultAs[R client.Result](t *testing.T, r client.Result, err error) R {
+// requireResultType asserts that r has type R and returns it, or fails the test.
+func requireResultType[R client.Result](t *testing.T, r client.Result, err error) R {
 	t.Helper()
 	of, ok := r.(R)
 	if !ok {
@@ -38,42 +38,42 @@ func resultAs[R client.Result](t *testing.T, r client.Result, err error) R {
 func TestDoIsIdempotent(t *testing.T) {
 	c, ctx := openClient(t, "producer"), testContext(t)
 	for range 3 {
-		r, err := c.Do(ctx, paymentRequest("once", 5))
-		if s := resultAs[client.Settled](t, r, err); s.Outcome != events.OutcomeSucceeded || s.Cost["usd_cents"] != 5 || s.ProviderRef == "" || s.Evidence == nil {
+		r, err := c.Do(ctx, newPaymentRequest("once", 5))
+		if s := requireResultType[client.Settled](t, r, err); s.Outcome != events.OutcomeSucceeded || s.Cost["usd_cents"] != 5 || s.ProviderRef == "" || s.Evidence == nil {
 			t.Errorf("%+v", s)
 		}
 	}
-	if n, _ := service.Charged("once"); n != 1 {
+	if n, _ := paymentService.Charged("once"); n != 1 {
 		t.Errorf("charged %d times", n)
 	}
-	r, err := c.Do(ctx, paymentRequest("once", 6))
-	if s := resultAs[client.Refused](t, r, err); s.Code != wire.BindingMismatch || s.Again {
+	r, err := c.Do(ctx, newPaymentRequest("once", 6))
+	if s := requireResultType[client.Refused](t, r, err); s.Code != wire.BindingMismatch || s.Again {
 		t.Errorf("%+v", s)
 	}
 	r, err = c.Step(ctx, "tests", "once")
-	resultAs[client.Settled](t, r, err)
+	requireResultType[client.Settled](t, r, err)
 }
 
 // If the service's response is lost, the effect is unknown and is not resent.
 func TestDoReportsLostResponseAsUnknown(t *testing.T) {
 	c, ctx := openClient(t, "producer"), testContext(t)
-	service.LoseNext()
+	paymentService.LoseNext()
 	for range 2 {
-		r, err := c.Do(ctx, paymentRequest("lost", 5))
-		if s := resultAs[client.Unknown](t, r, err); s.Unknown.Reason != events.ReasonResponseLost || !strings.Contains(s.String(), "another way") {
+		r, err := c.Do(ctx, newPaymentRequest("lost", 5))
+		if s := requireResultType[client.Unknown](t, r, err); s.Unknown.Reason != events.ReasonResponseLost || !strings.Contains(s.String(), "another way") {
 			t.Errorf("%+v", s)
 		}
 	}
-	if n, _ := service.Charged("lost"); n != 1 {
+	if n, _ := paymentService.Charged("lost"); n != 1 {
 		t.Errorf("charged %d times", n)
 	}
 }
 
 // Do returns promptly when an approval is needed, and the effect continues once it is approved.
-func TestDoWaitsForApproval(t *testing.T) {
+func TestDoReturnsWaitingUntilApproved(t *testing.T) {
 	c, approver, ctx := openClient(t, "producer"), openClient(t, "approver"), testContext(t)
-	r, err := c.Do(ctx, paymentRequest("large", 2_000_000))
-	w := resultAs[client.Waiting](t, r, err)
+	r, err := c.Do(ctx, newPaymentRequest("large", 2_000_000))
+	w := requireResultType[client.Waiting](t, r, err)
 	if w.Until.Before(time.Now()) || w.Who != "main/approver" {
 		t.Errorf("%+v", w)
 	}
@@ -103,15 +103,15 @@ func TestDoWaitsForApproval(t *testing.T) {
 	if err := <-waited; err != nil {
 		t.Error(err)
 	}
-	r, err = c.Do(ctx, paymentRequest("large", 2_000_000))
-	resultAs[client.Settled](t, r, err)
+	r, err = c.Do(ctx, newPaymentRequest("large", 2_000_000))
+	requireResultType[client.Settled](t, r, err)
 }
 
 // If ctx is canceled while the service is still processing the request, Do returns Underway.
 // Calling Do again resumes waiting for the same effect.
 func TestDoReturnsUnderwayOnCancel(t *testing.T) {
 	tiertest.System(t)
-	c, ship := openClient(t, "producer"), parcelRequest("slow")
+	c, ship := openClient(t, "producer"), newShipRequest("slow")
 	may := make(chan struct{})
 	startExecutor(t, func(context.Context, client.Job) (any, error) {
 		<-may
@@ -133,20 +133,20 @@ func TestDoReturnsUnderwayOnCancel(t *testing.T) {
 	defer replies.Unsubscribe()
 	r, err := c.Do(ctx, ship)
 	close(may)
-	resultAs[client.Underway](t, r, err)
+	requireResultType[client.Underway](t, r, err)
 	r, err = c.Do(testContext(t), ship)
-	if s := resultAs[client.Settled](t, r, err); s.ProviderRef != "p-1" {
+	if s := requireResultType[client.Settled](t, r, err); s.ProviderRef != "p-1" {
 		t.Errorf("%+v", s)
 	}
 }
 
 // A call with a canceled context sends nothing, and the error states that nothing was sent.
-func TestDoWithCanceledContext(t *testing.T) {
+func TestDoWithCanceledContextSendsNothing(t *testing.T) {
 	c := openClient(t, "producer")
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
 	for range 20 {
-		_, err := c.Do(over, paymentRequest("too-late", 1))
+		_, err := c.Do(over, newPaymentRequest("too-late", 1))
 		if !errors.Is(err, context.Canceled) || !errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrNoAnswer) || strings.Contains(err.Error(), "in flight") {
 			t.Fatal(err)
 		}

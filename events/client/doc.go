@@ -20,9 +20,9 @@
 //
 // # Low-level methods
 //
-// Every other API request has a corresponding method that uses the wire types (SPEC 6). These
-// methods work on a client created with either [Open] or [Dial], and they send the request only
-// once:
+// Every other API request has a corresponding method that uses the wire types (specification
+// section 6). These methods work on a client created with either [Open] or [Dial], and they send
+// the request only once:
 //
 //	Submit(ctx, request) ─▶ effects.api.<tenant>.<principal>.effect.submit ─▶ reply, or
 //	    *wire.Error      the ledger refused the request; the codes "commit_unknown" and

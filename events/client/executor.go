@@ -44,7 +44,7 @@ func (c *Client) execute(ctx context.Context, o events.OperationName, do func(co
 	defer c.conn.RemoveStatusListener(closed)
 	subject := wire.ExecSubject(c.tenant, o)
 	sub, err := c.conn.QueueSubscribe(subject, wire.ExecQueue, func(m *nats.Msg) {
-		running.Go(func() { executeOne(jobCtx, m, do) })
+		running.Go(func() { handleExecRequest(jobCtx, m, do) })
 	})
 	if err == nil {
 		err = c.conn.FlushTimeout(Patience)
@@ -93,8 +93,8 @@ func (c *Client) Authority(ctx context.Context, r wire.ExecRequest) (wire.Author
 	return a, err
 }
 
-// executeOne handles one request. It ignores malformed and expired requests.
-func executeOne(ctx context.Context, m *nats.Msg, do func(context.Context, wire.ExecRequest) any) {
+// handleExecRequest handles one request. It ignores malformed and expired requests.
+func handleExecRequest(ctx context.Context, m *nats.Msg, do func(context.Context, wire.ExecRequest) any) {
 	var r wire.ExecRequest
 	if err := json.Unmarshal(m.Data, &r); err != nil || r.V != events.Format {
 		return

@@ -52,8 +52,8 @@ type httpTransport struct {
 	cancel    context.CancelFunc
 }
 
-// openHTTP returns an HTTP API client. It does not open a connection.
-func openHTTP(cfg Config) (*Client, error) {
+// newHTTPAPIClient returns an HTTP API client. It does not open a connection.
+func newHTTPAPIClient(cfg Config) (*Client, error) {
 	at, err := url.Parse(cfg.APIURL)
 	switch {
 	case err != nil || at.Scheme != "http" && at.Scheme != "https" || at.Host == "" || at.User != nil || strings.ContainsAny(cfg.APIURL, "?#"):

@@ -35,7 +35,7 @@ func respondJSON(status int, body string) http.HandlerFunc {
 	}
 }
 
-func closeAfter(written string) http.HandlerFunc {
+func writeRawAndClose(written string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		conn, _, _ := http.NewResponseController(w).Hijack()
 		io.WriteString(conn, written)
@@ -46,15 +46,15 @@ func closeAfter(written string) http.HandlerFunc {
 // The client sends each request only once (invariant C2), even on a reused connection, where
 // net/http would retry an idempotent request. Unless the response comes from the ledger itself, the
 // client does not draw any conclusion about the outcome.
-func TestHTTPSendsOnce(t *testing.T) {
+func TestHTTPRequestIsSentOnlyOnce(t *testing.T) {
 	const ok = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n"
 	for name, c := range map[string]struct {
 		respond http.HandlerFunc
 		want    error
 	}{
-		"closed":             {closeAfter(""), ErrNoAnswer},
-		"truncated":          {closeAfter(ok + "Content-Length: 9\r\n\r\n{}"), ErrNoAnswer},
-		"truncated, no size": {closeAfter(ok + "\r\n{"), ErrNoAnswer},
+		"closed":             {writeRawAndClose(""), ErrNoAnswer},
+		"truncated":          {writeRawAndClose(ok + "Content-Length: 9\r\n\r\n{}"), ErrNoAnswer},
+		"truncated, no size": {writeRawAndClose(ok + "\r\n{"), ErrNoAnswer},
 		"redirect":           {http.RedirectHandler("/elsewhere", http.StatusTemporaryRedirect).ServeHTTP, ErrNoAnswer},
 		"proxy's error":      {respondJSON(503, `{"error":{"code":"upstream_timeout","message":"m"}}`), ErrNoAnswer},
 		"proxy's sign-in":    {func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") }, ErrNoAnswer},
@@ -82,7 +82,7 @@ func TestHTTPSendsOnce(t *testing.T) {
 
 // If the client cannot connect, it returns ErrUnreachable rather than ErrNoAnswer, because the
 // request cannot have been processed.
-func TestHTTPUnreachable(t *testing.T) {
+func TestHTTPConnectFailureReturnsErrUnreachable(t *testing.T) {
 	l, server := openMockAPI(t, Config{Token: testToken}, nil)
 	server.Close()
 	if _, err := l.Status(t.Context()); !errors.Is(err, ErrUnreachable) || errors.Is(err, ErrNoAnswer) {
@@ -99,7 +99,7 @@ func TestHTTPUnreachable(t *testing.T) {
 // If the token is rejected when Do resends a request, Do must still report that the first request
 // may have been processed (invariant C3).
 func TestHTTPTokenRevokedDuringDo(t *testing.T) {
-	for _, first := range []http.HandlerFunc{closeAfter(""), respondJSON(401, `{"error":{"code":"token_invalidated","message":"m"}}`)} {
+	for _, first := range []http.HandlerFunc{writeRawAndClose(""), respondJSON(401, `{"error":{"code":"token_invalidated","message":"m"}}`)} {
 		var requests atomic.Int64
 		l, _ := openMockAPI(t, Config{Token: testToken}, func(w http.ResponseWriter, r *http.Request) {
 			if requests.Add(1) == 1 {

@@ -48,7 +48,7 @@ func ReadKey(file string) (nkeys.KeyPair, error) {
 // connection attempt, so no seed stays in memory and a rotated key is picked up. The caller must
 // store the connection in conn after connecting.
 func nkeyOption(file string, conn *atomic.Pointer[nats.Conn]) (nats.Option, error) {
-	public, err := publicKeyOf(file)
+	public, err := readPublicKey(file)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func nkeyOption(file string, conn *atomic.Pointer[nats.Conn]) (nats.Option, erro
 // credsFile. Both files are read for each connection attempt.
 func credsOption(credsFile, keyFile string) nats.Option {
 	return nats.UserJWT(func() (string, error) {
-		public, err := publicKeyOf(keyFile)
+		public, err := readPublicKey(keyFile)
 		if err != nil {
 			return "", err
 		}
@@ -87,7 +87,7 @@ func credsOption(credsFile, keyFile string) nats.Option {
 	})
 }
 
-func publicKeyOf(file string) (string, error) {
+func readPublicKey(file string) (string, error) {
 	key, err := ReadKey(file)
 	if err != nil {
 		return "", err

@@ -21,12 +21,12 @@ import (
 
 // The node is killed repeatedly, with requests in flight, while 100 payments are submitted. Each
 // payment is made exactly once.
-func TestDoPaysOnceAcrossNodeKills(t *testing.T) {
+func TestDoPaysOnceWhenNodeIsKilled(t *testing.T) {
 	tiertest.System(t)
 	const payees, kills = 100, 5
 	program := filepath.Join(t.TempDir(), "effectd")
 	build := exec.Command("go", "build", "-o", program, "./cmd/effectd")
-	build.Dir = filepath.Join(source, "../..")
+	build.Dir = filepath.Join(packageDir, "../..")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -24,8 +24,8 @@ const testTimeout = 3 * time.Minute
 const dataDir = "effectd-data"
 
 var (
-	service *payments.Service // the payment service that the "charge" operation calls
-	source  string            // the directory of this package
+	paymentService *payments.Service // the payment service that the "charge" operation calls
+	packageDir     string            // the directory of this package
 )
 
 func TestMain(m *testing.M) {
@@ -51,7 +51,7 @@ outcomes:
   - {when: response.status != 0, outcome: no_effect}
 `
 
-const largeNeedsApproval = `
+const largeChargeApprovalPolicy = `
 @id("producers-ask")
 permit (principal in Role::"producer", action == Action::"request_approval", resource is Operation);
 @id("large-needs-approval")
@@ -63,7 +63,7 @@ when { context.payload.amount > 1000000 };
 // withNode runs f with a test environment in a new working directory. The environment consists of a
 // ledger, a running node, a payment service, and an open task named "march".
 func withNode(f func() int) (code int, err error) {
-	if source, err = os.Getwd(); err != nil {
+	if packageDir, err = os.Getwd(); err != nil {
 		return 1, err
 	}
 	dir, err := os.MkdirTemp("", "client-test-")
@@ -75,11 +75,11 @@ func withNode(f func() int) (code int, err error) {
 		return 1, err
 	}
 	ctx := context.Background()
-	if service, err = payments.Open("secret"); err != nil {
+	if paymentService, err = payments.Open("secret"); err != nil {
 		return 1, err
 	}
-	defer func() { err = errors.Join(err, service.Close(ctx)) }()
-	if err := createLedger(ctx, dataDir, service); err != nil {
+	defer func() { err = errors.Join(err, paymentService.Close(ctx)) }()
+	if err := createLedger(ctx, dataDir, paymentService); err != nil {
 		return 1, err
 	}
 	node, err := embedded.Start(ctx, embedded.Options{Data: dataDir, Listen: "127.0.0.1:0"})
@@ -105,7 +105,7 @@ func createLedger(ctx context.Context, dir string, s *payments.Service) error {
 	}
 	for name, text := range map[string]string{
 		"operations/charge.yaml": payments.Contract(s.URL) + "  resubmit_same_key: true\n", "operations/ship.yaml": parcelContract,
-		"secrets/" + payments.Token: "secret\n", "policy.cedar": string(policy) + largeNeedsApproval,
+		"secrets/" + payments.Token: "secret\n", "policy.cedar": string(policy) + largeChargeApprovalPolicy,
 	} {
 		file := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {

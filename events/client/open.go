@@ -68,9 +68,9 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		if cfg.TLS, err = files.TLS(cfg.TLS); err != nil {
 			return nil, fmt.Errorf("open: %w", err)
 		}
-		return openHTTP(cfg)
+		return newHTTPAPIClient(cfg)
 	}
-	tenant, name, err := cfg.user()
+	tenant, name, err := cfg.parseUser()
 	if err != nil {
 		return nil, fmt.Errorf("open: %w", err)
 	}
@@ -128,8 +128,8 @@ func dialContext(ctx context.Context, dial func() (*Client, error)) (*Client, er
 	}
 }
 
-// user returns the configured tenant and principal.
-func (c *Config) user() (events.Tenant, events.Principal, error) {
+// parseUser returns the configured tenant and principal.
+func (c *Config) parseUser() (events.Tenant, events.Principal, error) {
 	tenant, name, both := strings.Cut(c.User, "/")
 	if !both {
 		tenant, name = defaultTenant, c.User

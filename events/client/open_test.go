@@ -20,7 +20,7 @@ import (
 )
 
 // When Open fails, the error explains what went wrong and how to fix it.
-func TestOpenErrors(t *testing.T) {
+func TestOpenErrorsExplainCauseAndFix(t *testing.T) {
 	nobody := fmt.Sprintf("nats://127.0.0.1:%d", porttest.Free(t))
 	key := filepath.Join(dataDir, "keys", "producer.nk")
 	stopped := filepath.Join(t.TempDir(), "data")
@@ -56,9 +56,9 @@ func TestOpenErrors(t *testing.T) {
 
 // Given only the data directory of a node that uses TLS, Open finds the node's URL, its certificate
 // and the user's key.
-func TestOpenByDirectory(t *testing.T) {
+func TestOpenReadsSettingsFromDataDir(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	if err := createLedger(t.Context(), dir, service); err != nil {
+	if err := createLedger(t.Context(), dir, paymentService); err != nil {
 		t.Fatal(err)
 	}
 	certtest.New(t).Issue(t, dir, "ledger.test", time.Now().Add(time.Hour))
@@ -97,8 +97,8 @@ func TestOpenByDirectory(t *testing.T) {
 		}
 		defer c.Close()
 		// This ledger does not have the task, so a refusal shows that the request reached the node.
-		r, err := c.Do(testContext(t), paymentRequest("x", 1))
-		if s := resultAs[client.Refused](t, r, err); s.Code != wire.UnknownTask || !s.Again {
+		r, err := c.Do(testContext(t), newPaymentRequest("x", 1))
+		if s := requireResultType[client.Refused](t, r, err); s.Code != wire.UnknownTask || !s.Again {
 			t.Errorf("%s: %v", user, s)
 		}
 	}
@@ -116,7 +116,7 @@ func TestOpenByDirectory(t *testing.T) {
 
 // Do returns ErrDenied if the client uses the producer's key but claims to be another user, or if
 // the user's role is not allowed to submit effects.
-func TestDoDenied(t *testing.T) {
+func TestDoReturnsErrDeniedForUnauthorizedUser(t *testing.T) {
 	for name, config := range map[string]client.Config{
 		"another name": {Data: dataDir, User: "operator", KeyFile: filepath.Join(dataDir, "keys", "producer.nk")},
 		"another role": {Data: dataDir, User: "auditor"},
@@ -126,7 +126,7 @@ func TestDoDenied(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		if r, err := c.Do(testContext(t), paymentRequest("denied", 1)); !errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrUnreachable) {
+		if r, err := c.Do(testContext(t), newPaymentRequest("denied", 1)); !errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrUnreachable) {
 			t.Errorf("%s: %v, %v", name, r, err)
 		}
 	}
@@ -134,9 +134,9 @@ func TestDoDenied(t *testing.T) {
 
 // If the node has stopped, Do returns an error that explains the cause and correctly reports that
 // the call had no effect.
-func TestDoWithoutNode(t *testing.T) {
+func TestDoReportsNoEffectWhenNodeIsStopped(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	if err := createLedger(t.Context(), dir, service); err != nil {
+	if err := createLedger(t.Context(), dir, paymentService); err != nil {
 		t.Fatal(err)
 	}
 	node, err := embedded.Start(t.Context(), embedded.Options{Data: dir, Listen: "127.0.0.1:0"})
@@ -163,7 +163,7 @@ func TestDoWithoutNode(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	_, err = c.Do(ctx, paymentRequest("gone", 1))
+	_, err = c.Do(ctx, newPaymentRequest("gone", 1))
 	if !errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrNoAnswer) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
@@ -176,7 +176,7 @@ func TestDoWithoutNode(t *testing.T) {
 		t.Error(err)
 	}
 	c.Close()
-	if _, err := c.Do(testContext(t), paymentRequest("gone", 1)); err == nil || !strings.Contains(err.Error(), "closed") {
+	if _, err := c.Do(testContext(t), newPaymentRequest("gone", 1)); err == nil || !strings.Contains(err.Error(), "closed") {
 		t.Error(err)
 	}
 }

@@ -44,13 +44,13 @@ func (c *Client) Queue(ctx context.Context, r wire.SubmitRequest) (wire.Queued, 
 		return wire.Queued{}, fmt.Errorf("queue: %w: invalid acknowledgement", ErrNoAnswer)
 	}
 	if ack.Error != nil {
-		return wire.Queued{}, queueError(ack.Error.ErrCode, ack.Error.Description)
+		return wire.Queued{}, convertPublishError(ack.Error.ErrCode, ack.Error.Description)
 	}
 	return ack.Queued, nil
 }
 
-// queueError converts a JetStream publish error into a refusal.
-func queueError(code int, description string) error {
+// convertPublishError converts a JetStream publish error into a refusal.
+func convertPublishError(code int, description string) error {
 	const tooLarge = 10054
 	if code == tooLarge {
 		return wire.NewError(wire.RecordTooLarge, "the request is too large for the queue")

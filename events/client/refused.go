@@ -77,9 +77,9 @@ var adviceByCode = map[wire.Code]string{
 // step, even though the refused request did not create an effect.
 var stepConsumedCodes = map[wire.Code]bool{wire.BindingMismatch: true, wire.UnknownRun: true, wire.RunCancelled: true, wire.RunFinished: true}
 
-// refusedResult converts the ledger's refusal into a result that includes advice on what to do
+// newRefusedResult converts the ledger's refusal into a result that includes advice on what to do
 // next.
-func refusedResult(e *wire.Error) Refused {
+func newRefusedResult(e *wire.Error) Refused {
 	r := Refused{Code: e.Code, Field: e.Field, Message: e.Message, Next: adviceByCode[e.Code], Again: !stepConsumedCodes[e.Code], Effect: e.Effect}
 	r.Limit, r.RetryAfter = e.Limit, time.Duration(e.RetryAfterMS)*time.Millisecond
 	if r.Next == "" {

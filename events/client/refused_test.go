@@ -10,7 +10,7 @@ import (
 
 // The advice in a refusal never suggests using a new step if the effect may have happened or could
 // still happen.
-func TestRefusedNeverRepeatsAnEffect(t *testing.T) {
+func TestRefusalAdviceNeverCausesDuplicateEffect(t *testing.T) {
 	for code := range wire.Codes() {
 		for _, e := range []*wire.Effect{
 			{State: wire.StateAdmitted},
@@ -19,11 +19,11 @@ func TestRefusedNeverRepeatsAnEffect(t *testing.T) {
 			{State: wire.StateSettled, Outcome: events.OutcomeSucceeded},
 			{State: wire.StateSettled, Outcome: events.OutcomePartial},
 		} {
-			if r := refusedResult(&wire.Error{Code: code, Effect: e}); r.Again || strings.Contains(r.Next, "new step") || !strings.Contains(r.Next, "do not submit it under another step") {
+			if r := newRefusedResult(&wire.Error{Code: code, Effect: e}); r.Again || strings.Contains(r.Next, "new step") || !strings.Contains(r.Next, "do not submit it under another step") {
 				t.Errorf("%s of an effect that is %s: %s", code, e.State, r.Next)
 			}
 		}
-		r := refusedResult(&wire.Error{Code: code})
+		r := newRefusedResult(&wire.Error{Code: code})
 		if r.Next == "" || r.Again == strings.Contains(r.Next, "only for") {
 			t.Errorf("%s: again %v: %s", code, r.Again, r.Next)
 		}
@@ -31,10 +31,10 @@ func TestRefusedNeverRepeatsAnEffect(t *testing.T) {
 			t.Errorf("%s does not mention earlier requests: %s", code, r.Next)
 		}
 	}
-	if r := refusedResult(&wire.Error{Code: wire.PolicyDenied, Effect: &wire.Effect{State: wire.StateRefused}}); r.Again || !strings.Contains(r.Next, "new step") {
+	if r := newRefusedResult(&wire.Error{Code: wire.PolicyDenied, Effect: &wire.Effect{State: wire.StateRefused}}); r.Again || !strings.Contains(r.Next, "new step") {
 		t.Errorf("%+v", r)
 	}
-	if r := refusedResult(&wire.Error{Code: wire.BudgetExceeded, Effect: &wire.Effect{State: wire.StatePermitted}}); !r.Again || !strings.Contains(r.Next, "same step") {
+	if r := newRefusedResult(&wire.Error{Code: wire.BudgetExceeded, Effect: &wire.Effect{State: wire.StatePermitted}}); !r.Again || !strings.Contains(r.Next, "same step") {
 		t.Errorf("%+v", r)
 	}
 }

@@ -72,7 +72,7 @@ func TestLossyPayloadIsRefused(t *testing.T) {
 	}
 }
 
-func TestRequestRefused(t *testing.T) {
+func TestInvalidRequestErrorNamesField(t *testing.T) {
 	good := Request{Task: "t", Run: "r", Step: "s", Operation: "o", Payload: struct{}{}}
 	for field, change := range map[string]func(*Request){
 		"task_id": func(r *Request) { r.Task = "" }, "run_id": func(r *Request) { r.Run = "" }, "causal_id": func(r *Request) { r.Step = "" },

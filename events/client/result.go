@@ -143,31 +143,31 @@ func (r Refused) String() string {
 	return strings.Join(parts, ": ")
 }
 
-// resultOf returns the result for the current state of e.
-func resultOf(e *wire.Effect) Result {
+// resultFromEffect returns the result for the current state of e.
+func resultFromEffect(e *wire.Effect) Result {
 	switch e.State {
 	case wire.StateSettled:
 		return Settled{*e}
 	case wire.StateUnknown:
 		return Unknown{*e}
 	case wire.StateRefused:
-		return refusedResult(refusalOf(e))
+		return newRefusedResult(refusalFromEffect(e))
 	case wire.StatePrepared:
 		if e.Permit != nil && e.Permit.State == wire.PermitPendingState {
-			return waitingResult(e)
+			return newWaitingResult(e)
 		}
 	case wire.StatePermitted:
 		if e.AdmitError != nil {
-			return refusedResult(&wire.Error{Code: e.AdmitError.Code, Message: e.AdmitError.Message, Effect: e})
+			return newRefusedResult(&wire.Error{Code: e.AdmitError.Code, Message: e.AdmitError.Message, Effect: e})
 		}
 	case wire.StateAdmitted, wire.StateDispatched:
 	}
 	return Underway{*e}
 }
 
-// refusalOf returns an error that explains why e was refused. If the effect's record has been
-// collected, the ledger does not have the reason, so the error has only a generic message.
-func refusalOf(e *wire.Effect) *wire.Error {
+// refusalFromEffect returns an error that explains why e was refused. If the effect's record has
+// been collected, the ledger does not have the reason, so the error has only a generic message.
+func refusalFromEffect(e *wire.Effect) *wire.Error {
 	refusal := &wire.Error{Message: "the effect was refused; the ledger no longer stores the reason"}
 	if e.Reason != "" {
 		refusal = e.RefusalError()
@@ -176,7 +176,7 @@ func refusalOf(e *wire.Effect) *wire.Error {
 	return refusal
 }
 
-func waitingResult(e *wire.Effect) Waiting {
+func newWaitingResult(e *wire.Effect) Waiting {
 	return Waiting{Effect: *e, Who: describeApprovers(e), Until: e.ExpiresAt.Time()}
 }
 
@@ -188,7 +188,7 @@ func describeApprovers(e *wire.Effect) string {
 		for i, a := range *e.Permit.Approvers {
 			names[i] = string(a)
 		}
-		if missing := missingApprovals(e.Permit); missing > 1 {
+		if missing := countMissingApprovals(e.Permit); missing > 1 {
 			return fmt.Sprintf("%d of %s", missing, strings.Join(names, ", "))
 		}
 		return strings.Join(names, " or ")
@@ -200,9 +200,9 @@ func describeApprovers(e *wire.Effect) string {
 	return who + " other than the requester"
 }
 
-// missingApprovals returns the number of approvals that a pending permit still needs. It returns 0
-// for older ledgers, which do not report it.
-func missingApprovals(p *wire.Permit) int {
+// countMissingApprovals returns the number of approvals that a pending permit still needs. It
+// returns 0 for older ledgers, which do not report it.
+func countMissingApprovals(p *wire.Permit) int {
 	if p.Approvals == nil {
 		return 0
 	}

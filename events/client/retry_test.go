@@ -15,22 +15,22 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-func attemptReply(id int, members string) string {
+func formatEffectReply(id int, members string) string {
 	return fmt.Sprintf(`{"effect_id":"E%d","position":"7.0",%s}`, id, members)
 }
 
 const (
-	rateLimited = `"state":"settled","outcome":"no_effect","retryable":true`
-	succeeded   = `"state":"settled","outcome":"succeeded"`
+	rateLimitedFields = `"state":"settled","outcome":"no_effect","retryable":true`
+	succeededFields   = `"state":"settled","outcome":"succeeded"`
 )
 
-func refusalReply(code, effect string) string {
+func formatRefusalReply(code, effect string) string {
 	return fmt.Sprintf(`{"error":{"code":%q,"message":"m","effect":%s}}`, code, effect)
 }
 
 // For each scripted sequence of replies, Do sends the expected requests with the expected delays
 // between them (invariants C4 and C5).
-func TestRetry(t *testing.T) {
+func TestDoRetriesWithBackoff(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		retry       bool
@@ -40,28 +40,28 @@ func TestRetry(t *testing.T) {
 		result      events.EffectID
 		atLeast     time.Duration
 	}{
-		{name: "off by default", replies: []string{attemptReply(1, rateLimited)}, verbs: "submit", result: "E1"},
+		{name: "off by default", replies: []string{formatEffectReply(1, rateLimitedFields)}, verbs: "submit", result: "E1"},
 		{name: "backs off until a success", retry: true, verbs: "submit submit submit", result: "E3", atLeast: 3 * firstRetryDelay,
-			replies: []string{attemptReply(1, rateLimited), attemptReply(2, rateLimited), attemptReply(3, succeeded)}},
+			replies: []string{formatEffectReply(1, rateLimitedFields), formatEffectReply(2, rateLimitedFields), formatEffectReply(3, succeededFields)}},
 		{name: "waits for retry_after_ms", retry: true, verbs: "submit submit", result: "E2", atLeast: 20 * time.Second,
-			replies: []string{attemptReply(1, rateLimited+`,"retry_after_ms":20000`), attemptReply(2, succeeded)}},
+			replies: []string{formatEffectReply(1, rateLimitedFields+`,"retry_after_ms":20000`), formatEffectReply(2, succeededFields)}},
 		{name: "returns if retry_after_ms passes the deadline", retry: true, verbs: "submit", result: "E1",
-			replies: []string{attemptReply(1, rateLimited+`,"retry_after_ms":61000`)}},
+			replies: []string{formatEffectReply(1, rateLimitedFields+`,"retry_after_ms":61000`)}},
 		{name: "retries an expired attempt", retry: true, verbs: "submit submit", result: "E2",
-			replies: []string{refusalReply("expired", attemptReply(1, `"state":"refused","reason":"expired","retryable":true`)), attemptReply(2, succeeded)}},
-		{name: "never retries an unknown outcome", retry: true, verbs: "submit", result: "E1", replies: []string{attemptReply(1, `"state":"unknown"`)}},
+			replies: []string{formatRefusalReply("expired", formatEffectReply(1, `"state":"refused","reason":"expired","retryable":true`)), formatEffectReply(2, succeededFields)}},
+		{name: "never retries an unknown outcome", retry: true, verbs: "submit", result: "E1", replies: []string{formatEffectReply(1, `"state":"unknown"`)}},
 		{name: "never retries a refused request", retry: true, verbs: "submit", result: "E1",
-			replies: []string{refusalReply("binding_mismatch", attemptReply(1, rateLimited))}},
+			replies: []string{formatRefusalReply("binding_mismatch", formatEffectReply(1, rateLimitedFields))}},
 		{name: "stops if no attempt is created", retry: true, verbs: "submit submit", result: "E1",
-			replies: []string{attemptReply(1, rateLimited), attemptReply(1, rateLimited)}},
-		{name: "stops at MaxAttempts", retry: true, maxAttempts: 1, verbs: "submit", result: "E1", replies: []string{attemptReply(1, rateLimited)}},
+			replies: []string{formatEffectReply(1, rateLimitedFields), formatEffectReply(1, rateLimitedFields)}},
+		{name: "stops at MaxAttempts", retry: true, maxAttempts: 1, verbs: "submit", result: "E1", replies: []string{formatEffectReply(1, rateLimitedFields)}},
 		{name: "polls without creating an attempt", retry: true, verbs: "submit get submit", result: "E2", atLeast: firstRetryDelay,
-			replies: []string{refusalReply("wait_timeout", attemptReply(1, `"state":"dispatched"`)), attemptReply(1, rateLimited), attemptReply(2, succeeded)}},
+			replies: []string{formatRefusalReply("wait_timeout", formatEffectReply(1, `"state":"dispatched"`)), formatEffectReply(1, rateLimitedFields), formatEffectReply(2, succeededFields)}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var verbs []string
-				client := fakeClient(0, func(m *nats.Msg) []*nats.Msg {
+				client := newFakeClient(0, func(m *nats.Msg) []*nats.Msg {
 					verb := m.Subject[strings.LastIndex(m.Subject, ".")+1:]
 					if verbs = append(verbs, verb); len(verbs) > len(c.replies) {
 						t.Fatalf("requests %v", verbs)
@@ -69,7 +69,7 @@ func TestRetry(t *testing.T) {
 					if verb == "submit" && strings.Contains(string(m.Data), `"retry":true`) != c.retry {
 						t.Errorf("request %s", m.Data)
 					}
-					return replyWith(c.replies[len(verbs)-1])
+					return newReplyMessages(c.replies[len(verbs)-1])
 				})
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
@@ -91,12 +91,12 @@ func TestRetry(t *testing.T) {
 // result, even if the later attempt cannot be read (invariant C5).
 func TestStepFollowsLatestAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		latest := replyWith(attemptReply(2, succeeded))
-		client := fakeClient(0, func(m *nats.Msg) []*nats.Msg {
+		latest := newReplyMessages(formatEffectReply(2, succeededFields))
+		client := newFakeClient(0, func(m *nats.Msg) []*nats.Msg {
 			if strings.Contains(string(m.Data), `"effect_id":"E2"`) {
 				return latest
 			}
-			return replyWith(attemptReply(1, `"state":"settled","outcome":"no_effect","latest_attempt":"E2"`))
+			return newReplyMessages(formatEffectReply(1, `"state":"settled","outcome":"no_effect","latest_attempt":"E2"`))
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -13,17 +13,17 @@ import (
 	"github.com/effectd/effectd/events/porttest"
 )
 
-func parcelRequest(step string) client.Request {
+func newShipRequest(step string) client.Request {
 	return client.Request{Task: "march", Run: "tests", Step: step, Operation: "ship", Payload: map[string]string{"order": step}}
 }
 
 // startExecutor serves the operation "ship" until the test ends.
 func startExecutor(t *testing.T, do func(context.Context, client.Job) (any, error)) {
 	t.Helper()
-	startExecutorOn(t, openClient(t, "executor"), do)
+	startExecutorWithClient(t, openClient(t, "executor"), do)
 }
 
-func startExecutorOn(t *testing.T, c *client.Client, do func(context.Context, client.Job) (any, error)) {
+func startExecutorWithClient(t *testing.T, c *client.Client, do func(context.Context, client.Job) (any, error)) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	ended, before := make(chan error, 1), c.Conn().NumSubscriptions()
@@ -34,11 +34,11 @@ func startExecutorOn(t *testing.T, c *client.Client, do func(context.Context, cl
 			t.Error(err)
 		}
 	})
-	awaitSubscribed(t, c, before, ended)
+	waitForSubscription(t, c, before, ended)
 }
 
-// awaitSubscribed waits until c has added a subscription and the server has registered it.
-func awaitSubscribed(t *testing.T, c *client.Client, before int, ended <-chan error) {
+// waitForSubscription waits until c has added a subscription and the server has registered it.
+func waitForSubscription(t *testing.T, c *client.Client, before int, ended <-chan error) {
 	t.Helper()
 	for c.Conn().NumSubscriptions() == before {
 		select {
@@ -55,7 +55,7 @@ func awaitSubscribed(t *testing.T, c *client.Client, before int, ended <-chan er
 // Serve maps each kind of handler result to the correct outcome. In particular, an arbitrary error
 // must make the effect `unknown`, even though the test's contract maps every status other than 0
 // and 1 to `no_effect`.
-func TestServe(t *testing.T) {
+func TestServeMapsHandlerResultsToOutcomes(t *testing.T) {
 	type ended struct {
 		result any
 		err    error
@@ -83,35 +83,35 @@ func TestServe(t *testing.T) {
 	})
 	c, ctx := openClient(t, "producer"), testContext(t)
 	for step, outcome := range map[string]events.Outcome{"done": "succeeded", "declined": "failed", "nothing": "no_effect"} {
-		r, err := c.Do(ctx, parcelRequest(step))
-		if s := resultAs[client.Settled](t, r, err); s.Outcome != outcome || step == "done" && s.ProviderRef != "p-7" {
+		r, err := c.Do(ctx, newShipRequest(step))
+		if s := requireResultType[client.Settled](t, r, err); s.Outcome != outcome || step == "done" && s.ProviderRef != "p-7" {
 			t.Errorf("%s: %+v", step, s)
 		}
 	}
 	for _, step := range []string{"who-knows", "unspeakable"} {
-		r, err := c.Do(ctx, parcelRequest(step))
-		if s := resultAs[client.Unknown](t, r, err); s.Unknown.Reason != events.ReasonAdapterError {
+		r, err := c.Do(ctx, newShipRequest(step))
+		if s := requireResultType[client.Unknown](t, r, err); s.Unknown.Reason != events.ReasonAdapterError {
 			t.Errorf("%s: %+v", step, s.Unknown)
 		}
 	}
 }
 
 // If the handler cannot decode the job's payload, the effect is settled as `no_effect`.
-func TestServeUndecodablePayload(t *testing.T) {
+func TestUndecodablePayloadSettlesAsNoEffect(t *testing.T) {
 	startExecutor(t, func(_ context.Context, job client.Job) (any, error) {
 		var order struct{ Order int }
 		return nil, job.Payload(&order)
 	})
-	r, err := openClient(t, "producer").Do(testContext(t), parcelRequest("misread"))
-	if s := resultAs[client.Settled](t, r, err); s.Outcome != events.OutcomeNoEffect {
+	r, err := openClient(t, "producer").Do(testContext(t), newShipRequest("misread"))
+	if s := requireResultType[client.Settled](t, r, err); s.Outcome != events.OutcomeNoEffect {
 		t.Errorf("%+v", s)
 	}
 }
 
 // An executor keeps serving after the node restarts.
-func TestServeAfterRestart(t *testing.T) {
+func TestExecutorReconnectsAfterNodeRestart(t *testing.T) {
 	options := embedded.Options{Data: filepath.Join(t.TempDir(), "data"), Listen: fmt.Sprintf("127.0.0.1:%d", porttest.Free(t))}
-	if err := createLedger(t.Context(), options.Data, service); err != nil {
+	if err := createLedger(t.Context(), options.Data, paymentService); err != nil {
 		t.Fatal(err)
 	}
 	node := startNode(t, options)
@@ -132,11 +132,11 @@ func TestServeAfterRestart(t *testing.T) {
 		return c
 	}
 	executor, producer := user("executor"), user("producer")
-	startExecutorOn(t, executor, func(context.Context, client.Job) (any, error) { return map[string]string{"parcel": "p-1"}, nil })
+	startExecutorWithClient(t, executor, func(context.Context, client.Job) (any, error) { return map[string]string{"parcel": "p-1"}, nil })
 	away, leave := context.WithCancel(t.Context())
 	other, left := user("executor"), make(chan error, 1)
 	go func() { left <- other.Serve(away, "ship", nil) }()
-	awaitSubscribed(t, other, 0, left)
+	waitForSubscription(t, other, 0, left)
 	if err := node.Stop(context.Background()); err != nil {
 		t.Fatal(err)
 	}
@@ -148,8 +148,8 @@ func TestServeAfterRestart(t *testing.T) {
 	ctx := testContext(t)
 	// Retry until the executor has reconnected. Until then, the outcome is `no_effect`.
 	for n := 0; ; n++ {
-		r, err := producer.Do(ctx, parcelRequest(fmt.Sprint("again-", n)))
-		if s := resultAs[client.Settled](t, r, err); s.Outcome == events.OutcomeSucceeded {
+		r, err := producer.Do(ctx, newShipRequest(fmt.Sprint("again-", n)))
+		if s := requireResultType[client.Settled](t, r, err); s.Outcome == events.OutcomeSucceeded {
 			return
 		} else if s.Outcome != events.OutcomeNoEffect {
 			t.Fatalf("%+v", s)
@@ -168,17 +168,17 @@ func startNode(t *testing.T, options embedded.Options) *embedded.Node {
 
 // Serve returns ErrDenied if the user is not an executor. A real executor can still call Serve
 // after the server has denied one of its unrelated requests.
-func TestServeDenied(t *testing.T) {
+func TestServeRequiresExecutorRole(t *testing.T) {
 	if err := openClient(t, "producer").Serve(testContext(t), "ship", nil); !errors.Is(err, client.ErrDenied) {
 		t.Error(err)
 	}
 	c := openClient(t, "executor")
-	if _, err := c.Do(testContext(t), paymentRequest("executor", 1)); !errors.Is(err, client.ErrDenied) {
+	if _, err := c.Do(testContext(t), newPaymentRequest("executor", 1)); !errors.Is(err, client.ErrDenied) {
 		t.Error(err)
 	}
-	startExecutorOn(t, c, func(context.Context, client.Job) (any, error) { return nil, client.ErrNothingDone })
-	r, err := openClient(t, "producer").Do(testContext(t), parcelRequest("after-denial"))
-	if s := resultAs[client.Settled](t, r, err); s.Outcome != events.OutcomeNoEffect || s.Reason == events.ReasonNotSent {
+	startExecutorWithClient(t, c, func(context.Context, client.Job) (any, error) { return nil, client.ErrNothingDone })
+	r, err := openClient(t, "producer").Do(testContext(t), newShipRequest("after-denial"))
+	if s := requireResultType[client.Settled](t, r, err); s.Outcome != events.OutcomeNoEffect || s.Reason == events.ReasonNotSent {
 		t.Errorf("%+v", s)
 	}
 }

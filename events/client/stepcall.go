@@ -45,10 +45,10 @@ const (
 	minBackoff = 20 * time.Millisecond
 	maxBackoff = time.Second
 
-	// maxKeyRefusals is the number of consecutive key rejections that are tolerated while
+	// maxAuthFailures is the number of consecutive key rejections that are tolerated while
 	// reconnecting. A server that has just started may reject valid keys until it has loaded its
 	// users.
-	maxKeyRefusals = 10
+	maxAuthFailures = 10
 )
 
 // A stepCall holds the state of one call that submits or reads a step. It keeps resending the same
@@ -78,8 +78,8 @@ func (sc *stepCall) do(ctx context.Context) (Result, error) {
 	wait, pause := firstWait, minBackoff
 	needed := min(minResendTime, timeLeft(ctx)/4)
 	for ctx.Err() == nil {
-		e, err := sc.request(ctx, wait)
-		result, err := sc.interpret(e, err)
+		e, err := sc.sendOnce(ctx, wait)
+		result, err := sc.interpretReply(e, err)
 		if result != nil || err != nil {
 			return result, err
 		}
@@ -108,9 +108,9 @@ func (sc *stepCall) do(ctx context.Context) (Result, error) {
 // errClosed is returned for requests made after Close.
 var errClosed = fmt.Errorf("%w: the client is closed", ErrUnreachable)
 
-// request sends the request once. It shortens the server-side wait time if necessary, so that the
+// sendOnce sends the request once. It shortens the server-side wait time if necessary, so that the
 // reply can arrive before the caller's deadline.
-func (sc *stepCall) request(ctx context.Context, wait time.Duration) (*wire.Effect, error) {
+func (sc *stepCall) sendOnce(ctx context.Context, wait time.Duration) (*wire.Effect, error) {
 	c := sc.client
 	select {
 	case c.inFlight <- struct{}{}:
@@ -129,7 +129,7 @@ func (sc *stepCall) request(ctx context.Context, wait time.Duration) (*wire.Effe
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait+replyGrace)
 	defer cancel()
-	m, err := c.exchange(ctx, &call{subject: wire.APISubject(c.tenant, c.principal, verb), resendable: true}, body)
+	m, err := c.sendAndWait(ctx, &call{subject: wire.APISubject(c.tenant, c.principal, verb), resendable: true}, body)
 	if err != nil {
 		return nil, err
 	}
@@ -150,9 +150,9 @@ func (sc *stepCall) nextRequest(timeoutMS int64) (wire.Verb, any) {
 	return wire.EffectGet, &get
 }
 
-// interpret converts a reply or an error into the call's result. It returns nil, nil if the request
-// should be resent.
-func (sc *stepCall) interpret(e *wire.Effect, err error) (Result, error) {
+// interpretReply converts a reply or an error into the call's result. It returns nil, nil if the
+// request should be resent.
+func (sc *stepCall) interpretReply(e *wire.Effect, err error) (Result, error) {
 	var refusal *wire.Error
 	sc.lastErr = nil
 	switch {
@@ -161,7 +161,7 @@ func (sc *stepCall) interpret(e *wire.Effect, err error) (Result, error) {
 	case errors.As(err, &refusal) && !errors.Is(err, ErrDenied):
 		return sc.handleRefusal(refusal), nil
 	case errors.Is(err, nats.ErrMaxPayload):
-		return nil, fmt.Errorf("%s: %w: the request exceeds the server's maximum payload size: %w", sc.label(), ErrInvalid, err)
+		return nil, fmt.Errorf("%s: %w: the request exceeds the server's maximum payload size: %w", sc.describeStep(), ErrInvalid, err)
 	}
 	sc.lastErr = err
 	// Even if this request was never delivered, an earlier one may have been processed, so never
@@ -172,7 +172,7 @@ func (sc *stepCall) interpret(e *wire.Effect, err error) (Result, error) {
 		return nil, sc.classifyFailure(err)
 	case !sc.client.link.IsConnected() && errors.Is(sc.client.link.LastError(), nats.ErrAuthorization):
 		sc.lastErr = fmt.Errorf("%w: the user's key is no longer accepted", ErrDenied)
-		if sc.keyRefusals++; sc.keyRefusals == maxKeyRefusals {
+		if sc.keyRefusals++; sc.keyRefusals == maxAuthFailures {
 			return nil, sc.classifyFailure(sc.lastErr)
 		}
 		return nil, nil
@@ -200,7 +200,7 @@ func (sc *stepCall) handleEffect(e *wire.Effect) Result {
 		e.Repeat = sc.known.Repeat
 	}
 	sc.known = e
-	switch r := resultOf(e).(type) {
+	switch r := resultFromEffect(e).(type) {
 	case Underway:
 		if !sc.once {
 			return nil
@@ -232,7 +232,7 @@ func (sc *stepCall) handleRefusal(e *wire.Error) Result {
 	case e.Code == wire.LedgerUnavailable, e.Code == wire.RequestTimeout:
 	case preLookupCodes[e.Code] && sc.maybeProcessed:
 	default:
-		return refusedResult(e)
+		return newRefusedResult(e)
 	}
 	sc.lastErr = e
 	return nil
@@ -242,7 +242,7 @@ func (sc *stepCall) handleRefusal(e *wire.Error) Result {
 // ledger never reported a state.
 func (sc *stepCall) resultOnTimeout(ctx context.Context) (Result, error) {
 	if sc.known != nil {
-		return resultOf(sc.known), nil
+		return resultFromEffect(sc.known), nil
 	}
 	if sc.lastErr == nil {
 		sc.lastErr = ErrUnreachable
@@ -255,20 +255,20 @@ func (sc *stepCall) resultOnTimeout(ctx context.Context) (Result, error) {
 func (sc *stepCall) classifyFailure(err error) error {
 	switch {
 	case sc.verb != wire.EffectSubmit && errors.Is(err, ErrDenied):
-		return fmt.Errorf("%s: %w", sc.label(), err)
+		return fmt.Errorf("%s: %w", sc.describeStep(), err)
 	case sc.verb != wire.EffectSubmit:
-		return fmt.Errorf("%s: %w", sc.label(), wrapAs(ErrUnreachable, err))
+		return fmt.Errorf("%s: %w", sc.describeStep(), wrapWithSentinel(ErrUnreachable, err))
 	case sc.maybeProcessed || errors.Is(err, ErrNoAnswer):
 		return fmt.Errorf("%s: the action may have been done; retry with the same run and step, and never with a different "+
-			"run or step: %w", sc.label(), wrapAs(ErrNoAnswer, err))
+			"run or step: %w", sc.describeStep(), wrapWithSentinel(ErrNoAnswer, err))
 	case errors.Is(err, ErrDenied):
-		return fmt.Errorf("%s: this call had no effect: %w", sc.label(), err)
+		return fmt.Errorf("%s: this call had no effect: %w", sc.describeStep(), err)
 	}
-	return fmt.Errorf("%s: this call had no effect; retry with the same run and step: %w", sc.label(), wrapAs(ErrUnreachable, err))
+	return fmt.Errorf("%s: this call had no effect; retry with the same run and step: %w", sc.describeStep(), wrapWithSentinel(ErrUnreachable, err))
 }
 
-// wrapAs wraps err in the sentinel error `class`, unless err already matches it.
-func wrapAs(class, err error) error {
+// wrapWithSentinel wraps err in the sentinel error `class`, unless err already matches it.
+func wrapWithSentinel(class, err error) error {
 	if errors.Is(err, class) {
 		return err
 	}

@@ -25,7 +25,7 @@ import (
 // callback.
 func newScriptedClient(t *testing.T, answer func(*nats.Msg)) *Client {
 	t.Helper()
-	url := startBareServer(t)
+	url := startPlainNATSServer(t)
 	ledger, err := nats.Connect(url, nats.Timeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
@@ -71,16 +71,16 @@ func (f fakeTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (
 	return nil, ctx.Err()
 }
 
-// fakeClient returns a client whose requests get a "no responders" error for the given duration,
+// newFakeClient returns a client whose requests get a "no responders" error for the given duration,
 // and are then handled by the callback.
-func fakeClient(noResponderFor time.Duration, replies func(*nats.Msg) []*nats.Msg) *Client {
+func newFakeClient(noResponderFor time.Duration, replies func(*nats.Msg) []*nats.Msg) *Client {
 	return &Client{tenant: "main", principal: "agent", calls: map[*call]struct{}{}, inFlight: make(chan struct{}, maxInFlight),
 		link: fakeTransport{time.Now().Add(noResponderFor), replies}}
 }
 
-// replyWith returns a reply message with the given body, or a refusal if the body describes an
-// error.
-func replyWith(body string) []*nats.Msg {
+// newReplyMessages returns a reply message with the given body, or a refusal if the body describes
+// an error.
+func newReplyMessages(body string) []*nats.Msg {
 	reply := &nats.Msg{Data: []byte(body), Header: nats.Header{}}
 	if strings.HasPrefix(body, `{"error"`) {
 		reply.Header.Set(wire.HeaderErrorCode, "500")
@@ -94,11 +94,11 @@ func TestNoResendNearDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const patience = 2 * time.Second
 		requests := 0
-		c := fakeClient(0, func(*nats.Msg) []*nats.Msg {
+		c := newFakeClient(0, func(*nats.Msg) []*nats.Msg {
 			if requests++; requests == 1 {
 				time.Sleep(patience - minResendTime)
 			}
-			return replyWith(`{"error":{"code":"ledger_unavailable","message":"no node leads at present"}}`)
+			return newReplyMessages(`{"error":{"code":"ledger_unavailable","message":"no node leads at present"}}`)
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
@@ -110,10 +110,10 @@ func TestNoResendNearDeadline(t *testing.T) {
 
 // The client keeps waiting until the caller's deadline. Its first request uses a short wait time,
 // so that the caller finds out quickly if an approval is required.
-func TestWaitFollowsContextDeadline(t *testing.T) {
+func TestDoPollsUntilContextDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var waits []int64
-		c := fakeClient(0, func(m *nats.Msg) []*nats.Msg {
+		c := newFakeClient(0, func(m *nats.Msg) []*nats.Msg {
 			var r struct {
 				TimeoutMS int64 `json:"timeout_ms"`
 			}
@@ -121,9 +121,9 @@ func TestWaitFollowsContextDeadline(t *testing.T) {
 				t.Error(err)
 			}
 			if waits = append(waits, r.TimeoutMS); len(waits) == 6 {
-				return replyWith(`{"effect_id":"E","state":"settled","outcome":"succeeded","position":"7.0"}`)
+				return newReplyMessages(`{"effect_id":"E","state":"settled","outcome":"succeeded","position":"7.0"}`)
 			}
-			return replyWith(`{"error":{"code":"wait_timeout","message":"ask again","effect":{"effect_id":"E","state":"dispatched","position":"7.0"}}}`)
+			return newReplyMessages(`{"error":{"code":"wait_timeout","message":"ask again","effect":{"effect_id":"E","state":"dispatched","position":"7.0"}}}`)
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
@@ -186,7 +186,7 @@ func TestConcurrentCallsAreLimited(t *testing.T) {
 
 // If a client's key is revoked while the client is connected, its call fails with ErrDenied instead
 // of waiting for the deadline.
-func TestKeyRevokedWhileConnected(t *testing.T) {
+func TestRevokedKeyFailsCallWithErrDenied(t *testing.T) {
 	port, mine, other := porttest.Free(t), newKey(t), newKey(t)
 	serve := func(known string) *server.Server {
 		srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: port, NoLog: true, NoSigs: true, AuthTimeout: 60, Nkeys: []*server.NkeyUser{{Nkey: known}}})
@@ -199,7 +199,7 @@ func TestKeyRevokedWhileConnected(t *testing.T) {
 		}
 		return srv
 	}
-	first, file := serve(publicKey(t, mine)), seedFile(t, mine)
+	first, file := serve(publicKey(t, mine)), writeSeedFile(t, mine)
 	c, err := Open(t.Context(), Config{URL: first.ClientURL(), User: "agent", KeyFile: file})
 	if err != nil {
 		t.Fatal(err)
@@ -216,11 +216,11 @@ func TestKeyRevokedWhileConnected(t *testing.T) {
 	}
 	// A request sent before the revocation may still have been processed.
 	q := stepCall{client: c, verb: wire.EffectSubmit}
-	if _, err := q.interpret(nil, fmt.Errorf("%w: %w", ErrNoAnswer, errConnectionLost)); err != nil || !q.maybeProcessed {
+	if _, err := q.interpretReply(nil, fmt.Errorf("%w: %w", ErrNoAnswer, errConnectionLost)); err != nil || !q.maybeProcessed {
 		t.Errorf("served: %v, %v", q.maybeProcessed, err)
 	}
 	// The client reconnects once the key file contains the new key.
-	if err := os.Rename(seedFile(t, other), file); err != nil {
+	if err := os.Rename(writeSeedFile(t, other), file); err != nil {
 		t.Fatal(err)
 	}
 	if !wait.Until(ctx, time.Minute, 10*time.Millisecond, c.conn.IsConnected) {

@@ -136,7 +136,7 @@ func (a *appendOp) attempt(ctx context.Context) (resolved bool, err error) {
 	// expected-sequence header would not detect.
 	reconnects := a.s.nc.Stats().Reconnects
 	if reconnects != a.s.verified || a.sent {
-		if resolved, free, err := a.inspect(ctx); resolved || !free {
+		if resolved, free, err := a.inspectLog(ctx); resolved || !free {
 			return resolved, err
 		}
 		a.s.verified = reconnects
@@ -156,7 +156,7 @@ func (a *appendOp) attempt(ctx context.Context) (resolved bool, err error) {
 	case publishNotSent, publishWrongSequence:
 	}
 	a.recordCause(ctx, err)
-	resolved, free, err := a.inspect(ctx)
+	resolved, free, err := a.inspectLog(ctx)
 	if resolved {
 		return true, err
 	}
@@ -171,9 +171,9 @@ func (a *appendOp) attempt(ctx context.Context) (resolved bool, err error) {
 	return false, nil
 }
 
-// inspect reads the log to try to determine the outcome of the append. If `free` is true, the log
-// ends with the previous entry, so it is safe to send or resend the new entry.
-func (a *appendOp) inspect(ctx context.Context) (resolved, free bool, err error) {
+// inspectLog reads the log to try to determine the outcome of the append. If `free` is true, the
+// log ends with the previous entry, so it is safe to send or resend the new entry.
+func (a *appendOp) inspectLog(ctx context.Context) (resolved, free bool, err error) {
 	found, err := a.s.checkSlot(ctx, a.entry)
 	var d *Distrust
 	switch {
@@ -189,7 +189,7 @@ func (a *appendOp) inspect(ctx context.Context) (resolved, free bool, err error)
 	case slotTaken:
 		return true, false, ErrConflict
 	case slotPrevDiffers:
-		return true, false, distrust(a.entry.Seq-1, "the entry differs from the one previously stored at this sequence")
+		return true, false, distrustf(a.entry.Seq-1, "the entry differs from the one previously stored at this sequence")
 	case slotPrevMissing:
 		resolved, err = a.countContradiction(a.entry.Seq-1, "missing")
 		// The replica that served the read may simply be lagging. In a cluster, publish the entry
@@ -206,7 +206,7 @@ func (a *appendOp) countContradiction(seq uint64, reason string) (bool, error) {
 	if a.contradictions++; a.contradictions <= a.maxContradictions() {
 		return false, nil
 	}
-	return true, distrust(seq, "%s", reason)
+	return true, distrustf(seq, "%s", reason)
 }
 
 // slotState describes what the log contains at the sequence number where an entry is about to be
@@ -230,7 +230,7 @@ func (s *Stream) checkSlot(ctx context.Context, e events.Stored) (slotState, err
 	if err != nil {
 		return slotFree, err
 	}
-	if found := slotStateOf(msgs, e); found == slotOurs {
+	if found := classifySlot(msgs, e); found == slotOurs {
 		return slotOurs, nil
 	}
 	msgs = nil
@@ -243,13 +243,13 @@ func (s *Stream) checkSlot(ctx context.Context, e events.Stored) (slotState, err
 			msgs = append(msgs, m)
 		}
 	}
-	if found := slotStateOf(msgs, e); !s.initial.Purgeable || found != slotPrevMissing && (found != slotFree || e.Seq > 1) {
+	if found := classifySlot(msgs, e); !s.initial.Purgeable || found != slotPrevMissing && (found != slotFree || e.Seq > 1) {
 		return found, nil
 	}
 	return s.checkArchivedSlot(ctx, e)
 }
 
-func slotStateOf(msgs []message, e events.Stored) slotState {
+func classifySlot(msgs []message, e events.Stored) slotState {
 	before := e.Seq == 1
 	for _, m := range msgs {
 		switch {

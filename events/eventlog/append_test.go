@@ -21,10 +21,10 @@ import (
 // stream that connects directly.
 func newProxiedStream(t *testing.T, cfg Config) (s *Stream, p *proxy, direct *Stream) {
 	srv := startServer(t, t.TempDir())
-	direct = create(t, srv.ClientURL(), Config{LedgerID: ledger})
+	direct = createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
 	p = startProxy(t, srv.Addr().String())
 	short := cfg.AckWait
-	cfg.LedgerID, cfg.AckWait = ledger, time.Minute
+	cfg.LedgerID, cfg.AckWait = testLedgerID, time.Minute
 	s, err := Attach(testContext(t), connect(t, p.url()), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -37,22 +37,22 @@ func newProxiedStream(t *testing.T, cfg Config) (s *Stream, p *proxy, direct *St
 // use a different connection than the writer.
 func awaitEntry(t *testing.T, l Log, seq uint64) {
 	t.Helper()
-	_, err := collect(testContext(t), l, seq, "", seq)
-	wantError(t, err, errEnough)
+	_, err := collectEntries(testContext(t), l, seq, "", seq)
+	wantError(t, err, errStopTailing)
 }
 
 // Append succeeds if the entry is stored but the connection drops before the acknowledgement
 // arrives (invariant L2).
-func TestAppendResolvesAfterDisconnectLosesAck(t *testing.T) {
+func TestAppendSucceedsWhenAckIsLostInDisconnect(t *testing.T) {
 	s, p, direct := newProxiedStream(t, Config{AckWait: time.Hour})
-	list := entries(4, "a", 0)
+	list := newTestEntries(4, "a", 0)
 	appendAll(t, s, list[:2])
 	p.arm(dropReplies)
 	done := make(chan error, 1)
 	go func() { done <- s.Append(testContext(t), list[2]) }()
 	<-p.passed
 	awaitEntry(t, direct, 3)
-	p.cut()
+	p.disconnectAll()
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestAppendResolvesAfterDisconnectLosesAck(t *testing.T) {
 // and L4).
 func TestAppendWithLostAckIsUnknown(t *testing.T) {
 	s, p, direct := newProxiedStream(t, Config{AckWait: 20 * time.Millisecond})
-	list := entries(4, "a", 0)
+	list := newTestEntries(4, "a", 0)
 	appendAll(t, s, list[:2])
 	p.arm(dropReplies)
 	ctx, cancel := context.WithCancel(testContext(t))
@@ -84,8 +84,8 @@ func TestAppendWithLostAckIsUnknown(t *testing.T) {
 
 	soon, stop := context.WithTimeout(testContext(t), 50*time.Millisecond)
 	defer stop()
-	wantError(t, s.Append(soon, entry(&list[1], "b", 0)), ErrAppendUnknown)
-	p.cut()
+	wantError(t, s.Append(soon, newTestEntry(&list[1], "b", 0)), ErrAppendUnknown)
+	p.disconnectAll()
 	appendAll(t, s, list[2:])
 	wantEntries(t, mustReadAll(t, direct), list)
 }
@@ -94,7 +94,7 @@ func TestAppendWithLostAckIsUnknown(t *testing.T) {
 // (invariant L4).
 func TestAppendLostInTransitIsUnknown(t *testing.T) {
 	s, p, direct := newProxiedStream(t, Config{AckWait: 20 * time.Millisecond})
-	list := entries(3, "a", 0)
+	list := newTestEntries(3, "a", 0)
 	appendAll(t, s, list[:2])
 	p.arm(dropRequests)
 	ctx, cancel := context.WithCancel(testContext(t))
@@ -103,9 +103,9 @@ func TestAppendLostInTransitIsUnknown(t *testing.T) {
 	<-p.passed
 	cancel()
 	wantError(t, <-done, ErrAppendUnknown)
-	p.cut()
+	p.disconnectAll()
 	await(t, "a new connection", s.nc.IsConnected)
-	wantError(t, s.Append(testContext(t), entry(&list[1], "b", 0)), ErrAppendUnknown)
+	wantError(t, s.Append(testContext(t), newTestEntry(&list[1], "b", 0)), ErrAppendUnknown)
 	wantEntries(t, mustReadAll(t, direct), list[:2])
 	appendAll(t, s, list[2:])
 	wantEntries(t, mustReadAll(t, direct), list)
@@ -115,19 +115,19 @@ func TestAppendLostInTransitIsUnknown(t *testing.T) {
 // Append reports a conflict (invariant L3).
 func TestUnresolvedAppendDetectsConflict(t *testing.T) {
 	srv := startServer(t, t.TempDir())
-	direct := create(t, srv.ClientURL(), Config{LedgerID: ledger})
+	direct := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
 	p := startProxy(t, srv.Addr().String())
-	s, err := Attach(testContext(t), connect(t, p.url()), Config{LedgerID: ledger})
+	s, err := Attach(testContext(t), connect(t, p.url()), Config{LedgerID: testLedgerID})
 	if err != nil {
 		t.Fatal(err)
 	}
-	list := entries(3, "a", 0)
+	list := newTestEntries(3, "a", 0)
 	appendAll(t, s, list[:2])
-	foreign := entry(&list[1], "b", 0)
+	foreign := newTestEntry(&list[1], "b", 0)
 	s.pending = &list[2] // simulate an attempt that was sent but never arrived
 	appendAll(t, direct, []events.Stored{foreign})
 	wantError(t, s.Append(testContext(t), list[2]), ErrConflict)
-	appendAll(t, s, []events.Stored{entry(&foreign, "a", 0)})
+	appendAll(t, s, []events.Stored{newTestEntry(&foreign, "a", 0)})
 	if got := mustReadAll(t, direct); len(got) != 4 {
 		t.Fatal(len(got))
 	}
@@ -137,19 +137,19 @@ func TestUnresolvedAppendDetectsConflict(t *testing.T) {
 // number (invariant L4).
 func TestAppendDropsSupersededPendingEntry(t *testing.T) {
 	srv := startServer(t, t.TempDir())
-	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
-	list := entries(3, "a", 0)
+	s := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
+	list := newTestEntries(3, "a", 0)
 	s.pending = &list[0]
-	wantError(t, s.Append(testContext(t), entry(nil, "b", 0)), ErrAppendUnknown)
+	wantError(t, s.Append(testContext(t), newTestEntry(nil, "b", 0)), ErrAppendUnknown)
 	appendAll(t, attachStream(t, srv.ClientURL()), list[:1])
-	wantError(t, s.Append(testContext(t), entry(nil, "b", 0)), ErrConflict)
+	wantError(t, s.Append(testContext(t), newTestEntry(nil, "b", 0)), ErrConflict)
 	appendAll(t, s, list[1:])
 	wantEntries(t, mustReadAll(t, s), list)
 }
 
 func attachStream(t *testing.T, url string) *Stream {
 	t.Helper()
-	s, err := Attach(testContext(t), connect(t, url), Config{LedgerID: ledger})
+	s, err := Attach(testContext(t), connect(t, url), Config{LedgerID: testLedgerID})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,10 +158,10 @@ func attachStream(t *testing.T, url string) *Stream {
 
 // When several writers race to append, exactly one of them succeeds for each sequence number
 // (invariants L1 and L3).
-func TestWritersRace(t *testing.T) {
+func TestOnlyOneRacingWriterWinsEachSequence(t *testing.T) {
 	const writers, last = 4, 120
 	srv := startServer(t, t.TempDir())
-	reader := create(t, srv.ClientURL(), Config{LedgerID: ledger})
+	reader := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
 	var won [last + 1]atomic.Int32
 	group, ctx := errgroup.WithContext(testContext(t))
 	for w := range writers {
@@ -181,7 +181,7 @@ func TestWritersRace(t *testing.T) {
 func raceAppends(ctx context.Context, s *Stream, by string, last uint64, won *[121]atomic.Int32) error {
 	var tip *events.Stored
 	for {
-		known, next := uint64(0), entry(tip, by, rand.IntN(100))
+		known, next := uint64(0), newTestEntry(tip, by, rand.IntN(100))
 		if tip != nil {
 			known = tip.Seq
 		}
@@ -211,13 +211,13 @@ func raceAppends(ctx context.Context, s *Stream, by string, last uint64, won *[1
 // This test kills the server while entries are being appended, tailed and delivered. Every
 // acknowledged entry must be stored exactly once, and the readers must resume (invariants L1 and
 // L2).
-func TestServerIsKilled(t *testing.T) {
+func TestAckedEntriesSurviveServerKill(t *testing.T) {
 	t.Parallel()
 	const last = 400
 	store := t.TempDir()
 	srv := startServerProcess(t, store, porttest.Free(t))
-	s := create(t, srv.url, Config{LedgerID: ledger, AckWait: 500 * time.Millisecond})
-	list := entries(last, "a", 200)
+	s := createLog(t, srv.url, Config{LedgerID: testLedgerID, AckWait: 500 * time.Millisecond})
+	list := newTestEntries(last, "a", 200)
 	group, ctx := errgroup.WithContext(testContext(t))
 	acked := make(chan uint64, last)
 	group.Go(func() error {
@@ -233,12 +233,12 @@ func TestServerIsKilled(t *testing.T) {
 	var tailed []events.Stored
 	reader := attachStream(t, srv.url)
 	group.Go(func() (err error) {
-		if tailed, err = collect(ctx, reader, 1, events.ZeroDigest, last); errors.Is(err, errEnough) {
+		if tailed, err = collectEntries(ctx, reader, 1, events.ZeroDigest, last); errors.Is(err, errStopTailing) {
 			err = nil
 		}
 		return err
 	})
-	group.Go(func() error { return deliverUpTo(ctx, reader, last) })
+	group.Go(func() error { return consumeDeliveries(ctx, reader, last) })
 	kills := 0
 	for seq := range acked {
 		if seq%100 == 50 {
@@ -257,8 +257,8 @@ func TestServerIsKilled(t *testing.T) {
 	wantEntries(t, tailed, list)
 }
 
-// deliverUpTo consumes deliveries until it has seen each entry at least once.
-func deliverUpTo(ctx context.Context, l Log, last int) error {
+// consumeDeliveries consumes deliveries until it has seen each entry at least once.
+func consumeDeliveries(ctx context.Context, l Log, last int) error {
 	d, err := l.Deliveries(ctx, "dispatcher", 1)
 	if err != nil {
 		return err
@@ -277,10 +277,10 @@ func deliverUpTo(ctx context.Context, l Log, last int) error {
 
 // Appending to a full log fails with [ErrFull] and leaves the existing entries intact (invariant
 // L3).
-func TestAppendToAFullLog(t *testing.T) {
+func TestAppendToFullLogReturnsErrFull(t *testing.T) {
 	srv := startServer(t, t.TempDir())
-	s := create(t, srv.ClientURL(), Config{LedgerID: ledger, MaxBytes: 20_000})
-	list := entries(10, "a", 4000)
+	s := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID, MaxBytes: 20_000})
+	list := newTestEntries(10, "a", 4000)
 	var err error
 	n := 0
 	for ; n < len(list) && err == nil; n++ {
@@ -292,13 +292,13 @@ func TestAppendToAFullLog(t *testing.T) {
 
 // Append returns [ErrUnavailable] in several cases where it is certain that the entry was not
 // stored (invariant L3).
-func TestAppendUnavailable(t *testing.T) {
+func TestAppendReturnsErrUnavailableWhenNotStored(t *testing.T) {
 	srv := startServer(t, t.TempDir())
-	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
-	list := entries(2, "a", 0)
+	s := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
+	list := newTestEntries(2, "a", 0)
 	appendAll(t, s, list[:1])
 	// This entry exceeds the server's maximum payload size.
-	wantError(t, s.Append(testContext(t), entry(&list[0], "a", 2<<20)), ErrUnavailable)
+	wantError(t, s.Append(testContext(t), newTestEntry(&list[0], "a", 2<<20)), ErrUnavailable)
 	wantError(t, s.Append(testContext(t), events.Stored{}), ErrUnavailable)
 	broken := list[1].Entry
 	broken.Prev = events.ZeroDigest
@@ -322,10 +322,10 @@ func TestAppendUnavailable(t *testing.T) {
 // the entry is not treated as stored (invariant L3).
 func TestDuplicateAckDoesNotCountAsStored(t *testing.T) {
 	srv := startServer(t, t.TempDir())
-	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
-	list := entries(1, "a", 0)
+	s := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
+	list := newTestEntries(1, "a", 0)
 	appendAll(t, s, list)
-	again := entry(&list[0], "b", 0).Entry
+	again := newTestEntry(&list[0], "b", 0).Entry
 	again.Events[0].ID = list[0].Events[0].ID
 	wantError(t, s.Append(testContext(t), events.Seal(again)), ErrUnavailable)
 	wantEntries(t, mustReadAll(t, s), list)
@@ -335,7 +335,7 @@ func TestDuplicateAckDoesNotCountAsStored(t *testing.T) {
 // for one from the log.
 func TestAckFromAnotherStreamIsRejected(t *testing.T) {
 	srv := startServer(t, t.TempDir())
-	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
+	s := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
 	admin := connect(t, srv.ClientURL())
 	c := Config{}.StreamConfig()
 	c.Subjects = []string{"elsewhere"}
@@ -345,11 +345,11 @@ func TestAckFromAnotherStreamIsRejected(t *testing.T) {
 	if _, err := admin.CreateStream(testContext(t), jetstream.StreamConfig{Name: "OTHER", Subjects: []string{wire.LogSubject}}); err != nil {
 		t.Fatal(err)
 	}
-	wantError(t, s.Append(testContext(t), entries(1, "a", 0)[0]), ErrUntrusted)
+	wantError(t, s.Append(testContext(t), newTestEntries(1, "a", 0)[0]), ErrUntrusted)
 }
 
 // A malformed acknowledgement leaves the append's outcome unknown.
-func TestMalformedAcknowledgement(t *testing.T) {
+func TestMalformedAckLeavesOutcomeUnknown(t *testing.T) {
 	for _, body := range []string{"", "not json", `{"stream":7}`, `{"error":{"err_code":99999,"description":"new"}}`,
 		`{"stream":"EFFECTS","seq":1,"duplicate":true}`} {
 		if a, err := parseAck([]byte(body), 1); a != publishUnknown || err == nil {

@@ -95,7 +95,7 @@ func (s *Stream) verifyPrefix(ctx context.Context, state jetstream.StreamState) 
 	}
 	for state.FirstSeq > p.newest.Last+1 {
 		var err error
-		if p.newest, err = s.findArchived(ctx, state); err != nil {
+		if p.newest, err = s.findNewestArchivedEvent(ctx, state); err != nil {
 			return p, err
 		}
 		if state.FirstSeq <= p.newest.Last+1 {
@@ -103,13 +103,13 @@ func (s *Stream) verifyPrefix(ctx context.Context, state jetstream.StreamState) 
 		}
 		// A concurrent purge may have removed the `archived` event during the scan. In that case, a
 		// later `archived` event covers the purged entries.
-		info, err := s.info(ctx)
+		info, err := s.fetchInfo(ctx)
 		if err != nil {
 			return p, err
 		}
 		if info.State.FirstSeq <= state.FirstSeq {
-			return p, distrust(p.newest.Last+1, "missing: stream %s begins at entry %d, but the log has no record that the "+
-				"earlier entries were archived", s.cfg.stream(), state.FirstSeq)
+			return p, distrustf(p.newest.Last+1, "missing: stream %s begins at entry %d, but the log has no record that the "+
+				"earlier entries were archived", s.cfg.streamName(), state.FirstSeq)
 		}
 		state = info.State
 	}
@@ -118,23 +118,23 @@ func (s *Stream) verifyPrefix(ctx context.Context, state jetstream.StreamState) 
 	return p, nil
 }
 
-// currentPrefix queries the stream leader for the purged prefix.
-func (s *Stream) currentPrefix(ctx context.Context) (purgedPrefix, error) {
-	info, err := s.info(ctx)
+// fetchPurgedPrefix queries the stream leader for the purged prefix.
+func (s *Stream) fetchPurgedPrefix(ctx context.Context) (purgedPrefix, error) {
+	info, err := s.fetchInfo(ctx)
 	if err != nil {
 		return purgedPrefix{}, err
 	}
 	return s.verifyPrefix(ctx, info.State)
 }
 
-// maxScanWindow is the maximum number of entries that findArchived reads at a time as it scans the
-// stream backward. The window starts small, because the newest `archived` event is usually near the
-// end of the stream.
+// maxScanWindow is the maximum number of entries that findNewestArchivedEvent reads at a time as it
+// scans the stream backward. The window starts small, because the newest `archived` event is
+// usually near the end of the stream.
 const maxScanWindow = 256
 
-// findArchived returns the newest `archived` event in the stream, or the zero value if there is
-// none. That event is never purged, because it comes after the entries that it covers.
-func (s *Stream) findArchived(ctx context.Context, state jetstream.StreamState) (newest events.Archived, err error) {
+// findNewestArchivedEvent returns the newest `archived` event in the stream, or the zero value if
+// there is none. That event is never purged, because it comes after the entries that it covers.
+func (s *Stream) findNewestArchivedEvent(ctx context.Context, state jetstream.StreamState) (newest events.Archived, err error) {
 	for end, window := state.LastSeq, uint64(4); end >= max(state.FirstSeq, 1) && newest.Last == 0; window = min(2*window, maxScanWindow) {
 		begin := max(state.FirstSeq, max(end, window)-window+1)
 		for next := begin; next <= end; {
@@ -194,7 +194,7 @@ func (s *Stream) readConsecutive(ctx context.Context, from uint64, limit int) ([
 // Bodies returns the stored bytes of one or more consecutive entries in the stream, starting at the
 // given sequence number. It does not decode the entries, so the caller must verify the hash chain.
 func (s *Stream) Bodies(ctx context.Context, from uint64) (bodies [][]byte, err error) {
-	msgs, err := s.readConsecutive(ctx, from, fetchMessages)
+	msgs, err := s.readConsecutive(ctx, from, maxFetchMessages)
 	if err == nil && len(msgs) == 0 { // the leader's replica may be damaged
 		var e events.Stored
 		e, err = Seen(ctx, s, from)
@@ -213,9 +213,9 @@ func (s *Stream) Bodies(ctx context.Context, from uint64) (bodies [][]byte, err 
 // stream.
 var errPurged = errors.New("the entry may have been archived")
 
-// readAnywhere reads from either the archive or the stream. It retries if a concurrent purge
-// removes the requested entries.
-func (s *Stream) readAnywhere(ctx context.Context, from uint64, limit int, everything bool) ([]events.Stored, error) {
+// readFromStreamOrArchive reads from either the archive or the stream. It retries if a concurrent
+// purge removes the requested entries.
+func (s *Stream) readFromStreamOrArchive(ctx context.Context, from uint64, limit int, everything bool) ([]events.Stored, error) {
 	for p, isCurrent := s.prefix.load(), false; ; isCurrent = true {
 		var out []events.Stored
 		var err error
@@ -223,7 +223,7 @@ func (s *Stream) readAnywhere(ctx context.Context, from uint64, limit int, every
 		case from < p.first:
 			return s.readArchived(p, from, limit, everything)
 		case from == p.first && from > 1:
-			out, err = s.readFirst(ctx, p, limit, everything)
+			out, err = s.readFromStreamStart(ctx, p, limit, everything)
 		default:
 			out, err = s.readOnce(ctx, from, limit, everything, s.mayBePurged() && !isCurrent)
 		}
@@ -231,12 +231,12 @@ func (s *Stream) readAnywhere(ctx context.Context, from uint64, limit int, every
 		if !purged && (!s.mayBePurged() || !errors.Is(err, ErrUntrusted)) {
 			return out, err
 		}
-		current, failed := s.currentPrefix(ctx)
+		current, failed := s.fetchPurgedPrefix(ctx)
 		switch {
 		case errors.Is(failed, ErrUntrusted) && from == s.initial.FirstSeq && from > p.first:
 			// The `archived` event itself may be damaged or missing. Read the entries that remain
 			// anyway, so that [Salvage] can recover them.
-			return s.readFirst(ctx, purgedPrefix{first: from}, limit, everything)
+			return s.readFromStreamStart(ctx, purgedPrefix{first: from}, limit, everything)
 		case errors.Is(failed, ErrUntrusted) && from > s.initial.FirstSeq:
 			current = p // allow [Salvage] to read the entries that follow the damage
 		case failed != nil:
@@ -249,33 +249,33 @@ func (s *Stream) readAnywhere(ctx context.Context, from uint64, limit int, every
 	}
 }
 
-// readFirst reads entries starting with the first one in the stream. This is a special case because
-// the preceding entry has been archived.
-func (s *Stream) readFirst(ctx context.Context, p purgedPrefix, limit int, everything bool) ([]events.Stored, error) {
+// readFromStreamStart reads entries starting with the first one in the stream. This is a special
+// case because the preceding entry has been archived.
+func (s *Stream) readFromStreamStart(ctx context.Context, p purgedPrefix, limit int, everything bool) ([]events.Stored, error) {
 	msgs, err := s.readConsecutive(ctx, p.first, limit)
 	if err != nil {
 		return nil, err
 	}
 	if len(msgs) == 0 {
-		if msgs = s.firstFromReplicas(ctx, p.first); len(msgs) == 0 {
-			return nil, distrust(p.first, "missing")
+		if msgs = s.fetchFirstFromReplicas(ctx, p.first); len(msgs) == 0 {
+			return nil, distrustf(p.first, "missing")
 		}
 	}
 	var prev events.Digest // stays empty if the newest archived segment has not been purged yet
 	if p.newest.Last+1 == p.first {
 		prev = p.newest.LastSHA256
 	}
-	out, _, err := s.opener.openAfter(p.first, prev, msgs, everything)
+	out, _, err := s.opener.decodeChainAfterDigest(p.first, prev, msgs, everything)
 	if len(out) > 0 {
 		return out, nil // the next read will report any error in later entries
 	}
 	return nil, err
 }
 
-// firstFromReplicas returns the stream's first message from any replica that has it, or nil if no
-// replica does.
-func (s *Stream) firstFromReplicas(ctx context.Context, first uint64) (found []message) {
-	info, err := s.info(ctx)
+// fetchFirstFromReplicas returns the stream's first message from any replica that has it, or nil if
+// no replica does.
+func (s *Stream) fetchFirstFromReplicas(ctx context.Context, first uint64) (found []message) {
+	info, err := s.fetchInfo(ctx)
 	if err != nil || s.cfg.Poll > 0 || s.cfg.Copy != "" || s.initial.Replicas <= 1 || info.State.FirstSeq != first {
 		return nil
 	}
@@ -302,7 +302,7 @@ func (s *Stream) readArchived(p purgedPrefix, from uint64, limit int, everything
 	for i, body := range bodies {
 		msgs[i] = message{from + uint64(i), body}
 	}
-	out, _, err := s.opener.openAfter(from, "", msgs, everything)
+	out, _, err := s.opener.decodeChainAfterDigest(from, "", msgs, everything)
 	if len(out) > 0 {
 		return out, nil
 	}
@@ -313,7 +313,7 @@ func (s *Stream) readArchived(p purgedPrefix, from uint64, limit int, everything
 // stream. This can happen when a writer resumes after a long pause, during which another entry was
 // stored at the same sequence number and then archived.
 func (s *Stream) checkArchivedSlot(ctx context.Context, e events.Stored) (slotState, error) {
-	p, err := s.currentPrefix(ctx)
+	p, err := s.fetchPurgedPrefix(ctx)
 	switch {
 	case err != nil || e.Seq > p.first:
 		return slotPrevMissing, err
@@ -332,7 +332,7 @@ func (s *Stream) checkArchivedSlot(ctx context.Context, e events.Stored) (slotSt
 func (s *Stream) validate(ctx context.Context, info *jetstream.StreamInfo) error {
 	first := info.State.FirstSeq
 	if first <= 1 || !s.mayBePurged() {
-		return check(info, s.cfg)
+		return checkStreamInfo(info, s.cfg)
 	}
 	if _, err := s.verifyPrefix(ctx, info.State); err != nil {
 		return err
@@ -344,17 +344,17 @@ func (s *Stream) validate(ctx context.Context, info *jetstream.StreamInfo) error
 	if lost := info.State.Lost; lost != nil {
 		whole.State.Lost = &jetstream.LostStreamData{Msgs: slices.DeleteFunc(slices.Clone(lost.Msgs), func(seq uint64) bool { return seq < first })}
 	}
-	return check(&whole, s.cfg)
+	return checkStreamInfo(&whole, s.cfg)
 }
 
 // Archived returns the newest `archived` event in the stream. If there is no such event, it scans
 // the whole stream and returns the zero value.
 func (s *Stream) Archived(ctx context.Context) (events.Archived, error) {
-	info, err := s.info(ctx)
+	info, err := s.fetchInfo(ctx)
 	if err != nil {
 		return events.Archived{}, err
 	}
-	return s.findArchived(ctx, info.State)
+	return s.findNewestArchivedEvent(ctx, info.State)
 }
 
 // purgeTimeout is the timeout for a purge, which has to delete and rewrite files.
@@ -388,6 +388,6 @@ func (s *Stream) Purge(ctx context.Context, last uint64) error {
 	if err := s.stream.Purge(within, jetstream.WithPurgeSequence(last+1)); err != nil {
 		return fmt.Errorf("purge the log up to entry %d: %w", last, err)
 	}
-	_, err = s.currentPrefix(ctx)
+	_, err = s.fetchPurgedPrefix(ctx)
 	return err
 }

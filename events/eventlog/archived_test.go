@@ -19,12 +19,12 @@ func (a *fakeArchive) Bodies(_ events.Archived, from uint64, _ int) ([][]byte, e
 	return [][]byte{a.log[from-1].Body}, nil
 }
 
-// archivedLog returns a log of n entries in which every tenth entry is an `archived` event. The
+// newArchivedLog returns a log of n entries in which every tenth entry is an `archived` event. The
 // event at sequence number s covers the entries up to s-3.
-func archivedLog(n int) []events.Stored {
-	log := entries(1, "w", 0)
+func newArchivedLog(n int) []events.Stored {
+	log := newTestEntries(1, "w", 0)
 	for first := uint64(1); len(log) < n; {
-		e := entry(&log[len(log)-1], "w", 0)
+		e := newTestEntry(&log[len(log)-1], "w", 0)
 		if last := e.Seq - 3; e.Seq%10 == 0 {
 			e.Events[0].Type, e.Events[0].Data = events.TypeArchived, events.Archived{First: first, Last: last, LastSHA256: log[last-1].SHA256}
 			e, first = events.Seal(e.Entry), last+1
@@ -36,9 +36,9 @@ func archivedLog(n int) []events.Stored {
 
 // Reads that span both the archive and the stream succeed during concurrent purges, and never
 // report the log as damaged (invariant L7).
-func TestReadsDuringPurges(t *testing.T) {
+func TestReadsSucceedDuringPurges(t *testing.T) {
 	test := func(t *testing.T, url string, replicas int) {
-		log, ctx := archivedLog(80), testContext(t)
+		log, ctx := newArchivedLog(80), testContext(t)
 		cfg := Config{Purgeable: true, Archive: &fakeArchive{log}, Replicas: replicas}
 		var writer *Stream
 		await(t, "the stream is created", func() bool {
@@ -93,10 +93,10 @@ func TestReadsDuringPurges(t *testing.T) {
 // A writer that was paused can still determine the outcome of an append whose sequence number has
 // since been archived. If entries are purged without having been archived, the log is reported as
 // damaged.
-func TestPurgedPrefix(t *testing.T) {
-	url, log, ctx := startServer(t, t.TempDir()).ClientURL(), archivedLog(12), testContext(t)
+func TestPurgedEntriesMustBeArchived(t *testing.T) {
+	url, log, ctx := startServer(t, t.TempDir()).ClientURL(), newArchivedLog(12), testContext(t)
 	cfg := Config{Purgeable: true, Archive: &fakeArchive{log}}
-	writer := create(t, url, cfg)
+	writer := createLog(t, url, cfg)
 	paused, err := Attach(ctx, connect(t, url), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -105,8 +105,8 @@ func TestPurgedPrefix(t *testing.T) {
 	if err := writer.Purge(ctx, 7); err != nil {
 		t.Fatal(err)
 	}
-	wantError(t, paused.Append(ctx, entry(nil, "paused", 0)), ErrConflict)
-	wantError(t, paused.Append(ctx, entry(&log[3], "paused", 0)), ErrConflict)
+	wantError(t, paused.Append(ctx, newTestEntry(nil, "paused", 0)), ErrConflict)
+	wantError(t, paused.Append(ctx, newTestEntry(&log[3], "paused", 0)), ErrConflict)
 	appendAll(t, paused, log[4:5])
 
 	without, err := Attach(ctx, connect(t, url), Config{})

@@ -8,16 +8,16 @@ import (
 )
 
 const (
-	firstPause = 5 * time.Millisecond
-	maxPause   = 250 * time.Millisecond
+	baseBackoff = 5 * time.Millisecond
+	maxBackoff  = 250 * time.Millisecond
 )
 
 // backoff sleeps before the nth retry, starting at n = 1. It returns false if ctx is canceled
 // first.
 func backoff(ctx context.Context, n int) bool {
-	d := maxPause
+	d := maxBackoff
 	if n < 6 {
-		d = firstPause << n
+		d = baseBackoff << n
 	}
 	return wait.For(ctx, d)
 }

@@ -12,15 +12,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-var sizes = map[string]int{"1KB": 700, "200KB": 200 << 10}
+var benchEntrySizes = map[string]int{"1KB": 700, "200KB": 200 << 10}
 
 // BenchmarkAppend measures sequential appends with fsync enabled. Compare it with BenchmarkPublish,
 // which measures a plain JetStream publish.
 func BenchmarkAppend(b *testing.B) {
-	for name, pad := range sizes {
+	for name, pad := range benchEntrySizes {
 		b.Run(name, func(b *testing.B) {
-			s := create(b, startServer(b, b.TempDir()).ClientURL(), Config{LedgerID: ledger, MaxBytes: 3 << 30})
-			list := entries(b.N, "a", pad)
+			s := createLog(b, startServer(b, b.TempDir()).ClientURL(), Config{LedgerID: testLedgerID, MaxBytes: 3 << 30})
+			list := newTestEntries(b.N, "a", pad)
 			b.SetBytes(int64(len(list[0].Body)))
 			b.ReportAllocs()
 			b.ResetTimer()
@@ -34,10 +34,10 @@ func BenchmarkAppend(b *testing.B) {
 }
 
 func BenchmarkPublish(b *testing.B) {
-	for name, pad := range sizes {
+	for name, pad := range benchEntrySizes {
 		b.Run(name, func(b *testing.B) {
-			s := create(b, startServer(b, b.TempDir()).ClientURL(), Config{LedgerID: ledger, MaxBytes: 3 << 30})
-			list := entries(b.N, "a", pad)
+			s := createLog(b, startServer(b, b.TempDir()).ClientURL(), Config{LedgerID: testLedgerID, MaxBytes: 3 << 30})
+			list := newTestEntries(b.N, "a", pad)
 			b.SetBytes(int64(len(list[0].Body)))
 			b.ReportAllocs()
 			b.ResetTimer()
@@ -53,11 +53,11 @@ func BenchmarkPublish(b *testing.B) {
 // BenchmarkTail measures how long it takes for an appended entry to reach a reader in the same
 // process.
 func BenchmarkTail(b *testing.B) {
-	for name, pad := range sizes {
+	for name, pad := range benchEntrySizes {
 		b.Run(name, func(b *testing.B) {
 			srv := startServer(b, b.TempDir())
-			s := create(b, srv.ClientURL(), Config{LedgerID: ledger, MaxBytes: 3 << 30})
-			list := entries(b.N, "a", pad)
+			s := createLog(b, srv.ClientURL(), Config{LedgerID: testLedgerID, MaxBytes: 3 << 30})
+			list := newTestEntries(b.N, "a", pad)
 			seen := make(chan uint64)
 			ctx, cancel := context.WithCancel(b.Context())
 			done := make(chan error, 1)
@@ -84,11 +84,11 @@ func BenchmarkTail(b *testing.B) {
 
 // BenchmarkRead measures reading and decoding entries that are not in the cache.
 func BenchmarkRead(b *testing.B) {
-	for name, pad := range sizes {
+	for name, pad := range benchEntrySizes {
 		b.Run(name, func(b *testing.B) {
 			url := startServer(b, b.TempDir()).ClientURL()
-			list := entries(200, "a", pad)
-			appendAll(b, create(b, url, Config{LedgerID: ledger, MaxBytes: 3 << 30}), list)
+			list := newTestEntries(200, "a", pad)
+			appendAll(b, createLog(b, url, Config{LedgerID: testLedgerID, MaxBytes: 3 << 30}), list)
 			s, err := Attach(b.Context(), connect(b, url), Config{})
 			if err != nil {
 				b.Fatal(err)

@@ -8,13 +8,14 @@ import (
 )
 
 const (
-	cacheEntries = 256
-	cacheBytes   = 6 << 20 // counts only the encoded bodies; decoded entries use several times more
-	// bulkMessages is the number of messages above which a read counts as a bulk read. Entries from
-	// a bulk read are not cached, because no other reader is likely to need them soon.
-	bulkMessages = 16
-	// bulkBytes is the total size above which a read of several messages counts as a bulk read.
-	bulkBytes = 512 << 10
+	maxCacheEntries = 256
+	// counts only the encoded bodies; decoded entries use several times more
+	maxCacheBytes = 6 << 20
+	// bulkReadMessages is the number of messages above which a read counts as a bulk read. Entries
+	// from a bulk read are not cached, because no other reader is likely to need them soon.
+	bulkReadMessages = 16
+	// bulkReadBytes is the total size above which a read of several messages counts as a bulk read.
+	bulkReadBytes = 512 << 10
 )
 
 // cache stores recently seen entries, so that the writer, projector and dispatcher of a process
@@ -50,14 +51,14 @@ func (c *cache) lookup(m message) (events.Stored, bool) {
 func (c *cache) put(s events.Stored) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(s.Body) > cacheBytes {
+	if len(s.Body) > maxCacheBytes {
 		return
 	}
 	c.at[s.Seq] = s.SHA256
 	if _, ok := c.known[s.SHA256]; ok {
 		return
 	}
-	for len(c.order) > 0 && (len(c.order) >= cacheEntries || c.bytes+len(s.Body) > cacheBytes) {
+	for len(c.order) > 0 && (len(c.order) >= maxCacheEntries || c.bytes+len(s.Body) > maxCacheBytes) {
 		oldest := c.known[c.order[0]]
 		c.order = c.order[1:]
 		c.bytes -= len(oldest.Body)

@@ -9,22 +9,23 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// check validates the stream's configuration and state. If it finds any problems, it returns a
-// [*Distrust] error that lists all of them. It cannot detect whether the server calls fsync.
-func check(info *jetstream.StreamInfo, want Config) error {
-	problems := reportedDamage(statusOf(info))
+// checkStreamInfo validates the stream's configuration and state. If it finds any problems, it
+// returns a [*Distrust] error that lists all of them. It cannot detect whether the server calls
+// fsync.
+func checkStreamInfo(info *jetstream.StreamInfo, want Config) error {
+	problems := listReportedDamage(statusFromStreamInfo(info))
 	if want.Copy == "" {
-		problems = append(configProblems(info.Config, want), problems...)
+		problems = append(findConfigProblems(info.Config, want), problems...)
 	}
 	if len(problems) == 0 {
 		return nil
 	}
-	return &Distrust{Reason: "stream " + want.stream() + ": " + strings.Join(problems, "; ")}
+	return &Distrust{Reason: "stream " + want.streamName() + ": " + strings.Join(problems, "; ")}
 }
 
-// configProblems lists the settings that could block readers, or allow entries to be lost, removed,
-// rewritten or forged.
-func configProblems(c jetstream.StreamConfig, want Config) []string {
+// findConfigProblems lists the settings that could block readers, or allow entries to be lost,
+// removed, rewritten or forged.
+func findConfigProblems(c jetstream.StreamConfig, want Config) []string {
 	var found []string
 	for _, rule := range []struct {
 		broken  bool
@@ -63,8 +64,8 @@ func configProblems(c jetstream.StreamConfig, want Config) []string {
 	return found
 }
 
-// reportedDamage lists the data loss that the server reports.
-func reportedDamage(s Status) []string {
+// listReportedDamage lists the data loss that the server reports.
+func listReportedDamage(s Status) []string {
 	var found []string
 	if s.LastSeq > 0 && s.FirstSeq != 1 {
 		found = append(found, fmt.Sprintf("begins at entry %d", s.FirstSeq))
@@ -96,7 +97,7 @@ func hasQuorum(info *jetstream.StreamInfo) bool {
 	return info.Cluster.Leader != "" && away <= info.Config.Replicas/2
 }
 
-func statusOf(info *jetstream.StreamInfo) Status {
+func statusFromStreamInfo(info *jetstream.StreamInfo) Status {
 	s := Status{
 		Stream:    info.Config.Name,
 		Created:   info.Created.UTC(),

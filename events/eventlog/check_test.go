@@ -14,7 +14,7 @@ import (
 
 // If the stream is missing, Attach returns [ErrUntrusted] instead of creating the stream (invariant
 // L6).
-func TestAttachNeverCreates(t *testing.T) {
+func TestAttachDoesNotCreateMissingStream(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	js := connect(t, srv.ClientURL())
 	_, err := Attach(testContext(t), js, Config{})
@@ -28,22 +28,22 @@ func TestAttachNeverCreates(t *testing.T) {
 
 func TestCreateRefusesAnExistingStream(t *testing.T) {
 	srv := startServer(t, t.TempDir())
-	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
-	list := entries(3, "a", 0)
+	s := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
+	list := newTestEntries(3, "a", 0)
 	appendAll(t, s, list)
-	_, err := Create(testContext(t), connect(t, srv.ClientURL()), Config{LedgerID: ledger})
+	_, err := Create(testContext(t), connect(t, srv.ClientURL()), Config{LedgerID: testLedgerID})
 	wantError(t, err, ErrExists)
-	if of, err := MadeFor(testContext(t), connect(t, srv.ClientURL())); err != nil || of != ledger {
+	if of, err := MadeFor(testContext(t), connect(t, srv.ClientURL())); err != nil || of != testLedgerID {
 		t.Errorf("made for %q, %v", of, err)
 	}
-	attached, err := Attach(testContext(t), connect(t, srv.ClientURL()), Config{LedgerID: ledger})
+	attached, err := Attach(testContext(t), connect(t, srv.ClientURL()), Config{LedgerID: testLedgerID})
 	if err != nil {
 		t.Fatal(err)
 	}
 	wantEntries(t, mustReadAll(t, attached), list)
 }
 
-func TestAttachRefusesAWeakStream(t *testing.T) {
+func TestAttachRejectsUnsafeStreamConfig(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	js := connect(t, srv.ClientURL())
 	for wantText, weaken := range map[string]func(*jetstream.StreamConfig){
@@ -90,12 +90,12 @@ func TestAttachRefusesAWeakStream(t *testing.T) {
 				}
 			}()
 			_, err := Attach(testContext(t), js, Config{})
-			wantReason(t, err, wantText)
+			wantDistrustReason(t, err, wantText)
 		})
 	}
 }
 
-func wantReason(t *testing.T, err error, wantText string) {
+func wantDistrustReason(t *testing.T, err error, wantText string) {
 	t.Helper()
 	var d *Distrust
 	if !errors.As(err, &d) || !strings.Contains(d.Reason, wantText) {
@@ -105,9 +105,9 @@ func wantReason(t *testing.T, err error, wantText string) {
 
 func TestAttachRequiresReplicas(t *testing.T) {
 	srv := startServer(t, t.TempDir())
-	create(t, srv.ClientURL(), Config{})
+	createLog(t, srv.ClientURL(), Config{})
 	_, err := Attach(testContext(t), connect(t, srv.ClientURL()), Config{Replicas: 3})
-	wantReason(t, err, "1 replicas, want 3")
+	wantDistrustReason(t, err, "1 replicas, want 3")
 }
 
 // Attach lists every problem, and rejects a sealed stream.
@@ -121,14 +121,14 @@ func TestAttachListsEveryProblem(t *testing.T) {
 	}
 	_, err := Attach(testContext(t), js, Config{Replicas: 2})
 	for _, wantText := range []string{"1 replicas, want 2", "does not deny delete", "does not deny purge"} {
-		wantReason(t, err, wantText)
+		wantDistrustReason(t, err, wantText)
 	}
 	c.Sealed = true
 	if _, err := js.UpdateStream(testContext(t), c); err != nil {
 		t.Fatal(err)
 	}
 	_, err = Attach(testContext(t), js, Config{})
-	wantReason(t, err, "is sealed")
+	wantDistrustReason(t, err, "is sealed")
 }
 
 func TestAttachRefusesDeletedMessages(t *testing.T) {
@@ -140,24 +140,24 @@ func TestAttachRefusesDeletedMessages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, newStream(js, stream, Config{}), entries(5, "a", 0))
+	appendAll(t, newStream(js, stream, Config{}), newTestEntries(5, "a", 0))
 	if err := stream.DeleteMsg(testContext(t), 3); err != nil {
 		t.Fatal(err)
 	}
 	_, err = Attach(testContext(t), js, Config{})
-	wantReason(t, err, "reports 1 deleted messages")
+	wantDistrustReason(t, err, "reports 1 deleted messages")
 	if err := stream.DeleteMsg(testContext(t), 1); err != nil {
 		t.Fatal(err)
 	}
 	_, err = Attach(testContext(t), js, Config{})
-	wantReason(t, err, "begins at entry 2")
+	wantDistrustReason(t, err, "begins at entry 2")
 }
 
 // Check detects changes made after Attach.
 func TestCheckDetectsChanges(t *testing.T) {
 	srv := startServer(t, t.TempDir())
-	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
-	appendAll(t, s, entries(5, "a", 0))
+	s := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
+	appendAll(t, s, newTestEntries(5, "a", 0))
 	if err := s.Check(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
@@ -167,21 +167,21 @@ func TestCheckDetectsChanges(t *testing.T) {
 	if _, err := admin.UpdateStream(testContext(t), c); err != nil {
 		t.Fatal(err)
 	}
-	wantReason(t, s.Check(testContext(t)), "number of messages")
+	wantDistrustReason(t, s.Check(testContext(t)), "number of messages")
 
 	if err := admin.DeleteStream(testContext(t), wire.LogStream); err != nil {
 		t.Fatal(err)
 	}
-	wantReason(t, s.Check(testContext(t)), "missing")
+	wantDistrustReason(t, s.Check(testContext(t)), "missing")
 	_, err := s.Read(testContext(t), 1, 0)
-	wantReason(t, err, "missing")
-	wantReason(t, s.Append(testContext(t), entries(6, "a", 0)[5]), "missing")
+	wantDistrustReason(t, err, "missing")
+	wantDistrustReason(t, s.Append(testContext(t), newTestEntries(6, "a", 0)[5]), "missing")
 
 	c.MaxMsgs = -1
 	if _, err := admin.CreateStream(testContext(t), c); err != nil {
 		t.Fatal(err)
 	}
-	wantReason(t, s.Check(testContext(t)), "replaced")
+	wantDistrustReason(t, s.Check(testContext(t)), "replaced")
 }
 
 func TestValidateListsEveryProblem(t *testing.T) {

@@ -93,12 +93,12 @@ func (c *cluster) leader(t *testing.T) int {
 
 // This test restarts the leader of a three-replica stream while several writers race to append, and
 // checks that invariants L1, L2 and L3 still hold.
-func TestClusterLosesItsLeader(t *testing.T) {
+func TestRacingAppendsSurviveLeaderRestart(t *testing.T) {
 	tiertest.System(t)
 	const last = 120
 	c := startCluster(t)
-	cfg := Config{LedgerID: ledger, Replicas: 3, AckWait: 500 * time.Millisecond}
-	writers := []*Stream{create(t, c.urls(), cfg)}
+	cfg := Config{LedgerID: testLedgerID, Replicas: 3, AckWait: 500 * time.Millisecond}
+	writers := []*Stream{createLog(t, c.urls(), cfg)}
 	for range 2 {
 		s, err := Attach(testContext(t), connect(t, c.urls()), cfg)
 		if err != nil {
@@ -117,11 +117,11 @@ func TestClusterLosesItsLeader(t *testing.T) {
 			case last / 2:
 				close(half)
 			case last:
-				return errEnough
+				return errStopTailing
 			}
 			return nil
 		})
-		if errors.Is(err, errEnough) {
+		if errors.Is(err, errStopTailing) {
 			return nil
 		}
 		return err

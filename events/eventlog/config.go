@@ -73,8 +73,8 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// stream returns the name of the stream to read.
-func (c Config) stream() string {
+// streamName returns the name of the stream to read.
+func (c Config) streamName() string {
 	if c.Copy != "" {
 		return c.Copy
 	}

@@ -21,13 +21,13 @@ type fixture struct {
 	remove func(seq uint64)  // deletes a message
 }
 
-func memoryFixture(*testing.T) fixture {
-	m := NewMemory(ledger, time.Unix(1, 0))
+func newMemoryFixture(*testing.T) fixture {
+	m := NewMemory(testLedgerID, time.Unix(1, 0))
 	return fixture{log: m, put: m.Put, remove: func(seq uint64) { m.Damage(seq, nil) }}
 }
 
-func streamFixture(cfg Config) func(t *testing.T) fixture {
-	cfg.LedgerID = ledger
+func newStreamFixtureFactory(cfg Config) func(t *testing.T) fixture {
+	cfg.LedgerID = testLedgerID
 	return func(t *testing.T) fixture {
 		srv := startServer(t, t.TempDir())
 		js, foreign := connect(t, srv.ClientURL()), connect(t, srv.ClientURL())
@@ -56,8 +56,8 @@ func streamFixture(cfg Config) func(t *testing.T) fixture {
 // All log implementations and configurations satisfy the same contract.
 func TestConformance(t *testing.T) {
 	for name, open := range map[string]func(*testing.T) fixture{
-		"memory": memoryFixture, "stream": streamFixture(Config{}), "polling": streamFixture(Config{Poll: time.Millisecond}),
-		"alone": streamFixture(Config{Alone: true}),
+		"memory": newMemoryFixture, "stream": newStreamFixtureFactory(Config{}), "polling": newStreamFixtureFactory(Config{Poll: time.Millisecond}),
+		"alone": newStreamFixtureFactory(Config{Alone: true}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -83,12 +83,12 @@ var conformanceTests = []struct {
 	{"append again", testAppendIsIdempotent},
 	{"conflict", testAppendConflict},
 	{"append after a gap", testAppendAfterGap},
-	{"append on another entry", testAppendOnAnotherChain},
+	{"append on another entry", testAppendRejectsDifferentHashChain},
 	{"read past the end", testReadPastEnd},
 	{"tail", testTail},
 	{"tail while appending", testTailWhileAppending},
-	{"tail on another chain", testTailOnAnotherChain},
-	{"gap", testGap},
+	{"tail on another chain", testTailRejectsDifferentHashChain},
+	{"gap", testReadDetectsGap},
 	{"gap at the end", testGapAtEnd},
 	{"gap at the beginning", testGapAtBeginning},
 	{"broken hash chain", testBrokenChain},
@@ -111,7 +111,7 @@ func testEmptyLog(t *testing.T, r fixture) {
 
 // An entry is stored at exactly the sequence number that it specifies (invariant L1).
 func testAppendAndRead(t *testing.T, r fixture) {
-	list := entries(20, "a", 10)
+	list := newTestEntries(20, "a", 10)
 	appendAll(t, r.log, list)
 	wantEntries(t, mustReadAll(t, r.log), list)
 	if last, err := r.log.Last(testContext(t)); last != 20 || err != nil {
@@ -127,7 +127,7 @@ func testAppendAndRead(t *testing.T, r fixture) {
 // Appending the same entry again at the same sequence number succeeds and does not change the log
 // (invariant L2).
 func testAppendIsIdempotent(t *testing.T, r fixture) {
-	list := entries(3, "a", 0)
+	list := newTestEntries(3, "a", 0)
 	appendAll(t, r.log, list)
 	for _, e := range list {
 		if err := r.log.Append(testContext(t), e); err != nil {
@@ -140,22 +140,22 @@ func testAppendIsIdempotent(t *testing.T, r fixture) {
 // Appending a different entry at a sequence number that is already in use fails with [ErrConflict]
 // (invariant L3).
 func testAppendConflict(t *testing.T, r fixture) {
-	list := entries(3, "a", 0)
+	list := newTestEntries(3, "a", 0)
 	appendAll(t, r.log, list)
-	wantError(t, r.log.Append(testContext(t), entry(&list[1], "b", 0)), ErrConflict)
-	wantError(t, r.log.Append(testContext(t), entry(nil, "b", 0)), ErrConflict)
+	wantError(t, r.log.Append(testContext(t), newTestEntry(&list[1], "b", 0)), ErrConflict)
+	wantError(t, r.log.Append(testContext(t), newTestEntry(nil, "b", 0)), ErrConflict)
 	wantEntries(t, mustReadAll(t, r.log), list)
 }
 
 func testAppendAfterGap(t *testing.T, r fixture) {
-	list := entries(5, "a", 0)
+	list := newTestEntries(5, "a", 0)
 	appendAll(t, r.log, list[:3])
 	wantDistrust(t, r.log.Append(testContext(t), list[4]), 4)
 	wantEntries(t, mustReadAll(t, r.log), list[:3])
 }
 
-func testAppendOnAnotherChain(t *testing.T, r fixture) {
-	list, others := entries(3, "a", 0), entries(4, "b", 0)
+func testAppendRejectsDifferentHashChain(t *testing.T, r fixture) {
+	list, others := newTestEntries(3, "a", 0), newTestEntries(4, "b", 0)
 	for _, e := range list {
 		r.put(e.Body)
 	}
@@ -164,7 +164,7 @@ func testAppendOnAnotherChain(t *testing.T, r fixture) {
 }
 
 func testReadPastEnd(t *testing.T, r fixture) {
-	appendAll(t, r.log, entries(3, "a", 0))
+	appendAll(t, r.log, newTestEntries(3, "a", 0))
 	if got, err := r.log.Read(testContext(t), 4, 0); err != nil || len(got) != 0 {
 		t.Fatal(got, err)
 	}
@@ -172,15 +172,15 @@ func testReadPastEnd(t *testing.T, r fixture) {
 	wantDistrust(t, err, 4)
 }
 
-var errEnough = errors.New("enough")
+var errStopTailing = errors.New("enough")
 
-// collect tails the log until the entry with the given sequence number has been delivered.
-func collect(ctx context.Context, l Log, from uint64, prev events.Digest, last uint64) ([]events.Stored, error) {
+// collectEntries tails the log until the entry with the given sequence number has been delivered.
+func collectEntries(ctx context.Context, l Log, from uint64, prev events.Digest, last uint64) ([]events.Stored, error) {
 	var got []events.Stored
 	err := l.Tail(ctx, from, prev, func(e events.Stored) error {
 		got = append(got, e)
 		if e.Seq == last {
-			return errEnough
+			return errStopTailing
 		}
 		return nil
 	})
@@ -188,16 +188,16 @@ func collect(ctx context.Context, l Log, from uint64, prev events.Digest, last u
 }
 
 func testTail(t *testing.T, r fixture) {
-	list := entries(30, "a", 0)
+	list := newTestEntries(30, "a", 0)
 	appendAll(t, r.log, list)
-	got, err := collect(testContext(t), r.log, 1, events.ZeroDigest, 30)
-	wantError(t, err, errEnough)
+	got, err := collectEntries(testContext(t), r.log, 1, events.ZeroDigest, 30)
+	wantError(t, err, errStopTailing)
 	wantEntries(t, got, list)
-	got, err = collect(testContext(t), r.log, 11, list[9].SHA256, 20)
-	wantError(t, err, errEnough)
+	got, err = collectEntries(testContext(t), r.log, 11, list[9].SHA256, 20)
+	wantError(t, err, errStopTailing)
 	wantEntries(t, got, list[10:20])
-	got, err = collect(testContext(t), r.log, 11, "", 20)
-	wantError(t, err, errEnough)
+	got, err = collectEntries(testContext(t), r.log, 11, "", 20)
+	wantError(t, err, errStopTailing)
 	wantEntries(t, got, list[10:20])
 
 	ctx, cancel := context.WithCancel(testContext(t))
@@ -206,7 +206,7 @@ func testTail(t *testing.T, r fixture) {
 }
 
 func testTailWhileAppending(t *testing.T, r fixture) {
-	list := entries(300, "a", 0)
+	list := newTestEntries(300, "a", 0)
 	ctx := testContext(t)
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error {
@@ -220,8 +220,8 @@ func testTailWhileAppending(t *testing.T, r fixture) {
 	var got [3][]events.Stored
 	for i := range got {
 		group.Go(func() (err error) {
-			got[i], err = collect(ctx, r.log, 1, events.ZeroDigest, 300)
-			if errors.Is(err, errEnough) {
+			got[i], err = collectEntries(ctx, r.log, 1, events.ZeroDigest, 300)
+			if errors.Is(err, errStopTailing) {
 				err = nil
 			}
 			return err
@@ -236,39 +236,39 @@ func testTailWhileAppending(t *testing.T, r fixture) {
 }
 
 // Most of the remaining tests in this file check invariant L5.
-func testTailOnAnotherChain(t *testing.T, r fixture) {
-	list := entries(5, "a", 0)
+func testTailRejectsDifferentHashChain(t *testing.T, r fixture) {
+	list := newTestEntries(5, "a", 0)
 	appendAll(t, r.log, list)
-	got, err := collect(testContext(t), r.log, 3, list[0].SHA256, 5)
+	got, err := collectEntries(testContext(t), r.log, 3, list[0].SHA256, 5)
 	wantDistrust(t, err, 3)
 	wantEntries(t, got, nil)
 }
 
-// wantDistrustAt checks that Read and Tail return the entries before `seq` and then fail with a
-// [Distrust] error for `seq`. It also checks that a read that starts at `seq` fails.
-func wantDistrustAt(t *testing.T, r fixture, seq uint64, before []events.Stored) {
+// wantReadsStopAtDamage checks that Read and Tail return the entries before `seq` and then fail
+// with a [Distrust] error for `seq`. It also checks that a read that starts at `seq` fails.
+func wantReadsStopAtDamage(t *testing.T, r fixture, seq uint64, before []events.Stored) {
 	t.Helper()
 	got, err := readAll(testContext(t), r.log, 0)
 	wantDistrust(t, err, seq)
 	wantEntries(t, got, before)
-	got, err = collect(testContext(t), r.log, 1, events.ZeroDigest, 1000)
+	got, err = collectEntries(testContext(t), r.log, 1, events.ZeroDigest, 1000)
 	wantDistrust(t, err, seq)
 	wantEntries(t, got, before)
 	_, err = r.log.Read(testContext(t), seq, 1)
 	wantDistrust(t, err, seq)
 }
 
-func testGap(t *testing.T, r fixture) {
-	list := entries(20, "a", 0)
+func testReadDetectsGap(t *testing.T, r fixture) {
+	list := newTestEntries(20, "a", 0)
 	appendAll(t, r.log, list)
 	r.remove(10)
-	wantDistrustAt(t, r, 10, list[:9])
+	wantReadsStopAtDamage(t, r, 10, list[:9])
 	_, err := r.log.Read(testContext(t), 11, 0)
 	wantDistrust(t, err, 10)
 }
 
 func testGapAtEnd(t *testing.T, r fixture) {
-	list := entries(20, "a", 0)
+	list := newTestEntries(20, "a", 0)
 	appendAll(t, r.log, list)
 	r.remove(20)
 	_, err := r.log.Read(testContext(t), 21, 0)
@@ -276,47 +276,47 @@ func testGapAtEnd(t *testing.T, r fixture) {
 }
 
 func testGapAtBeginning(t *testing.T, r fixture) {
-	appendAll(t, r.log, entries(20, "a", 0))
+	appendAll(t, r.log, newTestEntries(20, "a", 0))
 	r.remove(1)
-	wantDistrustAt(t, r, 1, nil)
+	wantReadsStopAtDamage(t, r, 1, nil)
 }
 
 func testBrokenChain(t *testing.T, r fixture) {
-	list := entries(3, "a", 0)
+	list := newTestEntries(3, "a", 0)
 	appendAll(t, r.log, list)
-	other := entries(4, "b", 0)
+	other := newTestEntries(4, "b", 0)
 	r.put(other[3].Body)
-	r.put(entry(&other[3], "b", 0).Body)
-	wantDistrustAt(t, r, 4, list)
+	r.put(newTestEntry(&other[3], "b", 0).Body)
+	wantReadsStopAtDamage(t, r, 4, list)
 }
 
 func testEntryWithWrongSequence(t *testing.T, r fixture) {
-	list := entries(3, "a", 0)
+	list := newTestEntries(3, "a", 0)
 	appendAll(t, r.log, list)
-	e := entry(&list[2], "a", 0).Entry
+	e := newTestEntry(&list[2], "a", 0).Entry
 	e.Seq = 7
 	r.put(events.Seal(e).Body)
-	wantDistrustAt(t, r, 4, list)
+	wantReadsStopAtDamage(t, r, 4, list)
 }
 
 func testEntryFromAnotherLedger(t *testing.T, r fixture) {
-	list := entries(3, "a", 0)
+	list := newTestEntries(3, "a", 0)
 	appendAll(t, r.log, list)
-	e := entry(&list[2], "a", 0).Entry
+	e := newTestEntry(&list[2], "a", 0).Entry
 	e.LedgerID = "01OTHER"
 	r.put(events.Seal(e).Body)
-	wantDistrustAt(t, r, 4, list)
+	wantReadsStopAtDamage(t, r, 4, list)
 }
 
 func testInvalidEntry(t *testing.T, r fixture) {
-	list := entries(3, "a", 0)
+	list := newTestEntries(3, "a", 0)
 	appendAll(t, r.log, list)
 	r.put([]byte(`{"v":1}`))
-	wantDistrustAt(t, r, 4, list)
+	wantReadsStopAtDamage(t, r, 4, list)
 }
 
 func testDeliverAll(t *testing.T, r fixture) {
-	list := entries(300, "a", 0)
+	list := newTestEntries(300, "a", 0)
 	appendAll(t, r.log, list[:200])
 	d, err := r.log.Deliveries(testContext(t), "dispatcher", 101)
 	if err != nil {
@@ -348,7 +348,7 @@ func testDeliverAll(t *testing.T, r fixture) {
 }
 
 func testRedelivery(t *testing.T, r fixture) {
-	appendAll(t, r.log, entries(3, "a", 0))
+	appendAll(t, r.log, newTestEntries(3, "a", 0))
 	d, err := r.log.Deliveries(testContext(t), "dispatcher", 0)
 	if err != nil {
 		t.Fatal(err)
@@ -378,7 +378,7 @@ func testRedelivery(t *testing.T, r fixture) {
 }
 
 func testStatus(t *testing.T, r fixture) {
-	appendAll(t, r.log, entries(5, "a", 0))
+	appendAll(t, r.log, newTestEntries(5, "a", 0))
 	before, err := r.log.Status(testContext(t))
 	if err != nil || before.FirstSeq != 1 || before.LastSeq != 5 || before.Messages != 5 || before.Bytes == 0 || before.Deleted != 0 {
 		t.Fatal(before, err)
@@ -388,7 +388,7 @@ func testStatus(t *testing.T, r fixture) {
 	if err != nil || after.LastSeq != 5 || after.Messages != 4 || after.Deleted != 1 {
 		t.Fatal(after, err)
 	}
-	if before.Fingerprint(ledger) != after.Fingerprint(ledger) || before.Fingerprint(ledger) == before.Fingerprint("01OTHER") {
+	if before.Fingerprint(testLedgerID) != after.Fingerprint(testLedgerID) || before.Fingerprint(testLedgerID) == before.Fingerprint("01OTHER") {
 		t.Fatal("the fingerprint must depend only on the ledger and the stream")
 	}
 }

@@ -19,7 +19,7 @@ func startDamagedServer(t *testing.T, list []events.Stored, damage func(t *testi
 	t.Helper()
 	store := t.TempDir()
 	srv := startServer(t, store)
-	appendAll(t, create(t, srv.ClientURL(), Config{LedgerID: ledger}), list)
+	appendAll(t, createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID}), list)
 	stopServer(srv)
 	damage(t, messageDir(store))
 	return connect(t, startServer(t, store).ClientURL())
@@ -96,18 +96,18 @@ func combineDamage(first, second func(t *testing.T, dir string)) func(t *testing
 
 // If the server silently skips a corrupted entry, the reader reports the entry as missing
 // (invariant L5).
-func TestFlippedBit(t *testing.T) {
-	list := entries(20, "a", 100)
+func TestFlippedBitIsDetected(t *testing.T) {
+	list := newTestEntries(20, "a", 100)
 	for name, at := range map[string]int{"first": 1, "middle": 10, "last": 20} {
 		t.Run(name, func(t *testing.T) {
 			js := startDamagedServer(t, list, flipBit(list[at-1]))
-			s, err := Attach(testContext(t), js, Config{LedgerID: ledger})
+			s, err := Attach(testContext(t), js, Config{LedgerID: testLedgerID})
 			if err != nil {
 				t.Fatal("Attach should not detect this damage: ", err)
 			}
-			wantDistrustAt(t, fixture{log: s}, uint64(at), list[:at-1])
+			wantReadsStopAtDamage(t, fixture{log: s}, uint64(at), list[:at-1])
 			if at == 20 {
-				wantDistrust(t, s.Append(testContext(t), entry(&list[19], "a", 0)), 20)
+				wantDistrust(t, s.Append(testContext(t), newTestEntry(&list[19], "a", 0)), 20)
 			}
 		})
 	}
@@ -115,37 +115,37 @@ func TestFlippedBit(t *testing.T) {
 
 // A log whose only entry is unreadable is not mistaken for an empty log.
 func TestUnreadableOnlyEntryIsNotEmptyLog(t *testing.T) {
-	list := entries(1, "a", 100)
-	s, err := Attach(testContext(t), startDamagedServer(t, list, flipBit(list[0])), Config{LedgerID: ledger})
+	list := newTestEntries(1, "a", 100)
+	s, err := Attach(testContext(t), startDamagedServer(t, list, flipBit(list[0])), Config{LedgerID: testLedgerID})
 	if err != nil {
 		t.Fatal("Attach should not detect this damage: ", err)
 	}
-	wantDistrustAt(t, fixture{log: s}, 1, nil)
+	wantReadsStopAtDamage(t, fixture{log: s}, 1, nil)
 	wantDistrust(t, s.Append(testContext(t), list[0]), 1)
 }
 
 // If the server's index file is missing, the server truncates the log at the corrupted entry. The
 // truncation can be detected by the anchor, or by any reader that has already seen a later entry.
-func TestFlippedBitWithoutIndex(t *testing.T) {
-	list := entries(20, "a", 100)
-	checkTruncated(t, list, combineDamage(flipBit(list[9]), dropIndex))
+func TestFlippedBitWithoutIndexTruncatesLog(t *testing.T) {
+	list := newTestEntries(20, "a", 100)
+	checkTruncationIsDetected(t, list, combineDamage(flipBit(list[9]), dropIndex))
 }
 
-func TestTornTail(t *testing.T) {
-	list := entries(20, "a", 100)
+func TestTornTailIsDetected(t *testing.T) {
+	list := newTestEntries(20, "a", 100)
 	for name, damage := range map[string]func(*testing.T, string){
 		"index": truncateMidEntry(list[14]), "no index": combineDamage(truncateMidEntry(list[14]), dropIndex),
 	} {
-		t.Run(name, func(t *testing.T) { checkTruncated(t, list, damage) })
+		t.Run(name, func(t *testing.T) { checkTruncationIsDetected(t, list, damage) })
 	}
 }
 
-// checkTruncated applies the given damage, and checks that either Attach fails or later operations
-// detect that the log has been truncated.
-func checkTruncated(t *testing.T, list []events.Stored, damage func(*testing.T, string)) {
+// checkTruncationIsDetected applies the given damage, and checks that either Attach fails or later
+// operations detect that the log has been truncated.
+func checkTruncationIsDetected(t *testing.T, list []events.Stored, damage func(*testing.T, string)) {
 	t.Helper()
 	js := startDamagedServer(t, list, damage)
-	s, err := Attach(testContext(t), js, Config{LedgerID: ledger})
+	s, err := Attach(testContext(t), js, Config{LedgerID: testLedgerID})
 	if err != nil {
 		wantError(t, err, ErrUntrusted)
 		t.Log(err)
@@ -164,24 +164,24 @@ func checkTruncated(t *testing.T, list []events.Stored, damage func(*testing.T, 
 	t.Log("the log ends at", last)
 	_, err = s.Read(testContext(t), 21, 0)
 	wantDistrust(t, err, 20)
-	_, err = collect(testContext(t), s, 21, list[19].SHA256, 21)
+	_, err = collectEntries(testContext(t), s, 21, list[19].SHA256, 21)
 	wantDistrust(t, err, 20)
-	wantDistrust(t, s.Append(testContext(t), entry(&list[19], "a", 0)), 20)
+	wantDistrust(t, s.Append(testContext(t), newTestEntry(&list[19], "a", 0)), 20)
 
 	// A writer that is unaware of the loss appends to the truncated log, which breaks the chain.
 	before := mustReadAll(t, s)
 	for tip := &before[len(before)-1]; tip.Seq < 21; {
-		fork := entry(tip, "b", 0)
+		fork := newTestEntry(tip, "b", 0)
 		appendAll(t, s, []events.Stored{fork})
 		tip = &fork
 	}
-	_, err = collect(testContext(t), s, 21, list[19].SHA256, 21)
+	_, err = collectEntries(testContext(t), s, 21, list[19].SHA256, 21)
 	wantDistrust(t, err, 21)
 }
 
 // Suppose that the server restarts with a truncated log, and another writer then appends different
 // entries. The original writer must refuse to append to the forked log.
-func TestLogIsReplacedWhileConnected(t *testing.T) {
+func TestAppendRejectsLogForkedDuringRestart(t *testing.T) {
 	store := t.TempDir()
 	port := porttest.Free(t)
 	srv, err := newServer(store, port)
@@ -189,8 +189,8 @@ func TestLogIsReplacedWhileConnected(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { stopServer(srv) }()
-	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
-	list := entries(20, "a", 100)
+	s := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
+	list := newTestEntries(20, "a", 100)
 	appendAll(t, s, list)
 	stopServer(srv)
 	combineDamage(flipBit(list[9]), dropIndex)(t, messageDir(store))
@@ -199,18 +199,18 @@ func TestLogIsReplacedWhileConnected(t *testing.T) {
 	}
 	another := attachStream(t, srv.ClientURL())
 	for tip := &list[8]; tip.Seq < 20; {
-		fork := entry(tip, "b", 0)
+		fork := newTestEntry(tip, "b", 0)
 		appendAll(t, another, []events.Stored{fork})
 		tip = &fork
 	}
-	wantDistrust(t, s.Append(testContext(t), entry(&list[19], "a", 0)), 20)
+	wantDistrust(t, s.Append(testContext(t), newTestEntry(&list[19], "a", 0)), 20)
 	if last, err := another.Last(testContext(t)); last != 20 || err != nil {
 		t.Fatal(last, err)
 	}
 }
 
-func TestMissingBlock(t *testing.T) {
-	list := entries(30, "a", 400<<10) // large enough to span several block files
+func TestMissingBlockFileIsDetected(t *testing.T) {
+	list := newTestEntries(30, "a", 400<<10) // large enough to span several block files
 	js := startDamagedServer(t, list, func(t *testing.T, dir string) {
 		names := blockFiles(t, dir)
 		if len(names) < 2 {
@@ -220,7 +220,7 @@ func TestMissingBlock(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	_, err := Attach(testContext(t), js, Config{LedgerID: ledger})
+	_, err := Attach(testContext(t), js, Config{LedgerID: testLedgerID})
 	wantError(t, err, ErrUntrusted)
 	t.Log(err)
 	if !strings.Contains(err.Error(), "begins at entry") && !strings.Contains(err.Error(), "lost") {

@@ -58,12 +58,12 @@ func ConsumerConfig(durable string, from uint64) jetstream.ConsumerConfig {
 
 // open finds or creates the consumer and starts prefetching.
 func (d *deliveries) open(ctx context.Context) error {
-	consumer, err := d.find(ctx)
+	consumer, err := d.findConsumer(ctx)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		consumer, err = d.s.createConsumer(ctx, ConsumerConfig(d.durable, d.from))
 	}
 	if err != nil {
-		return d.s.explainNoReply(ctx, err)
+		return d.s.diagnoseNoReply(ctx, err)
 	}
 	if c := consumer.CachedInfo().Config; c.AckPolicy != jetstream.AckExplicitPolicy || c.MaxDeliver > 0 ||
 		c.FilterSubject != "" || len(c.FilterSubjects) > 0 || c.HeadersOnly || c.InactiveThreshold > 0 {
@@ -71,13 +71,13 @@ func (d *deliveries) open(ctx context.Context) error {
 	}
 	messages, err := consumer.Messages(jetstream.PullMaxMessages(prefetchMessages), jetstream.PullHeartbeat(heartbeatInterval))
 	if err != nil {
-		return d.s.connectionError(err)
+		return d.s.wrapConnectionError(err)
 	}
 	d.messages = messages
 	return nil
 }
 
-func (d *deliveries) find(ctx context.Context) (jetstream.Consumer, error) {
+func (d *deliveries) findConsumer(ctx context.Context) (jetstream.Consumer, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.s.cfg.AckWait)
 	defer cancel()
 	return d.s.stream.Consumer(ctx, d.durable)
@@ -129,7 +129,7 @@ func (d *deliveries) next(ctx context.Context) (Delivery, error) {
 	if err != nil {
 		return Delivery{}, err
 	}
-	e, err := d.s.opener.open(m)
+	e, err := d.s.opener.decode(m)
 	if err != nil {
 		return Delivery{}, err
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	fetchMessages = 512
-	fetchBytes    = 2 << 20 // enough for more than two entries of the maximum size
+	maxFetchMessages = 512
+	maxFetchBytes    = 2 << 20 // enough for more than two entries of the maximum size
 )
 
 var errGetTimeout = errors.New("direct get: timed out")
@@ -24,24 +24,24 @@ var errGetTimeout = errors.New("direct get: timed out")
 // sequence numbers.
 //
 // A short or empty result does not prove that the log ends there or has a gap, because the reply is
-// limited to fetchBytes and may come from a lagging replica or mirror.
+// limited to maxFetchBytes and may come from a lagging replica or mirror.
 //
 // fetch makes a batch request even when it needs only one message, because other direct get
 // requests can return messages that have not been committed.
 func (s *Stream) fetch(ctx context.Context, from uint64, limit int) ([]message, error) {
-	limit = min(limit, fetchMessages)
+	limit = min(limit, maxFetchMessages)
 	replies := make(chan *nats.Msg, limit+1)
 	inbox := s.nc.NewInbox()
 	sub, err := s.nc.ChanSubscribe(inbox, replies)
 	if err != nil {
-		return nil, s.connectionError(err)
+		return nil, s.wrapConnectionError(err)
 	}
 	defer sub.Unsubscribe() //nolint:errcheck // fails only on a closed connection
 	down := s.nc.StatusChanged(nats.RECONNECTING, nats.CLOSED)
 	defer s.nc.RemoveStatusListener(down)
-	request := fmt.Appendf(nil, `{"seq":%d,"batch":%d,"max_bytes":%d}`, from, limit, fetchBytes)
-	if err := s.nc.PublishRequest(s.api+"DIRECT.GET."+s.cfg.stream(), inbox, request); err != nil {
-		return nil, s.connectionError(err)
+	request := fmt.Appendf(nil, `{"seq":%d,"batch":%d,"max_bytes":%d}`, from, limit, maxFetchBytes)
+	if err := s.nc.PublishRequest(s.api+"DIRECT.GET."+s.cfg.streamName(), inbox, request); err != nil {
+		return nil, s.wrapConnectionError(err)
 	}
 	var msgs []message
 	timer := time.NewTimer(s.cfg.AckWait)
@@ -51,9 +51,9 @@ func (s *Stream) fetch(ctx context.Context, from uint64, limit int) ([]message, 
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-down:
-			return nil, s.connectionError(nats.ErrDisconnected)
+			return nil, s.wrapConnectionError(nats.ErrDisconnected)
 		case <-timer.C:
-			return nil, s.connectionError(errGetTimeout)
+			return nil, s.wrapConnectionError(errGetTimeout)
 		case reply := <-replies:
 			more, err := s.handleDirectGetReply(ctx, &msgs, reply)
 			if err != nil || !more {
@@ -71,7 +71,7 @@ func (s *Stream) handleDirectGetReply(ctx context.Context, msgs *[]message, repl
 	case "204", "404": // end of batch, or no message at or after the requested sequence
 		return false, nil
 	case "503": // no responders
-		return false, s.explainNoReply(ctx, errors.New("direct get: no responders"))
+		return false, s.diagnoseNoReply(ctx, errors.New("direct get: no responders"))
 	default:
 		return false, fmt.Errorf("%w: direct get: status %s", ErrUnavailable, status)
 	}
@@ -80,13 +80,13 @@ func (s *Stream) handleDirectGetReply(ctx context.Context, msgs *[]message, repl
 		return false, fmt.Errorf("%w: direct get: the reply has a malformed sequence number", ErrUnavailable)
 	}
 	if reply.Header.Get("Nats-Subject") != wire.LogSubject {
-		return false, distrust(seq, "the entry is stored under the wrong subject")
+		return false, distrustf(seq, "the entry is stored under the wrong subject")
 	}
 	*msgs = append(*msgs, message{seq, reply.Data})
 	return true, nil
 }
 
-func (s *Stream) connectionError(err error) error {
+func (s *Stream) wrapConnectionError(err error) error {
 	if s.nc.IsClosed() {
 		return ErrClosed
 	}

@@ -10,18 +10,18 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-const ledger events.LedgerID = "01LEDGER"
+const testLedgerID events.LedgerID = "01LEDGER"
 
-// entry returns a sealed entry that follows `prev`, or the first entry of a log if `prev` is nil.
-// The `by` argument names the writer, so that different writers produce different entries for the
-// same sequence number. The `pad` argument controls the entry's size.
-func entry(prev *events.Stored, by string, pad int) events.Stored {
+// newTestEntry returns a sealed entry that follows `prev`, or the first entry of a log if `prev` is
+// nil. The `by` argument names the writer, so that different writers produce different entries for
+// the same sequence number. The `pad` argument controls the entry's size.
+func newTestEntry(prev *events.Stored, by string, pad int) events.Stored {
 	seq, digest := uint64(1), events.ZeroDigest
 	if prev != nil {
 		seq, digest = prev.Seq+1, prev.SHA256
 	}
 	return events.Seal(events.Entry{
-		V: events.Format, LedgerID: ledger, Seq: seq, Prev: digest, Time: events.Instant(seq), Writer: events.Incarnation(by),
+		V: events.Format, LedgerID: testLedgerID, Seq: seq, Prev: digest, Time: events.Instant(seq), Writer: events.Incarnation(by),
 		Events: []events.Event{{
 			V: events.Format, ID: events.EventID(fmt.Sprintf("%s-%d", by, seq)), Type: events.TypeTaskClosed, Time: events.Instant(seq),
 			Tenant: events.SystemTenant, Actor: events.SystemActor, TaskID: "t", Data: events.TaskClosed{Reason: "r" + strings.Repeat("x", pad)},
@@ -29,12 +29,12 @@ func entry(prev *events.Stored, by string, pad int) events.Stored {
 	})
 }
 
-// entries returns a chain of n sealed entries.
-func entries(n int, by string, pad int) []events.Stored {
+// newTestEntries returns a chain of n sealed entries.
+func newTestEntries(n int, by string, pad int) []events.Stored {
 	var out []events.Stored
 	var prev *events.Stored
 	for range n {
-		out = append(out, entry(prev, by, pad))
+		out = append(out, newTestEntry(prev, by, pad))
 		prev = &out[len(out)-1]
 	}
 	return out

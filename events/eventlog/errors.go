@@ -83,6 +83,6 @@ func Refusal(reason string) *wire.Error {
 // SaysNewer reports whether an error message came from an error that wrapped [events.ErrNewer].
 func SaysNewer(reason string) bool { return strings.Contains(reason, events.ErrNewer.Error()) }
 
-func distrust(seq uint64, format string, args ...any) *Distrust {
+func distrustf(seq uint64, format string, args ...any) *Distrust {
 	return &Distrust{Reason: fmt.Sprintf(format, args...), Seq: seq}
 }

@@ -96,8 +96,8 @@ type Status struct {
 	Purgeable bool
 }
 
-// Fingerprint returns a digest that identifies the stream in which the ledger is stored (see SPEC
-// 3).
+// Fingerprint returns a digest that identifies the stream in which the ledger is stored (see
+// specification section 3).
 func (s Status) Fingerprint(ledger events.LedgerID) events.Digest {
 	return Fingerprint(ledger, s.Stream, s.Created)
 }

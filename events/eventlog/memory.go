@@ -71,11 +71,11 @@ func (m *Memory) store(e events.Stored) error {
 	case e.Seq <= last && m.bodies[e.Seq-1] != nil:
 		return ErrConflict
 	case e.Seq <= last:
-		return distrust(e.Seq, "the stream reports that the entry exists, but does not return it")
+		return distrustf(e.Seq, "the stream reports that the entry exists, but does not return it")
 	case e.Seq > last+1, last > 0 && m.bodies[last-1] == nil:
-		return distrust(e.Seq-1, "missing")
+		return distrustf(e.Seq-1, "missing")
 	case last > 0 && events.DigestBytes(m.bodies[last-1]) != e.Prev:
-		return distrust(e.Seq-1, "the entry differs from the one previously stored at this sequence")
+		return distrustf(e.Seq-1, "the entry differs from the one previously stored at this sequence")
 	}
 	m.opener.cache.put(e)
 	m.bodies = append(m.bodies, e.Body)
@@ -112,22 +112,22 @@ func (m *Memory) Read(ctx context.Context, from uint64, limit int) ([]events.Sto
 	}
 	from = max(from, 1)
 	if limit <= 0 {
-		limit = fetchMessages
+		limit = maxFetchMessages
 	}
-	msgs, last := m.messages(from, limit)
-	out, gap, err := m.opener.openChain(from, msgs, false)
+	msgs, last := m.fetchBatch(from, limit)
+	out, gap, err := m.opener.decodeChain(from, msgs, false)
 	if next := from + uint64(len(out)); gap == 0 && next <= last {
 		gap = next // the last entry in the requested range is missing
 	}
 	if err == nil && gap != 0 {
-		err = distrust(gap, "missing")
+		err = distrustf(gap, "missing")
 	}
 	return out, err
 }
 
-// messages returns a batch of messages, starting with the one just before sequence number `from`.
+// fetchBatch returns a batch of messages, starting with the one just before sequence number `from`.
 // It silently skips missing messages, as a real server does.
-func (m *Memory) messages(from uint64, limit int) (msgs []message, last uint64) {
+func (m *Memory) fetchBatch(from uint64, limit int) (msgs []message, last uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	last = min(uint64(len(m.bodies)), from+uint64(limit)-1)

@@ -48,18 +48,18 @@ func (d *memoryDeliveries) Next(ctx context.Context) (Delivery, error) {
 		case d.stopped:
 			return Delivery{}, ErrClosed
 		}
-		if seq, ok := d.take(); ok {
+		if seq, ok := d.takeNextSeq(); ok {
 			d.c.waiting[seq]++
-			s, err := d.m.opener.open(message{seq, d.m.bodies[seq-1]})
-			return d.delivery(s, seq), err
+			s, err := d.m.opener.decode(message{seq, d.m.bodies[seq-1]})
+			return d.newDelivery(s, seq), err
 		}
 		d.m.grown.Wait()
 	}
 }
 
-// take returns the sequence number of the next entry to deliver. It skips missing entries, as a
-// JetStream consumer does.
-func (d *memoryDeliveries) take() (uint64, bool) {
+// takeNextSeq returns the sequence number of the next entry to deliver. It skips missing entries,
+// as a JetStream consumer does.
+func (d *memoryDeliveries) takeNextSeq() (uint64, bool) {
 	if n := len(d.again); n > 0 {
 		seq := d.again[n-1]
 		d.again = d.again[:n-1]
@@ -75,7 +75,7 @@ func (d *memoryDeliveries) take() (uint64, bool) {
 	return 0, false
 }
 
-func (d *memoryDeliveries) delivery(s events.Stored, seq uint64) Delivery {
+func (d *memoryDeliveries) newDelivery(s events.Stored, seq uint64) Delivery {
 	return Delivery{Stored: s, Times: d.c.waiting[seq], ack: func() error {
 		d.m.mu.Lock()
 		defer d.m.mu.Unlock()

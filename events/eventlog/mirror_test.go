@@ -31,15 +31,15 @@ func startEmptyMirror(t *testing.T, js jetstream.JetStream) {
 
 // An empty reply from a server that may be lagging is inconclusive, because only the stream leader
 // can prove that an entry is missing (invariants L3 and L5).
-func TestLaggingMirrorProvesNothing(t *testing.T) {
+func TestLaggingMirrorIsNotMistakenForDataLoss(t *testing.T) {
 	srv := startServer(t, t.TempDir())
-	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
-	list := entries(60, "a", 0)
+	s := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
+	list := newTestEntries(60, "a", 0)
 	appendAll(t, s, list[:20])
 	startEmptyMirror(t, connect(t, srv.ClientURL()))
 	for i := 20; i < 60; i++ {
 		// A new writer checks the end of the log before it appends.
-		other, err := Attach(testContext(t), connect(t, srv.ClientURL()), Config{LedgerID: ledger})
+		other, err := Attach(testContext(t), connect(t, srv.ClientURL()), Config{LedgerID: testLedgerID})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -50,11 +50,11 @@ func TestLaggingMirrorProvesNothing(t *testing.T) {
 		if err != nil || found.SHA256 != list[i].SHA256 {
 			t.Fatal(found.Seq, err)
 		}
-		wantError(t, s.Append(testContext(t), entry(&list[i-1], "b", 0)), ErrConflict)
+		wantError(t, s.Append(testContext(t), newTestEntry(&list[i-1], "b", 0)), ErrConflict)
 	}
 	wantEntries(t, mustReadAll(t, s), list)
-	got, err := collect(testContext(t), s, 1, events.ZeroDigest, 60)
-	wantError(t, err, errEnough)
+	got, err := collectEntries(testContext(t), s, 1, events.ZeroDigest, 60)
+	wantError(t, err, errStopTailing)
 	wantEntries(t, got, list)
 	_, err = Seen(testContext(t), s, 61)
 	wantDistrust(t, err, 61)

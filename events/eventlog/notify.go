@@ -51,13 +51,13 @@ func (a *appendNotifier) notify(e events.Stored) {
 	}
 }
 
-// lostAckInterval is how often Tail polls the log when [Config.Alone] is set. Polling finds entries
-// that were stored even though their acknowledgement was lost.
-const lostAckInterval = time.Second
+// lostAckPollInterval is how often Tail polls the log when [Config.Alone] is set. Polling finds
+// entries that were stored even though their acknowledgement was lost.
+const lostAckPollInterval = time.Second
 
-// followLocal delivers locally appended entries until it detects a gap.
-func (t *tailer) followLocal(ctx context.Context) error {
-	ticker := time.NewTicker(lostAckInterval)
+// followLocalAppends delivers locally appended entries until it detects a gap.
+func (t *tailer) followLocalAppends(ctx context.Context) error {
+	ticker := time.NewTicker(lostAckPollInterval)
 	defer ticker.Stop()
 	for seen := t.next; ; {
 		select {

@@ -27,18 +27,18 @@ func newEntryDecoder(ledger events.LedgerID) *entryDecoder {
 	return &entryDecoder{cache: newCache(), ledger: ledger}
 }
 
-// open decodes a message and adds the entry to the cache for other readers. If the entry is already
-// cached, open skips the decoding.
-func (o *entryDecoder) open(m message) (events.Stored, error) {
-	s, err := o.openUncached(m)
+// decode decodes a message and adds the entry to the cache for other readers. If the entry is
+// already cached, open skips the decoding.
+func (o *entryDecoder) decode(m message) (events.Stored, error) {
+	s, err := o.decodeWithoutCaching(m)
 	if err == nil {
 		o.cache.put(s)
 	}
 	return s, err
 }
 
-// openUncached is like [entryDecoder.open], but does not add the entry to the cache.
-func (o *entryDecoder) openUncached(m message) (events.Stored, error) {
+// decodeWithoutCaching is like [entryDecoder.decode], but does not add the entry to the cache.
+func (o *entryDecoder) decodeWithoutCaching(m message) (events.Stored, error) {
 	s, known := o.cache.lookup(m)
 	if !known {
 		var err error
@@ -47,10 +47,10 @@ func (o *entryDecoder) openUncached(m message) (events.Stored, error) {
 		}
 	}
 	if s.Seq != m.seq {
-		return events.Stored{}, distrust(m.seq, "the stored entry has the wrong sequence number (%d)", s.Seq)
+		return events.Stored{}, distrustf(m.seq, "the stored entry has the wrong sequence number (%d)", s.Seq)
 	}
 	if !o.matchesLedger(s.LedgerID) {
-		return events.Stored{}, distrust(m.seq, "the entry belongs to another ledger")
+		return events.Stored{}, distrustf(m.seq, "the entry belongs to another ledger")
 	}
 	return s, nil
 }
@@ -64,14 +64,14 @@ func (o *entryDecoder) matchesLedger(ledger events.LedgerID) bool {
 	return o.ledger == ledger
 }
 
-// openChain decodes consecutive messages and verifies their hash chain. Unless `from` is 1, the
+// decodeChain decodes consecutive messages and verifies their hash chain. Unless `from` is 1, the
 // messages must start with the entry just before `from`. If `parallel` is true, bulk reads are
 // decoded on all CPUs.
 //
 // The `gap` result is the first missing sequence number, or 0 if none is missing. It is up to the
 // caller to determine the cause of a gap. Any entries that are returned are valid, even if there is
 // also a gap or an error.
-func (o *entryDecoder) openChain(from uint64, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
+func (o *entryDecoder) decodeChain(from uint64, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
 	prev := events.ZeroDigest
 	if from > 1 {
 		if len(msgs) == 0 || msgs[0].seq != from-1 {
@@ -79,19 +79,19 @@ func (o *entryDecoder) openChain(from uint64, msgs []message, parallel bool) (ou
 		}
 		prev, msgs = events.DigestBytes(msgs[0].body), msgs[1:]
 	}
-	return o.openAfter(from, prev, msgs, parallel)
+	return o.decodeChainAfterDigest(from, prev, msgs, parallel)
 }
 
-// openAfter is like [entryDecoder.openChain], but the messages start at the requested entry. `prev`
-// is the preceding entry's digest, or empty to skip that check.
-func (o *entryDecoder) openAfter(from uint64, prev events.Digest, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
+// decodeChainAfterDigest is like [entryDecoder.decodeChain], but the messages start at the
+// requested entry. `prev` is the preceding entry's digest, or empty to skip that check.
+func (o *entryDecoder) decodeChainAfterDigest(from uint64, prev events.Digest, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
 	next := from
-	open := func(i int) (events.Stored, error) { return o.open(msgs[i]) }
+	open := func(i int) (events.Stored, error) { return o.decode(msgs[i]) }
 	switch past := isBulkRead(msgs); {
 	case past && parallel:
-		open = o.openAll(msgs)
+		open = o.decodeInParallel(msgs)
 	case past:
-		open = func(i int) (events.Stored, error) { return o.openUncached(msgs[i]) }
+		open = func(i int) (events.Stored, error) { return o.decodeWithoutCaching(msgs[i]) }
 	}
 	for i, m := range msgs {
 		if m.seq != next {
@@ -116,25 +116,25 @@ func isBulkRead(msgs []message) bool {
 	for _, m := range msgs {
 		size += len(m.body)
 	}
-	return len(msgs) > bulkMessages || len(msgs) > 1 && size > bulkBytes
+	return len(msgs) > bulkReadMessages || len(msgs) > 1 && size > bulkReadBytes
 }
 
-// openAll decodes the messages in parallel, because decoding accounts for most of the cost of
-// reading a log. It returns a function that looks up the result for msgs[i].
-func (o *entryDecoder) openAll(msgs []message) func(i int) (events.Stored, error) {
+// decodeInParallel decodes the messages in parallel, because decoding accounts for most of the cost
+// of reading a log. It returns a function that looks up the result for msgs[i].
+func (o *entryDecoder) decodeInParallel(msgs []message) func(i int) (events.Stored, error) {
 	type result struct {
 		events.Stored
 		err error
 	}
 	all := make([]result, len(msgs))
 	// decode this one first, since it may set the ledger ID
-	all[0].Stored, all[0].err = o.openUncached(msgs[0])
+	all[0].Stored, all[0].err = o.decodeWithoutCaching(msgs[0])
 	var working sync.WaitGroup
 	var taken atomic.Int64
 	for range min(runtime.GOMAXPROCS(0), len(msgs)) {
 		working.Go(func() {
 			for i := taken.Add(1); i < int64(len(msgs)); i = taken.Add(1) {
-				all[i].Stored, all[i].err = o.openUncached(msgs[i])
+				all[i].Stored, all[i].err = o.decodeWithoutCaching(msgs[i])
 			}
 		})
 	}
@@ -145,7 +145,7 @@ func (o *entryDecoder) openAll(msgs []message) func(i int) (events.Stored, error
 // checkLink verifies that s follows the entry with digest prev.
 func checkLink(prev events.Digest, s events.Stored) error {
 	if s.Prev != prev {
-		return distrust(s.Seq, "broken hash chain: the entry does not contain the hash of the previous entry")
+		return distrustf(s.Seq, "broken hash chain: the entry does not contain the hash of the previous entry")
 	}
 	return nil
 }

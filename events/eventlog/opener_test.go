@@ -10,12 +10,12 @@ import (
 
 // Parallel decoding returns the same entries and the same first error as sequential decoding
 // (invariant L5).
-func TestOpenAll(t *testing.T) {
+func TestParallelDecodingMatchesSequential(t *testing.T) {
 	good := make([]message, 100)
-	for i, e := range entries(len(good), "a", 0) {
+	for i, e := range newTestEntries(len(good), "a", 0) {
 		good[i] = message{e.Seq, e.Body}
 	}
-	foreign := entry(nil, "b", 0).Entry
+	foreign := newTestEntry(nil, "b", 0).Entry
 	foreign.Seq, foreign.LedgerID = 41, "01OTHER"
 	for name, change := range map[string]func([]message) []message{
 		"good":    func(m []message) []message { return m },
@@ -26,8 +26,8 @@ func TestOpenAll(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			msgs := change(slices.Clone(good))
-			want, wantGap, wantErr := newEntryDecoder("").openChain(1, msgs, false)
-			got, gap, err := newEntryDecoder("").openChain(1, msgs, true)
+			want, wantGap, wantErr := newEntryDecoder("").decodeChain(1, msgs, false)
+			got, gap, err := newEntryDecoder("").decodeChain(1, msgs, true)
 			if gap != wantGap || fmt.Sprint(err) != fmt.Sprint(wantErr) {
 				t.Errorf("gap %d, %v instead of gap %d, %v", gap, err, wantGap, wantErr)
 			}
@@ -43,13 +43,13 @@ func TestOpenAll(t *testing.T) {
 // of just a few large entries.
 func TestBulkReadsAreNotCached(t *testing.T) {
 	var msgs []message
-	for _, e := range entries(2*cacheBytes/(bulkBytes/2), "a", bulkBytes/2) {
+	for _, e := range newTestEntries(2*maxCacheBytes/(bulkReadBytes/2), "a", bulkReadBytes/2) {
 		msgs = append(msgs, message{e.Seq, e.Body})
 	}
 	o := newEntryDecoder("")
-	newest, err := o.open(msgs[len(msgs)-1])
+	newest, err := o.decode(msgs[len(msgs)-1])
 	for i := 0; i+4 < len(msgs) && err == nil; i += 3 {
-		_, _, err = o.openChain(msgs[i].seq+1, msgs[i:i+4], false)
+		_, _, err = o.decodeChain(msgs[i].seq+1, msgs[i:i+4], false)
 	}
 	if _, cached := o.cache.get(newest.SHA256); err != nil || !cached {
 		t.Errorf("cached: %v, %v", cached, err)
@@ -59,24 +59,24 @@ func TestBulkReadsAreNotCached(t *testing.T) {
 // A message matches a cached entry only if their bytes are identical. Having the same sequence
 // number is not enough (invariant L5).
 func TestCacheComparesBodies(t *testing.T) {
-	offered, stored := entry(nil, "a", 0), entry(nil, "b", 0)
+	offered, stored := newTestEntry(nil, "a", 0), newTestEntry(nil, "b", 0)
 	o := newEntryDecoder("")
 	o.cache.put(offered)
 	damaged := slices.Clone(offered.Body)
 	damaged[0] = '['
-	if _, err := o.open(message{1, damaged}); err == nil {
+	if _, err := o.decode(message{1, damaged}); err == nil {
 		t.Error("damaged bytes matched the cached entry")
 	}
 	for _, want := range []events.Stored{stored, offered, stored} {
-		got, err := o.open(message{1, slices.Clone(want.Body)})
+		got, err := o.decode(message{1, slices.Clone(want.Body)})
 		if err != nil || got.SHA256 != want.SHA256 || got.Writer != want.Writer {
 			t.Errorf("got the entry by %s, %v; want the entry by %s", got.Writer, err, want.Writer)
 		}
 	}
-	for _, e := range entries(2*cacheEntries, "a", 0) {
+	for _, e := range newTestEntries(2*maxCacheEntries, "a", 0) {
 		o.cache.put(e)
 	}
-	if len(o.cache.at) > cacheEntries {
+	if len(o.cache.at) > maxCacheEntries {
 		t.Errorf("%d sequences are kept", len(o.cache.at))
 	}
 }

@@ -40,7 +40,7 @@ func startProxy(t *testing.T, server string) *proxy {
 	p.wg.Go(p.accept)
 	t.Cleanup(func() {
 		l.Close()
-		p.cut()
+		p.disconnectAll()
 		p.wg.Wait()
 	})
 	return p
@@ -54,8 +54,8 @@ func (p *proxy) arm(l lossMode) {
 	p.armed = l
 }
 
-// cut closes all connections and stops dropping traffic.
-func (p *proxy) cut() {
+// disconnectAll closes all connections and stops dropping traffic.
+func (p *proxy) disconnectAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.conns {
@@ -78,12 +78,12 @@ func (p *proxy) accept() {
 		p.mu.Lock()
 		p.conns = append(p.conns, client, server)
 		p.mu.Unlock()
-		p.wg.Go(func() { p.pass(server, client, p.request) })
-		p.wg.Go(func() { p.pass(client, server, p.answer) })
+		p.wg.Go(func() { p.forward(server, client, p.filterRequest) })
+		p.wg.Go(func() { p.forward(client, server, p.filterReply) })
 	}
 }
 
-func (p *proxy) pass(to, from net.Conn, filter func([]byte) []byte) {
+func (p *proxy) forward(to, from net.Conn, filter func([]byte) []byte) {
 	defer to.Close()
 	defer from.Close()
 	buf := make([]byte, 64<<10)
@@ -100,7 +100,7 @@ func (p *proxy) pass(to, from net.Conn, filter func([]byte) []byte) {
 	}
 }
 
-func (p *proxy) request(b []byte) []byte {
+func (p *proxy) filterRequest(b []byte) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.armed != dropNothing && bytes.Contains(b, []byte("HPUB effects.log ")) {
@@ -110,7 +110,7 @@ func (p *proxy) request(b []byte) []byte {
 	return p.dropIf(dropRequests, b)
 }
 
-func (p *proxy) answer(b []byte) []byte {
+func (p *proxy) filterReply(b []byte) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.dropIf(dropReplies, b)

@@ -140,9 +140,9 @@ func (s *Stream) classifyPublishError(err error) (publishResult, error) {
 // entry.
 const (
 	codeAccountLimit          = 10002
-	codeInsufficient          = 10023
-	codeMemory                = 10028
-	codeStorage               = 10047
+	codeInsufficientResources = 10023
+	codeMemoryExceeded        = 10028
+	codeStorageExceeded       = 10047
 	codeMessageTooLarge       = 10054
 	codeWrongSequence         = 10071
 	codeStoreFailed           = 10077
@@ -172,7 +172,7 @@ func parseAck(body []byte, seq uint64) (publishResult, error) {
 	switch ack.Error.Code {
 	case codeWrongSequence, codeWrongSequenceConstant:
 		return publishWrongSequence, err
-	case codeAccountLimit, codeInsufficient, codeMemory, codeStorage:
+	case codeAccountLimit, codeInsufficientResources, codeMemoryExceeded, codeStorageExceeded:
 		return publishRejected, fmt.Errorf("%w: %w", ErrFull, err)
 	case codeMessageTooLarge, codeHeaderTooLarge, codeSealed:
 		return publishRejected, fmt.Errorf("%w: %w", ErrUnavailable, err)
@@ -194,7 +194,7 @@ func classifyAck(stream string, at uint64, duplicate bool, seq uint64) (publishR
 	case duplicate:
 		return publishRejected, fmt.Errorf("%w: the entry's first event is already in the log at sequence %d", ErrUnavailable, at)
 	case at != seq:
-		return publishMisplaced, distrust(seq, "the server stored the entry at the wrong sequence number (%d)", at)
+		return publishMisplaced, distrustf(seq, "the server stored the entry at the wrong sequence number (%d)", at)
 	}
 	return publishStored, nil
 }

@@ -17,11 +17,11 @@ import (
 func (s *Stream) Read(ctx context.Context, from uint64, limit int) (out []events.Stored, err error) {
 	from = max(from, 1)
 	everything := limit <= 0
-	if everything || limit >= fetchMessages {
-		limit = fetchMessages - 1
+	if everything || limit >= maxFetchMessages {
+		limit = maxFetchMessages - 1
 	}
 	for range maxReadAttempts {
-		if out, err = s.readAnywhere(ctx, from, limit, everything); !errors.Is(err, errGetTimeout) {
+		if out, err = s.readFromStreamOrArchive(ctx, from, limit, everything); !errors.Is(err, errGetTimeout) {
 			break
 		}
 	}
@@ -46,34 +46,34 @@ func (s *Stream) readOnce(ctx context.Context, from uint64, limit int, everythin
 	if mayBePurged && len(msgs) > 0 && msgs[0].seq > first {
 		return nil, errPurged
 	}
-	out, _, err := s.opener.openChain(from, msgs, everything)
+	out, _, err := s.opener.decodeChain(from, msgs, everything)
 	if len(out) > 0 {
 		return out, nil // the next read will report any error in later entries
 	}
 	if err != nil || from == 1 || len(msgs) == 0 || msgs[0].seq != first {
-		return s.readAtLeader(ctx, from, nil)
+		return s.readFromLeader(ctx, from, nil)
 	}
 	// The replica that replied is missing the requested entry. Keep only the preceding entry,
 	// because any other messages come after the gap.
-	return s.readAtLeader(ctx, from, msgs[:1])
+	return s.readFromLeader(ctx, from, msgs[:1])
 }
 
 // replicaReadInterval controls how often a failing read falls back to the other replicas. They are
 // tried once for every replicaReadInterval failed reads from the stream leader.
 const replicaReadInterval = 8
 
-// readAtLeader reads from the stream leader after a direct get has failed to return anything
+// readFromLeader reads from the stream leader after a direct get has failed to return anything
 // usable. It returns the requested entry, or an empty result at the end of the log. If the entry is
 // confirmed to be missing, it returns a [*Distrust] error.
 //
 // If the direct get did return the preceding message, the caller passes that message in `before`.
-func (s *Stream) readAtLeader(ctx context.Context, from uint64, before []message) ([]events.Stored, error) {
+func (s *Stream) readFromLeader(ctx context.Context, from uint64, before []message) ([]events.Stored, error) {
 	for n := 1; ; n++ {
 		msgs, ends, err := s.fetchFromLeader(ctx, from, before)
 		if ends || err != nil {
 			return nil, err
 		}
-		out, gap, err := s.opener.openChain(from, msgs, false)
+		out, gap, err := s.opener.decodeChain(from, msgs, false)
 		if len(out) > 0 || err != nil {
 			return out, err
 		}
@@ -81,7 +81,7 @@ func (s *Stream) readAtLeader(ctx context.Context, from uint64, before []message
 			gap = from // the server claims to have the entry but does not return it
 		}
 		if s.initial.Replicas <= 1 || n == beside.Looks {
-			return nil, distrust(gap, "missing")
+			return nil, distrustf(gap, "missing")
 		}
 		if n%replicaReadInterval == 2 { // the leader's own files may be damaged
 			if out := s.readFromReplicas(ctx, from); len(out) > 0 {
@@ -125,7 +125,7 @@ func (s *Stream) fetchFromLeader(ctx context.Context, from uint64, before []mess
 func (s *Stream) getFromLeader(ctx context.Context, seq uint64) (m message, there bool, err error) {
 	within, cancel := context.WithTimeout(ctx, s.cfg.AckWait)
 	defer cancel()
-	found, err := beside.AtLeader(within, s.js, s.cfg.stream(), beside.Request{Seq: seq, NextFor: wire.LogSubject})
+	found, err := beside.AtLeader(within, s.js, s.cfg.streamName(), beside.Request{Seq: seq, NextFor: wire.LogSubject})
 	var refused *jetstream.APIError
 	switch {
 	case errors.Is(err, jetstream.ErrMsgNotFound):
@@ -133,9 +133,9 @@ func (s *Stream) getFromLeader(ctx context.Context, seq uint64) (m message, ther
 	case ctx.Err() != nil:
 		return m, false, ctx.Err()
 	case errors.As(err, &refused):
-		return m, false, s.explainNoReply(ctx, err)
+		return m, false, s.diagnoseNoReply(ctx, err)
 	case err != nil:
-		return m, false, s.connectionError(err)
+		return m, false, s.wrapConnectionError(err)
 	}
 	return message{found.Sequence, found.Data}, found.Sequence == seq, nil
 }

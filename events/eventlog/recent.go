@@ -28,7 +28,7 @@ func Since(ctx context.Context, log interface {
 	Recent(events.Digest) (events.Stored, bool)
 }, from uint64, to Tip, limit int) ([]events.Stored, error) {
 	behind := to.Seq - from + 1
-	if behind > cacheEntries {
+	if behind > maxCacheEntries {
 		return log.Read(ctx, from, limit)
 	}
 	entries := make([]events.Stored, behind)

@@ -34,8 +34,8 @@ func (p *partlyCachedLog) Recent(sum events.Digest) (events.Stored, bool) {
 
 // Since returns all entries in order, no matter which of them are cached. If the most recent
 // entries are cached, it does not read them from the log.
-func TestSince(t *testing.T) {
-	log := entries(cacheEntries+40, "a", 0)
+func TestSinceAvoidsReadingCachedEntries(t *testing.T) {
+	log := newTestEntries(maxCacheEntries+40, "a", 0)
 	last := log[len(log)-1]
 	for name, c := range map[string]struct {
 		from  uint64

@@ -47,7 +47,7 @@ type ReplicaCheck struct {
 // The results are sorted by server name. If the log has only one replica, there are no results. The
 // client must have permission to create consumers.
 func (s *Stream) CheckReplicas(ctx context.Context, c ReplicaCheck) ([]Replica, error) {
-	info, err := s.info(ctx)
+	info, err := s.fetchInfo(ctx)
 	if err != nil || info.Config.Replicas <= 1 || info.Cluster == nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (s *Stream) CheckReplicas(ctx context.Context, c ReplicaCheck) ([]Replica, 
 		}
 		// rule out a concurrent purge, which looks like damage
 		if r.Damage != "" && isPurgeable(info.Config) {
-			if now, err := s.info(ctx); err != nil || now.State.FirstSeq != info.State.FirstSeq {
+			if now, err := s.fetchInfo(ctx); err != nil || now.State.FirstSeq != info.State.FirstSeq {
 				r.Damage, failed = "", errPurged
 			}
 		}
@@ -106,9 +106,9 @@ func currentServers(info *jetstream.StreamInfo) []string {
 // server's local files.
 func (s *Stream) visitReplicas(ctx context.Context, servers []string, from uint64, visit func(server string, c jetstream.Consumer) bool) error {
 	for tries := maxPlacementTries * len(servers); tries > 0 && len(servers) > 0; tries-- {
-		consumer, err := s.createConsumer(ctx, transientConsumer(from))
+		consumer, err := s.createConsumer(ctx, transientConsumerConfig(from))
 		if err != nil {
-			return s.connectionError(err)
+			return s.wrapConnectionError(err)
 		}
 		more := true
 		if placed := consumer.CachedInfo().Cluster; placed != nil {
@@ -125,9 +125,9 @@ func (s *Stream) visitReplicas(ctx context.Context, servers []string, from uint6
 	return nil
 }
 
-// errInTransit is returned when a consumer has sent a message that did not arrive. This error does
-// not indicate damage to the server's files.
-var errInTransit = errors.New("a message was lost in transit")
+// errLostInTransit is returned when a consumer has sent a message that did not arrive. This error
+// does not indicate damage to the server's files.
+var errLostInTransit = errors.New("a message was lost in transit")
 
 // pull returns up to n messages from a consumer. The caller passes the number of messages that the
 // consumer has already delivered.
@@ -143,7 +143,7 @@ func (s *Stream) pull(ctx context.Context, consumer jetstream.Consumer, delivere
 			return nil, err
 		}
 		if delivered++; meta.Sequence.Consumer != delivered {
-			return nil, errInTransit
+			return nil, errLostInTransit
 		}
 		msgs = append(msgs, message{meta.Sequence.Stream, received.Data()})
 	}
@@ -164,7 +164,7 @@ func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstre
 		}
 		if len(msgs) == 0 {
 			if empty++; empty == maxReadAttempts {
-				return s.explainStall(ctx, server, consumer, first, last)
+				return s.diagnoseStall(ctx, server, consumer, first, last)
 			}
 			continue
 		}
@@ -187,10 +187,10 @@ func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstre
 	return "", nil
 }
 
-// explainStall determines why a consumer has stopped delivering messages. It reports damage only if
-// the server is responsive, has not sent any messages beyond those already received, and is up to
-// date according to the leader.
-func (s *Stream) explainStall(ctx context.Context, server string, consumer jetstream.Consumer, first, last uint64) (damage string, err error) {
+// diagnoseStall determines why a consumer has stopped delivering messages. It reports damage only
+// if the server is responsive, has not sent any messages beyond those already received, and is up
+// to date according to the leader.
+func (s *Stream) diagnoseStall(ctx context.Context, server string, consumer jetstream.Consumer, first, last uint64) (damage string, err error) {
 	within, cancel := context.WithTimeout(ctx, s.cfg.AckWait)
 	defer cancel()
 	state, err := consumer.Info(within)
@@ -198,9 +198,9 @@ func (s *Stream) explainStall(ctx context.Context, server string, consumer jetst
 		return "", err
 	}
 	if state.Delivered.Consumer != last-first+1 {
-		return "", errInTransit
+		return "", errLostInTransit
 	}
-	info, err := s.info(ctx)
+	info, err := s.fetchInfo(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -217,7 +217,7 @@ func (s *Stream) readFromReplicas(ctx context.Context, from uint64) (entries []e
 	if s.cfg.Poll > 0 || s.cfg.Copy != "" {
 		return nil
 	}
-	info, err := s.info(ctx)
+	info, err := s.fetchInfo(ctx)
 	if err != nil || info.State.LastSeq < from {
 		return nil
 	}
@@ -225,7 +225,7 @@ func (s *Stream) readFromReplicas(ctx context.Context, from uint64) (entries []e
 	// Ignore errors, because the caller reports the gap if no entries are found.
 	_ = s.visitReplicas(ctx, currentServers(info), first, func(_ string, consumer jetstream.Consumer) bool {
 		if msgs, err := s.pull(ctx, consumer, 0, info.State.LastSeq-first+1); err == nil {
-			entries, _, _ = s.opener.openChain(from, msgs, false)
+			entries, _, _ = s.opener.decodeChain(from, msgs, false)
 		}
 		return len(entries) == 0
 	})

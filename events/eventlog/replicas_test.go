@@ -18,13 +18,13 @@ import (
 
 // If one server is missing an entry but another server has it, the log is still trusted, even if
 // the damaged server is the leader. CheckReplicas identifies the damaged server (invariant L5).
-func TestDamagedReplica(t *testing.T) {
+func TestDamagedReplicaIsToleratedAndIdentified(t *testing.T) {
 	tiertest.Soak(t)
 	const last, damaged = 60, 30
 	c := startCluster(t)
-	cfg := Config{LedgerID: ledger, Replicas: 3}
-	log := create(t, c.urls(), cfg)
-	want := entries(last, "a", 0)
+	cfg := Config{LedgerID: testLedgerID, Replicas: 3}
+	log := createLog(t, c.urls(), cfg)
+	want := newTestEntries(last, "a", 0)
 	appendAll(t, log, want)
 	check := func() (bad []Replica) {
 		await(t, "check of all replicas", func() bool {

@@ -94,7 +94,7 @@ func connect(t testing.TB, url string, options ...nats.Option) jetstream.JetStre
 	return js
 }
 
-func create(t testing.TB, url string, cfg Config) *Stream {
+func createLog(t testing.TB, url string, cfg Config) *Stream {
 	t.Helper()
 	s, err := Create(testContext(t), connect(t, url), cfg)
 	if err != nil {

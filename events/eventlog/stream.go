@@ -72,7 +72,7 @@ func Create(ctx context.Context, js jetstream.JetStream, cfg Config) (*Stream, e
 func MadeFor(ctx context.Context, js jetstream.JetStream) (events.LedgerID, error) {
 	stream, err := js.Stream(ctx, wire.LogStream)
 	if err != nil {
-		return "", infoError(wire.LogStream, err)
+		return "", wrapStreamLookupError(wire.LogStream, err)
 	}
 	return events.LedgerID(stream.CachedInfo().Config.Metadata[ledgerIDKey]), nil
 }
@@ -86,7 +86,7 @@ func Attach(ctx context.Context, js jetstream.JetStream, cfg Config) (*Stream, e
 	cfg = cfg.withDefaults()
 	stream, err := findStream(ctx, js, cfg)
 	if err != nil {
-		return nil, fmt.Errorf("attach: %w", infoError(cfg.stream(), err))
+		return nil, fmt.Errorf("attach: %w", wrapStreamLookupError(cfg.streamName(), err))
 	}
 	s := newStream(js, stream, cfg)
 	if err := s.validate(ctx, stream.CachedInfo()); err != nil {
@@ -102,7 +102,7 @@ func newStream(js jetstream.JetStream, stream jetstream.Stream, cfg Config) *Str
 		stream:    stream,
 		api:       beside.APIPrefix(js.Options()),
 		cfg:       cfg.withDefaults(),
-		initial:   statusOf(stream.CachedInfo()),
+		initial:   statusFromStreamInfo(stream.CachedInfo()),
 		opener:    newEntryDecoder(cfg.LedgerID),
 		appending: make(chan struct{}, 1),
 		verified:  math.MaxUint64,
@@ -111,11 +111,11 @@ func newStream(js jetstream.JetStream, stream jetstream.Stream, cfg Config) *Str
 
 // Status implements [Log].
 func (s *Stream) Status(ctx context.Context) (Status, error) {
-	info, err := s.info(ctx)
+	info, err := s.fetchInfo(ctx)
 	if err != nil {
 		return Status{}, fmt.Errorf("log status: %w", err)
 	}
-	return statusOf(info), nil
+	return statusFromStreamInfo(info), nil
 }
 
 // Last implements [Log].
@@ -128,7 +128,7 @@ func (s *Stream) Last(ctx context.Context) (uint64, error) {
 // been replaced by another one. Any error that it returns is either a [*Distrust] or
 // [ErrUnavailable].
 func (s *Stream) Check(ctx context.Context) error {
-	info, err := s.info(ctx)
+	info, err := s.fetchInfo(ctx)
 	if err != nil {
 		return fmt.Errorf("check log: %w", err)
 	}
@@ -143,12 +143,12 @@ func (s *Stream) Check(ctx context.Context) error {
 // the server is healthy.
 const maxReadAttempts = 3
 
-func (s *Stream) info(ctx context.Context) (*jetstream.StreamInfo, error) {
+func (s *Stream) fetchInfo(ctx context.Context) (*jetstream.StreamInfo, error) {
 	// Look up the stream again instead of calling s.stream.Info, which updates the handle's cached
 	// info without holding a lock.
 	stream, err := findStream(ctx, s.js, s.cfg)
 	if err != nil {
-		return nil, infoError(s.cfg.stream(), err)
+		return nil, wrapStreamLookupError(s.cfg.streamName(), err)
 	}
 	return stream.CachedInfo(), nil
 }
@@ -159,7 +159,7 @@ func findStream(ctx context.Context, js jetstream.JetStream, cfg Config) (stream
 	for n := 1; ; n++ {
 		for range maxReadAttempts {
 			within, cancel := context.WithTimeout(ctx, cfg.AckWait)
-			stream, err = js.Stream(within, cfg.stream())
+			stream, err = js.Stream(within, cfg.streamName())
 			cancel()
 			if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 				break
@@ -174,18 +174,18 @@ func findStream(ctx context.Context, js jetstream.JetStream, cfg Config) (stream
 	}
 }
 
-func infoError(name string, err error) error {
+func wrapStreamLookupError(name string, err error) error {
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return &Distrust{Reason: "stream " + name + " is missing"}
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, err)
 }
 
-// explainNoReply returns the error for a request that received no reply: a [*Distrust] if the
+// diagnoseNoReply returns the error for a request that received no reply: a [*Distrust] if the
 // stream no longer exists, or [ErrUnavailable] otherwise.
-func (s *Stream) explainNoReply(ctx context.Context, cause error) error {
+func (s *Stream) diagnoseNoReply(ctx context.Context, cause error) error {
 	var d *Distrust
-	if _, err := s.info(ctx); errors.As(err, &d) {
+	if _, err := s.fetchInfo(ctx); errors.As(err, &d) {
 		return d
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, cause)

@@ -118,7 +118,7 @@ func (t *tailer) wait(ctx context.Context) error {
 		wait.For(ctx, t.s.cfg.Poll)
 		return ctx.Err()
 	case t.local != nil:
-		return t.followLocal(ctx)
+		return t.followLocalAppends(ctx)
 	}
 	return t.follow(ctx)
 }
@@ -126,7 +126,7 @@ func (t *tailer) wait(ctx context.Context) error {
 // follow creates a dedicated consumer and delivers its entries until the connection is lost, the
 // consumer is deleted, or the consumer skips a sequence number.
 func (t *tailer) follow(ctx context.Context) error {
-	consumer, err := t.s.createConsumer(ctx, transientConsumer(t.next))
+	consumer, err := t.s.createConsumer(ctx, transientConsumerConfig(t.next))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
@@ -149,7 +149,7 @@ func (t *tailer) follow(ctx context.Context) error {
 		if m.seq != t.next {
 			return errSkipped
 		}
-		e, err := t.s.opener.open(m)
+		e, err := t.s.opener.decode(m)
 		if err != nil {
 			return &fatalError{err}
 		}
@@ -159,9 +159,9 @@ func (t *tailer) follow(ctx context.Context) error {
 	}
 }
 
-// transientConsumer returns the configuration of an unreplicated consumer that starts at the given
-// sequence number.
-func transientConsumer(from uint64) jetstream.ConsumerConfig {
+// transientConsumerConfig returns the configuration of an unreplicated consumer that starts at the
+// given sequence number.
+func transientConsumerConfig(from uint64) jetstream.ConsumerConfig {
 	return jetstream.ConsumerConfig{
 		DeliverPolicy:     jetstream.DeliverByStartSequencePolicy,
 		OptStartSeq:       from,

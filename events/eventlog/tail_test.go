@@ -12,8 +12,8 @@ import (
 // If an entry is missing from the stream, a consumer silently skips it, so Tail must detect the gap
 // itself (invariant L5).
 func TestTailDetectsSkippedEntry(t *testing.T) {
-	r := streamFixture(Config{})(t)
-	list := entries(1+3*prefetchMessages, "a", 0)
+	r := newStreamFixtureFactory(Config{})(t)
+	list := newTestEntries(1+3*prefetchMessages, "a", 0)
 	var delivered []events.Stored
 	following, filled, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	go func() {
@@ -27,7 +27,7 @@ func TestTailDetectsSkippedEntry(t *testing.T) {
 		})
 	}()
 	await(t, "a consumer", func() bool {
-		info, err := r.log.(*Stream).info(testContext(t))
+		info, err := r.log.(*Stream).fetchInfo(testContext(t))
 		return err == nil && info.State.Consumers == 1
 	})
 	appendAll(t, r.log, list[:1])
@@ -46,7 +46,7 @@ func TestLocalTailDetectsOverflow(t *testing.T) {
 		var a appendNotifier
 		appended, unsubscribe := a.subscribe()
 		defer unsubscribe()
-		list := entries(2*cap(appended), "a", 0)
+		list := newTestEntries(2*cap(appended), "a", 0)
 		for _, e := range list {
 			a.notify(e)
 		}
@@ -56,7 +56,7 @@ func TestLocalTailDetectsOverflow(t *testing.T) {
 			return nil
 		}}
 		began := time.Now()
-		if err := tail.followLocal(t.Context()); err != nil || time.Since(began) > 0 {
+		if err := tail.followLocalAppends(t.Context()); err != nil || time.Since(began) > 0 {
 			t.Errorf("after %s: %v", time.Since(began), err)
 		}
 		wantEntries(t, delivered, list[:cap(appended)-1])
@@ -68,12 +68,12 @@ func TestLocalTailDetectsOverflow(t *testing.T) {
 // (invariants L2 and L5).
 func TestLocalTailDeliversUnacknowledgedEntries(t *testing.T) {
 	s, p, direct := newProxiedStream(t, Config{AckWait: 20 * time.Millisecond, Alone: true})
-	list := entries(6, "a", 0)
+	list := newTestEntries(6, "a", 0)
 	got, done := make(chan events.Stored, len(list)), make(chan error, 1)
 	go func() {
 		done <- s.Tail(testContext(t), 1, events.ZeroDigest, func(e events.Stored) error {
 			if got <- e; e.Seq == 6 {
-				return errEnough
+				return errStopTailing
 			}
 			return nil
 		})
@@ -88,11 +88,11 @@ func TestLocalTailDeliversUnacknowledgedEntries(t *testing.T) {
 	awaitEntry(t, direct, 3)
 	cancel()
 	wantError(t, <-unknown, ErrAppendUnknown)
-	p.cut()
+	p.disconnectAll()
 	wantEntries(t, []events.Stored{<-got}, list[2:3])
 	appendAll(t, direct, list[3:4])
 	wantEntries(t, []events.Stored{<-got}, list[3:4])
 	appendAll(t, s, list[4:])
 	wantEntries(t, []events.Stored{<-got, <-got}, list[4:])
-	wantError(t, <-done, errEnough)
+	wantError(t, <-done, errStopTailing)
 }

@@ -33,15 +33,15 @@ func ReadJWT(file, publicKey string) (string, error) {
 	}
 	defer clear(text)
 	for line := range bytes.Lines(text) {
-		if line = bytes.TrimSpace(line); subjectOf(line) == publicKey {
+		if line = bytes.TrimSpace(line); parseJWTSubject(line) == publicKey {
 			return string(line), nil
 		}
 	}
 	return "", fmt.Errorf("%w for the key %s in %s", ErrNoJWT, publicKey, file)
 }
 
-// subjectOf returns the subject of a JWT, or "" if line is not a JWT.
-func subjectOf(line []byte) string {
+// parseJWTSubject returns the subject of a JWT, or "" if line is not a JWT.
+func parseJWTSubject(line []byte) string {
 	parts := bytes.SplitN(line, []byte("."), 4)
 	if len(parts) != 3 {
 		return ""

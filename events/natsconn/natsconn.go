@@ -79,10 +79,10 @@ func (s Settings) TLSOption() nats.Option {
 		}
 		o.Secure = true
 		if s.CA != "" {
-			o.RootCAsCB = s.roots
+			o.RootCAsCB = s.loadRootCAs
 		}
 		if s.Cert != "" {
-			o.TLSConfig.GetClientCertificate, o.TLSCertCB = nil, s.certificate
+			o.TLSConfig.GetClientCertificate, o.TLSCertCB = nil, s.loadCertificate
 		}
 		return nil
 	}
@@ -99,12 +99,12 @@ func (s Settings) TLS(base *tls.Config) (c *tls.Config, err error) {
 	}
 	c = cmp.Or(base.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
 	if s.CA != "" {
-		if c.RootCAs, err = s.roots(); err != nil {
+		if c.RootCAs, err = s.loadRootCAs(); err != nil {
 			return nil, err
 		}
 	}
 	if s.Cert != "" {
-		if _, err := s.certificate(); err != nil {
+		if _, err := s.loadCertificate(); err != nil {
 			return nil, err
 		}
 		c.GetClientCertificate = s.ClientCertificate
@@ -115,11 +115,11 @@ func (s Settings) TLS(base *tls.Config) (c *tls.Config, err error) {
 // ClientCertificate loads the client certificate from the Cert and Key files. It can be used as
 // [tls.Config.GetClientCertificate].
 func (s Settings) ClientCertificate(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-	c, err := s.certificate()
+	c, err := s.loadCertificate()
 	return &c, err
 }
 
-func (s Settings) certificate() (c tls.Certificate, err error) {
+func (s Settings) loadCertificate() (c tls.Certificate, err error) {
 	chain, err := readText(s.Cert)
 	if err != nil {
 		return c, fmt.Errorf("read the client certificate: %w", err)
@@ -135,7 +135,7 @@ func (s Settings) certificate() (c tls.Certificate, err error) {
 	return c, nil
 }
 
-func (s Settings) roots() (*x509.CertPool, error) {
+func (s Settings) loadRootCAs() (*x509.CertPool, error) {
 	text, err := readText(s.CA)
 	if err != nil {
 		return nil, fmt.Errorf("tls: %w", err)

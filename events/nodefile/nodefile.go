@@ -131,7 +131,7 @@ func Write(dir string, info Info) error {
 // TLS returns the TLS configuration for verifying the node's NATS server and presenting the node's
 // client certificate. It returns nil if node.json does not specify a certificate.
 func (i Info) TLS() (*tls.Config, error) {
-	c, err := i.trust()
+	c, err := i.newTLSConfigWithRoots()
 	if err == nil && i.ClientCert != "" {
 		c = cmp.Or(c, &tls.Config{MinVersion: tls.VersionTLS12})
 		c.GetClientCertificate = i.Settings().ClientCertificate
@@ -139,7 +139,7 @@ func (i Info) TLS() (*tls.Config, error) {
 	return c, err
 }
 
-func (i Info) trust() (*tls.Config, error) {
+func (i Info) newTLSConfigWithRoots() (*tls.Config, error) {
 	certificates := []byte(i.TLSCert)
 	if i.TLSCert == "" && i.TLSCA != "" {
 		var err error

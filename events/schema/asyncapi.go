@@ -18,7 +18,7 @@ func AsyncAPI(version string) events.Raw {
 	}
 	d.addAPI()
 	d.addStreams()
-	d.addExecutors()
+	d.addExecutorChannels()
 	return events.CanonicalOf(object{
 		"asyncapi": "3.0.0",
 		"info": object{
@@ -69,7 +69,7 @@ func (d *document) addChannel(name, address, description string, messages ...str
 	c["messages"] = refs
 	if address != "" {
 		c["address"] = address
-		if of := parametersOf(address); len(of) > 0 {
+		if of := extractAddressParameters(address); len(of) > 0 {
 			c["parameters"] = of
 		}
 	}
@@ -84,7 +84,7 @@ var parameterDescriptions = map[string]string{
 	"type":      "The type of the event.",
 }
 
-func parametersOf(address string) object {
+func extractAddressParameters(address string) object {
 	out := object{}
 	for token := range strings.SplitSeq(address, ".") {
 		if name, is := strings.CutPrefix(token, "{"); is {
@@ -104,8 +104,8 @@ func (d *document) addOperation(name, action, summary string, reply object) {
 	d.operations[name] = o
 }
 
-// replyOn adds the reply channel for a request.
-func (d *document) replyOn(name string, messages ...string) object {
+// addReplyChannel adds the reply channel for a request.
+func (d *document) addReplyChannel(name string, messages ...string) object {
 	d.addChannel(name+".reply", "", "The reply subject of the request.", messages...)
 	return object{"channel": ref("channels", name+".reply")}
 }
@@ -123,7 +123,7 @@ func (d *document) addAPI() {
 			d.addMessage(r, nil)
 		}
 		d.addChannel(name, wire.APISubject("{tenant}", "{principal}", v), "Requests for "+name+".", "request."+name)
-		d.addOperation(name, "receive", verbSummaries[v], d.replyOn(name, append(replies, "reply.error")...))
+		d.addOperation(name, "receive", verbSummaries[v], d.addReplyChannel(name, append(replies, "reply.error")...))
 	}
 }
 
@@ -145,37 +145,37 @@ func (d *document) addStreams() {
 	var all []string
 	for _, e := range events.Types() {
 		name := "event." + string(e.Type())
-		d.addMessage(name, feedHeaders())
+		d.addMessage(name, feedHeadersSchema())
 		all = append(all, name)
 	}
 	d.addChannel("feed", wire.FeedPrefix+"{tenant}.{operation}.{type}", "A feed of every event in the log, stored in the stream "+wire.FeedStream+".", all...)
 	d.addOperation("feed", "send", "Publish one event from the log to the feed.", nil)
 }
 
-// feedHeaders returns the schema of the headers of a feed message.
-func feedHeaders() object {
+// feedHeadersSchema returns the schema of the headers of a feed message.
+func feedHeadersSchema() object {
 	text := object{"type": "string"}
 	return object{"type": "object",
 		"required": []string{"Nats-Msg-Id", "Effectd-Position", "Effectd-Entry-Sha256", "ce-specversion", "ce-id", "ce-type", "ce-source", "ce-time"},
 		"properties": object{
-			"Nats-Msg-Id": text, "Effectd-Position": schemaOf(reflect.TypeFor[events.Position]()), "Effectd-Entry-Sha256": schemaOf(reflect.TypeFor[events.Digest]()),
+			"Nats-Msg-Id": text, "Effectd-Position": generateSchema(reflect.TypeFor[events.Position]()), "Effectd-Entry-Sha256": generateSchema(reflect.TypeFor[events.Digest]()),
 			"ce-specversion": object{"const": "1.0"}, "ce-id": text, "ce-type": text, "ce-source": text, "ce-subject": text,
-			"ce-time": schemaOf(reflect.TypeFor[events.Instant]()), "ce-datacontenttype": text, "Nats-Trace-Dest": text,
+			"ce-time": generateSchema(reflect.TypeFor[events.Instant]()), "ce-datacontenttype": text, "Nats-Trace-Dest": text,
 			"traceparent": object{"type": "string", "description": "The trace context of the request that submitted the " +
 				"effect, if known."},
 		}}
 }
 
-// addExecutors adds the channels that executors use.
-func (d *document) addExecutors() {
+// addExecutorChannels adds the channels that executors use.
+func (d *document) addExecutorChannels() {
 	d.addMessage("request.executor", nil)
 	d.addMessage("reply.executor", nil)
 	d.addChannel("executor", wire.ExecSubject("{tenant}", "{operation}"), "Executors subscribe in the queue group "+wire.ExecQueue+", so each request goes to one of them.", "request.executor")
-	d.addOperation("executor", "send", "Send an effect to one executor, at most once.", d.replyOn("executor", "reply.executor"))
+	d.addOperation("executor", "send", "Send an effect to one executor, at most once.", d.addReplyChannel("executor", "reply.executor"))
 	authority := string(wire.ExecutorAuthority)
 	d.addMessage("request."+authority, nil)
 	d.addMessage("reply."+authority, nil)
 	d.addChannel(authority, wire.AuthoritySubject("{tenant}", "{operation}"), "Requests in which an executor checks whether "+
 		"the effect that it is performing is still authorized.", "request."+authority)
-	d.addOperation(authority, "receive", "Report whether the effect that an executor is performing is still authorized.", d.replyOn(authority, "reply."+authority, "reply.error"))
+	d.addOperation(authority, "receive", "Report whether the effect that an executor is performing is still authorized.", d.addReplyChannel(authority, "reply."+authority, "reply.error"))
 }

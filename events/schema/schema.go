@@ -181,27 +181,27 @@ func schemaObjects() map[string]object {
 		oneOf = append(oneOf, eventSchema(d))
 		add("event."+string(d.Type()), eventSchema(d))
 	}
-	entry := closedSchema(reflect.TypeFor[events.Entry]())
+	entry := generateStrictSchema(reflect.TypeFor[events.Entry]())
 	entry["properties"].(object)["events"] = object{"type": "array", "minItems": 1, "items": object{"oneOf": oneOf}}
 	add("entry", entry)
 	for verb, t := range requestTypes {
-		s := closedSchema(t)
+		s := generateStrictSchema(t)
 		s["required"] = append(s["required"].([]string), requiredFieldsByVerb[verb]...)
 		add("request."+string(verb), s)
 	}
-	add("request.executor", closedSchema(reflect.TypeFor[wire.ExecRequest]()))
-	add("request.executor.authority", closedSchema(reflect.TypeFor[wire.AuthorityRequest]()))
-	add("denial", closedSchema(reflect.TypeFor[wire.Denial]()))
+	add("request.executor", generateStrictSchema(reflect.TypeFor[wire.ExecRequest]()))
+	add("request.executor.authority", generateStrictSchema(reflect.TypeFor[wire.AuthorityRequest]()))
+	add("denial", generateStrictSchema(reflect.TypeFor[wire.Denial]()))
 	for name, t := range replyTypes {
-		add("reply."+name, schemaOf(t))
+		add("reply."+name, generateSchema(t))
 	}
 	return out
 }
 
 func eventSchema(d events.Data) object {
-	s := closedSchema(reflect.TypeFor[events.Event]())
+	s := generateStrictSchema(reflect.TypeFor[events.Event]())
 	properties := s["properties"].(object)
 	properties["type"] = object{"const": d.Type()}
-	properties["data"] = closedSchema(reflect.TypeOf(d))
+	properties["data"] = generateStrictSchema(reflect.TypeOf(d))
 	return s
 }

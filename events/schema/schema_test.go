@@ -13,7 +13,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-func compile(t *testing.T, name string) *jsonschema.Schema {
+func compileSchema(t *testing.T, name string) *jsonschema.Schema {
 	t.Helper()
 	text, ok := schemas()[name]
 	if !ok {
@@ -48,10 +48,10 @@ func validate(t *testing.T, s *jsonschema.Schema, body string) error {
 }
 
 // Every generated schema compiles, and every kind of message has a schema.
-func TestAllCompile(t *testing.T) {
+func TestAllSchemasCompile(t *testing.T) {
 	all := All()
 	for name := range all {
-		compile(t, name)
+		compileSchema(t, name)
 	}
 	for _, v := range wire.Verbs() {
 		if all["request."+string(v)] == nil {
@@ -64,7 +64,7 @@ func TestAllCompile(t *testing.T) {
 }
 
 // All schemas are valid under the JSON Schema version that they declare.
-func TestMetaSchema(t *testing.T) {
+func TestSchemasConformToMetaSchema(t *testing.T) {
 	meta, err := jsonschema.NewCompiler().Compile("https://json-schema.org/draft/2020-12/schema")
 	if err != nil {
 		t.Fatal(err)
@@ -81,10 +81,10 @@ func TestMetaSchema(t *testing.T) {
 
 // Every golden event validates against the schema for its own type, and against no other event
 // schema. Adding or removing a field at any depth makes the event invalid (invariants S1 and S2).
-func TestGoldenEvents(t *testing.T) {
+func TestGoldenEventsMatchTheirSchemas(t *testing.T) {
 	for _, d := range events.Types() {
 		body := readGolden(t, string(d.Type()))
-		s := compile(t, "event."+string(d.Type()))
+		s := compileSchema(t, "event."+string(d.Type()))
 		if err := validate(t, s, body); err != nil {
 			t.Errorf("%s: %v", d.Type(), err)
 		}
@@ -107,14 +107,14 @@ func TestGoldenEvents(t *testing.T) {
 		}
 	}
 	entry := readGolden(t, "entry")
-	if err := validate(t, compile(t, "entry"), entry); err != nil {
+	if err := validate(t, compileSchema(t, "entry"), entry); err != nil {
 		t.Error(err)
 	}
-	if validate(t, compile(t, "entry"), strings.Replace(entry, `"reason":"month closed"`, `"absurd":1`, 1)) == nil {
+	if validate(t, compileSchema(t, "entry"), strings.Replace(entry, `"reason":"month closed"`, `"absurd":1`, 1)) == nil {
 		t.Error("an entry with an unknown member in an event is valid")
 	}
 	nested := readGolden(t, "prepared")
-	if validate(t, compile(t, "event.prepared"), strings.Replace(nested, `"binding":{`, `"binding":{"absurd":1,`, 1)) == nil {
+	if validate(t, compileSchema(t, "event.prepared"), strings.Replace(nested, `"binding":{`, `"binding":{"absurd":1,`, 1)) == nil {
 		t.Error("a binding with an unknown member is valid")
 	}
 }
@@ -128,8 +128,8 @@ func readGolden(t *testing.T, name string) string {
 	return string(b)
 }
 
-func TestRequests(t *testing.T) {
-	submit := compile(t, "request.effect.submit")
+func TestRequestSchemasRejectInvalidRequests(t *testing.T) {
+	submit := compileSchema(t, "request.effect.submit")
 	const base = `{"task_id":"t","operation":"charge","payload":{"any":["thing"]},"run_id":"r","causal_id":"c"`
 	if err := validate(t, submit, base+`,"version":1,"max_cost":{"usd_cents":5},"wait":"terminal","timeout_ms":100,"service":"s"}`); err != nil {
 		t.Error(err)
@@ -140,20 +140,20 @@ func TestRequests(t *testing.T) {
 			t.Errorf("%s is valid", bad)
 		}
 	}
-	if validate(t, compile(t, "request.run.finish"), `{"run_id":"r"}`) == nil || validate(t, compile(t, "request.run.get"), `{"run_id":"r"}`) != nil {
+	if validate(t, compileSchema(t, "request.run.finish"), `{"run_id":"r"}`) == nil || validate(t, compileSchema(t, "request.run.get"), `{"run_id":"r"}`) != nil {
 		t.Error("outcome belongs to run.finish")
 	}
 }
 
 // Encoded replies validate against their schemas, even if they contain zero values (invariant S1).
 // The reply schemas also accept unknown members, so that fields can be added later.
-func TestReplies(t *testing.T) {
+func TestRepliesMatchTheirSchemas(t *testing.T) {
 	effect := string(events.CanonicalOf(wire.Effect{EffectID: "E", State: wire.StateSettled, Outcome: events.OutcomeFailed, Cost: events.Amounts{"usd": 1},
 		Permit: &wire.Permit{State: wire.PermitConsumed}, Unknown: &wire.Unknown{Reason: events.ReasonTimeout, Since: 1}}))
-	if err := validate(t, compile(t, "reply.effect"), effect); err != nil {
+	if err := validate(t, compileSchema(t, "reply.effect"), effect); err != nil {
 		t.Error(err)
 	}
-	if err := validate(t, compile(t, "reply.effect"), strings.Replace(effect, "{", `{"grown":1,`, 1)); err != nil {
+	if err := validate(t, compileSchema(t, "reply.effect"), strings.Replace(effect, "{", `{"grown":1,`, 1)); err != nil {
 		t.Error(err)
 	}
 	for name, v := range map[string]any{
@@ -165,11 +165,11 @@ func TestReplies(t *testing.T) {
 		"reply.ledger.status":  wire.Status{StoreFingerprint: events.ZeroDigest},
 		"reply.error":          wire.ErrorReply{Error: wire.NewError(wire.Expired, "too late")},
 	} {
-		if err := validate(t, compile(t, name), string(events.CanonicalOf(v))); err != nil {
+		if err := validate(t, compileSchema(t, name), string(events.CanonicalOf(v))); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if validate(t, compile(t, "reply.error"), `{"error":{"code":"absurd","message":"x"}}`) == nil {
+	if validate(t, compileSchema(t, "reply.error"), `{"error":{"code":"absurd","message":"x"}}`) == nil {
 		t.Error("an unknown code is valid")
 	}
 }

@@ -27,26 +27,26 @@ var customSchemas = map[reflect.Type]object{
 	reflect.TypeFor[events.IdempotencyKey](): {"type": "string", "pattern": `^ek_[0-9a-f]{64}$`},
 	reflect.TypeFor[events.ReceiptID]():      {"type": "string", "pattern": `^rc_[0-9a-f]{64}$`},
 
-	reflect.TypeFor[events.OnPermit]():      enum(events.OnPermitHold, events.OnPermitAdmit),
-	reflect.TypeFor[events.Outcome]():       enum(events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect),
-	reflect.TypeFor[events.LimitOver]():     enum(events.OverApproval),
-	reflect.TypeFor[events.LimitScope]():    enum(events.PerResource, events.PerPrincipal),
-	reflect.TypeFor[events.Means]():         enum(events.MeansAccepted, events.MeansCompleted),
-	reflect.TypeFor[events.Method]():        enum(events.MethodQuery, events.MethodResubmitSameKey),
-	reflect.TypeFor[events.Guarantee]():     enum(events.Guarantees()...),
-	reflect.TypeFor[events.AttemptResult](): enum(events.AttemptConclusive, events.AttemptInconclusive, events.AttemptSuperseded),
-	reflect.TypeFor[events.Role]():          enum(events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor, events.RoleExecutor),
-	reflect.TypeFor[events.RunOutcome](): enum(events.RunSucceeded, events.RunRejected, events.RunApplicationFailed,
+	reflect.TypeFor[events.OnPermit]():      enumSchema(events.OnPermitHold, events.OnPermitAdmit),
+	reflect.TypeFor[events.Outcome]():       enumSchema(events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect),
+	reflect.TypeFor[events.LimitOver]():     enumSchema(events.OverApproval),
+	reflect.TypeFor[events.LimitScope]():    enumSchema(events.PerResource, events.PerPrincipal),
+	reflect.TypeFor[events.Means]():         enumSchema(events.MeansAccepted, events.MeansCompleted),
+	reflect.TypeFor[events.Method]():        enumSchema(events.MethodQuery, events.MethodResubmitSameKey),
+	reflect.TypeFor[events.Guarantee]():     enumSchema(events.Guarantees()...),
+	reflect.TypeFor[events.AttemptResult](): enumSchema(events.AttemptConclusive, events.AttemptInconclusive, events.AttemptSuperseded),
+	reflect.TypeFor[events.Role]():          enumSchema(events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor, events.RoleExecutor),
+	reflect.TypeFor[events.RunOutcome](): enumSchema(events.RunSucceeded, events.RunRejected, events.RunApplicationFailed,
 		events.RunExecutionFailed, events.RunOutcomeCancelled),
-	reflect.TypeFor[wire.State](): enum(wire.States()...),
-	reflect.TypeFor[wire.PermitState](): enum(wire.PermitPendingState, wire.PermitIssued, wire.PermitConsumed,
+	reflect.TypeFor[wire.State](): enumSchema(wire.States()...),
+	reflect.TypeFor[wire.PermitState](): enumSchema(wire.PermitPendingState, wire.PermitIssued, wire.PermitConsumed,
 		wire.PermitRevoked, wire.PermitExpired, wire.PermitRefused),
-	reflect.TypeFor[wire.Code](): enum(codes()...),
+	reflect.TypeFor[wire.Code](): enumSchema(sortedErrorCodes()...),
 }
 
-func enum[S ~string](words ...S) object { return object{"type": "string", "enum": words} }
+func enumSchema[S ~string](words ...S) object { return object{"type": "string", "enum": words} }
 
-func codes() []wire.Code {
+func sortedErrorCodes() []wire.Code {
 	var out []wire.Code
 	for c := range wire.Codes() {
 		out = append(out, c)
@@ -55,8 +55,8 @@ func codes() []wire.Code {
 	return out
 }
 
-// schemaOf returns the schema for the JSON encoding of t.
-func schemaOf(t reflect.Type) object {
+// generateSchema returns the schema for the JSON encoding of t.
+func generateSchema(t reflect.Type) object {
 	if s, ok := customSchemas[t]; ok {
 		return s
 	}
@@ -70,34 +70,34 @@ func schemaOf(t reflect.Type) object {
 	case reflect.Uint64:
 		return object{"type": "integer", "minimum": 0, "maximum": events.MaxAmount}
 	case reflect.Pointer:
-		return schemaOf(t.Elem())
+		return generateSchema(t.Elem())
 	case reflect.Slice:
-		return object{"type": "array", "items": schemaOf(t.Elem())}
+		return object{"type": "array", "items": generateSchema(t.Elem())}
 	case reflect.Map:
-		return object{"type": "object", "additionalProperties": schemaOf(t.Elem())}
+		return object{"type": "object", "additionalProperties": generateSchema(t.Elem())}
 	case reflect.Struct:
-		return structSchema(t, schemaOf)
+		return structSchema(t, generateSchema)
 	}
 	panic("schema: cannot generate a schema for type " + t.String())
 }
 
-// closedSchema is like schemaOf, but the schema that it returns rejects unknown JSON members at
-// every level of nesting.
-func closedSchema(t reflect.Type) object {
+// generateStrictSchema is like generateSchema, but the schema that it returns rejects unknown JSON
+// members at every level of nesting.
+func generateStrictSchema(t reflect.Type) object {
 	if _, ok := customSchemas[t]; ok {
-		return schemaOf(t)
+		return generateSchema(t)
 	}
 	switch t.Kind() {
 	case reflect.Pointer:
-		return closedSchema(t.Elem())
+		return generateStrictSchema(t.Elem())
 	case reflect.Slice:
-		return object{"type": "array", "items": closedSchema(t.Elem())}
+		return object{"type": "array", "items": generateStrictSchema(t.Elem())}
 	case reflect.Struct:
-		s := structSchema(t, closedSchema)
+		s := structSchema(t, generateStrictSchema)
 		s["additionalProperties"] = false
 		return s
 	}
-	return schemaOf(t)
+	return generateSchema(t)
 }
 
 func structSchema(t reflect.Type, of func(reflect.Type) object) object {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestFor(t *testing.T) {
+func TestForSleepsUntilElapsedOrCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 		defer cancel()
@@ -24,7 +24,7 @@ func TestFor(t *testing.T) {
 	})
 }
 
-func TestUntil(t *testing.T) {
+func TestUntilPollsUntilDoneOrTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		late := func() bool { return time.Since(start) >= time.Minute }

@@ -2,7 +2,7 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// API verbs for managing the log archive (SPEC 16).
+// API verbs for managing the log archive (specification section 16).
 const (
 	// ArchiveRun moves old entries from the stream to the archive. It requires log format 3.
 	ArchiveRun Verb = "archive.run"

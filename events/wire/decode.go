@@ -14,9 +14,9 @@ import (
 // Decode strictly decodes and validates a request body. An empty body is treated as {}, and a null
 // field is treated as absent. Raw JSON fields in the result are in canonical form.
 //
-// If the body violates the JSON rules in SPEC 3, Decode returns an [InvalidPayload] error. If a
-// field is unknown, has the wrong type or has a malformed value, Decode returns an [InvalidRequest]
-// error that includes the field's name.
+// If the body violates the JSON rules in specification section 3, Decode returns an
+// [InvalidPayload] error. If a field is unknown, has the wrong type or has a malformed value,
+// Decode returns an [InvalidRequest] error that includes the field's name.
 func Decode[T any](raw []byte) (T, *Error) {
 	var req T
 	if len(bytes.TrimSpace(raw)) == 0 {
@@ -24,13 +24,13 @@ func Decode[T any](raw []byte) (T, *Error) {
 	}
 	body, err := events.Canonicalize(raw)
 	if err != nil {
-		return req, invalidJSON(err)
+		return req, newInvalidJSONError(err)
 	}
 	if body[0] != '{' {
 		return req, NewError(InvalidRequest, "the request must be a JSON object")
 	}
 	if err := json.Unmarshal(body, &req, strictOptions); err != nil {
-		return req, invalidField(err)
+		return req, newInvalidFieldError(err)
 	}
 	if refusal := rejectExplicitZero(body); refusal != nil {
 		return req, refusal
@@ -48,7 +48,7 @@ type request interface{ check() *Error }
 // names, because [events.Canonicalize] has already rejected those.
 var strictOptions = json.JoinOptions(json.RejectUnknownMembers(true), jsontext.AllowDuplicateNames(true))
 
-func invalidJSON(err error) *Error {
+func newInvalidJSONError(err error) *Error {
 	var jsonErr *events.InvalidJSON
 	if errors.As(err, &jsonErr) {
 		return FieldError(InvalidPayload, fieldPath(jsonErr.At), jsonErr.What)
@@ -56,7 +56,7 @@ func invalidJSON(err error) *Error {
 	return NewError(InvalidPayload, "invalid JSON")
 }
 
-func invalidField(err error) *Error {
+func newInvalidFieldError(err error) *Error {
 	var semanticErr *json.SemanticError
 	switch {
 	case !errors.As(err, &semanticErr):

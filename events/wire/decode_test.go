@@ -30,7 +30,8 @@ func TestDecode(t *testing.T) {
 }
 
 // A decoding error identifies the malformed or unknown field, but never includes the field's value
-// (SPEC 21). A body that violates the JSON rules in SPEC 3 is rejected with a different error code.
+// (specification section 21). A body that violates the JSON rules in specification section 3 is
+// rejected with a different error code.
 func TestDecodeRejectsInvalidRequests(t *testing.T) {
 	long := strings.Repeat("x", events.MaxID+1)
 	secret := "s3cr3t"
@@ -115,7 +116,7 @@ func decodeError[T any](body []byte) *Error {
 }
 
 // The request digest (`request_sha256`) covers exactly the JSON members that were sent, and treats
-// a null member as absent (SPEC 3).
+// a null member as absent (specification section 3).
 func TestRequestDigest(t *testing.T) {
 	digest := func(members string) events.Digest {
 		t.Helper()
@@ -166,7 +167,7 @@ func TestRequestDigestSurvivesEncoding(t *testing.T) {
 	}
 }
 
-func TestCodes(t *testing.T) {
+func TestErrorCodesMapToHTTPErrorStatuses(t *testing.T) {
 	for code, status := range Codes() {
 		if code.Status() != status || status < 400 || status > 599 {
 			t.Errorf("%s: %d", code, status)
@@ -177,7 +178,7 @@ func TestCodes(t *testing.T) {
 	}
 }
 
-func TestCallerOf(t *testing.T) {
+func TestCallerIsParsedFromAPISubject(t *testing.T) {
 	tenant, principal, ok := CallerOf(APISubject("main", "producer", EffectSubmit))
 	if !ok || tenant != "main" || principal != "producer" {
 		t.Error(tenant, principal, ok)
@@ -198,22 +199,22 @@ func FuzzWireDecode(f *testing.F) {
 	f.Add([]byte(`{"effect_id":"E","outcome":"failed","evidence":{"who":"x"}}`))
 	f.Add([]byte(`{"task_id":"t","budgets":{"usd":1},"holders":["main/p"],"expires_at":"2026-01-01T00:00:00Z"}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		decodeTwice[TaskOpenRequest](t, body)
-		decodeTwice[TaskCloseRequest](t, body)
-		decodeTwice[AdmitRequest](t, body)
-		decodeTwice[GetRequest](t, body)
-		decodeTwice[ListRequest](t, body)
-		decodeTwice[ApprovalRequest](t, body)
-		decodeTwice[SettleRequest](t, body)
-		decodeTwice[RunRequest](t, body)
-		first, second, ok := decodeTwice[SubmitRequest](t, body)
+		roundTripRequest[TaskOpenRequest](t, body)
+		roundTripRequest[TaskCloseRequest](t, body)
+		roundTripRequest[AdmitRequest](t, body)
+		roundTripRequest[GetRequest](t, body)
+		roundTripRequest[ListRequest](t, body)
+		roundTripRequest[ApprovalRequest](t, body)
+		roundTripRequest[SettleRequest](t, body)
+		roundTripRequest[RunRequest](t, body)
+		first, second, ok := roundTripRequest[SubmitRequest](t, body)
 		if ok && first.Digest() != second.Digest() {
 			t.Fatalf("%s: the digest changes", body)
 		}
 	})
 }
 
-func decodeTwice[T any](t *testing.T, body []byte) (first, second T, ok bool) {
+func roundTripRequest[T any](t *testing.T, body []byte) (first, second T, ok bool) {
 	first, refusal := Decode[T](body)
 	if refusal != nil {
 		if refusal.Code != InvalidRequest && refusal.Code != InvalidPayload {

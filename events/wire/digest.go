@@ -2,9 +2,9 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// Digest returns the request's digest (`request_sha256` in SPEC 3), which the ledger uses to
-// determine whether two requests are identical. The payload and precondition must be in canonical
-// form, as they are after [Decode].
+// Digest returns the request's digest (`request_sha256` in specification section 3), which the
+// ledger uses to determine whether two requests are identical. The payload and precondition must be
+// in canonical form, as they are after [Decode].
 //
 // Absent fields are hashed as null. An empty field must not be confused with an absent one, so
 // Decode rejects an empty `expires_at` and a `version` of 0.

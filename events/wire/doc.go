@@ -1,5 +1,5 @@
 // Package wire defines the protocol between a ledger and its users: subjects, the JSON of requests
-// and replies, error codes, and request validation (SPEC 6, 21). It does no I/O.
+// and replies, error codes, and request validation (specification sections 6, 21). It does no I/O.
 //
 //	bytes ──Decode──▶ request ──▶ the ledger ──▶ reply or *Error
 //	        └── invalid_payload or invalid_request, with the field's name
@@ -12,5 +12,5 @@
 //	    valid, amounts are integers from 0 to 2^53−1, and raw members are canonical.
 //	W2  An error may mention field names, but never values from the request.
 //	W3  Two requests have the same digest if and only if they have the same members and
-//	    values, treating null as absent (SPEC 3, request_sha256).
+//	    values, treating null as absent (specification section 3, request_sha256).
 package wire

@@ -2,7 +2,7 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// An ExecRequest instructs an executor to perform one effect once (SPEC 13).
+// An ExecRequest instructs an executor to perform one effect once (specification section 13).
 type ExecRequest struct {
 	V              int                   `json:"v"`
 	EffectID       events.EffectID       `json:"effect_id"` // must be echoed in the reply

@@ -2,8 +2,9 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// A NodeVerb identifies a kind of request or broadcast that effectd nodes send to each other (SPEC
-// 6). Users are not allowed to publish or subscribe to the subjects of these verbs.
+// A NodeVerb identifies a kind of request or broadcast that effectd nodes send to each other
+// (specification section 6). Users are not allowed to publish or subscribe to the subjects of these
+// verbs.
 type NodeVerb string
 
 // These verbs are requests to the leader. They are sent by a dispatcher, or by a node that has the

@@ -2,8 +2,8 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// These types request proofs, which can be verified using only the ledger's public key (SPEC 17).
-// Hashes are encoded in base64, as they are in a signed log head.
+// These types request proofs, which can be verified using only the ledger's public key
+// (specification section 17). Hashes are encoded in base64, as they are in a signed log head.
 
 type (
 	// An InclusionRequest requests a proof that all of an effect's events are in the log. If

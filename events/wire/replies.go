@@ -2,7 +2,7 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// State is the lifecycle state of an effect (SPEC 5).
+// State is the lifecycle state of an effect (specification section 5).
 type State string
 
 // These are the lifecycle states of an effect.

@@ -6,7 +6,7 @@ import "github.com/effectd/effectd/events"
 // request's NATS subject.
 type Verb string
 
-// These are the verbs of the ledger's API (SPEC 6).
+// These are the verbs of the ledger's API (specification section 6).
 const (
 	TaskOpen      Verb = "task.open"
 	TaskCloseVerb Verb = "task.close"

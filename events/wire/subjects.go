@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// These constants are the names of the NATS streams, subjects and headers that effectd uses (SPEC
-// 4, 6, 12).
+// These constants are the names of the NATS streams, subjects and headers that effectd uses
+// (specification sections 4, 6, 12).
 const (
 	LogStream      = "EFFECTS"
 	LogSubject     = "effects.log"
@@ -18,7 +18,7 @@ const (
 	PayloadStream  = "EFFECT_PAYLOADS"
 	ResponseStream = "EFFECT_RESPONSES"
 	HeadStream     = "EFFECT_HEADS"
-	HeadSubject    = "effects.head" // signed heads of the log (SPEC 17)
+	HeadSubject    = "effects.head" // signed heads of the log (specification section 17)
 	APIPrefix      = "effects.api."
 	RequestPrefix  = "effects.requests."
 	DeniedPrefix   = "effects.denied."
@@ -61,12 +61,12 @@ func PayloadSubject(t events.Tenant, sha events.Digest) string {
 // tenant or an operation, "_" is used in its place.
 func FeedSubject(e *events.Event) string {
 	tenant, operation := string(e.Tenant), string(e.Operation)
-	tenant = cmp.Or(tenant, none)
-	operation = cmp.Or(operation, none)
+	tenant = cmp.Or(tenant, placeholderToken)
+	operation = cmp.Or(operation, placeholderToken)
 	return FeedPrefix + tenant + "." + operation + "." + string(e.Type)
 }
 
-const none = "_"
+const placeholderToken = "_"
 
 // ExecQueue is the queue group that all executors join, so that each request is delivered to only
 // one executor.

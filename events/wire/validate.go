@@ -56,11 +56,11 @@ func (c *SealedContext) check() *Error {
 	if c.CausalID == nil {
 		return FieldError(InvalidRequest, "causal_id", "is required")
 	}
-	return firstError(CheckID("run_id", *c.RunID), CheckID("causal_id", *c.CausalID), checkSealed("service", c.Service),
-		checkSealed("session", c.Session), checkSealed("process", c.Process), checkSealed("host_binding", c.HostBinding), checkSealed("subject", c.Subject))
+	return firstError(CheckID("run_id", *c.RunID), CheckID("causal_id", *c.CausalID), checkContextField("service", c.Service),
+		checkContextField("session", c.Session), checkContextField("process", c.Process), checkContextField("host_binding", c.HostBinding), checkContextField("subject", c.Subject))
 }
 
-func checkSealed(field string, text *string) *Error {
+func checkContextField(field string, text *string) *Error {
 	if text == nil {
 		return nil
 	}

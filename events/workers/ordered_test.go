@@ -8,7 +8,7 @@ import (
 
 // The call for the first input blocks until the call for the second input runs, so the test can
 // pass only if the calls run concurrently.
-func TestInOrderKeepsTheOrderOfConcurrentCalls(t *testing.T) {
+func TestInOrderYieldsResultsInInputOrder(t *testing.T) {
 	second := make(chan struct{})
 	got := slices.Collect(InOrder(slices.Values([]int{0, 1, 2, 3}), func(n int) int {
 		switch n {

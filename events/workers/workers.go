@@ -27,7 +27,7 @@ func (w *Workers) Go(f func()) {
 	if last < 0 {
 		w.count++
 		w.mu.Unlock()
-		go w.work(f)
+		go w.runWorker(f)
 		return
 	}
 	next := w.idle[last]
@@ -36,8 +36,8 @@ func (w *Workers) Go(f func()) {
 	next <- f
 }
 
-func (w *Workers) work(f func()) {
-	defer w.workerExited()
+func (w *Workers) runWorker(f func()) {
+	defer w.recordWorkerExit()
 	next := make(chan func(), 1)
 	for f != nil {
 		f()
@@ -58,9 +58,10 @@ func (w *Workers) park(next chan func()) bool {
 	return true
 }
 
-// workerExited decrements the goroutine count, and wakes Close if the count reaches zero. We cannot
-// use a [sync.WaitGroup] for this, because [Workers.Go] may be called while Close is waiting.
-func (w *Workers) workerExited() {
+// recordWorkerExit decrements the goroutine count, and wakes Close if the count reaches zero. We
+// cannot use a [sync.WaitGroup] for this, because [Workers.Go] may be called while Close is
+// waiting.
+func (w *Workers) recordWorkerExit() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.count--; w.count == 0 && w.ended != nil {

@@ -14,7 +14,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // Every function is called exactly once, and functions that wait for each other run concurrently.
-func TestGo(t *testing.T) {
+func TestGoRunsEachFunctionOnce(t *testing.T) {
 	var w Workers
 	var done atomic.Int64
 	var submitters sync.WaitGroup

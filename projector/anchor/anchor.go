@@ -31,9 +31,9 @@ type Anchor struct {
 	file vfs.File
 
 	mu        sync.Mutex
-	durable   record
-	slot      int    // the slot that contains the durable mark
-	nextRound *round // the next group of callers that will share a write
+	durable   slotRecord
+	slot      int          // the slot that contains the durable mark
+	nextGroup *commitGroup // the next group of callers that will share a write
 }
 
 // Create durably creates the anchor for a new ledger. It fails if an anchor already exists, even a
@@ -47,7 +47,7 @@ func Create(fs vfs.FS, dir string, first Mark) error {
 	}
 	var content []byte
 	for count := range uint64(2) {
-		slot, err := record{Count: count + 1, Mark: first}.encode()
+		slot, err := slotRecord{Count: count + 1, Mark: first}.encode()
 		if err != nil {
 			return fmt.Errorf("create anchor: %w", err)
 		}
@@ -96,7 +96,7 @@ func Read(fs vfs.FS, dir string) (Mark, error) {
 	if err != nil {
 		return Mark{}, fmt.Errorf("read anchor: %w", err)
 	}
-	last, _, err := newestSlot(f)
+	last, _, err := readNewestSlot(f)
 	return last.Mark, errors.Join(err, f.Close())
 }
 
@@ -117,9 +117,9 @@ func Open(fs vfs.FS, dir string) (*Anchor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open anchor: %w", err)
 	}
-	a := &Anchor{file: f, nextRound: newRound()}
-	a.nextRound.turn <- struct{}{}
-	if a.durable, a.slot, err = newestSlot(f); err == nil {
+	a := &Anchor{file: f, nextGroup: newCommitGroup()}
+	a.nextGroup.turn <- struct{}{}
+	if a.durable, a.slot, err = readNewestSlot(f); err == nil {
 		err = a.write(a.slot, a.durable)
 	}
 	if err != nil {
@@ -128,29 +128,29 @@ func Open(fs vfs.FS, dir string) (*Anchor, error) {
 	return a, nil
 }
 
-// newestSlot returns the record in the newest intact slot, along with that slot's index. If the
+// readNewestSlot returns the record in the newest intact slot, along with that slot's index. If the
 // file has been truncated, the missing slots are skipped.
-func newestSlot(f io.ReaderAt) (last record, at int, err error) {
+func readNewestSlot(f io.ReaderAt) (last slotRecord, at int, err error) {
 	at = -1
 	for i := range 2 {
 		slot := make([]byte, slotSize)
 		n, err := f.ReadAt(slot, int64(i)*slotSize)
 		if err != nil && !errors.Is(err, io.EOF) {
-			return record{}, 0, fmt.Errorf("read slot %d: %w", i, err)
+			return slotRecord{}, 0, fmt.Errorf("read slot %d: %w", i, err)
 		}
 		if n < slotSize {
 			continue
 		}
 		r, intact, err := decode(slot)
 		if err != nil {
-			return record{}, 0, err
+			return slotRecord{}, 0, err
 		}
 		if intact && (at < 0 || r.Count > last.Count) {
 			last, at = r, i
 		}
 	}
 	if at < 0 {
-		return record{}, 0, ErrDamaged
+		return slotRecord{}, 0, ErrDamaged
 	}
 	return last, at, nil
 }

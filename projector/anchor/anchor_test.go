@@ -22,10 +22,10 @@ func TestCreateAndOpen(t *testing.T) {
 	if _, err := Read(vfs.Default, dir); !errors.Is(err, ErrMissing) {
 		t.Errorf("nothing there: %v", err)
 	}
-	if err := Create(vfs.Default, dir, markAt(3)); err != nil {
+	if err := Create(vfs.Default, dir, newTestMark(3)); err != nil {
 		t.Fatal(err)
 	}
-	if err := Create(vfs.Default, dir, markAt(1)); !errors.Is(err, ErrExists) {
+	if err := Create(vfs.Default, dir, newTestMark(1)); !errors.Is(err, ErrExists) {
 		t.Errorf("again: %v", err)
 	}
 	for seq := uint64(3); seq < 8; seq++ {
@@ -33,13 +33,13 @@ func TestCreateAndOpen(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if a.Load() != markAt(seq) {
+		if a.Load() != newTestMark(seq) {
 			t.Errorf("found %+v, want %d", a.Load(), seq)
 		}
-		if err := a.Ensure(t.Context(), markAt(seq+1)); err != nil {
+		if err := a.Ensure(t.Context(), newTestMark(seq+1)); err != nil {
 			t.Fatal(err)
 		}
-		if m, err := Read(vfs.Default, dir); err != nil || m != markAt(seq+1) {
+		if m, err := Read(vfs.Default, dir); err != nil || m != newTestMark(seq+1) {
 			t.Errorf("read %+v %v", m, err)
 		}
 		if err := a.Close(); err != nil {
@@ -54,7 +54,7 @@ func TestCreateAndOpen(t *testing.T) {
 
 // If one slot is damaged, the other slot is used. If both are damaged, the error is ErrDamaged. An
 // incorrect mark is never returned (invariant K2).
-func TestDamage(t *testing.T) {
+func TestDamagedSlotNeverYieldsWrongMark(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, fileName)
 	a, err := createAnchorWithMarks(dir, 1, 2, 3) // the slots end up holding marks 3 and 2
@@ -86,7 +86,7 @@ func TestDamage(t *testing.T) {
 		"less than a slot":   {func(b []byte) []byte { return b[:slotSize-1] }, 0},
 		"unknown member": {func(b []byte) []byte {
 			for i := range 2 {
-				copy(b[i*slotSize:], slotWith(`{"v":1,"x":2}`))
+				copy(b[i*slotSize:], newChecksummedSlot(`{"v":1,"x":2}`))
 			}
 			return b
 		}, 0},
@@ -95,7 +95,7 @@ func TestDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 		m, err := Read(vfs.Default, dir)
-		if c.want == 0 && !errors.Is(err, ErrDamaged) || c.want != 0 && (err != nil || m != markAt(c.want)) {
+		if c.want == 0 && !errors.Is(err, ErrDamaged) || c.want != 0 && (err != nil || m != newTestMark(c.want)) {
 			t.Errorf("%s: %+v %v, want %d", name, m, err, c.want)
 		}
 		a, err := Open(vfs.Default, dir)
@@ -103,7 +103,7 @@ func TestDamage(t *testing.T) {
 			if !errors.Is(err, ErrDamaged) {
 				t.Errorf("%s: opened, %v", name, err)
 			}
-			if err := Create(vfs.Default, dir, markAt(1)); !errors.Is(err, ErrExists) {
+			if err := Create(vfs.Default, dir, newTestMark(1)); !errors.Is(err, ErrExists) {
 				t.Errorf("%s: Create overwrote the anchor: %v", name, err)
 			}
 			continue
@@ -113,7 +113,7 @@ func TestDamage(t *testing.T) {
 		}
 		// Later writes repair the damaged slot.
 		for seq := uint64(4); seq < 6; seq++ {
-			if err := a.Ensure(t.Context(), markAt(seq)); err != nil {
+			if err := a.Ensure(t.Context(), newTestMark(seq)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -132,14 +132,14 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// slotWith returns a slot with a valid checksum and arbitrary contents.
-func slotWith(text string) []byte {
+// newChecksummedSlot returns a slot with a valid checksum and arbitrary contents.
+func newChecksummedSlot(text string) []byte {
 	slot := make([]byte, slotSize)
 	for i := range slot {
 		slot[i] = ' '
 	}
-	copy(slot[sumSize:], text)
-	sum := sha256.Sum256(slot[sumSize:])
+	copy(slot[checksumSize:], text)
+	sum := sha256.Sum256(slot[checksumSize:])
 	copy(slot, sum[:])
 	return slot
 }
@@ -147,7 +147,7 @@ func slotWith(text string) []byte {
 // An I/O error is not reported as a damaged or missing anchor.
 func TestReadErrorIsNotDamage(t *testing.T) {
 	mem := vfs.NewMem()
-	if err := Create(mem, "anchor", markAt(1)); err != nil {
+	if err := Create(mem, "anchor", newTestMark(1)); err != nil {
 		t.Fatal(err)
 	}
 	for _, kind := range []errorfs.OpKind{errorfs.OpFileReadAt, errorfs.OpOpen} {
@@ -169,8 +169,8 @@ func TestReadErrorIsNotDamage(t *testing.T) {
 }
 
 // A mark that is too large for a slot is rejected before anything is written.
-func TestMarkTooLarge(t *testing.T) {
-	m := markAt(2)
+func TestOversizedMarkIsRejected(t *testing.T) {
+	m := newTestMark(2)
 	for range 8 {
 		m.LedgerID += m.LedgerID
 	}
@@ -180,7 +180,7 @@ func TestMarkTooLarge(t *testing.T) {
 }
 
 func createAnchorWithMarks(dir string, seqs ...uint64) (*Anchor, error) {
-	if err := Create(vfs.Default, dir, markAt(seqs[0])); err != nil {
+	if err := Create(vfs.Default, dir, newTestMark(seqs[0])); err != nil {
 		return nil, err
 	}
 	a, err := Open(vfs.Default, dir)
@@ -188,7 +188,7 @@ func createAnchorWithMarks(dir string, seqs ...uint64) (*Anchor, error) {
 		return nil, err
 	}
 	for _, seq := range seqs[1:] {
-		if err := a.Ensure(context.Background(), markAt(seq)); err != nil {
+		if err := a.Ensure(context.Background(), newTestMark(seq)); err != nil {
 			return nil, err
 		}
 	}
@@ -208,7 +208,7 @@ func BenchmarkEnsure(b *testing.B) {
 			b.SetParallelism(width)
 			b.RunParallel(func(pb *testing.PB) {
 				for pb.Next() {
-					if err := a.Ensure(context.Background(), markAt(seq.Add(1))); err != nil {
+					if err := a.Ensure(context.Background(), newTestMark(seq.Add(1))); err != nil {
 						b.Error(err)
 						return
 					}

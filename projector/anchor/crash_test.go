@@ -16,7 +16,7 @@ func runWorkload(t *testing.T, fs vfs.FS) (promised uint64) {
 	if err := fs.MkdirAll("anchor", 0o755); err != nil {
 		return 0
 	}
-	if err := Create(fs, "anchor", markAt(1)); err != nil {
+	if err := Create(fs, "anchor", newTestMark(1)); err != nil {
 		return 0
 	}
 	promised = 1
@@ -26,7 +26,7 @@ func runWorkload(t *testing.T, fs vfs.FS) (promised uint64) {
 			return promised
 		}
 		for range 3 {
-			if err := a.Ensure(t.Context(), markAt(seq)); err == nil {
+			if err := a.Ensure(t.Context(), newTestMark(seq)); err == nil {
 				promised = seq
 			}
 			seq++
@@ -107,7 +107,7 @@ func TestCrashBeforeEveryOperation(t *testing.T) {
 
 // This test makes each file system operation fail in turn while all the others succeed, and then
 // simulates a power failure. Every acknowledged mark must survive (invariants K1 and K2).
-func TestEveryOperationFailsOnce(t *testing.T) {
+func TestMarkSurvivesAnySingleIOError(t *testing.T) {
 	for k := 0; ; k++ {
 		mem, n := newCrashableFS(t), 0
 		fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
@@ -133,32 +133,32 @@ func TestEveryOperationFailsOnce(t *testing.T) {
 // but reads still return it. Linux behaves this way after a writeback error.
 type lostSyncFS struct {
 	vfs.FS
-	state *lostState
+	state *lostSyncState
 }
 
-type lostState struct {
+type lostSyncState struct {
 	disk  [2 * slotSize]byte // the durable contents
 	dirty map[int64][]byte
 	syncs int
 	lose  int
 }
 
-type lostFile struct {
+type lostSyncFile struct {
 	vfs.File
-	state *lostState
+	state *lostSyncState
 }
 
 func (l lostSyncFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
 	f, err := l.FS.OpenReadWrite(name, c, opts...)
-	return lostFile{f, l.state}, err
+	return lostSyncFile{f, l.state}, err
 }
 
-func (f lostFile) WriteAt(p []byte, off int64) (int, error) {
+func (f lostSyncFile) WriteAt(p []byte, off int64) (int, error) {
 	f.state.dirty[off] = append([]byte(nil), p...)
 	return f.File.WriteAt(p, off)
 }
 
-func (f lostFile) SyncData() error {
+func (f lostSyncFile) SyncData() error {
 	f.state.syncs++
 	dirty := f.state.dirty
 	f.state.dirty = map[int64][]byte{}
@@ -178,11 +178,11 @@ func TestFailedSyncThenTornWrite(t *testing.T) {
 		for lose := 1; lose < 8; lose++ {
 			for torn := 1; torn < 12; torn++ {
 				mem := vfs.NewMem()
-				if err := Create(mem, "anchor", markAt(1)); err != nil {
+				if err := Create(mem, "anchor", newTestMark(1)); err != nil {
 					t.Fatal(err)
 				}
-				st := &lostState{dirty: map[int64][]byte{}, lose: lose}
-				if err := readInto(mem, st.disk[:]); err != nil {
+				st := &lostSyncState{dirty: map[int64][]byte{}, lose: lose}
+				if err := readAnchorFile(mem, st.disk[:]); err != nil {
 					t.Fatal(err)
 				}
 				fs, promised := lostSyncFS{mem, st}, uint64(1)
@@ -196,7 +196,7 @@ func TestFailedSyncThenTornWrite(t *testing.T) {
 							continue
 						}
 					}
-					if a.Ensure(t.Context(), markAt(seq)) == nil {
+					if a.Ensure(t.Context(), newTestMark(seq)) == nil {
 						promised = seq
 					}
 				}
@@ -208,9 +208,9 @@ func TestFailedSyncThenTornWrite(t *testing.T) {
 					continue
 				}
 				// Only part of the next write reaches the disk.
-				tear(t, a, st)
+				simulateTornWrite(t, a, st)
 				disk := vfs.NewMem()
-				if err := writeFrom(disk, st.disk[:]); err != nil {
+				if err := writeAnchorFile(disk, st.disk[:]); err != nil {
 					t.Fatal(err)
 				}
 				if err := checkDurable(disk, promised); err != nil {
@@ -221,14 +221,14 @@ func TestFailedSyncThenTornWrite(t *testing.T) {
 	}
 }
 
-// tear simulates a write that stops in the middle of its slot.
-func tear(t *testing.T, a *Anchor, st *lostState) {
+// simulateTornWrite simulates a write that stops in the middle of its slot.
+func simulateTornWrite(t *testing.T, a *Anchor, st *lostSyncState) {
 	a.mu.Lock()
 	seq := a.durable.Seq + 1
 	a.mu.Unlock()
 	st.lose = st.syncs + 1
 	before := st.disk
-	_ = a.Ensure(t.Context(), markAt(seq))
+	_ = a.Ensure(t.Context(), newTestMark(seq))
 	st.disk = before
 	for i := range slotSize / 2 {
 		st.disk[(1-a.slot)*slotSize+i] ^= 0x55
@@ -236,7 +236,7 @@ func tear(t *testing.T, a *Anchor, st *lostState) {
 	_ = a.Close()
 }
 
-func readInto(fs vfs.FS, p []byte) error {
+func readAnchorFile(fs vfs.FS, p []byte) error {
 	f, err := fs.Open("anchor/anchor")
 	if err != nil {
 		return err
@@ -245,13 +245,13 @@ func readInto(fs vfs.FS, p []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-func writeFrom(fs vfs.FS, p []byte) error {
+func writeAnchorFile(fs vfs.FS, p []byte) error {
 	return writeAtomically(fs, "anchor", "anchor/anchor", append([]byte(nil), p...))
 }
 
 // Even with concurrent callers, every mark that was acknowledged before a crash survives the crash
 // (invariant K1).
-func TestCrashUnderConcurrency(t *testing.T) {
+func TestConcurrentlyWrittenMarksSurviveCrash(t *testing.T) {
 	for k := range 30 {
 		mem := newCrashableFS(t)
 		a, err := createAnchor(mem, 1)
@@ -266,7 +266,7 @@ func TestCrashUnderConcurrency(t *testing.T) {
 			all.Go(func() {
 				for i := range uint64(20) {
 					seq := 2 + i*8 + w
-					if a.Ensure(t.Context(), markAt(seq)) != nil {
+					if a.Ensure(t.Context(), newTestMark(seq)) != nil {
 						t.Error("Ensure fails")
 						return
 					}

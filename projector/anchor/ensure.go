@@ -5,15 +5,17 @@ import (
 	"fmt"
 )
 
-// A round is a group of concurrent callers that share a single write and sync.
-type round struct {
+// A commitGroup is a group of concurrent callers that share a single write and sync.
+type commitGroup struct {
 	mark Mark          // the latest mark requested by any caller in the group
 	turn chan struct{} // receives the write token when the group is allowed to write
 	done chan struct{} // closed when the write has finished
 	err  error         // result of the write; valid after done is closed
 }
 
-func newRound() *round { return &round{turn: make(chan struct{}, 1), done: make(chan struct{})} }
+func newCommitGroup() *commitGroup {
+	return &commitGroup{turn: make(chan struct{}, 1), done: make(chan struct{})}
+}
 
 // Ensure blocks until m or a later mark is durable. It returns [ErrOther] if m belongs to a
 // different log.
@@ -28,7 +30,7 @@ func (a *Anchor) Ensure(ctx context.Context, m Mark) error {
 	}
 	select {
 	case <-r.turn: // one caller writes on behalf of the whole group
-		return a.commitRound(r, nil)
+		return a.writeGroup(r, nil)
 	case <-r.done:
 		return r.err
 	case <-ctx.Done():
@@ -38,7 +40,7 @@ func (a *Anchor) Ensure(ctx context.Context, m Mark) error {
 
 // join adds m to the group that will be written next, and returns that group. It returns nil if m
 // is already durable.
-func (a *Anchor) join(m Mark) (*round, error) {
+func (a *Anchor) join(m Mark) (*commitGroup, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if err := a.durable.checkSameLog(m); err != nil {
@@ -47,7 +49,7 @@ func (a *Anchor) join(m Mark) (*round, error) {
 	if m.Seq <= a.durable.Seq {
 		return nil, nil
 	}
-	r := a.nextRound
+	r := a.nextGroup
 	if r.mark.Seq == 0 {
 		r.mark = m
 	}
@@ -61,16 +63,17 @@ func (a *Anchor) join(m Mark) (*round, error) {
 }
 
 // Replace sets the anchor's mark to m unconditionally, even if m is older than the current mark or
-// belongs to a different store. Use it only after an operator has recovered the log (SPEC 16). Any
-// caller that is still waiting for a mark from the previous log receives [ErrOther].
+// belongs to a different store. Use it only after an operator has recovered the log (specification
+// section 16). Any caller that is still waiting for a mark from the previous log receives
+// [ErrOther].
 func (a *Anchor) Replace(ctx context.Context, m Mark) error {
 	for {
 		a.mu.Lock()
-		r := a.nextRound
+		r := a.nextGroup
 		a.mu.Unlock()
 		select {
 		case <-r.turn:
-			return a.commitRound(r, &m)
+			return a.writeGroup(r, &m)
 		case <-r.done: // another caller got the write token, so try again with the next group
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -78,11 +81,11 @@ func (a *Anchor) Replace(ctx context.Context, m Mark) error {
 	}
 }
 
-// commitRound writes the group's mark, or `instead` if it is not nil, and then passes the write
+// writeGroup writes the group's mark, or `instead` if it is not nil, and then passes the write
 // token to the next group. The caller must hold the token.
-func (a *Anchor) commitRound(r *round, instead *Mark) error {
+func (a *Anchor) writeGroup(r *commitGroup, instead *Mark) error {
 	a.mu.Lock()
-	a.nextRound = newRound()
+	a.nextGroup = newCommitGroup()
 	mark := r.mark
 	if instead != nil {
 		mark, r.err = *instead, ErrOther
@@ -94,7 +97,7 @@ func (a *Anchor) commitRound(r *round, instead *Mark) error {
 	last, slot := a.durable, a.slot
 	a.mu.Unlock()
 	if instead != nil || err == nil && mark.Seq > last.Seq {
-		last, slot = record{Count: last.Count + 1, Mark: mark}, 1-slot
+		last, slot = slotRecord{Count: last.Count + 1, Mark: mark}, 1-slot
 		err = a.write(slot, last)
 	}
 	a.mu.Lock()
@@ -103,14 +106,14 @@ func (a *Anchor) commitRound(r *round, instead *Mark) error {
 	} else if r.err == nil {
 		r.err = err
 	}
-	a.nextRound.turn <- struct{}{}
+	a.nextGroup.turn <- struct{}{}
 	a.mu.Unlock()
 	close(r.done)
 	return err
 }
 
 // write durably writes a record to a slot. The caller must hold the write token.
-func (a *Anchor) write(slot int, r record) error {
+func (a *Anchor) write(slot int, r slotRecord) error {
 	content, err := r.encode()
 	if err == nil {
 		_, err = a.file.WriteAt(content, int64(slot)*slotSize)

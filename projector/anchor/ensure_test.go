@@ -37,10 +37,10 @@ func (f gatedFile) SyncData() error {
 	return f.File.SyncData()
 }
 
-func openGated(t *testing.T) (*Anchor, gatedFS) {
+func openGatedAnchor(t *testing.T) (*Anchor, gatedFS) {
 	t.Helper()
 	g := gatedFS{FS: vfs.NewMem(), gate: make(chan struct{}), syncs: new(int), open: new(true)}
-	if err := Create(g.FS, "anchor", markAt(1)); err != nil {
+	if err := Create(g.FS, "anchor", newTestMark(1)); err != nil {
 		t.Fatal(err)
 	}
 	a, err := Open(g, "anchor")
@@ -55,12 +55,12 @@ func openGated(t *testing.T) (*Anchor, gatedFS) {
 // All callers that arrive during a write share the next write.
 func TestWaitingCallersShareOneSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, g := openGated(t)
+		a, g := openGatedAnchor(t)
 		done := make(chan error, 200)
-		go func() { done <- a.Ensure(t.Context(), markAt(2)) }()
+		go func() { done <- a.Ensure(t.Context(), newTestMark(2)) }()
 		synctest.Wait() // the first write is blocked in its sync
 		for i := range 100 {
-			go func() { done <- a.Ensure(t.Context(), markAt(uint64(3+i))) }()
+			go func() { done <- a.Ensure(t.Context(), newTestMark(uint64(3+i))) }()
 		}
 		synctest.Wait()
 		for range 2 {
@@ -75,7 +75,7 @@ func TestWaitingCallersShareOneSync(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if got := a.Load(); got != markAt(102) {
+		if got := a.Load(); got != newTestMark(102) {
 			t.Errorf("mark %d", got.Seq)
 		}
 	})
@@ -85,13 +85,13 @@ func TestWaitingCallersShareOneSync(t *testing.T) {
 // performed the next write.
 func TestCancelDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, g := openGated(t)
+		a, g := openGatedAnchor(t)
 		first, second, third := make(chan error, 1), make(chan error, 1), make(chan error, 1)
-		go func() { first <- a.Ensure(t.Context(), markAt(2)) }()
+		go func() { first <- a.Ensure(t.Context(), newTestMark(2)) }()
 		synctest.Wait()
 		impatient, giveUp := context.WithCancelCause(t.Context())
 		why := errors.New("deadline of the send")
-		go func() { second <- a.Ensure(impatient, markAt(3)) }()
+		go func() { second <- a.Ensure(impatient, newTestMark(3)) }()
 		synctest.Wait()
 		giveUp(why)
 		if err := <-second; !errors.Is(err, why) {
@@ -101,7 +101,7 @@ func TestCancelDoesNotBlockOthers(t *testing.T) {
 		if err := <-first; err != nil {
 			t.Error(err)
 		}
-		go func() { third <- a.Ensure(t.Context(), markAt(4)) }()
+		go func() { third <- a.Ensure(t.Context(), newTestMark(4)) }()
 		synctest.Wait()
 		g.gate <- struct{}{}
 		if err := <-third; err != nil {
@@ -120,34 +120,34 @@ func TestMarkIsMonotonic(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = a.Close() }()
-	if err := a.Ensure(t.Context(), markAt(9)); err != nil {
+	if err := a.Ensure(t.Context(), newTestMark(9)); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.Ensure(t.Context(), markAt(7)); err != nil {
+	if err := a.Ensure(t.Context(), newTestMark(7)); err != nil {
 		t.Errorf("Ensure failed for an earlier mark: %v", err)
 	}
-	other, made, fork := markAt(10), markAt(10), markAt(9)
+	other, made, fork := newTestMark(10), newTestMark(10), newTestMark(9)
 	other.LedgerID, made.Fingerprint, fork.SHA256 = "other", events.ZeroDigest, events.ZeroDigest
 	for _, m := range []Mark{other, made, fork} {
 		if err := a.Ensure(t.Context(), m); !errors.Is(err, ErrOther) {
 			t.Errorf("%+v: %v", m, err)
 		}
 	}
-	if a.Load() != markAt(9) {
+	if a.Load() != newTestMark(9) {
 		t.Errorf("mark %+v", a.Load())
 	}
 }
 
 // Two conflicting marks for the same entry cannot be grouped into the same write.
-func TestConflictingMarksCannotShareRound(t *testing.T) {
+func TestConflictingMarksCannotShareWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, g := openGated(t)
+		a, g := openGatedAnchor(t)
 		done := make(chan error, 2)
 		for seq := range uint64(2) {
-			go func() { done <- a.Ensure(t.Context(), markAt(seq+2)) }()
+			go func() { done <- a.Ensure(t.Context(), newTestMark(seq+2)) }()
 			synctest.Wait()
 		}
-		fork := markAt(3)
+		fork := newTestMark(3)
 		fork.SHA256 = events.ZeroDigest
 		if err := a.Ensure(t.Context(), fork); !errors.Is(err, ErrOther) {
 			t.Error(err)
@@ -163,13 +163,13 @@ func TestConflictingMarksCannotShareRound(t *testing.T) {
 
 // Replace sets the mark that the operator chose, and callers that are still waiting for a mark from
 // the old log receive ErrOther.
-func TestReplace(t *testing.T) {
+func TestReplaceFailsCallersWaitingOnOldLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, g := openGated(t)
-		recovered := markAt(2)
+		a, g := openGatedAnchor(t)
+		recovered := newTestMark(2)
 		recovered.Fingerprint = events.ZeroDigest
 		writing, waiting, replaced, late := make(chan error, 1), make(chan error, 1), make(chan error, 1), make(chan error, 1)
-		go func() { writing <- a.Ensure(t.Context(), markAt(5)) }()
+		go func() { writing <- a.Ensure(t.Context(), newTestMark(5)) }()
 		synctest.Wait()
 		go func() { replaced <- a.Replace(t.Context(), recovered) }()
 		synctest.Wait()
@@ -178,7 +178,8 @@ func TestReplace(t *testing.T) {
 			t.Error(err)
 		}
 		synctest.Wait()
-		go func() { late <- a.Ensure(t.Context(), markAt(6)) }() // arrives while Replace is writing
+		// arrives while Replace is writing
+		go func() { late <- a.Ensure(t.Context(), newTestMark(6)) }()
 		synctest.Wait()
 		g.gate <- struct{}{}
 		if err := <-replaced; err != nil {
@@ -187,7 +188,7 @@ func TestReplace(t *testing.T) {
 		if err := <-late; !errors.Is(err, ErrOther) {
 			t.Errorf("waited for the old log: %v", err)
 		}
-		go func() { waiting <- a.Ensure(t.Context(), markAt(7)) }()
+		go func() { waiting <- a.Ensure(t.Context(), newTestMark(7)) }()
 		if err := <-waiting; !errors.Is(err, ErrOther) {
 			t.Errorf("Ensure for the old log: %v", err)
 		}
@@ -202,17 +203,17 @@ func TestReplace(t *testing.T) {
 
 // If Replace takes over a write that another caller was waiting for, that caller must not be told
 // that its mark is durable.
-func TestReplacePreemptsRound(t *testing.T) {
+func TestReplacePreemptsPendingWrite(t *testing.T) {
 	taken := false
 	for i := 0; i < 200 && !taken; i++ { // repeat, because either caller can get the write token
 		synctest.Test(t, func(t *testing.T) {
-			a, g := openGated(t)
-			recovered := markAt(2)
+			a, g := openGatedAnchor(t)
+			recovered := newTestMark(2)
 			recovered.Fingerprint = events.ZeroDigest
 			writing, waiting, replaced := make(chan error, 1), make(chan error, 1), make(chan error, 1)
-			go func() { writing <- a.Ensure(t.Context(), markAt(5)) }()
+			go func() { writing <- a.Ensure(t.Context(), newTestMark(5)) }()
 			synctest.Wait()
-			go func() { waiting <- a.Ensure(t.Context(), markAt(6)) }()
+			go func() { waiting <- a.Ensure(t.Context(), newTestMark(6)) }()
 			go func() { replaced <- a.Replace(t.Context(), recovered) }()
 			synctest.Wait()
 			close(g.gate)

@@ -8,19 +8,19 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-const ledger = events.LedgerID("01JZZZZZZZZZZZZZZZZZZZZZZZ")
+const testLedgerID = events.LedgerID("01JZZZZZZZZZZZZZZZZZZZZZZZ")
 
 var testFingerprint = events.DigestBytes([]byte("fingerprint"))
 
-// markAt returns a test mark for the entry with the given sequence number.
-func markAt(seq uint64) Mark {
-	return Mark{LedgerID: ledger, Fingerprint: testFingerprint, Seq: seq, SHA256: events.DigestBytes([]byte(strconv.FormatUint(seq, 10))),
+// newTestMark returns a test mark for the entry with the given sequence number.
+func newTestMark(seq uint64) Mark {
+	return Mark{LedgerID: testLedgerID, Fingerprint: testFingerprint, Seq: seq, SHA256: events.DigestBytes([]byte(strconv.FormatUint(seq, 10))),
 		Time: events.Instant(1_700_000_000_000_000_000 + int64(seq))}
 }
 
 // createAnchor creates and opens an anchor whose initial mark has the given sequence number.
 func createAnchor(fs vfs.FS, seq uint64) (*Anchor, error) {
-	if err := Create(fs, "anchor", markAt(seq)); err != nil {
+	if err := Create(fs, "anchor", newTestMark(seq)); err != nil {
 		return nil, err
 	}
 	return Open(fs, "anchor")

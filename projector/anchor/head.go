@@ -12,15 +12,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// headName is the name of the file in the anchor directory that stores the last signed head. Like
-// the anchor, this file must survive rebuilds, because a newly signed head must never contradict an
-// earlier one.
-const headName = "signed-head"
+// headFileName is the name of the file in the anchor directory that stores the last signed head.
+// Like the anchor, this file must survive rebuilds, because a newly signed head must never
+// contradict an earlier one.
+const headFileName = "signed-head"
 
 // SaveHead durably replaces the last signed head.
 func SaveHead(fs vfs.FS, dir, signed string) error {
 	content := string(events.DigestBytes([]byte(signed))) + "\n" + signed
-	if err := writeAtomically(fs, dir, fs.PathJoin(dir, headName), []byte(content)); err != nil {
+	if err := writeAtomically(fs, dir, fs.PathJoin(dir, headFileName), []byte(content)); err != nil {
 		return fmt.Errorf("save the signed head: %w", err)
 	}
 	return nil
@@ -29,7 +29,7 @@ func SaveHead(fs vfs.FS, dir, signed string) error {
 // ForgetHead deletes the last signed head, so that the next head does not have to be consistent
 // with it. Call it after the owner has confirmed that the log's history has changed.
 func ForgetHead(fs vfs.FS, dir string) error {
-	if err := fs.Remove(fs.PathJoin(dir, headName)); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := fs.Remove(fs.PathJoin(dir, headFileName)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("delete the signed head: %w", err)
 	}
 	return nil
@@ -38,7 +38,7 @@ func ForgetHead(fs vfs.FS, dir string) error {
 // LoadHead returns the last saved head, or "" if there is none. It returns [ErrDamaged] if the
 // checksum does not match.
 func LoadHead(fs vfs.FS, dir string) (string, error) {
-	f, err := fs.Open(fs.PathJoin(dir, headName))
+	f, err := fs.Open(fs.PathJoin(dir, headFileName))
 	if errors.Is(err, os.ErrNotExist) {
 		return "", nil
 	}

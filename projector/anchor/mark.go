@@ -34,31 +34,31 @@ func (m Mark) checkSameLog(o Mark) error {
 const (
 	// slotSize is the largest sector or page size in common use, so that a torn write to one slot
 	// cannot damage the other slot.
-	slotSize = 4096
-	sumSize  = sha256.Size
+	slotSize     = 4096
+	checksumSize = sha256.Size
 )
 
-// A record is the decoded content of one slot in the anchor file. Of the two records, the one with
-// the higher Count is newer.
-type record struct {
+// A slotRecord is the decoded content of one slot in the anchor file. Of the two records, the one
+// with the higher Count is newer.
+type slotRecord struct {
 	V     int    `json:"v"`
 	Count uint64 `json:"count"`
 	Mark
 }
 
 // encode returns the contents of one slot: a checksum followed by space-padded JSON.
-func (r record) encode() ([]byte, error) {
+func (r slotRecord) encode() ([]byte, error) {
 	r.V = events.Format
 	text := events.CanonicalOf(r)
-	if len(text) > slotSize-sumSize {
+	if len(text) > slotSize-checksumSize {
 		return nil, fmt.Errorf("the anchor record is %d bytes long, which is too large for a slot in the anchor file", len(text))
 	}
 	slot := make([]byte, slotSize)
 	for i := range slot {
 		slot[i] = ' '
 	}
-	copy(slot[sumSize:], text)
-	sum := sha256.Sum256(slot[sumSize:])
+	copy(slot[checksumSize:], text)
+	sum := sha256.Sum256(slot[checksumSize:])
 	copy(slot, sum[:])
 	return slot, nil
 }
@@ -66,13 +66,13 @@ func (r record) encode() ([]byte, error) {
 // decode parses a slot and reports whether it is intact. If the slot was written by a newer version
 // of effectd, decode returns [events.ErrNewer]. Such a slot must not be skipped, because it may
 // contain the latest mark.
-func decode(slot []byte) (r record, intact bool, err error) {
-	if sum := sha256.Sum256(slot[sumSize:]); string(sum[:]) != string(slot[:sumSize]) {
+func decode(slot []byte) (r slotRecord, intact bool, err error) {
+	if sum := sha256.Sum256(slot[checksumSize:]); string(sum[:]) != string(slot[:checksumSize]) {
 		return r, false, nil
 	}
-	if err := events.Newer(slot[sumSize:], events.Format); err != nil {
+	if err := events.Newer(slot[checksumSize:], events.Format); err != nil {
 		return r, false, err
 	}
-	err = json.Unmarshal(slot[sumSize:], &r, json.RejectUnknownMembers(true))
+	err = json.Unmarshal(slot[checksumSize:], &r, json.RejectUnknownMembers(true))
 	return r, err == nil && r.V == events.Format, nil
 }

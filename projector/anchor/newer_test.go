@@ -13,9 +13,9 @@ import (
 
 // A slot that was written by a newer version of effectd may contain the latest mark, so the anchor
 // must not fall back to the other slot.
-func TestNewerSlotIsNotSkipped(t *testing.T) {
+func TestSlotFromNewerVersionIsNotSkipped(t *testing.T) {
 	fs := vfs.NewMem()
-	if err := Create(fs, "anchor", markAt(5)); err != nil {
+	if err := Create(fs, "anchor", newTestMark(5)); err != nil {
 		t.Fatal(err)
 	}
 	f, err := fs.OpenReadWrite("anchor/anchor", vfs.WriteCategoryUnspecified)
@@ -23,7 +23,7 @@ func TestNewerSlotIsNotSkipped(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := `{"v":2,"place":"x"}`
-	text += strings.Repeat(" ", slotSize-sumSize-len(text))
+	text += strings.Repeat(" ", slotSize-checksumSize-len(text))
 	sum := sha256.Sum256([]byte(text))
 	if _, err := f.WriteAt(append(sum[:], text...), slotSize); err != nil {
 		t.Fatal(err)

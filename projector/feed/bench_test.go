@@ -29,17 +29,17 @@ func BenchmarkEvent(b *testing.B) {
 		s.appendEntries(slices.Repeat([]int{100}, 50)...)
 		now := end()
 		b.StartTimer()
-		began := processorTime(b)
+		began := processCPUTime(b)
 		s.mu.Lock()
 		shown = now
 		s.mu.Unlock()
 		s.awaitStatus(f, func(w wire.Feed) bool { return w.Last == now.Events })
-		spent += processorTime(b) - began
+		spent += processCPUTime(b) - began
 	}
 	b.ReportMetric(float64(spent.Nanoseconds())/float64(s.end.Events), "cpu-ns/event")
 }
 
-func processorTime(b *testing.B) time.Duration {
+func processCPUTime(b *testing.B) time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		b.Fatal(err)

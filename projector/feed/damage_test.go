@@ -150,7 +150,7 @@ func TestForeignMessagesCauseRebuild(t *testing.T) {
 	stop()
 	f, _ = s.startFeed()
 	for { // a foreign message at the end of the stream may not have been detected yet
-		stream, err := f.attach(t.Context())
+		stream, err := f.openStream(t.Context())
 		if err == nil {
 			_, err = f.resume(t.Context(), stream)
 		}
@@ -165,7 +165,7 @@ func TestForeignMessagesCauseRebuild(t *testing.T) {
 
 // A paused or partitioned node may have seen fewer events than the stream contains. That must not
 // cause the feed to be rebuilt (invariant F3).
-func TestLaggingNodeKeepsFeed(t *testing.T) {
+func TestLaggingNodeDoesNotRebuildFeed(t *testing.T) {
 	s := newFixture(t)
 	s.cfg.Wait = 500 * time.Millisecond
 	s.appendEntries(1)

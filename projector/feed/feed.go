@@ -19,8 +19,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// log is the subset of the log's methods that the feed uses.
-type log interface {
+// logReader is the subset of the log's methods that the feed uses.
+type logReader interface {
 	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 	Last(ctx context.Context) (uint64, error)
 	// Recent returns the cached entry with the given digest.
@@ -75,10 +75,10 @@ const (
 	maxPause      = 40 * time.Millisecond
 	pausePerEvent = time.Second / 5000
 
-	readBatch    = 64 // entries per read
-	minBackoff   = 100 * time.Millisecond
-	maxBackoff   = 5 * time.Second
-	pollInterval = 5 * time.Second // how often the stream is checked while the log is idle
+	entriesPerRead = 64 // entries per read
+	minBackoff     = 100 * time.Millisecond
+	maxBackoff     = 5 * time.Second
+	pollInterval   = 5 * time.Second // how often the stream is checked while the log is idle
 )
 
 // A Feed publishes the log's events to the feed stream for as long as [Feed.Run] is running. It is
@@ -87,14 +87,14 @@ type Feed struct {
 	cfg         Config
 	js          jetstream.JetStream
 	nc          *nats.Conn
-	log         log
+	log         logReader
 	stallReason atomic.Pointer[string] // why the feed has stalled, or nil
 	backoff     time.Duration          // Run's current retry delay
 }
 
 // New returns a new Feed. The connection nc must not be used for anything else, so that the feed's
 // traffic cannot delay the log (invariant F4).
-func New(nc *nats.Conn, l log, c Config) (*Feed, error) {
+func New(nc *nats.Conn, l logReader, c Config) (*Feed, error) {
 	c.Wait = cmp.Or(c.Wait, defaultWait)
 	c.Traces = cmp.Or(c.Traces, &Traces{})
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
@@ -139,7 +139,7 @@ var errResync = errors.New("the feed stream changed unexpectedly")
 // follow opens the stream, continues after its last message, and publishes new events until an
 // error occurs.
 func (f *Feed) follow(ctx context.Context) error {
-	stream, err := f.attach(ctx)
+	stream, err := f.openStream(ctx)
 	if err == nil {
 		err = f.cfg.Opened(ctx)
 	}
@@ -148,14 +148,14 @@ func (f *Feed) follow(ctx context.Context) error {
 		at, err = f.resume(ctx, stream)
 	}
 	if errors.Is(err, errMismatch) {
-		if err = f.discard(ctx); err == nil {
+		if err = f.deleteStream(ctx); err == nil {
 			return errResync
 		}
 	}
 	if err != nil {
 		return err
 	}
-	p, err := f.publisher(stream)
+	p, err := f.newPublisher(stream)
 	if err != nil {
 		return err
 	}
@@ -175,16 +175,16 @@ func (f *Feed) follow(ctx context.Context) error {
 			return ctx.Err()
 		case <-time.After(batchPause(at.number - first)):
 		}
-		if err = f.await(ctx, at); err != nil {
+		if err = f.awaitNextEvent(ctx, at); err != nil {
 			return err
 		}
 	}
 }
 
-// await blocks until the log contains the event that the cursor points to. While waiting, it
-// periodically checks that the stream has not been deleted or truncated, since that would otherwise
-// go unnoticed until the next event is published.
-func (f *Feed) await(ctx context.Context, at cursor) error {
+// awaitNextEvent blocks until the log contains the event that the cursor points to. While waiting,
+// it periodically checks that the stream has not been deleted or truncated, since that would
+// otherwise go unnoticed until the next event is published.
+func (f *Feed) awaitNextEvent(ctx context.Context, at cursor) error {
 	for {
 		waiting, cancel := context.WithTimeout(ctx, pollInterval)
 		err := f.cfg.Await(waiting, at.seq)
@@ -208,13 +208,13 @@ func batchPause(fed uint64) time.Duration {
 // a cursor that points to the next event.
 func (f *Feed) publishAvailable(ctx context.Context, p *publisher, at cursor) (cursor, error) {
 	for end := f.cfg.End(); at.seq <= end.Seq; {
-		entries, err := eventlog.Since(ctx, f.log, at.seq, eventlog.Tip{Seq: end.Seq, SHA256: end.SHA256}, readBatch)
+		entries, err := eventlog.Since(ctx, f.log, at.seq, eventlog.Tip{Seq: end.Seq, SHA256: end.SHA256}, entriesPerRead)
 		// the result can be empty if the server that replied is lagging
 		if err != nil || len(entries) == 0 {
 			return at, err
 		}
 		for i := range entries {
-			if at, err = f.publish(ctx, p, &entries[i], at, entries[i].Seq == end.Seq); err != nil {
+			if at, err = f.publishEntry(ctx, p, &entries[i], at, entries[i].Seq == end.Seq); err != nil {
 				return at, err
 			}
 		}
@@ -230,11 +230,12 @@ type cursor struct {
 	index  int
 }
 
-// publish publishes the events of entry e, starting at the cursor, and returns a cursor that points
-// to the next entry. If `last` is true, it waits until the server has stored all of the messages.
-func (f *Feed) publish(ctx context.Context, p *publisher, e *events.Stored, at cursor, last bool) (cursor, error) {
+// publishEntry publishes the events of entry e, starting at the cursor, and returns a cursor that
+// points to the next entry. If `last` is true, it waits until the server has stored all of the
+// messages.
+func (f *Feed) publishEntry(ctx context.Context, p *publisher, e *events.Stored, at cursor, last bool) (cursor, error) {
 	for ; at.index < len(e.Events); at.index++ {
-		if err := p.put(ctx, e, at.index, at.number, last && at.index == len(e.Events)-1); err != nil {
+		if err := p.publishEvent(ctx, e, at.index, at.number, last && at.index == len(e.Events)-1); err != nil {
 			return at, err
 		}
 		at.number++

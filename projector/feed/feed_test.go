@@ -58,7 +58,7 @@ func TestResumeWorksWithSmallReads(t *testing.T) {
 	f, stop := s.startFeed()
 	epoch := s.awaitCaughtUp(f).Epoch
 	stop()
-	s.appendEntries(slices.Repeat([]int{2, 1}, readBatch)...)
+	s.appendEntries(slices.Repeat([]int{2, 1}, entriesPerRead)...)
 	f, _ = s.startFeed()
 	if now := s.awaitCaughtUp(f); now.Epoch != epoch {
 		t.Errorf("epoch %q, then %q", epoch, now.Epoch)
@@ -102,7 +102,7 @@ func (c *oneShotConn) Write(b []byte) (int, error) {
 
 // When the stream reaches its size limit, the oldest messages are dropped and the remaining
 // messages are unchanged.
-func TestSizeLimitDropsOldest(t *testing.T) {
+func TestSizeLimitDropsOldestMessages(t *testing.T) {
 	s := newFixture(t)
 	s.cfg.MaxBytes = 1 << 20
 	f, stop := s.startFeed()
@@ -121,7 +121,7 @@ func TestSizeLimitDropsOldest(t *testing.T) {
 	}
 }
 
-func TestHeaders(t *testing.T) {
+func TestHeaderValuesArePercentEncoded(t *testing.T) {
 	for in, want := range map[string]string{"a": "a", "a b": "a%20b", "%\"\r\n": "%25%22%0D%0A", "é": "%C3%A9"} {
 		if got := percentEncode(in); got != want {
 			t.Errorf("%q becomes %q, want %q", in, got, want)
@@ -129,11 +129,11 @@ func TestHeaders(t *testing.T) {
 	}
 }
 
-func TestTraces(t *testing.T) {
+func TestTraceCacheKeepsOnlyRecentValidTraces(t *testing.T) {
 	var known Traces
 	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	of := func(causal string) string {
-		return known.parent(&events.Event{Tenant: "main", RunID: "r", CausalID: events.CausalID(causal)})
+		return known.lookupTraceparent(&events.Event{Tenant: "main", RunID: "r", CausalID: events.CausalID(causal)})
 	}
 	known.Note("main", "r", "bad", "x\r\nEffectd-Position: 1.0")
 	known.Note("main", "r", "", parent)
@@ -154,9 +154,9 @@ func TestTraces(t *testing.T) {
 func TestTraceLookupOnlyOnCacheMiss(t *testing.T) {
 	var asked []events.EffectID
 	known := Traces{Asked: func(id events.EffectID) string { asked = append(asked, id); return "" }}
-	known.parent(&events.Event{EffectID: "new", Type: events.TypePrepared, Data: events.Prepared{}})
-	known.parent(&events.Event{EffectID: "new", Type: events.TypeSettled})
-	known.parent(&events.Event{EffectID: "old", Type: events.TypeSettled})
+	known.lookupTraceparent(&events.Event{EffectID: "new", Type: events.TypePrepared, Data: events.Prepared{}})
+	known.lookupTraceparent(&events.Event{EffectID: "new", Type: events.TypeSettled})
+	known.lookupTraceparent(&events.Event{EffectID: "old", Type: events.TypeSettled})
 	if len(asked) != 1 || asked[0] != "old" || len(known.untraced) != 0 {
 		t.Errorf("asked for %v, remembered %v", asked, known.untraced)
 	}

@@ -21,8 +21,8 @@ const (
 // the next one is built. Without this reuse, allocating headers would account for half of the
 // feed's cost.
 type messageBuilder struct {
-	// msg is the message being built. Its headers are not filled in until [messageBuilder.message]
-	// is called.
+	// msg is the message being built. Its headers are not filled in until
+	// [messageBuilder.toNATSMsg] is called.
 	msg nats.Msg
 	// headers lists the message's headers in the order in which they are sent.
 	headers []header
@@ -71,11 +71,11 @@ func (mb *messageBuilder) setEvent(e *events.Stored, i int) {
 // build returns the feed message for event i of entry e.
 func (mb *messageBuilder) build(e *events.Stored, i int) *nats.Msg {
 	mb.setEvent(e, i)
-	return mb.message()
+	return mb.toNATSMsg()
 }
 
-// message returns the current message as a nats.Msg for the client library.
-func (mb *messageBuilder) message() *nats.Msg {
+// toNATSMsg returns the current message as a nats.Msg for the client library.
+func (mb *messageBuilder) toNATSMsg() *nats.Msg {
 	clear(mb.msg.Header)
 	for _, h := range mb.headers {
 		if h.value[0] != "" {
@@ -85,10 +85,10 @@ func (mb *messageBuilder) message() *nats.Msg {
 	return &mb.msg
 }
 
-// frame appends the current message to b as a NATS protocol frame. It is safe to write header
+// appendFrame appends the current message to b as a NATS protocol frame. It is safe to write header
 // values verbatim, because they never contain line breaks: IDs, names and digests cannot contain
 // any, and the `ce-subject` header is escaped.
-func (mb *messageBuilder) frame(b []byte) []byte {
+func (mb *messageBuilder) appendFrame(b []byte) []byte {
 	// Putting `Nats-Trace-Dest` first stops the server from searching the other headers for a trace
 	// header, which saves about 15% of the cost per event. Older servers would treat the value as a
 	// subject and reject the message, but raw frames are only ever sent to the embedded server.

@@ -43,7 +43,7 @@ type publisher struct {
 	pendingAcks int    // number of outstanding acknowledgements
 }
 
-func (f *Feed) publisher(stream jetstream.Stream) (*publisher, error) {
+func (f *Feed) newPublisher(stream jetstream.Stream) (*publisher, error) {
 	p := &publisher{f: f, ackEach: stream.CachedInfo().Config.Replicas > 1, inbox: f.nc.NewInbox(), acks: make(chan *nats.Msg, 2*publishWindow),
 		builder: newMessageBuilder()}
 	if err := p.open(); err != nil {
@@ -80,16 +80,16 @@ func (p *publisher) close() {
 	}
 }
 
-// put publishes event i of entry e as the feed message with the given sequence number, which must
-// directly follow the previous message's. If `last` is true or the window is full, put blocks until
-// the server has stored all outstanding messages.
-func (p *publisher) put(ctx context.Context, e *events.Stored, i int, number uint64, last bool) error {
+// publishEvent publishes event i of entry e as the feed message with the given sequence number,
+// which must directly follow the previous message's. If `last` is true or the window is full, put
+// blocks until the server has stored all outstanding messages.
+func (p *publisher) publishEvent(ctx context.Context, e *events.Stored, i int, number uint64, last bool) error {
 	p.builder.setEvent(e, i)
 	p.builder.lastSeq[0], p.builder.lastID[0] = "", p.prevID
 	if p.inFlight == 0 || p.ackEach {
 		p.builder.lastSeq[0], p.builder.lastID[0] = strconv.FormatUint(number-1, 10), ""
 	}
-	p.builder.trace[0] = p.f.cfg.Traces.parent(&e.Events[i])
+	p.builder.trace[0] = p.f.cfg.Traces.lookupTraceparent(&e.Events[i])
 	p.inFlight++
 	last = last || p.inFlight == publishWindow
 	if last || p.ackEach {
@@ -113,9 +113,9 @@ const flushBytes = 60 << 10
 // send sends the builder's message. Frames are buffered until `last` is true or the buffer is full.
 func (p *publisher) send(last bool) error {
 	if p.frames == nil {
-		return p.f.nc.PublishMsg(p.builder.message())
+		return p.f.nc.PublishMsg(p.builder.toNATSMsg())
 	}
-	if p.buffer = p.builder.frame(p.buffer); !last && len(p.buffer) < flushBytes {
+	if p.buffer = p.builder.appendFrame(p.buffer); !last && len(p.buffer) < flushBytes {
 		return nil
 	}
 	_, err := p.frames.Write(p.buffer)

@@ -20,10 +20,10 @@ import (
 // errShortRead is returned when a read omits entries that the projection has already applied.
 var errShortRead = errors.New("a read of the log returned fewer entries than expected")
 
-// compareCount is the number of messages at the end of the stream that are compared with the log.
-// It is large enough to cover every message that a publisher could have had in flight when it
-// crashed, plus a safety margin.
-const compareCount = 2 * publishWindow
+// tailMessagesToCompare is the number of messages at the end of the stream that are compared with
+// the log. It is large enough to cover every message that a publisher could have had in flight when
+// it crashed, plus a safety margin.
+const tailMessagesToCompare = 2 * publishWindow
 
 // resume verifies the last messages in the stream against the log, and returns a cursor that points
 // to the next event to publish (invariants F2 and F3).
@@ -36,14 +36,14 @@ func (f *Feed) resume(ctx context.Context, stream jetstream.Stream) (cursor, err
 		return cursor{}, err
 	}
 	first := max(state.FirstSeq, 1)
-	if state.LastSeq >= compareCount {
-		first = max(first, state.LastSeq-compareCount+1)
+	if state.LastSeq >= tailMessagesToCompare {
+		first = max(first, state.LastSeq-tailMessagesToCompare+1)
 	}
-	at, err := f.find(ctx, first, state.LastSeq)
+	at, err := f.findCursor(ctx, first, state.LastSeq)
 	if err != nil || state.Msgs == 0 {
 		return at, err
 	}
-	return f.compare(ctx, stream, at, state.LastSeq)
+	return f.compareWithLog(ctx, stream, at, state.LastSeq)
 }
 
 // awaitLogEvents blocks until this node has read at least as many events from the log as the stream
@@ -59,17 +59,17 @@ func (f *Feed) awaitLogEvents(ctx context.Context, last uint64) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-timeout.C:
-			return f.explainShortLog(ctx, last)
+			return f.diagnoseShortLog(ctx, last)
 		case <-tick.C:
 		}
 	}
 	return nil
 }
 
-// explainShortLog determines why the log appears to have fewer events than the stream has messages.
-// It returns [errMismatch] only if it can prove that the stream's newest event does not match this
-// log.
-func (f *Feed) explainShortLog(ctx context.Context, last uint64) error {
+// diagnoseShortLog determines why the log appears to have fewer events than the stream has
+// messages. It returns [errMismatch] only if it can prove that the stream's newest event does not
+// match this log.
+func (f *Feed) diagnoseShortLog(ctx context.Context, last uint64) error {
 	end, err := f.log.Last(ctx)
 	if err != nil {
 		return fmt.Errorf("cannot determine the end of the log: %w", err)
@@ -100,13 +100,13 @@ func (f *Feed) explainShortLog(ctx context.Context, last uint64) error {
 	return fmt.Errorf("the log has not been read up to entry %d yet", at.Seq)
 }
 
-// find returns the cursor for the event with the given sequence number in the feed. It counts
+// findCursor returns the cursor for the event with the given sequence number in the feed. It counts
 // backward from the end of the log, so the number of entries that it reads is proportional to the
 // feed's lag.
 //
 // The `last` argument is the sequence number of the feed's last message. If the feed already
 // contains all archived events, the search stops where the archived part of the log ends.
-func (f *Feed) find(ctx context.Context, number, last uint64) (cursor, error) {
+func (f *Feed) findCursor(ctx context.Context, number, last uint64) (cursor, error) {
 	end := f.cfg.End()
 	if number > end.Events {
 		return cursor{number: number, seq: end.Seq + 1}, nil
@@ -115,7 +115,7 @@ func (f *Feed) find(ctx context.Context, number, last uint64) (cursor, error) {
 		if end.Seq == end.Archived && end.Events <= last {
 			return cursor{number: end.Events + 1, seq: end.Seq + 1}, nil
 		}
-		from := max(end.Seq, readBatch) - readBatch + 1
+		from := max(end.Seq, entriesPerRead) - entriesPerRead + 1
 		if end.Seq > end.Archived {
 			from = max(from, end.Archived+1)
 		}
@@ -153,13 +153,13 @@ func (f *Feed) eventCounts(ctx context.Context, from, to uint64) (sizes []uint64
 	return sizes, nil
 }
 
-// compare checks that the stream's messages match the log, from the cursor up to and including
-// sequence number `last`. It returns a cursor that points to the following event.
-func (f *Feed) compare(ctx context.Context, stream jetstream.Stream, at cursor, last uint64) (cursor, error) {
+// compareWithLog checks that the stream's messages match the log, from the cursor up to and
+// including sequence number `last`. It returns a cursor that points to the following event.
+func (f *Feed) compareWithLog(ctx context.Context, stream jetstream.Stream, at cursor, last uint64) (cursor, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*f.cfg.Wait)
 	defer cancel()
 	if _, err := beside.AtLeader(ctx, f.js, wire.FeedStream, beside.Request{Seq: last}); errors.Is(err, jetstream.ErrMsgNotFound) {
-		return at, f.explainMissing(ctx, last)
+		return at, f.diagnoseMissingMessage(ctx, last)
 	}
 	consumer, err := stream.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{
 		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: at.number})
@@ -175,7 +175,7 @@ func (f *Feed) compare(ctx context.Context, stream jetstream.Stream, at cursor, 
 	want := newMessageBuilder()
 	for at.number <= last {
 		if len(entries) == 0 {
-			if entries, err = f.log.Read(ctx, at.seq, readBatch); err != nil {
+			if entries, err = f.log.Read(ctx, at.seq, entriesPerRead); err != nil {
 				return at, err
 			}
 			if len(entries) == 0 {
@@ -191,7 +191,7 @@ func (f *Feed) compare(ctx context.Context, stream jetstream.Stream, at cursor, 
 			return at, fmt.Errorf("cannot read the most recent messages in the feed: %w", err)
 		}
 		if meta.Sequence.Stream != at.number {
-			return at, f.explainMissing(ctx, at.number)
+			return at, f.diagnoseMissingMessage(ctx, at.number)
 		}
 		if !messageMatches(want.build(&entries[0], at.index), m.Subject(), m.Headers(), m.Data()) {
 			return at, errMismatch
@@ -204,9 +204,10 @@ func (f *Feed) compare(ctx context.Context, stream jetstream.Stream, at cursor, 
 	return at, nil
 }
 
-// explainMissing determines why a message is missing from the stream. It returns [errResync] if the
-// stream's retention limits may have dropped the message, and [errMismatch] otherwise.
-func (f *Feed) explainMissing(ctx context.Context, number uint64) error {
+// diagnoseMissingMessage determines why a message is missing from the stream. It returns
+// [errResync] if the stream's retention limits may have dropped the message, and [errMismatch]
+// otherwise.
+func (f *Feed) diagnoseMissingMessage(ctx context.Context, number uint64) error {
 	stream, err := f.js.Stream(ctx, wire.FeedStream)
 	if err != nil || stream.CachedInfo().State.FirstSeq > number {
 		return errResync

@@ -47,9 +47,9 @@ const minDuplicateWindow = 100 * time.Millisecond
 // errMismatch is returned when the stream does not contain this log's events.
 var errMismatch = errors.New("the stream's contents do not match the log")
 
-// attach opens the stream, creating it if necessary, and updates its limits to match the
+// openStream opens the stream, creating it if necessary, and updates its limits to match the
 // configuration.
-func (f *Feed) attach(ctx context.Context) (jetstream.Stream, error) {
+func (f *Feed) openStream(ctx context.Context) (jetstream.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.Wait)
 	defer cancel()
 	s, err := f.js.Stream(ctx, wire.FeedStream)
@@ -116,9 +116,9 @@ func (f *Feed) create(ctx context.Context) (jetstream.Stream, error) {
 	return s, nil
 }
 
-// discard deletes the feed's stream. It is called when the stream does not match the log (invariant
-// F3).
-func (f *Feed) discard(ctx context.Context) error {
+// deleteStream deletes the feed's stream. It is called when the stream does not match the log
+// (invariant F3).
+func (f *Feed) deleteStream(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.Wait)
 	defer cancel()
 	f.cfg.Logger.Warn("rebuilding the feed", "reason", errMismatch)

@@ -10,12 +10,12 @@ import (
 // maxTraces limits the number of cached traces. The oldest is evicted first.
 const maxTraces = 4096
 
-// traceparent matches a version 00 W3C Trace Context header.
-var traceparent = regexp.MustCompile(`^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$`)
+// traceparentPattern matches a version 00 W3C Trace Context header.
+var traceparentPattern = regexp.MustCompile(`^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$`)
 
-// step identifies a producer's step, and serves as the key of the trace cache. All events of an
+// stepKey identifies a producer's step, and serves as the key of the trace cache. All events of an
 // effect belong to the same step.
-type step struct {
+type stepKey struct {
 	tenant events.Tenant
 	run    events.RunID
 	causal events.CausalID
@@ -31,8 +31,8 @@ type Traces struct {
 	Asked func(events.EffectID) string
 
 	mu     sync.Mutex
-	byStep map[step]string
-	order  []step // ring buffer; `next` is the index of the oldest entry
+	byStep map[stepKey]string
+	order  []stepKey // ring buffer; `next` is the index of the oldest entry
 	next   int
 	// untraced contains the open effects that are known not to have a trace context, so that the
 	// Asked callback does not have to be called for them.
@@ -42,40 +42,40 @@ type Traces struct {
 // Note records a step's traceparent. Invalid values are ignored, and only the first value for each
 // step is kept.
 func (t *Traces) Note(tenant events.Tenant, run events.RunID, causal events.CausalID, parent string) {
-	if parent == "" || run == "" || causal == "" || !traceparent.MatchString(parent) {
+	if parent == "" || run == "" || causal == "" || !traceparentPattern.MatchString(parent) {
 		return
 	}
-	s := step{tenant, run, causal}
+	s := stepKey{tenant, run, causal}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, known := t.byStep[s]; known {
 		return
 	}
 	if t.byStep == nil {
-		t.byStep, t.order = map[step]string{}, make([]step, maxTraces)
+		t.byStep, t.order = map[stepKey]string{}, make([]stepKey, maxTraces)
 	}
 	delete(t.byStep, t.order[t.next])
 	t.byStep[s], t.order[t.next] = parent, s
 	t.next = (t.next + 1) % maxTraces
 }
 
-// parent returns the traceparent for an event. Events must be passed in log order.
-func (t *Traces) parent(ev *events.Event) string {
+// lookupTraceparent returns the traceparent for an event. Events must be passed in log order.
+func (t *Traces) lookupTraceparent(ev *events.Event) string {
 	if p, ok := ev.Data.(events.Prepared); ok {
 		t.Note(ev.Tenant, ev.RunID, ev.CausalID, p.Traceparent)
 	}
-	known, sure := t.cached(ev)
+	known, sure := t.cachedTraceparent(ev)
 	if !sure && t.Asked != nil && ev.EffectID != "" {
 		known = t.Asked(ev.EffectID)
 	}
 	return known
 }
 
-// cached returns the cached traceparent for an event. It returns false on a cache miss.
-func (t *Traces) cached(ev *events.Event) (parent string, sure bool) {
+// cachedTraceparent returns the cached traceparent for an event. It returns false on a cache miss.
+func (t *Traces) cachedTraceparent(ev *events.Event) (parent string, sure bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if parent = t.byStep[step{ev.Tenant, ev.RunID, ev.CausalID}]; parent != "" {
+	if parent = t.byStep[stepKey{ev.Tenant, ev.RunID, ev.CausalID}]; parent != "" {
 		return parent, true
 	}
 	if p, ok := ev.Data.(events.Prepared); ok && p.Traceparent == "" {

@@ -25,8 +25,8 @@ type Signed struct {
 	Note string
 }
 
-// tree is the Merkle tree that heads are computed from.
-type tree interface {
+// merkleTree is the Merkle tree that heads are computed from.
+type merkleTree interface {
 	Head(of events.LedgerID) (checkpoint.Head, bool, error)
 	Root(size int64) (tlog.Hash, error)
 }
@@ -43,11 +43,11 @@ type Signer struct {
 	last    Signed
 	// own caches the result of the last signature check in [Signer.Own], because that method is
 	// called ten times per second.
-	own atomic.Pointer[signedBy]
+	own atomic.Pointer[noteAndKey]
 }
 
-// signedBy pairs a signed head with the key that signed it.
-type signedBy struct {
+// noteAndKey pairs a signed head with the key that signed it.
+type noteAndKey struct {
 	note string
 	key  *checkpoint.Key
 }
@@ -91,7 +91,7 @@ func (s *Signer) Renew(key *checkpoint.Key) { s.key.Store(key) }
 // has been signed yet.
 func (s *Signer) Own() bool {
 	last := s.Last()
-	current := signedBy{last.Note, s.key.Load()}
+	current := noteAndKey{last.Note, s.key.Load()}
 	if found := s.own.Load(); last.Size == 0 || found != nil && *found == current {
 		return true
 	}
@@ -105,7 +105,7 @@ func (s *Signer) Own() bool {
 // Sign signs the tree's current head if the tree has grown or the key has changed (invariant J1).
 // Before signing, it calls the `seen` callback, which must durably record that the log contained
 // the last entry covered by the head.
-func (s *Signer) Sign(t tree, seen func(checkpoint.Head) error) error {
+func (s *Signer) Sign(t merkleTree, seen func(checkpoint.Head) error) error {
 	s.signing.Lock()
 	defer s.signing.Unlock()
 	last, key := s.Last(), s.key.Load()
@@ -128,7 +128,7 @@ func (s *Signer) Sign(t tree, seen func(checkpoint.Head) error) error {
 
 // checkExtends verifies that the tree is an extension of a previously signed head. It returns nil
 // if the tree has not caught up with that head yet.
-func checkExtends(t tree, now, earlier checkpoint.Head) error {
+func checkExtends(t merkleTree, now, earlier checkpoint.Head) error {
 	if earlier.Size == 0 || now.Size < earlier.Size && now.Position.Less(earlier.Position) {
 		return nil
 	}

@@ -20,15 +20,15 @@ import (
 	"github.com/effectd/effectd/projector/tree"
 )
 
-type entries []events.Stored
+type fakeLog []events.Stored
 
-func (l entries) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {
+func (l fakeLog) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {
 	return l[min(int(from)-1, len(l)):], nil
 }
 
-func (l entries) Recent(events.Digest) (events.Stored, bool) { return events.Stored{}, false }
+func (l fakeLog) Recent(events.Digest) (events.Stored, bool) { return events.Stored{}, false }
 
-func buildLog(run events.RunID) entries {
+func buildLog(run events.RunID) fakeLog {
 	w := rehearsal.New()
 	for i := range 20 {
 		w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, run, events.CausalID(fmt.Sprint(i))))
@@ -49,7 +49,7 @@ func newTestKey(t *testing.T) *checkpoint.Key {
 	return k
 }
 
-func treeOf(t *testing.T, log entries) *tree.Tree {
+func buildTree(t *testing.T, log fakeLog) *tree.Tree {
 	t.Helper()
 	tr, err := tree.Open(filepath.Join(t.TempDir(), "tree"), projector.Options{})
 	if err == nil {
@@ -62,11 +62,11 @@ func treeOf(t *testing.T, log entries) *tree.Tree {
 	return tr
 }
 
-func ignoreSeen(checkpoint.Head) error { return nil }
+func noopSeenCallback(checkpoint.Head) error { return nil }
 
 // Every signed head extends all earlier heads. This holds after a restart, after a key change, and
 // when the earlier heads were signed by another node (invariant J1).
-func TestSigner(t *testing.T) {
+func TestSignedHeadsExtendEarlierHeads(t *testing.T) {
 	key, log, other := newTestKey(t), buildLog("a"), buildLog("b")
 	dir := t.TempDir()
 	signer := func(k *checkpoint.Key) *heads.Signer {
@@ -78,7 +78,7 @@ func TestSigner(t *testing.T) {
 		return s
 	}
 	s := signer(key)
-	if err := s.Sign(treeOf(t, log[:10]), ignoreSeen); err != nil || s.Last().Position.Seq != 10 {
+	if err := s.Sign(buildTree(t, log[:10]), noopSeenCallback); err != nil || s.Last().Position.Seq != 10 {
 		t.Fatalf("%+v, %v", s.Last(), err)
 	}
 	first := s.Last()
@@ -86,20 +86,20 @@ func TestSigner(t *testing.T) {
 		t.Errorf("%+v, %v", h, err)
 	}
 	for name, s := range map[string]*heads.Signer{"the same": s, "a restarted": signer(key), "another key's": signer(newTestKey(t))} {
-		for what, log := range map[string]entries{"another log": other, "another log of the size": other[:10]} {
-			if err := s.Sign(treeOf(t, log), ignoreSeen); !errors.Is(err, heads.ErrContradicted) || s.Last() != first {
+		for what, log := range map[string]fakeLog{"another log": other, "another log of the size": other[:10]} {
+			if err := s.Sign(buildTree(t, log), noopSeenCallback); !errors.Is(err, heads.ErrContradicted) || s.Last() != first {
 				t.Errorf("%s signer signs %s: %v", name, what, err)
 			}
 		}
-		if err := s.Sign(treeOf(t, log[:5]), ignoreSeen); err != nil || s.Last() != first {
+		if err := s.Sign(buildTree(t, log[:5]), noopSeenCallback); err != nil || s.Last() != first {
 			t.Errorf("%s signer signs a shorter log: %v", name, err)
 		}
 	}
 	refused := errors.New("not seen")
-	if err := s.Sign(treeOf(t, log), func(checkpoint.Head) error { return refused }); !errors.Is(err, refused) || s.Last() != first {
+	if err := s.Sign(buildTree(t, log), func(checkpoint.Head) error { return refused }); !errors.Is(err, refused) || s.Last() != first {
 		t.Errorf("signed a head that is not in the anchor: %v", err)
 	}
-	if err := s.Sign(treeOf(t, log[:15]), ignoreSeen); err != nil || s.Last().Size <= first.Size {
+	if err := s.Sign(buildTree(t, log[:15]), noopSeenCallback); err != nil || s.Last().Size <= first.Size {
 		t.Errorf("%+v, %v", s.Last(), err)
 	}
 
@@ -113,7 +113,7 @@ func TestSigner(t *testing.T) {
 	if err != nil || elsewhere.Last() != s.Last() {
 		t.Errorf("adopted %+v, %v", elsewhere.Last(), err)
 	}
-	if err := elsewhere.Sign(treeOf(t, other), ignoreSeen); !errors.Is(err, heads.ErrContradicted) {
+	if err := elsewhere.Sign(buildTree(t, other), noopSeenCallback); !errors.Is(err, heads.ErrContradicted) {
 		t.Errorf("contradicts what another node signed: %v", err)
 	}
 	stranger, err := heads.NewSigner(newTestKey(t), vfs.Default, t.TempDir())

@@ -20,7 +20,7 @@ import (
 const MaxBytes = 16 << 20
 
 const (
-	apiWait = 5 * time.Second
+	apiTimeout = 5 * time.Second
 )
 
 // StreamConfig returns the configuration for the signed heads stream.
@@ -52,7 +52,7 @@ func (s *Stream) Newest(ctx context.Context) (string, error) {
 	if s.known {
 		return s.newest, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, apiWait)
+	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
 	stream, err := Make(ctx, s.js, s.replicas)
 	if err != nil {
@@ -93,7 +93,7 @@ func Newest(ctx context.Context, js jetstream.JetStream) (string, error) {
 // If Publish returns an error, the head may or may not have been stored, so the caller must call
 // Newest again.
 func (s *Stream) Publish(ctx context.Context, note string) error {
-	ctx, cancel := context.WithTimeout(ctx, apiWait)
+	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
 	ack, err := s.js.PublishMsg(ctx, &nats.Msg{Subject: wire.HeadSubject, Data: []byte(note)}, jetstream.WithExpectLastSequence(s.seq))
 	if err != nil {

@@ -9,19 +9,19 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// wholeLog is a fake log that returns all remaining entries in a single read. It simulates a log
+// unpagedLog is a fake log that returns all remaining entries in a single read. It simulates a log
 // that is far ahead of the tree.
-type wholeLog entries
+type unpagedLog pagedLog
 
-func (l wholeLog) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {
+func (l unpagedLog) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {
 	return l[from-1:], nil
 }
 
-func (l wholeLog) Recent(events.Digest) (events.Stored, bool) { return events.Stored{}, false }
+func (l unpagedLog) Recent(events.Digest) (events.Stored, bool) { return events.Stored{}, false }
 
 // BenchmarkFollow measures the tree's cost per event, excluding reads of the log.
 func BenchmarkFollow(b *testing.B) {
-	log := wholeLog(buildLog(1000, "a"))
+	log := unpagedLog(buildLog(1000, "a"))
 	leaves := 0
 	for i := range log {
 		leaves += len(log[i].Events)

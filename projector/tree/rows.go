@@ -16,9 +16,9 @@ import (
 
 const (
 	hashesPerChunk = 256 // hashes per row
-	// flushLeaves is the number of leaves that are added between two flushes of the store. Any
+	// leavesPerFlush is the number of leaves that are added between two flushes of the store. Any
 	// leaves that are lost in a crash are recomputed from the log.
-	flushLeaves = 64 << 10
+	leavesPerFlush = 64 << 10
 )
 
 var tipKey = []byte("p")
@@ -42,7 +42,7 @@ func (t *Tree) load() error {
 	if err := json.Unmarshal(text, &at, json.RejectUnknownMembers(true)); err != nil || at.V != events.Format || at.Size < 1 {
 		return errors.New("the stored Merkle tree has an unsupported format")
 	}
-	if t.frontier, err = checkpoint.Resume(at.Size, tlog.HashReaderFunc(t.read)); err != nil {
+	if t.frontier, err = checkpoint.Resume(at.Size, tlog.HashReaderFunc(t.readHashesLocked)); err != nil {
 		return err
 	}
 	if count := tlog.StoredHashCount(at.Size); count%hashesPerChunk != 0 {
@@ -57,12 +57,12 @@ func (t *Tree) load() error {
 	return nil
 }
 
-// add appends the events of the given entries to the tree in a single batch (invariant G2). The
-// caller must hold `t.growing`.
-func (t *Tree) add(entries []events.Stored) error {
-	frontier, at := t.frontier.Clone(), t.at()
+// appendEntries appends the events of the given entries to the tree in a single batch (invariant
+// G2). The caller must hold `t.growing`.
+func (t *Tree) appendEntries(entries []events.Stored) error {
+	frontier, at := t.frontier.Clone(), t.currentTip()
 	last := tlog.StoredHashCount(at.Size) / hashesPerChunk
-	flush := at.Size / flushLeaves
+	flush := at.Size / leavesPerFlush
 	leaves := 0
 	for i := range entries {
 		leaves += len(entries[i].Events)
@@ -98,7 +98,7 @@ func (t *Tree) add(entries []events.Stored) error {
 			return err
 		}
 		err := b.Commit(pebble.NoSync)
-		if err == nil && at.Size/flushLeaves != flush {
+		if err == nil && at.Size/leavesPerFlush != flush {
 			_, err = db.AsyncFlush()
 		}
 		return err
@@ -132,10 +132,10 @@ func (t *Tree) Leaf(at events.Position) (int64, error) {
 func (t *Tree) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.read(indexes)
+	return t.readHashesLocked(indexes)
 }
 
-func (t *Tree) read(indexes []int64) ([]tlog.Hash, error) {
+func (t *Tree) readHashesLocked(indexes []int64) ([]tlog.Hash, error) {
 	out := make([]tlog.Hash, len(indexes))
 	var row []byte
 	at := int64(-1)

@@ -96,19 +96,19 @@ func (t *Tree) Close() error {
 }
 
 // Tip returns the sequence number of the last entry in the tree, or 0 if the tree is empty.
-func (t *Tree) Tip() uint64 { return t.at().Position.Seq }
+func (t *Tree) Tip() uint64 { return t.currentTip().Position.Seq }
 
 // Size returns the number of leaves.
-func (t *Tree) Size() int64 { return t.at().Size }
+func (t *Tree) Size() int64 { return t.currentTip().Size }
 
-func (t *Tree) at() tip {
+func (t *Tree) currentTip() tip {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.tip
 }
 
-// reader reads entries from the log.
-type reader interface {
+// logReader reads entries from the log.
+type logReader interface {
 	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 	Recent(events.Digest) (events.Stored, bool)
 }
@@ -118,16 +118,16 @@ type reader interface {
 // If the store has failed, Follow reopens it. If the store still cannot be written, or if the tree
 // does not match the log, Follow makes one attempt to rebuild the tree. An error therefore means
 // that the log could not be read or the disk could not be written.
-func (t *Tree) Follow(ctx context.Context, log reader, end uint64, sha events.Digest) error {
+func (t *Tree) Follow(ctx context.Context, log logReader, end uint64, sha events.Digest) error {
 	err := t.follow(ctx, log, end, sha)
-	if err == nil || errors.Is(err, errLog) {
+	if err == nil || errors.Is(err, errLogRead) {
 		return err
 	}
 	if !errors.Is(err, errMismatch) {
 		if again := t.reopen(); again != nil {
 			return errors.Join(err, again)
 		}
-		if err = t.follow(ctx, log, end, sha); err == nil || errors.Is(err, errLog) || vfs.IsNoSpaceError(err) {
+		if err = t.follow(ctx, log, end, sha); err == nil || errors.Is(err, errLogRead) || vfs.IsNoSpaceError(err) {
 			return err
 		}
 	}
@@ -154,15 +154,15 @@ func (t *Tree) reopen() error {
 var (
 	// errMismatch is returned when the tree's last entry differs from the log's.
 	errMismatch = errors.New("the Merkle tree was built from a different log")
-	// errLog wraps log read errors, which must not trigger a rebuild of the tree.
-	errLog = errors.New("cannot read the log to extend the Merkle tree")
+	// errLogRead wraps log read errors, which must not trigger a rebuild of the tree.
+	errLogRead = errors.New("cannot read the log to extend the Merkle tree")
 )
 
-func (t *Tree) follow(ctx context.Context, log reader, end uint64, sha events.Digest) error {
+func (t *Tree) follow(ctx context.Context, log logReader, end uint64, sha events.Digest) error {
 	t.growing.Lock()
 	defer t.growing.Unlock()
 	for {
-		last := t.at()
+		last := t.currentTip()
 		at := last.Position.Seq
 		switch {
 		case at > end, at == end && end > 0 && last.Entry != sha:
@@ -176,11 +176,11 @@ func (t *Tree) follow(ctx context.Context, log reader, end uint64, sha events.Di
 		case len(entries) > 0 && at > 0 && entries[0].Prev != last.Entry:
 			return errMismatch
 		case len(entries) > 0:
-			err = t.add(entries)
+			err = t.appendEntries(entries)
 		case err == nil:
-			err = fmt.Errorf("%w: %w: the server has not returned entry %d yet", errLog, eventlog.ErrUnavailable, at+1)
+			err = fmt.Errorf("%w: %w: the server has not returned entry %d yet", errLogRead, eventlog.ErrUnavailable, at+1)
 		default:
-			err = fmt.Errorf("%w: %w", errLog, err)
+			err = fmt.Errorf("%w: %w", errLogRead, err)
 		}
 		if err != nil {
 			return err
@@ -190,7 +190,7 @@ func (t *Tree) follow(ctx context.Context, log reader, end uint64, sha events.Di
 
 // Head returns the tree's current head, or false if the tree is empty.
 func (t *Tree) Head(of events.LedgerID) (checkpoint.Head, bool, error) {
-	at := t.at()
+	at := t.currentTip()
 	if at.Size == 0 {
 		return checkpoint.Head{}, false, nil
 	}
@@ -200,7 +200,7 @@ func (t *Tree) Head(of events.LedgerID) (checkpoint.Head, bool, error) {
 
 // Root returns the root hash of the tree over the first `size` events.
 func (t *Tree) Root(size int64) (tlog.Hash, error) {
-	if err := t.has(size); err != nil {
+	if err := t.checkSize(size); err != nil {
 		return tlog.Hash{}, err
 	}
 	return tlog.TreeHash(size, t)
@@ -208,7 +208,7 @@ func (t *Tree) Root(size int64) (tlog.Hash, error) {
 
 // Inclusion returns an inclusion proof for a leaf in the tree over the first `size` events.
 func (t *Tree) Inclusion(size, leaf int64) (tlog.RecordProof, error) {
-	if err := t.has(size); err != nil {
+	if err := t.checkSize(size); err != nil {
 		return nil, err
 	}
 	if leaf < 0 || leaf >= size {
@@ -219,7 +219,7 @@ func (t *Tree) Inclusion(size, leaf int64) (tlog.RecordProof, error) {
 
 // Consistency returns a proof that the tree of the given size extends the tree of the earlier size.
 func (t *Tree) Consistency(size, earlier int64) (tlog.TreeProof, error) {
-	if err := t.has(size); err != nil {
+	if err := t.checkSize(size); err != nil {
 		return nil, err
 	}
 	if earlier < 1 || earlier > size {
@@ -228,8 +228,8 @@ func (t *Tree) Consistency(size, earlier int64) (tlog.TreeProof, error) {
 	return tlog.ProveTree(size, earlier, t)
 }
 
-func (t *Tree) has(size int64) error {
-	if size < 1 || size > t.at().Size {
+func (t *Tree) checkSize(size int64) error {
+	if size < 1 || size > t.currentTip().Size {
 		return ErrAbsent
 	}
 	return nil

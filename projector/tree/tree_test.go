@@ -17,10 +17,10 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// entries is a fake log that returns only a few entries per read.
-type entries []events.Stored
+// pagedLog is a fake log that returns only a few entries per read.
+type pagedLog []events.Stored
 
-func (l entries) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {
+func (l pagedLog) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {
 	if from > uint64(len(l))+1 {
 		return nil, &eventlog.Distrust{Reason: "missing", Seq: from - 1}
 	}
@@ -28,7 +28,7 @@ func (l entries) Read(_ context.Context, from uint64, _ int) ([]events.Stored, e
 }
 
 // Recent treats every third entry as cached.
-func (l entries) Recent(sum events.Digest) (events.Stored, bool) {
+func (l pagedLog) Recent(sum events.Digest) (events.Stored, bool) {
 	for _, e := range l {
 		if e.SHA256 == sum {
 			return e, e.Seq%3 == 0
@@ -38,7 +38,7 @@ func (l entries) Recent(sum events.Digest) (events.Stored, bool) {
 }
 
 // buildLog returns a log with the given number of effects.
-func buildLog(effects int, run events.RunID) entries {
+func buildLog(effects int, run events.RunID) pagedLog {
 	w := rehearsal.New()
 	for i := range effects {
 		w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, run, events.CausalID(fmt.Sprint(i))))
@@ -46,7 +46,7 @@ func buildLog(effects int, run events.RunID) entries {
 	return w.Entries
 }
 
-func open(t *testing.T, dir string) *Tree {
+func openTestTree(t *testing.T, dir string) *Tree {
 	t.Helper()
 	tree, err := Open(dir, projector.Options{})
 	if err != nil {
@@ -56,9 +56,9 @@ func open(t *testing.T, dir string) *Tree {
 	return tree
 }
 
-// checkAgainst extends the tree to the end of the given log, and then verifies the tree's head and
-// all of its proofs against that log.
-func (tree *Tree) checkAgainst(t *testing.T, log entries) {
+// followAndVerify extends the tree to the end of the given log, and then verifies the tree's head
+// and all of its proofs against that log.
+func (tree *Tree) followAndVerify(t *testing.T, log pagedLog) {
 	t.Helper()
 	last := log[len(log)-1]
 	if err := tree.Follow(t.Context(), log, last.Seq, last.SHA256); err != nil {
@@ -111,21 +111,21 @@ func (tree *Tree) checkAgainst(t *testing.T, log entries) {
 
 // The tree matches the log after any interruption, regardless of what its directory contained
 // before (invariants G1 and G2).
-func TestTree(t *testing.T) {
+func TestTreeMatchesLogAfterInterruption(t *testing.T) {
 	log, other := buildLog(150, "a"), buildLog(60, "b")
 	dir := filepath.Join(t.TempDir(), "tree")
-	tree := open(t, dir)
+	tree := openTestTree(t, dir)
 	if _, some, err := tree.Head("L"); some || err != nil {
 		t.Fatalf("an empty tree has a head: %v", err)
 	}
-	tree.checkAgainst(t, log[:40])
+	tree.followAndVerify(t, log[:40])
 	older := filepath.Join(t.TempDir(), "older")
 	reopen := func() {
 		t.Helper()
 		if err := tree.Close(); err != nil {
 			t.Fatal(err)
 		}
-		tree = open(t, dir)
+		tree = openTestTree(t, dir)
 	}
 	if err := tree.Close(); err != nil {
 		t.Fatal(err)
@@ -133,23 +133,23 @@ func TestTree(t *testing.T) {
 	if err := os.CopyFS(older, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
-	tree = open(t, dir)
+	tree = openTestTree(t, dir)
 	if tree.Tip() != 40 {
 		t.Errorf("resumed at entry %d", tree.Tip())
 	}
-	tree.checkAgainst(t, log)
+	tree.followAndVerify(t, log)
 	reopen()
-	tree.checkAgainst(t, log)
-	t.Run("different log", func(t *testing.T) { tree.checkAgainst(t, other) })
-	t.Run("different log of the same size", func(t *testing.T) { tree.checkAgainst(t, log[:len(other)]) })
-	t.Run("shorter log", func(t *testing.T) { tree.checkAgainst(t, log[:20]) })
+	tree.followAndVerify(t, log)
+	t.Run("different log", func(t *testing.T) { tree.followAndVerify(t, other) })
+	t.Run("different log of the same size", func(t *testing.T) { tree.followAndVerify(t, log[:len(other)]) })
+	t.Run("shorter log", func(t *testing.T) { tree.followAndVerify(t, log[:20]) })
 	t.Run("older", func(t *testing.T) {
 		tree.Close()
 		if err := errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(older))); err != nil {
 			t.Fatal(err)
 		}
-		tree = open(t, dir)
-		tree.checkAgainst(t, log)
+		tree = openTestTree(t, dir)
+		tree.followAndVerify(t, log)
 	})
 	t.Run("damaged", func(t *testing.T) {
 		files, _ := filepath.Glob(filepath.Join(dir, "*.sst"))
@@ -161,26 +161,26 @@ func TestTree(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		tree = open(t, dir)
-		tree.checkAgainst(t, log)
+		tree = openTestTree(t, dir)
+		tree.followAndVerify(t, log)
 	})
 	t.Run("missing", func(t *testing.T) {
 		tree.Close()
 		if err := os.RemoveAll(dir); err != nil {
 			t.Fatal(err)
 		}
-		tree = open(t, dir)
-		tree.checkAgainst(t, log)
+		tree = openTestTree(t, dir)
+		tree.followAndVerify(t, log)
 	})
 	ahead := tree.Follow(t.Context(), log, log[len(log)-1].Seq+1, events.ZeroDigest)
 	if !errors.Is(ahead, eventlog.ErrUnavailable) || tree.Tip() != log[len(log)-1].Seq {
 		t.Errorf("a log that is behind: %v, at %d", ahead, tree.Tip())
 	}
 	for name, err := range map[string]error{
-		"root":        errOf(tree.Root(1 << 40)),
-		"inclusion":   errOf(tree.Inclusion(2, 2)),
-		"consistency": errOf(tree.Consistency(2, 3)),
-		"leaf":        errOf(tree.Leaf(events.Position{Seq: 1 << 40})),
+		"root":        errorOnly(tree.Root(1 << 40)),
+		"inclusion":   errorOnly(tree.Inclusion(2, 2)),
+		"consistency": errorOnly(tree.Consistency(2, 3)),
+		"leaf":        errorOnly(tree.Leaf(events.Position{Seq: 1 << 40})),
 	} {
 		if !errors.Is(err, ErrAbsent) {
 			t.Errorf("%s beyond the end: %v", name, err)
@@ -188,4 +188,4 @@ func TestTree(t *testing.T) {
 	}
 }
 
-func errOf[T any](_ T, err error) error { return err }
+func errorOnly[T any](_ T, err error) error { return err }

@@ -50,10 +50,10 @@ func (d *Denials) Off() string { return d.stream.Off() }
 // Dropped returns the number of endpoint denials that could not be stored.
 func (d *Denials) Dropped() uint64 { return d.dropped.Load() }
 
-// authorityCodes lists the error codes that can indicate unauthorized access: the caller has the
+// accessDenialCodes lists the error codes that can indicate unauthorized access: the caller has the
 // wrong identity, lacks permission, or referred to another user's object. Operators and auditors
 // should see denials with these codes.
-var authorityCodes = []wire.Code{wire.Forbidden, wire.PolicyDenied, wire.SelfApproval, wire.ApprovalInvalid, wire.EffectContextMismatch,
+var accessDenialCodes = []wire.Code{wire.Forbidden, wire.PolicyDenied, wire.SelfApproval, wire.ApprovalInvalid, wire.EffectContextMismatch,
 	wire.BindingMismatch, wire.UnknownEffect, wire.UnknownTask, wire.UnknownRun}
 
 // capacityCodes are the error codes of denials caused by insufficient budget or capacity. These
@@ -66,7 +66,7 @@ func shouldRecord(refusal *wire.Error) bool {
 	if slices.Contains(capacityCodes, refusal.Code) {
 		return refusal.Effect == nil || !refusal.Effect.Repeat
 	}
-	return slices.Contains(authorityCodes, refusal.Code) && !isLogged(refusal)
+	return slices.Contains(accessDenialCodes, refusal.Code) && !isRefusalLogged(refusal)
 }
 
 // Noting wraps a handler so that the requests it denies are recorded. A denial is skipped if the
@@ -107,9 +107,9 @@ func (a requestIDs) copyTo(d *wire.Denial) {
 	}
 }
 
-// isLogged reports whether the refusal is already recorded in the log, which is the case if it
-// moved an effect to the `refused` state.
-func isLogged(refusal *wire.Error) bool {
+// isRefusalLogged reports whether the refusal is already recorded in the log, which is the case if
+// it moved an effect to the `refused` state.
+func isRefusalLogged(refusal *wire.Error) bool {
 	return refusal.Effect != nil && refusal.Effect.State == wire.StateRefused
 }
 

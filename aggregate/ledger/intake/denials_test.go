@@ -11,7 +11,7 @@ import (
 
 // An endpoint still replies when the denial queue is full and nothing is draining it. The denials
 // that do not fit in the queue are counted as dropped (invariant I7).
-func TestDenialOverflowIsCounted(t *testing.T) {
+func TestDroppedDenialsAreCounted(t *testing.T) {
 	js := startServer(t, Config{})
 	d := NewDenials(t.Context(), js, Config{}, func() events.Instant { return 1 }, discardLogger)
 	code := wire.Forbidden

@@ -69,20 +69,20 @@ func (i *Intake) Waiting(ctx context.Context) (uint64, error) {
 // works. A plain subscription would prevent producers from noticing that the stream is missing, and
 // JetStream consumers do not scale because a server allows only 1,000 of them.
 const (
-	minPoll = 5 * time.Millisecond // poll interval right after a new request has arrived
-	maxPoll = 100 * time.Millisecond
-	// pollPerWorker is added to the poll interval for each principal with waiting requests, because
-	// every poll lists all such principals.
-	pollPerWorker = 50 * time.Microsecond
+	minPollInterval = 5 * time.Millisecond // poll interval right after a new request has arrived
+	maxPollInterval = 100 * time.Millisecond
+	// pollDelayPerWorker is added to the poll interval for each principal with waiting requests,
+	// because every poll lists all such principals.
+	pollDelayPerWorker = 50 * time.Microsecond
 	// idlePollsPerListing controls how often the intake lists the stream's subjects while it is
 	// idle. After this many polls without a new message, it lists the subjects anyway, to find any
 	// request that a worker missed because the NATS server was lagging.
 	idlePollsPerListing = 20
 )
 
-// removalGrace is how long, after shutdown begins, the workers keep trying to remove already
+// removalGracePeriod is how long, after shutdown begins, the workers keep trying to remove already
 // decided requests from the queue.
-const removalGrace = time.Second
+const removalGracePeriod = time.Second
 
 // Run processes requests until ctx is canceled, and then waits for the decisions in progress to
 // finish.
@@ -99,7 +99,7 @@ func (i *Intake) Run(ctx context.Context) {
 	running := &workerPool{Intake: i, recheck: map[aggregate.Caller]bool{}}
 	removal, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer func() {
-		timer := time.AfterFunc(removalGrace, cancel)
+		timer := time.AfterFunc(removalGracePeriod, cancel)
 		running.done.Wait()
 		timer.Stop()
 		cancel()
@@ -107,7 +107,7 @@ func (i *Intake) Run(ctx context.Context) {
 	var listed jetstream.StreamState
 	for idle, failures := 0, 0; ; idle++ {
 		if idle%idlePollsPerListing == 0 || i.hasRequestAfter(ctx, listed.LastSeq) {
-			stream, state, err := i.list(ctx)
+			stream, state, err := i.listWaitingSubjects(ctx)
 			if err != nil {
 				if failures++; failures == 1 && ctx.Err() == nil {
 					i.log.Warn("cannot list the queued requests; retrying", "error", err)
@@ -123,11 +123,11 @@ func (i *Intake) Run(ctx context.Context) {
 			listed, failures = state, 0
 			for subject := range state.Subjects {
 				if c, ok := callerFromSubject(subject); ok {
-					running.start(ctx, removal, stream, c)
+					running.startWorker(ctx, removal, stream, c)
 				}
 			}
 		}
-		if !wait.For(ctx, min(maxPoll, minPoll<<min(idle, 8))+time.Duration(len(listed.Subjects))*pollPerWorker) {
+		if !wait.For(ctx, min(maxPollInterval, minPollInterval<<min(idle, 8))+time.Duration(len(listed.Subjects))*pollDelayPerWorker) {
 			return
 		}
 	}
@@ -142,9 +142,9 @@ func (i *Intake) hasRequestAfter(ctx context.Context, seq uint64) bool {
 	return !errors.Is(err, jetstream.ErrMsgNotFound)
 }
 
-// list returns the request stream and its current state. The Subjects field of the state lists the
-// subjects that have waiting requests.
-func (i *Intake) list(ctx context.Context) (jetstream.Stream, jetstream.StreamState, error) {
+// listWaitingSubjects returns the request stream and its current state. The Subjects field of the
+// state lists the subjects that have waiting requests.
+func (i *Intake) listWaitingSubjects(ctx context.Context) (jetstream.Stream, jetstream.StreamState, error) {
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
 	stream, err := i.js.Stream(ctx, wire.RequestStream)
@@ -176,7 +176,7 @@ type workerPool struct {
 	recheck map[aggregate.Caller]bool
 }
 
-func (p *workerPool) start(ctx, removal context.Context, stream jetstream.Stream, c aggregate.Caller) {
+func (p *workerPool) startWorker(ctx, removal context.Context, stream jetstream.Stream, c aggregate.Caller) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_, isRunning := p.recheck[c]
@@ -185,14 +185,15 @@ func (p *workerPool) start(ctx, removal context.Context, stream jetstream.Stream
 	}
 	p.done.Go(func() {
 		l := &worker{Intake: p.Intake, caller: c, requests: stream}
-		for l.drain(ctx, removal); !p.finish(c); {
+		for l.drain(ctx, removal); !p.tryRemoveWorker(c); {
 			l.drain(ctx, removal)
 		}
 	})
 }
 
-// finish reports whether the worker for c may exit, and if so removes the worker from the pool.
-func (p *workerPool) finish(c aggregate.Caller) bool {
+// tryRemoveWorker reports whether the worker for c may exit, and if so removes the worker from the
+// pool.
+func (p *workerPool) tryRemoveWorker(c aggregate.Caller) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.recheck[c] {

@@ -52,7 +52,7 @@ func enqueue(t *testing.T, js jetstream.JetStream, c aggregate.Caller, step even
 // Blocked producers do not delay other producers, even if there are more of them than the NATS
 // server's consumer limit. Each producer's requests are still decided in order (invariants I2, I3
 // and I9).
-func TestManyProducersDoNotDelayAnother(t *testing.T) {
+func TestBlockedProducersDoNotDelayOthers(t *testing.T) {
 	const stuck = 1100
 	js := startServer(t, Config{})
 	r := &recordingLedger{release: make(chan struct{}), accepted: map[aggregate.Caller][]events.CausalID{}}
@@ -104,7 +104,7 @@ func (s *stoppingLedger) Accept(context.Context, aggregate.Caller, wire.SubmitRe
 
 // A decided request is removed even if the node is stopping, so that the request is not decided
 // again.
-func TestDecidedRequestIsRemovedDuringStop(t *testing.T) {
+func TestDecidedRequestIsRemovedDuringShutdown(t *testing.T) {
 	js := startServer(t, Config{})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

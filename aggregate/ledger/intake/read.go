@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	defaultPage = 50
-	maxPage     = 500
+	defaultPageSize = 50
+	maxPageSize     = 500
 	// maximum number of messages scanned for one page, including messages of other tenants
-	maxScanned = 4096
+	maxScannedPerPage = 4096
 )
 
 // Read returns a page of a tenant's denials, newest first. A short or empty page does not mean that
@@ -39,10 +39,10 @@ func (d *Denials) Read(ctx context.Context, t events.Tenant, r wire.DenialListRe
 	if before, err := strconv.ParseUint(r.Cursor, 10, 63); err == nil {
 		seq = min(seq, max(before, 1)-1)
 	}
-	limit := min(max(r.Limit, 0), maxPage)
-	limit = cmp.Or(limit, defaultPage)
+	limit := min(max(r.Limit, 0), maxPageSize)
+	limit = cmp.Or(limit, defaultPageSize)
 	for scanned := 0; seq >= max(kept.FirstSeq, 1); seq-- {
-		if scanned++; scanned > maxScanned || int64(len(page.Items)) == limit {
+		if scanned++; scanned > maxScannedPerPage || int64(len(page.Items)) == limit {
 			page.Cursor = strconv.FormatUint(seq+1, 10)
 			break
 		}

@@ -21,10 +21,10 @@ type Config struct {
 const (
 	envelopeBytes = 16 << 10 // allowance for the parts of a request other than the payload
 	queueShares   = 4        // a principal can fill at most 1/queueShares of the queue
-	// denialsPerCode is the maximum number of denials kept for each tenant and error code. The
+	// maxDenialsPerCode is the maximum number of denials kept for each tenant and error code. The
 	// limit prevents a flood of denials with one code from evicting all the others.
-	denialsPerCode = 20_000
-	apiTimeout     = 5 * time.Second
+	maxDenialsPerCode = 20_000
+	apiTimeout        = 5 * time.Second
 )
 
 func (c Config) withDefaults() Config {
@@ -65,7 +65,7 @@ func (c Config) DenialStream() jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: wire.DenialStream, Description: "Denied requests that are not recorded in the log.", Subjects: []string{wire.DeniedPrefix + "*.*"},
 		Storage: jetstream.FileStorage, Replicas: c.Replicas, Retention: jetstream.LimitsPolicy,
-		Discard: jetstream.DiscardOld, MaxBytes: c.DenialBytes, MaxMsgsPerSubject: denialsPerCode,
+		Discard: jetstream.DiscardOld, MaxBytes: c.DenialBytes, MaxMsgsPerSubject: maxDenialsPerCode,
 		DenyDelete: true, DenyPurge: true, AllowDirect: true,
 	}
 }

@@ -14,7 +14,7 @@ const mib = 1 << 20
 
 // The stream's limits are updated to match the configuration, and lowering the limits does not
 // remove any queued requests.
-func TestBoundsFollowConfiguration(t *testing.T) {
+func TestStreamLimitsMatchConfig(t *testing.T) {
 	large, small := Config{RequestBytes: 64 * mib, RecordBytes: 16 << 10}, Config{RequestBytes: mib, RecordBytes: 4 << 10}
 	js := startServer(t, large)
 	body := strings.Repeat("x", 8<<10)

@@ -49,7 +49,7 @@ func (w *worker) drain(ctx, removal context.Context) {
 // processNext blocks, so that later requests cannot overtake it (invariant I4).
 func (w *worker) processNext(ctx, removal context.Context) (found bool, err error) {
 	var m *jetstream.RawStreamMsg
-	err = w.call(ctx, func(ctx context.Context) (err error) {
+	err = w.callAPI(ctx, func(ctx context.Context) (err error) {
 		m, err = beside.AtLeader(ctx, w.js, wire.RequestStream,
 			beside.Request{Seq: w.removed + 1, NextFor: wire.RequestsSubject(w.caller.Tenant, w.caller.Principal)})
 		return err
@@ -67,8 +67,8 @@ func (w *worker) processNext(ctx, removal context.Context) (found bool, err erro
 	// If the removal fails, retry only the removal. If the request were submitted again, the ledger
 	// might accept it even though it has already been denied.
 	for n := 0; ; n++ {
-		err := w.call(removal, func(ctx context.Context) error { return w.remove(ctx, m.Sequence, op) })
-		if err == nil || w.isGone(ctx, m.Sequence) {
+		err := w.callAPI(removal, func(ctx context.Context) error { return w.remove(ctx, m.Sequence, op) })
+		if err == nil || w.isRequestRemoved(ctx, m.Sequence) {
 			w.removed = m.Sequence
 			return true, nil
 		}
@@ -81,16 +81,18 @@ func (w *worker) processNext(ctx, removal context.Context) (found bool, err erro
 	}
 }
 
-// isGone reports whether the request with the given sequence number is no longer in the stream.
-func (w *worker) isGone(ctx context.Context, seq uint64) bool {
-	return errors.Is(w.call(ctx, func(ctx context.Context) error {
+// isRequestRemoved reports whether the request with the given sequence number is no longer in the
+// stream.
+func (w *worker) isRequestRemoved(ctx context.Context, seq uint64) bool {
+	return errors.Is(w.callAPI(ctx, func(ctx context.Context) error {
 		_, err := beside.AtLeader(ctx, w.js, wire.RequestStream, beside.Request{Seq: seq})
 		return err
 	}), jetstream.ErrMsgNotFound)
 }
 
-// call waits until fewer than maxConcurrentCalls calls are running, and then runs f with a timeout.
-func (w *worker) call(ctx context.Context, f func(context.Context) error) error {
+// callAPI waits until fewer than maxConcurrentCalls calls are running, and then runs f with a
+// timeout.
+func (w *worker) callAPI(ctx context.Context, f func(context.Context) error) error {
 	select {
 	case w.calls <- struct{}{}:
 		defer func() { <-w.calls }()
@@ -115,7 +117,7 @@ func (w *worker) decide(ctx context.Context, header nats.Header, body []byte, at
 			return request.Operation, nil
 		}
 		if !isTransient(refusal.Code) {
-			err := w.denials.put(ctx, w.denial(refusal, request, seq))
+			err := w.denials.put(ctx, w.newRequestDenial(refusal, request, seq))
 			if err == nil {
 				return "", nil
 			}
@@ -160,8 +162,8 @@ func (w *worker) remove(ctx context.Context, seq uint64, o events.OperationName)
 	return w.requests.DeleteMsg(ctx, seq)
 }
 
-// denial builds the denial record for a refused request, omitting any invalid IDs.
-func (w *worker) denial(refusal *wire.Error, r wire.SubmitRequest, seq uint64) wire.Denial {
+// newRequestDenial builds the denial record for a refused request, omitting any invalid IDs.
+func (w *worker) newRequestDenial(refusal *wire.Error, r wire.SubmitRequest, seq uint64) wire.Denial {
 	d := w.denials.newDenial(w.caller, wire.EffectSubmit, refusal)
 	d.RequestSeq = seq
 	requestIDs{RunID: r.RunID, CausalID: r.CausalID}.copyTo(&d)

@@ -9,12 +9,12 @@ import (
 
 // This file converts between peer commands and their wire format.
 
-func nodeEffect(l events.LedgerID, id events.EffectID, intent events.Digest) wire.NodeEffect {
+func newNodeEffect(l events.LedgerID, id events.EffectID, intent events.Digest) wire.NodeEffect {
 	return wire.NodeEffect{V: events.Format, LedgerID: l, EffectID: id, IntentSHA256: intent}
 }
 
-func claimRequest(l events.LedgerID, c aggregate.ClaimEffect) wire.ClaimRequest {
-	return wire.ClaimRequest{NodeEffect: nodeEffect(l, c.EffectID, c.IntentSHA256), Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256,
+func newClaimRequest(l events.LedgerID, c aggregate.ClaimEffect) wire.ClaimRequest {
+	return wire.ClaimRequest{NodeEffect: newNodeEffect(l, c.EffectID, c.IntentSHA256), Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256,
 		DeadlineMS: c.DeadlineMS, CredentialSHA256: c.CredentialSHA256}
 }
 
@@ -23,8 +23,8 @@ func claimFromRequest(r wire.ClaimRequest) aggregate.ClaimEffect {
 		DeadlineMS: r.DeadlineMS, CredentialSHA256: r.CredentialSHA256}
 }
 
-func resultRequest(l events.LedgerID, c aggregate.Report) wire.ResultRequest {
-	return wire.ResultRequest{NodeEffect: nodeEffect(l, c.EffectID, c.IntentSHA256), Nonce: c.Nonce, Result: wire.SendResult(c.Result),
+func newResultRequest(l events.LedgerID, c aggregate.Report) wire.ResultRequest {
+	return wire.ResultRequest{NodeEffect: newNodeEffect(l, c.EffectID, c.IntentSHA256), Nonce: c.Nonce, Result: wire.SendResult(c.Result),
 		AuditIncomplete: c.AuditIncomplete}
 }
 
@@ -33,11 +33,11 @@ func reportFromRequest(r wire.ResultRequest) aggregate.Report {
 		AuditIncomplete: r.AuditIncomplete}
 }
 
-func abandonRequest(l events.LedgerID, c aggregate.Abandon) wire.AbandonRequest {
-	return wire.AbandonRequest{NodeEffect: nodeEffect(l, c.EffectID, c.IntentSHA256), Detail: c.Detail}
+func newAbandonRequest(l events.LedgerID, c aggregate.Abandon) wire.AbandonRequest {
+	return wire.AbandonRequest{NodeEffect: newNodeEffect(l, c.EffectID, c.IntentSHA256), Detail: c.Detail}
 }
 
-func abandonFromRequest(r wire.AbandonRequest) aggregate.Abandon {
+func abandonCommandFromRequest(r wire.AbandonRequest) aggregate.Abandon {
 	return aggregate.Abandon{EffectID: r.EffectID, IntentSHA256: r.IntentSHA256, Detail: r.Detail}
 }
 

@@ -11,17 +11,17 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// digestHistory is the number of recent entries whose digests the fold keeps.
-const digestHistory = 4096
+// digestHistorySize is the number of recent entries whose digests the fold keeps.
+const digestHistorySize = 4096
 
 // A fold maintains this process's local copy of the ledger state by applying log entries.
 type fold struct {
 	snapshot func() aggregate.Snapshot
 
 	mu       sync.Mutex
-	state    *aggregate.State           // replaced on each update, never modified in place
-	digests  [digestHistory]entryDigest // ring buffer indexed by sequence number
-	advanced chan struct{}              // closed when the state advances
+	state    *aggregate.State               // replaced on each update, never modified in place
+	digests  [digestHistorySize]entryDigest // ring buffer indexed by sequence number
+	advanced chan struct{}                  // closed when the state advances
 }
 
 type entryDigest struct {
@@ -32,7 +32,7 @@ type entryDigest struct {
 func newFold(s *aggregate.State, snapshot func() aggregate.Snapshot) *fold {
 	f := &fold{snapshot: snapshot, state: s, advanced: make(chan struct{})}
 	head := s.Head()
-	f.digests[head.Seq%digestHistory] = entryDigest{head.Seq, head.SHA256}
+	f.digests[head.Seq%digestHistorySize] = entryDigest{head.Seq, head.SHA256}
 	return f
 }
 
@@ -49,8 +49,8 @@ const retryDelay = 100 * time.Millisecond
 
 // apply applies the next log entry to the state. It must always be called from the same goroutine.
 func (f *fold) apply(ctx context.Context, e events.Stored) error {
-	next, err := f.next(&e)
-	for ; err != nil && !errors.Is(err, eventlog.ErrUntrusted); next, err = f.next(&e) {
+	next, err := f.computeNextState(&e)
+	for ; err != nil && !errors.Is(err, eventlog.ErrUntrusted); next, err = f.computeNextState(&e) {
 		select {
 		case <-time.After(retryDelay):
 		case <-ctx.Done():
@@ -63,15 +63,15 @@ func (f *fold) apply(ctx context.Context, e events.Stored) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.state = next
-	f.digests[e.Seq%digestHistory] = entryDigest{e.Seq, e.SHA256}
+	f.digests[e.Seq%digestHistorySize] = entryDigest{e.Seq, e.SHA256}
 	close(f.advanced)
 	f.advanced = make(chan struct{})
 	return nil
 }
 
-// next returns the state that results from applying e. If the state had to be restored from a newer
-// snapshot, the result can include later entries too.
-func (f *fold) next(e *events.Stored) (*aggregate.State, error) {
+// computeNextState returns the state that results from applying e. If the state had to be restored
+// from a newer snapshot, the result can include later entries too.
+func (f *fold) computeNextState(e *events.Stored) (*aggregate.State, error) {
 	state := f.current()
 	if head := state.Head(); e.Seq < head.Seq || e.Seq == head.Seq && e.SHA256 == head.SHA256 {
 		// e is already included, because the state was restored from a later snapshot (see below)
@@ -105,7 +105,7 @@ func (f *fold) next(e *events.Stored) (*aggregate.State, error) {
 func (f *fold) waitForSeq(ctx context.Context, seq uint64) (*aggregate.State, events.Digest, error) {
 	for {
 		f.mu.Lock()
-		state, passed, at := f.state, f.advanced, f.digests[seq%digestHistory]
+		state, passed, at := f.state, f.advanced, f.digests[seq%digestHistorySize]
 		f.mu.Unlock()
 		if state.Seq() >= seq {
 			if at.seq != seq {

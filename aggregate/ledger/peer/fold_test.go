@@ -22,7 +22,7 @@ type memSnapshot struct {
 	closed bool
 }
 
-func snapshotOf(s *aggregate.State) *memSnapshot {
+func newMemSnapshot(s *aggregate.State) *memSnapshot {
 	r := &memSnapshot{head: s.Head(), rows: map[aggregate.Key][]byte{}}
 	s.EachRecord(func(k aggregate.Key, value []byte) {
 		r.rows[k] = value
@@ -39,7 +39,7 @@ func snapshotOf(s *aggregate.State) *memSnapshot {
 
 func (r *memSnapshot) At() (uint64, events.Digest) { return r.head.Seq, r.head.SHA256 }
 
-func (r *memSnapshot) Record(k aggregate.Key) ([]byte, error) { return r.rows[k], r.err() }
+func (r *memSnapshot) Record(k aggregate.Key) ([]byte, error) { return r.rows[k], r.errIfClosed() }
 
 func (r *memSnapshot) Rows(kind aggregate.Kind, from string, most int) (out []aggregate.Row, err error) {
 	for _, k := range slices.SortedFunc(maps.Keys(r.rows), func(a, b aggregate.Key) int { return cmp.Compare(a.ID, b.ID) }) {
@@ -47,10 +47,10 @@ func (r *memSnapshot) Rows(kind aggregate.Kind, from string, most int) (out []ag
 			out = append(out, aggregate.Row{ID: k.ID, Value: r.rows[k]})
 		}
 	}
-	return out, r.err()
+	return out, r.errIfClosed()
 }
 
-func (r *memSnapshot) err() error {
+func (r *memSnapshot) errIfClosed() error {
 	if r.closed {
 		return errors.New("the store was reopened")
 	}
@@ -63,7 +63,7 @@ func TestFoldResumesFromLaterSnapshot(t *testing.T) {
 	w := rehearsal.New()
 	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")).EffectID
 	w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id})
-	first := snapshotOf(w.State)
+	first := newMemSnapshot(w.State)
 	behind := w.State.Branch()
 	behind.Evict(first, 0)
 	from := len(w.Entries)
@@ -72,7 +72,7 @@ func TestFoldResumesFromLaterSnapshot(t *testing.T) {
 		t.Fatal("nothing was collected")
 	}
 	w.Do(aggregate.ChangeLimits{Limits: events.Limits{EffectRecords: 1000}})
-	later := snapshotOf(w.State)
+	later := newMemSnapshot(w.State)
 	f := newFold(behind, func() aggregate.Snapshot { return later })
 	first.closed = true
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

@@ -128,9 +128,9 @@ func (r *Remote) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 	case aggregate.ClaimEffect:
 		return r.claim(ctx, id, c)
 	case aggregate.Report:
-		return r.request(ctx, wire.NodeSubject(id, wire.NodeResult), events.CanonicalOf(resultRequest(id, c)))
+		return r.request(ctx, wire.NodeSubject(id, wire.NodeResult), events.CanonicalOf(newResultRequest(id, c)))
 	case aggregate.Abandon:
-		return r.request(ctx, wire.NodeSubject(id, wire.NodeAbandon), events.CanonicalOf(abandonRequest(id, c)))
+		return r.request(ctx, wire.NodeSubject(id, wire.NodeAbandon), events.CanonicalOf(newAbandonRequest(id, c)))
 	case aggregate.ReportWebhook:
 		return r.request(ctx, wire.NodeSubject(id, wire.NodeWebhook), events.CanonicalOf(wire.WebhookRequest{V: events.Format, LedgerID: id,
 			EffectID: c.EffectID, Result: wire.SendResult(c.Result)}))
@@ -162,7 +162,7 @@ func (r *Remote) claim(ctx context.Context, id events.LedgerID, c aggregate.Clai
 	}
 	replies, leader := make(chan answer, 1), r.State().Head().Writer().Incarnation
 	go func() {
-		o, err := r.request(ctx, wire.NodeSubject(id, wire.NodeClaim), events.CanonicalOf(claimRequest(id, c)))
+		o, err := r.request(ctx, wire.NodeSubject(id, wire.NodeClaim), events.CanonicalOf(newClaimRequest(id, c)))
 		replies <- answer{o, err}
 	}()
 	seen := make(chan *aggregate.State, 1)
@@ -177,7 +177,7 @@ func (r *Remote) claim(ctx context.Context, id events.LedgerID, c aggregate.Clai
 		select {
 		case a := <-replies:
 			if a.err == nil && a.Claimed && !isClaimLogged(a.State, c) {
-				return ledger.Outcome{}, r.distrustError("the leader reported a successful claim, but the claim is not in the log")
+				return ledger.Outcome{}, r.failAsUntrusted("the leader reported a successful claim, but the claim is not in the log")
 			}
 			if lost = a.err; !isCommitUnknown(lost) {
 				if a.Claimed && !(isClaimActive(a.State, c) && r.won.addIfNew(c.NonceSHA256)) {
@@ -193,7 +193,7 @@ func (r *Remote) claim(ctx context.Context, id events.LedgerID, c aggregate.Clai
 			return ledger.Outcome{State: state, At: state.Head().Time, Decision: aggregate.Decision{EffectID: c.EffectID, Claimed: first, Repeat: !first}}, nil
 		case <-ctx.Done():
 			if lost == nil {
-				lost = commitUnknownError("the leader did not reply")
+				lost = newCommitUnknownError("the leader did not reply")
 			}
 			return ledger.Outcome{}, lost
 		}
@@ -226,7 +226,7 @@ func (r *Remote) request(ctx context.Context, subject string, body []byte) (ledg
 		return ledger.Outcome{}, wire.NewError(wire.LedgerUnavailable, "the ledger has no leader right now; nothing was written")
 	}
 	if err != nil {
-		return ledger.Outcome{}, commitUnknownError("the leader did not reply")
+		return ledger.Outcome{}, newCommitUnknownError("the leader did not reply")
 	}
 	reply, err := parseReply(m)
 	if err != nil {
@@ -235,29 +235,29 @@ func (r *Remote) request(ctx context.Context, subject string, body []byte) (ledg
 	state, sha, err := r.fold.waitForSeq(ctx, reply.Seq)
 	switch {
 	case err != nil:
-		return ledger.Outcome{}, commitUnknownError("timed out waiting for the decision to appear in the log")
+		return ledger.Outcome{}, newCommitUnknownError("timed out waiting for the decision to appear in the log")
 	case sha == "":
-		return ledger.Outcome{}, commitUnknownError("the decision is too old to be verified against the log")
+		return ledger.Outcome{}, newCommitUnknownError("the decision is too old to be verified against the log")
 	case sha != reply.SHA256:
-		return ledger.Outcome{}, r.distrustError(fmt.Sprintf("the leader's digest of entry %d does not match the log", reply.Seq))
+		return ledger.Outcome{}, r.failAsUntrusted(fmt.Sprintf("the leader's digest of entry %d does not match the log", reply.Seq))
 	}
 	return ledger.Outcome{State: state, At: reply.At, Decision: aggregate.Decision{Refusal: reply.Refusal, EffectID: reply.EffectID,
 		Repeat: reply.Repeat, Claimed: reply.Claimed}}, nil
 }
 
 // parseReply decodes the leader's reply. It returns the leader's error if there is one, or
-// commit_unknown if the reply does not prove that a decision was made (R4).
+// commit_unknown if the reply does not prove that a decision was made (invariant R4).
 func parseReply(m *nats.Msg) (wire.DecisionReply, error) {
 	if m.Header.Get(wire.HeaderError) == "" {
 		reply, fault := wire.Decode[wire.DecisionReply](m.Data)
 		if fault != nil {
-			return reply, commitUnknownError("cannot parse the leader's reply")
+			return reply, newCommitUnknownError("cannot parse the leader's reply")
 		}
 		return reply, nil
 	}
 	refused, fault := wire.Decode[wire.ErrorReply](m.Data)
 	if fault != nil || refused.Error == nil {
-		return wire.DecisionReply{}, commitUnknownError("cannot parse the leader's reply")
+		return wire.DecisionReply{}, newCommitUnknownError("cannot parse the leader's reply")
 	}
 	return wire.DecisionReply{}, refused.Error
 }
@@ -270,14 +270,14 @@ func (r *Remote) catchUp(ctx context.Context) (ledger.Outcome, error) {
 	}
 	state, _, err := r.fold.waitForSeq(ctx, last)
 	if err != nil {
-		return ledger.Outcome{}, commitUnknownError("timed out catching up with the log")
+		return ledger.Outcome{}, newCommitUnknownError("timed out catching up with the log")
 	}
 	return ledger.Outcome{State: state, At: state.Head().Time, Decision: aggregate.Decision{Repeat: true}}, nil
 }
 
-func (r *Remote) distrustError(reason string) error {
+func (r *Remote) failAsUntrusted(reason string) error {
 	r.Distrust(reason)
 	return r.fatalErr.Load()
 }
 
-func commitUnknownError(why string) *wire.Error { return wire.NewError(wire.CommitUnknown, why) }
+func newCommitUnknownError(why string) *wire.Error { return wire.NewError(wire.CommitUnknown, why) }

@@ -80,7 +80,7 @@ func (s *server) accept(ctx context.Context, verb wire.NodeVerb, m *nats.Msg) {
 	select {
 	case s.slots <- struct{}{}:
 	default:
-		s.refuse(m, wire.NewError(wire.LedgerUnavailable, "too many peer requests are in flight, or the node is stopping; "+
+		s.replyWithError(m, wire.NewError(wire.LedgerUnavailable, "too many peer requests are in flight, or the node is stopping; "+
 			"nothing was written"))
 		return
 	}
@@ -88,7 +88,7 @@ func (s *server) accept(ctx context.Context, verb wire.NodeVerb, m *nats.Msg) {
 		defer func() { <-s.slots }()
 		c, refusal := s.decodeCommand(verb, m.Data)
 		if refusal != nil {
-			s.refuse(m, refusal)
+			s.replyWithError(m, refusal)
 			return
 		}
 		// It is safe to ignore cancellation here, because the ledger always replies within a
@@ -100,11 +100,11 @@ func (s *server) accept(ctx context.Context, verb wire.NodeVerb, m *nats.Msg) {
 				// stop serving, so that another node that can still write gets the requests
 				s.cancel()
 			}
-			s.refuse(m, refusal)
+			s.replyWithError(m, refusal)
 			return
 		}
 		head := o.State.Head()
-		s.send(m, &nats.Msg{Data: events.CanonicalOf(wire.DecisionReply{Claimed: o.Claimed, Repeat: o.Repeat, EffectID: o.EffectID,
+		s.sendReply(m, &nats.Msg{Data: events.CanonicalOf(wire.DecisionReply{Claimed: o.Claimed, Repeat: o.Repeat, EffectID: o.EffectID,
 			Seq: head.Seq, SHA256: head.SHA256, At: o.At, Refusal: o.Refusal})})
 	}()
 }
@@ -125,7 +125,7 @@ func (s *server) decodeCommand(verb wire.NodeVerb, body []byte) (aggregate.Comma
 			s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)
 	case wire.NodeAbandon:
 		r, refusal := wire.Decode[wire.AbandonRequest](body)
-		return abandonFromRequest(r), s.checkLedger(r.NodeEffect, refusal)
+		return abandonCommandFromRequest(r), s.checkLedger(r.NodeEffect, refusal)
 	case wire.NodeWebhook:
 		r, refusal := wire.Decode[wire.WebhookRequest](body)
 		return aggregate.ReportWebhook{EffectID: r.EffectID, Result: aggregate.Result(r.Result)}, s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)
@@ -147,15 +147,15 @@ func (s *server) checkLedger(about wire.NodeEffect, refusal *wire.Error) *wire.E
 	return refusal
 }
 
-func (s *server) refuse(m *nats.Msg, e *wire.Error) {
-	s.send(m, &nats.Msg{Data: events.CanonicalOf(wire.ErrorReply{Error: e}), Header: nats.Header{
+func (s *server) replyWithError(m *nats.Msg, e *wire.Error) {
+	s.sendReply(m, &nats.Msg{Data: events.CanonicalOf(wire.ErrorReply{Error: e}), Header: nats.Header{
 		wire.HeaderErrorCode: {strconv.Itoa(e.Code.Status())},
 		wire.HeaderError:     {string(e.Code)},
 	}})
 }
 
-// send sends a reply. If the reply is lost, the peer retries the request.
-func (s *server) send(m, answer *nats.Msg) {
+// sendReply sends a reply. If the reply is lost, the peer retries the request.
+func (s *server) sendReply(m, answer *nats.Msg) {
 	if err := m.RespondMsg(answer); err != nil {
 		s.log.Warn("cannot send a reply to a peer", "error", err)
 	}

@@ -1,5 +1,5 @@
 // Package sealed stores protected payloads and service responses in encrypted form, outside the log
-// (SPEC 14).
+// (specification section 14).
 //
 //	endpoint ─ the rules allow it ─▶ Seal ─▶ EFFECT_PAYLOADS ─ durable ─▶ prepared: salted digest, reference, exposed fields
 //	                                                  │

@@ -41,17 +41,17 @@ func ParseKey(text []byte) (*Key, error) {
 		last = k
 	}
 	if first == nil {
-		return nil, errNoSeed
+		return nil, errInvalidSeed
 	}
 	return first, nil
 }
 
-var errNoSeed = errors.New("expected the seed of a NATS curve (X25519) key")
+var errInvalidSeed = errors.New("expected the seed of a NATS curve (X25519) key")
 
 func parseSeed(seed []byte) (*Key, error) {
 	prefix, raw, err := nkeys.DecodeSeed(seed)
 	if err != nil || prefix != nkeys.PrefixByteCurve {
-		return nil, errNoSeed
+		return nil, errInvalidSeed
 	}
 	defer clear(raw)
 	k := &Key{}
@@ -87,7 +87,7 @@ func (k *Key) seal(payload events.Raw) ([]byte, error) { return k.pair.Seal(payl
 
 // open decrypts data that was sealed with the current key or a previous key.
 func (k *Key) open(sealed []byte) (payload events.Raw, err error) {
-	err = errNoSeed
+	err = errInvalidSeed
 	for ; k != nil && err != nil; k = k.former {
 		payload, err = k.pair.Open(sealed, k.public)
 	}

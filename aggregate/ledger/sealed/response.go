@@ -15,9 +15,9 @@ import (
 const (
 	// maxHeaderBytes limits the total header size of a stored response.
 	maxHeaderBytes = 16 << 10
-	// maxEscapedBody limits the size of the JSON-escaped body, so that the whole reply fits in a 2
-	// MiB NATS message.
-	maxEscapedBody = 1792 << 10
+	// maxEscapedBodyBytes limits the size of the JSON-escaped body, so that the whole reply fits in
+	// a 2 MiB NATS message.
+	maxEscapedBodyBytes = 1792 << 10
 )
 
 // A response is a service's response after [operation.Scrubber.Response] has removed its secrets.
@@ -38,9 +38,9 @@ type storedResponse struct {
 	EffectID events.EffectID `json:"effect_id"`
 }
 
-// truncated returns a copy of r with the body cut to `limit` bytes and the headers cut to
+// truncate returns a copy of r with the body cut to `limit` bytes and the headers cut to
 // maxHeaderBytes bytes.
-func (r response) truncated(limit int) response {
+func (r response) truncate(limit int) response {
 	out := response{Status: r.Status, Headers: map[string]string{}, Truncated: r.Truncated || len(r.Body) > limit}
 	out.Body = bytes.Clone(r.Body[:min(len(r.Body), limit)])
 	if out.Truncated {
@@ -69,12 +69,12 @@ func trimPartialRune(body []byte) []byte {
 	return body
 }
 
-// reply builds the reply to an `effect.response` request. The body is base64-encoded if it is not
-// valid UTF-8, or if JSON escaping would make the reply too large for one NATS message.
-func (k storedResponse) reply() *wire.Response {
+// buildReply builds the reply to an `effect.response` request. The body is base64-encoded if it is
+// not valid UTF-8, or if JSON escaping would make the reply too large for one NATS message.
+func (k storedResponse) buildReply() *wire.Response {
 	r := k.Response
 	reply := &wire.Response{EffectID: k.EffectID, Status: r.Status, Headers: r.Headers, Body: string(r.Body), Truncated: r.Truncated}
-	if !utf8.Valid(r.Body) || escapedLen(r.Body) > maxEscapedBody {
+	if !utf8.Valid(r.Body) || escapedLen(r.Body) > maxEscapedBodyBytes {
 		reply.Body, reply.Encoding = base64.StdEncoding.EncodeToString(r.Body), "base64"
 	}
 	return reply

@@ -22,7 +22,7 @@ import (
 var errNoResponse = errors.New("no response is stored")
 
 const (
-	defaultResponseBytes = 256 << 20
+	defaultResponseStreamBytes = 256 << 20
 
 	// maxPendingBytes limits the memory used by responses that are waiting to be written. Each
 	// response counts as its body size plus maxHeaderBytes, so the number of pending responses is
@@ -93,7 +93,7 @@ func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome eve
 		ctx, cancel := context.WithTimeout(context.Background(), writeTimeout)
 		defer cancel()
 		got := scrub()
-		kept := storedResponse{Response: response{got.Status, got.Headers, got.Body, truncated}.truncated(limit), Returned: c.ReturnResponse, EffectID: e.ID}
+		kept := storedResponse{Response: response{got.Status, got.Headers, got.Body, truncated}.truncate(limit), Returned: c.ReturnResponse, EffectID: e.ID}
 		if earlier != nil {
 			<-earlier
 		}
@@ -139,7 +139,7 @@ func (r *Responses) write(ctx context.Context, subject string, kept storedRespon
 		if !errors.Is(err, jetstream.ErrKeyExists) {
 			return err
 		}
-		switch m, err := r.last(ctx, subject); {
+		switch m, err := r.getLastMessage(ctx, subject); {
 		case errors.Is(err, errNoResponse):
 			last = 0
 		case err != nil || len(m.Data) == 0:
@@ -175,7 +175,7 @@ func (r *Responses) ensureStream(ctx context.Context) (jetstream.Stream, error) 
 		return r.stream, nil
 	}
 	js, c := r.store.js, r.store.config
-	limit := int64(defaultResponseBytes)
+	limit := int64(defaultResponseStreamBytes)
 	if c.ResponseBytes > 0 {
 		limit = c.ResponseBytes
 	}
@@ -197,12 +197,12 @@ func (r *Responses) ensureStream(ctx context.Context) (jetstream.Stream, error) 
 	return stream, nil
 }
 
-// last returns the newest message on a subject.
-func (r *Responses) last(ctx context.Context, subject string) (*jetstream.RawStreamMsg, error) {
-	return r.get(ctx, beside.Request{LastFor: subject})
+// getLastMessage returns the newest message on a subject.
+func (r *Responses) getLastMessage(ctx context.Context, subject string) (*jetstream.RawStreamMsg, error) {
+	return r.getMessage(ctx, beside.Request{LastFor: subject})
 }
 
-func (r *Responses) get(ctx context.Context, request beside.Request) (*jetstream.RawStreamMsg, error) {
+func (r *Responses) getMessage(ctx context.Context, request beside.Request) (*jetstream.RawStreamMsg, error) {
 	m, err := beside.AtLeader(ctx, r.store.js, wire.ResponseStream, request)
 	if errors.Is(err, jetstream.ErrMsgNotFound) || errors.Is(err, jetstream.ErrStreamNotFound) {
 		return nil, errNoResponse
@@ -235,7 +235,7 @@ func (r *Responses) read(ctx context.Context, tenant events.Tenant, id events.Ef
 	if err := r.awaitWrites(ctx, id); err != nil {
 		return kept, err
 	}
-	m, err := r.last(ctx, responseSubject(tenant, id))
+	m, err := r.getLastMessage(ctx, responseSubject(tenant, id))
 	if err != nil {
 		return kept, err
 	}
@@ -246,7 +246,7 @@ func (r *Responses) read(ctx context.Context, tenant events.Tenant, id events.Ef
 	if err != nil {
 		return kept, err
 	}
-	plaintext, _, err := r.store.openWithCurrentKeys(ctx, at, m.Data)
+	plaintext, _, err := r.store.decryptWithKeyReload(ctx, at, m.Data)
 	if err == nil {
 		err = json.Unmarshal(plaintext, &kept)
 	}
@@ -267,7 +267,7 @@ func (r *Responses) shred(ctx context.Context, e *aggregate.Effect) (found bool,
 	if err != nil {
 		// If the stream does not exist and cannot be created, there are no responses to shred. Do
 		// not return an error in that case, so that the caller can still shred the payload.
-		if _, lastErr := r.last(ctx, subject); errors.Is(lastErr, errNoResponse) {
+		if _, lastErr := r.getLastMessage(ctx, subject); errors.Is(lastErr, errNoResponse) {
 			return false, nil
 		}
 		return false, err
@@ -276,7 +276,7 @@ func (r *Responses) shred(ctx context.Context, e *aggregate.Effect) (found bool,
 		return false, fmt.Errorf("shred response: %w", err)
 	}
 	for next := uint64(1); ; {
-		m, err := r.get(ctx, beside.Request{Seq: next, NextFor: subject})
+		m, err := r.getMessage(ctx, beside.Request{Seq: next, NextFor: subject})
 		if errors.Is(err, errNoResponse) {
 			return found, nil
 		}

@@ -22,13 +22,13 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-const maxBody, maxReturnedBody = 16 << 10, 1 << 20
+const maxBodyBytes, maxReturnedBodyBytes = 16 << 10, 1 << 20
 
-func plainEffect(id string) *aggregate.Effect {
+func newUnprotectedEffect(id string) *aggregate.Effect {
 	return &aggregate.Effect{ID: events.EffectID(id), Tenant: rehearsal.Producer.Tenant, Prepared: &events.Prepared{}}
 }
 
-func (f *fixture) keep(e *aggregate.Effect, returned bool, outcome events.Outcome, body string) {
+func (f *fixture) storeResponse(e *aggregate.Effect, returned bool, outcome events.Outcome, body string) {
 	headers := map[string]string{"request-id": "r1", "huge": strings.Repeat("h", maxHeaderBytes)}
 	c := &operation.Contract{ReturnResponse: returned, ResponseKeep: operation.DefaultResponseKeep}
 	if e.Prepared.PayloadRef != "" {
@@ -39,7 +39,7 @@ func (f *fixture) keep(e *aggregate.Effect, returned bool, outcome events.Outcom
 	}, false)
 }
 
-func (f *fixture) kept(e *aggregate.Effect) (storedResponse, bool) {
+func (f *fixture) readStoredResponse(e *aggregate.Effect) (storedResponse, bool) {
 	f.t.Helper()
 	kept, err := f.responses.read(f.t.Context(), e.Tenant, e.ID)
 	if err != nil && !errors.Is(err, errNoResponse) {
@@ -48,32 +48,32 @@ func (f *fixture) kept(e *aggregate.Effect) (storedResponse, bool) {
 	return kept, err == nil
 }
 
-func TestResponseRetention(t *testing.T) {
+func TestStoredResponseDependsOnOutcomeAndContract(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
-	if _, found := b.kept(plainEffect("before")); found {
+	if _, found := b.readStoredResponse(newUnprotectedEffect("before")); found {
 		t.Error("a response was found before the stream exists")
 	}
 	// With this body, truncating at either size limit splits a multi-byte character.
-	body := "x" + strings.Repeat("é", maxReturnedBody)
+	body := "x" + strings.Repeat("é", maxReturnedBodyBytes)
 	for i, c := range []struct {
 		protected, returned bool
 		outcome             events.Outcome
 		size                int
 	}{
 		{outcome: events.OutcomeSucceeded},
-		{outcome: events.OutcomeFailed, size: maxBody - 1},
-		{outcome: "", size: maxBody - 1},
+		{outcome: events.OutcomeFailed, size: maxBodyBytes - 1},
+		{outcome: "", size: maxBodyBytes - 1},
 		{protected: true, outcome: events.OutcomeFailed},
-		{returned: true, outcome: events.OutcomeSucceeded, size: maxReturnedBody - 1},
-		{protected: true, returned: true, outcome: events.OutcomeFailed, size: maxReturnedBody - 1},
+		{returned: true, outcome: events.OutcomeSucceeded, size: maxReturnedBodyBytes - 1},
+		{protected: true, returned: true, outcome: events.OutcomeFailed, size: maxReturnedBodyBytes - 1},
 	} {
-		e := plainEffect(fmt.Sprint("E", i))
+		e := newUnprotectedEffect(fmt.Sprint("E", i))
 		if c.protected {
 			e.Prepared.PayloadRef = "ref"
 		}
-		b.keep(e, c.returned, c.outcome, body)
-		kept, found := b.kept(e)
+		b.storeResponse(e, c.returned, c.outcome, body)
+		kept, found := b.readStoredResponse(e)
 		if r := kept.Response; found != (c.size > 0) || string(r.Body) != body[:c.size] ||
 			found && (!r.Truncated || len(r.Headers) != 1 || r.Headers["request-id"] != "r1") {
 			t.Errorf("%+v: found %v, %d bytes, headers %v", c, found, len(r.Body), r.Headers)
@@ -86,13 +86,13 @@ func TestResponseRetention(t *testing.T) {
 func TestStoredResponseIsEncryptedAndExpires(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{ResponseKeep: time.Hour})
-	e := plainEffect("E")
-	b.keep(e, false, "", "first")
-	b.keep(e, false, "", "second")
-	if kept, _ := b.kept(e); string(kept.Response.Body) != "second" {
+	e := newUnprotectedEffect("E")
+	b.storeResponse(e, false, "", "first")
+	b.storeResponse(e, false, "", "second")
+	if kept, _ := b.readStoredResponse(e); string(kept.Response.Body) != "second" {
 		t.Errorf("kept %q", kept.Response.Body)
 	}
-	m, err := b.responses.last(t.Context(), responseSubject(e.Tenant, e.ID))
+	m, err := b.responses.getLastMessage(t.Context(), responseSubject(e.Tenant, e.ID))
 	if err != nil || bytes.Contains(m.Data, []byte("request-id")) || m.Header.Get(jetstream.MsgTTLHeader) != "1h0m0s" {
 		t.Fatalf("%+v, %v", m, err)
 	}
@@ -106,23 +106,23 @@ func TestStoredResponseIsEncryptedAndExpires(t *testing.T) {
 
 // Shredding an effect removes all of its responses, and prevents writes that are still in flight
 // from storing a new one (invariant S8).
-func TestShredResponses(t *testing.T) {
+func TestShredRemovesResponsesAndBlocksLateWrites(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
-	e := plainEffect("E")
-	b.keep(e, false, "", "first")
-	b.keep(e, false, "", "second")
+	e := newUnprotectedEffect("E")
+	b.storeResponse(e, false, "", "first")
+	b.storeResponse(e, false, "", "second")
 	for _, want := range []bool{true, false} {
 		if found, err := b.Shred(t.Context(), e, events.SystemActor, ""); err != nil || found != want {
 			t.Fatalf("found %v, want %v: %v", found, want, err)
 		}
-		b.keep(e, false, "", "written late by another node")
-		if kept, found := b.kept(e); found {
+		b.storeResponse(e, false, "", "written late by another node")
+		if kept, found := b.readStoredResponse(e); found {
 			t.Errorf("%+v", kept)
 		}
 	}
 	for next := uint64(1); ; {
-		m, err := b.responses.get(t.Context(), beside.Request{Seq: next, NextFor: responseSubject(e.Tenant, e.ID)})
+		m, err := b.responses.getMessage(t.Context(), beside.Request{Seq: next, NextFor: responseSubject(e.Tenant, e.ID)})
 		if errors.Is(err, errNoResponse) {
 			break
 		}
@@ -135,7 +135,7 @@ func TestShredResponses(t *testing.T) {
 
 // Shred fails if it cannot write the tombstone, because without a tombstone another node could
 // still store a response (invariant S8).
-func TestShredNeedsItsTombstone(t *testing.T) {
+func TestShredFailsIfTombstoneCannotBeWritten(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
 	stream, err := b.responses.ensureStream(t.Context())
@@ -147,7 +147,7 @@ func TestShredNeedsItsTombstone(t *testing.T) {
 	if _, err := b.js.UpdateStream(t.Context(), config); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.Shred(t.Context(), plainEffect("E"), events.SystemActor, ""); err == nil {
+	if _, err := b.Shred(t.Context(), newUnprotectedEffect("E"), events.SystemActor, ""); err == nil {
 		t.Error("the shred succeeded")
 	}
 }
@@ -158,9 +158,9 @@ func TestKeepNeverBlocks(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
 	b.responses.streamMu.Lock()
-	body := strings.Repeat("x", maxReturnedBody)
-	for range 2 * maxPendingBytes / maxReturnedBody {
-		b.keep(plainEffect("E"), true, "", body)
+	body := strings.Repeat("x", maxReturnedBodyBytes)
+	for range 2 * maxPendingBytes / maxReturnedBodyBytes {
+		b.storeResponse(newUnprotectedEffect("E"), true, "", body)
 	}
 	b.responses.mu.Lock()
 	if n := b.responses.pendingBytes; n == 0 || n > maxPendingBytes {
@@ -181,26 +181,26 @@ func TestKeepNeverBlocks(t *testing.T) {
 
 // Keep returns without waiting for the response to be scrubbed (invariant S7), whereas a read of
 // that response waits until scrubbing has finished.
-func TestScrubbingDelaysNoOutcome(t *testing.T) {
+func TestKeepDoesNotWaitForScrubbing(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
-	e, returned := plainEffect("E"), make(chan struct{})
+	e, returned := newUnprotectedEffect("E"), make(chan struct{})
 	b.responses.Keep(e, &operation.Contract{ResponseKeep: time.Hour}, "", 0, func() operation.Response {
 		<-returned
 		return operation.Response{Body: []byte("scrubbed")}
 	}, false)
 	close(returned)
-	if kept, _ := b.kept(e); string(kept.Response.Body) != "scrubbed" {
+	if kept, _ := b.readStoredResponse(e); string(kept.Response.Body) != "scrubbed" {
 		t.Errorf("kept %q", kept.Response.Body)
 	}
 }
 
 // Whatever bytes a response body contains, the reply fits in one NATS message and decodes to the
 // original body.
-func TestResponseReply(t *testing.T) {
+func TestResponseReplyFitsInOneMessage(t *testing.T) {
 	for text, encoding := range map[string]string{"a": "", `a"`: "", `"`: "base64", "\x00": "base64", "\xff": "base64"} {
-		body := bytes.Repeat([]byte(text), maxReturnedBody/len(text))
-		reply := storedResponse{Response: response{Body: body}}.reply()
+		body := bytes.Repeat([]byte(text), maxReturnedBodyBytes/len(text))
+		reply := storedResponse{Response: response{Body: body}}.buildReply()
 		got := []byte(reply.Body)
 		if reply.Encoding == "base64" {
 			got, _ = base64.StdEncoding.DecodeString(reply.Body)
@@ -212,16 +212,16 @@ func TestResponseReply(t *testing.T) {
 	}
 }
 
-func (f *fixture) reader() Reader {
+func (f *fixture) newReader() Reader {
 	return Reader{Store: f.Store, State: func() *aggregate.State { return f.State }, Now: func() events.Instant { return 0 }}
 }
 
 func TestResponseAccessByRole(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
-	b.keep(plainEffect("private"), false, "", "body")
-	b.keep(plainEffect("returned"), true, "", "body")
-	b.keep(plainEffect("hidden"), true, "", "body")
+	b.storeResponse(newUnprotectedEffect("private"), false, "", "body")
+	b.storeResponse(newUnprotectedEffect("returned"), true, "", "body")
+	b.storeResponse(newUnprotectedEffect("hidden"), true, "", "body")
 	for _, c := range []struct {
 		caller aggregate.Caller
 		id     events.EffectID
@@ -235,7 +235,7 @@ func TestResponseAccessByRole(t *testing.T) {
 		{rehearsal.Auditor, "returned", wire.Forbidden},
 		{rehearsal.Approver, "returned", wire.Forbidden},
 	} {
-		serve := b.reader().ServeResponse(func(context.Context, endpoint.Request) (any, *wire.Error) {
+		serve := b.newReader().ServeResponse(func(context.Context, endpoint.Request) (any, *wire.Error) {
 			if c.id == "hidden" {
 				return nil, wire.NoSuchEffect()
 			}
@@ -255,7 +255,7 @@ func TestSealedResultOpensOnlyForItsEffect(t *testing.T) {
 	b := newFixture(t, Config{})
 	withResult := strings.NewReplacer("version: 1", "version: 2", "outcome: succeeded", "outcome: succeeded, result: response.json")
 	b.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(withResult.Replace(rehearsal.Letter().Text))})
-	e, other := b.send("one"), b.send("other")
+	e, other := b.submitLetter("one"), b.submitLetter("other")
 	seal, err := b.ResultSealer(t.Context(), e)
 	if err != nil {
 		t.Fatal(err)
@@ -271,7 +271,7 @@ func TestSealedResultOpensOnlyForItsEffect(t *testing.T) {
 		}
 	}
 	resultFor := func(c aggregate.Caller, e *aggregate.Effect) string {
-		reply, _ := b.reader().OpenResults(func(context.Context, endpoint.Request) (any, *wire.Error) {
+		reply, _ := b.newReader().OpenResults(func(context.Context, endpoint.Request) (any, *wire.Error) {
 			return b.State.View(b.State.Effect(e.ID), 0), nil
 		})(t.Context(), endpoint.Request{Caller: endpoint.Caller(c)})
 		return string(reply.(*wire.Effect).Result)
@@ -290,7 +290,7 @@ func TestSealedResultOpensOnlyForItsEffect(t *testing.T) {
 	if got := resultFor(rehearsal.Producer, e); got != "" {
 		t.Errorf("the result was decrypted after the shred: %s", got)
 	}
-	if _, refusal := b.write("one", "hush"); refusal != nil || !b.canOpen(e) {
+	if _, refusal := b.storePayload("one", "hush"); refusal != nil || !b.canOpen(e) {
 		t.Fatal(refusal)
 	}
 	if got := resultFor(rehearsal.Producer, e); got != "" {

@@ -21,7 +21,7 @@ func (s *Store) ResultSealer(ctx context.Context, e *aggregate.Effect) (func(eve
 	if err != nil {
 		return nil, err
 	}
-	aead, err := p.resultCipher()
+	aead, err := p.newResultCipher()
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +47,7 @@ func (s *Store) OpenResult(ctx context.Context, e *aggregate.Effect, sealed stri
 	if err != nil {
 		return nil, err
 	}
-	aead, err := p.resultCipher()
+	aead, err := p.newResultCipher()
 	if err != nil {
 		return nil, err
 	}
@@ -62,13 +62,13 @@ func (s *Store) OpenResult(ctx context.Context, e *aggregate.Effect, sealed stri
 	return result, nil
 }
 
-// resultCipher returns the cipher that is used to encrypt an effect's results.
+// newResultCipher returns the cipher that is used to encrypt an effect's results.
 //
 // The cipher's key is derived from the payload's stored ciphertext, which starts with a random
 // nonce and is not stored anywhere else in the ledger. As a result, once the ciphertext has been
 // overwritten, the key cannot be derived again, even by someone who has the payload key and can
 // guess the payload.
-func (p unsealedPayload) resultCipher() (cipher.AEAD, error) {
+func (p unsealedPayload) newResultCipher() (cipher.AEAD, error) {
 	key, err := hkdf.Key(sha256.New, p.ciphertext, p.key.salt, "effectd result", 32)
 	if err != nil {
 		return nil, err

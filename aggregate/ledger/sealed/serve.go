@@ -25,12 +25,12 @@ const (
 	// maxResponseWriteLag is how long to wait for another node to finish storing a service's
 	// response. It is measured from the time of the effect's last event.
 	maxResponseWriteLag = 2 * time.Second
-	// resultTimeout is the maximum time that a reply waits for a result to be decrypted.
-	resultTimeout = 2 * time.Second
+	// resultDecryptTimeout is the maximum time that a reply waits for a result to be decrypted.
+	resultDecryptTimeout = 2 * time.Second
 )
 
-// role returns the caller's role, and reports whether that role may read sealed data.
-func (r Reader) role(c endpoint.Caller) (events.Role, bool) {
+// checkRole returns the caller's role, and reports whether that role may read sealed data.
+func (r Reader) checkRole(c endpoint.Caller) (events.Role, bool) {
 	user, _ := r.State().User(events.ActorOf(c.Tenant, c.Principal))
 	return user.Role, user.Role == events.RoleOperator || user.Role == events.RoleProducer
 }
@@ -39,7 +39,7 @@ func (r Reader) role(c endpoint.Caller) (events.Role, bool) {
 // `effect.get` handler, to look up the effect and to check that the caller is allowed to see it.
 func (r Reader) ServeResponse(get endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, request endpoint.Request) (any, *wire.Error) {
-		role, allowed := r.role(request.Caller)
+		role, allowed := r.checkRole(request.Caller)
 		if !allowed {
 			return nil, wire.NewError(wire.Forbidden, "only operators and the effect's producer can read the response")
 		}
@@ -63,7 +63,7 @@ func (r Reader) ServeResponse(get endpoint.Serve) endpoint.Serve {
 			return nil, wire.NewError(wire.Forbidden, "only an operator can read this response, because the operation does "+
 				"not set \"return_response\"")
 		}
-		return kept.reply(), nil
+		return kept.buildReply(), nil
 	}
 }
 
@@ -88,10 +88,10 @@ func (r Reader) OpenResults(next endpoint.Serve) endpoint.Serve {
 			return reply, refusal
 		}
 		e := r.State().Reading().Effect(view.EffectID)
-		if _, allowed := r.role(request.Caller); !allowed || e == nil || e.SealedResult() == "" {
+		if _, allowed := r.checkRole(request.Caller); !allowed || e == nil || e.SealedResult() == "" {
 			return reply, refusal
 		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resultTimeout)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resultDecryptTimeout)
 		defer cancel()
 		result, err := r.Store.OpenResult(ctx, e, e.SealedResult())
 		if errors.Is(err, ErrAway) {

@@ -80,7 +80,7 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.C
 		return 0, err
 	}
 	maps.DeleteFunc(refs, func(ref string, _ bool) bool { return needed[ref] })
-	s.orphans.nextRound()
+	s.orphans.startTidyPass()
 	for ref, over := range refs {
 		m, err := at.read(ctx, ref)
 		if errors.Is(err, errGone) || err == nil && !over && events.InstantOf(m.Time).Add(minOrphanAge) > instant {
@@ -116,7 +116,7 @@ func (g *orphanGuard) protect(ref string) {
 	g.now[ref] = true
 }
 
-func (g *orphanGuard) nextRound() {
+func (g *orphanGuard) startTidyPass() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.now, g.before = nil, g.now

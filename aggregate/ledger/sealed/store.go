@@ -31,13 +31,13 @@ type Store struct {
 	log    *slog.Logger
 
 	mu sync.Mutex
-	at *attachment // nil until the stream and the key have been validated
+	at *streamAndKey // nil until the stream and the key have been validated
 
 	orphans   orphanGuard
 	responses *Responses
 }
 
-type attachment struct {
+type streamAndKey struct {
 	js     jetstream.JetStream
 	stream jetstream.Stream
 	key    *Key
@@ -56,7 +56,7 @@ func (s *Store) Responses() *Responses { return s.responses }
 
 // attach looks up the payload stream and loads the key. If it returns [ErrAway], the failure is
 // temporary. Any other error means that protected payloads are disabled, and describes the reason.
-func (s *Store) attach(ctx context.Context) (*attachment, error) {
+func (s *Store) attach(ctx context.Context) (*streamAndKey, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.at != nil {
@@ -84,7 +84,7 @@ func (s *Store) attach(ctx context.Context) (*attachment, error) {
 			return nil, fmt.Errorf("%w: cannot record the new key in the stream: %w", ErrAway, err)
 		}
 	}
-	s.at = &attachment{s.js, stream, key}
+	s.at = &streamAndKey{s.js, stream, key}
 	return s.at, nil
 }
 
@@ -130,7 +130,7 @@ func (s *Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealin
 }
 
 // put stores a payload and blocks until the write is durable (invariant S1).
-func (s *Store) put(ctx context.Context, at *attachment, subject string, payload events.Raw) *wire.Error {
+func (s *Store) put(ctx context.Context, at *streamAndKey, subject string, payload events.Raw) *wire.Error {
 	body, err := at.key.seal(payload)
 	if err != nil {
 		return wire.NewError(wire.LedgerUnavailable, "the payload could not be encrypted")
@@ -159,11 +159,11 @@ func (s *Store) put(ctx context.Context, at *attachment, subject string, payload
 
 // Error codes that the NATS server returns when it has run out of storage.
 const (
-	codeAccountLimit = 10002
-	codeInsufficient = 10023
-	codeMemory       = 10028
-	codeStorage      = 10047
-	codeStoreFailed  = 10077
+	codeAccountLimitExceeded  = 10002
+	codeInsufficientResources = 10023
+	codeMemoryExceeded        = 10028
+	codeStorageExceeded       = 10047
+	codeStoreFailed           = 10077
 )
 
 func isStorageFull(err error) bool {
@@ -172,7 +172,7 @@ func isStorageFull(err error) bool {
 		return false
 	}
 	switch refused.ErrorCode {
-	case codeAccountLimit, codeInsufficient, codeMemory, codeStorage:
+	case codeAccountLimitExceeded, codeInsufficientResources, codeMemoryExceeded, codeStorageExceeded:
 		return true
 	case codeStoreFailed:
 		return refused.Description == "maximum bytes exceeded"
@@ -221,8 +221,8 @@ func (s *Store) unseal(ctx context.Context, e *aggregate.Effect) (unsealedPayloa
 
 // decrypt decrypts a stored payload, and verifies that it matches the digest in the binding of
 // effect e (invariant S3).
-func (s *Store) decrypt(ctx context.Context, at *attachment, e *aggregate.Effect, ciphertext []byte) (unsealedPayload, error) {
-	raw, key, err := s.openWithCurrentKeys(ctx, at, ciphertext)
+func (s *Store) decrypt(ctx context.Context, at *streamAndKey, e *aggregate.Effect, ciphertext []byte) (unsealedPayload, error) {
+	raw, key, err := s.decryptWithKeyReload(ctx, at, ciphertext)
 	if errors.Is(err, ErrAway) {
 		return unsealedPayload{}, err
 	}
@@ -239,10 +239,10 @@ func (s *Store) decrypt(ctx context.Context, at *attachment, e *aggregate.Effect
 	return unsealedPayload{plaintext: raw, ciphertext: ciphertext, key: key}, nil
 }
 
-// openWithCurrentKeys decrypts a message and also returns the keys that were used. If decryption
+// decryptWithKeyReload decrypts a message and also returns the keys that were used. If decryption
 // fails, the keys are reloaded once, because another node may have sealed the message with a newer
 // key.
-func (s *Store) openWithCurrentKeys(ctx context.Context, at *attachment, ciphertext []byte) (events.Raw, *Key, error) {
+func (s *Store) decryptWithKeyReload(ctx context.Context, at *streamAndKey, ciphertext []byte) (events.Raw, *Key, error) {
 	if raw, err := at.key.open(ciphertext); err == nil {
 		return raw, at.key, nil
 	}
@@ -256,13 +256,13 @@ func (s *Store) openWithCurrentKeys(ctx context.Context, at *attachment, ciphert
 }
 
 // read fetches the message on the given subject from the stream's leader.
-func (a *attachment) read(ctx context.Context, subject string) (*jetstream.RawStreamMsg, error) {
+func (a *streamAndKey) read(ctx context.Context, subject string) (*jetstream.RawStreamMsg, error) {
 	return a.find(ctx, subject, 1)
 }
 
 // find fetches a message that is known to have been stored on the given subject. Unlike
-// [attachment.read], it returns errGone only after confirming that the message is really missing.
-func (a *attachment) find(ctx context.Context, subject string, replicas int) (*jetstream.RawStreamMsg, error) {
+// [streamAndKey.read], it returns errGone only after confirming that the message is really missing.
+func (a *streamAndKey) find(ctx context.Context, subject string, replicas int) (*jetstream.RawStreamMsg, error) {
 	m, err := beside.Find(ctx, a.js, wire.PayloadStream, replicas, beside.Request{LastFor: subject})
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return nil, errGone

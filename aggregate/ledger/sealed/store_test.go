@@ -70,9 +70,9 @@ func newFixture(t *testing.T, c Config) *fixture {
 	return &fixture{New(js, c, func() (*Key, error) { return key, nil }, slog.New(slog.DiscardHandler)), rehearsal.LetterWorld(), t, js}
 }
 
-// write builds a "letter" request and stores its payload. It returns the command without submitting
-// it to the ledger.
-func (f *fixture) write(causal, text string) (aggregate.Prepare, *wire.Error) {
+// storePayload builds a "letter" request and stores its payload. It returns the command without
+// submitting it to the ledger.
+func (f *fixture) storePayload(causal, text string) (aggregate.Prepare, *wire.Error) {
 	cmd := rehearsal.Submit(rehearsal.Producer, "letter", `{"to":"bob","text":"`+text+`"}`, "run", events.CausalID(causal))
 	for range 2 {
 		var refusal *wire.Error
@@ -83,10 +83,10 @@ func (f *fixture) write(causal, text string) (aggregate.Prepare, *wire.Error) {
 	return cmd, nil
 }
 
-// send submits a request for the "letter" operation, and returns the admitted effect.
-func (f *fixture) send(causal string) *aggregate.Effect {
+// submitLetter submits a request for the "letter" operation, and returns the admitted effect.
+func (f *fixture) submitLetter(causal string) *aggregate.Effect {
 	f.t.Helper()
-	cmd, refusal := f.write(causal, "hush")
+	cmd, refusal := f.storePayload(causal, "hush")
 	if refusal != nil {
 		f.t.Fatal(refusal)
 	}
@@ -109,17 +109,17 @@ func (f *fixture) canOpen(e *aggregate.Effect) bool {
 // Tidy removes a payload only when it is no longer needed (invariant S5).
 func TestTidyRemovesOnlyUnneededPayloads(t *testing.T) {
 	b := newFixture(t, Config{})
-	over, open := b.send("over"), b.send("open")
+	over, open := b.submitLetter("over"), b.submitLetter("open")
 	if d := b.Do(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: over.ID}); d.Refusal != nil {
 		t.Fatal(d.Refusal)
 	}
-	if _, refusal := b.write("stray", "of a node that was killed before it was prepared"); refusal != nil {
+	if _, refusal := b.storePayload("stray", "of a node that was killed before it was prepared"); refusal != nil {
 		t.Fatal(refusal)
 	}
 	// long enough to cover the difference between ledger time and server time
 	const long = 100 * 365 * 24 * time.Hour
 	repeatRequest := func() {
-		if _, refusal := b.write("waits", "of a request that comes again"); refusal != nil {
+		if _, refusal := b.storePayload("waits", "of a request that comes again"); refusal != nil {
 			t.Fatal(refusal)
 		}
 	}
@@ -169,7 +169,7 @@ reconcile:
   auto: true
   auto_for: 168h
 `)})
-	e := b.send("job")
+	e := b.submitLetter("job")
 	b.Do(b.Claim(e.ID))
 	report := b.Report(e.ID, events.OutcomeSucceeded, nil)
 	report.Result.Means, report.Result.ProviderRef = events.MeansAccepted, "job_7"
@@ -189,18 +189,18 @@ reconcile:
 // (invariant S4).
 func TestPayloadIsWrittenOnce(t *testing.T) {
 	b := newFixture(t, Config{})
-	first, refusal := b.write("1", "hush")
+	first, refusal := b.storePayload("1", "hush")
 	if refusal != nil {
 		t.Fatal(refusal)
 	}
-	again, refusal := b.write("1", "hush")
+	again, refusal := b.storePayload("1", "hush")
 	if refusal != nil || !reflect.DeepEqual(again.Sealing, first.Sealing) {
 		t.Fatalf("%v: %+v, %+v", refusal, first.Sealing, again.Sealing)
 	}
 	if u := b.Usage(t.Context()); u.Count != 1 {
 		t.Errorf("%d payloads", u.Count)
 	}
-	other, refusal := b.write("2", "hush")
+	other, refusal := b.storePayload("2", "hush")
 	if refusal != nil || other.Sealing.PayloadSHA256 == first.Sealing.PayloadSHA256 {
 		t.Errorf("%v: equal payloads have equal digests", refusal)
 	}
@@ -209,9 +209,9 @@ func TestPayloadIsWrittenOnce(t *testing.T) {
 // A full stream refuses new payloads and keeps the existing ones.
 func TestFullStreamRefusesPayloads(t *testing.T) {
 	b := newFixture(t, Config{Bytes: 64 << 10})
-	first := b.send("first")
+	first := b.submitLetter("first")
 	for n := 0; ; n++ {
-		_, refusal := b.write(strings.Repeat("x", n+1), strings.Repeat("long ", 2000))
+		_, refusal := b.storePayload(strings.Repeat("x", n+1), strings.Repeat("long ", 2000))
 		if refusal == nil && n < 10 {
 			continue
 		}
@@ -229,9 +229,9 @@ func TestFullStreamRefusesPayloads(t *testing.T) {
 // payloads.
 func TestWrongKeyIsRejected(t *testing.T) {
 	b := newFixture(t, Config{})
-	e, other := b.send("1"), newKey(t)
+	e, other := b.submitLetter("1"), newKey(t)
 	b.Store = New(b.js, Config{}, func() (*Key, error) { return other, nil }, slog.New(slog.DiscardHandler))
-	if _, refusal := b.write("2", "hush"); refusal == nil || refusal.Code != wire.Unsupported {
+	if _, refusal := b.storePayload("2", "hush"); refusal == nil || refusal.Code != wire.Unsupported {
 		t.Error(refusal)
 	}
 	if b.canOpen(e) {
@@ -245,7 +245,7 @@ func TestMissingStreamIsReported(t *testing.T) {
 	if err := b.js.DeleteStream(t.Context(), wire.PayloadStream); err != nil {
 		t.Fatal(err)
 	}
-	if _, refusal := b.write("1", "hush"); refusal == nil || refusal.Code != wire.Unsupported || !strings.Contains(refusal.Message, wire.PayloadStream) {
+	if _, refusal := b.storePayload("1", "hush"); refusal == nil || refusal.Code != wire.Unsupported || !strings.Contains(refusal.Message, wire.PayloadStream) {
 		t.Error(refusal)
 	}
 }

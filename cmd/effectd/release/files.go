@@ -18,8 +18,9 @@ const uid = 65532
 // dataDir is the ledger's data directory in the image.
 const dataDir = "/var/lib/effectd"
 
-// files returns the image's contents as a tar archive: the binary and the files that it needs.
-func (p program) files() ([]byte, error) {
+// buildLayerArchive returns the image's contents as a tar archive: the binary and the files that it
+// needs.
+func (p releaseBinary) buildLayerArchive() ([]byte, error) {
 	binary, err := os.ReadFile(p.binary)
 	if err != nil {
 		return nil, err

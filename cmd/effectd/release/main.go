@@ -20,7 +20,7 @@ import (
 )
 
 func main() {
-	var p program
+	var p releaseBinary
 	flag.StringVar(&p.binary, "binary", "", "path of the binary to package")
 	flag.StringVar(&p.license, "license", "LICENSE", "license file")
 	flag.StringVar(&p.arch, "arch", runtime.GOARCH, "target architecture, as in GOARCH")
@@ -29,25 +29,25 @@ func main() {
 	out := flag.String("out", "effectd-image.tar", "output file")
 	flag.Parse()
 	p.created = time.Unix(*seconds, 0).UTC()
-	if err := p.pack(*out); err != nil {
+	if err := p.writeImage(*out); err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
 		os.Exit(1)
 	}
 }
 
-// A program is an effectd binary with its metadata.
-type program struct {
+// A releaseBinary is an effectd binary with its metadata.
+type releaseBinary struct {
 	binary, license, arch, version string
 	created                        time.Time
 }
 
-// pack builds the container image and writes it to the file `out`.
-func (p program) pack(out string) error {
+// writeImage builds the container image and writes it to the file `out`.
+func (p releaseBinary) writeImage(out string) error {
 	tag, err := name.NewTag("effectd:" + strings.ReplaceAll(p.version, "+", "-"))
 	if err != nil {
 		return err
 	}
-	files, err := p.files()
+	files, err := p.buildLayerArchive()
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (p program) pack(out string) error {
 
 // configure sets the image's runtime configuration. The node listens on all interfaces, and the
 // user chooses which ports to publish when starting the container.
-func (p program) configure(c *v1.ConfigFile) *v1.ConfigFile {
+func (p releaseBinary) configure(c *v1.ConfigFile) *v1.ConfigFile {
 	c.Architecture, c.OS, c.Created = p.arch, "linux", v1.Time{Time: p.created}
 	c.Config = v1.Config{
 		User:         fmt.Sprintf("%d:%[1]d", uid),

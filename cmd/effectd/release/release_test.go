@@ -19,28 +19,28 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// nobody is the unprivileged user that tests switch to if they run as root.
-const nobody = 65534
+// nobodyUID is the unprivileged user that tests switch to if they run as root.
+const nobodyUID = 65534
 
-var outputs = []string{"effectd", "effectd.deb", "effectd.rpm", "effectd-image.tar"}
+var releaseArtifacts = []string{"effectd", "effectd.deb", "effectd.rpm", "effectd-image.tar"}
 
 // Every release artifact can be built, and works correctly after it has been installed.
-func TestRelease(t *testing.T) {
+func TestReleaseArtifactsBuildAndRun(t *testing.T) {
 	tiertest.Soak(t)
-	dist, again := writableDir(t), writableDir(t)
+	dist, again := newWritableDir(t), newWritableDir(t)
 	run(t, exec.Command("./build", dist))
 	t.Run("reproducible", func(t *testing.T) {
 		run(t, exec.Command("./build", again))
-		for _, name := range outputs {
-			if !bytes.Equal(read(t, dist, name), read(t, again, name)) {
+		for _, name := range releaseArtifacts {
+			if !bytes.Equal(readFile(t, dist, name), readFile(t, again, name)) {
 				t.Errorf("%s differs", name)
 			}
 		}
 	})
 	t.Run("deb", func(t *testing.T) {
-		root := writableDir(t)
+		root := newWritableDir(t)
 		run(t, exec.Command("dpkg-deb", "-x", filepath.Join(dist, "effectd.deb"), root))
-		t.Run("unit", func(t *testing.T) { checkUnit(t, root) })
+		t.Run("unit", func(t *testing.T) { checkSystemdUnit(t, root) })
 		t.Run("quick start", func(t *testing.T) { runQuickStart(t, filepath.Join(root, "usr/bin")) })
 		page := exec.Command("sh", "-c", "gzip -dc "+filepath.Join(root, "usr/share/man/man1/effectd.1.gz"))
 		if out := run(t, page); !strings.Contains(out, ".TH") {
@@ -58,8 +58,9 @@ func TestRelease(t *testing.T) {
 	t.Run("image", func(t *testing.T) { checkImage(t, filepath.Join(dist, "effectd-image.tar")) })
 }
 
-// checkUnit uses systemd-analyze to verify the systemd unit file that is installed under root.
-func checkUnit(t *testing.T, root string) {
+// checkSystemdUnit uses systemd-analyze to verify the systemd unit file that is installed under
+// root.
+func checkSystemdUnit(t *testing.T, root string) {
 	units := "usr/lib/systemd/system"
 	// Copy the host's systemd units into the root directory, because the service refers to some of
 	// them.
@@ -87,14 +88,14 @@ func checkUnit(t *testing.T, root string) {
 	run(t, exec.Command("systemd-analyze", "--root="+root, "--offline=true", "--threshold=27", "--no-pager", "security", "effectd.service"))
 }
 
-var fenced = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
+var shellBlockPattern = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
 
 // runQuickStart runs the commands from the quick start guide as an unprivileged user, with effectd
 // on the PATH.
 func runQuickStart(t *testing.T, path string) {
-	readme := string(read(t, "../../../docs/start", "quickstart.md"))
+	readme := string(readFile(t, "../../../docs/start", "quickstart.md"))
 	script := "set -eux\neffectd demo\n"
-	for _, m := range fenced.FindAllStringSubmatch(readme, -1) {
+	for _, m := range shellBlockPattern.FindAllStringSubmatch(readme, -1) {
 		switch mark, commands := m[1], m[2]; {
 		case strings.HasPrefix(mark, "skip"):
 		case mark == "background":
@@ -104,11 +105,11 @@ func runQuickStart(t *testing.T, path string) {
 		}
 	}
 	script += "kill $node\nwait $node\n"
-	home := writableDir(t)
+	home := newWritableDir(t)
 	cmd := exec.Command("sh", "-c", script)
 	cmd.Dir = home
 	cmd.Env = []string{"PATH=" + path + ":" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home, "EFFECTD_LISTEN=127.0.0.1:0"}
-	if out := run(t, asUnprivileged(cmd)); !strings.Contains(out, "Hello, world.") || !strings.Contains(out, "refused, as it should be") {
+	if out := run(t, dropPrivileges(cmd)); !strings.Contains(out, "Hello, world.") || !strings.Contains(out, "refused, as it should be") {
 		t.Error(out)
 	}
 }
@@ -129,7 +130,7 @@ func checkImage(t *testing.T, file string) {
 	if os.Getuid() != 0 {
 		t.Skip("chroot requires root")
 	}
-	root := writableDir(t)
+	root := newWritableDir(t)
 	unpack(t, mutate.Extract(packed), root)
 	inside := func(args ...string) *exec.Cmd {
 		cmd := exec.Command(config.Config.Entrypoint[0], args...)
@@ -158,7 +159,7 @@ func checkImage(t *testing.T, file string) {
 	if err := node.Wait(); err != nil {
 		t.Errorf("the node exited with an error: %v", err)
 	}
-	if pem := read(t, root, "etc/ssl/certs/ca-certificates.crt"); bytes.Count(pem, []byte("BEGIN CERTIFICATE")) < 100 {
+	if pem := readFile(t, root, "etc/ssl/certs/ca-certificates.crt"); bytes.Count(pem, []byte("BEGIN CERTIFICATE")) < 100 {
 		t.Errorf("%d certificates", bytes.Count(pem, []byte("BEGIN CERTIFICATE")))
 	}
 }
@@ -195,7 +196,7 @@ func unpack(t *testing.T, archive io.ReadCloser, root string) {
 func TestGoInstall(t *testing.T) {
 	tiertest.Soak(t)
 	git := func(args ...string) string { return strings.TrimSpace(run(t, exec.Command("git", args...))) }
-	commit, bin := git("rev-parse", "HEAD"), writableDir(t)
+	commit, bin := git("rev-parse", "HEAD"), newWritableDir(t)
 	install := exec.Command("go", "install", "github.com/effectd/effectd/cmd/effectd@"+commit)
 	install.Dir = bin // run the command outside the module
 	install.Env = append(os.Environ(), "GOBIN="+bin, "GOPRIVATE=github.com/effectd/effectd", "GIT_CONFIG_COUNT=1",
@@ -207,8 +208,8 @@ func TestGoInstall(t *testing.T) {
 	runQuickStart(t, bin)
 }
 
-// writableDir creates a temporary directory that an unprivileged user can write to.
-func writableDir(t *testing.T) string {
+// newWritableDir creates a temporary directory that an unprivileged user can write to.
+func newWritableDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "effectd-release-")
 	if err != nil {
@@ -216,7 +217,7 @@ func writableDir(t *testing.T) string {
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	if err = os.Chmod(dir, 0o755); err == nil && os.Getuid() == 0 {
-		err = os.Chown(dir, nobody, nobody)
+		err = os.Chown(dir, nobodyUID, nobodyUID)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -224,9 +225,9 @@ func writableDir(t *testing.T) string {
 	return dir
 }
 
-func asUnprivileged(cmd *exec.Cmd) *exec.Cmd {
+func dropPrivileges(cmd *exec.Cmd) *exec.Cmd {
 	if os.Getuid() == 0 {
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobodyUID, Gid: nobodyUID}}
 	}
 	return cmd
 }
@@ -240,7 +241,7 @@ func run(t *testing.T, cmd *exec.Cmd) string {
 	return string(out)
 }
 
-func read(t *testing.T, dir, name string) []byte {
+func readFile(t *testing.T, dir, name string) []byte {
 	t.Helper()
 	content, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 // system call, which a node needs in order to start a program in a delegated cgroup.
 func TestUnitAllowsDelegation(t *testing.T) {
 	t.Parallel()
-	unit := string(read(t, ".", "effectd.service"))
+	unit := string(readFile(t, ".", "effectd.service"))
 	if !strings.Contains(unit, "\nDelegate=yes\n") || strings.Contains(unit, "\nRestrictNamespaces=") {
 		t.Error("want Delegate=yes without RestrictNamespaces=")
 	}
@@ -19,7 +19,7 @@ func TestUnitAllowsDelegation(t *testing.T) {
 // to start.
 func TestPostinstallDoesNotWait(t *testing.T) {
 	t.Parallel()
-	for line := range strings.Lines(string(read(t, ".", "postinstall"))) {
+	for line := range strings.Lines(string(readFile(t, ".", "postinstall"))) {
 		if strings.Contains(line, "systemctl") && strings.Contains(line, "start") && !strings.Contains(line, "--no-block") {
 			t.Error(line)
 		}

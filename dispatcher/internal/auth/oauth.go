@@ -40,13 +40,13 @@ type OAuth struct {
 // defaultLifetime is the token lifetime to assume if the endpoint does not report one.
 const defaultLifetime = 5 * time.Minute
 
-// fetch requests a token and returns it with its lifetime.
-func (o OAuth) fetch(ctx context.Context, opts httpcall.Options) (string, time.Duration, error) {
+// fetchToken requests a token and returns it with its lifetime.
+func (o OAuth) fetchToken(ctx context.Context, opts httpcall.Options) (string, time.Duration, error) {
 	endpoint := &tokenTransport{ctx: ctx, opts: opts}
 	client := &http.Client{Transport: endpoint, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	token, err := o.request(context.WithValue(ctx, oauth2.HTTPClient, client))
+	token, err := o.requestToken(context.WithValue(ctx, oauth2.HTTPClient, client))
 	if err != nil || token.AccessToken == "" || !httpguts.ValidHeaderFieldValue(token.AccessToken) {
-		return "", 0, endpoint.failure()
+		return "", 0, endpoint.describeFailure()
 	}
 	lifetime := defaultLifetime
 	if seconds, err := strconv.ParseFloat(fmt.Sprint(token.Extra("expires_in")), 64); err == nil && seconds > 0 {
@@ -55,7 +55,7 @@ func (o OAuth) fetch(ctx context.Context, opts httpcall.Options) (string, time.D
 	return token.AccessToken, lifetime, nil
 }
 
-func (o OAuth) request(ctx context.Context) (*oauth2.Token, error) {
+func (o OAuth) requestToken(ctx context.Context) (*oauth2.Token, error) {
 	if o.PrivateKey != "" {
 		grant := jwt.Config{TokenURL: o.TokenURL, Scopes: o.Scopes, Email: o.Issuer, Subject: o.Subject, Audience: o.Audience,
 			PrivateKey: []byte(o.PrivateKey), PrivateKeyID: o.KeyID}
@@ -106,10 +106,10 @@ func (e *tokenTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 // oauthErrorCodes are the error codes of RFC 6749, section 5.2.
 var oauthErrorCodes = []string{"invalid_request", "invalid_client", "invalid_grant", "unauthorized_client", "unsupported_grant_type", "invalid_scope"}
 
-// failure returns an error that explains why a token could not be obtained. It is used in place of
-// the oauth2 package's own errors, which include the response body and could therefore leak a
-// secret (invariant A4).
-func (e *tokenTransport) failure() error {
+// describeFailure returns an error that explains why a token could not be obtained. It is used in
+// place of the oauth2 package's own errors, which include the response body and could therefore
+// leak a secret (invariant A4).
+func (e *tokenTransport) describeFailure() error {
 	switch {
 	case !e.called:
 		return errors.New("fetch the OAuth token: cannot build the token request; check auth.token_url and auth.key")

@@ -42,13 +42,13 @@ func newTokenServer(t *testing.T, accepts func(*http.Request) bool) *tokenServer
 	return s
 }
 
-func optionsAt(now time.Time) httpcall.Options {
+func optionsWithFixedClock(now time.Time) httpcall.Options {
 	return httpcall.Options{Now: func() time.Time { return now }, Deadline: now.Add(time.Minute)}
 }
 
 func wantToken(t *testing.T, source *TokenSource, now time.Time, want string) {
 	t.Helper()
-	if got, err := source.Token(t.Context(), optionsAt(now)); got != want || err != nil {
+	if got, err := source.Token(t.Context(), optionsWithFixedClock(now)); got != want || err != nil {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
@@ -79,14 +79,14 @@ func TestTokenIsCached(t *testing.T) {
 
 // Credentials can be sent in the request body, and they never appear in error messages (invariant
 // A4).
-func TestCredentialsInBodyAndErrors(t *testing.T) {
+func TestCredentialsAreSentInBodyAndOmittedFromErrors(t *testing.T) {
 	s := newTokenServer(t, func(r *http.Request) bool {
 		return r.FormValue("client_secret") == "hush" && r.FormValue("audience") == "api"
 	})
 	grant := OAuth{TokenURL: s.url, ClientID: "billing", ClientSecret: "hush", InBody: true, Params: [][2]string{{"audience", "api"}}}
 	wantToken(t, NewTokenSource(grant, nil), time.Now(), "token-1")
 	grant.ClientSecret = "stale"
-	_, err := NewTokenSource(grant, nil).Token(t.Context(), optionsAt(time.Now()))
+	_, err := NewTokenSource(grant, nil).Token(t.Context(), optionsWithFixedClock(time.Now()))
 	if err == nil || !strings.Contains(err.Error(), "401 (invalid_client)") || strings.Contains(err.Error(), "stale") {
 		t.Errorf("got %v", err)
 	}
@@ -97,13 +97,13 @@ func TestTokenRedirectIsNotFollowed(t *testing.T) {
 	elsewhere := newTokenServer(t, func(*http.Request) bool { return true })
 	redirecting := httptest.NewServer(http.RedirectHandler(elsewhere.url, http.StatusTemporaryRedirect))
 	defer redirecting.Close()
-	_, err := NewTokenSource(OAuth{TokenURL: redirecting.URL, ClientID: "billing", ClientSecret: "hush"}, nil).Token(t.Context(), optionsAt(time.Now()))
+	_, err := NewTokenSource(OAuth{TokenURL: redirecting.URL, ClientID: "billing", ClientSecret: "hush"}, nil).Token(t.Context(), optionsWithFixedClock(time.Now()))
 	if err == nil || !strings.Contains(err.Error(), "307") || elsewhere.issued.Load() != 0 {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestJWTBearer(t *testing.T) {
+func TestJWTBearerGrantObtainsToken(t *testing.T) {
 	key, err := rsa.GenerateKey(rand.Reader, 1024)
 	if err != nil {
 		t.Fatal(err)

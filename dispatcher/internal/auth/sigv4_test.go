@@ -33,7 +33,7 @@ func TestSigV4Examples(t *testing.T) {
 
 // Signing must not lose any query parameters. The AWS signer parses the query, and silently drops
 // any parameter that it cannot parse.
-func TestSigV4DropsNoParameter(t *testing.T) {
+func TestSigV4PreservesQueryParameters(t *testing.T) {
 	s3 := SigV4{Service: "s3", Region: "r", AccessKeyID: "id", SecretAccessKey: "key"}
 	for query, want := range map[string]string{"versionId=a;b": "http://127.0.0.1/b/k?versionId=a%3Bb", "versionId=100%": ""} {
 		got, _, err := s3.Sign(t.Context(), httpcall.Call{Method: "DELETE", URL: "http://127.0.0.1/b/k?" + query}, time.Unix(0, 0))
@@ -43,7 +43,7 @@ func TestSigV4DropsNoParameter(t *testing.T) {
 	}
 }
 
-func TestS3Paths(t *testing.T) {
+func TestSigV4EscapesS3Paths(t *testing.T) {
 	s3 := SigV4{Service: "s3", Region: "r", AccessKeyID: "id", SecretAccessKey: "key", SessionToken: "session"}
 	sign := func(path string) (httpcall.Call, string) {
 		signed, signature, err := s3.Sign(t.Context(), httpcall.Call{Method: "HEAD", URL: "http://127.0.0.1" + path}, time.Unix(0, 0))

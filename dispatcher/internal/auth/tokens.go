@@ -39,7 +39,7 @@ func NewTokenSource(grant OAuth, client *httpcall.Client) *TokenSource {
 // Token returns the cached token, or fetches a new token before opts.Deadline. Concurrent callers
 // share a single fetched token.
 func (s *TokenSource) Token(ctx context.Context, opts httpcall.Options) (string, error) {
-	if token, ok := s.cached(opts.Now()); ok {
+	if token, ok := s.cachedToken(opts.Now()); ok {
 		return token, nil
 	}
 	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
@@ -51,11 +51,11 @@ func (s *TokenSource) Token(ctx context.Context, opts httpcall.Options) (string,
 		return "", errors.New("fetch the OAuth token: an earlier request to the token endpoint is still in flight")
 	}
 	began := opts.Now()
-	if token, ok := s.cached(began); ok {
+	if token, ok := s.cachedToken(began); ok {
 		return token, nil
 	}
 	opts.Client = s.client
-	token, lifetime, err := s.grant.fetch(ctx, opts)
+	token, lifetime, err := s.grant.fetchToken(ctx, opts)
 	if err != nil {
 		return "", err
 	}
@@ -66,7 +66,7 @@ func (s *TokenSource) Token(ctx context.Context, opts httpcall.Options) (string,
 	return token, nil
 }
 
-func (s *TokenSource) cached(now time.Time) (string, bool) {
+func (s *TokenSource) cachedToken(now time.Time) (string, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !now.Before(s.renewAt) {

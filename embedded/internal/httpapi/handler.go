@@ -35,7 +35,7 @@ type Node interface {
 func Handler(node Node) http.Handler {
 	verbs := wire.Verbs()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		token, refusal := bearerDigest(r.Header)
+		token, refusal := hashBearerToken(r.Header)
 		if refusal == nil {
 			refusal = node.Authenticate(r.Context(), token)
 		}
@@ -57,14 +57,14 @@ func Handler(node Node) http.Handler {
 			RefuseUnread(w, r, refusal)
 			return
 		}
-		reply, refusal := node.Serve(r.Context(), token, endpoint.Request{Verb: verb, Body: body, Header: traceHeaders(r.Header)})
+		reply, refusal := node.Serve(r.Context(), token, endpoint.Request{Verb: verb, Body: body, Header: extractTraceHeaders(r.Header)})
 		Respond(w, reply, refusal)
 	})
 }
 
-// bearerDigest returns the digest of the bearer token in a request's Authorization header
+// hashBearerToken returns the digest of the bearer token in a request's Authorization header
 // (invariants A1 and A2).
-func bearerDigest(h http.Header) (events.Digest, *wire.Error) {
+func hashBearerToken(h http.Header) (events.Digest, *wire.Error) {
 	scheme, token, _ := strings.Cut(h.Get("Authorization"), " ")
 	if token = strings.TrimSpace(token); len(h["Authorization"]) != 1 || !strings.EqualFold(scheme, "Bearer") || token == "" {
 		return "", wire.NewError(wire.Unauthenticated, "the request must have exactly one \"Authorization: Bearer TOKEN\" header; the ledger's owner "+
@@ -74,9 +74,9 @@ func bearerDigest(h http.Header) (events.Digest, *wire.Error) {
 	return events.DigestBytes(events.WithoutMark([]byte(token))), nil
 }
 
-// traceHeaders returns a request's trace context headers. No other headers are passed on to the
-// node (invariant A2).
-func traceHeaders(h http.Header) map[string][]string {
+// extractTraceHeaders returns a request's trace context headers. No other headers are passed on to
+// the node (invariant A2).
+func extractTraceHeaders(h http.Header) map[string][]string {
 	parent := h["Traceparent"]
 	if parent == nil {
 		return nil
@@ -89,7 +89,7 @@ func traceHeaders(h http.Header) map[string][]string {
 // [RefuseUnread].
 func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, *wire.Error) {
 	if r.ContentLength > limit {
-		return nil, tooLargeError(limit)
+		return nil, newTooLargeError(limit)
 	}
 	conn := http.NewResponseController(w)
 	// SetReadDeadline fails only if the connection is closed.
@@ -103,14 +103,14 @@ func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, *wir
 		return nil, wire.NewError(wire.InvalidRequest, "the request body is truncated or has malformed chunked encoding, so "+
 			"nothing was done")
 	case int64(len(body)) > limit:
-		return nil, tooLargeError(limit)
+		return nil, newTooLargeError(limit)
 	}
 	// Clear the deadline so that it cannot cancel a long-running request.
 	_ = conn.SetReadDeadline(time.Time{})
 	return body, nil
 }
 
-func tooLargeError(limit int64) *wire.Error {
+func newTooLargeError(limit int64) *wire.Error {
 	return wire.NewError(wire.RecordTooLarge, fmt.Sprintf("the request exceeds the limit of %d bytes", limit))
 }
 

@@ -52,7 +52,7 @@ func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // Invalid, oversized and slow requests are refused within a bounded time and never reach the node.
 // A valid request is allowed to take longer than the transfer timeout (invariants A1, A2 and A3).
-func TestRequestsAreBounded(t *testing.T) {
+func TestRequestSizeAndTimeLimitsAreEnforced(t *testing.T) {
 	const post, good = "POST /v1/task.get", "Authorization: Bearer good\r\n"
 	huge := fmt.Sprintf("%x\r\n%s", 2*wire.MaxHTTPBody, strings.Repeat(" ", wire.MaxHTTPBody+1<<16))
 	for _, c := range []struct {

@@ -19,26 +19,26 @@ func readClocks() ledger.Reading {
 	return ledger.Reading{Wall: events.InstantOf(now), Mono: now.Sub(processStart)}
 }
 
-func idleWriter() *ledger.Ledger {
+func newIdleWriter() *ledger.Ledger {
 	return ledger.New(ledger.Config{Read: readClocks}, nil, aggregate.New())
 }
-func idleRemote() *peer.Remote { return peer.NewRemote(peer.Config{}, nil, nil, aggregate.New()) }
+func newIdleRemote() *peer.Remote { return peer.NewRemote(peer.Config{}, nil, nil, aggregate.New()) }
 
 // Once a node distrusts the log, it continues to do so after switching between leader and standby
 // (invariant L6).
-func TestDistrustOutlivesTheWriter(t *testing.T) {
+func TestDistrustPersistsAcrossRoleChanges(t *testing.T) {
 	for name, distrust := range map[string]func(*Authority){
 		"by the node":   func(a *Authority) { a.Distrust("why") },
 		"by the writer": func(a *Authority) { a.Writer().Distrust("why") },
 	} {
 		a := NewAuthority(readClocks, nil)
-		a.writer.Store(idleWriter())
+		a.writer.Store(newIdleWriter())
 		distrust(a)
-		a.useRemote(idleRemote())
+		a.useRemote(newIdleRemote())
 		if got := a.Distrusted(); got != "why" || a.HasWriter() {
 			t.Errorf("%s: as a standby it reports %q", name, got)
 		}
-		a.useWriter(idleWriter())
+		a.useWriter(newIdleWriter())
 		if got := a.Distrusted(); got != "why" || !a.HasWriter() {
 			t.Errorf("%s: as the leader again it reports %q", name, got)
 		}
@@ -47,7 +47,7 @@ func TestDistrustOutlivesTheWriter(t *testing.T) {
 
 // A jump in the wall clock does not make a standby report expiries early, and the standby's time is
 // never earlier than the timestamp of the last entry.
-func TestStandbyTime(t *testing.T) {
+func TestStandbyTimeToleratesClockJumps(t *testing.T) {
 	origin := events.InstantOf(processStart)
 	for name, c := range map[string]struct{ step, last, want time.Duration }{
 		"steady":            {0, 0, time.Minute},
@@ -64,9 +64,9 @@ func TestStandbyTime(t *testing.T) {
 }
 
 // A refusal's code tells the caller whether another node may have committed the request.
-func TestRefusalCodes(t *testing.T) {
+func TestRefusalCodeIndicatesPossibleCommit(t *testing.T) {
 	a := NewAuthority(readClocks, nil)
-	a.writer.Store(idleWriter())
+	a.writer.Store(newIdleWriter())
 	check := func(role string, d roster.Duty, want wire.Code) {
 		t.Helper()
 		var got wire.Code
@@ -81,7 +81,7 @@ func TestRefusalCodes(t *testing.T) {
 	check("the leader", roster.Late, wire.CommitUnknown)
 	check("the leader", roster.Unknown, wire.CommitUnknown)
 	check("the leader", roster.Refuse, "")
-	a.useRemote(idleRemote())
+	a.useRemote(newIdleRemote())
 	check("a standby", roster.Refuse, wire.LedgerUnavailable)
 	check("a standby", roster.Serve, "")
 }

@@ -55,9 +55,9 @@ type cluster struct {
 	onTakeOver func()
 }
 
-// inCluster creates a cluster with no running processes and passes it to the test function, all
-// within a synctest bubble.
-func inCluster(t *testing.T, seed uint64, test func(*cluster)) {
+// runClusterTest creates a cluster with no running processes and passes it to the test function,
+// all within a synctest bubble.
+func runClusterTest(t *testing.T, seed uint64, test func(*cluster)) {
 	t.Helper()
 	base := baseLedger()
 	synctest.Test(t, func(t *testing.T) {
@@ -201,22 +201,22 @@ func (c *cluster) isolate(p *process, name string, fault *bool, d time.Duration)
 	if probe := c.timers.withDefaults().ProbeTimeout; d >= (maxMissedProbes-1)*probe {
 		c.allowTakeOver(p, d+probe+100*time.Millisecond)
 	}
-	c.setFor(fault, d)
+	c.injectFault(fault, d)
 }
 
 func (c *cluster) stallLog(d time.Duration) {
 	c.addTrace("the log is down for %s", d)
-	c.setFor(&c.net.logDown, d)
+	c.injectFault(&c.net.logDown, d)
 }
 
-func (c *cluster) setFor(fault *bool, d time.Duration) {
+func (c *cluster) injectFault(fault *bool, d time.Duration) {
 	c.net.update(func() { *fault = true })
 	time.AfterFunc(d, func() { c.net.update(func() { *fault = false }) })
 }
 
-// request sends a command or a read request. The `answered` result is false if no reply arrives
+// sendRequest sends a command or a read request. The `answered` result is false if no reply arrives
 // within `maxReplyTime`.
-func (c *cluster) request(isCommand bool) (code wire.Code, answered bool) {
+func (c *cluster) sendRequest(isCommand bool) (code wire.Code, answered bool) {
 	var id events.TaskID
 	if isCommand {
 		c.mu.Lock()
@@ -255,7 +255,7 @@ func (c *cluster) withTraffic(want expectation, f func()) {
 		for wait.For(ctx, time.Duration(rng.Int64N(int64(400*time.Millisecond)))) {
 			isCommand, sent := rng.IntN(2) == 0, time.Since(c.began)
 			c.pending.Go(func() {
-				switch code, answered := c.request(isCommand); {
+				switch code, answered := c.sendRequest(isCommand); {
 				case want == expectNothing:
 				case !answered:
 					c.t.Errorf("the request at %s (command: %t) had no reply within %s", sent, isCommand, maxReplyTime)
@@ -270,9 +270,9 @@ func (c *cluster) withTraffic(want expectation, f func()) {
 	f()
 }
 
-// checkSettled checks that exactly one process is the leader and that it can commit a command. It
-// returns that process.
-func (c *cluster) checkSettled() (leader *process) {
+// requireSingleLeader checks that exactly one process is the leader and that it can commit a
+// command. It returns that process.
+func (c *cluster) requireSingleLeader() (leader *process) {
 	c.t.Helper()
 	for _, p := range c.nodes {
 		if reason := p.authority.Distrusted(); reason != "" {
@@ -285,7 +285,7 @@ func (c *cluster) checkSettled() (leader *process) {
 			leader = p
 		}
 	}
-	if code, answered := c.request(true); leader == nil || !answered || code != "" {
+	if code, answered := c.sendRequest(true); leader == nil || !answered || code != "" {
 		c.t.Fatalf("no leader commits commands at %s: answered %t, code %q", time.Since(c.began), answered, code)
 	}
 	return leader

@@ -11,17 +11,17 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// settleTime is long enough for a failover to complete with the default timers.
-const settleTime = 5 * time.Second
+// failoverWaitTime is long enough for a failover to complete with the default timers.
+const failoverWaitTime = 5 * time.Second
 
-// eachSchedule runs the test function on the given number of random schedules, alternating between
-// two-node and three-node clusters. To reproduce a schedule, set `EFFECTD_TEST_SEED` and run the
-// corresponding subtest.
-func eachSchedule(t *testing.T, schedules int, test func(c *cluster, nodes []string)) {
+// forEachSchedule runs the test function on the given number of random schedules, alternating
+// between two-node and three-node clusters. To reproduce a schedule, set `EFFECTD_TEST_SEED` and
+// run the corresponding subtest.
+func forEachSchedule(t *testing.T, schedules int, test func(c *cluster, nodes []string)) {
 	seed := tiertest.Seed(t)
 	for i := range schedules {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			inCluster(t, seed<<20+uint64(i), func(c *cluster) {
+			runClusterTest(t, seed<<20+uint64(i), func(c *cluster) {
 				nodes := []string{"a", "b", "c"}[:2+i%2]
 				c.startAll(nodes...)
 				test(c, nodes)
@@ -33,10 +33,10 @@ func eachSchedule(t *testing.T, schedules int, test func(c *cluster, nodes []str
 // As long as faults occur one at a time, every request gets a reply within 5 seconds, and no
 // request fails because of a planned leader change. Together with the checks built into the test
 // cluster, this covers invariants L1 to L5.
-func TestFailoverSchedules(t *testing.T) {
-	eachSchedule(t, tiertest.Pick(40, 100, 3000), func(c *cluster, nodes []string) {
+func TestRequestsGetRepliesDuringFailovers(t *testing.T) {
+	forEachSchedule(t, tiertest.Pick(40, 100, 3000), func(c *cluster, nodes []string) {
 		for range 6 {
-			p := c.checkSettled()
+			p := c.requireSingleLeader()
 			if c.rng.IntN(3) == 0 {
 				p = c.nodes[nodes[c.rng.IntN(len(nodes))]]
 			}
@@ -56,18 +56,18 @@ func TestFailoverSchedules(t *testing.T) {
 			c.withTraffic(fault.want, func() {
 				time.Sleep(c.randomDuration(0, time.Second))
 				fault.inject()
-				time.Sleep(settleTime)
+				time.Sleep(failoverWaitTime)
 			})
 		}
-		c.checkSettled()
+		c.requireSingleLeader()
 	})
 }
 
 // When faults overlap, requests may go unanswered. Even so, a superseded leader never writes
 // (invariant L1), no acknowledged command is lost, and exactly one leader remains once the faults
 // have ended.
-func TestOverlappingFaults(t *testing.T) {
-	eachSchedule(t, tiertest.Pick(20, 50, 1500), func(c *cluster, nodes []string) {
+func TestOverlappingFaultsLoseNoCommands(t *testing.T) {
+	forEachSchedule(t, tiertest.Pick(20, 50, 1500), func(c *cluster, nodes []string) {
 		const longest = 7 * time.Second
 		c.anyTakeOver = true
 		c.withTraffic(expectNothing, func() {
@@ -84,16 +84,16 @@ func TestOverlappingFaults(t *testing.T) {
 				}
 				time.Sleep(c.randomDuration(0, 4*time.Second))
 			}
-			time.Sleep(longest + 2*settleTime)
+			time.Sleep(longest + 2*failoverWaitTime)
 		})
-		c.checkSettled()
+		c.requireSingleLeader()
 	})
 }
 
 // A command that was in flight when the leader was partitioned is not written after another node
 // has taken over (invariant L1).
 func TestFormerLeaderDoesNotWrite(t *testing.T) {
-	inCluster(t, 1, func(c *cluster) {
+	runClusterTest(t, 1, func(c *cluster) {
 		nodes := c.startAll("a", "b")
 		// The outage ends after the failover, but before the command times out.
 		const outage = 3800 * time.Millisecond
@@ -102,7 +102,7 @@ func TestFormerLeaderDoesNotWrite(t *testing.T) {
 			c.t.Error("the former leader acknowledged a command")
 		}
 		time.Sleep(time.Second)
-		if c.checkSettled() != nodes[1] {
+		if c.requireSingleLeader() != nodes[1] {
 			c.t.Error("the standby does not lead")
 		}
 	})
@@ -125,7 +125,7 @@ func TestStartingNodeFindsNewLeader(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inCluster(t, 1, func(c *cluster) {
+			runClusterTest(t, 1, func(c *cluster) {
 				late, start := c.newProcess("c")
 				// Use a low latency so that this node's probe arrives before the new leader's
 				// append is acknowledged.
@@ -138,8 +138,8 @@ func TestStartingNodeFindsNewLeader(t *testing.T) {
 				}
 				leader := takeOver(c)
 				<-started
-				time.Sleep(settleTime)
-				if c.checkSettled() != leader {
+				time.Sleep(failoverWaitTime)
+				if c.requireSingleLeader() != leader {
 					c.t.Error("the node that started last leads")
 				}
 			})
@@ -150,7 +150,7 @@ func TestStartingNodeFindsNewLeader(t *testing.T) {
 // If several nodes find at the same time that there is no leader, only one of them takes over
 // (invariant L4).
 func TestOnlyOneSimultaneousTakeOverSucceeds(t *testing.T) {
-	inCluster(t, 1, func(c *cluster) {
+	runClusterTest(t, 1, func(c *cluster) {
 		var starting sync.WaitGroup
 		for _, node := range []string{"a", "b", "c", "d"} {
 			p, start := c.newProcess(node)
@@ -158,10 +158,10 @@ func TestOnlyOneSimultaneousTakeOverSucceeds(t *testing.T) {
 			starting.Go(start)
 		}
 		starting.Wait()
-		time.Sleep(settleTime)
-		c.pause(c.checkSettled(), 20*time.Second)
-		time.Sleep(20*time.Second + settleTime)
-		if c.checkSettled(); c.takeOvers != 2 {
+		time.Sleep(failoverWaitTime)
+		c.pause(c.requireSingleLeader(), 20*time.Second)
+		time.Sleep(20*time.Second + failoverWaitTime)
+		if c.requireSingleLeader(); c.takeOvers != 2 {
 			c.t.Errorf("%d takeovers, want one at the start and one after the pause", c.takeOvers)
 		}
 	})
@@ -170,15 +170,15 @@ func TestOnlyOneSimultaneousTakeOverSucceeds(t *testing.T) {
 // If a third node is slow to learn of a handover, it still lets the new leader reply to commands.
 // It must not report that there is no leader, because that would wrongly imply that the command was
 // not committed.
-func TestHandOverWithThirdNode(t *testing.T) {
-	eachSchedule(t, 12, func(c *cluster, _ []string) {
+func TestThirdNodeDefersToNewLeader(t *testing.T) {
+	forEachSchedule(t, 12, func(c *cluster, _ []string) {
 		c.start("late")
 		time.Sleep(c.randomDuration(time.Second, 2*time.Second))
 		for range 20 {
 			delay := c.randomDuration(0, 150*time.Millisecond)
 			c.pending.Go(func() {
 				time.Sleep(delay)
-				if code, answered := c.request(true); code != "" || !answered {
+				if code, answered := c.sendRequest(true); code != "" || !answered {
 					c.t.Errorf("the command after %s: answered %t, code %q", delay, answered, code)
 				}
 			})
@@ -190,7 +190,7 @@ func TestHandOverWithThirdNode(t *testing.T) {
 
 // A leader does not wait for a successor that has just stopped.
 func TestHandOverDoesNotWaitForStoppedNode(t *testing.T) {
-	inCluster(t, 1, func(c *cluster) {
+	runClusterTest(t, 1, func(c *cluster) {
 		nodes := c.startAll("a", "b")
 		c.stop(nodes[1])
 		began := time.Now()
@@ -203,8 +203,8 @@ func TestHandOverDoesNotWaitForStoppedNode(t *testing.T) {
 
 // If the leader stops just after a standby has started, the standby takes over without waiting for
 // the leader timeout, even if the leader has not received a heartbeat from it yet.
-func TestStopAfterStandbyStarts(t *testing.T) {
-	inCluster(t, 1, func(c *cluster) {
+func TestNewStandbyTakesOverWhenLeaderStops(t *testing.T) {
+	runClusterTest(t, 1, func(c *cluster) {
 		c.timers = Timers{LeaderTimeout: time.Minute}
 		leader := c.startAll("a")[0]
 		standby := c.start("b")
@@ -219,7 +219,7 @@ func TestStopAfterStandbyStarts(t *testing.T) {
 // A partitioned standby does not depose the leader when it reconnects, no matter how long the
 // partition lasted (invariant L3).
 func TestPartitionedStandbyDoesNotDeposeLeader(t *testing.T) {
-	inCluster(t, 1, func(c *cluster) {
+	runClusterTest(t, 1, func(c *cluster) {
 		standby := c.startAll("a", "b")[1]
 		for d := time.Second; d < 6*time.Second; d += 170 * time.Millisecond {
 			c.partition(standby, d)
@@ -233,13 +233,13 @@ func TestPartitionedStandbyDoesNotDeposeLeader(t *testing.T) {
 
 // With a longer `LeaderTimeout`, the cluster tolerates a longer stall of the leader, but a leader
 // that has crashed is still replaced.
-func TestLongLeaderTimeout(t *testing.T) {
-	inCluster(t, 1, func(c *cluster) {
+func TestLongLeaderTimeoutToleratesStalls(t *testing.T) {
+	runClusterTest(t, 1, func(c *cluster) {
 		c.timers = Timers{LeaderTimeout: time.Minute}
 		nodes := c.startAll("a", "b")
 		c.withTraffic(expectSuccess, func() {
 			c.pause(nodes[0], 4*time.Second)
-			time.Sleep(settleTime)
+			time.Sleep(failoverWaitTime)
 		})
 		c.pause(nodes[0], 40*time.Second)
 		time.Sleep(time.Minute)
@@ -249,14 +249,14 @@ func TestLongLeaderTimeout(t *testing.T) {
 			c.t.Error("the standby took over before the timeout")
 		}
 		time.Sleep(21 * time.Second)
-		c.checkSettled()
+		c.requireSingleLeader()
 	})
 }
 
 // A starting node discovers the current leader, and detects when that leader has the same node name
 // as itself.
 func TestStartingNodeFindsLeader(t *testing.T) {
-	inCluster(t, 1, func(c *cluster) {
+	runClusterTest(t, 1, func(c *cluster) {
 		check := func(node string, wantFound bool, wantErr error) {
 			found, err := HasLeader(c.t.Context(), c.client, Identity{LedgerID: rehearsal.LedgerID, Node: node, Incarnation: "other"}, Timers{})
 			if found != wantFound || !errors.Is(err, wantErr) {

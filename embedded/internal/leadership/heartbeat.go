@@ -38,7 +38,7 @@ func (m *Member) Listen(ctx context.Context) error {
 		// Find the leader now, so that even the first commands are assigned to the right node.
 		m.findLeader(ctx)
 	}
-	m.checkVacancy(ctx)
+	m.checkLeaderVacancy(ctx)
 	return nil
 }
 
@@ -48,7 +48,7 @@ func (m *Member) Heartbeats(ctx context.Context) {
 	defer probing.Wait()
 	probing.Go(func() {
 		for wait.For(ctx, m.cfg.Timers.ProbeInterval) {
-			m.checkVacancy(ctx)
+			m.checkLeaderVacancy(ctx)
 		}
 	})
 	for i := 0; ctx.Err() == nil; i++ {
@@ -61,20 +61,20 @@ func (m *Member) Heartbeats(ctx context.Context) {
 	}
 }
 
-// checkVacancy checks whether the ledger currently has a leader. The check is needed only on a node
-// that distrusts the log. Such a node never takes over, so it would otherwise keep reporting
+// checkLeaderVacancy checks whether the ledger currently has a leader. The check is needed only on
+// a node that distrusts the log. Such a node never takes over, so it would otherwise keep reporting
 // unknown outcomes for as long as there is no leader.
 //
 // A timeout does not prove that the leader is gone, because a stalled leader is still subscribed to
 // probes (invariant L2). Only a "no responders" reply does.
-func (m *Member) checkVacancy(ctx context.Context) {
+func (m *Member) checkLeaderVacancy(ctx context.Context) {
 	if !m.isTrusted() {
-		m.vacant.Store(m.isVacant(ctx))
+		m.vacant.Store(m.isLeadershipVacant(ctx))
 		m.roster.SetVacant(m.vacant.Load())
 	}
 }
 
-func (m *Member) isVacant(ctx context.Context) bool {
+func (m *Member) isLeadershipVacant(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timers.ProbeTimeout)
 	defer cancel()
 	_, err := m.cfg.Peers.RequestWithContext(ctx, m.subject(wire.NodeAlive), nil)
@@ -144,9 +144,9 @@ func (m *Member) onHeartbeat(msg *nats.Msg) {
 	m.roster.RecordHeartbeat(beat)
 }
 
-// afterStall is called when the roster detects that this process has stalled. Once all requests
-// that arrived during the stall have been read, afterStall notifies the roster.
-func (m *Member) afterStall() {
+// handleStall is called when the roster detects that this process has stalled. Once all requests
+// that arrived during the stall have been read, handleStall notifies the roster.
+func (m *Member) handleStall() {
 	m.cfg.Logger.Warn("this process stalled, and another node may have become the leader; refusing the commands that arrived " +
 		"during the stall")
 	if err := m.cfg.FlushRequests(m.cfg.Timers.ProbeTimeout); err != nil {
@@ -174,7 +174,7 @@ func (r router) Hear(reply string, verb wire.Verb, act func(*wire.Error)) {
 			// Probe again, in case a leader has connected since the last probe and can commit the
 			// request.
 			go func() {
-				if !r.member.isVacant(context.Background()) {
+				if !r.member.isLeadershipVacant(context.Background()) {
 					d = roster.Unknown
 				}
 				act(refusalForDuty(d, r.member.ledger))

@@ -11,9 +11,9 @@ import (
 // sweepInterval is how often the leader checks for expirations and records them in the log.
 const sweepInterval = 250 * time.Millisecond
 
-// lead runs the leader's tasks until ctx is canceled, another node has taken over, or the log is
-// distrusted.
-func (m *Member) lead(ctx context.Context, tasks []func(context.Context)) {
+// runAsLeader runs the leader's tasks until ctx is canceled, another node has taken over, or the
+// log is distrusted.
+func (m *Member) runAsLeader(ctx context.Context, tasks []func(context.Context)) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)

@@ -50,7 +50,7 @@ type Member struct {
 func New(ctx context.Context, cfg Config, authority *Authority, distrust error) *Member {
 	cfg = cfg.withDefaults()
 	m := &Member{cfg: cfg, ledger: authority, takeOvers: make(chan *wire.HandOver), handingOver: make(chan struct{}, 1)}
-	m.roster = roster.New(cfg.Self.Incarnation, cfg.Timers.LeaderTimeout, cfg.Clock.Now, m.afterStall)
+	m.roster = roster.New(cfg.Self.Incarnation, cfg.Timers.LeaderTimeout, cfg.Clock.Now, m.handleStall)
 	m.recordLeaderContact()
 	state := cfg.Projection.State().Branch()
 	if distrust == nil && m.isShared() && m.findLeader(ctx) {
@@ -78,7 +78,7 @@ func (m *Member) Start(ctx context.Context) error {
 	if !m.isTrusted() {
 		return nil
 	}
-	return m.takeOverAtStart(ctx)
+	return m.takeOverAtStartup(ctx)
 }
 
 // Run switches the node between leader and standby until ctx is canceled. While the node is the
@@ -93,7 +93,7 @@ func (m *Member) Run(ctx context.Context, leaderTasks []func(context.Context)) {
 			}
 			continue
 		}
-		m.lead(ctx, leaderTasks)
+		m.runAsLeader(ctx, leaderTasks)
 		if ctx.Err() == nil && m.isTrusted() {
 			m.stepDown()
 		}

@@ -70,8 +70,8 @@ type link struct {
 	paused, partitioned, closed bool
 }
 
-// resume blocks while the process is paused.
-func (l *link) resume() {
+// waitWhilePaused blocks while the process is paused.
+func (l *link) waitWhilePaused() {
 	// cannot fail, because the context is never canceled
 	_ = l.net.await(context.Background(), func() bool { return !l.paused })
 }
@@ -79,7 +79,7 @@ func (l *link) resume() {
 func (l *link) Now() time.Time { return time.Now() }
 
 func (l *link) Sleep(ctx context.Context, d time.Duration) bool {
-	defer l.resume()
+	defer l.waitWhilePaused()
 	return wait.For(ctx, d)
 }
 
@@ -91,7 +91,7 @@ type subscription struct {
 }
 
 func (l *link) Subscribe(subject string, handle func(*nats.Msg)) (func(), error) {
-	l.resume()
+	l.waitWhilePaused()
 	l.net.mu.Lock()
 	defer l.net.mu.Unlock()
 	if l.closed {
@@ -145,7 +145,7 @@ func (l *link) flush(subject string) {
 }
 
 func (l *link) PublishMsg(msg *nats.Msg) error {
-	l.resume()
+	l.waitWhilePaused()
 	l.net.mu.Lock()
 	defer l.net.mu.Unlock()
 	switch {
@@ -163,7 +163,7 @@ func (l *link) PublishMsg(msg *nats.Msg) error {
 		if arrival := time.Now().Add(l.latency + s.link.latency); !s.link.partitioned {
 			s.pending <- func() {
 				time.Sleep(time.Until(arrival))
-				s.link.resume()
+				s.link.waitWhilePaused()
 				s.handle(msg)
 			}
 		}
@@ -193,23 +193,23 @@ func (l *link) RequestWithContext(ctx context.Context, subject string, body []by
 		}
 	}
 	time.Sleep(l.latency)
-	l.resume()
+	l.waitWhilePaused()
 	if err = cmp.Or(ctx.Err(), err); err != nil {
 		return nil, err
 	}
 	return reply, nil
 }
 
-// travel simulates the network delay in one direction between the process and the log. It blocks
-// until the log is reachable.
-func (l *link) travel(ctx context.Context) error {
+// simulateNetworkHop simulates the network delay in one direction between the process and the log.
+// It blocks until the log is reachable.
+func (l *link) simulateNetworkHop(ctx context.Context) error {
 	time.Sleep(l.latency)
 	closed := false
 	err := l.net.await(ctx, func() bool {
 		closed = l.closed
 		return closed || !l.paused && !l.partitioned && !l.net.logDown
 	})
-	l.resume()
+	l.waitWhilePaused()
 	if closed {
 		return eventlog.ErrClosed
 	}
@@ -217,35 +217,35 @@ func (l *link) travel(ctx context.Context) error {
 }
 
 func (l *link) Append(ctx context.Context, entry events.Stored) error {
-	if err := l.travel(ctx); err != nil {
+	if err := l.simulateNetworkHop(ctx); err != nil {
 		return fmt.Errorf("%w: %w", eventlog.ErrUnavailable, err)
 	}
 	err := l.net.log.Append(ctx, entry)
-	if l.travel(ctx) != nil {
+	if l.simulateNetworkHop(ctx) != nil {
 		return errors.New("the acknowledgement was lost")
 	}
 	return err
 }
 
 func (l *link) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
-	if err := l.travel(ctx); err != nil {
+	if err := l.simulateNetworkHop(ctx); err != nil {
 		return nil, err
 	}
 	entries, err := l.net.log.Read(ctx, from, limit)
-	return entries, cmp.Or(l.travel(ctx), err)
+	return entries, cmp.Or(l.simulateNetworkHop(ctx), err)
 }
 
 func (l *link) Last(ctx context.Context) (uint64, error) {
-	if err := l.travel(ctx); err != nil {
+	if err := l.simulateNetworkHop(ctx); err != nil {
 		return 0, err
 	}
 	last, err := l.net.log.Last(ctx)
-	return last, cmp.Or(l.travel(ctx), err)
+	return last, cmp.Or(l.simulateNetworkHop(ctx), err)
 }
 
 func (l *link) Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error {
 	return l.net.log.Tail(ctx, from, prev, func(entry events.Stored) error {
-		if err := l.travel(ctx); err != nil {
+		if err := l.simulateNetworkHop(ctx); err != nil {
 			return err
 		}
 		return fn(entry)

@@ -38,7 +38,7 @@ type probeReply struct {
 	phase  string
 }
 
-func (r probeReply) isTwinOf(self Identity) bool {
+func (r probeReply) isDuplicateNode(self Identity) bool {
 	return r.leader.Node == self.Node && r.leader.Incarnation != self.Incarnation
 }
 
@@ -66,7 +66,7 @@ func probe(ctx context.Context, peers Peers, id events.LedgerID, timers Timers, 
 // process runs under the same node name. HasLeader does not require access to the log.
 func HasLeader(ctx context.Context, peers Peers, self Identity, timers Timers) (bool, error) {
 	reply, found := probe(ctx, peers, self.LedgerID, timers.withDefaults(), maxMissedProbes)
-	if found && reply.isTwinOf(self) {
+	if found && reply.isDuplicateNode(self) {
 		return true, ErrTwin
 	}
 	return found, nil
@@ -82,7 +82,7 @@ func (m *Member) probeLeader(ctx context.Context, attempts int) bool {
 	if !found {
 		return false
 	}
-	if reply.isTwinOf(m.cfg.Self) {
+	if reply.isDuplicateNode(m.cfg.Self) {
 		m.twin.Store(true)
 	}
 	m.recordLeaderContact()
@@ -96,10 +96,10 @@ func (m *Member) probeLeader(ctx context.Context, attempts int) bool {
 	return true
 }
 
-// answerProbes starts replying to probes (invariant L2). The subscription does not use a queue
-// group, because a stalled former leader would remain in the group, and the probes routed to it
-// would go unanswered.
-func (m *Member) answerProbes() error {
+// startAnsweringProbes starts replying to probes (invariant L2). The subscription does not use a
+// queue group, because a stalled former leader would remain in the group, and the probes routed to
+// it would go unanswered.
+func (m *Member) startAnsweringProbes() error {
 	if !m.isShared() || m.stopAnswering != nil {
 		return nil
 	}

@@ -64,7 +64,7 @@ func (p *process) start(base *aggregate.State, readClock func() ledger.Reading, 
 	}
 	p.running.Go(func() { p.member.Heartbeats(ctx) })
 	router := p.member.Router(func(verb wire.Verb) bool { return verb == wire.TaskGet })
-	if _, err := p.link.Subscribe(requestSubject, func(request *nats.Msg) { p.receive(router, request) }); err != nil {
+	if _, err := p.link.Subscribe(requestSubject, func(request *nats.Msg) { p.handleRequest(router, request) }); err != nil {
 		return err
 	}
 	p.member.Join()
@@ -93,7 +93,7 @@ func (p *process) kill() {
 	p.running.Wait()
 }
 
-func (p *process) receive(router endpoint.Shared, request *nats.Msg) {
+func (p *process) handleRequest(router endpoint.Shared, request *nats.Msg) {
 	verb := wire.TaskOpen
 	if len(request.Data) == 0 {
 		verb = wire.TaskGet

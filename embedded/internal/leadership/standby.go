@@ -12,7 +12,7 @@ import (
 
 // waitForTakeOver monitors the leader until it stops responding (invariant L3) or this node is
 // asked to take over. It returns false if ctx is canceled or the log becomes untrusted before then.
-func (m *Member) waitForTakeOver(ctx context.Context) (takeOver, bool) {
+func (m *Member) waitForTakeOver(ctx context.Context) (takeOverReason, bool) {
 	var entering sync.WaitGroup
 	defer entering.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -30,9 +30,9 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOver, bool) {
 	for m.isTrusted() {
 		select {
 		case <-ctx.Done():
-			return takeOver{}, false
+			return takeOverReason{}, false
 		case handOver := <-m.takeOvers:
-			return takeOver{handOver: handOver}, true
+			return takeOverReason{handOver: handOver}, true
 		case <-tick.C:
 		}
 		if m.twin.Load() {
@@ -46,10 +46,10 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOver, bool) {
 		if current := laterLeader(leader, m.leader()); replied || current != leader {
 			leader, heard, missed = current, clock.Now(), 0
 		} else if missed++; conclusive && (clock.Now().Sub(heard) > patience || m.roster.HasLeft(leader.Incarnation)) {
-			return takeOver{silent: &leader}, ctx.Err() == nil
+			return takeOverReason{silent: &leader}, ctx.Err() == nil
 		}
 	}
-	return takeOver{}, false
+	return takeOverReason{}, false
 }
 
 func (m *Member) canReachLog(ctx context.Context) bool {

@@ -14,12 +14,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// errOvertaken is returned when a takeover is abandoned because another node took over first.
-var errOvertaken = errors.New("another node became the leader first")
+// errTakeOverPreempted is returned when a takeover is abandoned because another node took over
+// first.
+var errTakeOverPreempted = errors.New("another node became the leader first")
 
-// takeOver describes why a standby is trying to become the leader. The zero value means that an
-// operator requested the takeover.
-type takeOver struct {
+// takeOverReason describes why a standby is trying to become the leader. The zero value means that
+// an operator requested the takeover.
+type takeOverReason struct {
 	silent   *aggregate.Life // the leader that stopped replying
 	handOver *wire.HandOver  // the leader's handover request, if any
 }
@@ -35,8 +36,9 @@ type fencedLog struct {
 	replaces atomic.Pointer[aggregate.Life]
 }
 
-// isOvertaken reports whether the writer has read a ledger-opened event from an unexpected leader.
-func (l *fencedLog) isOvertaken() bool {
+// hasUnexpectedLeader reports whether the writer has read a ledger-opened event from an unexpected
+// leader.
+func (l *fencedLog) hasUnexpectedLeader() bool {
 	expected := l.replaces.Load()
 	if expected == nil {
 		return false
@@ -46,14 +48,14 @@ func (l *fencedLog) isOvertaken() bool {
 }
 
 func (l *fencedLog) Append(ctx context.Context, entry events.Stored) error {
-	if l.isOvertaken() {
-		return fmt.Errorf("%w: %w", eventlog.ErrUnavailable, errOvertaken)
+	if l.hasUnexpectedLeader() {
+		return fmt.Errorf("%w: %w", eventlog.ErrUnavailable, errTakeOverPreempted)
 	}
 	return l.Log.Append(ctx, entry)
 }
 
 // openLedger brings a running writer up to date with the log and records this node as the leader.
-// It returns errOvertaken if `replaces` is set and that node is no longer the leader.
+// It returns errTakeOverPreempted if `replaces` is set and that node is no longer the leader.
 func (m *Member) openLedger(ctx context.Context, log *fencedLog, replaces *aggregate.Life, upgrade bool) error {
 	log.replaces.Store(replaces)
 	defer log.replaces.Store(nil)
@@ -64,19 +66,19 @@ func (m *Member) openLedger(ctx context.Context, log *fencedLog, replaces *aggre
 	if err != nil {
 		return err
 	}
-	if log.isOvertaken() {
-		return errOvertaken
+	if log.hasUnexpectedLeader() {
+		return errTakeOverPreempted
 	}
 	// Reply to probes before opening the ledger (invariant L2).
-	if err := m.answerProbes(); err != nil {
+	if err := m.startAnsweringProbes(); err != nil {
 		return err
 	}
 	if err = m.cfg.Opener.Open(ctx, log.writer, upgrade); err == nil {
 		return nil
 	}
 	m.stopAnsweringProbes()
-	if log.isOvertaken() {
-		return errOvertaken
+	if log.hasUnexpectedLeader() {
+		return errTakeOverPreempted
 	}
 	return err
 }
@@ -98,9 +100,9 @@ func (m *Member) openWithFirstWriter(ctx context.Context, replaces *aggregate.Li
 	return err == nil, err
 }
 
-// takeOverAtStart opens the ledger and loads the configuration files. User commands are blocked
+// takeOverAtStartup opens the ledger and loads the configuration files. User commands are blocked
 // until both steps have finished, because the files might reassign a user name to a different user.
-func (m *Member) takeOverAtStart(ctx context.Context) error {
+func (m *Member) takeOverAtStartup(ctx context.Context) error {
 	var replaces *aggregate.Life
 	if m.isShared() {
 		// The writer has not read the log since [New] sent its probe, so the leader in the writer's
@@ -109,7 +111,7 @@ func (m *Member) takeOverAtStart(ctx context.Context) error {
 		replaces = &probed
 	}
 	opened, err := m.openWithFirstWriter(ctx, replaces)
-	if errors.Is(err, errOvertaken) {
+	if errors.Is(err, errTakeOverPreempted) {
 		m.stepDown()
 		return nil
 	}
@@ -143,7 +145,7 @@ func (m *Member) completeTakeOver(ctx context.Context) bool {
 
 // becomeLeader promotes this standby. If the promotion fails, the node remains a standby. The
 // configuration files are not loaded, because they may be older than the rules in the log.
-func (m *Member) becomeLeader(ctx context.Context, t takeOver) {
+func (m *Member) becomeLeader(ctx context.Context, t takeOverReason) {
 	log := m.newWriter(m.ledger.State().Branch())
 	stopWriter := spawn(log.writer.Run)
 	if err := m.openLedger(ctx, log, t.silent, false); err != nil {

@@ -23,7 +23,7 @@ type Failure struct {
 func Failing(s *aggregate.State, now events.Instant) (all []Failure) {
 	for name, f := range s.Head().FailingAt(now) {
 		if f.Status >= 400 { // an HTTP status, not an exit code
-			f.Detail = "the service responded with " + httpStatus(f.Status)
+			f.Detail = "the service responded with " + formatHTTPStatus(f.Status)
 		}
 		all = append(all, Failure{name, f.Sends, f.Since, f.Detail})
 	}
@@ -33,7 +33,7 @@ func Failing(s *aggregate.State, now events.Instant) (all []Failure) {
 	return all
 }
 
-func httpStatus(status int64) string {
+func formatHTTPStatus(status int64) string {
 	if text := http.StatusText(int(status)); text != "" {
 		return strconv.FormatInt(status, 10) + " " + text
 	}

@@ -103,7 +103,7 @@ func (v *View) nodeFindings() (all []Finding) {
 		all = append(all, Finding{Alert: "EffectdNothingSent", Unready: true, Message: v.Held})
 	}
 	for _, p := range v.Problems {
-		all = append(all, p.finding())
+		all = append(all, p.toFinding())
 	}
 	if v.BackupLate > 0 {
 		all = append(all, Finding{Alert: "EffectdBackupFails", Warning: true, Message: "writing the backup has been failing for " + formatDuration(v.BackupLate) + ": " + v.Backup.Error()})

@@ -39,7 +39,7 @@ func TestEachFindingFiresItsAlert(t *testing.T) {
 	// These two alerts do not have a corresponding finding. A node cannot report that it is down,
 	// and a nearly spent budget concerns a task rather than the node.
 	tried := map[string]bool{"EffectdDown": true, "EffectdBudgetNearlySpent": true}
-	for _, c := range conditions() {
+	for _, c := range newAlertScenarios() {
 		tried[c.alert] = true
 		for _, wrong := range []bool{false, true} {
 			w := newMonitoredLedger(t)
@@ -105,15 +105,15 @@ func TestEachFindingFiresItsAlert(t *testing.T) {
 	}
 }
 
-// A condition describes how to set up the problem that triggers one alert.
-type condition struct {
+// A alertScenario describes how to set up the problem that triggers one alert.
+type alertScenario struct {
 	alert     string
 	setupLog  func(w *monitoredLedger, wrong bool)
 	age       time.Duration // how long the problem must last before it is reported
 	setupView func(v *monitor.View, wrong bool)
 }
 
-func conditions() []condition {
+func newAlertScenarios() []alertScenario {
 	either := func(wrong bool, is, before time.Duration) time.Duration {
 		if wrong {
 			return is
@@ -129,7 +129,7 @@ func conditions() []condition {
 			v.Limits = []monitor.Limit{{Name: "spool_bytes", Used: used, Bound: 100}}
 		}
 	}
-	return []condition{
+	return []alertScenario{
 		{alert: "EffectdNotTrusted", setupView: func(v *monitor.View, wrong bool) {
 			if wrong {
 				v.Distrusted, v.Dispatching, v.Leads, v.Leaderless = "why", false, false, true

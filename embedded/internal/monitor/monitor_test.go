@@ -60,7 +60,7 @@ func (l *monitoredLedger) send(causal events.CausalID, o events.Outcome, status 
 }
 
 // The scraped metrics reflect the log.
-func TestMetrics(t *testing.T) {
+func TestMetricsReflectLog(t *testing.T) {
 	w := newMonitoredLedger(t)
 	w.send("paid", events.OutcomeSucceeded, 200)
 	w.send("lost", events.OutcomeUnknown, 0)

@@ -35,7 +35,7 @@ func TestProblemIsReportedAfterItsGracePeriod(t *testing.T) {
 	})
 }
 
-func TestFailedAndHangingAppends(t *testing.T) {
+func TestFailedAndHangingAppendsAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var a monitor.Appends
 		a.Begin()
@@ -50,7 +50,7 @@ func TestFailedAndHangingAppends(t *testing.T) {
 	})
 }
 
-func TestRefusalsBecomeProblems(t *testing.T) {
+func TestRefusalsAreReportedAsProblems(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r monitor.Refusals
 		refuse := func(code wire.Code, times int) {

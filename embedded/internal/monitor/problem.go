@@ -73,7 +73,7 @@ func (p *Problems) Current() (all []Problem) {
 	return all
 }
 
-func (p Problem) finding() Finding {
+func (p Problem) toFinding() Finding {
 	if p.Warning {
 		return Finding{Alert: "EffectdWarning", Warning: true, Message: p.Message}
 	}

@@ -117,11 +117,11 @@ func (r *Refusals) Explain() {
 func (r *Refusals) Problems() (all []Problem) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, s, ok := firstStreak(r.full, 1); ok {
+	if _, s, ok := findFirstStreak(r.full, 1); ok {
 		all = append(all, Problem{Check: "capacity", Message: fmt.Sprintf(
 			"a new request was refused with %s at %s: %s; to see which limit was reached, run effectd ledger usage", s.cause.Code, formatTime(s.last), s.cause.Message)})
 	}
-	if verb, s, ok := firstStreak(r.unserved, minUnservedRequests); ok {
+	if verb, s, ok := findFirstStreak(r.unserved, minUnservedRequests); ok {
 		all = append(all, Problem{Check: "requests", Message: fmt.Sprintf(
 			"the last %d %s requests failed, most recently with %s at %s (%s); see the node's log output for the cause",
 			s.count, verb, s.cause.Code, formatTime(s.last), s.cause.Message)})
@@ -129,9 +129,9 @@ func (r *Refusals) Problems() (all []Problem) {
 	return all
 }
 
-// firstStreak looks for streaks that have not expired and contain at least `length` refusals, and
-// returns the one whose key sorts first.
-func firstStreak[K ~string](streaks map[K]streak, length int) (K, streak, bool) {
+// findFirstStreak looks for streaks that have not expired and contain at least `length` refusals,
+// and returns the one whose key sorts first.
+func findFirstStreak[K ~string](streaks map[K]streak, length int) (K, streak, bool) {
 	for _, key := range slices.Sorted(maps.Keys(streaks)) {
 		if s := streaks[key]; s.isCurrent() && s.count >= length {
 			return key, s, true

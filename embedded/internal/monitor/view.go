@@ -65,42 +65,42 @@ func newDesc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	descEffects = newDesc("effects", "Number of retained effects, by state and operation.", "state", "operation")
-	descUnknown = newDesc("unknown_oldest_seconds", "Age of the oldest unknown effect that has not been acknowledged; 0 if "+
+	descEffects          = newDesc("effects", "Number of retained effects, by state and operation.", "state", "operation")
+	descOldestUnknownAge = newDesc("unknown_oldest_seconds", "Age of the oldest unknown effect that has not been acknowledged; 0 if "+
 		"there is none.")
-	descWaiting  = newDesc("approvals_waiting", "Number of effects that are awaiting approval.")
-	descApproval = newDesc("approval_oldest_seconds", "How long the oldest effect that is awaiting approval has been "+
+	descApprovalsWaiting  = newDesc("approvals_waiting", "Number of effects that are awaiting approval.")
+	descOldestApprovalAge = newDesc("approval_oldest_seconds", "How long the oldest effect that is awaiting approval has been "+
 		"waiting; 0 if there is none.")
-	descAdmitted = newDesc("admitted_oldest_seconds", "How long the oldest admitted effect has been waiting to be sent, "+
+	descOldestAdmittedAge = newDesc("admitted_oldest_seconds", "How long the oldest admitted effect has been waiting to be sent, "+
 		"excluding paused effects; 0 if there is none.")
 	descBudget    = newDesc("budget_ratio", "Fraction of the budget that is reserved or spent, for the root tasks with the highest usage.", "task", "unit")
 	descTaskLimit = newDesc("task_limit_ratio", "Fraction of a time-window limit that has been used. Reported only for the most heavily used "+
 		"of the limits that apply to a whole root task.", "task", "unit", "window", "over")
 	descLimit = newDesc("limit_ratio", "Fraction of each limit in effectd.yaml that has been used. Requests are refused "+
 		"when it reaches 1.", "limit")
-	descLog     = newDesc("log_bytes", "Size of the log in bytes.")
-	descSilent  = newDesc("log_silent_seconds", "Time since this node last received a reply from the NATS servers that store the log.")
-	descTrusted = newDesc("trusted", "1 if this node trusts the log, meaning that the log is consistent with the history "+
+	descLogBytes         = newDesc("log_bytes", "Size of the log in bytes.")
+	descLogSilentSeconds = newDesc("log_silent_seconds", "Time since this node last received a reply from the NATS servers that store the log.")
+	descTrusted          = newDesc("trusted", "1 if this node trusts the log, meaning that the log is consistent with the history "+
 		"that the node has seen.")
-	descClock       = newDesc("clock_trusted", "1 if this node's clock is trusted; 0 after a clock jump.")
-	descDispatching = newDesc("dispatching", "1 if this node is sending effects.")
-	descHeld        = newDesc("sends_held", "1 if this node has stopped sending effects because a write that is required "+
+	descClockTrusted = newDesc("clock_trusted", "1 if this node's clock is trusted; 0 after a clock jump.")
+	descDispatching  = newDesc("dispatching", "1 if this node is sending effects.")
+	descSendsHeld    = newDesc("sends_held", "1 if this node has stopped sending effects because a write that is required "+
 		"before each send has failed.")
-	descLeader   = newDesc("leader", "1 if this node is the leader.")
-	descReady    = newDesc("ready", "1 if this node is ready, as reported by /readyz.")
-	descFeed     = newDesc("feed_behind_events", "Number of events that have not been published to the feed yet.")
-	descFeedLate = newDesc("feed_behind_seconds", "How long the oldest unpublished event has been waiting; 0 if the feed is up to date.")
-	descBackup   = newDesc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
+	descLeader               = newDesc("leader", "1 if this node is the leader.")
+	descReady                = newDesc("ready", "1 if this node is ready, as reported by /readyz.")
+	descFeedBehindEvents     = newDesc("feed_behind_events", "Number of events that have not been published to the feed yet.")
+	descFeedBehindSeconds    = newDesc("feed_behind_seconds", "How long the oldest unpublished event has been waiting; 0 if the feed is up to date.")
+	descBackupFailingSeconds = newDesc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
 		"not configured.")
-	descFailing = newDesc("failing_sends", "Number of consecutive sends that did not receive any of the responses that "+
+	descFailingSends = newDesc("failing_sends", "Number of consecutive sends that did not receive any of the responses that "+
 		"the contract expects.", "operation")
-	descPaused      = newDesc("paused", "Number of active pauses. The scope label is one of tenant, operation, task or principal.", "tenant", "scope", "operation")
-	descCertificate = newDesc("certificate_expiry_seconds", "Time until this node's certificate expires. Not reported if the "+
+	descPaused            = newDesc("paused", "Number of active pauses. The scope label is one of tenant, operation, task or principal.", "tenant", "scope", "operation")
+	descCertificateExpiry = newDesc("certificate_expiry_seconds", "Time until this node's certificate expires. Not reported if the "+
 		"node does not have a certificate.")
-	descLedger   = newDesc("ledger_info", "Always 1. The ledger label identifies the ledger that this node belongs to.", "ledger")
-	descProblem  = newDesc("problem", "1 while a health check on this node is failing. To see the cause, run effectd ledger status.", "check", "level")
-	descriptions = []*prometheus.Desc{descEffects, descUnknown, descWaiting, descApproval, descAdmitted, descBudget, descTaskLimit, descLimit, descLog, descSilent, descTrusted,
-		descClock, descDispatching, descHeld, descLeader, descReady, descFeed, descFeedLate, descBackup, descFailing, descPaused, descCertificate, descProblem, descLedger}
+	descLedgerInfo = newDesc("ledger_info", "Always 1. The ledger label identifies the ledger that this node belongs to.", "ledger")
+	descProblem    = newDesc("problem", "1 while a health check on this node is failing. To see the cause, run effectd ledger status.", "check", "level")
+	descriptions   = []*prometheus.Desc{descEffects, descOldestUnknownAge, descApprovalsWaiting, descOldestApprovalAge, descOldestAdmittedAge, descBudget, descTaskLimit, descLimit, descLogBytes, descLogSilentSeconds, descTrusted,
+		descClockTrusted, descDispatching, descSendsHeld, descLeader, descReady, descFeedBehindEvents, descFeedBehindSeconds, descBackupFailingSeconds, descFailingSends, descPaused, descCertificateExpiry, descProblem, descLedgerInfo}
 )
 
 // Describe implements [prometheus.Collector].
@@ -124,11 +124,11 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 		}
 		return true
 	})
-	gauge(descWaiting, float64(waiting))
-	gauge(descUnknown, v.oldestAge(wire.StateUnknown).Seconds())
-	gauge(descApproval, v.oldestAge(wire.StatePrepared).Seconds())
-	gauge(descAdmitted, v.oldestAge(wire.StateAdmitted).Seconds())
-	for _, b := range v.budgets() {
+	gauge(descApprovalsWaiting, float64(waiting))
+	gauge(descOldestUnknownAge, v.oldestAge(wire.StateUnknown).Seconds())
+	gauge(descOldestApprovalAge, v.oldestAge(wire.StatePrepared).Seconds())
+	gauge(descOldestAdmittedAge, v.oldestAge(wire.StateAdmitted).Seconds())
+	for _, b := range v.collectBudgetUsage() {
 		gauge(descBudget, b.ratio, b.task, string(b.unit))
 	}
 	for _, l := range v.taskLimits() {
@@ -140,17 +140,17 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 	for _, p := range v.Problems {
 		gauge(descProblem, 1, p.Check, p.level())
 	}
-	for d, yes := range map[*prometheus.Desc]bool{descTrusted: v.Distrusted == "", descClock: v.ClockTrusted, descDispatching: v.Dispatching, descHeld: v.Held != "", descLeader: v.Leads, descReady: v.Ready()} {
+	for d, yes := range map[*prometheus.Desc]bool{descTrusted: v.Distrusted == "", descClockTrusted: v.ClockTrusted, descDispatching: v.Dispatching, descSendsHeld: v.Held != "", descLeader: v.Leads, descReady: v.Ready()} {
 		gauge(d, map[bool]float64{true: 1}[yes])
 	}
-	gauge(descLedger, 1, string(v.State.Head().LedgerID))
-	gauge(descLog, float64(v.LogBytes))
-	gauge(descSilent, v.LogSilent.Seconds())
-	gauge(descFeed, float64(v.Feed.Behind))
-	gauge(descFeedLate, v.FeedLate.Seconds())
-	gauge(descBackup, v.BackupLate.Seconds())
+	gauge(descLedgerInfo, 1, string(v.State.Head().LedgerID))
+	gauge(descLogBytes, float64(v.LogBytes))
+	gauge(descLogSilentSeconds, v.LogSilent.Seconds())
+	gauge(descFeedBehindEvents, float64(v.Feed.Behind))
+	gauge(descFeedBehindSeconds, v.FeedLate.Seconds())
+	gauge(descBackupFailingSeconds, v.BackupLate.Seconds())
 	for _, f := range Failing(v.State, v.Now) {
-		gauge(descFailing, float64(f.Sends), string(f.Operation))
+		gauge(descFailingSends, float64(f.Sends), string(f.Operation))
 	}
 	pauses := map[[3]string]float64{} // keyed by label values, which never identify a user
 	for _, p := range v.State.AllPauses() {
@@ -161,7 +161,7 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 		gauge(descPaused, n, labels[:]...)
 	}
 	if !v.Certificate.IsZero() {
-		gauge(descCertificate, v.Certificate.Sub(v.Now.Time()).Seconds())
+		gauge(descCertificateExpiry, v.Certificate.Sub(v.Now.Time()).Seconds())
 	}
 }
 
@@ -179,27 +179,27 @@ func (v *View) oldestAge(in wire.State) (age time.Duration) {
 	return age
 }
 
-// budget records what fraction of its budget for one unit a task has used.
-type budget struct {
+// budgetUsage records what fraction of its budget for one unit a task has used.
+type budgetUsage struct {
 	task  string
 	unit  events.Unit
 	ratio float64
 }
 
-// budgets returns the budgets of the open root tasks with the highest usage.
-func (v *View) budgets() (all []budget) {
+// collectBudgetUsage returns the budgets of the open root tasks with the highest usage.
+func (v *View) collectBudgetUsage() (all []budgetUsage) {
 	v.State.EachOpenTask(v.Now, func(t *aggregate.Task) bool {
 		if t.Parent != "" {
 			return true
 		}
 		for unit, a := range t.Accounts {
 			if a.Max > 0 {
-				all = append(all, budget{string(t.Tenant) + "/" + string(t.ID), unit, float64(a.Reserved+a.Spent) / float64(a.Max)})
+				all = append(all, budgetUsage{string(t.Tenant) + "/" + string(t.ID), unit, float64(a.Reserved+a.Spent) / float64(a.Max)})
 			}
 		}
 		return true
 	})
-	slices.SortFunc(all, func(a, b budget) int {
+	slices.SortFunc(all, func(a, b budgetUsage) int {
 		return cmp.Or(cmp.Compare(b.ratio, a.ratio), cmp.Compare(a.task, b.task), cmp.Compare(a.unit, b.unit))
 	})
 	tasks := map[string]bool{}

@@ -14,16 +14,16 @@ import (
 )
 
 // These constants limit the rate of notifications (invariant N5). For each kind of notification, at
-// most `maxSingles` individual messages are sent per `singlesWindow`. Any further effects are
-// collected into a burst, which is reported in a single summary. The summary is sent when no new
-// effect has arrived for `burstPause`, when the burst is older than `burstAge`, or when it contains
-// `maxBurst` effects.
+// most `maxIndividualMessages` individual messages are sent per `rateLimitWindow`. Any further
+// effects are collected into a burst, which is reported in a single summary. The summary is sent
+// when no new effect has arrived for `burstIdleTimeout`, when the burst is older than
+// `maxBurstAge`, or when it contains `maxBurst` effects.
 const (
-	maxSingles    = 5
-	singlesWindow = time.Minute
-	burstPause    = 3 * time.Second
-	burstAge      = 15 * time.Second
-	maxBurst      = 1000
+	maxIndividualMessages = 5
+	rateLimitWindow       = time.Minute
+	burstIdleTimeout      = 3 * time.Second
+	maxBurstAge           = 15 * time.Second
+	maxBurst              = 1000
 	// maxListedOperations is the maximum number of operations that are listed in the text of a
 	// summary.
 	maxListedOperations = 10
@@ -49,12 +49,12 @@ type burst struct {
 	first, last time.Time // when the first and the last waiting delivery arrived
 }
 
-func (b *burst) allowsSingle() bool {
-	return len(b.waiting) == 0 && (len(b.singles) < maxSingles || time.Since(b.singles[0]) >= singlesWindow)
+func (b *burst) canSendIndividually() bool {
+	return len(b.waiting) == 0 && (len(b.singles) < maxIndividualMessages || time.Since(b.singles[0]) >= rateLimitWindow)
 }
 
 func (b *burst) isDue() bool {
-	return len(b.waiting) > 0 && (time.Since(b.last) >= burstPause || time.Since(b.first) >= burstAge || len(b.waiting) >= maxBurst)
+	return len(b.waiting) > 0 && (time.Since(b.last) >= burstIdleTimeout || time.Since(b.first) >= maxBurstAge || len(b.waiting) >= maxBurst)
 }
 
 // outbox posts notifications about effects. It acknowledges a feed message only after the
@@ -71,7 +71,7 @@ type outbox struct {
 // add either posts the notice for a delivery immediately or queues the delivery to be included in a
 // summary.
 func (o *outbox) add(ctx context.Context, p pendingDelivery) error {
-	notice, err := o.noticeOf(p)
+	notice, err := o.prepareNotice(p)
 	if notice == nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (o *outbox) add(ctx context.Context, p pendingDelivery) error {
 		b = &burst{}
 		o.bursts[notice.On] = b
 	}
-	if !b.allowsSingle() {
+	if !b.canSendIndividually() {
 		if b.last = time.Now(); len(b.waiting) == 0 {
 			b.first = b.last
 		}
@@ -89,14 +89,14 @@ func (o *outbox) add(ctx context.Context, p pendingDelivery) error {
 	}
 	result := o.post(ctx, notice)
 	if result == nil {
-		b.singles = append(b.singles[max(0, len(b.singles)-maxSingles+1):], time.Now())
+		b.singles = append(b.singles[max(0, len(b.singles)-maxIndividualMessages+1):], time.Now())
 	}
 	return ackOrRedeliver(result, p)
 }
 
-// noticeOf returns the notice to post for a delivery. If there is nothing to post, it returns nil
-// and either schedules the message for redelivery or acknowledges it.
-func (o *outbox) noticeOf(p pendingDelivery) (*Notice, error) {
+// prepareNotice returns the notice to post for a delivery. If there is nothing to post, it returns
+// nil and either schedules the message for redelivery or acknowledges it.
+func (o *outbox) prepareNotice(p pendingDelivery) (*Notice, error) {
 	switch notice, after := o.noticeFor(p.delivery); {
 	case after > 0:
 		return nil, p.NakWithDelay(after)
@@ -117,7 +117,7 @@ func (o *outbox) flush(ctx context.Context) error {
 		var notices []*Notice
 		var covered []pendingDelivery
 		for _, p := range b.waiting {
-			notice, err := o.noticeOf(p) // the effect may have changed in the meantime
+			notice, err := o.prepareNotice(p) // the effect may have changed in the meantime
 			if errs = append(errs, err); notice != nil {
 				notices, covered = append(notices, notice), append(covered, p)
 			}

@@ -47,7 +47,7 @@ func TestBurstIsSummarized(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			time.Sleep(burstPause)
+			time.Sleep(burstIdleTimeout)
 			if err := out.flush(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -55,7 +55,7 @@ func TestBurstIsSummarized(t *testing.T) {
 				t.Errorf("got %d messages, the last one %+v", len(posted), last)
 			}
 			for i, d := range all {
-				if delivered := i < maxSingles || failure == nil; d.acked != delivered || d.naked == delivered {
+				if delivered := i < maxIndividualMessages || failure == nil; d.acked != delivered || d.naked == delivered {
 					t.Fatalf("with failure %v, delivery %d is %+v", failure, i, d)
 				}
 			}
@@ -83,11 +83,11 @@ func TestReceiverBacksOff(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		if err := r.failure(); posts != 2 || err == nil || strings.Contains(err.Error(), "secret") {
+		if err := r.failureCause(); posts != 2 || err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("got %d posts and failure %v", posts, err)
 		}
 		status = http.StatusOK
-		if err := errors.Join(r.post(t.Context(), &Notice{}), r.failure()); err != nil {
+		if err := errors.Join(r.post(t.Context(), &Notice{}), r.failureCause()); err != nil {
 			t.Error(err)
 		}
 		for value, want := range map[string]time.Duration{"": 0, "-1": 0, "99999999999": maxRetryAfter,

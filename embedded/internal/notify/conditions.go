@@ -27,11 +27,11 @@ const (
 	notifyFailing = "failing"
 )
 
-// notifiedAt maps each condition to the time of its last notification.
-type notifiedAt map[string]time.Time
+// notificationHistory maps each condition to the time of its last notification.
+type notificationHistory map[string]time.Time
 
-func readNotifiedAt(file string) (notifiedAt, error) {
-	t := notifiedAt{}
+func readNotificationHistory(file string) (notificationHistory, error) {
+	t := notificationHistory{}
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return t, nil
@@ -42,7 +42,7 @@ func readNotifiedAt(file string) (notifiedAt, error) {
 	return t, err
 }
 
-func (n notifiedAt) write(file string) error {
+func (n notificationHistory) write(file string) error {
 	text, err := json.Marshal(n, json.Deterministic(true))
 	if err != nil {
 		return err
@@ -53,10 +53,10 @@ func (n notifiedAt) write(file string) error {
 // Conditions sends notifications about ongoing conditions until ctx is canceled. Every node reports
 // an untrusted ledger. Only the leader reports budgets and failing operations.
 func (n *Notifier) Conditions(ctx context.Context) {
-	notified, err := readNotifiedAt(n.File)
+	notified, err := readNotificationHistory(n.File)
 	if err != nil {
 		n.Logger.Warn("cannot read the notification history; notifications may be repeated", "error", err)
-		notified = notifiedAt{}
+		notified = notificationHistory{}
 	}
 	for ; ctx.Err() == nil; wait.For(ctx, pollInterval) {
 		changed := false

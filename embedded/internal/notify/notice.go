@@ -31,8 +31,8 @@ const maxTextBytes = 3000
 // everyone.
 var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
-// body encodes the notice in the given format and returns the HTTP body and headers.
-func (n *Notice) body(format string) ([]byte, http.Header) {
+// encode encodes the notice in the given format and returns the HTTP body and headers.
+func (n *Notice) encode(format string) ([]byte, http.Header) {
 	switch format {
 	case home.FormatNtfy:
 		h := http.Header{"Title": {mime.QEncoding.Encode("utf-8", n.Title)}, "Tags": {n.On}}

@@ -15,13 +15,13 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 )
 
-// rendered is a notice as the recipient sees it.
-type rendered struct{ title, text, link string }
+// renderedNotice is a notice as the recipient sees it.
+type renderedNotice struct{ title, text, link string }
 
 // parseNtfyMessage parses a message the way an ntfy server would. The server requires each header
 // to be ASCII or a sequence of RFC 2047 encoded words, and it turns a body of more than 4,096 bytes
 // into an attachment.
-func parseNtfyMessage(t *testing.T, r *http.Request, body string) rendered {
+func parseNtfyMessage(t *testing.T, r *http.Request, body string) renderedNotice {
 	t.Helper()
 	for name, values := range r.Header {
 		for i := range values[0] {
@@ -37,14 +37,14 @@ func parseNtfyMessage(t *testing.T, r *http.Request, body string) rendered {
 	if err != nil {
 		t.Error(err)
 	}
-	return rendered{title, body, r.Header.Get("Click")}
+	return renderedNotice{title, body, r.Header.Get("Click")}
 }
 
-var slackLink = regexp.MustCompile(`<(https?://[^<>|]+)\|[^<>|]+>`)
+var slackLinkPattern = regexp.MustCompile(`<(https?://[^<>|]+)\|[^<>|]+>`)
 
 // parseSlackMessage parses a message the way a Slack incoming webhook would. Slack treats text
 // between < and > as a link or a command, and it splits a message of more than 4,000 characters.
-func parseSlackMessage(t *testing.T, r *http.Request, body string) rendered {
+func parseSlackMessage(t *testing.T, r *http.Request, body string) renderedNotice {
 	t.Helper()
 	var m struct {
 		Text string `json:"text"`
@@ -55,7 +55,7 @@ func parseSlackMessage(t *testing.T, r *http.Request, body string) rendered {
 	if n := utf8.RuneCountInString(m.Text); n > 4000 {
 		t.Errorf("the message has %d characters", n)
 	}
-	link := slackLink.FindStringSubmatch(m.Text)
+	link := slackLinkPattern.FindStringSubmatch(m.Text)
 	if link == nil {
 		t.Fatalf("no link: %s", m.Text)
 	}
@@ -65,13 +65,13 @@ func parseSlackMessage(t *testing.T, r *http.Request, body string) rendered {
 	}
 	plain := strings.NewReplacer("&lt;", "<", "&gt;", ">", "&amp;", "&")
 	title, text, _ := strings.Cut(plain.Replace(rest), "\n")
-	return rendered{strings.Trim(title, "*"), strings.TrimSpace(text), plain.Replace(link[1])}
+	return renderedNotice{strings.Trim(title, "*"), strings.TrimSpace(text), plain.Replace(link[1])}
 }
 
 // Each format preserves special characters and truncates long text cleanly.
-func TestFormats(t *testing.T) {
-	for format, reads := range map[string]func(*testing.T, *http.Request, string) rendered{home.FormatNtfy: parseNtfyMessage, home.FormatSlack: parseSlackMessage} {
-		var got rendered
+func TestFormatsPreserveSpecialCharactersAndTruncateLongText(t *testing.T) {
+	for format, reads := range map[string]func(*testing.T, *http.Request, string) renderedNotice{home.FormatNtfy: parseNtfyMessage, home.FormatSlack: parseSlackMessage} {
+		var got renderedNotice
 		s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			body, err := io.ReadAll(r.Body)
 			if err != nil {
@@ -88,7 +88,7 @@ func TestFormats(t *testing.T) {
 			if err := to.post(t.Context(), &n); err != nil {
 				t.Fatal(err)
 			}
-			if want := (rendered{n.Title, n.Text, n.Link}); got != want {
+			if want := (renderedNotice{n.Title, n.Text, n.Link}); got != want {
 				t.Errorf("%s: rendered %q, want %q", format, got, want)
 			}
 		}

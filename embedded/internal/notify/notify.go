@@ -57,8 +57,8 @@ var triggerEvents = map[string]events.Type{home.NotifyApproval: events.TypePrepa
 
 // These are the names of the health checks under which notification failures are reported.
 const (
-	checkReceiver = "notify"
-	checkFeed     = "notify_feed"
+	receiverCheckName = "notify"
+	feedCheckName     = "notify_feed"
 )
 
 // errAckPendingLimit is the error code that the server returns if a consumer's `max_ack_pending`
@@ -66,17 +66,17 @@ const (
 const errAckPendingLimit jetstream.ErrorCode = 10121
 
 const (
-	fetchBatch   = 256
-	ackWait      = 30 * time.Second // delay before an unacknowledged message is redelivered
-	minBackoff   = time.Second      // initial backoff after a failure
-	pollInterval = 5 * time.Second  // how often the conditions are checked
-	fetchWait    = time.Second      // how long to wait for events before checking on bursts
+	fetchBatchSize = 256
+	ackWait        = 30 * time.Second // delay before an unacknowledged message is redelivered
+	minBackoff     = time.Second      // initial backoff after a failure
+	pollInterval   = 5 * time.Second  // how often the conditions are checked
+	fetchWait      = time.Second      // how long to wait for events before checking on bursts
 	// maxAckPending limits the number of effects with a pending notification. A notification is
 	// pending until `min_age` has elapsed and the receiver has accepted it.
 	maxAckPending = 1 << 16
-	// feedGrace is how long the feed may be unavailable before a problem is reported. Short outages
-	// are normal in a new ledger and during a failover.
-	feedGrace = 10 * time.Second
+	// feedGracePeriod is how long the feed may be unavailable before a problem is reported. Short
+	// outages are normal in a new ledger and during a failover.
+	feedGracePeriod = 10 * time.Second
 )
 
 // Effects reads the feed and sends notifications about effects until ctx is canceled. It runs only
@@ -94,16 +94,16 @@ func (n *Notifier) Effects(ctx context.Context) {
 	slices.Sort(subjects)
 	defer func() { // the next leader posts the remaining notifications
 		n.to.resetFailures()
-		n.Problems.Clear(checkReceiver)
-		n.Problems.Clear(checkFeed)
+		n.Problems.Clear(receiverCheckName)
+		n.Problems.Clear(feedCheckName)
 	}()
 	out := &outbox{noticeFor: n.noticeForDelivery, post: n.post, link: n.Link, bursts: map[string]*burst{}}
 	// Record the starting point now, so that no events are skipped if the feed does not exist yet.
 	n.firstEvent = n.State().Head().Events + 1
 	for ctx.Err() == nil {
-		if err := n.follow(ctx, subjects, out); err != nil && ctx.Err() == nil {
+		if err := n.followFeed(ctx, subjects, out); err != nil && ctx.Err() == nil {
 			n.Logger.Debug("cannot read the feed for notifications", "error", err)
-			n.Problems.Raise(monitor.Problem{Check: checkFeed, After: feedGrace,
+			n.Problems.Raise(monitor.Problem{Check: feedCheckName, After: feedGracePeriod,
 				Message: "notifications are not being sent, because the feed cannot be read: " + err.Error()})
 			wait.For(ctx, minBackoff)
 		}
@@ -134,9 +134,9 @@ func (n *Notifier) openConsumer(ctx context.Context, subjects []string) (jetstre
 	}
 }
 
-// follow reads events from the feed and adds them to the outbox, until ctx is canceled or the feed
-// cannot be read.
-func (n *Notifier) follow(ctx context.Context, subjects []string, out *outbox) error {
+// followFeed reads events from the feed and adds them to the outbox, until ctx is canceled or the
+// feed cannot be read.
+func (n *Notifier) followFeed(ctx context.Context, subjects []string, out *outbox) error {
 	defer out.release()
 	c, err := n.openConsumer(ctx, subjects)
 	if err != nil {
@@ -144,12 +144,12 @@ func (n *Notifier) follow(ctx context.Context, subjects []string, out *outbox) e
 	}
 	n.firstEvent = 0 // do not repeat notifications if the feed is rebuilt
 	for ctx.Err() == nil {
-		if pause := n.to.backoff(); pause > 0 {
+		if pause := n.to.remainingBackoff(); pause > 0 {
 			out.release()
 			wait.For(ctx, pause)
 			continue
 		}
-		batch, err := c.Fetch(fetchBatch, jetstream.FetchMaxWait(fetchWait))
+		batch, err := c.Fetch(fetchBatchSize, jetstream.FetchMaxWait(fetchWait))
 		if err != nil {
 			return err
 		}
@@ -172,7 +172,7 @@ func (n *Notifier) follow(ctx context.Context, subjects []string, out *outbox) e
 		if err := errors.Join(failed, batch.Error(), out.flush(ctx)); err != nil {
 			return err
 		}
-		n.Problems.Clear(checkFeed)
+		n.Problems.Clear(feedCheckName)
 	}
 	return nil
 }
@@ -183,11 +183,11 @@ func (n *Notifier) post(ctx context.Context, notice *Notice) error {
 	if err != nil && !errors.Is(err, errBackoff) {
 		n.Logger.Warn("cannot deliver a notification; retrying later", "on", notice.On, "error", err)
 	}
-	if cause := n.to.failure(); cause != nil {
-		n.Problems.Raise(monitor.Problem{Check: checkReceiver,
+	if cause := n.to.failureCause(); cause != nil {
+		n.Problems.Raise(monitor.Problem{Check: receiverCheckName,
 			Message: "notifications are not being delivered: " + cause.Error() + "; fix the receiver, or correct notify.url in effectd.yaml and restart the node"})
 	} else {
-		n.Problems.Clear(checkReceiver)
+		n.Problems.Clear(receiverCheckName)
 	}
 	return err
 }

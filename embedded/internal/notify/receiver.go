@@ -16,8 +16,8 @@ const (
 	postTimeout   = 10 * time.Second
 	maxBackoff    = time.Minute
 	maxRetryAfter = time.Hour
-	// minFailures is how many posts must fail in a row before a problem is reported.
-	minFailures = 2
+	// failureReportThreshold is how many posts must fail in a row before a problem is reported.
+	failureReportThreshold = 2
 )
 
 // errBackoff is returned when a post is skipped because the receiver has failed recently.
@@ -42,18 +42,18 @@ func newReceiver(to, format string) *receiver {
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
 }
 
-// backoff returns the time remaining until the next post is allowed.
-func (r *receiver) backoff() time.Duration {
+// remainingBackoff returns the time remaining until the next post is allowed.
+func (r *receiver) remainingBackoff() time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return max(0, time.Until(r.notBefore))
 }
 
-// failure returns the reason why posts to the receiver are failing, or nil if they are not.
-func (r *receiver) failure() error {
+// failureCause returns the reason why posts to the receiver are failing, or nil if they are not.
+func (r *receiver) failureCause() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.failures < minFailures && time.Until(r.notBefore) < maxBackoff {
+	if r.failures < failureReportThreshold && time.Until(r.notBefore) < maxBackoff {
 		return nil
 	}
 	return r.cause
@@ -70,7 +70,7 @@ func (r *receiver) resetFailures() {
 func (r *receiver) post(ctx context.Context, n *Notice) error {
 	r.posting.Lock()
 	defer r.posting.Unlock()
-	if r.backoff() > 0 {
+	if r.remainingBackoff() > 0 {
 		return errBackoff
 	}
 	retryAfter, err := r.send(ctx, n)
@@ -88,7 +88,7 @@ func (r *receiver) post(ctx context.Context, n *Notice) error {
 // send makes a single HTTP request to the receiver. Because the URL may contain a secret, the
 // returned errors mention only its host.
 func (r *receiver) send(ctx context.Context, n *Notice) (retryAfter time.Duration, err error) {
-	body, headers := n.body(r.format)
+	body, headers := n.encode(r.format)
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, r.url, bytes.NewReader(body))
 	if err != nil {
 		return 0, errors.New("notify.url is not a valid URL")

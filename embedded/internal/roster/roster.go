@@ -24,9 +24,9 @@ const (
 type ID = int64
 
 // IDOf returns the ID of the request with the given reply subject.
-func IDOf(reply string) ID { return ID(digest(reply) >> 11) }
+func IDOf(reply string) ID { return ID(hashString(reply) >> 11) }
 
-func digest(s string) uint64 {
+func hashString(s string) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(s))
 	return mix64(h.Sum64())
@@ -42,8 +42,8 @@ type Request struct {
 // maxBufferedRequests limits how many requests are buffered in case their assigned node fails.
 const maxBufferedRequests = 1 << 14
 
-// timers contains a roster's timeouts, all of which are derived from the `silence` timeout.
-type timers struct {
+// timeouts contains a roster's timeouts, all of which are derived from the `silence` timeout.
+type timeouts struct {
 	silence time.Duration // a node is considered gone after this long without a heartbeat
 	// missed is how long to wait for a live node to report that it has taken a request. After that,
 	// the node is assumed not to have received the request.
@@ -53,14 +53,14 @@ type timers struct {
 	remember time.Duration // how long to remember that another node took a request
 }
 
-func newTimers(silence time.Duration) timers {
-	return timers{silence: silence, missed: silence * 3 / 4, stall: silence / 2, keep: 300 * silence, remember: 5 * silence}
+func newTimeouts(silence time.Duration) timeouts {
+	return timeouts{silence: silence, missed: silence * 3 / 4, stall: silence / 2, keep: 300 * silence, remember: 5 * silence}
 }
 
 // A Roster tracks the other nodes and their requests. It is safe for concurrent use.
 type Roster struct {
 	self       events.Incarnation
-	timers     timers
+	timers     timeouts
 	now        func() time.Time
 	onStallEnd func() // called in a new goroutine after this process has stalled
 
@@ -102,7 +102,7 @@ type bufferedRequest struct {
 // been silent for the given time. The `woken` callback is called after this process has stalled,
 // and must call [Roster.Awake] once the requests that arrived during the stall have been read.
 func New(self events.Incarnation, silence time.Duration, now func() time.Time, woken func()) *Roster {
-	return &Roster{self: self, timers: newTimers(silence), now: now, onStallEnd: woken, absent: true, nodes: map[events.Incarnation]node{}, kept: map[ID]*bufferedRequest{},
+	return &Roster{self: self, timers: newTimeouts(silence), now: now, onStallEnd: woken, absent: true, nodes: map[events.Incarnation]node{}, kept: map[ID]*bufferedRequest{},
 		takenByOthers: map[ID]time.Time{}, own: map[ID]struct{}{}, nextBeat: wire.NodeBeat{Incarnation: self}}
 }
 
@@ -198,7 +198,7 @@ func (r *Roster) pickNode(id ID, exclude events.Incarnation) events.Incarnation 
 	var best events.Incarnation
 	var maxWeight uint64
 	consider := func(i events.Incarnation) {
-		if weight := mix64(digest(string(i)) ^ uint64(id)); best == "" || weight > maxWeight {
+		if weight := mix64(hashString(string(i)) ^ uint64(id)); best == "" || weight > maxWeight {
 			best, maxWeight = i, weight
 		}
 	}

@@ -61,12 +61,12 @@ func (c *cluster) deliver(reply string, command bool, but ...events.Incarnation)
 		if c.stalled[name] || len(but) > 0 && but[0] == name {
 			continue
 		}
-		r.Receive(c.request(name, id, command))
+		r.Receive(c.newRequest(name, id, command))
 	}
 	return id
 }
 
-func (c *cluster) request(name events.Incarnation, id ID, command bool) Request {
+func (c *cluster) newRequest(name events.Incarnation, id ID, command bool) Request {
 	return Request{ID: id, Command: command, Act: func(d Duty) {
 		c.mu.Lock()
 		c.acts[id] = append(c.acts[id], fmt.Sprint(name, d))
@@ -75,7 +75,7 @@ func (c *cluster) request(name events.Incarnation, id ID, command bool) Request 
 	}}
 }
 
-func (c *cluster) assertActs(id ID, want ...string) {
+func (c *cluster) assertActions(id ID, want ...string) {
 	c.Helper()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -88,7 +88,7 @@ func (c *cluster) assertActs(id ID, want ...string) {
 // nodes (invariants Q1 and Q2).
 func TestExactlyOneNodeReplies(t *testing.T) {
 	w := newCluster(t, "a", "b", "c")
-	w.assertActs(w.deliver("command", true), fmt.Sprint("a", Serve))
+	w.assertActions(w.deliver("command", true), fmt.Sprint("a", Serve))
 	by := map[string]int{}
 	for i := range 300 {
 		id := w.deliver(fmt.Sprint(i), false)
@@ -121,14 +121,14 @@ func TestOtherNodeRepliesForStalledLeader(t *testing.T) {
 	w.stalled["a"] = true
 	before, read := w.deliver("before", true), w.deliver("read 1", false)
 	w.advance(2500 * time.Millisecond)
-	w.assertActs(before, fmt.Sprint("b", Unknown))
-	w.assertActs(read, fmt.Sprint("b", Serve))
-	w.assertActs(w.deliver("while the leader is silent", true), fmt.Sprint("b", Unknown))
+	w.assertActions(before, fmt.Sprint("b", Unknown))
+	w.assertActions(read, fmt.Sprint("b", Serve))
+	w.assertActions(w.deliver("while the leader is silent", true), fmt.Sprint("b", Unknown))
 	w.nodes["b"].SetLeader("b")
-	w.assertActs(w.deliver("the next", true), fmt.Sprint("b", Serve))
+	w.assertActions(w.deliver("the next", true), fmt.Sprint("b", Serve))
 	w.stalled["a"] = false
-	w.nodes["a"].Receive(w.request("a", IDOf("late"), true))
-	w.assertActs(IDOf("late"), fmt.Sprint("a", Late))
+	w.nodes["a"].Receive(w.newRequest("a", IDOf("late"), true))
+	w.assertActions(IDOf("late"), fmt.Sprint("a", Late))
 }
 
 // If a live node misses a request, another node replies.
@@ -136,33 +136,33 @@ func TestMissedRequestIsReassigned(t *testing.T) {
 	w := newCluster(t, "a", "b")
 	command := w.deliver("command", true, "a")
 	w.advance(1800 * time.Millisecond)
-	w.assertActs(command, fmt.Sprint("b", Unknown))
+	w.assertActions(command, fmt.Sprint("b", Unknown))
 }
 
 // During a handover, the old leader replies to the requests that it has already taken, and the new
 // leader replies to the rest. Each request gets exactly one reply, even if the handover is
 // canceled.
-func TestHandOver(t *testing.T) {
+func TestEachRequestGetsOneReplyDuringHandover(t *testing.T) {
 	w := newCluster(t, "a", "b")
 	slow := IDOf("slow")
 	w.nodes["a"].Receive(Request{ID: slow, Command: true, Act: func(Duty) {}})
-	w.nodes["b"].Receive(w.request("b", slow, true))
+	w.nodes["b"].Receive(w.newRequest("b", slow, true))
 	taken := w.nodes["a"].Cede("b")
 	between := w.deliver("between", true)
-	w.assertActs(between)
+	w.assertActions(between)
 	w.nodes["b"].TakeOver("a", taken)
-	w.assertActs(between, fmt.Sprint("b", Serve))
+	w.assertActions(between, fmt.Sprint("b", Serve))
 	w.nodes["a"].SetLeader("b")
-	w.assertActs(w.deliver("after", true), fmt.Sprint("b", Serve))
+	w.assertActions(w.deliver("after", true), fmt.Sprint("b", Serve))
 
 	w.nodes["b"].Cede("a")
 	kept := w.deliver("kept", true)
 	w.nodes["b"].CancelCede()
-	w.assertActs(kept, fmt.Sprint("b", Serve))
+	w.assertActions(kept, fmt.Sprint("b", Serve))
 	w.advance(5 * time.Second)
-	w.assertActs(slow)
-	w.assertActs(between, fmt.Sprint("b", Serve))
-	w.assertActs(kept, fmt.Sprint("b", Serve))
+	w.assertActions(slow)
+	w.assertActions(between, fmt.Sprint("b", Serve))
+	w.assertActions(kept, fmt.Sprint("b", Serve))
 }
 
 // A node that is leaving does not take any new requests.
@@ -174,10 +174,10 @@ func TestLeavingNodeTakesNoRequests(t *testing.T) {
 	}
 	w.advance(time.Second)
 	for i := range 20 {
-		w.assertActs(IDOf(fmt.Sprint(i)), fmt.Sprint("a", Serve))
+		w.assertActions(IDOf(fmt.Sprint(i)), fmt.Sprint("a", Serve))
 	}
 	for i := range 20 {
-		w.assertActs(w.deliver(fmt.Sprint("later ", i), false), fmt.Sprint("a", Serve))
+		w.assertActions(w.deliver(fmt.Sprint("later ", i), false), fmt.Sprint("a", Serve))
 	}
 }
 

@@ -17,7 +17,7 @@ var errNoConsumers = errors.New("the users were recorded in the log, but their s
 // streams. The caller must hold s.mu.
 func (s *Syncer) authorize(ctx context.Context) error {
 	users := s.cfg.Ledger.State().Users()
-	if !s.isShared() {
+	if !s.isLogShared() {
 		if err := s.cfg.Server.SetUsers(users); err != nil {
 			return err
 		}
@@ -40,7 +40,7 @@ func (s *Syncer) authorizeUsersInLog(ctx context.Context) error {
 // an existing name must not be authorized, because the ledger would treat them as the previous
 // owner of that name.
 func (s *Syncer) AuthorizeUnchanged() error {
-	if s.isShared() {
+	if s.isLogShared() {
 		return nil
 	}
 	users, err := s.cfg.Home.Users()

@@ -82,8 +82,8 @@ func deletePreviousUserConsumer(ctx context.Context, js jetstream.JetStream, str
 
 // By default, a server allows 1,000 consumers per stream, and the nodes use some of those.
 const (
-	manyConsumers = 500
-	maxConsumers  = 100_000 // more than the largest possible number of users
+	manyConsumersThreshold = 500
+	maxConsumers           = 100_000 // more than the largest possible number of users
 )
 
 // allowManyConsumers overrides the server's default consumer limit by setting a high limit on the
@@ -106,7 +106,7 @@ func allowManyConsumers(ctx context.Context, js jetstream.JetStream, stream stri
 // setConsumers creates the consumers in `want` on a stream, and deletes any other consumer whose
 // name starts with `prefix`.
 func setConsumers(ctx context.Context, js jetstream.JetStream, stream, prefix string, want []jetstream.ConsumerConfig) error {
-	if len(want) > manyConsumers {
+	if len(want) > manyConsumersThreshold {
 		allowManyConsumers(ctx, js, stream)
 	}
 	kept := map[string]bool{}

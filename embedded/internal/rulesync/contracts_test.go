@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-const noteFile = `name: NAME
+const noteOperationYAML = `name: NAME
 version: 1
 input: {type: object, additionalProperties: false}
 resource: notes
@@ -20,8 +20,8 @@ adapter: {kind: nats}
 // A contract whose line endings were changed by an editor still matches the registered contract,
 // even if the original line endings were part of a value.
 func TestResavedContractKeepsDigest(t *testing.T) {
-	text := strings.Replace(noteFile, "NAME", "note", 1) + "description: |\n  two\n  lines\n"
-	quoted := strings.Replace(noteFile, "NAME", "note", 1) + "description: \"two\n  lines\"\n"
+	text := strings.Replace(noteOperationYAML, "NAME", "note", 1) + "description: |\n  two\n  lines\n"
+	quoted := strings.Replace(noteOperationYAML, "NAME", "note", 1) + "description: \"two\n  lines\"\n"
 	saved := func(text string) map[string]string {
 		return map[string]string{"on Linux": text, "on Windows": strings.ReplaceAll(text, "\n", "\r\n"), "without its last line end": strings.TrimSpace(text), "with blank lines": text + "\n\n"}
 	}

@@ -25,7 +25,7 @@ func identifyUsers(users []events.User, s *aggregate.State, rotated map[string]s
 		if u.ID != "" {
 			continue
 		}
-		if known, ok := s.User(events.ActorOf(u.Tenant, u.Principal)); ok && descendsFrom(rotated, u.PublicKey, known.PublicKey) {
+		if known, ok := s.User(events.ActorOf(u.Tenant, u.Principal)); ok && isSameOrRotatedKey(rotated, u.PublicKey, known.PublicKey) {
 			u.ID = known.Identity()
 		} else {
 			u.ID = owner[u.PublicKey]
@@ -45,7 +45,7 @@ func unchangedUsers(users []events.User, s *aggregate.State, rotated map[string]
 	}
 	return slices.DeleteFunc(identifyUsers(users, s, rotated), func(u events.User) bool {
 		logged, ok := s.User(events.ActorOf(u.Tenant, u.Principal))
-		same := logged.Identity() == u.Identity() || s.Format() < 2 && descendsFrom(rotated, u.PublicKey, logged.PublicKey)
+		same := logged.Identity() == u.Identity() || s.Format() < 2 && isSameOrRotatedKey(rotated, u.PublicKey, logged.PublicKey)
 		return !ok || !same || logged.Role != u.Role || logged.ReadsLog() != u.ReadsLog()
 	})
 }
@@ -62,9 +62,9 @@ func reassignedNames(s *aggregate.State, table []events.User) (names []events.Ac
 	return names
 }
 
-// descendsFrom reports whether `key` is the same as `former`, or has replaced `former` through one
-// or more key rotations.
-func descendsFrom(rotated map[string]string, key, former string) bool {
+// isSameOrRotatedKey reports whether `key` is the same as `former`, or has replaced `former`
+// through one or more key rotations.
+func isSameOrRotatedKey(rotated map[string]string, key, former string) bool {
 	for range len(rotated) + 1 {
 		if key == former {
 			return true

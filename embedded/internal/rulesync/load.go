@@ -29,7 +29,7 @@ func (s *Syncer) load(ctx context.Context) error {
 	if err := s.cfg.ReloadTLS(); err != nil {
 		return err
 	}
-	files, err := s.sources(ctx, p)
+	files, err := s.compareFilesWithLog(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -71,10 +71,10 @@ func (s *Syncer) load(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", policy.file, err)
 		}
 	}
-	if err := s.saveBases(files); err != nil {
+	if err := s.saveBaseRevisions(files); err != nil {
 		return err
 	}
-	if !s.isShared() {
+	if !s.isLogShared() {
 		if err := s.cfg.Server.SetUsers(s.cfg.Ledger.State().Users()); err != nil {
 			return err
 		}
@@ -125,15 +125,15 @@ func (s *Syncer) loadOperations(ctx context.Context, p proposal) error {
 	return nil
 }
 
-// maxRegistrations is the maximum number of operations that are registered concurrently. Concurrent
-// commands are batched into one log entry. This saves work, because each entry takes longer to
-// process as the rules grow.
-const maxRegistrations = 256
+// maxConcurrentRegistrations is the maximum number of operations that are registered concurrently.
+// Concurrent commands are batched into one log entry. This saves work, because each entry takes
+// longer to process as the rules grow.
+const maxConcurrentRegistrations = 256
 
 // register registers the contracts that are not in the log yet, in no particular order.
 func (s *Syncer) register(ctx context.Context, contracts []*operation.Contract) error {
 	var all errgroup.Group
-	all.SetLimit(maxRegistrations)
+	all.SetLimit(maxConcurrentRegistrations)
 	for _, c := range contracts {
 		if s.registeredDigest(c.Name, c.Version) == c.Digest {
 			continue
@@ -148,10 +148,10 @@ func (s *Syncer) register(ctx context.Context, contracts []*operation.Contract) 
 	return all.Wait()
 }
 
-// saveBases records in basis.json which revision in the log each file matches. It is safe for the
-// node to crash before this step, because each file then either matches the log or is treated as
-// outdated.
-func (s *Syncer) saveBases(files sources) error {
+// saveBaseRevisions records in basis.json which revision in the log each file matches. It is safe
+// for the node to crash before this step, because each file then either matches the log or is
+// treated as outdated.
+func (s *Syncer) saveBaseRevisions(files sources) error {
 	state := s.cfg.Ledger.State()
 	_, _, revision := state.Policy()
 	b := home.Basis{V: events.Format, Config: s.cfg.Home.ConfigName(), Users: files.users.base, Policy: files.policy.base, Limits: files.limits.base}

@@ -57,9 +57,9 @@ func (s source) checkBase() error {
 		s.file, ErrOutdated, s.revision, from, formatDiff(s.lines()), s.fetch)
 }
 
-// sources pairs the users, policy and limits files with their current revisions in the log, and
-// determines which revision each file is based on.
-func (s *Syncer) sources(ctx context.Context, p proposal) (files sources, err error) {
+// compareFilesWithLog pairs the users, policy and limits files with their current revisions in the
+// log, and determines which revision each file is based on.
+func (s *Syncer) compareFilesWithLog(ctx context.Context, p proposal) (files sources, err error) {
 	state := s.cfg.Ledger.State()
 	head := state.Head()
 	text, _, revision := state.Policy()
@@ -70,7 +70,7 @@ func (s *Syncer) sources(ctx context.Context, p proposal) (files sources, err er
 	const fetch = "effectd policy fetch"
 	files.users = source{file: s.cfg.Home.UsersFile(), digest: events.DigestOf(p.users), logged: events.DigestOf(state.Users()), revision: state.AccessRevision(), base: basis.Users,
 		table: identifyUsers(p.users, state, basis.Rotated),
-		lines: func() (logged, file []string) { return userLines(state.Users()), userLines(p.users) }, fetch: fetch}
+		lines: func() (logged, file []string) { return formatUserLines(state.Users()), formatUserLines(p.users) }, fetch: fetch}
 	if events.DigestOf(files.users.table) == files.users.logged {
 		files.users.logged = files.users.digest
 	}
@@ -79,7 +79,7 @@ func (s *Syncer) sources(ctx context.Context, p proposal) (files sources, err er
 			return strings.Split(text, "\n"), strings.Split(string(p.policy), "\n")
 		}, fetch: fetch}
 	files.limits = source{file: s.cfg.Home.ConfigFile(), digest: events.DigestOf(p.limits), logged: events.DigestOf(head.Limits), revision: max(head.LimitsRevision, 1), base: basis.Limits,
-		lines: func() (logged, file []string) { return limitLines(head.Limits), limitLines(p.limits) }, fetch: "copy the limits that are recorded in the " +
+		lines: func() (logged, file []string) { return formatLimitLines(head.Limits), formatLimitLines(p.limits) }, fetch: "copy the limits that are recorded in the " +
 			"log into the file"}
 	// Compare digests, because a format 1 log does not have revision numbers for limits.
 	if files.limits.base.SHA256 == files.limits.logged {
@@ -90,7 +90,7 @@ func (s *Syncer) sources(ctx context.Context, p proposal) (files sources, err er
 		files.policy.base, files.limits.base = home.Revision{}, home.Revision{}
 		files.policy.copied, files.limits.copied = true, true
 	}
-	if err := s.findBases(ctx, &files); err != nil {
+	if err := s.findBaseRevisions(ctx, &files); err != nil {
 		return files, err
 	}
 	if files.limits.base == (home.Revision{}) && !p.hasLimits { // The file sets no limits.
@@ -105,16 +105,16 @@ func policyDigest(policy string) events.Digest {
 	return events.DigestBytes(events.SavedAnew([]byte(policy)))
 }
 
-// findBases searches the log for the base revision of each file that is missing from basis.json, as
-// happens in a directory created by version 0.1.0. If the ledger has only one node, every revision
-// must have come from these files, so a file that differs from the log is treated as an edit of the
-// current revision.
-func (s *Syncer) findBases(ctx context.Context, of *sources) error {
+// findBaseRevisions searches the log for the base revision of each file that is missing from
+// basis.json, as happens in a directory created by version 0.1.0. If the ledger has only one node,
+// every revision must have come from these files, so a file that differs from the log is treated as
+// an edit of the current revision.
+func (s *Syncer) findBaseRevisions(ctx context.Context, of *sources) error {
 	var open []*source
 	for _, f := range []*source{&of.users, &of.policy, &of.limits} {
 		switch {
 		case f.base != home.Revision{} || f.revision == 0 || f.digest == f.logged:
-		case !s.isShared() && !f.copied:
+		case !s.isLogShared() && !f.copied:
 			f.base.Number = f.revision
 		default:
 			open = append(open, f)
@@ -135,14 +135,14 @@ func (s *Syncer) findBases(ctx context.Context, of *sources) error {
 			f.base = home.Revision{Number: revision}
 		}
 	}
-	err := s.eachEntry(ctx, func(e *events.Stored) {
+	err := s.forEachEntry(ctx, func(e *events.Stored) {
 		for _, ev := range e.Events {
 			switch d := ev.Data.(type) {
 			case events.LedgerOpened:
 				nodes[d.Writer] = d.Node
 				// In these cases, the `LedgerOpened` event is the event that set the limits.
 				if digest := events.DigestOf(d.Limits); d.Format < 2 || e.Seq == 1 {
-					match(&of.limits, e, of.limits.revisionOf(digest), digest)
+					match(&of.limits, e, of.limits.revisionForDigest(digest), digest)
 				}
 			case events.LimitsChanged:
 				match(&of.limits, e, d.Revision, events.DigestOf(d.Limits))
@@ -155,25 +155,26 @@ func (s *Syncer) findBases(ctx context.Context, of *sources) error {
 		}
 	})
 	for _, f := range open {
-		if !s.isShared() && f.base == (home.Revision{}) {
+		if !s.isLogShared() && f.base == (home.Revision{}) {
 			f.base.Number = f.revision
 		}
 	}
 	return err
 }
 
-// revisionOf returns the number of the current revision if that revision has the given digest, and
-// 0 otherwise. It is needed because a `LedgerOpened` event sets limits without giving them a
-// revision number.
-func (s source) revisionOf(digest events.Digest) int64 {
+// revisionForDigest returns the number of the current revision if that revision has the given
+// digest, and 0 otherwise. It is needed because a `LedgerOpened` event sets limits without giving
+// them a revision number.
+func (s source) revisionForDigest(digest events.Digest) int64 {
 	if digest == s.logged {
 		return s.revision
 	}
 	return 0
 }
 
-// eachEntry calls f for each log entry, up to the last one that this node has applied to its state.
-func (s *Syncer) eachEntry(ctx context.Context, f func(*events.Stored)) error {
+// forEachEntry calls f for each log entry, up to the last one that this node has applied to its
+// state.
+func (s *Syncer) forEachEntry(ctx context.Context, f func(*events.Stored)) error {
 	for next, last := uint64(1), s.cfg.Ledger.State().Seq(); next <= last; {
 		entries, err := s.cfg.Log.Read(ctx, next, int(min(last-next+1, 256)))
 		if err != nil {
@@ -190,7 +191,7 @@ func (s *Syncer) eachEntry(ctx context.Context, f func(*events.Stored)) error {
 	return nil
 }
 
-func userLines(users []events.User) []string {
+func formatUserLines(users []events.User) []string {
 	out := make([]string, len(users))
 	for i, u := range users {
 		out[i] = strings.TrimSpace(fmt.Sprintf("%s %s %s %s", events.ActorOf(u.Tenant, u.Principal), u.Role, u.PublicKey, strings.Join(u.Operations, ",")))
@@ -198,8 +199,8 @@ func userLines(users []events.User) []string {
 	return out
 }
 
-// limitLines formats limits as they would appear in effectd.yaml, one per line.
-func limitLines(l events.Limits) []string {
+// formatLimitLines formats limits as they would appear in effectd.yaml, one per line.
+func formatLimitLines(l events.Limits) []string {
 	out := []string{"profile: " + l.Profile}
 	for _, n := range []struct {
 		key   string

@@ -84,7 +84,7 @@ type Syncer struct {
 // New returns a Syncer. It does not load any files.
 func New(cfg Config) *Syncer { return &Syncer{cfg: cfg} }
 
-func (s *Syncer) isShared() bool { return s.cfg.Server == nil }
+func (s *Syncer) isLogShared() bool { return s.cfg.Server == nil }
 
 // Reload loads the configuration files while the node is running, and announces the result.
 func (s *Syncer) Reload(ctx context.Context) error {
@@ -154,7 +154,7 @@ func (s *Syncer) LoadLate(ctx context.Context) {
 	if err == nil {
 		return
 	}
-	s.announceStart(err)
+	s.announceInitialLoad(err)
 	if err := s.authorizeUsersInLog(ctx); err != nil {
 		s.cfg.Logger.Error("cannot grant access to the users that are recorded in the log", "error", err)
 	}
@@ -166,7 +166,7 @@ func (s *Syncer) LoadOnStandby(ctx context.Context) {
 	for first := true; ctx.Err() == nil && s.cfg.Ledger.Distrusted() == ""; first = false {
 		err := s.LoadAtStart(ctx)
 		if !isUndecided(err) {
-			s.announceStart(err)
+			s.announceInitialLoad(err)
 			return
 		}
 		if first {
@@ -183,9 +183,9 @@ func (s *Syncer) Announce() error {
 	return s.cfg.Announce(s.result)
 }
 
-// announceStart publishes the result of the initial load. The `err` argument is the error from that
-// load, or nil if it succeeded.
-func (s *Syncer) announceStart(err error) {
+// announceInitialLoad publishes the result of the initial load. The `err` argument is the error
+// from that load, or nil if it succeeded.
+func (s *Syncer) announceInitialLoad(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
@@ -213,7 +213,7 @@ func (s *Syncer) submit(ctx context.Context, c aggregate.Command) error {
 	defer cancel()
 	for {
 		err := s.cfg.Ledger.DoSystem(ctx, c)
-		if !s.isShared() || !isUndecided(err) || !wait.For(ctx, 200*time.Millisecond) {
+		if !s.isLogShared() || !isUndecided(err) || !wait.For(ctx, 200*time.Millisecond) {
 			return err
 		}
 	}

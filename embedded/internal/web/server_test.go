@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/web"
 )
 
-func start(t *testing.T, c web.Config) *web.Server {
+func startTestServer(t *testing.T, c web.Config) *web.Server {
 	t.Helper()
 	c.Logger = slog.New(slog.DiscardHandler)
 	s, err := web.Start(c)
@@ -52,9 +52,9 @@ func get(t *testing.T, url string, headers ...string) (status int, body string) 
 
 // Anyone can see whether the node is healthy, but only local clients and clients with the token can
 // see the metrics and the reasons why it is not ready (invariant W2).
-func TestDetailsRequireTrust(t *testing.T) {
+func TestOnlyTrustedClientsSeeDetails(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "metrics.token")
-	s := start(t, web.Config{Listen: "127.0.0.1:0", TokenFile: file})
+	s := startTestServer(t, web.Config{Listen: "127.0.0.1:0", TokenFile: file})
 	var lacking []string
 	s.Health(func() []string { return lacking })
 	s.Handle("GET /metrics", s.Only(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "numbers") })))
@@ -103,7 +103,7 @@ func TestDetailsRequireTrust(t *testing.T) {
 // The metrics cannot be read through a proxy that does not add forwarding headers, such as nginx in
 // its default configuration.
 func TestHTTP10ProxyIsUntrusted(t *testing.T) {
-	s := start(t, web.Config{Listen: "127.0.0.1:0", TokenFile: filepath.Join(t.TempDir(), "token")})
+	s := startTestServer(t, web.Config{Listen: "127.0.0.1:0", TokenFile: filepath.Join(t.TempDir(), "token")})
 	s.Handle("GET /metrics", s.Only(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "numbers") })))
 	at := strings.TrimPrefix(s.URL(), "http://")
 	conn, err := net.Dial("tcp", at)
@@ -120,7 +120,7 @@ func TestHTTP10ProxyIsUntrusted(t *testing.T) {
 }
 
 // If the port is in use, the server falls back to another port only if `AnyPort` is set.
-func TestPortFallbackNeedsAnyPort(t *testing.T) {
+func TestServerFallsBackToFreePortOnlyIfAllowed(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -131,7 +131,7 @@ func TestPortFallbackNeedsAnyPort(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	c.AnyPort = true
-	if s := start(t, c); strings.HasSuffix(s.URL(), c.Listen) {
+	if s := startTestServer(t, c); strings.HasSuffix(s.URL(), c.Listen) {
 		t.Errorf("listening on the occupied port: %s", s.URL())
 	}
 }

@@ -84,12 +84,12 @@ func (h *Handler) awaitEffect(ctx context.Context, d *delivery) (*aggregate.Effe
 	}
 	grace, cancel := context.WithTimeout(ctx, sendGracePeriod)
 	defer cancel()
-	for isAnyRunning(h.cfg.Ledger.State(), running) && wait.For(grace, pollInterval) {
+	for isAnySendInFlight(h.cfg.Ledger.State(), running) && wait.For(grace, pollInterval) {
 	}
 	if state, err = h.cfg.Current(ctx); err != nil {
 		return nil, nil, err
 	}
-	if e, c, err = h.findEffect(state, d); err == nil && e == nil && isAnyRunning(state, running) {
+	if e, c, err = h.findEffect(state, d); err == nil && e == nil && isAnySendInFlight(state, running) {
 		err = errors.New("no effect has this provider reference yet, but a request that is still in flight may return it")
 	}
 	return e, c, err
@@ -103,7 +103,7 @@ func (d *delivery) sendsAwaitingReference(s *aggregate.State) (running []events.
 	}
 	for _, in := range []wire.State{wire.StateDispatched, wire.StateUnknown} {
 		s.Longest(in, func(e *aggregate.Effect, _ events.Instant) bool {
-			if e != nil && e.Operation() == d.name && isRunning(e) {
+			if e != nil && e.Operation() == d.name && isSendInFlight(e) {
 				running = append(running, e.ID)
 			}
 			return true
@@ -112,8 +112,8 @@ func (d *delivery) sendsAwaitingReference(s *aggregate.State) (running []events.
 	return running
 }
 
-// isRunning reports whether a send or a resubmission of the effect is in progress.
-func isRunning(e *aggregate.Effect) bool {
+// isSendInFlight reports whether a send or a resubmission of the effect is in progress.
+func isSendInFlight(e *aggregate.Effect) bool {
 	if e == nil {
 		return false
 	}
@@ -121,9 +121,9 @@ func isRunning(e *aggregate.Effect) bool {
 	return e.State == wire.StateDispatched || attempt != nil && attempt.Method == events.MethodResubmitSameKey
 }
 
-func isAnyRunning(s *aggregate.State, ids []events.EffectID) bool {
+func isAnySendInFlight(s *aggregate.State, ids []events.EffectID) bool {
 	s = s.Reading()
-	return slices.ContainsFunc(ids, func(id events.EffectID) bool { return isRunning(s.Effect(id)) }) || s.Unread() != nil
+	return slices.ContainsFunc(ids, func(id events.EffectID) bool { return isSendInFlight(s.Effect(id)) }) || s.Unread() != nil
 }
 
 // findEffect returns the effect that a delivery refers to. An effect matches only if the webhook

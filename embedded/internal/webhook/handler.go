@@ -20,7 +20,7 @@ import (
 const Prefix = "/hooks/"
 
 const (
-	maxBody = 1 << 20
+	maxBodyBytes = 1 << 20
 	// maxInFlight limits the number of concurrent requests, which bounds the memory that
 	// unauthenticated clients can consume.
 	maxInFlight = 256
@@ -91,7 +91,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case h.slots <- struct{}{}:
 		defer func() { <-h.slots }()
 		if r.Method == http.MethodPost {
-			body, refusal = httpapi.ReadBody(w, r, maxBody)
+			body, refusal = httpapi.ReadBody(w, r, maxBodyBytes)
 		} else {
 			w.Header().Set("Allow", http.MethodPost)
 			refusal = wire.NewError(wire.MethodNotAllowed, "webhooks must be sent with the POST method")
@@ -99,7 +99,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 	}
 	if refusal != nil {
-		h.cfg.Observe(name, resultOf(refusal))
+		h.cfg.Observe(name, classifyRefusal(refusal))
 		httpapi.RefuseUnread(w, r, refusal)
 		return
 	}
@@ -107,7 +107,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	result, refusal := h.receive(ctx, versions, r.Header, body)
 	if refusal != nil {
-		result = resultOf(refusal)
+		result = classifyRefusal(refusal)
 	}
 	h.cfg.Observe(name, result)
 	httpapi.Respond(w, struct {
@@ -115,7 +115,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}{result}, refusal)
 }
 
-func resultOf(refusal *wire.Error) Result {
+func classifyRefusal(refusal *wire.Error) Result {
 	if refusal.Code.Status() >= http.StatusInternalServerError {
 		return Deferred
 	}

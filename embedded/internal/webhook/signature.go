@@ -21,8 +21,8 @@ import (
 const timestampTolerance = 5 * time.Minute
 
 var (
-	errSignature = errors.New("the signature is missing or does not match the body")
-	errTimestamp = errors.New("the signed timestamp differs from this node's clock by more than 5 minutes")
+	errBadSignature        = errors.New("the signature is missing or does not match the body")
+	errTimestampOutOfRange = errors.New("the signed timestamp differs from this node's clock by more than 5 minutes")
 )
 
 // verify returns nil if the request was signed with one of the keys.
@@ -71,14 +71,14 @@ func verify(s operation.WebhookSignature, keys [][]byte, h http.Header, body []b
 			return err == nil && hmac.Equal(got, want)
 		})
 	}) {
-		return errSignature
+		return errBadSignature
 	}
 	if s.Scheme == operation.SchemeHMAC { // This scheme does not sign a timestamp.
 		return nil
 	}
 	seconds, err := strconv.ParseInt(timestamp, 10, 64)
 	if err != nil || seconds < now.Add(-timestampTolerance).Unix() || seconds > now.Add(timestampTolerance).Unix() {
-		return errTimestamp
+		return errTimestampOutOfRange
 	}
 	return nil
 }

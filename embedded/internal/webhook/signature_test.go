@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 )
 
-func TestVerify(t *testing.T) {
+func TestVerifyChecksEachSignatureScheme(t *testing.T) {
 	signedAt := time.Unix(1798279200, 0)
 	const standardSecret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 	signer, err := standardwebhooks.NewWebhook(standardSecret)
@@ -55,21 +55,21 @@ func TestVerify(t *testing.T) {
 				t.Errorf("%s, %s: %v, want %v", name, what, got, want)
 			}
 		}
-		stale := errTimestamp
+		stale := errTimestampOutOfRange
 		if c.signature.Scheme == operation.SchemeHMAC {
 			stale = nil
 		}
 		check("as signed", nil, keys, c.header, c.body, timestampTolerance)
 		check("too old", stale, keys, c.header, c.body, timestampTolerance+time.Second)
 		check("from the future", stale, keys, c.header, c.body, -timestampTolerance-time.Second)
-		check("another body", errSignature, keys, c.header, c.body+" ", 0)
-		check("another key", errSignature, keys[:1], c.header, c.body, 0)
+		check("another body", errBadSignature, keys, c.header, c.body+" ", 0)
+		check("another key", errBadSignature, keys[:1], c.header, c.body, 0)
 		for header, values := range c.header {
 			altered := c.header.Clone()
 			altered.Set(header, "1"+values[0][1:]+"1")
-			check("altered "+header, errSignature, keys, altered, c.body, 0)
+			check("altered "+header, errBadSignature, keys, altered, c.body, 0)
 			altered.Del(header)
-			check("without "+header, errSignature, keys, altered, c.body, 0)
+			check("without "+header, errBadSignature, keys, altered, c.body, 0)
 		}
 	}
 }

@@ -37,31 +37,31 @@ func (a *toolArgs) parse(arguments []byte) (argErr *wire.Error) {
 	return argErr
 }
 
-// call handles a tool call by submitting the effect. It replies with the effect's current state
-// within [AnswerWithin], even if the effect has not finished.
-func (s *Server) call(ctx context.Context, r *sdk.CallToolRequest, o catalogEntry) (*sdk.CallToolResult, error) {
+// handleToolCall handles a tool call by submitting the effect. It replies with the effect's current
+// state within [AnswerWithin], even if the effect has not finished.
+func (s *Server) handleToolCall(ctx context.Context, r *sdk.CallToolRequest, o catalogEntry) (*sdk.CallToolResult, error) {
 	ctx, done := s.beginCall(ctx, r, "submitting "+string(o.Name))
 	defer done()
 	known := true
 	if s.cfg.Profile != Ordinary || o.ReadOnly {
-		o, known = s.reload(ctx, o)
+		o, known = s.reloadOperation(ctx, o)
 	}
 	switch {
 	case o.ReadOnly && known:
-		return s.read(ctx, o, r.Params.Arguments).toolResult()
+		return s.callReadOnlyOperation(ctx, o, r.Params.Arguments).toToolResult()
 	case o.ReadOnly:
-		return unreachableResult("").asRead().toolResult()
+		return newUnreachableResult("").withReadOnlyAdvice().toToolResult()
 	}
 	var a toolArgs
 	switch argErr := a.parse(r.Params.Arguments); {
 	case argErr != nil:
-		return refusedResult(a.Step, argErr).toolResult()
+		return newRefusedResult(a.Step, argErr).toToolResult()
 	case !known:
-		return unreachableResult(a.Step).toolResult()
+		return newUnreachableResult(a.Step).toToolResult()
 	case s.cfg.Profile != Ordinary && len(o.lacks) > 0:
-		return s.handleUnsupported(ctx, o, &a).toolResult()
+		return s.handleUnsupported(ctx, o, &a).toToolResult()
 	}
-	return s.submit(ctx, o.Name, &a).toolResult()
+	return s.submit(ctx, o.Name, &a).toToolResult()
 }
 
 // handleUnsupported handles a call to an operation whose contract does not provide a way to resolve
@@ -70,22 +70,22 @@ func (s *Server) call(ctx context.Context, r *sdk.CallToolRequest, o catalogEntr
 func (s *Server) handleUnsupported(ctx context.Context, o catalogEntry, a *toolArgs) Result {
 	before, err := s.cfg.Client.Step(ctx, string(s.cfg.Run), string(a.Step))
 	if err != nil {
-		return unreachableResult(a.Step)
+		return newUnreachableResult(a.Step)
 	}
 	switch x := before.Snapshot(); {
 	case x == nil, x.Retryable && a.Retry:
-		return refusedResult(a.Step, wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not guarantee "+strings.Join(o.lacks, "; nor does it guarantee ")))
+		return newRefusedResult(a.Step, wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not guarantee "+strings.Join(o.lacks, "; nor does it guarantee ")))
 	case wasAdmitted(x.State):
 		a.Retry = false // with Retry cleared, resubmitting only reads the existing effect
 		return s.submit(ctx, o.Name, a)
 	}
-	return resultFrom(a.Step, before, nil)
+	return convertClientResult(a.Step, before, nil)
 }
 
-// reload fetches the current version of an operation, because that version may offer weaker
-// guarantees than the one in the tool list (invariant T5). It returns false if the ledger does not
-// reply before ctx is done.
-func (s *Server) reload(ctx context.Context, o catalogEntry) (now catalogEntry, known bool) {
+// reloadOperation fetches the current version of an operation, because that version may offer
+// weaker guarantees than the one in the tool list (invariant T5). It returns false if the ledger
+// does not reply before ctx is done.
+func (s *Server) reloadOperation(ctx context.Context, o catalogEntry) (now catalogEntry, known bool) {
 	for s.refresh(ctx) != nil {
 		select {
 		case <-ctx.Done():
@@ -113,29 +113,29 @@ func (s *Server) submit(ctx context.Context, o events.OperationName, a *toolArgs
 			answer = r
 		}
 	}
-	return s.report(ctx, a.Step, answer, err)
+	return s.buildResult(ctx, a.Step, answer, err)
 }
 
-// resultFrom converts a client result or error into a tool result.
-func resultFrom(step events.CausalID, answer client.Result, err error) Result {
+// convertClientResult converts a client result or error into a tool result.
+func convertClientResult(step events.CausalID, answer client.Result, err error) Result {
 	var refusal *wire.Error
 	switch r := answer.(type) {
 	case client.Settled, client.Unknown, client.Underway:
-		return describe(r.Snapshot())
+		return describeEffect(r.Snapshot())
 	case client.Waiting:
-		return waitingResult(r)
+		return newWaitingResult(r)
 	case client.Refused:
-		return refusedResult(step, &wire.Error{Code: r.Code, Field: r.Field, Message: r.Message, Limit: r.Limit, RetryAfterMS: r.RetryAfter.Milliseconds(), Effect: r.Effect})
+		return newRefusedResult(step, &wire.Error{Code: r.Code, Field: r.Field, Message: r.Message, Limit: r.Limit, RetryAfterMS: r.RetryAfter.Milliseconds(), Effect: r.Effect})
 	}
 	switch {
 	case errors.Is(err, client.ErrInvalid) && errors.As(err, &refusal):
-		return refusedResult(step, refusal)
+		return newRefusedResult(step, refusal)
 	case errors.Is(err, client.ErrInvalid):
-		return refusedResult(step, wire.FieldError(wire.RecordTooLarge, "payload", "the request is larger than the ledger accepts"))
+		return newRefusedResult(step, wire.FieldError(wire.RecordTooLarge, "payload", "the request is larger than the ledger accepts"))
 	case errors.Is(err, client.ErrNoAnswer):
-		return unansweredResult(step)
+		return newUnansweredResult(step)
 	case errors.Is(err, client.ErrDenied):
-		return refusedResult(step, wire.NewError(wire.Forbidden, err.Error()))
+		return newRefusedResult(step, wire.NewError(wire.Forbidden, err.Error()))
 	}
-	return unreachableResult(step)
+	return newUnreachableResult(step)
 }

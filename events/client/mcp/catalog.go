@@ -85,8 +85,8 @@ func (s *Server) refresh(ctx context.Context) error {
 		}
 		if before, there := s.listed[name]; !there || !reflect.DeepEqual(before, o) {
 			s.listed[name] = o
-			s.mcp.AddTool(toolDefinition(name, o), func(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
-				return s.call(ctx, r, o)
+			s.mcp.AddTool(newToolDefinition(name, o), func(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
+				return s.handleToolCall(ctx, r, o)
 			})
 		}
 	}
@@ -99,10 +99,10 @@ func (s *Server) refresh(ctx context.Context) error {
 	return nil
 }
 
-// findUnlisted looks up an operation that is not in the tool list, so that the server can explain
-// why the operation is unavailable. If it returns an error, the caller must not conclude that the
-// operation does not exist.
-func (s *Server) findUnlisted(ctx context.Context, name string) (o catalogEntry, found bool, err error) {
+// findUnlistedOperation looks up an operation that is not in the tool list, so that the server can
+// explain why the operation is unavailable. If it returns an error, the caller must not conclude
+// that the operation does not exist.
+func (s *Server) findUnlistedOperation(ctx context.Context, name string) (o catalogEntry, found bool, err error) {
 	if name == toolBudget || name == toolStatus {
 		return o, false, nil
 	}
@@ -126,13 +126,13 @@ func (s *Server) findUnlisted(ctx context.Context, name string) (o catalogEntry,
 	return o, known && !listed, err
 }
 
-// toolDefinition returns the MCP tool definition for an operation.
-func toolDefinition(name string, o catalogEntry) *sdk.Tool {
+// newToolDefinition returns the MCP tool definition for an operation.
+func newToolDefinition(name string, o catalogEntry) *sdk.Tool {
 	text := []string{o.Description}
 	if o.Description == "" {
 		text[0] = "Runs the operation " + string(o.Name) + "."
 	}
-	text = append(text, costText(o))
+	text = append(text, describeMaxCost(o))
 	if u := o.Unique; u != nil {
 		duplicate := map[string]string{"refuse": "is refused", "approval": "waits for a person's approval"}[u.Duplicate]
 		text = append(text, "Each action is identified by the business key "+u.Key+". A second request for the same action "+duplicate+", even if it uses a different step name.")
@@ -151,8 +151,8 @@ func toolDefinition(name string, o catalogEntry) *sdk.Tool {
 		Annotations: hints}
 }
 
-// costText describes the maximum cost of an effect.
-func costText(o catalogEntry) string {
+// describeMaxCost describes the maximum cost of an effect.
+func describeMaxCost(o catalogEntry) string {
 	bounds := make([]string, 0, len(o.Units))
 	for _, u := range o.Units {
 		bound := string(u)
@@ -170,9 +170,9 @@ func costText(o catalogEntry) string {
 	return "The operation's contract does not specify a cost."
 }
 
-// withBudgets appends the remaining budget to the description of each operation's tool.
-func (s *Server) withBudgets(ctx context.Context, r *sdk.ListToolsResult) *sdk.ListToolsResult {
-	task, err := s.task(ctx)
+// addBudgetsToToolList appends the remaining budget to the description of each operation's tool.
+func (s *Server) addBudgetsToToolList(ctx context.Context, r *sdk.ListToolsResult) *sdk.ListToolsResult {
+	task, err := s.fetchTask(ctx)
 	if err != nil {
 		s.cfg.Logger.Warn("cannot read the task; listing tools without the remaining budget", "task", s.cfg.Task, "err", err)
 		return r
@@ -190,14 +190,14 @@ func (s *Server) withBudgets(ctx context.Context, r *sdk.ListToolsResult) *sdk.L
 		}
 		s.mu.Unlock()
 		tool := *t
-		tool.Description += "\n" + remainingText(&task, units)
+		tool.Description += "\n" + describeRemainingBudget(&task, units)
 		out.Tools[i] = &tool
 	}
 	return &out
 }
 
-// remainingText describes the task's remaining budget in the given units.
-func remainingText(t *wire.Task, units []events.Unit) string {
+// describeRemainingBudget describes the task's remaining budget in the given units.
+func describeRemainingBudget(t *wire.Task, units []events.Unit) string {
 	if t.Closed != nil {
 		return "The task is closed and accepts no new requests."
 	}

@@ -14,20 +14,20 @@ import (
 // step only if nothing happened.
 
 const (
-	continuePlan = "Continue with the next step of your plan."
-	tellUser     = "Tell your user."
-	newStep      = "If the action is still needed, call the tool with a new step name."
+	adviceContinuePlan = "Continue with the next step of your plan."
+	adviceTellUser     = "Tell your user."
+	adviceUseNewStep   = "If the action is still needed, call the tool with a new step name."
 
 	// This advice is safe even if the effect expires in the meantime, because the repeated call
 	// then reports that the step is retryable.
-	sameStepLater = " After that, call the tool again with the same step and the same payload."
+	adviceRetrySameStepLater = " After that, call the tool again with the same step and the same payload."
 
-	alreadyRequested = "This action was already requested. Do not request it again, even under another step or with a " +
-		"changed payload. " + tellUser
+	adviceAlreadyRequested = "This action was already requested. Do not request it again, even under another step or with a " +
+		"changed payload. " + adviceTellUser
 
 	// The restarted server must use the same run ID, because the ledger recognizes a repeated step
 	// only within the same run.
-	continueElsewhere = " To continue, an operator must open another task and restart this server with the new task and the same run " +
+	adviceRestartWithNewTask = " To continue, an operator must open another task and restart this server with the new task and the same run " +
 		"ID (effectd mcp --run-id)."
 )
 
@@ -40,33 +40,33 @@ func describeSettled(x *wire.Effect) (what, next string) {
 	}
 	switch x.Outcome {
 	case events.OutcomeSucceeded:
-		what, next = "Done: "+name+" succeeded.", continuePlan+" Calling the tool again with this step has no further effect."
+		what, next = "Done: "+name+" succeeded.", adviceContinuePlan+" Calling the tool again with this step has no further effect."
 		if x.Means == events.MeansAccepted {
 			what = "The service has accepted " + name + ", but has not confirmed that the job has finished."
-			next = continuePlan + " Do not request the action again, because the service already has the job."
+			next = adviceContinuePlan + " Do not request the action again, because the service already has the job."
 		}
 		if c := x.Completion; c != nil && c.Outcome == events.OutcomeSucceeded {
 			what = "Done: the service accepted " + name + " and has finished the job."
 		} else if c != nil {
 			what = "The service accepted " + name + ", but the job did not succeed (" + string(c.Outcome) + ")."
-			next = tellUser + " Do not attempt the action in another way unless your user asks you to."
+			next = adviceTellUser + " Do not attempt the action in another way unless your user asks you to."
 		}
 	case events.OutcomeNoEffect:
-		what, next = "The ledger has proof that "+name+" did not happen.", newStep
+		what, next = "The ledger has proof that "+name+" did not happen.", adviceUseNewStep
 		if x.Reason != "" && x.Reason != events.ReasonClassified {
 			what += " Reason: " + string(x.Reason) + "."
 		}
 		if x.Reason == events.ReasonDuplicate {
-			next = alreadyRequested
+			next = adviceAlreadyRequested
 		}
 	case events.OutcomePartial:
-		what, next = name+" only partially succeeded.", tellUser+" Do not try to complete the rest by other means, because a person must first determine what is missing."
+		what, next = name+" only partially succeeded.", adviceTellUser+" Do not try to complete the rest by other means, because a person must first determine what is missing."
 	default:
-		what, next = name+" was sent, and the service reported that it failed.", tellUser+" Do not attempt the action in another way unless your user asks you to."
+		what, next = name+" was sent, and the service reported that it failed.", adviceTellUser+" Do not attempt the action in another way unless your user asks you to."
 	}
 	if len(x.Contradicted) > 0 {
 		what = name + " was recorded as " + string(x.Outcome) + ", but later evidence contradicts that outcome."
-		next = tellUser + " An operator must check the effect. Do not repeat the action in any way."
+		next = adviceTellUser + " An operator must check the effect. Do not repeat the action in any way."
 	}
 	if x.ProviderRef != "" {
 		what += " Reference: " + x.ProviderRef + "."
@@ -115,20 +115,20 @@ func describeIdentity(x *wire.Effect) (text string) {
 	return text
 }
 
-// adviceAfterMismatch returns advice for a call that reused a step name with a different request.
+// adviceForMismatch returns advice for a call that reused a step name with a different request.
 // The argument is the effect that the earlier request created.
-func adviceAfterMismatch(x *wire.Effect) string {
+func adviceForMismatch(x *wire.Effect) string {
 	const other = " If you meant a different action, give it a different step name."
 	switch {
 	case x.Retryable:
 		return "To try the earlier action again, call the tool with the original payload and \"retry\": true." + other
 	case x.State == wire.StateRefused, x.Reason == events.ReasonDuplicate:
-		return adviceAfterRefusal(x.Reason)
+		return adviceForRefusal(x.Reason)
 	case x.State == wire.StatePermitted && x.AdmitError != nil:
 		return "The effect of the earlier call will be sent only if you repeat that call unchanged. To replace it with this call, use a different step " +
 			"name, and never repeat the earlier call."
 	case x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0:
-		return newStep
+		return adviceUseNewStep
 	}
 	return "If you meant the same action as the earlier call, do not attempt it again by any means, because it could happen twice." + other
 }
@@ -145,7 +145,7 @@ func retryAdvice(afterMS int64) string {
 // describeUnknown describes an unknown effect and warns against repeating it.
 func describeUnknown(x *wire.Effect) (what, next string) {
 	what = "The outcome is unknown: the action may have happened."
-	if held := reservedBy(x); len(held) > 0 {
+	if held := reservedAmounts(x); len(held) > 0 {
 		what += " The budget for this effect (" + formatAmounts(held) + ") remains reserved."
 	}
 	return what + " An operator must determine the outcome.",
@@ -153,9 +153,9 @@ func describeUnknown(x *wire.Effect) (what, next string) {
 			"Continue with work that does not depend on this action, and tell your user that its outcome is unresolved. The effect_status tool will report the outcome once it is known."
 }
 
-// reservedBy returns the amounts that x has reserved from its own task's budget. It omits the
+// reservedAmounts returns the amounts that x has reserved from its own task's budget. It omits the
 // reservations in ancestor tasks and the built-in "effects" unit.
-func reservedBy(x *wire.Effect) events.Amounts {
+func reservedAmounts(x *wire.Effect) events.Amounts {
 	out := events.Amounts{}
 	for _, line := range x.Reservation {
 		if line.TaskID == x.TaskID && line.Unit != "effects" {
@@ -177,20 +177,20 @@ func describeRefusal(x *wire.Effect, shown string) string {
 	return ""
 }
 
-// adviceAfterRefusal returns advice on what to do about an effect that was refused before it was
+// adviceForRefusal returns advice on what to do about an effect that was refused before it was
 // sent.
-func adviceAfterRefusal(why events.Reason) string {
+func adviceForRefusal(why events.Reason) string {
 	switch why {
 	case events.ReasonApprovalDenied:
-		return "A person denied the request. " + tellUser + " Do not request the same action again. Use a new step only if your user asks for a different action."
+		return "A person denied the request. " + adviceTellUser + " Do not request the same action again. Use a new step only if your user asks for a different action."
 	case events.ReasonDuplicate:
-		return alreadyRequested
+		return adviceAlreadyRequested
 	case events.ReasonPolicyDenied:
-		return "The owner's policy does not allow this action. " + tellUser + " Use a new step only if your user asks for a different action."
+		return "The owner's policy does not allow this action. " + adviceTellUser + " Use a new step only if your user asks for a different action."
 	case events.ReasonRunCancelled, events.ReasonTaskClosed:
-		return "The run or task has ended, so nothing more will be sent. " + tellUser
+		return "The run or task has ended, so nothing more will be sent. " + adviceTellUser
 	}
-	return newStep
+	return adviceUseNewStep
 }
 
 // adviceForCode returns advice for a request that was refused with the given error code. It applies
@@ -200,30 +200,30 @@ func adviceForCode(c wire.Code) string {
 	case wire.InputSchemaViolation, wire.InvalidPayload, wire.InvalidRequest, wire.CostUnbounded, wire.RecordTooLarge:
 		return "Correct the reported problem, and call the tool again with the same step."
 	case wire.BudgetExceeded:
-		return "Call the budget tool to see how much is left. Splitting the action into more steps or using another tool does not help, because all steps and tools share the same budget. " + tellUser + " An operator can raise the budget with effectd task amend." + sameStepLater
+		return "Call the budget tool to see how much is left. Splitting the action into more steps or using another tool does not help, because all steps and tools share the same budget. " + adviceTellUser + " An operator can raise the budget with effectd task amend." + adviceRetrySameStepLater
 	case wire.LimitExceeded:
-		return "The budget tool shows when the limit resets. Splitting the action or using another tool does not help, because every call counts against the same limit. " + tellUser + " Wait for the reset, or ask an operator to raise the limit with effectd task amend." + sameStepLater
+		return "The budget tool shows when the limit resets. Splitting the action or using another tool does not help, because every call counts against the same limit. " + adviceTellUser + " Wait for the reset, or ask an operator to raise the limit with effectd task amend." + adviceRetrySameStepLater
 	case wire.ExposureExceeded:
-		return "Too much of the budget is reserved for effects whose outcome is unknown. " + tellUser + " Once their outcomes are known, call the tool again with the same step."
+		return "Too much of the budget is reserved for effects whose outcome is unknown. " + adviceTellUser + " Once their outcomes are known, call the tool again with the same step."
 	case wire.Paused:
-		return "Sending is paused, and only an operator can resume it. Do not work around the pause with another step or tool. " + tellUser + " Once sending has resumed, call the tool again with the same step and the same payload."
+		return "Sending is paused, and only an operator can resume it. Do not work around the pause with another step or tool. " + adviceTellUser + " Once sending has resumed, call the tool again with the same step and the same payload."
 	case wire.PreconditionRequired:
 		return "Read the current state of the resource, and call the tool again with the same step, passing that state in " +
 			"the \"precondition\" argument."
 	case wire.PreconditionUnsupported:
 		return "Call the tool again with the same step and without the \"precondition\" argument."
 	case wire.PolicyDenied, wire.Forbidden, wire.Unsupported:
-		return "You cannot change this restriction, and must not work around it with another tool. " + tellUser
+		return "You cannot change this restriction, and must not work around it with another tool. " + adviceTellUser
 	case wire.TaskClosed, wire.Expired:
-		return "The task has ended, so nothing more will be sent. " + tellUser + continueElsewhere
+		return "The task has ended, so nothing more will be sent. " + adviceTellUser + adviceRestartWithNewTask
 	case wire.UnknownTask, wire.RunCancelled, wire.RunFinished:
-		return "The run or task has ended or does not belong to you, so nothing more will be sent. " + tellUser
+		return "The run or task has ended or does not belong to you, so nothing more will be sent. " + adviceTellUser
 	case wire.UnknownRun:
-		return "This server's run belongs to another user, so the current user cannot submit requests to it. " + tellUser + " Use a separate run (effectd mcp --run-id), but only for actions that have not been requested before."
+		return "This server's run belongs to another user, so the current user cannot submit requests to it. " + adviceTellUser + " Use a separate run (effectd mcp --run-id), but only for actions that have not been requested before."
 	case wire.UnknownEffect:
 		return "No step with this name was submitted in this run. To submit it, call the operation's tool."
 	case wire.UnknownOperation, wire.OperationRetired:
 		return "This tool is no longer available. List the tools again."
 	}
-	return "Call the tool again later, with the same step and the same payload. " + tellUser
+	return "Call the tool again later, with the same step and the same payload. " + adviceTellUser
 }

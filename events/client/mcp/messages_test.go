@@ -40,11 +40,11 @@ func sampleEffects() (out []wire.Effect) {
 
 // An effect that may have happened is not reported as a tool error, and a result suggests using a
 // new step name only if nothing happened (invariant T4).
-func TestMessagesAreTruthful(t *testing.T) {
+func TestResultMessagesMatchEffectState(t *testing.T) {
 	schema := compileSchema(t, resultSchema)
 	check := func(r Result, x *wire.Effect) {
 		t.Helper()
-		answer, err := r.toolResult()
+		answer, err := r.toToolResult()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -62,7 +62,7 @@ func TestMessagesAreTruthful(t *testing.T) {
 			t.Errorf("%q does not identify the effect", r.summary)
 		}
 		done := x != nil && x.Outcome == events.OutcomeSucceeded && len(x.Contradicted) == 0 && (x.Completion == nil || x.Completion.Outcome == x.Outcome)
-		if strings.Contains(r.summary, "Done") && !done || strings.Contains(r.Next, continuePlan) && (!done || r.Earlier != nil) {
+		if strings.Contains(r.summary, "Done") && !done || strings.Contains(r.Next, adviceContinuePlan) && (!done || r.Earlier != nil) {
 			t.Errorf("%q, %q claims a success of %+v", r.summary, r.Next, x)
 		}
 		if onItsWay := x != nil && (x.State == wire.StateAdmitted || x.State == wire.StateDispatched); strings.Contains(r.summary, "being sent") && !onItsWay {
@@ -85,27 +85,27 @@ func TestMessagesAreTruthful(t *testing.T) {
 	}
 	all := sampleEffects()
 	for i := range all {
-		check(describe(&all[i]), &all[i])
+		check(describeEffect(&all[i]), &all[i])
 		for code := range wire.Codes() {
-			check(refusedResult("pay-anna", &wire.Error{Code: code, Field: "f", Message: "m", Effect: &all[i]}), &all[i])
+			check(newRefusedResult("pay-anna", &wire.Error{Code: code, Field: "f", Message: "m", Effect: &all[i]}), &all[i])
 		}
 	}
 	for code := range wire.Codes() {
-		check(refusedResult("pay-anna", &wire.Error{Code: code, Message: "m"}), nil)
+		check(newRefusedResult("pay-anna", &wire.Error{Code: code, Message: "m"}), nil)
 	}
-	check(waitingResult(client.Waiting{Effect: all[0], Who: "an approver"}), &all[0])
-	check(unansweredResult("pay-anna"), nil)
-	check(unreachableResult("pay-anna"), nil)
+	check(newWaitingResult(client.Waiting{Effect: all[0], Who: "an approver"}), &all[0])
+	check(newUnansweredResult("pay-anna"), nil)
+	check(newUnreachableResult("pay-anna"), nil)
 }
 
 // A retryable attempt is reported under the step name that the agent chose, along with instructions
 // for retrying it.
-func TestRetryableAttempt(t *testing.T) {
-	r := describe(&wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, CausalID: "pay#2#2", RetryNumber: 2, Retryable: true, RetryAfterMS: 1500})
+func TestRetryableAttemptIncludesRetryAdvice(t *testing.T) {
+	r := describeEffect(&wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, CausalID: "pay#2#2", RetryNumber: 2, Retryable: true, RetryAfterMS: 1500})
 	if r.Step != "pay#2" || !r.Retryable || !strings.Contains(r.Next, "wait 2 s") || !strings.Contains(r.Next, "retry: true") {
 		t.Errorf("%+v", r)
 	}
-	if r := describe(&wire.Effect{State: wire.StateAdmitted, CausalID: "pay#2"}); r.Step != "pay#2" {
+	if r := describeEffect(&wire.Effect{State: wire.StateAdmitted, CausalID: "pay#2"}); r.Step != "pay#2" {
 		t.Errorf("a first attempt is reported as step %q", r.Step)
 	}
 }
@@ -129,7 +129,7 @@ func compileSchema(t *testing.T, text string) *jsonschema.Schema {
 
 // A contract's input schema still accepts the same payloads after it has been embedded in a tool's
 // schema.
-func TestInputSchema(t *testing.T) {
+func TestInputSchemaAcceptsSamePayloadsAsContract(t *testing.T) {
 	const payload = `{"type": "object", "required": ["to"], "properties": {"to": {"$ref": "#/$defs/person"}, "$ref": {"const": {"$ref": "#/x"}}},
 		"$defs": {"person": {"type": "object", "properties": {"name": {"type": "string", "x-mcp-header": "Name"}, "boss": {"$ref": "#/$defs/person"}}, "additionalProperties": false}}}`
 	text, err := json.Marshal(inputSchema(&wire.Operation{Input: events.Raw(payload)}))
@@ -159,15 +159,15 @@ func TestInputSchema(t *testing.T) {
 // Two users can end up with the same default run ID, for example user "shop" with task "eu-march"
 // and user "shop-eu" with task "march". The second user must not be told to retry, because retrying
 // would never succeed.
-func TestRunOwnedByAnotherUser(t *testing.T) {
-	if next := refusedResult("pay-anna", wire.NoSuchRun()).Next; !strings.Contains(next, "--run-id") || strings.Contains(next, "again") {
+func TestRunIDCollisionDoesNotSuggestRetry(t *testing.T) {
+	if next := newRefusedResult("pay-anna", wire.NoSuchRun()).Next; !strings.Contains(next, "--run-id") || strings.Contains(next, "again") {
 		t.Error(next)
 	}
 }
 
 // Each operation gets a unique tool name, which never collides with the name of a built-in
 // read-only tool.
-func TestToolNames(t *testing.T) {
+func TestToolNamesAreUnique(t *testing.T) {
 	var names []string
 	for _, o := range []events.OperationName{"charge", "budget", "effect_status", "operation_budget", "operation_charge", "operation_operation_budget"} {
 		name := toolName(o)
@@ -181,9 +181,9 @@ func TestToolNames(t *testing.T) {
 	}
 }
 
-// The schema that [portableSchema] returns contains no references, is limited in size, and accepts
-// every payload that the original schema accepts.
-func TestPortableSchema(t *testing.T) {
+// The schema that [makePortableSchema] returns contains no references, is limited in size, and
+// accepts every payload that the original schema accepts.
+func TestPortableSchemaAcceptsValidPayloads(t *testing.T) {
 	doubling := `"d40": {"type": "integer"}`
 	for i := range 40 {
 		doubling += fmt.Sprintf(`, "d%d": {"allOf": [{"$ref": "#/$defs/d%d"}, {"$ref": "#/$defs/d%[2]d"}]}`, i, i+1)

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// These constants bound the work done by [portableSchema]. A subschema that exceeds a limit is
+// These constants bound the work done by [makePortableSchema]. A subschema that exceeds a limit is
 // replaced by a schema that accepts any value. The ledger still validates the payload against the
 // operation's original schema.
 const (
@@ -16,12 +16,12 @@ const (
 	maxSubschemas = 2000 // maximum total number of subschemas
 )
 
-// portableSchema returns a copy of a JSON Schema in a form that LLM APIs accept as part of a tool's
-// schema. The copy does not contain references or boolean subschemas. In addition, every object
-// schema has a `properties` keyword, and every array schema has an `items` keyword. The copy
+// makePortableSchema returns a copy of a JSON Schema in a form that LLM APIs accept as part of a
+// tool's schema. The copy does not contain references or boolean subschemas. In addition, every
+// object schema has a `properties` keyword, and every array schema has an `items` keyword. The copy
 // accepts every value that the original accepts.
-func portableSchema(root any) any {
-	return (&schemaInliner{root: root, open: map[string]int{}}).schema(root)
+func makePortableSchema(root any) any {
+	return (&schemaInliner{root: root, open: map[string]int{}}).inlineSchema(root)
 }
 
 type schemaInliner struct {
@@ -31,7 +31,7 @@ type schemaInliner struct {
 	truncated int            // number of subschemas replaced by a schema that accepts any value
 }
 
-func (n *schemaInliner) schema(v any) object {
+func (n *schemaInliner) inlineSchema(v any) object {
 	s, ok := v.(object)
 	n.count++
 	switch {
@@ -46,7 +46,7 @@ func (n *schemaInliner) schema(v any) object {
 	out := object{}
 	before := n.truncated
 	for _, keyword := range slices.Sorted(maps.Keys(s)) {
-		n.keyword(out, keyword, s[keyword])
+		n.copyKeyword(out, keyword, s[keyword])
 	}
 	if ref, ok := s["$ref"].(string); ok {
 		out = mergeSchemas(out, n.expand(ref))
@@ -69,8 +69,9 @@ func (n *schemaInliner) schema(v any) object {
 	return out
 }
 
-// keyword copies a schema keyword and its value into `out`, inlining any subschemas in the value.
-func (n *schemaInliner) keyword(out object, keyword string, v any) {
+// copyKeyword copies a schema keyword and its value into `out`, inlining any subschemas in the
+// value.
+func (n *schemaInliner) copyKeyword(out object, keyword string, v any) {
 	before := n.truncated
 	switch keyword {
 	case "$schema", "$id", "$anchor", "$dynamicAnchor", "$dynamicRef", "$ref", "$defs", "definitions", "$comment":
@@ -82,22 +83,22 @@ func (n *schemaInliner) keyword(out object, keyword string, v any) {
 		named, _ := v.(object)
 		schemas := object{}
 		for _, name := range slices.Sorted(maps.Keys(named)) {
-			schemas[name] = n.schema(named[name])
+			schemas[name] = n.inlineSchema(named[name])
 		}
 		v = schemas
 	case "allOf", "anyOf", "oneOf", "prefixItems":
 		list, _ := v.([]any)
 		schemas := make([]any, len(list))
 		for i := range list {
-			schemas[i] = n.schema(list[i])
+			schemas[i] = n.inlineSchema(list[i])
 		}
 		v = schemas
 	case "additionalProperties", "unevaluatedProperties", "unevaluatedItems":
 		if _, isBool := v.(bool); !isBool {
-			v = n.schema(v)
+			v = n.inlineSchema(v)
 		}
 	case "items", "contains", "not", "if", "then", "else", "propertyNames", "contentSchema":
-		v = n.schema(v)
+		v = n.inlineSchema(v)
 	}
 	// Truncation makes a subschema accept more values. Under the keywords below, that could cause
 	// the enclosing schema to reject valid values, so the keyword is relaxed or dropped.
@@ -119,7 +120,7 @@ func (n *schemaInliner) expand(ref string) object {
 	}
 	n.open[ref]++
 	defer func() { n.open[ref]-- }()
-	return n.schema(target)
+	return n.inlineSchema(target)
 }
 
 // resolve returns the value that `ref` points to. It only supports references that are JSON

@@ -12,10 +12,10 @@ import (
 // operations.
 const readStepPrefix = "read-"
 
-// read handles a call to a `read_only` operation by submitting a new effect under a generated step
-// name. The request pins the operation's version, because a later version might have side effects
-// and must never be called with a generated step name (invariant T9).
-func (s *Server) read(ctx context.Context, o catalogEntry, arguments []byte) Result {
+// callReadOnlyOperation handles a call to a `read_only` operation by submitting a new effect under
+// a generated step name. The request pins the operation's version, because a later version might
+// have side effects and must never be called with a generated step name (invariant T9).
+func (s *Server) callReadOnlyOperation(ctx context.Context, o catalogEntry, arguments []byte) Result {
 	a, argErr := wire.Decode[struct {
 		Payload      events.Raw `json:"payload"`
 		Precondition events.Raw `json:"precondition"`
@@ -24,26 +24,27 @@ func (s *Server) read(ctx context.Context, o catalogEntry, arguments []byte) Res
 		argErr = wire.FieldError(wire.InvalidRequest, "payload", "is required")
 	}
 	if argErr != nil {
-		return refusedResult("", argErr).asRead()
+		return newRefusedResult("", argErr).withReadOnlyAdvice()
 	}
 	step := events.CausalID(readStepPrefix + rand.Text())
 	r := s.submit(ctx, o.Name, &toolArgs{Step: step, Payload: a.Payload, Precondition: a.Precondition, version: o.Version})
 	if r.EffectID == "" {
-		r = r.asRead()
+		r = r.withReadOnlyAdvice()
 	}
 	return r
 }
 
-// asRead adapts a result for a `read_only` operation. The usual advice assumes that the agent named
-// the step and that the call changed something, so asRead replaces that advice.
-func (r Result) asRead() Result {
+// withReadOnlyAdvice adapts a result for a `read_only` operation. The usual advice assumes that the
+// agent named the step and that the call changed something, so withReadOnlyAdvice replaces that
+// advice.
+func (r Result) withReadOnlyAdvice() Result {
 	const again = "This tool does not change anything, so it is safe to call it again."
 	switch {
 	case r.Code == wire.InvalidRequest || r.Code == wire.InputSchemaViolation || r.Code == wire.InvalidPayload:
 		r.Next = "Correct the reported problem, and call the tool again. The tool takes a \"payload\" argument but not a " +
 			"\"step\" argument."
 	case r.Outcome == events.OutcomeSucceeded:
-		r.Next = continuePlan
+		r.Next = adviceContinuePlan
 	case r.Outcome == events.OutcomeNoEffect:
 		r.summary, r.Next = "The read did not succeed"+r.reason+". Effect ID: "+string(r.EffectID)+".", again
 	case r.State == wire.StateSettled, r.Code == wire.CommitUnknown, r.Code == wire.LedgerUnavailable:

@@ -31,17 +31,17 @@ func (s *Server) addReadOnlyTools() {
 	reads := &sdk.ToolAnnotations{ReadOnlyHint: true, IdempotentHint: true, OpenWorldHint: &closed}
 	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "Returns the remaining budget and the limits on how fast it can be spent. " +
 		"All tools on this server share the same budget.", Annotations: reads,
-		InputSchema: jsontext.Value(`{"type": "object", "properties": {}, "additionalProperties": false}`), OutputSchema: jsontext.Value(budgetSchema)}, s.budget)
+		InputSchema: jsontext.Value(`{"type": "object", "properties": {}, "additionalProperties": false}`), OutputSchema: jsontext.Value(budgetSchema)}, s.handleBudgetTool)
 	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "Returns the current state of a step. Call this tool when an " +
 		"earlier result reported that the step is being sent, is waiting for a person's approval or has an unknown outcome. " +
 		"Without arguments, the tool lists the most recent steps of this run. This tool is read-only.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "additionalProperties": false, "properties": {
 			"step": {"type": "string", "description": "The step that the tool was called with."},
-			"effect_id": {"type": "string", "description": "The effect ID from an earlier result, as an alternative to the step."}}}`), OutputSchema: jsontext.Value(resultSchema)}, s.status)
+			"effect_id": {"type": "string", "description": "The effect ID from an earlier result, as an alternative to the step."}}}`), OutputSchema: jsontext.Value(resultSchema)}, s.handleStatusTool)
 }
 
-// status implements the effect_status tool.
-func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
+// handleStatusTool implements the effect_status tool.
+func (s *Server) handleStatusTool(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
 	a, argErr := wire.Decode[struct {
 		Step     events.CausalID `json:"step"`
 		EffectID events.EffectID `json:"effect_id"`
@@ -50,7 +50,7 @@ func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 		argErr = wire.FieldError(wire.InvalidRequest, "step", "pass either \"step\" or \"effect_id\", not both")
 	}
 	if argErr != nil {
-		return refusedResult(a.Step, argErr).toolResult()
+		return newRefusedResult(a.Step, argErr).toToolResult()
 	}
 	ctx, done := s.beginCall(ctx, r, "querying the ledger")
 	defer done()
@@ -63,40 +63,40 @@ func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 			err = wire.NoSuchEffect() // do not reveal effects from other agents' runs
 		}
 		if err != nil {
-			return readFailure(err)
+			return newReadFailureResult(err)
 		}
 		a.Step = baseStepName(&x)
 	}
 	current, err := s.cfg.Client.Wait(ctx, string(s.cfg.Run), string(a.Step))
 	if current == nil {
-		return readFailure(err)
+		return newReadFailureResult(err)
 	}
-	result := s.report(ctx, a.Step, current, nil)
+	result := s.buildResult(ctx, a.Step, current, nil)
 	// looking up an effect that was refused is not a tool error
 	result.failed = current.Snapshot() == nil
-	return result.toolResult()
+	return result.toToolResult()
 }
 
-// readFailure returns the tool result for a failed read from the ledger. Such a failure does not
-// imply anything about the outcome of an effect.
-func readFailure(err error) (*sdk.CallToolResult, error) {
+// newReadFailureResult returns the tool result for a failed read from the ledger. Such a failure
+// does not imply anything about the outcome of an effect.
+func newReadFailureResult(err error) (*sdk.CallToolResult, error) {
 	var refusal *wire.Error
 	if errors.As(err, &refusal) {
-		return refusedResult("", refusal).toolResult()
+		return newRefusedResult("", refusal).toToolResult()
 	}
-	return Result{Code: wire.LedgerUnavailable, summary: "The ledger is not responding.", Next: "Try again."}.toolResult()
+	return Result{Code: wire.LedgerUnavailable, summary: "The ledger is not responding.", Next: "Try again."}.toToolResult()
 }
 
-// budget implements the budget tool.
-func (s *Server) budget(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
+// handleBudgetTool implements the budget tool.
+func (s *Server) handleBudgetTool(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
 	if _, argErr := wire.Decode[struct{}](r.Params.Arguments); argErr != nil {
-		return refusedResult("", argErr).toolResult()
+		return newRefusedResult("", argErr).toToolResult()
 	}
 	ctx, done := s.beginCall(ctx, r, "querying the ledger")
 	defer done()
-	t, err := s.task(ctx)
+	t, err := s.fetchTask(ctx)
 	if err != nil {
-		r, err := readFailure(err)
+		r, err := newReadFailureResult(err)
 		// an error result would not match this tool's output schema
 		r.StructuredContent, r.IsError = nil, true
 		return r, err
@@ -114,13 +114,13 @@ func (s *Server) budget(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 		}
 	}
 	for _, l := range b.Limits {
-		words += "\n" + limitText(l)
+		words += "\n" + formatLimit(l)
 	}
 	return newToolResult(b, words, false)
 }
 
-// limitText describes a limit and its current usage.
-func limitText(l wire.LimitStatus) string {
+// formatLimit describes a limit and its current usage.
+func formatLimit(l wire.LimitStatus) string {
 	text := fmt.Sprintf("Limit: %d %s per %s", l.Max, l.Unit, l.Window)
 	if l.Per != "" {
 		text += " for each " + string(l.Per)

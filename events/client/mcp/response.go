@@ -20,18 +20,18 @@ type operationVersion struct {
 	version int64
 }
 
-// report is like [resultFrom], but also adds the parts of the result that depend on the effect's
-// contract.
-func (s *Server) report(ctx context.Context, step events.CausalID, answer client.Result, err error) Result {
-	r := resultFrom(step, answer, err)
+// buildResult is like [convertClientResult], but also adds the parts of the result that depend on
+// the effect's contract.
+func (s *Server) buildResult(ctx context.Context, step events.CausalID, answer client.Result, err error) Result {
+	r := convertClientResult(step, answer, err)
 	// EffectID is also empty after a binding mismatch, because the existing effect belongs to a
 	// different request (invariant T7).
 	if r.EffectID == "" {
 		return r
 	}
-	o := s.contractOf(ctx, answer.Snapshot())
+	o := s.lookUpContract(ctx, answer.Snapshot())
 	if o.ReadOnly {
-		r = r.asRead()
+		r = r.withReadOnlyAdvice()
 	}
 	if o.ReturnResponse && (r.State == wire.StateSettled || r.State == wire.StateUnknown) {
 		s.addResponse(ctx, &r, o.Adapter)
@@ -39,9 +39,9 @@ func (s *Server) report(ctx context.Context, step events.CausalID, answer client
 	return r
 }
 
-// contractOf returns the version of the operation that an effect was submitted against. It returns
-// the zero value if that version cannot be read from the ledger.
-func (s *Server) contractOf(ctx context.Context, x *wire.Effect) wire.Operation {
+// lookUpContract returns the version of the operation that an effect was submitted against. It
+// returns the zero value if that version cannot be read from the ledger.
+func (s *Server) lookUpContract(ctx context.Context, x *wire.Effect) wire.Operation {
 	lookUp := func() (wire.Operation, bool) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -78,7 +78,7 @@ func (s *Server) addResponse(ctx context.Context, r *Result, adapter string) {
 		r.responseNote += " The response has been truncated."
 	}
 	if adapter == "mcp" {
-		r.content = toolContent(kept.Body)
+		r.content = extractToolContent(kept.Body)
 	}
 	if len(r.content) == 0 && kept.Body != "" {
 		r.content = []sdk.Content{&sdk.TextContent{Text: kept.Body}}
@@ -95,9 +95,9 @@ func (s *Server) addResponse(ctx context.Context, r *Result, adapter string) {
 	r.Response = strings.Join(texts, "\n")
 }
 
-// toolContent extracts the content blocks from an upstream server's tool result. It returns nil if
-// there are no blocks, or if any block is not allowed in a tool result.
-func toolContent(body string) []sdk.Content {
+// extractToolContent extracts the content blocks from an upstream server's tool result. It returns
+// nil if there are no blocks, or if any block is not allowed in a tool result.
+func extractToolContent(body string) []sdk.Content {
 	var result sdk.CallToolResult
 	if json.Unmarshal([]byte(body), &result, jsontext.AllowInvalidUTF8(true)) != nil {
 		return nil

@@ -12,7 +12,7 @@ import (
 
 // A stored response never changes the reported outcome (invariant T8), and each call to a
 // `read_only` operation creates a new effect (invariant T9).
-func TestReadsAndKeptResponses(t *testing.T) {
+func TestReadOnlyCallsReturnStoredResponses(t *testing.T) {
 	session, ledger := newSessionWithLedger(t)
 	look := wire.Operation{Name: "look", Version: 3, Adapter: "mcp", ReadOnly: true, ReturnResponse: true, Input: events.Raw(`{"type":"object"}`)}
 	ledger.operations.Store(&[]wire.Operation{look})
@@ -45,7 +45,7 @@ func TestReadsAndKeptResponses(t *testing.T) {
 	if !call(object{"step": "s", "payload": object{}}).IsError {
 		t.Error("a read accepted a step")
 	}
-	ledger.operations.Store(&[]wire.Operation{look, strictOperation("look", 4)})
+	ledger.operations.Store(&[]wire.Operation{look, newStrictOperation("look", 4)})
 	if !call(object{"payload": object{}}).IsError {
 		t.Error("a version that writes was called without a step")
 	}

@@ -66,8 +66,8 @@ type Decision struct {
 	Until events.Instant `json:"until,omitzero"`
 }
 
-// toolResult converts r to an MCP tool result.
-func (r Result) toolResult() (*sdk.CallToolResult, error) {
+// toToolResult converts r to an MCP tool result.
+func (r Result) toToolResult() (*sdk.CallToolResult, error) {
 	out, err := newToolResult(r, strings.TrimSuffix(r.summary+"\n"+r.Next+"\n"+r.responseNote, "\n"), r.failed)
 	if err == nil {
 		out.Content = append(out.Content, r.content...)
@@ -84,8 +84,8 @@ func newToolResult(structured any, words string, failed bool) (*sdk.CallToolResu
 	return &sdk.CallToolResult{Content: []sdk.Content{&sdk.TextContent{Text: words}}, StructuredContent: jsontext.Value(text), IsError: failed}, nil
 }
 
-// describe returns a [Result] that describes the current state of an effect.
-func describe(x *wire.Effect) Result {
+// describeEffect returns a [Result] that describes the current state of an effect.
+func describeEffect(x *wire.Effect) Result {
 	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: baseStepName(x), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
 		Resource: x.Resource, Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
 	r.Refusal, r.DuplicateOf = x.Refusal, x.DuplicateOf
@@ -95,7 +95,7 @@ func describe(x *wire.Effect) Result {
 	case wire.StateUnknown:
 		r.summary, r.Next = describeUnknown(x)
 	case wire.StateRefused:
-		r.summary, r.Next = "The effect was refused and never sent."+describeRefusal(x, ""), adviceAfterRefusal(x.Reason)
+		r.summary, r.Next = "The effect was refused and never sent."+describeRefusal(x, ""), adviceForRefusal(x.Reason)
 	case wire.StatePrepared, wire.StatePermitted:
 		r.summary, r.Next = describeNotAdmitted(x)
 	default:
@@ -123,9 +123,9 @@ func baseStepName(x *wire.Effect) events.CausalID {
 	return events.CausalID(strings.TrimSuffix(string(x.CausalID), "#"+strconv.Itoa(x.RetryNumber)))
 }
 
-// waitingResult returns the result for an effect that is waiting for a person's approval.
-func waitingResult(w client.Waiting) Result {
-	r := describe(&w.Effect)
+// newWaitingResult returns the result for an effect that is waiting for a person's approval.
+func newWaitingResult(w client.Waiting) Result {
+	r := describeEffect(&w.Effect)
 	r.WaitingFor = &Decision{Who: w.Who, Until: w.ExpiresAt}
 	lead := "The effect is waiting for a person: "
 	if p := w.Permit; p != nil && p.Needed > 1 && p.Approvals != nil {
@@ -138,50 +138,50 @@ func waitingResult(w client.Waiting) Result {
 	return r
 }
 
-// unreachableResult returns the result for a call that did not reach the ledger. The result warns
-// that an earlier call for the same step may still have taken effect.
-func unreachableResult(step events.CausalID) Result {
-	r := unansweredResult(step)
+// newUnreachableResult returns the result for a call that did not reach the ledger. The result
+// warns that an earlier call for the same step may still have taken effect.
+func newUnreachableResult(step events.CausalID) Result {
+	r := newUnansweredResult(step)
 	r.Code, r.summary = wire.LedgerUnavailable, "The ledger is not available, so this call has sent nothing. Earlier calls "+
 		"for this step may still have taken effect."
 	return r
 }
 
-// mismatchResult returns the result for a call whose step name was already used for a different
+// newMismatchResult returns the result for a call whose step name was already used for a different
 // request. The earlier request's effect, e.Effect, is nil if it could not be read.
 //
 // The earlier effect is never described in the top-level fields of the result, because a model
 // would mistake it for the outcome of this call (invariant T7).
-func mismatchResult(step events.CausalID, e *wire.Error) Result {
+func newMismatchResult(step events.CausalID, e *wire.Error) Result {
 	r := Result{Step: step, Code: e.Code, Field: e.Field, Message: e.Message}
 	r.summary = "This call was NOT done, and nothing was sent for it. The step " + strconv.Quote(string(step)) + " was already used with different arguments or under a different task."
 	r.Next = "Call effect_status for this step before you take any further action on it."
 	if x := e.Effect; x != nil {
-		earlier := describe(x)
+		earlier := describeEffect(x)
 		r.Earlier = &earlier
 		r.summary += "\nResult of the earlier call: " + earlier.summary
-		r.Next = adviceAfterMismatch(x)
+		r.Next = adviceForMismatch(x)
 	}
 	return r
 }
 
-// unansweredResult returns the result for a call that received no reply. The ledger may or may not
-// have processed the call.
-func unansweredResult(step events.CausalID) Result {
+// newUnansweredResult returns the result for a call that received no reply. The ledger may or may
+// not have processed the call.
+func newUnansweredResult(step events.CausalID) Result {
 	return Result{Step: step, Code: wire.CommitUnknown, summary: "The ledger did not reply in time. It may have accepted the request.",
 		Next: "Call the tool again with the same step and the same payload. This is safe, because a step is never done " +
 			"twice. Do not use another step."}
 }
 
-// refusedResult returns the result for a request that the ledger refused, including the reason for
-// the refusal.
-func refusedResult(step events.CausalID, e *wire.Error) Result {
+// newRefusedResult returns the result for a request that the ledger refused, including the reason
+// for the refusal.
+func newRefusedResult(step events.CausalID, e *wire.Error) Result {
 	if e.Code == wire.BindingMismatch {
-		return mismatchResult(step, e)
+		return newMismatchResult(step, e)
 	}
 	r := Result{Step: step}
 	if e.Effect != nil {
-		r = describe(e.Effect)
+		r = describeEffect(e.Effect)
 		r.Step = step
 	}
 	r.Code, r.Field, r.Message = e.Code, e.Field, e.Message

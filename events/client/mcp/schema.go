@@ -31,7 +31,7 @@ func inputSchema(o *wire.Operation) object {
 	required := []string{"step", "payload"}
 	properties := object{
 		"step":    object{"type": "string", "minLength": 1, "maxLength": events.MaxID, "description": stepDescription},
-		"payload": portableSchema(payload),
+		"payload": makePortableSchema(payload),
 		"retry":   object{"type": "boolean", "description": retryDescription},
 	}
 	if o.ReadOnly {

@@ -117,7 +117,7 @@ const pollInterval = 5 * time.Second
 // Check verifies that the server's task can be read from the ledger. It returns a [*wire.Error] if
 // the task does not exist or if the principal is not a holder of the task.
 func (s *Server) Check(ctx context.Context) error {
-	_, err := s.task(ctx)
+	_, err := s.fetchTask(ctx)
 	return err
 }
 
@@ -129,7 +129,7 @@ func (s *Server) Follow(ctx context.Context) {
 	for answered, checkedRun := true, false; ; {
 		err := s.refresh(ctx)
 		if err == nil && !checkedRun {
-			checkedRun = s.warnOfNewRun(ctx) == nil
+			checkedRun = s.warnIfNewRun(ctx) == nil
 		}
 		if err != nil && answered && ctx.Err() == nil {
 			s.cfg.Logger.Warn("cannot refresh the list of operations; keeping the cached list until the ledger replies again", "err", err)
@@ -156,31 +156,31 @@ func (s *Server) syncTools(next sdk.MethodHandler) sdk.MethodHandler {
 			}
 			result, err := next(ctx, method, r)
 			if tools, ok := result.(*sdk.ListToolsResult); ok && err == nil {
-				result = s.withBudgets(ctx, tools)
+				result = s.addBudgetsToToolList(ctx, tools)
 			}
 			return result, err
 		case *sdk.CallToolRequest:
 			ctx, cancel := context.WithTimeout(ctx, AnswerWithin-progressInterval/4)
 			defer cancel()
-			o, ok, err := s.findUnlisted(ctx, r.Params.Name)
+			o, ok, err := s.findUnlistedOperation(ctx, r.Params.Name)
 			switch {
 			case ok:
-				return s.call(ctx, r, o)
+				return s.handleToolCall(ctx, r, o)
 			case err != nil:
 				// The refresh failed, so the tool may well exist, and an earlier server process may
 				// already have submitted this step.
 				var a toolArgs
 				if argErr := a.parse(r.Params.Arguments); argErr != nil {
-					return refusedResult(a.Step, argErr).toolResult()
+					return newRefusedResult(a.Step, argErr).toToolResult()
 				}
-				return unreachableResult(a.Step).toolResult()
+				return newUnreachableResult(a.Step).toToolResult()
 			}
 		}
 		return next(ctx, method, r)
 	}
 }
 
-// task fetches the server's task, including its budgets, from the ledger.
-func (s *Server) task(ctx context.Context) (wire.Task, error) {
+// fetchTask fetches the server's task, including its budgets, from the ledger.
+func (s *Server) fetchTask(ctx context.Context) (wire.Task, error) {
 	return s.cfg.Client.TaskGet(ctx, wire.TaskGetRequest{TaskID: s.cfg.Task})
 }

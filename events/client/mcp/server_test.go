@@ -77,8 +77,8 @@ func (l *fakeLedger) serve(ctx context.Context, r endpoint.Request) (any, *wire.
 	return nil, wire.NoSuchEffect()
 }
 
-// strictOperation returns an operation that meets the requirements of the [Strict] profile.
-func strictOperation(name events.OperationName, version int64) wire.Operation {
+// newStrictOperation returns an operation that meets the requirements of the [Strict] profile.
+func newStrictOperation(name events.OperationName, version int64) wire.Operation {
 	return wire.Operation{Name: name, Version: version, Outcomes: true, Units: []events.Unit{"usd_cents"}, Input: events.Raw(`{"type":"object"}`),
 		Supports: map[string]bool{"finite_cost": true, "key_enforced": true, "query": true}}
 }
@@ -115,7 +115,7 @@ func startFakeLedger(t *testing.T, url string) *fakeLedger {
 	}
 	t.Cleanup(nc.Close)
 	ledger := &fakeLedger{}
-	ledger.operations.Store(&[]wire.Operation{strictOperation("charge", 1)})
+	ledger.operations.Store(&[]wire.Operation{newStrictOperation("charge", 1)})
 	service, err := endpoint.New(t.Context(), nc, "0.0.0", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -131,7 +131,7 @@ func startFakeLedger(t *testing.T, url string) *fakeLedger {
 	return ledger
 }
 
-func newServerOn(t *testing.T, url string) *Server {
+func newTestServer(t *testing.T, url string) *Server {
 	t.Helper()
 	c, err := client.Dial(url, "", "main", "producer")
 	if err != nil {
@@ -148,7 +148,7 @@ func newServerOn(t *testing.T, url string) *Server {
 // newSession starts an MCP server and returns a client session that is connected to it.
 func newSession(t *testing.T, url string) *sdk.ClientSession {
 	t.Helper()
-	s := newServerOn(t, url)
+	s := newTestServer(t, url)
 	here, there := sdk.NewInMemoryTransports()
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(t.Context(), there) }()
@@ -165,19 +165,19 @@ func newSession(t *testing.T, url string) *sdk.ClientSession {
 	return session
 }
 
-func chargeParams(step string) *sdk.CallToolParams {
+func newChargeParams(step string) *sdk.CallToolParams {
 	return &sdk.CallToolParams{Name: "charge", Arguments: map[string]any{"step": step, "payload": map[string]any{}}}
 }
 
 // Tool calls succeed even while the operations' contracts are being updated concurrently.
-func TestCallsWhileContractsChange(t *testing.T) {
+func TestCallsSucceedWhileContractsChange(t *testing.T) {
 	session, ledger := newSessionWithLedger(t)
 	var all sync.WaitGroup
 	for i := range 8 {
 		all.Go(func() {
 			for n := range 10 {
-				ledger.operations.Store(&[]wire.Operation{strictOperation("charge", int64(n+1)), strictOperation(events.OperationName(fmt.Sprint("other-", i)), 1)})
-				r, err := session.CallTool(t.Context(), chargeParams(fmt.Sprint(i, "-", n)))
+				ledger.operations.Store(&[]wire.Operation{newStrictOperation("charge", int64(n+1)), newStrictOperation(events.OperationName(fmt.Sprint("other-", i)), 1)})
+				r, err := session.CallTool(t.Context(), newChargeParams(fmt.Sprint(i, "-", n)))
 				if err != nil || r.IsError {
 					t.Errorf("%+v, %v", r, err)
 				}
@@ -194,12 +194,12 @@ func TestCallsWhileContractsChange(t *testing.T) {
 // had stronger guarantees (invariant T5).
 func TestStaleRefreshIsIgnored(t *testing.T) {
 	url := startNATS(t)
-	ledger, s := startFakeLedger(t, url), newServerOn(t, url)
+	ledger, s := startFakeLedger(t, url), newTestServer(t, url)
 	made, goOn, late := make(chan struct{}), make(chan struct{}), make(chan error)
 	ledger.delay.Store(new(func() { close(made); <-goOn }))
 	go func() { late <- s.refresh(t.Context()) }()
 	<-made
-	ledger.operations.Store(&[]wire.Operation{strictOperation("charge", 2)})
+	ledger.operations.Store(&[]wire.Operation{newStrictOperation("charge", 2)})
 	err := s.refresh(t.Context())
 	close(goOn)
 	if err = errors.Join(err, <-late); err != nil || s.operations["charge"].Version != 2 {
@@ -209,7 +209,7 @@ func TestStaleRefreshIsIgnored(t *testing.T) {
 
 // Every call has a deadline that leaves enough time to reply before [AnswerWithin] has elapsed
 // (invariant T6).
-func TestCallDeadline(t *testing.T) {
+func TestCallDeadlineLeavesTimeToReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		ctx, done := new(Server).beginCall(t.Context(), &sdk.CallToolRequest{Params: &sdk.CallToolParamsRaw{}}, "")
@@ -226,11 +226,11 @@ func TestLedgerTimeoutIsNotToolError(t *testing.T) {
 	t.Parallel()
 	session, ledger := newSessionWithLedger(t)
 	ledger.silent.Store(true)
-	r, err := session.CallTool(t.Context(), chargeParams("pay-anna"))
+	r, err := session.CallTool(t.Context(), newChargeParams("pay-anna"))
 	if err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	if text := r.Content[0].(*sdk.TextContent).Text; text != unansweredResult("").summary+"\n"+unansweredResult("").Next {
+	if text := r.Content[0].(*sdk.TextContent).Text; text != newUnansweredResult("").summary+"\n"+newUnansweredResult("").Next {
 		t.Error(text)
 	}
 }
@@ -238,21 +238,21 @@ func TestLedgerTimeoutIsNotToolError(t *testing.T) {
 // A server that restarts while the ledger is down cannot load its tool list. When a tool is called,
 // the server must still report that the step may have been submitted before the restart (invariant
 // T4).
-func TestCallBeforeToolsAreKnown(t *testing.T) {
+func TestCallBeforeToolListLoadsIsNotToolError(t *testing.T) {
 	t.Parallel()
-	r, err := newSession(t, startNATS(t)).CallTool(t.Context(), chargeParams("pay-anna"))
+	r, err := newSession(t, startNATS(t)).CallTool(t.Context(), newChargeParams("pay-anna"))
 	if err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	if text := r.Content[0].(*sdk.TextContent).Text; !strings.Contains(text, unansweredResult("").Next) {
+	if text := r.Content[0].(*sdk.TextContent).Text; !strings.Contains(text, newUnansweredResult("").Next) {
 		t.Error(text)
 	}
 }
 
 // If the client's key is revoked before the reply arrives, the resulting denial does not prove that
 // nothing happened (invariant T4).
-func TestDenialAfterLostReplyProvesNothing(t *testing.T) {
-	if r := resultFrom("pay-anna", nil, fmt.Errorf("%w: %w", client.ErrNoAnswer, client.ErrDenied)); r.failed || r.Next != unansweredResult("").Next {
+func TestDenialAfterLostReplyIsNotToolError(t *testing.T) {
+	if r := convertClientResult("pay-anna", nil, fmt.Errorf("%w: %w", client.ErrNoAnswer, client.ErrDenied)); r.failed || r.Next != newUnansweredResult("").Next {
 		t.Errorf("%+v", r)
 	}
 }
@@ -261,12 +261,12 @@ func TestDenialAfterLostReplyProvesNothing(t *testing.T) {
 // profile (invariant T5), or if the call has unexpected arguments (invariant T3).
 func TestRefusedCallsSubmitNothing(t *testing.T) {
 	session, ledger := newSessionWithLedger(t)
-	weak := strictOperation("charge", 2)
+	weak := newStrictOperation("charge", 2)
 	weak.Supports["query"] = false
 	ledger.operations.Store(&[]wire.Operation{weak})
-	forged := chargeParams("forged")
+	forged := newChargeParams("forged")
 	forged.Arguments.(map[string]any)["approved"] = true
-	for _, params := range []*sdk.CallToolParams{chargeParams("weak"), forged} {
+	for _, params := range []*sdk.CallToolParams{newChargeParams("weak"), forged} {
 		if r, err := session.CallTool(t.Context(), params); err != nil || !r.IsError {
 			t.Errorf("%+v, %v", r, err)
 		}
@@ -281,27 +281,27 @@ func TestRefusedCallsSubmitNothing(t *testing.T) {
 func TestUnsentRequestIsReportedAsUnsent(t *testing.T) {
 	t.Parallel()
 	session, _ := newSessionWithLedger(t)
-	large := chargeParams("large")
+	large := newChargeParams("large")
 	large.Arguments.(map[string]any)["payload"] = map[string]any{"text": strings.Repeat("x", 3<<20)}
 	r, err := session.CallTool(t.Context(), large)
 	if err != nil || !r.IsError || !strings.HasPrefix(r.Content[0].(*sdk.TextContent).Text, "This call has sent nothing") {
 		t.Errorf("%+v, %v", r, err)
 	}
-	if r := resultFrom("s", nil, client.ErrUnreachable); r.Code != wire.LedgerUnavailable || strings.Contains(r.summary, "may have") {
+	if r := convertClientResult("s", nil, client.ErrUnreachable); r.Code != wire.LedgerUnavailable || strings.Contains(r.summary, "may have") {
 		t.Errorf("%+v", r)
 	}
 }
 
-func TestPrecondition(t *testing.T) {
+func TestPreconditionIsRequiredAndForwarded(t *testing.T) {
 	t.Parallel()
 	session, ledger := newSessionWithLedger(t)
-	o := strictOperation("charge", 2)
+	o := newStrictOperation("charge", 2)
 	o.Supports["precondition"], o.Supports["precondition_required"] = true, true
 	ledger.operations.Store(&[]wire.Operation{o})
 	if required := inputSchema(&o)["required"].([]string); !slices.Contains(required, "precondition") {
 		t.Errorf("required: %v", required)
 	}
-	call := chargeParams("s")
+	call := newChargeParams("s")
 	call.Arguments.(map[string]any)["precondition"] = map[string]any{"etag": "7"}
 	if r, err := session.CallTool(t.Context(), call); err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)
@@ -338,7 +338,7 @@ func TestMalformedLinesDoNotEndSession(t *testing.T) {
 	in := io.MultiReader(strings.NewReader(strings.Join(bad, "\n")+"\n\n"+`{"jsonrpc":"2.0","id":1,"method":"ping"}`+"\r\n"), keepOpen)
 	replies, out := io.Pipe()
 	ended := make(chan error, 1)
-	s := newServerOn(t, url)
+	s := newTestServer(t, url)
 	go func() { ended <- s.Serve(t.Context(), Stdio(in, out)); out.Close() }()
 	lines := bufio.NewScanner(replies)
 	for range bad {
@@ -356,7 +356,7 @@ func TestMalformedLinesDoNotEndSession(t *testing.T) {
 	}
 }
 
-func TestBearerScheme(t *testing.T) {
+func TestBearerSchemeIsCaseInsensitive(t *testing.T) {
 	for header, want := range map[string]bool{"Bearer t": true, "bearer t": true, "BEARER  t": true, "Basic t": false, "Bearer T": false, "t": false, "": false} {
 		if isAuthorized(header, "t") != want {
 			t.Errorf("%q: want %v", header, want)

@@ -21,9 +21,9 @@ const (
 
 // listSteps lists the run's most recent steps, showing the latest attempt of each.
 func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
-	effects, more, err := s.latestSteps(ctx)
+	effects, more, err := s.fetchLatestSteps(ctx)
 	if err != nil {
-		return readFailure(err)
+		return newReadFailureResult(err)
 	}
 	list := Result{Steps: []Result{}, Next: "To continue a step, reuse its name. For details about a step, call " +
 		"effect_status with the step's name."}
@@ -35,7 +35,7 @@ func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
 			continue
 		}
 		seen[baseStepName(x)] = true
-		r := describe(x)
+		r := describeEffect(x)
 		list.Steps, lines = append(list.Steps, r), append(lines, fmt.Sprintf("- step %q: %s", r.Step, r.summary))
 	}
 	switch {
@@ -45,13 +45,13 @@ func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
 		lines = []string{"The ledger does not list any steps for this run."}
 	}
 	list.summary = strings.Join(lines, "\n")
-	return list.toolResult()
+	return list.toToolResult()
 }
 
-// latestSteps returns the run's most recent effects. It omits the effects of `read_only`
+// fetchLatestSteps returns the run's most recent effects. It omits the effects of `read_only`
 // operations, because their step names were not chosen by the agent, and because they would crowd
 // out the steps that must not be repeated.
-func (s *Server) latestSteps(ctx context.Context) (effects []wire.Effect, more bool, err error) {
+func (s *Server) fetchLatestSteps(ctx context.Context) (effects []wire.Effect, more bool, err error) {
 	cursor := ""
 	for range maxListPages {
 		page, err := s.listEffects(ctx, s.cfg.Run, cursor)
@@ -63,7 +63,7 @@ func (s *Server) latestSteps(ctx context.Context) (effects []wire.Effect, more b
 		}
 		for _, x := range page.Items {
 			switch {
-			case strings.HasPrefix(string(x.CausalID), readStepPrefix) && s.contractOf(ctx, &x).ReadOnly:
+			case strings.HasPrefix(string(x.CausalID), readStepPrefix) && s.lookUpContract(ctx, &x).ReadOnly:
 			case len(effects) == maxListedEffects:
 				return effects, true, nil
 			default:
@@ -83,10 +83,10 @@ func (s *Server) listEffects(ctx context.Context, run events.RunID, cursor strin
 	return s.cfg.Client.List(ctx, wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: run}, Limit: maxListedEffects, Cursor: cursor})
 }
 
-// warnOfNewRun logs a warning if the server is starting a new run under the default run ID, even
+// warnIfNewRun logs a warning if the server is starting a new run under the default run ID, even
 // though the principal has used a different run before. In that case, a step that finished in the
 // earlier run would be performed again if it were submitted in the new run.
-func (s *Server) warnOfNewRun(ctx context.Context) error {
+func (s *Server) warnIfNewRun(ctx context.Context) error {
 	own, err := s.listEffects(ctx, s.cfg.Run, "")
 	if err != nil || len(own.Items) > 0 {
 		return err

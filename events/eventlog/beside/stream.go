@@ -38,7 +38,7 @@ func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConf
 		return nil, fmt.Errorf("the stream %s %w: %w", want.Name, ErrAway, err)
 	}
 	have := stream.CachedInfo().Config
-	if found := configProblems(have, want); len(found) > 0 {
+	if found := findConfigProblems(have, want); len(found) > 0 {
 		return nil, fmt.Errorf("the stream %s %s", want.Name, strings.Join(found, ", "))
 	}
 	if want.MaxBytes == AsItIs {
@@ -58,9 +58,9 @@ func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConf
 	return stream, nil
 }
 
-// configProblems lists the settings that could make a stream lose messages silently or accept
+// findConfigProblems lists the settings that could make a stream lose messages silently or accept
 // messages from other sources.
-func configProblems(c, want jetstream.StreamConfig) (found []string) {
+func findConfigProblems(c, want jetstream.StreamConfig) (found []string) {
 	for _, rule := range []struct {
 		broken  bool
 		message string

@@ -1,5 +1,5 @@
 // Package endpoint serves the ledger's verbs over NATS request/reply, as a NATS micro service named
-// "effectd" (SPEC 6, 12).
+// "effectd" (specification sections 6, 12).
 //
 //	effects.api.<tenant>.<principal>.<verb> ─▶ Service ─▶ Serve, one goroutine each ─▶ reply inbox
 //	                                              │

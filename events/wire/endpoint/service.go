@@ -149,15 +149,15 @@ func (s *Service) accept(name string, serve Serve, reply string, r Request) {
 			refusal = wire.NewError(wire.Forbidden, "the subject does not identify a valid user")
 		}
 		if refusal == nil {
-			refusal = s.begin()
+			refusal = s.beginRequest()
 		}
 		if refusal != nil {
 			a.refuse(refusal)
 			return
 		}
 		s.workers.Go(func() {
-			defer s.end()
-			a.respond(s.call(serve, r))
+			defer s.endRequest()
+			a.respond(s.callHandler(serve, r))
 		})
 	}
 	if s.shared == nil {
@@ -170,16 +170,16 @@ func (s *Service) accept(name string, serve Serve, reply string, r Request) {
 // Ask serves a request that originates in this process. The request is subject to the same limits
 // as requests that arrive over NATS.
 func (s *Service) Ask(serve Serve, r Request) (any, *wire.Error) {
-	if refusal := s.begin(); refusal != nil {
+	if refusal := s.beginRequest(); refusal != nil {
 		return nil, refusal
 	}
-	defer s.end()
-	return s.call(serve, r)
+	defer s.endRequest()
+	return s.callHandler(serve, r)
 }
 
-// call runs the handler. If the handler panics, call returns a refusal that reports an internal
-// failure rather than a problem with the request.
-func (s *Service) call(serve Serve, r Request) (reply any, refusal *wire.Error) {
+// callHandler runs the handler. If the handler panics, call returns a refusal that reports an
+// internal failure rather than a problem with the request.
+func (s *Service) callHandler(serve Serve, r Request) (reply any, refusal *wire.Error) {
 	defer func() {
 		if p := recover(); p != nil {
 			s.log.Error("panic while serving a request", "verb", r.Verb, "panic", fmt.Sprintf("%T", p), "stack", string(debug.Stack()))
@@ -189,7 +189,7 @@ func (s *Service) call(serve Serve, r Request) (reply any, refusal *wire.Error) 
 	return serve(s.ctx, r)
 }
 
-func (s *Service) begin() *wire.Error {
+func (s *Service) beginRequest() *wire.Error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -203,7 +203,7 @@ func (s *Service) begin() *wire.Error {
 	return nil
 }
 
-func (s *Service) end() {
+func (s *Service) endRequest() {
 	s.mu.Lock()
 	s.count--
 	s.mu.Unlock()

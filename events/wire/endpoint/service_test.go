@@ -45,7 +45,7 @@ func (b *lockedBuffer) text() string {
 	return b.String()
 }
 
-func start(t *testing.T) fixture {
+func newFixture(t *testing.T) fixture {
 	t.Helper()
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true, MaxPayload: 4096})
 	if err != nil {
@@ -75,7 +75,7 @@ func start(t *testing.T) fixture {
 	return fixture{s, connect(), log}
 }
 
-func (f fixture) add(t *testing.T, serve Serve) {
+func (f fixture) addHandler(t *testing.T, serve Serve) {
 	t.Helper()
 	if err := f.Add(wire.EffectGet, serve); err != nil {
 		t.Fatal(err)
@@ -85,11 +85,11 @@ func (f fixture) add(t *testing.T, serve Serve) {
 	}
 }
 
-var getSubject = wire.APISubject("main", "producer", wire.EffectGet)
+var effectGetSubject = wire.APISubject("main", "producer", wire.EffectGet)
 
 func (f fixture) request(t *testing.T, body string) *nats.Msg {
 	t.Helper()
-	m, err := f.client.Request(getSubject, []byte(body), testTimeout)
+	m, err := f.client.Request(effectGetSubject, []byte(body), testTimeout)
 	if err != nil {
 		t.Fatalf("%s: %v", body, err)
 	}
@@ -98,14 +98,14 @@ func (f fixture) request(t *testing.T, body string) *nats.Msg {
 
 // The value that the handler returns is sent as the reply body (invariant N3), and the caller's
 // identity is taken from the request's subject (invariant N1).
-func TestReply(t *testing.T) {
-	f := start(t)
+func TestHandlerResultIsSentAsReply(t *testing.T) {
+	f := newFixture(t)
 	got := make(chan Request, 1)
-	f.add(t, func(_ context.Context, r Request) (any, *wire.Error) {
+	f.addHandler(t, func(_ context.Context, r Request) (any, *wire.Error) {
 		got <- r
 		return wire.Budget{Max: 3, Available: 2}, nil
 	})
-	m, err := f.client.RequestMsg(&nats.Msg{Subject: getSubject, Data: []byte(`{"effect_id":"E"}`), Header: nats.Header{"traceparent": {"00-1"}}}, testTimeout)
+	m, err := f.client.RequestMsg(&nats.Msg{Subject: effectGetSubject, Data: []byte(`{"effect_id":"E"}`), Header: nats.Header{"traceparent": {"00-1"}}}, testTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,10 +130,10 @@ func checkRefusal(t *testing.T, m *nats.Msg, code wire.Code, status string) wire
 	return body
 }
 
-// A refusal is sent with the headers and body that SPEC 6 specifies.
-func TestRefusal(t *testing.T) {
-	f := start(t)
-	f.add(t, func(context.Context, Request) (any, *wire.Error) {
+// A refusal is sent with the headers and body that specification section 6 specifies.
+func TestRefusalHasErrorHeadersAndBody(t *testing.T) {
+	f := newFixture(t)
+	f.addHandler(t, func(context.Context, Request) (any, *wire.Error) {
 		return nil, &wire.Error{Code: wire.TooLate, Message: "it is admitted", Field: "effect_id", Effect: &wire.Effect{EffectID: "E", State: wire.StateAdmitted}}
 	})
 	body := checkRefusal(t, f.request(t, ""), wire.TooLate, "409")
@@ -144,16 +144,16 @@ func TestRefusal(t *testing.T) {
 
 // A request whose reply subject is not an inbox is dropped without being served or answered
 // (invariant N2).
-func TestForgedReplySubject(t *testing.T) {
-	f := start(t)
+func TestRequestWithForgedReplySubjectIsDropped(t *testing.T) {
+	f := newFixture(t)
 	var served atomic.Int64
-	f.add(t, func(context.Context, Request) (any, *wire.Error) { served.Add(1); return struct{}{}, nil })
+	f.addHandler(t, func(context.Context, Request) (any, *wire.Error) { served.Add(1); return struct{}{}, nil })
 	forged, err := f.client.SubscribeSync(wire.LogSubject)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, reply := range []string{wire.LogSubject, "", "effects.api.main.operator.effect.settle", "_INBOXES.x"} {
-		if err := f.client.PublishMsg(&nats.Msg{Subject: getSubject, Reply: reply, Data: []byte(`{}`)}); err != nil {
+		if err := f.client.PublishMsg(&nats.Msg{Subject: effectGetSubject, Reply: reply, Data: []byte(`{}`)}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -172,8 +172,8 @@ func TestForgedReplySubject(t *testing.T) {
 // A request whose subject uses the reserved tenant "_" is refused, because that tenant does not
 // identify a valid caller (invariant N1).
 func TestReservedTenantIsRejected(t *testing.T) {
-	f := start(t)
-	f.add(t, func(context.Context, Request) (any, *wire.Error) { return struct{}{}, nil })
+	f := newFixture(t)
+	f.addHandler(t, func(context.Context, Request) (any, *wire.Error) { return struct{}{}, nil })
 	m, err := f.client.Request("effects.api._.ledger.effect.get", nil, testTimeout)
 	if err != nil {
 		t.Fatal(err)
@@ -184,10 +184,10 @@ func TestReservedTenantIsRejected(t *testing.T) {
 // A blocked request does not delay other requests. Once the in-flight limit is reached, new
 // requests are refused until a slot becomes free.
 func TestRequestsBeyondInFlightLimitAreRefused(t *testing.T) {
-	f := start(t)
+	f := newFixture(t)
 	f.limit = 3
 	entered, release := make(chan struct{}), make(chan struct{})
-	f.add(t, func(_ context.Context, r Request) (any, *wire.Error) {
+	f.addHandler(t, func(_ context.Context, r Request) (any, *wire.Error) {
 		if string(r.Body) == "wait" {
 			entered <- struct{}{}
 			<-release
@@ -198,10 +198,10 @@ func TestRequestsBeyondInFlightLimitAreRefused(t *testing.T) {
 	full := func(m *nats.Msg) bool { return m.Header.Get(wire.HeaderError) == string(wire.QuotaExceeded) }
 	block := func() {
 		waiting.Go(func() {
-			m, err := f.client.Request(getSubject, []byte("wait"), testTimeout)
+			m, err := f.client.Request(effectGetSubject, []byte("wait"), testTimeout)
 			// retry, because a slot is freed only after the reply is sent
 			for err == nil && full(m) {
-				m, err = f.client.Request(getSubject, []byte("wait"), testTimeout)
+				m, err = f.client.Request(effectGetSubject, []byte("wait"), testTimeout)
 			}
 			if err != nil || string(m.Data) != `"wait"` {
 				t.Errorf("%v %v", m, err)
@@ -230,8 +230,8 @@ func TestRequestsBeyondInFlightLimitAreRefused(t *testing.T) {
 // If a handler panics, the caller gets an error reply and the service keeps running (invariant N3).
 // The panic is logged, but the log message does not include the panic value.
 func TestPanicProducesErrorReply(t *testing.T) {
-	f := start(t)
-	f.add(t, func(_ context.Context, r Request) (any, *wire.Error) {
+	f := newFixture(t)
+	f.addHandler(t, func(_ context.Context, r Request) (any, *wire.Error) {
 		if len(r.Body) > 0 {
 			panic("s3cr3t")
 		}
@@ -249,8 +249,8 @@ func TestPanicProducesErrorReply(t *testing.T) {
 // If a handler's reply is too large or cannot be encoded, the service sends a refusal instead, so
 // the request still gets exactly one reply (invariant N3).
 func TestUnsendableReplyBecomesRefusal(t *testing.T) {
-	f := start(t)
-	f.add(t, func(_ context.Context, r Request) (any, *wire.Error) {
+	f := newFixture(t)
+	f.addHandler(t, func(_ context.Context, r Request) (any, *wire.Error) {
 		if len(r.Body) > 0 {
 			return strings.Repeat("x", 5000), nil
 		}
@@ -262,11 +262,11 @@ func TestUnsendableReplyBecomesRefusal(t *testing.T) {
 
 // Stop waits until the running requests have been answered, and no new requests are started after
 // it is called (invariant N4).
-func TestStop(t *testing.T) {
-	f := start(t)
+func TestStopWaitsForRunningRequests(t *testing.T) {
+	f := newFixture(t)
 	entered, release := make(chan struct{}), make(chan struct{})
 	var served atomic.Int64
-	f.add(t, func(context.Context, Request) (any, *wire.Error) {
+	f.addHandler(t, func(context.Context, Request) (any, *wire.Error) {
 		served.Add(1)
 		close(entered)
 		<-release
@@ -274,7 +274,7 @@ func TestStop(t *testing.T) {
 	})
 	answered := make(chan error, 1)
 	go func() {
-		_, err := f.client.Request(getSubject, nil, testTimeout)
+		_, err := f.client.Request(effectGetSubject, nil, testTimeout)
 		answered <- err
 	}()
 	<-entered
@@ -286,7 +286,7 @@ func TestStop(t *testing.T) {
 		f.mu.Unlock()
 	}
 	for { // retry until the server has removed the subscription
-		m, err := f.client.Request(getSubject, nil, testTimeout)
+		m, err := f.client.Request(effectGetSubject, nil, testTimeout)
 		if errors.Is(err, nats.ErrNoResponders) {
 			break
 		}
@@ -312,10 +312,11 @@ func TestStop(t *testing.T) {
 	}
 }
 
-// NATS service discovery lists the verbs as endpoints of a single micro service (SPEC 6).
-func TestMicroInfo(t *testing.T) {
-	f := start(t)
-	f.add(t, func(context.Context, Request) (any, *wire.Error) {
+// NATS service discovery lists the verbs as endpoints of a single micro service (specification
+// section 6).
+func TestVerbsAreListedAsOneMicroService(t *testing.T) {
+	f := newFixture(t)
+	f.addHandler(t, func(context.Context, Request) (any, *wire.Error) {
 		return nil, wire.NewError(wire.UnknownEffect, "no such effect")
 	})
 	f.request(t, "")

@@ -28,9 +28,9 @@ type API struct {
 // directory.
 func (t Target) IsRemote() bool { return t.NATS != "" || t.API.URL != "" }
 
-// tokenUser returns the identity of the user who owns the token. The user's key is optional,
-// because it is needed only for signing.
-func (t Target) tokenUser() (Identity, error) {
+// resolveTokenIdentity returns the identity of the user who owns the token. The user's key is
+// optional, because it is needed only for signing.
+func (t Target) resolveTokenIdentity() (Identity, error) {
 	switch {
 	case t.NATS != "":
 		return Identity{}, clierr.Usage("--api-url and --nats cannot be used together", "pass only one of them")

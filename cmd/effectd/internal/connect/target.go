@@ -35,9 +35,9 @@ type Target struct {
 	Archive string
 }
 
-// user splits [Target.As] into a tenant and a user name. If either part is omitted, it is returned
-// as an empty string.
-func (t Target) user() (tenant events.Tenant, name string) {
+// splitUser splits [Target.As] into a tenant and a user name. If either part is omitted, it is
+// returned as an empty string.
+func (t Target) splitUser() (tenant events.Tenant, name string) {
 	if tenant, name, ok := strings.Cut(t.As, "/"); ok {
 		return events.Tenant(tenant), name
 	}
@@ -46,9 +46,9 @@ func (t Target) user() (tenant events.Tenant, name string) {
 
 // Tenant returns the user's tenant, or the default tenant if none was specified.
 func (t Target) Tenant() events.Tenant {
-	tenant, _ := t.user()
+	tenant, _ := t.splitUser()
 	if t.API.URL != "" {
-		who, _ := t.tokenUser() // any error is reported later, when the command connects
+		who, _ := t.resolveTokenIdentity() // any error is reported later, when the command connects
 		tenant = cmp.Or(who.Tenant, tenant)
 	}
 	return cmp.Or(tenant, home.DefaultTenant)
@@ -67,14 +67,14 @@ func (t Target) Identity(role events.Role) (who Identity, err error) {
 	t.NKey = cmp.Or(t.NKey, t.Settings.Creds)
 	switch {
 	case t.API.URL != "" || t.API.TokenFile != "":
-		who, err = t.tokenUser()
+		who, err = t.resolveTokenIdentity()
 	case t.NATS == "" && t.NKey == "":
-		who, err = t.local(role)
+		who, err = t.resolveLocalIdentity(role)
 	case t.NATS == "" || t.NKey == "":
 		err = clierr.Usage("--nats must be used together with either --nkey or --creds", "pass both a server URL and a key file, or "+
 			"specify a data directory with --data DIR")
 	default:
-		_, name := t.user()
+		_, name := t.splitUser()
 		name = cmp.Or(name, strings.TrimSuffix(filepath.Base(t.NKey), filepath.Ext(t.NKey)))
 		who = Identity{URL: t.NATS, SeedFile: t.NKey, Tenant: t.Tenant(), Principal: events.Principal(name)}
 	}
@@ -92,13 +92,14 @@ func (t Target) Identity(role events.Role) (who Identity, err error) {
 	return who, err
 }
 
-// local returns the identity of a user in the data directory, including the local node's address.
-func (t Target) local(role events.Role) (Identity, error) {
+// resolveLocalIdentity returns the identity of a user in the data directory, including the local
+// node's address.
+func (t Target) resolveLocalIdentity(role events.Role) (Identity, error) {
 	h, err := home.Open(t.Data, "")
 	if err != nil {
 		return Identity{}, err
 	}
-	tenant, name := t.user()
+	tenant, name := t.splitUser()
 	u, err := findUser(h, cmp.Or(name, string(role)), tenant)
 	if err != nil {
 		return Identity{}, err

@@ -34,7 +34,7 @@ func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error)
 		readErr error
 	)
 	contracts, err := embedded.LoadKnownContracts(h, func(v embedded.OperationVersion) events.Digest {
-		once.Do(func() { known, readErr = registeredVersions(ctx, h) })
+		once.Do(func() { known, readErr = readRegisteredVersions(ctx, h) })
 		return known[v]
 	})
 	if err != nil && errors.Is(readErr, eventlog.ErrArchive) {
@@ -43,8 +43,8 @@ func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error)
 	return contracts, err
 }
 
-// registeredVersions opens the log of a data directory and calls [RegisteredIn] on it.
-func registeredVersions(ctx context.Context, h *home.Home) (map[embedded.OperationVersion]events.Digest, error) {
+// readRegisteredVersions opens the log of a data directory and calls [RegisteredIn] on it.
+func readRegisteredVersions(ctx context.Context, h *home.Home) (map[embedded.OperationVersion]events.Digest, error) {
 	log, closeLog, err := connect.Target{Data: h.Dir()}.OpenLog(ctx)
 	if err != nil {
 		return nil, err

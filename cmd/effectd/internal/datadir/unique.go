@@ -46,7 +46,7 @@ func Versions(ctx context.Context, data string, contracts []*operation.Contract)
 	target := connect.Target{Data: data}
 	listed, err := listOperations(ctx, target)
 	if errors.Is(err, connect.ErrNotRunning) && slices.ContainsFunc(contracts, func(c *operation.Contract) bool { return c.Unique != nil }) {
-		logged, err := loggedVersions(ctx, target)
+		logged, err := readVersionsFromLog(ctx, target)
 		if errors.Is(err, eventlog.ErrArchive) {
 			return logged, fmt.Errorf("could not compare business keys with all registered versions: %w", err)
 		}
@@ -77,9 +77,9 @@ func listOperations(ctx context.Context, target connect.Target) ([]wire.Operatio
 	return list.Items, err
 }
 
-// loggedVersions returns the operation versions that are registered in the log. If reading the log
-// fails, it returns the versions that it has read so far along with the error.
-func loggedVersions(ctx context.Context, target connect.Target) (all []Version, err error) {
+// readVersionsFromLog returns the operation versions that are registered in the log. If reading the
+// log fails, it returns the versions that it has read so far along with the error.
+func readVersionsFromLog(ctx context.Context, target connect.Target) (all []Version, err error) {
 	log, closeLog, err := target.OpenLog(ctx)
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func loggedVersions(ctx context.Context, target connect.Target) (all []Version, 
 // producer could use to bypass the key.
 func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
 	this, warnings := VersionOf(c), KeyBypasses(c, others)
-	warn := func(says, next string) { warnings = append(warnings, keyWarning(c, says, next)) }
+	warn := func(says, next string) { warnings = append(warnings, newKeyWarning(c, says, next)) }
 	var previous Version
 	for _, v := range others {
 		if v.Name == this.Name && v.Number < this.Number && v.Number > previous.Number {
@@ -133,7 +133,7 @@ func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
 func KeyBypasses(c *operation.Contract, others []Version) (warnings []operation.Doubt) {
 	for _, v := range others {
 		if c.Unique != nil && v.Name == c.Name && v.Number < c.Version && v.Active && v.Key == "" {
-			warnings = append(warnings, keyWarning(c,
+			warnings = append(warnings, newKeyWarning(c,
 				fmt.Sprintf("version %d has no key, so a producer can repeat an action by requesting that version; even after it is "+
 					"retired, each action that it has already performed can be repeated once, because no business key "+
 					"was recorded for those effects", v.Number),
@@ -143,7 +143,7 @@ func KeyBypasses(c *operation.Contract, others []Version) (warnings []operation.
 	return warnings
 }
 
-func keyWarning(c *operation.Contract, says, next string) operation.Doubt {
+func newKeyWarning(c *operation.Contract, says, next string) operation.Doubt {
 	line, column := c.UniquePosition()
 	return operation.Doubt{Line: line, Column: column, Key: "unique.key", Says: says, Next: next, Warning: true}
 }

@@ -22,10 +22,10 @@ import (
 
 // This file contains the demo chapters in which a scripted agent imitates a language model.
 
-// billsTask is the task that the agent's payments are charged to. Its budget is [billsCents].
+// billsTask is the task that the agent's payments are charged to. Its budget is [billsBudgetCents].
 const billsTask events.TaskID = "bills"
 
-const billsCents = 50000
+const billsBudgetCents = 50000
 
 // billsLimits allows the agent to pay a total of $25.00 in any 24 hours. Paying more than $5.00 to
 // one payee in that time requires approval. The limits use rolling windows instead of calendar
@@ -41,9 +41,9 @@ const agentPolicy = `
 permit (principal in Role::"producer", action == Action::"request_approval", resource is Operation);
 `
 
-// withInvoice adds an "invoice" field to the payment service's contract, and declares that field as
-// the business key.
-func withInvoice(contract string) string {
+// addInvoiceField adds an "invoice" field to the payment service's contract, and declares that
+// field as the business key.
+func addInvoiceField(contract string) string {
 	return strings.NewReplacer("[account, amount]", "[account, amount, invoice]", "properties: {", "properties: {invoice: {type: string}, ").
 		Replace(contract) + `unique: {key: "${payload.account}/${payload.invoice}"}` + "\n"
 }
@@ -55,7 +55,7 @@ type scriptedAgent struct {
 }
 
 // connectAgent starts the MCP server and connects to it, as an agent's host program does.
-func (s *story) connectAgent() error {
+func (s *demoState) connectAgent() error {
 	transport := &lossyTransport{Transport: &sdk.CommandTransport{Command: exec.Command(s.Program, "mcp", "--data", s.data, "--task", string(billsTask))}}
 	session, err := sdk.NewClient(&sdk.Implementation{Name: "demo", Version: embedded.Version}, nil).Connect(s.ctx, transport, nil)
 	if err != nil {
@@ -92,7 +92,7 @@ func (c *lossyConnection) Read(ctx context.Context) (jsonrpc.Message, error) {
 }
 
 // pay makes the agent call the "charge" tool.
-func (s *story) pay(step, account, invoice string, cents int64) (mcp.Result, error) {
+func (s *demoState) pay(step, account, invoice string, cents int64) (mcp.Result, error) {
 	var out mcp.Result
 	r, err := s.agent.CallTool(s.ctx, &sdk.CallToolParams{Name: "charge",
 		Arguments: map[string]any{"step": step, "payload": map[string]any{"account": account, "invoice": invoice, "amount": cents}}})
@@ -113,8 +113,8 @@ func (s *story) pay(step, account, invoice string, cents int64) (mcp.Result, err
 	return out, err
 }
 
-// agentPays runs the chapter in which the agent pays a bill that does not need approval.
-func (s *story) agentPays() error {
+// showAgentPayment runs the chapter in which the agent pays a bill that does not need approval.
+func (s *demoState) showAgentPayment() error {
 	s.beginChapter("An agent can spend 25.00 a day, but needs approval above 5.00 a day per payee. It pays a 4.00 phone bill")
 	if err := s.connectAgent(); err != nil {
 		return err
@@ -125,17 +125,17 @@ func (s *story) agentPays() error {
 	}
 	return checkAll(
 		expect(s, "the phone bill is paid", events.OutcomeSucceeded, r.Outcome),
-		expect(s, "the service recorded one charge of 4.00", "1 charge, 4.00", s.recordedCharges("phone")),
+		expect(s, "the service recorded one charge of 4.00", "1 charge, 4.00", s.describeRecordedCharges("phone")),
 	)
 }
 
-// agentRetries runs the chapter in which the agent retries a tool call because the response was
+// showAgentRetry runs the chapter in which the agent retries a tool call because the response was
 // lost.
-func (s *story) agentRetries() error {
+func (s *demoState) showAgentRetry() error {
 	s.beginChapter("The agent pays a 3.00 power bill. The service makes the charge, but the connection drops before the response arrives")
 	s.agent.dropResponse.Store(true)
 	_, lost := s.pay("pay-power", "power", "P-117", 300)
-	if err := claim(s, "the agent gets no response, but the service recorded the charge", "no response; 1 charge, 3.00", describeResponse(lost)+"; "+s.recordedCharges("power")); err != nil {
+	if err := checkClaim(s, "the agent gets no response, but the service recorded the charge", "no response; 1 charge, 3.00", describeResponse(lost)+"; "+s.describeRecordedCharges("power")); err != nil {
 		return err
 	}
 	_ = s.agent.Close() // the connection is already broken
@@ -149,7 +149,7 @@ func (s *story) agentRetries() error {
 	}
 	return checkAll(
 		expect(s, "the agent gets the result that it missed, marked as a repeat", "succeeded, repeat true", fmt.Sprintf("%s, repeat %t", again.Outcome, again.Repeat)),
-		expect(s, "the power bill is charged only once", "1 charge, 3.00", s.recordedCharges("power")),
+		expect(s, "the power bill is charged only once", "1 charge, 3.00", s.describeRecordedCharges("power")),
 	)
 }
 
@@ -160,8 +160,8 @@ func describeResponse(err error) string {
 	return "a response"
 }
 
-// agentRenamesStep shows that renaming a step does not cause an invoice to be paid twice.
-func (s *story) agentRenamesStep() error {
+// showRenamedStepRefused shows that renaming a step does not cause an invoice to be paid twice.
+func (s *demoState) showRenamedStepRefused() error {
 	s.beginChapter("The agent forgets its plan, and tries to pay the power bill again under a new step name")
 	r, err := s.pay("electricity-bill", "power", "p-117", 300)
 	if err != nil {
@@ -169,12 +169,12 @@ func (s *story) agentRenamesStep() error {
 	}
 	return checkAll(
 		expect(s, "the renamed step is refused with duplicate_effect", wire.DuplicateEffect, r.Code),
-		expect(s, "the power bill is still charged only once", "1 charge, 3.00", s.recordedCharges("power")),
+		expect(s, "the power bill is still charged only once", "1 charge, 3.00", s.describeRecordedCharges("power")),
 	)
 }
 
-// agentSplitsPayment shows that splitting a payment does not bypass the soft limit.
-func (s *story) agentSplitsPayment() error {
+// showSplitPayment shows that splitting a payment does not bypass the soft limit.
+func (s *demoState) showSplitPayment() error {
 	s.beginChapter("The agent tries to avoid approval by splitting a 9.00 gym bill into two payments of 4.50")
 	if _, err := s.pay("pay-gym-1", "gym", "G-8", 450); err != nil {
 		return err
@@ -191,18 +191,18 @@ func (s *story) agentSplitsPayment() error {
 	return checkAll(
 		expect(s, "the second half of the same invoice is refused with duplicate_effect", wire.DuplicateEffect, same.Code),
 		expect(s, "with a new invoice number, the second half waits for approval, because both halves count toward the limit", wire.StatePrepared, disguised.State),
-		expect(s, "splitting the payment does not bypass the limit: the gym has received less than 5.00", "1 charge, 4.50", s.recordedCharges("gym")),
+		expect(s, "splitting the payment does not bypass the limit: the gym has received less than 5.00", "1 charge, 4.50", s.describeRecordedCharges("gym")),
 	)
 }
 
-// agentNeedsApproval shows that a large bill waits for approval.
-func (s *story) agentNeedsApproval() error {
+// showAgentApproval shows that a large bill waits for approval.
+func (s *demoState) showAgentApproval() error {
 	s.beginChapter("The agent pays 11.00 in rent, which is more than it can pay without approval")
 	r, err := s.pay("pay-rent", "rent", "R-3", 1100)
 	if err != nil {
 		return err
 	}
-	if err := claim(s, "the charge waits for approval, and nothing is sent", "prepared; 0 charges, 0.00", string(r.State)+"; "+s.recordedCharges("rent")); err != nil {
+	if err := checkClaim(s, "the charge waits for approval, and nothing is sent", "prepared; 0 charges, 0.00", string(r.State)+"; "+s.describeRecordedCharges("rent")); err != nil {
 		return err
 	}
 	x, err := s.producer.Get(s.ctx, wire.GetRequest{EffectID: r.EffectID})
@@ -219,12 +219,12 @@ func (s *story) agentNeedsApproval() error {
 	}
 	return checkAll(
 		expect(s, "an approver signs this exact charge, with a key that the agent does not have", x.BindingDigest, signed),
-		expect(s, "after approval, the rent is paid once", "succeeded; 1 charge, 11.00", string(after.Outcome)+"; "+s.recordedCharges("rent")),
+		expect(s, "after approval, the rent is paid once", "succeeded; 1 charge, 11.00", string(after.Outcome)+"; "+s.describeRecordedCharges("rent")),
 	)
 }
 
-// agentExceedsLimit shows that renaming a step does not bypass the daily limit.
-func (s *story) agentExceedsLimit() error {
+// showDailyLimit shows that renaming a step does not bypass the daily limit.
+func (s *demoState) showDailyLimit() error {
 	s.beginChapter("The agent tries to pay a 5.00 water bill, but only 2.50 of its daily limit is left")
 	first, err := s.pay("pay-water", "water", "W-52", 500)
 	if err != nil {
@@ -241,7 +241,7 @@ func (s *story) agentExceedsLimit() error {
 	}
 	return checkAll(
 		expect(s, "both payments are refused with limit_exceeded", [2]wire.Code{wire.LimitExceeded, wire.LimitExceeded}, [2]wire.Code{first.Code, second.Code}),
-		expect(s, "nothing was charged for water", "0 charges, 0.00", s.recordedCharges("water")),
+		expect(s, "nothing was charged for water", "0 charges, 0.00", s.describeRecordedCharges("water")),
 		expect(s, "the amount spent from the 500.00 budget matches the payments to the cent", "spent 22.50, left 477.50", describeBudget(task)),
 	)
 }

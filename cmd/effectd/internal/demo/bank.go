@@ -21,15 +21,15 @@ type bank struct {
 	failures  int
 }
 
-func openBank() (*bank, error) {
+func startBank() (*bank, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("demo: start the bank: %w", err)
 	}
 	b := &bank{url: "http://" + listener.Addr().String(), transfers: map[string]string{}}
 	routes := http.NewServeMux()
-	routes.HandleFunc("POST /transfers", b.transfer)
-	routes.HandleFunc("GET /transfers/{key}", b.lookUp)
+	routes.HandleFunc("POST /transfers", b.handleTransfer)
+	routes.HandleFunc("GET /transfers/{key}", b.handleTransferLookup)
 	routes.HandleFunc("POST /emails", func(w http.ResponseWriter, r *http.Request) { respond(w, r, http.StatusOK, `{}`) })
 	b.server = &http.Server{Handler: routes, ReadHeaderTimeout: 5 * time.Second}
 	go func() { _ = b.server.Serve(listener) }() // returns when the bank is closed
@@ -46,7 +46,7 @@ func (b *bank) setDown(is bool) {
 	b.isDown = is
 }
 
-func (b *bank) transfer(w http.ResponseWriter, r *http.Request) {
+func (b *bank) handleTransfer(w http.ResponseWriter, r *http.Request) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.isDown {
@@ -63,7 +63,7 @@ func (b *bank) transfer(w http.ResponseWriter, r *http.Request) {
 	respond(w, r, http.StatusOK, `{"id": "`+b.transfers[key]+`"}`)
 }
 
-func (b *bank) lookUp(w http.ResponseWriter, r *http.Request) {
+func (b *bank) handleTransferLookup(w http.ResponseWriter, r *http.Request) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if id := b.transfers[r.PathValue("key")]; id != "" {

@@ -29,14 +29,14 @@ type order struct {
 	effect  wire.Effect
 }
 
-const demoRun events.RunID = "demo"
+const demoRunID events.RunID = "demo"
 
 // waitTimeoutMS is how long the demo waits for an outcome.
 const waitTimeoutMS = int64(time.Minute / time.Millisecond)
 
-// request builds the request that submits the order.
-func (o *order) request() wire.SubmitRequest {
-	run, step := demoRun, o.step
+// newSubmitRequest builds the request that submits the order.
+func (o *order) newSubmitRequest() wire.SubmitRequest {
+	run, step := demoRunID, o.step
 	payload := events.CanonicalOf(struct {
 		Account string `json:"account"`
 		Amount  int64  `json:"amount"`
@@ -49,11 +49,11 @@ func (o *order) request() wire.SubmitRequest {
 }
 
 // submit submits an order and waits for its outcome.
-func (s *story) submit(w *order) error { return w.submitAs(s, s.producer) }
+func (s *demoState) submit(w *order) error { return w.submitWithClient(s, s.producer) }
 
-// submitAs submits the order through the given client.
-func (o *order) submitAs(s *story, as *client.Client) (err error) {
-	o.effect, err = as.Submit(s.ctx, o.request())
+// submitWithClient submits the order through the given client.
+func (o *order) submitWithClient(s *demoState, as *client.Client) (err error) {
+	o.effect, err = as.Submit(s.ctx, o.newSubmitRequest())
 	return err
 }
 
@@ -61,13 +61,13 @@ const (
 	shopTask events.TaskID = "shop" // the task that regular orders are charged to
 	saleTask events.TaskID = "sale" // a task whose budget covers only five orders
 
-	shopCents        = 50000
-	orderCents       = 500
-	saleOrders       = 5
-	concurrentOrders = 20
+	shopBudgetCents    = 50000
+	orderCents         = 500
+	saleOrdersInBudget = 5
+	concurrentOrders   = 20
 )
 
-func (s *story) openTasks() error {
+func (s *demoState) openTasks() error {
 	until := events.InstantOf(s.Now().Add(time.Hour)).String()
 	for task, cents := range s.tasks {
 		_, err := s.operator.TaskOpen(s.ctx, wire.TaskOpenRequest{TaskID: task, Budgets: events.Amounts{"usd_cents": cents},
@@ -79,8 +79,8 @@ func (s *story) openTasks() error {
 	return nil
 }
 
-// firstCharge follows one charge from submission to settlement.
-func (s *story) firstCharge() error {
+// showFirstCharge follows one charge from submission to settlement.
+func (s *demoState) showFirstCharge() error {
 	s.beginChapter("Alice pays 12.00, from a budget of 500.00")
 	s.first = order{task: shopTask, step: "order-1", account: "alice", amount: 1200}
 	if err := s.submit(&s.first); err != nil {
@@ -90,33 +90,33 @@ func (s *story) firstCharge() error {
 	if err := s.printTimeline(x.EffectID); err != nil {
 		return err
 	}
-	task, err := s.task(shopTask, x.Position)
+	task, err := s.getTask(shopTask, x.Position)
 	if err != nil {
 		return err
 	}
 	return checkAll(
-		expect(s, "the service recorded one charge of 12.00 to Alice", "1 charge, 12.00", s.recordedCharges("alice")),
+		expect(s, "the service recorded one charge of 12.00 to Alice", "1 charge, 12.00", s.describeRecordedCharges("alice")),
 		expect(s, "the budget shows 12.00 spent and 488.00 left", "spent 12.00, left 488.00", describeBudget(task)),
 		expect(s, "the producer has a receipt, which proves that the charge was admitted", true, x.Receipt != nil),
 	)
 }
 
 // repeatRequest shows that repeating a request returns the original effect.
-func (s *story) repeatRequest() error {
+func (s *demoState) repeatRequest() error {
 	s.beginChapter("The producer misses the reply and retries")
 	again := s.first
 	if err := s.submit(&again); err != nil {
 		return err
 	}
 	return checkAll(
-		expect(s, "the producer gets the same effect, marked as a repeat", s.first.effect.EffectID, repeatedID(&again.effect)),
-		expect(s, "nothing is sent again: Alice is charged only once", "1 charge, 12.00", s.recordedCharges("alice")),
+		expect(s, "the producer gets the same effect, marked as a repeat", s.first.effect.EffectID, effectIDIfRepeat(&again.effect)),
+		expect(s, "nothing is sent again: Alice is charged only once", "1 charge, 12.00", s.describeRecordedCharges("alice")),
 	)
 }
 
-// repeatedID returns the effect's ID if the request was a repeat. Otherwise, it returns the text "a
-// new effect".
-func repeatedID(x *wire.Effect) events.EffectID {
+// effectIDIfRepeat returns the effect's ID if the request was a repeat. Otherwise, it returns the
+// text "a new effect".
+func effectIDIfRepeat(x *wire.Effect) events.EffectID {
 	if !x.Repeat {
 		return "a new effect"
 	}
@@ -124,19 +124,19 @@ func repeatedID(x *wire.Effect) events.EffectID {
 }
 
 // changePayload shows that reusing a step with a different payload is refused.
-func (s *story) changePayload() error {
+func (s *demoState) changePayload() error {
 	s.beginChapter("A request reuses the same order, but changes the amount to 99.00")
 	changed := s.first
 	changed.amount = 9900
 	err := s.submit(&changed)
 	return checkAll(
 		expect(s, "the request is refused with binding_mismatch, because a submitted request cannot be changed", wire.BindingMismatch, refusalCode(err)),
-		expect(s, "Alice has still been charged only once, for 12.00", "1 charge, 12.00", s.recordedCharges("alice")),
+		expect(s, "Alice has still been charged only once, for 12.00", "1 charge, 12.00", s.describeRecordedCharges("alice")),
 	)
 }
 
 // raceForBudget shows that concurrent requests cannot exceed the budget that they share.
-func (s *story) raceForBudget() error {
+func (s *demoState) raceForBudget() error {
 	s.beginChapter(fmt.Sprintf("%d concurrent orders of 5.00 compete for a budget of 25.00", concurrentOrders))
 	settled, exceeded, last := 0, 0, events.Position{}
 	for _, a := range s.submitConcurrently() {
@@ -152,26 +152,26 @@ func (s *story) raceForBudget() error {
 			s.printf("   unexpected reply: %s %v", words.State(&a.effect), a.err)
 		}
 	}
-	task, err := s.task(saleTask, last)
+	task, err := s.getTask(saleTask, last)
 	if err != nil {
 		return err
 	}
 	return checkAll(
-		expect(s, fmt.Sprintf("%d orders are paid, and %d are refused with budget_exceeded", saleOrders, concurrentOrders-saleOrders), [2]int{saleOrders, concurrentOrders - saleOrders}, [2]int{settled, exceeded}),
-		expect(s, fmt.Sprintf("the service recorded exactly these %d charges", saleOrders), "5 charges, 25.00", s.recordedCharges("carol")),
+		expect(s, fmt.Sprintf("%d orders are paid, and %d are refused with budget_exceeded", saleOrdersInBudget, concurrentOrders-saleOrdersInBudget), [2]int{saleOrdersInBudget, concurrentOrders - saleOrdersInBudget}, [2]int{settled, exceeded}),
+		expect(s, fmt.Sprintf("the service recorded exactly these %d charges", saleOrdersInBudget), "5 charges, 25.00", s.describeRecordedCharges("carol")),
 		expect(s, "exactly the whole budget is spent", "spent 25.00, left 0.00", describeBudget(task)),
 	)
 }
 
-// A reply is the result of one of the orders that [story.submitConcurrently] submits.
-type reply struct {
+// A submitResult is the result of one of the orders that [demoState.submitConcurrently] submits.
+type submitResult struct {
 	effect wire.Effect
 	err    error
 }
 
 // submitConcurrently submits all sale orders concurrently.
-func (s *story) submitConcurrently() []reply {
-	replies := make([]reply, concurrentOrders)
+func (s *demoState) submitConcurrently() []submitResult {
+	replies := make([]submitResult, concurrentOrders)
 	start := make(chan struct{})
 	var done sync.WaitGroup
 	for i := range replies {
@@ -188,16 +188,16 @@ func (s *story) submitConcurrently() []reply {
 }
 
 // requireApproval shows that the policy requires approval for a large charge.
-func (s *story) requireApproval() error {
+func (s *demoState) requireApproval() error {
 	s.beginChapter("Erin's order is 250.00, which the policy does not allow without approval")
 	large := order{task: shopTask, step: "order-2", account: "erin", amount: 25000}
-	request := large.request()
+	request := large.newSubmitRequest()
 	request.Wait = wire.WaitNone
 	x, err := s.producer.Submit(s.ctx, request)
 	if err != nil {
 		return err
 	}
-	if err := claim(s, "the charge waits for approval, and nothing is sent", "prepared, waiting for approval; 0 charges, 0.00", words.State(&x)+"; "+s.recordedCharges("erin")); err != nil {
+	if err := checkClaim(s, "the charge waits for approval, and nothing is sent", "prepared, waiting for approval; 0 charges, 0.00", words.State(&x)+"; "+s.describeRecordedCharges("erin")); err != nil {
 		return err
 	}
 	signed, err := s.approve(&x)
@@ -209,14 +209,14 @@ func (s *story) requireApproval() error {
 	}
 	return checkAll(
 		expect(s, "an approver signs this exact charge with their own key", x.BindingDigest, signed),
-		expect(s, "after approval, the charge is sent, and Erin is charged once", "settled: succeeded; 1 charge, 250.00", words.State(&x)+"; "+s.recordedCharges("erin")),
+		expect(s, "after approval, the charge is sent, and Erin is charged once", "settled: succeeded; 1 charge, 250.00", words.State(&x)+"; "+s.describeRecordedCharges("erin")),
 	)
 }
 
 // approve approves an effect by signing the approval statement that the ledger provides. It returns
 // the binding digest that was signed.
-func (s *story) approve(x *wire.Effect) (events.Digest, error) {
-	who, err := s.identity(events.RoleApprover)
+func (s *demoState) approve(x *wire.Effect) (events.Digest, error) {
+	who, err := s.resolveIdentity(events.RoleApprover)
 	if err != nil {
 		return "", err
 	}
@@ -248,19 +248,19 @@ func (s *story) approve(x *wire.Effect) (events.Digest, error) {
 
 // crashDuringSend kills the node after the service has made the charge but before the service
 // responds.
-func (s *story) crashDuringSend() error {
+func (s *demoState) crashDuringSend() error {
 	s.beginChapter("Bob pays 7.00. The service charges him, but before it responds, the node is killed with kill -9")
 	s.lost = order{task: shopTask, step: "order-3", account: "bob", amount: 700}
 	charged, answered := s.service.HoldNext(), make(chan error, 1)
 	asked, producer := s.lost, s.producer
-	go func() { answered <- asked.submitAs(s, producer) }()
+	go func() { answered <- asked.submitWithClient(s, producer) }()
 	select {
 	case <-charged:
 	case err := <-answered:
 		return fmt.Errorf("the charge finished before the node could be killed: %w", err)
 	}
 	s.kill()
-	if err := claim(s, "the producer gets no reply, but the service recorded the charge", "no reply; 1 charge, 7.00", describeReply(<-answered)+"; "+s.recordedCharges("bob")); err != nil {
+	if err := checkClaim(s, "the producer gets no reply, but the service recorded the charge", "no reply; 1 charge, 7.00", describeReply(<-answered)+"; "+s.describeRecordedCharges("bob")); err != nil {
 		return err
 	}
 	down := s.Now()
@@ -280,7 +280,7 @@ func describeReply(err error) string {
 
 // retryAfterRestart shows that the restarted node neither guesses the outcome nor resends the
 // request.
-func (s *story) retryAfterRestart() error {
+func (s *demoState) retryAfterRestart() error {
 	if err := s.submit(&s.lost); err != nil {
 		return err
 	}
@@ -294,7 +294,7 @@ func (s *story) retryAfterRestart() error {
 	if err != nil {
 		return err
 	}
-	task, err := s.task(shopTask, next.effect.Position)
+	task, err := s.getTask(shopTask, next.effect.Position)
 	if err != nil {
 		return err
 	}
@@ -307,7 +307,7 @@ func (s *story) retryAfterRestart() error {
 }
 
 // reconcile queries the payment service to resolve the charge whose outcome is unknown.
-func (s *story) reconcile() error {
+func (s *demoState) reconcile() error {
 	s.beginChapter("An operator runs \"effectd reconcile\", which queries the service for the outcome of Bob's charge")
 	x, err := s.operator.Reconcile(s.ctx, wire.ReconcileRequest{EffectID: s.lost.effect.EffectID})
 	if err != nil {
@@ -316,22 +316,22 @@ func (s *story) reconcile() error {
 	if err := s.printTimeline(x.EffectID); err != nil {
 		return err
 	}
-	task, err := s.task(shopTask, x.Position)
+	task, err := s.getTask(shopTask, x.Position)
 	if err != nil {
 		return err
 	}
 	return checkAll(
 		expect(s, "the service's records prove that the charge succeeded, so it is settled", "settled: succeeded", words.State(&x)),
 		expect(s, "the service received a query, not a second charge, so Bob is charged only once", "queried 1, sent 1; 1 charge, 7.00",
-			fmt.Sprintf("queried %d, sent %d; %s", s.service.Questions(), s.service.Sent(string(x.IdempotencyKey)), s.recordedCharges("bob"))),
+			fmt.Sprintf("queried %d, sent %d; %s", s.service.Questions(), s.service.Sent(string(x.IdempotencyKey)), s.describeRecordedCharges("bob"))),
 		expect(s, "the 7.00 now counts as spent instead of reserved", "spent 272.00, left 228.00", describeBudget(task)),
 	)
 }
 
 // auditLog audits the whole log.
-func (s *story) auditLog() error {
+func (s *demoState) auditLog() error {
 	s.beginChapter("An auditor checks the whole log: every digest, decision and cent")
-	who, err := s.identity(events.RoleAuditor)
+	who, err := s.resolveIdentity(events.RoleAuditor)
 	if err != nil {
 		return err
 	}
@@ -355,12 +355,12 @@ func (s *story) auditLog() error {
 	)
 }
 
-// task returns a task's state as of the given log position or later.
-func (s *story) task(id events.TaskID, at events.Position) (wire.Task, error) {
+// getTask returns a task's state as of the given log position or later.
+func (s *demoState) getTask(id events.TaskID, at events.Position) (wire.Task, error) {
 	return s.operator.TaskGet(s.ctx, wire.TaskGetRequest{TaskID: id, MinPosition: at.String()})
 }
 
-func (s *story) printTimeline(id events.EffectID) error {
+func (s *demoState) printTimeline(id events.EffectID) error {
 	pages, err := connect.History(s.ctx, s.operator, id)
 	if err != nil {
 		return err
@@ -392,9 +392,9 @@ func refusalCode(err error) wire.Code {
 	return wire.Code(fmt.Sprint("no refusal: ", err))
 }
 
-// recordedCharges returns a summary of the charges that the payment service itself has recorded for
-// an account.
-func (s *story) recordedCharges(account string) string {
+// describeRecordedCharges returns a summary of the charges that the payment service itself has
+// recorded for an account.
+func (s *demoState) describeRecordedCharges(account string) string {
 	n, sum := s.service.Charged(account)
 	return words.Count(n, "charge", "charges") + ", " + formatDollars(sum)
 }

@@ -26,8 +26,8 @@ func (f *FalseClaimError) Error() string {
 	return fmt.Sprintf("%s: expected %s, got %s", f.Text, f.Want, f.Got)
 }
 
-// claim checks and reports a claim. It returns a [FalseClaimError] if got differs from want.
-func claim[T comparable](s *story, text string, want, got T) error {
+// checkClaim checks and reports a claim. It returns a [FalseClaimError] if got differs from want.
+func checkClaim[T comparable](s *demoState, text string, want, got T) error {
 	c := Claim{s.chapter, text, want == got, fmt.Sprint(want), fmt.Sprint(got)}
 	s.Output.Claim(c)
 	if !c.OK {
@@ -37,7 +37,7 @@ func claim[T comparable](s *story, text string, want, got T) error {
 	return nil
 }
 
-func (s *story) printf(format string, args ...any) { s.Output.Line(fmt.Sprintf(format, args...)) }
+func (s *demoState) printf(format string, args ...any) { s.Output.Line(fmt.Sprintf(format, args...)) }
 
 // checkAll runs checks in order, and stops at the first error.
 func checkAll(checks ...func() error) error {
@@ -49,17 +49,18 @@ func checkAll(checks ...func() error) error {
 	return nil
 }
 
-// expect returns a function that calls [claim] with the given arguments, for use with [checkAll].
-func expect[T comparable](s *story, text string, want, got T) func() error {
-	return func() error { return claim(s, text, want, got) }
+// expect returns a function that calls [checkClaim] with the given arguments, for use with
+// [checkAll].
+func expect[T comparable](s *demoState, text string, want, got T) func() error {
+	return func() error { return checkClaim(s, text, want, got) }
 }
 
-func (s *story) beginChapter(title string) {
+func (s *demoState) beginChapter(title string) {
 	s.chapter++
 	s.printf("\n%d  %s", s.chapter, title)
 }
 
-func (s *story) printSummary(took time.Duration, keep bool) {
+func (s *demoState) printSummary(took time.Duration, keep bool) {
 	s.printf("\nAll %d claims hold. The demo took %s.", s.claims, words.Duration(took))
 	if keep {
 		s.printf("The ledger is in %s. To explore it: effectd serve --data %s", s.data, display.ShellWord(s.data))

@@ -16,7 +16,7 @@ func (r *claimRecorder) Claim(c Claim) { r.claims = append(r.claims, c) }
 // If a claim is false, the demo reports it and stops.
 func TestFalseClaimStopsTheDemo(t *testing.T) {
 	out := &claimRecorder{}
-	s := &story{Options: Options{Output: out}}
+	s := &demoState{Options: Options{Output: out}}
 	err := checkAll(expect(s, "one is one", 1, 1), expect(s, "one is two", 2, 1), expect(s, "not reached", 1, 1))
 	want := []Claim{{Text: "one is one", OK: true, Want: "1", Got: "1"}, {Text: "one is two", Want: "2", Got: "1"}}
 	var failed *FalseClaimError

@@ -38,16 +38,16 @@ func RunConsole(ctx context.Context, o Options, ready func(Links)) (err error) {
 	if !o.Keep {
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	}
-	bank, err := openBank()
+	bank, err := startBank()
 	if err != nil {
 		return err
 	}
 	defer bank.close()
-	s := &story{Options: o, ctx: ctx, data: filepath.Join(dir, "data")}
+	s := &demoState{Options: o, ctx: ctx, data: filepath.Join(dir, "data")}
 	// Ignore the error, because Ctrl-C also interrupts the node, which makes the node's exit status
 	// meaningless.
 	defer func() { _ = s.close() }()
-	if err := s.openShop(bank); err != nil {
+	if err := s.startShopLedger(bank); err != nil {
 		return err
 	}
 	if err := s.seedShop(bank); err != nil {
@@ -62,8 +62,8 @@ func RunConsole(ctx context.Context, o Options, ready func(Links)) (err error) {
 	return nil
 }
 
-// openShop creates the ledger with the shop's operations, and starts its node.
-func (s *story) openShop(bank *bank) (err error) {
+// startShopLedger creates the ledger with the shop's operations, and starts its node.
+func (s *demoState) startShopLedger(bank *bank) (err error) {
 	const token = "demo"
 	if s.service, err = payments.Open(token); err != nil {
 		return err
@@ -87,7 +87,7 @@ func (s *story) openShop(bank *bank) (err error) {
 		"effectd.yaml":                "node: demo\npermit_ttl: 12h\n",
 	} {
 		file := filepath.Join(s.data, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), appendTo(file, text)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), appendToFile(file, text)); err != nil {
 			return fmt.Errorf("demo: %w", err)
 		}
 	}
@@ -102,9 +102,9 @@ func (s *story) openShop(bank *bank) (err error) {
 }
 
 // createLinks creates a sign-in link for the operator and an invitation for the approver.
-func (s *story) createLinks() (Links, error) {
+func (s *demoState) createLinks() (Links, error) {
 	l := Links{ConsoleURL: s.node.Ready.ConsoleURL, Data: s.data}
-	operator, err := s.identity(events.RoleOperator)
+	operator, err := s.resolveIdentity(events.RoleOperator)
 	if err != nil {
 		return l, err
 	}

@@ -44,16 +44,16 @@ func Run(ctx context.Context, o Options) (err error) {
 	if !o.Keep {
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	}
-	s := &story{Options: o, ctx: ctx, data: filepath.Join(dir, "data"), policy: demoPolicy, tasks: map[events.TaskID]int64{shopTask: shopCents, saleTask: saleOrders * orderCents}}
-	chapters := []func() error{s.firstCharge, s.repeatRequest, s.changePayload, s.raceForBudget, s.requireApproval, s.crashDuringSend, s.reconcile, s.auditLog}
+	s := &demoState{Options: o, ctx: ctx, data: filepath.Join(dir, "data"), policy: demoPolicy, tasks: map[events.TaskID]int64{shopTask: shopBudgetCents, saleTask: saleOrdersInBudget * orderCents}}
+	chapters := []func() error{s.showFirstCharge, s.repeatRequest, s.changePayload, s.raceForBudget, s.requireApproval, s.crashDuringSend, s.reconcile, s.auditLog}
 	if o.Agent {
-		s.policy, s.tasks, s.limits = agentPolicy, map[events.TaskID]int64{billsTask: billsCents}, billsLimits
-		chapters = []func() error{s.agentPays, s.agentRetries, s.agentRenamesStep, s.agentSplitsPayment, s.agentNeedsApproval,
-			s.agentExceedsLimit, s.auditLog}
+		s.policy, s.tasks, s.limits = agentPolicy, map[events.TaskID]int64{billsTask: billsBudgetCents}, billsLimits
+		chapters = []func() error{s.showAgentPayment, s.showAgentRetry, s.showRenamedStepRefused, s.showSplitPayment, s.showAgentApproval,
+			s.showDailyLimit, s.auditLog}
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
 	began := o.Now()
-	if err := s.open(); err != nil {
+	if err := s.setUp(); err != nil {
 		return err
 	}
 	for _, chapter := range chapters {
@@ -65,8 +65,8 @@ func Run(ctx context.Context, o Options) (err error) {
 	return nil
 }
 
-// A story holds the state of one demo run: the node, the payment service and the clients.
-type story struct {
+// A demoState holds the state of one demo run: the node, the payment service and the clients.
+type demoState struct {
 	Options
 	ctx     context.Context
 	data    string
@@ -85,8 +85,8 @@ type story struct {
 	lost    order
 }
 
-// open starts the service, creates the ledger and starts its node.
-func (s *story) open() error {
+// setUp starts the service, creates the ledger and starts its node.
+func (s *demoState) setUp() error {
 	const token = "demo"
 	var err error
 	if s.service, err = payments.Open(token); err != nil {
@@ -97,11 +97,11 @@ func (s *story) open() error {
 	}
 	contract := payments.Contract(s.service.URL)
 	if s.Agent {
-		contract = withInvoice(contract)
+		contract = addInvoiceField(contract)
 	}
 	for name, text := range map[string]string{"operations/charge.yaml": contract, "secrets/" + payments.Token: token, "policy.cedar": s.policy} {
 		file := filepath.Join(s.data, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), appendTo(file, text)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), appendToFile(file, text)); err != nil {
 			return fmt.Errorf("demo: %w", err)
 		}
 	}
@@ -124,7 +124,7 @@ forbid (principal, action == Action::"commit", resource is Operation)
 when { context.max_cost has usd_cents && context.max_cost.usd_cents > 10000 };
 `
 
-func appendTo(file, text string) error {
+func appendToFile(file, text string) error {
 	f, err := os.OpenFile(file, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -134,7 +134,7 @@ func appendTo(file, text string) error {
 }
 
 // start starts the node, and connects to it as the producer and as the operator.
-func (s *story) start() error {
+func (s *demoState) start() error {
 	var err error
 	if s.node, err = child.Serve(s.ctx, s.Program, nil, "--data", s.data, "--listen", "127.0.0.1:0"); err != nil {
 		return err
@@ -146,12 +146,12 @@ func (s *story) start() error {
 	return err
 }
 
-func (s *story) identity(role events.Role) (connect.Identity, error) {
+func (s *demoState) resolveIdentity(role events.Role) (connect.Identity, error) {
 	return connect.Target{Data: s.data}.Identity(role)
 }
 
-func (s *story) connect(role events.Role) (*client.Client, error) {
-	who, err := s.identity(role)
+func (s *demoState) connect(role events.Role) (*client.Client, error) {
+	who, err := s.resolveIdentity(role)
 	if err != nil {
 		return nil, err
 	}
@@ -159,14 +159,14 @@ func (s *story) connect(role events.Role) (*client.Client, error) {
 }
 
 // kill kills the node with SIGKILL. Pending requests get no reply.
-func (s *story) kill() {
+func (s *demoState) kill() {
 	s.node.Kill()
 	s.node = nil
 	s.disconnect()
 }
 
 // disconnect closes the users' connections.
-func (s *story) disconnect() {
+func (s *demoState) disconnect() {
 	for _, c := range []**client.Client{&s.producer, &s.operator} {
 		if *c != nil {
 			(*c).Close()
@@ -178,7 +178,7 @@ func (s *story) disconnect() {
 // stopTimeout is how long to wait for the node and the payment service to shut down.
 const stopTimeout = 15 * time.Second
 
-func (s *story) close() (err error) {
+func (s *demoState) close() (err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.ctx), stopTimeout)
 	defer cancel()
 	s.disconnect()

@@ -82,12 +82,12 @@ var suppliers = [][2]string{
 // A seeder submits the sample effects. It keeps going if an effect is refused, but stops after any
 // other error.
 type seeder struct {
-	*story
+	*demoState
 	steps int
 	err   error
 }
 
-func (s *seeder) open(id, parent events.TaskID, budgets events.Amounts, limits ...events.TaskLimit) {
+func (s *seeder) openTask(id, parent events.TaskID, budgets events.Amounts, limits ...events.TaskLimit) {
 	life := 90 * 24 * time.Hour
 	if parent != "" {
 		life /= 3
@@ -124,13 +124,13 @@ func (s *seeder) payInvoice(n, cents int, wait string) {
 
 // seedShop creates a history of ordinary effects, plus one example of each situation that needs an
 // operator's attention.
-func (s *story) seedShop(bank *bank) error {
-	seed := &seeder{story: s}
-	seed.open("shop", "", events.Amounts{"usd_cents": 2_000_000, "eur_cents": 8_000_000, "emails": 5000, "effects": 20_000})
-	seed.open("orders", "shop", events.Amounts{"usd_cents": 1_000_000, "emails": 2000, "effects": 5000},
+func (s *demoState) seedShop(bank *bank) error {
+	seed := &seeder{demoState: s}
+	seed.openTask("shop", "", events.Amounts{"usd_cents": 2_000_000, "eur_cents": 8_000_000, "emails": 5000, "effects": 20_000})
+	seed.openTask("orders", "shop", events.Amounts{"usd_cents": 1_000_000, "emails": 2000, "effects": 5000},
 		events.TaskLimit{Unit: "emails", Max: 200, Window: events.WindowDay})
-	seed.open("renewals", "shop", events.Amounts{"usd_cents": 25_000})
-	seed.open("invoice-agent", "shop", events.Amounts{"eur_cents": 5_000_000},
+	seed.openTask("renewals", "shop", events.Amounts{"usd_cents": 25_000})
+	seed.openTask("invoice-agent", "shop", events.Amounts{"eur_cents": 5_000_000},
 		events.TaskLimit{Unit: "eur_cents", Max: 3_000_000, Window: events.WindowMonth},
 		events.TaskLimit{Unit: "eur_cents", Max: 1_500_000, Window: "24h", Over: events.OverApproval})
 	for i := range 40 {

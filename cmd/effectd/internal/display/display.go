@@ -36,11 +36,11 @@ func Size(n int64) string {
 	return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
 }
 
-var needsNoQuotes = regexp.MustCompile(`^[A-Za-z0-9_./:@%+=,-]+$`)
+var shellSafePattern = regexp.MustCompile(`^[A-Za-z0-9_./:@%+=,-]+$`)
 
 // ShellWord quotes a value, if necessary, so that a shell reads it as one word.
 func ShellWord(value string) string {
-	if needsNoQuotes.MatchString(value) {
+	if shellSafePattern.MatchString(value) {
 		return value
 	}
 	return "'" + strings.ReplaceAll(policy.Legible(value), "'", `'\''`) + "'"

@@ -29,17 +29,17 @@ func checkAuditors(h *home.Home, contracts []*operation.Contract) []Diagnosis {
 		if u.Role != events.RoleAuditor || !u.ReadsLog() {
 			continue
 		}
-		if unseen := unobservableOperations(p, u, contracts); len(unseen) > 0 {
-			out = append(out, warning("auditor", string(events.ActorOf(u.Tenant, u.Principal))+" can read every unprotected payload in the log, even though the policy does not let this user observe these operations: "+strings.Join(unseen, ", "),
+		if unseen := findUnobservableOperations(p, u, contracts); len(unseen) > 0 {
+			out = append(out, newWarningDiagnosis("auditor", string(events.ActorOf(u.Tenant, u.Principal))+" can read every unprotected payload in the log, even though the policy does not let this user observe these operations: "+strings.Join(unseen, ", "),
 				"set \"log: false\" for this user in "+h.UsersFile()+", or permit the \"observe\" action in the policy; then run effectd policy apply"))
 		}
 	}
 	return out
 }
 
-// unobservableOperations returns the names of the operations that have effects the user cannot
+// findUnobservableOperations returns the names of the operations that have effects the user cannot
 // observe, because the policy denies the user the "observe" action for some or all of them.
-func unobservableOperations(p *policy.Policy, u events.User, contracts []*operation.Contract) (names []string) {
+func findUnobservableOperations(p *policy.Policy, u events.User, contracts []*operation.Contract) (names []string) {
 	for _, c := range contracts {
 		known := operation.VersionsOf(contracts, c.Name)
 		r := policy.Request{Action: policy.ActionObserve, Tenant: u.Tenant, Principal: u.Principal, Role: u.Role, Operation: c.Name,

@@ -13,7 +13,9 @@ import (
 // log. If otherDir is not empty, Bisect compares against the projection in otherDir instead.
 func (doc *Doctor) Bisect(log projector.Entries, otherDir string) Diagnosis {
 	const check = "projection"
-	broken := func(err error) Diagnosis { return fault(check, err.Error(), "stop the node, then run effectd rebuild") }
+	broken := func(err error) Diagnosis {
+		return newFaultDiagnosis(check, err.Error(), "stop the node, then run effectd rebuild")
+	}
 	stored, err := datadir.OpenProjection(doc.Data)
 	if err != nil {
 		return broken(err)
@@ -37,9 +39,9 @@ func (doc *Doctor) Bisect(log projector.Entries, otherDir string) Diagnosis {
 	case err != nil:
 		return broken(err)
 	case diverged == 0:
-		return ok(check, "matches "+with+" up to entry "+words.Number(int64(upTo)))
+		return newOKDiagnosis(check, "matches "+with+" up to entry "+words.Number(int64(upTo)))
 	}
-	return fault(check, "diverges from "+with+" at entry "+words.Number(int64(diverged))+describeEntry(log, diverged), "the log is authoritative, so stop the node "+
+	return newFaultDiagnosis(check, "diverges from "+with+" at entry "+words.Number(int64(diverged))+describeEntry(log, diverged), "the log is authoritative, so stop the node "+
 		"and run effectd rebuild; to see the current differences: effectd diff --projection")
 }
 

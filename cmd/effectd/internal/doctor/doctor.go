@@ -45,13 +45,15 @@ type Diagnosis struct {
 	Unavailable bool `json:"-"`
 }
 
-func ok(check, message string) Diagnosis { return Diagnosis{Check: check, Verdict: OK, Says: message} }
+func newOKDiagnosis(check, message string) Diagnosis {
+	return Diagnosis{Check: check, Verdict: OK, Says: message}
+}
 
-func warning(check, message, next string) Diagnosis {
+func newWarningDiagnosis(check, message, next string) Diagnosis {
 	return Diagnosis{Check: check, Verdict: Warning, Says: message, Do: next}
 }
 
-func fault(check, message, next string) Diagnosis {
+func newFaultDiagnosis(check, message, next string) Diagnosis {
 	return Diagnosis{Check: check, Verdict: Fault, Says: message, Do: next}
 }
 

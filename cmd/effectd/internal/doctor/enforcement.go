@@ -22,7 +22,7 @@ import (
 func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (found []Diagnosis) {
 	const check = "permissions"
 	if !h.HoldsFiles() {
-		return []Diagnosis{ok(check, "not checked here, because the users' keys are on the node where the ledger was created")}
+		return []Diagnosis{newOKDiagnosis(check, "not checked here, because the users' keys are on the node where the ledger was created")}
 	}
 	next := "regenerate the configuration with effectd nats-config, and load it on every NATS server"
 	if o.NATS.Creds != "" {
@@ -31,20 +31,20 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 	}
 	r, err := embedded.CheckPermissions(ctx, o)
 	for _, excess := range r.Excess {
-		found = append(found, fault(check, "the NATS server does not enforce the ledger's permissions: "+excess, next))
+		found = append(found, newFaultDiagnosis(check, "the NATS server does not enforce the ledger's permissions: "+excess, next))
 	}
 	for _, failure := range r.Failed {
-		found = append(found, warning(check, "not checked: "+failure, next))
+		found = append(found, newWarningDiagnosis(check, "not checked: "+failure, next))
 	}
 	switch {
 	case err != nil:
-		return append(found, warning(check, "not checked: "+err.Error(), ""))
+		return append(found, newWarningDiagnosis(check, "not checked: "+err.Error(), ""))
 	case len(r.Excess) > 0:
 		return found
 	case r.Checked == 0:
-		return append(found, warning(check, "not checked: could not connect with any of the keys in "+h.KeysDir(), ""))
+		return append(found, newWarningDiagnosis(check, "not checked: could not connect with any of the keys in "+h.KeysDir(), ""))
 	}
-	return append(found, ok(check, fmt.Sprintf("%d of %d users are outside the log's account, and the server denied them access to the log's subject and to a sample of another "+
+	return append(found, newOKDiagnosis(check, fmt.Sprintf("%d of %d users are outside the log's account, and the server denied them access to the log's subject and to a sample of another "+
 		"user's subjects. A client cannot check the remaining subjects, other servers, other keys that the accounts accept, or exports to other accounts", r.Checked, r.Users)))
 }
 
@@ -53,38 +53,38 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 func (doc *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (found []Diagnosis) {
 	const check, askMonitor = "sync", "pass the monitoring address of each server with --nats-monitor URL"
 	if len(doc.Monitors) == 0 {
-		return []Diagnosis{warning(check, "not checked: a client cannot tell whether the NATS servers are configured with "+
+		return []Diagnosis{newWarningDiagnosis(check, "not checked: a client cannot tell whether the NATS servers are configured with "+
 			"\"sync_interval: always\"", askMonitor)}
 	}
 	var seen, syncing []string
 	for _, address := range doc.Monitors {
-		name, always, err := readSync(ctx, address)
+		name, always, err := fetchSyncSetting(ctx, address)
 		switch {
 		case err != nil:
-			found = append(found, warning(check, "not checked: "+err.Error(), askMonitor))
+			found = append(found, newWarningDiagnosis(check, "not checked: "+err.Error(), askMonitor))
 			continue
 		case always:
 			syncing = append(syncing, name)
 		default:
-			found = append(found, warning(check, "the NATS server "+name+" does not sync every write, so a power failure can lose acknowledged entries",
+			found = append(found, newWarningDiagnosis(check, "the NATS server "+name+" does not sync every write, so a power failure can lose acknowledged entries",
 				"set \"jetstream { sync_interval: always }\" in the server's configuration, and restart the server"))
 		}
 		seen = append(seen, name)
 	}
 	for _, r := range replicas {
 		if r.Server != "" && !slices.Contains(seen, r.Server) {
-			found = append(found, warning(check, "not checked: no monitoring data for the NATS server "+r.Server+", which stores the log", askMonitor))
+			found = append(found, newWarningDiagnosis(check, "not checked: no monitoring data for the NATS server "+r.Server+", which stores the log", askMonitor))
 		}
 	}
 	if len(syncing) > 0 {
-		found = append(found, ok(check, "every write is synced on "+strings.Join(syncing, ", ")))
+		found = append(found, newOKDiagnosis(check, "every write is synced on "+strings.Join(syncing, ", ")))
 	}
 	return found
 }
 
-// readSync queries a server's monitoring endpoint, and returns the server's name and whether the
-// server syncs every write.
-func readSync(ctx context.Context, address string) (name string, always bool, err error) {
+// fetchSyncSetting queries a server's monitoring endpoint, and returns the server's name and
+// whether the server syncs every write.
+func fetchSyncSetting(ctx context.Context, address string) (name string, always bool, err error) {
 	at, err := url.Parse(strings.TrimSuffix(strings.TrimRight(address, "/"), "/varz") + "/varz")
 	if err != nil || at.Scheme != "http" && at.Scheme != "https" {
 		return "", false, errors.New("a monitoring address must be an http:// or https:// URL")

@@ -35,24 +35,24 @@ func (doc *Doctor) checkDirectory() (*home.Home, Diagnosis) {
 		if errors.Is(err, os.ErrPermission) {
 			do = "run this command as the user who owns the directory: sudo -u USER effectd doctor --data " + display.ShellWord(doc.Data)
 		}
-		return nil, fault("directory", err.Error(), do)
+		return nil, newFaultDiagnosis("directory", err.Error(), do)
 	}
-	return h, ok("directory", h.Dir()+" contains ledger "+string(h.LedgerID()))
+	return h, newOKDiagnosis("directory", h.Dir()+" contains ledger "+string(h.LedgerID()))
 }
 
 func checkConfig(h *home.Home) (home.Config, Diagnosis) {
 	cfg, err := h.LoadConfig()
 	if err != nil {
-		return home.Config{}, fault("configuration", err.Error(), "fix "+h.ConfigFile())
+		return home.Config{}, newFaultDiagnosis("configuration", err.Error(), "fix "+h.ConfigFile())
 	}
-	return cfg, ok("configuration", h.ConfigFile())
+	return cfg, newOKDiagnosis("configuration", h.ConfigFile())
 }
 
 // checkKeys checks that the key files contain valid seeds and are readable only by their owner.
 func checkKeys(h *home.Home) Diagnosis {
 	files, err := filepath.Glob(filepath.Join(h.KeysDir(), "*.nk"))
 	if err != nil || len(files) == 0 {
-		return fault("keys", "no keys in "+h.KeysDir(), "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
+		return newFaultDiagnosis("keys", "no keys in "+h.KeysDir(), "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
 	}
 	// Ignore the error. The pattern must be valid, because the previous call to Glob succeeded.
 	creds, _ := filepath.Glob(filepath.Join(h.KeysDir(), "*.creds"))
@@ -66,28 +66,28 @@ func checkKeys(h *home.Home) Diagnosis {
 	}
 	for _, file := range files {
 		if open, err := isAccessibleToOthers(file); err != nil {
-			return fault("keys", err.Error(), "make the file readable by the user that runs effectd")
+			return newFaultDiagnosis("keys", err.Error(), "make the file readable by the user that runs effectd")
 		} else if open {
-			return fault("keys", file+" is readable by other users", "run chmod 600 "+file+"; if the key may have been exposed, rotate it")
+			return newFaultDiagnosis("keys", file+" is readable by other users", "run chmod 600 "+file+"; if the key may have been exposed, rotate it")
 		}
 		if file == h.HeadKeyFile() {
 			if _, err := h.HeadKey(); err != nil {
-				return fault("keys", err.Error(), "restore the file from a backup, because auditors rely on this key")
+				return newFaultDiagnosis("keys", err.Error(), "restore the file from a backup, because auditors rely on this key")
 			}
 			continue
 		}
 		if _, err := home.PublicKeyOf(file); err != nil {
-			return fault("keys", err.Error(), "restore the file from a backup, or remove the user and add them again")
+			return newFaultDiagnosis("keys", err.Error(), "restore the file from a backup, or remove the user and add them again")
 		}
 	}
-	return ok("keys", words.Count(len(files), "key", "keys")+", readable only by the owner")
+	return newOKDiagnosis("keys", words.Count(len(files), "key", "keys")+", readable only by the owner")
 }
 
 // checkStore checks that the JetStream streams and the anchor file exist. It does not compare their
 // contents, which is the job of the `verify` command.
 func (doc *Doctor) checkStore(h *home.Home) Diagnosis {
 	if _, err := os.Stat(filepath.Join(h.NATSDir(), "jetstream")); err != nil && !h.Elsewhere() {
-		return fault("store", "the JetStream streams are missing from "+h.NATSDir(), "restore the streams from a backup; effectd never recreates "+
+		return newFaultDiagnosis("store", "the JetStream streams are missing from "+h.NATSDir(), "restore the streams from a backup; effectd never recreates "+
 			"them automatically")
 	}
 	dir := doc.Anchor
@@ -96,9 +96,9 @@ func (doc *Doctor) checkStore(h *home.Home) Diagnosis {
 	}
 	mark, err := anchor.Read(vfs.Default, dir)
 	if err != nil {
-		return fault("store", err.Error()+": "+dir, "restore the anchor from a backup; without it, a truncated log cannot be detected")
+		return newFaultDiagnosis("store", err.Error()+": "+dir, "restore the anchor from a backup; without it, a truncated log cannot be detected")
 	}
-	return ok("store", fmt.Sprintf("the anchor is at entry %d; to check the log against the anchor, run: effectd verify", mark.Seq))
+	return newOKDiagnosis("store", fmt.Sprintf("the anchor is at entry %d; to check the log against the anchor, run: effectd verify", mark.Seq))
 }
 
 // isAccessibleToOthers reports whether other users can open a file, given its mode and the modes of
@@ -134,11 +134,11 @@ func checkUsers(h *home.Home) Diagnosis {
 	}
 	switch {
 	case err != nil:
-		return fault("users", err.Error(), "fix "+h.UsersFile())
+		return newFaultDiagnosis("users", err.Error(), "fix "+h.UsersFile())
 	case len(all) == 0:
-		return fault("users", "there are no users, so no client can connect", "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
+		return newFaultDiagnosis("users", "there are no users, so no client can connect", "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
 	}
-	return ok("users", words.Count(len(all), "user", "users"))
+	return newOKDiagnosis("users", words.Count(len(all), "user", "users"))
 }
 
 // checkDisk checks that the free disk space is above the configured reserve. A node stops accepting
@@ -146,40 +146,40 @@ func checkUsers(h *home.Home) Diagnosis {
 func checkDisk(h *home.Home, cfg home.Config) Diagnosis {
 	var s unix.Statfs_t
 	if err := unix.Statfs(h.Dir(), &s); err != nil {
-		return fault("disk", err.Error(), "")
+		return newFaultDiagnosis("disk", err.Error(), "")
 	}
 	free := int64(s.Bavail) * s.Bsize
 	message := display.Size(free) + " free"
 	switch reserve := int64(cfg.DiskReserve); {
 	case free < reserve:
-		return fault("disk", message+", below the reserve of "+display.Size(reserve)+", so new effects are refused", "free up disk space, or lower disk_reserve in "+h.ConfigFile())
+		return newFaultDiagnosis("disk", message+", below the reserve of "+display.Size(reserve)+", so new effects are refused", "free up disk space, or lower disk_reserve in "+h.ConfigFile())
 	case 4*free < 5*reserve: // The node warns at the same threshold.
-		return warning("disk", message+"; new effects will be refused if free space drops below "+display.Size(reserve), "free up disk space")
+		return newWarningDiagnosis("disk", message+"; new effects will be refused if free space drops below "+display.Size(reserve), "free up disk space")
 	}
-	return ok("disk", message)
+	return newOKDiagnosis("disk", message)
 }
 
 // checkOperations compiles the operation files, and lists the files that are ignored.
 func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operation.Contract, []Diagnosis) {
 	contracts, err := datadir.Contracts(ctx, h)
-	d := ok("operations", words.Count(len(contracts), "contract compiles", "contracts compile"))
+	d := newOKDiagnosis("operations", words.Count(len(contracts), "contract compiles", "contracts compile"))
 	switch {
 	case errors.Is(err, eventlog.ErrArchive):
-		d = fault("operations", strings.ReplaceAll(err.Error(), "\n", "; "), "restore the archive before you change an operation file")
+		d = newFaultDiagnosis("operations", strings.ReplaceAll(err.Error(), "\n", "; "), "restore the archive before you change an operation file")
 	case err != nil:
-		d = fault("operations", strings.ReplaceAll(err.Error(), "\n", "; "), "fix the operation file")
+		d = newFaultDiagnosis("operations", strings.ReplaceAll(err.Error(), "\n", "; "), "fix the operation file")
 	case len(contracts) == 0:
-		d = warning("operations", "no operation files in "+h.OperationsDir(), "add an operation file; effects cannot be submitted without one")
+		d = newWarningDiagnosis("operations", "no operation files in "+h.OperationsDir(), "add an operation file; effects cannot be submitted without one")
 	}
 	all := []Diagnosis{d}
 	for _, w := range datadir.Warnings(contracts) {
-		all = append(all, warning("operations", w, ""))
+		all = append(all, newWarningDiagnosis("operations", w, ""))
 	}
 	for _, says := range datadir.LegacyErrors(contracts) {
-		all = append(all, warning("operations", says, datadir.FixLegacy))
+		all = append(all, newWarningDiagnosis("operations", says, datadir.FixLegacy))
 	}
 	if _, others, err := h.OperationFiles(); err == nil && len(others) > 0 {
-		all = append(all, warning("operations", "ignored files: "+strings.Join(others, ", "), "operation files must end in .yaml or .yml; "+
+		all = append(all, newWarningDiagnosis("operations", "ignored files: "+strings.Join(others, ", "), "operation files must end in .yaml or .yml; "+
 			"move other files elsewhere"))
 	}
 	return contracts, all
@@ -191,14 +191,14 @@ func (doc *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contract
 	retired, _ := h.Retired() // checkVersions reports any error
 	versions, err := datadir.Versions(ctx, doc.Data, contracts)
 	if err != nil {
-		found = append(found, warning("unique", err.Error(), "effectd archive status"))
+		found = append(found, newWarningDiagnosis("unique", err.Error(), "effectd archive status"))
 	}
 	versions = slices.DeleteFunc(versions, func(v datadir.Version) bool {
 		return slices.ContainsFunc(retired, func(r home.Retired) bool { return r.Operation == v.Name && r.Version == v.Number })
 	})
 	for _, contract := range contracts {
 		for _, w := range datadir.KeyBypasses(contract, versions) {
-			if d := warning("unique", string(contract.Name)+": "+w.Says, w.Next); !slices.Contains(found, d) {
+			if d := newWarningDiagnosis("unique", string(contract.Name)+": "+w.Says, w.Next); !slices.Contains(found, d) {
 				found = append(found, d)
 			}
 		}
@@ -212,15 +212,15 @@ func (doc *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contract
 func (doc *Doctor) checkPolicyFile(h *home.Home) []Diagnosis {
 	text, err := home.ReadPolicy(h.PolicyFile())
 	if err != nil {
-		return []Diagnosis{fault("policy", err.Error(), "fix or restore the file; without a policy, nothing is allowed")}
+		return []Diagnosis{newFaultDiagnosis("policy", err.Error(), "fix or restore the file; without a policy, nothing is allowed")}
 	}
 	p, err := policy.Parse(text, nil)
 	if err != nil {
-		return []Diagnosis{fault("policy", strings.ReplaceAll(err.Error(), "\n", "; "), "fix "+h.PolicyFile()+", then run effectd policy check")}
+		return []Diagnosis{newFaultDiagnosis("policy", strings.ReplaceAll(err.Error(), "\n", "; "), "fix "+h.PolicyFile()+", then run effectd policy check")}
 	}
-	found := []Diagnosis{ok("policy", h.PolicyFile())}
+	found := []Diagnosis{newOKDiagnosis("policy", h.PolicyFile())}
 	for _, w := range datadir.AnnotationWarnings(h, h.PolicyFile(), p, doc.Now()) {
-		found = append(found, warning("policy", w, ""))
+		found = append(found, newWarningDiagnosis("policy", w, ""))
 	}
 	return found
 }
@@ -240,7 +240,7 @@ func (doc *Doctor) checkSecrets(h *home.Home, contracts []*operation.Contract) [
 			value, err := home.Secret(h.SecretsDir(), name)
 			return value, err == nil
 		}) {
-			out = append(out, fault("secret", f.String(), "fix the secret; until then, the operation's effects cannot be sent"))
+			out = append(out, newFaultDiagnosis("secret", f.String(), "fix the secret; until then, the operation's effects cannot be sent"))
 		}
 		if contract.Payload == operation.PayloadProtected {
 			out = append(out, checkPayloadKey(h, contract.Name))
@@ -254,44 +254,44 @@ func checkPayloadKey(h *home.Home, op events.OperationName) Diagnosis {
 	file, about := h.PayloadKeyFile(), "the key for the protected payloads of "+string(op)
 	open, err := isAccessibleToOthers(file)
 	if err != nil {
-		if isCredential(h, filepath.Base(file)) {
-			return ok("payloads", about+": provided as a systemd credential")
+		if isSystemdCredential(h, filepath.Base(file)) {
+			return newOKDiagnosis("payloads", about+": provided as a systemd credential")
 		}
-		return fault("payloads", about+" is missing: "+file, "restore the key file from a backup, or copy it from another "+
+		return newFaultDiagnosis("payloads", about+" is missing: "+file, "restore the key file from a backup, or copy it from another "+
 			"node; a newly generated key would not match the one that the log expects")
 	}
 	if open {
-		return fault("payloads", about+" is readable by other users", "chmod 600 "+file)
+		return newFaultDiagnosis("payloads", about+" is readable by other users", "chmod 600 "+file)
 	}
 	if _, err := h.PayloadKey(); err != nil {
-		return fault("payloads", about+": "+err.Error(), "restore the key file from a backup, or copy it from another node")
+		return newFaultDiagnosis("payloads", about+": "+err.Error(), "restore the key file from a backup, or copy it from another node")
 	}
-	return ok("payloads", about+": readable only by the owner")
+	return newOKDiagnosis("payloads", about+": readable only by the owner")
 }
 
 func (doc *Doctor) checkSecret(h *home.Home, op events.OperationName, name, consequence string) Diagnosis {
 	about := fmt.Sprintf("%s of %s", name, op)
 	file := filepath.Join(h.SecretsDir(), name)
 	if open, err := isAccessibleToOthers(file); err == nil && open {
-		return fault("secret", about+": "+file+" is readable by other users", "chmod 600 "+file)
+		return newFaultDiagnosis("secret", about+": "+file+" is readable by other users", "chmod 600 "+file)
 	} else if err == nil {
 		if _, err := home.ReadSecret(file); err != nil && doc.Getenv(name) == "" {
-			return fault("secret", about+": "+err.Error(), "write the secret to the file; until then, "+consequence)
+			return newFaultDiagnosis("secret", about+": "+err.Error(), "write the secret to the file; until then, "+consequence)
 		}
-		return ok("secret", about+": stored in a file")
+		return newOKDiagnosis("secret", about+": stored in a file")
 	}
 	if doc.Getenv(name) != "" {
-		return ok("secret", about+": set as an environment variable in this environment")
+		return newOKDiagnosis("secret", about+": set as an environment variable in this environment")
 	}
-	if isCredential(h, name) {
-		return ok("secret", about+": provided as a systemd credential")
+	if isSystemdCredential(h, name) {
+		return newOKDiagnosis("secret", about+": provided as a systemd credential")
 	}
-	return warning("secret", about+" is missing, so "+consequence, "write the secret to "+file+" (create the directory if necessary); the file is not required if the secret is provided as an environment variable or a systemd credential")
+	return newWarningDiagnosis("secret", about+" is missing, so "+consequence, "write the secret to "+file+" (create the directory if necessary); the file is not required if the secret is provided as an environment variable or a systemd credential")
 }
 
-// isCredential reports whether the service manager supplied the named secret to the node as a
-// credential.
-func isCredential(h *home.Home, name string) bool {
+// isSystemdCredential reports whether the service manager supplied the named secret to the node as
+// a credential.
+func isSystemdCredential(h *home.Home, name string) bool {
 	node, err := connect.Node(h)
 	if err != nil || node.Secrets == "" {
 		return false

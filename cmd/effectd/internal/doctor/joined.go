@@ -16,7 +16,7 @@ import (
 // does not contain the users, the policy or the operations, so the doctor does not have a user key
 // with which to query the ledger.
 func (doc *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.Config) []Diagnosis {
-	found := append([]Diagnosis{ok("law", filesOnOtherNodeMessage), checkHeadKey(h)}, checkTLS(h, cfg.TLS, doc.Now())...)
+	found := append([]Diagnosis{newOKDiagnosis("law", filesOnOtherNodeMessage), checkHeadKey(h)}, checkTLS(h, cfg.TLS, doc.Now())...)
 	node, err := connect.Node(h)
 	if err != nil || home.Unlocked(h.Dir()) == nil {
 		return append(append(found, checkDisk(h, cfg)), doc.checkStopped(ctx, h, nil, "not running")...)
@@ -32,28 +32,28 @@ func checkHeadKey(h *home.Home) Diagnosis {
 	open, err := isAccessibleToOthers(file)
 	switch {
 	case os.IsNotExist(err):
-		return warning("heads", "this node cannot sign heads when it is the leader, because "+file+" is missing", "copy the file from the node where the "+
+		return newWarningDiagnosis("heads", "this node cannot sign heads when it is the leader, because "+file+" is missing", "copy the file from the node where the "+
 			"ledger was created")
 	case err != nil:
-		return fault("heads", err.Error(), "make the file readable by the user that runs effectd")
+		return newFaultDiagnosis("heads", err.Error(), "make the file readable by the user that runs effectd")
 	case open:
-		return fault("heads", file+" is readable by other users", "chmod 600 "+file)
+		return newFaultDiagnosis("heads", file+" is readable by other users", "chmod 600 "+file)
 	}
 	if _, err := h.HeadKey(); err != nil {
-		return fault("heads", err.Error(), "copy the file again from the node where the ledger was created")
+		return newFaultDiagnosis("heads", err.Error(), "copy the file again from the node where the ledger was created")
 	}
-	return ok("heads", "the signing key is present")
+	return newOKDiagnosis("heads", "the signing key is present")
 }
 
 // checkReadiness queries the node's `/readyz` endpoint, which does not require authentication for
 // requests from the same machine.
 func checkReadiness(ctx context.Context, r nodefile.Info) []Diagnosis {
 	if r.LocalURL == "" {
-		return []Diagnosis{ok("node", "running on "+r.NATSURL+"; readiness was not checked, because the console is disabled")}
+		return []Diagnosis{newOKDiagnosis("node", "running on "+r.NATSURL+"; readiness was not checked, because the console is disabled")}
 	}
 	trust, err := r.TLS()
 	if err != nil {
-		return []Diagnosis{unresponsiveDiagnosis(err)}
+		return []Diagnosis{newUnresponsiveDiagnosis(err)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -61,23 +61,23 @@ func checkReadiness(ctx context.Context, r nodefile.Info) []Diagnosis {
 	defer client.CloseIdleConnections()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, r.LocalURL+"/readyz", http.NoBody)
 	if err != nil {
-		return []Diagnosis{unresponsiveDiagnosis(err)}
+		return []Diagnosis{newUnresponsiveDiagnosis(err)}
 	}
 	resp, err := client.Do(request)
 	if err != nil {
-		return []Diagnosis{unresponsiveDiagnosis(err)}
+		return []Diagnosis{newUnresponsiveDiagnosis(err)}
 	}
 	defer func() { _ = resp.Body.Close() }()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<16))
 	if err != nil {
-		return []Diagnosis{unresponsiveDiagnosis(err)}
+		return []Diagnosis{newUnresponsiveDiagnosis(err)}
 	}
 	if resp.StatusCode == http.StatusOK {
-		return []Diagnosis{ok("node", "ready, running on "+r.NATSURL)}
+		return []Diagnosis{newOKDiagnosis("node", "ready, running on "+r.NATSURL)}
 	}
 	var found []Diagnosis
 	for reason := range strings.Lines(string(body)) {
-		found = append(found, fault("node", strings.TrimSpace(reason), "the node recovers automatically once the cause is fixed"))
+		found = append(found, newFaultDiagnosis("node", strings.TrimSpace(reason), "the node recovers automatically once the cause is fixed"))
 	}
 	return found
 }

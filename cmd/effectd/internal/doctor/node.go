@@ -30,14 +30,14 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 		return doc.checkStopped(ctx, h, contracts, "not running")
 	}
 	if err != nil {
-		return []Diagnosis{fault("node", err.Error(), "")}
+		return []Diagnosis{newFaultDiagnosis("node", err.Error(), "")}
 	}
 	l, err := who.Dial()
 	if errors.Is(err, connect.ErrNotRunning) {
 		return doc.checkStopped(ctx, h, contracts, "not running; the previous node process was killed")
 	}
 	if err != nil {
-		return []Diagnosis{unresponsiveDiagnosis(err)}
+		return []Diagnosis{newUnresponsiveDiagnosis(err)}
 	}
 	defer l.Close()
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -45,9 +45,9 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	began := doc.Now()
 	s, err := l.Status(ctx)
 	if err != nil {
-		return []Diagnosis{unresponsiveDiagnosis(err)}
+		return []Diagnosis{newUnresponsiveDiagnosis(err)}
 	}
-	answered := ok("node", "replied on "+who.URL+" in "+words.Duration(doc.Now().Sub(began)))
+	answered := newOKDiagnosis("node", "replied on "+who.URL+" in "+words.Duration(doc.Now().Sub(began)))
 	found := []Diagnosis{answered, checkClock(s.Time, doc.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted), checkHeads(&s), checkFeed(&s.Feed)}
 	found = append(found, checkLoadedConfig(h, &s))
 	if len(s.Nodes) > 1 {
@@ -55,24 +55,24 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 		for _, n := range s.Nodes {
 			nodes = append(nodes, display.Node(n))
 		}
-		found = append(found, ok("members", strings.Join(nodes, "; ")))
+		found = append(found, newOKDiagnosis("members", strings.Join(nodes, "; ")))
 	}
 	if node, err := connect.Node(h); err == nil && len(node.Later) > 0 {
-		found = append(found, warning("configuration", datadir.DescribePending(h, node), "restart the node"))
+		found = append(found, newWarningDiagnosis("configuration", datadir.DescribePending(h, node), "restart the node"))
 	}
 	for _, trouble := range s.Troubles {
-		found = append(found, troubleDiagnosis(trouble))
+		found = append(found, diagnoseLedgerProblem(trouble))
 	}
 	for _, p := range s.Pauses {
-		found = append(found, warning("pause", p.Describe()+" was paused by "+string(p.By)+" at "+display.Time(p.Since)+": "+p.Reason,
+		found = append(found, newWarningDiagnosis("pause", p.Describe()+" was paused by "+string(p.By)+" at "+display.Time(p.Since)+": "+p.Reason,
 			"to lift the pause: "+display.ResumeCommand(p.PauseScope)))
 	}
 	for _, w := range s.Warnings {
-		found = append(found, warning("ledger", w, ""))
+		found = append(found, newWarningDiagnosis("ledger", w, ""))
 	}
 	list, err := l.Operations(ctx)
 	if err != nil {
-		return append(found, fault("versions", err.Error(), ""))
+		return append(found, newFaultDiagnosis("versions", err.Error(), ""))
 	}
 	registered := map[embedded.OperationVersion]events.Digest{}
 	for _, o := range list.Items {
@@ -81,12 +81,12 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	return append(found, append(checkHistoryGap(list.Items), checkVersions(h, contracts, registered))...)
 }
 
-// troubleDiagnosis converts a problem reported in the ledger's status to a diagnosis.
-func troubleDiagnosis(trouble string) Diagnosis {
+// diagnoseLedgerProblem converts a problem reported in the ledger's status to a diagnosis.
+func diagnoseLedgerProblem(trouble string) Diagnosis {
 	if problem, isFailing := strings.CutSuffix(trouble, "; "+words.AfterFailingSends); isFailing {
-		return fault("ledger", problem, words.AfterFailingSends)
+		return newFaultDiagnosis("ledger", problem, words.AfterFailingSends)
 	}
-	return fault("ledger", trouble, "the node recovers automatically once the cause is fixed; finished effects are not sent again")
+	return newFaultDiagnosis("ledger", trouble, "the node recovers automatically once the cause is fixed; finished effects are not sent again")
 }
 
 // checkHistoryGap warns about operations that will stop accepting new effects because part of the
@@ -94,7 +94,7 @@ func troubleDiagnosis(trouble string) Diagnosis {
 func checkHistoryGap(all []wire.Operation) (found []Diagnosis) {
 	for _, o := range all {
 		if !o.Until.IsZero() && !o.Retired {
-			found = append(found, warning("history", string(o.Name)+" v"+words.Number(o.Version)+" accepts new effects only until "+display.Time(o.Until)+"; after that time, the service might perform an action a second time if the original effect is missing from the log", "to accept the risk of duplicates, run: effectd ledger confirm-place --allow "+string(o.Name)))
+			found = append(found, newWarningDiagnosis("history", string(o.Name)+" v"+words.Number(o.Version)+" accepts new effects only until "+display.Time(o.Until)+"; after that time, the service might perform an action a second time if the original effect is missing from the log", "to accept the risk of duplicates, run: effectd ledger confirm-place --allow "+string(o.Name)))
 		}
 	}
 	return found
@@ -104,12 +104,12 @@ func checkHistoryGap(all []wire.Operation) (found []Diagnosis) {
 // the log.
 func checkLoadedConfig(h *home.Home, s *wire.Status) Diagnosis {
 	if node, err := connect.Node(h); err == nil && node.Refused != "" {
-		return fault("law", "the node rejected the configuration files: "+strings.ReplaceAll(node.Refused, "\n", "; "), "fix the files, then run effectd policy apply")
+		return newFaultDiagnosis("law", "the node rejected the configuration files: "+strings.ReplaceAll(node.Refused, "\n", "; "), "fix the files, then run effectd policy apply")
 	}
 	if older := datadir.OutdatedFiles(h, s); len(older) > 0 {
-		return warning("law", strings.Join(older, "; "), "update the files from the log: effectd policy fetch")
+		return newWarningDiagnosis("law", strings.Join(older, "; "), "update the files from the log: effectd policy fetch")
 	}
-	return ok("law", "the configuration files match the log")
+	return newOKDiagnosis("law", "the configuration files match the log")
 }
 
 // checkStopped checks a data directory whose node is not serving requests. It allows for the case
@@ -117,11 +117,11 @@ func checkLoadedConfig(h *home.Home, s *wire.Status) Diagnosis {
 func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*operation.Contract, message string) []Diagnosis {
 	err := home.Unlocked(h.Dir())
 	if errors.Is(err, home.ErrLocked) {
-		return []Diagnosis{warning("node", "a process has locked the data directory but is not serving requests: "+err.Error(), "if the node is still starting, wait for it; "+
+		return []Diagnosis{newWarningDiagnosis("node", "a process has locked the data directory but is not serving requests: "+err.Error(), "if the node is still starting, wait for it; "+
 			"otherwise, stop the process that holds the lock")}
 	}
 	if err != nil {
-		return []Diagnosis{fault("node", err.Error(), "")}
+		return []Diagnosis{newFaultDiagnosis("node", err.Error(), "")}
 	}
 	if gone, d := checkMoved(h); gone {
 		return []Diagnosis{d}
@@ -130,16 +130,16 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 	if h.Elsewhere() {
 		serve += " --nats URL --nkey FILE"
 	}
-	found := []Diagnosis{warning("node", message, serve)}
+	found := []Diagnosis{newWarningDiagnosis("node", message, serve)}
 	if len(contracts) == 0 || h.Elsewhere() {
 		return found
 	}
-	registered, err := doc.registeredVersions(ctx)
+	registered, err := doc.readRegisteredVersions(ctx)
 	if errors.Is(err, events.ErrNewer) {
-		return append(found, fault("log", err.Error(), clierr.StartNewer))
+		return append(found, newFaultDiagnosis("log", err.Error(), clierr.StartNewer))
 	}
 	if err != nil {
-		return append(found, warning("versions", "could not compare the operation versions with the log: "+err.Error(), "effectd verify"))
+		return append(found, newWarningDiagnosis("versions", "could not compare the operation versions with the log: "+err.Error(), "effectd verify"))
 	}
 	return append(found, checkVersions(h, contracts, registered))
 }
@@ -153,28 +153,28 @@ func checkMoved(h *home.Home) (bool, Diagnosis) {
 	}
 	_, is, apart, err := h.Place(cfg)
 	if err != nil {
-		return true, fault("node", err.Error(), "")
+		return true, newFaultDiagnosis("node", err.Error(), "")
 	}
 	moved, err := h.Moved()
 	if err != nil {
-		return true, fault("node", err.Error(), "")
+		return true, newFaultDiagnosis("node", err.Error(), "")
 	}
 	if moved != nil && apart == "" && is.Confirmed == nil {
-		return true, fault("node", "cannot run in this directory: "+moved.Error(), "start the node and run this check in the new location")
+		return true, newFaultDiagnosis("node", "cannot run in this directory: "+moved.Error(), "start the node and run this check in the new location")
 	}
 	store, err := h.StoreMoved()
 	if err != nil {
-		return true, fault("node", err.Error(), "")
+		return true, newFaultDiagnosis("node", err.Error(), "")
 	}
 	if store != nil && !h.Elsewhere() {
-		return true, warning("node", "not running; the log was moved to "+store.To, "effectd serve --data "+display.ShellWord(h.Dir())+" --nats "+store.To+" --nkey FILE")
+		return true, newWarningDiagnosis("node", "not running; the log was moved to "+store.To, "effectd serve --data "+display.ShellWord(h.Dir())+" --nats "+store.To+" --nkey FILE")
 	}
 	return false, Diagnosis{}
 }
 
-// registeredVersions reads the registered operation versions from a stopped node's log. It does not
-// use the projection, which may be incomplete if the node was killed.
-func (doc *Doctor) registeredVersions(ctx context.Context) (map[embedded.OperationVersion]events.Digest, error) {
+// readRegisteredVersions reads the registered operation versions from a stopped node's log. It does
+// not use the projection, which may be incomplete if the node was killed.
+func (doc *Doctor) readRegisteredVersions(ctx context.Context) (map[embedded.OperationVersion]events.Digest, error) {
 	log, closeLog, err := embedded.OpenLog(ctx, embedded.Options{Data: doc.Data, Config: doc.Config, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return nil, err
@@ -189,18 +189,18 @@ func checkVersions(h *home.Home, contracts []*operation.Contract, registered map
 	logged := func(v embedded.OperationVersion) events.Digest { return registered[v] }
 	err := embedded.SameVersions(contracts, logged)
 	if _, unknown := embedded.LoadRetired(h, contracts, logged); unknown != nil {
-		return fault("versions", strings.ReplaceAll(errors.Join(err, unknown).Error(), "\n", "; "), "the node will not start until you fix "+h.RetiredFile())
+		return newFaultDiagnosis("versions", strings.ReplaceAll(errors.Join(err, unknown).Error(), "\n", "; "), "the node will not start until you fix "+h.RetiredFile())
 	}
 	if err != nil {
-		return fault("versions", strings.ReplaceAll(err.Error(), "\n", "; "), "the node will not start until you give the "+
+		return newFaultDiagnosis("versions", strings.ReplaceAll(err.Error(), "\n", "; "), "the node will not start until you give the "+
 			"changed operation a new version, or undo the change")
 	}
-	return ok("versions", "no registered operation version has been modified")
+	return newOKDiagnosis("versions", "no registered operation version has been modified")
 }
 
-// unresponsiveDiagnosis returns the diagnosis for a node that is running but does not reply.
-func unresponsiveDiagnosis(cause error) Diagnosis {
-	d := fault("node", "running, but not responding: "+cause.Error(), "check the node's log")
+// newUnresponsiveDiagnosis returns the diagnosis for a node that is running but does not reply.
+func newUnresponsiveDiagnosis(cause error) Diagnosis {
+	d := newFaultDiagnosis("node", "running, but not responding: "+cause.Error(), "check the node's log")
 	d.Unavailable = true
 	return d
 }
@@ -210,17 +210,17 @@ func checkClock(ledger events.Instant, now time.Time) Diagnosis {
 	const tolerated = 5 * time.Second
 	off := ledger.Time().Sub(now)
 	if off.Abs() > tolerated {
-		return warning("clock", "ledger time differs from this machine's clock by "+words.Duration(off.Abs()), "synchronize the clocks; after a clock jump, "+
+		return newWarningDiagnosis("clock", "ledger time differs from this machine's clock by "+words.Duration(off.Abs()), "synchronize the clocks; after a clock jump, "+
 			"run effectd ledger confirm-clock")
 	}
-	return ok("clock", "ledger time agrees with this machine's clock")
+	return newOKDiagnosis("clock", "ledger time agrees with this machine's clock")
 }
 
 // checkTrust checks that the ledger is trusted and is dispatching effects.
 func checkTrust(s *wire.Status) Diagnosis {
 	switch {
 	case s.Newer:
-		d := fault("ledger", "read only: "+s.Reason, "no data has been lost, but the node will not write or send anything; "+clierr.StartNewer)
+		d := newFaultDiagnosis("ledger", "read only: "+s.Reason, "no data has been lost, but the node will not write or send anything; "+clierr.StartNewer)
 		d.Unavailable = true
 		return d
 	case !s.Trusted:
@@ -229,29 +229,29 @@ func checkTrust(s *wire.Status) Diagnosis {
 		if strings.Contains(s.Reason, "confirm-place") {
 			next = "make sure that no other copy of this ledger is in use, then run effectd ledger confirm-place"
 		}
-		d := fault("ledger", "NOT TRUSTED: "+s.Reason, next)
+		d := newFaultDiagnosis("ledger", "NOT TRUSTED: "+s.Reason, next)
 		d.Unavailable = true
 		return d
 	case !s.ClockTrusted:
-		d := fault("ledger", "writes are blocked, because the system clock jumped", "check the system clock, then run effectd ledger confirm-clock")
+		d := newFaultDiagnosis("ledger", "writes are blocked, because the system clock jumped", "check the system clock, then run effectd ledger confirm-clock")
 		d.Unavailable = true
 		return d
 	case !s.Dispatching && len(s.Troubles) > 0:
-		return warning("ledger", "trusted, but not dispatching effects", "see the faults below")
+		return newWarningDiagnosis("ledger", "trusted, but not dispatching effects", "see the faults below")
 	case !s.Dispatching:
-		return warning("ledger", "trusted, but not dispatching effects", "check the node's log")
+		return newWarningDiagnosis("ledger", "trusted, but not dispatching effects", "check the node's log")
 	case len(s.Pauses) > 0:
-		return ok("ledger", "trusted, at position "+s.Position.String()+"; paused effects are not sent")
+		return newOKDiagnosis("ledger", "trusted, at position "+s.Position.String()+"; paused effects are not sent")
 	}
-	return ok("ledger", "trusted, dispatching, at position "+s.Position.String())
+	return newOKDiagnosis("ledger", "trusted, dispatching, at position "+s.Position.String())
 }
 
 // checkHeads checks that the leader is publishing signed heads of the log.
 func checkHeads(s *wire.Status) Diagnosis {
 	if s.Heads.Signing || s.Heads.Key != "" && (s.Standby || !s.Trusted) {
-		return ok("heads", display.Heads(&s.Heads))
+		return newOKDiagnosis("heads", display.Heads(&s.Heads))
 	}
-	return warning("heads", display.Heads(&s.Heads), "the ledger keeps working, but auditors cannot get proofs of new events "+
+	return newWarningDiagnosis("heads", display.Heads(&s.Heads), "the ledger keeps working, but auditors cannot get proofs of new events "+
 		"until signing resumes")
 }
 
@@ -259,18 +259,18 @@ func checkHeads(s *wire.Status) Diagnosis {
 func checkIntake(i *wire.Intake, trusted bool) Diagnosis {
 	switch {
 	case i.Serving:
-		return ok("intake", display.Intake(i))
+		return newOKDiagnosis("intake", display.Intake(i))
 	case !trusted:
-		return warning("intake", display.Intake(i), "queued requests are processed once the ledger is trusted again")
+		return newWarningDiagnosis("intake", display.Intake(i), "queued requests are processed once the ledger is trusted again")
 	}
-	return warning("intake", display.Intake(i), "submit effects without --queue; the queue requires a ledger created by effectd init")
+	return newWarningDiagnosis("intake", display.Intake(i), "submit effects without --queue; the queue requires a ledger created by effectd init")
 }
 
 // checkFeed checks that the feed is not blocked. A feed that is merely lagging behind the log is
 // not reported as a problem.
 func checkFeed(f *wire.Feed) Diagnosis {
 	if f.Reason != "" {
-		return warning("feed", display.Feed(f), "the log is not affected; the feed catches up automatically once the cause is fixed")
+		return newWarningDiagnosis("feed", display.Feed(f), "the log is not affected; the feed catches up automatically once the cause is fixed")
 	}
-	return ok("feed", display.Feed(f))
+	return newOKDiagnosis("feed", display.Feed(f))
 }

@@ -23,7 +23,7 @@ func TestIntakeHintDependsOnTrust(t *testing.T) {
 
 // A blocked feed produces a warning that includes the reason. A feed that is merely lagging does
 // not.
-func TestBlockedFeedIsWarning(t *testing.T) {
+func TestBlockedFeedProducesWarning(t *testing.T) {
 	t.Parallel()
 	if d := checkFeed(&wire.Feed{Behind: 5, Reason: "why"}); d.Verdict != "warning" || !strings.Contains(d.Says, "5 events behind: why") {
 		t.Errorf("%+v", d)
@@ -37,7 +37,7 @@ func TestBlockedFeedIsWarning(t *testing.T) {
 // retry them.
 func TestFailingSendsSuggestRetry(t *testing.T) {
 	t.Parallel()
-	d := troubleDiagnosis("charge: why; " + words.AfterFailingSends)
+	d := diagnoseLedgerProblem("charge: why; " + words.AfterFailingSends)
 	if d.Verdict != Fault || d.Says != "charge: why" || !strings.Contains(d.Do, "submit --retry") || strings.Contains(d.Do, "automatically") {
 		t.Errorf("%+v", d)
 	}

@@ -14,11 +14,11 @@ func checkPrograms(contracts []*operation.Contract) []Diagnosis {
 		}
 		about := c.Exec.Argv[0] + " (operation " + string(c.Name) + ")"
 		if err := execcall.Check(execcall.Call{Argv: c.Exec.Argv, SHA256: c.Exec.SHA256}); err != nil {
-			out = append(out, warning("program", about+": "+err.Error()+"; this operation's effects will be settled as no_effect",
+			out = append(out, newWarningDiagnosis("program", about+": "+err.Error()+"; this operation's effects will be settled as no_effect",
 				"restore the pinned program, or register a new version of the operation with the new sha256"))
 			continue
 		}
-		out = append(out, ok("program", about+": the program matches the pinned digest"))
+		out = append(out, newOKDiagnosis("program", about+": the program matches the pinned digest"))
 	}
 	if len(out) > 0 {
 		out = append(out, checkContainment())
@@ -34,11 +34,11 @@ func checkContainment() Diagnosis {
 	by, err := execcall.Holder()
 	switch {
 	case err != nil:
-		return warning("program", "cannot isolate a program's child processes: "+err.Error()+"; effects that run a program will be settled as no_effect",
+		return newWarningDiagnosis("program", "cannot isolate a program's child processes: "+err.Error()+"; effects that run a program will be settled as no_effect",
 			"run the node on Linux, and make sure that the node's user can execute the effectd binary")
 	case by == execcall.HeldByCgroup:
-		return ok("program", "programs and their child processes are contained by a cgroup")
+		return newOKDiagnosis("program", "programs and their child processes are contained by a cgroup")
 	}
-	return ok("program", "programs and their child processes are contained by a supervisor process, because a cgroup cannot "+
+	return newOKDiagnosis("program", "programs and their child processes are contained by a supervisor process, because a cgroup cannot "+
 		"be created here")
 }

@@ -30,7 +30,7 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 	requested := doc.Replicas || doc.NATS != "" || doc.NKey != "" || doc.Settings != natsconn.Settings{} || len(doc.Monitors) > 0
 	if _, err := os.Stat(key); url == "" || err != nil {
 		if requested {
-			return []Diagnosis{fault("replicas", "the log replicas were not compared, because the NATS server URL or the "+
+			return []Diagnosis{newFaultDiagnosis("replicas", "the log replicas were not compared, because the NATS server URL or the "+
 				"ledger's key is not known", "add --nats URL --nkey FILE")}
 		}
 		return nil
@@ -38,13 +38,13 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 	o := embedded.Options{Data: doc.Data, Config: doc.Config, NATSURL: url, NKeyFile: key, NATS: settings, Logger: slog.New(slog.DiscardHandler)}
 	report, err := embedded.CheckServers(ctx, o, doc.Replicas)
 	if report.Limits != nil {
-		found = append(found, fault("account", report.Limits.Error(), embedded.AccountRemedy))
+		found = append(found, newFaultDiagnosis("account", report.Limits.Error(), embedded.AccountRemedy))
 	}
-	unchecked := warning
+	unchecked := newWarningDiagnosis
 	// With --replicas, failing to compare the replicas is a fault rather than a warning, because
 	// users rely on the exit code to decide whether it is safe to restart a server.
 	if doc.Replicas {
-		unchecked = fault
+		unchecked = newFaultDiagnosis
 	}
 	if err != nil {
 		return append(found, unchecked("replicas", "the log replicas were not compared: "+err.Error(), ""))
@@ -54,7 +54,7 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 	for _, r := range report.Replicas {
 		switch {
 		case r.Damage != "":
-			found = append(found, fault("replicas", "the log replica on NATS server "+r.Server+" "+r.Damage, embedded.ReplicaRepair))
+			found = append(found, newFaultDiagnosis("replicas", "the log replica on NATS server "+r.Server+" "+r.Damage, embedded.ReplicaRepair))
 		case !r.Checked:
 			found = append(found, unchecked("replicas", "the log replica on NATS server "+r.Server+" was not compared, because the server is offline, "+
 				"is catching up, or did not respond",
@@ -67,8 +67,8 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 	case servers == "":
 		return found
 	case report.Contents:
-		return append(found, ok("replicas", "every entry of the log was read from "+servers))
+		return append(found, newOKDiagnosis("replicas", "every entry of the log was read from "+servers))
 	default:
-		return append(found, ok("replicas", "the log's entry count is correct on "+servers+"; pass --replicas to read every entry as well"))
+		return append(found, newOKDiagnosis("replicas", "the log's entry count is correct on "+servers+"; pass --replicas to read every entry as well"))
 	}
 }

@@ -14,11 +14,12 @@ import (
 )
 
 const (
-	maxCandidates  = 10_000
-	maxName        = 64
-	maxExposed     = 64
-	maxDescription = 2000     // longer descriptions are truncated
-	maxFileBytes   = 44 << 10 // 4 KiB less than the file size limit, to leave room for manual edits
+	maxCandidates       = 10_000
+	maxNameLength       = 64
+	maxExposedFields    = 64
+	maxDescriptionBytes = 2000 // longer descriptions are truncated
+	// 4 KiB less than the file size limit, to leave room for manual edits
+	maxFileBytes = 44 << 10
 )
 
 // A Candidate is an MCP tool or an OpenAPI endpoint that can be imported as an operation.
@@ -42,9 +43,9 @@ type draft struct {
 	input       object
 	resource    string
 	// exposes lists the fields that must be exposed. Other fields are exposed too, as long as the
-	// total does not exceed [maxExposed].
+	// total does not exceed [maxExposedFields].
 	exposes   []string
-	adapter   mapping
+	adapter   orderedObject
 	secrets   []string
 	succeeded string // the condition under which a response counts as a success
 	returns   bool
@@ -132,8 +133,8 @@ func findCandidates(all []*Candidate, flag string, names []string) (map[*Candida
 }
 
 var (
-	wordBoundary = regexp.MustCompile(`([a-z0-9])([A-Z])`)
-	notInName    = regexp.MustCompile(`[^a-z0-9_-]+`)
+	wordBoundary     = regexp.MustCompile(`([a-z0-9])([A-Z])`)
+	invalidNameChars = regexp.MustCompile(`[^a-z0-9_-]+`)
 )
 
 // assignNames gives each candidate a valid operation name. If a name is empty, too long or already
@@ -142,14 +143,14 @@ func assignNames(all []*Candidate, prefix string) {
 	uses := map[string]int{}
 	for _, c := range all {
 		name := strings.ToLower(wordBoundary.ReplaceAllString(cmp.Or(c.id, c.Source), "${1}_$2"))
-		c.Name = prefix + strings.Trim(notInName.ReplaceAllString(name, "_"), "_-")
+		c.Name = prefix + strings.Trim(invalidNameChars.ReplaceAllString(name, "_"), "_-")
 		uses[c.Name]++
 	}
 	for _, c := range all {
 		isOwnName := c.Name == prefix+c.Source
-		if c.Name == prefix || len(c.Name) > maxName || uses[c.Name] > 1 && !isOwnName {
+		if c.Name == prefix || len(c.Name) > maxNameLength || uses[c.Name] > 1 && !isOwnName {
 			suffix := "_" + digestPrefix(c.Source)
-			c.Name = cmp.Or(c.Name[:min(len(c.Name), maxName-len(suffix))], "operation") + suffix
+			c.Name = cmp.Or(c.Name[:min(len(c.Name), maxNameLength-len(suffix))], "operation") + suffix
 		}
 	}
 	clear(uses)
@@ -158,14 +159,14 @@ func assignNames(all []*Candidate, prefix string) {
 	}
 	for _, c := range all {
 		if uses[c.Name] > 1 {
-			c.draft = failingDraft(errors.New("another tool or endpoint has the same name"))
+			c.draft = newFailingDraftFunc(errors.New("another tool or endpoint has the same name"))
 		}
 	}
 }
 
 func digestPrefix(s string) string { return string(events.DigestBytes([]byte(s))[:8]) }
 
-func failingDraft(err error) func(*Candidate, *schemaConverter) (*draft, error) {
+func newFailingDraftFunc(err error) func(*Candidate, *schemaConverter) (*draft, error) {
 	return func(*Candidate, *schemaConverter) (*draft, error) { return nil, err }
 }
 

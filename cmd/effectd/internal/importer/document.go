@@ -31,7 +31,7 @@ func parseDocument(source []byte) (any, error) {
 		return nil, fmt.Errorf("the document is not valid YAML: %w", err)
 	}
 	d := yamlDecoder{anchors: map[*yaml.Node]any{}, mergeBudget: len(source)}
-	v := d.value(&root)
+	v := d.decodeValue(&root)
 	return v, d.err
 }
 
@@ -43,10 +43,10 @@ type yamlDecoder struct {
 	err         error
 }
 
-func (d *yamlDecoder) value(n *yaml.Node) (v any) {
+func (d *yamlDecoder) decodeValue(n *yaml.Node) (v any) {
 	switch n.Kind {
 	case yaml.DocumentNode:
-		return d.value(n.Content[0])
+		return d.decodeValue(n.Content[0])
 	case yaml.AliasNode:
 		v, ok := d.anchors[n.Alias]
 		if !ok {
@@ -56,13 +56,13 @@ func (d *yamlDecoder) value(n *yaml.Node) (v any) {
 	case yaml.SequenceNode:
 		items := make([]any, len(n.Content))
 		for i, item := range n.Content {
-			items[i] = d.value(item)
+			items[i] = d.decodeValue(item)
 		}
 		v = items
 	case yaml.MappingNode:
-		v = d.object(n)
+		v = d.decodeObject(n)
 	case yaml.ScalarNode:
-		v = yamlScalar(n)
+		v = decodeYAMLScalar(n)
 	}
 	if n.Anchor != "" {
 		d.anchors[n] = v
@@ -70,10 +70,10 @@ func (d *yamlDecoder) value(n *yaml.Node) (v any) {
 	return v
 }
 
-func (d *yamlDecoder) object(n *yaml.Node) object {
+func (d *yamlDecoder) decodeObject(n *yaml.Node) object {
 	out := object{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, value := n.Content[i], d.value(n.Content[i+1])
+		key, value := n.Content[i], d.decodeValue(n.Content[i+1])
 		if key.ShortTag() != "!!merge" {
 			out[key.Value] = value
 			continue
@@ -98,7 +98,7 @@ func (d *yamlDecoder) object(n *yaml.Node) object {
 	return out
 }
 
-func yamlScalar(n *yaml.Node) any {
+func decodeYAMLScalar(n *yaml.Node) any {
 	var number float64
 	var truth bool
 	switch tag := n.ShortTag(); {

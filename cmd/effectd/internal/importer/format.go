@@ -10,22 +10,22 @@ const (
 # from the service and are shown to agents. Once a node has loaded this file, increase "version"
 # whenever you change the file. See docs/guides/existing-tools.md.
 `
-	loosenedComment = `# Parts of the service's schema are recursive, too large or not supported, so the "input" schema
+	loosenedSchemaComment = `# Parts of the service's schema are recursive, too large or not supported, so the "input" schema
 # is less strict than the service's own.
 `
-	hintComment = `# The service describes this operation as read-only. If you have checked that it changes nothing, add:
+	readOnlyHintComment = `# The service describes this operation as read-only. If you have checked that it changes nothing, add:
 #   read_only: true
 #   cost: {}
 `
-	returnComment = `# To let the producer read the response, add:
+	returnResponseComment = `# To let the producer read the response, add:
 #   return_response: true
 `
-	acceptedComment = `  # If this response proves that the work is finished, set "means" to "completed".
+	acceptedOutcomeComment = `  # If this response proves that the work is finished, set "means" to "completed".
 `
-	errorComment = `  # An error alone does not prove what happened, so the effect stays unknown. Add a rule with the
+	errorOutcomeComment = `  # An error alone does not prove what happened, so the effect stays unknown. Add a rule with the
   # outcome "no_effect" or "failed" only if you have checked what the error means.
 `
-	adviceComment = `
+	optionalSettingsComment = `
 # Add the settings below after you have checked them against the service. Until you declare "cost",
 # "idempotency" and "reconcile.query", effectd mcp serves this operation only with --profile ordinary.
 #
@@ -51,47 +51,47 @@ const (
 func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	var w yamlWriter
 	w.WriteString(headerComment)
-	w.members(0, mapping{{"name", c.Name}, {"version", 1.0}})
+	w.writeMembers(0, orderedObject{{"name", c.Name}, {"version", 1.0}})
 	if d.description != "" {
-		w.member(0, "description", d.description)
+		w.writeMember(0, "description", d.description)
 	}
 	if isLoosened {
-		w.WriteString(loosenedComment)
+		w.WriteString(loosenedSchemaComment)
 	}
-	w.members(0, mapping{{"input", d.input}, {"resource", d.resource}, {"exposes", listOf(d.exposedFields())}})
+	w.writeMembers(0, orderedObject{{"input", d.input}, {"resource", d.resource}, {"exposes", toAnySlice(d.selectExposedFields())}})
 	switch {
 	case c.ReadOnly:
-		w.members(0, mapping{{"read_only", true}, {"cost", object{}}})
+		w.writeMembers(0, orderedObject{{"read_only", true}, {"cost", object{}}})
 	case c.LooksReadOnly:
-		w.WriteString(hintComment)
+		w.WriteString(readOnlyHintComment)
 	}
 	w.WriteString("timeout: 30s\nadapter:\n")
-	w.members(1, d.adapter)
+	w.writeMembers(1, d.adapter)
 	if len(d.secrets) > 0 {
-		w.member(0, "secrets", listOf(d.secrets))
+		w.writeMember(0, "secrets", toAnySlice(d.secrets))
 	}
 	if d.returns || c.ReadOnly {
-		w.member(0, "return_response", true)
+		w.writeMember(0, "return_response", true)
 	} else {
-		w.WriteString(returnComment)
+		w.WriteString(returnResponseComment)
 	}
 	w.WriteString("outcomes:\n")
-	rule := mapping{{"when", d.succeeded}, {"outcome", "succeeded"}}
+	rule := orderedObject{{"when", d.succeeded}, {"outcome", "succeeded"}}
 	if c.ReadOnly {
 		w.WriteString("  - " + formatFlow(rule) + "\n")
 	} else {
-		w.WriteString(acceptedComment + "  - " + formatFlow(append(rule, member{"means", "accepted"})) + "\n" + errorComment + adviceComment)
+		w.WriteString(acceptedOutcomeComment + "  - " + formatFlow(append(rule, member{"means", "accepted"})) + "\n" + errorOutcomeComment + optionalSettingsComment)
 	}
 	return w.Bytes()
 }
 
-// exposedFields returns the input's top-level fields, which are exposed so that approvers see the
-// whole request. If there are too many fields, required fields take priority and a note is added to
-// the draft.
-func (d *draft) exposedFields() (names []string) {
+// selectExposedFields returns the input's top-level fields, which are exposed so that approvers see
+// the whole request. If there are too many fields, required fields take priority and a note is
+// added to the draft.
+func (d *draft) selectExposedFields() (names []string) {
 	properties, _ := d.input["properties"].(object)
-	for _, name := range slices.Concat(d.exposes, stringsOf(d.input["required"]), slices.Sorted(maps.Keys(properties))) {
-		if _, ok := properties[name]; ok && name != "" && len(names) < maxExposed && !slices.Contains(names, name) {
+	for _, name := range slices.Concat(d.exposes, extractStrings(d.input["required"]), slices.Sorted(maps.Keys(properties))) {
+		if _, ok := properties[name]; ok && name != "" && len(names) < maxExposedFields && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -102,7 +102,7 @@ func (d *draft) exposedFields() (names []string) {
 	return names
 }
 
-func listOf(items []string) []any {
+func toAnySlice(items []string) []any {
 	out := make([]any, len(items))
 	for i, item := range items {
 		out[i] = item
@@ -110,8 +110,8 @@ func listOf(items []string) []any {
 	return out
 }
 
-// stringsOf returns the strings in v, which is a string or a list.
-func stringsOf(v any) (out []string) {
+// extractStrings returns the strings in v, which is a string or a list.
+func extractStrings(v any) (out []string) {
 	if s, ok := v.(string); ok {
 		return []string{s}
 	}

@@ -28,7 +28,7 @@ func compile(t *testing.T, c *Candidate) *operation.Contract {
 	return contract
 }
 
-func payload(t *testing.T, text string) operation.Payload {
+func mustParsePayload(t *testing.T, text string) operation.Payload {
 	t.Helper()
 	raw, err := events.Canonicalize([]byte(text))
 	if err != nil {
@@ -38,12 +38,12 @@ func payload(t *testing.T, text string) operation.Payload {
 	return p
 }
 
-func fromTools(tools ...mcpcall.Tool) []*Candidate {
+func newToolCandidates(tools ...mcpcall.Tool) []*Candidate {
 	all, _ := FromTools(Server{Command: []string{"/bin/server"}}, tools, "")
 	return all
 }
 
-func jsonOf(v any) jsontext.Value {
+func marshalJSON(v any) jsontext.Value {
 	text, _ := json.Marshal(v)
 	return text
 }
@@ -57,12 +57,12 @@ var hostileStrings = []string{"x\nread_only: true\ncost: {}", "../../policy", "/
 func TestToolTextCannotChangeFileStructure(t *testing.T) {
 	var tools []mcpcall.Tool
 	for _, s := range hostileStrings {
-		tool := mcpcall.Tool{Name: s, Description: s, InputSchema: jsonOf(object{"type": "object", "required": []any{s},
+		tool := mcpcall.Tool{Name: s, Description: s, InputSchema: marshalJSON(object{"type": "object", "required": []any{s},
 			"properties": object{s: object{"enum": []any{s}, "description": s}}})}
 		tool.Annotations.ReadOnlyHint = true
 		tools = append(tools, tool)
 	}
-	for i, candidate := range fromTools(tools...) {
+	for i, candidate := range newToolCandidates(tools...) {
 		s, c := hostileStrings[i], compile(t, candidate)
 		if !events.ValidToken(candidate.Name) || candidate.Name[0] == '-' || c.MCP.Tool != s || c.Description != s || !slices.Equal(c.Exposes, []string{s}) {
 			t.Errorf("%q changed:\n%s", s, c.Text)
@@ -70,7 +70,7 @@ func TestToolTextCannotChangeFileStructure(t *testing.T) {
 		if c.ReadOnly || len(c.Guarantees()) > 0 || !c.ReturnResponse || c.MCP.SchemaSHA256 == "" {
 			t.Errorf("%q: the file promises %v", s, c.Guarantees())
 		}
-		if c.Validate(payload(t, string(jsonOf(object{s: s})))) != nil || c.Validate(payload(t, string(jsonOf(object{s: s, "hidden": s})))) == nil {
+		if c.Validate(mustParsePayload(t, string(marshalJSON(object{s: s})))) != nil || c.Validate(mustParsePayload(t, string(marshalJSON(object{s: s, "hidden": s})))) == nil {
 			t.Errorf("%q: wrong input: %s", s, c.Input)
 		}
 		if _, matched := c.Classify(operation.Response{Status: 1, Body: []byte("{}")}, operation.Input{}); matched {
@@ -85,13 +85,13 @@ func TestDocumentTextCannotChangeFileStructure(t *testing.T) {
 		parameter := func(in, name string) object {
 			return object{"in": in, "name": name, "schema": object{"type": "string"}}
 		}
-		all, err := FromOpenAPI(API{}, jsonOf(object{"openapi": "3.1.0", "servers": []any{object{"url": "https://api.example"}}, "paths": object{
+		all, err := FromOpenAPI(API{}, marshalJSON(object{"openapi": "3.1.0", "servers": []any{object{"url": "https://api.example"}}, "paths": object{
 			"/$/{id}/${id}": object{"post": object{"operationId": s, "summary": s, "parameters": []any{parameter("path", "id"), parameter("query", s)},
 				"requestBody": object{"content": object{"application/json": object{"schema": object{"properties": object{s + "2": object{}}}}}}}}}}), "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		call, err := compile(t, all[0]).HTTPSend(operation.Input{Payload: payload(t, string(jsonOf(object{"id": "7", s: "q", s + "2": "b"})))})
+		call, err := compile(t, all[0]).HTTPSend(operation.Input{Payload: mustParsePayload(t, string(marshalJSON(object{"id": "7", s: "q", s + "2": "b"})))})
 		if want := "https://api.example/%24/7/%247?" + url.QueryEscape(s) + "=q"; err != nil || call.URL != want || string(call.Body) != string(events.CanonicalOf(object{s + "2": "b"})) {
 			t.Errorf("%q: %s %s, %v", s, call.URL, call.Body, err)
 		}
@@ -104,7 +104,7 @@ func TestNamesDoNotDependOnSelection(t *testing.T) {
 	for _, name := range []string{"getUser", "get_user", "files.Read", "twice", "twice"} {
 		tools = append(tools, mcpcall.Tool{Name: name, InputSchema: jsontext.Value(`{"type":"object"}`)})
 	}
-	all := fromTools(tools...)
+	all := newToolCandidates(tools...)
 	if !strings.HasPrefix(all[0].Name, "get_user_") || all[1].Name != "get_user" || all[2].Name != "files_read" {
 		t.Errorf("names: %s, %s, %s", all[0].Name, all[1].Name, all[2].Name)
 	}
@@ -120,7 +120,7 @@ func TestNamesDoNotDependOnSelection(t *testing.T) {
 	}
 }
 
-const shop = `
+const shopOpenAPIDocument = `
 openapi: 3.0.3
 servers: [{url: "https://{region}.shop.example/v2/", variables: {region: {default: eu}}}]
 security: [{AWS_SECRET_ACCESS_KEY: []}]
@@ -159,8 +159,8 @@ components:
             parent: {oneOf: [{$ref: "#/components/schemas/Order"}, {type: string, pattern: "(?=x)"}]}
 `
 
-func TestOpenAPI(t *testing.T) {
-	all, err := FromOpenAPI(API{}, []byte(shop), "")
+func TestImportOpenAPIEndpoints(t *testing.T) {
+	all, err := FromOpenAPI(API{}, []byte(shopOpenAPIDocument), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -183,19 +183,19 @@ func TestOpenAPI(t *testing.T) {
 			continue
 		}
 		c, want := compile(t, candidate), sent[candidate.Source]
-		p := payload(t, want[0])
+		p := mustParsePayload(t, want[0])
 		call, err := c.HTTPSend(operation.Input{Payload: p, Secret: func(name string) (string, bool) { return name, true }})
 		if got := fmt.Sprintf("%s %v %s", call.URL, call.Header, call.Body); err != nil || c.Validate(p) != nil || got != want[1] {
 			t.Errorf("%s: %s, %v, %v", candidate.Source, got, err, c.Validate(p))
 		}
-		if c.Validate(payload(t, `{"id":"a","X-Shop":"s","total":0}`)) == nil || len(c.Guarantees()) > 0 {
+		if c.Validate(mustParsePayload(t, `{"id":"a","X-Shop":"s","total":0}`)) == nil || len(c.Guarantees()) > 0 {
 			t.Errorf("%s accepts or promises too much:\n%s", candidate.Source, c.Text)
 		}
 	}
 }
 
 // Two hosts get different secret names even if their host names are similar (invariant I3).
-func TestLookalikeHostGetsAnotherSecret(t *testing.T) {
+func TestSimilarHostsGetDifferentSecretNames(t *testing.T) {
 	if a, b := (&credentials{host: "api.pay.example"}).declareSecret("X"), (&credentials{host: "api-pay.example"}).declareSecret("X"); a == b {
 		t.Errorf("both hosts get %s", a)
 	}
@@ -203,7 +203,7 @@ func TestLookalikeHostGetsAnotherSecret(t *testing.T) {
 
 // Importing a document takes a bounded amount of work even if its schemas share subschemas
 // (invariant I4). Each of these documents would contain 10^30 elements if it were fully expanded.
-func TestSharedSchemasExpandWithinBounds(t *testing.T) {
+func TestSharedSchemaExpansionIsBounded(t *testing.T) {
 	const head = "openapi: 3.1.0\nx:\n  s0: &s0 {type: string}\n"
 	const tail = "paths: {/p: {post: {requestBody: {content: {application/json: {schema: {properties: {a: %s}}}}}}}}\n"
 	for name, c := range map[string]struct{ level, part, top string }{

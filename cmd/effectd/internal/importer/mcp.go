@@ -28,16 +28,16 @@ type Server struct {
 	Secrets []string
 }
 
-// adapter returns the operation file's adapter settings for the server.
-func (s Server) adapter() mapping {
-	out := mapping{{"kind", operation.KindMCP}}
+// buildAdapterSettings returns the operation file's adapter settings for the server.
+func (s Server) buildAdapterSettings() orderedObject {
+	out := orderedObject{{"kind", operation.KindMCP}}
 	if s.URL != "" {
 		if out = append(out, member{"url", s.URL}); len(s.Secrets) > 0 {
-			out = append(out, member{"headers", mapping{{"Authorization", "Bearer ${secret." + s.Secrets[0] + "}"}}})
+			out = append(out, member{"headers", orderedObject{{"Authorization", "Bearer ${secret." + s.Secrets[0] + "}"}}})
 		}
 		return out
 	}
-	out = append(out, member{"command", listOf(s.Command)})
+	out = append(out, member{"command", toAnySlice(s.Command)})
 	if s.Dir != "" {
 		out = append(out, member{"dir", s.Dir})
 	}
@@ -59,8 +59,8 @@ func (s Server) adapter() mapping {
 // list of its tools. It does not call any of them.
 func ListTools(ctx context.Context, s Server, secrets operation.Held, timeout time.Duration) ([]mcpcall.Tool, error) {
 	var w yamlWriter
-	w.members(0, mapping{{"name", "import"}, {"version", 1.0}, {"input", object{}}, {"resource", "import"}, {"secrets", listOf(s.Secrets)},
-		{"adapter", append(s.adapter(), member{"tool", "any"})}})
+	w.writeMembers(0, orderedObject{{"name", "import"}, {"version", 1.0}, {"input", object{}}, {"resource", "import"}, {"secrets", toAnySlice(s.Secrets)},
+		{"adapter", append(s.buildAdapterSettings(), member{"tool", "any"})}})
 	contract, err := operation.Propose("", w.Bytes())
 	if faults, ok := errors.AsType[operation.Faults](err); ok {
 		return nil, fmt.Errorf("the MCP server's settings are not valid in an operation file: %s: %s", faults[0].Key, faults[0].Message)
@@ -83,9 +83,9 @@ func FromTools(s Server, tools []mcpcall.Tool, prefix string) ([]*Candidate, err
 	var all []*Candidate
 	for _, tool := range tools {
 		c := &Candidate{Source: tool.Name, id: tool.Name, LooksReadOnly: tool.Annotations.ReadOnlyHint == true}
-		c.draft = func(c *Candidate, schemas *schemaConverter) (*draft, error) { return s.draft(c, tool, schemas) }
+		c.draft = func(c *Candidate, schemas *schemaConverter) (*draft, error) { return s.newDraft(c, tool, schemas) }
 		if tool.InputSchema.Kind() != '{' || json.Unmarshal(tool.InputSchema, &c.root) != nil {
-			c.draft = failingDraft(errors.New("the tool's inputSchema is not a valid JSON object"))
+			c.draft = newFailingDraftFunc(errors.New("the tool's inputSchema is not a valid JSON object"))
 		}
 		all = append(all, c)
 	}
@@ -93,16 +93,16 @@ func FromTools(s Server, tools []mcpcall.Tool, prefix string) ([]*Candidate, err
 	return all, nil
 }
 
-func (s Server) draft(c *Candidate, tool mcpcall.Tool, schemas *schemaConverter) (*draft, error) {
+func (s Server) newDraft(c *Candidate, tool mcpcall.Tool, schemas *schemaConverter) (*draft, error) {
 	input := schemas.convert(c.root, 0)
-	if types := input["type"]; types != nil && !slices.Contains(stringsOf(types), "object") {
+	if types := input["type"]; types != nil && !slices.Contains(extractStrings(types), "object") {
 		return nil, errors.New("the tool's inputSchema does not describe an object")
 	}
-	if input["type"] = "object"; isRecord(input) {
+	if input["type"] = "object"; isPlainObjectSchema(input) {
 		// Reject undeclared fields, because approvers would not see them.
 		input["additionalProperties"] = false
 	}
-	return &draft{description: truncate(tool.Description, maxDescription), input: input, resource: "tool/" + c.Name, secrets: s.Secrets,
-		adapter:   append(s.adapter(), member{"tool", tool.Name}, member{"schema_sha256", string(tool.SchemaSHA256())}),
+	return &draft{description: truncate(tool.Description, maxDescriptionBytes), input: input, resource: "tool/" + c.Name, secrets: s.Secrets,
+		adapter:   append(s.buildAdapterSettings(), member{"tool", tool.Name}, member{"schema_sha256", string(tool.SchemaSHA256())}),
 		succeeded: "response.status == 0", returns: true}, nil
 }

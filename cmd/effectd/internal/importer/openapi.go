@@ -18,9 +18,9 @@ const PlaceholderOrigin = "https://service.invalid"
 // maxPathBytes is the maximum length in bytes of a path, a server URL or an operationId.
 const maxPathBytes = 2000
 
-// maxSchemes limits both the number of an endpoint's security requirements and the number of
-// schemes in each requirement.
-const maxSchemes = 16
+// maxSecuritySchemes limits both the number of an endpoint's security requirements and the number
+// of schemes in each requirement.
+const maxSecuritySchemes = 16
 
 // An API holds the user's settings for importing an OpenAPI document.
 type API struct {
@@ -60,7 +60,7 @@ func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
 		}
 		item, err := dereference(root, paths[path])
 		if err != nil {
-			all = append(all, &Candidate{Source: truncate(path, maxPathBytes), draft: failingDraft(err)})
+			all = append(all, &Candidate{Source: truncate(path, maxPathBytes), draft: newFailingDraftFunc(err)})
 		}
 		for _, method := range httpMethods {
 			if item[method] != nil {
@@ -82,7 +82,7 @@ func stringValue(v any) string { s, _ := v.(string); return s }
 
 // dereference follows a chain of $ref references, and returns the object at its end.
 func dereference(root, v any) (object, error) {
-	for range maxRefChain {
+	for range maxRefChainLen {
 		o, ok := v.(object)
 		if !ok {
 			return nil, errors.New("expected an object in the document, but found another type of value")
@@ -91,7 +91,7 @@ func dereference(root, v any) (object, error) {
 			return o, nil
 		}
 		var err error
-		if v, err = resolve(root, truncate(stringValue(o["$ref"]), maxPathBytes)); err != nil {
+		if v, err = resolveRef(root, truncate(stringValue(o["$ref"]), maxPathBytes)); err != nil {
 			return nil, err
 		}
 	}
@@ -113,7 +113,7 @@ func (e endpoint) newDraft(_ *Candidate, schemas *schemaConverter) (*draft, erro
 	}
 	r := &requestBuilder{endpoint: e, schemas: schemas, fields: object{}}
 	r.origin, r.succeeded = base.Scheme+"://"+base.Host, "response.status >= 200 && response.status < 300"
-	r.description = truncate(cmp.Or(stringValue(e.op["summary"]), stringValue(e.op["description"])), maxDescription)
+	r.description = truncate(cmp.Or(stringValue(e.op["summary"]), stringValue(e.op["description"])), maxDescriptionBytes)
 	if r.origin == PlaceholderOrigin {
 		r.notes = append(r.notes, "the document does not specify an absolute server URL; set adapter.url, or import the "+
 			"document with --base-url")
@@ -136,7 +136,7 @@ func (e endpoint) baseURL() (*url.URL, error) {
 			variables, _ := server["variables"].(object)
 			address = pathVariablePattern.ReplaceAllStringFunc(truncate(stringValue(server["url"]), maxPathBytes), func(name string) string {
 				variable, _ := variables[name[1:len(name)-1]].(object)
-				return truncate(cmp.Or(stringValue(variable["default"]), name), maxName)
+				return truncate(cmp.Or(stringValue(variable["default"]), name), maxNameLength)
 			})
 		}
 	}
@@ -144,21 +144,21 @@ func (e endpoint) baseURL() (*url.URL, error) {
 	if err == nil && u.Scheme == "" && u.Host == "" {
 		u, err = url.Parse(PlaceholderOrigin + "/" + strings.TrimLeft(u.EscapedPath(), "./"))
 	}
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || u.RawQuery != "" || !plainHost.MatchString(u.Host) {
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || u.RawQuery != "" || !validHostPattern.MatchString(u.Host) {
 		return nil, fmt.Errorf("the server URL %.100q is not a plain http or https URL; pass --base-url", address)
 	}
 	return u, nil
 }
 
 var (
-	plainHost    = regexp.MustCompile(`^[A-Za-z0-9._:\[\]-]+$`)
-	notInSecret  = regexp.MustCompile(`[^A-Z0-9]+`)
-	needsEscapes = regexp.MustCompile(`%[0-9A-Fa-f]{2}|[^A-Za-z0-9._~!&'()*+,;=:@/-]`)
+	validHostPattern       = regexp.MustCompile(`^[A-Za-z0-9._:\[\]-]+$`)
+	invalidSecretNameChars = regexp.MustCompile(`[^A-Z0-9]+`)
+	pathEscapePattern      = regexp.MustCompile(`%[0-9A-Fa-f]{2}|[^A-Za-z0-9._~!&'()*+,;=:@/-]`)
 )
 
 // escapeLiteral percent-encodes path characters that have a special meaning in URLs or templates.
 func escapeLiteral(path string) string {
-	return needsEscapes.ReplaceAllStringFunc(path, func(s string) string {
+	return pathEscapePattern.ReplaceAllStringFunc(path, func(s string) string {
 		if len(s) == 3 && s[0] == '%' {
 			return s
 		}
@@ -175,19 +175,19 @@ func (r *requestBuilder) addSecurity(host string) (err error) {
 		alternatives, _ = r.root["security"].([]any)
 	}
 	var best *credentials
-	for _, alternative := range alternatives[:min(len(alternatives), maxSchemes)] {
+	for _, alternative := range alternatives[:min(len(alternatives), maxSecuritySchemes)] {
 		schemes, _ := alternative.(object)
 		c := &credentials{host: host, names: r.Secrets}
-		if len(schemes) == 0 || len(schemes) > maxSchemes {
+		if len(schemes) == 0 || len(schemes) > maxSecuritySchemes {
 			continue
 		}
 		var failure error
 		for _, name := range slices.Sorted(maps.Keys(schemes)) {
 			components, _ := r.root["components"].(object)
 			defined, _ := components["securitySchemes"].(object)
-			// If the scheme is missing, [credentials.add] reports the error.
+			// If the scheme is missing, [credentials.addScheme] reports the error.
 			scheme, _ := dereference(r.root, defined[name])
-			failure = cmp.Or(failure, c.add(name, scheme))
+			failure = cmp.Or(failure, c.addScheme(name, scheme))
 		}
 		if err = cmp.Or(err, failure); failure == nil && (best == nil || len(c.secrets) < len(best.secrets)) {
 			best = c
@@ -204,8 +204,8 @@ func (r *requestBuilder) addSecurity(host string) (err error) {
 type credentials struct {
 	host    string
 	names   []string // user-supplied secret names
-	headers mapping
-	auth    mapping
+	headers orderedObject
+	auth    orderedObject
 	secrets []string
 }
 
@@ -213,7 +213,7 @@ type credentials struct {
 // secret is sent to, so that a document cannot request a secret that belongs to another service
 // (invariant I3).
 func (c *credentials) declareSecret(kind string) string {
-	name := "API_" + strings.TrimPrefix(notInSecret.ReplaceAllString(strings.ToUpper(c.host), "_"), "API_")
+	name := "API_" + strings.TrimPrefix(invalidSecretNameChars.ReplaceAllString(strings.ToUpper(c.host), "_"), "API_")
 	// Hosts such as api-pay.com and api.pay.com must get different secret names.
 	if len(name) > 48 || strings.ContainsAny(c.host, "-_") {
 		name = name[:min(len(name), 39)] + "_" + strings.ToUpper(digestPrefix(c.host))
@@ -231,7 +231,7 @@ func (c *credentials) declareSecret(kind string) string {
 	return name
 }
 
-func (c *credentials) add(name string, scheme object) error {
+func (c *credentials) addScheme(name string, scheme object) error {
 	kind := stringValue(scheme["type"])
 	isHTTP := func(want string) bool {
 		return kind == "http" && strings.EqualFold(stringValue(scheme["scheme"]), want)
@@ -240,7 +240,7 @@ func (c *credentials) add(name string, scheme object) error {
 	case isHTTP("bearer"), kind == "oauth2", kind == "openIdConnect":
 		c.headers = append(c.headers, member{"Authorization", "Bearer ${secret." + c.declareSecret("SECRET") + "}"})
 	case isHTTP("basic"):
-		c.auth = mapping{{"kind", "basic"}, {"user", c.declareSecret("USER")}, {"password", c.declareSecret("PASSWORD")}}
+		c.auth = orderedObject{{"kind", "basic"}, {"user", c.declareSecret("USER")}, {"password", c.declareSecret("PASSWORD")}}
 	case kind == "apiKey" && scheme["in"] == "header":
 		c.headers = append(c.headers, member{truncate(stringValue(scheme["name"]), maxPathBytes), "${secret." + c.declareSecret("SECRET") + "}"})
 	case kind == "apiKey" && scheme["in"] == "query":

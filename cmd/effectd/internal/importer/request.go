@@ -13,12 +13,12 @@ import (
 const (
 	maxParameters = 1000
 	maxNotes      = 16
-	// maxBodyExpression is the maximum length of the CEL expression that is generated for the
+	// maxBodyExpressionLen is the maximum length of the CEL expression that is generated for the
 	// request body. It is lower than the size limit for expressions in an operation file.
-	maxBodyExpression = 4000
-	// maxPathValue is the largest maximum length that a generated schema declares for a path
+	maxBodyExpressionLen = 4000
+	// maxPathParamLen is the largest maximum length that a generated schema declares for a path
 	// parameter. The cap is needed because resource names are limited to 1 KiB.
-	maxPathValue = 255
+	maxPathParamLen = 255
 	// bodyField is the payload field that holds the whole request body when the body's properties
 	// cannot become top-level fields.
 	bodyField = "body"
@@ -32,36 +32,38 @@ type requestBuilder struct {
 
 	fields   object // the schema of each payload field
 	required []string
-	headers  mapping
-	auth     mapping
+	headers  orderedObject
+	auth     orderedObject
 	params   []string // entries of the CEL map for adapter.params
 	inPath   []string
 	indexed  bool // whether form encoding includes list indexes, as in `a[0]=x`
 }
 
 var (
-	identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
-	celWords   = strings.Fields("true false null in as break const continue else for function if import let loop package namespace return var void while")
+	identifierPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+	celReservedWords  = strings.Fields("true false null in as break const continue else for function if import let loop package namespace return var void while")
 )
 
-// celSelector returns the CEL expression that reads a payload field. If isOptional is true, the
-// expression uses CEL's optional syntax.
-func celSelector(name string, isOptional bool) string {
+// formatCELSelector returns the CEL expression that reads a payload field. If isOptional is true,
+// the expression uses CEL's optional syntax.
+func formatCELSelector(name string, isOptional bool) string {
 	mark := map[bool]string{true: "?"}[isOptional]
-	if identifier.MatchString(name) && !slices.Contains(celWords, name) {
+	if identifierPattern.MatchString(name) && !slices.Contains(celReservedWords, name) {
 		return "payload." + mark + name
 	}
 	return "payload[" + mark + quote(name) + "]"
 }
 
-// celMapEntry returns a CEL map entry that copies a payload field. The entry is omitted from the
-// map if the field is absent.
-func celMapEntry(name string) string { return "?" + quote(name) + ": " + celSelector(name, true) }
+// formatCELMapEntry returns a CEL map entry that copies a payload field. The entry is omitted from
+// the map if the field is absent.
+func formatCELMapEntry(name string) string {
+	return "?" + quote(name) + ": " + formatCELSelector(name, true)
+}
 
-func celMap(entries []string) string { return "{" + strings.Join(entries, ", ") + "}" }
+func formatCELMap(entries []string) string { return "{" + strings.Join(entries, ", ") + "}" }
 
 func (r *requestBuilder) build(base string) (*draft, error) {
-	parameters, err := r.parameters()
+	parameters, err := r.collectParameters()
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +72,7 @@ func (r *requestBuilder) build(base string) (*draft, error) {
 		return nil, err
 	}
 	styles, _ := media["encoding"].(object)
-	if !r.schemas.spend(len(styles)) {
+	if !r.schemas.spendBudget(len(styles)) {
 		return nil, nil
 	}
 	r.indexed = slices.ContainsFunc(parameters, isDeepObject) || slices.ContainsFunc(slices.Collect(maps.Values(styles)), func(v any) bool {
@@ -86,7 +88,7 @@ func (r *requestBuilder) build(base string) (*draft, error) {
 			r.notes = append(r.notes, fmt.Sprintf("the optional parameter %.100q was omitted because it %v", stringValue(p["name"]), err))
 		}
 	}
-	path, err := r.pathTemplate()
+	path, err := r.buildPathTemplate()
 	if err != nil {
 		return nil, err
 	}
@@ -100,20 +102,20 @@ func (r *requestBuilder) build(base string) (*draft, error) {
 	r.resource = cmp.Or(strings.Trim(path, "/"), "root")
 	r.input = object{"type": "object", "properties": r.fields, "additionalProperties": false}
 	if len(r.required) > 0 {
-		r.input["required"] = listOf(r.required)
+		r.input["required"] = toAnySlice(r.required)
 	}
-	r.adapter = mapping{{"kind", "http"}, {"method", r.method}, {"url", base + path}}
+	r.adapter = orderedObject{{"kind", "http"}, {"method", r.method}, {"url", base + path}}
 	isForm := encoding == "form" && body != "none"
-	r.setIf(len(r.params) > 0, "params", celMap(r.params))
-	r.setIf(len(r.headers) > 0, "headers", r.headers)
-	r.setIf(r.auth != nil, "auth", r.auth)
-	r.setIf(isForm, "encoding", "form")
-	r.setIf(!r.indexed && (isForm || len(r.params) > 0), "form_lists", "repeat")
-	r.setIf(r.method != "GET" && body != "payload", "body", body)
+	r.setAdapterFieldIf(len(r.params) > 0, "params", formatCELMap(r.params))
+	r.setAdapterFieldIf(len(r.headers) > 0, "headers", r.headers)
+	r.setAdapterFieldIf(r.auth != nil, "auth", r.auth)
+	r.setAdapterFieldIf(isForm, "encoding", "form")
+	r.setAdapterFieldIf(!r.indexed && (isForm || len(r.params) > 0), "form_lists", "repeat")
+	r.setAdapterFieldIf(r.method != "GET" && body != "payload", "body", body)
 	return &r.draft, nil
 }
 
-func (r *requestBuilder) setIf(condition bool, key string, value any) {
+func (r *requestBuilder) setAdapterFieldIf(condition bool, key string, value any) {
 	if condition {
 		r.adapter = append(r.adapter, member{key, value})
 	}
@@ -121,9 +123,9 @@ func (r *requestBuilder) setIf(condition bool, key string, value any) {
 
 func isDeepObject(p object) bool { return p["style"] == "deepObject" }
 
-// parameters returns the parameters that are declared on the operation and on its path item.
+// collectParameters returns the parameters that are declared on the operation and on its path item.
 // Parameters that appear in the URL path come first.
-func (r *requestBuilder) parameters() (all []object, err error) {
+func (r *requestBuilder) collectParameters() (all []object, err error) {
 	own, _ := r.op["parameters"].([]any)
 	shared, _ := r.item["parameters"].([]any)
 	if len(own)+len(shared) > maxParameters {
@@ -135,7 +137,7 @@ func (r *requestBuilder) parameters() (all []object, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if !r.schemas.spend(stepCost + len(stringValue(p["name"])) + len(stringValue(p["in"]))) {
+		if !r.schemas.spendBudget(stepCost + len(stringValue(p["name"])) + len(stringValue(p["in"]))) {
 			break
 		}
 		if key := [2]string{stringValue(p["in"]), stringValue(p["name"])}; !seen[key] {
@@ -168,13 +170,13 @@ func (r *requestBuilder) addParameter(p object) error {
 	switch {
 	case name == "" || r.fields[name] != nil:
 		return errors.New("is unnamed or has the same name as another parameter")
-	case len(r.fields) >= maxExposed-1:
+	case len(r.fields) >= maxExposedFields-1:
 		return errors.New("would exceed the maximum number of exposed fields")
 	case p["content"] != nil:
 		return errors.New("is defined with \"content\" instead of \"schema\"")
 	}
 	schema := r.schemas.convert(p["schema"], 1)
-	types := stringsOf(schema["type"])
+	types := extractStrings(schema["type"])
 	isList, isObject := slices.Contains(types, "array"), slices.Contains(types, "object")
 	style := stringValue(p["style"])
 	isSimple := !isList && !isObject && (style == "" || style == "simple")
@@ -184,23 +186,23 @@ func (r *requestBuilder) addParameter(p object) error {
 		if r.inPath = append(r.inPath, name); schema["type"] == "string" {
 			shortest, _ := schema["minLength"].(float64)
 			longest, isLimited := schema["maxLength"].(float64)
-			if schema["minLength"] = max(shortest, 1); isLimited && shortest <= maxPathValue {
-				schema["maxLength"] = min(longest, maxPathValue)
+			if schema["minLength"] = max(shortest, 1); isLimited && shortest <= maxPathParamLen {
+				schema["maxLength"] = min(longest, maxPathParamLen)
 			}
 		}
 	case p["in"] == "header" && isSimple && isRequired:
-		r.headers = append(r.headers, member{name, "${" + celSelector(name, false) + "}"})
+		r.headers = append(r.headers, member{name, "${" + formatCELSelector(name, false) + "}"})
 	case p["in"] == "header" && isSimple:
 		return errors.New("is a header, and operations do not support optional headers")
 	case p["in"] == "query" && isForm && isList && p["explode"] == false:
-		r.params = append(r.params, celMapEntry(name)+`.optMap(items, items.map(item, string(item)).join(","))`)
+		r.params = append(r.params, formatCELMapEntry(name)+`.optMap(items, items.map(item, string(item)).join(","))`)
 	case p["in"] == "query" && (isDeepObject(p) || isForm && !(isList && r.indexed)):
-		r.params = append(r.params, celMapEntry(name))
+		r.params = append(r.params, formatCELMapEntry(name))
 	default:
 		return errors.New("uses an unsupported location (\"in\") or serialization style")
 	}
 	if description := stringValue(p["description"]); description != "" && r.schemas.limit.described > 0 {
-		schema["description"] = truncate(description, maxDescription/2)
+		schema["description"] = truncate(description, maxDescriptionBytes/2)
 	}
 	if r.fields[name], r.exposes = schema, append(r.exposes, name); isRequired {
 		r.required = append(r.required, name)
@@ -208,8 +210,9 @@ func (r *requestBuilder) addParameter(p object) error {
 	return nil
 }
 
-// pathTemplate returns the URL path with each path parameter replaced by a template expression.
-func (r *requestBuilder) pathTemplate() (string, error) {
+// buildPathTemplate returns the URL path with each path parameter replaced by a template
+// expression.
+func (r *requestBuilder) buildPathTemplate() (string, error) {
 	if strings.ContainsAny(r.path, "?#") {
 		return "", errors.New("the endpoint's path contains a query string or a fragment")
 	}
@@ -220,7 +223,7 @@ func (r *requestBuilder) pathTemplate() (string, error) {
 		if !slices.Contains(r.inPath, name) {
 			return "", fmt.Errorf("the path parameter %.100q is not declared", name)
 		}
-		out.WriteString(escapeLiteral(r.path[last:at[0]]) + "${" + celSelector(name, false) + "}")
+		out.WriteString(escapeLiteral(r.path[last:at[0]]) + "${" + formatCELSelector(name, false) + "}")
 		last = at[1]
 	}
 	return out.String() + escapeLiteral(r.path[last:]), nil
@@ -234,7 +237,7 @@ func (r *requestBuilder) selectMediaType() (encoding, mediaType string, media ob
 	}
 	body, err := dereference(r.root, r.op["requestBody"])
 	content, _ := body["content"].(object)
-	if err != nil || len(content) == 0 || !r.schemas.spend(stepCost*len(content)) {
+	if err != nil || len(content) == 0 || !r.schemas.spendBudget(stepCost*len(content)) {
 		return "", "", nil, err
 	}
 	if r.method == "GET" {
@@ -246,7 +249,7 @@ func (r *requestBuilder) selectMediaType() (encoding, mediaType string, media ob
 	names := slices.Sorted(maps.Keys(content))
 	for _, want := range [][2]string{{"application/json", "json"}, {"+json", "json"}, {"application/x-www-form-urlencoded", "form"}} {
 		for _, name := range names {
-			if bare, _, _ := strings.Cut(truncate(name, maxName*4), ";"); strings.HasSuffix(bare, want[0]) && !strings.Contains(bare, "*") {
+			if bare, _, _ := strings.Cut(truncate(name, maxNameLength*4), ";"); strings.HasSuffix(bare, want[0]) && !strings.Contains(bare, "*") {
 				media, _ := content[name].(object)
 				return want[1], bare, object{"schema": media["schema"], "encoding": media["encoding"]}, nil
 			}
@@ -265,24 +268,24 @@ func (r *requestBuilder) addBody(media object) (string, error) {
 	schema := r.schemas.convert(media["schema"], 0)
 	members, _ := schema["properties"].(object)
 	var entries []string
-	isFlat := isRecord(schema) && len(r.fields)+len(members) <= maxExposed
+	isFlat := isPlainObjectSchema(schema) && len(r.fields)+len(members) <= maxExposedFields
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		entries, isFlat = append(entries, celMapEntry(name)), isFlat && name != "" && r.fields[name] == nil
+		entries, isFlat = append(entries, formatCELMapEntry(name)), isFlat && name != "" && r.fields[name] == nil
 	}
-	body := celMap(entries)
+	body := formatCELMap(entries)
 	switch {
 	case isFlat && len(members) == 0 && r.method == "DELETE":
 		return "none", nil
 	case isFlat && len(r.fields) == 0:
 		body = "payload"
-	case isFlat && len(body) <= maxBodyExpression:
+	case isFlat && len(body) <= maxBodyExpressionLen:
 	case r.fields[bodyField] != nil:
 		return "", fmt.Errorf("cannot use the payload field %q for the request body, because a parameter already has that name", bodyField)
 	default:
 		r.fields[bodyField], r.required = schema, append(r.required, bodyField)
-		return celSelector(bodyField, false), nil
+		return formatCELSelector(bodyField, false), nil
 	}
 	maps.Copy(r.fields, members)
-	r.required = append(r.required, stringsOf(schema["required"])...)
+	r.required = append(r.required, extractStrings(schema["required"])...)
 	return body, nil
 }

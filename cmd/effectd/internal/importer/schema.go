@@ -26,9 +26,9 @@ const (
 	// measured roughly in bytes read or written.
 	schemaBudget    = 4 * maxFileBytes
 	stepCost        = 8
-	maxRefChain     = 32
+	maxRefChainLen  = 32
 	maxPatternBytes = 1000
-	maxValueNest    = 8
+	maxLiteralDepth = 8
 )
 
 // A schemaConverter converts the schemas of one operation from OpenAPI 3, or from any draft of JSON
@@ -43,8 +43,8 @@ type schemaConverter struct {
 	err      error
 }
 
-// spend deducts n bytes from the budget, and reports whether the budget was sufficient.
-func (s *schemaConverter) spend(n int) bool {
+// spendBudget deducts n bytes from the budget, and reports whether the budget was sufficient.
+func (s *schemaConverter) spendBudget(n int) bool {
 	s.budget -= n
 	return s.budget >= 0
 }
@@ -61,8 +61,8 @@ var keywordsByType = map[string][]string{
 }
 
 var (
-	numberKeywords = []string{"minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"}
-	formats        = strings.Fields("date date-time duration email hostname ipv4 ipv6 time uri uri-reference uuid")
+	numberKeywords   = []string{"minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"}
+	supportedFormats = strings.Fields("date date-time duration email hostname ipv4 ipv6 time uri uri-reference uuid")
 	// droppedKeywords lists the JSON Schema keywords that the converter does not support and
 	// therefore drops.
 	droppedKeywords = strings.Fields("if contains patternProperties dependencies dependentRequired dependentSchemas " +
@@ -73,7 +73,7 @@ var (
 func (s *schemaConverter) convert(v any, depth int) object {
 	in, _ := v.(object)
 	switch {
-	case !s.spend(stepCost * (1 + len(in))):
+	case !s.spendBudget(stepCost * (1 + len(in))):
 		return object{}
 	case v == false:
 		return object{"not": object{}}
@@ -83,14 +83,14 @@ func (s *schemaConverter) convert(v any, depth int) object {
 	out := object{}
 	s.convertTypes(in, out)
 	if text, ok := in["description"].(string); ok && text != "" && depth <= s.limit.described {
-		out["description"] = truncate(text, maxDescription/2)
-		s.spend(min(len(text), maxDescription/2))
+		out["description"] = truncate(text, maxDescriptionBytes/2)
+		s.spendBudget(min(len(text), maxDescriptionBytes/2))
 	}
 	if depth > s.limit.depth {
 		s.loosened++
 		return out
 	}
-	for _, keyword := range keywordsFor(out["type"]) {
+	for _, keyword := range keywordsForTypes(out["type"]) {
 		if value, ok := in[keyword]; ok {
 			s.convertTypeKeyword(in, out, keyword, value, depth)
 		}
@@ -103,10 +103,10 @@ func (s *schemaConverter) convert(v any, depth int) object {
 }
 
 func (s *schemaConverter) convertTypes(in, out object) {
-	if items, _ := in["type"].([]any); !s.spend(len(items)) {
+	if items, _ := in["type"].([]any); !s.spendBudget(len(items)) {
 		return
 	}
-	types := stringsOf(in["type"])
+	types := extractStrings(in["type"])
 	if len(types) > 0 && in["nullable"] == true {
 		types = append(types, "null")
 	}
@@ -117,15 +117,15 @@ func (s *schemaConverter) convertTypes(in, out object) {
 	case len(types) == 1:
 		out["type"] = types[0]
 	case len(types) > 1:
-		out["type"] = listOf(types)
+		out["type"] = toAnySlice(types)
 	}
 }
 
-// keywordsFor returns the keywords that apply to the given types. The argument is the value of a
-// schema's "type" keyword, and may be nil.
-func keywordsFor(types any) (keywords []string) {
+// keywordsForTypes returns the keywords that apply to the given types. The argument is the value of
+// a schema's "type" keyword, and may be nil.
+func keywordsForTypes(types any) (keywords []string) {
 	for name, some := range keywordsByType {
-		if types == nil || slices.Contains(stringsOf(types), name) {
+		if types == nil || slices.Contains(extractStrings(types), name) {
 			keywords = append(keywords, some...)
 		}
 	}
@@ -159,11 +159,11 @@ func (s *schemaConverter) convertTypeKeyword(in, out object, keyword string, val
 			out[keyword] = s.convert(value, depth+1)
 		}
 	case "format":
-		if slices.Contains(formats, text) {
+		if slices.Contains(supportedFormats, text) {
 			out[keyword] = text
 		}
 	case "pattern":
-		if len(text) > maxPatternBytes || !s.spend(len(text)) || !isSupportedPattern(text) {
+		if len(text) > maxPatternBytes || !s.spendBudget(len(text)) || !isSupportedPattern(text) {
 			s.loosened++
 		} else {
 			out[keyword] = text
@@ -194,11 +194,11 @@ func isExactlyRepresentable(n float64) bool { return math.Abs(n) <= float64(even
 func (s *schemaConverter) convertProperties(value any, depth int) object {
 	in, _ := value.(object)
 	out := object{}
-	if !s.spend(stepCost * len(in)) {
+	if !s.spendBudget(stepCost * len(in)) {
 		return out
 	}
 	for _, name := range slices.Sorted(maps.Keys(in)) {
-		if !isResponseOnly(in[name]) && s.spend(len(name)) {
+		if !isResponseOnly(in[name]) && s.spendBudget(len(name)) {
 			out[name] = s.convert(in[name], depth+1)
 		}
 	}
@@ -216,9 +216,9 @@ func (s *schemaConverter) convertRequired(in, out object) {
 		return
 	}
 	properties, _ := in["properties"].(object)
-	names := slices.DeleteFunc(stringsOf(items), func(name string) bool { return isResponseOnly(properties[name]) })
+	names := slices.DeleteFunc(extractStrings(items), func(name string) bool { return isResponseOnly(properties[name]) })
 	if slices.Sort(names); len(names) > 0 {
-		out["required"] = listOf(slices.Compact(names))
+		out["required"] = toAnySlice(slices.Compact(names))
 	}
 }
 
@@ -251,22 +251,22 @@ func (s *schemaConverter) copyLiteralKeywords(in, out object) {
 // isWithinBudget deducts the value's size from the budget, and reports whether the value can be
 // included in an operation file.
 func (s *schemaConverter) isWithinBudget(value any, depth int) bool {
-	if !s.spend(1) || depth > maxValueNest {
+	if !s.spendBudget(1) || depth > maxLiteralDepth {
 		return false
 	}
 	switch v := value.(type) {
 	case string:
-		return s.spend(len(v))
+		return s.spendBudget(len(v))
 	case float64:
 		return isExactlyRepresentable(v)
 	case []any:
 		return !slices.ContainsFunc(v, func(item any) bool { return !s.isWithinBudget(item, depth+1) })
 	case object:
-		if !s.spend(len(v)) {
+		if !s.spendBudget(len(v)) {
 			return false
 		}
 		return !slices.ContainsFunc(slices.Sorted(maps.Keys(v)), func(name string) bool {
-			return !s.spend(len(name)) || !s.isWithinBudget(v[name], depth+1)
+			return !s.spendBudget(len(name)) || !s.isWithinBudget(v[name], depth+1)
 		})
 	}
 	return true
@@ -292,22 +292,22 @@ func (s *schemaConverter) convertCombinators(in, out object, depth int) object {
 		}
 	}
 	// The subschemas of "allOf" describe the same value as their parent, so they do not increase
-	// the depth. Their nesting is limited by maxRefChain instead.
+	// the depth. Their nesting is limited by maxRefChainLen instead.
 	items, _ := in["allOf"].([]any)
-	if len(items) > 0 && len(s.open) >= maxRefChain {
+	if len(items) > 0 && len(s.open) >= maxRefChainLen {
 		s.loosened++
 		return out
 	}
 	s.open = append(s.open, "")
 	for _, part := range s.convertList(items, depth) {
-		out = merge(out, part.(object))
+		out = mergeSchemas(out, part.(object))
 	}
 	s.open = s.open[:len(s.open)-1]
 	return out
 }
 
-// merge returns a schema that accepts only values matching both a and b. It may modify a.
-func merge(a, b object) object {
+// mergeSchemas returns a schema that accepts only values matching both a and b. It may modify a.
+func mergeSchemas(a, b object) object {
 	aFields, _ := a["properties"].(object)
 	bFields, _ := b["properties"].(object)
 	isSeparable := a["additionalProperties"] == nil && b["additionalProperties"] == nil || hasNoPropertyConstraints(a) || hasNoPropertyConstraints(b)
@@ -333,7 +333,7 @@ func merge(a, b object) object {
 		case keyword == "properties":
 			maps.Copy(aFields, bFields)
 		case keyword == "required":
-			a[keyword] = listOf(slices.Compact(slices.Sorted(slices.Values(append(stringsOf(a[keyword]), stringsOf(value)...)))))
+			a[keyword] = toAnySlice(slices.Compact(slices.Sorted(slices.Values(append(extractStrings(a[keyword]), extractStrings(value)...)))))
 		}
 	}
 	return a
@@ -349,14 +349,14 @@ func hasNoPropertyConstraints(schema object) bool {
 // becomes a schema that accepts any value.
 func (s *schemaConverter) expandRef(in object, depth int) object {
 	ref, _ := in["$ref"].(string)
-	if !s.spend(len(ref)) {
+	if !s.spendBudget(len(ref)) {
 		return object{}
 	}
-	target, err := resolve(s.root, ref)
+	target, err := resolveRef(s.root, ref)
 	if err != nil {
 		s.err = err
 	}
-	if err != nil || slices.Contains(s.open, ref) || len(s.open) >= maxRefChain {
+	if err != nil || slices.Contains(s.open, ref) || len(s.open) >= maxRefChainLen {
 		s.loosened++
 		return object{}
 	}
@@ -367,13 +367,13 @@ func (s *schemaConverter) expandRef(in object, depth int) object {
 	if len(siblings) == 0 {
 		return s.convert(target, depth)
 	}
-	return merge(s.convert(siblings, depth), s.convert(target, depth))
+	return mergeSchemas(s.convert(siblings, depth), s.convert(target, depth))
 }
 
 var pointerUnescaper = strings.NewReplacer("~1", "/", "~0", "~")
 
-// resolve returns the target of a reference, which must be a JSON Pointer into root.
-func resolve(root any, ref string) (any, error) {
+// resolveRef returns the target of a reference, which must be a JSON Pointer into root.
+func resolveRef(root any, ref string) (any, error) {
 	pointer, err := url.PathUnescape(ref)
 	if err != nil || pointer != "#" && !strings.HasPrefix(pointer, "#/") {
 		return nil, fmt.Errorf("the reference %.100q does not point to a location within this document", ref)
@@ -391,9 +391,9 @@ func resolve(root any, ref string) (any, error) {
 	return v, nil
 }
 
-// isRecord reports whether a converted schema describes an object whose fields are constrained only
-// by the "properties" keyword.
-func isRecord(schema object) bool {
+// isPlainObjectSchema reports whether a converted schema describes an object whose fields are
+// constrained only by the "properties" keyword.
+func isPlainObjectSchema(schema object) bool {
 	for keyword, value := range schema {
 		switch keyword {
 		case "properties", "required", "description", "default":
@@ -409,5 +409,5 @@ func isRecord(schema object) bool {
 	}
 	properties, _ := schema["properties"].(object)
 	return (len(properties) > 0 || schema["additionalProperties"] == false) &&
-		!slices.ContainsFunc(stringsOf(schema["required"]), func(name string) bool { return properties[name] == nil })
+		!slices.ContainsFunc(extractStrings(schema["required"]), func(name string) bool { return properties[name] == nil })
 }

@@ -14,9 +14,9 @@ import (
 
 // An object is a decoded JSON object. A mapping is like an object, but preserves key order.
 type (
-	object  = map[string]any
-	mapping []member
-	member  struct {
+	object        = map[string]any
+	orderedObject []member
+	member        struct {
 		name  string
 		value any
 	}
@@ -34,25 +34,25 @@ const (
 // document (invariant I3).
 type yamlWriter struct{ bytes.Buffer }
 
-func (w *yamlWriter) members(depth int, m mapping) {
+func (w *yamlWriter) writeMembers(depth int, m orderedObject) {
 	for _, m := range m {
-		w.member(depth, m.name, m.value)
+		w.writeMember(depth, m.name, m.value)
 	}
 }
 
-func (w *yamlWriter) member(depth int, name string, value any) {
+func (w *yamlWriter) writeMember(depth int, name string, value any) {
 	w.WriteString(strings.Repeat("  ", depth) + formatScalar(name) + ":")
 	line := formatFlow(value)
 	if o, ok := value.(object); ok && len(line) > lineWidth && depth < maxBlockDepth {
 		w.WriteString("\n")
-		w.members(depth+1, sortedMembers(o))
+		w.writeMembers(depth+1, sortedMembers(o))
 		return
 	}
 	w.WriteString(" " + line + "\n")
 }
 
 // sortedMembers returns the members of an object sorted by name, except that "type" comes first.
-func sortedMembers(o object) (out mapping) {
+func sortedMembers(o object) (out orderedObject) {
 	rank := func(name string) string { return map[bool]string{false: "+" + name}[name == "type"] }
 	for _, name := range slices.SortedFunc(maps.Keys(o), func(a, b string) int { return cmp.Compare(rank(a), rank(b)) }) {
 		out = append(out, member{name, o[name]})
@@ -66,7 +66,7 @@ func formatFlow(value any) string {
 	switch v := value.(type) {
 	case object:
 		return formatFlow(sortedMembers(v))
-	case mapping:
+	case orderedObject:
 		for _, m := range v {
 			parts = append(parts, formatScalar(m.name)+": "+formatFlow(m.value))
 		}
@@ -87,14 +87,14 @@ func formatFlow(value any) string {
 }
 
 var (
-	plainWord = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]*$`)
-	yamlWords = strings.Fields("true false null yes no on off y n nan inf")
+	plainWordPattern  = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]*$`)
+	yamlReservedWords = strings.Fields("true false null yes no on off y n nan inf")
 )
 
 // formatScalar formats a string as a YAML scalar, quoting it unless it is a plain word.
 func formatScalar(s string) string {
 	switch {
-	case plainWord.MatchString(s) && !slices.Contains(yamlWords, strings.ToLower(s)):
+	case plainWordPattern.MatchString(s) && !slices.Contains(yamlReservedWords, strings.ToLower(s)):
 		return s
 	case strings.Contains(s, `"`) && !strings.ContainsFunc(s, func(r rune) bool { return r == '\'' || !unicode.IsPrint(r) }):
 		return "'" + s + "'"

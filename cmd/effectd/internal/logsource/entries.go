@@ -93,9 +93,9 @@ func (es *Entries) EachAgain(ctx context.Context, from uint64, step func(done, t
 // source is damaged, Each delivers the valid entries that precede the damage and then returns an
 // [*eventlog.Distrust] error.
 func (es *Entries) Each(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
-	read := es.eachInLog
+	read := es.forEachLogEntry
 	if es.File != nil {
-		read = es.eachInFile
+		read = es.forEachFileEntry
 	}
 	if err := read(ctx, from, step, use); !errors.Is(err, ErrStop) {
 		return err
@@ -114,7 +114,7 @@ func (es *Entries) At(ctx context.Context, seq uint64, use func(events.Stored)) 
 	})
 }
 
-func (es *Entries) eachInLog(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
+func (es *Entries) forEachLogEntry(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
 	last, err := es.Log.Last(ctx)
 	if err != nil {
 		return err
@@ -132,14 +132,14 @@ func (es *Entries) eachInLog(ctx context.Context, from uint64, step func(done, t
 		}
 		step(next-1, max(last, next-1))
 		if len(found) == 0 || next > last {
-			return es.checkEnd(ctx, next)
+			return es.checkNotTruncated(ctx, next)
 		}
 	}
 }
 
-// checkEnd returns an error if entries that precede sequence number `next` have been removed from
-// the end of the log. It is not an error if more entries have been appended.
-func (es *Entries) checkEnd(ctx context.Context, next uint64) error {
+// checkNotTruncated returns an error if entries that precede sequence number `next` have been
+// removed from the end of the log. It is not an error if more entries have been appended.
+func (es *Entries) checkNotTruncated(ctx context.Context, next uint64) error {
 	_, err := es.Log.Read(ctx, next, 1)
 	if err == nil && es.checkSeen != nil {
 		err = es.checkSeen(ctx)
@@ -147,7 +147,7 @@ func (es *Entries) checkEnd(ctx context.Context, next uint64) error {
 	return err
 }
 
-func (es *Entries) eachInFile(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
+func (es *Entries) forEachFileEntry(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
 	for first := true; ctx.Err() == nil; first = false {
 		stored, err := es.File.Entry()
 		switch {

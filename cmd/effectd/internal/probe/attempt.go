@@ -20,7 +20,7 @@ type attempt struct {
 
 const maxExcerptLen = 160
 
-func (p *prober) exchange(in operation.Input) attempt {
+func (p *prober) roundTrip(in operation.Input) attempt {
 	a := attempt{in: in}
 	var call operation.Call
 	if call, a.err = p.Contract.HTTPSend(in); a.err != nil {
@@ -37,8 +37,8 @@ func (p *prober) exchange(in operation.Input) attempt {
 
 func (a attempt) succeeded() bool { return a.verdict.Outcome == events.OutcomeSucceeded }
 
-// ref returns the provider reference of a successful attempt, or "" if there is none.
-func (a attempt) ref() string {
+// providerRef returns the provider reference of a successful attempt, or "" if there is none.
+func (a attempt) providerRef() string {
 	if !a.succeeded() {
 		return ""
 	}
@@ -61,8 +61,8 @@ func (a attempt) String() string {
 	switch {
 	case a.err != nil:
 		return "got no response: " + a.err.Error()
-	case a.ref() != "":
-		return "succeeded with reference " + a.ref()
+	case a.providerRef() != "":
+		return "succeeded with reference " + a.providerRef()
 	case a.succeeded():
 		return fmt.Sprintf("succeeded with status %d", a.response.Status)
 	}

@@ -31,7 +31,7 @@ func NewInput(c *operation.Contract, raw events.Raw, references events.Reference
 		// Do not return the error from CheckReferences. That error claims that the referenced
 		// effect does not have the value, which we cannot know without a ledger.
 		return in, fmt.Errorf("the operation uses values from another effect, but this command cannot look them up in a "+
-			"ledger; pass them with --references '%s'", referencesTemplate(c))
+			"ledger; pass them with --references '%s'", formatReferencesExample(c))
 	}
 	if _, err := c.Bound(in.Payload); err != nil {
 		return in, err
@@ -40,9 +40,9 @@ func NewInput(c *operation.Contract, raw events.Raw, references events.Reference
 	return in, err
 }
 
-// referencesTemplate returns an example argument for --references, with a placeholder for each
+// formatReferencesExample returns an example argument for --references, with a placeholder for each
 // referenced value that c reads.
-func referencesTemplate(c *operation.Contract) string {
+func formatReferencesExample(c *operation.Contract) string {
 	var fields []string
 	for _, field := range c.ReferenceFields() {
 		var members []string

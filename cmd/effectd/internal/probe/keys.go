@@ -8,43 +8,43 @@ import (
 
 const concurrentSends = 4
 
-// unreliableRefsReason checks whether getting the same provider reference twice proves that the
+// explainUnreliableRefs checks whether getting the same provider reference twice proves that the
 // service performed the action only once. If so, it returns "". Otherwise, it returns an
 // explanation of why the references are unreliable.
-func (p *prober) unreliableRefsReason() string {
+func (p *prober) explainUnreliableRefs() string {
 	first := p.first()
-	if first.ref() == "" {
+	if first.providerRef() == "" {
 		return "the success rule does not set provider_ref, so the probe cannot detect a duplicate action"
 	}
-	switch control := p.control(); control.ref() {
+	switch control := p.control(); control.providerRef() {
 	case "":
 		return fmt.Sprintf("for comparison, the probe sent the same payload with a different idempotency key, and that request %s", control)
-	case first.ref():
+	case first.providerRef():
 		return fmt.Sprintf("a request with a different idempotency key also returned the reference %s, so the reference does "+
-			"not identify a single action", first.ref())
+			"not identify a single action", first.providerRef())
 	}
 	return ""
 }
 
-func (p *prober) firstAttemptFailure() (Verdict, string) {
+func (p *prober) explainFirstAttemptFailure() (Verdict, string) {
 	return CannotBeTold, fmt.Sprintf("the first request %s", p.first())
 }
 
 // createdSecondEffect reports whether both attempts succeeded with different references.
 func createdSecondEffect(first, second attempt) bool {
-	return first.ref() != "" && second.ref() != "" && first.ref() != second.ref()
+	return first.providerRef() != "" && second.providerRef() != "" && first.providerRef() != second.providerRef()
 }
 
 func (p *prober) checkSameKey() (Verdict, string) {
 	first := p.first()
 	if !first.succeeded() {
-		return p.firstAttemptFailure()
+		return p.explainFirstAttemptFailure()
 	}
 	second := p.send(first.in)
 	resubmits := p.Contract.Reconcile != nil && p.Contract.Reconcile.ResubmitSameKey
 	switch {
 	case createdSecondEffect(first, second):
-		return DoesNotHold, fmt.Sprintf("the same request with the same idempotency key succeeded twice, with references %s and %s", first.ref(), second.ref())
+		return DoesNotHold, fmt.Sprintf("the same request with the same idempotency key succeeded twice, with references %s and %s", first.providerRef(), second.providerRef())
 	case second.isRefused():
 		if v, matched := p.Contract.ClassifyResubmit(second.response, second.in); resubmits && matched && !isSuccess(v) {
 			return DoesNotHold, fmt.Sprintf("repeating a successful request returned status %d, which resubmit_same_key "+
@@ -56,43 +56,43 @@ func (p *prober) checkSameKey() (Verdict, string) {
 				"different idempotency key %s", control)
 		}
 		return Holds, fmt.Sprintf("the repeated request was refused with status %d, and a request with a different key succeeded", second.response.Status)
-	case !second.succeeded() || first.ref() != second.ref():
+	case !second.succeeded() || first.providerRef() != second.providerRef():
 		return CannotBeTold, fmt.Sprintf("the repeated request %s", second)
 	}
-	if doubt := p.unreliableRefsReason(); doubt != "" {
+	if doubt := p.explainUnreliableRefs(); doubt != "" {
 		return CannotBeTold, doubt
 	}
 	return Holds, fmt.Sprintf("the repeated request returned the same reference (%s), and a request with a different "+
-		"idempotency key returned a new one", first.ref())
+		"idempotency key returned a new one", first.providerRef())
 }
 
 func (p *prober) checkConcurrentKey() (Verdict, string) {
 	if !p.first().succeeded() {
-		return p.firstAttemptFailure()
+		return p.explainFirstAttemptFailure()
 	}
-	p.pace(concurrentSends)
+	p.waitForRateLimit(concurrentSends)
 	in := WithNewKey(p.Input)
 	attempts := make([]attempt, concurrentSends)
 	var group sync.WaitGroup
 	for i := range attempts {
-		group.Go(func() { attempts[i] = p.exchange(in) })
+		group.Go(func() { attempts[i] = p.roundTrip(in) })
 	}
 	group.Wait()
 
 	var refs []string
 	for _, a := range attempts {
-		if a.ref() != "" && !slices.Contains(refs, a.ref()) {
-			refs = append(refs, a.ref())
+		if a.providerRef() != "" && !slices.Contains(refs, a.providerRef()) {
+			refs = append(refs, a.providerRef())
 		}
 	}
 	if len(refs) > 1 {
 		return DoesNotHold, fmt.Sprintf("%d concurrent requests with the same key returned %d different references", concurrentSends, len(refs))
 	}
-	if doubt := p.unreliableRefsReason(); doubt != "" {
+	if doubt := p.explainUnreliableRefs(); doubt != "" {
 		return CannotBeTold, doubt
 	}
 	for _, a := range attempts {
-		if a.ref() == "" && (len(refs) == 0 || !a.isRefused()) {
+		if a.providerRef() == "" && (len(refs) == 0 || !a.isRefused()) {
 			return CannotBeTold, fmt.Sprintf("one of %d concurrent requests %s", concurrentSends, a)
 		}
 	}
@@ -105,7 +105,7 @@ func (p *prober) checkKeyMismatch() (Verdict, string) {
 	}
 	first := p.first()
 	if !first.succeeded() {
-		return p.firstAttemptFailure()
+		return p.explainFirstAttemptFailure()
 	}
 	other := first.in
 	other.Payload, other.Resource = p.Other.Payload, p.Other.Resource
@@ -114,7 +114,7 @@ func (p *prober) checkKeyMismatch() (Verdict, string) {
 	switch {
 	case createdSecondEffect(first, second):
 		return DoesNotHold, fmt.Sprintf("the first request returned reference %s, and a request with the same key but a "+
-			"different payload returned a new reference, %s", first.ref(), second.ref())
+			"different payload returned a new reference, %s", first.providerRef(), second.providerRef())
 	case second.isRefused():
 		if control := p.send(WithNewKey(other)); !control.succeeded() {
 			return CannotBeTold, fmt.Sprintf("a request with a different payload and the same key was refused, but when it "+
@@ -131,11 +131,11 @@ func (p *prober) checkKeyMismatch() (Verdict, string) {
 	case promisesRejection:
 		return DoesNotHold, fmt.Sprintf("a request with the same key but a different payload was not refused: it %s. If the service "+
 			"replays its first response without acting again, declare \"mismatch: replayed\"", second)
-	case first.ref() != second.ref():
+	case first.providerRef() != second.providerRef():
 		return CannotBeTold, fmt.Sprintf("a request with the same key but a different payload %s", second)
 	}
-	if doubt := p.unreliableRefsReason(); doubt != "" {
+	if doubt := p.explainUnreliableRefs(); doubt != "" {
 		return CannotBeTold, doubt
 	}
-	return Holds, fmt.Sprintf("a request with the same key but a different payload returned the first request's reference, %s", first.ref())
+	return Holds, fmt.Sprintf("a request with the same key but a different payload returned the first request's reference, %s", first.providerRef())
 }

@@ -95,11 +95,11 @@ type check struct {
 	run      func(*prober) (Verdict, string)
 }
 
-// checks returns the checks in the order in which they must run. The check for stale preconditions
-// runs first, because any successful request modifies the target. The query checks run before any
-// request is repeated, which ensures that the query has only one record to find, even if the
-// service ignores idempotency keys.
-func checks(c *operation.Contract) []check {
+// listChecks returns the checks in the order in which they must run. The check for stale
+// preconditions runs first, because any successful request modifies the target. The query checks
+// run before any request is repeated, which ensures that the query has only one record to find,
+// even if the service ignores idempotency keys.
+func listChecks(c *operation.Contract) []check {
 	key := c.Idempotency
 	if key == nil {
 		key = &operation.Idempotency{}
@@ -110,8 +110,8 @@ func checks(c *operation.Contract) []check {
 	promisesKey := key.Scope != "" || key.Retention > 0 || key.Concurrent || key.MismatchHarmless()
 	return []check{
 		{"precondition", c.Precondition != nil, (*prober).checkStalePrecondition},
-		{"query_finds_effect", hasQuery, (*prober).queryFindsEffect},
-		{"query_ignores_others", hasQuery, (*prober).queryIgnoresOthers},
+		{"query_finds_effect", hasQuery, (*prober).checkQueryFindsEffect},
+		{"query_ignores_others", hasQuery, (*prober).checkQueryIgnoresOtherEffects},
 		{"same_key", promisesKey, (*prober).checkSameKey},
 		{"concurrent_key", key.Concurrent, (*prober).checkConcurrentKey},
 		{"key_mismatch", key.MismatchHarmless(), (*prober).checkKeyMismatch},
@@ -128,9 +128,9 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		return Report{}, err
 	}
 	p := &prober{Options: o, ctx: ctx}
-	p.first, p.control = p.sendOnce(), p.sendOnce()
+	p.first, p.control = p.newCachedSender(), p.newCachedSender()
 	report := Report{Operation: string(o.Contract.Name), Promises: []Result{}}
-	for _, c := range checks(o.Contract) {
+	for _, c := range listChecks(o.Contract) {
 		if c.declared {
 			verdict, detail := c.run(p)
 			report.Promises = append(report.Promises, Result{c.promise, verdict, detail})
@@ -166,7 +166,7 @@ func (o Options) validate() error {
 	return nil
 }
 
-func (p *prober) sendOnce() func() attempt {
+func (p *prober) newCachedSender() func() attempt {
 	var sent *attempt
 	return func() attempt {
 		if sent == nil {
@@ -181,12 +181,12 @@ func (p *prober) send(in operation.Input) attempt {
 	if err := p.Contract.CheckPrecondition(in.Precondition); errors.Is(err, operation.ErrNoPrecondition) {
 		return attempt{err: errors.New("this test requires --precondition")}
 	}
-	p.pace(1)
-	return p.exchange(in)
+	p.waitForRateLimit(1)
+	return p.roundTrip(in)
 }
 
-// pace records n sends, and blocks until the contract's rate limit allows them.
-func (p *prober) pace(n int) {
+// waitForRateLimit records n sends, and blocks until the contract's rate limit allows them.
+func (p *prober) waitForRateLimit(n int) {
 	if p.sends > 0 {
 		wait.For(p.ctx, time.Duration(n)*p.Contract.Rate.Interval())
 	}

@@ -42,9 +42,9 @@ reconcile:
   resubmit_same_key: true
 `
 
-// A service is a fake payment API. By default, it honors every guarantee that contractText
+// A fakeService is a fake payment API. By default, it honors every guarantee that contractText
 // declares. Tests set its fields to make it violate specific guarantees.
-type service struct {
+type fakeService struct {
 	ignoresKeys         bool
 	recordsKeyLate      bool // if true, concurrent requests with the same key are all executed
 	replaysMismatch     bool
@@ -69,7 +69,7 @@ type charge struct {
 	at       time.Time
 }
 
-func (s *service) do(_ context.Context, call operation.Call) (operation.Response, error) {
+func (s *fakeService) do(_ context.Context, call operation.Call) (operation.Response, error) {
 	header := map[string]string{}
 	for _, h := range call.Header {
 		header[h[0]] = h[1]
@@ -81,7 +81,7 @@ func (s *service) do(_ context.Context, call operation.Call) (operation.Response
 	return operation.Response{Status: status, Body: fmt.Appendf(nil, `{"id": %q, "echo": %q}`, id, header["Authorization"])}, nil
 }
 
-func (s *service) respond(call operation.Call, header map[string]string) (status int64, id string) {
+func (s *fakeService) respond(call operation.Call, header map[string]string) (status int64, id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if call.Method == "POST" {
@@ -129,7 +129,7 @@ func (s *service) respond(call operation.Call, header map[string]string) (status
 	return 200, s.charges[key].id
 }
 
-func options(t *testing.T, text, precondition, other string) Options {
+func newTestOptions(t *testing.T, text, precondition, other string) Options {
 	t.Helper()
 	c, err := operation.Propose("pay.yaml", []byte(text))
 	if err != nil {
@@ -153,56 +153,56 @@ func options(t *testing.T, text, precondition, other string) Options {
 	return o
 }
 
-func TestVerdicts(t *testing.T) {
+func TestVerdictsMatchServiceBehavior(t *testing.T) {
 	t.Parallel()
 	const current = `{"etag":"\"7\""}`
 	// want has one letter for each guarantee, in the order of the checks: "h" if it holds, "N" if
 	// it is violated, and "?" if the test is inconclusive.
 	for _, c := range []struct {
 		name         string
-		service      *service
+		service      *fakeService
 		edit         []string
 		precondition string
 		noOther      bool
 		want         string
 	}{
-		{name: "faithful", service: &service{}, want: "hhhhhh?"},
-		{name: "faithful, with the current precondition", service: &service{}, precondition: current, want: "hhhhhh?"},
-		{name: "no other payload", service: &service{}, noOther: true, want: "hhhhh??"},
-		{name: "ignores keys", service: &service{ignoresKeys: true}, want: "hhhNNN?"},
-		{name: "races", service: &service{recordsKeyLate: true}, want: "hhhhNh?"},
-		{name: "replays instead of rejecting", service: &service{replaysMismatch: true}, want: "hhhhhN?"},
-		{name: "replays as declared", service: &service{replaysMismatch: true}, edit: []string{"rejected", "replayed"}, want: "hhhhhh?"},
-		{name: "rejects instead of replaying", service: &service{}, edit: []string{"rejected", "replayed"}, want: "hhhhhN?"},
-		{name: "refuses the other payload under any key", service: &service{ignoresKeys: true, refusesAmount: "6"}, want: "hhhNN??"},
-		{name: "one reference for everything", service: &service{ignoresKeys: true, constantID: true}, edit: []string{"rejected", "replayed"}, want: "hhh????"},
-		{name: "no provider_ref", service: &service{ignoresKeys: true}, edit: []string{", provider_ref: response.json.id", ""}, want: "hhh??N?"},
-		{name: "refuses repeats", service: &service{repeatStatus: 409}, want: "hhhhhh?"},
-		{name: "repeat looks like a failure", service: &service{repeatStatus: 402}, want: "hhhNhh?"},
-		{name: "limits repeats", service: &service{repeatStatus: 429}, want: "hhh????"},
-		{name: "ignores the precondition", service: &service{ignoresPrecondition: true}, want: "Nhhhhh?"},
-		{name: "ignores the current precondition", service: &service{ignoresPrecondition: true}, precondition: current, want: "Nhhhhh?"},
-		{name: "refusal without a reason", service: &service{staleStatus: 400}, want: "?hhhhh?"},
-		{name: "refusal with a control", service: &service{staleStatus: 400}, precondition: current, want: "hhhhhh?"},
-		{name: "the given precondition is stale too", service: &service{}, precondition: `{"etag":"\"3\""}`, want: "???????"},
-		{name: "required precondition is not given", service: &service{}, edit: []string{"precondition.etag", "precondition.etag, required: true"}, want: "h??????"},
-		{name: "ignores the filter", service: &service{ignoresFilter: true}, want: "hhNhhh?"},
-		{name: "lags within the window", service: &service{lag: 3 * time.Second}, want: "hhhhhh?"},
-		{name: "lags beyond the window", service: &service{lag: 9 * time.Second}, want: "hN?hhh?"},
-		{name: "lags as allowed", service: &service{lag: time.Hour}, edit: []string{"conclusive: true", "conclusive: false"}, want: "h??hhh?"},
-		{name: "window is longer than the wait", service: &service{lag: time.Minute}, edit: []string{"5s", "1h"}, want: "h??hhh?"},
-		{name: "refuses everything", service: &service{everything: 400}, want: "???????"},
-		{name: "wrong credentials", service: &service{everything: 401}, want: "???????"},
-		{name: "wrong URL", service: &service{everything: 404}, want: "???????"},
-		{name: "fails", service: &service{everything: 500}, want: "???????"},
-		{name: "loses responses", service: &service{everything: -1}, want: "???????"},
+		{name: "faithful", service: &fakeService{}, want: "hhhhhh?"},
+		{name: "faithful, with the current precondition", service: &fakeService{}, precondition: current, want: "hhhhhh?"},
+		{name: "no other payload", service: &fakeService{}, noOther: true, want: "hhhhh??"},
+		{name: "ignores keys", service: &fakeService{ignoresKeys: true}, want: "hhhNNN?"},
+		{name: "races", service: &fakeService{recordsKeyLate: true}, want: "hhhhNh?"},
+		{name: "replays instead of rejecting", service: &fakeService{replaysMismatch: true}, want: "hhhhhN?"},
+		{name: "replays as declared", service: &fakeService{replaysMismatch: true}, edit: []string{"rejected", "replayed"}, want: "hhhhhh?"},
+		{name: "rejects instead of replaying", service: &fakeService{}, edit: []string{"rejected", "replayed"}, want: "hhhhhN?"},
+		{name: "refuses the other payload under any key", service: &fakeService{ignoresKeys: true, refusesAmount: "6"}, want: "hhhNN??"},
+		{name: "one reference for everything", service: &fakeService{ignoresKeys: true, constantID: true}, edit: []string{"rejected", "replayed"}, want: "hhh????"},
+		{name: "no provider_ref", service: &fakeService{ignoresKeys: true}, edit: []string{", provider_ref: response.json.id", ""}, want: "hhh??N?"},
+		{name: "refuses repeats", service: &fakeService{repeatStatus: 409}, want: "hhhhhh?"},
+		{name: "repeat looks like a failure", service: &fakeService{repeatStatus: 402}, want: "hhhNhh?"},
+		{name: "limits repeats", service: &fakeService{repeatStatus: 429}, want: "hhh????"},
+		{name: "ignores the precondition", service: &fakeService{ignoresPrecondition: true}, want: "Nhhhhh?"},
+		{name: "ignores the current precondition", service: &fakeService{ignoresPrecondition: true}, precondition: current, want: "Nhhhhh?"},
+		{name: "refusal without a reason", service: &fakeService{staleStatus: 400}, want: "?hhhhh?"},
+		{name: "refusal with a control", service: &fakeService{staleStatus: 400}, precondition: current, want: "hhhhhh?"},
+		{name: "the given precondition is stale too", service: &fakeService{}, precondition: `{"etag":"\"3\""}`, want: "???????"},
+		{name: "required precondition is not given", service: &fakeService{}, edit: []string{"precondition.etag", "precondition.etag, required: true"}, want: "h??????"},
+		{name: "ignores the filter", service: &fakeService{ignoresFilter: true}, want: "hhNhhh?"},
+		{name: "lags within the window", service: &fakeService{lag: 3 * time.Second}, want: "hhhhhh?"},
+		{name: "lags beyond the window", service: &fakeService{lag: 9 * time.Second}, want: "hN?hhh?"},
+		{name: "lags as allowed", service: &fakeService{lag: time.Hour}, edit: []string{"conclusive: true", "conclusive: false"}, want: "h??hhh?"},
+		{name: "window is longer than the wait", service: &fakeService{lag: time.Minute}, edit: []string{"5s", "1h"}, want: "h??hhh?"},
+		{name: "refuses everything", service: &fakeService{everything: 400}, want: "???????"},
+		{name: "wrong credentials", service: &fakeService{everything: 401}, want: "???????"},
+		{name: "wrong URL", service: &fakeService{everything: 404}, want: "???????"},
+		{name: "fails", service: &fakeService{everything: 500}, want: "???????"},
+		{name: "loses responses", service: &fakeService{everything: -1}, want: "???????"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			other := `{"amount":6}`
 			if c.noOther {
 				other = ""
 			}
-			o := options(t, strings.NewReplacer(c.edit...).Replace(contractText), c.precondition, other)
+			o := newTestOptions(t, strings.NewReplacer(c.edit...).Replace(contractText), c.precondition, other)
 			c.service.charges, o.Do = map[string]charge{}, c.service.do
 			synctest.Test(t, func(t *testing.T) {
 				report, err := Run(t.Context(), o)
@@ -238,11 +238,11 @@ func TestSendsNothingWithoutRunnableChecks(t *testing.T) {
 		options Options
 		err     string
 	}{
-		"no promises":          {options(t, bare, "", ""), ""},
-		"equal requests":       {options(t, contractText, "", `{"amount":5,"note":"not sent"}`), "--other-payload"},
-		"invalid precondition": {options(t, contractText, `{"other":1}`, ""), "--precondition"},
+		"no promises":          {newTestOptions(t, bare, "", ""), ""},
+		"equal requests":       {newTestOptions(t, contractText, "", `{"amount":5,"note":"not sent"}`), "--other-payload"},
+		"invalid precondition": {newTestOptions(t, contractText, `{"other":1}`, ""), "--precondition"},
 	} {
-		s := &service{everything: 200}
+		s := &fakeService{everything: 200}
 		c.options.Do = s.do
 		report, err := Run(t.Context(), c.options)
 		if (err != nil) != (c.err != "") || !strings.Contains(fmt.Sprint(err), c.err) || s.sends > 0 || len(report.Promises) > 0 {
@@ -266,7 +266,7 @@ func TestAlterJSONValues(t *testing.T) {
 
 func TestRenderMasksSecretsAndControlCharacters(t *testing.T) {
 	t.Parallel()
-	o := options(t, strings.Replace(contractText, `'{"amount": payload.amount}'`, `secret.KEY + "\u001b[2J"`+"\n  encoding: raw", 1), "", "")
+	o := newTestOptions(t, strings.Replace(contractText, `'{"amount": payload.amount}'`, `secret.KEY + "\u001b[2J"`+"\n  encoding: raw", 1), "", "")
 	r, err := Render(o.Contract, WithNewKey(o.Input))
 	if err != nil {
 		t.Fatal(err)

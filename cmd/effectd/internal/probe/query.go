@@ -28,27 +28,27 @@ func (p *prober) query(in operation.Input, ref string) (f operation.Finding, byR
 	return f, byRef, err
 }
 
-func inconclusive(f operation.Finding, err error) (Verdict, string) {
+func explainInconclusiveQuery(f operation.Finding, err error) (Verdict, string) {
 	if err != nil {
 		return CannotBeTold, "the query got no response: " + err.Error()
 	}
 	return CannotBeTold, fmt.Sprintf("the query got status %d: %s", f.Response.Status, f.Verdict.NoMatch())
 }
 
-func (p *prober) queryFindsEffect() (Verdict, string) {
+func (p *prober) checkQueryFindsEffect() (Verdict, string) {
 	first := p.first()
 	if !first.succeeded() {
-		return p.firstAttemptFailure()
+		return p.explainFirstAttemptFailure()
 	}
 	r, sent := p.Contract.Reconcile, time.Now()
 	for {
 		age := time.Since(sent)
-		f, byRef, err := p.query(first.in, first.ref())
+		f, byRef, err := p.query(first.in, first.providerRef())
 		v := f.Verdict
 		p.found = err == nil && f.Matched && !isAbsent(f)
 		switch {
 		case err != nil || !f.Matched:
-			return inconclusive(f, err)
+			return explainInconclusiveQuery(f, err)
 		case v.NotFound && r.NotFoundIsConclusive && age >= r.SettlingWindow:
 			return DoesNotHold, fmt.Sprintf("the request %s, but the query did not find the effect after the settling "+
 				"window, so effectd would record it as no_effect", first)
@@ -57,7 +57,7 @@ func (p *prober) queryFindsEffect() (Verdict, string) {
 		case v.NotFound:
 			return CannotBeTold, fmt.Sprintf("the query did not find the effect within %s, but the operation file allows for such a delay; "+
 				"use a longer --wait", p.Wait)
-		case v.ProviderRef != "" && first.ref() != "" && v.ProviderRef != first.ref():
+		case v.ProviderRef != "" && first.providerRef() != "" && v.ProviderRef != first.providerRef():
 			return DoesNotHold, fmt.Sprintf("the request %s, but the query returned reference %s (rule %s)", first, v.ProviderRef, v.Rule)
 		case !isSuccess(v) && first.verdict.Means == events.MeansAccepted && v.Outcome != events.OutcomeNoEffect:
 			return CannotBeTold, fmt.Sprintf("the request was accepted, but the query reported the outcome %s; try a payload "+
@@ -72,17 +72,17 @@ func (p *prober) queryFindsEffect() (Verdict, string) {
 	}
 }
 
-// queryIgnoresOthers queries for an idempotency key that was never sent, at a time when another
-// effect with the same payload exists. If the query ignores the key, it wrongly matches that other
-// effect.
-func (p *prober) queryIgnoresOthers() (Verdict, string) {
+// checkQueryIgnoresOtherEffects queries for an idempotency key that was never sent, at a time when
+// another effect with the same payload exists. If the query ignores the key, it wrongly matches
+// that other effect.
+func (p *prober) checkQueryIgnoresOtherEffects() (Verdict, string) {
 	first := p.first()
-	f, byRef, err := p.query(WithNewKey(p.Input), alterString(first.ref()))
+	f, byRef, err := p.query(WithNewKey(p.Input), alterString(first.providerRef()))
 	switch {
 	case err == nil && f.Matched && !isAbsent(f):
 		return DoesNotHold, fmt.Sprintf("the query reported the outcome %s (rule %s) for an effect that was never sent", f.Verdict.Outcome, f.Verdict.Rule)
 	case !first.succeeded():
-		return p.firstAttemptFailure()
+		return p.explainFirstAttemptFailure()
 	case !p.found:
 		return CannotBeTold, "inconclusive, because the query also failed to find an effect that was sent"
 	case err == nil && isAbsent(f):
@@ -90,5 +90,5 @@ func (p *prober) queryIgnoresOthers() (Verdict, string) {
 	case err == nil && byRef && f.Response.Status == 404:
 		return Holds, "a query for a reference that was never issued got status 404, and no rule matched the response"
 	}
-	return inconclusive(f, err)
+	return explainInconclusiveQuery(f, err)
 }

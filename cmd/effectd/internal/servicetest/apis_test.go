@@ -26,30 +26,30 @@ const (
 	sampleUUID4 = "01234567-89ab-4def-8123-456789abcdef"
 )
 
-var withKeys = strings.NewReplacer("{key}", sampleKey, "{uuid4}", sampleUUID4)
+var keyPlaceholderReplacer = strings.NewReplacer("{key}", sampleKey, "{uuid4}", sampleUUID4)
 
-// payloads contains sample payloads for the contracts whose schemas do not include an example.
-// Where a payload refers to another effect, it uses sampleEffect as the ID.
-var payloads = map[string]string{
-	"stripe-refund": `{"payment":"` + sampleEffect + `","amount":500}`,
+// samplePayloads contains sample payloads for the contracts whose schemas do not include an
+// example. Where a payload refers to another effect, it uses sampleEffectID as the ID.
+var samplePayloads = map[string]string{
+	"stripe-refund": `{"payment":"` + sampleEffectID + `","amount":500}`,
 	"card-payment":  `{"customer":"erin","amount":5000}`,
-	"refund":        `{"charge":"` + sampleEffect + `","charge_ref":"ch_other","amount":500}`,
+	"refund":        `{"charge":"` + sampleEffectID + `","charge_ref":"ch_other","amount":500}`,
 	"email":         `{"to":"erin@example.com","subject":"Hello","text":"There"}`,
 	"delete-object": `{"name":"report"}`,
 }
 
-const sampleEffect = "01JZ8M6B7C8D9E0F1G2H3J4K5M"
+const sampleEffectID = "01JZ8M6B7C8D9E0F1G2H3J4K5M"
 
-// sample compiles a bundled contract or a contract in testdata/apis, and returns it with a sample
-// input.
-func sample(t *testing.T, name string) (*operation.Contract, operation.Input) {
+// loadSampleContract compiles a bundled contract or a contract in testdata/apis, and returns it
+// with a sample input.
+func loadSampleContract(t *testing.T, name string) (*operation.Contract, operation.Input) {
 	t.Helper()
 	text, err := os.ReadFile("testdata/apis/" + name + ".yaml")
 	if err != nil {
-		text = []byte(bundledContract(t, name))
+		text = []byte(readBundledContract(t, name))
 	}
 	c := must(operation.Propose(name, text))(t)
-	payload := []byte(payloads[name])
+	payload := []byte(samplePayloads[name])
 	if len(payload) == 0 {
 		var schema struct {
 			Examples []jsontext.Value `json:"examples"`
@@ -79,9 +79,9 @@ func TestRequestsMatchProviderDocuments(t *testing.T) {
 	for _, file := range files {
 		name := strings.TrimSuffix(filepath.Base(file), ".http")
 		t.Run(name, func(t *testing.T) {
-			c, in := sample(t, name)
+			c, in := loadSampleContract(t, name)
 			got := must(probe.Render(c, in))(t)
-			head, body, _ := strings.Cut(withKeys.Replace(string(must(os.ReadFile(file))(t))), "\n\n")
+			head, body, _ := strings.Cut(keyPlaceholderReplacer.Replace(string(must(os.ReadFile(file))(t))), "\n\n")
 			lines := strings.Split(head, "\n")
 			headers := map[string]string{}
 			for _, line := range lines[1:] {
@@ -119,7 +119,7 @@ func parseBody(t *testing.T, contentType, body string) (v any) {
 // see. The payload's `charge_ref` field cannot redirect the refund to a different charge.
 func TestRefundUsesReferencedEffect(t *testing.T) {
 	t.Parallel()
-	c, in := sample(t, "refund")
+	c, in := loadSampleContract(t, "refund")
 	request := must(probe.Render(c, in))(t)
 	if shown := fmt.Sprint(request, in.Resource, c.Exposed(in.Payload)); !strings.Contains(request.Body, `"charge":"ch_1"`) || strings.Contains(shown, "ch_other") {
 		t.Error(shown)
@@ -129,15 +129,15 @@ func TestRefundUsesReferencedEffect(t *testing.T) {
 func TestSignedAuthorizationsAreProtected(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"x402-payment", "x402-settle"} {
-		c, in := sample(t, name)
+		c, in := loadSampleContract(t, name)
 		if c.Payload != operation.PayloadProtected || len(c.Exposed(in.Payload)) != 2 || c.Idempotency != nil || c.Reconcile != nil {
 			t.Errorf("%s: want a protected payload, two exposed fields, and neither a key nor a query", name)
 		}
 	}
 	// The two operations differ only in the field that carries the payment.
-	settle, in := sample(t, "x402-settle")
+	settle, in := loadSampleContract(t, "x402-settle")
 	want := must(probe.Render(settle, in))(t)
-	payment, in := sample(t, "x402-payment")
+	payment, in := loadSampleContract(t, "x402-payment")
 	if got := must(probe.Render(payment, in))(t); got.String() != want.String() {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}

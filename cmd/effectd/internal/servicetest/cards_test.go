@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	cardsURL    = "https://payments.example"
-	cardsKey    = "card-service-key"
-	cardPayload = `{"customer":"erin","amount":5000}`
+	cardServiceURL    = "https://payments.example"
+	cardServiceAPIKey = "card-service-key"
+	cardPayload       = `{"customer":"erin","amount":5000}`
 )
 
 // cardService is a fake payment service that implements the API described by the card-payment
@@ -47,35 +47,35 @@ func (c *cardService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	json.MarshalWrite(w, created)
 }
 
-func (c *cardService) count() int {
+func (c *cardService) chargeCount() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.charges)
 }
 
-func (c *cardService) last() charge {
+func (c *cardService) lastCharge() charge {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.charges[len(c.charges)-1]
 }
 
-// chargeWithLosses submits three charges and checks their outcomes. The first charge succeeds
-// normally. The response to the second is lost, so the contract's query has to find that charge.
-// The third request never reaches the service, and the query must not mistake another charge for
-// it.
-func chargeWithLosses(t *testing.T, n *node, r *relay, service *cardService) {
+// checkChargesWithNetworkFaults submits three charges and checks their outcomes. The first charge
+// succeeds normally. The response to the second is lost, so the contract's query has to find that
+// charge. The third request never reaches the service, and the query must not mistake another
+// charge for it.
+func checkChargesWithNetworkFaults(t *testing.T, n *testNode, r *relay, service *cardService) {
 	t.Helper()
-	n.submit("card-payment", `{"customer":"dana","amount":7}`).want("completed").wantRef("ch_1")
+	n.submit("card-payment", `{"customer":"dana","amount":7}`).wantSummary("completed").wantRef("ch_1")
 
-	r.lose(loseResponse)
-	e := n.reconcile(n.submit("card-payment", cardPayload).wantLost()).want("completed").wantRef("ch_2")
+	r.injectFault(loseResponse)
+	e := n.reconcile(n.submit("card-payment", cardPayload).wantResponseLost()).wantSummary("completed").wantRef("ch_2")
 	if e.Cost["usd_cents"] != 5000 {
 		t.Errorf("cost %v, want 5000", e.Cost)
 	}
 
-	r.lose(loseRequest)
-	n.reconcile(n.submit("card-payment", cardPayload).wantLost()).want("unknown")
-	if writes, reads := r.counts(); service.count() != 2 || writes != 3 || reads != 2 {
-		t.Errorf("%d charges, %d writes and %d reads; want 2, 3 and 2", service.count(), writes, reads)
+	r.injectFault(loseRequest)
+	n.reconcile(n.submit("card-payment", cardPayload).wantResponseLost()).wantSummary("unknown")
+	if writes, reads := r.counts(); service.chargeCount() != 2 || writes != 3 || reads != 2 {
+		t.Errorf("%d charges, %d writes and %d reads; want 2, 3 and 2", service.chargeCount(), writes, reads)
 	}
 }

@@ -48,10 +48,10 @@ LEVEL = Warn
 
 // startGitea starts Gitea with the repository erin/shop. It returns an API client for the
 // repository, a relay in front of the server, and an access token.
-func startGitea(t *testing.T) (repo api, r *relay, token string) {
+func startGitea(t *testing.T) (repo apiClient, r *relay, token string) {
 	installedProgram := installedPath(t, "conda/bin/gitea")
 	address := freeAddress()
-	r = newRelay(t, forwardTo(t, "http://"+address, nil), nil)
+	r = newRelay(t, newForwardingHandler(t, "http://"+address, nil), nil)
 
 	// Gitea refuses to run as root. If the test runs as root, run a copy of Gitea as the user
 	// "nobody", in a directory owned by that user.
@@ -73,14 +73,14 @@ func startGitea(t *testing.T) (repo api, r *relay, token string) {
 		check(t, os.Chown(config, int(credential.Uid), int(credential.Gid)))
 	}
 	gitea := func(args ...string) *exec.Cmd {
-		cmd := serverCommand(dir, program, append([]string{"--work-path", dir, "--config", config}, args...)...)
+		cmd := newServerCommand(dir, program, append([]string{"--work-path", dir, "--config", config}, args...)...)
 		cmd.Env = append(cmd.Env, "USER="+account.Username, "PATH=/usr/local/bin:/usr/bin:/bin")
 		cmd.SysProcAttr.Credential = credential
 		return cmd
 	}
 
-	server := api{base: "http://" + address + "/api/v1"}
-	start(t, gitea("web"), server.isHealthy("/version"))
+	server := apiClient{base: "http://" + address + "/api/v1"}
+	startServer(t, gitea("web"), server.newHealthCheck("/version"))
 	output, err := gitea("admin", "user", "create", "--username", "erin", "--email", "erin@example.com", "--password", "gitea-password",
 		"--must-change-password=false", "--access-token", "--access-token-scopes", "all").CombinedOutput()
 	if token = regexp.MustCompile(`[0-9a-f]{40}`).FindString(string(output)); err != nil || token == "" {
@@ -100,28 +100,28 @@ type pullRequest struct {
 	Head           struct{ SHA string }
 }
 
-func getPull(t *testing.T, repo api, number int) pullRequest {
+func getPullRequest(t *testing.T, repo apiClient, number int) pullRequest {
 	return decode[pullRequest](t, repo.call(t, 200, "GET", fmt.Sprint("/pulls/", number), ""))
 }
 
-// openPull opens a pull request from the branch NAME into the branch NAME-base.
-func openPull(t *testing.T, repo api, name string) pullRequest {
+// openPullRequest opens a pull request from the branch NAME into the branch NAME-base.
+func openPullRequest(t *testing.T, repo apiClient, name string) pullRequest {
 	return decode[pullRequest](t, repo.call(t, 201, "POST", "/pulls", fmt.Sprintf(`{"title": %q, "head": %[1]q, "base": "%[1]s-base"}`, name)))
 }
 
-func TestGitea(t *testing.T) {
+func TestIssuesAndMergesAgainstGitea(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	repo, relay, token := startGitea(t)
 	// Gitea's merge API differs from GitHub's in the HTTP method, the field names and the response.
-	merge := edit(t, disableAutoReconcile(bundledContract(t, "github-merge")), "https://api.github.com", relay.url+"/api/v1",
+	merge := editContract(t, disableAutoReconcile(readBundledContract(t, "github-merge")), "https://api.github.com", relay.url+"/api/v1",
 		"method: PUT", "method: POST", "timeout: 30s", "timeout: 2m",
 		`"sha":`, `"head_commit_id":`, `"merge_method":`, `"Do":`, `"commit_message":`, `"MergeMessageField":`,
 		" && response.json.merged == true # [merge]\n    outcome: succeeded\n    means: completed\n    provider_ref: response.json.sha", "\n    outcome: succeeded",
 		"response.json.message.contains(idempotency_key)", "response.json.commit.message.contains(idempotency_key)")
-	issue := edit(t, testdata(t, "gitea-issue.yaml"), "https://gitea.example", relay.url)
+	issue := editContract(t, readTestdata(t, "gitea-issue.yaml"), "https://gitea.example", relay.url)
 	n := startNode(t, map[string]string{"GITHUB_TOKEN": token}, merge, issue,
-		regexp.MustCompile(`(?m)^    next:.*\n`).ReplaceAllString(edit(t, issue, "name: gitea-issue", "name: unpaged"), ""))
+		regexp.MustCompile(`(?m)^    next:.*\n`).ReplaceAllString(editContract(t, issue, "name: gitea-issue", "name: unpaged"), ""))
 
 	// After a push or a merge attempt, Gitea rechecks the branch's pull requests and refuses to
 	// merge them until the check completes. To avoid this, do all pushes first and give each
@@ -133,42 +133,42 @@ func TestGitea(t *testing.T) {
 
 	// Lose the responses for two issues, and then create newer issues so that those two are not on
 	// the first page of query results.
-	relay.lose(loseResponse)
-	paged := n.submit("gitea-issue", `{"title":"paged"}`).wantLost()
-	relay.lose(loseResponse)
-	unpaged := n.submit("unpaged", `{"title":"unpaged"}`).wantLost()
-	relay.lose(loseRequest)
-	absent := n.submit("gitea-issue", `{"title":"absent"}`).wantLost()
+	relay.injectFault(loseResponse)
+	paged := n.submit("gitea-issue", `{"title":"paged"}`).wantResponseLost()
+	relay.injectFault(loseResponse)
+	unpaged := n.submit("unpaged", `{"title":"unpaged"}`).wantResponseLost()
+	relay.injectFault(loseRequest)
+	absent := n.submit("gitea-issue", `{"title":"absent"}`).wantResponseLost()
 	for range 4 {
 		repo.call(t, 201, "POST", "/issues", `{"title": "newer"}`)
 	}
-	n.reconcile(paged).want("completed").wantRef("1")
-	n.reconcile(unpaged).want("unknown")
-	n.reconcile(absent).want("no_effect")
+	n.reconcile(paged).wantSummary("completed").wantRef("1")
+	n.reconcile(unpaged).wantSummary("unknown")
+	n.reconcile(absent).wantSummary("no_effect")
 
-	submitMerge := func(p pullRequest, sha string, l loss) effect {
+	submitMerge := func(p pullRequest, sha string, l networkFault) effect {
 		t.Helper()
-		eventually(t, "Gitea's check for conflicts", func() bool { return getPull(t, repo, p.Number).Mergeable })
-		relay.lose(l)
+		eventually(t, "Gitea's check for conflicts", func() bool { return getPullRequest(t, repo, p.Number).Mergeable })
+		relay.injectFault(l)
 		return n.submit("github-merge", fmt.Sprintf(`{"owner":"erin","repo":"shop","number":%d}`, p.Number),
 			"--precondition", fmt.Sprintf(`{"sha":%q}`, sha))
 	}
 
-	stale := openPull(t, repo, "stale")
-	refused := submitMerge(stale, "0123456789abcdef0123456789abcdef01234567", noLoss).want("no_effect")
-	if refused.Evidence.Status != 409 || getPull(t, repo, stale.Number).Merged {
+	stale := openPullRequest(t, repo, "stale")
+	refused := submitMerge(stale, "0123456789abcdef0123456789abcdef01234567", noLoss).wantSummary("no_effect")
+	if refused.Evidence.Status != 409 || getPullRequest(t, repo, stale.Number).Merged {
 		t.Fatalf("want status 409 and no merge: %s", refused.text)
 	}
-	first := openPull(t, repo, "first")
-	submitMerge(first, first.Head.SHA, noLoss).want("completed")
+	first := openPullRequest(t, repo, "first")
+	submitMerge(first, first.Head.SHA, noLoss).wantSummary("completed")
 
-	second := openPull(t, repo, "second")
-	e := n.reconcile(submitMerge(second, second.Head.SHA, loseResponse).wantLost()).want("completed")
-	e.wantRef(getPull(t, repo, second.Number).MergeCommitSHA)
+	second := openPullRequest(t, repo, "second")
+	e := n.reconcile(submitMerge(second, second.Head.SHA, loseResponse).wantResponseLost()).wantSummary("completed")
+	e.wantRef(getPullRequest(t, repo, second.Number).MergeCommitSHA)
 
 	// effectd's request to merge the pull request is lost, and then another user merges it.
-	third := openPull(t, repo, "third")
-	e = submitMerge(third, third.Head.SHA, loseRequest).wantLost()
+	third := openPullRequest(t, repo, "third")
+	e = submitMerge(third, third.Head.SHA, loseRequest).wantResponseLost()
 	repo.call(t, 200, "POST", fmt.Sprintf("/pulls/%d/merge", third.Number), `{"Do": "merge"}`)
-	n.reconcile(e).want("unknown")
+	n.reconcile(e).wantSummary("unknown")
 }

@@ -10,15 +10,15 @@ func TestProbeFindsThatMailpitIgnoresKeys(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	address := freeAddress()
-	mailpit := api{base: "http://" + address}
-	start(t, serverCommand(t.TempDir(), installedPath(t, "conda/bin/mailpit"), "--listen", address, "--smtp", freeAddress(),
-		"--database", "mail.db", "--disable-version-check", "--smtp-disable-rdns"), mailpit.isHealthy("/readyz"))
-	n := newNode(t, map[string]string{"MAIL_KEY": "mail-service-key"}, edit(t, bundledContract(t, "email"),
+	mailpit := apiClient{base: "http://" + address}
+	startServer(t, newServerCommand(t.TempDir(), installedPath(t, "conda/bin/mailpit"), "--listen", address, "--smtp", freeAddress(),
+		"--database", "mail.db", "--disable-version-check", "--smtp-disable-rdns"), mailpit.newHealthCheck("/readyz"))
+	n := newNode(t, map[string]string{"MAIL_KEY": "mail-service-key"}, editContract(t, readBundledContract(t, "email"),
 		"https://mail.example/emails", mailpit.base+"/api/v1/send", "response.json.id", "response.json.ID",
 		`"effects@yours.example"`, `{"email": "effects@yours.example"}`, "[payload.to]", `[{"email": payload.to}]`))
 
 	const broken = "does not hold"
-	n.wantProbe(1, map[string]string{"same_key": broken, "concurrent_key": broken, "key_mismatch": broken},
+	n.wantProbeVerdicts(1, map[string]string{"same_key": broken, "concurrent_key": broken, "key_mismatch": broken},
 		"--payload", `{"to":"erin@example.com","subject":"Hello","text":"One"}`,
 		"--other-payload", `{"to":"erin@example.com","subject":"Hello","text":"Two"}`)
 	if total := decode[struct{ Total int }](t, mailpit.call(t, 200, "GET", "/api/v1/messages", "")).Total; total < 2 {

@@ -30,18 +30,18 @@ type toolResult struct {
 	} `json:"structuredContent"`
 }
 
-// upstream returns the text that the upstream MCP server returned. It skips the first content item,
-// which contains effectd's own verdict.
-func (r toolResult) upstream() (text string) {
+// upstreamText returns the text that the upstream MCP server returned. It skips the first content
+// item, which contains effectd's own verdict.
+func (r toolResult) upstreamText() (text string) {
 	for _, c := range r.Content[1:] {
 		text += c.Text
 	}
 	return text
 }
 
-// callTwice calls a tool of `effectd mcp` twice through the official TypeScript client. It also
+// callToolTwice calls a tool of `effectd mcp` twice through the official TypeScript client. It also
 // returns the names of the listed tools.
-func (n *node) callTwice(profile, tool, arguments string) (first, second toolResult, tools string) {
+func (n *testNode) callToolTwice(profile, tool, arguments string) (first, second toolResult, tools string) {
 	t := n.t
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
@@ -56,13 +56,13 @@ func (n *node) callTwice(profile, tool, arguments string) (first, second toolRes
 	return first, second, lines[0]
 }
 
-// finalResult returns a tool call's final result. If the effect was still in flight, the result is
-// fetched with effect_status.
-func (n *node) finalResult(r toolResult) toolResult {
+// awaitFinalResult returns a tool call's final result. If the effect was still in flight, the
+// result is fetched with effect_status.
+func (n *testNode) awaitFinalResult(r toolResult) toolResult {
 	n.t.Helper()
 	if r.Structured.State == "admitted" || r.Structured.State == "dispatched" {
-		n.effect("get", r.Structured.EffectID, "--wait", "terminal", "--timeout", "1m")
-		r, _, _ = n.callTwice("strict", "effect_status", fmt.Sprintf(`{"effect_id":%q}`, r.Structured.EffectID))
+		n.runEffectCommand("get", r.Structured.EffectID, "--wait", "terminal", "--timeout", "1m")
+		r, _, _ = n.callToolTwice("strict", "effect_status", fmt.Sprintf(`{"effect_id":%q}`, r.Structured.EffectID))
 	}
 	return r
 }
@@ -93,40 +93,40 @@ func TestOfficialMCPServers(t *testing.T) {
 	pids := func() []string { return strings.Fields(string(must(os.ReadFile(state + "/pids"))(t))) }
 
 	// Read-only tools are available in the default profile, and each call creates a new effect.
-	first, second, tools := n.callTwice("strict", "read_text_file", fmt.Sprintf(`{"payload":{"path":"%s/note.txt"}}`, files))
+	first, second, tools := n.callToolTwice("strict", "read_text_file", fmt.Sprintf(`{"payload":{"path":"%s/note.txt"}}`, files))
 	if tools != `["budget","effect_status","get_file_info","read_graph","read_text_file"]` {
 		t.Errorf("the strict profile lists %s", tools)
 	}
-	if first, second = n.finalResult(first), n.finalResult(second); first.upstream() != "buy milk" || second.upstream() != "buy milk" || first.Structured.EffectID == second.Structured.EffectID {
+	if first, second = n.awaitFinalResult(first), n.awaitFinalResult(second); first.upstreamText() != "buy milk" || second.upstreamText() != "buy milk" || first.Structured.EffectID == second.Structured.EffectID {
 		t.Errorf("reads: %+v, %+v", first, second)
 	}
-	n.submit("get_file_info", fmt.Sprintf(`{"path":"%s/missing"}`, files)).want("no_effect")
+	n.submit("get_file_info", fmt.Sprintf(`{"path":"%s/missing"}`, files)).wantSummary("no_effect")
 
 	// A call to a tool that writes waits for approval. Repeating the call does not repeat the
 	// write.
 	write := fmt.Sprintf(`{"step":"write","payload":{"path":"%s/new.txt","content":"hello"}}`, files)
-	first, _, _ = n.callTwice("ordinary", "write_file", write)
+	first, _, _ = n.callToolTwice("ordinary", "write_file", write)
 	if _, err := os.Stat(files + "/new.txt"); err == nil || first.Structured.State != "prepared" {
 		t.Fatalf("before the approval: %+v", first)
 	}
-	n.await(n.effect("approve", first.Structured.EffectID, "--yes"), "accepted")
+	n.awaitSummary(n.runEffectCommand("approve", first.Structured.EffectID, "--yes"), "accepted")
 	check(t, os.Remove(files+"/new.txt"))
-	first, second, _ = n.callTwice("ordinary", "write_file", write)
-	if _, err := os.Stat(files + "/new.txt"); err == nil || !strings.Contains(first.upstream(), "Successfully wrote") || second.upstream() != first.upstream() {
+	first, second, _ = n.callToolTwice("ordinary", "write_file", write)
+	if _, err := os.Stat(files + "/new.txt"); err == nil || !strings.Contains(first.upstreamText(), "Successfully wrote") || second.upstreamText() != first.upstreamText() {
 		t.Errorf("repeats: %+v, %+v", first, second)
 	}
 
 	// If the second call reached the memory server, the server would return an empty list.
-	first, second, _ = n.callTwice("ordinary", "create_entities", `{"step":"anna","payload":{"entities":[{"name":"Anna","entityType":"person","observations":[]}]}}`)
-	if !second.Structured.Repeat || !strings.Contains(n.finalResult(first).upstream(), "Anna") || !strings.Contains(n.finalResult(second).upstream(), "Anna") {
+	first, second, _ = n.callToolTwice("ordinary", "create_entities", `{"step":"anna","payload":{"entities":[{"name":"Anna","entityType":"person","observations":[]}]}}`)
+	if !second.Structured.Repeat || !strings.Contains(n.awaitFinalResult(first).upstreamText(), "Anna") || !strings.Contains(n.awaitFinalResult(second).upstreamText(), "Anna") {
 		t.Errorf("memory: %+v, %+v", first, second)
 	}
-	if graph := n.mustRun("response", string(n.submit("read_graph", `{}`).want("completed").EffectID)); !strings.Contains(graph, "Anna") {
+	if graph := n.mustRun("response", string(n.submit("read_graph", `{}`).wantSummary("completed").EffectID)); !strings.Contains(graph, "Anna") {
 		t.Errorf("the graph: %s", graph)
 	}
 
 	// If the tool's schema has changed, the effect terminates before it is claimed.
-	changed := n.submit("create_directory", fmt.Sprintf(`{"path":"%s/dir"}`, files)).want("no_effect")
+	changed := n.submit("create_directory", fmt.Sprintf(`{"path":"%s/dir"}`, files)).wantSummary("no_effect")
 	if status := n.run("ledger", "status"); changed.Reason != "unsendable" || !strings.Contains(status.stdout, "input schema of create_directory") {
 		t.Errorf("%s\n%s", changed.text, status.stdout)
 	}
@@ -149,9 +149,9 @@ func TestOfficialMCPServers(t *testing.T) {
 		t.Fatalf("want one server for the import, and one for all calls: %v", pids())
 	}
 	check(t, syscall.Kill(must(strconv.Atoi(pids()[1]))(t), syscall.SIGKILL))
-	n.await(blocked, "unknown").wantLost()
-	_, second, _ = n.callTwice("ordinary", "edit_file", `{"step":"edit","retry":true,"payload":`+edit+`}`)
-	n.submit("read_text_file", fmt.Sprintf(`{"path":"%s/note.txt"}`, files)).want("completed")
+	n.awaitSummary(blocked, "unknown").wantResponseLost()
+	_, second, _ = n.callToolTwice("ordinary", "edit_file", `{"step":"edit","retry":true,"payload":`+edit+`}`)
+	n.submit("read_text_file", fmt.Sprintf(`{"path":"%s/note.txt"}`, files)).wantSummary("completed")
 	if second.Structured.State != "unknown" || hasReader() || len(pids()) != 3 {
 		t.Errorf("after the kill: %+v; servers %v", second, pids())
 	}

@@ -15,38 +15,38 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-const s3Bucket = "https://your-bucket.s3.us-east-1.amazonaws.com"
+const s3BucketURL = "https://your-bucket.s3.us-east-1.amazonaws.com"
 
 var s3Secrets = map[string]string{"S3_ACCESS_KEY_ID": "minio-test-user", "S3_SECRET_ACCESS_KEY": "minio-test-password"}
 
 // startMinIO starts MinIO with a private bucket named "private".
-func startMinIO(t *testing.T) api {
+func startMinIO(t *testing.T) apiClient {
 	credentials := aws.Credentials{AccessKeyID: s3Secrets["S3_ACCESS_KEY_ID"], SecretAccessKey: s3Secrets["S3_SECRET_ACCESS_KEY"]}
 	address := freeAddress()
-	cmd := serverCommand(t.TempDir(), installedPath(t, "conda/bin/minio"), "server", "--address", address, "data")
+	cmd := newServerCommand(t.TempDir(), installedPath(t, "conda/bin/minio"), "server", "--address", address, "data")
 	cmd.Env = append(cmd.Env, "MINIO_ROOT_USER="+credentials.AccessKeyID, "MINIO_ROOT_PASSWORD="+credentials.SecretAccessKey,
 		"MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off",
 		"MINIO_CI_CD=1") // Allow MinIO to run on a small, shared disk.
-	store := api{base: "http://" + address, authorize: func(r *http.Request, body string) {
+	store := apiClient{base: "http://" + address, authorize: func(r *http.Request, body string) {
 		sum := sha256.Sum256([]byte(body))
 		digest := hex.EncodeToString(sum[:])
 		r.Header.Set("X-Amz-Content-Sha256", digest)
 		check(t, v4.NewSigner().SignHTTP(r.Context(), credentials, r, digest, "s3", "us-east-1", time.Now(),
 			func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }))
 	}}
-	start(t, cmd, store.isHealthy("/"))
+	startServer(t, cmd, store.newHealthCheck("/"))
 	store.call(t, 200, "PUT", "/private", "")
-	api{base: store.base}.call(t, 403, "PUT", "/private/anonymous", "x")
+	apiClient{base: store.base}.call(t, 403, "PUT", "/private/anonymous", "x")
 	return store
 }
 
-func TestMinIO(t *testing.T) {
+func TestS3ContractsAgainstMinIO(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	store := startMinIO(t)
-	relay := newRelay(t, forwardTo(t, store.base, nil), nil)
-	put := disableAutoReconcile(edit(t, bundledContract(t, "s3-put"), s3Bucket, relay.url+"/private"))
-	remove := edit(t, bundledContract(t, "s3-delete"), s3Bucket, relay.url+"/private")
+	relay := newRelay(t, newForwardingHandler(t, store.base, nil), nil)
+	put := disableAutoReconcile(editContract(t, readBundledContract(t, "s3-put"), s3BucketURL, relay.url+"/private"))
+	remove := editContract(t, readBundledContract(t, "s3-delete"), s3BucketURL, relay.url+"/private")
 	wantContent := func(t *testing.T, path, content string) response {
 		t.Helper()
 		got := store.call(t, 200, "GET", path, "")
@@ -58,58 +58,58 @@ func TestMinIO(t *testing.T) {
 
 	t.Run("put", func(t *testing.T) {
 		n := startNode(t, s3Secrets, put,
-			edit(t, put, "name: s3-put", "name: no-bucket", "/private", "/missing"),
-			edit(t, put, "name: s3-put", "name: binary", "body: payload.content", "body: base64.decode(payload.content)"))
-		e := n.submit("s3-put", `{"key":"a/b c+d=e@ü%","content":"first"}`).want("completed")
+			editContract(t, put, "name: s3-put", "name: no-bucket", "/private", "/missing"),
+			editContract(t, put, "name: s3-put", "name: binary", "body: payload.content", "body: base64.decode(payload.content)"))
+		e := n.submit("s3-put", `{"key":"a/b c+d=e@ü%","content":"first"}`).wantSummary("completed")
 		const path = "/private/a/b%20c%2Bd%3De%40%C3%BC%25"
 		e.wantRef(wantContent(t, path, "first").header.Get("ETag"))
-		n.submit("s3-put", `{"key":"a/b c+d=e@ü%","content":"second"}`).want("no_effect")
+		n.submit("s3-put", `{"key":"a/b c+d=e@ü%","content":"second"}`).wantSummary("no_effect")
 		wantContent(t, path, "first")
-		n.submit("no-bucket", `{"key":"a","content":"x"}`).want("no_effect")
-		n.submit("binary", `{"key":"binary","content":"AP8="}`).want("completed")
+		n.submit("no-bucket", `{"key":"a","content":"x"}`).wantSummary("no_effect")
+		n.submit("binary", `{"key":"binary","content":"AP8="}`).wantSummary("completed")
 		wantContent(t, "/private/binary", "\x00\xff")
 
-		relay.lose(loseResponse)
-		e = n.reconcile(n.submit("s3-put", `{"key":"lost","content":"x"}`).wantLost()).want("completed")
+		relay.injectFault(loseResponse)
+		e = n.reconcile(n.submit("s3-put", `{"key":"lost","content":"x"}`).wantResponseLost()).wantSummary("completed")
 		e.wantRef(wantContent(t, "/private/lost", "x").header.Get("ETag"))
 
 		// effectd's request is lost, and then another client stores the same content under the same
 		// object key.
-		relay.lose(loseRequest)
-		e = n.submit("s3-put", `{"key":"foreign","content":"x"}`).wantLost()
+		relay.injectFault(loseRequest)
+		e = n.submit("s3-put", `{"key":"foreign","content":"x"}`).wantResponseLost()
 		store.call(t, 200, "PUT", "/private/foreign", "x")
-		n.reconcile(e).want("unknown")
+		n.reconcile(e).wantSummary("unknown")
 	})
 
 	t.Run("delete", func(t *testing.T) {
-		n := startNode(t, s3Secrets, edit(t, remove, "/private", "/versioned", "settling_window: 20m", "settling_window: 0s"))
+		n := startNode(t, s3Secrets, editContract(t, remove, "/private", "/versioned", "settling_window: 20m", "settling_window: 0s"))
 		store.call(t, 200, "PUT", "/versioned", "")
 		store.call(t, 200, "PUT", "/versioned?versioning=", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
 		// A GET of this object would exceed the response size limit.
 		large := strings.Repeat("x", 2<<20)
-		storeAndDelete := func(key string, l loss) effect {
+		storeAndDelete := func(key string, l networkFault) effect {
 			h := store.call(t, 200, "PUT", "/versioned/"+key, large).header
-			relay.lose(l)
+			relay.injectFault(l)
 			return n.submit("s3-delete", fmt.Sprintf(`{"key":%q}`, key),
 				"--precondition", fmt.Sprintf(`{"etag":%q,"version_id":%q}`, h.Get("ETag"), h.Get("X-Amz-Version-Id")))
 		}
-		storeAndDelete("plain", noLoss).want("completed")
+		storeAndDelete("plain", noLoss).wantSummary("completed")
 		store.call(t, 404, "HEAD", "/versioned/plain", "")
-		n.reconcile(storeAndDelete("kept", loseRequest).wantLost()).want("no_effect")
+		n.reconcile(storeAndDelete("kept", loseRequest).wantResponseLost()).wantSummary("no_effect")
 
-		e := storeAndDelete("restored", loseResponse).wantLost()
+		e := storeAndDelete("restored", loseResponse).wantResponseLost()
 		store.call(t, 200, "PUT", "/versioned/restored", large)
-		n.reconcile(e).want("unknown")
+		n.reconcile(e).wantSummary("unknown")
 	})
 
 	t.Run("probe finds that If-Match is ignored", func(t *testing.T) {
 		store.call(t, 200, "PUT", "/private/probed", "x")
-		newNode(t, s3Secrets, remove).wantProbe(1, map[string]string{"precondition": "does not hold"}, "--payload", `{"key":"probed"}`)
+		newNode(t, s3Secrets, remove).wantProbeVerdicts(1, map[string]string{"precondition": "does not hold"}, "--payload", `{"key":"probed"}`)
 		store.call(t, 404, "HEAD", "/private/probed", "")
 	})
 
 	t.Run("probe confirms the query", func(t *testing.T) {
-		newNode(t, s3Secrets, put).wantProbe(0, map[string]string{"query_finds_effect": "holds", "query_ignores_others": "holds"},
+		newNode(t, s3Secrets, put).wantProbeVerdicts(0, map[string]string{"query_finds_effect": "holds", "query_ignores_others": "holds"},
 			"--payload", `{"key":"queried","content":"x"}`)
 	})
 
@@ -122,14 +122,14 @@ func TestMinIO(t *testing.T) {
 			upstream store { server %[2]s max_fails=0; server %[2]s max_fails=0; }
 			server { listen %[1]s; location / { proxy_set_header Host $http_host; proxy_pass http://store; } }`,
 			address, strings.TrimPrefix(relay.url, "http://")))
-		n := startNode(t, s3Secrets, edit(t, put, relay.url, "http://"+address))
+		n := startNode(t, s3Secrets, editContract(t, put, relay.url, "http://"+address))
 		before, _ := relay.counts()
-		relay.lose(loseResponse)
-		e := n.submit("s3-put", `{"key":"repeated","content":"x"}`).want("unknown")
+		relay.injectFault(loseResponse)
+		e := n.submit("s3-put", `{"key":"repeated","content":"x"}`).wantSummary("unknown")
 		if after, _ := relay.counts(); after != before+2 || e.Evidence.Status != 412 {
 			t.Fatalf("want 2 requests and status 412, got %d: %s", after-before, e.text)
 		}
-		relay.forget(string(e.IdempotencyKey))
-		n.reconcile(e).want("completed")
+		relay.resetWriteCount(string(e.IdempotencyKey))
+		n.reconcile(e).wantSummary("completed")
 	})
 }

@@ -24,7 +24,7 @@ func startNginx(t *testing.T, dir, address, block string) (stop func()) {
 			fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi; scgi_temp_path scgi;
 			`+block+`
 		}`)
-	return start(t, serverCommand(dir, installedPath(t, "debian/usr/sbin/nginx"), "-p", dir, "-c", config, "-e", "stderr"), acceptsConnections(address))
+	return startServer(t, newServerCommand(dir, installedPath(t, "debian/usr/sbin/nginx"), "-p", dir, "-c", config, "-e", "stderr"), acceptsConnections(address))
 }
 
 // A gateway is an nginx instance that requires mutual TLS and proxies requests to the fake card
@@ -64,16 +64,16 @@ func (g *gateway) start(t *testing.T, rate string) {
 		}`, limit, g.address, g.relay.url))
 }
 
-// contract returns the card-payment contract, configured for mutual TLS to the given address and
-// extended with the given top-level settings.
-func (g *gateway) contract(t *testing.T, address, settings string) string {
-	return edit(t, bundledContract(t, "card-payment"), cardsURL, "https://"+address,
+// buildContract returns the card-payment contract, configured for mutual TLS to the given address
+// and extended with the given top-level settings.
+func (g *gateway) buildContract(t *testing.T, address, settings string) string {
+	return editContract(t, readBundledContract(t, "card-payment"), cardServiceURL, "https://"+address,
 		"  kind: http\n", "  kind: http\n  tls: {ca: CA, cert: CERT, key: KEY}\n",
 		"secrets: [PAYMENTS_KEY]\n", "secrets: [PAYMENTS_KEY, CA, CERT, KEY]\n"+settings)
 }
 
 func (g *gateway) secrets() map[string]string {
-	return map[string]string{"PAYMENTS_KEY": cardsKey, "CA": g.pki.ca.certPEM, "CERT": g.pki.client.certPEM, "KEY": g.pki.client.keyPEM}
+	return map[string]string{"PAYMENTS_KEY": cardServiceAPIKey, "CA": g.pki.ca.certPEM, "CERT": g.pki.client.certPEM, "KEY": g.pki.client.keyPEM}
 }
 
 // startTCPProxy starts a proxy that forwards TCP connections to target. The returned `cut` function
@@ -122,15 +122,15 @@ func TestNginxMutualTLS(t *testing.T) {
 	g.relay.mu.Lock()
 	g.relay.onLoss = cut
 	g.relay.mu.Unlock()
-	contract := g.contract(t, address, "")
+	contract := g.buildContract(t, address, "")
 	n := startNode(t, g.secrets(), contract,
-		edit(t, contract, "name: card-payment", "name: no-certificate", ", cert: CERT, key: KEY", "", ", CERT, KEY]", "]"))
-	chargeWithLosses(t, n, g.relay, g.cards)
+		editContract(t, contract, "name: card-payment", "name: no-certificate", ", cert: CERT, key: KEY", "", ", CERT, KEY]", "]"))
+	checkChargesWithNetworkFaults(t, n, g.relay, g.cards)
 
 	// If the client does not present a certificate, nginx still completes the TLS handshake and
 	// then responds with status 400.
-	if e := n.submit("no-certificate", cardPayload).want("no_effect"); e.Evidence.Status != 400 || g.cards.count() != 2 {
-		t.Errorf("%d charges: %s", g.cards.count(), e.text)
+	if e := n.submit("no-certificate", cardPayload).wantSummary("no_effect"); e.Evidence.Status != 400 || g.cards.chargeCount() != 2 {
+		t.Errorf("%d charges: %s", g.cards.chargeCount(), e.text)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestNginxRateLimit(t *testing.T) {
 	t.Parallel()
 	g := newGateway(t)
 	g.start(t, "5r/s")
-	n := startNode(t, g.secrets(), g.contract(t, g.address, "rate: 5/s\n"))
+	n := startNode(t, g.secrets(), g.buildContract(t, g.address, "rate: 5/s\n"))
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	producer := must(client.Open(ctx, client.Config{Data: n.dir, User: "producer"}))(t)
@@ -150,7 +150,7 @@ func TestNginxRateLimit(t *testing.T) {
 	var group sync.WaitGroup
 	for range 100 {
 		group.Go(func() {
-			r, err := producer.Do(ctx, client.Request{Task: "work", Run: "run", Step: n.newStep(), Operation: "card-payment",
+			r, err := producer.Do(ctx, client.Request{Task: "work", Run: "run", Step: n.nextStepName(), Operation: "card-payment",
 				Payload: map[string]any{"customer": "erin", "amount": 5}, Retry: true})
 			if settled, _ := r.(client.Settled); err != nil || settled.Outcome != "succeeded" {
 				t.Errorf("%+v, error %v", r, err)
@@ -158,8 +158,8 @@ func TestNginxRateLimit(t *testing.T) {
 		})
 	}
 	group.Wait()
-	if g.cards.count() != 100 {
-		t.Errorf("%d charges, want 100", g.cards.count())
+	if g.cards.chargeCount() != 100 {
+		t.Errorf("%d charges, want 100", g.cards.chargeCount())
 	}
 }
 
@@ -170,27 +170,27 @@ func TestNginxRetryAfter(t *testing.T) {
 	t.Parallel()
 	g := newGateway(t)
 	g.start(t, "1r/m")
-	n := startNode(t, g.secrets(), g.contract(t, g.address, ""))
+	n := startNode(t, g.secrets(), g.buildContract(t, g.address, ""))
 	limited := n.submit("card-payment", cardPayload)
 	for limited.summary() == "completed" {
 		limited = n.submit("card-payment", cardPayload)
 	}
-	if limited.want("no_effect"); !limited.Retryable || limited.RetryAfterMS == 0 {
+	if limited.wantSummary("no_effect"); !limited.Retryable || limited.RetryAfterMS == 0 {
 		t.Fatalf("want a retryable effect with retry_after_ms: %s", limited.text)
 	}
-	charged := g.cards.count()
+	charged := g.cards.chargeCount()
 
 	g.stop()
 	g.start(t, "")
-	e := n.submitStep(string(limited.CausalID), "card-payment", cardPayload, "--wait", "terminal", "--retry").want("completed")
-	if key := g.cards.last().Metadata["effect"]; e.RetryNumber != 2 || g.cards.count() != charged+1 || key != string(limited.IdempotencyKey) {
-		t.Errorf("%d charges after %d, the last with key %s: %s", g.cards.count(), charged, key, e.text)
+	e := n.submitStep(string(limited.CausalID), "card-payment", cardPayload, "--wait", "terminal", "--retry").wantSummary("completed")
+	if key := g.cards.lastCharge().Metadata["effect"]; e.RetryNumber != 2 || g.cards.chargeCount() != charged+1 || key != string(limited.IdempotencyKey) {
+		t.Errorf("%d charges after %d, the last with key %s: %s", g.cards.chargeCount(), charged, key, e.text)
 	}
 }
 
 // Payments that are submitted while nginx is down are held until it comes back. Each payment uses
 // the API key that was bound to its permit, even though the secret is rotated during the outage.
-func TestNginxOutageAndRotation(t *testing.T) {
+func TestPaymentsSurviveNginxOutageAndKeyRotation(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	g := newGateway(t)
@@ -203,24 +203,24 @@ func TestNginxOutageAndRotation(t *testing.T) {
 		g.cards.ServeHTTP(w, r)
 	}), nil)
 	installedPath(t, "debian/usr/sbin/nginx")
-	n := startNode(t, g.secrets(), g.contract(t, g.address, "on_unreachable: wait\n"))
+	n := startNode(t, g.secrets(), g.buildContract(t, g.address, "on_unreachable: wait\n"))
 
 	var waiting []effect
 	for i := range 10 {
 		if i == 5 {
-			n.setSecret("PAYMENTS_KEY.previous", cardsKey)
+			n.setSecret("PAYMENTS_KEY.previous", cardServiceAPIKey)
 			n.setSecret("PAYMENTS_KEY", "rotated-service-key")
 		}
-		waiting = append(waiting, n.submitStep(n.newStep(), "card-payment", cardPayload).want("admitted"))
+		waiting = append(waiting, n.submitStep(n.nextStepName(), "card-payment", cardPayload).wantSummary("admitted"))
 	}
 	time.Sleep(tiertest.Pick(0, 0, time.Minute))
 	g.start(t, "")
 	for _, e := range waiting {
-		n.await(e, "completed")
+		n.awaitSummary(e, "completed")
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	if g.cards.count() != 10 || used[cardsKey] != 5 || used["rotated-service-key"] != 5 {
-		t.Errorf("%d charges, with the keys %v; want 5 with each key", g.cards.count(), used)
+	if g.cards.chargeCount() != 10 || used[cardServiceAPIKey] != 5 || used["rotated-service-key"] != 5 {
+		t.Errorf("%d charges, with the keys %v; want 5 with each key", g.cards.chargeCount(), used)
 	}
 }

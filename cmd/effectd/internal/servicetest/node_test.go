@@ -39,20 +39,20 @@ func TestMain(m *testing.M) {
 	os.RemoveAll(buildDir)
 }
 
-// bundledContract returns the text of one of the contracts that are bundled with effectd.
-func bundledContract(t *testing.T, name string) string {
+// readBundledContract returns the text of one of the contracts that are bundled with effectd.
+func readBundledContract(t *testing.T, name string) string {
 	t.Helper()
 	return string(must(os.ReadFile("../../contracts/" + name + ".yaml"))(t))
 }
 
-func testdata(t *testing.T, name string) string {
+func readTestdata(t *testing.T, name string) string {
 	t.Helper()
 	return string(must(os.ReadFile(filepath.Join("testdata", name)))(t))
 }
 
-// edit customizes a contract by replacing strings. The pairs argument alternates old and new
-// strings, and every old string must occur in the contract.
-func edit(t *testing.T, text string, pairs ...string) string {
+// editContract customizes a contract by replacing strings. The pairs argument alternates old and
+// new strings, and every old string must occur in the contract.
+func editContract(t *testing.T, text string, pairs ...string) string {
 	t.Helper()
 	for i := 0; i < len(pairs); i += 2 {
 		if !strings.Contains(text, pairs[i]) {
@@ -63,14 +63,14 @@ func edit(t *testing.T, text string, pairs ...string) string {
 	return text
 }
 
-var autoSetting = regexp.MustCompile(`(?m)^  auto(_for)?:.*\n`)
+var autoReconcilePattern = regexp.MustCompile(`(?m)^  auto(_for)?:.*\n`)
 
 // disableAutoReconcile turns automatic reconciliation off, so that a test decides when the service
 // is queried.
-func disableAutoReconcile(text string) string { return autoSetting.ReplaceAllString(text, "") }
+func disableAutoReconcile(text string) string { return autoReconcilePattern.ReplaceAllString(text, "") }
 
-// A node is a data directory, and the effectd process that serves it.
-type node struct {
+// A testNode is a data directory, and the effectd process that serves it.
+type testNode struct {
 	t     *testing.T
 	dir   string
 	steps atomic.Int32
@@ -78,9 +78,9 @@ type node struct {
 
 // newNode creates a ledger with the given secrets and operation files. When the test ends, it
 // checks that no secret has leaked into the data directory.
-func newNode(t *testing.T, secrets map[string]string, contracts ...string) *node {
+func newNode(t *testing.T, secrets map[string]string, contracts ...string) *testNode {
 	t.Helper()
-	n := &node{t: t, dir: filepath.Join(t.TempDir(), "data")}
+	n := &testNode{t: t, dir: filepath.Join(t.TempDir(), "data")}
 	n.mustRun("init")
 	check(t, os.MkdirAll(filepath.Join(n.dir, "secrets"), 0o700))
 	for name, value := range secrets {
@@ -98,29 +98,29 @@ func newNode(t *testing.T, secrets map[string]string, contracts ...string) *node
 }
 
 // startNode is like newNode, but also starts the node and opens a task with large budgets.
-func startNode(t *testing.T, secrets map[string]string, contracts ...string) *node {
+func startNode(t *testing.T, secrets map[string]string, contracts ...string) *testNode {
 	t.Helper()
 	n := newNode(t, secrets, contracts...)
 	ready := filepath.Join(t.TempDir(), "ready")
 	stdout := must(os.Create(ready))(t)
 	defer stdout.Close()
-	cmd := serverCommand(n.dir, must(buildProgram())(t), "serve", "--data", n.dir, "--listen", "127.0.0.1:0", "--console", "off")
+	cmd := newServerCommand(n.dir, must(buildProgram())(t), "serve", "--data", n.dir, "--listen", "127.0.0.1:0", "--console", "off")
 	cmd.Stdout = stdout
-	start(t, cmd, func() bool { return bytes.Contains(must(os.ReadFile(ready))(t), []byte("\n")) })
+	startServer(t, cmd, func() bool { return bytes.Contains(must(os.ReadFile(ready))(t), []byte("\n")) })
 	t.Cleanup(func() { n.mustRun("verify") })
 	n.mustRun("task", "open", "work", "--holder", "main/producer", "--expires", "1h",
 		"--budget", "usd_cents=1000000", "--budget", "objects=1000")
 	return n
 }
 
-func (n *node) setSecret(name, value string) {
+func (n *testNode) setSecret(name, value string) {
 	n.t.Helper()
 	dir := filepath.Join(n.dir, "secrets")
 	check(n.t, os.Rename(writeFile(n.t, dir, ".new", value), filepath.Join(dir, name)))
 }
 
 // wantNotStored fails the test if a file outside of secrets/ contains value.
-func (n *node) wantNotStored(value string) {
+func (n *testNode) wantNotStored(value string) {
 	filepath.WalkDir(n.dir, func(path string, entry fs.DirEntry, _ error) error {
 		if entry != nil && entry.Name() == "secrets" {
 			return fs.SkipDir
@@ -132,13 +132,13 @@ func (n *node) wantNotStored(value string) {
 	})
 }
 
-type result struct {
+type commandResult struct {
 	code           int
 	stdout, stderr string
 }
 
 // run runs an effectd command on the node's data directory.
-func (n *node) run(args ...string) result {
+func (n *testNode) run(args ...string) commandResult {
 	n.t.Helper()
 	program := must(buildProgram())(n.t)
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
@@ -149,10 +149,10 @@ func (n *node) run(args ...string) result {
 	if err := cmd.Run(); ctx.Err() != nil || err != nil && !errors.As(err, new(*exec.ExitError)) {
 		n.t.Fatalf("effectd %v: %v\n%s", args, err, &stderr)
 	}
-	return result{cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()}
+	return commandResult{cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()}
 }
 
-func (n *node) mustRun(args ...string) string {
+func (n *testNode) mustRun(args ...string) string {
 	n.t.Helper()
 	r := n.run(args...)
 	if r.code != 0 {
@@ -161,9 +161,9 @@ func (n *node) mustRun(args ...string) string {
 	return r.stdout
 }
 
-// effect runs a command that prints an effect, and returns the parsed effect. It does not check the
-// effect's outcome.
-func (n *node) effect(args ...string) effect {
+// runEffectCommand runs a command that prints an effect, and returns the parsed effect. It does not
+// check the effect's outcome.
+func (n *testNode) runEffectCommand(args ...string) effect {
 	n.t.Helper()
 	r := n.run(append(args, "--json")...)
 	e := effect{t: n.t, text: r.stdout}
@@ -173,30 +173,30 @@ func (n *node) effect(args ...string) effect {
 	return e
 }
 
-func (n *node) newStep() string { return fmt.Sprintf("step-%d", n.steps.Add(1)) }
+func (n *testNode) nextStepName() string { return fmt.Sprintf("step-%d", n.steps.Add(1)) }
 
-func (n *node) submitStep(step, operation, payload string, flags ...string) effect {
+func (n *testNode) submitStep(step, operation, payload string, flags ...string) effect {
 	n.t.Helper()
-	return n.effect(append([]string{"submit", "--task", "work", "--operation", operation, "--run-id", "run", "--causal-id", step,
+	return n.runEffectCommand(append([]string{"submit", "--task", "work", "--operation", operation, "--run-id", "run", "--causal-id", step,
 		"--timeout", "1m", payload}, flags...)...)
 }
 
 // submit submits a new effect, and waits until it is settled or unknown.
-func (n *node) submit(operation, payload string, flags ...string) effect {
+func (n *testNode) submit(operation, payload string, flags ...string) effect {
 	n.t.Helper()
-	return n.submitStep(n.newStep(), operation, payload, append(flags, "--wait", "terminal")...)
+	return n.submitStep(n.nextStepName(), operation, payload, append(flags, "--wait", "terminal")...)
 }
 
-func (n *node) reconcile(e effect) effect {
+func (n *testNode) reconcile(e effect) effect {
 	n.t.Helper()
-	return n.effect("reconcile", string(e.EffectID))
+	return n.runEffectCommand("reconcile", string(e.EffectID))
 }
 
-// await polls an effect until [effect.summary] returns the given string.
-func (n *node) await(e effect, summary string) effect {
+// awaitSummary polls an effect until [effect.summary] returns the given string.
+func (n *testNode) awaitSummary(e effect, summary string) effect {
 	n.t.Helper()
 	eventually(n.t, "the effect to be "+summary, func() bool {
-		e = n.effect("get", string(e.EffectID))
+		e = n.runEffectCommand("get", string(e.EffectID))
 		return e.summary() == summary
 	})
 	return e
@@ -223,7 +223,7 @@ func (e effect) summary() string {
 	return string(e.State)
 }
 
-func (e effect) want(summary string) effect {
+func (e effect) wantSummary(summary string) effect {
 	e.t.Helper()
 	if e.summary() != summary {
 		e.t.Fatalf("the effect is %s, want %s: %s", e.summary(), summary, e.text)
@@ -231,10 +231,10 @@ func (e effect) want(summary string) effect {
 	return e
 }
 
-// wantLost checks that the effect is unknown because the connection was closed.
-func (e effect) wantLost() effect {
+// wantResponseLost checks that the effect is unknown because the connection was closed.
+func (e effect) wantResponseLost() effect {
 	e.t.Helper()
-	if e.want("unknown"); e.Unknown.Reason != "response_lost" {
+	if e.wantSummary("unknown"); e.Unknown.Reason != "response_lost" {
 		e.t.Fatalf("the reason is %s, want response_lost: %s", e.Unknown.Reason, e.text)
 	}
 	return e
@@ -248,9 +248,9 @@ func (e effect) wantRef(ref string) effect {
 	return e
 }
 
-// wantProbe probes the node's first operation file, and checks the exit code and the verdict for
-// each given guarantee.
-func (n *node) wantProbe(code int, verdicts map[string]string, flags ...string) {
+// wantProbeVerdicts probes the node's first operation file, and checks the exit code and the
+// verdict for each given guarantee.
+func (n *testNode) wantProbeVerdicts(code int, verdicts map[string]string, flags ...string) {
 	n.t.Helper()
 	r := n.run(append([]string{"operation", "probe", filepath.Join(n.dir, "operations", "0.yaml"), "--yes", "--json"}, flags...)...)
 	var report struct {

@@ -24,7 +24,7 @@ const oauthSecret = "client+secret:with/specials"
 // An oauthServer runs oidc-provider and records the tokens that were presented to protected
 // services.
 type oauthServer struct {
-	api
+	apiClient
 	mu     sync.Mutex
 	tokens []string
 }
@@ -36,16 +36,16 @@ func startOAuth(t *testing.T) *oauthServer {
 		t.Skip("Node.js is not installed")
 	}
 	address := freeAddress()
-	start(t, serverCommand(t.TempDir(), program, must(filepath.Abs("testdata/oauth.mjs"))(t), module, address, oauthSecret), acceptsConnections(address))
-	return &oauthServer{api: api{base: "http://" + address, authorize: func(r *http.Request, _ string) {
+	startServer(t, newServerCommand(t.TempDir(), program, must(filepath.Abs("testdata/oauth.mjs"))(t), module, address, oauthSecret), acceptsConnections(address))
+	return &oauthServer{apiClient: apiClient{base: "http://" + address, authorize: func(r *http.Request, _ string) {
 		r.SetBasicAuth("billing", url.QueryEscape(oauthSecret))
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}}}
 }
 
-// protect wraps a handler so that it receives only requests whose token the OAuth server reports as
-// active.
-func (o *oauthServer) protect(next http.Handler) http.Handler {
+// requireActiveToken wraps a handler so that it receives only requests whose token the OAuth server
+// reports as active.
+func (o *oauthServer) requireActiveToken(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
 		o.mu.Lock()
@@ -53,7 +53,7 @@ func (o *oauthServer) protect(next http.Handler) http.Handler {
 			o.tokens = append(o.tokens, token)
 		}
 		o.mu.Unlock()
-		got, err := o.try("POST", "/token/introspection", "token="+token)
+		got, err := o.sendRequest("POST", "/token/introspection", "token="+token)
 		if err != nil || !bytes.Contains(got.body, []byte(`"active":true`)) {
 			http.Error(w, "invalid token "+token, http.StatusUnauthorized)
 			return
@@ -72,33 +72,33 @@ func (o *oauthServer) wantTokens(t *testing.T, count int) []string {
 	return slices.Clone(o.tokens)
 }
 
-func TestOAuth(t *testing.T) {
+func TestOAuthTokenReuseAndRevocation(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	oauth, service := startOAuth(t), &cardService{}
-	relay := newRelay(t, oauth.protect(service), nil)
+	relay := newRelay(t, oauth.requireActiveToken(service), nil)
 	const header = `headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}` + "\n"
-	contract := edit(t, bundledContract(t, "card-payment"), cardsURL, relay.url, "    "+header, "", header,
+	contract := editContract(t, readBundledContract(t, "card-payment"), cardServiceURL, relay.url, "    "+header, "", header,
 		fmt.Sprintf("auth: {kind: oauth2, token_url: %q, client_id: billing, client_secret: PAYMENTS_KEY, scopes: [payouts]}\n", oauth.base+"/token"))
 	n := startNode(t, map[string]string{"PAYMENTS_KEY": oauthSecret}, contract)
-	chargeWithLosses(t, n, relay, service)
+	checkChargesWithNetworkFaults(t, n, relay, service)
 	token := oauth.wantTokens(t, 1)[0]
 
 	// After a 401 response, effectd does not resend the request, but it fetches a new token for the
 	// next effect.
 	oauth.call(t, 200, "POST", "/token/revocation", "token="+token)
-	refused := n.submit("card-payment", cardPayload).want("no_effect")
+	refused := n.submit("card-payment", cardPayload).wantSummary("no_effect")
 	if kept := n.mustRun("response", string(refused.EffectID)); !strings.Contains(kept, "invalid token") || strings.Contains(kept, token) {
 		t.Errorf("want the response without the token: %s", kept)
 	}
-	n.submit("card-payment", cardPayload).want("completed")
+	n.submit("card-payment", cardPayload).wantSummary("completed")
 	for _, token := range oauth.wantTokens(t, 2) {
 		n.wantNotStored(token)
 	}
 
 	// If effectd cannot obtain a token, it does not send the request.
 	n.setSecret("PAYMENTS_KEY", "another secret")
-	n.submit("card-payment", cardPayload).want("no_effect")
+	n.submit("card-payment", cardPayload).wantSummary("no_effect")
 	if writes, _ := relay.counts(); writes != 5 {
 		t.Errorf("the service got %d requests, want 5", writes)
 	}
@@ -111,7 +111,7 @@ func TestOAuthPayout(t *testing.T) {
 	t.Parallel()
 	oauth := startOAuth(t)
 	var header sync.Map
-	relay := newRelay(t, oauth.protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	relay := newRelay(t, oauth.requireActiveToken(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet {
 			sent, _ := header.Load(r.URL.Path)
 			json.MarshalWrite(w, map[string]any{
@@ -126,11 +126,11 @@ func TestOAuthPayout(t *testing.T) {
 		w.WriteHeader(http.StatusCreated)
 		io.WriteString(w, `{"batch_header": {"payout_batch_id": "B1", "batch_status": "PENDING"}}`)
 	})), nil)
-	n := startNode(t, map[string]string{"PAYPAL_CLIENT_SECRET": oauthSecret}, edit(t, disableAutoReconcile(bundledContract(t, "paypal-payout")),
+	n := startNode(t, map[string]string{"PAYPAL_CLIENT_SECRET": oauthSecret}, editContract(t, disableAutoReconcile(readBundledContract(t, "paypal-payout")),
 		"https://api-m.sandbox.paypal.com/v1/oauth2", oauth.base, "https://api-m.sandbox.paypal.com", relay.url, "your-client-id", "billing"))
 	const payload = `{"receiver":"erin@example.com","amount":1205}`
 
-	n.reconcile(n.submit("paypal-payout", payload).want("accepted").wantRef("B1")).want("accepted, succeeded")
-	relay.lose(loseResponse)
-	n.reconcile(n.submit("paypal-payout", payload).wantLost()).want("unknown")
+	n.reconcile(n.submit("paypal-payout", payload).wantSummary("accepted").wantRef("B1")).wantSummary("accepted, succeeded")
+	relay.injectFault(loseResponse)
+	n.reconcile(n.submit("paypal-payout", payload).wantResponseLost()).wantSummary("unknown")
 }

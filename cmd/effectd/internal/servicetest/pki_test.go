@@ -25,19 +25,19 @@ type identity struct {
 type pki struct{ ca, server, client identity }
 
 func newPKI(t *testing.T) pki {
-	ca := issue(t, nil, x509.Certificate{Subject: pkix.Name{CommonName: "authority"}, IsCA: true,
+	ca := issueCertificate(t, nil, x509.Certificate{Subject: pkix.Name{CommonName: "authority"}, IsCA: true,
 		BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign})
 	return pki{
 		ca: ca,
-		server: issue(t, &ca, x509.Certificate{Subject: pkix.Name{CommonName: "server"},
+		server: issueCertificate(t, &ca, x509.Certificate{Subject: pkix.Name{CommonName: "server"},
 			IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}),
-		client: issue(t, &ca, x509.Certificate{Subject: pkix.Name{CommonName: "client", Organization: []string{"system:masters"}},
+		client: issueCertificate(t, &ca, x509.Certificate{Subject: pkix.Name{CommonName: "client", Organization: []string{"system:masters"}},
 			ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}),
 	}
 }
 
-// issue signs a certificate. If issuer is nil, the certificate is self-signed.
-func issue(t *testing.T, issuer *identity, template x509.Certificate) identity {
+// issueCertificate signs a certificate. If issuer is nil, the certificate is self-signed.
+func issueCertificate(t *testing.T, issuer *identity, template x509.Certificate) identity {
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
 	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
 	if issuer == nil {

@@ -12,13 +12,13 @@ import (
 	"testing"
 )
 
-// A loss is a network fault that a relay injects into one write request.
-type loss int
+// A networkFault is a network fault that a relay injects into one write request.
+type networkFault int
 
 const (
-	noLoss       loss = iota
-	loseRequest       // The connection is closed, and the server never gets the request.
-	loseResponse      // The connection is closed after the server has responded.
+	noLoss       networkFault = iota
+	loseRequest               // The connection is closed, and the server never gets the request.
+	loseResponse              // The connection is closed after the server has responded.
 )
 
 // A relay is a proxy directly in front of a server. It counts the write requests for each
@@ -28,7 +28,7 @@ type relay struct {
 	handler http.Handler
 
 	mu   sync.Mutex
-	next loss
+	next networkFault
 	// If non-nil, onLoss is called just before an injected fault closes the connection.
 	onLoss func()
 	writes map[string]int
@@ -58,10 +58,10 @@ func newRelay(t *testing.T, handler http.Handler, config *tls.Config) *relay {
 	return r
 }
 
-// forwardTo returns a handler that forwards requests to a server unchanged. It preserves the Host
-// header, because request signatures cover that header. The handler never reuses a connection, so
-// the HTTP transport never retries a request.
-func forwardTo(t *testing.T, base string, config *tls.Config) http.Handler {
+// newForwardingHandler returns a handler that forwards requests to a server unchanged. It preserves
+// the Host header, because request signatures cover that header. The handler never reuses a
+// connection, so the HTTP transport never retries a request.
+func newForwardingHandler(t *testing.T, base string, config *tls.Config) http.Handler {
 	target := must(url.Parse(base))(t)
 	return &httputil.ReverseProxy{
 		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = target.Scheme, target.Host },
@@ -69,8 +69,8 @@ func forwardTo(t *testing.T, base string, config *tls.Config) http.Handler {
 	}
 }
 
-// lose injects a fault into the next write request.
-func (r *relay) lose(l loss) {
+// injectFault injects a fault into the next write request.
+func (r *relay) injectFault(l networkFault) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.next = l
@@ -86,9 +86,9 @@ func (r *relay) counts() (writes, reads int) {
 	return writes, r.reads
 }
 
-// forget resets the request count for an idempotency key. Tests call it when they send the same key
-// twice on purpose.
-func (r *relay) forget(key string) {
+// resetWriteCount resets the request count for an idempotency key. Tests call it when they send the
+// same key twice on purpose.
+func (r *relay) resetWriteCount(key string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.writes, key)

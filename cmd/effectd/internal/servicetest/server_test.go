@@ -66,8 +66,8 @@ func eventually(t *testing.T, what string, done func() bool) {
 }
 
 var (
-	firstPort = 10000 + rand.Int32N(20000)
-	usedPorts atomic.Int32
+	firstPort     = 10000 + rand.Int32N(20000)
+	usedPortCount atomic.Int32
 )
 
 // freeAddress returns an unused loopback address, for servers that cannot report a dynamically
@@ -75,7 +75,7 @@ var (
 // before the server binds.
 func freeAddress() string {
 	for {
-		address := fmt.Sprintf("127.0.0.1:%d", firstPort+usedPorts.Add(1))
+		address := fmt.Sprintf("127.0.0.1:%d", firstPort+usedPortCount.Add(1))
 		if l, err := net.Listen("tcp", address); err == nil {
 			l.Close()
 			return address
@@ -83,9 +83,9 @@ func freeAddress() string {
 	}
 }
 
-// serverCommand returns a command that runs in dir without the test's environment, so that the
+// newServerCommand returns a command that runs in dir without the test's environment, so that the
 // server inherits neither credentials nor proxy settings.
-func serverCommand(dir, program string, args ...string) *exec.Cmd {
+func newServerCommand(dir, program string, args ...string) *exec.Cmd {
 	cmd := exec.Command(program, args...)
 	cmd.Dir = dir
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir}
@@ -93,9 +93,9 @@ func serverCommand(dir, program string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// start runs a server until the test ends, and blocks until `ready` returns true. If the test
+// startServer runs a server until the test ends, and blocks until `ready` returns true. If the test
 // fails, the tail of the server's output is logged.
-func start(t *testing.T, cmd *exec.Cmd, ready func() bool) (stop func()) {
+func startServer(t *testing.T, cmd *exec.Cmd, ready func() bool) (stop func()) {
 	t.Helper()
 	var output bytes.Buffer
 	cmd.Stderr = &output
@@ -148,9 +148,9 @@ func acceptsConnections(address string) func() bool {
 	}
 }
 
-// An api is an HTTP client that tests use to access a server directly, bypassing effectd and the
-// relay.
-type api struct {
+// An apiClient is an HTTP client that tests use to access a server directly, bypassing effectd and
+// the relay.
+type apiClient struct {
 	base      string
 	client    *http.Client                       // If nil, plain HTTP is used.
 	authorize func(r *http.Request, body string) // If nil, requests are anonymous.
@@ -164,7 +164,7 @@ type response struct {
 
 var plainClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
-func (a api) try(method, path, body string, header ...string) (response, error) {
+func (a apiClient) sendRequest(method, path, body string, header ...string) (response, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, method, a.base+path, strings.NewReader(body))
@@ -193,18 +193,18 @@ func (a api) try(method, path, body string, header ...string) (response, error) 
 
 // call sends a request, and fails the test unless the response has the given status. The `header`
 // arguments are alternating header names and values.
-func (a api) call(t *testing.T, status int, method, path, body string, header ...string) response {
+func (a apiClient) call(t *testing.T, status int, method, path, body string, header ...string) response {
 	t.Helper()
-	got := must(a.try(method, path, body, header...))(t)
+	got := must(a.sendRequest(method, path, body, header...))(t)
 	if got.status != status {
 		t.Fatalf("%s %s: status %d, want %d: %s", method, path, got.status, status, got.body)
 	}
 	return got
 }
 
-func (a api) isHealthy(path string) func() bool {
+func (a apiClient) newHealthCheck(path string) func() bool {
 	return func() bool {
-		got, err := a.try("GET", path, "")
+		got, err := a.sendRequest("GET", path, "")
 		return err == nil && got.status == http.StatusOK
 	}
 }

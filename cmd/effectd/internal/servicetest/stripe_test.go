@@ -16,32 +16,32 @@ import (
 func startStripe(t *testing.T, args ...string) *relay {
 	address := freeAddress()
 	args = append(args, "-http-addr", address, "-https-addr", freeAddress(), "-strict-version-check")
-	start(t, serverCommand(t.TempDir(), installedPath(t, "go/stripe-mock"), args...), acceptsConnections(address))
-	return newRelay(t, forwardTo(t, "http://"+address, nil), nil)
+	startServer(t, newServerCommand(t.TempDir(), installedPath(t, "go/stripe-mock"), args...), acceptsConnections(address))
+	return newRelay(t, newForwardingHandler(t, "http://"+address, nil), nil)
 }
 
-func TestStripeMock(t *testing.T) {
+func TestStripeContractsAgainstStripeMock(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	stripe := startStripe(t, "-fixtures", writeFile(t, t.TempDir(), "fixtures.json", testdata(t, "stripe-fixtures.json")))
-	payment := edit(t, disableAutoReconcile(bundledContract(t, "stripe-payment")), "https://api.stripe.com", stripe.url)
+	stripe := startStripe(t, "-fixtures", writeFile(t, t.TempDir(), "fixtures.json", readTestdata(t, "stripe-fixtures.json")))
+	payment := editContract(t, disableAutoReconcile(readBundledContract(t, "stripe-payment")), "https://api.stripe.com", stripe.url)
 	n := startNode(t, map[string]string{"STRIPE_KEY": "sk_test_4eC39HqLyjWD"},
 		payment,
-		edit(t, disableAutoReconcile(bundledContract(t, "stripe-refund")), "https://api.stripe.com", stripe.url),
-		edit(t, payment, "name: stripe-payment", "name: misspelled", `"off_session"`, `"of_session"`))
+		editContract(t, disableAutoReconcile(readBundledContract(t, "stripe-refund")), "https://api.stripe.com", stripe.url),
+		editContract(t, payment, "name: stripe-payment", "name: misspelled", `"off_session"`, `"of_session"`))
 	const payload = `{"customer":"cus_123","payment_method":"pm_card_visa","amount":500}`
 
-	paid := n.submit("stripe-payment", payload).want("completed")
+	paid := n.submit("stripe-payment", payload).wantSummary("completed")
 	refund := fmt.Sprintf(`{"payment":%q,"amount":200}`, paid.EffectID)
-	n.submit("stripe-refund", refund).want("accepted")
+	n.submit("stripe-refund", refund).wantSummary("accepted")
 	// Check that stripe-mock rejects an invalid request. This shows that the requests that
 	// succeeded above were valid.
-	n.submit("misspelled", payload).want("no_effect")
+	n.submit("misspelled", payload).wantSummary("no_effect")
 
 	// stripe-mock accepts the queries, but returns a fixture that does not belong to this effect.
 	for operation, payload := range map[string]string{"stripe-payment": payload, "stripe-refund": refund} {
-		stripe.lose(loseResponse)
-		e := n.reconcile(n.submit(operation, payload).wantLost()).want("unknown")
+		stripe.injectFault(loseResponse)
+		e := n.reconcile(n.submit(operation, payload).wantResponseLost()).wantSummary("unknown")
 		if evidence := e.Attempts[0].Evidence; evidence.Status != 200 || evidence.Rule == "" {
 			t.Errorf("%s: want status 200 and the not_found rule: %s", operation, e.text)
 		}
@@ -54,7 +54,7 @@ func TestStripeImport(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	address, dir := freeAddress(), t.TempDir()
-	start(t, serverCommand(dir, installedPath(t, "go/stripe-mock"), "-http-addr", address, "-https-addr", freeAddress()), acceptsConnections(address))
+	startServer(t, newServerCommand(dir, installedPath(t, "go/stripe-mock"), "-http-addr", address, "-https-addr", freeAddress()), acceptsConnections(address))
 	var report struct {
 		Imported []struct{ Operation string }
 		Skipped  []struct{ Source, Reason string }
@@ -72,7 +72,7 @@ func TestStripeImport(t *testing.T) {
 	}
 	var contracts []string
 	for name := range payloads {
-		contracts = append(contracts, edit(t, string(must(os.ReadFile(dir+"/"+name+".yaml"))(t)), "https://api.stripe.com", "http://"+address))
+		contracts = append(contracts, editContract(t, string(must(os.ReadFile(dir+"/"+name+".yaml"))(t)), "https://api.stripe.com", "http://"+address))
 	}
 	n := startNode(t, map[string]string{"API_STRIPE_COM_SECRET": "sk_test_4eC39HqLyjWD"}, contracts...)
 	for name, payload := range payloads {

@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-func TestTinyproxy(t *testing.T) {
+func TestEffectsAreSentThroughTinyproxy(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	certificates, service := newPKI(t), &cardService{}
@@ -19,19 +19,19 @@ func TestTinyproxy(t *testing.T) {
 	config := writeFile(t, dir, "tinyproxy.conf", fmt.Sprintf(
 		"Listen 127.0.0.1\nPort %s\nAllow 127.0.0.1\nConnectPort %s\nBasicAuth effectd proxypassword\nTimeout 600\n",
 		port, must(url.Parse(relay.url))(t).Port()))
-	stop := start(t, serverCommand(dir, installedPath(t, "debian/usr/bin/tinyproxy"), "-d", "-c", config), acceptsConnections(address))
+	stop := startServer(t, newServerCommand(dir, installedPath(t, "debian/usr/bin/tinyproxy"), "-d", "-c", config), acceptsConnections(address))
 
-	contract := edit(t, bundledContract(t, "card-payment"), cardsURL, relay.url,
+	contract := editContract(t, readBundledContract(t, "card-payment"), cardServiceURL, relay.url,
 		"  kind: http\n", "  kind: http\n  tls: {ca: CA}\n  proxy: http://"+address+"\n  proxy_auth: PROXY\n",
 		"[PAYMENTS_KEY]", "[PAYMENTS_KEY, CA, PROXY]")
-	n := startNode(t, map[string]string{"PAYMENTS_KEY": cardsKey, "CA": certificates.ca.certPEM, "PROXY": "effectd:proxypassword"}, contract)
-	chargeWithLosses(t, n, relay, service)
+	n := startNode(t, map[string]string{"PAYMENTS_KEY": cardServiceAPIKey, "CA": certificates.ca.certPEM, "PROXY": "effectd:proxypassword"}, contract)
+	checkChargesWithNetworkFaults(t, n, relay, service)
 
 	// If CONNECT fails, the request is never sent, and effectd does not bypass the proxy.
 	n.setSecret("PROXY", "effectd:wrong")
-	n.submit("card-payment", cardPayload).want("no_effect")
+	n.submit("card-payment", cardPayload).wantSummary("no_effect")
 	stop()
-	n.submit("card-payment", cardPayload).want("no_effect")
+	n.submit("card-payment", cardPayload).wantSummary("no_effect")
 	if writes, _ := relay.counts(); writes != 3 {
 		t.Errorf("the service got %d requests, want 3", writes)
 	}

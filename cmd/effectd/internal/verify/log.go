@@ -44,7 +44,7 @@ func Log(ctx context.Context, entries *logsource.Entries, o Options) (r audit.Re
 		o.Progress = func(uint64, uint64) {}
 	}
 	s := &auditRun{o, entries}
-	a, scratch := s.begin()
+	a, scratch := s.startOrResumeAudit()
 	a.Expect(s.Head)
 	if s.File != nil {
 		r, err = s.auditFile(ctx, a)
@@ -53,7 +53,7 @@ func Log(ctx context.Context, entries *logsource.Entries, o Options) (r audit.Re
 		r = a.Report()
 	}
 	if s.Resume != nil {
-		return r, errors.Join(err, s.Resume.end(a, scratch, err == nil && r.First == nil && r.Begins == 0))
+		return r, errors.Join(err, s.Resume.finishAudit(a, scratch, err == nil && r.First == nil && r.Begins == 0))
 	}
 	return r, errors.Join(err, scratch.Close())
 }
@@ -75,10 +75,10 @@ func (ar *auditRun) auditLog(ctx context.Context, a *audit.Audit) error {
 	return embedded.CheckAnchor(ctx, *ar.Anchor, ar.Log)
 }
 
-// begin resumes the saved audit if there is one, and otherwise starts a new audit.
-func (ar *auditRun) begin() (*audit.Audit, *projector.Scratch) {
+// startOrResumeAudit resumes the saved audit if there is one, and otherwise starts a new audit.
+func (ar *auditRun) startOrResumeAudit() (*audit.Audit, *projector.Scratch) {
 	if ar.Resume != nil {
-		return ar.Resume.begin()
+		return ar.Resume.startOrResumeAudit()
 	}
 	a, scratch := audit.New(), home.ScratchStore()
 	a.Keep(scratch, aggregate.Resident)
@@ -155,7 +155,7 @@ const batchBytes = 512 << 10
 // sequence ends after a read error or when ctx is canceled.
 func (ar *auditRun) decodedRecords(ctx context.Context) iter.Seq[record] {
 	return func(yield func(record) bool) {
-		for part := range workers.InOrder(ar.batches, logsource.Batched(record.decoded)) {
+		for part := range workers.InOrder(ar.readBatches, logsource.Batched(record.decode)) {
 			for _, t := range part {
 				if ctx.Err() != nil || !yield(t) {
 					return
@@ -165,8 +165,8 @@ func (ar *auditRun) decodedRecords(ctx context.Context) iter.Seq[record] {
 	}
 }
 
-// batches yields the undecoded records of the file, up to and including the first read error.
-func (ar *auditRun) batches(yield func([]record) bool) {
+// readBatches yields the undecoded records of the file, up to and including the first read error.
+func (ar *auditRun) readBatches(yield func([]record) bool) {
 	var part []record
 	for size := 0; ; {
 		var t record
@@ -183,7 +183,7 @@ func (ar *auditRun) batches(yield func([]record) bool) {
 	}
 }
 
-func (r record) decoded() record {
+func (r record) decode() record {
 	if r.err == nil {
 		var e events.Stored
 		e, r.decodeErr = events.Open(r.body)

@@ -29,11 +29,11 @@ type ResumeDir struct {
 const (
 	// [home.Acquire] creates this file before any other file is written to the directory.
 	lockName    = "lock"
-	nextName    = "next"
+	workDirName = "next"
 	entryPrefix = "entry-"
 	auditKey    = "audit"
 	// The build is recorded because a different version of effectd might check more rules.
-	programKey = "program"
+	buildIDKey = "program"
 )
 
 // OpenResumeDir creates and locks a directory. `program` identifies this build, because an audit
@@ -42,7 +42,8 @@ func OpenResumeDir(dir, program string) (*ResumeDir, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, clierr.Hint(fmt.Errorf("--verified: %w", err), "specify a directory that you can create and write to")
 	}
-	if other := foreignFile(dir); other != "" { // never delete files that effectd did not create
+	// never delete files that effectd did not create
+	if other := findUnexpectedFile(dir); other != "" {
 		return nil, clierr.Usage("--verified: "+filepath.Join(dir, other)+" was not created by effectd verify", "specify a new or empty directory")
 	}
 	lock, err := home.Acquire(dir)
@@ -53,13 +54,13 @@ func OpenResumeDir(dir, program string) (*ResumeDir, error) {
 	return v, v.workDir().Remove()
 }
 
-// foreignFile returns the name of a file in dir that was not created by a [ResumeDir]. It returns
-// "" if there is no such file.
-func foreignFile(dir string) string {
+// findUnexpectedFile returns the name of a file in dir that was not created by a [ResumeDir]. It
+// returns "" if there is no such file.
+func findUnexpectedFile(dir string) string {
 	files, _ := os.ReadDir(dir)
 	ours := slices.ContainsFunc(files, func(f os.DirEntry) bool { return f.Name() == lockName })
 	for _, f := range files {
-		known := f.Name() == lockName || f.Name() == nextName || strings.HasPrefix(f.Name(), entryPrefix)
+		known := f.Name() == lockName || f.Name() == workDirName || strings.HasPrefix(f.Name(), entryPrefix)
 		if !ours || !known {
 			return f.Name()
 		}
@@ -76,7 +77,7 @@ type subdir string
 func (s subdir) Dir() string   { return string(s) }
 func (s subdir) Remove() error { return os.RemoveAll(string(s)) }
 
-func (d *ResumeDir) workDir() subdir { return subdir(filepath.Join(d.dir, nextName)) }
+func (d *ResumeDir) workDir() subdir { return subdir(filepath.Join(d.dir, workDirName)) }
 
 // savedSeqs returns the sequence numbers of the saved states, in ascending order.
 func (d *ResumeDir) savedSeqs() (all []uint64) {
@@ -96,10 +97,10 @@ func (d *ResumeDir) savedStateDir(entry uint64) subdir {
 	return subdir(filepath.Join(d.dir, entryPrefix+strconv.FormatUint(entry, 10)))
 }
 
-// begin resumes the previous audit from its saved state. If that state is unusable, begin starts a
-// new audit from the first entry. The new audit still checks that the log contains the last entry
-// that was previously verified.
-func (d *ResumeDir) begin() (*audit.Audit, *projector.Scratch) {
+// startOrResumeAudit resumes the previous audit from its saved state. If that state is unusable,
+// begin starts a new audit from the first entry. The new audit still checks that the log contains
+// the last entry that was previously verified.
+func (d *ResumeDir) startOrResumeAudit() (*audit.Audit, *projector.Scratch) {
 	var previous aggregate.Head
 	if all := d.savedSeqs(); len(all) > 0 {
 		a, scratch, err := d.resume(d.savedStateDir(all[len(all)-1]), &previous)
@@ -132,7 +133,7 @@ func (d *ResumeDir) resume(from subdir, previous *aggregate.Head) (*audit.Audit,
 		return nil, nil, err
 	}
 	*previous = state.Head()
-	by, err := scratch.Get(programKey)
+	by, err := scratch.Get(buildIDKey)
 	if err == nil && string(by) != d.program {
 		err = errors.New("the state was saved by another version of effectd")
 	}
@@ -147,14 +148,14 @@ func (d *ResumeDir) resume(from subdir, previous *aggregate.Head) (*audit.Audit,
 	return a, scratch, err
 }
 
-// end saves the state of a successful audit, and deletes the previously saved states.
-func (d *ResumeDir) end(a *audit.Audit, scratch *projector.Scratch, passed bool) error {
+// finishAudit saves the state of a successful audit, and deletes the previously saved states.
+func (d *ResumeDir) finishAudit(a *audit.Audit, scratch *projector.Scratch, passed bool) error {
 	if !passed {
 		return scratch.Close()
 	}
 	text, err := a.Save()
 	if err == nil {
-		err = errors.Join(scratch.Put(auditKey, text), scratch.Put(programKey, []byte(d.program)))
+		err = errors.Join(scratch.Put(auditKey, text), scratch.Put(buildIDKey, []byte(d.program)))
 	}
 	if err == nil {
 		err = scratch.Leave(a.State())

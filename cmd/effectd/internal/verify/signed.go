@@ -62,7 +62,7 @@ func IsPassport(file string) bool {
 // and falls back to the newest key if none matches. Violations are listed in the report. An error
 // means that the file could not be read or parsed.
 func Passport(file string, keys []checkpoint.Verifier) (*wire.Passport, audit.Report, error) {
-	text, err := readBounded(file, maxPassportBytes)
+	text, err := readFileWithLimit(file, maxPassportBytes)
 	if err != nil {
 		return nil, audit.Report{}, err
 	}
@@ -128,8 +128,8 @@ const passportPrefix = `{"events":[{"event":`
 // maxHeadBytes is an upper bound on the size of a signed head.
 const maxHeadBytes = 64 << 10
 
-// readBounded reads an untrusted text file, and fails if it has more than limit bytes.
-func readBounded(file string, limit int64) ([]byte, error) {
+// readFileWithLimit reads an untrusted text file, and fails if it has more than limit bytes.
+func readFileWithLimit(file string, limit int64) ([]byte, error) {
 	f, err := os.Open(file)
 	if err != nil {
 		return nil, err
@@ -171,14 +171,14 @@ func successorsFile(file string) string { return file + ".keys" }
 // ReadHead reads a signed head and any key rotation statements that lead to its signing key. It
 // does not check signatures.
 func ReadHead(file string) (signed wire.Consistency, err error) {
-	text, err := readBounded(file, maxHeadBytes)
+	text, err := readFileWithLimit(file, maxHeadBytes)
 	if err != nil {
 		return signed, err
 	}
 	// The file may have been saved by a text editor, so undo any formatting changes that the editor
 	// made.
 	signed.Head = string(events.SavedAnew(text))
-	text, err = readBounded(successorsFile(file), maxHeadBytes)
+	text, err = readFileWithLimit(successorsFile(file), maxHeadBytes)
 	if errors.Is(err, os.ErrNotExist) {
 		return signed, nil
 	}
