@@ -24,7 +24,7 @@ func newControlsFixture(t *testing.T) *controlsFixture {
 }
 
 // runAndExpect runs a command and checks that it is refused with the given code. If code is empty,
-// want checks that the command succeeds instead.
+// runAndExpect checks that the command succeeds instead.
 func (w *controlsFixture) runAndExpect(code wire.Code, c aggregate.Command) aggregate.Decision {
 	w.Helper()
 	d := w.Do(c)

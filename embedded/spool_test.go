@@ -139,7 +139,7 @@ func (sr *spoolFixture) submit(causal string) events.EffectID {
 }
 
 // mustDo submits a command and fails the test unless the command is accepted. If shortTimeout is
-// set, do retries after a commit timeout, because such timeouts are expected on a slow machine.
+// set, mustDo retries after a commit timeout, because such timeouts are expected on a slow machine.
 func (sr *spoolFixture) mustDo(who events.Actor, c aggregate.Command) (o ledger.Outcome) {
 	sr.Helper()
 	eventually(sr, "the writer replies", func() bool {

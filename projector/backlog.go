@@ -85,8 +85,8 @@ func (p *Projection) takeBacklog() (*aggregate.State, backlog) {
 	return p.State(), pending
 }
 
-// drainBacklog writes the backlog to the store. If the store has failed, drain discards the backlog
-// instead (invariant P6).
+// drainBacklog writes the backlog to the store. If the store has failed, drainBacklog discards the
+// backlog instead (invariant P6).
 func (p *Projection) drainBacklog() {
 	if p.read(p.spillBacklog) != nil {
 		p.takeBacklog()

@@ -90,8 +90,8 @@ func (p *Projection) Positions(id events.EffectID, after events.Position) ([]eve
 }
 
 // findCollectedRecord returns the small record that remains after an effect has been collected, or
-// nil if the effect is still live or does not exist. If the store has failed, collected falls back
-// to scanning all effect names in the state.
+// nil if the effect is still live or does not exist. If the store has failed, findCollectedRecord
+// falls back to scanning all effect names in the state.
 func (p *Projection) findCollectedRecord(s *aggregate.State, id events.EffectID) (*aggregate.Causal, error) {
 	n, err := p.NameOf(id)
 	switch {

@@ -240,9 +240,9 @@ func newUnreadableRecordError() *wire.Error {
 }
 
 // submitPrepare submits a Prepare command to the writer. The writer may reply that it first needs a
-// preview, a credential fingerprint or a sealed payload. In that case, bind performs the step and
-// submits the command again. These steps run outside the writer so that they delay only this
-// caller.
+// preview, a credential fingerprint or a sealed payload. In that case, submitPrepare performs the
+// step and submits the command again. These steps run outside the writer so that they delay only
+// this caller.
 //
 // If the request is refused after its payload has been stored, the payload is removed later.
 func (e *Endpoints) submitPrepare(ctx context.Context, cmd *aggregate.Prepare) (Outcome, *wire.Error) {

@@ -81,7 +81,7 @@ func (q *queue) next() *pendingCommand {
 }
 
 // markBatchTaken marks a batch of commands as sent to the log. If any caller has stopped waiting,
-// take leaves all commands unmarked and returns false.
+// markBatchTaken leaves all commands unmarked and returns false.
 func (q *queue) markBatchTaken(batch []*pendingCommand) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -131,7 +131,7 @@ func (ev *evaluator) buildRequest(q example) (r policy.Request, err error) {
 }
 
 // findContract returns the contract for the example's operation and version. If the example does
-// not specify a version, contract returns the newest one.
+// not specify a version, findContract returns the newest one.
 func (ev *evaluator) findContract(q example) (found *operation.Contract) {
 	for _, c := range ev.contracts {
 		if string(c.Name) == q.Operation && (q.Version == 0 || q.Version == c.Version) && (found == nil || c.Version > found.Version) {

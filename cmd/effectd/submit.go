@@ -53,8 +53,8 @@ type effectFlags struct {
 }
 
 // buildRequest builds the request to prepare an effect. If the user did not specify a run ID or
-// step, request generates the missing IDs and prints them before anything is sent, because the user
-// will need them to retry if the reply is lost.
+// step, buildRequest generates the missing IDs and prints them before anything is sent, because the
+// user will need them to retry if the reply is lost.
 func (f *effectFlags) buildRequest(e *env) (wire.PrepareRequest, error) {
 	r := wire.PrepareRequest{TaskID: events.TaskID(f.Task), Operation: events.OperationName(f.Operation), Version: f.Version, MaxCost: f.MaxCost,
 		Require: toGuarantees(f.Require)}

@@ -45,7 +45,7 @@ func (s *sample) add(o sample) {
 }
 
 // run runs the load. If no request completes within the measurement window, as can happen on a
-// busy machine, drive retries with a longer window.
+// busy machine, run retries with a longer window.
 func (l workload) run(ctx context.Context) (sample, error) {
 	total, err := l.runOnce(ctx)
 	for err == nil && total.within == 0 {

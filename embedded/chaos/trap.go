@@ -65,8 +65,8 @@ func (t *trap) isSetAt(b Boundary) bool {
 }
 
 // blockIfArmed blocks the first caller that reaches the boundary at which the trap is set. Once the
-// trap is released, hold returns true to signal that the caller's connection must fail. For all
-// other callers, it returns false immediately.
+// trap is released, blockIfArmed returns true to signal that the caller's connection must fail. For
+// all other callers, it returns false immediately.
 func (t *trap) blockIfArmed(b Boundary) bool {
 	t.mu.Lock()
 	if t.at != b {

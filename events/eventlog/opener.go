@@ -28,7 +28,7 @@ func newEntryDecoder(ledger events.LedgerID) *entryDecoder {
 }
 
 // decode decodes a message and adds the entry to the cache for other readers. If the entry is
-// already cached, open skips the decoding.
+// already cached, decode skips the decoding.
 func (o *entryDecoder) decode(m message) (events.Stored, error) {
 	s, err := o.decodeWithoutCaching(m)
 	if err == nil {

@@ -9,7 +9,7 @@ import (
 
 // A proxy forwards traffic between a client and the server. After `arm` is called, the proxy waits
 // until the client next publishes to the log. It then drops either all replies or all requests
-// until `cut` is called.
+// until disconnectAll is called.
 type proxy struct {
 	listener net.Listener
 	server   string

@@ -81,8 +81,8 @@ func (p *publisher) close() {
 }
 
 // publishEvent publishes event i of entry e as the feed message with the given sequence number,
-// which must directly follow the previous message's. If `last` is true or the window is full, put
-// blocks until the server has stored all outstanding messages.
+// which must directly follow the previous message's. If `last` is true or the window is full,
+// publishEvent blocks until the server has stored all outstanding messages.
 func (p *publisher) publishEvent(ctx context.Context, e *events.Stored, i int, number uint64, last bool) error {
 	p.builder.setEvent(e, i)
 	p.builder.lastSeq[0], p.builder.lastID[0] = "", p.prevID

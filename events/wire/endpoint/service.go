@@ -177,8 +177,8 @@ func (s *Service) Ask(serve Serve, r Request) (any, *wire.Error) {
 	return s.callHandler(serve, r)
 }
 
-// callHandler runs the handler. If the handler panics, call returns a refusal that reports an
-// internal failure rather than a problem with the request.
+// callHandler runs the handler. If the handler panics, callHandler returns a refusal that reports
+// an internal failure rather than a problem with the request.
 func (s *Service) callHandler(serve Serve, r Request) (reply any, refusal *wire.Error) {
 	defer func() {
 		if p := recover(); p != nil {

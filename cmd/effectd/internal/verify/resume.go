@@ -98,8 +98,8 @@ func (d *ResumeDir) savedStateDir(entry uint64) subdir {
 }
 
 // startOrResumeAudit resumes the previous audit from its saved state. If that state is unusable,
-// begin starts a new audit from the first entry. The new audit still checks that the log contains
-// the last entry that was previously verified.
+// startOrResumeAudit starts a new audit from the first entry. The new audit still checks that the
+// log contains the last entry that was previously verified.
 func (d *ResumeDir) startOrResumeAudit() (*audit.Audit, *projector.Scratch) {
 	var previous aggregate.Head
 	if all := d.savedSeqs(); len(all) > 0 {
