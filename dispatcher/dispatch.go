@@ -65,7 +65,7 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 	}
 	ready, err := d.render(ctx, state, e, nonce)
 	if errors.Is(err, sealed.ErrAway) {
-		d.cfg.Logger.Warn("cannot read the payload; will retry before claiming the effect", "effect_id", e.ID, "error", err)
+		d.cfg.Logger.Warn("cannot read the payload; leaving the effect unclaimed and retrying later", "effect_id", e.ID, "error", err)
 		return actionRetry
 	}
 	if err != nil {
@@ -82,7 +82,7 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 	}
 	slot, err := d.spool.Reserve()
 	if err != nil {
-		d.cfg.Logger.Warn("cannot reserve spool space for the result; will retry before claiming the effect", "error", err)
+		d.cfg.Logger.Warn("cannot reserve spool space for the result; leaving the effect unclaimed and retrying later", "error", err)
 		return actionRetry
 	}
 	defer slot.Release()
@@ -107,7 +107,7 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	b := &e.Prepared.Binding
 	o := s.Operation(b.Operation, b.OperationVersion)
 	if o == nil || o.Contract.Digest != b.OperationDigest {
-		return ready, errors.New("the operation contract that the effect is bound to is not in the log")
+		return ready, errors.New("the log does not contain the operation contract that this effect is bound to")
 	}
 	if b.Adapter != o.Contract.Adapter() {
 		return ready, fmt.Errorf("the effect is bound to adapter %s, but this version of effectd provides %s", b.Adapter.Build, o.Contract.Adapter().Build)
@@ -138,7 +138,8 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 		}
 	}
 	if !isBound && !d.cfg.Last() {
-		return ready, errors.New("one of the operation's secrets has a different value on this node than when the permit was issued")
+		return ready, errors.New("on this node, one of the operation's secrets differs from the value that it had when the " +
+			"permit was issued")
 	}
 	// The claim includes a fingerprint of the secrets. If it differs from the fingerprint in the
 	// permit, the ledger terminates the effect.

@@ -140,7 +140,7 @@ func findTool(tools []mcpcall.Tool, want *operation.MCP) (found mcpcall.Tool, er
 			continue
 		}
 		if sum := t.SchemaSHA256(); want.SchemaSHA256 != "" && sum != want.SchemaSHA256 {
-			return t, fmt.Errorf("%sthe input schema of %s has the digest %s, which does not match schema_sha256; import it again",
+			return t, fmt.Errorf("%sthe input schema of %s has the digest %s, which does not match schema_sha256; import the tool again",
 				operation.ToolChanged, want.Tool, sum)
 		}
 		found, err = t, nil

@@ -66,7 +66,7 @@ func (d *Dispatcher) prepare(t dispatchTask, ready renderedSend) bool {
 func (d *Dispatcher) markUnreachable(t dispatchTask, ready renderedSend, cause string) {
 	cause = ready.contract.Scrubber(ready.valuesToScrub()).Text(cause)
 	if d.scheduler.markUnreachable(t, cause) && d.intake.Err() == nil {
-		d.cfg.Logger.Warn("service is unreachable; effects for it remain admitted and are not being sent", "operation", t.operation, "error", cause)
+		d.cfg.Logger.Warn("the service is unreachable; its admitted effects are waiting to be sent", "operation", t.operation, "error", cause)
 	}
 }
 

@@ -111,7 +111,7 @@ type recordWriter interface{ Put(spool.Record) error }
 // errUnknownClaim is returned when the ledger has no record of the claim that a result belongs to,
 // which means that the claim was lost from the log. The result is kept in the spool, because it is
 // still evidence of what happened.
-var errUnknownClaim = errors.New("the ledger has no record of the claim for this result")
+var errUnknownClaim = errors.New("the ledger does not contain the claim that this result belongs to")
 
 // appendReport appends a result report to the log.
 func (d *Dispatcher) appendReport(ctx context.Context, r aggregate.Report) error {

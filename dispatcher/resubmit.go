@@ -24,7 +24,7 @@ func Again(ctx context.Context, a Adapter, e *aggregate.Effect, p operation.Payl
 	}
 	exchanger, ok := shot.(exchangeShot)
 	if !ok {
-		return operation.Response{}, errors.New("the adapter does not return a response that the contract's rules can classify")
+		return operation.Response{}, errors.New("this adapter does not return a response, so the contract's rules cannot be applied")
 	}
 	return exchanger.roundTrip(ctx, deadline).response()
 }

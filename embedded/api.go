@@ -99,8 +99,8 @@ func (a apiNode) serveAsTokenUser(ctx context.Context, token events.Digest, r en
 	case a.node.handlers.reads[r.Verb] != nil:
 		return nil, invalid
 	}
-	return nil, wire.NewError(wire.TokenInvalidated, "the token expired or was revoked while the request was in progress; the request "+
-		"may have taken effect, so repeat it with a valid token")
+	return nil, wire.NewError(wire.TokenInvalidated, "the token expired or was revoked while the request was in progress; "+
+		"the request may have taken effect, so send the same request again with a valid token")
 }
 
 func (a apiNode) cancelWhenTokenInvalid(ctx context.Context, token events.Digest, cancel context.CancelFunc) {

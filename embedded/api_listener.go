@@ -42,8 +42,8 @@ func (d *dataDirectory) checkAPIAddress() error {
 	return nil
 }
 
-const apiNeedsTLSMessage = "other machines would be able to reach this address without TLS; configure \"tls\" in effectd.yaml, set api.url to " +
-	"the https:// URL of a proxy that terminates TLS, or listen on 127.0.0.1"
+const apiNeedsTLSMessage = "other machines would be able to reach this address without TLS; either configure \"tls\" in " +
+	"effectd.yaml or listen on 127.0.0.1. If a proxy terminates TLS, set api.url to the proxy's https:// URL instead"
 
 // serveAPI starts the listener that serves only the API and health checks.
 func (n *Node) serveAPI() error {

@@ -69,8 +69,8 @@ func (c *checkpointer) currentSigningKey(ctx context.Context) (key *checkpoint.K
 	}
 	head := c.ledger.State().Head()
 	if public := key.Verifier.String(); c.signer == nil || public != c.signer.Verifier().String() || head.HeadKey() != "" && public != head.HeadKey() {
-		return nil, nil, fmt.Errorf("%s does not contain the key that signs the log's heads; copy the current signing key to "+
-			"that path and restart this node", c.home.HeadKeyFile())
+		return nil, nil, fmt.Errorf("%s does not contain the current key for signing log heads; copy the current signing key "+
+			"to that path and restart this node", c.home.HeadKeyFile())
 	}
 	for _, k := range head.Keys {
 		if k.Key == events.KeyOfHeads && k.Statement != "" {

@@ -244,8 +244,8 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 	}
 	if m != nil || !errors.Is(err, os.ErrNotExist) {
 		if err != nil {
-			return nil, fmt.Errorf("the archive segment that follows entry %d is unusable and is not recorded in the log: "+
-				"%w; if the archive directory belongs to this ledger, move that segment's files out of it", newest.Last, err)
+			return nil, fmt.Errorf("the archive segment after entry %d is not recorded in the log and cannot be used: %w; "+
+				"if the archive directory belongs to this ledger, move the segment's files out of the directory", newest.Last, err)
 		}
 		return m, a.awaitFeedAndBackup(ctx, a.ledger.State().Head())
 	}

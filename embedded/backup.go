@@ -294,7 +294,7 @@ func (q *requestQueue) submitRestoredRequests(ctx context.Context) {
 		return
 	}
 	if err := os.Remove(file); err != nil && !errors.Is(err, os.ErrNotExist) {
-		q.logger.Error("cannot remove the file that holds the restored requests; they will be processed again at the next "+
+		q.logger.Error("cannot remove the file of restored requests; the requests will be processed again at the next "+
 			"startup, which is harmless", "file", file, "error", err)
 	}
 }

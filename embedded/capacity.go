@@ -185,8 +185,8 @@ func (c *capacityMonitor) logCapacity() ledger.Capacity {
 // if they can.
 func (c *capacityMonitor) claimsBlockedReason() string {
 	if c.server != nil && c.server.Stuck() {
-		return fmt.Sprintf("the disk was full or a disk error occurred; the log will not accept entries and no effects will "+
-			"be sent until %d MiB are free in %s",
+		return fmt.Sprintf("the disk was full or a disk error occurred; the node will not write to the log or send effects "+
+			"until at least %d MiB of space is available in %s",
 			min(minFreeToReopen, int64(c.config.DiskReserve))>>20, c.home.Dir())
 	}
 	if why := c.health.anchorError.Load(); why != nil && *why != "" {

@@ -179,7 +179,7 @@ func (c *checkpointer) growTree(ctx context.Context) error {
 // signHead signs and publishes a head for the current tree, if one is due.
 func (c *checkpointer) signHead(ctx context.Context, wanted bool) error {
 	if key := c.ledger.State().Head().HeadKey(); key != "" && key != c.signer.Verifier().String() {
-		return fmt.Errorf("the ledger's signing key was rotated; copy %s from the node where it was rotated, and restart this node", c.home.HeadKeyFile())
+		return fmt.Errorf("the ledger's signing key was rotated; copy %s from the node where you rotated the key, and restart this node", c.home.HeadKeyFile())
 	}
 	newest, err := c.stream.Newest(ctx)
 	if err == nil {

@@ -102,8 +102,8 @@ func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 	n.announcer.localConsoleURL = at.String()
 	n.announcer.consoleURL = cmp.Or(n.dir.config.Console.URL, n.announcer.localConsoleURL)
 	if left := usersWithForeignPasskeys(n.store.projection.State(), n.announcer.consoleURL); len(left) > 0 {
-		n.logger.Warn("some users cannot sign with their passkeys, because they registered them at a different console "+
-			"address; invite them again, or set console.url in effectd.yaml to the previous address", "address", n.announcer.consoleURL, "users", left)
+		n.logger.Warn("some users cannot sign with their passkeys, because the passkeys were registered at a different "+
+			"console address; invite those users again, or set console.url in effectd.yaml to the previous address", "address", n.announcer.consoleURL, "users", left)
 	}
 	return nil
 }

@@ -61,8 +61,8 @@ func translateForwardError(err error) *wire.Error {
 	case errors.Is(err, nats.ErrNoResponders):
 		return leadership.StandbyError()
 	case errors.Is(err, nats.ErrReconnectBufExceeded), errors.Is(err, nats.ErrConnectionDraining):
-		return wire.NewError(wire.LedgerUnavailable, "this node is a standby and is disconnected from the NATS server, so "+
-			"nothing was done; retry after the node has reconnected")
+		return wire.NewError(wire.LedgerUnavailable, "nothing was done, because this node is a standby and is "+
+			"disconnected from the NATS server; retry after the node has reconnected")
 	case errors.Is(err, nats.ErrMaxPayload):
 		return wire.NewError(wire.RecordTooLarge, "nothing was done, because the request exceeds the maximum message size")
 	}

@@ -62,7 +62,7 @@ func (n *Node) checkHeadSigning() {
 		problem.Message, problem.After = "log heads are not being signed: "+reason, headSigningGrace
 	case !n.ledger.HasWriter() && n.checkpoints.hasUnusedKey():
 		problem.Message = "the signing key was rotated on this standby, but the leader still signs with the previous key; " +
-			"stop the other nodes until this node becomes the leader"
+			"stop the other nodes, and keep them stopped until this node has become the leader"
 	default:
 		n.monitor.Clear(problem.Check)
 		return
@@ -86,8 +86,8 @@ func (n *Node) problems(v *monitor.View) []monitor.Problem {
 	all := n.monitor.Current()
 	if err := n.store.projection.Fault(); err != nil {
 		all = append(all, monitor.Problem{Check: "projection",
-			Message: "the projection is being repaired from the log; until the repair finishes, requests about finished effects " +
-				"may fail and histories are unavailable: " + err.Error()})
+			Message: "the projection is being repaired from the log; until the repair is complete, effect histories are " +
+				"unavailable and requests about finished effects may fail: " + err.Error()})
 	}
 	if !v.ExplainsAppends() && n.ledger.HasWriter() {
 		all = append(all, n.monitor.Appends.Problems(v.State.Seq())...)

@@ -17,7 +17,7 @@ func (c *checkpointer) reloadKeys() {
 	key, keyErr := c.home.HeadKey()
 	changes, err := c.home.KeyChanges()
 	if err != nil {
-		c.logger.Error("cannot read the ledger's key changes, so they cannot be recorded in the log", "error", err)
+		c.logger.Error("cannot read the list of key changes, so the changes cannot be recorded in the log", "error", err)
 	}
 	c.mu.Lock()
 	// Skip signing key changes that do not have a rotation statement, because the `confirm-place`

@@ -33,7 +33,7 @@ func (c *capacityMonitor) collectLimitUsage() []monitor.Limit {
 	}
 	if free := c.diskFree.Load(); free > 0 {
 		all = append(all, monitor.Limit{Name: "disk_reserve", Used: int64(c.config.DiskReserve), Bound: free, PerNode: true, Consequence: refused,
-			Usage: fmt.Sprintf("%d MiB are free on the disk, and disk_reserve is %d MiB", free>>20, c.config.DiskReserve>>20)})
+			Usage: fmt.Sprintf("%d MiB of disk space is free, and disk_reserve is %d MiB", free>>20, c.config.DiskReserve>>20)})
 	}
 	if size := c.logSize.Load(); size != nil {
 		all = append(all, withReserve(newLimit("log_bytes", size.used+ledger.Kept(state), size.capacity, refused), logBytesPerEffect))
@@ -71,7 +71,7 @@ func liveReserve(s *aggregate.State) int64 {
 func withReserve(l monitor.Limit, bytes int64) monitor.Limit {
 	if bytes > 0 {
 		l.Used += bytes
-		l.Usage += fmt.Sprintf(", and a new effect needs %d free bytes", bytes)
+		l.Usage += fmt.Sprintf(", and a new effect requires %d bytes of free space", bytes)
 	}
 	return l
 }
@@ -170,9 +170,8 @@ func readQueueUsage(ctx context.Context, s jetstream.Stream) monitor.Limit {
 	}
 	if i, err := s.Info(ctx, jetstream.WithSubjectFilter(wire.RequestPrefix+">")); err == nil {
 		for _, waiting := range i.State.Subjects {
-			one := monitor.Limit{Name: all.Name, Used: int64(waiting), Bound: i.Config.MaxMsgsPerSubject, Consequence: "the queue refuses further requests from one " +
-				"of the users",
-				Usage: fmt.Sprintf("the user has %d queued requests, and the per-user limit derived from request_bytes is %d", waiting, i.Config.MaxMsgsPerSubject)}
+			one := monitor.Limit{Name: all.Name, Used: int64(waiting), Bound: i.Config.MaxMsgsPerSubject, Consequence: "the queue refuses a user's new requests",
+				Usage: fmt.Sprintf("one user has %d queued requests, and the per-user limit (derived from request_bytes) is %d", waiting, i.Config.MaxMsgsPerSubject)}
 			if one.Ratio() > all.Ratio() {
 				all = one
 			}

@@ -42,7 +42,7 @@ func EnableArchive(ctx context.Context, opts Options) (m Migration, err error) {
 	d := n.dir
 	m = Migration{LedgerID: string(d.home.LedgerID()), Dir: d.config.Archive.Dir}
 	if m.Dir == "" {
-		return m, fmt.Errorf("%s does not configure an archive; add \"archive: {dir: PATH, keep: 30d}\" to the file", d.home.ConfigFile())
+		return m, fmt.Errorf("no archive is configured in %s; add \"archive: {dir: PATH, keep: 30d}\" to that file", d.home.ConfigFile())
 	}
 	if err = d.checkLocation(); err == nil {
 		err = n.requireConfirmedPlace()

@@ -65,8 +65,8 @@ func (n *Node) serveWeb() error {
 		if exposed && listener != nil {
 			c.TLS = listener.config()
 		} else if exposed {
-			d.opts.Logger.Warn("health and metrics are served to other machines without TLS, so the metrics token can be "+
-				"intercepted; configure TLS in effectd.yaml", "address", address)
+			d.opts.Logger.Warn("the health and metrics endpoints are exposed to other machines without TLS, so the metrics "+
+				"token can be intercepted; configure TLS in effectd.yaml", "address", address)
 		}
 		s, err := web.Start(c)
 		if err != nil {

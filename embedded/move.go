@@ -63,7 +63,7 @@ func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err 
 		return r, fmt.Errorf("move: %s already exists; specify a new directory", dir)
 	}
 	if dir != "" && isInside(n.dir.home.Dir(), dir) {
-		return r, fmt.Errorf("move: %s is inside the directory to be moved; specify a directory outside it", dir)
+		return r, fmt.Errorf("move: %s is inside the data directory that is being moved; specify a destination outside that directory", dir)
 	}
 	if err := n.dir.home.Leave(m); err != nil {
 		return r, fmt.Errorf("move: %w", err)
@@ -176,7 +176,7 @@ func finishMove(dir string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("the ledger was moved to %s and must be used from there, but the last step of the move failed: %w", dir, err)
+		return fmt.Errorf("the ledger was moved to %s, but the last step of the move failed (you must still use the new location): %w", dir, err)
 	}
 	return nil
 }

@@ -95,7 +95,7 @@ func (d *dataDirectory) discardLossConfirmation() error {
 	if err := d.home.FormerHeadKey(current.Confirmed.HeadKey); err != nil {
 		return err
 	}
-	d.opts.Logger.Info("another node is the leader, so its log is complete; no effects will be marked unknown, and the " +
+	d.opts.Logger.Info("another node is the leader and has the complete log, so no effects will be marked unknown and the " +
 		"signing key will not change")
 	return d.home.Settle(d.config, nil)
 }
@@ -120,12 +120,12 @@ func (d *dataDirectory) unconfirmedError(head aggregate.Head) error {
 	if reason == "" {
 		return nil
 	}
-	err := fmt.Errorf("%s; another copy of the ledger may have been used in the meantime. If you are sure that it has not, continue with this copy by running: "+
-		"effectd ledger confirm-place --data %s",
+	err := fmt.Errorf("%s; another copy of the ledger may have been used in the meantime. If you are sure that no other copy "+
+		"has been used, continue with this copy by running: effectd ledger confirm-place --data %s",
 		reason, d.home.Dir())
 	if d.canSetPlace {
-		err = fmt.Errorf("%w; if this directory is not a copy (for example, only the container is new), set \"place: NAME\" "+
-			"in %s and restart the node", err, d.home.ConfigFile())
+		err = fmt.Errorf("%w; if this directory is not a copy (for example, if you only recreated the container), set "+
+			"\"place: NAME\" in %s and restart the node", err, d.home.ConfigFile())
 	}
 	return err
 }

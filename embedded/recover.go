@@ -348,8 +348,8 @@ func (rec *recovery) validate() error {
 	// The archive always lags far behind the log, so an anchor that is even older cannot prove that
 	// the log is complete.
 	if rec.last <= rec.archivedAhead && !rec.acceptLoss {
-		return incompleteError{newDistrustError(rec.last+1, "the archive contains later entries than the anchor has recorded, so the log must have had entries that are "+
-			"missing from every recovery source")}
+		return incompleteError{newDistrustError(rec.last+1, "the archive is newer than the anchor, and the log always "+
+			"extends beyond the archive, so the latest entries must be missing from every recovery source")}
 	}
 	if first := rec.audit.Report().First; first != nil && (rec.acceptLoss || first.Position.Seq > rec.seen[0].seq) {
 		return newDistrustError(first.Position.Seq, fmt.Sprintf("%s: %s", first.Code, first.Message))

@@ -60,8 +60,8 @@ func (rec *recovery) checkAnchorIsCurrent() error {
 	if rec.archivedAhead == 0 || rec.acceptLoss {
 		return nil
 	}
-	return incompleteError{fmt.Errorf("this node's anchor is older than the archive, which ends at entry %d, so the node cannot "+
-		"check that the log is complete; if the ledger has other nodes, first recover the one that was the leader last",
+	return incompleteError{fmt.Errorf("this node cannot check that the log is complete, because its anchor is older than the "+
+		"archive (which ends at entry %d); if the ledger has other nodes, recover the most recent leader first",
 		rec.archivedAhead)}
 }
 

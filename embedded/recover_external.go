@@ -23,8 +23,8 @@ var ErrPartlyRestored = errors.New("the restore to the NATS server is incomplete
 
 // ErrAlreadyRestored is returned when the log on an external server is longer than the copy, as is
 // the case after a completed restore.
-var ErrAlreadyRestored = errors.New("recover: the NATS server already has this ledger's log, and it contains newer entries " +
-	"than the copy being restored")
+var ErrAlreadyRestored = errors.New("recover: the NATS server already has this ledger's log, and that log is newer than the " +
+	"copy being restored")
 
 // hasAnchoredEntry reports whether the log on the server contains the entry that the anchor
 // records.
@@ -102,8 +102,8 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 }
 
 func newStreamExistsError(cause error) error {
-	return fmt.Errorf("the server already has a stream named %s, which cannot be reused: %w; restore to servers with empty stores, "+
-		"and do not delete the old stores",
+	return fmt.Errorf("the server already has a stream named %s, which cannot be reused: %w; restore to servers whose stores "+
+		"are empty, but do not delete the old stores",
 		wire.LogStream, cause)
 }
 

@@ -32,7 +32,8 @@ func restoreHome(ctx context.Context, o RecoverOptions) error {
 		return errStopAfterFirstEntry
 	})
 	if of == "" {
-		return errors.Join(err, fmt.Errorf("%s is not a ledger, and the copy of the log does not contain any entries to recover", o.Data))
+		return errors.Join(err, fmt.Errorf("%s is not a ledger's data directory, and the copy of the log does not contain "+
+			"any entries to recover", o.Data))
 	}
 	return home.Restore(o.Data, of, now().Wall)
 }

@@ -154,7 +154,7 @@ func (rs *requestServer) markCommitUnknown(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
 		if refusal != nil && refusal.Code == wire.LedgerUnavailable && len(rs.ledger.State().Head().Nodes) > 1 {
-			return nil, wire.NewError(wire.CommitUnknown, "this node could not commit the request ("+refusal.Message+"), but another node may have; retry the same request")
+			return nil, wire.NewError(wire.CommitUnknown, "this node could not commit the request ("+refusal.Message+"), but another node may have committed it; retry the same request")
 		}
 		return reply, refusal
 	}
@@ -184,7 +184,7 @@ func (rs *requestServer) awaitTakeOver(ctx context.Context) *wire.Error {
 	for !rs.hasTakenOver() && rs.ledger.Distrusted() == "" {
 		if _, trusted := rs.ledger.Now(); !trusted {
 			return wire.NewError(wire.ClockUntrusted, "this node has not become the leader yet, because its clock is not "+
-				"trusted; wait until the clock is trusted, or confirm that it is correct")
+				"trusted; wait until the clock is trusted, or confirm that the time is correct")
 		}
 		if !wait.For(ctx, 20*time.Millisecond) {
 			return wire.NewError(wire.LedgerUnavailable, "the node has not become the leader yet")

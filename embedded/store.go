@@ -179,7 +179,7 @@ func withAnchorPosition(err error, mark anchor.Mark) error {
 	if mark.Seq == 0 || !errors.As(err, &d) {
 		return err
 	}
-	return newDistrustError(d.Seq, fmt.Sprintf("%s; the anchor has recorded entry %d", d.Reason, mark.Seq))
+	return newDistrustError(d.Seq, fmt.Sprintf("%s; the last entry recorded in the anchor is %d", d.Reason, mark.Seq))
 }
 
 // checkHistory verifies the log against the anchor and the projection.
@@ -272,7 +272,7 @@ func (s *store) anchorLastEntry(ctx context.Context) {
 	// Ignore cancellation of ctx, because a canceled write would be mistaken for a failure to write
 	// the anchor.
 	if err := s.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
-		s.logger.Error("cannot write the anchor; no effects will be claimed until it can be written", "error", err)
+		s.logger.Error("cannot write the anchor; no effects will be claimed until the anchor is writable again", "error", err)
 	} else if s.reached != head.Seq && s.home.Reach(head.Seq) == nil {
 		// Update `reached` only after a successful write, so that the next call retries a failed
 		// one.

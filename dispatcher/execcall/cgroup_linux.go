@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var errNoCgroup = errors.New("this process is not in a version 2 cgroup in which it can create child cgroups")
+var errNoCgroup = errors.New("this process is not running in a cgroup v2 that allows it to create child cgroups")
 
 // A cgroup is the Linux control group in which one program and its descendants run. It is a child
 // of this process's own cgroup. A process cannot leave it unless the process has write access to

@@ -17,7 +17,7 @@ import (
 var (
 	errDigestMismatch = errors.New("the program's SHA-256 digest does not match adapter.sha256 in the operation's contract")
 	errNotRegular     = errors.New("the program is not a regular file")
-	errNotExecutable  = errors.New("no permission to execute the program")
+	errNotExecutable  = errors.New("the node does not have permission to execute the program")
 )
 
 // A program is an open executable whose SHA-256 has been verified.

@@ -50,7 +50,7 @@ func isOnNetworkFS(dir *os.File) (bool, error) {
 		return false, newIOError("read the mount table", err)
 	}
 	if option := findUnsafeMountOption(string(mounts), unix.Major(uint64(stat.Dev)), unix.Minor(uint64(stat.Dev))); option != "" { //nolint:unconvert // Dev has 32 bits on some machines
-		return false, newNotWrittenError(FaultIO, "the directory is mounted with "+option+", so file locks do not exclude writers on other machines; remount the directory without that option, or store the file elsewhere")
+		return false, newNotWrittenError(FaultIO, "the directory is mounted with "+option+", so file locks cannot prevent other machines from writing at the same time; remount the directory without that option, or store the file elsewhere")
 	}
 	return true, nil
 }

@@ -77,7 +77,7 @@ func parseTarget(raw string) (*url.URL, origin, error) {
 	case u.User != nil:
 		err = errors.New("must not contain a user name or password")
 	case u.Hostname() == "" || !isVisibleASCII(u.Hostname()):
-		err = errors.New("the host is missing or contains characters other than visible ASCII")
+		err = errors.New("the host must not be empty and must contain only visible ASCII characters")
 	case !isVisibleASCII(u.RequestURI()):
 		err = errors.New("the path or query contains characters that must be escaped")
 	default:

@@ -56,7 +56,7 @@ func parseHTTPAnswer(got httpcall.Answer, id int64) Answer {
 	if m := parseMessage(got.Body); m.responseID() == id {
 		return m.toAnswer()
 	}
-	return newLostAnswer(events.ReasonAdapterError, "the HTTP response does not contain a JSON-RPC response to the request")
+	return newLostAnswer(events.ReasonAdapterError, "the body of the HTTP response is not a JSON-RPC response to this request")
 }
 
 // buildCallHeaders returns the HTTP headers that the stateless version of MCP requires for a tool

@@ -15,7 +15,7 @@ import (
 var (
 	errDeadline         = errors.New("the deadline passed before the request was published")
 	errNoExecutor       = errors.New("no executor is serving this operation")
-	errPermissionDenied = errors.New("the NATS server denied permission for the request")
+	errPermissionDenied = errors.New("the NATS server refused the request because of insufficient permissions")
 )
 
 // Do publishes the request at most once and returns an [Answer] that reports only what is known for
@@ -163,7 +163,7 @@ func newLostAnswer(ctx context.Context, err error, foreign int, opts Options) An
 		a.Reason, a.Detail = events.ReasonTimeout, "no executor replied by the deadline"
 	}
 	if foreign > 0 {
-		a.Detail += fmt.Sprintf("; replies ignored because they did not contain this effect's ID: %d", foreign)
+		a.Detail += fmt.Sprintf("; number of replies that were ignored because they did not contain this effect's ID: %d", foreign)
 	}
 	a.Detail = truncateDetail(a.Detail)
 	return a

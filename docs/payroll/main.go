@@ -43,7 +43,7 @@ func pay(c *client.Client, o Order) error {
 	case client.Waiting:
 		fmt.Println(o.To, "is waiting for approval; run the program again later")
 	case client.Unknown:
-		fmt.Println(o.To, "may have been paid; do not pay by other means until an operator has checked")
+		fmt.Println(o.To, "may have been paid; do not pay another way until an operator has checked this payment")
 	case client.Refused:
 		fmt.Println(o.To, r.Message+":", r.Next)
 	case client.Underway:

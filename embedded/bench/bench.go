@@ -143,7 +143,7 @@ func (b *bench) measureRow(ctx context.Context, n int) (Row, error) {
 }
 
 func (b *bench) runLedgerRound(ctx context.Context, n int, t *tally) error {
-	b.reportStep("measuring effectd with %d in flight", n)
+	b.reportStep("measuring effectd with %d requests in flight", n)
 	return b.withScratchDir(func(dir string) error {
 		r, err := openLedgerPipeline(ctx, dir, b.sent)
 		if err != nil {
@@ -170,7 +170,7 @@ func (b *bench) runLedgerWorkloads(ctx context.Context, r *ledgerPipeline, n int
 }
 
 func (b *bench) runBareRound(ctx context.Context, n int, t *tally) error {
-	b.reportStep("measuring the bare pipeline with %d in flight", n)
+	b.reportStep("measuring the bare pipeline with %d requests in flight", n)
 	return b.withScratchDir(func(dir string) error {
 		p, err := openBarePipeline(ctx, dir, b.shape)
 		if err != nil {

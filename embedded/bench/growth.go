@@ -226,7 +226,7 @@ func (g *growthRun) settleWithWorkers(ctx context.Context, workers int, name str
 	s, err := workload{clients: clients, inFlight: workers, wait: wire.WaitTerminal, name: name, distinct: g.distinct}.runFixedCount(ctx, effects)
 	g.settled += effects
 	if sends := g.sends.Load(); err == nil && sends != int64(g.settled) {
-		err = fmt.Errorf("expected one send for each of the %d effects, got %d sends", g.settled, sends)
+		err = fmt.Errorf("expected %d sends (one per effect), got %d", g.settled, sends)
 	}
 	return s, err
 }

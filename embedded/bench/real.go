@@ -153,7 +153,7 @@ func (lp *ledgerPipeline) checkSettled(ctx context.Context, effects int) error {
 		}
 	}
 	if sends := lp.service.sends.Load(); sends != int64(effects) {
-		return fmt.Errorf("expected one send for each of the %d effects, got %d sends", effects, sends)
+		return fmt.Errorf("expected %d sends (one per effect), got %d", effects, sends)
 	}
 	return nil
 }

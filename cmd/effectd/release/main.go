@@ -23,7 +23,7 @@ func main() {
 	var p releaseBinary
 	flag.StringVar(&p.binary, "binary", "", "path of the binary to package")
 	flag.StringVar(&p.license, "license", "LICENSE", "license file")
-	flag.StringVar(&p.arch, "arch", runtime.GOARCH, "target architecture, as in GOARCH")
+	flag.StringVar(&p.arch, "arch", runtime.GOARCH, "target architecture (a GOARCH value)")
 	flag.StringVar(&p.version, "version", "", "version for the image tag")
 	seconds := flag.Int64("time", 0, "build time, in Unix seconds")
 	out := flag.String("out", "effectd-image.tar", "output file")

@@ -30,8 +30,8 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 	requested := doc.Replicas || doc.NATS != "" || doc.NKey != "" || doc.Settings != natsconn.Settings{} || len(doc.Monitors) > 0
 	if _, err := os.Stat(key); url == "" || err != nil {
 		if requested {
-			return []Diagnosis{newFaultDiagnosis("replicas", "the log replicas were not compared, because the NATS server URL or the "+
-				"ledger's key is not known", "add --nats URL --nkey FILE")}
+			return []Diagnosis{newFaultDiagnosis("replicas", "the log replicas were not compared, because the NATS server "+
+				"URL or the ledger's key file is missing", "add --nats URL --nkey FILE")}
 		}
 		return nil
 	}
@@ -67,7 +67,7 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 	case servers == "":
 		return found
 	case report.Contents:
-		return append(found, newOKDiagnosis("replicas", "every entry of the log was read from "+servers))
+		return append(found, newOKDiagnosis("replicas", "read every log entry from the replicas on "+servers))
 	default:
 		return append(found, newOKDiagnosis("replicas", "the log's entry count is correct on "+servers+"; pass --replicas to read every entry as well"))
 	}

@@ -18,7 +18,7 @@ func checkTLS(h *home.Home, t home.TLSConfig, now time.Time) []Diagnosis {
 	if t.Cert == "" {
 		node, err := connect.Node(h)
 		if err == nil && !node.External && embedded.Exposed(node.NATSURL) {
-			return []Diagnosis{newWarningDiagnosis("tls", "the node listens on "+node.NATSURL+" without TLS, so traffic from other machines can be read and modified",
+			return []Diagnosis{newWarningDiagnosis("tls", "the node listens on "+node.NATSURL+" without TLS, so traffic from other machines can be intercepted and modified",
 				"configure \"tls\" in "+h.ConfigFile()+" and restart the node")}
 		}
 		return nil

@@ -50,7 +50,7 @@ func (d *yamlDecoder) decodeValue(n *yaml.Node) (v any) {
 	case yaml.AliasNode:
 		v, ok := d.anchors[n.Alias]
 		if !ok {
-			d.err = fmt.Errorf("line %d: a YAML alias refers to an anchor that contains it; use $ref for recursive schemas", n.Line)
+			d.err = fmt.Errorf("line %d: a YAML alias is nested inside the anchor that it refers to; use $ref for recursive schemas", n.Line)
 		}
 		return v
 	case yaml.SequenceNode:

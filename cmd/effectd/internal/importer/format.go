@@ -17,7 +17,7 @@ const (
 #   read_only: true
 #   cost: {}
 `
-	returnResponseComment = `# To let the producer read the response, add:
+	returnResponseComment = `# To let the producer read the service's response, add:
 #   return_response: true
 `
 	acceptedOutcomeComment = `  # If this response proves that the work is finished, set "means" to "completed".
@@ -32,10 +32,10 @@ const (
 # The maximum cost of one effect, or {} if it is free:
 #   cost: {usd_cents: payload.amount}
 #
-# The exposed fields that identify one business action, so that a new step cannot repeat it:
+# A key built from exposed fields, which prevents a new step from repeating the same business action:
 #   unique: {key: "invoice/${payload.invoice}", within: 30d}
 #
-# If the service acts only once per idempotency key (pass idempotency_key to a tool in adapter.body):
+# If the service acts only once per idempotency key (for a tool, pass idempotency_key in adapter.body):
 #   idempotency: {scope: account, retention: 24h, concurrent: true, mismatch: rejected}
 #
 # How to find out whether an unknown effect happened:

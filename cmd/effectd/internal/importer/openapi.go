@@ -50,7 +50,7 @@ func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
 	}
 	number, _ := root["openapi"].(float64)
 	if !strings.HasPrefix(stringValue(root["openapi"]), "3.") && int(number) != 3 {
-		return nil, errors.New(`the document is not OpenAPI 3: its "openapi" field is missing or is not a 3.x version`)
+		return nil, errors.New(`not an OpenAPI 3 document: the "openapi" field must be set to a 3.x version`)
 	}
 	var all []*Candidate
 	paths, _ := root["paths"].(object)
@@ -145,7 +145,8 @@ func (e endpoint) baseURL() (*url.URL, error) {
 		u, err = url.Parse(PlaceholderOrigin + "/" + strings.TrimLeft(u.EscapedPath(), "./"))
 	}
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || u.RawQuery != "" || !validHostPattern.MatchString(u.Host) {
-		return nil, fmt.Errorf("the server URL %.100q is not a plain http or https URL; pass --base-url", address)
+		return nil, fmt.Errorf("the server URL %.100q must be an http or https URL with a valid host and no credentials or "+
+			"query string; pass --base-url", address)
 	}
 	return u, nil
 }
@@ -246,7 +247,7 @@ func (c *credentials) addScheme(name string, scheme object) error {
 	case kind == "apiKey" && scheme["in"] == "query":
 		return errors.New("the endpoint requires an API key in the URL, but effectd never puts secrets in URLs")
 	default:
-		return fmt.Errorf("the security scheme %.100q is not defined or not supported", name)
+		return fmt.Errorf("the security scheme %.100q is either undefined or unsupported", name)
 	}
 	return nil
 }

@@ -30,8 +30,8 @@ func NewInput(c *operation.Contract, raw events.Raw, references events.Reference
 	if c.CheckReferences(in.Payload) != nil {
 		// Do not return the error from CheckReferences. That error claims that the referenced
 		// effect does not have the value, which we cannot know without a ledger.
-		return in, fmt.Errorf("the operation uses values from another effect, but this command cannot look them up in a "+
-			"ledger; pass them with --references '%s'", formatReferencesExample(c))
+		return in, fmt.Errorf("the operation uses values from another effect, but this command does not have access to a "+
+			"ledger; pass the values with --references '%s'", formatReferencesExample(c))
 	}
 	if _, err := c.Bound(in.Payload); err != nil {
 		return in, err

@@ -44,11 +44,12 @@ func (p *prober) checkSameKey() (Verdict, string) {
 	resubmits := p.Contract.Reconcile != nil && p.Contract.Reconcile.ResubmitSameKey
 	switch {
 	case createdSecondEffect(first, second):
-		return DoesNotHold, fmt.Sprintf("the same request with the same idempotency key succeeded twice, with references %s and %s", first.providerRef(), second.providerRef())
+		return DoesNotHold, fmt.Sprintf("the same request was sent twice with the same idempotency key, and succeeded with "+
+			"two different references, %s and %s", first.providerRef(), second.providerRef())
 	case second.isRefused():
 		if v, matched := p.Contract.ClassifyResubmit(second.response, second.in); resubmits && matched && !isSuccess(v) {
-			return DoesNotHold, fmt.Sprintf("repeating a successful request returned status %d, which resubmit_same_key "+
-				"would record as %s according to rule %s",
+			return DoesNotHold, fmt.Sprintf("a successful request was repeated and got status %d; with resubmit_same_key, "+
+				"effectd would record that response as %s (rule %s)",
 				second.response.Status, v.Outcome, v.Rule)
 		}
 		if control := p.control(); !control.succeeded() {
@@ -117,8 +118,8 @@ func (p *prober) checkKeyMismatch() (Verdict, string) {
 			"different payload returned a new reference, %s", first.providerRef(), second.providerRef())
 	case second.isRefused():
 		if control := p.send(WithNewKey(other)); !control.succeeded() {
-			return CannotBeTold, fmt.Sprintf("a request with a different payload and the same key was refused, but when it "+
-				"was sent with a new key, it %s", control)
+			return CannotBeTold, fmt.Sprintf("a request with the same key but a different payload was refused; however, a "+
+				"request with that payload and a new key %s", control)
 		}
 		if !promisesRejection {
 			return DoesNotHold, fmt.Sprintf("a request with the same key but a different payload was refused with status %d; declare "+

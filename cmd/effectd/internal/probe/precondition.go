@@ -20,21 +20,21 @@ func (p *prober) checkStalePrecondition() (Verdict, string) {
 		in.Precondition = p.fakePrecondition()
 	}
 	if bytes.Equal(in.Precondition, p.Input.Precondition) || p.Contract.CheckPrecondition(in.Precondition) != nil {
-		return CannotBeTold, "cannot generate a stale precondition to test with; pass --precondition with a string or a " +
+		return CannotBeTold, "cannot generate a stale precondition for this test; use --precondition to pass a string or " +
 			"number that the service checks"
 	}
 	stale := p.send(in)
 	switch {
 	case stale.succeeded():
-		return DoesNotHold, fmt.Sprintf("a request with the stale precondition %s %s", in.Precondition, stale)
+		return DoesNotHold, fmt.Sprintf("a request with a stale precondition (%s) %s", in.Precondition, stale)
 	case !stale.isRefused():
 		return CannotBeTold, fmt.Sprintf("a request with a stale precondition %s", stale)
 	case hasCurrent && p.first().succeeded():
 		return Holds, fmt.Sprintf("a request with a stale precondition was refused with status %d, and a request with the "+
 			"current precondition succeeded", stale.response.Status)
 	case hasCurrent:
-		return CannotBeTold, fmt.Sprintf("a request with a stale precondition was refused, but the request with the value "+
-			"from --precondition %s", p.first())
+		return CannotBeTold, fmt.Sprintf("a request with a stale precondition was refused, but a request with the current "+
+			"precondition (from --precondition) %s", p.first())
 	case stale.response.Status == http.StatusPreconditionFailed:
 		// Status 412 proves that the precondition caused the refusal, so no control request is
 		// needed.

@@ -116,7 +116,8 @@ func listChecks(c *operation.Contract) []check {
 		{"concurrent_key", key.Concurrent, (*prober).checkConcurrentKey},
 		{"key_mismatch", key.MismatchHarmless(), (*prober).checkKeyMismatch},
 		{"key_retention", key.Retention > 0, func(*prober) (Verdict, string) {
-			return CannotBeTold, fmt.Sprintf("not tested, because the probe does not wait for the key's retention period (%s) to pass", key.Retention)
+			return CannotBeTold, fmt.Sprintf("not tested, because the probe would have to wait for the idempotency key's "+
+				"retention period (%s) to end", key.Retention)
 		}},
 	}
 }

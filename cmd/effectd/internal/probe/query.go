@@ -55,8 +55,8 @@ func (p *prober) checkQueryFindsEffect() (Verdict, string) {
 		case v.NotFound && age < p.Wait && wait.For(p.ctx, min(queryInterval, p.Wait-age)):
 			continue
 		case v.NotFound:
-			return CannotBeTold, fmt.Sprintf("the query did not find the effect within %s, but the operation file allows for such a delay; "+
-				"use a longer --wait", p.Wait)
+			return CannotBeTold, fmt.Sprintf("the query did not find the effect within %s, but according to the operation "+
+				"file, the effect may still appear later; use a longer --wait", p.Wait)
 		case v.ProviderRef != "" && first.providerRef() != "" && v.ProviderRef != first.providerRef():
 			return DoesNotHold, fmt.Sprintf("the request %s, but the query returned reference %s (rule %s)", first, v.ProviderRef, v.Rule)
 		case !isSuccess(v) && first.verdict.Means == events.MeansAccepted && v.Outcome != events.OutcomeNoEffect:
@@ -65,8 +65,8 @@ func (p *prober) checkQueryFindsEffect() (Verdict, string) {
 		case !isSuccess(v):
 			return DoesNotHold, fmt.Sprintf("the request %s, but the query reported the outcome %s (rule %s)", first, v.Outcome, v.Rule)
 		case byRef:
-			return Holds, fmt.Sprintf("%s found the effect by its provider_ref, but that reference is not available if the "+
-				"response is lost", v.Rule)
+			return Holds, fmt.Sprintf("%s found the effect by its provider_ref, but effectd would not know that reference if "+
+				"the response were lost", v.Rule)
 		}
 		return Holds, fmt.Sprintf("%s found the effect", v.Rule)
 	}
@@ -88,7 +88,7 @@ func (p *prober) checkQueryIgnoresOtherEffects() (Verdict, string) {
 	case err == nil && isAbsent(f):
 		return Holds, fmt.Sprintf("%s reports \"not found\" for an effect that was never sent", f.Verdict.Rule)
 	case err == nil && byRef && f.Response.Status == 404:
-		return Holds, "a query for a reference that was never issued got status 404, and no rule matched the response"
+		return Holds, "querying a nonexistent reference returned status 404, and no rule matched that response"
 	}
 	return explainInconclusiveQuery(f, err)
 }
