@@ -21,7 +21,7 @@ import (
 // consoleCmd prints a single-use sign-in link for the web console.
 type consoleCmd struct {
 	dataDirFlag
-	As     string `group:"where" placeholder:"USER" help:"User to sign in as, in the form NAME or TENANT/NAME (default: the operator, or the user that the --nkey file is named after)."`
+	As     string `group:"where" placeholder:"USER" help:"User to sign in as, in the form NAME or TENANT/NAME. The default is the operator. With --nkey, the default is taken from the key file's name."`
 	URL    string `group:"where" name:"url" placeholder:"URL" help:"Sign in to the console at this address instead of the local node's console. Requires --nkey."`
 	NKey   string `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the user's nkey seed."`
 	Creds  string `group:"where" name:"creds" placeholder:"FILE" type:"existingfile" help:"Credentials file that contains the user's seed. Use it instead of --nkey."`

@@ -38,7 +38,7 @@ func (c *demoCmd) printSignInLinks(e *env, l demo.Links) {
 	if isTerminal(e.in) {
 		e.openBrowser(l.URL)
 	}
-	e.printf("A sample shop is running on this machine with fake services. The shop's bank has just had an outage,")
+	e.printf("A sample shop is running on this machine, using simulated services. The shop's bank has just had an outage,")
 	e.printf("and some invoices are waiting for approval. To sign in as the operator, open this link within a minute:\n\n  %s\n", l.URL)
 	e.printf("To approve invoices, register a passkey as the approver:\n\n  %s\n", l.InvitationURL)
 	e.printf("To get another sign-in link, run: effectd console --data %s [--as auditor]", display.ShellWord(l.Data))

@@ -14,23 +14,23 @@ import (
 // a data directory's projection differs from the log.
 type diffCmd struct {
 	logSourceFlags
-	From string `arg:"" optional:"" help:"Point to compare from: a log position (SEQ.N), a time (TIME), or a duration such as 1h, which means one hour ago."`
+	From string `arg:"" optional:"" help:"Point to compare from: a log position (SEQ.N), a time, or a duration (for example, 1h means one hour ago)."`
 	To   string `arg:"" optional:"" help:"Point to compare to (default: the end of the log)."`
 	scopeFlags
-	Projection bool `help:"Instead of comparing two points in the log, compare the data directory's projection with a projection rebuilt from the log."`
+	Projection bool `help:"Compare the data directory's projection with one rebuilt from the log, instead of comparing two points in the log."`
 }
 
 // Validate checks that either a starting point or --projection is given. It is called by kong.
 func (c *diffCmd) Validate() error {
 	if c.Projection == (c.From != "") {
-		return clierr.Usage("specify either a point in the log to compare from or --projection, but not both", "")
+		return clierr.Usage("specify either a starting point in the log or --projection, but not both", "")
 	}
 	return nil
 }
 
 // scopeFlags select the part of the ledger to show.
 type scopeFlags struct {
-	Effect string `placeholder:"ID" help:"Show only this effect, its run, and the tasks whose budgets it is charged to."`
+	Effect string `placeholder:"ID" help:"Show only this effect, its run, and the tasks that it is charged to."`
 	Task   string `short:"t" placeholder:"ID" help:"Show only this task, its subtasks and their effects."`
 	Tenant string `placeholder:"NAME" help:"Show only this tenant."`
 }

@@ -58,7 +58,7 @@ func printProjectionDiff(p *page, d *projectionDiff) {
 		p.row(row.Table, row.ID, row.How)
 	}
 	p.line("")
-	p.line(p.addConnectionFlags(formatCount(d.Count, "row differs", "rows differ") + " from a fresh projection of the log" + upTo + ". To find the first entry that causes a difference, run effectd doctor --bisect. To rebuild the projection, run: effectd rebuild"))
+	p.line(p.addConnectionFlags(formatCount(d.Count, "row differs", "rows differ") + " between the stored projection and one rebuilt from the log" + upTo + ". To find the first entry that causes a difference, run effectd doctor --bisect. To rebuild the projection, run: effectd rebuild"))
 }
 
 // logEntries returns a [projector.Entries] iterator that reads the log entries from s.

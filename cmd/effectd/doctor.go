@@ -12,19 +12,19 @@ type doctorCmd struct {
 	dataDirFlag
 	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the data directory)."`
 	Anchor string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
-	Bisect bool   `help:"Skip the usual checks, and find the first entry at which the projection differs from a replay of the log. If another data directory is given, compare with that directory's projection instead."`
+	Bisect bool   `help:"Instead of running the usual checks, find the first entry at which the projection differs from a replay of the log. If you pass a second data directory, the two directories' projections are compared instead."`
 	NATS   string `name:"nats" placeholder:"URL" help:"External NATS servers to check (default: the servers that the running node uses)."`
 	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats servers (default: keys/ledger.nk in the data directory)."`
 	natsFlags
 	Monitors []string `name:"nats-monitor" placeholder:"URL" help:"Monitoring URLs of the external NATS servers, such as http://nats-1:8222. Used to check that the servers sync every write."`
 	Replicas bool     `help:"Read the whole log from every server in the cluster, even if the log is large, and fail if a server cannot be read."`
-	Other    string   `arg:"" optional:"" type:"existingdir" placeholder:"DIR" help:"With --bisect: another data directory to compare with."`
+	Other    string   `arg:"" optional:"" type:"existingdir" placeholder:"DIR" help:"Second data directory to compare with. Requires --bisect."`
 }
 
 // Validate checks that a directory argument is given only with --bisect. It is called by kong.
 func (c *doctorCmd) Validate() error {
 	if c.Other != "" && !c.Bisect {
-		return clierr.Usage("a directory argument requires --bisect; to choose the data directory to check, use --data DIR", "")
+		return clierr.Usage("a directory argument is allowed only with --bisect; use --data DIR to specify which data directory to check", "")
 	}
 	return nil
 }

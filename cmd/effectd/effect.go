@@ -52,7 +52,7 @@ func printEffect(p *page, x *wire.Effect, now time.Time) {
 		p.field("as of", "position "+x.Position.String())
 	}
 	if x.Repeat {
-		p.field("repeat", "yes; this request repeated an earlier one and created nothing new")
+		p.field("repeat", "yes; this was a repeated request, so nothing new was created")
 	}
 }
 
@@ -207,7 +207,7 @@ func printProblems(p *page, x *wire.Effect, now time.Time) {
 		p.field("late", "the result arrived after the effect was marked unknown")
 	}
 	if x.AuditIncomplete {
-		p.field("audit", "incomplete: the result was spooled while the ledger was unavailable")
+		p.field("audit", "incomplete: the ledger was unavailable when the result arrived, so the result was saved to the spool first")
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // An effectRef identifies one effect by ID, idempotency key, intent digest, or the combination of
 // run ID and causal ID.
 type effectRef struct {
-	Effect   string `arg:"" optional:"" help:"The effect's ID, its idempotency key (as shown by effectd or by the service), or its intent_sha256 digest."`
+	Effect   string `arg:"" optional:"" help:"Effect ID, idempotency key or intent_sha256 digest. You can use the idempotency key shown by either effectd or the service."`
 	RunID    string `name:"run-id" placeholder:"ID" help:"ID of the run that the effect belongs to. Use with --step instead of an effect ID."`
 	CausalID string `name:"causal-id" aliases:"step" placeholder:"ID" help:"Name of the effect's step within its run (alias: --step). Use with --run-id instead of an effect ID."`
 }

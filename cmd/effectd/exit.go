@@ -149,7 +149,7 @@ var adviceByCode = map[wire.Code]string{
 	wire.PreconditionRequired: "read the current state of the resource, and pass it with --precondition JSON",
 	wire.PreconditionUnsupported: "retry without --precondition; to see which operations support preconditions, run: effectd " +
 		"operation list",
-	wire.ApprovalInvalid: "the approval must sign the exact statement that the ledger provides; run effectd pending, " +
+	wire.ApprovalInvalid: "the signature must cover the exact approval statement provided by the ledger; run effectd pending, " +
 		"then effectd approve EFFECT",
 	wire.PolicyDenied:          "review the policy with effectd policy show; to test a change to the policy, run: effectd policy test",
 	wire.EffectContextMismatch: "use the same user, run, step, service, session, process and host that were used to prepare the effect",
@@ -161,25 +161,28 @@ var adviceByCode = map[wire.Code]string{
 		"--holder TENANT/NAME",
 	wire.UnknownOperation: "list the operations with effectd operation list; to load a file that was added to " +
 		"operations/, run: effectd policy apply",
-	wire.UnknownRun: "a run exists only after its first effect, and belongs to the producer that requested that " +
-		"effect; use --as NAME to select that producer",
-	wire.BindingMismatch: "this step was already used for a different request, which you can see with effectd get --run-id RUN --step " +
+	wire.UnknownRun: "a run is created by its first effect and belongs to the producer that requested the " +
+		"effect; use --as NAME to act as that producer",
+	wire.BindingMismatch: "this step was already used for a different request; to see that request, run effectd get --run-id RUN --step " +
 		"ID; to repeat the step, submit the original request unchanged",
 	wire.PermitRequired:    "the effect needs approval first; an approver can run effectd pending, then effectd approve EFFECT",
 	wire.TooLate:           "wait for the effect's outcome: effectd get EFFECT --wait terminal",
 	wire.IllegalTransition: "check the effect's current state: effectd history EFFECT",
 	wire.RunUnresolved:     "find the effects that are not settled: effectd list",
-	wire.RunFinished:       "use another run only for new work, and first check the outcomes of this run's effects: effectd run get RUN",
-	wire.OutcomeMismatch:   "finish the run with an outcome that matches the outcomes of its effects; to see them, run: " + "effectd run get RUN",
+	wire.RunFinished: "start another run only if you have new work; before you do, check the outcomes of this run's " +
+		"effects: effectd run get RUN",
+	wire.OutcomeMismatch: "the run's outcome must be consistent with the outcomes of its effects; to see those outcomes, " +
+		"run: effectd run get RUN",
 	wire.TaskExists:        "if you meant to repeat the original request, use the same arguments; to inspect the existing task, run: " + "effectd task get TASK",
 	wire.DuplicateEffect:   "the action was already requested; check the outcome of the earlier effect: effectd list",
 	wire.AttemptInProgress: "wait for the current attempt to finish: effectd get EFFECT",
-	wire.Expired: "first check whether the effect was already submitted by running effectd list; if the task has " +
+	wire.Expired: "first run effectd list to check whether the effect was already submitted; if the task has " +
 		"expired, an operator can open another task for new work",
-	wire.TaskClosed: "first check the outcomes of the task's effects with effectd list; for new work, an operator can open " +
+	wire.TaskClosed: "first run effectd list to check the outcomes of the task's effects; if you have new work, an operator can open " +
 		"another task",
-	wire.Revoked:          "the effect was never sent; if you still need it, submit it with a new --step",
-	wire.RunCancelled:     "use another run only for new work, and first check the outcomes of this run's effects: effectd run get RUN",
+	wire.Revoked: "the effect was never sent; if you still need it, submit it with a new --step",
+	wire.RunCancelled: "start another run only if you have new work; before you do, check the outcomes of this run's " +
+		"effects: effectd run get RUN",
 	wire.OperationRetired: "list the available operations: effectd operation list",
 	wire.RecordTooLarge:   "reduce the payload's size, for example by referring to a file instead of including its content",
 	wire.BudgetExceeded: "check the remaining budget with effectd task get TASK; an operator can raise the budget: effectd task " +
@@ -194,14 +197,15 @@ var adviceByCode = map[wire.Code]string{
 	wire.QuotaExceeded:     "wait for some of this user's open effects to finish; to list them, run: effectd list",
 	wire.CommitUnknown:     "retry the same command with the same --run-id and --step; retrying never causes the effect to happen twice",
 	wire.LedgerUnavailable: "run effectd doctor to check whether the node is running; to start the node, run: effectd serve",
-	wire.LedgerUntrusted:   "nothing is written or sent until the ledger is trusted again; to find the cause and how to fix it, run: " + "effectd doctor",
-	wire.ClockUntrusted:    "check the system clock, then run effectd ledger confirm-clock",
+	wire.LedgerUntrusted: "the node will not write to the log or send effects until the ledger is trusted again; to find " +
+		"the cause and how to fix it, run: effectd doctor",
+	wire.ClockUntrusted: "check the system clock, then run effectd ledger confirm-clock",
 	wire.Paused: "retry the same command after an operator has run effectd resume; to see what is paused, run: " +
 		"effectd ledger status",
 	wire.NotDispatching: "to find out why effects are not being sent, run: effectd ledger status",
-	wire.NoResponse: "a response is stored only if the effect did not succeed or the operation sets \"return_response\", and " +
-		"stored responses are deleted after the \"response_keep\" period; to see the recorded evidence, run: effectd get EFFECT",
-	wire.WaitTimeout: "the effect is still in progress; to keep waiting: effectd get EFFECT --wait terminal",
+	wire.NoResponse: "a response is stored only if the effect did not succeed or the operation sets \"return_response\"; " +
+		"it is deleted after the \"response_keep\" period; to see the recorded evidence, run: effectd get EFFECT",
+	wire.WaitTimeout: "the effect is still in progress; to keep waiting, run: effectd get EFFECT --wait terminal",
 
 	wire.Unauthenticated:  "use a valid token; the ledger's owner can create one with effectd user token NAME",
 	wire.TokenInvalidated: "retry the same command with a valid token; retrying never causes the effect to happen twice",
@@ -254,7 +258,7 @@ func adviceForLimit(l *wire.LimitStatus) string {
 		flag = "--approve-above "
 	}
 	_, window, _ := strings.Cut(l.TaskLimit.String(), "/")
-	return "repeat the command later with the same IDs, adding --retry if the effect has expired by then; alternatively, an operator can raise " +
+	return "repeat the command later with the same IDs (add --retry if the effect has expired by then), or ask an operator to raise " +
 		"the limit: effectd task amend " + shellQuote(string(l.TaskID)) + " " + flag + string(l.Unit) + "=N/" + window
 }
 
@@ -283,17 +287,17 @@ func adviceForError(err error, refusal *wire.Error) string {
 	}
 	var untrusted *tls.CertificateVerificationError
 	if errors.As(err, &untrusted) {
-		return "pass the server's CA certificate with --tls-ca FILE, and use a host name that the certificate covers"
+		return "pass the server's CA certificate with --tls-ca FILE, and connect using a host name listed in the server's certificate"
 	}
 	if strings.Contains(refusal.Message, "remote error: tls: ") && strings.Contains(refusal.Message, "certificate") {
 		return "the server requires a trusted client certificate; pass one with --tls-cert FILE --tls-key FILE"
 	}
 	if errors.Is(err, natsconn.ErrNoJWT) {
-		return "create the credentials files by running the script that effectd nats-config --nsc prints, then push both " +
+		return "to create the credentials files, run the script printed by effectd nats-config --nsc, then push both " +
 			"accounts with nsc push"
 	}
 	if errors.Is(err, client.ErrDenied) {
-		return "the NATS server rejected this user; if you use --nkey, check that --as TENANT/NAME matches the key's user; " +
+		return "the NATS server rejected this user; if you are using --nkey, check that the key belongs to the user given in --as TENANT/NAME; " +
 			"to diagnose the problem, run effectd doctor"
 	}
 	if eventlog.SaysNewer(refusal.Message) {

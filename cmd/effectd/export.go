@@ -20,8 +20,8 @@ import (
 type exportCmd struct {
 	logSourceFlags
 	Out    string `short:"o" placeholder:"FILE" type:"path" help:"File to write to (default: standard output). The output is compressed if the name ends in .gz or .zst. If the file already contains an export, new entries are appended to it."`
-	From   string `placeholder:"SEQ|TIME|1h" help:"Where to start: an entry number, a time, or a duration such as 1h, which means one hour ago."`
-	Until  string `placeholder:"SEQ|TIME|1h" help:"Where to stop: an entry number, a time, or a duration such as 1h, which means one hour ago."`
+	From   string `placeholder:"SEQ|TIME|1h" help:"Where to start: an entry number, a time, or a duration (for example, 1h means one hour ago)."`
+	Until  string `placeholder:"SEQ|TIME|1h" help:"Where to stop: an entry number, a time, or a duration (for example, 1h means one hour ago)."`
 	Tenant string `placeholder:"NAME" help:"Export only entries that contain an event for this tenant. Entries are always written in full."`
 	Effect string `placeholder:"ID" help:"Export this effect's passport instead of the log. A passport contains the effect's events and proof that they are in the log."`
 
@@ -113,7 +113,7 @@ func (c *exportCmd) findResumePoint(e *env, entries *logsource.Entries, file *ar
 		err = entries.At(e.ctx, last.Seq, func(s events.Stored) { same = s })
 	}
 	if err == nil && same.Seq == 0 && entries.File != nil {
-		err = clierr.Hint(&eventlog.Distrust{Seq: last.Seq, Reason: c.Out + " ends with this entry, but the log being exported ends earlier"}, "export from a newer copy of the log, or "+
+		err = clierr.Hint(&eventlog.Distrust{Seq: last.Seq, Reason: "this is the last entry in " + c.Out + ", but the log being exported ends before it"}, "export from a newer copy of the log, or "+
 			"specify another file")
 	}
 	if err == nil && same.SHA256 != last.SHA256 {

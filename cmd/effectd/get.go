@@ -15,7 +15,7 @@ type getCmd struct {
 	effectRef
 	Wait        string        `enum:"none,admitted,terminal" default:"none" placeholder:"none|admitted|terminal" help:"Wait until the effect is admitted, or until it has a result (terminal)."`
 	Timeout     time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal)."`
-	MinPosition string        `name:"min-position" placeholder:"SEQ.N" help:"Read a state that is at least as recent as this log position."`
+	MinPosition string        `name:"min-position" placeholder:"SEQ.N" help:"Require the result to reflect the log up to at least this position."`
 	asOfFlag
 }
 

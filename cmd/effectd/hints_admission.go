@@ -40,5 +40,5 @@ func admissionHint(x *wire.Effect) string {
 		}
 		remedy = "an operator can raise the limit: effectd task amend " + shellQuote(m[3]) + flag + unit + "=N/" + m[2]
 	}
-	return "the effect will not be sent automatically; " + remedy + "; after that, the producer must repeat the request with --run-id " + shellQuote(string(x.RunID)) + " --step " + shellQuote(originalCausalID(x)) + ", adding --retry if the effect has expired by then"
+	return "the effect will not be sent automatically; " + remedy + "; the producer must then repeat the request with --run-id " + shellQuote(string(x.RunID)) + " --step " + shellQuote(originalCausalID(x)) + " (and with --retry if the effect has expired by then)"
 }

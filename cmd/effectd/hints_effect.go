@@ -85,7 +85,7 @@ func (e *env) printUnknownListingHint(effects ...wire.Effect) {
 func attemptHint(x *wire.Effect) string {
 	switch {
 	case x.LatestAttempt != "":
-		return "this step has a later attempt; to see it, run: effectd get " + shellQuote(string(x.LatestAttempt))
+		return "this step has been retried; to see the latest attempt, run: effectd get " + shellQuote(string(x.LatestAttempt))
 	case !x.Retryable:
 		return ""
 	}

@@ -17,7 +17,7 @@ type initCmd struct {
 	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats server (default: keys/ledger.nk in the data directory, which is generated if missing)."`
 	natsFlags
 
-	Profile string      `enum:"service,local" default:"service" help:"Capacity profile: \"service\" is limited only by log size and disk space; \"local\" is limited to 10,000 effects and 64 MiB (default: ${default})."`
+	Profile string      `enum:"service,local" default:"service" help:"Capacity profile. With \"service\", the ledger is limited only by log size and disk space. With \"local\", it is limited to 10,000 effects and 64 MiB. The default is \"${default}\"."`
 	Example exampleName `placeholder:"NAME" help:"Add an example operation. The default example, \"note\", publishes notes as files. The other examples are stripe-payment, stripe-refund, paypal-payout, twilio-sms, resend-email, github-merge, s3-put, s3-delete, kubernetes-delete, x402-settle, x402-payment, card-payment, refund, email and delete-object."`
 }
 
@@ -83,7 +83,7 @@ func (c *initCmd) withSetupHint(err error) error {
 	replicas := fmt.Sprintf("replicas: 1 in %s/effectd.yaml", c.Data)
 	switch {
 	case c.Creds != "" && (errors.Is(err, embedded.ErrServer) || errors.Is(err, eventlog.ErrUnavailable)):
-		return clierr.Hint(err, `run the script that effectd nats-config --nsc prints, push both accounts to the server with nsc push, then retry:
+		return clierr.Hint(err, `run the script printed by effectd nats-config --nsc, push both accounts to the server with nsc push, then retry:
       %s`, retry)
 	case errors.Is(err, embedded.ErrServer), errors.Is(err, eventlog.ErrUnavailable):
 		return clierr.Hint(err, `the keys were generated and will be reused; configure the server with them, then retry:
@@ -99,10 +99,10 @@ func (c *initCmd) withSetupHint(err error) error {
 		return clierr.Hint(err, `%s; then retry:
       %s`, embedded.AccountRemedy, retry)
 	case errors.Is(err, embedded.ErrPayload):
-		return clierr.Hint(err, `then reload the servers and retry:
+		return clierr.Hint(err, `after making this change, reload the servers and retry:
       %s`, retry)
 	case errors.Is(err, eventlog.ErrExists):
-		return clierr.Hint(err, "nothing was changed, because another ledger uses or has used this NATS account; "+
+		return clierr.Hint(err, "another ledger is using this NATS account or has used it before, so nothing was changed; "+
 			"use a dedicated account or server")
 	}
 	return err

@@ -19,7 +19,7 @@ import (
 type keysRotateCmd struct {
 	dataDirFlag
 	Key    string `arg:"" enum:"heads,payloads,ledger" help:"Key to rotate: ${enum}."`
-	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"Seed file that the node uses, if the file is outside the data directory. Applies only to the \"ledger\" key."`
+	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"Path to the node's seed file, if it is outside the data directory. Applies only to the \"ledger\" key."`
 	Finish bool   `help:"Switch to the new key once the external NATS server has been configured to accept it. Applies only to the \"ledger\" key."`
 }
 
@@ -34,7 +34,7 @@ func (c *keysRotateCmd) Run(e *env) error {
 	switch events.LedgerKey(c.Key) {
 	case events.KeyOfHeads:
 		changed, err = h.RotateHeads()
-		next = "give the new public key to your auditors (witnesses switch to it automatically), and give any other nodes a copy of " + h.HeadKeyFile()
+		next = "give the new public key to your auditors (witnesses switch to it automatically); if the ledger has other nodes, copy " + h.HeadKeyFile() + " to each of them"
 	case events.KeyOfPayloads:
 		changed, err = h.RotatePayloads()
 		next = "back up " + h.PayloadKeyFile() + " together with the previous key, then copy the new key file to the other nodes and reload those nodes"

@@ -78,7 +78,7 @@ func printStatus(p *page, s *wire.Status) {
 	}
 	p.field("trusted", trusted)
 	if !s.ClockTrusted {
-		p.field("clock", "NOT TRUSTED: writes are blocked until an operator confirms the clock")
+		p.field("clock", "NOT TRUSTED: writes are blocked until an operator confirms that the system time is correct")
 	}
 	p.field("dispatching", formatYesNo(s.Dispatching))
 	for i, pause := range s.Pauses {

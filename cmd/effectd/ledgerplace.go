@@ -22,7 +22,7 @@ import (
 // taken.
 type ledgerConfirmPlaceCmd struct {
 	target
-	Allow []string `placeholder:"OPERATION" help:"Accept new effects for this operation, even though an effect that is missing from the log could then happen twice. You can repeat this flag."`
+	Allow []string `placeholder:"OPERATION" help:"Accept new effects for this operation, even though they might duplicate effects that are missing from the log. You can repeat this flag."`
 	Show  bool     `help:"Show what would be confirmed, without confirming it."`
 }
 
@@ -127,17 +127,17 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 		}
 	}
 	p.line("")
-	p.line("This is the state at the end of the log. If you changed any users, tasks or policies after that point, apply " +
+	p.line("This is the ledger's state as of the last entry in the log. If you changed any users, tasks or policies after that entry, apply " +
 		"those changes again.")
 	if r.Reason != "" {
 		p.line("Confirmation is required because " + r.Reason + ".")
 	}
 	if r.HistoryMissing {
 		p.line("The log has no record of effects after " + formatClockTime(r.Since) + ". Check each service for effects that happened after that time, and do not submit those effects again.")
-		p.line(formatCount(r.Unknown, "effect was", "effects were") + " open and may have been sent. Confirmation marks open effects as unknown, and this ledger will never send them.")
-		p.line("Everything else that the missing entries recorded is also lost, including unique keys, limit usage, pauses, task amendments and " +
-			"token revocations. Repeat any pauses, amendments and revocations that you still need. Because of this loss, limits and unique " +
-			"keys may allow effects that they would otherwise have refused.")
+		p.line(formatCount(r.Unknown, "effect was", "effects were") + " open and may have been sent. When you confirm the location, open effects are marked as unknown, and this ledger will never send them.")
+		p.line("All other data in the missing entries is also lost, including unique keys, limit usage, pauses, task amendments and " +
+			"token revocations. As a result, the ledger may accept effects that a limit or a unique key would otherwise have blocked. " +
+			"Reapply any pauses, amendments and revocations that you still need.")
 	}
 	if r.HeadKey != "" {
 		p.line("Heads are now signed with a new key. Copy keys/heads.key to the ledger's other nodes, and give this public key to your witnesses and auditors: " + r.HeadKey)

@@ -23,7 +23,7 @@ type listCmd struct {
 	Resource  string `placeholder:"TEXT" help:"Filter by resource, as shown by effectd get."`
 	Search    string `placeholder:"TEXT" help:"Show only effects whose resource, step, run, provider reference or business key contains this text, ignoring case."`
 	Outcome   string `enum:",succeeded,failed,partial,no_effect" default:"" placeholder:"OUTCOME" help:"Filter by outcome: succeeded, failed, partial or no_effect."`
-	Reason    string `placeholder:"WORD" help:"Filter by the reason code of a refused, settled or unknown effect, such as \"timeout\"."`
+	Reason    string `placeholder:"WORD" help:"Filter by reason code, such as \"timeout\". Applies to refused, settled and unknown effects."`
 	User      string `placeholder:"NAME" help:"Filter by the user who requested the effect."`
 	Subject   string `placeholder:"WHO" help:"Filter by the subject on whose behalf the effect was requested."`
 	Since     string `placeholder:"TIME|1h" help:"Show only effects created at or after this time. A duration such as 1h means one hour ago."`
@@ -31,7 +31,7 @@ type listCmd struct {
 	CSV       bool   `name:"csv" help:"Print all matching effects as CSV, for use in a spreadsheet."`
 	pagingFlags
 	asOfFlag
-	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read a state that is at least as recent as this log position."`
+	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Require the result to reflect the log up to at least this position."`
 }
 
 // Run implements the command.
@@ -46,7 +46,8 @@ func (c *listCmd) Run(e *env) error {
 		return err
 	}
 	if c.CSV && hasLimit {
-		e.note("warning: --limit sets only the page size, and --csv exports all pages; to export fewer effects, use a filter such as --since")
+		e.note("warning: --csv exports all pages, and --limit only sets the page size; to export fewer effects, use a filter " +
+			"such as --since")
 	}
 	if c.AsOf != "" {
 		return c.runAsOf(e, r)

@@ -16,9 +16,9 @@ import (
 // mcpCmd runs an MCP server that exposes one task's operations to an agent as tools.
 type mcpCmd struct {
 	target
-	Task    string      `required:"" short:"t" placeholder:"ID" help:"Task whose budget the agent's effects are charged to."`
-	RunID   string      `name:"run-id" placeholder:"ID" help:"Run that the effects belong to. If several agents share a task, give each agent its own run. The default is mcp-USER-TASK, so that a restarted server continues the same run."`
-	Profile mcp.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Which operations to serve. With \"strict\", an operation is served only if its contract provides a way to resolve an unknown outcome. With \"ordinary\", every operation is served, along with a list of the guarantees that it lacks (default: ${default})."`
+	Task    string      `required:"" short:"t" placeholder:"ID" help:"Task to charge the agent's effects to."`
+	RunID   string      `name:"run-id" placeholder:"ID" help:"Run that the effects belong to. If several agents share a task, give each agent its own run. The default is mcp-USER-TASK, which lets the server continue the same run after a restart."`
+	Profile mcp.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Which operations to expose. \"strict\" exposes an operation only if its contract provides a way to resolve an unknown outcome. \"ordinary\" exposes every operation and lists the guarantees that each one lacks (default: ${default})."`
 	httpFlags
 	Verbose bool `short:"v" help:"Enable debug logging."`
 }

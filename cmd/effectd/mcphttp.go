@@ -22,7 +22,7 @@ import (
 type httpFlags struct {
 	HTTP         string `name:"http" placeholder:"HOST:PORT" help:"Serve the Streamable HTTP transport at /mcp on this address, instead of using standard input and output. To use a non-loopback address, you must configure TLS for the node."`
 	TokenFile    string `name:"token-file" type:"path" placeholder:"FILE" help:"File with the bearer token that agents must send. If the file does not exist, it is created with a new token."`
-	OpenLoopback bool   `name:"open-loopback" help:"Serve without a token, for tests only. Any program on this machine can then spend the task's budget."`
+	OpenLoopback bool   `name:"open-loopback" help:"Do not require a token. Use this only for testing, because any program on this machine can then spend the task's budget."`
 }
 
 // check rejects invalid combinations of flags.

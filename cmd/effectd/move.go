@@ -13,7 +13,7 @@ type moveCmd struct {
 	dataDirFlag
 	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the data directory)."`
 	Anchor string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
-	To     string `required:"" placeholder:"DIR|HOST:DIR" help:"New directory to copy the ledger to. If you specify HOST:DIR, the command only records the destination, and you must copy the directory there yourself."`
+	To     string `required:"" placeholder:"DIR|HOST:DIR" help:"New directory to copy the ledger to. With HOST:DIR, the command records the destination but does not copy anything, so you must copy the directory there yourself."`
 }
 
 // Run implements the command.

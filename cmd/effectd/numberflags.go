@@ -59,7 +59,7 @@ func (amountsMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error
 	for part := range strings.SplitSeq(text, ",") {
 		unit, number, named := strings.Cut(part, "=")
 		if !named && before != "" && digitsPattern.MatchString(part) {
-			return fmt.Errorf("%s: a comma separates one unit from the next, so write the number without commas, as in %s", before+","+part, before+part)
+			return fmt.Errorf("%s: commas are used to separate units, so write the number without them, as in %s", before+","+part, before+part)
 		}
 		if !named || unit == "" || number == "" {
 			return fmt.Errorf("%q must have the form UNIT=N, such as usd_cents=20000", part)

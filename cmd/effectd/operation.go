@@ -22,7 +22,7 @@ type operationCmd struct {
 	Check  operationCheckCmd  `cmd:"" help:"Validate operation files, test their expressions and list their guarantees. Does not require a running node."`
 	Import operationImportCmd `cmd:"" help:"Generate operation files from an MCP server's tools or an OpenAPI document's endpoints. Does not require a running node."`
 	Render operationRenderCmd `cmd:"" help:"Print the request that an operation would send, with secrets masked."`
-	Probe  operationProbeCmd  `cmd:"" help:"Test the guarantees that an operation file declares against the service's sandbox."`
+	Probe  operationProbeCmd  `cmd:"" help:"Send requests to the service's sandbox to test the guarantees declared in an operation file."`
 	Retire operationRetireCmd `cmd:"" help:"Permanently retire a version of an operation. New effects are refused, and unsent effects are canceled."`
 }
 
@@ -64,7 +64,7 @@ func printOperations(p *page, items []wire.Operation) {
 	}
 	for _, o := range items {
 		if !o.Until.IsZero() && !o.Retired {
-			p.line(p.addConnectionFlags(string(o.Name) + " v" + formatNumber(o.Version) + " accepts new effects only until " + formatClockTime(o.Until) + ". Part of the ledger's history is missing, and after that time an effect from the missing part could happen twice. To accept that risk, run: effectd ledger confirm-place --allow " + string(o.Name)))
+			p.line(p.addConnectionFlags(string(o.Name) + " v" + formatNumber(o.Version) + " accepts new effects only until " + formatClockTime(o.Until) + ". Part of the ledger's history has been lost, so after that time a new effect could duplicate one that is missing from the log. To accept that risk, run: effectd ledger confirm-place --allow " + string(o.Name)))
 		}
 	}
 }

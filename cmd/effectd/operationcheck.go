@@ -53,12 +53,12 @@ var guaranteeDescriptions = map[events.Guarantee][2]string{
 		"manually; to let effectd query the service, declare \"reconcile.query\""},
 	events.GuaranteeConclusiveAbsence: {"if a query does not find an effect, the effect did not happen", "an effect may have happened even if a query " +
 		"does not find it"},
-	events.GuaranteeCompletion: {"a response can prove that the effect completed", "a response can prove only that the request " +
-		"was accepted, not that it completed"},
+	events.GuaranteeCompletion: {"a response can prove that the effect completed", "a response can prove that the request " +
+		"was accepted, but not that the effect completed"},
 	events.GuaranteeIdempotency: {"the service uses the effect's idempotency key", "the contract does not declare that the " +
 		"service detects duplicates by idempotency key"},
-	events.GuaranteeKeyEnforced: {"the service acts at most once on each idempotency key within a declared period", "the contract does not declare that the " +
-		"service acts at most once on each idempotency key; see the \"idempotency\" section"},
+	events.GuaranteeKeyEnforced: {"the service processes each idempotency key at most once within a declared period", "the contract does not declare that the " +
+		"service processes each idempotency key at most once; see the \"idempotency\" section"},
 	events.GuaranteeResubmitSameKey: {"an operator can resend the request with the same key", "the request is never resent"},
 	events.GuaranteePrecondition: {"a request can include the expected state of the resource", "a request cannot include the expected state " +
 		"of the resource"},

@@ -147,8 +147,8 @@ func (c *operationImportCmd) loadCandidates(e *env) (all []*importer.Candidate, 
 		}
 	}
 	if len(server.Env) > 0 && !e.json {
-		e.note("The environment variables in --mcp-command are written to the operation files, and a node stores those files in its log " +
-			"permanently. If a variable contains a credential, delete the files and pass the variable's name with " +
+		e.note("The environment variables in --mcp-command are written to the operation files, which a node stores permanently " +
+			"in its log. If a variable contains a credential, delete the files and pass the variable's name with " +
 			"--secret instead.")
 	}
 	server.Secrets = c.Secret
@@ -161,8 +161,8 @@ func (c *operationImportCmd) loadCandidates(e *env) (all []*importer.Candidate, 
 	}
 	tools, err := importer.ListTools(e.ctx, server, secrets, c.Timeout)
 	if err != nil {
-		return nil, clierr.Hint(errors.New(sanitize(err.Error())), "check the command or URL; the server receives only the "+
-			"credentials named by --secret and the environment variables set in the command")
+		return nil, clierr.Hint(errors.New(sanitize(err.Error())), "check the command or URL; note that the server receives only the "+
+			"credentials listed with --secret and the environment variables set in the command")
 	}
 	return importer.FromTools(server, tools, c.Prefix)
 }
@@ -229,11 +229,11 @@ func (r importReport) show(p *page, dir string) {
 		p.line("The node needs these secrets, either as environment variables or as files in its secrets directory: " + strings.Join(r.Secrets, ", "))
 	}
 	if hasHints {
-		p.line("The service describes the operations marked \"suggested\" as read-only. Once you have verified that an operation is read-only, set " +
+		p.line("Operations marked \"suggested\" are read-only according to the service. Once you have verified this for an operation, set " +
 			"\"read_only: true\" and \"cost: {}\" in its file.")
 	}
 	if hasWrites {
-		p.line("The imported operations that are not read-only do not declare a cost, an idempotency guarantee or a query. " +
-			"To serve them, run effectd mcp with --profile ordinary.")
+		p.line("Except for the read-only ones, the imported operations do not declare a cost, an idempotency guarantee or a query. " +
+			"To expose them to agents, run effectd mcp with --profile ordinary.")
 	}
 }

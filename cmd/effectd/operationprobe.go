@@ -21,7 +21,7 @@ import (
 // It is embedded in commands that run without a node.
 type secretSource struct {
 	Secrets string `placeholder:"DIR" type:"existingdir" help:"Directory that contains one file per secret. It is used for secrets that are not set in the environment."`
-	Data    string `env:"EFFECTD_DATA" placeholder:"DIR" help:"Use the secrets of this data directory (default: the data directory that contains the operation file)."`
+	Data    string `env:"EFFECTD_DATA" placeholder:"DIR" help:"Data directory to read secrets from (default: the data directory that contains the operation file)."`
 }
 
 // dir returns the secrets directory for an operation file, or "" if there is none.
@@ -50,7 +50,7 @@ type standaloneEffect struct {
 	File         string `arg:"" type:"existingfile" help:"Operation file."`
 	Payload      string `required:"" placeholder:"JSON|@FILE" help:"Payload of the effect."`
 	Precondition string `placeholder:"JSON|@FILE" help:"Precondition, if the operation supports one."`
-	References   string `placeholder:"JSON|@FILE" help:"Values recorded for the earlier effects that the payload refers to, in the form {\"MEMBER\": {\"provider_ref\": \"…\"}}."`
+	References   string `placeholder:"JSON|@FILE" help:"Recorded values of any earlier effects referenced in the payload, in the form {\"MEMBER\": {\"provider_ref\": \"…\"}}."`
 }
 
 func (s *standaloneEffect) load(e *env) (c *operation.Contract, references events.References, err error) {
@@ -133,14 +133,14 @@ type operationProbeCmd struct {
 	secretSource
 	OtherPayload string        `placeholder:"JSON|@FILE" help:"A second valid payload, used to test what happens when an idempotency key is reused with different content."`
 	Wait         time.Duration `default:"10s" help:"How long to wait for the operation's query to find the effect at the service (default: ${default})."`
-	Yes          bool          `help:"Confirm that the probe may send real requests. The service will act on them, so use its sandbox."`
+	Yes          bool          `help:"Allow the probe to send real requests. The service will execute them, so use its sandbox."`
 }
 
 // Run implements the command. The exit code is 1 if the service violates a guarantee.
 func (c *operationProbeCmd) Run(e *env) error {
 	if !c.Yes {
 		return clierr.Usage(fmt.Sprintf("nothing was sent: a probe sends up to %d real requests to the service configured in "+
-			"%s, and the service acts on them", probe.MaxSends, c.File),
+			"%s, and the service will execute them", probe.MaxSends, c.File),
 			"make sure that the operation file points to the service's sandbox, then add --yes")
 	}
 	o, err := c.buildOptions(e)

@@ -60,7 +60,7 @@ func (c *userInviteCmd) Run(e *env) error {
 		User  events.Actor   `json:"user"`
 		Until events.Instant `json:"until"`
 	}{url, who, until}, func(p *page) { p.line(url) })
-	e.note("Give this link only to %s. Anyone who opens it within an hour can register a passkey that signs as %s.", who, who)
+	e.note("Share this link only with %s. Anyone who opens it within the next hour can register a passkey and use it to sign as %s.", who, who)
 	return nil
 }
 
@@ -127,7 +127,7 @@ func (c *userRemovePasskeyCmd) Run(e *env) error {
 	}{found[0].ID, who}, func(p *page) {
 		p.field("removed", found[0].ID)
 		p.field("user", string(who))
-		p.field("status", "the running node rejects this passkey, and will not send any remaining effects that were approved with it")
+		p.field("status", "the running node rejects this passkey and will not send any unsent effects that were approved with it")
 	})
 	return nil
 }

@@ -36,7 +36,7 @@ func (c *payloadShredCmd) Run(e *env) error {
 				p.line("The payload of " + string(x.EffectID) + " has already been erased.")
 				return
 			}
-			p.line("Shredded the responses and any protected payload of " + string(x.EffectID) + ", which were stored outside the log.")
+			p.line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and its protected payload, if it had one.")
 			p.line("If the payload was not protected, it remains in the log. The log can still be verified.")
 		})
 		return nil

@@ -20,7 +20,7 @@ import (
 type pendingCmd struct {
 	target
 	pagingFlags
-	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read a state that is at least as recent as this log position."`
+	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Require the result to reflect the log up to at least this position."`
 }
 
 // Run implements the command.
@@ -33,8 +33,8 @@ func (c *pendingCmd) Run(e *env) error {
 			if err == nil {
 				e.show(list, func(p *page) { printPending(p, list.Pending, e.now()) })
 				if len(list.Pending) == 0 && cursor == "" && !e.json {
-					e.note("  → effects that are waiting for a different group or approver are not listed; to check as another " +
-						"approver, run effectd pending --as NAME; to list all prepared effects that you can see, run: effectd list --state prepared")
+					e.note("  → effects waiting for a different group or approver are not listed; to check as another " +
+						"approver, run effectd pending --as NAME; to list all prepared effects visible to you, run: effectd list --state prepared")
 				}
 			}
 			return list.Cursor, err

@@ -192,7 +192,7 @@ func policyWarnings(p *policy.Policy, contracts []*operation.Contract) policy.Fa
 // policyApplyCmd makes the running node reload its configuration files.
 type policyApplyCmd struct {
 	policyFileFlags
-	Replace bool `help:"Apply the files even if they are based on an outdated revision, overwriting the newer revision in the log."`
+	Replace bool `help:"Apply the files even if they are based on an outdated revision. This overwrites the newer revision in the log."`
 }
 
 // Run implements the command.

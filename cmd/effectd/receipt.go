@@ -102,7 +102,7 @@ func fetchPassport(ctx context.Context, l *client.Client, r wire.InclusionReques
 				if item.Redacted {
 					return nil, clierr.Hint(errors.New("cannot build a passport: this user is not allowed to read payloads, and "+
 						"events with redacted payloads cannot be verified"), "export the effect as an operator or as the effect's "+
-						"producer; if you only need to prove that the effect was admitted, use effectd receipt")
+						"producer; if you just need proof that the effect was admitted, use effectd receipt")
 				}
 				p.Events = append(p.Events, item)
 			}

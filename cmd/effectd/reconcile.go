@@ -20,7 +20,7 @@ import (
 type reconcileCmd struct {
 	target
 	effectRef
-	All       bool          `help:"Try to reconcile each unknown effect once."`
+	All       bool          `help:"Make one attempt to reconcile each unknown effect."`
 	Operation string        `short:"o" placeholder:"NAME" help:"Reconcile only the effects of this operation. Requires --all."`
 	Method    string        `enum:"query,resubmit_same_key" default:"query" help:"How to reconcile: \"query\" asks the service for the outcome, and \"resubmit_same_key\" resends the request with the same idempotency key, if the contract allows it."`
 	Deadline  time.Duration `placeholder:"30s" help:"Timeout for each attempt."`

@@ -30,7 +30,7 @@ type recoverCmd struct {
 	MirrorStream string `placeholder:"NAME" default:"EFFECTS" aliases:"from-stream" help:"Stream on the --mirror server that contains the copy (default: ${default})."`
 	NATS         string `name:"nats" placeholder:"URL" help:"External NATS server to restore the log to. If you do not specify a source, the command uses the log that is already on this server. Requires --nkey."`
 	NKey         string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats server."`
-	AcceptLoss   bool   `name:"accept-loss" help:"Recover even if entries are missing or the anchor is lost. Nothing is sent until you run effectd ledger confirm-place."`
+	AcceptLoss   bool   `name:"accept-loss" help:"Recover even if entries are missing or the anchor is lost. No effects are sent until you run \"effectd ledger confirm-place\"."`
 	natsFlags
 	MirrorServer natsFlags `embed:"" prefix:"mirror-"`
 }
@@ -43,7 +43,7 @@ func (c *recoverCmd) Run(e *env) error {
 	bars.close()
 	var bad *clierr.UsageError
 	if errors.Is(err, home.ErrNotLedger) && !c.AcceptLoss {
-		return clierr.Hint(err, "nothing was changed; "+clierr.SpecifyDirectory+"; if you have lost the directory, pass --accept-loss to restore the ledger from its keys, its configuration files and this copy of the log (see \"After a total loss\" in docs/operations/recovery.md)")
+		return clierr.Hint(err, "nothing was changed; "+clierr.SpecifyDirectory+"; if the directory is lost, pass --accept-loss to restore the ledger using its keys, its configuration files and this copy of the log (see \"After a total loss\" in docs/operations/recovery.md)")
 	}
 	if err != nil && !errors.As(err, &bad) {
 		return clierr.Hint(err, "%s", c.nextStep(err))
@@ -148,7 +148,7 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 	p.field("new store", string(r.Store))
 	p.field("damaged store", r.Damaged)
 	if r.Own > 0 {
-		p.line(fmt.Sprintf("Recovered the last %s from the damaged store, because the %s ended earlier.", formatCount(int64(r.Own), "entry", "entries"), r.From))
+		p.line(fmt.Sprintf("Recovered the last %s from the damaged store, because the %s did not cover the end of the log.", formatCount(int64(r.Own), "entry", "entries"), r.From))
 	}
 	if len(r.Fresh) > 0 {
 		p.line("These streams were lost and have been recreated as empty streams: " + strings.Join(r.Fresh, ", ") + ". Resubmit any requests that were queued in them.")
@@ -158,7 +158,7 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 		next += by.formatFlags(by.NATS, by.NKey)
 	}
 	if r.Unconfirmed && by.NATS != "" {
-		p.line("The log may be missing effects that were already sent. Start a node, which will be read-only: " + next)
+		p.line("The log may be missing effects that were already sent. First, start a node (it will be read-only): " + next)
 		p.line("Review the ledger, then enable writes: effectd ledger confirm-place --data " + shellQuote(r.Data))
 		return
 	}

@@ -12,8 +12,8 @@ import (
 // sends an effect.
 type replayCmd struct {
 	logSourceFlags
-	Until  string `placeholder:"SEQ.N|TIME|1h" help:"Where to stop: a log position, a time, or a duration such as 1h, which means one hour ago (default: the end of the log)."`
-	Policy string `placeholder:"FILE" type:"existingfile" help:"Instead of showing the ledger's state, list the effects for which this policy file would have made a different decision."`
+	Until  string `placeholder:"SEQ.N|TIME|1h" help:"Where to stop: a log position, a time, or a duration (for example, 1h means one hour ago). Defaults to the end of the log."`
+	Policy string `placeholder:"FILE" type:"existingfile" help:"List the effects that would have been decided differently under this policy file, instead of showing the ledger's state."`
 	scopeFlags
 }
 
