@@ -47,7 +47,7 @@ func (g spendingGroup) append(b []byte) []byte {
 	return binary.AppendUvarint(b, uint64(g.version))
 }
 
-var errMalformedSpending = fmt.Errorf("%w: a spending row is malformed", pebble.ErrCorruption)
+var errMalformedSpending = fmt.Errorf("%w: malformed row in a spending table", pebble.ErrCorruption)
 
 // cutGroup decodes the group at the start of b, and returns it along with the remaining bytes.
 func cutGroup(b []byte) (g spendingGroup, rest []byte, err error) {
@@ -316,7 +316,7 @@ func checkSums(rows pebble.Reader) error {
 		err = errors.Join(err, scan(rows, []byte{p.table}, func(rest, value []byte) error {
 			key := string(p.table) + string(rest)
 			if !bytes.Equal(missing[key], value) {
-				return errors.New("a stored spending total does not match the sum of its effects' charges")
+				return errors.New("a stored spending total does not match the sum of the individual charges")
 			}
 			delete(missing, key)
 			return nil

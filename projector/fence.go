@@ -10,7 +10,7 @@ import (
 )
 
 // errFenced is returned for writes to an abandoned store.
-var errFenced = errors.New("the store has failed and accepts no more writes")
+var errFenced = errors.New("the store has failed and is rejecting writes")
 
 // A fence wraps a store's file system so that writes can be cut off. A failed store may still have
 // running goroutines. Closing the fence rejects their writes, so that a new store can safely be

@@ -131,7 +131,7 @@ func (f *filter) parseCursor(cursor string) (events.EffectID, *wire.Error) {
 	raw, err := base64.RawURLEncoding.DecodeString(cursor)
 	last, ours := strings.CutPrefix(string(raw), string(f.digest()))
 	if err != nil || !ours || last == "" || len(last) > math.MaxUint8 {
-		return "", wire.FieldError(wire.InvalidRequest, "cursor", "was not returned by this query")
+		return "", wire.FieldError(wire.InvalidRequest, "cursor", "is not a valid cursor for this query")
 	}
 	return events.EffectID(last), nil
 }

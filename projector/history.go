@@ -111,7 +111,7 @@ func parseHistoryCursor(cursor string) (events.Position, *wire.Error) {
 	}
 	at, err := events.ParsePosition(cursor)
 	if err != nil {
-		return at, wire.FieldError(wire.InvalidRequest, "cursor", "was not returned by this query")
+		return at, wire.FieldError(wire.InvalidRequest, "cursor", "is not a valid cursor for this query")
 	}
 	return at, nil
 }

@@ -54,7 +54,7 @@ func loadState(db *pebble.DB, v *viewRegistry, f *storeMonitor, resident int) (*
 	}
 	state, err := aggregate.Restore(v.openView(db, f, 0, ""), resident)
 	if err == nil && state.Seq() == 0 && state.Any() {
-		err = errors.New("the store contains records, but does not record which log entry was applied last")
+		err = errors.New("the store contains data but is missing the sequence number of the last applied log entry")
 	}
 	return state, err
 }
@@ -104,7 +104,7 @@ func checkConsistency(db pebble.Reader, s *aggregate.State) error {
 		}
 	}
 	if want := int64(s.EffectCount()) * int64(len(listTables)); rows != want {
-		return fmt.Errorf("the tables that index effects for listing have %d rows, expected %d", rows, want)
+		return fmt.Errorf("the effect list indexes have %d rows, expected %d", rows, want)
 	}
 	return errors.Join(checkSecondaryRows(db, s), checkSums(db))
 }

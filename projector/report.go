@@ -254,7 +254,7 @@ func newReportTable(c aggregate.Caller, r wire.ReportRequest) (*reportTable, *wi
 		raw, err := base64.RawURLEncoding.DecodeString(r.Cursor)
 		var ours bool
 		if t.after, ours = strings.CutPrefix(string(raw), t.digest); err != nil || !ours {
-			return nil, wire.FieldError(wire.InvalidRequest, "cursor", "was not returned by this query")
+			return nil, wire.FieldError(wire.InvalidRequest, "cursor", "is not a valid cursor for this query")
 		}
 	}
 	return t, nil

@@ -30,8 +30,8 @@ func (q *Queries) getStatus(ctx context.Context, c aggregate.Caller, _ wire.Empt
 	}
 	out.Pauses, out.Held = state.PausesSeenBy(c), state.PausedBacklog(c.Tenant)
 	if state.IgnoresQuorums() {
-		out.Warnings = append(out.Warnings, "the @approvals and @approvers annotations have no effect, because the policy was recorded before the log was upgraded to format 3; "+
-			"to enforce them, change any line of the policy file and run effectd policy apply")
+		out.Warnings = append(out.Warnings, "the @approvals and @approvers annotations have no effect, because the current policy predates the log's upgrade to format 3. "+
+			"To enforce them, change any line of the policy file and run effectd policy apply")
 	}
 	state.EachTotal(func(t *aggregate.Total) bool {
 		for _, s := range wire.States() {

@@ -27,7 +27,7 @@ func (r *Reconciler) performAttempt(ctx context.Context, e *aggregate.Effect, a 
 	evidence, isQuery := events.Evidence{Source: string(a.Method)}, a.Method == events.MethodQuery
 	c := r.boundContract(e)
 	if c == nil {
-		evidence.Detail = "the contract that the effect is bound to is not in the log"
+		evidence.Detail = "the effect's contract was not found in the log"
 		return r.newInconclusiveResult(evidence), false, true
 	}
 	now, _ := r.ledger.Now()
@@ -117,8 +117,8 @@ func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Findin
 		evidence.Detail = verdict.NoMatch()
 		return r.newInconclusiveResult(evidence), false, false
 	case isQuery && (verdict.NotFound || verdict.Outcome == events.OutcomeNoEffect) && !r.usesSameAccount(q.effect, q.contract, q.secrets):
-		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect, but the query used "+
-			"different secrets than the original request, so it may have searched a different account; restore the original secrets and "+
+		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect. However, the operation's secrets have changed since the "+
+			"original request, so the query may have searched a different account. Restore the original secrets and "+
 			"reconcile again, or settle the effect with evidence"
 		return r.newInconclusiveResult(evidence), false, true
 	case verdict.NotFound:
@@ -160,8 +160,8 @@ func (r *Reconciler) checkAuthority(e *aggregate.Effect) error {
 	}
 	// if a read failed, a canceled run could have been mistaken for an open one
 	if state.Unread() != nil {
-		return aggregate.NotSent("nothing was sent, because a record that is needed to check whether the attempt is still " +
-			"authorized could not be read")
+		return aggregate.NotSent("nothing was sent, because the authorization check for this attempt " +
+			"could not read a required record")
 	}
 	return nil
 }

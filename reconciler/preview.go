@@ -40,7 +40,7 @@ func (r *Reconciler) fetchPreview(ctx context.Context, c *operation.Contract, in
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	case <-ctx.Done():
-		return nil, "", errors.New("timed out waiting for earlier previews from the service to finish")
+		return nil, "", errors.New("timed out waiting for earlier preview requests to finish")
 	}
 	answer, err := r.cfg.Asker.Ask(ctx, call, deadline)
 	if err != nil {

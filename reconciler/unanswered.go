@@ -21,7 +21,7 @@ func describeUnanswered(status int64) string {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden, status == http.StatusProxyAuthRequired:
 		hint = "the credentials were rejected, so check the operation's secrets"
 	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed, status == http.StatusGone:
-		hint = "none of the contract's rules matches this status, so check the query's URL"
+		hint = "the contract has no rule for this status, so check the query's URL"
 	case status == http.StatusTooManyRequests:
 		hint = "the service is busy, so reconcile again later"
 	case status >= 500:
@@ -29,7 +29,7 @@ func describeUnanswered(status int64) string {
 	case status >= 300 && status < 400:
 		hint = "effectd does not follow redirects, so check the query's URL"
 	case status >= 200 && status < 300:
-		hint = "the contract's rules expect JSON but the response is not JSON, so check the query's URL"
+		hint = "the response is not JSON, which the contract's rules require; check the query's URL"
 	}
 	return fmt.Sprintf("the service did not answer the query (status %d); %s", status, hint)
 }

@@ -179,8 +179,8 @@ func parseResponse(to *url.URL, r *http.Response, body []byte) (*nats.Msg, error
 			return &nats.Msg{Data: body, Header: nats.Header{wire.HeaderErrorCode: {strconv.Itoa(r.StatusCode)}}}, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: %s returned status %d (%q), which is not an effectd response; check the URL and the "+
-		"configuration of any proxy",
+	return nil, fmt.Errorf("%w: the response from %s (status %d, %q) did not come from effectd; check the URL and any "+
+		"proxy configuration",
 		ErrNoAnswer, to, r.StatusCode, cmp.Or(r.Header.Get("Content-Type"), "no content type"))
 }
 

@@ -81,7 +81,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		}
 	}
 	if cfg.URL == "" {
-		return nil, errors.New("open: no ledger specified; set either Config.URL and Config.KeyFile, or Config.Data")
+		return nil, errors.New("open: no ledger specified; set Config.Data, or set both Config.URL and Config.KeyFile")
 	}
 	options := []nats.Option{nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.ReconnectWait(200 * time.Millisecond), nats.ReconnectJitter(200*time.Millisecond, 200*time.Millisecond)}
 	if cfg.TLS != nil {

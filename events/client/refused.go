@@ -23,7 +23,7 @@ var adviceByCode = map[wire.Code]string{
 	wire.InputSchemaViolation: "make the payload match the operation's input schema and retry the same step",
 	wire.RecordTooLarge:       "reduce the size of the payload and retry the same step",
 	wire.CostUnbounded: "the operation's cost expression cannot be evaluated for this payload; correct the payload or the " +
-		"expression and retry the same step",
+		"expression, then retry the same step",
 
 	wire.PreconditionRequired:    "read the current state of the resource, pass it as the precondition, and retry the same step",
 	wire.PreconditionUnsupported: "the operation does not support preconditions; retry the same step without one",
@@ -33,43 +33,46 @@ var adviceByCode = map[wire.Code]string{
 	wire.Unsupported: "the request requires a guarantee that the operation or the ledger does not provide; see the " +
 		"error message for details",
 
-	wire.UnknownTask: "ask an operator to open the task with this user as one of its holders, then retry the same step",
-	wire.TaskClosed:  "the task is closed; make sure that this action was not submitted under another step, then use an open task",
-	wire.Expired: "the task or the request has expired; make sure that this action was not submitted under another step, " +
-		"then submit it with a task that has not expired and an expiry time in the future",
+	wire.UnknownTask: "ask an operator to open the task and make this user one of its holders, then retry the same step",
+	wire.TaskClosed: "the task is closed; check that this action was not already submitted under another step, then submit " +
+		"it under an open task",
+	wire.Expired: "the task or the request has expired. Check that this action was not already submitted under another step. " +
+		"Then submit it under an unexpired task, with an expiry time in the future",
 
-	wire.UnknownRun: "the run belongs to another user; use a run of your own, but only for actions that have not been submitted before",
-	wire.RunCancelled: "the run was canceled; call RunGet to see its outcome, and use another run only for actions that have " +
-		"not been submitted before",
-	wire.RunFinished: "the run has finished; call RunGet to see its outcome, and use another run only for actions that have " +
-		"not been submitted before",
+	wire.UnknownRun: "the run belongs to another user; you can use one of your own runs instead, but only for actions that " +
+		"have not already been submitted",
+	wire.RunCancelled: "the run was canceled; call RunGet to see its outcome. Do not use another run for actions that have " +
+		"already been submitted",
+	wire.RunFinished: "the run has finished; call RunGet to see its outcome. Do not use another run for actions that have " +
+		"already been submitted",
 
-	wire.BindingMismatch: "this step was already used for a different request; call Step to see the outcome of that request. To repeat that " +
-		"request, send it unchanged. Use a new step only for a new action",
+	wire.BindingMismatch: "this step was already used for a different request; call Step to see that request's outcome. If you meant to retry " +
+		"the original request, resend it unchanged. If this is a new action, use a new step",
 
 	wire.Paused:       "this request had no effect; retry the same step after an operator has lifted the pause",
 	wire.PolicyDenied: "the owner's policy does not allow this request",
-	wire.BudgetExceeded: "the cost exceeds the task's budget or the request's maximum cost. Raise the budget (effectd task amend) or " +
-		"the maximum cost, or wait until reserved budget is released. Then retry the same step",
-	wire.LimitExceeded: "the cost exceeds one of the task's limits; retry the same step after the limit has reset or has been raised " +
-		"(effectd task amend). Set Request.Retry when you do, because the effect may have expired by then",
+	wire.BudgetExceeded: "the cost exceeds the task's budget or the request's maximum cost. You can raise the budget (effectd task amend), raise " +
+		"the maximum cost, or wait for reserved budget to be released. Then retry the same step",
+	wire.LimitExceeded: "the cost exceeds one of the task's limits. Wait for the limit to reset or raise it (effectd task amend), then retry " +
+		"the same step. Set Request.Retry to true, because the effect may expire in the meantime",
 	wire.ExposureExceeded: "too much of the task's budget is reserved for effects whose outcome is unknown; retry the same " +
 		"step after those effects have been settled",
 	wire.CapacityExhausted: "the ledger is full; retry the same step after an operator has freed space",
 	wire.QuotaExceeded: "this user has too many open requests or effects; retry the same step later. An earlier request " +
 		"for this step may still have taken effect",
-	wire.Forbidden: "this user's role is not allowed to submit effects, or the user has expired. An earlier request for this " +
+	wire.Forbidden: "this user's role does not allow submitting effects, or the user's access has expired. An earlier request for this " +
 		"step may still have taken effect",
 	wire.LedgerUntrusted: "the ledger cannot record or send effects; retry the same step after an operator has repaired the ledger. " +
 		"An earlier request for this step may still have taken effect",
-	wire.ClockUntrusted: "retry the same step after an operator has corrected the ledger's clock. An earlier request for " +
+	wire.ClockUntrusted: "the ledger's clock is not trusted; retry the same step after an operator has corrected it. An earlier request for " +
 		"this step may still have taken effect",
 	wire.NotDispatching: "the ledger is not sending effects at the moment; retry the same step later. An earlier request " +
 		"for this step may still have taken effect",
-	wire.UnknownVerb: "correct the URL of the HTTP API; then retry the same step. An earlier request for this step may still have taken effect",
-	wire.MethodNotAllowed: "configure the proxy to preserve the request's method; then retry the same step. An earlier " +
+	wire.UnknownVerb: "correct the URL of the HTTP API, then retry the same step. An earlier request for this step may still " +
+		"have taken effect",
+	wire.MethodNotAllowed: "configure the proxy to preserve the HTTP method, then retry the same step. An earlier " +
 		"request for this step may still have taken effect",
-	wire.UnknownEffect: "this user has no effect with the given run and step; call Do to submit the step. Doing so is safe even if " +
+	wire.UnknownEffect: "no effect with this run and step was found for this user; call Do to submit the step. Calling Do is safe even if " +
 		"the step was already submitted",
 }
 
@@ -102,8 +105,8 @@ func newRefusedResult(e *wire.Error) Refused {
 				"Request.Retry set to true"
 			break
 		}
-		r.Again, r.Next = false, "the effect was not sent and never will be; if you still need the action, fix the problem described in the "+
-			"error message and submit the action as a new step"
+		r.Again, r.Next = false, "the effect was not sent and never will be; if you still need the action, fix the reported "+
+			"problem and submit the action as a new step"
 	default:
 		r.Again, r.Next = false, "call Step to see the effect's outcome, and do not submit the action under another step"
 	}

@@ -120,7 +120,7 @@ func (r Settled) String() string {
 }
 
 func (r Waiting) String() string {
-	return fmt.Sprintf("waiting for approval by %s, until %s", r.Who, r.Until.Format(time.RFC3339))
+	return fmt.Sprintf("waiting for approval from %s (expires at %s)", r.Who, r.Until.Format(time.RFC3339))
 }
 
 func (r Unknown) String() string {
@@ -128,7 +128,7 @@ func (r Unknown) String() string {
 	if r.Effect.Unknown != nil {
 		why = " (" + string(r.Effect.Unknown.Reason) + ")"
 	}
-	return "unknown" + why + ": the action may have been done, so do not attempt it again by any other means"
+	return "unknown" + why + ": the action may have happened, so do not attempt it again by any other means"
 }
 
 func (r Underway) String() string { return "underway: " + string(r.State) }

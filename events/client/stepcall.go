@@ -259,8 +259,8 @@ func (sc *stepCall) classifyFailure(err error) error {
 	case sc.verb != wire.EffectSubmit:
 		return fmt.Errorf("%s: %w", sc.describeStep(), wrapWithSentinel(ErrUnreachable, err))
 	case sc.maybeProcessed || errors.Is(err, ErrNoAnswer):
-		return fmt.Errorf("%s: the action may have been done; retry with the same run and step, and never with a different "+
-			"run or step: %w", sc.describeStep(), wrapWithSentinel(ErrNoAnswer, err))
+		return fmt.Errorf("%s: the action may have been done; retry with the same run and step, and do not change "+
+			"either of them: %w", sc.describeStep(), wrapWithSentinel(ErrNoAnswer, err))
 	case errors.Is(err, ErrDenied):
 		return fmt.Errorf("%s: this call had no effect: %w", sc.describeStep(), err)
 	}

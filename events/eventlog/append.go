@@ -189,7 +189,7 @@ func (a *appendOp) inspectLog(ctx context.Context) (resolved, free bool, err err
 	case slotTaken:
 		return true, false, ErrConflict
 	case slotPrevDiffers:
-		return true, false, distrustf(a.entry.Seq-1, "the entry differs from the one previously stored at this sequence")
+		return true, false, distrustf(a.entry.Seq-1, "the entry differs from the one previously stored at this sequence number")
 	case slotPrevMissing:
 		resolved, err = a.countContradiction(a.entry.Seq-1, "missing")
 		// The replica that served the read may simply be lagging. In a cluster, publish the entry

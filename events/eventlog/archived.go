@@ -375,7 +375,7 @@ func (s *Stream) Purge(ctx context.Context, last uint64) error {
 	case err != nil:
 		return err
 	case newest.Last < last:
-		return fmt.Errorf("cannot purge the log up to entry %d: only the entries up to %d are recorded as archived", last, newest.Last)
+		return fmt.Errorf("cannot purge the log up to entry %d: the log records archiving only up to entry %d", last, newest.Last)
 	}
 	s.prefix.scanning.Lock()
 	// cache the event, so the next read need not scan

@@ -25,7 +25,7 @@ var (
 	// be determined, so the entry may or may not have been stored. The caller must append the same
 	// entry again, or read the log, until the outcome is known. The error does not match any of the
 	// other sentinel errors.
-	ErrAppendUnknown = errors.New("outcome of the append is unknown")
+	ErrAppendUnknown = errors.New("the outcome of the append is unknown")
 	// ErrUntrusted is the sentinel that every [Distrust] error matches with [errors.Is].
 	ErrUntrusted = errors.New("log is not trustworthy")
 	// ErrExists is returned by Create if the stream already exists.

@@ -75,7 +75,7 @@ func (m *Memory) store(e events.Stored) error {
 	case e.Seq > last+1, last > 0 && m.bodies[last-1] == nil:
 		return distrustf(e.Seq-1, "missing")
 	case last > 0 && events.DigestBytes(m.bodies[last-1]) != e.Prev:
-		return distrustf(e.Seq-1, "the entry differs from the one previously stored at this sequence")
+		return distrustf(e.Seq-1, "the entry differs from the one previously stored at this sequence number")
 	}
 	m.opener.cache.put(e)
 	m.bodies = append(m.bodies, e.Body)

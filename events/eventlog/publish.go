@@ -190,7 +190,7 @@ func classifyAck(stream string, at uint64, duplicate bool, seq uint64) (publishR
 	case stream != wire.LogStream:
 		return publishMisplaced, &Distrust{Reason: "messages on subject " + wire.LogSubject + " are being stored by another stream"}
 	case duplicate && at == seq:
-		return publishUnknown, errors.New("the server acknowledged the entry as a duplicate")
+		return publishUnknown, errors.New("the server reported that the entry is a duplicate")
 	case duplicate:
 		return publishRejected, fmt.Errorf("%w: the entry's first event is already in the log at sequence %d", ErrUnavailable, at)
 	case at != seq:

@@ -133,7 +133,7 @@ func (s *Stream) Check(ctx context.Context) error {
 		return fmt.Errorf("check log: %w", err)
 	}
 	if !info.Created.Equal(s.initial.Created) {
-		return &Distrust{Reason: "stream " + wire.LogStream + " was replaced by another stream"}
+		return &Distrust{Reason: "stream " + wire.LogStream + " was replaced by another stream with the same name"}
 	}
 	return s.validate(ctx, info)
 }

@@ -23,8 +23,8 @@ func AsyncAPI(version string) events.Raw {
 		"asyncapi": "3.0.0",
 		"info": object{
 			"title": "effectd", "version": version,
-			"description": "The NATS API of effectd, a gateway for actions that cannot be undone. The subject of each request identifies the caller, and the NATS server " +
-				"allows each key to use only its own subjects.",
+			"description": "The NATS API of effectd, a gateway for actions that cannot be undone. The subject of each request identifies the caller. The NATS server " +
+				"enforces this by restricting each user's key to that user's subjects.",
 			"license": object{"name": "Apache-2.0", "url": "https://www.apache.org/licenses/LICENSE-2.0"},
 		},
 		"defaultContentType": "application/json",
@@ -132,16 +132,17 @@ func (d *document) addAPI() {
 func (d *document) addStreams() {
 	d.addChannel("requests", wire.RequestsSubject("{tenant}", "{principal}"),
 		"The work queue for submitted effects, stored in the stream "+wire.RequestStream+". Publish with JetStream, and retry if no acknowledgement arrives.", "request."+string(wire.EffectSubmit))
-	d.addOperation("requests", "receive", "Consume a submitted request from the queue, and decide once whether to admit its effect.", nil)
+	d.addOperation("requests", "receive", "Consume a request from the queue and decide whether to admit its effect. Each "+
+		"request is decided only once.", nil)
 	d.addMessage("entry", nil)
 	d.addChannel("log", wire.LogSubject, "The ledger's log, which is the only source of truth. It is stored in the stream "+wire.LogStream+".", "entry")
-	d.addOperation("log", "send", "Append one entry to the log. An entry contains the events that were decided together.", nil)
+	d.addOperation("log", "send", "Append one entry to the log. An entry contains all the events that result from a single decision.", nil)
 	d.messages["head"] = object{"name": "head", "contentType": "text/plain", "payload": object{"type": "string", "description": "The log head, in the C2SP signed note format."}}
 	d.addChannel("heads", wire.HeadSubject, "The signed heads of the log, stored in the stream "+wire.HeadStream+".", "head")
 	d.addOperation("heads", "send", "Publish a signed head of the log.", nil)
 	d.addMessage("denial", nil)
 	d.addChannel("denied", wire.DeniedPrefix+"{tenant}.{code}", "The most recently denied requests, stored in the stream "+wire.DenialStream+".", "denial")
-	d.addOperation("denied", "send", "Record a request that was denied without writing an event to the log.", nil)
+	d.addOperation("denied", "send", "Record a denied request that did not produce an event in the log.", nil)
 	var all []string
 	for _, e := range events.Types() {
 		name := "event." + string(e.Type())
@@ -170,12 +171,12 @@ func feedHeadersSchema() object {
 func (d *document) addExecutorChannels() {
 	d.addMessage("request.executor", nil)
 	d.addMessage("reply.executor", nil)
-	d.addChannel("executor", wire.ExecSubject("{tenant}", "{operation}"), "Executors subscribe in the queue group "+wire.ExecQueue+", so each request goes to one of them.", "request.executor")
+	d.addChannel("executor", wire.ExecSubject("{tenant}", "{operation}"), "Requests to executors. The executors share the queue group "+wire.ExecQueue+", so each request is delivered to only one of them.", "request.executor")
 	d.addOperation("executor", "send", "Send an effect to one executor, at most once.", d.addReplyChannel("executor", "reply.executor"))
 	authority := string(wire.ExecutorAuthority)
 	d.addMessage("request."+authority, nil)
 	d.addMessage("reply."+authority, nil)
-	d.addChannel(authority, wire.AuthoritySubject("{tenant}", "{operation}"), "Requests in which an executor checks whether "+
-		"the effect that it is performing is still authorized.", "request."+authority)
-	d.addOperation(authority, "receive", "Report whether the effect that an executor is performing is still authorized.", d.addReplyChannel(authority, "reply."+authority, "reply.error"))
+	d.addChannel(authority, wire.AuthoritySubject("{tenant}", "{operation}"), "Requests from executors to check whether "+
+		"an effect in progress is still authorized.", "request."+authority)
+	d.addOperation(authority, "receive", "Tell an executor whether an effect in progress is still authorized.", d.addReplyChannel(authority, "reply."+authority, "reply.error"))
 }

@@ -36,9 +36,9 @@ func TypeScript() string {
 	for _, name := range slices.Sorted(maps.Keys(d.texts)) {
 		out.WriteString(d.texts[name] + "\n")
 	}
-	out.WriteString("/** T with the optional members K made required. */\n")
+	out.WriteString("/** Like T, but the optional members listed in K are required. */\n")
 	out.WriteString("export type With<T, K extends keyof T> = T & Required<Pick<T, K>>;\n\n")
-	out.WriteString("/** Every verb, with its request and its reply. */\nexport interface Verbs {\n" + verbs.String() + "}\n")
+	out.WriteString("/** Maps each verb to its request and reply types. */\nexport interface Verbs {\n" + verbs.String() + "}\n")
 	return out.String()
 }
 

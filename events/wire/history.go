@@ -31,5 +31,6 @@ func (h HistoryItem) Open() (events.Event, error) {
 		ev.Data = data.Elem().Interface().(events.Data)
 		return ev, nil
 	}
-	return events.Event{}, fmt.Errorf("unknown event type; this program uses an older version of effectd than the ledger does")
+	return events.Event{}, fmt.Errorf("unknown event type; this program was built with an older version of effectd than the " +
+		"ledger is running")
 }

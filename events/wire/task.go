@@ -99,8 +99,8 @@ func CheckLimits(limits []events.TaskLimit) *Error {
 			return FieldError(InvalidRequest, field+".over", "must be \"approval\"; omit the field to refuse effects that "+
 				"exceed the limit")
 		case slices.ContainsFunc(limits[:i], l.SameCounter):
-			return FieldError(InvalidRequest, field, "an earlier limit has the same \"unit\", \"window\", \"per\" and "+
-				"\"over\"; remove one of the two limits")
+			return FieldError(InvalidRequest, field, "duplicates an earlier limit with the same \"unit\", \"window\", \"per\" and "+
+				"\"over\" values; remove one of the two limits")
 		}
 	}
 	return nil

@@ -142,11 +142,11 @@ func (r *GetRequest) check() *Error {
 	}
 	switch {
 	case names == 0 || (r.RunID == "") != (r.CausalID == "") && names == 1:
-		return FieldError(InvalidRequest, "effect_id", "identify the effect with one of the following: \"effect_id\", both \"run_id\" and \"causal_id\", "+
-			"\"intent_sha256\", or \"idempotency_key\"")
+		return FieldError(InvalidRequest, "effect_id", "identify the effect by \"effect_id\", \"intent_sha256\" or \"idempotency_key\", "+
+			"or by \"run_id\" together with \"causal_id\"")
 	case names > 1:
-		return FieldError(InvalidRequest, "effect_id", "specify only one of the following: \"effect_id\", both \"run_id\" and \"causal_id\", "+
-			"\"intent_sha256\", or \"idempotency_key\"")
+		return FieldError(InvalidRequest, "effect_id", "identify the effect in only one way: by \"effect_id\", \"intent_sha256\" or \"idempotency_key\", "+
+			"or by \"run_id\" together with \"causal_id\"")
 	}
 	return firstError(checkWait(r.Wait, r.TimeoutMS), CheckPosition("min_position", r.MinPosition))
 }

@@ -51,7 +51,7 @@ func (r slotRecord) encode() ([]byte, error) {
 	r.V = events.Format
 	text := events.CanonicalOf(r)
 	if len(text) > slotSize-checksumSize {
-		return nil, fmt.Errorf("the anchor record is %d bytes long, which is too large for a slot in the anchor file", len(text))
+		return nil, fmt.Errorf("the anchor record (%d bytes) is too large for a slot in the anchor file", len(text))
 	}
 	slot := make([]byte, slotSize)
 	for i := range slot {

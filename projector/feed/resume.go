@@ -18,7 +18,7 @@ import (
 )
 
 // errShortRead is returned when a read omits entries that the projection has already applied.
-var errShortRead = errors.New("a read of the log returned fewer entries than expected")
+var errShortRead = errors.New("reading the log returned fewer entries than expected")
 
 // tailMessagesToCompare is the number of messages at the end of the stream that are compared with
 // the log. It is large enough to cover every message that a publisher could have had in flight when
@@ -97,7 +97,7 @@ func (f *Feed) diagnoseShortLog(ctx context.Context, last uint64) error {
 		// the event has a different sequence number in the stream than the log implies
 		return errMismatch
 	}
-	return fmt.Errorf("the log has not been read up to entry %d yet", at.Seq)
+	return fmt.Errorf("still reading the log; entry %d has not been reached yet", at.Seq)
 }
 
 // findCursor returns the cursor for the event with the given sequence number in the feed. It counts

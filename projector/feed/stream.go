@@ -112,7 +112,7 @@ func (f *Feed) create(ctx context.Context) (jetstream.Stream, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot create the stream %s: %w", wire.FeedStream, err)
 	}
-	f.cfg.Logger.Info("feed stream created; publishing from the first event", "epoch", s.CachedInfo().Config.Metadata[Epoch])
+	f.cfg.Logger.Info("created the feed stream; publishing events from the beginning of the log", "epoch", s.CachedInfo().Config.Metadata[Epoch])
 	return s, nil
 }
 

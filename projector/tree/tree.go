@@ -16,7 +16,7 @@ import (
 )
 
 // ErrAbsent is returned when the requested event or tree size is beyond the end of the tree.
-var ErrAbsent = errors.New("the Merkle tree does not include that log position yet")
+var ErrAbsent = errors.New("the Merkle tree does not include the requested log position yet")
 
 // A Tree is an open Merkle tree store. It is safe for concurrent use.
 type Tree struct {

@@ -134,7 +134,7 @@ func newToolDefinition(name string, o catalogEntry) *sdk.Tool {
 	}
 	text = append(text, describeMaxCost(o))
 	if u := o.Unique; u != nil {
-		duplicate := map[string]string{"refuse": "is refused", "approval": "waits for a person's approval"}[u.Duplicate]
+		duplicate := map[string]string{"refuse": "is refused", "approval": "requires a person's approval"}[u.Duplicate]
 		text = append(text, "Each action is identified by the business key "+u.Key+". A second request for the same action "+duplicate+", even if it uses a different step name.")
 	}
 	if len(o.lacks) > 0 {
@@ -163,7 +163,7 @@ func describeMaxCost(o catalogEntry) string {
 	}
 	switch {
 	case len(bounds) > 0:
-		return "Each call with a new step name costs at most: " + strings.Join(bounds, ", ") + "."
+		return "Maximum cost per step: " + strings.Join(bounds, ", ") + "."
 	case o.Supports[string(events.GuaranteeFiniteCost)]:
 		return "Calling this tool costs nothing."
 	}

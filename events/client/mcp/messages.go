@@ -27,7 +27,7 @@ const (
 
 	// The restarted server must use the same run ID, because the ledger recognizes a repeated step
 	// only within the same run.
-	adviceRestartWithNewTask = " To continue, an operator must open another task and restart this server with the new task and the same run " +
+	adviceRestartWithNewTask = " To continue, an operator must open a new task and restart this server with that task, keeping the same run " +
 		"ID (effectd mcp --run-id)."
 )
 
@@ -87,7 +87,7 @@ func describeNotAdmitted(x *wire.Effect) (what, next string) {
 	case x.AdmitError != nil:
 		return "The effect was not sent (" + string(x.AdmitError.Code) + "), and nothing is in progress.", adviceForCode(x.AdmitError.Code)
 	}
-	return "The effect is permitted, but has not been sent.", "Call the tool again with the same step and the same payload."
+	return "The effect has been authorized, but has not been sent.", "Call the tool again with the same step and the same payload."
 }
 
 // describeInFlight describes an admitted effect that has no outcome yet.
@@ -99,7 +99,8 @@ func describeInFlight(x *wire.Effect) (what, next string) {
 	} else if x.HeldBy != "" {
 		what = "The effect has not been sent yet (" + string(x.HeldBy) + "). It will be sent automatically, unless it expires first."
 	}
-	return what, "Call effect_status for this step. Do not request the action under another step, because it would happen twice."
+	return what, "Call effect_status to check on this step. Do not request the action under another step, because the action " +
+		"would then happen twice."
 }
 
 // describeIdentity returns a few sentences that identify an effect by its resource and ID. They are
@@ -110,7 +111,7 @@ func describeIdentity(x *wire.Effect) (text string) {
 	}
 	text += " Effect ID: " + string(x.EffectID) + "."
 	if x.Repeat {
-		text += " This is a repeat of an earlier call."
+		text += " This call repeats an earlier call."
 	}
 	return text
 }
@@ -125,12 +126,12 @@ func adviceForMismatch(x *wire.Effect) string {
 	case x.State == wire.StateRefused, x.Reason == events.ReasonDuplicate:
 		return adviceForRefusal(x.Reason)
 	case x.State == wire.StatePermitted && x.AdmitError != nil:
-		return "The effect of the earlier call will be sent only if you repeat that call unchanged. To replace it with this call, use a different step " +
-			"name, and never repeat the earlier call."
+		return "The effect requested by the earlier call has not been sent. To send it, repeat the earlier call unchanged. To make this call instead, use a different step " +
+			"name and never repeat the earlier call."
 	case x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0:
 		return adviceUseNewStep
 	}
-	return "If you meant the same action as the earlier call, do not attempt it again by any means, because it could happen twice." + other
+	return "If this is the same action as in the earlier call, do not attempt it again by any means, because the action could happen twice." + other
 }
 
 // retryAdvice returns the advice for an attempt that may be retried.
@@ -149,8 +150,8 @@ func describeUnknown(x *wire.Effect) (what, next string) {
 		what += " The budget for this effect (" + formatAmounts(held) + ") remains reserved."
 	}
 	return what + " An operator must determine the outcome.",
-		"Do not do it again, whether under another step, with another tool or in any other way, because the action could happen twice. " +
-			"Continue with work that does not depend on this action, and tell your user that its outcome is unresolved. The effect_status tool will report the outcome once it is known."
+		"Do not do it again under another step, with another tool or in any other way, because the action could happen twice. " +
+			"Tell your user that the outcome is unresolved, and continue with any work that does not depend on this action. The effect_status tool will report the outcome once it is known."
 }
 
 // reservedAmounts returns the amounts that x has reserved from its own task's budget. It omits the
@@ -170,7 +171,7 @@ func reservedAmounts(x *wire.Effect) events.Amounts {
 func describeRefusal(x *wire.Effect, shown string) string {
 	switch {
 	case x.Reason == events.ReasonDuplicate && x.DuplicateOf != "" && !strings.Contains(shown, string(x.DuplicateOf)):
-		return " This request duplicates the action of effect " + string(x.DuplicateOf) + "."
+		return " This request is a duplicate of effect " + string(x.DuplicateOf) + "."
 	case x.Refusal != nil && !strings.Contains(shown, x.Refusal.Reason):
 		return " The stated reason is " + strconv.Quote(x.Refusal.Reason) + "."
 	}
@@ -208,18 +209,18 @@ func adviceForCode(c wire.Code) string {
 	case wire.Paused:
 		return "Sending is paused, and only an operator can resume it. Do not work around the pause with another step or tool. " + adviceTellUser + " Once sending has resumed, call the tool again with the same step and the same payload."
 	case wire.PreconditionRequired:
-		return "Read the current state of the resource, and call the tool again with the same step, passing that state in " +
+		return "Read the current state of the resource. Then call the tool again with the same step, and pass the state in " +
 			"the \"precondition\" argument."
 	case wire.PreconditionUnsupported:
-		return "Call the tool again with the same step and without the \"precondition\" argument."
+		return "Remove the \"precondition\" argument, and call the tool again with the same step."
 	case wire.PolicyDenied, wire.Forbidden, wire.Unsupported:
 		return "You cannot change this restriction, and must not work around it with another tool. " + adviceTellUser
 	case wire.TaskClosed, wire.Expired:
 		return "The task has ended, so nothing more will be sent. " + adviceTellUser + adviceRestartWithNewTask
 	case wire.UnknownTask, wire.RunCancelled, wire.RunFinished:
-		return "The run or task has ended or does not belong to you, so nothing more will be sent. " + adviceTellUser
+		return "Nothing more will be sent, because the run or task either has ended or belongs to another user. " + adviceTellUser
 	case wire.UnknownRun:
-		return "This server's run belongs to another user, so the current user cannot submit requests to it. " + adviceTellUser + " Use a separate run (effectd mcp --run-id), but only for actions that have not been requested before."
+		return "This server is configured with a run that belongs to another user, so you cannot submit requests to it. " + adviceTellUser + " You can use a separate run (effectd mcp --run-id), but only for actions that have not already been requested."
 	case wire.UnknownEffect:
 		return "No step with this name was submitted in this run. To submit it, call the operation's tool."
 	case wire.UnknownOperation, wire.OperationRetired:

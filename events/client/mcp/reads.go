@@ -29,14 +29,14 @@ type Budget struct {
 func (s *Server) addReadOnlyTools() {
 	closed := false
 	reads := &sdk.ToolAnnotations{ReadOnlyHint: true, IdempotentHint: true, OpenWorldHint: &closed}
-	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "Returns the remaining budget and the limits on how fast it can be spent. " +
+	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "Returns the remaining budget and any limits on the rate of spending. " +
 		"All tools on this server share the same budget.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "properties": {}, "additionalProperties": false}`), OutputSchema: jsontext.Value(budgetSchema)}, s.handleBudgetTool)
-	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "Returns the current state of a step. Call this tool when an " +
-		"earlier result reported that the step is being sent, is waiting for a person's approval or has an unknown outcome. " +
-		"Without arguments, the tool lists the most recent steps of this run. This tool is read-only.", Annotations: reads,
+	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "Returns the current state of a step. Use this read-only tool to check on a step " +
+		"that is being sent, is waiting for a person's approval or has an unknown outcome. " +
+		"If you pass no arguments, the tool lists the most recent steps of this run.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "additionalProperties": false, "properties": {
-			"step": {"type": "string", "description": "The step that the tool was called with."},
+			"step": {"type": "string", "description": "The step name used in the original tool call."},
 			"effect_id": {"type": "string", "description": "The effect ID from an earlier result, as an alternative to the step."}}}`), OutputSchema: jsontext.Value(resultSchema)}, s.handleStatusTool)
 }
 
@@ -110,7 +110,7 @@ func (s *Server) handleBudgetTool(ctx context.Context, r *sdk.CallToolRequest) (
 		v := t.Budgets[u]
 		words += fmt.Sprintf("\n%s: %d left of %d; %d spent, %d held", u, v.Available, v.Max, v.Spent, v.Reserved)
 		if v.Unknown > 0 {
-			words += fmt.Sprintf(", of which %d is for effects that may have happened", v.Unknown)
+			words += fmt.Sprintf(" (including %d for effects that may have happened)", v.Unknown)
 		}
 	}
 	for _, l := range b.Limits {
@@ -126,7 +126,7 @@ func formatLimit(l wire.LimitStatus) string {
 		text += " for each " + string(l.Per)
 	}
 	if l.IsSoft() {
-		text += ", above which a person's approval is required"
+		text += " (exceeding this limit requires a person's approval)"
 	}
 	if l.LimitUse == nil {
 		return text
@@ -136,7 +136,7 @@ func formatLimit(l wire.LimitStatus) string {
 	case l.Window.IsCalendar():
 		text += "; resets at " + resets
 	case l.ResetsAt != 0:
-		text += "; begins to reset at " + resets
+		text += "; earlier usage starts to expire at " + resets
 	}
 	return text
 }

@@ -127,13 +127,13 @@ func baseStepName(x *wire.Effect) events.CausalID {
 func newWaitingResult(w client.Waiting) Result {
 	r := describeEffect(&w.Effect)
 	r.WaitingFor = &Decision{Who: w.Who, Until: w.ExpiresAt}
-	lead := "The effect is waiting for a person: "
+	lead := "The effect is waiting for a person's approval: "
 	if p := w.Permit; p != nil && p.Needed > 1 && p.Approvals != nil {
-		lead = "The effect needs " + strconv.Itoa(p.Needed) + " approvals by different people, and has " + strconv.Itoa(len(*p.Approvals)) + " so far: "
+		lead = "The effect needs approvals from " + strconv.Itoa(p.Needed) + " different people and has received " + strconv.Itoa(len(*p.Approvals)) + " so far: "
 	}
 	r.summary = lead + w.Who + " can approve it until " + w.Until.UTC().Format(time.RFC3339) + ". If the effect is approved, it will be sent automatically." + describeIdentity(&w.Effect)
 	if w.DuplicateOf != "" {
-		r.summary += " This request duplicates the action of effect " + string(w.DuplicateOf) + "."
+		r.summary += " This request is a duplicate of effect " + string(w.DuplicateOf) + "."
 	}
 	return r
 }
@@ -142,7 +142,7 @@ func newWaitingResult(w client.Waiting) Result {
 // warns that an earlier call for the same step may still have taken effect.
 func newUnreachableResult(step events.CausalID) Result {
 	r := newUnansweredResult(step)
-	r.Code, r.summary = wire.LedgerUnavailable, "The ledger is not available, so this call has sent nothing. Earlier calls "+
+	r.Code, r.summary = wire.LedgerUnavailable, "The ledger is not available, so this call did not send anything. Earlier calls "+
 		"for this step may still have taken effect."
 	return r
 }
@@ -154,7 +154,7 @@ func newUnreachableResult(step events.CausalID) Result {
 // would mistake it for the outcome of this call (invariant T7).
 func newMismatchResult(step events.CausalID, e *wire.Error) Result {
 	r := Result{Step: step, Code: e.Code, Field: e.Field, Message: e.Message}
-	r.summary = "This call was NOT done, and nothing was sent for it. The step " + strconv.Quote(string(step)) + " was already used with different arguments or under a different task."
+	r.summary = "This call was NOT done, and nothing was sent. An earlier call already used the step " + strconv.Quote(string(step)) + " with different arguments or under a different task."
 	r.Next = "Call effect_status for this step before you take any further action on it."
 	if x := e.Effect; x != nil {
 		earlier := describeEffect(x)
@@ -168,8 +168,9 @@ func newMismatchResult(step events.CausalID, e *wire.Error) Result {
 // newUnansweredResult returns the result for a call that received no reply. The ledger may or may
 // not have processed the call.
 func newUnansweredResult(step events.CausalID) Result {
-	return Result{Step: step, Code: wire.CommitUnknown, summary: "The ledger did not reply in time. It may have accepted the request.",
-		Next: "Call the tool again with the same step and the same payload. This is safe, because a step is never done " +
+	return Result{Step: step, Code: wire.CommitUnknown, summary: "The ledger did not reply in time, but it may still have " +
+		"accepted the request.",
+		Next: "Call the tool again with the same step and the same payload. Retrying is safe, because a step is never executed " +
 			"twice. Do not use another step."}
 }
 
@@ -200,7 +201,7 @@ func newRefusedResult(step events.CausalID, e *wire.Error) Result {
 		}
 		if e.RetryAfterMS > 0 {
 			r.RetryAfterMS = e.RetryAfterMS
-			r.summary += " The limit will have enough capacity for this effect in " + strconv.FormatInt((e.RetryAfterMS+999)/1000, 10) + "s."
+			r.summary += " This effect will fit within the limit in " + strconv.FormatInt((e.RetryAfterMS+999)/1000, 10) + "s."
 		}
 		if e.Effect != nil {
 			r.summary += describeRefusal(e.Effect, why) + describeIdentity(e.Effect)

@@ -25,8 +25,8 @@ func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
 	if err != nil {
 		return newReadFailureResult(err)
 	}
-	list := Result{Steps: []Result{}, Next: "To continue a step, reuse its name. For details about a step, call " +
-		"effect_status with the step's name."}
+	list := Result{Steps: []Result{}, Next: "To continue a step, reuse its name. For details about a step, pass " +
+		"its name to effect_status."}
 	lines := []string{"The latest steps of this run, newest first:"}
 	seen := map[events.CausalID]bool{}
 	for i := range effects {
@@ -40,7 +40,7 @@ func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
 	}
 	switch {
 	case more:
-		lines = append(lines, "There may be older steps, which are not listed.")
+		lines = append(lines, "Older steps may have been omitted from this list.")
 	case len(list.Steps) == 0:
 		lines = []string{"The ledger does not list any steps for this run."}
 	}
@@ -93,8 +93,8 @@ func (s *Server) warnIfNewRun(ctx context.Context) error {
 	}
 	all, err := s.listEffects(ctx, "", "")
 	if others := all.Items; len(others) > 0 && others[0].RunID != s.cfg.Run && s.cfg.Run == RunOf(others[0].Principal, s.cfg.Task) {
-		s.cfg.Logger.Warn("starting a new run, so steps that finished in an earlier run will be done again if they are resubmitted; "+
-			"to continue the earlier run instead, restart with --run-id", "run", s.cfg.Run, "earlier_run", others[0].RunID)
+		s.cfg.Logger.Warn("starting a new run; any step that finished in an earlier run will be done again if it is resubmitted. "+
+			"To continue the earlier run instead, restart with --run-id", "run", s.cfg.Run, "earlier_run", others[0].RunID)
 	}
 	return err
 }

@@ -32,8 +32,8 @@ func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConf
 	stream, err := js.Stream(ctx, want.Name)
 	switch {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		return nil, fmt.Errorf("the stream %s is missing; either it was deleted, or this ledger was created by an older version "+
-			"that did not have this stream", want.Name)
+		return nil, fmt.Errorf("the stream %s is missing; either it was deleted, or the ledger was created by an older version "+
+			"of effectd that did not use it", want.Name)
 	case err != nil:
 		return nil, fmt.Errorf("the stream %s %w: %w", want.Name, ErrAway, err)
 	}
@@ -70,7 +70,7 @@ func findConfigProblems(c, want jetstream.StreamConfig) (found []string) {
 		{c.Discard != want.Discard, "has the wrong discard policy"},
 		{c.Storage != want.Storage, "does not use file storage"},
 		{c.PersistMode != jetstream.DefaultPersistMode, "persists asynchronously"},
-		{c.MaxBytes <= 0, "has no maximum size"},
+		{c.MaxBytes <= 0, "does not have a size limit"},
 		{c.MaxAge > 0 || c.AllowMsgTTL, "limits the age of messages"},
 		{c.NoAck, "does not acknowledge messages"},
 		{c.AllowRollup, "allows rollup"},

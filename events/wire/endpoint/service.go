@@ -139,7 +139,7 @@ func (s *Service) Listen(name wire.Verb, subjects string, serve Serve) error {
 func (s *Service) accept(name string, serve Serve, reply string, r Request) {
 	// Send replies only to inbox subjects (invariant N2).
 	if !strings.HasPrefix(reply, wire.InboxPrefix) && !strings.HasPrefix(reply, wire.CrossAccountPrefix) {
-		s.log.Warn("dropping request whose reply subject is not an inbox", "verb", r.Verb, "subject", r.Subject)
+		s.log.Warn("dropping a request because its reply subject is not an inbox", "verb", r.Verb, "subject", r.Subject)
 		return
 	}
 	a := responder{service: s, name: name, to: reply}
