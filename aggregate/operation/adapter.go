@@ -110,8 +110,8 @@ func (c *compiler) parseAdapter(out *Contract, s section, l *exprCompiler) {
 	}
 	for _, key := range []string{"outcomes", "audit", "cleanup"} {
 		if n := s.get(key); out.Kind == KindFile && n != nil {
-			c.errorf(n, "this setting is not allowed for the file adapter, because the outcome depends only on the result of "+
-				"writing the file")
+			c.errorf(n, "this setting is not allowed for the file adapter, because the outcome depends only on "+
+				"whether the write succeeds")
 		}
 	}
 }
@@ -213,8 +213,8 @@ func (c *compiler) parseFileAdapter(n *node, l *exprCompiler, exposes []string) 
 	s := c.parseSection(n, "kind", "root", "path", "content", "mode")
 	out := &fileAdapterConfig{root: c.parseStringValue(s.requireField("root")), mode: defaultFileMode}
 	if root := s.get("root"); out.root != "" && (!path.IsAbs(out.root) || path.Clean(out.root) != out.root || out.root == "/") {
-		c.errorf(root, "must be a clean absolute path to a directory other than \"/\", with no trailing slash and no empty, "+
-			"\".\" or \"..\" segments")
+		c.errorf(root, "must be an absolute path to a directory other than \"/\"; trailing slashes, repeated slashes, "+
+			"and \".\" or \"..\" segments are not allowed")
 	}
 	if n := s.requireField("path"); n != nil {
 		out.path = c.compileTargetTemplate(n, l, targetVars, exposes, selectSegmentEscaper)

@@ -78,7 +78,7 @@ func (c *compiler) checkContentType(headers *node) {
 		mediaType, _, _ := strings.Cut(strings.ToLower(f.value.text), ";")
 		if strings.EqualFold(f.name, "Content-Type") && !strings.Contains(mediaType, "json") {
 			c.warn(f.value, "Content-Type is not JSON, but the body is sent as JSON because \"encoding\" is not set",
-				"set \"encoding\" to \"form\" or \"raw\", or to \"json\" if you intend to send JSON")
+				"set \"encoding\" to \"form\" or \"raw\"; if you do intend to send JSON, set it to \"json\"")
 		}
 	}
 }

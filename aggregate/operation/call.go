@@ -131,7 +131,7 @@ func (r *request) renderURL(v *scope) (string, error) {
 	}
 	u, err := url.Parse(out)
 	if err != nil || u.Scheme != r.scheme || u.Host != r.host || u.User != nil || u.Fragment != "" || u.Opaque != "" {
-		return "", errors.New("the rendered URL does not have the declared scheme and host")
+		return "", errors.New("the rendered URL does not match the scheme and host declared in the contract")
 	}
 	return out, nil
 }

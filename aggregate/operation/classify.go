@@ -68,9 +68,9 @@ func (v Verdict) NoMatch() string {
 		return v.Incomplete
 	}
 	if v.Nameless == "" {
-		return "no rule of the contract matches the response"
+		return "no rule in the contract matches the response"
 	}
-	return "no rule of the contract matches the response: " + v.Nameless + "." + v.Lacks
+	return "no rule in the contract matches the response: " + v.Nameless + "." + v.Lacks
 }
 
 // Classify applies the contract's outcome rules to the service's response to the original request.
@@ -112,7 +112,7 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 	for i := range rules {
 		verdict, ok := rules[i].evaluate(v, scrubber)
 		if ok && verdict.claimsAbsence() && v.response.aborted != "" {
-			return Verdict{Incomplete: v.response.aborted + ".when exceeded the expression evaluation limits on this response, " +
+			return Verdict{Incomplete: v.response.aborted + ".when exceeded the evaluation limits and was aborted, " +
 				"so the response does not prove that the effect is absent"}, false
 		}
 		if ok && verdict.NotFound && (nameless != "" || v.response.garbled) {

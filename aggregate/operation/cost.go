@@ -31,7 +31,7 @@ func (c *compiler) compileCostTerms(n *node, l *exprCompiler, s varSet) []costTe
 	for _, f := range c.parseMapFields(n, maxUnits) {
 		switch {
 		case events.Unit(f.name) == EffectsUnit:
-			c.errorf(f.value, "the unit \"effects\" is reserved, because the ledger counts it automatically")
+			c.errorf(f.value, "the unit \"effects\" is reserved, because the ledger counts effects automatically")
 		case !events.ValidToken(f.name):
 			c.errorAt(f.line, f.column, f.value.key, "a unit name must be 1 to 64 characters long and contain only a-z, 0-9, "+
 				"\"-\" and \"_\"")

@@ -134,10 +134,10 @@ func Unquoted(message string) string {
 	case strings.Contains(message, "'\t'"), strings.Contains(message, "tab character"):
 		return "a tab is not allowed here; indent YAML with spaces"
 	case strings.HasPrefix(message, "'`' is a reserved character"):
-		return message + "; if the file contains a Markdown code fence, remove those lines"
+		return message + "; if the file contains Markdown code fences, remove them"
 	}
 	if strings.HasSuffix(message, "must be specified") || strings.HasPrefix(message, "mapping value is not allowed") {
-		return message + "; if the value contains a colon, a comma, a bracket or a brace, quote this value"
+		return message + "; if the value contains a colon, comma, bracket or brace, put it in quotes"
 	}
 	return message
 }

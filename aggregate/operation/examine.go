@@ -179,7 +179,7 @@ func (x *examiner) reportRenderError(key string, err error, s sample) {
 	if i := strings.LastIndex(message, ": "); i >= 0 {
 		message = message[i+2:]
 	}
-	x.reportProblem(key, "the value is refused "+s.describe()+": "+message, "add a constraint such as \"minLength: 1\" to the input schema, so "+
+	x.reportProblem(key, "the value is rejected "+s.describe()+": "+message, "add a constraint such as \"minLength: 1\" to the input schema, so "+
 		"that callers get the error earlier", true)
 }
 
@@ -247,8 +247,8 @@ func (x *examiner) checkRequests(s sample) {
 		without.Precondition = nil
 		for key := range x.tryBuildRequests(without) {
 			if len(failed) == 0 {
-				x.reportProblem(key, "cannot be evaluated for a request without a precondition, so the outcome of such a "+
-					"request is always no_effect", "set \"precondition.required\" to true", true)
+				x.reportProblem(key, "cannot be evaluated when a request does not include a precondition, so such "+
+					"requests always end as no_effect", "set \"precondition.required\" to true", true)
 			}
 		}
 	}
@@ -325,7 +325,7 @@ func (x *examiner) checkExpression(key string, p *program, responses []Response,
 	fails := func(s sample, a Response) bool { _, err := p.eval(x.sampleScope(s, a)); return err != nil }
 	good := slices.IndexFunc(responses, func(a Response) bool { return !fails(samples[0], a) })
 	if good < 0 {
-		x.reportProblem(key, "cannot be evaluated for any sample response that the rule matches", "check the expression against a real "+
+		x.reportProblem(key, "cannot be evaluated for any sample response that matches the rule", "check the expression against a real "+
 			"response from the service", true)
 		return
 	}
@@ -344,7 +344,7 @@ func (x *examiner) checkExpression(key string, p *program, responses []Response,
 		}
 	}
 	if whole != nil && fraction != nil && fails(samples[0], *whole) != fails(samples[0], *fraction) {
-		x.reportProblem(key, "cannot be evaluated for both kinds of number that the response may contain, integers (20) and "+
+		x.reportProblem(key, "cannot be evaluated for one of the two number types that the service may return, integers (20) or "+
 			"decimals (20.5)", "wrap the number in double(…)", false)
 	}
 }

@@ -52,7 +52,7 @@ func (c *compiler) parseMCPAdapter(n *node, top section, l *exprCompiler) *MCP {
 	out := &MCP{}
 	switch command, url := n.get("command"), n.get("url"); {
 	case (command == nil) == (url == nil):
-		c.errorf(n, `must set exactly one of "command" (for a server that effectd starts) and "url"`)
+		c.errorf(n, `must set exactly one of "command" and "url"; use "command" if effectd should start the server`)
 	case url != nil:
 		s := c.parseSection(n, slices.Concat(keys, transportKeys, []string{"url", "headers", "keep_alive"})...)
 		out.endpoint = &request{method: "POST"}
@@ -93,8 +93,8 @@ func (c *compiler) parseStdioServer(out *MCP, s, top section, l *exprCompiler) {
 		case strings.Contains(n.text, "\x00"):
 			c.errorf(n, "contains a NUL character")
 		case strings.Contains(n.text, "${secret.") || strings.Contains(n.text, "${payload"):
-			c.errorf(n, "this value is used literally; to pass secrets, set \"secrets_in: env\", and to pass the payload, "+
-				"use the tool's arguments")
+			c.errorf(n, "this value is used literally; pass secrets by setting \"secrets_in: env\", and pass the payload "+
+				"in the tool's arguments")
 		}
 		return n.text
 	}
@@ -114,7 +114,7 @@ func (c *compiler) parseStdioServer(out *MCP, s, top section, l *exprCompiler) {
 	}
 	for _, f := range c.parseMapFields(s.get("env"), maxListItems) {
 		if !secretNamePattern.MatchString(f.name) || slices.Contains(l.secrets, f.name) {
-			c.errorf(f.value, "the key must be a valid environment variable name that is not also the name of a secret")
+			c.errorf(f.value, "the key must be a valid environment variable name, and must not match the name of a secret")
 		}
 		out.Env = append(out.Env, f.name+"="+literal(f.value))
 	}

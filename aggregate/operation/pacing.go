@@ -52,7 +52,8 @@ func (c *compiler) parsePacing(out *Contract, s section) {
 	n := s.get("on_unreachable")
 	out.WaitsIfUnreachable = c.parseEnumValue(n, "fail", "wait") == "wait"
 	if out.WaitsIfUnreachable && out.Kind != KindHTTP && out.Kind != KindMCP && out.Kind != "" {
-		c.errorf(n, "\"wait\" requires the http or mcp adapter, because only these adapters connect before the effect is claimed")
+		c.errorf(n, "\"wait\" requires the http or mcp adapter, because no other adapter connects to the service before the "+
+			"effect is claimed")
 	}
 }
 

@@ -185,7 +185,7 @@ func (c *Contract) nextPage(current string, v *scope) (string, error) {
 	next, err := url.Parse(string(text))
 	if text == "" || len(text) > maxRenderedBytes || err != nil || baseErr != nil ||
 		strings.ContainsFunc(string(text), func(r rune) bool { return r <= ' ' || r >= 0x7f }) {
-		return "", errors.New("reconcile.query.next evaluates to neither a URL nor null, so more pages may remain")
+		return "", errors.New("reconcile.query.next does not evaluate to a URL or null, so more pages may remain")
 	}
 	next = base.ResolveReference(next)
 	if next.User != nil || next.Opaque != "" || formatOrigin(next.Scheme, next.Host) != q.origin() {

@@ -42,7 +42,8 @@ func (c *compiler) parseReferenceFields(input, exposes *node) (names []string) {
 	for _, format := range c.refs {
 		switch {
 		case c.format < 2:
-			c.errorf(format, "references to other effects are not supported in log format 1; first run effectd ledger upgrade")
+			c.errorf(format, "references to other effects are not supported in log format 1; to upgrade the log, "+
+				"run effectd ledger upgrade")
 		case !slices.Contains(here, format):
 			c.errorf(format, "the format %s is only allowed on a top-level field of the payload", effectRefFormatName)
 		}

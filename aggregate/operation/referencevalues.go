@@ -77,7 +77,7 @@ func (l *exprCompiler) recordReferenceUses(uses []variableUse) error {
 		switch path := use.path; {
 		case path[0] != "references":
 		case len(path) > 1 && !slices.Contains(l.refs, path[1]):
-			return fmt.Errorf("references.%s: the input schema has no such field with \"format: %s\"", path[1], effectRefFormatName)
+			return fmt.Errorf("references.%s: the input schema does not have a field with this name and \"format: %s\"", path[1], effectRefFormatName)
 		case len(path) == 2 && use.tested:
 			l.referenceUses = append(l.referenceUses, referenceUse{field: path[1]})
 		case len(path) > 2 && slices.Contains(referenceMembers, path[2]):

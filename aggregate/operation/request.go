@@ -169,7 +169,7 @@ func findURLProblem(t *template) string {
 	case strings.Contains(sample, "#"):
 		return "the URL contains a fragment (#…), which is never sent to the server; remove the fragment"
 	case u.Hostname() == "" || !hasValidPort(u):
-		return "the URL must have a host, and its port, if any, must be between 1 and 65535"
+		return "the URL must include a host; if it also includes a port, the port must be between 1 and 65535"
 	default:
 		return ""
 	}

@@ -22,7 +22,7 @@ func (c *compiler) parseResponseRetention(out *Contract, s section) {
 	out.ReturnResponse = c.parseBoolValue(returned)
 	switch {
 	case out.ReturnResponse && out.Kind == KindFile:
-		c.errorf(returned, "the file adapter does not produce a response that could be returned")
+		c.errorf(returned, "the file adapter does not produce a response, so there is nothing to return")
 	case out.ReturnResponse && out.ResponseKeep == 0:
 		c.errorf(returned, "this setting requires \"response_keep\" to be greater than 0s")
 	}

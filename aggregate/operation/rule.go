@@ -70,8 +70,8 @@ func (c *compiler) parseRule(n *node, name string, l *exprCompiler, set ruleKind
 		// An explicit `means: completed` is an error only in a proposed contract. In a registered
 		// contract, it is silently treated as `accepted`.
 		if means := s.get("means"); means != nil && c.proposed {
-			c.errorf(means, "a program's output alone does not prove that the action completed; either explain in adapter.guarantees why the "+
-				"output is reliable, or use \"means: accepted\"")
+			c.errorf(means, "a program's output alone does not prove that the action completed; use \"means: accepted\", or "+
+				"explain why the output is reliable in adapter.guarantees")
 		}
 	}
 	out.providerRef = c.compileExpression(s.get("provider_ref"), l, vars, textKinds...)

@@ -20,10 +20,10 @@ import (
 func (x *examiner) checkAmbiguousStatuses(s sample) {
 	for _, status := range []int64{408, 409, 500, 502, 503, 504} {
 		if rule := x.findNoEffectRule(status, s); rule != "" {
-			x.reportProblem(rule+".when", fmt.Sprintf("the rule matches status %d, which a service can also return while or after it performs the "+
-				"action; recording no_effect in that case would allow the action to be repeated", status),
-				"remove that status from the rule, unless the service guarantees that it did nothing; without a matching rule, the effect stays unknown until "+
-					"it is reconciled", true)
+			x.reportProblem(rule+".when", fmt.Sprintf("the rule matches status %d, but a service can return this status even "+
+				"if the action is in progress or has finished; recording no_effect would then allow the action to be repeated", status),
+				"remove this status from the rule unless the service guarantees that the action was not performed; if no "+
+					"rule matches, the effect stays unknown until it is reconciled", true)
 		}
 	}
 }
@@ -38,9 +38,9 @@ func (x *examiner) checkNotFoundAfterProxyRetry(s sample) {
 	}
 	for _, status := range []int64{404, 410} {
 		if rule := x.findNoEffectRule(status, s); rule != "" {
-			x.add(rule+".when", fmt.Sprintf("the rule records no_effect for status %d, but a proxy may retry a %s request, and the "+
-				"retry can return %[1]d even though the first request took effect", status, x.send.method),
-				"remove that status from the rule, so that the effect stays unknown until it is reconciled", true)
+			x.add(rule+".when", fmt.Sprintf("the rule records no_effect for status %d, but if a proxy retries the %s "+
+				"request, the service can return %[1]d even though the first request took effect", status, x.send.method),
+				"remove this status from the rule, so that the effect stays unknown until it is reconciled", true)
 			return
 		}
 	}
@@ -76,16 +76,16 @@ func (x *examiner) checkListRule(r *rule) {
 		}
 		when.any = when.any || use.any && !identifiesEffect(r.expressionsByKey()[key])
 		if use.indexed && when.searched && !when.indexed && identifiesEffect(r.when) {
-			x.add(r.name+"."+key, "the expression selects a list item by index, so it may read a different item from the one "+
-				"that the \"when\" condition matched", next, true)
+			x.add(r.name+"."+key, "the expression selects a list item by index, so it may not select the item that matched "+
+				"the \"when\" condition", next, true)
 		}
 	}
 	// Do not warn if the `provider_ref` expression selects this effect's item. That expression acts
 	// as an additional condition, because the rule matches only if it produces a provider reference
 	// (invariant O9).
 	if when.any && !identifiesEffect(r.when) && !identifiesEffect(r.providerRef) {
-		x.add(r.name+".when", "the rule reads the outcome from a list without checking idempotency_key, effect_id or provider_ref, "+
-			"so it may match another effect's item if the service ignores the query's filter", next, true)
+		x.add(r.name+".when", "the rule reads the outcome from a list without checking idempotency_key, effect_id or "+
+			"provider_ref; if the service ignores the query's filter, the rule may match an item that belongs to another effect", next, true)
 	}
 }
 

@@ -48,12 +48,12 @@ func checkCertificates(value string, _ func(string) (string, bool)) error {
 		}
 		count++
 		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
-			return fmt.Errorf("contains a certificate that cannot be parsed (certificate number %d)", count)
+			return fmt.Errorf("contains a certificate (number %d) that cannot be parsed", count)
 		}
 	}
 	switch begun := strings.Count(value, "-----BEGIN CERTIFICATE-----"); {
 	case begun == 0:
-		return errors.New("contains no PEM certificate; the secret must contain the PEM text, not a file name")
+		return errors.New("does not contain a PEM certificate; the secret must be the PEM text itself, not a file name")
 	case begun > count: // pem.Decode skips malformed blocks
 		return errors.New("contains a truncated or malformed PEM certificate")
 	}
@@ -70,7 +70,7 @@ func newPrivateKeyCheck(certName string) secretCheck {
 		// A missing or unreadable certificate is not reported as a problem with the key.
 		if cert, ok := secret(certName); ok && checkCertificates(cert, nil) == nil {
 			if _, err := tls.X509KeyPair([]byte(cert), []byte(value)); err != nil {
-				return fmt.Errorf("is not the private key of the first certificate in %s", certName)
+				return fmt.Errorf("is not the private key for the first certificate in %s", certName)
 			}
 		}
 		return nil
@@ -80,7 +80,7 @@ func newPrivateKeyCheck(certName string) secretCheck {
 func checkRSAKey(value string, _ func(string) (string, bool)) error {
 	key, err := parsePrivateKey(value)
 	if _, ok := key.(*rsa.PrivateKey); err == nil && !ok {
-		return errors.New("is not an RSA key, which jwt_bearer requires because it signs with RS256")
+		return errors.New("is not an RSA key; jwt_bearer requires an RSA key because it signs with RS256")
 	}
 	return err
 }
@@ -101,7 +101,7 @@ func parsePrivateKey(value string) (any, error) {
 		}
 		return nil, errors.New("contains a private key that cannot be parsed; use an unencrypted PKCS #8, PKCS #1 or SEC 1 key")
 	}
-	return nil, errors.New("contains no PEM private key; the secret must contain the PEM text, not a file name")
+	return nil, errors.New("does not contain a PEM private key; the secret must be the PEM text itself, not a file name")
 }
 
 func checkUserPassword(value string, _ func(string) (string, bool)) error {

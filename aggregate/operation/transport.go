@@ -118,7 +118,7 @@ func (c *compiler) parseTLSSettings(n *node, l *exprCompiler) TLS {
 		out.Key = c.parseSecretName(s.requireField("key"), l, newPrivateKeyCheck(out.Cert))
 	}
 	if n.shape == objectNode && len(n.fields) == 0 {
-		c.errorf(n, "must set \"ca\", both \"cert\" and \"key\", or all three")
+		c.errorf(n, "must set a CA certificate (\"ca\"), a client certificate (\"cert\" and \"key\"), or both")
 	}
 	return out
 }

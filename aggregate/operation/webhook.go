@@ -109,8 +109,8 @@ func (c *compiler) checkWebhookRule(r *rule, s section) {
 	case r.outcome == events.OutcomeNoEffect:
 		c.errorf(s.get("outcome"), "cannot be no_effect, because a webhook cannot prove that the action did not happen; use "+"reconcile.query instead")
 	case r.outcome == events.OutcomeFailed && !final:
-		c.errorf(s.get("outcome"), "\"failed\" requires \"final: true\", because many services report a failed attempt and then "+
-			"succeed on a later one; set \"final\" only if the action can never succeed after this event")
+		c.errorf(s.get("outcome"), "\"failed\" requires \"final: true\", because many services report a failure and later "+
+			"succeed on a retry; set \"final\" only if this event means that the action can never succeed")
 	case final && r.means == events.MeansAccepted:
 		c.errorf(s.get("final"), "cannot be combined with \"means: accepted\"")
 	}

@@ -112,7 +112,7 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 	if len(list) == 0 && operations != nil {
 		// An editor may briefly leave the file empty while saving. Accepting an empty policy would
 		// cancel the pending effects.
-		return nil, Faults{{Says: "the file contains no policy; to deny everything, write an explicit \"forbid\" policy"}}
+		return nil, Faults{{Says: "the file does not contain any policies; to deny everything, write an explicit \"forbid\" policy"}}
 	}
 	out := &Policy{policies: make(sortedPolicies, len(list))}
 	v := nameChecker{text: string(text), operations: operations}

@@ -79,8 +79,8 @@ func (p *Policy) UnmetQuorums(users []events.User) (faults Faults) {
 		if q.Group != "" {
 			group, flag = " in the group "+q.Group, " --group "+q.Group
 		}
-		faults.add(n.policy.Position().Line, "too few approvers%s: this policy requires %d but the user list has %d, so the effects that it covers "+
-			"cannot be approved; to add an approver, run effectd user add NAME --role approver%s", group, q.Count, most, flag)
+		faults.add(n.policy.Position().Line, "too few approvers%s (%d required, %d available), so the effects covered by "+
+			"this policy cannot be approved; to add an approver, run effectd user add NAME --role approver%s", group, q.Count, most, flag)
 	}
 	return faults.sortByLine()
 }
@@ -100,7 +100,7 @@ func (p *Policy) addQuorum(id string, one *cedar.Policy) {
 	}
 	switch {
 	case one.Effect() != cedar.Forbid || !coversCommit((*ast.Policy)(one.AST()).Action):
-		p.quorumFaults.add(line, `@approvals and @approvers apply only to a forbid policy for Action::"commit"; move them to the policy that requires approval for the effect`)
+		p.quorumFaults.add(line, `@approvals and @approvers are only valid on a "forbid" policy for Action::"commit"; move them to the policy that makes the effect wait for approval`)
 	case q.Count < 1 || q.Count > MaxApprovals || hasCount && strconv.Itoa(q.Count) != string(count):
 		p.quorumFaults.add(line, `@approvals: must be a whole number from 1 to %d, such as @approvals("2")`, MaxApprovals)
 	case hasGroup && !events.ValidToken(q.Group):

@@ -31,8 +31,8 @@ func (p *Policy) Warnings(operations []Operation, payloads []Payload) Faults {
 		line := n.policy.Position().Line
 		forEachString(tree, func(s string) {
 			if !norm.NFC.IsNormalString(s) {
-				out.add(line, "%s contains the string \"%s\", which is not in composed form (Unicode NFC), so it may differ from the same text "+
-					"typed on a keyboard", n.id, Legible(s))
+				out.add(line, "%s contains the string \"%s\", which is not in composed form (Unicode NFC), so it may not "+
+					"match typed text that looks identical", n.id, Legible(s))
 			} else if Legible(s) != s {
 				out.add(line, "%s contains the string \"%s\", which has invisible characters", n.id, Legible(s))
 			}

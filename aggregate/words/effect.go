@@ -14,9 +14,9 @@ import (
 
 // AfterFailingSends is the advice appended to the report about an operation whose sends keep
 // failing.
-const AfterFailingSends = "the service may have recovered since, because this report clears only with the next successful send, " +
-	"or an hour after the last send; once the service works, repeat the steps that ended as no_effect with effectd submit --retry, " +
-	"and resolve the unknown effects with effectd reconcile --all"
+const AfterFailingSends = "the service may already have recovered, but this report remains until a send succeeds or an hour " +
+	"has passed since the last send; once the service is working, use effectd submit --retry for the steps " +
+	"that ended as no_effect, and resolve the unknown effects with effectd reconcile --all"
 
 // State describes an effect's state, including the reason for that state.
 func State(x *wire.Effect) string {
@@ -121,7 +121,7 @@ func describeDocument(e *events.Evidence) string {
 // description includes the details.
 func Attempt(a *wire.Attempt, result string) string {
 	if a.Unanswered {
-		result = "unanswered, so it does not count toward the attempt limit"
+		result = "unanswered, so this attempt does not count toward the attempt limit"
 	}
 	if a.Evidence != nil && a.Evidence.Detail != "" {
 		result += ": " + a.Evidence.Detail

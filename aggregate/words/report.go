@@ -28,5 +28,5 @@ func Restriction(operations []events.OperationName) string {
 	if len(operations) > most {
 		text += " and " + Count(len(operations)-most, "other operation", "other operations")
 	}
-	return "these figures may be incomplete, because the policy may not allow you to see every effect of " + text
+	return "these figures may be incomplete, because the policy may prevent you from seeing some effects of " + text
 }

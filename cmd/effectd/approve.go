@@ -33,7 +33,7 @@ func (c *approveCmd) Run(e *env) error {
 type decisionFlags struct {
 	target
 	effectRef
-	More []string `arg:"" optional:"" help:"More effects to apply the same decision to."`
+	More []string `arg:"" optional:"" help:"Additional effects. The same decision applies to all of them."`
 	Yes  bool     `short:"y" help:"Sign without prompting for confirmation."`
 }
 
@@ -99,9 +99,9 @@ func (ref *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor
 	}
 	s, err := policy.ParseStatement(text(list.Pending[0]))
 	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver || !matchesShownDuplicate(s.Lifts.OrZero(), &list.Pending[0]) {
-		return nil, clierr.Hint(fmt.Errorf("the approval statement returned by the ledger does not match the decision that "+
-			"%s is making, so nothing was signed", approver), "check that this program and the node are "+
-			"the same version by running effectd ledger status")
+		return nil, clierr.Hint(fmt.Errorf("nothing was signed, because the approval statement returned by the ledger does "+
+			"not match the decision made by %s", approver), "to check that this program and the node have the same "+
+			"version, run effectd ledger status")
 	}
 	return &approvalOffer{list.Pending[0], s}, nil
 }

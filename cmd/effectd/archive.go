@@ -22,7 +22,7 @@ import (
 type archiveCmd struct {
 	Enable archiveEnableCmd `cmd:"" help:"Migrate the log to a stream that supports archiving. All nodes must be stopped."`
 	Run    archiveRunCmd    `cmd:"" help:"Move old entries from the stream to the archive now."`
-	Status archiveStatusCmd `cmd:"" help:"Show which entries are archived and, if archiving has stopped, the reason."`
+	Status archiveStatusCmd `cmd:"" help:"Show which entries are archived. If archiving has stopped, also show why."`
 }
 
 // archiveEnableCmd migrates the log to a stream that supports archiving. All of the ledger's nodes

@@ -19,13 +19,13 @@ import (
 type benchCmd struct {
 	InFlight    []int         `name:"in-flight" default:"1,64,512" placeholder:"N" help:"Concurrency levels to measure. Each level produces one row (default: ${default})."`
 	Duration    time.Duration `default:"5s" placeholder:"5s" help:"How long to run effectd and the baseline at each concurrency level (default: ${default})."`
-	Effects     int           `placeholder:"N" help:"Instead of comparing with a baseline, fill one ledger with N settled effects, and report throughput, memory and disk use after each tenth of them. The node runs in a separate process and sends the effects to an HTTP service."`
+	Effects     int           `placeholder:"N" help:"Fill one ledger with N settled effects instead of comparing with a baseline. Throughput, memory use and disk use are reported at every 10% of progress. The node runs in a separate process and sends the effects to an HTTP service."`
 	Compression string        `enum:"none,s2" default:"none" placeholder:"none|s2" help:"With --effects: compression algorithm for the log (default: ${default})."`
 	Archive     bool          `help:"With --effects: archive the log while it grows, and compare with an unarchived ledger."`
 	Service     string        `placeholder:"http|https" help:"Send effects to a local web server, and compare with a plain HTTP client that opens a new connection for each effect."`
 	KeepAlive   bool          `name:"keep-alive" help:"With --service: reuse connections by enabling the operation's keep_alive setting."`
 	API         bool          `name:"api" help:"Submit effects through the HTTP API, and compare with submitting them through NATS."`
-	Controls    bool          `help:"Measure the overhead of business keys and limits, by comparing a ledger that uses both for every effect with a ledger that uses neither. Use --effects to set the number of effects per ledger (default: 20000)."`
+	Controls    bool          `help:"Measure the overhead of business keys and limits by comparing two ledgers. One applies both to every effect, and the other uses neither. Use --effects to set the number of effects per ledger (default: 20000)."`
 	Dir         string        `placeholder:"DIR" type:"existingdir" help:"Directory for temporary data, on the disk that you want to measure (default: the system's temporary directory)."`
 }
 
@@ -151,8 +151,8 @@ func (c *benchCmd) runControlsBench(e *env) error {
 			p.row([]string{"none", "keys and limits"}[i], formatRate(r.EffectsPerS), formatMilliseconds(r.SettledMS.P50), formatMilliseconds(r.SettledMS.P99), formatSize(r.PeakResidentBytes))
 		}
 		p.line("")
-		p.line(fmt.Sprintf("Throughput ratio: %.2f. Each ledger settled %d effects, all with different invoices and "+
-			"accounts, with %d in flight at a time.",
+		p.line(fmt.Sprintf("Throughput ratio: %.2f. Each ledger settled %d effects, with %d in flight at a time. Every "+
+			"effect used a different invoice and account.",
 			result.Ratio, result.Effects, result.InFlight))
 	})
 	return nil
@@ -181,8 +181,8 @@ func (c *benchCmd) runGrowthBench(e *env) error {
 	}
 	e.show(result, func(p *page) {
 		printGrowthRows(p, result.Tenths)
-		p.line(fmt.Sprintf("Measured with %d in flight. After being killed, the node restarts in %.0f ms, compared with %.0f ms for a bare NATS server on "+
-			"the same store. Verifying the log takes %.1f s.",
+		p.line(fmt.Sprintf("Measured with %d in flight. After being killed, the node restarts in %.0f ms; a bare NATS server "+
+			"starts in %.0f ms on the same store. Verifying the log takes %.1f s.",
 			result.InFlight, result.StartMS, result.BareStartMS, result.VerifyMS/1000))
 		p.line(fmt.Sprintf("For comparison, an empty ledger settles %s effects per second. The node's peak memory use was "+
 			"%s. The log uses %s of disk space per effect (compression: %s). The DISK column also includes the feed, the projection "+"and the Merkle tree.",

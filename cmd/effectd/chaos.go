@@ -20,7 +20,7 @@ import (
 
 // chaosCmd tests a contract under injected faults, on a temporary ledger.
 type chaosCmd struct {
-	Contract     string `placeholder:"FILE" type:"existingfile" help:"Operation file to test. About 40 effects are sent to its service, so use a sandbox (default: a built-in payment service)."`
+	Contract     string `placeholder:"FILE" type:"existingfile" help:"Operation file to test (default: a built-in payment service). The test sends about 40 effects to the operation's service, so use a sandbox."`
 	Payload      string `placeholder:"JSON" help:"With --contract: payload of each effect, as JSON or @FILE."`
 	Precondition string `placeholder:"JSON" help:"With --contract: precondition of each effect, as JSON or @FILE."`
 	Secrets      string `placeholder:"DIR" type:"existingdir" help:"Directory that contains one file per secret. It is used for secrets that are not set in the environment."`

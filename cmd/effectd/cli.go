@@ -16,7 +16,7 @@ import (
 type cli struct {
 	JSON bool `name:"json" help:"Print JSON objects, one per line, instead of tables."`
 
-	Demo   demoCmd   `cmd:"" group:"start" help:"Demonstrate effectd's guarantees against a local payment service, in a few seconds."`
+	Demo   demoCmd   `cmd:"" group:"start" help:"Run a short demo of effectd's guarantees against a local payment service."`
 	Init   initCmd   `cmd:"" group:"start" help:"Create a ledger in a data directory, or on an external NATS server."`
 	Serve  serveCmd  `cmd:"" group:"start" help:"Run a node for the ledger in a data directory."`
 	Doctor doctorCmd `cmd:"" group:"start" help:"Check a data directory and its node, and suggest fixes."`
@@ -32,7 +32,7 @@ type cli struct {
 	Receipt  receiptCmd  `cmd:"" group:"effects" help:"Get proof that an effect was admitted. Anyone with the ledger's public key can verify it."`
 	Run      runCmd      `cmd:"" group:"effects" help:"Show, cancel and finish runs."`
 	Denials  denialsCmd  `cmd:"" group:"effects" help:"List requests that were denied without being recorded in the log, newest first."`
-	MCP      mcpCmd      `cmd:"" name:"mcp" group:"effects" help:"Run a Model Context Protocol server that lets an agent use one task's operations."`
+	MCP      mcpCmd      `cmd:"" name:"mcp" group:"effects" help:"Run a Model Context Protocol server that exposes a task's operations to an agent."`
 
 	Console     consoleCmd     `cmd:"" group:"people" help:"Open the web console to review unknown effects, pending approvals and past decisions."`
 	Pending     pendingCmd     `cmd:"" group:"people" help:"List effects that are waiting for approval, newest first."`
@@ -58,11 +58,11 @@ type cli struct {
 	Verify  verifyCmd  `cmd:"" group:"log" help:"Verify the whole log: hash chain, digests, decisions and budgets."`
 	Replay  replayCmd  `cmd:"" group:"log" help:"Show the ledger's state at any point in the log, or test another policy against the log."`
 	Diff    diffCmd    `cmd:"" group:"log" help:"Show what changed between two points in the log."`
-	Export  exportCmd  `cmd:"" group:"log" help:"Export the log exactly as it is stored, or export a passport (one effect's events with proofs)."`
+	Export  exportCmd  `cmd:"" group:"log" help:"Export the log exactly as stored, or export one effect's events and proofs as a passport."`
 	Witness witnessCmd `cmd:"" group:"log" help:"Track the log's signed heads to detect a fork or a rollback."`
 	Keys    keysCmd    `cmd:"" group:"log" help:"Show and rotate the ledger's own keys."`
 
-	Join       joinCmd       `cmd:"" group:"node" help:"Create a data directory for a new node that joins a ledger on an external NATS server."`
+	Join       joinCmd       `cmd:"" group:"node" help:"Create a data directory for a new node, so that it can join a ledger on an external NATS server."`
 	NATSConfig natsConfigCmd `cmd:"" name:"nats-config" group:"node" help:"Print the configuration for an external NATS server."`
 	Move       moveCmd       `cmd:"" group:"node" help:"Move a ledger to another directory or machine, and disable the original directory."`
 	Recover    recoverCmd    `cmd:"" group:"node" help:"Restore a damaged store from a copy of the log. The node must be stopped."`
@@ -100,7 +100,7 @@ func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 	parser, err := kong.New(c, append(options,
 		kong.Name("effectd"),
 		kong.Description("A gateway for actions that cannot be undone. effectd authorizes each effect, sends it at most "+
-			"once, and records either a proven outcome or that the outcome is unknown."),
+			"once, and records its outcome. An outcome that cannot be proven is recorded as unknown."),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true, WrapUpperBound: 120}),
 		kong.ExplicitGroups(helpGroups()),
 		kong.Vars{"data": defaultDataDir},

@@ -74,7 +74,7 @@ func (s *Store) attach(ctx context.Context) (*streamAndKey, error) {
 		return nil, err
 	}
 	if by := stream.CachedInfo().Config.Metadata[payloadKeyMetadata]; by != "" && !key.hasPublicKey(by) {
-		return nil, errors.New("the payload key does not match the key that this ledger's payloads were sealed with")
+		return nil, errors.New("the payload key does not match the key used to encrypt this ledger's payloads")
 	} else if by != "" && by != key.public {
 		// record the new public key, so that other nodes can detect that their key is outdated
 		config := stream.CachedInfo().Config
