@@ -43,11 +43,11 @@ func (c *reportCmd) Run(e *env) error {
 			e.show(report, func(p *page) { printReportRows(p, &report, c.By) })
 		}
 		if isEmptyRange(r) {
-			e.note("the range is empty because --until is not after --since; --until is exclusive, so to report on a single " +
-				"day, set --until to the following day")
+			e.note("the time range is empty, because --until is not later than --since. The --until time is exclusive, so to report on a single " +
+				"day, set it to the following day")
 		}
 		if !e.json && slices.ContainsFunc(report.Items, func(r wire.ReportRow) bool { return r.Parent != "" }) {
-			e.note("the amounts for each task include its subtasks; to get the total, add up only the rows that have no parent")
+			e.note("each task's amounts include those of its subtasks; to get the total, add up only the rows that have no parent")
 		}
 		if len(report.Restricted) > 0 {
 			e.note("warning: %s", words.Restriction(report.Restricted))

@@ -13,7 +13,7 @@ import (
 
 // runCmd groups the subcommands that manage runs.
 type runCmd struct {
-	Get    runGetCmd    `cmd:"" help:"Show a run's outcome and count its effects by state."`
+	Get    runGetCmd    `cmd:"" help:"Show a run's outcome and the number of effects in each state."`
 	Cancel runCancelCmd `cmd:"" help:"Cancel a run. New effects are refused, and unsent effects are canceled."`
 	Finish runFinishCmd `cmd:"" help:"Record the final outcome of a run. The outcome cannot be changed later."`
 }
@@ -91,7 +91,7 @@ func printRun(p *page, r *wire.Run) {
 		p.field("proven", string(o)+": "+formatNumber(r.Outcomes[o]))
 	}
 	if r.AuditIncomplete > 0 {
-		p.field("audit incomplete", formatCount(int(r.AuditIncomplete), "effect", "effects")+" whose result was saved to the local spool before it was written to the log")
+		p.field("audit incomplete", formatCount(int(r.AuditIncomplete), "result was", "results were")+" saved to the local spool before being written to the log")
 	}
 	for _, o := range slices.Sorted(maps.Keys(r.Completions)) {
 		p.field("completion", string(o)+": "+formatNumber(r.Completions[o]))

@@ -22,7 +22,7 @@ type nodeFlags struct {
 	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operation files, policy, secrets and settings (default: the data directory)."`
 	Anchor string `placeholder:"DIR" type:"path" help:"Directory for the anchor file, which is used to detect a truncated log. Put it on a separate disk if possible (default: inside the data directory)."`
 	NATS   string `name:"nats" placeholder:"URL" help:"Use this NATS server instead of the embedded one. Separate several URLs with commas. Requires --nkey or --creds."`
-	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File containing the nkey seed that the ledger uses to connect to the --nats server."`
+	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File containing the nkey seed that the ledger uses to connect to the server specified by --nats."`
 	natsFlags
 }
 
@@ -102,8 +102,7 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 		}
 		// Match the text, because the NATS server has no typed error for a port that is in use.
 		if err != nil && strings.Contains(err.Error(), "address already in use") {
-			return clierr.Hint(err, "another program, possibly another node, is already using that address; pass --listen 127.0.0.1:0 "+
-				"to pick a free port (commands that use --data find the port automatically)")
+			return clierr.Hint(err, "another program, possibly another node, is already using that address; pass --listen 127.0.0.1:0 "+"to pick a free port (other commands find the port automatically through the data directory)")
 		}
 		if err != nil {
 			return err

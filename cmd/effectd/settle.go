@@ -17,14 +17,14 @@ import (
 type settleCmd struct {
 	target
 	effectRef
-	Outcome   string            `required:"" enum:"succeeded,failed,partial,no_effect" help:"Proven outcome: ${enum}. Do not settle an effect if you are unsure."`
+	Outcome   string            `required:"" enum:"succeeded,failed,partial,no_effect" help:"Outcome that the evidence proves: ${enum}. Do not settle an effect if you are unsure of its outcome."`
 	Source    string            `placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
 	Reference string            `placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
 	Who       string            `placeholder:"TEXT" help:"Person who checked the evidence (default: the current user)."`
-	Audit     map[string]string `mapsep:"none" placeholder:"NAME=TEXT" help:"Value of an audit field that the operation requires when the outcome is \"succeeded\"."`
-	Cleanup   []string          `placeholder:"NAME" help:"Name of a cleanup step that you have verified. Some operations require cleanup steps to be verified when the outcome is \"succeeded\"."`
-	Evidence  string            `placeholder:"JSON" help:"Evidence as a JSON document, which can include additional fields. Use it instead of the individual evidence flags. Pass inline JSON, @FILE, or - for standard input."`
-	Sign      bool              `help:"Sign the settlement even if it releases no budget. A no_effect settlement is always signed."`
+	Audit     map[string]string `mapsep:"none" placeholder:"NAME=TEXT" help:"Set an audit field. Some operations require audit fields when the outcome is \"succeeded\"."`
+	Cleanup   []string          `placeholder:"NAME" help:"Name of a cleanup step that you have verified. Some operations require this when the outcome is \"succeeded\"."`
+	Evidence  string            `placeholder:"JSON" help:"Provide the evidence as a JSON document instead of using the individual evidence flags. The document can include additional fields. Pass inline JSON, @FILE, or - for standard input."`
+	Sign      bool              `help:"Sign the settlement even if it does not release any budget. Settlements with the outcome \"no_effect\" are always signed."`
 	Yes       bool              `short:"y" help:"Sign without prompting for confirmation."`
 }
 
@@ -36,7 +36,7 @@ func (c *settleCmd) Validate() error {
 	}
 	parts := c.Source != "" && c.Reference != ""
 	if none := c.Source == "" && c.Reference == "" && c.Who == "" && len(c.Audit)+len(c.Cleanup) == 0; c.Evidence == "" && !parts || c.Evidence != "" && !none {
-		return clierr.Usage("provide the evidence either with both --source and --reference, or with --evidence alone", "")
+		return clierr.Usage("provide the evidence with both --source and --reference, or use --evidence without any other evidence flags", "")
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func printSettlement(p *page, s *policy.Settlement, x *wire.Effect, evidence eve
 	p.field("statement", string(x.Operation)+" "+x.Resource+" "+did[s.Outcome])
 	switch {
 	case x.Means == events.MeansAccepted:
-		p.field("frees", "nothing; the amount that was charged when the service accepted the job is not refunded")
+		p.field("frees", "nothing; the amount was charged when the service accepted the job, and is not refunded")
 	case s.Outcome == events.OutcomeNoEffect:
 		p.field("frees", formatAmounts(x.MaxCost))
 	default:

@@ -13,10 +13,10 @@ import (
 // or an export file.
 type logSourceFlags struct {
 	target
-	Backup string `placeholder:"DIR" type:"path" xor:"taken" help:"Instead of a ledger, read a backup that was created by \"nats backup stream\"."`
-	Export string `placeholder:"FILE" type:"path" xor:"taken" help:"Instead of a ledger, read a file that was written by \"effectd export\"."`
+	Backup string `placeholder:"DIR" type:"path" xor:"taken" help:"Read the log from a backup created by \"nats backup stream\", instead of from a ledger."`
+	Export string `placeholder:"FILE" type:"path" xor:"taken" help:"Read the log from a file written by \"effectd export\", instead of from a ledger."`
 
-	ArchiveDir string `placeholder:"DIR" type:"path" help:"With --nats or --backup: read archived entries from this directory (default: the directory recorded in the log)."`
+	ArchiveDir string `placeholder:"DIR" type:"path" help:"Directory to read archived entries from when using --nats or --backup (default: the directory recorded in the log)."`
 }
 
 // open opens the source. The caller must close the result.

@@ -46,8 +46,8 @@ type effectFlags struct {
 	provenance
 	Version      int64          `placeholder:"N" help:"Version of the operation (default: the newest)."`
 	Precondition string         `placeholder:"JSON|@FILE" help:"Condition that must be true when the effect is sent, if the operation supports preconditions."`
-	MaxCost      events.Amounts `name:"max-cost" mapsep:"," placeholder:"UNIT=N" help:"Cost limit. The request is refused if the operation's maximum cost is higher."`
-	Expires      string         `placeholder:"TIME|10m" help:"When the effect expires if it has not been sent, as a time or a duration."`
+	MaxCost      events.Amounts `name:"max-cost" mapsep:"," placeholder:"UNIT=N" help:"Refuse the request if the operation's maximum cost exceeds this amount."`
+	Expires      string         `placeholder:"TIME|10m" help:"Time or duration after which the effect expires if it has not been sent."`
 	Require      []string       `placeholder:"GUARANTEE" help:"Refuse the request unless the operation provides this guarantee. Run \"effectd operation list\" to see each operation's guarantees."`
 	Payload      string         `arg:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input."`
 }
@@ -130,10 +130,10 @@ func (e *env) readJSON(field, text string) (events.Raw, error) {
 // submitCmd prepares and admits an effect, and then waits for the state selected by --wait.
 type submitCmd struct {
 	effectFlags
-	Wait    string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"When to return: immediately (none), once the effect is admitted, or once it has a result (terminal)."`
+	Wait    string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"What to wait for: \"none\" returns immediately, \"admitted\" waits until the effect is admitted, and \"terminal\" waits until it has a result."`
 	Timeout time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal)."`
 	Queue   bool          `help:"Add the request to the durable queue, and return without waiting for a decision."`
-	Retry   bool          `help:"Start a new attempt if the step's latest attempt is retryable. Otherwise, the request is treated as an ordinary repeat. Requires --run-id and --step."`
+	Retry   bool          `help:"Start a new attempt if the step's latest attempt is retryable. Otherwise, this flag is ignored and the request is handled like any repeated request. Requires --run-id and --step."`
 }
 
 // Validate checks that `--retry` is used together with `--run-id` and `--step`, and is not used
@@ -143,7 +143,8 @@ func (c *submitCmd) Validate() error {
 	case c.Retry && c.Queue:
 		return clierr.Usage("--retry cannot be used with --queue, because the queue can deliver a request twice", "")
 	case c.Retry && (c.RunID == "" || c.CausalID == ""):
-		return clierr.Usage("--retry requires the step's --run-id and --step; without them, the request would create a new step", "")
+		return clierr.Usage("--retry requires --run-id and --step to identify the step; without them, the request would "+
+			"create a new step", "")
 	}
 	return nil
 }
@@ -192,7 +193,7 @@ func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client,
 		return x, err
 	}
 	if x.Permit != nil && x.Permit.State == wire.PermitPendingState {
-		e.note("the effect is waiting for approval; review it with effectd pending, then approve it with effectd approve %s", x.EffectID)
+		e.note("the effect is waiting for approval; run \"effectd pending\" to review it, then approve it with: effectd approve %s", x.EffectID)
 	}
 	repeat := x.Repeat
 	// The second request is sent only to wait for the result. It does not set Retry, because that
@@ -207,14 +208,14 @@ func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client,
 func (c *submitCmd) enqueue(ctx context.Context, e *env, l *client.Client, r wire.PrepareRequest) error {
 	q, err := l.Queue(ctx, wire.SubmitRequest{PrepareRequest: r})
 	if errors.Is(err, client.ErrNoIntake) {
-		return clierr.Hint(err, "submit without --queue, or find the cause with effectd doctor")
+		return clierr.Hint(err, "submit without --queue, or diagnose the problem by running: effectd doctor")
 	}
 	if err != nil {
 		return markOutcomeUnknown(err)
 	}
 	e.show(q, func(p *page) { p.field("queued", "request "+strconv.FormatUint(q.Seq, 10)+" in stream "+q.Stream) })
 	if !e.json {
-		e.note("to check the result, run effectd get --run-id %s --step %s, or look for a denied request with effectd denials", *r.RunID, *r.CausalID)
+		e.note("to check the result, run effectd get --run-id %s --step %s; to see whether the request was denied, run effectd denials", *r.RunID, *r.CausalID)
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ type taskOpenCmd struct {
 	target
 	Task     string         `arg:"" help:"ID of the new task."`
 	Budget   events.Amounts `short:"b" mapsep:"," placeholder:"UNIT=N" help:"Spending limit for each unit. Units that are not listed have no budget."`
-	Exposure events.Amounts `mapsep:"," placeholder:"UNIT=N" help:"Maximum amount of each unit that unresolved effects may hold at one time."`
+	Exposure events.Amounts `mapsep:"," placeholder:"UNIT=N" help:"Maximum amount of each unit that can be reserved for unresolved effects at one time."`
 	limitFlags
 	Holder  []string `placeholder:"TENANT/NAME" help:"User who may use the task (default: the user who opens it)."`
 	Parent  string   `placeholder:"ID" help:"Open the task as a child of this task."`
@@ -65,8 +65,7 @@ func (e *env) warnAboutTask(ctx context.Context, l *client.Client, c *target, t 
 	unused := e.warnUnusedUnits(ctx, l, t)
 	for _, limit := range t.Limits {
 		if _, budgeted := t.Budgets[limit.Unit]; !budgeted && !slices.Contains(unused, limit.Unit) {
-			e.note("warning: the task has a limit for %s but no budget, so any effect with a cost in that unit will be refused; "+
-				"to add a budget, run: effectd task amend %s --budget %[1]s=N", limit.Unit, shellQuote(string(t.TaskID)))
+			e.note("warning: the task has a limit for %s but no budget for that unit, so any effect with a cost in that unit will be refused; "+"to add a budget, run: effectd task amend %s --budget %[1]s=N", limit.Unit, shellQuote(string(t.TaskID)))
 		}
 	}
 }
@@ -87,8 +86,8 @@ func (c *target) warnIfNoProducer(e *env, t *wire.Task) {
 	}) {
 		return
 	}
-	e.note("warning: none of this task's holders is a producer, so nobody can submit effects to it; specify a producer with " +
-		"--holder, such as main/producer")
+	e.note("warning: nobody can submit effects to this task, because none of its holders is a producer; use --holder to specify " +
+		"a producer, such as main/producer")
 }
 
 // warnUnusedUnits warns about budget units that no operation uses, since such units are probably

@@ -16,11 +16,11 @@ type taskAmendCmd struct {
 	target
 	Task     string         `arg:"" help:"Task ID."`
 	Budget   events.Amounts `short:"b" mapsep:"," placeholder:"UNIT=N" help:"New total budget for a unit, including the amount already spent. Budgets for other units are unchanged."`
-	Exposure events.Amounts `mapsep:"," placeholder:"UNIT=N" help:"New maximum amount of a unit that unresolved effects may hold at one time."`
+	Exposure events.Amounts `mapsep:"," placeholder:"UNIT=N" help:"New maximum amount of a unit that can be reserved for unresolved effects at one time."`
 	limitFlags
 	RemoveLimit        []string `placeholder:"UNIT/WINDOW" help:"Remove a limit, such as usd_cents/day. Other limits are unchanged."`
 	RemoveApproveAbove []string `placeholder:"UNIT/WINDOW" help:"Remove a threshold that was set with --approve-above."`
-	Holder             []string `placeholder:"USER" help:"User who may use the task. The given users replace all current holders."`
+	Holder             []string `placeholder:"USER" help:"User who is allowed to use the task. The users you specify replace all current holders."`
 	Expires            string   `placeholder:"TIME|24h" help:"When the task expires, as a time or a duration from now."`
 	Revision           int64    `placeholder:"N" help:"Fail if the task has been amended since this revision (default: the current revision)."`
 }

@@ -13,8 +13,8 @@ import (
 
 // limitFlags holds the flags that limit a task's spending per time window.
 type limitFlags struct {
-	Limit        []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Refuse any effect that would bring the total for UNIT above N within WINDOW. WINDOW is hour, day, week, month, or a rolling duration from 1s to 90d. Append /resource or /principal to apply the limit per resource or per principal."`
-	ApproveAbove []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Like --limit, but effects that exceed N require approval instead of being refused."`
+	Limit        []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Limit spending of UNIT to N per WINDOW, and refuse any effect that would exceed the limit. WINDOW is hour, day, week, month, or a rolling duration from 1s to 90d. Append /resource or /principal to apply the limit separately to each resource or principal."`
+	ApproveAbove []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Like --limit, but an effect that would bring the total above N requires approval instead of being refused."`
 	Timezone     string   `placeholder:"ZONE" help:"Time zone for calendar windows, such as Europe/Berlin (default for a new task: UTC)."`
 }
 

@@ -86,7 +86,7 @@ var (
 func explainBadTime(text string, err error) string {
 	switch {
 	case datePattern.MatchString(text):
-		return text + " is not a valid date: expected YEAR-MONTH-DAY, after 1970-01-01 and before 2201"
+		return text + " is not a valid date: expected a date in YYYY-MM-DD format, after 1970-01-01 and before the year 2201"
 	case timeWithoutZonePattern.MatchString(text):
 		if len(text) == len("2006-01-02T15:04") {
 			text += ":00"

@@ -20,7 +20,7 @@ type userCmd struct {
 	Remove        userRemoveCmd        `cmd:"" help:"Remove a user and their key. A running node applies the change immediately."`
 	Invite        userInviteCmd        `cmd:"" help:"Create a single-use link that lets a user register a passkey. The link is valid for one hour."`
 	RemovePasskey userRemovePasskeyCmd `cmd:"" help:"Remove a passkey, for example after a phone is lost. Unsent effects approved with the passkey are canceled."`
-	Token         userTokenCmd         `cmd:"" help:"Create a bearer token for the HTTP API, and print it once."`
+	Token         userTokenCmd         `cmd:"" help:"Create a bearer token for the HTTP API. The token is shown only once."`
 	RemoveToken   userRemoveTokenCmd   `cmd:"" help:"Revoke a bearer token. A running node applies the change immediately."`
 	List          userListCmd          `cmd:"" help:"List the users that are defined in a data directory."`
 }
@@ -31,10 +31,10 @@ type userAddCmd struct {
 	Name       string   `arg:"" help:"Name of the user. It can contain lowercase letters, digits, hyphens and underscores."`
 	Role       string   `required:"" enum:"producer,approver,operator,auditor,executor" placeholder:"ROLE" help:"Role of the user: ${enum}."`
 	Tenant     string   `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
-	Operations []string `placeholder:"NAME" help:"Operations that the user executes (executor role only)."`
-	Group      []string `placeholder:"NAME" help:"Group that the user belongs to. A policy can require approval from a group with @approvers. Repeat the flag for several groups."`
+	Operations []string `placeholder:"NAME" help:"Operations that the user is allowed to execute. Applies only to the executor role."`
+	Group      []string `placeholder:"NAME" help:"Add the user to this group. A policy can use @approvers to require approval from a group. Repeat the flag to specify multiple groups."`
 	Expires    string   `placeholder:"TIME|720h" help:"When the user and their key expire, as a time or a duration (default: never)."`
-	NoLog      bool     `help:"Deny an auditor access to the log and the feed. The auditor can read only signed heads, proofs, and effect histories without their payloads."`
+	NoLog      bool     `help:"Prevent an auditor from reading the log and the feed. The auditor is limited to signed heads, proofs and effect histories, and cannot see payloads."`
 }
 
 // Run implements the command.
@@ -105,12 +105,13 @@ func checkUserCanConnect(h *home.Home, u events.User) error {
 	}
 	if who.Settings.Creds != "" && (errors.Is(err, natsconn.ErrNoJWT) || errors.Is(err, client.ErrDenied)) {
 		return clierr.Hint(fmt.Errorf("the node has loaded the user, but the user cannot connect yet: %w", err),
-			"run the script that the following command prints, then push the users' account with \"nsc push\": effectd "+
+			"generate a script with the following command, run the script, then push the users' NATS account with \"nsc push\": effectd "+
 				"nats-config --nsc --data %s", shellQuote(h.Dir()))
 	}
 	if errors.Is(err, client.ErrDenied) {
 		return clierr.Hint(fmt.Errorf("the node has loaded the user, but the NATS server rejects the connection: %w", err),
-			"regenerate the server's configuration and reload it: effectd nats-config --data %s", shellQuote(h.Dir()))
+			"regenerate the NATS server's configuration with the following command, then reload the server: effectd "+
+				"nats-config --data %s", shellQuote(h.Dir()))
 	}
 	return err
 }
@@ -163,11 +164,11 @@ func (c *userRemoveCmd) Run(e *env) error {
 			"the node: effectd policy apply", h.UsersFile())
 	}
 	if node.Creds != "" {
-		e.note("The ledger rejects this user, but the NATS server still accepts their JWT. To revoke the JWT, run the script that the following "+
-			"command prints, then push the users' account: effectd nats-config --nsc --data %s", shellQuote(h.Dir()))
+		e.note("The ledger rejects this user, but the NATS server still accepts their JWT. To revoke the JWT, generate a script with the following "+
+			"command, run the script, then push the users' NATS account: effectd nats-config --nsc --data %s", shellQuote(h.Dir()))
 	} else if node.External {
-		e.note("The ledger rejects this user, but the NATS server accepts their connections until you regenerate and reload "+
-			"its configuration: effectd nats-config --data %s", shellQuote(h.Dir()))
+		e.note("The ledger rejects this user, but the NATS server still accepts their connections. To block them, regenerate the server's "+
+			"configuration with the following command, then reload the server: effectd nats-config --data %s", shellQuote(h.Dir()))
 	}
 	e.show(struct {
 		Removed events.Actor `json:"removed"`

@@ -59,8 +59,8 @@ func (c *userTokenCmd) Run(e *env) error {
 	}
 	if home.Unlocked(h.Dir()) == nil { // if a node is running, it checks the log format itself
 		if logged, err := datadir.LoggedAccess(e.ctx, h); err == nil && logged.Head().LedgerID != "" && logged.Format() < 3 {
-			return clierr.Hint(aggregate.TokensUnsupported(), "start the node first; a single node that uses the embedded NATS server upgrades "+
-				"its log format at startup")
+			return clierr.Hint(aggregate.TokensUnsupported(), "start the node first; a single-node ledger that uses the embedded NATS server upgrades "+
+				"its log format automatically at startup")
 		}
 	}
 	token, t, err := h.IssueToken(u, expiresAt)

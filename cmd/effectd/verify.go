@@ -59,8 +59,8 @@ func (c *verifyCmd) Run(e *env) error {
 	}
 	e.show(report, func(p *page) { printAuditReport(p, &report) })
 	if report.First != nil && report.Before > 0 {
-		_, _ = fmt.Fprintf(e.err, "The log was compared with the state that an earlier run saved in %s, so the counts above include "+
-			"that run. To check an older export or a different ledger on its own, use --head FILE without --verified.\n", c.Verified)
+		_, _ = fmt.Fprintf(e.err, "The log was compared with the state saved in %s by an earlier run, so the counts above include "+
+			"that run. To check an older export or a different ledger from scratch, use --head FILE without --verified.\n", c.Verified)
 	}
 	switch {
 	case distrust != nil:
@@ -149,10 +149,10 @@ func printAuditReport(p *page, r *audit.Report) {
 		p.line(formatCount(r.Open, "admitted effect has", "admitted effects have") + " no result yet")
 	}
 	if r.Protected > 0 {
-		p.line(formatCount(r.Protected, "protected payload is", "protected payloads are") + " not in the log. Values derived from protected payloads were not recomputed, regardless of whether the payloads have been shredded.")
+		p.line(formatCount(r.Protected, "protected payload is", "protected payloads are") + " not in the log. Values derived from protected payloads were not recomputed, even for payloads that have not been shredded.")
 	}
 	if r.First != nil && eventlog.SaysNewer(r.First.Message) {
-		p.line(fmt.Sprintf("Every rule holds before entry %d. That entry was %s: %s.", r.First.Position.Seq, r.First.Message, clierr.StartNewer))
+		p.line(fmt.Sprintf("Every rule holds for the entries before entry %d. That entry was %s: %s.", r.First.Position.Seq, r.First.Message, clierr.StartNewer))
 		return
 	}
 	if r.First != nil {

@@ -34,8 +34,8 @@ func printPassportReport(out *page, p *wire.Passport, r *audit.Report) {
 	}
 	last := p.Proof.Events[len(p.Proof.Events)-1]
 	if p.Proof.Complete {
-		out.line(fmt.Sprintf("Effect %s: the ledger signed %s, up to position %s. Budgets and policy decisions can only be verified "+
-			"with the whole log.", p.Proof.EffectID, formatCount(r.Events, "event", "events"), last.Position))
+		out.line(fmt.Sprintf("Effect %s: the ledger signed %s, up to position %s. Verifying budgets and policy decisions requires "+
+			"the whole log.", p.Proof.EffectID, formatCount(r.Events, "event", "events"), last.Position))
 		return
 	}
 	out.line(fmt.Sprintf("Effect %s was admitted at position %s, and the proof is signed by the ledger.", p.Proof.EffectID, last.Position))

@@ -117,9 +117,9 @@ func (c *witnessCmd) poll(e *env, key checkpoint.Verifier) error {
 func (c *witnessCmd) saveContradiction(e *env, found witnessResult, signed string) error {
 	e.printWitnessResult(found)
 	if err := atomicfile.Write(c.State+".refused", []byte(signed), 0o600); err != nil {
-		return fmt.Errorf("save the contradicting head: %w", err)
+		return fmt.Errorf("save the conflicting head: %w", err)
 	}
-	e.note("  → %s was not changed, and the rejected head was saved to %s.refused; check both the log and a backup against the last accepted "+
+	e.note("  → %s was not changed, and the rejected head was saved to %s.refused. Use the following command to verify the log, and also a backup, against the last accepted "+
 		"head: effectd verify --head %s", c.State, c.State, c.State)
 	return exitRefused
 }

@@ -76,12 +76,12 @@ func (t Target) explainAPIError(role events.Role, err error) error {
 	case errors.As(err, new(*clierr.HintError)), errors.As(err, new(*tls.CertificateVerificationError)), errors.Is(err, client.ErrNoAnswer):
 		return err
 	case refusal.Code == wire.Forbidden && t.API.FromEnvironment:
-		return clierr.Hint(err, "the EFFECTD_URL and EFFECTD_TOKEN environment variables selected this user; pass --data DIR to override "+
-			"them, or use the token of a user who is allowed to run this command, such as one with the %s role", role)
+		return clierr.Hint(err, "this user was selected by the EFFECTD_URL and EFFECTD_TOKEN environment variables. Pass --data DIR to override "+
+			"them, or use the token of an authorized user, such as one with the %s role", role)
 	case refusal.Code == wire.Forbidden:
 		return clierr.Hint(err, "use the token of a user who is allowed to run this command, such as one with the %s role", role)
 	case errors.Is(err, client.ErrNeedsNATS):
-		return clierr.Hint(err, "use --data DIR, or --nats URL --nkey FILE")
+		return clierr.Hint(err, "connect through the data directory (--data DIR) or through NATS (--nats URL --nkey FILE)")
 	case errors.Is(err, client.ErrUnreachable):
 		return clierr.Hint(err, "check that a node is running, and that %s matches the \"api_url\" that the node reported at startup", t.API.URL)
 	}

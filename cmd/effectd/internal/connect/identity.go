@@ -106,7 +106,8 @@ const pollInterval = 200 * time.Millisecond
 // OpenLog opens the named mirror stream, or the log itself if stream is empty.
 func (i Identity) OpenLog(ctx context.Context, stream string) (eventlog.Log, func(), error) {
 	if i.API.URL != "" {
-		return nil, nil, clierr.Usage("this command reads the log, which the HTTP API does not serve", "use --data DIR, or --nats URL --nkey FILE")
+		return nil, nil, clierr.Usage("this command reads the log, which is not available through the HTTP API", "connect through the data directory (--data "+
+			"DIR) or through NATS (--nats URL --nkey FILE)")
 	}
 	c, err := i.Dial()
 	if err != nil {

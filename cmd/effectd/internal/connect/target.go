@@ -133,7 +133,7 @@ func (t Target) ExplainDenial(role events.Role, err error) error {
 		return err
 	}
 	if t.NKey != "" {
-		return clierr.Hint(err, "this command requires the %s role, and --as TENANT/NAME must specify the user that the key belongs to", role)
+		return clierr.Hint(err, "this command requires the %s role; also make sure that --as TENANT/NAME specifies the owner of the key", role)
 	}
 	return clierr.Hint(err, "this command requires the %s role; pass --as %s", role, role)
 }
@@ -193,7 +193,7 @@ func findUser(h *home.Home, name string, tenant events.Tenant) (events.User, err
 		return found[0], nil
 	case 0:
 		if !h.HoldsFiles() {
-			return events.User{}, clierr.Usage("this ledger's users are in another node's data directory, not in "+h.Dir(), "run the command on that node, or connect "+
+			return events.User{}, clierr.Usage("this ledger's users are defined in another node's data directory, not in "+h.Dir(), "run the command on that node, or connect "+
 				"with --nats URL --nkey FILE")
 		}
 		return events.User{}, clierr.Usage("no user "+name+" in "+h.Dir(), "effectd user list --data "+display.ShellWord(h.Dir()))

@@ -38,7 +38,8 @@ func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error)
 		return known[v]
 	})
 	if err != nil && errors.Is(readErr, eventlog.ErrArchive) {
-		err = errors.Join(err, fmt.Errorf("cannot check whether an operation version that failed validation is already registered: %w", readErr))
+		err = errors.Join(err, fmt.Errorf("an operation version failed validation, and the log could not be read to check "+
+			"whether that version is already registered: %w", readErr))
 	}
 	return contracts, err
 }
@@ -110,7 +111,7 @@ func OutdatedFiles(h *home.Home, s *wire.Status) (older []string) {
 // DescribeOutdated returns a message explaining that a file has been superseded by a newer revision
 // in the log.
 func DescribeOutdated(file string, loaded, logged int64) string {
-	return fmt.Sprintf("%s is based on revision %d, but the log has the newer revision %d, which remains in force", file, loaded, logged)
+	return fmt.Sprintf("%s is based on revision %d, but the log contains the newer revision %d, which remains in effect", file, loaded, logged)
 }
 
 // DescribePending returns a message that lists the settings that have changed but will not take

@@ -134,9 +134,8 @@ func KeyBypasses(c *operation.Contract, others []Version) (warnings []operation.
 	for _, v := range others {
 		if c.Unique != nil && v.Name == c.Name && v.Number < c.Version && v.Active && v.Key == "" {
 			warnings = append(warnings, newKeyWarning(c,
-				fmt.Sprintf("version %d has no key, so a producer can repeat an action by requesting that version; even after it is "+
-					"retired, each action that it has already performed can be repeated once, because no business key "+
-					"was recorded for those effects", v.Number),
+				fmt.Sprintf("version %d has no key, so a producer can repeat an action by requesting that version. No business keys were recorded "+
+					"for its past effects, so each of those actions can be repeated once even after the version is retired", v.Number),
 				fmt.Sprintf("retire that version: effectd operation retire %s %d", v.Name, v.Number)))
 		}
 	}

@@ -115,7 +115,8 @@ func (s *demoState) pay(step, account, invoice string, cents int64) (mcp.Result,
 
 // showAgentPayment runs the chapter in which the agent pays a bill that does not need approval.
 func (s *demoState) showAgentPayment() error {
-	s.beginChapter("An agent can spend 25.00 a day, but needs approval above 5.00 a day per payee. It pays a 4.00 phone bill")
+	s.beginChapter("An agent can spend 25.00 a day, but needs approval to pay any one payee more than 5.00 a day. It pays a " +
+		"4.00 phone bill")
 	if err := s.connectAgent(); err != nil {
 		return err
 	}
@@ -148,7 +149,7 @@ func (s *demoState) showAgentRetry() error {
 		return err
 	}
 	return checkAll(
-		expect(s, "the agent gets the result that it missed, marked as a repeat", "succeeded, repeat true", fmt.Sprintf("%s, repeat %t", again.Outcome, again.Repeat)),
+		expect(s, "the agent gets the result that it missed, and the request is marked as repeated", "succeeded, repeat true", fmt.Sprintf("%s, repeat %t", again.Outcome, again.Repeat)),
 		expect(s, "the power bill is charged only once", "1 charge, 3.00", s.describeRecordedCharges("power")),
 	)
 }
@@ -218,7 +219,7 @@ func (s *demoState) showAgentApproval() error {
 		return err
 	}
 	return checkAll(
-		expect(s, "an approver signs this exact charge, with a key that the agent does not have", x.BindingDigest, signed),
+		expect(s, "an approver signs an approval for this exact charge, using a key that the agent does not have", x.BindingDigest, signed),
 		expect(s, "after approval, the rent is paid once", "succeeded; 1 charge, 11.00", string(after.Outcome)+"; "+s.describeRecordedCharges("rent")),
 	)
 }
@@ -230,7 +231,7 @@ func (s *demoState) showDailyLimit() error {
 	if err != nil {
 		return err
 	}
-	s.printf("     the agent tries a workaround, as models often do: the same payment under a new step name")
+	s.printf("the agent tries a workaround, as AI models often do: it submits the same payment under a new step name")
 	second, err := s.pay("pay-water-again", "water", "W-52", 500)
 	if err != nil {
 		return err
@@ -242,6 +243,6 @@ func (s *demoState) showDailyLimit() error {
 	return checkAll(
 		expect(s, "both payments are refused with limit_exceeded", [2]wire.Code{wire.LimitExceeded, wire.LimitExceeded}, [2]wire.Code{first.Code, second.Code}),
 		expect(s, "nothing was charged for water", "0 charges, 0.00", s.describeRecordedCharges("water")),
-		expect(s, "the amount spent from the 500.00 budget matches the payments to the cent", "spent 22.50, left 477.50", describeBudget(task)),
+		expect(s, "the amount spent from the 500.00 budget exactly matches the total of the payments", "spent 22.50, left 477.50", describeBudget(task)),
 	)
 }

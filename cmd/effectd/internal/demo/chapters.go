@@ -109,7 +109,7 @@ func (s *demoState) repeatRequest() error {
 		return err
 	}
 	return checkAll(
-		expect(s, "the producer gets the same effect, marked as a repeat", s.first.effect.EffectID, effectIDIfRepeat(&again.effect)),
+		expect(s, "the producer gets the same effect back, and the request is marked as repeated", s.first.effect.EffectID, effectIDIfRepeat(&again.effect)),
 		expect(s, "nothing is sent again: Alice is charged only once", "1 charge, 12.00", s.describeRecordedCharges("alice")),
 	)
 }
@@ -125,7 +125,7 @@ func effectIDIfRepeat(x *wire.Effect) events.EffectID {
 
 // changePayload shows that reusing a step with a different payload is refused.
 func (s *demoState) changePayload() error {
-	s.beginChapter("A request reuses the same order, but changes the amount to 99.00")
+	s.beginChapter("The same order is submitted again, but with the amount changed to 99.00")
 	changed := s.first
 	changed.amount = 9900
 	err := s.submit(&changed)
@@ -159,7 +159,7 @@ func (s *demoState) raceForBudget() error {
 	return checkAll(
 		expect(s, fmt.Sprintf("%d orders are paid, and %d are refused with budget_exceeded", saleOrdersInBudget, concurrentOrders-saleOrdersInBudget), [2]int{saleOrdersInBudget, concurrentOrders - saleOrdersInBudget}, [2]int{settled, exceeded}),
 		expect(s, fmt.Sprintf("the service recorded exactly these %d charges", saleOrdersInBudget), "5 charges, 25.00", s.describeRecordedCharges("carol")),
-		expect(s, "exactly the whole budget is spent", "spent 25.00, left 0.00", describeBudget(task)),
+		expect(s, "the entire budget is spent, and not a cent more", "spent 25.00, left 0.00", describeBudget(task)),
 	)
 }
 
@@ -189,7 +189,7 @@ func (s *demoState) submitConcurrently() []submitResult {
 
 // requireApproval shows that the policy requires approval for a large charge.
 func (s *demoState) requireApproval() error {
-	s.beginChapter("Erin's order is 250.00, which the policy does not allow without approval")
+	s.beginChapter("Erin places an order for 250.00, which requires approval under the policy")
 	large := order{task: shopTask, step: "order-2", account: "erin", amount: 25000}
 	request := large.newSubmitRequest()
 	request.Wait = wire.WaitNone
@@ -208,7 +208,7 @@ func (s *demoState) requireApproval() error {
 		return err
 	}
 	return checkAll(
-		expect(s, "an approver signs this exact charge with their own key", x.BindingDigest, signed),
+		expect(s, "an approver signs an approval for this exact charge, using their own key", x.BindingDigest, signed),
 		expect(s, "after approval, the charge is sent, and Erin is charged once", "settled: succeeded; 1 charge, 250.00", words.State(&x)+"; "+s.describeRecordedCharges("erin")),
 	)
 }
@@ -330,7 +330,7 @@ func (s *demoState) reconcile() error {
 
 // auditLog audits the whole log.
 func (s *demoState) auditLog() error {
-	s.beginChapter("An auditor checks the whole log: every digest, decision and cent")
+	s.beginChapter("An auditor checks every digest, decision and amount in the log")
 	who, err := s.resolveIdentity(events.RoleAuditor)
 	if err != nil {
 		return err

@@ -31,7 +31,7 @@ func checkAuditors(h *home.Home, contracts []*operation.Contract) []Diagnosis {
 		}
 		if unseen := findUnobservableOperations(p, u, contracts); len(unseen) > 0 {
 			out = append(out, newWarningDiagnosis("auditor", string(events.ActorOf(u.Tenant, u.Principal))+" can read every unprotected payload in the log, even though the policy does not let this user observe these operations: "+strings.Join(unseen, ", "),
-				"set \"log: false\" for this user in "+h.UsersFile()+", or permit the \"observe\" action in the policy; then run effectd policy apply"))
+				"either set \"log: false\" for this user in "+h.UsersFile()+" or permit the \"observe\" action in the policy, then run effectd policy apply"))
 		}
 	}
 	return out

@@ -26,8 +26,8 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 	}
 	next := "regenerate the configuration with effectd nats-config, and load it on every NATS server"
 	if o.NATS.Creds != "" {
-		next = "revoke any JWT whose permissions differ from the ledger's, run the script printed by effectd nats-config " +
-			"--nsc, and push both NATS accounts"
+		next = "revoke any JWT whose permissions differ from those defined by the ledger, run the script printed by \"effectd nats-config " +
+			"--nsc\", and then push both NATS accounts"
 	}
 	r, err := embedded.CheckPermissions(ctx, o)
 	for _, excess := range r.Excess {
@@ -44,8 +44,8 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 	case r.Checked == 0:
 		return append(found, newWarningDiagnosis(check, "not checked: could not connect with any of the keys in "+h.KeysDir(), ""))
 	}
-	return append(found, newOKDiagnosis(check, fmt.Sprintf("%d of %d users are outside the log's account, and the server denied them access to the log's subject and to a sample of another "+
-		"user's subjects. A client cannot check the remaining subjects, other servers, other keys that the accounts accept, or exports to other accounts", r.Checked, r.Users)))
+	return append(found, newOKDiagnosis(check, fmt.Sprintf("%d of %d users are outside the log's account. The server denied them access to the log's subject and to a sample of another "+
+		"user's subjects. This check runs as a client, so it cannot cover other subjects, other servers, other keys accepted by the accounts, or exports to other accounts", r.Checked, r.Users)))
 }
 
 // checkSync checks that the servers sync every write to disk. This setting is exposed only by the
@@ -66,7 +66,7 @@ func (doc *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (
 		case always:
 			syncing = append(syncing, name)
 		default:
-			found = append(found, newWarningDiagnosis(check, "the NATS server "+name+" does not sync every write, so a power failure can lose acknowledged entries",
+			found = append(found, newWarningDiagnosis(check, "the NATS server "+name+" does not sync every write to disk, so acknowledged entries can be lost in a power failure",
 				"set \"jetstream { sync_interval: always }\" in the server's configuration, and restart the server"))
 		}
 		seen = append(seen, name)

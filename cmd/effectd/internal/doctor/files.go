@@ -152,7 +152,7 @@ func checkDisk(h *home.Home, cfg home.Config) Diagnosis {
 	message := display.Size(free) + " free"
 	switch reserve := int64(cfg.DiskReserve); {
 	case free < reserve:
-		return newFaultDiagnosis("disk", message+", below the reserve of "+display.Size(reserve)+", so new effects are refused", "free up disk space, or lower disk_reserve in "+h.ConfigFile())
+		return newFaultDiagnosis("disk", message+", which is below the reserve of "+display.Size(reserve)+", so new effects are refused", "free up disk space, or lower disk_reserve in "+h.ConfigFile())
 	case 4*free < 5*reserve: // The node warns at the same threshold.
 		return newWarningDiagnosis("disk", message+"; new effects will be refused if free space drops below "+display.Size(reserve), "free up disk space")
 	}
@@ -230,7 +230,7 @@ func (doc *Doctor) checkSecrets(h *home.Home, contracts []*operation.Contract) [
 	var out []Diagnosis
 	for _, contract := range contracts {
 		for _, name := range contract.Secrets {
-			consequence := "the operation's effects cannot be sent and will settle as no_effect (unsendable)"
+			consequence := "the operation's effects cannot be sent, and will be settled as no_effect (unsendable)"
 			if !slices.Contains(contract.OutgoingSecrets(), name) {
 				consequence = "the operation's webhooks are refused"
 			}
@@ -281,12 +281,12 @@ func (doc *Doctor) checkSecret(h *home.Home, op events.OperationName, name, cons
 		return newOKDiagnosis("secret", about+": stored in a file")
 	}
 	if doc.Getenv(name) != "" {
-		return newOKDiagnosis("secret", about+": set as an environment variable in this environment")
+		return newOKDiagnosis("secret", about+": provided as an environment variable in the current environment")
 	}
 	if isSystemdCredential(h, name) {
 		return newOKDiagnosis("secret", about+": provided as a systemd credential")
 	}
-	return newWarningDiagnosis("secret", about+" is missing, so "+consequence, "write the secret to "+file+" (create the directory if necessary); the file is not required if the secret is provided as an environment variable or a systemd credential")
+	return newWarningDiagnosis("secret", about+" is missing, so "+consequence, "write the secret to "+file+" (create the directory if necessary), or provide it as an environment variable or a systemd credential")
 }
 
 // isSystemdCredential reports whether the service manager supplied the named secret to the node as

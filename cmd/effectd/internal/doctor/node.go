@@ -94,7 +94,7 @@ func diagnoseLedgerProblem(trouble string) Diagnosis {
 func checkHistoryGap(all []wire.Operation) (found []Diagnosis) {
 	for _, o := range all {
 		if !o.Until.IsZero() && !o.Retired {
-			found = append(found, newWarningDiagnosis("history", string(o.Name)+" v"+words.Number(o.Version)+" accepts new effects only until "+display.Time(o.Until)+"; after that time, the service might perform an action a second time if the original effect is missing from the log", "to accept the risk of duplicates, run: effectd ledger confirm-place --allow "+string(o.Name)))
+			found = append(found, newWarningDiagnosis("history", string(o.Name)+" v"+words.Number(o.Version)+" accepts new effects only until "+display.Time(o.Until)+". Some earlier effects may be missing from the log, and after that time the service might perform them a second time if they are resubmitted", "to accept the risk of duplicates, run: effectd ledger confirm-place --allow "+string(o.Name)))
 		}
 	}
 	return found
@@ -160,7 +160,8 @@ func checkMoved(h *home.Home) (bool, Diagnosis) {
 		return true, newFaultDiagnosis("node", err.Error(), "")
 	}
 	if moved != nil && apart == "" && is.Confirmed == nil {
-		return true, newFaultDiagnosis("node", "cannot run in this directory: "+moved.Error(), "start the node and run this check in the new location")
+		return true, newFaultDiagnosis("node", "cannot run in this directory: "+moved.Error(), "start the node in the new location, and run "+
+			"this check there")
 	}
 	store, err := h.StoreMoved()
 	if err != nil {
@@ -192,8 +193,8 @@ func checkVersions(h *home.Home, contracts []*operation.Contract, registered map
 		return newFaultDiagnosis("versions", strings.ReplaceAll(errors.Join(err, unknown).Error(), "\n", "; "), "the node will not start until you fix "+h.RetiredFile())
 	}
 	if err != nil {
-		return newFaultDiagnosis("versions", strings.ReplaceAll(err.Error(), "\n", "; "), "the node will not start until you give the "+
-			"changed operation a new version, or undo the change")
+		return newFaultDiagnosis("versions", strings.ReplaceAll(err.Error(), "\n", "; "), "the node will not start until you assign a new version number to the "+
+			"modified operation, or undo the change")
 	}
 	return newOKDiagnosis("versions", "no registered operation version has been modified")
 }
@@ -224,7 +225,7 @@ func checkTrust(s *wire.Status) Diagnosis {
 		d.Unavailable = true
 		return d
 	case !s.Trusted:
-		next := "the node will not write or send anything; locate the damage with effectd verify; then restore the store from a replica, " +
+		next := "the node will not write or send anything. Run \"effectd verify\" to locate the damage, then restore the store from a replica, " +
 			"backup or export"
 		if strings.Contains(s.Reason, "confirm-place") {
 			next = "make sure that no other copy of this ledger is in use, then run effectd ledger confirm-place"
