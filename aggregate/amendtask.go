@@ -94,8 +94,7 @@ func (c AmendTask) checkProducer(t *draft, chain []*Task) *wire.Error {
 	case task.Amended != nil && task.Amended.ByOperator:
 		return wire.FieldError(wire.Forbidden, "task_id", "an operator has amended the task, so only an operator can amend it again")
 	case !t.s.Holds(chain[1], c.Actor()):
-		return wire.FieldError(wire.Forbidden, "task_id", "a producer can amend a task only while that producer is a holder "+
-			"of the parent task")
+		return wire.FieldError(wire.Forbidden, "task_id", "a producer must be a holder of the parent task to amend this task")
 	}
 	return nil
 }
@@ -153,8 +152,7 @@ func (c AmendTask) check(t *draft, user events.User, chain []*Task, d *events.Ta
 	for _, u := range sortedUnits(d.Budgets) {
 		if a := chain[0].Accounts[u]; d.Budgets[u] < a.Spent+a.Reserved {
 			return wire.FieldError(wire.BudgetExceeded, "budgets."+string(u), fmt.Sprintf(
-				"the budget cannot be less than %d, because the task has already spent %d and holds %d for "+
-					"unsettled effects",
+				"the budget must be at least %d, because the task has already spent %d and has %d reserved for unsettled effects",
 				a.Spent+a.Reserved, a.Spent, a.Reserved))
 		}
 	}

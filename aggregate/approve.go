@@ -163,8 +163,8 @@ func (t *draft) verifyStatement(c Caller, user events.User, e *Effect, signed po
 		return got, wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
 	}
 	if !t.s.isLiftable(e, got) {
-		return got, wire.FieldError(wire.ApprovalInvalid, "statement", "the statement's \"lifts\" field lists a limit or "+
-			"duplicate check that this decision cannot override")
+		return got, wire.FieldError(wire.ApprovalInvalid, "statement", "the statement's \"lifts\" field contains a limit or "+
+			"duplicate check that cannot be overridden by this decision")
 	}
 	return got, nil
 }

@@ -122,8 +122,8 @@ func (s *State) decideWithinCapacity(c Command, in Input) Decision {
 }
 
 func liveBytesError() *wire.Error {
-	return wire.NewError(wire.CapacityExhausted, "the ledger has reached its limit on the total size of live effects, "+
-		"including the space that is reserved for settling open effects")
+	return wire.NewError(wire.CapacityExhausted, "the ledger has reached its size limit for live effects; this limit also "+
+		"counts the space reserved for settling open effects")
 }
 
 // admissionSpace returns the number of bytes that admitting an effect will reserve.

@@ -24,8 +24,8 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 	if t.s.hasIncarnationEnded(c.Dispatcher) {
 		// A claim by this dispatcher would be treated as orphaned immediately, even though the node
 		// would still be sending the effect.
-		return wire.NewError(wire.NotDispatching, "this node's process has not been recorded in the log yet, or has been "+
-			"superseded by a newer process")
+		return wire.NewError(wire.NotDispatching, "this process is not recorded in the log yet, or a newer process has taken "+
+			"over as this node")
 	}
 	if reason := t.s.endReason(e, t.in.At); reason != "" {
 		t.terminateEffect(e, events.SystemActor, reason)
@@ -35,8 +35,8 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	if e.hasDifferentCredential(c.CredentialSHA256) {
-		t.terminateEffectWithDetail(e, events.SystemActor, events.ReasonCredentialChanged, "a secret of the operation changed after the "+
-			"permit was issued; a new request gets a permit for the new secret")
+		t.terminateEffectWithDetail(e, events.SystemActor, events.ReasonCredentialChanged, "one of the operation's secrets changed "+
+			"after the permit was issued; submit a new request to get a permit for the new secret")
 		return nil
 	}
 	claim := events.Dispatched{Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, Receipt: e.Admission.Receipt,

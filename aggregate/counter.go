@@ -250,7 +250,7 @@ func (s *State) checkCounters() (errs []error) {
 	}
 	for key, difference := range want {
 		if difference != 0 {
-			errs = append(errs, fmt.Errorf("limit counter %q differs by %d from the total of the unsettled effects", key, difference))
+			errs = append(errs, fmt.Errorf("limit counter %q does not match the total reserved by unsettled effects (off by %d)", key, difference))
 		}
 	}
 	return errs

@@ -144,7 +144,7 @@ func (c LoseTrack) decide(t *draft) *wire.Error {
 	for _, id := range t.s.Astray(c.Limit) {
 		e := t.s.Effect(id)
 		unknown := events.Unknown{Reason: events.ReasonHistoryMissing, Evidence: &events.Evidence{Source: "ledger", At: t.in.At,
-			Detail: "the effect was open when a gap in the ledger's history began, so it may have been sent"}}
+			Detail: "the effect may have been sent, because it was still open when a gap in the ledger's history began"}}
 		if e.Admission == nil {
 			unknown.Reservation = &events.Reservation{ReservationID: events.ReservationID(t.nextID())}
 			if !t.s.needsAmendment(e) {

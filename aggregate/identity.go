@@ -169,7 +169,7 @@ func (s *State) checkIdentities(users []events.User) *wire.Error {
 				continue
 			}
 			if who, known := whose[key]; known && who != u.Identity() {
-				return wire.FieldError(wire.InvalidRequest, "users", "key "+key+" of user "+string(name)+" is already associated with another current or former user; create a new key or, if both are the same user, set user_id: "+who)
+				return wire.FieldError(wire.InvalidRequest, "users", "key "+key+" of user "+string(name)+" already belongs to another current or former user; create a new key. If the two users are the same, set user_id: "+who)
 			}
 			whose[key] = u.Identity()
 		}

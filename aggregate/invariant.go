@@ -27,14 +27,14 @@ func (s *State) Check() []error {
 	s.EachEffect(func(e *Effect) bool {
 		s.addToExpectedAccounts(want, e)
 		if !s.hasKeyRecord(e) {
-			errs = append(errs, fmt.Errorf("effect %s is missing from the record of its business key", e.ID))
+			errs = append(errs, fmt.Errorf("effect %s is not recorded under its business key", e.ID))
 		}
 		counted.updateTotals(nil, e)
 		counted.updateAgeIndex(nil, e)
 		return true
 	})
 	if !reflect.DeepEqual(s.totals.Values(), counted.totals.Values()) || s.records != counted.records || !slices.Equal(s.since.Keys(), counted.since.Keys()) {
-		errs = append(errs, errors.New("the stored totals do not match the effects"))
+		errs = append(errs, errors.New("the stored totals do not match the totals computed from the effects"))
 	}
 	s.EachTask(func(t *Task) bool {
 		for u, got := range t.Accounts {

@@ -79,8 +79,7 @@ func (c EnterStandby) decide(t *draft) *wire.Error {
 		t.d.Repeat = true
 		return nil
 	case known.Incarnation != "" && known == h.Writer():
-		return wire.NewError(wire.NotDispatching, "the leader has the same node name as this node, which means that another "+
-			"process is already running under that name")
+		return wire.NewError(wire.NotDispatching, "another process is already running as the leader under this node's name")
 	}
 	t.emit(systemSubject, events.LedgerOpened{Format: h.Format, LedgerID: h.LedgerID, Writer: c.Incarnation, Node: c.Node, Program: c.Program,
 		Limits: h.Limits, Standby: true, StoreFingerprint: h.Fingerprint})

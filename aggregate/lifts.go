@@ -95,8 +95,8 @@ func (t *draft) checkLifts(e *Effect, signed policy.Statement) *wire.Error {
 			"current statement")
 	}
 	if !signed.Lifts.OrZero().Covers(t.s.requiredLifts(e, t.in.At)) {
-		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement does not list every limit or duplicate "+
-			"check that this approval must override; review the pending effect again and sign its current statement")
+		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement is missing a limit or duplicate check that "+
+			"the approval needs to override; review the pending effect again and sign its current statement")
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	}
 	r := &c.Request
 	if user.Role == events.RoleProducer && r.Parent == "" {
-		return wire.FieldError(wire.Forbidden, "parent", "a producer can only open subtasks of a task that it holds")
+		return wire.FieldError(wire.Forbidden, "parent", "a producer can open a task only as a subtask of a task that it holds")
 	}
 	opened := events.TaskOpened{Parent: r.Parent, Budgets: maps.Clone(r.Budgets), Exposure: r.Exposure,
 		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, Require: r.Require, Limits: r.Limits}
@@ -55,8 +55,8 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	}
 	if known != nil && known.matchesOriginalTerms(&opened) && (user.Role == events.RoleOperator || t.s.isOpener(known, c.Actor()) || t.s.Holds(known, c.Actor())) {
 		if slices.ContainsFunc(known.Holders, func(h events.Actor) bool { return !t.s.isOwnerSince(h, known.grantPosition(h)) }) {
-			return wire.FieldError(wire.TaskExists, "holders", "the task was opened for a former user with the same name; "+
-				"for the current user, open a new task with a different \"task_id\"")
+			return wire.FieldError(wire.TaskExists, "holders", "one of the task's holders is a former user whose name has "+
+				"been reused; to give the current user a task, open a new one with a different \"task_id\"")
 		}
 		t.d.TaskID, t.d.Repeat = r.TaskID, true
 		return nil

@@ -40,8 +40,8 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 			"with the evidence document")
 	}
 	if lacks := t.s.missingEvidence(e, c.Outcome, "", evidence.Named); lacks != "" {
-		return wire.FieldError(wire.InvalidRequest, "evidence."+lacks, "the operation requires this field before an effect "+
-			"can be settled as succeeded; an audit field must be a string, and a cleanup field must be true")
+		return wire.FieldError(wire.InvalidRequest, "evidence."+lacks, "the operation requires this field to settle an "+
+			"effect as \"succeeded\"; audit fields must be strings, and cleanup fields must be true")
 	}
 	if c.Signed != nil {
 		signed := c.Signed.By(t.signingKeys(user, *c.Signed))
@@ -103,7 +103,7 @@ func (c Acknowledge) decide(t *draft) *wire.Error {
 		t.d.Repeat = true
 		return nil
 	case e.State != wire.StateUnknown:
-		return wire.NewError(wire.IllegalTransition, "only an unknown effect can be acknowledged")
+		return wire.NewError(wire.IllegalTransition, "an effect can be acknowledged only if its outcome is unknown")
 	}
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal

@@ -66,7 +66,7 @@ func (s *State) approvalReason(producer events.User, contract *operation.Contrac
 	if len(commit.Determining) > 0 {
 		return "approval is required by " + formatPolicyNames(commit.Determining)
 	}
-	return "the request for approval is allowed by " + formatPolicyNames(approval.Determining)
+	return "the producer is allowed to request approval under " + formatPolicyNames(approval.Determining)
 }
 
 // formatPolicyNames formats policy IDs so that they cannot be mistaken for approver names.

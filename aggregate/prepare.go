@@ -19,7 +19,7 @@ func (c Prepare) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	if c.Queued != 0 && !t.s.isRequester(c.Actor(), c.Queued) {
-		return wire.NewError(wire.Forbidden, "the request was queued by a former user with the same name")
+		return wire.NewError(wire.Forbidden, "the request was queued by a different user who previously had this name")
 	}
 	if c.Retry && t.s.Format() < 3 {
 		return wire.FieldError(wire.Unsupported, "retry", "retries require log format 3; run effectd ledger upgrade")
@@ -161,10 +161,10 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 	}
 	recognized := t.s.Recognized(op.Contract)
 	if recognized <= t.in.At && op.Contract.Unique != nil {
-		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, including the business keys from that period; the owner can accept the risk of duplicates with effectd ledger confirm-place --allow "+string(op.Contract.Name))
+		return nil, wire.FieldError(wire.Unsupported, "operation", "cannot check for duplicate business keys, because part of the ledger's history is missing; to accept the risk of duplicates, the owner can run effectd ledger confirm-place --allow "+string(op.Contract.Name))
 	}
 	if recognized <= t.in.At {
-		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, so this request could repeat an effect from that period at the service; the owner can accept this risk with effectd ledger confirm-place --allow "+string(op.Contract.Name))
+		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, so this request could duplicate an effect that was sent during the missing period; to accept this risk, the owner can run effectd ledger confirm-place --allow "+string(op.Contract.Name))
 	}
 	if c.Queued != 0 && t.s.head.Gap.deduplicatedUntil(op.Contract, c.Queued) <= t.in.At {
 		return nil, wire.FieldError(wire.Unsupported, "operation", "the request was already in the queue when part of the "+

@@ -43,4 +43,4 @@ func (c Prepare) attachPreview(t *draft, user events.User, e *Effect) *operation
 }
 
 // NotPreviewed is the reason recorded when the policy forbids the preview.
-const NotPreviewed = "the policy does not let the producer preview this effect"
+const NotPreviewed = "the policy does not allow the producer to preview this effect"

@@ -40,7 +40,7 @@ func (c StartAttempt) decide(t *draft) *wire.Error {
 		t.d.Repeat = true
 		return nil
 	case e.State != wire.StateUnknown && !completes:
-		return wire.NewError(wire.IllegalTransition, "only an unknown effect can be reconciled")
+		return wire.NewError(wire.IllegalTransition, "an effect can be reconciled only if its outcome is unknown")
 	case e.Running() != nil:
 		return wire.NewError(wire.AttemptInProgress, "a reconciliation attempt is already running")
 	case e.countedAttempts() >= MaxAttempts:

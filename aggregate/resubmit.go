@@ -23,7 +23,7 @@ func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at event
 		return wire.NewError(wire.ReconciliationUnsupported, "the effect's contract is not registered")
 	}
 	if allowed, _ := s.authorize(policy.ActionResubmit, operator, o.Contract, s.policyContext(e, o.Contract)); !allowed.Allow {
-		return wire.FieldError(wire.PolicyDenied, "method", `the owner's policy does not allow resubmitting this effect; the policy must permit Action::"resubmit" separately, because the resubmitted request may be the first one to reach the service`)
+		return wire.FieldError(wire.PolicyDenied, "method", `the owner's policy does not allow resubmitting this effect; the policy must explicitly permit Action::"resubmit", because a resubmission can cause the action to happen if the original request never reached the service`)
 	}
 	reason := s.closeReason(e, at)
 	if run := s.Run(e.Tenant, e.Prepared.Context.RunID); reason == "" && run != nil && run.Outcome == events.RunOutcomeCancelled {
@@ -49,8 +49,8 @@ func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at event
 func (t *draft) checkResubmittable(e *Effect, c *operation.Contract, deadline events.Instant, credential events.Digest) *wire.Error {
 	switch {
 	case !c.Supports()["resubmit_same_key"]:
-		return wire.FieldError(wire.ReconciliationUnsupported, "method", "the operation does not declare that an effect can "+
-			"be resubmitted with the same idempotency key")
+		return wire.FieldError(wire.ReconciliationUnsupported, "method", "the operation does not support resubmitting an "+
+			"effect with the same idempotency key")
 	case e.Claim == nil || e.Unknown.Reason == events.ReasonHistoryMissing:
 		return wire.FieldError(wire.ReconciliationUnsupported, "method", "another copy of the ledger may have sent the "+
 			"effect; query the service instead")

@@ -185,7 +185,7 @@ func (c Prepare) retry(t *draft, user events.User, previous *Effect, n int) *wir
 	}
 	if t.s.Causal(c.Tenant, *c.Request.RunID, name) != nil {
 		return wire.FieldError(wire.BindingMismatch, "causal_id",
-			fmt.Sprintf("cannot retry the step: the name for attempt %d is already used by another step of the run", n+1))
+			fmt.Sprintf("cannot retry the step: another step in the run already has the name that attempt %d would use", n+1))
 	}
 	c.previous = t.recordLapse(previous)
 	b := &previous.Prepared.Binding

@@ -17,8 +17,8 @@ func (c CancelRun) decide(t *draft) *wire.Error {
 	switch {
 	case !run.Cancelled && run.Outcome == events.RunOutcomeCancelled && t.s.hasUnclaimedEffects(c.Tenant, c.RunID, t.in.At):
 		// Before format 3, finishing a run as cancelled did not end its admitted effects.
-		return wire.FieldError(wire.RunFinished, "run_id", "the run has already finished without being cancelled, so its "+
-			"admitted effects can still be sent; withdraw each of them individually")
+		return wire.FieldError(wire.RunFinished, "run_id", "the run has already finished, but finishing it did not cancel "+
+			"its admitted effects, so they can still be sent; withdraw each of them individually")
 	case run.Cancelled || run.Outcome == events.RunOutcomeCancelled:
 		t.d.Repeat = true
 		return nil
@@ -93,8 +93,8 @@ func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
 	case t.s.Format() < 2:
 		return nil
 	case c.Outcome == events.RunSucceeded && run.incomplete > 0:
-		return against(wire.OutcomeMismatch, "the run cannot finish as \"succeeded\", because the result of one of its "+
-			"effects had to be saved in a local spool outside the log")
+		return against(wire.OutcomeMismatch, "the run cannot finish as \"succeeded\", because one of its effects has a "+
+			"result that was spooled to local storage before it reached the log")
 	case c.Outcome == events.RunSucceeded && run.ends[events.OutcomeSucceeded] == 0 && run.ends[events.OutcomeFailed]+run.ends[events.OutcomePartial] > 0:
 		return against(wire.OutcomeMismatch, "one of the run's effects has failed, and none has succeeded")
 	case c.Outcome == events.RunRejected && run.held > 0:

@@ -72,7 +72,7 @@ func (s *State) canRequestApproval(e *Effect) bool {
 func formatExceededLimits(p *wire.Pending) string {
 	var reasons []string
 	for _, l := range p.Limits {
-		text := fmt.Sprintf("this effect would exceed %s, of which %d has already been used", formatLimitName(&l), l.Used)
+		text := fmt.Sprintf("this effect would exceed %s (%d already used)", formatLimitName(&l), l.Used)
 		if !p.Lifts.OrZero().HasLimit(l.TaskID, l.TaskLimit) {
 			text += ", and an approval does not override this limit"
 		}

@@ -51,7 +51,7 @@ func (s *State) Bearer(sha256 events.Digest, at events.Instant) (events.User, *w
 	case t.Expired(at):
 		return events.User{}, wire.NewError(wire.Unauthenticated, "the token expired at "+t.ExpiresAt.String())
 	case u.Expired(at):
-		return events.User{}, wire.NewError(wire.Unauthenticated, "the user that the token belongs to expired at "+u.ExpiresAt.String())
+		return events.User{}, wire.NewError(wire.Unauthenticated, "the token belongs to a user whose access expired at "+u.ExpiresAt.String())
 	}
 	return u, nil
 }
@@ -70,7 +70,7 @@ func (c AddToken) decide(t *draft) *wire.Error {
 	existing, taken := t.s.Token(c.Token.ID)
 	switch {
 	case !known || u.Identity() != c.UserID:
-		return wire.FieldError(wire.InvalidRequest, "user", "the ledger's user list does not contain "+string(c.Token.User)+" with this key; load the current user list with effectd policy apply")
+		return wire.FieldError(wire.InvalidRequest, "user", "user "+string(c.Token.User)+" is not in the ledger's user list, or is listed with a different key; to load the current user list, run effectd policy apply")
 	case !events.ValidDigest(string(c.Token.SHA256)) || c.Token.ID != events.TokenID(c.Token.SHA256):
 		return wire.FieldError(wire.InvalidRequest, "token", "the token ID must be a prefix of the token's SHA-256 digest")
 	case taken && existing == c.Token:

@@ -25,7 +25,7 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 		return wire.NoSuchEffect()
 	}
 	if op := t.s.contract(&e.Prepared.Binding); op == nil || !op.Contract.Webhook.Proves(c.Result.Outcome) {
-		return wire.NewError(wire.InvalidRequest, "the effect's contract has no webhook rule with this outcome")
+		return wire.NewError(wire.InvalidRequest, "the effect's contract does not define a webhook rule for this outcome")
 	}
 	t.d.EffectID, t.d.Repeat = e.ID, true
 	c.Result.Reason, c.Result.Evidence.Source, c.Result.Retry = events.ReasonReconciled, SourceWebhook, false

@@ -42,7 +42,8 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 		t.d.Repeat = true
 		return nil
 	case !e.isBeforeClaim():
-		return wire.NewError(wire.TooLate, "the effect has already been claimed for sending or has ended, so nothing was undone")
+		return wire.NewError(wire.TooLate, "it is too late to stop the effect, because it has already been claimed for "+
+			"sending or has ended; nothing was undone")
 	}
 	t.terminateEffectWithDetail(e, actor, reason, why)
 	return nil

@@ -30,14 +30,14 @@ func (a *Audit) checkAdmitted(ev *events.Event, e *effectRecord, d events.Admitt
 // recorded values.
 func (a *Audit) checkIntent(ev *events.Event, e *effectRecord, d events.Admitted, s *eventDigests) {
 	i := d.Intent
-	a.check(ruleDigests, i.V == events.Format, UnknownVersion, "the admission's intent has an unknown version")
+	a.check(ruleDigests, i.V == events.Format, UnknownVersion, "the intent recorded at admission has an unknown version")
 	a.check(rulePairs, ev.IntentSHA256 == s.intent, IntentMismatch, "\"intent_sha256\" does not match the digest of the "+
 		"admission's intent")
 	a.check(ruleDigests, i.BindingDigest == e.Prepared.BindingDigest && i.ContextSHA256 == e.Prepared.Binding.ContextSHA256 &&
-		i.IdempotencyKey == e.Prepared.Binding.IdempotencyKey, DigestMismatch, "the binding, context or idempotency key in "+
-		"the admission's intent does not match the effect")
+		i.IdempotencyKey == e.Prepared.Binding.IdempotencyKey, DigestMismatch, "the intent recorded at admission does not "+
+		"match the effect's binding, context or idempotency key")
 	a.check(ruleReservations, d.ReservationID == i.Reservation.ReservationID && slices.Equal(d.Reservation, i.Reservation.Lines), ReservationWrong,
-		"the admission's reservation differs from the reservation in its intent")
+		"the reservation in the admission event does not match the reservation in the event's intent")
 	if e.Permit == nil {
 		return // already reported as an illegal transition
 	}
@@ -45,8 +45,8 @@ func (a *Audit) checkIntent(ev *events.Event, e *effectRecord, d events.Admitted
 		e.permitSums = digestPermit(e.Permit)
 	}
 	a.check(ruleDigests, d.PermitID == e.Permit.ID && i.PermitSHA256 == e.permitSums.permit &&
-		i.AuthorizationSHA256 == e.permitSums.authorization, DigestMismatch, "the admission's intent does not refer to the "+
-		"permit that was issued for the effect")
+		i.AuthorizationSHA256 == e.permitSums.authorization, DigestMismatch, "the intent recorded at admission does not "+
+		"refer to the effect's permit")
 }
 
 // checkAuthority checks that an effect is still authorized.
@@ -56,8 +56,8 @@ func (a *Audit) checkAuthority(e *effectRecord) {
 	a.checkQuorums(e, e.Permit)
 	a.check(ruleAuthority, !a.isDenied(e), Unauthorized, "the policy recorded in the log does not allow the effect")
 	if e.Prepared.Binding.Retry != nil {
-		a.check(ruleTransitions, !a.isStepContradicted(e), RetryUnfounded, "new evidence contradicted the outcome of an "+
-			"earlier attempt of the step")
+		a.check(ruleTransitions, !a.isStepContradicted(e), RetryUnfounded, "new evidence contradicts the recorded outcome of "+
+			"an earlier attempt of this step")
 	}
 }
 
@@ -80,8 +80,8 @@ func (a *Audit) checkDispatched(ev *events.Event, e *effectRecord, d events.Disp
 	a.checkNotPaused(e, "claimed")
 	a.check(ruleDigests, events.ValidDigest(string(d.NonceSHA256)), ClaimMismatch, "\"nonce_sha256\" is not a valid digest")
 	if e.Permit != nil && e.Permit.CredentialSHA256 != "" {
-		a.check(ruleAuthority, d.CredentialSHA256 == e.Permit.CredentialSHA256, ClaimMismatch, "the effect was claimed with secrets other "+
-			"than the ones that its permit was issued for")
+		a.check(ruleAuthority, d.CredentialSHA256 == e.Permit.CredentialSHA256, ClaimMismatch, "the secrets used to claim the effect differ "+
+			"from the secrets recorded in its permit")
 	}
 	now, known := a.head.Nodes[d.Dispatcher.Node]
 	a.check(ruleAuthority, d.DeadlineMS > 0 && d.Dispatcher.Incarnation != "" && (!known || now == d.Dispatcher.Incarnation), ClaimMismatch,

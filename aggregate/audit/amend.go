@@ -21,15 +21,15 @@ func (a *Audit) checkTaskAmended(ev *events.Event, d events.TaskAmended) {
 	a.check(ruleAuthority, u.Role == events.RoleOperator || len(chain) > 1 && a.isOpenedBy(t, ev.Actor) && !t.Locked && a.canUseTask(chain[1], ev.Actor),
 		Unauthorized, "the actor is not allowed to amend the task")
 	t.Amendments, t.Locked = t.Amendments+1, t.Locked || u.Role == events.RoleOperator
-	a.check(ruleChanges, d.Revision == t.Amendments+1, RevisionGap, "the amendment's revision number does not directly "+
-		"follow the task's current revision")
+	a.check(ruleChanges, d.Revision == t.Amendments+1, RevisionGap, "the amendment's revision number must be one higher than "+
+		"the task's current revision")
 	if len(chain) > 1 {
 		a.checkWithinParent(chain[1], u, d.Budgets, d.Holders, d.ExpiresAt)
 	}
 	for unit, limit := range d.Budgets {
 		c := t.getOrCreateAccount(unit)
-		a.check(ruleBudget, limit >= c.Spent+c.Reserved && limit <= events.MaxAmount, BudgetOverdrawn, "the new budget is not a valid amount, or is "+
-			"less than the task has already spent and reserved")
+		a.check(ruleBudget, limit >= c.Spent+c.Reserved && limit <= events.MaxAmount, BudgetOverdrawn, "the new budget is invalid, or is less than "+
+			"the amount that the task has already spent and reserved")
 		c.Max = limit
 	}
 	if len(d.Exposure) > 0 {

@@ -126,7 +126,7 @@ func (a *Audit) applyReservation(e *effectRecord, want, lines []events.Reservati
 		return cmp.Or(cmp.Compare(x.TaskID, y.TaskID), cmp.Compare(x.Unit, y.Unit))
 	})
 	a.check(ruleReservations, len(want) > 0 && slices.Equal(want, lines), ReservationWrong,
-		"the reservation does not hold exactly the effect's maximum cost in the effect's task and in each of its ancestors")
+		"the reservation must equal the effect's maximum cost in its task and in every ancestor task")
 	e.Lines, e.Reserved = lines, a.now
 	a.adjustLimitReservations(e, +1)
 	a.books.updateAccounts(e.Tenant, lines, func(c *account, n int64) { c.Reserved += n })

@@ -89,7 +89,7 @@ func (a *Audit) isDuplicate(e *effectRecord) bool {
 func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 	if d, ok := ev.Data.(events.Completed); ok && d.ZeroCost {
 		a.check(ruleBudget, e.Prepared.Binding.BusinessKey != "" && d.Outcome == events.OutcomeFailed && len(d.Cost) == 0 && !d.CostInvalid,
-			CostMismatch, "\"zero_cost\" is set, but it is valid only for a job that has a business key, failed, and cost nothing")
+			CostMismatch, "\"zero_cost\" can be set only for a failed job that has a business key and incurred no cost")
 	}
 	if e.Prepared.Binding.BusinessKey == "" {
 		return
@@ -98,8 +98,8 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 	case events.TypePermitted, events.TypeAdmitted, events.TypeDispatched:
 		held, approved, retaken := a.businessKeyStatus(e, a.approvedDuplicateID(e))
 		a.check(ruleUnique, !held || approved || ev.Type == events.TypeDispatched, DuplicateBusinessKey,
-			"another effect holds the business key, and no approval allows a duplicate of that effect")
-		a.check(ruleUnique, !retaken, DuplicateBusinessKey, "another effect has reacquired the business key, because new "+
+			"the effect has the same business key as another effect, and was not approved as a duplicate of that effect")
+		a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the business key belongs to another effect again, because new "+
 			"evidence contradicted that effect's recorded outcome")
 	}
 	if slices.Contains([]events.Type{events.TypeAdmitted, events.TypeUnknown, events.TypeSettled, events.TypeCompleted, events.TypeContradicted}, ev.Type) {
@@ -162,6 +162,6 @@ func (a *Audit) checkPermitOverrides(p *events.Permit) {
 	}
 	if p.Authorization.Lifts != nil || signed.Lifts != nil {
 		a.check(ruleDigests, p.Authorization.Kind == events.AuthorizationApproval && reflect.DeepEqual(p.Authorization.Lifts, signed.Lifts),
-			SignatureInvalid, "the permit does not override the same limits and duplicate checks as the approver's signed statement")
+			SignatureInvalid, "the permit and the approver's signed statement override different limits or duplicate checks")
 	}
 }

@@ -67,7 +67,7 @@ func (a *Audit) checkEventID(ev *events.Event) {
 	id, err := ulid.ParseStrict(string(ev.ID))
 	ms := uint64(ev.Time) / 1e6
 	if !a.check(ruleIDs, err == nil && id.String() == string(ev.ID) && id.Time() == ms, EventIDInvalid,
-		"the event ID may not be unique, because it is not a ULID whose timestamp matches the event's time") {
+		"the event ID must be a ULID whose timestamp matches the event's time; otherwise it is not guaranteed to be unique") {
 		return
 	}
 	h := &a.head
@@ -84,5 +84,5 @@ func (a *Audit) checkEventID(ev *events.Event) {
 func (a *Audit) checkFreshID(id string, what string) {
 	parsed, err := ulid.ParseStrict(id)
 	a.check(ruleIDs, err == nil && parsed.String() == id && parsed.Time() == uint64(a.now)/1e6, EventIDInvalid,
-		what+" may not be unique, because it is not a ULID whose timestamp matches the event's time")
+		what+" must be a ULID whose timestamp matches the event's time; otherwise it is not guaranteed to be unique")
 }

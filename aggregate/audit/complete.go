@@ -31,8 +31,8 @@ func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Compl
 	if d.Reason == events.ReasonOperatorEstablished {
 		a.checkOperatorSettlement(ev, e, events.Settled{Outcome: d.Outcome, Evidence: d.Evidence, Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn})
 	} else {
-		a.check(ruleTransitions, d.Reason == events.ReasonReconciled && d.Evidence.Source != "operator", IllegalTransition, "the job's completion was not established by "+
-			"a reconciliation attempt or by an operator")
+		a.check(ruleTransitions, d.Reason == events.ReasonReconciled && d.Evidence.Source != "operator", IllegalTransition, "the job's result came from neither a "+
+			"reconciliation attempt nor an operator")
 	}
 	a.checkRequiredEvidence(e, d.Outcome, "", d.Evidence.Named)
 	a.checkWebhook(e, d.Outcome, &d.Evidence)
@@ -53,7 +53,7 @@ func (a *Audit) checkAdmissionRefused(e *effectRecord, d events.AdmissionRefused
 	a.requireFormat2("a refused admission")
 	e.Refusals++
 	a.check(ruleTransitions, e.Refusals <= aggregate.MaxAdmissionRefusals && (d.Code != e.Refusal.Code || d.Field != e.Refusal.Field), IllegalTransition,
-		"the admission was refused for the same reason as the previous time, or the effect has too many recorded refusals")
+		"the effect's admission was refused twice in a row for the same reason, or was refused too many times")
 	e.Refusal = d
 }
 
@@ -61,6 +61,6 @@ func (a *Audit) checkAdmissionRefused(e *effectRecord, d events.AdmissionRefused
 // log, which does not support it.
 func (a *Audit) checkCleanupEvidence(e *events.Evidence) {
 	if e != nil && e.Cleanup != nil {
-		a.requireFormat2("evidence about processes that a program left running")
+		a.requireFormat2("evidence about a program's leftover processes")
 	}
 }

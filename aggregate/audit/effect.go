@@ -303,7 +303,7 @@ func (a *Audit) checkCollected(d events.Collected) {
 			horizon = max(horizon, e.Claim.IdempotencyUntil, e.Claimed.Add(time.Duration(e.Claim.DeadlineMS)*time.Millisecond))
 		}
 		a.check(ruleCollected, horizon < a.now && d.Horizon <= a.now, CollectedEarly, "an effect was garbage-collected before its "+
-			"binding, task and idempotency window had expired")
+			"binding, task and idempotency window had all expired")
 		if e.PollUntil != 0 {
 			a.check(ruleCollected, !e.isAccepted(), CollectedEarly, "an accepted job was garbage-collected while it was still being polled")
 		}

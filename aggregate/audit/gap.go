@@ -51,15 +51,15 @@ func isUnknownDueToGap(ev *events.Event) bool {
 // ledger.
 func (a *Audit) checkUnknownReservation(e *effectRecord, d events.Unknown) {
 	if d.Reason != events.ReasonHistoryMissing {
-		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the event reserves budget, but the effect's "+
-			"admission has already reserved it")
+		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the event reserves budget that was already "+
+			"reserved when the effect was admitted")
 		return
 	}
 	a.check(ruleTransitions, e.Astray, IllegalTransition, "the effect was not open when the gap in the ledger's history began")
 	e.Astray, e.Lost = false, true
 	if e.Admitted {
-		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the event reserves budget, but the effect's "+
-			"admission has already reserved it")
+		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the event reserves budget that was already "+
+			"reserved when the effect was admitted")
 		return
 	}
 	if !a.check(ruleReservations, d.Reservation != nil, ReservationWrong, "no budget is reserved for the effect, even though "+

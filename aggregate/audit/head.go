@@ -67,8 +67,7 @@ func (a *Audit) recordHeadMatch(same bool) {
 	s := &a.want
 	s.reached = true
 	a.check(ruleHead, same, HeadMismatch, fmt.Sprintf(
-		"the log does not match the head that was signed at position %s; the first difference is at or "+
-			"before this position",
+		"the log does not match the signed head for position %s; they diverge at or before that position",
 		s.head.Position))
 }
 
@@ -81,7 +80,7 @@ func (a *Audit) reportUnreachedHead(r *Report) {
 		"head covers %d events, up to position %s",
 		a.report.Events, a.want.head.Size, a.want.head.Position)}
 	if a.isPartial {
-		f.Message = "only a log that starts at entry 1 can be verified against a signed head"
+		f.Message = "the log must start at entry 1 to be verified against a signed head"
 	}
 	r.Rules[ruleHead] = Rule{Name: ruleNames[ruleHead], Checked: 1, Violations: 1, First: f}
 	if r.First == nil {

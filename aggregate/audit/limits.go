@@ -141,7 +141,7 @@ func (a *Audit) checkLimits(e *effectRecord) {
 		lifted := e.Permit != nil && l.Terms.IsSoft() && e.Permit.Authorization.Lifts.OrZero().HasLimit(id, l.Terms)
 		a.checkLazy(ruleBudget, lifted || !a.wouldExceedLimit(e, l), LimitOverdrawn,
 			func() string {
-				return fmt.Sprintf("admitting the effect exceeded the limit %s of task %s", l.Terms, id)
+				return fmt.Sprintf("the effect was admitted even though it exceeded the limit %s on task %s", l.Terms, id)
 			})
 	})
 }

@@ -57,7 +57,7 @@ func (a *Audit) checkSelfContainedDigests(ev *events.Event, s *eventDigests) {
 		a.check(rulePairs, ev.IntentSHA256 == s.intent, IntentMismatch, "\"intent_sha256\" does not match the digest of the "+
 			"admission's intent")
 		a.check(ruleReservations, d.ReservationID == d.Intent.Reservation.ReservationID && slices.Equal(d.Reservation, d.Intent.Reservation.Lines),
-			ReservationWrong, "the admission's reservation differs from the reservation in its intent")
+			ReservationWrong, "the reservation in the admission event does not match the reservation in the event's intent")
 	case events.Dispatched:
 		r := d.Receipt
 		r.ReceiptID = ""

@@ -164,8 +164,8 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 		e.Completed, e.Conclusive = &d, ""
 	case events.ReconcileStarted:
 		a.countAttempt(ev, e, d)
-		a.check(ruleTransitions, e.Stage != stageSettled || e.isAccepted(), IllegalTransition, "the effect was reconciled after it had been "+
-			"settled, which is allowed only for an accepted job")
+		a.check(ruleTransitions, e.Stage != stageSettled || e.isAccepted(), IllegalTransition, "the effect was reconciled after it was "+
+			"settled, but it is not an accepted job that is awaiting completion")
 	case events.ReconcileEnded:
 		a.checkAttemptEnded(e, d)
 	default: // Other event types only need the state transition check.

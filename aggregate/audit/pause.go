@@ -55,8 +55,8 @@ func (a *Audit) checkPauseScope(ev *events.Event, p events.Principal) string {
 	for _, name := range []string{string(ev.Operation), string(ev.TaskID), string(p)} {
 		selectors += min(len(name), 1)
 	}
-	a.check(rulePairs, selectors <= 1 && ev.EffectID == "", EnvelopeMismatch, "the pause specifies more than one of "+
-		"operation, task and principal, or refers to a single effect")
+	a.check(rulePairs, selectors <= 1 && ev.EffectID == "", EnvelopeMismatch, "the pause has an invalid scope: it can "+
+		"specify at most one operation, task or principal, and cannot specify an effect")
 	return scopeKey(ev.Tenant, ev.Operation, ev.TaskID, p)
 }
 
@@ -73,7 +73,7 @@ func (a *Audit) checkNotPaused(e *effectRecord, action string) {
 	for _, id := range ids {
 		paused = paused || inForce[scopeKey(e.Tenant, "", id, "")]
 	}
-	a.check(ruleAuthority, !paused, PauseIgnored, "the effect was "+action+" while a pause applied to it")
+	a.check(ruleAuthority, !paused, PauseIgnored, "the effect was "+action+" while it was blocked by a pause")
 }
 
 // countSendResult updates an operation's count of consecutive unknown outcomes. Only the first

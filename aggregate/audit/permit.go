@@ -20,8 +20,8 @@ func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permi
 	a.check(ruleDigests, p.V == events.Format && auth.V == events.Format, UnknownVersion, "the permit or its authorization has an unknown version")
 	a.check(ruleDigests, auth.PolicySHA256 == a.rules.digest, DigestMismatch, "\"policy_sha256\" does not match the digest "+
 		"of the active policy")
-	a.check(ruleAuthority, auth.PolicyRevision == a.rules.revision && auth.Decision == "allow", Unauthorized, "the authorization does not record an "+
-		"\"allow\" decision by the active policy revision")
+	a.check(ruleAuthority, auth.PolicyRevision == a.rules.revision && auth.Decision == "allow", Unauthorized, "the permit's authorization is not an "+
+		"\"allow\" decision made under the active policy revision")
 	a.check(ruleAuthority, maps.Equal(p.MaxCost, e.Prepared.Binding.MaxCost), Unauthorized, "the permit's \"max_cost\" differs from the "+
 		"maximum cost in the effect's binding")
 	c := a.rules.lookupContract(&e.Prepared.Binding)
@@ -36,8 +36,8 @@ func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permi
 	a.check(ruleAuthority, a.lapseReason(e) == "", Unauthorized, "the permit was issued after the effect had lost its authorization")
 	switch auth.Kind {
 	case events.AuthorizationPolicy:
-		a.check(ruleAuthority, ev.Actor == events.SystemActor, Unauthorized, "the permit is based on the policy, but was "+
-			"issued by an actor other than the ledger")
+		a.check(ruleAuthority, ev.Actor == events.SystemActor, Unauthorized, "the permit was authorized by the policy, but "+
+			"was issued by an actor other than the ledger")
 		a.reevaluatePolicy(e, auth, "commit")
 	case events.AuthorizationApproval:
 		a.reevaluatePolicy(e, auth, "request_approval", "commit")
@@ -159,11 +159,11 @@ func (a *Audit) checkRefusalDetails(e *effectRecord, d events.Refused) {
 		want = a.rules.policy.Refusal(a.rules.buildPolicyRequest(policy.ActionCommit, e.actor(), e, c), approvable)
 	}
 	if d.Refusal != nil {
-		a.requireFormat3("a refusal that lists the policies that caused it")
+		a.requireFormat3("including policy details in a refusal")
 	}
 	if want != nil || d.Refusal != nil {
-		a.check(ruleAuthority, reflect.DeepEqual(want, d.Refusal), ReasonUnfounded, "the refusal does not list the IDs and "+
-			"reasons of the policies that actually forbid the effect")
+		a.check(ruleAuthority, reflect.DeepEqual(want, d.Refusal), ReasonUnfounded, "the policy IDs and reasons in the refusal "+
+			"do not match the policies that forbid the effect")
 	}
 }
 
@@ -190,5 +190,5 @@ func (a *Audit) checkEndReason(ev *events.Event, e *effectRecord, reason events.
 	case events.ReasonExpired, events.ReasonTaskClosed, events.ReasonOperationRetired, events.ReasonRunCancelled:
 		ok = ev.Actor == events.SystemActor && a.lapseReason(e) == reason || reason == events.ReasonExpired && a.lapseReason(e) != ""
 	}
-	a.check(ruleTransitions, ok, ReasonUnfounded, "nothing in the log justifies ending the effect with the reason "+string(reason))
+	a.check(ruleTransitions, ok, ReasonUnfounded, "the effect ended with the reason "+string(reason)+", but the log does not support that reason")
 }

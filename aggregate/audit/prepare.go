@@ -94,16 +94,15 @@ func (a *Audit) checkProducer(ev *events.Event, e *effectRecord) {
 	b := &e.Prepared.Binding
 	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the event's actor is not the producer recorded in the effect's binding")
 	u, _ := a.checkRole(ev.Actor, ev.Tenant, events.RoleProducer)
-	a.check(ruleAuthority, e.Prepared.Context.Auth.UserID == a.rules.expectedUserID(u), Unauthorized, "\"user_id\" does not identify the user who "+
-		"currently has this principal name")
+	a.check(ruleAuthority, e.Prepared.Context.Auth.UserID == a.rules.expectedUserID(u), Unauthorized, "\"user_id\" does not match the current user "+
+		"with this principal name")
 	_, tasks := a.books.taskWithAncestors(ev.Tenant, b.TaskID)
 	a.check(ruleAuthority, len(tasks) > 0 && a.canUseTask(tasks[0], ev.Actor), Unauthorized, "the producer is not a holder of the task")
 	a.check(ruleAuthority, taskEndReason(tasks, a.now) == "", Unauthorized, "the task or one of its ancestors is closed or has expired")
 	a.check(ruleAuthority, b.PolicyRevision == a.rules.revision, Unauthorized, "the binding's policy revision is not the active revision")
 	a.check(ruleContracts, b.ExpiresAt > a.now, ContractMismatch, "the binding had already expired when it was created")
 	if u := a.rules.users[ev.Actor]; u.ExpiresAt != 0 {
-		a.check(ruleAuthority, b.ExpiresAt <= u.ExpiresAt, Unauthorized, "the binding expires later than the user who "+
-			"requested the effect")
+		a.check(ruleAuthority, b.ExpiresAt <= u.ExpiresAt, Unauthorized, "the binding expires after the requesting user's access does")
 	}
 	for _, t := range tasks {
 		a.check(ruleContracts, b.ExpiresAt <= t.Expires, ContractMismatch, "the binding expires later than its task")
@@ -119,8 +118,8 @@ func (a *Audit) checkContract(e *effectRecord) {
 		return
 	}
 	a.check(ruleAuthority, !c.retired, Unauthorized, "the effect uses a version of the operation that has been retired")
-	a.check(ruleContracts, b.ExpiresAt <= a.before.state.Recognized(c.Contract), ContractMismatch, "the effect could repeat an effect from the "+
-		"missing part of the ledger's history, and the owner has not accepted that risk for this operation")
+	a.check(ruleContracts, b.ExpiresAt <= a.before.state.Recognized(c.Contract), ContractMismatch, "the effect could duplicate one that was "+
+		"sent during a gap in the ledger's history, and the owner has not accepted that risk for this operation")
 	a.check(ruleContracts, b.Adapter.Kind == c.Kind, ContractMismatch, "the binding's adapter differs from the adapter that "+
 		"the contract specifies")
 	a.check(ruleContracts, b.ExpiresAt <= a.now.Add(c.Lifetime(b.Precondition != nil)), ContractMismatch, "the binding expires later than the contract allows")
@@ -195,8 +194,8 @@ func (a *Audit) checkPreview(e *effectRecord, c *contract) {
 	if !a.check(ruleContracts, c.Preview != nil, ContractMismatch, "the effect records a preview, but its contract does not declare one") {
 		return
 	}
-	a.check(ruleContracts, (shown == nil) == (read.Failed != ""), ContractMismatch, "the effect must have either a preview or a "+
-		"reason why the preview is missing")
+	a.check(ruleContracts, (shown == nil) == (read.Failed != ""), ContractMismatch, "the effect must record either a preview or "+
+		"the reason why the preview failed, but not both")
 	if shown != nil {
 		a.check(ruleContracts, read.Guarantees == c.Preview.Guarantees && read.CheckedAgain == c.Preview.CheckedAgain, ContractMismatch,
 			"the preview's guarantees do not match the contract")

@@ -48,7 +48,7 @@ func (a *Audit) checkPartialApproval(ev *events.Event, e *effectRecord, d events
 		a.verifyStatement(e, u, extractSignedStatement(d), policy.DecisionApprove)
 		_, again := a.findValidApprovers(e, parseApprovalLifts(d))[u.Identity()]
 		a.check(ruleTransitions, !again && a.describeUnmetQuorum(e, u, parseApprovalLifts(d)) != "", IllegalTransition, "the approver had already approved this "+
-			"effect, or the approval satisfied every quorum but no permit was issued")
+			"effect, or no permit was issued even though this was the last required approval")
 	}
 	e.addApproval(ev.Actor, d)
 }
@@ -70,7 +70,7 @@ func (r *rules) requiredQuorums(e *effectRecord) []policy.Quorum {
 func (a *Audit) checkApproverEligible(e *effectRecord, u events.User) {
 	if quorums := a.rules.requiredQuorums(e); len(quorums) > 0 {
 		a.check(ruleAuthority, slices.ContainsFunc(quorums, func(q policy.Quorum) bool { return isMember(u, q.Group) }), Unauthorized,
-			"the approver is not a member of any group that the policy requires")
+			"the approver does not belong to any of the approver groups that the policy specifies")
 	}
 }
 
@@ -135,8 +135,8 @@ func (a *Audit) checkEarlierApprovals(r ruleID, e *effectRecord, p *events.Permi
 		i := slices.IndexFunc(e.Approvals, func(x approval) bool { return x.Statement == digest })
 		ok := i >= 0 && p.Authorization.Kind == events.AuthorizationApproval && !names[e.Approvals[i].By] && !keys[e.Approvals[i].Key] &&
 			e.Approvals[i].Lifts.OrZero().Covers(p.Authorization.Lifts.OrZero())
-		if a.check(r, ok, TooFewApprovers, "the permit counts an approver twice, lists an approval that is not in the log, "+
-			"or lists one that does not override every required limit and duplicate check") {
+		if a.check(r, ok, TooFewApprovers, "the permit lists an invalid approval: the approval repeats an approver, is "+
+			"missing from the log, or lacks a required override of a limit or duplicate check") {
 			names[e.Approvals[i].By], keys[e.Approvals[i].Key] = true, true
 		}
 	}

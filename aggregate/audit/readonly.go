@@ -22,8 +22,8 @@ func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 	switch {
 	case a.rules.lookupContract(&e.Prepared.Binding) == nil && isOneRead && len(d.Overrun) == 0:
 	case a.isReadOnly(e) && e.Claim != nil:
-		a.check(ruleBudget, isOneRead && len(d.Overrun) == 0, CostMismatch, "a read-only effect that has been claimed must "+
-			"spend exactly 1 from the \"effects\" budget")
+		a.check(ruleBudget, isOneRead && len(d.Overrun) == 0, CostMismatch, "a claimed read-only effect must be charged "+
+			"exactly 1 against the \"effects\" budget")
 	default:
 		a.check(ruleBudget, isFree && len(d.Overrun) == 0, CostMismatch, "the outcome is \"no_effect\", but a cost was charged")
 	}
@@ -34,7 +34,7 @@ func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 func (a *Audit) checkLostSend(e *effectRecord, d events.Settled) {
 	if d.Reason == events.ReasonDispatcherLost {
 		a.check(ruleContracts, a.isReadOnly(e) && d.Outcome == events.OutcomeNoEffect, ContractMismatch,
-			"the effect was settled even though its response was lost, which is allowed only if the contract sets \"read_only\"")
+			"the effect was settled even though its response was lost, but its contract does not set \"read_only\"")
 	}
 }
 

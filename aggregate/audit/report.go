@@ -180,7 +180,7 @@ var ruleTitles = [ruleCount]string{
 	ruleContracts:    "every binding matches its contract and payload",
 	ruleTransitions:  "all state changes of effects, runs and tasks are valid",
 	ruleUnique:       "permits, admissions, claims, settlements and steps are unique",
-	rulePairs:        "every result matches the intent of an admission",
+	rulePairs:        "every result matches the intent recorded at admission",
 	ruleReceipts:     "every receipt matches its admission",
 	ruleReservations: "every effect reserves exactly its maximum cost in each task",
 	ruleBudget:       "no budget is overdrawn at any point in the log",

@@ -36,13 +36,14 @@ func (a *Audit) checkResult(e *effectRecord, evidence *events.Evidence) {
 	}
 	a.requireFormat3("a result")
 	c := a.rules.lookupContract(&e.Prepared.Binding)
-	a.check(ruleContracts, c != nil && c.HasResult(), ContractMismatch, "the evidence contains a result, but none of the "+
-		"contract's rules declares one")
+	a.check(ruleContracts, c != nil && c.HasResult(), ContractMismatch, "the evidence contains a result, but the contract "+
+		"does not declare one in any of its rules")
 	fits := evidence.ResultSealed == "" && len(evidence.Result) <= events.MaxResult
 	if e.Prepared.PayloadRef != "" {
 		fits = len(evidence.Result) == 0 && len(evidence.ResultSealed) <= events.MaxSealedResult
 	}
-	a.check(ruleContracts, fits, ContractMismatch, "the result is too large, or is not encrypted in the same way as the payload")
+	a.check(ruleContracts, fits, ContractMismatch, "the result is too large, or its encryption does not match the payload's "+
+		"protection setting")
 }
 
 // checkRetryRule checks that a settlement is marked as retryable only if the matched contract rule
@@ -56,7 +57,7 @@ func (a *Audit) checkRetryRule(e *effectRecord, d events.Settled) {
 	byRule := e.Claim != nil && c != nil && !c.ReadOnly && c.RuleRetries(d.Evidence.Rule) &&
 		(d.Reason == events.ReasonClassified || d.Reason == events.ReasonReconciled)
 	a.check(ruleContracts, d.Outcome == events.OutcomeNoEffect && d.RetryAfterMS >= 0 && (!d.Retry || byRule), RetryUnfounded,
-		"the contract has no rule that allows a retry after this outcome")
+		"the contract does not allow a retry after this outcome")
 }
 
 // checkReferences checks a payload's references to other effects. The referenced effects must

@@ -112,7 +112,7 @@ type entryRef struct {
 // entry is checked.
 func (a *Audit) Knows(seq uint64, sha256 events.Digest) { a.earlier = entryRef{seq, sha256} }
 
-const differentLogMessage = "this is not the log that was verified earlier: the entry at this position has changed"
+const differentLogMessage = "the log differs from the one that was verified earlier: the entry at this position has changed"
 
 // recheckVerified reports whether the saved audit has already verified the entry. If so, only the
 // entry's hashes are checked again.

@@ -60,7 +60,7 @@ func (a *Audit) checkRetry(e *effectRecord) {
 	require(previous.Format >= 3 && previous.isRetryable() && !a.isReadOnly(previous), "the previous attempt did not end with a "+
 		"retryable outcome")
 	require(!previous.Retried, "the previous attempt has already been retried")
-	require(!a.isStepContradicted(previous), "new evidence contradicted the outcome of an earlier attempt of the step")
+	require(!a.isStepContradicted(previous), "new evidence contradicts the recorded outcome of an earlier attempt of this step")
 	require(previous.Gaps == a.head.Gaps, "the step cannot be retried, because it began before a gap in the ledger's history")
 	previous.Retried = true
 
@@ -73,12 +73,12 @@ func (a *Audit) checkRetry(e *effectRecord) {
 	if want.FirstClaimAt == 0 {
 		want.FirstClaimAt = previous.Claimed
 	}
-	require(*link == want && link.Number <= events.MaxStepAttempts, "the retry does not refer to the previous attempt "+
-		"correctly, or the step has too many attempts")
+	require(*link == want && link.Number <= events.MaxStepAttempts, "the retry's link to the previous attempt is incorrect, "+
+		"or the step has too many attempts")
 	require(e.actor() == previous.actor() && e.Owner == previous.Owner && e.Prepared.Context.RunID == before.Context.RunID &&
 		e.Prepared.Context.CausalID == aggregate.AttemptName(link.FirstCausalID, link.Number), "the retry has the wrong producer, run or "+
 		"causal ID for its step")
 	require(b.OperationDigest == before.Binding.OperationDigest && b.PayloadSHA256 == before.Binding.PayloadSHA256 &&
 		b.IdempotencyKey == before.Binding.IdempotencyKey && bytes.Equal(b.Precondition, before.Binding.Precondition) &&
-		reflect.DeepEqual(b.References, before.Binding.References), "the retry does not make the same request as the previous attempt")
+		reflect.DeepEqual(b.References, before.Binding.References), "the retry's request differs from the previous attempt's request")
 }

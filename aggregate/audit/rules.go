@@ -70,16 +70,16 @@ func (a *Audit) applyRuleChange(ev *events.Event) {
 			if err == nil {
 				former, err = former.Successor(d.Statement)
 			}
-			a.check(ruleAuthority, err == nil && former.String() == d.PublicKey, SignatureInvalid, "the new key for signing log heads is not "+
-				"signed by the previous key")
+			a.check(ruleAuthority, err == nil && former.String() == d.PublicKey, SignatureInvalid, "the new head-signing key is not signed by "+
+				"the previous key")
 		}
 	case events.LedgerRecovered:
 		a.check(ruleLedger, d.OldFingerprint == a.head.Store, ForeignLedger, "the ledger was recovered from a store other "+
 			"than the one recorded in the log")
-		a.check(ruleLedger, d.Confirmed != nil || d.LastGood.Seq+1 == a.at.Seq, SequenceGap, "the recovery is not recorded directly after "+
-			"the last good entry")
-		a.check(ruleLedger, d.Confirmed == nil || d.OldFingerprint == d.NewFingerprint, ForeignLedger, "the event that confirms the ledger's "+
-			"location also changes the store fingerprint")
+		a.check(ruleLedger, d.Confirmed != nil || d.LastGood.Seq+1 == a.at.Seq, SequenceGap, "the recovery event does not immediately "+
+			"follow the last valid entry")
+		a.check(ruleLedger, d.Confirmed == nil || d.OldFingerprint == d.NewFingerprint, ForeignLedger, "confirming the ledger's location must not "+
+			"change the store's fingerprint")
 		a.head.Store = d.NewFingerprint
 		if d.HistoryMissing {
 			a.markEffectsOpenAtGap()
@@ -119,8 +119,8 @@ func (a *Audit) checkLedgerOpened(d events.LedgerOpened) {
 		"joined a ledger that uses log format 1")
 	a.check(ruleLedger, d.Store == events.Store{} || format >= 2 && !d.Standby, UnknownVersion, "the store's settings can be recorded only "+
 		"by the leader, and only in log format 2 or later")
-	a.check(ruleLedger, a.head.Format < 2 || d.Limits == a.rules.limits, RulesInvalid, "the event that opens the ledger is not "+
-		"allowed to change the ledger's limits")
+	a.check(ruleLedger, a.head.Format < 2 || d.Limits == a.rules.limits, RulesInvalid, "the ledger's limits must not be changed by "+
+		"the event that opens the ledger")
 	if a.head.Format, a.rules.format = format, format; len(a.rules.generations) == 0 {
 		a.rules.recordNewUsers(nil)
 	}

@@ -114,8 +114,8 @@ func (a *Audit) checkRunFinished(ev *events.Event, d events.RunFinished) {
 func (a *Audit) checkRunOutcome(r *run, o events.RunOutcome) {
 	switch o {
 	case events.RunSucceeded:
-		a.check(ruleTransitions, r.Marked == 0, IllegalTransition, "the run finished as \"succeeded\", but the result of one "+
-			"of its effects had been saved in a local spool outside the log")
+		a.check(ruleTransitions, r.Marked == 0, IllegalTransition, "the run finished as \"succeeded\", but one of its "+
+			"effects has a result that was spooled to local storage before it reached the log")
 		a.check(ruleTransitions, r.Ends[events.OutcomeSucceeded] > 0 || r.Ends[events.OutcomeFailed]+r.Ends[events.OutcomePartial] == 0,
 			IllegalTransition, "the run finished as \"succeeded\", but one of its effects failed and none of them succeeded")
 	case events.RunRejected:

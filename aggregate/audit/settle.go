@@ -46,7 +46,7 @@ func (a *Audit) checkOutcome(e *effectRecord, d events.Settled) {
 	a.check(ruleTransitions, d.Reason != events.ReasonOperatorEstablished || e.Stage == stageAdmitted || e.Stage == stageUnknown, IllegalTransition,
 		"an operator settled an effect that was not in the \"unknown\" state")
 	a.check(ruleTransitions, e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition, "the effect was settled while a "+
-		"reconciliation attempt was running, or \"attempt_id\" does not identify the attempt that determined the outcome")
+		"reconciliation attempt was still running, or \"attempt_id\" refers to the wrong attempt")
 	a.check(ruleTransitions, !d.Late || e.Stage == stageUnknown, IllegalTransition, "the settlement is marked as late, but the "+
 		"effect was not in the \"unknown\" state")
 	a.checkRequiredEvidence(e, d.Outcome, d.Means, d.Evidence.Named)
@@ -84,8 +84,8 @@ func (a *Audit) checkCost(e *effectRecord, d events.Settled) {
 		_, charged := d.Cost[u]
 		ok = ok && charged
 	}
-	a.check(ruleBudget, ok, CostMismatch, "the cost omits one of the effect's units, is not a valid amount, or exceeds the "+
-		"maximum cost without a matching overrun")
+	a.check(ruleBudget, ok, CostMismatch, "the cost is invalid: a unit is missing, an amount is out of range, or the excess "+
+		"over the maximum cost is not recorded as an overrun")
 }
 
 // spentAmounts returns the amounts charged for an outcome, including the "effects" unit.
@@ -152,7 +152,8 @@ func (a *Audit) checkContradicted(e *effectRecord, d events.Contradicted) {
 func (a *Audit) checkAttemptStarted(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
 	a.checkFreshID(string(d.AttemptID), "attempt_id")
 	a.check(ruleTransitions, e.Stage != stageSettled || a.head.Format >= 2 && e.isAccepted() && d.Method == events.MethodQuery, IllegalTransition,
-		"the effect was reconciled after it had been settled, which is allowed only to query the status of an accepted job")
+		"the effect was reconciled after it was settled; the only reconciliation allowed after settlement is a status query "+
+			"for an accepted job")
 	a.countAttempt(ev, e, d)
 	a.check(ruleAuthority, d.AuthorizedBy == ev.Actor, Unauthorized, "\"authorized_by\" does not match the actor that "+
 		"started the reconciliation attempt")
@@ -164,7 +165,7 @@ func (a *Audit) checkAttemptStarted(ev *events.Event, e *effectRecord, d events.
 	default:
 		operator, _ := a.checkOperator(ev, e, "reconcile")
 		a.check(ruleAuthority, a.head.Format < 3 || operator.ExpiresAt == 0 || d.Deadline <= operator.ExpiresAt, Unauthorized,
-			"the operator who authorized the reconciliation attempt expires before the attempt's deadline")
+			"the reconciliation attempt was authorized by an operator whose access expires before the attempt's deadline")
 	}
 	a.check(ruleTransitions, d.Deadline > a.now && d.Deadline <= a.now.Add(aggregate.MaxAttemptDeadline), IllegalTransition, "the attempt's deadline is in the past or "+
 		"too far in the future")
@@ -196,7 +197,8 @@ func (a *Audit) countAttempt(ev *events.Event, e *effectRecord, d events.Reconci
 // the contract's `reconcile.auto_for`.
 func (a *Audit) checkPoll(e *effectRecord) {
 	due := min(e.LastPoll.Add(aggregate.PollDelay(e.Polls)), e.PollUntil)
-	a.check(ruleAuthority, e.PollUntil != 0 && a.now >= due, Unauthorized, "the contract does not let the ledger poll the job at this time")
+	a.check(ruleAuthority, e.PollUntil != 0 && a.now >= due, Unauthorized, "the ledger polled the job at a time when the "+
+		"contract does not allow polling")
 	e.LastPoll, e.Polls = a.now, e.Polls+1
 	if a.now >= e.PollUntil {
 		e.PollUntil = 0
@@ -213,8 +215,8 @@ func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.Re
 	a.checkOperator(ev, e, policy.ActionResubmit)
 	a.checkNotPaused(e, "resubmitted")
 	_, _, retaken := a.businessKeyStatus(e, "")
-	a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the effect was resubmitted even though new evidence had caused "+
-		"another effect to reacquire the business key")
+	a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the effect was resubmitted even though another effect had regained "+
+		"the business key as a result of new evidence")
 	a.check(ruleAuthority, a.authorizationEndReason(e) == "" && !a.isDenied(e), Unauthorized, "the effect was resubmitted after it had lost its authorization")
 	_, tasks := a.books.taskWithAncestors(e.Tenant, e.Prepared.Binding.TaskID)
 	a.check(ruleAuthority, taskEndReason(tasks, d.Deadline-1) == "", Unauthorized, "the attempt's deadline is later than its task's expiry")

@@ -13,6 +13,6 @@ func (a *Audit) checkWebhook(e *effectRecord, o events.Outcome, evidence *events
 	}
 	a.requireFormat3("evidence from a webhook")
 	if c := a.rules.lookupContract(&e.Prepared.Binding); c != nil {
-		a.check(ruleContracts, c.Webhook.Proves(o), ContractMismatch, "the contract has no webhook rule with this outcome")
+		a.check(ruleContracts, c.Webhook.Proves(o), ContractMismatch, "the contract does not define a webhook rule for this outcome")
 	}
 }

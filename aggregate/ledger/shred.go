@@ -43,7 +43,8 @@ func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.Effect
 	}
 	if !found && x.Prepared.PayloadRef == "" {
 		return nil, wire.NewError(wire.IllegalTransition,
-			"nothing to shred: this effect does not have a stored response, and its payload is not protected, so it remains in the log")
+			"nothing to shred: this effect has no stored response, and its payload is unprotected, which means that it is "+
+				"stored in the log and cannot be erased")
 	}
 	at, _ := e.ledger.Now()
 	v := state.View(x, at)

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrNobody is returned when no leader responds to a probe.
-var ErrNobody = errors.New("no leader is responding for this ledger")
+var ErrNobody = errors.New("no response from the ledger's leader")
 
 // Alive runs on the leader and replies to liveness probes until ctx is canceled.
 func Alive(ctx context.Context, conn *nats.Conn, of events.LedgerID, self wire.AliveReply) error {

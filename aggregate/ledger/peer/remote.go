@@ -237,7 +237,7 @@ func (r *Remote) request(ctx context.Context, subject string, body []byte) (ledg
 	case err != nil:
 		return ledger.Outcome{}, newCommitUnknownError("timed out waiting for the decision to appear in the log")
 	case sha == "":
-		return ledger.Outcome{}, newCommitUnknownError("the decision is too old to be verified against the log")
+		return ledger.Outcome{}, newCommitUnknownError("the leader's decision is too old to be verified against the log")
 	case sha != reply.SHA256:
 		return ledger.Outcome{}, r.failAsUntrusted(fmt.Sprintf("the leader's digest of entry %d does not match the log", reply.Seq))
 	}

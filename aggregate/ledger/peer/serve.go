@@ -136,7 +136,7 @@ func (s *server) decodeCommand(verb wire.NodeVerb, body []byte) (aggregate.Comma
 		}
 		return commandFromProposal(r)
 	}
-	return nil, wire.NewError(wire.Unsupported, "this request is not supported between nodes")
+	return nil, wire.NewError(wire.Unsupported, "this type of request cannot be sent from one node to another")
 }
 
 // checkLedger refuses a request that is addressed to a different ledger.

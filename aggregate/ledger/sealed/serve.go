@@ -54,9 +54,9 @@ func (r Reader) ServeResponse(get endpoint.Serve) endpoint.Serve {
 		kept, err := r.read(ctx, request.Tenant, e)
 		switch {
 		case errors.Is(err, errNoResponse):
-			return nil, wire.NewError(wire.NoResponse, "no response is stored for this effect: it was never received or "+
-				"stored, has expired, or was shredded. If an effect succeeded or has a protected payload, its response "+
-				"is stored only if the operation sets \"return_response\"")
+			return nil, wire.NewError(wire.NoResponse, "no response is stored for this effect. The response may never have "+
+				"been received or stored, or it may have expired or been shredded. For effects that succeed or have a "+
+				"protected payload, responses are stored only if the operation sets \"return_response\"")
 		case err != nil:
 			return nil, wire.NewError(wire.LedgerUnavailable, "cannot read the stored response: "+err.Error())
 		case role == events.RoleProducer && !kept.Returned:
