@@ -15,7 +15,7 @@ func ParseTime(s string) (Instant, error) {
 	}
 	at, err := ParseInstant(s + "T00:00:00Z")
 	if err != nil {
-		return 0, errors.New("must be a date that exists and is between 1970-01-02 and 2200-12-31")
+		return 0, errors.New("must be a valid date between 1970-01-02 and 2200-12-31")
 	}
 	return at, nil
 }

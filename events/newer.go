@@ -14,7 +14,7 @@ func Newer(body []byte, known int) error {
 		V int `json:"v"`
 	}
 	if json.Unmarshal(body, &o) == nil && o.V > known {
-		return fmt.Errorf("%w: the document has version %d, but this program supports only versions up to %d", ErrNewer, o.V, known)
+		return fmt.Errorf("%w: the document has version %d, but the newest version supported by this program is %d", ErrNewer, o.V, known)
 	}
 	return nil
 }

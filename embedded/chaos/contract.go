@@ -29,7 +29,8 @@ func renderRequestSpec(c *operation.Contract, payload, precondition events.Raw) 
 		return requestSpec{}, fmt.Errorf("%w: the adapter kind is %s, but faults can only be injected into HTTP requests", errUntestable, c.Kind)
 	}
 	if c.KeyHeader() == "" {
-		return requestSpec{}, fmt.Errorf("%w: the contract declares no idempotency key header, which is needed to count sends", errUntestable)
+		return requestSpec{}, fmt.Errorf("%w: the contract does not declare an idempotency key header, which the test needs "+
+			"in order to count how often each request is sent", errUntestable)
 	}
 	p, err := operation.ParsePayload(payload)
 	if err == nil {
@@ -75,8 +76,8 @@ func routeThroughGateway(text string, s requestSpec, payload, precondition event
 	}
 	got, err := renderRequestSpec(c, payload, precondition)
 	if err == nil && got.url.Host != gateway {
-		err = fmt.Errorf("%w: the origin %s must appear literally in the contract, so that requests can be redirected to the "+
-			"fault-injection proxy", errUntestable, origin)
+		err = fmt.Errorf("%w: the origin %s must be written literally in the contract so that the test can redirect requests "+
+			"to the fault-injection proxy", errUntestable, origin)
 	}
 	return text, err
 }

@@ -96,8 +96,7 @@ const builtInToken = "chaos"
 func (hn *harness) initLedger(ctx context.Context, dir string) (err error) {
 	init := embedded.InitOptions{Data: hn.data, NATSURL: "nats://127.0.0.1:1"}
 	if _, err = embedded.Init(ctx, init); !errors.Is(err, embedded.ErrServer) {
-		return errors.Join(errors.New("init was expected to fail because no NATS server is running, but it succeeded or "+
-			"failed for another reason"), err)
+		return errors.Join(errors.New("expected init to fail because no NATS server is running, but got a different result"), err)
 	}
 	h, err := home.OpenBegun(hn.data)
 	if err != nil {

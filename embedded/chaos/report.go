@@ -139,7 +139,7 @@ func untestedGuarantees(c *operation.Contract) []string {
 		all = append(all, "precondition: whether the service refuses a request whose precondition is out of date"+probe)
 	}
 	if supports["query"] {
-		all = append(all, "query: whether the service's response to a query describes only the requested effect"+probe)
+		all = append(all, "query: whether the service's response to a query refers only to the effect being queried"+probe)
 	}
 	return append(all, "retries: this run did not retry any step or inject any service failures")
 }

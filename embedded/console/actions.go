@@ -52,7 +52,7 @@ var actions = []action{
 		"effect stays unknown, and its budget stays reserved.", appliesTo: isUnknown, request: newReasonRequest},
 	{Name: "settle", Label: "Record the outcome", Verb: wire.EffectSettle, appliesTo: isUnknown, request: newSettleRequest},
 	{Name: "revoke", Label: "Revoke", Verb: wire.PermitRevoke, NeedsReason: true, Description: "Each effect is permanently canceled and " +
-		"will never be sent. The producer that requested it can see the reason you enter.", appliesTo: isUnsent, request: newReasonRequest},
+		"will never be sent. The reason you enter is visible to the producer that requested the effect.", appliesTo: isUnsent, request: newReasonRequest},
 	{Name: "withdraw", Label: "Withdraw", Verb: wire.EffectWithdraw, NeedsReason: true, Description: "Each effect is permanently canceled and " +
 		"will never be sent.", appliesTo: isUnsent, request: newReasonRequest},
 }
@@ -195,7 +195,7 @@ func (v *userRequest) selectedEffects(form url.Values) (all []*wire.Effect, refu
 	r := parseFilter(form)
 	if r.State == "" || wire.State(r.State).Terminal() {
 		return nil, wire.FieldError(wire.InvalidRequest, "state", "to act on all matching effects, first filter the list by "+
-			"a state that is not final, such as \"unknown\"")
+			"a non-final state, such as \"unknown\"")
 	}
 	// The reason to filter by is in the "seen" field, because the form's "reason" field holds the
 	// user's reason for the action.

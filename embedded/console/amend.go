@@ -87,8 +87,8 @@ func (v *userRequest) submitAmendment(t *wire.Task) *wire.Error {
 	// The form identifies limits by position, so it is valid only for the task revision that it was
 	// rendered from.
 	if v.r.PostForm.Get("revision") != words.Number(t.Revision) {
-		return wire.NewError(wire.RevisionMismatch, "the task was amended after you opened this form, so nothing was changed; "+
-			"the form now shows the current values")
+		return wire.NewError(wire.RevisionMismatch, "your changes were not saved because the task was amended after you "+
+			"opened this form; the form now shows the current values")
 	}
 	r, refusal := parseAmendment(t, v.r.PostForm, v.units)
 	if refusal != nil {

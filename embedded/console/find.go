@@ -71,8 +71,8 @@ func (v *userRequest) servePassport() {
 			case !slices.ContainsFunc(proof.Events, func(i wire.Included) bool { return i.Position == item.Position }):
 				// The event is newer than the signed head.
 			case item.Redacted:
-				refusal = wire.NewError(wire.Forbidden, "cannot export the proof, because you are not allowed to read payloads and redacted "+
-					"events cannot be verified; ask an operator or the producer to export the effect")
+				refusal = wire.NewError(wire.Forbidden, "cannot export the proof: you are not allowed to read payloads, and "+
+					"the events cannot be verified without them; ask an operator or the producer to export the effect")
 			default:
 				passport.Events = append(passport.Events, item)
 			}

@@ -75,8 +75,8 @@ func (v *userRequest) simulateAdmission(a *approval, taken map[forecastCounter]i
 			if n > 0 && l.LimitUse != nil && l.Used+add(forecastCounter{t.ID, l.TaskLimit, subject}, n) > l.Max && !a.Pending.Lifts.OrZero().HasLimit(t.ID, l.TaskLimit) {
 				shortfall = "exceeds a limit"
 				if l.IsSoft() && l.Used+n <= l.Max {
-					shortfall = "exceeds a soft limit when combined with the other effects in this batch, and must be " +
-						"approved separately after them"
+					shortfall = "exceeds a soft limit when combined with the other effects in this batch, so it must be " +
+						"approved separately afterward"
 				}
 			}
 		}

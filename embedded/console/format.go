@@ -141,7 +141,7 @@ func explainUnknown(r events.Reason) string {
 	case events.ReasonTimeout:
 		return "The service did not respond in time."
 	case events.ReasonAdapterError:
-		return "Sending the request was interrupted."
+		return "The attempt to send the request was interrupted."
 	case events.ReasonDispatcherLost:
 		return "The node that was sending the request did not report a result in time. That node may have stopped."
 	case events.ReasonUnclassified:
@@ -149,7 +149,7 @@ func explainUnknown(r events.Reason) string {
 	case events.ReasonShutdown:
 		return "The node was shut down while the request was in flight."
 	case events.ReasonHistoryMissing:
-		return "Part of the ledger's history is missing, and the effect may have been sent during the missing period."
+		return "Part of the ledger's history is missing, and the effect may have been sent during that gap."
 	}
 	return strings.ReplaceAll(string(r), "_", " ")
 }

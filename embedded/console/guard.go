@@ -37,15 +37,15 @@ func (c *Console) checkRequest(r *http.Request) (why string, status int) {
 	changes := r.Method != http.MethodGet && r.Method != http.MethodHead
 	switch here := c.origin(r); {
 	case !c.isOwnHost(r.Host):
-		return "the console does not recognize this host name; open it at localhost or at a host name listed in its certificate, or, if it is " +
-			"behind a proxy, set console.url in effectd.yaml to the proxy's URL", http.StatusMisdirectedRequest
+		return "the console does not recognize this host name; use localhost or a host name listed in the console's " +
+			"certificate. If the console is behind a proxy, set console.url in effectd.yaml to the proxy's URL", http.StatusMisdirectedRequest
 	case !changes || c.hasValidOrigin(r):
 		return "", 0
 	case c.public != "" && c.public == r.Header.Get("Origin") && c.public != here:
 		return "nothing was changed, because the proxy in front of this console rewrote the Host header; configure the proxy to " +
 			"forward the original header (nginx: proxy_set_header Host $http_host)", http.StatusForbidden
 	default:
-		return "nothing was changed, because this request did not come from a page on " + here + "; in a browser, open that URL or the link that \"effectd console\" prints", http.StatusForbidden
+		return "nothing was changed, because this request did not come from a page on " + here + "; open that URL in a browser, or use the link printed by \"effectd console\"", http.StatusForbidden
 	}
 }
 

@@ -106,7 +106,7 @@ func (h *history) isCached(m *pastState) bool {
 
 // errEvicted is the error that aborts a replay when the past state that it is computing has been
 // evicted from the cache.
-var errEvicted = errors.New("the replay was canceled to free resources for other replays; reload the page")
+var errEvicted = errors.New("this replay of the log was canceled to free resources for other replays; reload the page")
 
 func (h *history) replayLog(m *pastState) {
 	defer close(m.ready)

@@ -150,7 +150,7 @@ func (v *userRequest) pauseOrResume() {
 	case reply.Repeat && verb == wire.LedgerPause:
 		text = "Nothing changed, because " + scope.Describe() + " was already paused."
 	case reply.Repeat:
-		text = "Nothing changed, because " + scope.Describe() + " was not paused directly."
+		text = "Nothing changed, because no pause was set on " + scope.Describe() + " itself."
 	case verb == wire.LedgerResume && len(reply.Pauses) > 0:
 		text += " Other pauses still apply."
 	}

@@ -75,7 +75,7 @@ func approvalVerdict(x *wire.Effect) verdict {
 	case x.State == wire.StatePrepared:
 		return verdict{"awaiting more approvals", true}
 	case x.State == wire.StatePermitted:
-		return verdict{"approved and waiting for the producer to admit", true}
+		return verdict{"approved and awaiting admission by the producer", true}
 	case x.State == wire.StateAdmitted:
 		return verdict{"waiting to be sent", true}
 	case x.State == wire.StateDispatched:

@@ -108,8 +108,8 @@ func (v *userRequest) checkReportAccess() bool {
 	case !v.canUseVerb(wire.LedgerReport):
 		v.renderRefusal(wire.NewError(wire.Forbidden, "only operators and auditors are allowed to read reports"))
 	case v.past != nil:
-		v.renderRefusal(wire.NewError(wire.Unsupported, "reports are not available while viewing a past state; return to the "+
-			"current state and choose a date range"))
+		v.renderRefusal(wire.NewError(wire.Unsupported, "reports are not available while you are viewing a past state; "+
+			"return to the current state and choose a date range"))
 	default:
 		return true
 	}

@@ -45,7 +45,7 @@ func (c *Console) requireSession(show func(*userRequest)) http.Handler {
 		case v == nil:
 			c.promptSignIn(w, r)
 		case r.Method == http.MethodPost && !v.hasValidToken():
-			v.renderRefusal(wire.NewError(wire.Forbidden, "this form was opened in a session that has since ended; reload the page"))
+			v.renderRefusal(wire.NewError(wire.Forbidden, "this form belongs to a session that has ended; reload the page"))
 		case v.loadPastState():
 			show(v)
 		}

@@ -18,7 +18,7 @@ func (h *Home) CredentialKey(file string) ([]byte, error) {
 	var err error
 	if file == "" {
 		if file, err = h.LedgerKeyFile(); err != nil {
-			return nil, fmt.Errorf("load the key that is used to fingerprint secrets: %w", err)
+			return nil, fmt.Errorf("load the key for fingerprinting secrets: %w", err)
 		}
 	}
 	if kept, err := readFingerprintKey(file); err != nil || kept != nil {

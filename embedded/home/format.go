@@ -45,7 +45,7 @@ func (h *Home) NewerFiles() error {
 			continue
 		}
 		if err == nil && parseFormatVersion(text) > FileFormat {
-			err = fmt.Errorf("%s: %w: the file uses format %d, but this version of effectd supports only formats up to %d", file, events.ErrNewer, parseFormatVersion(text), FileFormat)
+			err = fmt.Errorf("%s: %w: the file uses format %d, but the newest format supported by this version of effectd is %d", file, events.ErrNewer, parseFormatVersion(text), FileFormat)
 		}
 		if err != nil {
 			errs = append(errs, err)

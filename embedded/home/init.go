@@ -78,7 +78,7 @@ func (h *Home) loadOrGenerateIdentity(o InitOptions) error {
 			return err
 		}
 		if joins := h.identity.Joined; joins != (o.Joins != "") || joins && h.identity.LedgerID != o.Joins {
-			return fmt.Errorf("%s: %w: the interrupted run was for a different ledger; use another directory", h.dir, ErrUnfinished)
+			return fmt.Errorf("%s: %w: the interrupted command was setting up a different ledger; use another directory", h.dir, ErrUnfinished)
 		}
 		if h.identity.External != o.External {
 			with := map[bool]string{true: "with", false: "without"}[h.identity.External]

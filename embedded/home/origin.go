@@ -51,8 +51,8 @@ func parseOrigin(address string) (string, error) {
 		return "", fmt.Errorf("%q is not a valid host name: %w", at.Hostname(), err)
 	}
 	if local := host == "localhost" || strings.HasSuffix(host, ".localhost"); at.Scheme != "https" && (at.Scheme != "http" || !local) {
-		return "", errors.New("must use https://, because browsers disable passkeys on sites without TLS, and sign-in credentials could " +
-			"be intercepted")
+		return "", errors.New("must use https://, because without TLS, browsers disable passkeys and sign-in credentials " +
+			"could be intercepted")
 	}
 	port := at.Port()
 	if n, err := strconv.ParseUint(port, 10, 16); port != "" && (err != nil || n == 0) {

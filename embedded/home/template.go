@@ -20,8 +20,8 @@ func ServiceSettings(free int64) string {
 // ConfigTemplate is the effectd.yaml file that `effectd init` writes. It lists every key with its
 // default value, commented out.
 const ConfigTemplate = `# effectd configuration. Every key is optional; the commented-out values are the defaults.
-# Changes to limits and permit_ttl take effect when you run effectd policy apply. All other changes,
-# and an increase of log_bytes, take effect after a restart.
+# Changes to limits and permit_ttl take effect when you run effectd policy apply, except that
+# increasing log_bytes requires a restart. All other changes also require a restart.
 # The format version of this file. If it is newer than effectd supports, unknown keys are ignored.
 # format: 1
 # This node's name in the log; effectd appends a unique ID to it. Default: the host name.
@@ -44,15 +44,15 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # shutdown_budget: 30s
 # How often the whole log is read and checked in the background.
 # scrub_every: 24h
-# How often a signed head of the log is published. One is published after every checkpoint_events
-# events, and also at the checkpoint_every interval if the log has grown.
+# How often a signed log head is published: after every checkpoint_events events, and also at the
+# checkpoint_every interval if the log has grown.
 # checkpoint_events: 10000
 # checkpoint_every: 10s
 # A directory for a continuous backup of the log, protected payloads and queued requests. Use
 # another disk, preferably on another machine.
 # backup:                          # default: none
 # backup_every: 1m
-# The directory that old entries are moved to from the log's stream. Every node must be able to
+# Old entries are moved from the log's stream to this directory. Every node must be able to
 # read it. After you set it, stop all nodes and run effectd archive enable.
 # archive:
 #   dir:                           # default: no archive
@@ -77,8 +77,8 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # URL, and passkeys work only there.
 # console:
 #   url:                           # such as https://ledger.example.org; default: the listen address
-# How the console and reports display a unit. The cents of a currency with two decimals, such as
-# usd_cents, need no entry. Any other unit without an entry is displayed as it is stored.
+# How the console and reports display each unit. You do not need to list the cents of a currency
+# with two decimal places, such as usd_cents. Any other unlisted unit is displayed as it is stored.
 # units:                           # such as {yen: {currency: JPY, exponent: 0}}
 # The public URL of the HTTP API. If you set it without configuring tls, effectd assumes that a
 # proxy terminates TLS for the node.

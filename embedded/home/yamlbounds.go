@@ -71,7 +71,7 @@ func (c *aliasCounter) Visit(n ast.Node) ast.Visitor {
 		c.repeated += c.sizes[name]
 		switch {
 		case c.open[name]:
-			c.at, c.problem = n, "the YAML alias is recursive: it refers to an anchor that contains the alias itself"
+			c.at, c.problem = n, "the YAML alias is recursive: it appears inside the anchor that it refers to"
 		case c.repeated > maxAliasExpansion:
 			c.at, c.problem = n, fmt.Sprintf("aliases expand to more than %d bytes; use fewer or smaller aliases", maxAliasExpansion)
 		}

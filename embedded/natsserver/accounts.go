@@ -40,8 +40,8 @@ func (a Accounts) Validate() error {
 		}
 	}
 	if strings.EqualFold(ledger, users) {
-		return fmt.Errorf("both accounts are named %s; they must differ, because users in the same account as the streams "+
-			"could write to the log", ledger)
+		return fmt.Errorf("both accounts are named %s; use different names, because users who share an account with the "+
+			"streams could write to the log", ledger)
 	}
 	return natsconn.Settings{Domain: a.Domain}.Validate()
 }
@@ -135,7 +135,8 @@ func (l Layout) requirementsComment() string {
 	if l.Accounts.Domain != "" {
 		domain = fmt.Sprintf(", domain: %q", l.Accounts.Domain)
 	}
-	return fmt.Sprintf("# Every server needs these settings, or higher limits:\n#   jetstream { sync_interval: always%s }\n#   max_payload: %d\n", domain, MaxPayload)
+	return fmt.Sprintf("# Every server needs these settings (higher limits also work):\n#   jetstream { sync_interval: "+
+		"always%s }\n#   max_payload: %d\n", domain, MaxPayload)
 }
 
 // AccountsConfig returns only the two account definitions from [Config], for insertion into the

@@ -35,7 +35,7 @@ func CheckUsers(users []events.User) error {
 			addError("user_id: must be the user's original public key")
 		}
 		if u.FormerKey != "" && (!nkeys.IsValidPublicUserKey(u.FormerKey) || u.FormerKey == u.PublicKey || keys[u.FormerKey] || u.FormerUntil == 0) {
-			addError("former_key: must be one of this user's previous keys, and former_until must also be set")
+			addError("former_key: must be one of this user's previous keys, and requires former_until to be set")
 		}
 		if keys[u.PublicKey] {
 			addError("public_key: already used by another user")

@@ -139,7 +139,7 @@ func (b *backupReader) readMessage(h *natsarchive.Header) ([]byte, error) {
 	case h.Name != wire.LogSubject:
 		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "the entry is stored under the wrong NATS subject"}
 	case h.HeaderSize > maxLineBytes || h.PayloadSize > maxLineBytes:
-		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "the entry is larger than the maximum entry size"}
+		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "the entry exceeds the maximum size"}
 	}
 	body := make([]byte, h.HeaderSize+h.PayloadSize)
 	if _, err := io.ReadFull(b.in, body); err != nil {

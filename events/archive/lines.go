@@ -25,8 +25,8 @@ var errTornMember = errors.New("the compressed file is truncated")
 var (
 	errCRLF = errors.New("this copy of the export was converted to CRLF line endings; use the original file, or " +
 		"convert the line endings back to LF")
-	errByteOrderMark = errors.New("this copy of the export was converted and begins with a byte-order mark; use the original file, or save " +
-		"the copy as UTF-8 without a byte-order mark")
+	errByteOrderMark = errors.New("this copy of the export was re-encoded with a byte-order mark; use the original file, or " +
+		"save the copy as UTF-8 without a byte-order mark")
 	errUTF16     = errors.New("this copy of the export was converted to UTF-16; use the original file")
 	errBlankLine = errors.New("this copy of the export was edited and contains an empty line; use the original file, or remove " +
 		"the empty line")

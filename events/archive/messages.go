@@ -74,7 +74,7 @@ func AppendMessages(name string, end int64, messages []Message) (int64, error) {
 	info, err := f.Stat()
 	// If the file has shrunk, writing at `end` would leave a hole of zero bytes.
 	if err == nil && info.Size() < end {
-		err = fmt.Errorf("%s is only %d bytes long, although %d bytes were previously written to it", name, info.Size(), end)
+		err = fmt.Errorf("%s has shrunk to %d bytes; %d bytes were previously written to it", name, info.Size(), end)
 	}
 	if err == nil {
 		err = f.Truncate(end)

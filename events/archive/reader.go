@@ -108,7 +108,7 @@ func (r *Reader) Entry() (events.Stored, error) {
 		reason := ""
 		switch {
 		case s.Seq != before.Seq+1:
-			reason = fmt.Sprintf("missing or out of order: entry %d comes directly after entry %d", s.Seq, before.Seq)
+			reason = fmt.Sprintf("an entry is missing or out of order: entry %d comes directly after entry %d", s.Seq, before.Seq)
 		case s.LedgerID != before.LedgerID:
 			reason = "the entry belongs to another ledger"
 		case s.Prev != before.SHA256:

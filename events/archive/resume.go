@@ -45,7 +45,7 @@ func (w *Writer) checkHeader(size int64) error {
 		return nil
 	}
 	if detectCompression(in) != w.compression {
-		return fmt.Errorf("%w in the compression format that its file extension indicates", errNotExport)
+		return fmt.Errorf("%w in the compression format implied by its extension", errNotExport)
 	}
 	text, release, err := decompress(in, w.compression)
 	if err != nil {

@@ -193,13 +193,13 @@ func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 	case err != nil:
 		return nil, err
 	case len(stored) > 0 && (m == nil || stored[0] > m.Last):
-		return nil, fmt.Errorf("manifest %s is missing; restore it from a copy of the archive, or, if archiving was "+
-			"interrupted, run effectd archive run", manifestPath(dir, stored[0]))
+		return nil, fmt.Errorf("manifest %s is missing; restore it from a copy of the archive. If archiving was interrupted, "+
+			"you can instead run effectd archive run", manifestPath(dir, stored[0]))
 	case m == nil:
 		return nil, fmt.Errorf("%s contains no segments", dir)
 	case !m.IsSignedBy(keys...):
-		return nil, fmt.Errorf("%w: manifest %s was altered, or was signed with another key; try the other keys "+
-			"that \"effectd keys\" prints", checkpoint.ErrInvalid, manifestPath(dir, m.First))
+		return nil, fmt.Errorf("%w: manifest %s was altered or was signed with a different key; try the other keys listed by "+
+			"\"effectd keys\"", checkpoint.ErrInvalid, manifestPath(dir, m.First))
 	}
 	r := &Reader{read: &countingReader{}, size: int64(m.Last)}
 	next := NewSegments(dir).newEntryIterator(m.Event(dir), m.Last)

@@ -80,7 +80,7 @@ func ParseText(text string) (Head, error) {
 // at index `leaf`, counting from 0, in the log that h describes.
 func (h Head) Contains(leaf int64, body []byte, proof tlog.RecordProof) error {
 	if leaf < 0 || leaf >= h.Size {
-		return fmt.Errorf("%w: leaf %d is outside the range that the signed head covers", ErrInvalid, leaf)
+		return fmt.Errorf("%w: leaf %d is outside the range covered by the signed head", ErrInvalid, leaf)
 	}
 	if err := tlog.CheckRecord(proof, h.Size, h.Root, leaf, tlog.RecordHash(body)); err != nil {
 		return fmt.Errorf("%w: the event does not match leaf %d of the signed log", ErrInvalid, leaf)
@@ -97,7 +97,7 @@ func (h Head) Continues(earlier Head, proof tlog.TreeProof) error {
 	case h.Size < earlier.Size:
 		return fmt.Errorf("%w: the log has %d events, but it previously had %d", ErrInvalid, h.Size, earlier.Size)
 	case h.Size == earlier.Size && h.Root != earlier.Root:
-		return fmt.Errorf("%w: two heads that both cover %d events have different root hashes", ErrInvalid, h.Size)
+		return fmt.Errorf("%w: two heads cover the same number of events (%d) but have different root hashes", ErrInvalid, h.Size)
 	case h.Size == earlier.Size:
 		return nil
 	}

@@ -72,7 +72,7 @@ func ParseVerifier(text string) (Verifier, error) {
 	text = strings.TrimSpace(text)
 	known, err := note.NewVerifier(text)
 	if err != nil {
-		return Verifier{}, fmt.Errorf("not a valid ledger public key; use the key that \"effectd keys\" prints")
+		return Verifier{}, fmt.Errorf("not a valid ledger public key; use the key printed by \"effectd keys\"")
 	}
 	id, ours := strings.CutPrefix(known.Name(), originPrefix)
 	if !ours || id == "" {

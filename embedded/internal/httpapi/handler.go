@@ -97,11 +97,11 @@ func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, *wir
 	body, err := io.ReadAll(io.LimitReader(r.Body, limit+1))
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, wire.NewError(wire.RequestTimeout, fmt.Sprintf("the request body did not arrive within %v, so nothing "+
-			"was done; retry the request", TransferTimeout))
+		return nil, wire.NewError(wire.RequestTimeout, fmt.Sprintf("the request was not processed because its body did not "+
+			"arrive within %v; retry the request", TransferTimeout))
 	case err != nil:
-		return nil, wire.NewError(wire.InvalidRequest, "the request body is truncated or has malformed chunked encoding, so "+
-			"nothing was done")
+		return nil, wire.NewError(wire.InvalidRequest, "the request was not processed because its body is truncated or has "+
+			"malformed chunked encoding")
 	case int64(len(body)) > limit:
 		return nil, newTooLargeError(limit)
 	}

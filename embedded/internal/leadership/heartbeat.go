@@ -147,8 +147,7 @@ func (m *Member) onHeartbeat(msg *nats.Msg) {
 // handleStall is called when the roster detects that this process has stalled. Once all requests
 // that arrived during the stall have been read, handleStall notifies the roster.
 func (m *Member) handleStall() {
-	m.cfg.Logger.Warn("this process stalled, and another node may have become the leader; refusing the commands that arrived " +
-		"during the stall")
+	m.cfg.Logger.Warn("this process stalled, and another node may have become the leader; refusing commands received during the stall")
 	if err := m.cfg.FlushRequests(m.cfg.Timers.ProbeTimeout); err != nil {
 		m.cfg.Logger.Debug("cannot flush the NATS connection after this process stalled", "error", err)
 	}

@@ -16,8 +16,8 @@ import (
 // ErrTwin is returned when another process is running under this node's name. Two such processes
 // cannot coexist, because recording the newer incarnation in the log ends the older incarnation's
 // claims, even though the older process may still be sending.
-var ErrTwin = errors.New("another process is running with this node's identity, using a copy of its data directory; to create a directory " +
-	"for an additional node, use effectd join")
+var ErrTwin = errors.New("another process is running with this node's identity, from a copy of the node's data directory; to " +
+	"set up an additional node, use effectd join")
 
 // A Member switches one node between leader and standby.
 type Member struct {

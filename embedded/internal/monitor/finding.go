@@ -46,9 +46,9 @@ func (v *View) Findings() []Finding {
 	all = append(all, v.limitFindings()...)
 	for _, f := range Failing(v.State, v.Now) {
 		since := formatTime(f.Since.Time())
-		sends := fmt.Sprintf("the last %d sends got no usable response, starting at %s", f.Sends, since)
+		sends := fmt.Sprintf("the last %d sends (since %s) did not receive a usable response", f.Sends, since)
 		if f.Sends == 1 {
-			sends = "the last send got no usable response at " + since
+			sends = "the last send, at " + since + ", did not receive a usable response"
 		}
 		all = append(all, Finding{Alert: "EffectdOperationFails", Listed: true,
 			Message: fmt.Sprintf("%s: %s: %s; %s", f.Operation, sends, f.Detail, words.AfterFailingSends)})
@@ -89,11 +89,12 @@ func (v *View) nodeFindings() (all []Finding) {
 	}
 	if !v.ClockTrusted {
 		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: true, Dedicated: true,
-			Message: "the clock is not trusted; correct the system time or, if it is already correct, run effectd ledger confirm-clock"})
+			Message: "the clock is not trusted; correct the system time, or confirm that it is correct by running effectd " +
+				"ledger confirm-clock"})
 	}
 	if v.LogSilent > maxLogSilence {
 		all = append(all, Finding{Alert: "EffectdLogSilent", Unready: true,
-			Message: "the log has not responded for " + formatDuration(v.LogSilent) + ", so no requests can be decided and no effects can be sent; check that a majority of the NATS servers that store the log are running"})
+			Message: "the log has not responded for " + formatDuration(v.LogSilent) + ", so the ledger cannot process requests or send effects; check that a majority of the log's NATS servers are running"})
 	}
 	if v.Leaderless && v.Distrusted == "" && v.ClockTrusted {
 		all = append(all, Finding{Alert: "EffectdNoLeader", Unready: true, Message: "the ledger has no leader, so no commands are being " +
@@ -106,7 +107,7 @@ func (v *View) nodeFindings() (all []Finding) {
 		all = append(all, p.toFinding())
 	}
 	if v.BackupLate > 0 {
-		all = append(all, Finding{Alert: "EffectdBackupFails", Warning: true, Message: "writing the backup has been failing for " + formatDuration(v.BackupLate) + ": " + v.Backup.Error()})
+		all = append(all, Finding{Alert: "EffectdBackupFails", Warning: true, Message: "the backup has been failing for " + formatDuration(v.BackupLate) + ": " + v.Backup.Error()})
 	}
 	if left := v.Certificate.Sub(v.Now.Time()); !v.Certificate.IsZero() && left < certRenewalWindow {
 		f := Finding{Alert: "EffectdCertificateEnds", Warning: true, Message: "this node's certificate expires at " + formatTime(v.Certificate) + "; renew it, then run effectd policy apply"}

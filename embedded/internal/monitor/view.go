@@ -66,34 +66,33 @@ func newDesc(name, help string, labels ...string) *prometheus.Desc {
 
 var (
 	descEffects          = newDesc("effects", "Number of retained effects, by state and operation.", "state", "operation")
-	descOldestUnknownAge = newDesc("unknown_oldest_seconds", "Age of the oldest unknown effect that has not been acknowledged; 0 if "+
-		"there is none.")
+	descOldestUnknownAge = newDesc("unknown_oldest_seconds", "Age of the oldest unacknowledged effect with an unknown "+
+		"outcome; 0 if there is none.")
 	descApprovalsWaiting  = newDesc("approvals_waiting", "Number of effects that are awaiting approval.")
-	descOldestApprovalAge = newDesc("approval_oldest_seconds", "How long the oldest effect that is awaiting approval has been "+
-		"waiting; 0 if there is none.")
+	descOldestApprovalAge = newDesc("approval_oldest_seconds", "How long the oldest pending effect has been waiting for "+
+		"approval; 0 if there is none.")
 	descOldestAdmittedAge = newDesc("admitted_oldest_seconds", "How long the oldest admitted effect has been waiting to be sent, "+
 		"excluding paused effects; 0 if there is none.")
-	descBudget    = newDesc("budget_ratio", "Fraction of the budget that is reserved or spent, for the root tasks with the highest usage.", "task", "unit")
-	descTaskLimit = newDesc("task_limit_ratio", "Fraction of a time-window limit that has been used. Reported only for the most heavily used "+
-		"of the limits that apply to a whole root task.", "task", "unit", "window", "over")
-	descLimit = newDesc("limit_ratio", "Fraction of each limit in effectd.yaml that has been used. Requests are refused "+
-		"when it reaches 1.", "limit")
+	descBudget = newDesc("budget_ratio", "Fraction of a root task's budget that is reserved or spent. Reported only for "+
+		"the tasks with the highest usage.", "task", "unit")
+	descTaskLimit = newDesc("task_limit_ratio", "Used fraction of a time-window limit. Covers only limits that apply to an "+
+		"entire root task, and reports those with the highest usage.", "task", "unit", "window", "over")
+	descLimit = newDesc("limit_ratio", "Current usage of each limit in effectd.yaml, as a fraction. Requests are refused "+
+		"when the value reaches 1.", "limit")
 	descLogBytes         = newDesc("log_bytes", "Size of the log in bytes.")
 	descLogSilentSeconds = newDesc("log_silent_seconds", "Time since this node last received a reply from the NATS servers that store the log.")
-	descTrusted          = newDesc("trusted", "1 if this node trusts the log, meaning that the log is consistent with the history "+
-		"that the node has seen.")
-	descClockTrusted = newDesc("clock_trusted", "1 if this node's clock is trusted; 0 after a clock jump.")
-	descDispatching  = newDesc("dispatching", "1 if this node is sending effects.")
-	descSendsHeld    = newDesc("sends_held", "1 if this node has stopped sending effects because a write that is required "+
-		"before each send has failed.")
+	descTrusted          = newDesc("trusted", "1 if this node trusts the log, that is, if the log matches the history this "+
+		"node has seen.")
+	descClockTrusted         = newDesc("clock_trusted", "1 if this node's clock is trusted; 0 after a clock jump.")
+	descDispatching          = newDesc("dispatching", "1 if this node is sending effects.")
+	descSendsHeld            = newDesc("sends_held", "1 if this node has stopped sending effects because a required pre-send write failed.")
 	descLeader               = newDesc("leader", "1 if this node is the leader.")
 	descReady                = newDesc("ready", "1 if this node is ready, as reported by /readyz.")
 	descFeedBehindEvents     = newDesc("feed_behind_events", "Number of events that have not been published to the feed yet.")
 	descFeedBehindSeconds    = newDesc("feed_behind_seconds", "How long the oldest unpublished event has been waiting; 0 if the feed is up to date.")
 	descBackupFailingSeconds = newDesc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
 		"not configured.")
-	descFailingSends = newDesc("failing_sends", "Number of consecutive sends that did not receive any of the responses that "+
-		"the contract expects.", "operation")
+	descFailingSends      = newDesc("failing_sends", "Number of consecutive sends that did not receive a response expected by the contract.", "operation")
 	descPaused            = newDesc("paused", "Number of active pauses. The scope label is one of tenant, operation, task or principal.", "tenant", "scope", "operation")
 	descCertificateExpiry = newDesc("certificate_expiry_seconds", "Time until this node's certificate expires. Not reported if the "+
 		"node does not have a certificate.")

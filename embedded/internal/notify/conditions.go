@@ -85,7 +85,7 @@ func isNearlySpent(used, budget int64) bool { return budget-used <= budget/10 }
 func (n *Notifier) currentConditions() map[string]*Notice {
 	all := map[string]*Notice{}
 	if why := n.Distrusted(); why != "" && slices.Contains(n.On, home.NotifyDistrust) {
-		all[home.NotifyDistrust] = &Notice{On: home.NotifyDistrust, Title: "The ledger is not trusted", Text: "Nothing is being written to the log or sent: " + why, Link: n.Link("/"), At: n.Now()}
+		all[home.NotifyDistrust] = &Notice{On: home.NotifyDistrust, Title: "The ledger is not trusted", Text: "The ledger has stopped writing to the log and sending effects: " + why, Link: n.Link("/"), At: n.Now()}
 		return all
 	}
 	if n.Leads() && slices.Contains(n.On, home.NotifyUnknown) {
@@ -93,9 +93,9 @@ func (n *Notifier) currentConditions() map[string]*Notice {
 		// N3).
 		for _, f := range monitor.Failing(n.State(), n.Now()) {
 			since := f.Since.Time().Format("2006-01-02 15:04 UTC")
-			sends := fmt.Sprintf("The last %d sends of %s got no usable response, starting at %s.", f.Sends, f.Operation, since)
+			sends := fmt.Sprintf("The last %d sends of %s (since %s) did not receive a usable response.", f.Sends, f.Operation, since)
 			if f.Sends == 1 {
-				sends = fmt.Sprintf("The last send of %s got no usable response at %s.", f.Operation, since)
+				sends = fmt.Sprintf("The last send of %s, at %s, did not receive a usable response.", f.Operation, since)
 			}
 			all[fmt.Sprint(notifyFailing, " ", f.Operation, " ", f.Since.Time().UnixMilli())] = &Notice{On: notifyFailing, Title: "An operation is failing",
 				Operation: f.Operation, At: n.Now(), Link: n.Link("/"),

@@ -195,7 +195,7 @@ func (n *Notifier) post(ctx context.Context, notice *Notice) error {
 func (n *Notifier) noticeForDelivery(d delivery) (*Notice, time.Duration) {
 	ev, err := events.OpenEvent(d.Data())
 	if err != nil {
-		n.Logger.Debug("skipping the notification for an event written by a newer version", "error", err)
+		n.Logger.Debug("skipping a notification because the event was written by a newer version of effectd", "error", err)
 		return nil, 0
 	}
 	return n.noticeForEvent(&ev)

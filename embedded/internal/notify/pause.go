@@ -16,5 +16,5 @@ func (n *Notifier) noticeForPause(ev *events.Event, d events.Paused) *Notice {
 		by = "the ledger"
 	}
 	return &Notice{On: home.NotifyPause, Title: "Sending was paused", Operation: ev.Operation, At: ev.Time, Link: n.Link("/"),
-		Text: fmt.Sprintf("In tenant %s, %s paused %s until an operator runs \"effectd resume\". Reason: %s", ev.Tenant, by, scope.Describe(), d.Reason)}
+		Text: fmt.Sprintf("In tenant %s, %s paused %s. The pause lasts until an operator runs \"effectd resume\". Reason: %s", ev.Tenant, by, scope.Describe(), d.Reason)}
 }

@@ -62,7 +62,7 @@ func (s *Syncer) FollowUsers(ctx context.Context) {
 			if err := s.authorizeUsersInLog(ctx); err == nil {
 				known = now
 			} else if ctx.Err() == nil {
-				s.cfg.Logger.Warn("cannot update access for the changed users yet; retrying", "error", err)
+				s.cfg.Logger.Warn("cannot apply user changes to the access permissions yet; retrying", "error", err)
 			}
 		}
 		wait.For(ctx, 100*time.Millisecond)

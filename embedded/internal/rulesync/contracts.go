@@ -97,7 +97,7 @@ func CheckVersions(contracts []*operation.Contract, registered Registry) error {
 			errs = append(errs, fmt.Errorf("%s: operation %s version %d is already registered with a different contract; increase the "+
 				"version in this file", c.File, c.Name, c.Version))
 		} else if other, twice := proposed[v]; twice && other.Digest != c.Digest {
-			errs = append(errs, fmt.Errorf("%s: operation %s version %d is also defined, with a different contract, in %s", c.File, c.Name, c.Version, other.File))
+			errs = append(errs, fmt.Errorf("%s: operation %s version %d is also defined with a different contract in %s", c.File, c.Name, c.Version, other.File))
 		}
 		proposed[v] = c
 	}

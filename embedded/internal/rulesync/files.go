@@ -35,7 +35,7 @@ func (s *Syncer) readFiles() (p proposal, err error) {
 		s.cfg.Logger.Warn("cannot record which configuration files were inherited from an earlier version of effectd", "error", err)
 	}
 	for _, warning := range tolerated {
-		s.cfg.Logger.Warn("ambiguous value in a configuration file; the value keeps its previous meaning until the file is edited", "warning", warning)
+		s.cfg.Logger.Warn("a configuration file contains an ambiguous value, which keeps its previous meaning until the file is edited", "warning", warning)
 	}
 	p.users, err = s.cfg.Home.Users()
 	if err == nil {

@@ -42,7 +42,7 @@ func (s *Syncer) load(ctx context.Context) error {
 	}
 	for _, older := range []source{users, policy, files.limits} {
 		if older.isBehind() {
-			s.cfg.Logger.Warn("this file is out of date, so the newer revision in the log is used instead; to update the file: "+older.fetch, "file", older.file,
+			s.cfg.Logger.Warn("this file is out of date, so effectd is using the newer revision from the log; to update the file: "+older.fetch, "file", older.file,
 				"revision", older.revision, "file_revision", older.base.Number)
 		}
 	}
@@ -58,8 +58,8 @@ func (s *Syncer) load(ctx context.Context) error {
 	}
 	if users.isChanged() {
 		for _, name := range reassignedNames(s.cfg.Ledger.State(), users.table) {
-			s.cfg.Logger.Warn("this name now belongs to a new user, who does not inherit the previous user's tasks, runs or "+
-				"effects; to replace an existing user's key instead, run effectd user rotate", "user", name)
+			s.cfg.Logger.Warn("this name has been reassigned to a new user, who does not inherit the previous user's tasks, "+
+				"runs or effects; if you meant to replace an existing user's key, use effectd user rotate", "user", name)
 		}
 		if err := s.submit(ctx, aggregate.ChangeAccess{Users: users.table, Replaces: users.revision}); err != nil {
 			return fmt.Errorf("%s: %w", users.file, err)

@@ -79,8 +79,7 @@ func (s *Syncer) compareFilesWithLog(ctx context.Context, p proposal) (files sou
 			return strings.Split(text, "\n"), strings.Split(string(p.policy), "\n")
 		}, fetch: fetch}
 	files.limits = source{file: s.cfg.Home.ConfigFile(), digest: events.DigestOf(p.limits), logged: events.DigestOf(head.Limits), revision: max(head.LimitsRevision, 1), base: basis.Limits,
-		lines: func() (logged, file []string) { return formatLimitLines(head.Limits), formatLimitLines(p.limits) }, fetch: "copy the limits that are recorded in the " +
-			"log into the file"}
+		lines: func() (logged, file []string) { return formatLimitLines(head.Limits), formatLimitLines(p.limits) }, fetch: "copy the limits from the log into the file"}
 	// Compare digests, because a format 1 log does not have revision numbers for limits.
 	if files.limits.base.SHA256 == files.limits.logged {
 		files.limits.base.Number = files.limits.revision
@@ -181,7 +180,7 @@ func (s *Syncer) forEachEntry(ctx context.Context, f func(*events.Stored)) error
 			return err
 		}
 		if len(entries) == 0 {
-			return fmt.Errorf("read the log: the read did not return entry %d", next)
+			return fmt.Errorf("read the log: entry %d was not returned", next)
 		}
 		for i := range entries {
 			f(&entries[i])

@@ -156,7 +156,7 @@ func (s *Syncer) LoadLate(ctx context.Context) {
 	}
 	s.announceInitialLoad(err)
 	if err := s.authorizeUsersInLog(ctx); err != nil {
-		s.cfg.Logger.Error("cannot grant access to the users that are recorded in the log", "error", err)
+		s.cfg.Logger.Error("cannot grant access to the users recorded in the log", "error", err)
 	}
 }
 
@@ -198,7 +198,7 @@ func (s *Syncer) announceInitialLoad(err error) {
 
 // recordRefusal records why the files were not loaded. The caller must hold s.mu.
 func (s *Syncer) recordRefusal(err error) {
-	s.cfg.Logger.Error("the configuration files were not loaded; the rules that are already in the log still apply", "error", err)
+	s.cfg.Logger.Error("the configuration files were not loaded; the existing rules in the log remain in effect", "error", err)
 	s.result.Refused = err.Error()
 }
 

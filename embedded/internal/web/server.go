@@ -133,8 +133,7 @@ func (s *Server) Only(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !s.Trusted(r) {
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			http.Error(w, "remote requests must include the bearer token that is stored in keys/metrics.token in the node's "+
-				"data directory", http.StatusUnauthorized)
+			http.Error(w, "remote requests must include the bearer token from keys/metrics.token in the node's data directory", http.StatusUnauthorized)
 			return
 		}
 		h.ServeHTTP(w, r)

@@ -90,7 +90,7 @@ func (h *Handler) awaitEffect(ctx context.Context, d *delivery) (*aggregate.Effe
 		return nil, nil, err
 	}
 	if e, c, err = h.findEffect(state, d); err == nil && e == nil && isAnySendInFlight(state, running) {
-		err = errors.New("no effect has this provider reference yet, but a request that is still in flight may return it")
+		err = errors.New("no effect has this provider reference yet, but it may belong to a request that is still in flight")
 	}
 	return e, c, err
 }
@@ -147,8 +147,8 @@ func (h *Handler) findEffect(s *aggregate.State, d *delivery) (*aggregate.Effect
 		case b.OperationDigest == c.Digest:
 			return candidates[0], c, nil
 		case slices.Contains(d.keyless, b.OperationDigest):
-			unverifiable = fmt.Errorf("the effect uses version %d of the operation, and this node does not have a valid "+
-				"signing secret for that version", b.OperationVersion)
+			unverifiable = fmt.Errorf("this node does not have a valid signing secret for version %d of the operation, which "+
+				"the effect uses", b.OperationVersion)
 		}
 	}
 	return nil, nil, unverifiable
