@@ -137,7 +137,8 @@ func (e *env) explainDuplicate(err error) error {
 		return err
 	}
 	return clierr.Hint(err, "this effect was not sent, because an earlier effect holds its business key permanently. That effect failed but incurred a cost "+
-		"(see effectd get %s). To repeat the action, create a new version of the operation with \"duplicate: approval\" in its \"unique\" section. "+"Then submit the action with a new --step and have it approved", first.EffectID)
+		"(see effectd get %s). To repeat the action, create a new version of the operation with \"duplicate: approval\" in its \"unique\" section. "+
+		"Then submit the action with a new --step and have it approved", first.EffectID)
 }
 
 // isFailureWithCost reports whether an effect failed but still incurred a cost. It returns false if
