@@ -90,7 +90,7 @@ func ParseInstant(s string) (Instant, error) {
 		return 0, fmt.Errorf("must be an RFC 3339 time with at most nanosecond precision")
 	}
 	if y := t.UTC().Year(); y < 1970 || y > 2200 || t.Equal(time.Unix(0, 0)) {
-		return 0, fmt.Errorf("the year must be between 1970 and 2200")
+		return 0, fmt.Errorf("must be after 1970-01-01T00:00:00Z and before the year 2201")
 	}
 	return InstantOf(t), nil
 }

@@ -25,8 +25,8 @@ func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permi
 	a.check(ruleAuthority, maps.Equal(p.MaxCost, e.Prepared.Binding.MaxCost), Unauthorized, "the permit's \"max_cost\" differs from the "+
 		"maximum cost in the effect's binding")
 	c := a.rules.lookupContract(&e.Prepared.Binding)
-	a.check(ruleAuthority, p.CredentialSHA256 == "" || a.head.Format >= 2 && c != nil && c.ShowsSecrets(), Unauthorized, "the permit is tied to a credential, but the "+
-		"operation does not send any secrets")
+	a.check(ruleAuthority, p.CredentialSHA256 == "" || a.head.Format >= 2 && c != nil && c.ShowsSecrets(), Unauthorized, "the permit is tied to a credential, which "+
+		"requires log format 2 and a registered operation that sends a secret")
 	a.checkPermitExpiry(e, &p)
 	a.checkPermitOverrides(&p)
 	if len(auth.Lifts.OrZero().Limits) > 0 {

@@ -118,7 +118,8 @@ func (a *Audit) checkOperatorSettlement(ev *events.Event, e *effectRecord, d eve
 // policy allows the action, and that the operator did not request the effect.
 func (a *Audit) checkOperator(ev *events.Event, e *effectRecord, action string) (events.User, bool) {
 	u, ok := a.checkRole(ev.Actor, e.Tenant, events.RoleOperator)
-	allowed := a.check(ruleAuthority, !e.isOwnedBy(u) && a.rules.allows(action, ev.Actor, e), Unauthorized, "the policy recorded in the log does not allow the "+action+" action")
+	allowed := a.check(ruleAuthority, !e.isOwnedBy(u) && a.rules.allows(action, ev.Actor, e), Unauthorized, "the operator acted on their own effect, "+
+		"or the policy recorded in the log does not allow the "+action+" action")
 	return u, ok && allowed
 }
 

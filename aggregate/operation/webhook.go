@@ -107,7 +107,7 @@ func (c *compiler) checkWebhookRule(r *rule, s section) {
 	final := c.parseBoolValue(s.get("final"))
 	switch {
 	case r.outcome == events.OutcomeNoEffect:
-		c.errorf(s.get("outcome"), "cannot be no_effect, because a webhook cannot prove that the action did not happen; use "+"reconcile.query instead")
+		c.errorf(s.get("outcome"), "cannot be no_effect, because a webhook cannot prove that the action did not happen; use reconcile.query instead")
 	case r.outcome == events.OutcomeFailed && !final:
 		c.errorf(s.get("outcome"), "\"failed\" requires \"final: true\", because many services report a failure and later "+
 			"succeed on a retry; set \"final\" only if this event means that the action can never succeed")

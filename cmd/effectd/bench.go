@@ -185,7 +185,7 @@ func (c *benchCmd) runGrowthBench(e *env) error {
 			"starts in %.0f ms on the same store. Verifying the log takes %.1f s.",
 			result.InFlight, result.StartMS, result.BareStartMS, result.VerifyMS/1000))
 		p.line(fmt.Sprintf("For comparison, an empty ledger settles %s effects per second. The node's peak memory use was "+
-			"%s. The log uses %s of disk space per effect (compression: %s). The DISK column also includes the feed, the projection "+"and the Merkle tree.",
+			"%s. The log uses %s of disk space per effect (compression: %s). The DISK column also includes the feed, the projection and the Merkle tree.",
 			formatRate(result.FreshPerS), formatSize(result.PeakResidentBytes), formatSize(int64(result.LogBytesPerEffect)), c.Compression))
 	})
 	return nil

@@ -173,7 +173,7 @@ var adviceByCode = map[wire.Code]string{
 		"effects: effectd run get RUN",
 	wire.OutcomeMismatch: "the run's outcome must be consistent with the outcomes of its effects; to see those outcomes, " +
 		"run: effectd run get RUN",
-	wire.TaskExists:        "if you meant to repeat the original request, use the same arguments; to inspect the existing task, run: " + "effectd task get TASK",
+	wire.TaskExists:        "if you meant to repeat the original request, use the same arguments; to inspect the existing task, run: effectd task get TASK",
 	wire.DuplicateEffect:   "the action was already requested; check the outcome of the earlier effect: effectd list",
 	wire.AttemptInProgress: "wait for the current attempt to finish: effectd get EFFECT",
 	wire.Expired: "first run effectd list to check whether the effect was already submitted; if the task has " +

@@ -72,7 +72,7 @@ func (e *env) printUnknownListingHint(effects ...wire.Effect) {
 	if e.json {
 		return
 	}
-	text := "effects in the unknown state may have happened, so do not submit them as new requests; an operator can query the services: " + "effectd reconcile --all"
+	text := "effects in the unknown state may have happened, so do not submit them as new requests; an operator can query the services: effectd reconcile --all"
 	if e.lookUpRecoveryOptions(effects...).resubmit {
 		text += "; or resend the requests with the same keys, if their contracts allow it: effectd reconcile --all --method " +
 			"resubmit_same_key"
@@ -128,7 +128,7 @@ func hintAfterAuthorityEnded(x *wire.Effect) string {
 		return "this step may have taken effect after all, so do not submit it again; to see the evidence, run: effectd get " +
 			"--run-id RUN --step ID"
 	case x.State == wire.StateRefused, x.Outcome == events.OutcomeNoEffect:
-		return "the effect was never sent; if you still need it, submit it with a new --step and a valid task, run and operation"
+		return "the effect did not happen; if you still need it, submit it with a new --step and a valid task, run and operation"
 	case x.State == wire.StateSettled:
 		return "see the effect's outcome: effectd get EFFECT"
 	}

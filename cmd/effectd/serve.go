@@ -102,7 +102,7 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 		}
 		// Match the text, because the NATS server has no typed error for a port that is in use.
 		if err != nil && strings.Contains(err.Error(), "address already in use") {
-			return clierr.Hint(err, "another program, possibly another node, is already using that address; pass --listen 127.0.0.1:0 "+"to pick a free port (other commands find the port automatically through the data directory)")
+			return clierr.Hint(err, "another program, possibly another node, is already using that address; pass --listen 127.0.0.1:0 to pick a free port (other commands find the port automatically through the data directory)")
 		}
 		if err != nil {
 			return err

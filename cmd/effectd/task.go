@@ -65,7 +65,7 @@ func (e *env) warnAboutTask(ctx context.Context, l *client.Client, c *target, t 
 	unused := e.warnUnusedUnits(ctx, l, t)
 	for _, limit := range t.Limits {
 		if _, budgeted := t.Budgets[limit.Unit]; !budgeted && !slices.Contains(unused, limit.Unit) {
-			e.note("warning: the task has a limit for %s but no budget for that unit, so any effect with a cost in that unit will be refused; "+"to add a budget, run: effectd task amend %s --budget %[1]s=N", limit.Unit, shellQuote(string(t.TaskID)))
+			e.note("warning: the task has a limit for %s but no budget for that unit, so any effect with a cost in that unit will be refused; to add a budget, run: effectd task amend %s --budget %[1]s=N", limit.Unit, shellQuote(string(t.TaskID)))
 		}
 	}
 }

@@ -46,7 +46,7 @@ func (c *userRotateCmd) Run(e *env) error {
 	case err != nil && node.Refused != "":
 		return clierr.Hint(errors.Join(err, r.Undo()), "the user's key is unchanged; fix the error, then retry")
 	case err != nil:
-		return clierr.Hint(err, "both the old and the new key are kept in %s until the node reloads %s; to reload the node, run: "+"effectd policy apply", h.KeysDir(), h.UsersFile())
+		return clierr.Hint(err, "both the old and the new key are kept in %s until the node reloads %s; to reload the node, run: effectd policy apply", h.KeysDir(), h.UsersFile())
 	}
 	if err := r.Finish(); err != nil {
 		return err

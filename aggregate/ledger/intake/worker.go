@@ -176,7 +176,7 @@ func isTransient(c wire.Code) bool {
 	switch c {
 	case wire.LedgerUnavailable, wire.CommitUnknown, wire.ClockUntrusted, wire.LedgerUntrusted,
 		// The codes above mean that the ledger cannot decide the request right now.
-		// these codes mean that the request did not create an effect
+		// The codes below mean that the request did not create an effect.
 		wire.Paused, wire.QuotaExceeded, wire.CapacityExhausted:
 		return true
 	}
