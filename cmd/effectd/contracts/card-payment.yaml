@@ -1,5 +1,5 @@
-# A template for a card payment service with idempotency keys. It describes no particular service, so
-# test its guarantees with "effectd operation probe". For Stripe, start from stripe-payment.
+# A template for a card payment service that supports idempotency keys. It is not based on a real
+# service, so test its guarantees with "effectd operation probe". For Stripe, start from stripe-payment.
 name: card-payment
 version: 1
 description: Charge a customer's card.
@@ -21,7 +21,7 @@ adapter:
   headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}
   body: '{"customer": payload.customer, "amount": payload.amount, "currency": "usd", "metadata": {"effect": idempotency_key}}'
 secrets: [PAYMENTS_KEY]
-# Verify with a probe: the service charges once for a key, and rejects the key with other parameters.
+# Use a probe to verify that the service charges once per key and rejects a key reused with different parameters.
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
 outcomes:
   - when: response.status == 200 && response.json.status == "succeeded"
@@ -31,14 +31,14 @@ outcomes:
     cost: {usd_cents: response.json.amount}
   - {when: response.status == 402, outcome: failed, cost: {usd_cents: "0"}}
   - {when: response.status == 429, outcome: no_effect, retry: true}
-  # An error about the key means that an earlier request used it, and may have charged the card.
+  # An idempotency error means that an earlier request used the same key and may have charged the card.
   - when: response.status in [400, 401, 403, 404] && !response.text.lowerAscii().contains("idempoten")
     outcome: no_effect
 reconcile:
   query:
     url: https://payments.example/v1/charges?effect=${idempotency_key}
     headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}
-  # A service may ignore an unsupported filter, so every rule compares the key.
+  # A service may ignore a filter that it does not support, so every rule checks the idempotency key itself.
   rules:
     - when: response.status == 200 && response.json.data.exists(c, c.metadata.effect == idempotency_key && c.status == "succeeded")
       outcome: succeeded

@@ -1,5 +1,5 @@
-# A template for a mail service with idempotency keys. It describes no particular service, so test its
-# guarantees with "effectd operation probe". For Resend, start from resend-email.
+# A template for a mail service that supports idempotency keys. It is not based on a real service,
+# so test its guarantees with "effectd operation probe". For Resend, start from resend-email.
 name: email
 version: 1
 description: Send an e-mail.
@@ -22,13 +22,13 @@ adapter:
   headers: {Authorization: "Bearer ${secret.MAIL_KEY}"}
   body: '{"from": "effects@yours.example", "to": [payload.to], "subject": payload.subject, "text": payload.text}'
 secrets: [MAIL_KEY]
-# Verify with a probe: many mail services, such as Mailpit, ignore the key, and resubmit_same_key
-# then sends a second message. For those, remove idempotency and reconcile.
+# Verify this with a probe. Many mail services, such as Mailpit, ignore the key, so resubmit_same_key
+# would send a second message. If yours does, remove the "idempotency" and "reconcile" sections.
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
 outcomes:
   - {when: response.status == 200, outcome: succeeded, means: accepted, provider_ref: response.json.id}
   - {when: response.status == 429, outcome: no_effect, retry: true}
-  # An error about the key means that an earlier request used it, and may have sent the message.
+  # An idempotency error means that an earlier request used the same key and may have sent the message.
   - when: response.status in [400, 401, 403, 404, 422] && !response.text.lowerAscii().contains("idempoten")
     outcome: no_effect
 reconcile: {resubmit_same_key: true}

@@ -1,5 +1,5 @@
-# Merges a pull request on GitHub, if its head has not changed since the producer read it:
-# --precondition '{"sha": "…"}'.
+# Merges a pull request on GitHub, provided that its head has not changed since the producer read it.
+# Pass the expected head with --precondition '{"sha": "…"}'.
 #
 # Sources:
 # [merge]  https://docs.github.com/rest/pulls/pulls#merge-a-pull-request
@@ -15,7 +15,7 @@ input:
     owner: {type: string, pattern: "^[A-Za-z0-9][A-Za-z0-9_-]*$", maxLength: 100}
     repo: {type: string, pattern: "^[A-Za-z0-9._-]*[A-Za-z0-9_-][A-Za-z0-9._-]*$", maxLength: 100}
     number: {type: integer, minimum: 1}
-    # A rebase creates no commit whose message could carry the key.
+    # "rebase" is not offered, because it creates no commit whose message could include the idempotency key.
     method: {enum: [merge, squash], description: The default is merge.}
   examples:
     - {owner: octocat, repo: hello-world, number: 7}
@@ -38,20 +38,20 @@ outcomes:
     outcome: succeeded
     means: completed
     provider_ref: response.json.sha
-  # A primary or secondary rate limit. [client]
+  # The request hit a primary or secondary rate limit. [client]
   - when: >-
       response.status == 429
       || response.status == 403 && (response.headers[?"x-ratelimit-remaining"].orValue("") == "0" || "retry-after" in response.headers)
     outcome: no_effect
     retry: true
-  # 409: the head does not match. 405: the merge cannot be performed. [merge] If you put a proxy that
-  # repeats PUT requests in front of your own server, remove 405: a second merge also gets it.
+  # 409 means that the head does not match, and 405 that the merge cannot be performed. [merge] If your
+  # server is behind a proxy that retries PUT requests, remove 405, because a repeated merge also returns it.
   - when: response.status in [401, 403, 404, 405, 409, 422] && !response.json.message.lowerAscii().contains("already")
     outcome: no_effect
     result: '{"message": response.json.message}'
 reconcile:
-  # Somebody else may have merged the pull request, so the query follows it to its merge commit, and
-  # looks for this effect's key there. [client]
+  # Someone else may have merged the pull request, so the query fetches the merge commit and looks
+  # for this effect's idempotency key in the commit message. [client]
   query:
     url: https://api.github.com/repos/${payload.owner}/${payload.repo}/pulls/${payload.number}
     headers: {Authorization: "Bearer ${secret.GITHUB_TOKEN}", Accept: application/vnd.github+json, X-GitHub-Api-Version: "2022-11-28"}
@@ -66,6 +66,6 @@ reconcile:
       provider_ref: response.json.sha
     - when: response.status == 200 && response.json.merged == false
       not_found: true
-  # The sources do not limit how long GitHub can work on a merge.
+  # The sources give no upper bound on how long GitHub can take to finish a merge.
   not_found_is_conclusive: false
   auto: true

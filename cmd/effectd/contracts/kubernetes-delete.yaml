@@ -1,10 +1,10 @@
-# Deletes a pod, unless it was replaced after the producer read it: --precondition '{"uid": "…"}', and
-# optionally "resource_version". Replace the server in both URLs. For another kind of object, replace
-# "api/v1" and "pods" too.
+# Deletes a pod, unless it was replaced after the producer read it. Pass --precondition '{"uid":
+# "…"}', optionally with "resource_version". Replace the server address in both URLs. To delete
+# another kind of object, also replace "api/v1" and "pods".
 #
-# Call the API server itself, with the cluster's certificate authority in KUBE_CA: a proxy that repeats
-# requests can get Conflict after its first try succeeded. For a client certificate, remove both
-# Authorization headers and write tls: {ca: KUBE_CA, cert: KUBE_CERT, key: KUBE_KEY}.
+# Call the API server directly, because a proxy that retries requests can get Conflict after its
+# first attempt succeeded. Put the cluster's CA certificate in KUBE_CA. To use a client certificate,
+# remove both Authorization headers and set tls: {ca: KUBE_CA, cert: KUBE_CERT, key: KUBE_KEY}.
 #
 # Sources:
 # [types]  https://github.com/kubernetes/apimachinery, pkg/apis/meta/v1/types.go
@@ -42,14 +42,14 @@ outcomes:
     outcome: succeeded
     means: completed
     provider_ref: precondition.uid
-  # The object stays until its grace period ends and its finalizers are removed. [types]
+  # The object continues to exist until its grace period ends and its finalizers are removed. [types]
   - when: response.status in [200, 202] && response.json.metadata.uid == precondition.uid
     outcome: succeeded
     means: accepted
     provider_ref: precondition.uid
-  - {when: response.status == 429, outcome: no_effect, retry: true} # It may always be retried. [types]
-  # Conflict means that a precondition is not fulfilled. [types] NotFound is not listed, because every
-  # repeated request would get it. Add it if you are sure that no proxy is in between.
+  - {when: response.status == 429, outcome: no_effect, retry: true} # This status is always safe to retry. [types]
+  # Conflict means that a precondition was not met. [types] NotFound is omitted because any repeated
+  # request would return it. Add it if you are sure that requests do not pass through a proxy.
   - when: >-
       response.json.kind == "Status" && response.json.status == "Failure"
       && response.json.reason in ["Conflict", "Unauthorized", "Forbidden", "BadRequest", "Invalid"]
@@ -60,8 +60,8 @@ reconcile:
     url: https://kubernetes.default.svc/api/v1/namespaces/${payload.namespace}/pods/${payload.name}
     headers: {Authorization: "Bearer ${secret.KUBE_TOKEN}"}
   rules:
-    # The accepted deletion has finished. Without a provider_ref the response was lost, and another
-    # client may have deleted the object.
+    # The deletion that the server accepted has finished. This rule requires a provider_ref: if
+    # there is none, the response was lost, and another client may have deleted the object.
     - when: >-
         provider_ref != "" && (response.status == 200 && response.json.metadata.uid != provider_ref
         || response.status == 404 && response.json.reason == "NotFound" && response.json.details.name == payload.name)

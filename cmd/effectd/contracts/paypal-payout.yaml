@@ -35,10 +35,10 @@ adapter:
     "items": [{"recipient_type": "EMAIL", "receiver": payload.receiver, "amount": {"currency": "USD",
     "value": string(payload.amount / 100) + "." + string(100 + payload.amount % 100).substring(1)}}]}
 secrets: [PAYPAL_CLIENT_SECRET]
-# PayPal pays only once for a sender_batch_id within 30 days, and rejects every other use. [api]
+# PayPal pays at most once per sender_batch_id within 30 days, and rejects any reuse of the ID. [api]
 idempotency: {header: PayPal-Request-Id, format: "${uuid4}", scope: account, retention: 720h, concurrent: true, mismatch: rejected}
 outcomes:
-  # PayPal has checked only the syntax when it responds. [api]
+  # When PayPal responds, it has only checked the syntax of the request. [api]
   - when: response.status == 201 && response.json.batch_header.batch_status in ["PENDING", "PROCESSING", "SUCCESS"]
     outcome: succeeded
     means: accepted
@@ -47,26 +47,26 @@ outcomes:
     outcome: failed
     provider_ref: response.json.batch_header.payout_batch_id
     cost: {usd_cents: "0"}
-  # The error for a duplicate sender_batch_id links to the original payout. [api] The API document does
-  # not specify which member has the link, so the rule searches the text.
+  # The error for a duplicate sender_batch_id links to the original payout. [api] The API specification
+  # does not say which field contains the link, so this rule searches the whole response body.
   - when: >-
       response.status == 400 && response.text.lowerAscii().contains("sender_batch_id")
       && response.text.matches('/v1/payments/payouts/[A-Z0-9]+"')
     outcome: succeeded
     means: accepted
     provider_ref: response.text.split("/v1/payments/payouts/")[1].split('"')[0]
-  - {when: response.status == 429, outcome: no_effect, retry: true} # PayPal denies the request. [limits]
-  # Invalid or unauthorized. [api] An error that may be about a duplicate proves nothing.
+  - {when: response.status == 429, outcome: no_effect, retry: true} # PayPal rejected the request. [limits]
+  # The request is invalid or unauthorized. [api] An error that may indicate a duplicate proves nothing.
   - when: >-
       response.status in [400, 401, 403, 422] && has(response.json.name)
       && !response.text.lowerAscii().matches("sender_batch_id|duplicate|already|/v1/payments/payouts/")
     outcome: no_effect
 reconcile:
-  # A payout can be read only by PayPal's id. [api] After a lost response, use resubmit_same_key.
+  # A payout can only be looked up by its PayPal ID. [api] If the response was lost, use resubmit_same_key.
   query:
     url: https://api-m.sandbox.paypal.com/v1/payments/payouts/${provider_ref}
   rules:
-    # A batch can succeed while its item is unclaimed or has failed, so the item decides. [api]
+    # A batch can succeed even if its item is unclaimed or has failed, so check the item's status. [api]
     - when: >-
         response.status == 200 && response.json.batch_header.sender_batch_header.sender_batch_id == idempotency_key
         && response.json.items[0].transaction_status == "SUCCESS"

@@ -1,4 +1,4 @@
-# A template for refunding a charge that card-payment made on this ledger. It describes no particular
+# A template for refunding a charge made with card-payment on this ledger. It is not based on a real
 # service, so test its guarantees with "effectd operation probe". For Stripe, start from stripe-refund.
 name: refund
 version: 1
@@ -20,10 +20,10 @@ adapter:
   method: POST
   url: https://payments.example/v1/refunds
   headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}
-  # The service's charge id comes from the effect that approvers see, not from the producer.
+  # The charge ID comes from the referenced effect, which approvers can see, and not from the producer.
   body: '{"charge": references.charge.provider_ref, "amount": payload.amount, "metadata": {"effect": idempotency_key}}'
 secrets: [PAYMENTS_KEY]
-# Verify with a probe: the service refunds once for a key, and rejects the key with other parameters.
+# Use a probe to verify that the service refunds once per key and rejects a key reused with different parameters.
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
 outcomes:
   # A refund that has succeeded at the service can still fail at the customer's bank.
@@ -33,14 +33,14 @@ outcomes:
     provider_ref: response.json.id
   - {when: 'response.status == 200 && response.json.status == "failed"', outcome: failed, cost: {usd_cents: "0"}}
   - {when: response.status == 429, outcome: no_effect, retry: true}
-  # An error about the key means that an earlier request used it, and may have refunded the charge.
+  # An idempotency error means that an earlier request used the same key and may have refunded the charge.
   - when: response.status in [400, 401, 403, 404] && !response.text.lowerAscii().contains("idempoten")
     outcome: no_effect
 reconcile:
   query:
     url: https://payments.example/v1/refunds?effect=${idempotency_key}
     headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}
-  # A service may ignore an unsupported filter, so every rule compares the key.
+  # A service may ignore a filter that it does not support, so every rule checks the idempotency key itself.
   rules:
     - when: >-
         response.status == 200 && response.json.data.exists(r, r.metadata.effect == idempotency_key

@@ -1,5 +1,5 @@
-# Sends an email through Resend. Replace the "from" address with an address in your verified domain. The
-# query needs a key with full access.
+# Sends an email through Resend. Replace the "from" address with an address in your verified domain.
+# The reconciliation query requires an API key with full access.
 #
 # Sources:
 # [api]         https://github.com/resend/resend-openapi, resend.json
@@ -24,7 +24,7 @@ resource: mailbox/${payload.to}
 exposes: [to, subject]
 cost: {emails: "1"}
 timeout: 30s
-rate: 2/s # Resend's default limit; raise it to your account's. [guide]
+rate: 2/s # This is Resend's default rate limit. Raise it to match your account's limit. [guide]
 on_unreachable: wait
 adapter:
   kind: http
@@ -33,20 +33,20 @@ adapter:
   headers: {Authorization: "Bearer ${secret.RESEND_KEY}"}
   body: '{"from": "onboarding@resend.dev", "to": [payload.to], "subject": payload.subject, "text": payload.text}'
 secrets: [RESEND_KEY, RESEND_WEBHOOK_SECRET]
-# For 24 hours Resend repeats its response and sends no second email. [idempotency] A concurrent
-# request, and the key with another payload, get 409. [errors]
+# For 24 hours, Resend replays its response to a repeated request instead of sending a second email. [idempotency]
+# It returns 409 for a concurrent request, or if the key is reused with a different payload. [errors]
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
 outcomes:
   - {when: response.status == 200, outcome: succeeded, means: accepted, provider_ref: response.json.id} # [api]
   - {when: response.status == 429, outcome: no_effect, retry: true} # [errors]
   - {when: "response.status in [400, 401, 403, 422]", outcome: no_effect} # [errors]
 reconcile:
-  # An email can be read only by Resend's id. [api] After a lost response, use resubmit_same_key.
+  # An email can only be looked up by its Resend ID. [api] If the response was lost, use resubmit_same_key.
   query:
     url: https://api.resend.com/emails/${provider_ref}
     headers: {Authorization: "Bearer ${secret.RESEND_KEY}"}
   rules:
-    # The values of last_event. [api]
+    # These rules map the values of last_event to outcomes. [api]
     - when: >-
         response.status == 200 && response.json.id == provider_ref
         && response.json.last_event in ["delivered", "opened", "clicked", "complained"]

@@ -1,9 +1,9 @@
-# Deletes an object from an S3 bucket, if it has not changed since the producer read it:
-# --precondition '{"etag": "\"…\""}'. Replace the bucket and the region in both URLs and in auth. The
+# Deletes an object from an S3 bucket, provided that it has not changed since the producer read it. Pass
+# --precondition '{"etag": "\"…\""}'. Replace the bucket and the region in both URLs and in "auth". The
 # credentials need s3:DeleteObject and s3:GetObject.
 #
 # Run "effectd operation probe" before you use this file with another store. MinIO 2025-01-20 ignores
-# If-Match on DELETE, and destroys a newer object.
+# If-Match on DELETE, so it deletes the object even if it has changed.
 #
 # Sources:
 # [deletes] https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-deletes.html
@@ -34,11 +34,11 @@ secrets: [S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY]
 precondition: {header: If-Match, from: precondition.etag, required: true} # [deletes]
 outcomes:
   - {when: response.status == 204, outcome: succeeded, means: completed} # [deletes]
-  # The ETag does not match. [deletes] A proxy that repeats the request can get 412 or 404 after its
-  # first try deleted the object, so this counts only if the store itself responds.
+  # The ETag does not match. [deletes] A proxy that retries the request can get 412 or 404 after its first
+  # attempt deleted the object, so this rule applies only if the response comes directly from the store.
   - when: response.status == 412 && response.headers.server in ["AmazonS3", "MinIO"]
     outcome: no_effect
-  # Errors that the store reports before it deletes. A repeated request cannot cause them.
+  # The store reports these errors before it deletes anything, and repeating a request cannot cause them.
   - when: >-
       response.status in [400, 403, 404] && response.xml.Error.Code in ["AccessDenied", "InvalidAccessKeyId",
       "SignatureDoesNotMatch", "RequestTimeTooSkewed", "AuthorizationHeaderMalformed", "NoSuchBucket"]
@@ -48,9 +48,9 @@ reconcile:
   query:
     method: HEAD
     url: https://your-bucket.s3.us-east-1.amazonaws.com/${payload.key}
-  # A missing object proves nothing, because another client may have deleted it. Neither does the same
-  # ETag, because the same bytes may have been stored again. In a versioned bucket, add "version_id"
-  # to the precondition: if that version is still current, nothing was deleted.
+  # A missing object proves nothing, because another client may have deleted it. An unchanged ETag
+  # proves nothing either, because the same bytes may have been stored again. For a versioned bucket,
+  # add "version_id" to the precondition. If that version is still current, nothing was deleted.
   rules:
     - when: >-
         response.status == 200 && precondition.?version_id.orValue("null") != "null"

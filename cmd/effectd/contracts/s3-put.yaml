@@ -1,5 +1,5 @@
 # Creates an object in an S3 bucket, and never replaces one. Replace the bucket and the region in both
-# URLs and in auth. The credentials need s3:PutObject and s3:GetObject.
+# URLs and in "auth". The credentials need s3:PutObject and s3:GetObject.
 #
 # Sources:
 # [writes] https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html
@@ -29,7 +29,7 @@ adapter:
   headers:
     Content-Type: text/plain; charset=utf-8
     If-None-Match: "*" # The write fails if the key exists. [writes]
-    X-Amz-Meta-Effect: ${idempotency_key} # S3 stores it with the object. [guide]
+    X-Amz-Meta-Effect: ${idempotency_key} # S3 stores this header as object metadata. [guide]
   encoding: raw
   body: payload.content # For binary data: base64.decode(payload.content)
 secrets: [S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY]
@@ -38,11 +38,11 @@ outcomes:
     outcome: succeeded
     means: completed
     provider_ref: response.headers.etag
-  # The key exists. [writes] A proxy that repeats the request also gets 412, for the object that its
-  # first try created, so this counts only if the store itself responds. nginx replaces the header.
+  # The key already exists. [writes] A proxy that retries the request also gets 412 if its first attempt created
+  # the object, so this rule applies only if the store responds directly. nginx replaces the Server header.
   - when: response.status == 412 && response.headers.server in ["AmazonS3", "MinIO"]
     outcome: no_effect
-  # Errors that the store reports before it writes. A repeated request cannot cause them.
+  # The store reports these errors before it writes anything, and repeating a request cannot cause them.
   - when: >-
       response.status in [400, 403, 404] && response.xml.Error.Code in ["AccessDenied", "InvalidAccessKeyId",
       "SignatureDoesNotMatch", "RequestTimeTooSkewed", "AuthorizationHeaderMalformed", "NoSuchBucket"]
@@ -59,6 +59,6 @@ reconcile:
       provider_ref: response.headers.etag
     - when: response.status in [200, 404] && response.headers[?"x-amz-meta-effect"].orValue("") != idempotency_key
       not_found: true
-  # The object may have been created, and then deleted or replaced.
+  # Not finding the object proves nothing, because it may have been created and then deleted or replaced.
   not_found_is_conclusive: false
   auto: true

@@ -34,11 +34,11 @@ adapter:
     "payment_method": payload.payment_method, "payment_method_types": ["card"], "confirm": true,
     "off_session": true, "error_on_requires_action": true, "metadata": {"effect": idempotency_key}}
 secrets: [STRIPE_KEY, STRIPE_WEBHOOK_SECRET]
-# Stripe keeps a key for at least 24 hours, does not execute a concurrent request with the same key,
-# and rejects the key with other parameters. [idempotency]
+# Stripe retains an idempotency key for at least 24 hours. It does not execute a concurrent request
+# with the same key, and it rejects a key that is reused with different parameters. [idempotency]
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
 outcomes:
-  # The statuses of a PaymentIntent. [api]
+  # These rules map the statuses of a PaymentIntent to outcomes. [api]
   - when: response.status == 200 && response.json.status == "succeeded"
     outcome: succeeded
     means: completed
@@ -57,17 +57,17 @@ outcomes:
     outcome: failed
     cost: {usd_cents: "0"}
     result: '{"code": response.json.error.?code.orValue(null), "decline_code": response.json.error.?decline_code.orValue(null)}'
-  # Rate limiters run before the idempotency layer, so the same key can succeed later. [errors]
+  # Stripe applies rate limits before it checks idempotency, so a retry with the same key can succeed. [errors]
   - when: response.status == 429 && has(response.json.error.type) && !has(response.json.error.payment_intent)
     outcome: no_effect
     retry: true
-  # Content errors. They exclude idempotency_error, because an earlier request used the key. [errors]
+  # The request is invalid. idempotency_error is excluded because an earlier request used that key. [errors]
   - when: >-
       response.status in [400, 401, 403, 404] && response.json.error.type == "invalid_request_error"
       && !has(response.json.error.payment_intent)
     outcome: no_effect
 reconcile:
-  # The query lists the customer's payments, because search can be an hour behind. [api]
+  # The query lists the customer's payments, because Stripe's search results can lag by an hour. [api]
   query:
     url: https://api.stripe.com/v1/payment_intents?customer=${payload.customer}&limit=100
     headers: {Authorization: "Bearer ${secret.STRIPE_KEY}", Stripe-Version: 2026-08-26.dahlia}
@@ -85,7 +85,7 @@ reconcile:
       outcome: succeeded
       means: accepted
       provider_ref: response.json.data.filter(p, p.metadata.?effect.orValue("") == idempotency_key)[0].id
-    # Before its first attempt a PaymentIntent also requires a payment method, but has no error. [api]
+    # A PaymentIntent also has the status requires_payment_method before its first attempt, but without an error. [api]
     - when: >-
         response.status == 200 && response.json.data.exists(p, p.metadata.effect == idempotency_key
         && (p.status == "canceled" || p.status == "requires_payment_method" && p.last_payment_error != null))
@@ -94,9 +94,9 @@ reconcile:
       cost: {usd_cents: "0"}
     - when: response.status == 200 && response.json.data.all(p, p.metadata.?effect.orValue("") != idempotency_key)
       not_found: true
-  # None of the sources limits how late a payment can appear in the list.
+  # The sources give no upper bound on how long a payment can take to appear in the list.
   not_found_is_conclusive: false
-  resubmit_same_key: true # Stripe repeats its first response, even a 500. [idempotency]
+  resubmit_same_key: true # Stripe replays its first response, even if it was a 500. [idempotency]
   auto: true
   auto_for: 168h
 # Optional: add an endpoint for /hooks/stripe-payment in Stripe, and put its signing secret into

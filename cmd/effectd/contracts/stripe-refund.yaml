@@ -27,15 +27,15 @@ adapter:
   url: https://api.stripe.com/v1/refunds
   headers: {Authorization: "Bearer ${secret.STRIPE_KEY}", Stripe-Version: 2026-08-26.dahlia}
   encoding: form
-  # The PaymentIntent comes from the effect that approvers see, not from the producer.
+  # The PaymentIntent comes from the referenced effect, which approvers can see, and not from the producer.
   body: '{"payment_intent": references.payment.provider_ref, "amount": payload.amount, "metadata": {"effect": idempotency_key}}'
 secrets: [STRIPE_KEY, STRIPE_REFUND_WEBHOOK_SECRET]
-# Stripe keeps a key for at least 24 hours, does not execute a concurrent request with the same key,
-# and rejects the key with other parameters. [idempotency]
+# Stripe retains an idempotency key for at least 24 hours. It does not execute a concurrent request
+# with the same key, and it rejects a key that is reused with different parameters. [idempotency]
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
 outcomes:
-  # Stripe submits a refund to the customer's bank, where it can fail, so no status is treated as
-  # completed. [api] [refunds]
+  # Stripe submits the refund to the customer's bank, where it can still fail, so none of these
+  # statuses is treated as completed. [api] [refunds]
   - when: response.status == 200 && response.json.status in ["succeeded", "pending", "requires_action"]
     outcome: succeeded
     means: accepted
@@ -44,11 +44,11 @@ outcomes:
     outcome: failed
     provider_ref: response.json.id
     cost: {usd_cents: "0"}
-  # Rate limiters run before the idempotency layer, so the same key can succeed later. [errors]
+  # Stripe applies rate limits before it checks idempotency, so a retry with the same key can succeed. [errors]
   - when: response.status == 429 && has(response.json.error.type)
     outcome: no_effect
     retry: true
-  # Content errors. They exclude idempotency_error, because an earlier request used the key. [errors]
+  # The request is invalid. idempotency_error is excluded because an earlier request used that key. [errors]
   - when: response.status in [400, 401, 403, 404] && response.json.error.type == "invalid_request_error"
     outcome: no_effect
 reconcile:
@@ -74,11 +74,11 @@ reconcile:
       cost: {usd_cents: "0"}
     - when: response.status == 200 && response.json.data.all(r, r.metadata == null || r.metadata.?effect.orValue("") != idempotency_key)
       not_found: true
-  # None of the sources limits how late a refund can appear in the list.
+  # The sources give no upper bound on how long a refund can take to appear in the list.
   not_found_is_conclusive: false
-  resubmit_same_key: true # Stripe repeats its first response, even a 500. [idempotency]
+  resubmit_same_key: true # Stripe replays its first response, even if it was a 500. [idempotency]
   auto: true
-  auto_for: 720h # Polls for a late failure.
+  auto_for: 720h # Keep polling, because a refund can fail long after it was accepted.
 # Optional: add an endpoint for /hooks/stripe-refund in Stripe, and put its signing secret into
 # secrets/STRIPE_REFUND_WEBHOOK_SECRET.
 webhook:

@@ -1,6 +1,6 @@
-# Sends a text message through Twilio. Replace the account SID in both URLs, and the From number.
-# Twilio's API has no idempotency key, and no way to list messages by a key, so only an
-# operator can settle an effect whose response was lost.
+# Sends a text message through Twilio. Replace the From number, and the account SID in both URLs.
+# Twilio's API does not support idempotency keys and cannot list messages by key, so if a response
+# is lost, only an operator can settle the effect.
 #
 # Sources:
 # [api]   https://github.com/twilio/twilio-oai, spec/json/twilio_api_v2010.json
@@ -31,7 +31,7 @@ adapter:
   body: '{"To": payload.to, "From": "+15555550100", "Body": payload.text}'
 secrets: [TWILIO_ACCOUNT_SID, TWILIO_AUTH_TOKEN]
 outcomes:
-  # Twilio has created the message, which does not prove delivery. [api]
+  # Twilio has created the message, but that does not prove that it was delivered. [api]
   - when: response.status == 201 && response.json.status in ["accepted", "scheduled", "queued", "sending", "sent", "delivered"]
     outcome: succeeded
     means: accepted
@@ -43,12 +43,12 @@ outcomes:
   - when: response.status == 429
     outcome: no_effect
     retry: true
-  # Assumption, not in the sources: a client error with a Twilio error code creates no message.
+  # This rule assumes that a client error with a Twilio error code creates no message. The sources do not confirm this.
   - when: response.status in [400, 401, 403, 404] && has(response.json.code)
     outcome: no_effect
     result: '{"code": response.json.code}'
 reconcile:
-  # The delivery status of an accepted message. [api]
+  # The query fetches the delivery status of a message that Twilio has accepted. [api]
   query:
     url: https://api.twilio.com/2010-04-01/Accounts/AC00000000000000000000000000000000/Messages/${provider_ref}.json
   rules:

@@ -1,8 +1,8 @@
-# Settles a signed payment through an x402 facilitator (version 2, scheme "exact"). Replace the URL.
-# The network and the asset are USDC on the Base Sepolia test network; replace them together.
+# Settles a signed payment through an x402 facilitator (version 2, scheme "exact"). Replace the URL. The
+# asset is USDC on the Base Sepolia test network. If you change the network, change the asset to match.
 #
-# The core protocol has no query and no idempotency key. Only an operator can settle an unknown effect,
-# by looking up the authorization's nonce on the chain.
+# The core protocol supports neither queries nor idempotency keys, so only an operator can settle an
+# unknown effect. To do so, look up the authorization's nonce on the blockchain.
 #
 # Sources, in https://github.com/coinbase/x402:
 # [spec]        specs/x402-specification-v2.md
@@ -30,8 +30,8 @@ adapter:
   method: POST
   url: https://facilitator.example/settle
   headers: {Authorization: "Bearer ${secret.FACILITATOR_KEY}"} # The protocol specifies no authentication.
-  # The requirements come from the fields that policy and approvers see. The facilitator refuses an
-  # authorization for another recipient or amount. [spec 6.1.2, 7.2]
+  # The payment requirements are built from the fields that the policy and approvers see. The
+  # facilitator rejects an authorization that is for a different recipient or amount. [spec 6.1.2, 7.2]
   body: >-
     {"x402Version": 2, "paymentPayload": payload.authorization,
     "paymentRequirements": {"scheme": "exact", "network": "eip155:84532", "amount": string(payload.amount),
@@ -43,9 +43,9 @@ outcomes:
     outcome: succeeded
     means: completed
     provider_ref: response.json.transaction
-  # A failed payment with a transaction hash was broadcast. Without a hash it may have been too,
-  # because the facilitator drops the hash if its wait for the receipt fails. [facilitator] So only
-  # verification errors prove no_effect. [spec 9]
+  # If a failed payment has a transaction hash, it was broadcast. A payment without a hash may also
+  # have been broadcast, because the facilitator drops the hash if waiting for the receipt fails.
+  # [facilitator] Therefore, only verification errors prove no_effect. [spec 9]
   - when: >-
       response.status in [200, 400] && response.json.success == false && response.json.?transaction.orValue("") == ""
       && response.json.errorReason in ["insufficient_funds", "invalid_network", "invalid_payload",
@@ -55,7 +55,7 @@ outcomes:
       "invalid_exact_evm_payload_authorization_value_mismatch"]
     outcome: no_effect
     result: '{"errorReason": response.json.errorReason}'
-  # Assumption, not in the sources: a facilitator authenticates and limits requests before it settles.
+  # These rules assume that authentication and rate limiting happen before settlement. The sources do not confirm this.
   - when: response.status == 429 && !response.text.matches("transaction|errorReason")
     outcome: no_effect
     retry: true

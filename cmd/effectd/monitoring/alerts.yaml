@@ -12,7 +12,7 @@ groups:
         expr: effectd_trusted == 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} does not trust its log, so it writes and sends nothing."
+          summary: "{{ $labels.instance }} does not trust its log, so it is not writing entries or sending effects."
       - alert: EffectdClockNotTrusted
         expr: effectd_clock_trusted == 0
         labels: {severity: page}
@@ -54,25 +54,25 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "The limit {{ $labels.limit }} is reached, so requests that depend on it are refused."
+          summary: "The limit {{ $labels.limit }} has been reached, so requests that depend on it are refused."
       - alert: EffectdTrouble
         expr: effectd_problem{level="trouble"} == 1
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "The check {{ $labels.check }} is failing on {{ $labels.instance }}. Run effectd ledger status for the cause."
+          summary: "The check {{ $labels.check }} is failing on {{ $labels.instance }}. To find the cause, run: effectd ledger status"
       - alert: EffectdWarning
         expr: effectd_problem{level="warning"} == 1
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "The check {{ $labels.check }} reports a warning on {{ $labels.instance }}. Run effectd ledger status for the cause."
+          summary: "The check {{ $labels.check }} reports a warning on {{ $labels.instance }}. To find the cause, run: effectd ledger status"
       - alert: EffectdNearLimit
         expr: effectd_limit_ratio >= 0.8 and effectd_limit_ratio < 1
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the limit {{ $labels.limit }} is used."
+          summary: "{{ $value | humanizePercentage }} of the limit {{ $labels.limit }} has been used."
       - alert: EffectdPaused
         expr: effectd_paused > 0
         labels: {severity: ticket}
@@ -82,7 +82,7 @@ groups:
         expr: effectd_unknown_oldest_seconds > 3600
         labels: {severity: ticket}
         annotations:
-          summary: "An effect has been unknown for {{ $value | humanizeDuration }}, and its budget is still held."
+          summary: "The outcome of an effect has been unknown for {{ $value | humanizeDuration }}, and its budget is still reserved."
       - alert: EffectdApprovalWaits
         expr: effectd_approval_oldest_seconds > 300
         labels: {severity: ticket}
@@ -92,7 +92,7 @@ groups:
         expr: effectd_budget_ratio >= 0.9
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the {{ $labels.unit }} budget of task {{ $labels.task }} is used."
+          summary: "{{ $value | humanizePercentage }} of the {{ $labels.unit }} budget of task {{ $labels.task }} has been used."
       - alert: EffectdFeedBehind
         expr: effectd_feed_behind_seconds > 60
         for: 5m
@@ -109,9 +109,9 @@ groups:
         expr: effectd_certificate_expiry_seconds <= 0
         labels: {severity: page}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} has expired, so clients cannot connect over TLS."
+          summary: "The certificate for {{ $labels.instance }} has expired, so clients cannot connect over TLS."
       - alert: EffectdCertificateEnds
         expr: effectd_certificate_expiry_seconds < 14 * 86400 and effectd_certificate_expiry_seconds > 0
         labels: {severity: ticket}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
+          summary: "The certificate for {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."

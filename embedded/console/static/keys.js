@@ -88,7 +88,7 @@ function bindSelectAll() {
   }
 }
 
-// A button with data-counts shows how many effects of its form are selected.
+// A button with data-counts shows how many effects are selected in its form.
 function countSelected() {
   for (const button of document.querySelectorAll("button[data-counts]")) {
     const n = button.form.querySelectorAll("input[name=effect]:checked").length;

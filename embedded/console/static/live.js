@@ -4,19 +4,19 @@ const follows = document.body.dataset.live, statusLine = document.getElementById
 const offline = document.getElementById("offline");
 let source, watchdog, lastContact = new Date(), reading = false, due = false;
 
-// The node sends a heartbeat every 5 s. A page that has lost the node must not look current.
+// The node sends a heartbeat every 5 s. If heartbeats stop, the page must show that it may be stale.
 const silenceLimit = 16000, reconnectGrace = 1000, offlineTitle = "Offline · ";
 
 function setOffline(is) {
   if (is === !offline.hidden) return;
   offline.hidden = !is;
-  offline.textContent = is ? `No connection to the node. This page was last current at ${lastContact.toLocaleTimeString()}.` : "";
+  offline.textContent = is ? `No connection to the node. This page was last known to be up to date at ${lastContact.toLocaleTimeString()}.` : "";
   document.body.classList.toggle("offline", is);
   document.title = is ? offlineTitle + document.title : document.title.replace(offlineTitle, "");
   statusLine.textContent = is ? "no connection to the node" : "live updates on";
 }
 
-// watch warns and reconnects unless the node is heard from within ms.
+// watch shows the offline warning and reconnects if nothing arrives from the node within ms milliseconds.
 function watch(ms) {
   clearTimeout(watchdog);
   watchdog = setTimeout(() => {
@@ -55,7 +55,7 @@ async function refresh() {
 const typed = "input:not([type=hidden]), select, textarea", kept = ".copy button";
 
 function show(page) {
-  const notice = document.querySelector(".notice"); // a refresh has none, and must not reuse its element
+  const notice = document.querySelector(".notice"); // the fetched page has no notice, so copy it to keep the merge from reusing its element
   if (notice) page.getElementById("main").prepend(notice.cloneNode(true));
   Idiomorph.morph(document.getElementById("main"), page.getElementById("main"), {
     morphStyle: "outerHTML",
@@ -76,7 +76,7 @@ function follow() {
   source?.close();
   source = undefined;
   clearTimeout(watchdog);
-  if (document.hidden) return; // hidden tabs put no load on the node
+  if (document.hidden) return; // a hidden tab stays disconnected to avoid putting load on the node
   source = new EventSource(follows);
   watch(silenceLimit);
   source.onopen = heard;

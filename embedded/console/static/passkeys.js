@@ -43,7 +43,7 @@ const elsewhere = `Try again with the device that has your passkey. A passkey wo
 const hints = { register: "Try again.", sign: elsewhere, "sign-in": elsewhere };
 
 function explain(error, ceremony) {
-  if (error.name === "NotAllowedError") return `The device did not sign, so nothing was done. ${hints[ceremony]}`;
+  if (error.name === "NotAllowedError") return `Your device did not sign the request, so nothing was done. ${hints[ceremony]}`;
   if (error.name === "InvalidStateError" && ceremony === "register") return "This device already has your passkey for this ledger, so nothing was done. Sign in with it, or open this link on another device.";
   return `Nothing was done: ${error.message}`;
 }

@@ -7,7 +7,7 @@ export type { Amounts, Authority, Code, Effect, ExecRequest, Guarantee, Means, O
 export type * as wire from "./wire.js";
 
 /**
- * Connects as one user.
+ * Connects to a ledger as one user.
  *
  * ```js
  * const effectd = await open({ keyFile: "effectd-data/keys/producer.nk" });
@@ -18,25 +18,25 @@ export type * as wire from "./wire.js";
  */
 export function open(config: Config): Promise<Client>;
 
-/** The ledger to connect to and the user. Set exactly one of `keyFile`, `seed` and `data`, or only `credsFile`. */
+/** Specifies which ledger to connect to, and as which user. Set exactly one of `keyFile`, `seed` and `data`, or set `credsFile` on its own. */
 export interface Config {
   /** One or more NATS server URLs (default: `nats://127.0.0.1:4222`). */
   url?: string | string[];
-  /** `TENANT/NAME`, or `NAME` for the tenant `main` (default: the key file's base name). */
+  /** The user to connect as: `TENANT/NAME`, or just `NAME` for a user in the tenant `main` (default: the key file's base name). */
   user?: string;
   /** The path of the user's key file, as written by `effectd user add`. */
   keyFile?: string;
   /** The path of the user's credentials file, for a NATS server in operator mode. */
   credsFile?: string;
-  /** The path of a PEM file with the CA certificates that verify the server. */
+  /** The path of a PEM file containing the CA certificates used to verify the server. */
   tlsCa?: string;
-  /** The path of a PEM file with a client certificate. Every file is read again at each reconnect. */
+  /** The path of a PEM file containing a client certificate. All files are reread on each reconnect. */
   tlsCert?: string;
-  /** The path of a PEM file with the private key of `tlsCert`. */
+  /** The path of a PEM file containing the private key for `tlsCert`. */
   tlsKey?: string;
   /** The nkey seed itself, for example from a secret store. */
   seed?: string;
-  /** The data directory of a local node. It provides the URL and the key of `user`. */
+  /** The data directory of a local node. The client reads the URL and the user's key from it. */
   data?: string;
   /** Additional options for the NATS client, such as `tls`. */
   nats?: NodeConnectionOptions;
@@ -47,9 +47,9 @@ export interface Options {
   timeout?: number;
   /** Aborts the wait early. */
   signal?: AbortSignal;
-  /** A W3C Trace Context traceparent. The effect's events carry it in the feed. */
+  /** A W3C Trace Context `traceparent` value. It is attached to the effect's events in the feed. */
   traceparent?: string;
-  /** The W3C tracestate that belongs to `traceparent`. */
+  /** The W3C `tracestate` value that accompanies `traceparent`. */
   tracestate?: string;
 }
 
@@ -57,9 +57,9 @@ export interface Options {
 export interface Client {
   /**
    * Submits an effect and returns its result. If a reply is lost, the request is resent with the
-   * same ids until the timeout. The effect happens at most once.
+   * same IDs until the timeout expires. The effect happens at most once.
    *
-   * @throws {NoAnswer} if the effect may have happened; retry with the same ids
+   * @throws {NoAnswer} if the effect may have happened; retry with the same IDs
    * @throws {Unreachable} if the call had no effect
    * @throws {Denied} if the NATS server does not allow this user to submit effects
    * @throws {InvalidRequest} if the request is invalid and was not sent
@@ -67,12 +67,12 @@ export interface Client {
   do<P>(request: Request<P>, options?: Options): Promise<Result>;
 
   /**
-   * Returns the current state of a step. A step that was never submitted is refused as
-   * `unknown_effect`.
+   * Returns the current state of a step. If the step was never submitted, the result is a refusal
+   * with the code `unknown_effect`.
    */
   step(step: Step, options?: Options): Promise<Result>;
 
-  /** Waits for the outcome of a submitted step, even while it needs approval. */
+  /** Waits for the outcome of a submitted step. Unlike `do`, it keeps waiting if the step needs approval. */
   wait(step: Step, options?: Options): Promise<Result>;
 
   /**
@@ -83,8 +83,9 @@ export interface Client {
   call<V extends keyof Verbs>(verb: V, request: Verbs[V]["request"], options?: Options): Promise<Verbs[V]["reply"]>;
 
   /**
-   * Changes the budgets, limits, holders or expiry of an open task. Without a `revision`, it reads
-   * the task and sends the current one, so that a delayed request cannot undo a later amendment.
+   * Changes the budgets, limits, holders or expiry of an open task. If `revision` is omitted, the
+   * client reads the task first and sends its current revision, so that a delayed request cannot
+   * undo a later amendment.
    *
    * @throws {Refusal} with `revision_mismatch` if the task has been amended since that revision
    */
@@ -92,8 +93,8 @@ export interface Client {
 
   /**
    * Runs an executor for an operation that uses the `nats` adapter. The return value of `work` is
-   * the result. `work` throws {@link NothingDone} or {@link Declined} to report a definite outcome.
-   * Any other error leaves the effect unknown.
+   * the effect's result. To report that the job definitely did not succeed, `work` should throw
+   * {@link NothingDone} or {@link Declined}. If it throws any other error, the outcome is unknown.
    */
   serve<P = any>(operation: string, work: (job: Job<P>) => unknown): Promise<Executor>;
 
@@ -106,15 +107,15 @@ export interface Client {
 
 /** Identifies an effect. All requests with the same run and step refer to the same effect. */
 export interface Step {
-  /** Your id for the invocation that the effect belongs to. */
+  /** Your ID for the invocation that the effect belongs to. */
   run: string;
-  /** Your id for the step within the run. */
+  /** Your ID for the step within the run. */
   step: string;
 }
 
 /** A request for one effect. */
 export interface Request<P = unknown> extends Step {
-  /** The task whose budget pays. */
+  /** The task whose budget pays for the effect. */
   task: string;
   operation: string;
   /**
@@ -132,10 +133,10 @@ export interface Request<P = unknown> extends Step {
   precondition?: unknown;
   /** The latest time at which the effect may be sent. Retries must use the same value. */
   expiresAt?: Date | string;
-  /** On whose behalf the effect is requested. */
+  /** The party on whose behalf the effect is requested. */
   subject?: string;
   /**
-   * Starts another attempt whenever the ledger reports the step as retryable, for example after a rate limit.
+   * If true, `do` starts another attempt whenever the ledger reports the step as retryable, for example after a rate limit.
    * `do` waits between attempts, and returns the last result if the timeout leaves no time for another one.
    */
   retry?: boolean;
@@ -157,15 +158,15 @@ export interface Settled {
   reason?: string;
   /** The service's identifier for the effect. */
   providerRef?: string;
-  /** The value of the matched rule's `result` expression. */
+  /** The value of the `result` expression in the contract rule that matched. */
   result?: unknown;
-  /** Whether the same request with `retry` starts another attempt. */
+  /** Whether you can start another attempt by submitting the same request with `retry` set. */
   retryable?: boolean;
   cost: Amounts;
   effect: Effect;
 }
 
-/** The effect needs human approval. Call {@link Client.wait}, at any time, to wait for it. */
+/** The effect needs human approval. You can call {@link Client.wait} at any time to wait for the outcome. */
 export interface Waiting {
   kind: "waiting";
   /** The possible approvers, as TENANT/NAME. */
@@ -175,7 +176,7 @@ export interface Waiting {
   effect: Effect;
 }
 
-/** The effect may have happened. An operator must resolve it; do not redo it in another way. */
+/** The effect may have happened. An operator must resolve the outcome. Do not attempt the action again by any other means. */
 export interface Unknown {
   kind: "unknown";
   reason: string;
@@ -187,26 +188,26 @@ export interface Refused {
   kind: "refused";
   code: Code | (string & {});
   message: string;
-  /** The wire name of the offending request field. */
+  /** The JSON name of the request field that caused the refusal. */
   field?: string;
-  /** Whether the ids can be reused, either to retry later or for a corrected request. */
+  /** Whether the run and step can be reused, either to retry later or for a corrected request. */
   again: boolean;
-  /** Human-readable advice on the next step. */
+  /** Human-readable advice on what to do next. */
   next: string;
-  /** With `limit_exceeded`: the limit and its use. */
+  /** The limit that was exceeded and its current usage. Set only if `code` is `limit_exceeded`. */
   limit?: WireError["limit"];
-  /** With `limit_exceeded`: the time until the effect fits, if waiting is enough. */
+  /** How long to wait before the exceeded limit would allow the effect. Set only if `code` is `limit_exceeded` and waiting alone is enough. */
   retryAfterMs?: number;
   effect?: Effect;
 }
 
-/** The call timed out while the effect was in progress. Retry with the same ids. */
+/** The call timed out while the effect was in progress. Retry with the same IDs. */
 export interface Underway {
   kind: "underway";
   effect: Effect;
 }
 
-/** One effect for an executor to perform once. */
+/** An effect that an executor must perform at most once. */
 export interface Job<P = any> {
   payload: P;
   /**
@@ -227,10 +228,10 @@ export interface Executor {
   stop(): Promise<void>;
 }
 
-/** No node decided the request, so the call had no effect. */
+/** No node processed the request, so the call had no effect. */
 export class Unreachable extends Error {}
 
-/** The reply was lost, so the effect may have happened. Retry with the same ids. */
+/** The reply was lost, so the effect may have happened. Retry with the same IDs. */
 export class NoAnswer extends Error {}
 
 /** The NATS server rejected the user's key or denied permission. */
@@ -250,12 +251,12 @@ export class Refusal extends Error {
   readonly effect?: Effect;
 }
 
-/** Thrown by an executor when the job provably had no effect. */
+/** Thrown by an executor when it is certain that the job had no effect. */
 export class NothingDone extends Error {}
 
 /**
- * Thrown by an executor when the service declined, such as a rejected card. The contract sees
- * `result`.
+ * Thrown by an executor when the service declined the action, for example by rejecting a card.
+ * `result` is passed to the contract's rules.
  */
 export class Declined extends Error {
   constructor(message: string, result?: unknown);

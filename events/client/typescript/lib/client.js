@@ -74,8 +74,8 @@ export class Client {
       const answer = await this.#connection.request(this.#subject(verb), encode("request", request), { ...options, timeout: until.left, signal: until.signal });
       if ("reply" in answer) return answer.reply;
       if ("refusal" in answer) throw new Refusal(answer.refusal);
-      if ("lost" in answer) throw new NoAnswer(`${verb}: no reply, so it may have been done; retry the same request`, { cause: answer.lost });
-      throw new Unreachable(`${verb}: no node decided the request, so nothing was done`, { cause: answer.undelivered });
+      if ("lost" in answer) throw new NoAnswer(`${verb}: no reply was received, so the action may have been done; retry the same request`, { cause: answer.lost });
+      throw new Unreachable(`${verb}: no node processed the request, so nothing was done`, { cause: answer.undelivered });
     } finally {
       until.done();
     }

@@ -3,8 +3,9 @@ import { Denied, InvalidRequest } from "./errors.js";
 import { Semaphore } from "./semaphore.js";
 
 /**
- * The outcome of one request. `undelivered` means that it was not sent or that no node received it,
- * and `closed` that retrying is pointless. `lost` means that it may have been processed.
+ * The outcome of one request. `undelivered` means that the request was not sent or that no node
+ * received it. If `closed` is also set, retrying cannot succeed. `lost` means that the request may
+ * have been processed.
  *
  * @typedef {{ reply: any } | { refusal: import("../wire.js").Error } | { undelivered: unknown, closed?: boolean } | { lost: unknown }} Answer
  */
@@ -13,9 +14,9 @@ import { Semaphore } from "./semaphore.js";
 
 /** One user's connection. A request is sent immediately or not at all, and is never buffered. */
 export class Connection {
-  /** The ledger refuses a user with 1,024 requests in flight. */
+  /** Limits concurrent requests, because the ledger refuses new ones once a user has 1,024 in flight. */
   slots = new Semaphore(512);
-  /** Rejects the requests in flight on a disconnect. @type {Set<(why: Error) => void>} */
+  /** The callbacks that reject in-flight requests when the connection drops. @type {Set<(why: Error) => void>} */
   #waiting = new Set();
   /** Set while the client is disconnected. @type {Error | undefined} */
   #disconnectError;
@@ -109,7 +110,7 @@ export class Connection {
     if (cause instanceof errors.NoRespondersError) return { undelivered: new Error("no node is serving the ledger") };
     if (cause instanceof errors.ClosedConnectionError || cause instanceof errors.DrainingConnectionError) return { undelivered: cause, closed: true };
     if (cause instanceof errors.PermissionViolationError) {
-      throw new Denied(`${this.tenant}/${this.user} may not use ${cause.subject || subject}; check that the key belongs to this user`, { cause });
+      throw new Denied(`${this.tenant}/${this.user} is not allowed to use ${cause.subject || subject}; check that the key belongs to this user`, { cause });
     }
     if (cause instanceof errors.InvalidArgumentError) throw new InvalidRequest("payload", "the request exceeds the NATS server's maximum payload size");
     return { lost: error };

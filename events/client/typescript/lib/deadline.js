@@ -17,7 +17,7 @@ export class Deadline {
     else signal?.addEventListener("abort", this.#stop, { once: true });
   }
 
-  /** Aborted on timeout, or when the caller's signal is aborted. */
+  /** A signal that is aborted when the timeout expires or the caller's signal is aborted. */
   get signal() {
     return this.#controller.signal;
   }

@@ -1,6 +1,6 @@
-// The client's errors. Each class determines what the caller may conclude.
+// The client's errors. The class of an error indicates what happened to the request.
 
-/** No node decided the request, so the call had no effect. */
+/** No node processed the request, so the call had no effect. */
 export class Unreachable extends Error {
   name = "Unreachable";
 }
@@ -42,12 +42,12 @@ export class Refusal extends Error {
   }
 }
 
-/** Thrown by an executor when the job provably had no effect. */
+/** Thrown by an executor when it is certain that the job had no effect. */
 export class NothingDone extends Error {
   name = "NothingDone";
 }
 
-/** Thrown by an executor when the service declined. The effect has failed. */
+/** Thrown by an executor when the service declined the action, which means that the effect failed. */
 export class Declined extends Error {
   name = "Declined";
 

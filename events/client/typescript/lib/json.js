@@ -3,7 +3,7 @@ import { InvalidRequest } from "./errors.js";
 /**
  * Encodes a value as JSON without loss, or throws an error that identifies the offending member.
  *
- * @param {string} name the value's name in errors
+ * @param {string} name the name to use for the value in error messages
  * @param {unknown} value
  * @returns {string}
  */
@@ -19,14 +19,14 @@ export function encode(name, value) {
     const path = paths.has(this) ? `${paths.get(this)}.${key}` : name;
     const problem = primitiveError(member) ?? objectError(this[key]) ?? (key.isWellFormed() ? undefined : "a member name contains a lone surrogate");
     if (problem) throw new InvalidRequest(path, problem);
-    if (member === undefined && (Array.isArray(this) || path === name)) throw new InvalidRequest(path, "it is undefined");
+    if (member === undefined && (Array.isArray(this) || path === name)) throw new InvalidRequest(path, "the value is undefined");
     if (typeof member === "object" && member !== null) paths.set(member, path);
     return typeof member === "bigint" ? Number(member) : member;
   }
   try {
     return JSON.stringify(value, check);
   } catch (error) {
-    throw error instanceof InvalidRequest ? error : new InvalidRequest(name, `it cannot be encoded as JSON: ${error instanceof Error ? error.message : error}`);
+    throw error instanceof InvalidRequest ? error : new InvalidRequest(name, `the value cannot be encoded as JSON: ${error instanceof Error ? error.message : error}`);
   }
 }
 
@@ -59,7 +59,7 @@ function primitiveError(value) {
  * @param {unknown} value
  */
 function objectError(value) {
-  if (value instanceof Date && Number.isNaN(value.getTime())) return "it is an invalid date";
+  if (value instanceof Date && Number.isNaN(value.getTime())) return "the value is an invalid date";
   const odd = value instanceof Map || value instanceof Set || ArrayBuffer.isView(value);
   return odd ? `a ${value.constructor.name} cannot be encoded as JSON; convert it to an object, an array or a string` : undefined;
 }

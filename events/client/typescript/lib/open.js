@@ -5,7 +5,7 @@ import { Client } from "./client.js";
 import { Denied, InvalidRequest, Unreachable } from "./errors.js";
 import { Connection } from "./connection.js";
 
-/** The limit on connection attempts after timeouts. A busy machine can stall briefly. */
+/** The maximum number of connection attempts. Timeouts are retried because a busy machine can stall briefly. */
 const attempts = 5;
 
 /**
@@ -22,7 +22,7 @@ export async function open(config) {
     authenticator,
     maxReconnectAttempts: -1,
     reconnectTimeWait: 250,
-    ignoreAuthErrorAbort: true, // a starting server may not have loaded its users yet
+    ignoreAuthErrorAbort: true, // a server that is starting up may not have loaded its users yet
     noAsyncTraces: true,
     ...(tls && { tls }),
     ...config.nats,
@@ -44,7 +44,7 @@ export async function open(config) {
 }
 
 /**
- * Reads node.json again while the client is disconnected, because the node may have restarted with another port or
+ * Rereads node.json while the client is disconnected, because the node may have restarted with a different port or
  * certificate.
  *
  * @param {import("@nats-io/transport-node").NatsConnection} nats
@@ -70,7 +70,7 @@ function splitServers(url) {
 }
 
 /**
- * Returns the caller's TLS files as options of the NATS library, which reads them for each handshake.
+ * Converts the caller's TLS file paths into options for the NATS library, which rereads the files for each handshake.
  *
  * @param {import("../index.js").Config} config
  */
@@ -89,10 +89,10 @@ function resolveConfig(config) {
   const { data, seed } = config;
   const keyFile = config.keyFile ?? (data === undefined && seed === undefined ? config.credsFile : undefined);
   if ([data, keyFile, seed].filter((given) => given !== undefined).length !== 1) {
-    throw new InvalidRequest("keyFile", "set exactly one of keyFile, seed and data, or only credsFile");
+    throw new InvalidRequest("keyFile", "set exactly one of keyFile, seed and data, or set credsFile on its own");
   }
   const named = config.user ?? (keyFile && basename(keyFile, extname(keyFile)));
-  if (!named) throw new InvalidRequest("user", "is required: NAME or TENANT/NAME");
+  if (!named) throw new InvalidRequest("user", "is required, in the form NAME or TENANT/NAME");
   const [tenant, user] = named.includes("/") ? named.split("/", 2) : ["main", named];
   const node = data === undefined ? undefined : readNodeInfo(data);
   const file = keyFile ?? findKeyFile(join(data ?? "", "keys"), tenant, user);
@@ -120,14 +120,14 @@ function resolveConfig(config) {
 }
 
 /**
- * Returns the JWT that a credentials file has for a key.
+ * Reads a credentials file and returns the user JWT that matches the given key.
  *
  * @param {string} file
  * @param {Uint8Array} seed
  */
 function readJwt(file, seed) {
   const publicKey = nkeys.fromSeed(seed).getPublicKey();
-  const next = "The output of effectd nats-config --nsc writes credentials files";
+  const next = "To create credentials files, run the commands printed by effectd nats-config --nsc";
   let text;
   try {
     text = readFileSync(file, "utf8");
@@ -139,7 +139,7 @@ function readJwt(file, seed) {
       if (JSON.parse(Buffer.from(word.split(".")[1], "base64url").toString()).sub === publicKey) return word;
     } catch {} // not a JWT
   }
-  throw new InvalidRequest("credsFile", `${file} has no user JWT for the key ${publicKey}. ${next}`);
+  throw new InvalidRequest("credsFile", `${file} does not contain a user JWT for the key ${publicKey}. ${next}`);
 }
 
 /**

@@ -1,7 +1,7 @@
 import { InvalidRequest } from "./errors.js";
 import { encode } from "./json.js";
 
-/** The wire names of a request's members. */
+/** Maps each request property to its JSON name in the API. */
 const names = {
   task: "task_id",
   operation: "operation",
@@ -22,7 +22,7 @@ const names = {
 };
 
 /**
- * Encodes a request once, so that every resend has the same bytes.
+ * Encodes a request once, so that exactly the same bytes are used whenever it is resent.
  *
  * @param {import("../index.js").Request} request
  * @returns {string}
@@ -42,8 +42,8 @@ export function encodeRequest(request) {
 }
 
 /**
- * Formats a time like all other clients, because a retry from any program must send the same
- * string.
+ * Formats a time in the same way as the other clients, because a retry must send the same string no
+ * matter which client it comes from.
  *
  * @param {string} time such as "2026-03-01T10:00:00.000Z", in quotes
  */
@@ -52,7 +52,7 @@ function trimFraction(time) {
 }
 
 /**
- * Encodes the ids of a step.
+ * Encodes the IDs that identify a step.
  *
  * @param {import("../index.js").Step} step
  */

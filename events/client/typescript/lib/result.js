@@ -1,22 +1,25 @@
 /** @typedef {import("../index.js").Result} Result */
 
-/** Error codes for the refusal reasons that have a different name. */
+/** Maps a refusal reason to its error code, for the cases where the two names differ. */
 const codes = { approval_denied: "policy_denied", withdrawn: "revoked" };
 
-/** Refusals that create no effect but still rule out reusing the ids. */
+/** The error codes after which the caller cannot reuse the same run and step, even though no effect was created. */
 const used = new Set(["binding_mismatch", "unknown_run", "run_cancelled", "run_finished"]);
 
-/** Refusals issued before the step is looked up. They prove nothing about an earlier request. */
+/**
+ * The error codes with which the ledger can refuse a request before it has looked up the step. Such
+ * a refusal does not reveal whether an earlier request for the same step took effect.
+ */
 export const beforeLookup = new Set(["forbidden", "quota_exceeded", "capacity_exhausted", "not_dispatching", "clock_untrusted", "ledger_untrusted"]);
 
 const next = {
-  later: "retry later with the same ids",
-  paused: "this request had no effect; retry with the same ids after an operator has lifted the pause",
-  correct: "fix the cause given in the message, and retry with the same ids",
-  newStep: "the effect was never sent; if you still need it, submit it as a new step",
-  retry: "the effect was not sent; to try again, submit the same request under the same step with retry",
-  duplicate: "the effect was not sent, because the action was already requested; do not submit it under other ids",
-  look: "check the outcomes of this run's effects first; use new ids only for new actions",
+  later: "retry the same step later",
+  paused: "this request had no effect; retry the same step after an operator has lifted the pause",
+  correct: "fix the problem described in the error message and retry the same step",
+  newStep: "the effect was not sent and never will be; if you still need the action, fix the problem described in the error message and submit the action as a new step",
+  retry: "the effect was not sent; to try again, submit the same request under the same step with retry set to true",
+  duplicate: "the effect was not sent, because the action was already requested; do not submit it under another step, and do not change its payload to bypass the duplicate check",
+  look: "check the outcomes of this run's effects first, and use another run or step only for actions that have not been submitted before",
 };
 
 /**
@@ -42,7 +45,7 @@ export function resultOf(effect) {
     case "unknown":
       return { kind: "unknown", reason: effect.unknown?.reason ?? "", effect };
     case "refused": {
-      const reason = effect.reason ?? "illegal_transition"; // a collected effect has no reason
+      const reason = effect.reason ?? "illegal_transition"; // the reason is not available once the effect's record has been collected
       const code = codes[/** @type {keyof typeof codes} */ (reason)] ?? reason;
       const why = effect.refusal?.reason ? `: ${effect.refusal.reason}` : "";
       return refusedBy({ code: /** @type {import("../wire.js").Code} */ (code), message: `the effect was refused before it was sent${why}`, effect });
@@ -56,7 +59,7 @@ export function resultOf(effect) {
 }
 
 /**
- * Converts a refusal into a result that includes the next step.
+ * Converts a refusal into a result that includes advice on what to do next.
  *
  * @param {import("../wire.js").Error} error
  * @returns {import("../index.js").Refused}

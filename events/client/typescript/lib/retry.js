@@ -16,9 +16,9 @@ export async function withRetries(until, submit) {
   for (let least = backoff.first; ; least = Math.min(2 * least, backoff.most)) {
     const result = await submit();
     const { effect } = result;
-    // A refusal of the request itself is final, even if it carries a retryable attempt.
+    // A refusal of the request itself is final, even if the effect attached to the refusal is retryable.
     if (!effect?.retryable || (result.kind === "refused" && result.code !== "expired")) return result;
-    if (effect.effect_id === previous) return result; // the ledger created no new attempt
+    if (effect.effect_id === previous) return result; // the ledger did not create a new attempt
     previous = effect.effect_id;
     const delay = Math.max(least, effect.retry_after_ms ?? 0) + (Math.random() * least) / 2;
     if (until.left - margin < delay) return result;

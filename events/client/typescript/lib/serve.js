@@ -4,7 +4,7 @@ import { Declined, Denied, NoAnswer, NothingDone, Refusal, Unreachable } from ".
 import { encode } from "./json.js";
 import { Deadline } from "./deadline.js";
 
-/** The values of response.status that the contract's rules see. */
+/** The status codes that an executor can reply with. The contract's rules read them as `response.status`. */
 const status = { done: 0, declined: 1, nothingDone: 2 };
 
 /**

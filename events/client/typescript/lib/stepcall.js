@@ -8,15 +8,16 @@ import { refusedBy, resultOf, beforeLookup } from "./result.js";
  */
 const wait = { first: 1000, most: 8000 };
 
-/** The time allowed for a reply beyond the wait. It covers a failover. */
+/** The extra time allowed for a reply to arrive after the wait ends, in milliseconds. It is long enough for a failover. */
 const grace = 5000;
 
 /** The backoff before a request is resent, in milliseconds. */
 const pause = { first: 100, most: 2000 };
 
 /**
- * The remaining time required to resend a request, in milliseconds, capped at a quarter of the
- * timeout. A later request would time out and turn "nothing happened" into "it may have happened".
+ * A request is resent only if at least this many milliseconds remain, or a quarter of the timeout
+ * if that is less. A request sent any later would time out, and the client would have to report "it
+ * may have happened" instead of "nothing happened".
  */
 const minResendTime = 250;
 
@@ -29,7 +30,7 @@ const minResendTime = 250;
 
 /**
  * Submits or reads one step, and resends its request until there is a result or time runs out.
- * Resending is safe because requests with the same ids refer to the same effect.
+ * Resending is safe because requests with the same IDs refer to the same effect.
  */
 export class StepCall {
   /** The last known state of the effect. @type {import("../index.js").Result | undefined} */
@@ -64,7 +65,7 @@ export class StepCall {
 
   /**
    * @param {string} verb
-   * @param {string} body the request without its wait and timeout
+   * @param {string} body the encoded request, without the `wait` and `timeout_ms` fields
    * @param {{ traceparent?: string, tracestate?: string }} [trace]
    * @returns {Promise<import("../index.js").Result>}
    */
@@ -102,7 +103,7 @@ export class StepCall {
    * @returns {Promise<import("./connection.js").Answer>}
    */
   async #once(longest, ask) {
-    if (!(await this.#connection.slots.acquire(this.#until.signal))) return { undelivered: new Error("too many requests of this client are in flight") };
+    if (!(await this.#connection.slots.acquire(this.#until.signal))) return { undelivered: new Error("this client has too many requests in flight") };
     try {
       const left = this.#until.left;
       return await ask(Math.max(1, Math.floor(Math.min(longest, left - Math.min(200, left / 5))))); // leave time for the reply
@@ -115,7 +116,7 @@ export class StepCall {
   }
 
   /**
-   * Returns the result for a conclusive reply. Otherwise it saves the reply in case time runs out.
+   * Returns the result if the reply is conclusive. Otherwise, saves the reply so that it can be reported if time runs out.
    *
    * @param {import("./connection.js").Answer} answer
    * @returns {import("../index.js").Result | undefined}
@@ -137,7 +138,7 @@ export class StepCall {
       this.#attempt = { effect_id: effect.latest_attempt, min_position: effect.position };
       return undefined;
     }
-    // Polling with the request would start the next attempt without any backoff.
+    // Poll by effect ID, because resending the request would start the next attempt without any backoff.
     if (this.#purpose === "retry") this.#attempt = { effect_id: effect.effect_id, min_position: effect.position };
     const result = resultOf(effect);
     const pending = result.kind === "underway" || (result.kind === "waiting" && this.#purpose === "wait");
@@ -159,7 +160,7 @@ export class StepCall {
   }
 
   /**
-   * Throws the error that tells the caller what to conclude from the missing reply.
+   * Throws an error whose class indicates whether the request may have been processed.
    *
    * @param {unknown} [cause]
    * @returns {never}
@@ -167,7 +168,7 @@ export class StepCall {
   #fail(cause = this.#lastError ?? this.#until.signal.reason) {
     const why = cause instanceof Error ? cause.message : String(cause);
     if (!this.#submits) throw new NoAnswer(`cannot read the state of the effect: ${why}`, { cause });
-    if (this.#served) throw new NoAnswer(`no reply, so it may have been done; retry with the same ids (${why})`, { cause });
-    throw new Unreachable(`nothing was done, because no node decided the request: ${why}`, { cause });
+    if (this.#served) throw new NoAnswer(`no reply was received, so the action may have been done; retry with the same run and step (${why})`, { cause });
+    throw new Unreachable(`nothing was done, because no node processed the request: ${why}`, { cause });
   }
 }

@@ -8,12 +8,13 @@
 
 Invariants:
 
-P1  A request is resent only with the same ids and content.
-P2  An error claims that a call had no effect only if none of its requests can have been processed.
-    After a lost response, refusals that the ledger issues before it looks up the step are ignored.
+P1  A request is only ever resent with the same IDs and the same content.
+P2  An error reports that a call had no effect only if none of the call's requests could have been
+    processed. For this reason, once a response has been lost, the client ignores any refusal that
+    the ledger issues before it has looked up the step.
 P3  Only the ledger decides whether a step may be retried, and the client never renames a step.
-P4  A result describes the latest attempt of a step, never one that has a successor.
-P5  The token is sent only to the configured URL, and appears in no error.
+P4  A result always describes the latest attempt of a step, never a superseded attempt.
+P5  The token is sent only to the configured URL and never appears in an error.
 """
 
 from ._client import AsyncClient, Client

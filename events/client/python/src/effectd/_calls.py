@@ -1,7 +1,8 @@
-"""The rules for resending and retrying, without any I/O.
+"""The logic for resending requests and retrying steps. This module does not perform any I/O.
 
-A call is a generator. It yields a request to send or a number of seconds to sleep, and receives the
-reply. The synchronous and the asynchronous client run the same generators.
+Each call is a generator that yields either a request to send or a number of seconds to sleep. The
+client performs the I/O and sends the reply back into the generator, so the synchronous and
+asynchronous clients can share the same logic.
 """
 
 import random
@@ -22,20 +23,25 @@ Call: TypeAlias = Generator[Send | float, Any, T]
 # All durations are in seconds. The first wait is short so that the caller learns quickly that an
 # approval is needed.
 FIRST_WAIT, MAX_WAIT = 2.0, 20.0
-MIN_WAIT = 0.05  # no shorter poll is sent once the step's state is known
+MIN_WAIT = 0.05  # once the step's state is known, stop polling if less time than this remains
 MIN_BACKOFF, MAX_BACKOFF = 0.02, 1.0
-# The remaining time required to resend a request, capped at a quarter of the caller's timeout. A
-# later request would time out and turn "nothing happened" into "it may have happened".
+# A request is resent only if at least this much time remains, or a quarter of the caller's timeout
+# if that is less. A request sent any later would time out, and the client would have to report "it
+# may have happened" instead of "nothing happened".
 MIN_RESEND_TIME = 0.25
-FIRST_RETRY_DELAY, MAX_RETRY_DELAY = 0.5, 30.0  # between the attempts of a step
+FIRST_RETRY_DELAY, MAX_RETRY_DELAY = 0.5, 30.0  # the delay between attempts of a step
 
 
 def do(
     body: dict[str, Any], retry: bool, max_attempts: int | None, deadline: Deadline
 ) -> Call[Result]:
-    """Submit a step. With retry, repeat that while the ledger reports it as retryable (P3)."""
+    """Submit a step and return its result.
+
+    If `retry` is true, resubmit the step as long as the ledger reports that it is retryable
+    (invariant P3).
+    """
     if max_attempts is not None and max_attempts < 1:
-        raise InvalidRequest("max_attempts", "want a positive integer, or None")
+        raise InvalidRequest("max_attempts", "must be a positive integer, or None")
     body = {**body, "wait": "terminal", **({"retry": True} if retry else {})}
     attempts, backoff, previous = 0, FIRST_RETRY_DELAY, None
     while True:
@@ -47,7 +53,7 @@ def do(
         if isinstance(result, Refused) and result.code != "expired":
             return result  # the request itself was refused
         if effect["effect_id"] == previous:
-            return result  # the ledger created no new attempt
+            return result  # the ledger did not create a new attempt
         delay = max(backoff, effect.get("retry_after_ms", 0) / 1000)
         delay += random.uniform(0, backoff / 2)
         if deadline.left() - MARGIN < delay:
@@ -62,7 +68,7 @@ def step(ids: dict[str, Any], deadline: Deadline) -> Call[Result]:
 
 
 def wait(ids: dict[str, Any], deadline: Deadline) -> Call[Result]:
-    """Wait for the outcome of a step, including its approval."""
+    """Wait for the outcome of a step. If the step needs approval, keep waiting."""
     return _StepCall("effect.get", {**ids, "wait": "terminal"}, deadline, await_approval=True).run()
 
 
@@ -73,23 +79,26 @@ def call(verb: str, body: Mapping[str, object] | None, deadline: Deadline) -> Ca
         case dict():
             return reply
         case NoAnswer():
-            raise NoAnswer(f"{verb}: it may have been done; retry the same request: {reply}")
+            raise NoAnswer(
+                f"{verb}: the action may have been done; retry the same request: {reply}"
+            )
         case Unreachable():
             raise Unreachable(f"{verb}: this call had no effect: {reply}")
     raise reply
 
 
 def amend(body: dict[str, Any], revision: int | None, deadline: Deadline) -> Call[dict[str, Any]]:
-    """Amend a task at a revision, which defaults to the current one."""
+    """Amend a task. If `revision` is None, read the task first to get its current revision."""
     if revision is None:
         task = yield from call("task.get", {"task_id": body["task_id"]}, deadline)
-        revision = task.get("revision")  # an older ledger has none, and refuses the amendment
+        # Older ledgers do not report a revision, and they refuse the amendment.
+        revision = task.get("revision")
     return (yield from call("task.amend", {**body, "revision": revision}, deadline))
 
 
 @dataclass
 class _StepCall:
-    """Submits or reads one step, and resends its request until it has a result (P1)."""
+    """Submits or reads one step, resending the request until there is a result (invariant P1)."""
 
     verb: str
     body: dict[str, Any]
@@ -97,7 +106,7 @@ class _StepCall:
     once: bool = False  # return the first reply, whatever the effect's state
     await_approval: bool = False  # keep waiting while the effect needs approval
 
-    attempt: dict[str, Any] | None = None  # if set, this effect is read instead of sending body
+    attempt: dict[str, Any] | None = None  # if set, read this attempt instead of sending `body`
     maybe_processed: bool = False  # an earlier request may have been processed
     known: Result | None = None  # the state in the most recent reply
     last_error: EffectdError | None = None  # the reason why there is no result yet
@@ -109,7 +118,7 @@ class _StepCall:
             if result := self._interpret((yield self._request(wait))):
                 return result
             if not self.last_error and not self.known and self.attempt:
-                continue  # read the later attempt without a pause
+                continue  # a newer attempt exists, so read it immediately
             if not self.last_error:  # the ledger replied that the effect is still in progress
                 wait, pause = min(2 * wait, MAX_WAIT), MIN_BACKOFF
             if self.known and deadline.cap(wait) < MIN_WAIT:
@@ -153,10 +162,11 @@ class _StepCall:
         self.maybe_processed = True
         latest = effect.get("latest_attempt") or effect["effect_id"]
         superseded = latest != effect["effect_id"]
-        # Polling with a request that has retry would start the next attempt without any backoff.
+        # Poll by effect ID, because resending a request that has `retry` set would start the next
+        # attempt without any backoff.
         if superseded or self.body.get("retry"):
             self.attempt = {"effect_id": latest, "min_position": effect["position"]}
-        self.known = None if superseded else result_of(effect)  # P4
+        self.known = None if superseded else result_of(effect)  # invariant P4
         match self.known:
             case Underway() if not self.once:
                 return None
@@ -165,7 +175,7 @@ class _StepCall:
         return self.known
 
     def _failure(self, cause: EffectdError) -> EffectdError:
-        """Return the error that states what the caller may conclude (P2)."""
+        """Return an error that reports whether the call may have had an effect (invariant P2)."""
         label = f"run {self.body['run_id']!r}, step {self.body['causal_id']!r}"
         kind = Denied if isinstance(cause, Denied) else Unreachable
         if self.verb != "effect.submit":
@@ -175,6 +185,7 @@ class _StepCall:
             retry = f"get a new token (effectd user token NAME), then {retry}"
         if self.maybe_processed:
             return NoAnswer(
-                f"{label}: it may have been done; {retry}, never with different ones: {cause}"
+                f"{label}: the action may have been done; {retry}, never with different ones: "
+                f"{cause}"
             )
         return kind(f"{label}: this call had no effect; {retry}: {cause}")

@@ -1,4 +1,4 @@
-"""The synchronous and the asynchronous client."""
+"""The synchronous and asynchronous clients."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ _CLOSED = "the client is closed"
 
 
 class Client:
-    """One user's client for the HTTP API of a ledger. Threads can share it.
+    """A client that calls a ledger's HTTP API as one user. It is safe to share between threads.
 
     `url` and `token` default to the environment variables EFFECTD_URL and EFFECTD_TOKEN. Pass
-    `http_client` to configure TLS, a proxy or tracing; closing it is then up to you. Creating a
-    client sends no request.
+    `http_client` to configure TLS, a proxy or tracing. If you do, you are responsible for closing
+    it. Creating a client does not send any requests.
 
-    Every `timeout` is in seconds, and None waits indefinitely.
+    All timeouts are in seconds. Pass `timeout=None` to wait indefinitely.
     """
 
     def __init__(
@@ -65,18 +65,20 @@ class Client:
     ) -> Result:
         """Submit an effect, and wait until it is terminal or unknown, or needs approval.
 
-        `run` and `step` identify the effect, so derive them from the work and never from random
-        values. The effect then happens at most once, even if the program is killed and calls `do`
-        again. If a response is lost, `do` resends the request until the timeout.
+        `run` and `step` identify the effect, so derive them from the work being done, such as an
+        invoice number, and never from random values. The effect then happens at most once, even if
+        the program is killed and calls `do` again after a restart. If a response is lost, `do`
+        resends the request until the timeout expires.
 
-        With `retry`, `do` also starts new attempts of a step that provably did not happen, with
-        backoff, until the timeout or `max_attempts`.
+        If `retry` is true and an attempt is proven to have had no effect, `do` backs off and starts
+        a new attempt. It stops when the timeout expires or `max_attempts` is reached.
 
-        A refusal is a result. An exception means that there was no decision from the ledger:
+        A refusal is returned as a result. An exception is raised only if the client did not receive
+        a decision from the ledger:
 
             InvalidRequest  the request is invalid and was not sent
             Denied          the token was rejected, so this call had no effect
-            Unreachable     no node decided the request in time, so this call had no effect
+            Unreachable     no node processed the request in time, so this call had no effect
             NoAnswer        the effect may have happened; retry with the same run and step
         """
         body = submit_body(task, run, step, operation, payload, options)
@@ -85,14 +87,15 @@ class Client:
     def step(self, *, run: str, step: str, timeout: float | None = DEFAULT_TIMEOUT) -> Result:
         """Return the current state of a step's latest attempt.
 
-        A step that this user never submitted is Refused with the code "unknown_effect".
+        If this user never submitted the step, the result is Refused with the code "unknown_effect".
         """
         return self._run(_calls.step(step_body(run, step), Deadline(timeout)))
 
     def wait(self, *, run: str, step: str, timeout: float | None = DEFAULT_TIMEOUT) -> Result:
-        """Wait until a submitted step is terminal or unknown, even while it needs approval.
+        """Wait until a submitted step is terminal or unknown.
 
-        At the timeout, the result is the last known state: Waiting or Underway.
+        Unlike `do`, this method keeps waiting if the step needs approval. If the timeout expires,
+        it returns the last known state, which is either Waiting or Underway.
         """
         return self._run(_calls.wait(step_body(run, step), Deadline(timeout)))
 
@@ -106,7 +109,7 @@ class Client:
         """Send one request for any verb, such as "task.get", and return the reply.
 
         The request is not resent. If the ledger replies with an error, `call` raises Refusal. The
-        other exceptions mean the same as for `do`.
+        other exceptions have the same meanings as they do for `do`.
         """
         return self._run(_calls.call(verb, body, Deadline(timeout)))
 
@@ -118,10 +121,11 @@ class Client:
         timeout: float | None = DEFAULT_TIMEOUT,
         **changes: Unpack[Amendment],
     ) -> dict[str, Any]:
-        """Amend a task and return it. It raises the same exceptions as `call`.
+        """Amend a task and return the updated task. Raises the same exceptions as `call`.
 
         The ledger refuses the change if the task has been amended since `revision`. Pass the
-        revision from which you computed the new values; by default, the current one is read first.
+        revision on which you based the new values. If you omit it, the client first reads the
+        task's current revision.
         """
         return self._run(_calls.amend(amend_body(task, changes), revision, Deadline(timeout)))
 
@@ -163,7 +167,7 @@ class Client:
 
 
 class AsyncClient:
-    """The asynchronous form of `Client`. The tasks of one event loop can share it.
+    """The asynchronous version of `Client`. It is safe to share within a single event loop.
 
     Canceling a call does not cancel its effect. Repeat the call to learn the outcome.
     """
@@ -202,7 +206,7 @@ class AsyncClient:
         return await self._run(_calls.step(step_body(run, step), Deadline(timeout)))
 
     async def wait(self, *, run: str, step: str, timeout: float | None = DEFAULT_TIMEOUT) -> Result:
-        """Wait for the outcome of a step, including its approval. See `Client.wait`."""
+        """Wait for the outcome of a step, even if it needs approval. See `Client.wait`."""
         return await self._run(_calls.wait(step_body(run, step), Deadline(timeout)))
 
     async def call(

@@ -1,4 +1,4 @@
-"""The caller's deadline."""
+"""Tracks how much time remains before the caller's timeout expires."""
 
 import math
 import threading
@@ -7,20 +7,20 @@ from time import monotonic
 from ._errors import InvalidRequest
 
 MARGIN = 0.5
-"""Seconds reserved before the deadline, so that the ledger's response arrives in time."""
+"""The number of seconds set aside before the deadline for the ledger's response to arrive."""
 
 
 class Deadline:
     def __init__(self, timeout: float | None) -> None:
         if timeout is not None and not timeout > 0:
-            raise InvalidRequest("timeout", "want a positive number of seconds, or None")
+            raise InvalidRequest("timeout", "must be a positive number of seconds, or None")
         self._end = math.inf if timeout is None else monotonic() + timeout
 
     def left(self) -> float:
-        """Return the remaining seconds, limited to a value that locks and sockets accept."""
+        """Return the seconds remaining, capped at a timeout that locks and sockets accept."""
         return min(max(0.0, self._end - monotonic()), threading.TIMEOUT_MAX / 2)
 
     def cap(self, wait: float) -> float:
-        """Shorten a wait in the ledger so that its response arrives before the deadline."""
+        """Limit a server-side wait so that the ledger's response arrives before the deadline."""
         left = self.left()
         return max(0.001, min(wait, left - min(MARGIN, left / 4)))

@@ -1,4 +1,4 @@
-"""The client's errors. Each class determines what the caller may conclude."""
+"""The client's exceptions. The class of an exception indicates what happened to the request."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ class EffectdError(Exception):
 
 
 class Unreachable(EffectdError):
-    """No node decided the request, so the call had no effect."""
+    """No node processed the request, so the call had no effect."""
 
 
 class NoAnswer(EffectdError):
@@ -35,9 +35,10 @@ class InvalidRequest(EffectdError, ValueError):
 
 
 class Refusal(EffectdError):
-    """The ledger replied to a single request with an error. `error` contains all its members.
+    """The ledger replied to a single request with an error. `error` holds the full error object.
 
-    The code "wait_timeout" means that the effect continues, and `effect` is its current state.
+    If the code is "wait_timeout", the effect is still in progress and `effect` holds its current
+    state.
     """
 
     def __init__(self, error: dict[str, Any]) -> None:

@@ -1,4 +1,4 @@
-"""One HTTP exchange: how a request is built, and what its response or failure proves."""
+"""Builds HTTP requests, and interprets their responses and failures."""
 
 import ipaddress
 import os
@@ -15,13 +15,19 @@ from ._errors import Denied, EffectdError, InvalidRequest, NoAnswer, Refusal, Un
 from ._request import encode
 
 GRACE = 5.5
-"""Seconds allowed for a response beyond the requested wait."""
+"""The number of extra seconds allowed for a response to arrive after the requested wait ends."""
 
 MAX_IN_FLIGHT = 256
-"""The limit on a client's concurrent requests. Each needs a connection, and others are queued."""
+"""The maximum number of concurrent requests per client.
+
+Each request needs its own connection. Requests beyond this limit are queued.
+"""
 
 FAILURES = (httpx.RequestError, ssl.SSLError)
-"""The failures of an exchange. httpx does not wrap a TLS error in an asynchronous read."""
+"""The exceptions that a failed HTTP request can raise.
+
+`ssl.SSLError` is included because httpx does not wrap TLS errors raised by an asynchronous read.
+"""
 
 
 class Misconfigured(Unreachable):
@@ -33,7 +39,7 @@ Reply: TypeAlias = dict[str, Any] | EffectdError
 
 @dataclass(frozen=True)
 class Send:
-    """A request to send once. If wait is set, the ledger waits for at most that many seconds."""
+    """A request to send once. If `wait` is set, the ledger waits at most that many seconds."""
 
     verb: str
     body: dict[str, Any]
@@ -42,7 +48,7 @@ class Send:
 
 
 class Endpoint:
-    """The address of a node's HTTP API, and the token for it."""
+    """The address of a node's HTTP API, and the token used to authenticate with it."""
 
     def __init__(self, url: str | None, token: str | None) -> None:
         self._url = _parse_url(os.environ.get("EFFECTD_URL", "") if url is None else url)
@@ -55,14 +61,14 @@ class Endpoint:
         self._headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
 
     def client_options(self) -> dict[str, Any]:
-        """Return the arguments for an httpx client of this endpoint."""
+        """Return the keyword arguments for creating an httpx client for this endpoint."""
         limits = httpx.Limits(max_connections=MAX_IN_FLIGHT, max_keepalive_connections=20)
-        # A proxy from the environment must not receive requests for this machine (P5).
+        # Loopback requests must bypass any proxy configured in the environment (invariant P5).
         direct = {f"all://{self._url.netloc.decode()}": None} if _is_loopback(self._url) else None
         return {"limits": limits, "mounts": direct}
 
     def post_options(self, send: Send) -> dict[str, Any]:
-        """Return the arguments of httpx's post for a request that is sent immediately."""
+        """Return the keyword arguments for httpx's `post`. The request must be sent right away."""
         body, timeout = send.body, max(send.deadline.left(), 0.001)
         if send.wait is not None:
             wait = send.deadline.cap(send.wait)
@@ -76,7 +82,7 @@ class Endpoint:
         }
 
     def read(self, response: httpx.Response) -> Reply:
-        """Return the ledger's reply, or the error that describes what the response proves."""
+        """Return the ledger's reply, or an error that indicates what happened to the request."""
         try:
             body = response.json()
         except ValueError:
@@ -85,7 +91,8 @@ class Endpoint:
         match body:
             case dict() if status == 200:
                 return body
-            # A proxy may write errors of the same shape, or remove the ledger's header.
+            # A proxy may return errors in the same format as the ledger, and it may also strip the
+            # Effectd-Error header. Accept an error if it has that header or a known code.
             case {"error": {"code": str(code)} as error} if (
                 response.headers.get("Effectd-Error") == code
                 or code in _NOT_REFUSALS
@@ -100,7 +107,10 @@ class Endpoint:
         )
 
     def classify(self, error: Exception) -> EffectdError:
-        """Return the error that describes what a failure of the connection proves (P2)."""
+        """Convert a connection failure into an error.
+
+        The error's class indicates whether the request may have been processed (invariant P2).
+        """
         problem = f"{self._url}: {str(error) or type(error).__name__}"
         if _is_certificate_error(error):
             return Misconfigured(f"{problem}; to trust a private CA, set SSL_CERT_FILE")
@@ -109,7 +119,7 @@ class Endpoint:
         return NoAnswer(f"no response from {problem}")
 
 
-# The error codes that decide nothing about the request.
+# These error codes do not represent a decision on the request, so they are not treated as refusals.
 _NOT_REFUSALS: dict[str, type[EffectdError]] = {
     "commit_unknown": NoAnswer,
     "token_invalidated": NoAnswer,
@@ -118,14 +128,14 @@ _NOT_REFUSALS: dict[str, type[EffectdError]] = {
     "unauthenticated": Denied,
 }
 
-# The failures that precede the first byte of a request.
+# These failures occur before any part of the request has been sent.
 _BEFORE_REQUEST = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
 
 
 def check_verb(verb: str) -> str:
-    """Return verb, or raise InvalidRequest if it would change the request's path."""
+    """Return `verb`, or raise InvalidRequest if it is not safe to use in a URL path."""
     if not re.fullmatch(r"[a-z][a-z0-9_.-]*", verb):
-        raise InvalidRequest("verb", 'want a verb such as "task.get"')
+        raise InvalidRequest("verb", 'must be a verb such as "task.get"')
     return verb
 
 
@@ -138,7 +148,7 @@ def _parse_url(text: str) -> httpx.URL:
     if url.scheme not in ("http", "https") or not url.host:
         raise ValueError(f"the URL is missing or is not an HTTP URL; {advice}")
     if url.userinfo or url.query or url.fragment:
-        raise ValueError(f"the URL must not have a user, a query or a fragment; {advice}")
+        raise ValueError(f"the URL must not contain a user name, query or fragment; {advice}")
     return url
 
 

@@ -1,4 +1,4 @@
-"""Conversion of arguments to request bodies, without loss."""
+"""Converts arguments into request bodies without losing information."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -9,16 +9,16 @@ from ._errors import InvalidRequest
 
 MAX_NUMBER = 2**53 - 1
 MAX_DEPTH = 64
-MAX_BODY = 2 * 1024 * 1024 - 64  # the limit of the API, less the members that control waiting
+MAX_BODY = 2 * 1024 * 1024 - 64  # the API's size limit, minus space for the wait parameters
 
 
 class Options(TypedDict, total=False):
-    """The optional members of a request. Every repeat of a step must pass the same values."""
+    """The optional fields of a request. Pass the same values every time you submit the step."""
 
     version: int | None
     """The operation's version. The default is the latest."""
     max_cost: Mapping[str, int] | None
-    """The request is refused if the operation's cost bound is higher in any unit."""
+    """The maximum cost per unit. The request is refused if the operation's cost bound is higher."""
     require: Sequence[str] | None
     """Guarantees that the operation must provide, such as "query"."""
     precondition: object
@@ -26,7 +26,7 @@ class Options(TypedDict, total=False):
     expires_at: datetime | str | None
     """The latest time at which the effect may start."""
     subject: str | None
-    """On whose behalf the effect is requested. Policy and approvers can see it."""
+    """The party on whose behalf the effect is requested. The policy and approvers can see it."""
     service: str | None
     session: str | None
     process: str | None
@@ -34,7 +34,7 @@ class Options(TypedDict, total=False):
 
 
 class Amendment(TypedDict, total=False):
-    """The changes to a task. Values are absolute, and absent members stay as they are."""
+    """Changes to a task. Each value replaces the current one, and omitted fields are unchanged."""
 
     budgets: Mapping[str, int]
     exposure: Mapping[str, int]
@@ -45,14 +45,17 @@ class Amendment(TypedDict, total=False):
 
 
 def step_body(run: str, step: str) -> dict[str, Any]:
-    """Return the members that identify a step."""
+    """Return the request fields that identify a step."""
     return {"run_id": _name("run", run), "causal_id": _name("step", step)}
 
 
 def submit_body(
     task: str, run: str, step: str, operation: str, payload: object, options: Options
 ) -> dict[str, Any]:
-    """Return the body of effect.submit. It shares no mutable value with the arguments (P1)."""
+    """Return the body of an effect.submit request.
+
+    The arguments are copied, so modifying them later cannot alter a resent request (invariant P1).
+    """
     _check_keywords(options, Options.__optional_keys__)
     body = {
         "task_id": _name("task", task),
@@ -67,37 +70,39 @@ def submit_body(
 
 
 def amend_body(task: str, changes: Amendment) -> dict[str, Any]:
-    """Return the body of task.amend, without a revision."""
+    """Return the body of a task.amend request, without a revision."""
     _check_keywords(changes, Amendment.__optional_keys__)
     return {"task_id": _name("task", task), **to_body(changes)}
 
 
 def to_body(members: Mapping[str, object]) -> dict[str, Any]:
-    """Return a copy of members that JSON represents exactly, or raise InvalidRequest."""
+    """Return a copy of `members`, or raise InvalidRequest if JSON cannot represent it exactly."""
     if not isinstance(members, Mapping):
-        raise InvalidRequest("body", f"want a mapping, not {type(members).__name__}")
+        raise InvalidRequest("body", f"must be a mapping, not {type(members).__name__}")
     return {_key("body", name): _copy(name, value) for name, value in members.items()}
 
 
 def encode(body: dict[str, Any]) -> bytes:
-    """Return the JSON for a body from this module."""
+    """Encode a request body that was built by this module as JSON."""
     return json.dumps(body, ensure_ascii=False, separators=(",", ":")).encode()
 
 
 def _check_keywords(given: Mapping[str, object], known: frozenset[str]) -> None:
     if unknown := sorted(given.keys() - known):
-        raise InvalidRequest(unknown[0], f"unknown argument; want {', '.join(sorted(known))}")
+        raise InvalidRequest(
+            unknown[0], f"unknown argument; valid arguments are {', '.join(sorted(known))}"
+        )
 
 
 def _name(field: str, value: object) -> str:
     if not isinstance(value, str) or not value:
-        raise InvalidRequest(field, "want a string that is not empty")
+        raise InvalidRequest(field, "must be a non-empty string")
     return _text(field, value)
 
 
 def _key(field: str, key: object) -> str:
     if not isinstance(key, str):
-        raise InvalidRequest(field, f"want keys that are strings, not {type(key).__name__}")
+        raise InvalidRequest(field, f"keys must be strings, not {type(key).__name__}")
     return _text(field, key)
 
 
@@ -118,13 +123,15 @@ def _copy(field: str, value: object, depth: int = 0) -> Any:
         case int() | float():
             if not -MAX_NUMBER <= value <= MAX_NUMBER:  # also true for NaN
                 raise InvalidRequest(
-                    field, "want a finite number within ±(2^53-1); send a larger one as a string"
+                    field, "must be a finite number within ±(2^53-1); send larger ones as strings"
                 )
             return value
         case datetime():
             return _format_time(field, value)
         case Mapping() | list() | tuple() if depth == MAX_DEPTH:
-            raise InvalidRequest(field, f"it is circular, or nested more than {MAX_DEPTH} deep")
+            raise InvalidRequest(
+                field, f"the value is circular or is nested more than {MAX_DEPTH} levels deep"
+            )
         case Mapping():
             return {_key(field, k): _copy(f"{field}.{k}", v, depth + 1) for k, v in value.items()}
         case list() | tuple():
@@ -137,7 +144,7 @@ def _copy(field: str, value: object, depth: int = 0) -> Any:
 
 
 def _format_time(field: str, time: datetime) -> str:
-    """Format a time like the other clients, because a repeat must send the same string."""
+    """Format a time as the other clients do, since a repeated request must use the same string."""
     if time.utcoffset() is None:
         raise InvalidRequest(field, "the datetime has no time zone; set tzinfo")
     utc = time.astimezone(timezone.utc).replace(tzinfo=None)

@@ -1,4 +1,4 @@
-"""The five results of a step, and how a reply maps to them."""
+"""The five result types of a step, and the functions that convert the ledger's replies to them."""
 
 import dataclasses
 from dataclasses import dataclass
@@ -14,8 +14,9 @@ Outcome: TypeAlias = Literal["succeeded", "failed", "partial", "no_effect"]
 class Settled:
     """The outcome is proven and final.
 
-    If `means` is "accepted", the service has accepted the job; see `completion` for its end. If
-    `retryable` is true, nothing happened, and `do` with `retry=True` starts another attempt.
+    If `means` is "accepted", the service has accepted a job that it may finish later, and
+    `completion` reports the job's outcome. If `retryable` is true, nothing happened, and you can
+    start another attempt by calling `do` with `retry=True`.
     """
 
     outcome: Outcome
@@ -28,11 +29,11 @@ class Settled:
     """The service's result, if the operation defines one."""
     retryable: bool
     effect: dict[str, Any] = dataclasses.field(repr=False)
-    """All members of the ledger's reply."""
+    """The ledger's complete reply."""
 
     @property
     def completion(self) -> Outcome | None:
-        """The outcome of an accepted job, or None while it is not known."""
+        """The outcome of an accepted job, or None if it is not known yet."""
         outcome: Outcome | None = self.effect.get("completion", {}).get("outcome")
         return outcome
 
@@ -53,7 +54,8 @@ class Settled:
 class Waiting:
     """The effect needs human approval, and is sent automatically once it is approved.
 
-    Call `wait`, or repeat the `do`, to get the outcome. Another step would be a second effect.
+    To get the outcome, call `wait`, or call `do` again. Submitting the same payload under another
+    step would create a second effect.
     """
 
     approvers: list[str]
@@ -73,8 +75,8 @@ class Waiting:
 class Unknown:
     """The effect may have happened, but there is no proof either way.
 
-    Its budget stays reserved until it is resolved. Never redo it under another step or by other
-    means, because it could happen twice.
+    The effect's budget stays reserved until the outcome is resolved. Never repeat the action under
+    another step or by other means, because it could then happen twice.
     """
 
     reason: str | None
@@ -82,12 +84,15 @@ class Unknown:
 
     def __str__(self) -> str:
         why = f" ({self.reason})" if self.reason else ""
-        return f"unknown{why}: the action may have been done, and must not be redone in another way"
+        return (
+            f"unknown{why}: the action may have been done, so do not attempt it again by any other "
+            "means"
+        )
 
 
 @dataclass(frozen=True, kw_only=True)
 class Underway:
-    """The effect is still in progress. Call `wait`, or repeat the `do`, to keep waiting."""
+    """The effect is still in progress. To keep waiting, call `wait`, or call `do` again."""
 
     effect: dict[str, Any] = dataclasses.field(repr=False)
 
@@ -100,22 +105,22 @@ class Refused:
     """The ledger rejected the request, so this call had no effect."""
 
     code: str | None
-    """Such as "budget_exceeded". None if the ledger no longer stores the reason."""
+    """The error code, such as "budget_exceeded". None if the ledger no longer stores the reason."""
     field: str | None
-    """The wire name of the offending field, such as "payload.amount"."""
+    """The JSON name of the field that caused the refusal, such as "payload.amount"."""
     message: str
     next: str
-    """Advice on the next step. It mentions an earlier request that may have taken effect."""
+    """Advice on what to do next. Includes a warning if an earlier request may have taken effect."""
     again: bool
-    """Whether the run and step can be reused, to retry later or for a corrected request."""
+    """Whether the run and step can be reused, either to retry later or for a corrected request."""
     limit: dict[str, Any] | None
-    """The exceeded limit, if the code is "limit_exceeded"."""
+    """The limit that was exceeded, if the code is "limit_exceeded"."""
     retry_after: float | None
-    """The seconds until the effect fits that limit. None if waiting alone is not enough."""
+    """Seconds to wait until `limit` allows the effect. None if waiting alone is not enough."""
     effect: dict[str, Any] | None = dataclasses.field(repr=False)
-    """None if no effect was created."""
+    """The effect, or None if no effect was created."""
     error: dict[str, Any] = dataclasses.field(repr=False)
-    """All members of the ledger's error."""
+    """The complete error object that the ledger returned."""
 
     def __str__(self) -> str:
         return ": ".join(filter(None, ("refused", self.code, self.field, self.message)))
@@ -123,16 +128,16 @@ class Refused:
 
 Result: TypeAlias = Settled | Waiting | Unknown | Refused | Underway
 
-# The error code and message for each reason of a refused effect.
+# Maps the reason why an effect was refused to an error code and message.
 _REFUSALS = {
-    "policy_denied": ("policy_denied", "the owner's policy does not allow it"),
-    "approval_denied": ("policy_denied", "the approver denied it"),
-    "expired": ("expired", "it expired before it was admitted"),
-    "withdrawn": ("revoked", "its producer withdrew it"),
-    "revoked": ("revoked", "an operator revoked it"),
-    "task_closed": ("task_closed", "its task or a parent task is closed"),
-    "run_cancelled": ("run_cancelled", "its run was cancelled"),
-    "operation_retired": ("operation_retired", "its operation version is retired"),
+    "policy_denied": ("policy_denied", "the owner's policy does not allow the effect"),
+    "approval_denied": ("policy_denied", "the approver denied the effect"),
+    "expired": ("expired", "the effect expired before it was admitted"),
+    "withdrawn": ("revoked", "the producer withdrew the effect"),
+    "revoked": ("revoked", "an operator revoked the effect"),
+    "task_closed": ("task_closed", "the effect's task or a parent task is closed"),
+    "run_cancelled": ("run_cancelled", "the effect's run was canceled"),
+    "operation_retired": ("operation_retired", "this version of the operation has been retired"),
     "contradicted": (
         "revoked",
         "new evidence shows that an earlier attempt of the step may have taken effect",
@@ -166,7 +171,7 @@ def result_of(effect: dict[str, Any]) -> Result:
         case {"state": "unknown"}:
             return Unknown(reason=effect.get("unknown", {}).get("reason"), effect=effect)
         case {"state": "refused"}:
-            other = ("illegal_transition", "it ended before admission")
+            other = ("illegal_transition", "the effect ended before it was admitted")
             code, message = _REFUSALS.get(effect.get("reason"), other)
             if reason := effect.get("refusal", {}).get("reason"):
                 message += f": {reason}"
@@ -183,7 +188,7 @@ def result_of(effect: dict[str, Any]) -> Result:
 
 
 def refused(error: dict[str, Any]) -> Refused:
-    """Convert an error of the ledger into a result that includes the next step."""
+    """Convert an error from the ledger into a result that includes advice on what to do next."""
     again, advice = advise(error["code"], error.get("effect"))
     return Refused(
         code=error["code"],
@@ -199,6 +204,6 @@ def refused(error: dict[str, Any]) -> Refused:
 
 
 def _parse_time(text: str) -> datetime:
-    # The ledger writes up to nine decimals, and Python 3.10 parses only three or six.
+    # The ledger writes up to nine fractional digits, but Python 3.10 parses only three or six.
     seconds, _, fraction = text.removesuffix("Z").partition(".")
     return datetime.fromisoformat(f"{seconds}.{fraction:0<6.6}").replace(tzinfo=timezone.utc)
