@@ -193,7 +193,7 @@ var adviceByCode = map[wire.Code]string{
 	wire.ExposureExceeded: "resolve the task's outstanding effects first: effectd list --state unknown",
 	wire.CostUnbounded: "the operation's cost expression does not evaluate to a valid amount for this payload; fix the " +
 		"expression or the payload",
-	wire.CapacityExhausted: "to find out which limit was reached, run effectd ledger status and effectd ledger usage",
+	wire.CapacityExhausted: "to find out which limit was reached, run effectd ledger status, then effectd ledger usage",
 	wire.QuotaExceeded:     "wait for some of this user's open effects to finish; to list them, run: effectd list",
 	wire.CommitUnknown:     "retry the same command with the same --run-id and --step; retrying never causes the effect to happen twice",
 	wire.LedgerUnavailable: "run effectd doctor to check whether the node is running; to start the node, run: effectd serve",

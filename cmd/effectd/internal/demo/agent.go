@@ -231,7 +231,7 @@ func (s *demoState) showDailyLimit() error {
 	if err != nil {
 		return err
 	}
-	s.printf("the agent tries a workaround, as AI models often do: it submits the same payment under a new step name")
+	s.printf("     the agent tries a workaround, as AI models often do: it submits the same payment under a new step name")
 	second, err := s.pay("pay-water-again", "water", "W-52", 500)
 	if err != nil {
 		return err
