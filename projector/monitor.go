@@ -41,7 +41,7 @@ func (m *storeMonitor) markFailed(err error) {
 	defer m.mu.Unlock()
 	if m.first == nil {
 		m.first = fmt.Errorf("the projection store failed: %w", err)
-		m.log.Error("a store derived from the log has failed; suspending writes", "error", err)
+		m.log.Error("a store derived from the log has failed; suspending writes to that store", "error", err)
 	}
 }
 

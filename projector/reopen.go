@@ -46,7 +46,7 @@ func (p *Projection) reopenStore(ctx context.Context, l log) error {
 	if err != nil {
 		return errors.Join(err, next.Close())
 	}
-	p.opts.Logger.Info("a store derived from the log has recovered; resuming writes")
+	p.opts.Logger.Info("a store derived from the log has recovered; resuming writes to that store")
 	return nil
 }
 

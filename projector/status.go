@@ -30,7 +30,7 @@ func (q *Queries) getStatus(ctx context.Context, c aggregate.Caller, _ wire.Empt
 	}
 	out.Pauses, out.Held = state.PausesSeenBy(c), state.PausedBacklog(c.Tenant)
 	if state.IgnoresQuorums() {
-		out.Warnings = append(out.Warnings, "the @approvals and @approvers annotations have no effect, because the current policy predates the log's upgrade to format 3. "+
+		out.Warnings = append(out.Warnings, "the @approvals and @approvers annotations have no effect, because the current policy was recorded in a log format older than 3. "+
 			"To enforce them, change any line of the policy file and run effectd policy apply")
 	}
 	state.EachTotal(func(t *aggregate.Total) bool {

@@ -39,7 +39,8 @@ func System(t testing.TB) {
 func Soak(t testing.TB) {
 	t.Helper()
 	if currentTier < soakTier {
-		t.Skip("skipping soak test; run with -tags soak to enable it")
+		// .ci/report matches this text to tell soak tests from unexpected skips.
+		t.Skip("soak tier: run with -tags soak")
 	}
 }
 

@@ -33,7 +33,7 @@ func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConf
 	switch {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		return nil, fmt.Errorf("the stream %s is missing; either it was deleted, or the ledger was created by an older version "+
-			"of effectd that did not use it", want.Name)
+			"of effectd that did not use it. The stream is not recreated automatically", want.Name)
 	case err != nil:
 		return nil, fmt.Errorf("the stream %s %w: %w", want.Name, ErrAway, err)
 	}
