@@ -175,7 +175,7 @@ func formatReadyLine(r embedded.Ready) string {
 	// Scripts wait for a line that starts with these words, so they must not change.
 	text := fmt.Sprintf("effectd serves ledger %s on %s", r.LedgerID, r.NATSURL)
 	if r.Standby {
-		text += " as a standby (another node is the leader)"
+		text += ", standby: another node is the leader"
 	}
 	if r.ConsoleURL != "" {
 		text += ", console on " + r.ConsoleURL

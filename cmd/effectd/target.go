@@ -25,7 +25,7 @@ type dataDirFlag struct {
 // target holds the flags that select which ledger to connect to and which user to act as.
 type target struct {
 	dataDirFlag
-	As     string    `group:"where" placeholder:"USER" help:"Act as this user, given as NAME or TENANT/NAME. By default, the user with the role required by the command is chosen. If you pass --nkey or --creds, the user name is taken from the file name."`
+	As     string    `group:"where" placeholder:"USER" help:"Act as this user, given as NAME or TENANT/NAME. If omitted, the user is the one with the role that the command requires or, with --nkey or --creds, the one that the file is named after."`
 	NATS   string    `group:"where" name:"nats" placeholder:"URL" help:"Connect to the ledger on this NATS server instead of the local node. Separate several URLs with commas. Requires --nkey or --creds."`
 	NKey   string    `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File containing the nkey seed to use for authentication and signing."`
 	Server natsFlags `embed:"" group:"where"`

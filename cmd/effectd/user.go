@@ -175,7 +175,7 @@ func (c *userRemoveCmd) Run(e *env) error {
 		Known   bool         `json:"known"`
 	}{who, known}, func(p *page) {
 		p.field("removed", string(who))
-		p.field("status", map[bool]string{true: "the running node rejects the user's key, and will not send any remaining effects " +
+		p.field("status", map[bool]string{true: "the running node rejects the user's key, and will not send any unsent effects " +
 			"that the user requested or approved", false: "takes effect when the node next starts"}[known])
 	})
 	return nil

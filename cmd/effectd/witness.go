@@ -119,8 +119,8 @@ func (c *witnessCmd) saveContradiction(e *env, found witnessResult, signed strin
 	if err := atomicfile.Write(c.State+".refused", []byte(signed), 0o600); err != nil {
 		return fmt.Errorf("save the conflicting head: %w", err)
 	}
-	e.note("  → %s was not changed, and the rejected head was saved to %s.refused. Use the following command to verify the log, and also a backup, against the last accepted "+
-		"head: effectd verify --head %s", c.State, c.State, c.State)
+	e.note("  → %s was not changed, and the rejected head was saved to %s.refused. Verify the log against the last accepted head, then repeat "+
+		"with --backup or --export to verify a backup: effectd verify --head %s", c.State, c.State, c.State)
 	return exitRefused
 }
 
