@@ -226,7 +226,7 @@ func (c *compiler) parseFileAdapter(n *node, l *exprCompiler, exposes []string) 
 	if n := s.get("mode"); n != nil {
 		mode, err := strconv.ParseUint(n.text, 8, 32)
 		if err != nil || mode > 0o777 || !slices.Contains([]nodeKind{stringNode, integerNode}, n.shape) {
-			c.errorf(n, "must be a file mode in octal, such as 0644")
+			c.errorf(n, "must be permission bits in octal, from 0000 to 0777, such as 0644")
 		}
 		out.mode = uint32(mode)
 	}
