@@ -104,7 +104,7 @@ func (t *draft) nextID() string {
 	return t.d.ID.String()
 }
 
-// A eventEnvelope contains the envelope fields that all events share, such as the tenant and the
+// An eventEnvelope contains the envelope fields that all events share, such as the tenant and the
 // actor.
 type eventEnvelope struct {
 	tenant    events.Tenant

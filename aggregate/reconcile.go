@@ -137,7 +137,7 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 		result.Outcome, result.Reason = events.OutcomeNoEffect, events.ReasonReconciled
 	}
 	evidence := t.s.trimInconclusive(result).Evidence
-	// The service's result is stored only in the `settled` event.
+	// The service's result is stored with the settlement or completion, not with the attempt.
 	evidence.Result, evidence.ResultSealed = nil, ""
 	if result.Outcome == events.OutcomeUnknown || settled && !result.isFinal() {
 		t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,

@@ -61,7 +61,7 @@ const (
 	previewVars = payloadVars | varResource | varPrecondition
 )
 
-// A exprCompiler compiles the CEL expressions in a single contract.
+// An exprCompiler compiles the CEL expressions in a single contract.
 type exprCompiler struct {
 	secrets  []string
 	proposed bool // the contract has not been registered yet

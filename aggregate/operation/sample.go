@@ -71,7 +71,7 @@ func (c *Contract) generateSamples() []sample {
 }
 
 // A sampleBuilder generates values that satisfy a JSON Schema. When a schema uses `anyOf` or
-// `parseEnumValue`, the `branch` field selects which alternative to follow.
+// `oneOf`, the `branch` field selects which alternative to follow.
 type sampleBuilder struct {
 	branch int
 	// size is the total size of the values generated so far. Each value counts as 1, and a string

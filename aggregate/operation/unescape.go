@@ -31,8 +31,8 @@ type decodedText struct {
 	shifts []offsetPair // sorted by offset
 }
 
-// A offsetPair records the position just after an escape sequence, as an offset in both the decoded
-// text and the source text.
+// An offsetPair records the position just after an escape sequence, as an offset in both the
+// decoded text and the source text.
 type offsetPair struct{ decoded, source int32 }
 
 // sourceOffset returns the offset in the source text that corresponds to an offset in d.text.

@@ -13,7 +13,7 @@ import (
 // A validation holds the state for checking one payload against a schema. It applies each subschema
 // to each value at most once, and enforces a limit on the total work (invariant O15). We cannot
 // rely on the schema library's own traversal, because it does not memoize results or limit its
-// work, and so takes exponential time on a recursive `parseEnumValue`.
+// work, and so takes exponential time on a recursive `oneOf`.
 type validation struct {
 	graph     *schemaGraph
 	left      int64 // remaining steps; negative once the limit is exceeded
@@ -411,7 +411,7 @@ func (v schemaEvaluation) checkContent(text string) {
 }
 
 // checkInPlaceKeywords evaluates the keywords that apply subschemas to the current value itself,
-// such as `$ref`, `not` and `parseEnumValue`.
+// such as `$ref`, `not` and `oneOf`.
 func (v schemaEvaluation) checkInPlaceKeywords() {
 	s := v.schema
 	if s.Ref != nil {

@@ -263,7 +263,7 @@ func adviceForLimit(l *wire.LimitStatus) string {
 }
 
 func adviceForError(err error, refusal *wire.Error) string {
-	// Skip the hints below, which apply only to requests denied by NATS.
+	// Return early, because the hint below for a rejected user applies only to NATS.
 	if refusal.Code == wire.Unauthenticated {
 		return adviceByCode[refusal.Code]
 	}

@@ -260,7 +260,7 @@ func (r *requestBuilder) selectMediaType() (encoding, mediaType string, media ob
 
 // addBody adds the payload fields for the request body, and returns the expression for
 // `adapter.body`. The body's properties become top-level payload fields, provided that all of them
-// can be represented that way and none has the same name as a parameter.
+// can be exposed and none has the same name as a parameter.
 func (r *requestBuilder) addBody(media object) (string, error) {
 	if media == nil {
 		return "none", nil
