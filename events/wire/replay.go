@@ -10,7 +10,8 @@ type Replay struct {
 	// Position is the position of the last event that was applied to the state, or 0.0 if no events
 	// were applied.
 	Position events.Position `json:"position"`
-	// Time is the ledger time at Position. It is absent if no log entries have been applied.
+	// Time is the ledger time of the state. If the replay was requested as of a time, Time is that
+	// time. Otherwise it is the time of the last applied entry, and is absent if there is none.
 	Time events.Instant `json:"time,omitzero"`
 	// Digest is the digest of the whole state, even if the output is filtered.
 	Digest        events.Digest        `json:"digest"`
