@@ -222,7 +222,7 @@ func (d *Dispatcher) claim(ctx context.Context, e *aggregate.Effect, nonce strin
 	return o, err
 }
 
-// send sends the request exactly once. It starts a tracing span, which the adapter can propagate to
+// send sends the request at most once. It starts a tracing span, which the adapter can propagate to
 // the service. If the adapter panics, send reports the outcome as unknown.
 func (d *Dispatcher) send(ctx context.Context, e *aggregate.Effect, ready renderedSend, deadline time.Time) (x Exchange) {
 	ctx, span := ledger.StartSpan(ctx, d.cfg.Tracer, "send", e, d.cfg.Now(), trace.WithSpanKind(trace.SpanKindClient))

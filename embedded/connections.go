@@ -59,8 +59,8 @@ func connect(ctx context.Context, o Options, h *home.Home, cfg home.Config) (*co
 	return startEmbedded(ctx, o, h.NATSDir(), cfg)
 }
 
-// startEmbedded starts the embedded NATS server on the given store directory. The server rejects
-// all users until the user list is loaded later.
+// startEmbedded starts the embedded NATS server on the given store directory. No user is authorized
+// yet, so user connections wait until the user list has been loaded.
 func startEmbedded(ctx context.Context, o Options, store string, cfg home.Config) (*connections, error) {
 	cert, err := loadServerCert(cfg.TLS)
 	if err != nil {

@@ -183,8 +183,8 @@ func (m *streamMigration) exportLog(ctx context.Context, old *eventlog.Stream) e
 	return atomicfile.Sync(m.node.dir.home.Dir())
 }
 
-// auditExport verifies that the export file contains every entry that any node has reported seeing.
-// It returns the sequence number of the file's last entry.
+// auditExport verifies that the export file contains every entry that any node is known to have
+// seen or published. It returns the sequence number of the file's last entry.
 func (m *streamMigration) auditExport(ctx context.Context, file string) (last uint64, err error) {
 	others, err := readLastPublishedEntries(ctx, m.js)
 	if err != nil {

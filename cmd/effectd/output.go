@@ -53,7 +53,7 @@ func (e *env) note(format string, args ...any) {
 	_, _ = io.WriteString(e.err, e.addInheritedFlags(fmt.Sprintf(format, args...))+"\n")
 }
 
-// A errorRecordingWriter wraps standard output and records the first write error, so that the exit
+// An errorRecordingWriter wraps standard output and records the first write error, so that the exit
 // code can report the failure.
 type errorRecordingWriter struct {
 	w   io.Writer

@@ -270,9 +270,9 @@ func (c *policyApplyCmd) Run(e *env) error {
 }
 
 // checkOutdated reports any configuration files that are based on an older revision than the one in
-// the log. The node ignores such a file unless it has been edited since it was last loaded. If the
-// policy file is outdated, checkOutdated returns an error, because the user explicitly asked for
-// that file to be applied.
+// the log. The node ignores such a file if it is unchanged since it was last loaded, and refuses it
+// if it has been edited. If the policy file is outdated, checkOutdated returns an error, because
+// the user explicitly asked for that file to be applied.
 func (c *policyApplyCmd) checkOutdated(e *env, h *home.Home, node nodefile.Info) error {
 	b, err := h.Basis()
 	if err != nil {

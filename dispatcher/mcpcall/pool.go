@@ -46,7 +46,7 @@ type Pool struct {
 	processes sync.WaitGroup
 }
 
-// A operationServer records the newest version of an operation that the pool has seen, and the ID
+// An operationServer records the newest version of an operation that the pool has seen, and the ID
 // of the server that this version uses.
 type operationServer struct {
 	version int64

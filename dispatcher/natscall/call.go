@@ -38,7 +38,7 @@ type Answer struct {
 	Status  int64             // status reported by the executor; set only if Sent is Answered
 	Headers map[string]string // reply headers by lower-case name; set only if Sent is Answered
 	Body    []byte            // the entire reply; set only if Sent is Answered
-	Reason  events.Reason     // why the call failed; empty if Sent is Answered
+	Reason  events.Reason     // `not_sent`, or why the call is Lost; empty if Answered
 	Detail  string            // description of the error
 }
 

@@ -113,8 +113,8 @@ func (h *history) replayLog(m *pastState) {
 	h.folding.Lock()
 	defer h.folding.Unlock()
 	defer func() {
-		// Cache the result only briefly if the replay failed or the requested time is in the
-		// future, because entries that are appended later could change the result.
+		// Cache the result only briefly if the replay failed, or if the requested time is in the
+		// future, in which case later entries could still change the result.
 		if m.err != nil || m.then.Time > h.node.Now() {
 			time.AfterFunc(provisionalTTL, func() { h.evict(m) })
 		}

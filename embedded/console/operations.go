@@ -197,7 +197,7 @@ type operationPage struct {
 	P90      time.Duration // 90th percentile duration
 }
 
-// A outcomeChartColumn is one time bucket of the chart.
+// An outcomeChartColumn is one time bucket of the chart.
 type outcomeChartColumn struct {
 	X    int
 	Bars []barSegment // stacked from the bottom; the chart's full height is 100

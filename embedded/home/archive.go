@@ -68,5 +68,6 @@ func (r *Retention) UnmarshalYAML(node ast.Node) error {
 }
 
 // MigrationFile returns the path of the file that marks a migration as in progress. The file exists
-// only while `effectd archive enable` is replacing the log's stream on an external NATS server.
+// while `effectd archive enable` is replacing the log's stream on an external NATS server, and
+// remains if that command is interrupted.
 func (h *Home) MigrationFile() string { return filepath.Join(h.dir, "archive-enable.json") }

@@ -26,7 +26,7 @@ import (
 // not contain any private keys.
 func (h *Home) keyChangesFile() string { return filepath.Join(h.KeysDir(), "changes.json") }
 
-// KeyChanges returns the rotations of the ledger's own keys that have been performed in this data
+// KeyChanges returns the changes to the ledger's own keys that have been made in this data
 // directory.
 func (h *Home) KeyChanges() ([]events.KeyChanged, error) {
 	text, err := os.ReadFile(h.keyChangesFile())

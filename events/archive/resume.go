@@ -101,7 +101,7 @@ func lastIndex(r io.ReaderAt, before int64, pattern []byte) (int64, error) {
 	return -1, nil
 }
 
-// A exportTail describes how a stream of JSON Lines ends: its last complete entry, and what comes
+// An exportTail describes how a stream of JSON Lines ends: its last complete entry, and what comes
 // after that entry.
 type exportTail struct {
 	last events.Stored // the last entry; Seq is 0 if there is none

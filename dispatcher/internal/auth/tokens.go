@@ -27,7 +27,7 @@ type TokenSource struct {
 	fetching chan struct{} // used as a mutex that callers can stop waiting for
 
 	mu      sync.Mutex
-	recent  []string  // recently fetched tokens, newest last
+	recent  []string  // recently fetched tokens; the last one is the cached token, if any
 	renewAt time.Time // zero if no token is cached
 }
 

@@ -86,9 +86,9 @@ func (m *Member) openLedger(ctx context.Context, log *fencedLog, replaces *aggre
 // openWithFirstWriter opens the ledger with the writer that New created. It returns false and a nil
 // error if the log or the clock is not trusted.
 func (m *Member) openWithFirstWriter(ctx context.Context, replaces *aggregate.Life) (opened bool, err error) {
-	// Upgrade the log format automatically only on a single node. In a cluster, an operator decides
-	// when to upgrade, because nodes that are still running an earlier version cannot read the new
-	// format.
+	// Upgrade the log format automatically only if no other node can share the log. Otherwise an
+	// operator decides when to upgrade, because nodes that are still running an earlier version
+	// cannot read the new format.
 	err = m.openLedger(ctx, m.firstLog, replaces, !m.isShared())
 	switch {
 	case errors.Is(err, eventlog.ErrUntrusted):

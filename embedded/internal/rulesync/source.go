@@ -106,8 +106,8 @@ func policyDigest(policy string) events.Digest {
 
 // findBaseRevisions searches the log for the base revision of each file that is missing from
 // basis.json, as happens in a directory created by version 0.1.0. If the ledger has only one node,
-// every revision must have come from these files, so a file that differs from the log is treated as
-// an edit of the current revision.
+// every revision must have come from these files, so a file whose content is not in the log is
+// treated as an edit of the current revision.
 func (s *Syncer) findBaseRevisions(ctx context.Context, of *sources) error {
 	var open []*source
 	for _, f := range []*source{&of.users, &of.policy, &of.limits} {

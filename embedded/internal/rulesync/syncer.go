@@ -206,8 +206,8 @@ func (s *Syncer) recordRefusal(err error) {
 // take over as the leader.
 const submitTimeout = 10 * time.Second
 
-// submit sends a command to the leader, and retries for as long as the outcome is unknown. Retrying
-// is safe because the commands are idempotent (invariant S4).
+// submit sends a command to the leader, and retries for up to submitTimeout while the outcome is
+// unknown. Retrying is safe because the commands are idempotent (invariant S4).
 func (s *Syncer) submit(ctx context.Context, c aggregate.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
