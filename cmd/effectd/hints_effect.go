@@ -112,6 +112,10 @@ func isContradicted(x *wire.Effect) bool {
 	return len(x.Contradicted) > 0 || x.Reason == events.ReasonContradicted
 }
 
+// isCollected reports whether the effect's record has been collected. Its view then no longer shows
+// whether it was a duplicate or was contradicted, so it is not safe to suggest a new step.
+func isCollected(x *wire.Effect) bool { return x.Operation == "" }
+
 // hintAfterAuthorityEnded returns the hint for an effect that is no longer authorized, for example
 // because its task has been closed. The hint suggests submitting a new step only if the effect
 // provably did not happen and cannot be retried.
@@ -127,6 +131,8 @@ func hintAfterAuthorityEnded(x *wire.Effect) string {
 	case isContradicted(x):
 		return "this step may have taken effect after all, so do not submit it again; to see the evidence, run: effectd get " +
 			"--run-id RUN --step ID"
+	case isCollected(x):
+		return "see what happened to the effect: effectd history EFFECT"
 	case x.State == wire.StateRefused, x.Outcome == events.OutcomeNoEffect:
 		return "the effect did not happen; if you still need it, submit it with a new --step and a valid task, run and operation"
 	case x.State == wire.StateSettled:

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -255,7 +256,10 @@ func summarizeResult(r Result, err error, asked map[string]any) map[string]any {
 	case Waiting:
 		all = map[string]any{"kind": "waiting", "until": r.Until.Format(time.RFC3339)}
 	case Refused:
-		all = map[string]any{"kind": "refused", "code": string(r.Code), "field": r.Field, "again": r.Again}
+		all = map[string]any{"kind": "refused", "code": string(r.Code), "field": r.Field, "again": r.Again, "next_has": r.Next}
+		if part, ok := asked["next_has"].(string); ok && strings.Contains(r.Next, part) {
+			all["next_has"] = part
+		}
 	case Underway:
 		all = map[string]any{"kind": "underway"}
 	}

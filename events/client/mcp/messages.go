@@ -25,6 +25,10 @@ const (
 	adviceAlreadyRequested = "This action was already requested. Do not request it again, even under another step or with a " +
 		"changed payload. " + adviceTellUser
 
+	// A collected record does not show whether the effect was a duplicate or was contradicted.
+	adviceCheckFirst = "The ledger no longer stores the details of this effect. Do not request the action again unless your " +
+		"user confirms that it has not been done."
+
 	// The restarted server must use the same run ID, because the ledger recognizes a repeated step
 	// only within the same run.
 	adviceRestartWithNewTask = " To continue, an operator must open a new task and restart this server with that task, keeping the same run " +
@@ -52,7 +56,7 @@ func describeSettled(x *wire.Effect) (what, next string) {
 			next = adviceTellUser + " Do not attempt the action in another way unless your user asks you to."
 		}
 	case events.OutcomeNoEffect:
-		what, next = "The ledger has proof that "+name+" did not happen.", adviceUseNewStep
+		what, next = "The ledger has proof that "+name+" did not happen.", adviceForNoEffect(x)
 		if x.Reason != "" && x.Reason != events.ReasonClassified {
 			what += " Reason: " + string(x.Reason) + "."
 		}
@@ -129,9 +133,17 @@ func adviceForMismatch(x *wire.Effect) string {
 		return "The effect requested by the earlier call has not been sent. To send it, repeat the earlier call unchanged. To make this call instead, use a different step " +
 			"name and never repeat the earlier call."
 	case x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0:
-		return adviceUseNewStep
+		return adviceForNoEffect(x)
 	}
 	return "If this is the same action as in the earlier call, do not attempt it again by any means, because the action could happen twice." + other
+}
+
+// adviceForNoEffect returns the advice for an effect that was settled as `no_effect`.
+func adviceForNoEffect(x *wire.Effect) string {
+	if x.Operation == "" { // the effect's record has been collected
+		return adviceCheckFirst
+	}
+	return adviceUseNewStep
 }
 
 // retryAdvice returns the advice for an attempt that may be retried.
@@ -186,6 +198,10 @@ func adviceForRefusal(why events.Reason) string {
 		return "A person denied the request. " + adviceTellUser + " Do not request the same action again. Use a new step only if your user asks for a different action."
 	case events.ReasonDuplicate:
 		return adviceAlreadyRequested
+	case events.ReasonContradicted:
+		return "An earlier attempt of this step may have taken effect after all. " + adviceAlreadyRequested
+	case "": // the effect's record has been collected
+		return adviceCheckFirst
 	case events.ReasonPolicyDenied:
 		return "The owner's policy does not allow this action. " + adviceTellUser + " Use a new step only if your user asks for a different action."
 	case events.ReasonRunCancelled, events.ReasonTaskClosed:

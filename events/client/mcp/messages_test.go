@@ -23,7 +23,8 @@ func sampleEffects() (out []wire.Effect) {
 		out = append(out, wire.Effect{State: wire.StateSettled, Outcome: o, ProviderRef: "ch_1", Cost: events.Amounts{"usd_cents": 5}},
 			wire.Effect{State: wire.StateSettled, Outcome: o, Means: events.MeansAccepted, Completion: &wire.Completion{Outcome: events.OutcomeFailed}})
 	}
-	for _, r := range []events.Reason{events.ReasonPolicyDenied, events.ReasonApprovalDenied, events.ReasonExpired, events.ReasonWithdrawn, events.ReasonTaskClosed} {
+	for _, r := range []events.Reason{events.ReasonPolicyDenied, events.ReasonApprovalDenied, events.ReasonExpired, events.ReasonWithdrawn, events.ReasonTaskClosed,
+		events.ReasonContradicted, ""} {
 		out = append(out, wire.Effect{State: wire.StateRefused, Reason: r})
 	}
 	out = append(out, wire.Effect{State: wire.StateRefused, Reason: events.ReasonExpired, Retryable: true},
@@ -35,7 +36,8 @@ func sampleEffects() (out []wire.Effect) {
 		out[i].EffectID, out[i].CausalID, out[i].Operation, out[i].Tenant = "E", "pay-anna", "charge", "main"
 		out[i].Resource = "acct/anna"
 	}
-	return out
+	collected := wire.Effect{EffectID: "E", CausalID: "pay-anna", Resource: "acct/anna", State: wire.StateSettled, Outcome: events.OutcomeNoEffect}
+	return append(out, collected)
 }
 
 // An effect that may have happened is not reported as a tool error, and a result suggests using a
@@ -72,7 +74,8 @@ func TestResultMessagesMatchEffectState(t *testing.T) {
 			r.EffectID != "" || x != nil && r.Earlier.State != x.State) { // see invariant T7
 			t.Errorf("%+v", r)
 		}
-		over := x != nil && (x.State == wire.StateRefused || x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0)
+		over := x != nil && (x.State == wire.StateRefused && x.Reason != events.ReasonContradicted && x.Reason != "" ||
+			x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0 && x.Operation != "")
 		if names := strings.Contains(r.summary+r.Next, "new step"); names && (!over || x.Retryable) {
 			t.Errorf("%+v suggests a new step", r)
 		}

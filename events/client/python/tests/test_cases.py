@@ -43,6 +43,8 @@ def test_case(case, ledger):
         else:
             result = client.do(**ask, timeout=within_ms / 1000)
 
+    if "next_has" in want:
+        assert want.pop("next_has") in result.next
     assert {name: member(result, name) for name in want} == want
     assert ledger.now <= within_ms / 1000 + 1e-9
     if script and script[-1].get("always"):

@@ -1,7 +1,7 @@
 /** @typedef {import("../index.js").Result} Result */
 
 /** Maps a refusal reason to its error code, for the cases where the two names differ. */
-const codes = { approval_denied: "policy_denied", withdrawn: "revoked" };
+const codes = { approval_denied: "policy_denied", withdrawn: "revoked", contradicted: "revoked" };
 
 /** The error codes after which the caller cannot reuse the same run and step, even though no effect was created. */
 const used = new Set(["binding_mismatch", "unknown_run", "run_cancelled", "run_finished"]);
@@ -14,11 +14,14 @@ export const beforeLookup = new Set(["forbidden", "quota_exceeded", "capacity_ex
 
 const next = {
   later: "retry the same step later",
+  undecided: "retry the same step later. An earlier request for this step may still have taken effect",
   paused: "this request had no effect; retry the same step after an operator has lifted the pause",
   correct: "fix the problem described in the error message and retry the same step",
   newStep: "the effect was not sent and never will be; if you still need the action, fix the problem described in the error message and submit the action as a new step",
   retry: "the effect was not sent; to try again, submit the same request under the same step with retry set to true",
   duplicate: "the effect was not sent, because the action was already requested; do not submit it under another step, and do not change its payload to bypass the duplicate check",
+  contradicted: "this attempt was not sent, but an earlier attempt of the step may have taken effect; do not submit the action under another step, and ask an operator to check the evidence",
+  collected: "the effect was not sent, and the ledger no longer stores the reason; do not submit the action under another step until you have checked that it was not already performed",
   look: "check the outcomes of this run's effects first, and use another run or step only for actions that have not been submitted before",
 };
 
@@ -72,12 +75,14 @@ export function refusedBy({ code, message, field, limit, retry_after_ms, effect 
     case undefined:
       if (code === "paused") return refused(true, next.paused);
       if (used.has(code)) return refused(false, next.look);
-      return refused(true, beforeLookup.has(code) ? next.later : next.correct);
+      return refused(true, beforeLookup.has(code) ? next.undecided : next.correct);
     case "prepared":
     case "permitted":
       return refused(true, next.later);
     case "refused":
       if (code === "duplicate_effect") return refused(false, next.duplicate);
+      if (effect.reason === "contradicted") return refused(false, next.contradicted);
+      if (!effect.reason) return refused(false, next.collected);
       return effect.retryable && code === "expired" ? refused(true, next.retry) : refused(false, next.newStep);
   }
   return refused(false, next.look);

@@ -73,8 +73,9 @@ describe("every client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS
         if (c.result.field) assert.equal(result.field, c.result.field);
       } else {
         if (result instanceof Error) throw result;
-        const { effect_id, ...want } = ours(c.result);
+        const { effect_id, next_has, ...want } = ours(c.result);
         assert.deepEqual(Object.fromEntries(Object.keys(want).map((name) => [name, result[name]])), want);
+        if (next_has) assert.ok(result.next.includes(next_has), result.next);
         if (effect_id) assert.equal(result.effect.effect_id, effect_id);
       }
 

@@ -110,10 +110,22 @@ def advise(code: str | None, effect: dict[str, Any] | None) -> tuple[bool, str]:
                 "the effect was not sent; to try again, submit the same request under the same "
                 "step with retry=True"
             )
-        case {"state": "refused"}:
+        case {"state": "refused", "reason": "contradicted"}:
+            return False, (
+                "this attempt was not sent, but an earlier attempt of the step may have taken "
+                "effect; do not submit the action under another step, and ask an operator to check "
+                "the evidence"
+            )
+        case {"state": "refused", "reason": _}:
             return False, (
                 "the effect was not sent and never will be; if you still need the action, fix the "
                 "problem described in the error message and submit the action as a new step"
+            )
+        case {"state": "refused"}:  # the effect's record has been collected
+            return False, (
+                "the effect was not sent, and the ledger no longer stores the reason; do not "
+                "submit the action under another step until you have checked that it was not "
+                "already performed"
             )
     return False, (
         "call step() to see the effect's outcome, and do not submit the action under another step"
