@@ -17,7 +17,7 @@ func contractWithInputSchema(schema string) string {
 	return "name: x\nversion: 1\ninput: " + schema + "\nresource: x\nadapter: {kind: nats}\n"
 }
 
-// filterSchema describes a recursive filter. Two of its `parseEnumValue` alternatives recurse into
+// filterSchema describes a recursive filter. Two of its `oneOf` alternatives recurse into
 // `args`, so a naive validator visits the innermost value 2^depth times.
 const filterSchema = `{"$ref": "#/$defs/f", "$defs": {"f": {"oneOf": [
   {"type": "object", "required": ["op"], "properties": {"op": {"const": "and"}, "args": {"items": {"$ref": "#/$defs/f"}}}},

@@ -183,7 +183,7 @@ func TestAgentPaysEachBillOnceDespiteKills(t *testing.T) {
 	effectd(t, "verify", "--data", dir).want(t, 0)
 }
 
-// A agentProcess is a handle to a child process that runs the scripted agent.
+// An agentProcess is a handle to a child process that runs the scripted agent.
 type agentProcess struct {
 	cmd    *exec.Cmd
 	orders *bufio.Writer

@@ -105,7 +105,7 @@ func TestEachFindingFiresItsAlert(t *testing.T) {
 	}
 }
 
-// A alertScenario describes how to set up the problem that triggers one alert.
+// An alertScenario describes how to set up the problem that triggers one alert.
 type alertScenario struct {
 	alert     string
 	setupLog  func(w *monitoredLedger, wrong bool)
