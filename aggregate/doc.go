@@ -1,10 +1,10 @@
 // Package aggregate implements the rules of the ledger as pure functions over a state that is built
 // by applying the log's events in order.
 //
-//	           Decide(command, input)                    Evolve(event)
+//	           Decide(command, input)                    Apply(entry)
 //	State N ─────────────────────────▶ events, refusal ─────────────▶ State N+1
 //
-// Decide may refuse a command, but Evolve never fails. Neither function uses a clock, randomness or
+// Decide may refuse a command, but Apply never fails. Neither function uses a clock, randomness or
 // I/O. Ledger time and new IDs are passed in through [Input], and decisions use only the versions
 // of the contracts, the policy and the user list that are recorded in the log.
 //

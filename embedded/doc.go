@@ -23,8 +23,8 @@
 //	    can be rebuilt from the log.
 //	M3  While the log is not trusted, nothing is written or dispatched, but reads are still served.
 //	M4  Before an effect is sent, the log position of its claim is fsynced to the anchor.
-//	M5  Before anything is dispatched, the spool is replayed and any claims left by earlier
-//	    incarnations are resolved.
+//	M5  Before anything is dispatched, the spool is replayed and any effects that earlier
+//	    incarnations claimed without recording a result are marked as unknown.
 //	M6  At shutdown, a node stops the intake first, then the dispatcher, then the writer.
 //	M7  After a clean shutdown, the anchor points to the end of the log.
 //	M8  If any configuration file is invalid, none of the files is loaded. When a policy changes

@@ -19,8 +19,8 @@
 // The package maintains these invariants:
 //
 //	P1  The position is stored atomically with the data. The records, the indexes and the head
-//	    (which contains the position) are written in one batch or in one sstable ingestion,
-//	    so after a crash the store contains the fold of a prefix of the log.
+//	    (which contains the position) are written for all unstored entries in one batch or in
+//	    one sstable ingestion, so after a crash the store contains the fold of a prefix of the log.
 //	P2  The projection is exactly the fold of the log up to its position. The rows do not
 //	    depend on how entries were grouped, interrupted or replayed. [Projection.Digest]
 //	    can be used to verify this.
@@ -56,7 +56,7 @@
 // creation time.
 //
 //	V                                     → format version
-//	h l t r c e k m (aggregate.Kind), ID  → encoded state record; h contains the position
+//	h l t r c e k m s y, ID               → encoded record (aggregate.Kind); h has the position
 //	C tenant, effect → filter summary     by creation    ┐
 //	S tenant, state, effect               by state       │ live effects only;
 //	O tenant, operation, effect           by operation   │ no value

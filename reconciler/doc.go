@@ -5,8 +5,8 @@
 //	reconcile-started (authorized, deadline) ──▶ query ───────────────▶ service ──▶ reconcile-ended ──▶ settled, if conclusive
 //	                                        └──▶ anchor ──▶ same key ──▶
 //
-// The package also fetches previews, which are the only other read-only requests that effectd sends
-// to a service.
+// The package also fetches previews, which are the only other read-only requests that it sends to a
+// service.
 //
 // Invariants:
 //

@@ -38,8 +38,8 @@
 //	    registered. Later versions of effectd never change its meaning.
 //	O12 Provider references, audit values and results are scrubbed before their size is
 //	    checked. A result that cannot be computed or is too large never changes the outcome.
-//	O13 A query proves that an effect is absent only if it reached the last page and the
-//	    effect was absent from every page. Pages are never fetched from a different origin.
+//	O13 A query proves that an effect is absent only if it reached the last page and every
+//	    page proved its absence. Pages are never fetched from a different origin.
 //	O14 Credentials are sent only to the origin for which they were declared. A fingerprint
 //	    covers every secret that is used to send the effect, but not the tokens that are
 //	    derived from those secrets.

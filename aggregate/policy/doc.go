@@ -21,8 +21,9 @@
 //	    compared by value, whatever their type.
 //	P4  Parse rejects an unknown action or role, because such a policy cannot mean what
 //	    its author intended. In a proposed policy, it also rejects an unknown operation,
-//	    attribute, exposed field or unit, and comparisons that are never true. A policy
-//	    from the log is not checked against the operations, because they can change later.
+//	    attribute, exposed field or unit, and comparisons of values that can never be equal.
+//	    A policy from the log is not checked against the operations, because they can
+//	    change later.
 //	P5  A statement has exactly one canonical encoding, and a signature covers all of its
 //	    fields. A statement that differs from the expected one in any field is invalid.
 //	P6  Errors identify policies, lines and fields, but never include payload values.

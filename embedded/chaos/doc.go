@@ -16,7 +16,7 @@
 //	H2  The gateway counts a send under its idempotency key as soon as the first byte arrives,
 //	    but forwards it only after the whole request has arrived.
 //	H3  If no traffic reaches a boundary, the boundary is reported as not reached, and never
-//	    as passed.
+//	    as survived.
 //	H4  The scratch ledger writes only inside its directory, and does not accept connections
 //	    from outside.
 //	H5  The signed report lists the contract's guarantees that the run did not test.

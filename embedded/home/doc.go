@@ -11,7 +11,7 @@
 //	    users.yaml       the user list
 //	    basis.json       the log revisions that users.yaml and policy.cedar are based on
 //	    keys/            nkey seeds
-//	    invitations/     pending passkey invitations
+//	    invitations/     pending passkey invitations and their expiry times
 //	    nats/ projection/ tree/ anchor/ spool/
 //
 // The policy, operations and users are only proposals. They have no effect until serve loads them
@@ -28,8 +28,8 @@
 //	H5  Secrets are readable only by the owner and never appear in messages.
 //	H6  A removed user's key is never assigned to a user again.
 //	H7  A temporary copy is removed by the process that created it, or else by the next process
-//	    that needs a temporary copy.
-//	    Directories that are in use, or that effectd did not create, are never removed.
+//	    that needs a temporary copy. Directories that are in use, or that effectd did not create,
+//	    are never removed.
 //	H8  If a directory has been copied, moved or restored, the ledger stays read-only until the
 //	    owner confirms the directory's location.
 package home

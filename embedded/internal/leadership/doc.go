@@ -26,7 +26,7 @@
 //	    replying until it is no longer the leader.
 //	L3  A standby takes over on its own initiative only if the leader has missed several probes in
 //	    a row, and the standby was able to reach the log before the last of those probes.
-//	L4  An automatic takeover, whether by a standby or at startup, can replace only the leader that
+//	L4  A takeover as described in L3, or a takeover at startup, can replace only the leader that
 //	    failed to reply.
 //	L5  With the default timers, every request gets a reply within 5 seconds, provided that only one
 //	    node fails at a time and another node is serving requests.

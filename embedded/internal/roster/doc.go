@@ -11,7 +11,7 @@
 // Invariants:
 //
 //	Q1  Nodes that have seen the same heartbeats and agree on the leader assign a request to the
-//	    same node. While they disagree, a request may get two replies, but it always gets one.
+//	    same node. While they disagree, a request may get two replies, but never none.
 //	Q2  Only the leader serves commands. The log determines which node is the leader.
 //	Q3  If a leader may have decided a command but does not reply, another node replies "unknown".
 //	    A different leader serves the command only after a handover. A node reports that nothing

@@ -4,7 +4,7 @@
 //
 //	files ──▶ parse and validate ──▶ compare with the log ──▶ commands to the leader
 //	                                                                │
-//	NATS users, queue consumers, stream consumers ◀── the log ◀─────┘
+//	NATS users, stream consumers ◀── the log ◀──────────────────────┘
 //
 // The log is authoritative. A file only proposes a change, and basis.json records which revision in
 // the log each file is based on.

@@ -9,7 +9,8 @@
 //	K2  A request counts as evidence only for an effect that belongs to the same operation and may
 //	    have been sent. The secret and the rules come from that effect's contract version.
 //	K3  The response is 2xx only if the result is in the log, or if there is nothing to record. If
-//	    the handler cannot be sure, it responds with 503, so that the service redelivers the webhook.
+//	    the handler cannot be sure, it responds with 503, so that the service redelivers the
+//	    webhook.
 //	K4  The handler concludes that an effect does not exist only after its state has caught up. The
 //	    state must include every entry that was in the log when the request arrived, and the results
 //	    of all sends that were in flight at that time.
