@@ -165,7 +165,7 @@ func TestDuplicateApprovalIdentifiesOriginal(t *testing.T) {
 	second := w.mustDo(w.newBillCommand(rehearsal.Other, billRequiresDuplicateApproval, 5))
 	p := w.pendingApproval(second)
 	if d := p.Duplicate; d.EffectID != first || !d.Unsettled || d.Effect.State != wire.StateDispatched ||
-		!strings.Contains(p.Statement, `"lifts":{"duplicate_of":"`+string(first)+`"}`) || !strings.HasPrefix(p.Reason, "an earlier effect is unsettled") {
+		!strings.Contains(p.Statement, `"lifts":{"duplicate_of":"`+string(first)+`"}`) || !strings.HasPrefix(p.Reason, "an earlier effect has not been settled") {
 		t.Errorf("pending: %+v", p)
 	}
 	for _, lifts := range []any{map[string]any{}, map[string]any{"duplicate_of": early}, map[string]any{"duplicate_of": "x"}} {

@@ -133,7 +133,7 @@ func TestSuccessRequiresMandatoryEvidence(t *testing.T) {
 		}
 		found := false
 		for _, r := range a.Report().Rules {
-			found = found || r.First != nil && strings.Contains(r.First.Message, "without audit.receipt")
+			found = found || r.First != nil && strings.Contains(r.First.Message, "evidence is missing audit.receipt")
 		}
 		if found != want {
 			t.Errorf("forged %t: found %t, %+v", forged, found, a.Report().First)

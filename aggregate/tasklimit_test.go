@@ -244,7 +244,7 @@ func TestSoftLimitRequiresApproval(t *testing.T) {
 	}
 	id := mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 100)).EffectID
 	wantState(id, wire.StatePrepared)
-	if p := s.State.Pending(rehearsal.Approver, s.State.Effect(id), s.At); !strings.Contains(p.Reason, "usd_cents=200/day of task t, of which 150 is used") {
+	if p := s.State.Pending(rehearsal.Approver, s.State.Effect(id), s.At); !strings.Contains(p.Reason, "usd_cents=200/day of task t (150 already used)") {
 		t.Errorf("%+v", p)
 	}
 	lifting := func(limits ...events.TaskLimit) aggregate.Decision {

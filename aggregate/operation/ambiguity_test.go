@@ -19,7 +19,7 @@ func TestProposeRejectsAmbiguousValues(t *testing.T) {
 		{"1", "{type: integer, minimum: 0100}", "0100 is ambiguous in YAML"},
 		{"1", "{type: integer, minimum: -0100}", "-0100 is ambiguous in YAML"},
 		{"1", "{type: integer, enum: [1,000]}", "000 is ambiguous in YAML"},
-		{"1", "{type: number, maximum: 20.000}", "write 20000 or 20"},
+		{"1", "{type: number, maximum: 20.000}", "write either 20000 or 20"},
 		{"1", "{type: string, description: a\tb}", "drops tabs"},
 	} {
 		text := noteContractSource(c.version, c.schema)

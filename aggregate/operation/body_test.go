@@ -48,9 +48,9 @@ func TestUnencodableBodiesAreRejected(t *testing.T) {
 		{"encoding: form\nform_lists: repeat", `{"a":[{"b":"private"}]}`, "a map inside a list"},
 		{"encoding: form", `{"metadata":{"private][effect":"x"}}`, "bracket"},
 		{"encoding: form", `{"metadata":{"":"private"}}`, "empty name"},
-		{"encoding: form\nbody: payload.a", `{"a":"private"}`, "requires a map"},
+		{"encoding: form\nbody: payload.a", `{"a":"private"}`, "requires the expression to evaluate to a map"},
 		{"encoding: form", `{"` + strings.Repeat("n", 5000) + `":[` + strings.Repeat("1,", 1000) + `1]}`, "longer than"},
-		{"encoding: raw\nbody: payload.a", `{"a":{"private":1}}`, "requires a string or bytes"},
+		{"encoding: raw\nbody: payload.a", `{"a":{"private":1}}`, "requires the body to evaluate to a string or bytes"},
 		{"encoding: raw\nbody: base64.decode(payload.a)", `{"a":"private!"}`, "cannot be computed"},
 	} {
 		_, err := mustPropose(t, postContract(tc.adapter, "")).HTTPSend(newInputWithPayload(t, tc.payload))
@@ -71,7 +71,7 @@ func TestFormErrorsAtCompileTime(t *testing.T) {
 		`body: '{"a": [payload.l]}'`:                     "10 adapter.body: " + nested,
 		`body: payload`:                                  "10 adapter.body: " + nested,
 		``:                                               "9 adapter.encoding: " + nested,
-		`body: payload.l`:                                "10 adapter.body: form encoding requires a map",
+		`body: payload.l`:                                "10 adapter.body: form encoding requires the expression to evaluate to a map",
 		`body: '"a=b"'`:                                  "10 adapter.body: CEL: the result has type string",
 		"body: '{\"a\": [{\"b\": 1}]}'\nform_lists: repeat": "10 adapter.body: a form with \"form_lists: repeat",
 	} {

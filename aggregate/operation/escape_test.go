@@ -113,14 +113,14 @@ func TestResourceAcceptsOnlyScalarValuesWithinSizeLimit(t *testing.T) {
 		`{"value": 1.5}`:   "account/1.5/x",
 		`{"value": 1e-7}`:  "account/1e-7/x",
 		`{"value": true}`:  "account/true/x",
-		`{"value": null}`:  "resource: not text, a number or a boolean",
-		`{"value": [1]}`:   "resource: not text, a number or a boolean",
-		`{"value": {}}`:    "resource: not text, a number or a boolean",
-		`{}`:               "resource: an expression cannot be computed",
-		`[]`:               "resource: an expression cannot be computed",
+		`{"value": null}`:  "resource: the value is not a string, a number or a boolean",
+		`{"value": [1]}`:   "resource: the value is not a string, a number or a boolean",
+		`{"value": {}}`:    "resource: the value is not a string, a number or a boolean",
+		`{}`:               "resource: an expression in the template cannot be computed",
+		`[]`:               "resource: an expression in the template cannot be computed",
 		`{"value": "a b"}`: "account/a b/x",
-		`{"value": "` + strings.Repeat("a", maxResourceLen) + `"}`:     "resource: longer than 1024 bytes",
-		`{"value": "` + strings.Repeat("a", maxRenderedBytes+1) + `"}`: "resource: longer than 8192 bytes",
+		`{"value": "` + strings.Repeat("a", maxResourceLen) + `"}`:     "resource: the value is longer than 1024 bytes",
+		`{"value": "` + strings.Repeat("a", maxRenderedBytes+1) + `"}`: "resource: the rendered value is longer than 8192 bytes",
 	}
 	for payload, want := range cases {
 		if got := resource(payload); got != want {

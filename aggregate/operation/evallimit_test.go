@@ -17,7 +17,7 @@ func TestAbortedRuleDoesNotProveEffectIsAbsent(t *testing.T) {
     - {when: "response.json.data.exists(x, x.key == idempotency_key)", outcome: succeeded}
     - {when: response.status == 200, `+conclusion+`}`))
 		v, ok := c.ClassifyQuery(response, newInputWithPayload(t, `{}`))
-		if ok || !strings.Contains(v.NoMatch(), "reconcile.rules[0].when exceeds") {
+		if ok || !strings.Contains(v.NoMatch(), "reconcile.rules[0].when exceeded the evaluation limits") {
 			t.Errorf("%s: got %+v, %t for a list that contains the effect", conclusion, v, ok)
 		}
 	}

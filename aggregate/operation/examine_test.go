@@ -77,20 +77,20 @@ outcomes:
 `
 	defaults := map[string]string{"NUMBER": "{type: number}", "COST": "1", "URL": "a", "HEADER": "a", "BODY": "payload", "WHEN": "response.status == 200", "MEASURED": "1"}
 	for _, tc := range []struct{ key, value, want string }{
-		{"COST", "payload.n", "6 cost.cents: not an integer from 0 to 2^53−1 for a payload with n 20.5"},
+		{"COST", "payload.n", "6 cost.cents: the cost is not an integer from 0 to 2^53−1 for a payload with n 20.5"},
 		{"COST", "int(10 / payload.n)", "6 cost.cents: cannot be evaluated for a payload with n 0"},
 		{"COST", "size(payload.memo)", "6 cost.cents: cannot be evaluated for a payload without memo"},
 		{"COST", "has(payload.memo) ? size(payload.memo) : 0", ""},
 		{"COST", "payload.tags[0] == 'a' ? 1 : 2", "6 cost.cents: cannot be evaluated for a payload without tags"},
 		{"URL", "${payload.memo}", "7 adapter.url: cannot be evaluated for a payload without memo"},
-		{"URL", "${payload.s}", "warning: 7 adapter.url: refused for a payload with s empty"},
+		{"URL", "${payload.s}", "warning: 7 adapter.url: the value is rejected for a payload with s empty"},
 		{"HEADER", "${payload.s.substring(1)}", "7 adapter.headers.X-A: cannot be evaluated for a payload with s empty"},
 		{"BODY", "{\"m\": payload.memo}", "7 adapter.body: cannot be evaluated for a payload without memo"},
 		{"WHEN", "response.status == 200 && payload.memo != response.json.memo", "9 outcomes[0].when: cannot be evaluated for a payload without memo, so the rule does not match"},
 		{"WHEN", "response.json.items.exists(i, i.key == payload.s && i.state in ['done', 'old'])", ""},
 		{"WHEN", "response.headers['x-state'] == 'done' && response.json.code == 7", ""},
 		{"MEASURED", "int(response.json.amount * 100.0)", ""},
-		{"MEASURED", "response.json.amount % 7 + 1u", "9 outcomes[0].cost.cents: cannot be evaluated for both an integer (20) and a fraction (20.5) in the response"},
+		{"MEASURED", "response.json.amount % 7 + 1u", "9 outcomes[0].cost.cents: cannot be evaluated for one of the two number types that the service may return, integers (20) or decimals (20.5)"},
 		{"MEASURED", "response.json.amount * size(payload.memo)", "9 outcomes[0].cost.cents: cannot be evaluated for a payload without memo"},
 		{"NUMBER", "{type: integer, minimum: 5, maximum: 10, multipleOf: 5}", ""},
 		{"NUMBER", "{type: number, const: 7, minimum: 9}", "warning: 3 input: cannot generate a payload"},

@@ -52,7 +52,7 @@ func TestStringFormatsAreValidated(t *testing.T) {
 				if (err == nil) != (verdict == "accepted") {
 					t.Errorf("%s of format %s is not %s: %v", value, format, verdict, err)
 				}
-				if want := strings.Replace("a valid "+format, "a valid "+effectRefFormatName, "an effect id (26 characters)", 1); err != nil && err.Error() != "payload/v: must be "+want {
+				if want := strings.Replace("a valid "+format, "a valid "+effectRefFormatName, "an effect ID (26 characters)", 1); err != nil && err.Error() != "payload/v: must be "+want {
 					t.Errorf("%s: unexpected error: %s", format, err)
 				}
 			}
@@ -100,11 +100,11 @@ func TestProposeRejectsIneffectiveKeywords(t *testing.T) {
 	for schema, want := range map[string]string{
 		"{type: string, format: emial}":                                  `input.properties.v.format: "emial" is not supported; expected one of date, date-time`,
 		"{type: string, format: int64}":                                  `"int64" is not supported`,
-		"{type: integer, format: date}":                                  "input.properties.v.format: has no effect on type integer; it applies only to string",
-		"{type: integer, minLength: 3}":                                  "input.properties.v.minLength: has no effect on type integer; it applies only to string",
-		"{type: string, maximum: 3}":                                     "only to number or integer",
-		"{type: [string, 'null'], maxItems: 3}":                          "has no effect on type string or null; it applies only to array",
-		"{type: array, required: [a]}":                                   "only to object",
+		"{type: integer, format: date}":                                  "input.properties.v.format: this keyword has no effect on values of type integer; it applies only to type string",
+		"{type: integer, minLength: 3}":                                  "input.properties.v.minLength: this keyword has no effect on values of type integer; it applies only to type string",
+		"{type: string, maximum: 3}":                                     "only to type number or integer",
+		"{type: [string, 'null'], maxItems: 3}":                          "has no effect on values of type string or null; it applies only to type array",
+		"{type: array, required: [a]}":                                   "only to type object",
 		"{then: {type: string}}":                                         "has no effect without if",
 		"{if: {type: string}}":                                           "has no effect without then or else",
 		"{minContains: 2}":                                               "has no effect without contains",

@@ -41,18 +41,18 @@ func TestToolCallRendersArgumentsAndSecrets(t *testing.T) {
 func TestInvalidMCPAdapterIsRejected(t *testing.T) {
 	const stdio = "command: [/bin/server]"
 	for text, want := range map[string]string{
-		mcpContractSource(stdio+`, url: "http://localhost/mcp"`, ""):                               "6 adapter: must have either",
+		mcpContractSource(stdio+`, url: "http://localhost/mcp"`, ""):                               "6 adapter: must set exactly one of",
 		mcpContractSource("command: [server]", ""):                                                 "6 adapter.command: the first item",
-		mcpContractSource(`command: [/bin/server, "${secret.KEY}"]`, ""):                           "6 adapter.command[1]: this value is literal",
+		mcpContractSource(`command: [/bin/server, "${secret.KEY}"]`, ""):                           "6 adapter.command[1]: this value is used literally",
 		mcpContractSource(stdio+", schema_sha256: abc", ""):                                        "6 adapter.schema_sha256: must be 64",
 		mcpContractSource(stdio+", auth: none", ""):                                                "6 adapter.auth: unknown key",
 		mcpContractSource(`url: "http://localhost/${payload.a}"`, ""):                              "6 adapter.url: ",
 		mcpContractSource(`url: "http://localhost/", headers: {Mcp-Name: "x"}`, ""):                "6 adapter.headers.Mcp-Name: ",
-		mcpContractSource(stdio, "read_only: true\ncost: {}\npause_after_unknown: 3\n"):            "7 read_only: cannot be combined with pause_after_unknown",
-		mcpContractSource(stdio, "read_only: true\n"):                                              "7 read_only: requires",
-		mcpContractSource(stdio, "read_only: true\ncost: {calls: 1}\n"):                            "7 read_only: requires",
+		mcpContractSource(stdio, "read_only: true\ncost: {}\npause_after_unknown: 3\n"):            "7 read_only: cannot be combined with \"pause_after_unknown\"",
+		mcpContractSource(stdio, "read_only: true\n"):                                              "7 read_only: a read-only operation requires",
+		mcpContractSource(stdio, "read_only: true\ncost: {calls: 1}\n"):                            "7 read_only: a read-only operation requires",
 		mcpContractSource(stdio, "read_only: true\ncost: {}\nunique: {key: \"k/${payload.a}\"}\n"): "7 read_only: cannot be combined with \"unique\"",
-		mcpContractSource(stdio, "reconcile: {not_found_is_conclusive: true, query: {url: \"http://localhost/\"}, rules: [{when: 'true', not_found: true}]}\n"): "7 reconcile.not_found_is_conclusive: not allowed",
+		mcpContractSource(stdio, "reconcile: {not_found_is_conclusive: true, query: {url: \"http://localhost/\"}, rules: [{when: 'true', not_found: true}]}\n"): "7 reconcile.not_found_is_conclusive: this setting is not allowed",
 	} {
 		assertCompileError(t, text, want)
 	}

@@ -38,15 +38,15 @@ func TestSuccessRequiresAuditAndCleanupValues(t *testing.T) {
 	}
 	for body, want := range map[string]string{
 		`{"receipt":"r-1","by":7,"held":false}`:                                `{"audit":{"by":"7","receipt":"r-1"},"cleanup":{"hold":true}}`,
-		`{"receipt":"r-1","by":"x","held":true}`:                               "cleanup.hold is not true",
-		`{"receipt":"r-1","by":"x"}`:                                           "cleanup.hold is not true",
-		`{"receipt":"r-1","by":"x","held":"false"}`:                            "cleanup.hold is not true",
-		`{"by":"x","held":false}`:                                              "audit.receipt has no value",
-		`{"receipt":null,"by":"x","held":false}`:                               "audit.receipt has no value",
-		`{"receipt":"r-1","by":" - ","held":false}`:                            "audit.by has no value",
-		`{"receipt":false,"by":"x","held":false}`:                              "audit.receipt has no value",
-		`{"receipt":["r-1"],"by":"x","held":false}`:                            "audit.receipt has no value",
-		`{"receipt":"` + strings.Repeat("r", 513) + `","by":"x","held":false}`: "audit.receipt has no value",
+		`{"receipt":"r-1","by":"x","held":true}`:                               "cleanup.hold does not evaluate to true",
+		`{"receipt":"r-1","by":"x"}`:                                           "cleanup.hold does not evaluate to true",
+		`{"receipt":"r-1","by":"x","held":"false"}`:                            "cleanup.hold does not evaluate to true",
+		`{"by":"x","held":false}`:                                              "audit.receipt does not evaluate to a value that can be recorded",
+		`{"receipt":null,"by":"x","held":false}`:                               "audit.receipt does not evaluate to a value that can be recorded",
+		`{"receipt":"r-1","by":" - ","held":false}`:                            "audit.by does not evaluate to a value that can be recorded",
+		`{"receipt":false,"by":"x","held":false}`:                              "audit.receipt does not evaluate to a value that can be recorded",
+		`{"receipt":["r-1"],"by":"x","held":false}`:                            "audit.receipt does not evaluate to a value that can be recorded",
+		`{"receipt":"` + strings.Repeat("r", 513) + `","by":"x","held":false}`: "audit.receipt does not evaluate to a value that can be recorded",
 	} {
 		v, ok := c.Classify(Response{Status: 200, Body: []byte(body)}, Input{})
 		if ok != strings.HasPrefix(want, "{") || ok && string(v.Named) != want || !ok && !strings.Contains(v.NoMatch(), "outcomes[0]."+want) {
@@ -71,11 +71,11 @@ func TestSuccessRequiresAuditAndCleanupValues(t *testing.T) {
 // compiler reports an error at the corresponding key.
 func TestInvalidAuditAndCleanupSettingsAreRejected(t *testing.T) {
 	for _, tc := range [][3]string{
-		{"audit: {receipt: response.json.receipt, by: response.json.by}, cleanup", "audit: {receipt: response.json.receipt}, cleanup", "outcomes[0].audit.by: missing"},
-		{", cleanup: {hold: response.json.held == false}", "", "outcomes[0].cleanup.hold: missing"},
-		{"outcome: no_effect", "outcome: no_effect, audit: {by: '\"x\"'}", "outcomes[2].audit: audit is only allowed with outcome succeeded"},
-		{"audit: [receipt, by]", "audit: [receipt]", "outcomes[0].audit.by: not declared by the contract"},
-		{"audit: [receipt, by]", "audit: []", "audit: empty"},
+		{"audit: {receipt: response.json.receipt, by: response.json.by}, cleanup", "audit: {receipt: response.json.receipt}, cleanup", "outcomes[0].audit.by: this field is missing"},
+		{", cleanup: {hold: response.json.held == false}", "", "outcomes[0].cleanup.hold: this field is missing"},
+		{"outcome: no_effect", "outcome: no_effect, audit: {by: '\"x\"'}", `outcomes[2].audit: "audit" is only allowed with "outcome: succeeded"`},
+		{"audit: [receipt, by]", "audit: [receipt]", "outcomes[0].audit.by: this name is not declared by the contract"},
+		{"audit: [receipt, by]", "audit: []", "audit: the list is empty"},
 		{"audit: [receipt, by]", "audit: [receipt, By]", "audit[1]: must be 1 to 64"},
 		{"response.json.held == false", "response.status", "outcomes[0].cleanup.hold: CEL: the result has type int"},
 		{"{receipt: response.json.receipt, by: response.json.by}, cleanup", "{receipt: response.status == 200, by: response.json.by}, cleanup", "outcomes[0].audit.receipt: CEL: the result has type bool"},
@@ -97,7 +97,7 @@ func TestInvalidAuditAndCleanupSettingsAreRejected(t *testing.T) {
 		}
 	}
 	file := "name: x\nversion: 1\ninput: {}\nresource: x\nadapter: {kind: file, root: /srv, path: a}\naudit: [a]\n"
-	if _, err := Propose("x.yaml", []byte(file)); err == nil || !strings.Contains(err.Error(), "audit: not allowed for the file adapter") {
+	if _, err := Propose("x.yaml", []byte(file)); err == nil || !strings.Contains(err.Error(), "audit: this setting is not allowed for the file adapter") {
 		t.Error(err)
 	}
 }

@@ -17,7 +17,7 @@ func assertExamineWarning(t *testing.T, text, want string) {
 
 func TestWarnAboutRulesThatCanMatchWrongListItem(t *testing.T) {
 	const (
-		unchecked = "12 reconcile.rules[0].when: derives the outcome from a list"
+		unchecked = "12 reconcile.rules[0].when: the rule reads the outcome from a list"
 		exists    = "response.json.data.exists(x, x.key == idempotency_key)"
 		filtered  = "response.json.data.filter(x, x.key == idempotency_key)[0].id"
 	)
@@ -29,7 +29,7 @@ func TestWarnAboutRulesThatCanMatchWrongListItem(t *testing.T) {
 		{"response.status == 200", "response.json.data[0].id", unchecked},
 		{"response.json.data.exists(effect_id, effect_id == 'a')", "'a'", unchecked},
 		{"size(xml.children(response.xml.R, 'item')) > 0", "'a'", unchecked},
-		{exists, "response.json.data[0].id", "14 reconcile.rules[0].provider_ref: reads a list item by index"},
+		{exists, "response.json.data[0].id", "14 reconcile.rules[0].provider_ref: the expression selects a list item by index"},
 		{exists, filtered, ""},
 		{"size(response.json.data) > 0", filtered, ""},
 		{"response.json.data[0].effect == effect_id", "response.json.data[0].id", ""},
@@ -46,7 +46,7 @@ func TestWarnAboutRulesThatCanMatchWrongListItem(t *testing.T) {
 }
 
 func TestWarnAboutNoEffectOn404ForIdempotentMethods(t *testing.T) {
-	const warning = "9 outcomes[0].when: concludes no_effect for status 404, but a proxy may retry"
+	const warning = "9 outcomes[0].when: the rule records no_effect for status 404, but if a proxy retries"
 	for _, tc := range []struct{ method, rule, want string }{
 		{"DELETE", "when: response.status == 404, outcome: no_effect", warning},
 		{"PUT", "when: 'response.status in [400, 404]', outcome: no_effect", warning},
@@ -65,11 +65,11 @@ func TestWarnAboutLikelyMistakesInSettings(t *testing.T) {
 		postContract(form+"encoding: json", ""): "",
 		postContract(form+"body: none", ""):     "",
 		postContract("headers: {Content-Type: 'application/merge-patch+JSON; charset=utf-8'}", ""): "",
-		execContractPrefix + "secrets: [A]":                    "9 secrets: the program does not receive A",
+		execContractPrefix + "secrets: [A]":                    "9 secrets: the program does not receive these secrets: A",
 		execContractPrefix + "  secrets_in: env\nsecrets: [A]": "",
 		execContractPrefix + "secrets: [A]\n" + strings.Replace(reconcileQueryYAML, "{url", "{auth: {kind: basic, user: A}, url", 1): "",
-		postContract("", "secrets: [A]"): "9 secrets: no request uses A",
-		postContract("auth: {kind: oauth2, token_url: 'https://id.example/', client_id: CLIENT_ID, client_secret: A}", "secrets: [A]"): "9 adapter.auth.client_id: looks like",
+		postContract("", "secrets: [A]"): "9 secrets: these secrets are not used by any request: A",
+		postContract("auth: {kind: oauth2, token_url: 'https://id.example/', client_id: CLIENT_ID, client_secret: A}", "secrets: [A]"): "9 adapter.auth.client_id: this value looks like the name of a secret",
 	} {
 		assertExamineWarning(t, text, want)
 		if warnings := mustPropose(t, text).Warnings(); (len(warnings) == 1) != (want != "") || want != "" && !strings.HasPrefix(warnings[0].String(), "x.yaml:9:") {
@@ -83,7 +83,7 @@ func TestSamplePreconditionHasEveryUsedField(t *testing.T) {
 	assertExamineWarning(t, postContract(body, "precondition: {from: precondition.rv, required: true}"), "")
 	assertExamineWarning(t, postContract(body, "precondition: {header: If-Match, from: precondition.rv, required: true}"), "")
 	assertExamineWarning(t, postContract("body: precondition.n + 1", "precondition: {from: string(precondition.n), required: true}"), "")
-	assertExamineWarning(t, postContract(body, "precondition: {from: precondition.rv}"), "9 adapter.body: cannot be evaluated for a request without a precondition")
+	assertExamineWarning(t, postContract(body, "precondition: {from: precondition.rv}"), "9 adapter.body: cannot be evaluated when a request does not include a precondition")
 }
 
 // Each field of a sample response has the type that the expressions expect, so Examine does not

@@ -176,7 +176,7 @@ outcomes:
 		`{"r":"` + fits + `"}`:            {`"` + fits + `"`, ""},
 		`{"r":"` + fits + `x"}`:           {"", "larger than 8192"},
 		`{"r":"` + fits[7:] + `derived"}`: {"", "larger than 8192"},
-		`{"r":1e400}`:                     {"", "not JSON"},
+		`{"r":1e400}`:                     {"", "not a JSON value"},
 		`<html>`:                          {"", "cannot be computed"},
 	} {
 		for status, outcome := range map[int64]events.Outcome{200: events.OutcomeSucceeded, 402: events.OutcomeFailed, 429: events.OutcomeNoEffect} {

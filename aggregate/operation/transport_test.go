@@ -213,12 +213,12 @@ proxy_auth: PROXY`, "secrets: [CA, CERT, KEY, JWT, PROXY]\n"+reconcileQueryYAML)
 		}
 	}
 	for _, tc := range []struct{ name, value, want string }{
-		{"CA", "/etc/ca.pem", "x.yaml:10:9: adapter.tls.ca: secret CA contains no PEM certificate"},
-		{"CA", cert + otherCert[:100], "x.yaml:10:9: adapter.tls.ca: secret CA has a truncated"},
-		{"CERT", newPEMEncoder(t, "CERTIFICATE")([]byte("junk"), nil), "x.yaml:11:11: adapter.tls.cert: secret CERT has an unreadable certificate"},
-		{"KEY", cert, "x.yaml:12:10: adapter.tls.key: secret KEY contains no PEM private key"},
-		{"KEY", newPEMEncoder(t, "ENCRYPTED PRIVATE KEY")([]byte("junk"), nil), "secret KEY has an unreadable private key"},
-		{"KEY", otherKey, "secret KEY is not the private key of the first certificate in CERT"},
+		{"CA", "/etc/ca.pem", "x.yaml:10:9: adapter.tls.ca: secret CA does not contain a PEM certificate"},
+		{"CA", cert + otherCert[:100], "x.yaml:10:9: adapter.tls.ca: secret CA contains a truncated"},
+		{"CERT", newPEMEncoder(t, "CERTIFICATE")([]byte("junk"), nil), "x.yaml:11:11: adapter.tls.cert: secret CERT contains a certificate (number 1) that cannot be parsed"},
+		{"KEY", cert, "x.yaml:12:10: adapter.tls.key: secret KEY does not contain a PEM private key"},
+		{"KEY", newPEMEncoder(t, "ENCRYPTED PRIVATE KEY")([]byte("junk"), nil), "secret KEY contains a private key that cannot be parsed"},
+		{"KEY", otherKey, "secret KEY is not the private key for the first certificate in CERT"},
 		{"JWT", key, "adapter.auth.key: secret JWT is not an RSA key"},
 		{"PROXY", "hunter2", "adapter.proxy_auth: secret PROXY does not have the form"},
 	} {

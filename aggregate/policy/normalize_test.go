@@ -102,15 +102,15 @@ adapter: {kind: nats}
 	}
 	for condition, want := range map[string]string{
 		`context.payload.amount > 5`: "", `context.payload has memo && context.payload.memo == "x"`: "", `context.target == "Müller"`: "",
-		`context.payload.memo == "x"`:                                "x cannot be evaluated for charge when memo is absent",
-		`context.payload has account && context.payload.account > 5`: "account is of type string, and > compares numbers",
-		`context.payload has to && context.payload.hidden == 1`:      "x cannot be evaluated for charge because it does not expose hidden",
-		`context.target == "Mu` + "\u0308" + `ller"`:                 `"Mu\u{308}ller", which is not in Unicode's composed form (NFC)`,
-		`context.payload.amount == "5"`:                              `x compares amount, of type number, with a string; for charge they are never equal`,
-		`["1", "5"].contains(context.payload.amount)`:                `x compares amount, of type number, with a string`,
-		`context.payload has memo && 5 != context.payload.memo`:      `x compares memo, of type string, with a number`,
+		`context.payload.memo == "x"`:                                "x cannot be evaluated for charge when the field memo is absent",
+		`context.payload has account && context.payload.account > 5`: "account is of type string, but the > operator only compares numbers",
+		`context.payload has to && context.payload.hidden == 1`:      "x cannot be evaluated for charge because the operation does not expose the field hidden",
+		`context.target == "Mu` + "\u0308" + `ller"`:                 `"Mu\u{308}ller", which is not in composed form (Unicode NFC)`,
+		`context.payload.amount == "5"`:                              `x compares amount (of type number) with a string, so the two values are never equal for operation charge`,
+		`["1", "5"].contains(context.payload.amount)`:                `x compares amount (of type number) with a string`,
+		`context.payload has memo && 5 != context.payload.memo`:      `x compares memo (of type string) with a number`,
 		`context.payload.amount == 5`:                                "",
-		`context.target like "*Mu` + "\u0308" + `ller"`:              `not in Unicode's composed form`,
+		`context.target like "*Mu` + "\u0308" + `ller"`:              `not in composed form (Unicode NFC)`,
 		`context.target == "a\u{200b}"`:                              `which has invisible characters`,
 	} {
 		p, err := Parse([]byte(forbidWhenPrefix+condition+" };"), known)
