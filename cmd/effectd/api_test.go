@@ -56,9 +56,9 @@ func TestCommandsOverHTTP(t *testing.T) {
 	if again := decodeJSON[wire.Effect](t, effectd(t, append(submit, "--data", dir)...).want(t, 0)); !again.Repeat || again.EffectID != first.EffectID {
 		t.Errorf("%+v", again)
 	}
-	remote.run(t, "ledger", "usage").want(t, 1).wantStderr(t, "forbidden", "role operator", "environment variables EFFECTD_URL and EFFECTD_TOKEN", "--data DIR")
+	remote.run(t, "ledger", "usage").want(t, 1).wantStderr(t, "forbidden", "operator role", "EFFECTD_URL and EFFECTD_TOKEN environment variables", "--data DIR")
 	remote.run(t, "list", "--as", "operator").want(t, 2).wantStderr(t, "belongs to main/producer")
-	remote.run(t, "verify").want(t, 2).wantStderr(t, "HTTP API does not serve")
+	remote.run(t, "verify").want(t, 2).wantStderr(t, "not available through the HTTP API")
 	remote.run(t, "verify", "--data", dir).want(t, 0)
 	effectd(t, "list", "--api-url", url).want(t, 2).wantStderr(t, "EFFECTD_TOKEN")
 
@@ -67,11 +67,11 @@ func TestCommandsOverHTTP(t *testing.T) {
 	writeFileInDir(t, remote.dir, "token", approver.Token+"\n")
 	waiting := decodeJSON[wire.Effect](t, remote.run(t, "prepare", "--json", "-t", "bills", "-o", "charge", `{"account":"cleo","amount":1500}`).want(t, 0))
 	approve := []string{"approve", string(waiting.EffectID), "--yes", "--api-token-file", "token"}
-	remote.run(t, approve...).want(t, 1).wantStderr(t, "a token cannot sign", "--nkey")
+	remote.run(t, approve...).want(t, 1).wantStderr(t, "an API token cannot be used for signing", "--nkey")
 	remote.run(t, append(approve, "--nkey", filepath.Join(dir, "keys", "approver.nk"))...).want(t, 0)
 
 	// A token can be revoked even if another configuration file is invalid.
-	effectd(t, "user", "remove-token", "producer", approver.ID, "--data", dir).want(t, 1).wantStderr(t, "has no token")
+	effectd(t, "user", "remove-token", "producer", approver.ID, "--data", dir).want(t, 1).wantStderr(t, "does not have a token with ID")
 	writeFileInDir(t, dir, "policy.cedar", "invalid")
 	effectd(t, "user", "remove-token", "producer", producer.ID, "--data", dir).want(t, 0)
 	remote.run(t, "list").want(t, 1).wantStderr(t, "unauthenticated", "effectd user token")
@@ -100,7 +100,7 @@ func TestTokensCanBeManagedWhileNodeIsStopped(t *testing.T) {
 	effectd(t, "user", "token", "nobody", "--data", dir).want(t, 1).wantStderr(t, "user list")
 	effectd(t, "user", "token", "operator", "--expires", "2001-01-01", "--data", dir).want(t, 2)
 	kept, revoked := issueToken(t, dir, "operator"), issueToken(t, dir, "operator")
-	effectd(t, "user", "remove-token", "operator", "0123456789abcdef", "--data", dir).want(t, 1).wantStderr(t, "has no token")
+	effectd(t, "user", "remove-token", "operator", "0123456789abcdef", "--data", dir).want(t, 1).wantStderr(t, "does not have a token with ID")
 	effectd(t, "user", "remove-token", "operator", revoked.Token, "--data", dir).want(t, 0)
 
 	url := decodeJSON[embedded.Ready](t, cmdResult{out: serve(t, dir, "--api", "0.0.0.0:0").first + "\n"}).APIURL

@@ -108,7 +108,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	}()
 	eventually(t, "an effect waits for approval", func() bool { return len(pending()) > 0 })
 	// Approve without a terminal, as a script would.
-	do("approve", string(pending()[0].EffectID)).want(t, 0).wantStderr(t, "dave", "no terminal and no input")
+	do("approve", string(pending()[0].EffectID)).want(t, 0).wantStderr(t, "dave", "standard input is empty and is not a terminal")
 	if e := decodeJSON[wire.Effect](t, (<-done).want(t, 0)); e.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", e)
 	}

@@ -48,7 +48,7 @@ func TestLedgersInOlderFormatsCanBeArchived(t *testing.T) {
 			}
 
 			node := serve(t, data)
-			do("archive", "enable").want(t, 1).wantStderr(t, "stop all nodes")
+			do("archive", "enable").want(t, 1).wantStderr(t, "stop all of the ledger's nodes")
 			do("archive", "run", "--keep", "soon").want(t, 2)
 			do("archive", "run").want(t, 0).wantStdout(t, "nothing")
 			s := decodeJSON[wire.Archive](t, do("archive", "run", "--keep", "0s", "--json").want(t, 0))
@@ -124,8 +124,8 @@ func TestVersionLookupReportsMissingArchive(t *testing.T) {
 	}
 	second := strings.Replace(payments.Contract(service.URL), "version: 1", "version: 2", 1) + `unique: {key: "${payload.account}"}`
 	writeFileInDir(t, dir, "operations/charge.yaml", second)
-	effectd(t, "operation", "check", filepath.Join(dir, "operations/charge.yaml")).want(t, 0).wantStderr(t, "business keys were not compared", segments)
-	do("doctor").wantStdout(t, "business keys were not compared")
+	effectd(t, "operation", "check", filepath.Join(dir, "operations/charge.yaml")).want(t, 0).wantStderr(t, "could not compare business keys", segments)
+	do("doctor").wantStdout(t, "could not compare business keys")
 	do("policy", "check").want(t, 0) // the archive is not needed if all files are valid
 	writeFileInDir(t, dir, "operations/broken.yaml", "name: broken\n")
 	do("policy", "check").wantStderr(t, "broken.yaml", "already registered", segments)

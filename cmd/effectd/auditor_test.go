@@ -23,7 +23,7 @@ func TestAuditorWithoutLogAccessCannotSeePayloads(t *testing.T) {
 	dir := newExampleLedgerDir(t)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	serve(t, dir)
-	do("user", "add", "--role", "producer", "--no-log", "wrong").want(t, 1).wantStderr(t, "only for an auditor")
+	do("user", "add", "--role", "producer", "--no-log", "wrong").want(t, 1).wantStderr(t, "only for users with the auditor role")
 	do("user", "add", "--role", "auditor", "--no-log", "blind").want(t, 0).wantStdout(t, "has loaded the user")
 	do("task", "open", "press", "-b", "notes=3", "--holder", "main/producer").want(t, 0)
 	do("submit", "-t", "press", "-o", "note", "--run-id", "r", "--causal-id", "c", "--wait", "terminal", `{"name":"a","text":"needle"}`).want(t, 0)
@@ -45,7 +45,7 @@ func TestAuditorWithoutLogAccessCannotSeePayloads(t *testing.T) {
 		{[]string{"receipt", id, "--out", receipt}, 0, "rc_"},
 		{[]string{"denials"}, 0, ""},
 		{[]string{"ledger", "usage"}, 0, ""},
-		{[]string{"export", "--effect", id}, 1, "may not read payloads"},
+		{[]string{"export", "--effect", id}, 1, "not allowed to read payloads"},
 		{[]string{"export"}, 1, "not allowed to read the log"},
 		{[]string{"verify"}, 1, "not allowed to read the log"},
 		{[]string{"replay"}, 1, "not allowed to read the log"},
@@ -84,7 +84,7 @@ func TestDoctorWarnsAboutAuditorLogAccess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := effectd(t, "doctor", "--data", dir).want(t, 0).wantStdout(t, "main/auditor can read every unprotected payload", "observe: note"); strings.Contains(r.out, "main/blind") {
+	if r := effectd(t, "doctor", "--data", dir).want(t, 0).wantStdout(t, "main/auditor can read every unprotected payload", "observe these operations: note"); strings.Contains(r.out, "main/blind") {
 		t.Errorf("doctor warns about an auditor without log access:\n%s", r.out)
 	}
 }

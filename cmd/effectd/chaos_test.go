@@ -114,7 +114,7 @@ func TestChaosRejectsInvalidInput(t *testing.T) {
 		"invalid payload":            {good, `{"account":"a"}`, "payload: "},
 		"payload without a contract": {"", `{"account":"a","amount":1}`, "payload: "},
 		"invalid contract":           {"name: charge\n", `{}`, "contract: "},
-		"custom idempotency key":     {withCustomIdempotencyKey(good), `{"account":"a","amount":1}`, "no idempotency key header"},
+		"custom idempotency key":     {withCustomIdempotencyKey(good), `{"account":"a","amount":1}`, "does not declare an idempotency key header"},
 		"unsupported adapter":        {fileContract, `{}`, "the adapter kind is file"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -46,7 +46,7 @@ func TestEffectApprovedDuringPauseIsSentAfterResume(t *testing.T) {
 	do("policy", "check").want(t, 1).wantStderr(t, "policy.cedar:", `@approvals("2")`)
 	do("policy", "apply").want(t, 1).wantStderr(t, "policy.cedar", `@approvals("2")`)
 	require("3")
-	const tooFew = "too few approvers in the group finance: this policy needs 3 and the user list has 2"
+	const tooFew = "too few approvers in the group finance (3 required, 2 available)"
 	do("policy", "check").want(t, 0).wantStdout(t, tooFew)
 	do("policy", "apply").want(t, 0).wantStderr(t, tooFew)
 	do("doctor").want(t, 0).wantStdout(t, tooFew)
@@ -64,8 +64,8 @@ func TestEffectApprovedDuringPauseIsSentAfterResume(t *testing.T) {
 		t.Errorf("%+v", r.Error)
 	}
 
-	do("approve", id, "--yes", "--as", "approver").want(t, 1).wantStderr(t, "forbidden", "group finance", "ask a member of that group")
-	do("pending", "--as", "approver").want(t, 0).wantStderr(t, "another group", "--as NAME")
+	do("approve", id, "--yes", "--as", "approver").want(t, 1).wantStderr(t, "forbidden", "group finance", "ask a member of the required group")
+	do("pending", "--as", "approver").want(t, 0).wantStderr(t, "a different group", "--as NAME")
 	for range 2 {
 		wantOutput(do("approve", id, "--yes", "--as", "ann").want(t, 0), "waiting for approval", "1 of 2, by main/ann; requires 2 from finance")
 	}
@@ -73,12 +73,12 @@ func TestEffectApprovedDuringPauseIsSentAfterResume(t *testing.T) {
 	wantOutput(do("pending", "--as", "ben").want(t, 0), id, "1 of 2 approvals")
 	do("approve", id, "--yes", "--as", "ben").want(t, 0)
 	wantOutput(do("get", id).want(t, 0), "held by", "paused", "under review", "2 of 2, by main/ann, main/ben")
-	wantOutput(do("ledger", "status").want(t, 0), "paused", "under review", "held", "1 effect of charge: paused")
+	wantOutput(do("ledger", "status").want(t, 0), "paused", "under review", "held", "1 effect of operation charge: paused")
 	wantOutput(do("ledger", "status").want(t, 0), "effectd resume", "--principal producer")
-	wantOutput(do("doctor").want(t, 0), "principal producer is paused", "effectd resume", "--principal producer")
+	wantOutput(do("doctor").want(t, 0), "principal producer was paused", "effectd resume", "--principal producer")
 	wantOutput(do("replay").want(t, 0), "paused", "under review")
 
-	wantOutput(do("resume").want(t, 0), "had no pause", "in force", "principal producer")
+	wantOutput(do("resume").want(t, 0), "no pause to lift", "in force", "principal producer")
 	wantOutput(do("resume", "--principal", "producer").want(t, 0), "resumed", "principal producer")
 	do("get", id, "--wait", "terminal", "--timeout", "20s").want(t, 0)
 	wantOutput(do("history", id).want(t, 0), "approved", "main/ann", "permitted", "main/ben")

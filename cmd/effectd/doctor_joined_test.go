@@ -32,7 +32,7 @@ func TestDoctorExplainsWhyJoinedNodeIsNotReady(t *testing.T) {
 	}
 	writeFileInDir(t, second, "keys/heads.key", string(key))
 	node := serve(t, second, on...)
-	doctor(0, "the signing key is present", "ready, on "+url)
+	doctor(0, "the signing key is present", "ready, running on "+url)
 	stopNode(t, node)
 
 	writeFileInDir(t, second, "effectd.yaml", "replicas: 1\ndisk_reserve: 1000TiB\n")

@@ -78,15 +78,15 @@ func TestDoctorDetectsEditToRegisteredContract(t *testing.T) {
 		}
 	}
 	changed := strings.Replace(string(text), "timeout: 30s", "timeout: 40s", 1)
-	doctor(0, "no registered contract was changed")
+	doctor(0, "no registered operation version has been modified")
 	write(changed)
-	doctor(1, file+": operation charge version 1 is registered with another contract")
+	doctor(1, file+": operation charge version 1 is already registered with a different contract")
 	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d", code)
 	}
-	doctor(1, file+": operation charge version 1 is registered with another contract")
+	doctor(1, file+": operation charge version 1 is already registered with a different contract")
 	write(string(text))
-	doctor(0, "no registered contract was changed")
+	doctor(0, "no registered operation version has been modified")
 }
 
 // `doctor` reports a program that does not match its pinned digest, and names the affected
@@ -108,11 +108,11 @@ func TestDoctorChecksPinnedPrograms(t *testing.T) {
 	}
 	says := func(words string) {
 		t.Helper()
-		if r := effectd(t, "doctor", "--data", dir).want(t, 0); !strings.Contains(r.out, program+" of grant: "+words) {
+		if r := effectd(t, "doctor", "--data", dir).want(t, 0); !strings.Contains(r.out, program+" (operation grant): "+words) {
 			t.Errorf("doctor's output lacks %q:\n%s", words, r.out)
 		}
 	}
-	says("matches the pinned digest")
+	says("the program matches the pinned digest")
 	if r := effectd(t, "doctor", "--data", dir); !strings.Contains(r.out, "child processes are contained by") {
 		t.Errorf("doctor does not report how programs are contained:\n%s", r.out)
 	}
@@ -120,11 +120,11 @@ func TestDoctorChecksPinnedPrograms(t *testing.T) {
 		t.Fatal(err)
 	}
 	// without an execute bit, even root cannot run the file
-	says("no permission to execute the program")
+	says("the node does not have permission to execute the program")
 	if err := os.WriteFile(program, []byte(text+"#\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	says("the program's SHA-256 differs")
+	says("the program's SHA-256 digest does not match")
 	if err := os.Remove(program); err != nil {
 		t.Fatal(err)
 	}
@@ -168,11 +168,11 @@ func TestDoctorReportsExposedSecrets(t *testing.T) {
 		t.Helper()
 		effectd(t, "doctor", "--data", dir).want(t, code).wantStdout(t, "TOKEN of pay: "+says)
 	}
-	doctor(0, "in a file")
+	doctor(0, "stored in a file")
 	makeWorldReadable(t, secret)
 	doctor(1, secret+" is readable by other users")
 	if err := os.Chmod(secret, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	doctor(0, "in a file")
+	doctor(0, "stored in a file")
 }

@@ -186,7 +186,7 @@ func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 	x.wantTypeScriptClientConnects(fmt.Sprintf("{ data: %q, user: 'producer' }", x.dir))
 	effectd(t, "verify", "--nats", x.url, "--creds", x.keyPath("auditor.creds")).want(t, 0)
 	effectd(t, "ledger", "status", "--nats", x.url, "--creds", x.keyPath("producer.creds"), "--as", "operator").want(t, 1)
-	x.runCommand("doctor").want(t, 0).wantStdout(t, "5 of 5 users", "a client cannot check", "--nats-monitor")
+	x.runCommand("doctor").want(t, 0).wantStdout(t, "5 of 5 users", "runs as a client, so it cannot cover", "--nats-monitor")
 	effectd(t, append([]string{"join", "--data", filepath.Join(t.TempDir(), "second")}, flags...)...).want(t, 0)
 
 	// An approver can sign an approval using the seed in a credentials file, and an executor then
@@ -271,7 +271,7 @@ func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 		t.Fatal(err)
 	}
 	sh("nsc add user --account PAY --name wide --public-key " + public + "; nsc describe user --account PAY --name wide --raw > " + shellQuote(x.keyPath("approver.creds")))
-	x.runCommand("doctor").want(t, 1).wantStdout(t, "main/approver can publish to effects.log", "can subscribe to effects.exec.", "same account as the log")
+	x.runCommand("doctor").want(t, 1).wantStdout(t, "main/approver can publish to effects.log", "can subscribe to effects.exec.", "same NATS account as the log")
 	x.runCommand("verify").want(t, 0)
 
 	// The script refuses to run if the users are missing from the `nsc` store, because it would not
@@ -375,13 +375,13 @@ func TestInvalidExternalNATSFlagsAreUsageErrors(t *testing.T) {
 	t.Parallel()
 	dir, file := filepath.Join(t.TempDir(), "data"), writeTempFile(t, "some.pem", "text")
 	for message, args := range map[string][]string{
-		"require --nats":      {"serve", "--tls-cert", file, "--tls-key", file},
-		"specified together":  {"init", "--nats", "nats://127.0.0.1:1", "--tls-cert", file},
-		"JetStream domain":    {"list", "--nats", "nats://127.0.0.1:1", "--creds", file, "--js-domain", "a.>"},
-		"--nats and --creds":  {"join", "--nats", "nats://127.0.0.1:1"},
-		"account name":        {"nats-config", "--nsc", "--account", "a;b"},
-		"both accounts":       {"nats-config", "--account", "A", "--users-account", "A"},
-		"cannot be used with": {"nats-config", "--accounts-only", "--store", dir},
+		"require --nats":                  {"serve", "--tls-cert", file, "--tls-key", file},
+		"specified together":              {"init", "--nats", "nats://127.0.0.1:1", "--tls-cert", file},
+		"JetStream domain":                {"list", "--nats", "nats://127.0.0.1:1", "--creds", file, "--js-domain", "a.>"},
+		"together with --nkey or --creds": {"join", "--nats", "nats://127.0.0.1:1"},
+		"account name":                    {"nats-config", "--nsc", "--account", "a;b"},
+		"both accounts":                   {"nats-config", "--account", "A", "--users-account", "A"},
+		"cannot be used with":             {"nats-config", "--accounts-only", "--store", dir},
 	} {
 		effectd(t, append(args, "--data", dir)...).want(t, 2).wantStderr(t, message)
 	}

@@ -144,7 +144,7 @@ func TestExportIsSameFromRunningAndStoppedNode(t *testing.T) {
 	effectd(t, "export", "--data", dir, "--out", filepath.Join(t.TempDir(), "new"), "--tenant", "nobody").want(t, 0).wantStdout(t, "No entries match")
 	short := writeTempFile(t, "short", begun)
 	effectd(t, "export", "--data", dir, "--from", fmt.Sprint(len(splitIntoLines(begun))+2), "--out", short).want(t, 2).wantStderr(t, "would leave a gap")
-	effectd(t, "export", "--export", short, "--out", files["log.jsonl.gz"]).want(t, 4).wantStderr(t, "the source ends earlier", "a newer copy")
+	effectd(t, "export", "--export", short, "--out", files["log.jsonl.gz"]).want(t, 4).wantStderr(t, "the log being exported ends before it", "a newer copy")
 }
 
 // If a command is interrupted while it is opening the log, it reports the interruption instead of
@@ -186,7 +186,7 @@ func TestVerifyDetectsTamperedExport(t *testing.T) {
 		"cut":                      {all[:len(all)-20], 4, uint64(n), codeUnreadable},
 		"compressed and truncated": {readFile(t, zipped)[:1500], 4, 0, codeUnreadable},
 		"nothing":                  {"", 4, 0, codeUnreadable},
-		"not an export":            {"dear diary\n", 1, 1, audit.CorruptEntry},
+		"not a log export":         {"dear diary\n", 1, 1, audit.CorruptEntry},
 		"partial, entry removed":   {strings.Join(slices.Delete(slices.Clone(l[2:]), 2, 3), ""), 1, 6, audit.SequenceGap},
 		"partial, amount altered":  {strings.Replace(strings.Join(l[2:], ""), `"amount":1`, `"amount":2`, 1), 1, 0, ""},
 	} {

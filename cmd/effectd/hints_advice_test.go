@@ -25,7 +25,7 @@ func TestHintsNeverSuggestDuplicatingAnEffect(t *testing.T) {
 		} {
 			x.EffectID, x.TaskID = "E", "shop"
 			says := adviceForRefusal(&wire.Error{Code: code, Effect: &x})
-			for _, leads := range []string{"another --", "another run", "new step", "open another", "new --"} {
+			for _, leads := range []string{"another --", "another run", "new step", "open another", "open a new", "new --"} {
 				if strings.Contains(says, leads) {
 					t.Errorf("%s for an effect that is %s %s: %s", code, x.State, x.Outcome, says)
 				}
@@ -46,12 +46,12 @@ func TestHintsIncludeCommandArguments(t *testing.T) {
 	do("submit", "-t", "shpo", "-o", "charge", payload).want(t, 1).wantStderr(t, "no such task: shpo", "effectd task open shpo --holder main/producer")
 	do("task", "open", "shop", "-b", "usd_cent=1000", "--holder", "main/producer").want(t, 0).wantStderr(t, "no operation uses the unit usd_cent; the "+
 		"units in use are: effects, usd_cents")
-	do("task", "open", "idle", "-b", "usd_cents=1000").want(t, 0).wantStderr(t, "no holder of this task is a producer", "--holder")
-	do("task", "open", "lost", "-b", "usd_cents=1000", "--holder", "main/prodcuer").want(t, 0).wantStderr(t, "no holder of this task is a producer")
+	do("task", "open", "idle", "-b", "usd_cents=1000").want(t, 0).wantStderr(t, "none of its holders is a producer", "--holder")
+	do("task", "open", "lost", "-b", "usd_cents=1000", "--holder", "main/prodcuer").want(t, 0).wantStderr(t, "none of its holders is a producer")
 	if r := do("task", "open", "used", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0); strings.Contains(r.err, "warning") {
 		t.Error(r.err)
 	}
-	do("task", "open", "shop", "-b", "usd_cents=1000").want(t, 1).wantStderr(t, "task_exists", "effectd task get shop;")
+	do("task", "open", "shop", "-b", "usd_cents=1000").want(t, 1).wantStderr(t, "task_exists", "effectd task get shop\n")
 	do("submit", "-t", "shop", "-o", "chrage", payload).want(t, 1).wantStderr(t, "no such operation or version is registered: chrage")
 	do("submit", "-t", "shop", "-o", "charge", "--version", "7", payload).want(t, 1).wantStderr(t, "is registered: charge v7")
 	do("task", "open", "child", "--parent", "shpo").want(t, 1).wantStderr(t, "no such task: shpo", "effectd task open shpo")

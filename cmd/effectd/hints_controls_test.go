@@ -33,7 +33,7 @@ forbid (principal, action == Action::"commit", resource);`
 	id := string(decodeJSON[wire.Effect](t, submit("none").want(t, 0)).EffectID)
 
 	do("task", "amend", "root", "--limit", "usd_cents=10/day").want(t, 0)
-	do("approve", id, "--yes").want(t, 0).wantStderr(t, "root --limit usd_cents=N/day", "repeats the request with --run-id r --step s")
+	do("approve", id, "--yes").want(t, 0).wantStderr(t, "root --limit usd_cents=N/day", "must then repeat the request with --run-id r --step s")
 	do("task", "amend", "root", "--remove-limit", "usd_cents/day", "-b", "usd_cents=10").want(t, 0)
 	submit("terminal").want(t, 1).wantStderr(t, "root --budget")
 	do("get", id).want(t, 0).wantStderr(t, "root --budget usd_cents=N")
@@ -55,7 +55,7 @@ func TestHintForDuplicateOfChargedFailure(t *testing.T) {
 	do, _ := startLedgerWithScriptedService(t, strings.Replace(retryableChargeContract, "cost: {}", `cost: {usd_cents: "5"}`, 1)+`unique: {key: "${payload.account}"}`, 400, 200)
 	do("task", "amend", "shop", "-b", "usd_cents=100").want(t, 0)
 	do(buildSubmitArgsForStep("first", "a", "--wait", "terminal")...).want(t, 1).wantStdout(t, "failed")
-	do(buildSubmitArgsForStep("second", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "keeps the key permanently", "duplicate: approval")
+	do(buildSubmitArgsForStep("second", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "holds its business key permanently", "duplicate: approval")
 
 	policyFile := decodeJSON[map[string]any](t, do("policy", "check", "--json"))["file"].(string)
 	editFile(t, filepath.Join(filepath.Dir(policyFile), "operations", "charge.yaml"), strings.NewReplacer(

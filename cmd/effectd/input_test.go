@@ -19,17 +19,17 @@ func TestMalformedFlagErrors(t *testing.T) {
 	for typed, says := range map[string]string{
 		"list --limit 010":                    `"010" is not a valid integer`,
 		"task open t -b notes=010":            `notes: "010" is not a valid integer`,
-		"task open t -b notes=1,000":          "notes=1,000: commas separate units, so write the number without commas, such as notes=1000",
+		"task open t -b notes=1,000":          "notes=1,000: commas are used to separate units, so write the number without them, as in notes=1000",
 		"task open t -b notes=1.000":          `notes: "1.000" is not a valid integer`,
-		"task open t -b notes":                `"notes" is not in the form UNIT=N`,
-		"task open t --exposure a=2,notes=":   `"notes=" is not in the form UNIT=N`,
+		"task open t -b notes":                `"notes" must have the form UNIT=N`,
+		"task open t --exposure a=2,notes=":   `"notes=" must have the form UNIT=N`,
 		"submit -t t -o o --max-cost a=1e3 0": `a: "1e3" is not a valid integer`,
 		"submit -t t -o o --timeout 5 0":      "5 has no unit; write 5s for seconds",
 		"submit -t t -o o --timeout 1,5s 0":   "1,5s contains a comma",
 		"submit -t t -o o --expires 2d 0":     "2d: days are not supported; write 48h",
 		"submit -t t -o o --expires 5min 0":   "5min is not a valid duration; use the units s, m and h",
-		"task open t --expires 2030-31-01":    "2030-31-01 is not a valid date: expected YEAR-MONTH-DAY",
-		"list --since 2026-12-22T10:00":       "the time has no time zone; for UTC, write 2026-12-22T10:00:00Z",
+		"task open t --expires 2030-31-01":    "2030-31-01 is not a valid date: expected a date in YYYY-MM-DD format",
+		"list --since 2026-12-22T10:00":       "the time zone is missing; for UTC, write 2026-12-22T10:00:00Z",
 		"list —json":                          "— (U+2014) is used instead of --",
 		"watch --from 7d":                     "7d: days are not supported; write 168h",
 	} {
@@ -78,7 +78,7 @@ func TestBOMAndCRLFAreAcceptedWhereSafe(t *testing.T) {
 	}
 	do("get", string(first.EffectID), "--as", "producer").want(t, 0)
 	do("submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "2", save(encodeUTF16LE(payload))).want(t, 1).wantStderr(t, "UTF-16")
-	do("submit", "-t", "shop", "-o", "charge", "{\"account\": \"alice\",\n \"amount\": ten}").want(t, 1).wantStderr(t, "a string needs double quotes at /amount (line 2, column 12)")
+	do("submit", "-t", "shop", "-o", "charge", "{\"account\": \"alice\",\n \"amount\": ten}").want(t, 1).wantStderr(t, "strings must be enclosed in double quotes at /amount (line 2, column 12)")
 	shown := strings.Fields(do("task", "get", "shop").want(t, 0).out[strings.Index(do("task", "get", "shop").out, "expires"):])
 	do("list", "--until", shown[1]+" "+shown[2]).want(t, 0).wantStdout(t, string(first.EffectID))
 
@@ -89,10 +89,10 @@ func TestBOMAndCRLFAreAcceptedWhereSafe(t *testing.T) {
 		t.Fatal(err)
 	}
 	for says, text := range map[string]string{
-		"this copy was converted": strings.ReplaceAll(string(log), "\n", "\r\n"),
-		"this copy was edited":    string(log) + "\n",
-		"a byte-order mark":       "\ufeff" + string(log),
-		"converted to UTF-16":     encodeUTF16LE(string(log)),
+		"this copy of the export was converted": strings.ReplaceAll(string(log), "\n", "\r\n"),
+		"this copy of the export was edited":    string(log) + "\n",
+		"a byte-order mark":                     "\ufeff" + string(log),
+		"converted to UTF-16":                   encodeUTF16LE(string(log)),
 	} {
 		if err := os.WriteFile(export, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

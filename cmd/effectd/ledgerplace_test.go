@@ -277,7 +277,7 @@ func TestMovedLedgerKeepsItsState(t *testing.T) {
 	effectd(t, "move", "--data", dir, "--to", dir+"-new").want(t, 1).wantStderr(t, "another effectd process")
 	stopNode(t, node)
 
-	effectd(t, "move", "--data", dir, "--to", dir+"/nats/new").want(t, 1).wantStderr(t, "inside the directory to be moved")
+	effectd(t, "move", "--data", dir, "--to", dir+"/nats/new").want(t, 1).wantStderr(t, "inside the data directory that is being moved")
 
 	far := copyDirWithCp(t, dir)
 	effectd(t, "move", "--data", dir, "--to", dir+"-new").want(t, 0)
@@ -352,7 +352,7 @@ func TestExportRecoversFromTotalLoss(t *testing.T) {
 		t.Fatalf("%+v", r)
 	}
 	effectd(t, "task", "open", "x", "--data", fresh).want(t, 4)
-	effectd(t, "ledger", "confirm-place", "--data", fresh).want(t, 0).wantStdout(t, "Check the services")
+	effectd(t, "ledger", "confirm-place", "--data", fresh).want(t, 0).wantStdout(t, "Check each service")
 	if again := submitPayment(t, fresh, "known"); !again.Repeat || again.EffectID != known.EffectID {
 		t.Errorf("%+v", again)
 	}
@@ -394,7 +394,7 @@ func TestAcceptLossOnExternalServer(t *testing.T) {
 	if r := parseReadyLine(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
 		t.Fatalf("%+v", r)
 	}
-	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).wantStdout(t, "Check the services")
+	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).wantStdout(t, "Check each service")
 	if again := submitPayment(t, dir, "forgotten"); again.IdempotencyKey != forgotten.IdempotencyKey {
 		t.Errorf("the key is %s, but was %s before the loss", again.IdempotencyKey, forgotten.IdempotencyKey)
 	} else if verifyReceipt(t, dir, again.EffectID) == former {
@@ -456,7 +456,7 @@ func TestServeReportsCopiedDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	node := invocation{}.start(t, "serve", "--data", moved, "--listen", "127.0.0.1:0", "--console", "off")
-	if !containsInOrder(node.first, "on nats://127.0.0.1:", ". It is read-only: the data directory was at", "If not, continue with this copy: effectd ledger confirm-place --data "+moved) || strings.Contains(node.first, "trusted") {
+	if !containsInOrder(node.first, "on nats://127.0.0.1:", ". The ledger is read-only: the data directory was at", "no other copy has been used, continue with this copy by running: effectd ledger confirm-place --data "+moved) || strings.Contains(node.first, "trusted") {
 		t.Error(node.first)
 	}
 }

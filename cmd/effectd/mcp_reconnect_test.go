@@ -18,7 +18,7 @@ func TestMCPServerReconnectsToNode(t *testing.T) {
 	service := setUpChargeService(t, dir)
 	editFile(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return text + "tls: {cert: server.pem, key: server.key}\n" })
 	a := connectAgent(t, dir)
-	if r := a.pay(t, "first", "first", 100); !strings.Contains(r.text, "nothing") || r.EffectID != "" {
+	if r := a.pay(t, "first", "first", 100); !strings.Contains(r.text, "did not send anything") || r.EffectID != "" {
 		t.Fatalf("without a node: %s", r.text)
 	}
 	for _, step := range []string{"first", "second"} {

@@ -22,7 +22,7 @@ func TestRetiredVersionRefusesEffects(t *testing.T) {
 	file := filepath.Join(dir, "retired.yaml")
 	do("operation", "retire", "charge", "9").want(t, 1).wantStderr(t, "no node is running")
 	node := serve(t, dir)
-	do("operation", "retire", "chrage", "1").want(t, 1).wantStderr(t, "no operation chrage version 1 is registered")
+	do("operation", "retire", "chrage", "1").want(t, 1).wantStderr(t, "operation chrage version 1 is not registered")
 	if exists(file) {
 		t.Error("the rejected retirement was left in the file")
 	}
@@ -59,7 +59,7 @@ func TestRetiredVersionRefusesEffects(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFileInDir(t, dir, "retired.yaml", "retired: [{operation: charge, version: 3}]\n")
-	if r := do("doctor"); !strings.Contains(r.out, "no operation charge version 3 is registered") {
+	if r := do("doctor"); !strings.Contains(r.out, "operation charge version 3 is not registered") {
 		t.Error(r.out)
 	}
 	if err := os.Remove(file); err != nil {

@@ -23,10 +23,10 @@ func TestOperationCheck(t *testing.T) {
 		t.Error(r.out)
 	}
 	writeFileInDir(t, dir, "pay.yaml", strings.Replace(payContract, "int(payload.amount * 100.0)", "payload.amount", 1))
-	if r := effectd(t, "operation", "check", file).want(t, 1); !containsInOrder(r.out, file+":6:", "cost.usd_cents: not an integer from 0 to 2^53−1 for a payload with amount 20.5", "round it up") {
+	if r := effectd(t, "operation", "check", file).want(t, 1); !containsInOrder(r.out, file+":6:", "cost.usd_cents: the cost is not an integer from 0 to 2^53−1 for a payload with amount 20.5", "round the cost up") {
 		t.Error(r.out)
 	}
-	if r := effectd(t, "operation", "check", filepath.Join(dir, "bad.yaml"), filepath.Join(dir, "good.yaml")).want(t, 1); !containsInOrder(r.out, "bad.yaml:3:", "minLength: has no effect on type number", "pay v1") {
+	if r := effectd(t, "operation", "check", filepath.Join(dir, "bad.yaml"), filepath.Join(dir, "good.yaml")).want(t, 1); !containsInOrder(r.out, "bad.yaml:3:", "minLength: this keyword has no effect on values of type number", "pay v1") {
 		t.Error(r.out)
 	}
 	k := decodeJSON[checkResult](t, effectd(t, "operation", "check", file, "--json").want(t, 1))

@@ -82,7 +82,7 @@ func TestOperationProbeRequiresReferencesFlag(t *testing.T) {
 	_, file := createContractDir(t, strings.ReplaceAll(contractText(t, "stripe-refund"), "https://api.stripe.com", service.URL), "STRIPE_KEY", "sk_test_1")
 	args := []string{"operation", "probe", file, "--yes", "--payload", `{"payment":"01JZ8M6B7C8D9E0F1G2H3J4K5M","amount":5}`}
 	const remedy = `--references '{"payment": {"provider_ref": "…"}}'`
-	effectd(t, args...).want(t, 1).wantStderr(t, "cannot look them up", remedy)
+	effectd(t, args...).want(t, 1).wantStderr(t, "does not have access to a ledger", remedy)
 	effectd(t, append(args, "--references", `{"charge":{"provider_ref":"pi_7"}}`)...).want(t, 1).wantStderr(t, remedy)
 }
 

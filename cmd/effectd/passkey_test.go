@@ -34,7 +34,7 @@ func TestPasskeyInviteAndRemoval(t *testing.T) {
 	}
 	effectd(t, "user", "remove-passkey", "approver", "another", "--data", dir).want(t, 1).wantStderr(t, "0 passkeys")
 	effectd(t, "user", "remove-passkey", "approver", phone.ID[:8], "--data", dir).want(t, 0)
-	effectd(t, "user", "remove-passkey", "approver", "--data", dir).want(t, 0).wantStderr(t, "no passkey")
+	effectd(t, "user", "remove-passkey", "approver", "--data", dir).want(t, 0).wantStderr(t, "does not have any passkeys")
 	effectd(t, "verify", "--data", dir).want(t, 0)
 }
 

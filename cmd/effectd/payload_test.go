@@ -31,7 +31,7 @@ func TestPayloadShred(t *testing.T) {
 	node := serve(t, dir)
 	do("task", "open", "shop", "--budget", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	e := decodeJSON[wire.Effect](t, do("submit", "-t", "shop", "-o", "charge", `{"account":"alice","amount":5}`, "--wait", "terminal", "--json").want(t, 0))
-	for _, says := range []string{"Shredded the data", "already erased"} {
+	for _, says := range []string{"Shredded the data", "already been erased"} {
 		if r := do("payload", "shred", string(e.EffectID), "--reason", "test").want(t, 0); !strings.Contains(r.out, says) {
 			t.Errorf("%s, want %q", r.out, says)
 		}
@@ -42,7 +42,7 @@ func TestPayloadShred(t *testing.T) {
 			t.Errorf("%s\nwant %q", r.out, says)
 		}
 	}
-	if r := do("verify").want(t, 0); !strings.Contains(r.out, "1 payload is protected") || !strings.Contains(r.out, "Every rule holds") {
+	if r := do("verify").want(t, 0); !strings.Contains(r.out, "1 protected payload is") || !strings.Contains(r.out, "Every rule holds") {
 		t.Error(r.out)
 	}
 	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {

@@ -133,14 +133,14 @@ func TestPolicyExamples(t *testing.T) {
 		t.Errorf("by default: %+v", all)
 	}
 	r := effectd(t, "policy", "test", "--data", dir, file).want(t, 1)
-	for _, words := range []string{"✗", "commit, expected request_approval", "commit: permitted by producers-commit (line 16)", "4 of 5 examples as expected"} {
+	for _, words := range []string{"✗", "commit, expected request_approval", "commit: permitted by producers-commit (line 16)", "4 of 5 examples passed"} {
 		if !strings.Contains(r.out, words) {
 			t.Errorf("%q is missing: %s", words, r.out)
 		}
 	}
 	for text, words := range map[string]string{
 		`[{name: x, principal: producer, operation: chrage, expect: deny}]`:                                                          "no contract has this name",
-		`[{name: x, principal: nobody, operation: charge, expect: deny}]`:                                                            "role: required",
+		`[{name: x, principal: nobody, operation: charge, expect: deny}]`:                                                            "role: must be set",
 		`[{name: x, principal: producer, operation: charge, payload: {account: a}, expect: deny}]`:                                   "amount",
 		`[{name: x, principal: producer, operation: charge, payload: {account: a, amount: 1}, expect: maybe}]`:                       "expect: must be one of commit, request_approval, deny",
 		`[{name: x, principal: producer, operation: charge, payload: {account: a, amount: 1}, action: charge, expect: deny}]`:        "action: must be one of commit",

@@ -39,7 +39,7 @@ func TestPolicyLimitCannotBeBypassed(t *testing.T) {
 	writeFileInDir(t, dir, "operations/note.yaml", plainNoteContract)
 	writeFileInDir(t, dir, "policy.cedar", payPolicy)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
-	if r := do("policy", "check").want(t, 0); !strings.Contains(r.out, "memo cannot be evaluated for pay when memo is absent") {
+	if r := do("policy", "check").want(t, 0); !strings.Contains(r.out, "memo cannot be evaluated for pay when the field memo is absent") {
 		t.Error(r.out)
 	}
 	serve(t, dir)

@@ -292,7 +292,7 @@ func TestOperationFileDocsAreValidAndComplete(t *testing.T) {
 		if err == nil {
 			t.Fatalf("compiles:\n%s", wrong)
 		}
-		_, known, found := strings.Cut(err.Error(), "known here: ")
+		_, known, found := strings.Cut(err.Error(), "unknown key; expected one of ")
 		if !found {
 			t.Fatalf("%v:\n%s", err, wrong)
 		}

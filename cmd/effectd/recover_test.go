@@ -222,7 +222,7 @@ func TestRecoverFromIncompleteCopy(t *testing.T) {
 		"shorter":        {older, "the anchor has recorded"},
 		"another ledger": {other, "another ledger"},
 		"altered":        {strings.Replace(all, `"amount":1`, `"amount":2`, 1), "untrusted"},
-		"a part":         {strings.Join(lines[1:], ""), "entry 1: missing"},
+		"a part":         {strings.Join(lines[1:], ""), "entry 1: the entry is missing"},
 		"cut":            {all[:len(all)-30], "truncated"},
 		"nothing":        {"", "no entries"},
 	} {

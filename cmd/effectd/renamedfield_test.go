@@ -31,7 +31,7 @@ permit (principal in Role::"operator", action == Action::"observe", resource);
 	}
 	renamed := strings.NewReplacer("amount", "total", "version: 1", "version: 2").Replace(payContract)
 	writeFileInDir(t, dir, "operations/pay2.yaml", renamed)
-	if r := do("policy", "check").want(t, 0); !strings.Contains(r.out, "large cannot be evaluated for pay because it has no field amount") {
+	if r := do("policy", "check").want(t, 0); !strings.Contains(r.out, "large cannot be evaluated for pay because the operation's payload does not have the field amount") {
 		t.Error(r.out)
 	}
 	do("policy", "apply").want(t, 0)

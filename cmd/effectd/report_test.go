@@ -22,7 +22,7 @@ func TestReport(t *testing.T) {
 			t.Errorf("want %q in:\n%s", parts, r.out)
 		}
 	}
-	wantOutput(do("report"), "no amounts are spent")
+	wantOutput(do("report"), "nothing has been spent")
 	do("task", "open", "shop", "-b", "usd_cents=9000", "--holder", "main/producer").want(t, 0)
 	do("task", "open", "=1+1", "--parent", "shop", "-b", "usd_cents=900", "--holder", "main/producer", "--expires", "10m").want(t, 0)
 	do("submit", "--wait", "terminal", "-t", "shop", "-o", "charge", "--run-id", "r", "--step", "1", `{"account":"Zoë","amount":1250}`).want(t, 0)
@@ -35,10 +35,10 @@ func TestReport(t *testing.T) {
 	if want := (wire.Spending{Unit: "usd_cents", Count: 3, Spent: budget.Spent, Held: budget.Reserved, Unknown: 7}); len(report.Totals) != 2 || report.Totals[1] != want {
 		t.Errorf("got %+v, want %+v", report.Totals, want)
 	}
-	wantOutput(do("report", "--by", "task,operation").wantStderr(t, "descendants"),
+	wantOutput(do("report", "--by", "task,operation").wantStderr(t, "include those of its subtasks"),
 		"TASK", "PARENT", "OPERATION", "=1+1", "shop", "KWD 0.030", "KWD 0.007", "KWD 1.280", "(total)", "KWD 1.280")
 	wantOutput(do("report", "--by", "task", "--csv"), "task,parent,unit,", `"'=1+1","shop","usd_cents",2,30,7,7,"KWD",0.030,0.007,0.007`)
-	wantOutput(do("report", "--until", "1h"), "no amounts are spent")
+	wantOutput(do("report", "--until", "1h"), "nothing has been spent")
 
 	for _, flags := range [][]string{{}, {"--limit", "1"}, {"--as-of", "0s", "--as", "auditor"}} {
 		text := do(append([]string{"list", "--csv"}, flags...)...).want(t, 0).out
@@ -57,7 +57,7 @@ func TestReport(t *testing.T) {
 	do("list", "--csv", "--json").want(t, 2)
 	do("report", "--task", "nothing").want(t, 1).wantStderr(t, "effectd task tree")
 	do("report", "--since", "2026-11").want(t, 2).wantStderr(t, "a date such as", "a duration such as")
-	if out := do("report", "--since", "2026-01-01", "--until", "2026-01-01").want(t, 0).wantStderr(t, "the range is empty").out; out != "" {
+	if out := do("report", "--since", "2026-01-01", "--until", "2026-01-01").want(t, 0).wantStderr(t, "the time range is empty").out; out != "" {
 		t.Errorf("the report of an empty range is:\n%s", out)
 	}
 	do("list", "--csv", "--limit", "1").want(t, 0).wantStderr(t, "--limit", "all pages")

@@ -270,7 +270,7 @@ func TestAccountLimits(t *testing.T) {
 		return url
 	}
 	do("init", "--nats", limited("max_file: 3GB, max_streams: 4, max_ack_pending: 100")).want(t, 1).
-		wantStderr(t, "max_file", "max_streams is 4, and the ledger needs 7", "max_ack_pending is 100, and the ledger needs 1024")
+		wantStderr(t, "max_file", "max_streams is 4, but the ledger needs 7", "max_ack_pending is 100, but the ledger needs 1024")
 	url := limited("max_file: 4GB, max_streams: 7, max_ack_pending: 1024")
 	do("init", "--nats", url).want(t, 0)
 	do("doctor", "--nats", url).want(t, 0)

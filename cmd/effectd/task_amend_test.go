@@ -72,7 +72,7 @@ func TestTaskLimits(t *testing.T) {
 	if over := a.pay(t, "3", "anna", 300); over.Code != wire.LimitExceeded || over.RetryAfterMS < 23*3600_000 {
 		t.Errorf("%+v", over)
 	}
-	a.call(t, "budget", nil).wantText(t, "700 usd_cents per 24h; 600 used, 100 left; begins to reset at 2")
+	a.call(t, "budget", nil).wantText(t, "700 usd_cents per 24h; 600 used, 100 left; earlier usage starts to expire at 2")
 	submit := []string{"submit", "-t", "bills", "-o", "charge", "--run-id", "mcp-producer-bills", "--causal-id", "3", "--wait", "terminal", `{"account":"anna","amount":300}`}
 	do(submit...).want(t, 1).wantStderr(t, "limit_exceeded", "effectd task amend bills --limit usd_cents=N/24h")
 	if e := decodeJSON[wire.ErrorReply](t, do(append(submit, "--json")...).want(t, 1)).Error; e.Limit.Max != 700 || e.Limit.Used != 600 || e.RetryAfterMS == 0 {

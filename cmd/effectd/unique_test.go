@@ -90,8 +90,8 @@ func TestWarnsWhenBusinessKeyChanges(t *testing.T) {
 		t.Errorf("a warning although the key is the same: %s", r.err)
 	}
 	write("4", `unique: {key: "account/${payload.account}"}`)
-	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, "warning: unique.key: the key expression changes")
-	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, "unique.key: the key expression changes")
+	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, "warning: unique.key: the business key expression changed")
+	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, "unique.key: the business key expression changed")
 	write("5", "")
 	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, "this version has no key")
 }

@@ -61,7 +61,7 @@ func TestWitnessDetectsDiskRollback(t *testing.T) {
 	if file, err := os.ReadFile(passport); err != nil || effectd(t, "export", "--effect", first, "--data", dir).want(t, 0).out != string(file) {
 		t.Errorf("standard output differs from the file: %v", err)
 	}
-	if r := verify(passport).want(t, 0); !strings.Contains(r.out, "Effect "+first+": 5 events") {
+	if r := verify(passport).want(t, 0); !strings.Contains(r.out, "Effect "+first+": the ledger signed 5 events") {
 		t.Error(r.out)
 	}
 	// adds a BOM and CRLF line endings, as a Windows editor would

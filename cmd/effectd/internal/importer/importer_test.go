@@ -164,8 +164,8 @@ func TestImportOpenAPIEndpoints(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	skipped := map[string]string{"HEAD /orders/{id}": "does not support the HEAD method", "POST /files": "multipart/form-data", "POST /remote": "same document",
-		"/loop": "cycle", "GET /keyed": "API key in the URL", "GET @elsewhere.example/": "does not start with /"}
+	skipped := map[string]string{"HEAD /orders/{id}": "does not support the HEAD method", "POST /files": "multipart/form-data", "POST /remote": "within this document",
+		"/loop": "cycle", "GET /keyed": "API key in the URL", "GET @elsewhere.example/": `does not start with "/"`}
 	sent := map[string][2]string{
 		"PUT /orders/{id}": {`{"id":"a/b","X-Shop":"s","tag":["x","y"],"ids":[1,2],"total":5,"note":null,"parent":"x"}`,
 			`https://eu.shop.example/v2/orders/a%2Fb?ids=1%2C2&tag=x&tag=y [[X-Key API_EU_SHOP_EXAMPLE_SECRET] [X-Shop s] [Content-Type application/json] [Idempotency-Key ]] {"note":null,"parent":"x","total":5}`},
