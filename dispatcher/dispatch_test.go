@@ -107,7 +107,7 @@ func TestUnsendableEffectIsNotClaimed(t *testing.T) {
 		want    string
 	}{
 		"adapter build differs": {rewrite(func(b *events.Binding) { b.Adapter.Build = "http/0" }), "http/0"},
-		"no such adapter":       {func(b *harness) { b.cfg.Adapters = nil }, "no adapter of kind http"},
+		"no such adapter":       {func(b *harness) { b.cfg.Adapters = nil }, "does not have an adapter of kind http"},
 		"rendering fails":       {func(b *harness) { b.cfg.Adapters = map[string]Adapter{"http": unrenderableAdapter{}} }, "unrenderable"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -240,7 +240,7 @@ func TestChangedSecretPreventsSend(t *testing.T) {
 			}
 			continue
 		}
-		if s := b.awaitSettled(id); s.Outcome != events.OutcomeNoEffect || s.Reason != events.ReasonCredentialChanged || !strings.Contains(s.Evidence.Detail, "a secret of the operation changed") {
+		if s := b.awaitSettled(id); s.Outcome != events.OutcomeNoEffect || s.Reason != events.ReasonCredentialChanged || !strings.Contains(s.Evidence.Detail, "one of the operation's secrets changed") {
 			t.Fatalf("%+v", s)
 		}
 		b.awaitSettled(b.submit("secretive", "2")) // a new effect uses the new secret

@@ -113,7 +113,7 @@ func TestPendingReasonComesFromPolicy(t *testing.T) {
 	const asks = `@id("ask") %s permit (principal in Role::"producer", action == Action::"request_approval", resource == Operation::"pay");`
 	const forbid = `@id("small") permit (principal, action == Action::"commit", resource); @id("big") %s forbid (principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 4 };`
 	for _, c := range []struct{ text, want string }{
-		{fmt.Sprintf(asks, ""), `approval may be requested under the policy "ask"`},
+		{fmt.Sprintf(asks, ""), `the producer is allowed to request approval under the policy "ask"`},
 		{fmt.Sprintf(asks, `@reason("a person looks at payments")`), "a person looks at payments"},
 		{fmt.Sprintf(asks+forbid, "", ""), `approval is required by the policy "big"`},
 		{fmt.Sprintf(asks+forbid, "", `@reason("more than 4 cents")`), "more than 4 cents"},

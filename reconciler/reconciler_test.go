@@ -239,7 +239,7 @@ func TestQueryWithDifferentSecretProvesNothing(t *testing.T) {
 	b.respondWith(404, `{}`)
 	v := b.runAttempt(t)
 	assertInconclusive(t, v)
-	if a := v.Attempts[0]; !a.Unanswered || !strings.Contains(a.Evidence.Detail, "different secrets") {
+	if a := v.Attempts[0]; !a.Unanswered || !strings.Contains(a.Evidence.Detail, "may have searched a different account") {
 		t.Errorf("%+v", a)
 	}
 	b = newFixture(t, events.MethodQuery)
@@ -259,14 +259,14 @@ func TestUnansweredQueryDoesNotCount(t *testing.T) {
 		body, says string
 		unanswered bool
 	}{
-		{401, `{"error":"no such token"}`, "(401); the credentials were rejected", true},
+		{401, `{"error":"no such token"}`, "(status 401); the credentials were rejected", true},
 		{403, ``, "check the operation's secrets", true},
 		{405, ``, "check the query's URL", true},
 		{302, ``, "redirect", true},
 		{429, ``, "busy", true},
-		{503, `{"id":"1"}`, "(503); the service reported a server error", true},
+		{503, `{"id":"1"}`, "(status 503); the service reported a server error", true},
 		{200, `<html>sign in</html>`, "is not JSON", true},
-		{200, `{"state":"who knows"}`, "provider_ref is not a valid reference", false},
+		{200, `{"state":"who knows"}`, "provider_ref does not evaluate to a valid provider reference", false},
 		{204, ``, "no rule", false},
 		{404, `{}`, "no record of the effect", false},
 	} {

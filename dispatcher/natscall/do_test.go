@@ -155,8 +155,8 @@ func checkStreamAckIsIgnored(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	withoutExecutor := doUntilTimeout(t, newTestCall(), newUserOptions(s, "asker"), func(a Answer) bool { return strings.Contains(a.Detail, "id: 1") })
-	wantResult(t, withoutExecutor, Lost, events.ReasonTimeout, "did not contain this effect's id: 1")
+	withoutExecutor := doUntilTimeout(t, newTestCall(), newUserOptions(s, "asker"), func(a Answer) bool { return strings.Contains(a.Detail, "ID: 1") })
+	wantResult(t, withoutExecutor, Lost, events.ReasonTimeout, "did not contain this effect's ID: 1")
 	requests := startExecutor(t, s, func(m *nats.Msg) {
 		// Delay the reply so that it arrives after the stream's ack.
 		time.AfterFunc(100*time.Millisecond, func() { _ = m.Respond([]byte(successReply)) })

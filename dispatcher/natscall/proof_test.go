@@ -73,7 +73,7 @@ func addNotSentCases(rows map[string]func(*testing.T) string) {
 			}
 		}},
 		"the server refuses the inbox": {want: "inbox", change: func(_ *testing.T, s *server.Server, _ *Call, o *Options) { *o = newUserOptions(s, "deaf") }},
-		"the server refuses the request": {want: "denied permission", change: func(_ *testing.T, s *server.Server, _ *Call, o *Options) {
+		"the server refuses the request": {want: "insufficient permissions", change: func(_ *testing.T, s *server.Server, _ *Call, o *Options) {
 			*o = newUserOptions(s, "mute")
 		}},
 		"no responders": {idle: true, want: "no executor", change: func(*testing.T, *server.Server, *Call, *Options) {}},
@@ -149,14 +149,14 @@ func addLostCases(rows map[string]func(*testing.T) string) {
 		"the send is canceled after the publish for another reason": {reason: events.ReasonAdapterError, serve: func(_ *server.Server, _ *nats.Msg, cancel context.CancelCauseFunc) {
 			cancel(errors.New("something else"))
 		}},
-		"the reply is for another effect": {short: true, reason: events.ReasonTimeout, want: "did not contain this effect's id: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
+		"the reply is for another effect": {short: true, reason: events.ReasonTimeout, want: "did not contain this effect's ID: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Respond([]byte(`{"effect_id":"E2","status":200}`))
 		}},
-		"the reply is not JSON, or has no effect id": {short: true, reason: events.ReasonTimeout, want: "did not contain this effect's id: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
+		"the reply is not JSON, or has no effect id": {short: true, reason: events.ReasonTimeout, want: "did not contain this effect's ID: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Respond([]byte(`done`))
 		}},
-		"the reply has no status": {reason: events.ReasonAdapterError, want: "no status", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) { _ = m.Respond(m.Data) }},
-		"the status is not an integer": {reason: events.ReasonAdapterError, want: "no status", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
+		"the reply has no status": {reason: events.ReasonAdapterError, want: "does not include a status", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) { _ = m.Respond(m.Data) }},
+		"the status is not an integer": {reason: events.ReasonAdapterError, want: "does not include a status", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Respond([]byte(`{"effect_id":"E1","status":"200"}`))
 		}},
 		"the reply exceeds 1 MiB": {reason: events.ReasonAdapterError, want: "size limit", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {

@@ -222,8 +222,8 @@ func TestReaderReportsBrokenHashChain(t *testing.T) {
 		"altered":         {strings.Replace(all, `"t2"`, `"x2"`, 1), 3, "entry 4"},
 		"not canonical":   {strings.Replace(all, `"t2"`, ` "t2"`, 1), 2, "entry 3"},
 		"nonsense":        {lines(log[0]) + "nonsense\n", 1, "entry 2"},
-		"byte-order mark": {"\ufeff" + all, 0, "this copy was converted: it begins with a byte-order mark"},
-		"UTF-16":          {"\xff\xfe{\x00\"\x00\n\x00", 0, "this copy was converted to UTF-16"},
+		"byte-order mark": {"\ufeff" + all, 0, "this copy of the export was re-encoded with a byte-order mark"},
+		"UTF-16":          {"\xff\xfe{\x00\"\x00\n\x00", 0, "this copy of the export was converted to UTF-16"},
 		"an empty line":   {lines(log[0]) + "\n" + lines(log[1]), 1, "entry 2"},
 		"cut":             {all[:len(all)-9], 4, "entry 5: cannot be read: the last line is truncated"},
 	} {
@@ -327,9 +327,9 @@ func TestIncompleteBackupIsDetected(t *testing.T) {
 	}{
 		"whole":                {writeBackup(t, log, 5, true), 5, ""},
 		"no end marker":        {writeBackup(t, log, 5, false), 5, "entry 6: cannot be read"},
-		"missing last entries": {writeBackup(t, log[:3], 5, true), 3, "entry 4: missing"},
+		"missing last entries": {writeBackup(t, log[:3], 5, true), 3, "entry 4: the entry is missing"},
 		"oversized state":      {writeBackupWithState(t, `{"last_seq":5,"x":"`+strings.Repeat("x", maxLineBytes)+`"}`, log, true), 0, "entry 1: cannot be read"},
-		"gap":                  {writeBackup(t, append(log[:2:2], log[3:]...), 5, true), 2, "entry 3: missing"},
+		"gap":                  {writeBackup(t, append(log[:2:2], log[3:]...), 5, true), 2, "entry 3: the entry is missing"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, err := OpenBackup(c.dir)

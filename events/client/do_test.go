@@ -60,7 +60,7 @@ func TestDoReportsLostResponseAsUnknown(t *testing.T) {
 	paymentService.LoseNext()
 	for range 2 {
 		r, err := c.Do(ctx, newPaymentRequest("lost", 5))
-		if s := requireResultType[client.Unknown](t, r, err); s.Unknown.Reason != events.ReasonResponseLost || !strings.Contains(s.String(), "another way") {
+		if s := requireResultType[client.Unknown](t, r, err); s.Unknown.Reason != events.ReasonResponseLost || !strings.Contains(s.String(), "by any other means") {
 			t.Errorf("%+v", s)
 		}
 	}

@@ -32,8 +32,8 @@ func TestOpenErrorsExplainCauseAndFix(t *testing.T) {
 		is       error
 		wantText string
 	}{
-		"nothing":               {client.Config{}, nil, "set User"},
-		"no ledger":             {client.Config{User: "agent"}, nil, "set URL and KeyFile, or Data"},
+		"nothing":               {client.Config{}, nil, "set Config.User"},
+		"no ledger":             {client.Config{User: "agent"}, nil, "set Config.Data, or set both Config.URL and Config.KeyFile"},
 		"no server":             {client.Config{URL: nobody, KeyFile: key}, client.ErrUnreachable, "effectd serve"},
 		"no key file":           {client.Config{URL: nobody, KeyFile: key + "x"}, nil, "producer.nkx"},
 		"no node":               {client.Config{Data: stopped, User: "producer"}, client.ErrUnreachable, "effectd serve"},

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -11,6 +12,8 @@ import (
 // The advice in a refusal never suggests using a new step if the effect may have happened or could
 // still happen.
 func TestRefusalAdviceNeverCausesDuplicateEffect(t *testing.T) {
+	noOtherStep := regexp.MustCompile(`do not submit (it|the action) under another step`)
+	onlyForNewActions := regexp.MustCompile(`only for actions that have not|Do not use another run for|If this is a new action`)
 	for code := range wire.Codes() {
 		for _, e := range []*wire.Effect{
 			{State: wire.StateAdmitted},
@@ -19,12 +22,12 @@ func TestRefusalAdviceNeverCausesDuplicateEffect(t *testing.T) {
 			{State: wire.StateSettled, Outcome: events.OutcomeSucceeded},
 			{State: wire.StateSettled, Outcome: events.OutcomePartial},
 		} {
-			if r := newRefusedResult(&wire.Error{Code: code, Effect: e}); r.Again || strings.Contains(r.Next, "new step") || !strings.Contains(r.Next, "do not submit it under another step") {
+			if r := newRefusedResult(&wire.Error{Code: code, Effect: e}); r.Again || strings.Contains(r.Next, "new step") || !noOtherStep.MatchString(r.Next) {
 				t.Errorf("%s of an effect that is %s: %s", code, e.State, r.Next)
 			}
 		}
 		r := newRefusedResult(&wire.Error{Code: code})
-		if r.Next == "" || r.Again == strings.Contains(r.Next, "only for") {
+		if r.Next == "" || r.Again == onlyForNewActions.MatchString(r.Next) {
 			t.Errorf("%s: again %v: %s", code, r.Again, r.Next)
 		}
 		if preLookupCodes[code] && code != wire.CapacityExhausted && !strings.Contains(r.Next, "may still have taken effect") {

@@ -47,24 +47,24 @@ func TestAttachRejectsUnsafeStreamConfig(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	js := connect(t, srv.ClientURL())
 	for wantText, weaken := range map[string]func(*jetstream.StreamConfig){
-		"subjects are not exactly":       func(c *jetstream.StreamConfig) { c.Subjects = []string{"effects.log", "effects.more"} },
-		"subjects are":                   func(c *jetstream.StreamConfig) { c.Subjects = []string{"effects.>"} },
-		"does not use file storage":      func(c *jetstream.StreamConfig) { c.Storage, c.MaxBytes = jetstream.MemoryStorage, 1<<20 },
-		"persists asynchronously":        func(c *jetstream.StreamConfig) { c.PersistMode = jetstream.AsyncPersistMode },
-		"does not acknowledge":           func(c *jetstream.StreamConfig) { c.NoAck = true },
-		"retention policy is not limits": func(c *jetstream.StreamConfig) { c.Retention = jetstream.WorkQueuePolicy },
-		"discards old entries":           func(c *jetstream.StreamConfig) { c.Discard = jetstream.DiscardOld },
-		"no maximum size":                func(c *jetstream.StreamConfig) { c.MaxBytes = -1 },
-		"number of messages":             func(c *jetstream.StreamConfig) { c.MaxMsgs = 10 },
-		"per subject":                    func(c *jetstream.StreamConfig) { c.MaxMsgsPerSubject = 10 },
-		"size of a message":              func(c *jetstream.StreamConfig) { c.MaxMsgSize = 1000 },
-		"limits the age":                 func(c *jetstream.StreamConfig) { c.MaxAge = time.Hour },
-		"allows TTLs":                    func(c *jetstream.StreamConfig) { c.AllowMsgTTL = true },
-		"allows rollup":                  func(c *jetstream.StreamConfig) { c.AllowRollup, c.DenyPurge = true, false },
-		"does not deny delete":           func(c *jetstream.StreamConfig) { c.DenyDelete = false },
-		"does not deny purge":            func(c *jetstream.StreamConfig) { c.DenyPurge = false },
-		"does not allow direct":          func(c *jetstream.StreamConfig) { c.AllowDirect = false },
-		"has sources":                    func(c *jetstream.StreamConfig) { c.Sources = []*jetstream.StreamSource{{Name: "OTHER"}} },
+		"must have effects.log as its only subject":  func(c *jetstream.StreamConfig) { c.Subjects = []string{"effects.log", "effects.more"} },
+		"as its only subject":                        func(c *jetstream.StreamConfig) { c.Subjects = []string{"effects.>"} },
+		"does not use file storage":                  func(c *jetstream.StreamConfig) { c.Storage, c.MaxBytes = jetstream.MemoryStorage, 1<<20 },
+		"persists asynchronously":                    func(c *jetstream.StreamConfig) { c.PersistMode = jetstream.AsyncPersistMode },
+		"does not acknowledge":                       func(c *jetstream.StreamConfig) { c.NoAck = true },
+		`does not use the "limits" retention policy`: func(c *jetstream.StreamConfig) { c.Retention = jetstream.WorkQueuePolicy },
+		"discard old entries":                        func(c *jetstream.StreamConfig) { c.Discard = jetstream.DiscardOld },
+		"does not have a size limit":                 func(c *jetstream.StreamConfig) { c.MaxBytes = -1 },
+		"number of messages":                         func(c *jetstream.StreamConfig) { c.MaxMsgs = 10 },
+		"per subject":                                func(c *jetstream.StreamConfig) { c.MaxMsgsPerSubject = 10 },
+		"size of a message":                          func(c *jetstream.StreamConfig) { c.MaxMsgSize = 1000 },
+		"limits the age":                             func(c *jetstream.StreamConfig) { c.MaxAge = time.Hour },
+		"allows TTLs":                                func(c *jetstream.StreamConfig) { c.AllowMsgTTL = true },
+		"allows rollup":                              func(c *jetstream.StreamConfig) { c.AllowRollup, c.DenyPurge = true, false },
+		"allows messages to be deleted":              func(c *jetstream.StreamConfig) { c.DenyDelete = false },
+		"allows messages to be purged":               func(c *jetstream.StreamConfig) { c.DenyPurge = false },
+		"does not allow direct":                      func(c *jetstream.StreamConfig) { c.AllowDirect = false },
+		"has sources":                                func(c *jetstream.StreamConfig) { c.Sources = []*jetstream.StreamSource{{Name: "OTHER"}} },
 		"transforms subjects": func(c *jetstream.StreamConfig) {
 			c.SubjectTransform = &jetstream.SubjectTransformConfig{Source: ">", Destination: "a.>"}
 		},
@@ -73,7 +73,7 @@ func TestAttachRejectsUnsafeStreamConfig(t *testing.T) {
 		"scheduled messages": func(c *jetstream.StreamConfig) {
 			c.AllowMsgSchedules, c.AllowRollup, c.DenyPurge, c.Discard = true, true, false, jetstream.DiscardOld
 		},
-		"duplicate window is": func(c *jetstream.StreamConfig) { c.Duplicates = time.Hour },
+		"duplicate window longer than": func(c *jetstream.StreamConfig) { c.Duplicates = time.Hour },
 		"is a mirror": func(c *jetstream.StreamConfig) {
 			c.Subjects, c.Mirror, c.Duplicates, c.Retention = nil, &jetstream.StreamSource{Name: "OTHER"}, 0, jetstream.LimitsPolicy
 		},
@@ -120,7 +120,7 @@ func TestAttachListsEveryProblem(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := Attach(testContext(t), js, Config{Replicas: 2})
-	for _, wantText := range []string{"1 replicas, want 2", "does not deny delete", "does not deny purge"} {
+	for _, wantText := range []string{"1 replicas, want 2", "allows messages to be deleted", "allows messages to be purged"} {
 		wantDistrustReason(t, err, wantText)
 	}
 	c.Sealed = true
@@ -186,7 +186,7 @@ func TestCheckDetectsChanges(t *testing.T) {
 
 func TestValidateListsEveryProblem(t *testing.T) {
 	err := Config{Replicas: 9, MaxBytes: -1, AckWait: -1, Poll: -1}.Validate()
-	for _, wantText := range []string{"replicas", "max bytes", "ack wait", "poll"} {
+	for _, wantText := range []string{"replicas", "maximum log size", "acknowledgement timeout", "poll"} {
 		if err == nil || !strings.Contains(err.Error(), wantText) {
 			t.Fatalf("%v does not mention %s", err, wantText)
 		}

@@ -183,7 +183,7 @@ func TestLaggingNodeDoesNotRebuildFeed(t *testing.T) {
 	shows(early)
 	f, _ = s.startFeed()
 	s.awaitStatus(f, func(now wire.Feed) bool {
-		return strings.Contains(now.Reason, "the log has been read only up to entry 1 of 3")
+		return strings.Contains(now.Reason, "only 1 of the log's 3 entries have been read")
 	})
 	shows(all)
 	if now := s.awaitCaughtUp(f); now.Epoch != epoch {

@@ -60,7 +60,7 @@ func TestResultMessagesMatchEffectState(t *testing.T) {
 		if r.Next == "" || r.summary == "" {
 			t.Errorf("%+v has an empty message", r)
 		}
-		if x != nil && !strings.Contains(r.summary, "Effect id: E.") || x != nil && !strings.Contains(r.summary, "acct/anna") {
+		if x != nil && !strings.Contains(r.summary, "Effect ID: E.") || x != nil && !strings.Contains(r.summary, "acct/anna") {
 			t.Errorf("%q does not identify the effect", r.summary)
 		}
 		done := x != nil && x.Outcome == events.OutcomeSucceeded && len(x.Contradicted) == 0 && (x.Completion == nil || x.Completion.Outcome == x.Outcome)
@@ -79,7 +79,7 @@ func TestResultMessagesMatchEffectState(t *testing.T) {
 		if names := strings.Contains(r.summary+r.Next, "new step"); names && (!over || x.Retryable) {
 			t.Errorf("%+v suggests a new step", r)
 		}
-		if offers := strings.Contains(r.Next, "retry: true"); offers && (x == nil || !x.Retryable) {
+		if offers := strings.Contains(r.Next, `"retry": true`); offers && (x == nil || !x.Retryable) {
 			t.Errorf("%+v offers a retry", r)
 		}
 		if x != nil && wasAdmitted(x.State) && r.failed {
@@ -105,7 +105,7 @@ func TestResultMessagesMatchEffectState(t *testing.T) {
 // for retrying it.
 func TestRetryableAttemptIncludesRetryAdvice(t *testing.T) {
 	r := describeEffect(&wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, CausalID: "pay#2#2", RetryNumber: 2, Retryable: true, RetryAfterMS: 1500})
-	if r.Step != "pay#2" || !r.Retryable || !strings.Contains(r.Next, "wait 2 s") || !strings.Contains(r.Next, "retry: true") {
+	if r.Step != "pay#2" || !r.Retryable || !strings.Contains(r.Next, "wait 2s") || !strings.Contains(r.Next, `"retry": true`) {
 		t.Errorf("%+v", r)
 	}
 	if r := describeEffect(&wire.Effect{State: wire.StateAdmitted, CausalID: "pay#2"}); r.Step != "pay#2" {

@@ -323,7 +323,7 @@ func TestStatusListsLatestAttempts(t *testing.T) {
 	}
 	text := r.Content[0].(*sdk.TextContent).Text
 	if !strings.Contains(text, `step "pay": Done`) || !strings.Contains(text, `step "mail": The outcome is unknown`) ||
-		strings.Contains(text, "E1") || strings.Contains(text, readStepPrefix) || strings.Contains(text, "older") {
+		strings.Contains(text, "E1") || strings.Contains(text, readStepPrefix) || strings.Contains(text, "Older steps") {
 		t.Error(text)
 	}
 }

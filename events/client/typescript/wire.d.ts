@@ -1068,10 +1068,10 @@ export interface WebAuthn {
   signature: string;
 }
 
-/** T with the optional members K made required. */
+/** Like T, but the optional members listed in K are required. */
 export type With<T, K extends keyof T> = T & Required<Pick<T, K>>;
 
-/** Every verb, with its request and its reply. */
+/** Maps each verb to its request and reply types. */
 export interface Verbs {
   "task.open": { request: TaskOpenRequest; reply: Task };
   "task.amend": { request: TaskAmendRequest; reply: Task };

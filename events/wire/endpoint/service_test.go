@@ -164,7 +164,7 @@ func TestRequestWithForgedReplySubjectIsDropped(t *testing.T) {
 	if n, _, _ := forged.Pending(); n != 0 {
 		t.Errorf("%d messages on %s", n, wire.LogSubject)
 	}
-	if got := strings.Count(f.log.text(), "dropping request"); got != 4 {
+	if got := strings.Count(f.log.text(), "dropping a request"); got != 4 {
 		t.Errorf("%d drops logged:\n%s", got, f.log.text())
 	}
 }
