@@ -36,7 +36,8 @@ type sender struct {
 	logger     *slog.Logger
 	effects    *dispatcher.Dispatcher
 	reconciler *reconciler.Reconciler
-	// closed once the claims of this node's earlier incarnations have been settled (invariant M5)
+	// closed once the effects claimed by this node's earlier incarnations have been marked as
+	// unknown (invariant M5)
 	enabled    chan struct{}
 	enableOnce sync.Once
 }

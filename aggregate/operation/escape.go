@@ -21,7 +21,7 @@ func escapeQuery(s string) (string, error) { return url.QueryEscape(s), nil }
 func escapeHeaderValue(s string) (string, error) {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' && c != '\t' || c == 0x7f {
-			return "", errors.New("contains a control character, which is not allowed in a header")
+			return "", errors.New("the value contains a control character, which is not allowed in a header")
 		}
 	}
 	return s, nil

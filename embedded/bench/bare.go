@@ -21,8 +21,8 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// barePipeline is the baseline for the benchmark. It does the same I/O as a ledger, but does not
-// apply any of the ledger's rules.
+// barePipeline is the baseline for the benchmark. It makes the same log and anchor writes as a
+// ledger, but does not apply any of the ledger's rules.
 //
 // It writes each request to the log as one entry with three events. When the consumer delivers that
 // entry, the pipeline records a claim, fsyncs the claim's position to the anchor, records a result,
