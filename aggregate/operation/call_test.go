@@ -77,8 +77,8 @@ func TestRenderErrorOmitsValues(t *testing.T) {
 		{`{"a":"..","b":"x","c":1}`, "tok", `adapter.url: request cannot be built: a path segment is empty, "." or ".."`},
 		{`{"b":"x","c":1}`, "tok", "adapter.url: request cannot be built: an expression in the template cannot be computed"},
 		{`{"a":"` + strings.Repeat("a", maxRenderedBytes+1) + `","b":"x","c":1}`, "tok", "adapter.url: request cannot be built: the rendered value is longer than 8192 bytes"},
-		{`{"a":"a","b":"hunter2\n","c":1}`, "tok", "adapter.headers.X-A: request cannot be built: contains a control character, which is not allowed in a header"},
-		{`{"a":"a","b":"x","c":1}`, "tok\n", "adapter.headers.Authorization: request cannot be built: contains a control character, which is not allowed in a header"},
+		{`{"a":"a","b":"hunter2\n","c":1}`, "tok", "adapter.headers.X-A: request cannot be built: the value contains a control character, which is not allowed in a header"},
+		{`{"a":"a","b":"x","c":1}`, "tok\n", "adapter.headers.Authorization: request cannot be built: the value contains a control character, which is not allowed in a header"},
 		{`{"a":"a","b":"x"}`, "tok", "adapter.body: request cannot be built: the expression cannot be computed"},
 	}
 	for _, tc := range cases {

@@ -133,7 +133,7 @@ func TestPolicyExamples(t *testing.T) {
 		t.Errorf("by default: %+v", all)
 	}
 	r := effectd(t, "policy", "test", "--data", dir, file).want(t, 1)
-	for _, words := range []string{"✗", "commit, expected request_approval", "commit: permitted by producers-commit (line 16)", "4 of 5 examples passed"} {
+	for _, words := range []string{"✗", "commit, expected request_approval", "commit: permitted by producers-commit (line 16)", "4 of 5 examples as expected"} {
 		if !strings.Contains(r.out, words) {
 			t.Errorf("%q is missing: %s", words, r.out)
 		}

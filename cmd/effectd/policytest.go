@@ -91,7 +91,7 @@ func (e *env) printResults(all []exampleResult) error {
 	}
 	out.flush()
 	if !e.json {
-		e.printf("%d of %s passed", len(all)-wrong, formatCount(len(all), "example", "examples"))
+		e.printf("%d of %s as expected", len(all)-wrong, formatCount(len(all), "example", "examples"))
 	}
 	if wrong > 0 {
 		return exitRefused
