@@ -206,7 +206,7 @@ func TestServerAndCertificateAlerts(t *testing.T) {
 		return err == nil
 	})
 	p.Fires("the feed is stalled", "EffectdFeedBehind")
-	r.checkProblemReported("events behind: the stream EFFECT_FEED was not made by effectd", "warning")
+	r.checkProblemReported(" behind: the stream EFFECT_FEED was not created by effectd", "warning")
 	if err := js.DeleteStream(t.Context(), wire.FeedStream); err != nil {
 		t.Fatal(err)
 	}

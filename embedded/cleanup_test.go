@@ -66,7 +66,7 @@ func TestSuccessRequiresCleanup(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantUnknown(t, e, events.ReasonUnclassified)
-	if !strings.Contains(e.Unknown.Evidence.Detail, "cleanup.hold is not true") {
+	if !strings.Contains(e.Unknown.Evidence.Detail, "cleanup.hold does not evaluate to true") {
 		t.Error(formatEffect(e))
 	}
 	if !regexp.MustCompile(`^"[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}"$`).MatchString(e.KeySent) {

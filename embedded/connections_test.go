@@ -30,7 +30,7 @@ func TestServerMaxPayloadTooSmall(t *testing.T) {
 	}
 	refused := func(what string, err error) {
 		t.Helper()
-		if !errors.Is(err, embedded.ErrPayload) || !strings.Contains(err.Error(), "set max_payload: 2097152") {
+		if !errors.Is(err, embedded.ErrPayload) || !strings.Contains(err.Error(), `set "max_payload: 2097152"`) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -175,7 +175,7 @@ func TestConsoleAddressChangeWarnsAboutPasskeys(t *testing.T) {
 	r.start()
 	moved := r.node.Ready().ConsoleURL
 	r.stop()
-	if text := logged.String(); moved == who.at || !strings.Contains(text, "invite them again") || !strings.Contains(text, "main/approver") || !strings.Contains(text, moved) {
+	if text := logged.String(); moved == who.at || !strings.Contains(text, "invite those users again") || !strings.Contains(text, "main/approver") || !strings.Contains(text, moved) {
 		t.Errorf("from %s to %s: %s", who.at, moved, text)
 	}
 }

@@ -33,7 +33,7 @@ func TestEffectIsNotSentIfSecretChangesAfterPermit(t *testing.T) {
 	var after wire.Effect
 	eventually(t, "the effect is terminal", func() bool { after = r.getEffect(held.EffectID); return after.State.Terminal() })
 	wantSettled(t, after, events.OutcomeNoEffect)
-	if after.Reason != events.ReasonCredentialChanged || !strings.Contains(after.Evidence.Detail, "a secret of the operation changed") {
+	if after.Reason != events.ReasonCredentialChanged || !strings.Contains(after.Evidence.Detail, "one of the operation's secrets changed") {
 		t.Fatal(formatEffect(after))
 	}
 	s.checkSends(t, 0)

@@ -28,6 +28,7 @@ func TestNodeDetectsStorageDamage(t *testing.T) {
 	sc := newDamageFixture(t)
 	at := func(seq uint64) string { return fmt.Sprintf("entry %d", seq) }
 	last, all, middle := sc.entries[sc.lastSeq()-1], len(sc.effects), sc.middleEntry()
+	anchored := fmt.Sprintf("the last entry recorded in the anchor is %d", last.Seq)
 	swap := func(what, by string) func(*fixture) {
 		return func(r *fixture) { r.replaceDir(what, filepath.Join(by, what)) }
 	}
@@ -52,10 +53,10 @@ func TestNodeDetectsStorageDamage(t *testing.T) {
 		"missing block":                           {lose(firstBlockPath), all, 0, "entry"},
 		"missing block without index":             {lose(firstBlockPath, streamIndexPath), all, 0, "entry"},
 		"missing block and projection":            {lose(firstBlockPath, "projection"), 0, 0, "entry"},
-		"missing stream":                          {lose(logStreamPath), all, 0, at(last.Seq)},
-		"missing stream and projection":           {lose(logStreamPath, "projection"), 0, 0, at(last.Seq)},
-		"empty store":                             {lose("nats/jetstream"), all, 0, at(last.Seq)},
-		"no store":                                {lose("nats"), all, 0, at(last.Seq)},
+		"missing stream":                          {lose(logStreamPath), all, 0, anchored},
+		"missing stream and projection":           {lose(logStreamPath, "projection"), 0, 0, anchored},
+		"empty store":                             {lose("nats/jetstream"), all, 0, anchored},
+		"no store":                                {lose("nats"), all, 0, anchored},
 		"no anchor":                               {lose("anchor"), all, 0, "the anchor is missing"},
 		"no anchor and no stream":                 {lose("anchor", logStreamPath), all, 0, "missing"},
 		"damaged anchor":                          {func(r *fixture) { r.writeFile("anchor/anchor", "nonsense") }, all, 0, "the anchor is damaged"},

@@ -158,7 +158,7 @@ func TestResponsesSurviveFullDisk(t *testing.T) {
 	freeSpace := fillDisk(t, disk)
 	close(full)
 	eventually(t, "every result is spooled", func() bool { return r.countSpooledResults() == sends-late })
-	const wantMessage = "the log is not accepting entries"
+	const wantMessage = "the node will not write to the log or send effects"
 	for _, command := range []string{"doctor", "ledger status"} {
 		if out, code := r.runEffectd(append(strings.Fields(command), "--data", r.dir)...); code != 1 || !strings.Contains(out, wantMessage) {
 			t.Errorf("effectd %s does not see the full disk: exit code %d\n%s", command, code, out)

@@ -46,11 +46,11 @@ func TestFullLedgerIsReported(t *testing.T) {
 						return false
 					}
 					troubles := r.node.Standing().Troubles
-					return strings.Contains(troubles, trouble) || strings.Contains(troubles, limit+" are used")
+					return strings.Contains(troubles, trouble) || strings.Contains(troubles, limit+" are in use")
 				})
 			}
 			fill(50<<10, "capacity_exhausted") // smaller effects still fit
-			fill(0, limit+" are used")
+			fill(0, limit+" are in use")
 		})
 	}
 }

@@ -74,7 +74,8 @@ func TestHealthMatchesStatus(t *testing.T) {
 	}
 	eventually(t, "status reports the failing operation", func() bool {
 		troubles := strings.Join(r.status().Troubles, "\n")
-		return strings.Contains(troubles, "charge: the last 3 sends got no usable response") && strings.Contains(troubles, "401 Unauthorized; ")
+		return strings.Contains(troubles, "charge: the last 3 sends (since ") &&
+			strings.Contains(troubles, ") did not receive a usable response") && strings.Contains(troubles, "401 Unauthorized; ")
 	})
 	if got := r.metric(`effectd_failing_sends{operation="charge"}`); got != "3" {
 		t.Errorf("%s sends fail, want 3", got)
@@ -164,11 +165,11 @@ func TestStreamLimitsAreReported(t *testing.T) {
 		}
 	}
 	ratio("payload_bytes", .8, 1)
-	r.checkProblemReported("of 1048576 payload_bytes are used", "warning")
+	r.checkProblemReported("of 1048576 payload_bytes are in use", "warning")
 	for n := range 5 {
 		if n == 4 {
 			ratio("prepared_per_principal", .8, .9)
-			r.checkProblemReported("4 of 5 prepared_per_principal are used", "warning")
+			r.checkProblemReported("4 of 5 prepared_per_principal are in use", "warning")
 		}
 		if _, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("held", fmt.Sprint(n), 5)); err != nil {
 			t.Fatal(err)
@@ -180,7 +181,7 @@ func TestStreamLimitsAreReported(t *testing.T) {
 		r.enqueue("producer", wire.SubmitRequest{PrepareRequest: large(fmt.Sprint("queued-", n))})
 	}
 	ratio("request_bytes", .8, 1)
-	r.checkProblemReported("of 1048576 request_bytes are used", "trouble")
+	r.checkProblemReported("of 1048576 request_bytes are in use", "trouble")
 }
 
 // A NATS server that has lost its quorum still responds to requests, but the log cannot accept

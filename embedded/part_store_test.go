@@ -34,7 +34,7 @@ func TestLogMustMatchAnchor(t *testing.T) {
 		"an earlier entry": {func(m *anchor.Mark) { m.Seq, m.SHA256 = 1, w.Entries[0].SHA256 }, ""},
 		"beyond the end":   {func(m *anchor.Mark) { m.Seq++ }, "the anchor has recorded"},
 		"another entry":    {func(m *anchor.Mark) { m.SHA256 = events.ZeroDigest }, "the entry differs from the one recorded by the anchor"},
-		"another stream":   {func(m *anchor.Mark) { m.Fingerprint = events.ZeroDigest }, "the stream was recreated"},
+		"another stream":   {func(m *anchor.Mark) { m.Fingerprint = events.ZeroDigest }, "the log stream was recreated"},
 	} {
 		mark := anchor.Mark{LedgerID: rehearsal.LedgerID, Fingerprint: status.Fingerprint(rehearsal.LedgerID), Seq: last.Seq, SHA256: last.SHA256}
 		c.seen(&mark)

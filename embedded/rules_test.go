@@ -128,12 +128,12 @@ when { context.payload.amuont > 1 && context.amount > 2 };`)
 	// An editor can leave the file empty for a moment while saving it.
 	for _, emptied := range []string{"", "// @id(\"gone\")\n"} {
 		r.writeFile("policy.cedar", emptied)
-		r.checkReloadError("contains no policy")
+		r.checkReloadError("does not contain any policies")
 	}
 	r.writeFile("policy.cedar", observeOnlyPolicy)
 	first := strings.ReplaceAll(chargeContract, "URL", s.URL)
 	r.writeFile("operations/charge.yaml", strings.Replace(first, "timeout: 60s", "timeout: 59s", 1))
-	r.checkReloadError("operations/charge.yaml: operation charge version 1 is registered with another contract")
+	r.checkReloadError("operations/charge.yaml: operation charge version 1 is already registered with a different contract")
 	r.writeFile("operations/charge.yaml", first)
 	r.writeFile("operations/twice.yaml", strings.Replace(refund, "timeout: 60s", "timeout: 59s", 1))
 	r.checkReloadError("operations/twice.yaml: operation refund version 1 is also defined", "operations/refund.yaml")

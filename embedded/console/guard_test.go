@@ -49,7 +49,7 @@ func TestSignInLinkWorksOnceAndSessionEndsWhenUserIsRemoved(t *testing.T) {
 	status, text = b.get("/")
 	checkResponse(t, "signed in", status, http.StatusOK, text, "auditor", "Nothing needs you")
 	status, text = (&browser{fixture: w}).post(link, nil)
-	checkResponse(t, "reused link", status, http.StatusGone, text, "This link was already used")
+	checkResponse(t, "reused link", status, http.StatusGone, text, "This sign-in link has already been used")
 
 	h, err := home.Open(w.dir, "")
 	if err == nil {

@@ -63,9 +63,9 @@ func TestAmendTask(t *testing.T) {
 		"amended after you opened": stale,
 		"not a valid amount":       b.amendForm("shop", "budget.usd_cents", "1,000"),
 		// The new budget is less than the amount already spent.
-		"budgets.usd_cents":   b.amendForm("shop", "budget.usd_cents", "8.99"),
-		"must be hour, day":   b.amendForm("shop", "new.max", "1", "new.unit", "notes", "new.window", "fortnight"),
-		"at least one holder": b.amendForm("shop", "holders", " "),
+		"budgets.usd_cents":     b.amendForm("shop", "budget.usd_cents", "8.99"),
+		`must be "hour", "day"`: b.amendForm("shop", "new.max", "1", "new.unit", "notes", "new.window", "fortnight"),
+		"at least one holder":   b.amendForm("shop", "holders", " "),
 	} {
 		status, page := b.post("/task/amend", form)
 		if w.assertText(page, "", "%s", want); status < 400 {
@@ -116,7 +116,7 @@ func TestConsoleShowsSignersAndPolicyReason(t *testing.T) {
 	}
 	page := first.getSigningPage(x)
 	w.assertText(page, "", "0 of 2 approvals")
-	w.assertText(first.sign(page), "", "Signed: 1 of 2 approvals. Nothing is sent")
+	w.assertText(first.sign(page), "", "Signed: 1 of 2 approvals. Nothing will be sent")
 	first.assertPage("/approvals", "!"+string(x.EffectID), string(other.EffectID))
 	page = second.getSigningPage(x)
 	w.assertText(page, "", "1 of 2 approvals. Signed by main/approver.")

@@ -66,7 +66,7 @@ func TestInitRefusesToOverwriteExistingFiles(t *testing.T) {
 	if err := os.Remove(h.identityFile()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Init(h.Dir(), InitOptions{Now: createdAt}, noopEstablish); !errors.Is(err, ErrExists) || !strings.Contains(err.Error(), "move it elsewhere") {
+	if _, err := Init(h.Dir(), InitOptions{Now: createdAt}, noopEstablish); !errors.Is(err, ErrExists) || !strings.Contains(err.Error(), "move the existing file or directory elsewhere") {
 		t.Errorf("existing files: %v", err)
 	}
 	if _, err := Open(h.Dir(), ""); !errors.Is(err, ErrNotLedger) || strings.Contains(err.Error(), "effectd init") {

@@ -44,7 +44,7 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # shutdown_budget: 30s
 # How often the whole log is read and checked in the background.
 # scrub_every: 24h
-# How often a signed log head is published: after every checkpoint_events events, and also at the
+# A signed log head is published after every checkpoint_events events, and also at the
 # checkpoint_every interval if the log has grown.
 # checkpoint_events: 10000
 # checkpoint_every: 10s

@@ -14,11 +14,11 @@ func TestParseRejectsExcessiveExpansion(t *testing.T) {
 		laughs += fmt.Sprintf("a%d: &a%d [%s*a%d]\n", i, i, strings.Repeat(fmt.Sprintf("*a%d, ", i-1), 8), i-1)
 	}
 	for wantErr, text := range map[string]string{
-		"x.yaml:1:101: nested more than 100 levels deep":             strings.Repeat("[", 50<<10),
-		"x.yaml:1:254: nested more than 100 levels deep":             "a: [" + strings.Repeat("{b: [", 10<<10),
-		"x.yaml:2:201: nested more than 100 levels deep":             "a:\n" + strings.Repeat("- ", 25<<10),
-		"x.yaml:1:8: the alias refers to an anchor that contains it": "a: &a [*a]",
-		"aliases expand to more than 1048576 bytes":                  laughs,
+		"x.yaml:1:101: the YAML is nested more than 100 levels deep":                              strings.Repeat("[", 50<<10),
+		"x.yaml:1:254: the YAML is nested more than 100 levels deep":                              "a: [" + strings.Repeat("{b: [", 10<<10),
+		"x.yaml:2:201: the YAML is nested more than 100 levels deep":                              "a:\n" + strings.Repeat("- ", 25<<10),
+		"x.yaml:1:8: the YAML alias is recursive: it appears inside the anchor that it refers to": "a: &a [*a]",
+		"aliases expand to more than 1048576 bytes":                                               laughs,
 	} {
 		var v any
 		if err := ParseYAML("x.yaml", []byte(text), &v); err == nil || !strings.Contains(err.Error(), wantErr) {

@@ -24,7 +24,7 @@ func TestAmbiguousYAMLValuesAreRejected(t *testing.T) {
 		{new(Config), "limits: 3\n", "x:1:9: limits: expected a mapping"},
 		{new(Config), "node: a\nbackup:\n", ""},
 		{new(Config), "backup: /a\tb\n", "drops tabs"},
-		{new(Config), "place: 1.10\n", "YAML reads 1.10 as 1.1"},
+		{new(Config), "place: 1.10\n", "YAML interprets 1.10 as 1.1"},
 		{new(Config), "node: [a]\n", "node: expected a string"},
 		{new(Config), "limits:\n  # nothing\nplace: 12\nreplicas: '3'\nbackup: ''\n", ""},
 		{new(usersFile), "users:\n- role: producer\n  expires_at:\n", "x:3:3: expires_at is empty"},
@@ -36,7 +36,7 @@ func TestAmbiguousYAMLValuesAreRejected(t *testing.T) {
 		{new(retiredFile), "retired:\n- version: 010\n", "x:2:12: version: 010 is ambiguous"},
 		{new([]example), "- payload: {amount: 020000}\n", "x:1:21: amount: 020000 is ambiguous"},
 		{new([]example), "- payload: {amount: 20,000}\n", "000 is ambiguous"},
-		{new([]example), "- payload: &p {items: [20.000]}\n", "write 20000 or 20"},
+		{new([]example), "- payload: &p {items: [20.000]}\n", "write either 20000 or 20"},
 		{new([]example), "- &a {task: &t x, payload: {zip: '01234', rate: 1.5, note: null}}\n- <<: *a\n- task: *t\n- *a\n", ""},
 	} {
 		if err := ParseYAML("x", []byte(c.text), c.into); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {

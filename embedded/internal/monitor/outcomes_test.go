@@ -41,7 +41,7 @@ func TestFailedAndHangingAppendsAreReported(t *testing.T) {
 		a.Begin()
 		checkProblem(t, a.Problems(6), "")
 		time.Sleep(6 * time.Second)
-		checkProblem(t, a.Problems(6), "not been acknowledged for 6s")
+		checkProblem(t, a.Problems(6), "waiting for an acknowledgement for 6s")
 		a.End(7, errors.New("an unlisted cause"))
 		checkProblem(t, a.Problems(6), "an unlisted cause")
 		checkProblem(t, a.Problems(7), "")
