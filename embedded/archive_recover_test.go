@@ -191,8 +191,10 @@ func TestOutdatedNodeCannotRestoreToExternalServer(t *testing.T) {
 	if r, err := embedded.Adopt(t.Context(), standby.opts); err != nil || r.Unconfirmed {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	a.fixture = standby
-	a.start()
-	eventually(t, "the standby leads", standby.node.Writes)
+	leader.start()
+	standby.start()
+	if err := standby.node.TakeOver(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	a.checkRepeats()
 }

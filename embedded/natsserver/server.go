@@ -80,6 +80,7 @@ func (o Options) Validate() error {
 type Server struct {
 	opts          Options
 	nats          atomic.Pointer[server.Server] // nil while stopped
+	restored      atomic.Bool                   // true once the running server has restored its streams
 	authenticator *authenticator
 	keys          map[Service]nkeys.KeyPair
 	log           *slog.Logger
@@ -109,7 +110,8 @@ func (s *Server) run(ctx context.Context, port int, users []events.User) error {
 	}
 	running := s.nats.Load()
 	running.SetLoggerV2(s.serverLog, s.log.Enabled(ctx, slog.LevelDebug), false, false)
-	running.Start()
+	running.Start() // returns after JetStream has restored the streams
+	s.restored.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, s.opts.ReadyIn)
 	defer cancel()
 	err := s.serverLog.fatalError()
@@ -256,6 +258,7 @@ func (s *Server) ClientURL() string { return s.nats.Load().ClientURL() }
 func (s *Server) Stuck() bool { return s.serverLog.stuck.Load() }
 
 func (s *Server) stop() {
+	s.restored.Store(false)
 	if running := s.nats.Swap(nil); running != nil {
 		running.Shutdown()
 		running.WaitForShutdown()
