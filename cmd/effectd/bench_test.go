@@ -31,6 +31,15 @@ func TestControlsBenchReportsMeasurements(t *testing.T) {
 	}
 }
 
+func TestArchiveBenchReportsMeasurements(t *testing.T) {
+	tiertest.System(t)
+	r := effectd(t, "bench", "--archive", "--effects", "200", "--in-flight", "4", "--dir", t.TempDir(), "--json").want(t, 0)
+	got := decodeJSON[bench.ArchiveGrowth](t, r)
+	if len(got.Tenths) != 10 || got.Tenths[9].Effects != 200 || got.Ratio <= 0 || got.ArchiveBytesPerEffect <= 0 || got.FirstStartMS <= 0 || got.StartMS <= 0 {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestServiceBenchRunsOverHTTPSWithKeepAlive(t *testing.T) {
 	tiertest.System(t)
 	r := effectd(t, "bench", "--service", "https", "--keep-alive", "--in-flight", "2", "--duration", "10ms", "--dir", t.TempDir(), "--json").want(t, 0)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,9 +35,9 @@ type ArchiveGrowth struct {
 	// the number of effects. Archiving does not stop either of them from growing.
 	OtherBytesPerEffect float64 `json:"other_bytes_per_effect"`
 	PeakResidentBytes   int64   `json:"peak_resident_bytes"`
-	// FirstStartMS and StartMS are the times that the node takes to start after it has been killed.
-	// FirstStartMS is measured when the first tenth of the effects has been settled, and StartMS
-	// when all of them have.
+	// FirstStartMS and StartMS are the median times that the node takes to start after it has been
+	// killed. FirstStartMS is measured toward the end of the first tenth of the effects, and
+	// StartMS toward the end of the last tenth.
 	FirstStartMS float64 `json:"first_start_ms"`
 	StartMS      float64 `json:"start_ms"`
 	VerifyMS     float64 `json:"verify_ms"`
@@ -120,25 +121,33 @@ func (a *archiveRun) growUnarchived(ctx context.Context, n int) error {
 	return err
 }
 
-// growArchived settles the nth tenth of the effects and archives their entries. After the first and
-// the last tenth, it also kills and restarts the node, before the newest entries have been
-// archived.
+// restarts is the number of kills from which a startup time is computed. A single measurement is
+// not enough, because it depends on how much of the projection had been flushed before the kill.
+const restarts = 5
+
+// growArchived settles the nth tenth of the effects and archives their entries. Toward the end of
+// the first and the last tenth, it also measures how long the node takes to start after a kill.
 func (a *archiveRun) growArchived(ctx context.Context, n int) error {
 	g := &a.with
-	stop := a.watchStream(ctx)
-	s, err := g.settleEffects(ctx, fmt.Sprint("tenth-", n), g.Effects/tenths)
-	if stop(); err != nil {
+	effects, betweenKills := g.Effects/tenths, 0
+	if n == 0 || n == tenths-1 {
+		betweenKills = effects / (4 * restarts)
+	}
+	defer a.watchStream(ctx)()
+	s, err := g.settleEffects(ctx, fmt.Sprint("tenth-", n), effects-restarts*betweenKills)
+	if err != nil {
 		return err
 	}
-	t := Tenth{Effects: g.settled, SettledMS: computeQuantiles(s.latencies)}
+	t := Tenth{SettledMS: computeQuantiles(s.latencies)}
 	if t.ResidentBytes, err = g.node.Resident(); err != nil {
 		return err
 	}
 	if n == 0 || n == tenths-1 {
-		if err := a.restart(ctx); err != nil {
+		if err := a.measureRestarts(ctx, n, betweenKills, &s); err != nil {
 			return err
 		}
 	}
+	t.Effects = g.settled
 	began := time.Now()
 	if err := a.archiveAll(ctx); err != nil {
 		return err
@@ -167,18 +176,33 @@ func (a *archiveRun) watchStream(ctx context.Context) (stop func()) {
 	return func() { cancel(); watching.Wait(); measure() }
 }
 
-// restart kills the node and measures how long it takes to start again.
-func (a *archiveRun) restart(ctx context.Context) error {
-	peak, err := a.with.node.Peak()
-	if err != nil {
-		return err
+// measureRestarts kills the node several times, and records the median time that it takes to start
+// again. Before each kill it settles more effects, which it adds to `settled`, so that the stream
+// contains entries that have not been archived yet.
+func (a *archiveRun) measureRestarts(ctx context.Context, n, effects int, settled *sample) error {
+	var times []time.Duration
+	for i := range restarts {
+		s, err := a.with.settleEffects(ctx, fmt.Sprintf("tenth-%d-%d", n, i), effects)
+		if err != nil {
+			return err
+		}
+		settled.add(s)
+		peak, err := a.with.node.Peak()
+		if err != nil {
+			return err
+		}
+		a.out.PeakResidentBytes = max(a.out.PeakResidentBytes, peak)
+		a.with.node.Kill()
+		began := time.Now()
+		if err := a.with.start(ctx); err != nil {
+			return err
+		}
+		times = append(times, time.Since(began))
 	}
-	a.with.node.Kill()
-	began := time.Now()
-	err = a.with.start(ctx)
-	a.out.PeakResidentBytes, a.out.StartMS = max(a.out.PeakResidentBytes, peak), milliseconds(time.Since(began))
+	slices.Sort(times)
+	a.out.StartMS = milliseconds(times[restarts/2])
 	a.out.FirstStartMS = cmp.Or(a.out.FirstStartMS, a.out.StartMS)
-	return err
+	return nil
 }
 
 // archiveAll archives the remaining entries, so that background archiving does not slow down the

@@ -261,7 +261,8 @@ func (g *growthRun) growOneTenth(ctx context.Context, n int, fresh *sample) (t T
 // measureRestart measures how long the NATS server and the node take to start after a kill, and how
 // long the `verify` command takes.
 func (g *growthRun) measureRestart(ctx context.Context, out *Growth) error {
-	// Measure twice. The first run warms the page cache, which is also warm when the node starts.
+	// Measure twice and keep the second result, so that the page cache is as warm as it will be
+	// when the node's startup is measured.
 	for range 2 {
 		if err := g.measureBareStart(ctx, out); err != nil {
 			return err
