@@ -17,7 +17,7 @@ const (
 
 var memoryFloor atomic.Int64
 
-func init() { memoryFloor.Store(168 << 20) }
+func init() { memoryFloor.Store(196 << 20) }
 
 // raiseMemoryLimitForReplay raises the memory limit for commands that read the entire log, to
 // reduce garbage collection overhead.
