@@ -78,7 +78,7 @@ func (sr *spoolFixture) start() {
 		sr.Fatal(err)
 	}
 	d := dispatcher.New(dispatcher.Config{Self: self, Now: time.Now, Entropy: rand.Reader, SpoolAfter: time.Hour, Retry: 10 * time.Millisecond, Logger: newTestLogger(),
-		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, lostClaimCounter{l, &sr.lost}, noopAnchor{}, sr.spool)
+		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, claimErrorCounter{l, &sr.lost}, noopAnchor{}, sr.spool)
 	eventually(sr, "the spool is replayed", func() bool { return d.Replay(sr.Context()) == nil })
 	for _, id := range l.State().Orphans() {
 		sr.mustDo(events.SystemActor, aggregate.Orphaned{EffectID: id})
@@ -102,14 +102,14 @@ func (sr *spoolFixture) start() {
 	sr.Cleanup(func() { sr.stop() })
 }
 
-// lostClaimCounter wraps a writer and counts the claims for which the writer returns an error
+// claimErrorCounter wraps a writer and counts the claims for which the writer returns an error
 // instead of a decision.
-type lostClaimCounter struct {
+type claimErrorCounter struct {
 	*ledger.Ledger
 	lost *atomic.Int64
 }
 
-func (c lostClaimCounter) Do(ctx context.Context, who events.Actor, command aggregate.Command) (ledger.Outcome, error) {
+func (c claimErrorCounter) Do(ctx context.Context, who events.Actor, command aggregate.Command) (ledger.Outcome, error) {
 	o, err := c.Ledger.Do(ctx, who, command)
 	if _, claim := command.(aggregate.ClaimEffect); claim && err != nil {
 		c.lost.Add(1)

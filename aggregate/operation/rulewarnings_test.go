@@ -88,7 +88,7 @@ func TestSamplePreconditionHasEveryUsedField(t *testing.T) {
 
 // Each field of a sample response has the type that the expressions expect, so Examine does not
 // warn about a correct contract.
-func TestExamineBuildsMatchingResponses(t *testing.T) {
+func TestSampleResponsesHaveTheExpectedTypes(t *testing.T) {
 	for _, tc := range []struct{ when, next string }{
 		{"response.json.ok && !response.json.failed && response.json.n > 1", `response.json.more ? "/p?after=" + response.json.data[size(response.json.data) - 1].id : null`},
 		{"response.json.text.contains(idempotency_key) && !has(response.json.a.error)", `response.json.more ? "/p?" + url.encode(response.json.cursor) : null`},

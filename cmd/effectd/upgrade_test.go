@@ -84,7 +84,8 @@ type chargeSubmitter struct {
 }
 
 func (c *chargeSubmitter) submitLoop(ctx context.Context, l *client.Client) {
-	often := time.NewTicker(20 * time.Millisecond) // stay below the ledger's record limit
+	// submit slowly, so that the ledger never runs out of effect records
+	often := time.NewTicker(20 * time.Millisecond)
 	defer often.Stop()
 	for n := 0; ctx.Err() == nil; n++ {
 		<-often.C

@@ -28,7 +28,7 @@ type action struct {
 	appliesTo   func(*wire.Effect) bool
 }
 
-func newReasonRequest(id events.EffectID, form url.Values) any {
+func newRequestWithReason(id events.EffectID, form url.Values) any {
 	return wire.EffectReasonRequest{EffectID: id, Reason: strings.TrimSpace(form.Get("reason"))}
 }
 
@@ -49,12 +49,12 @@ var actions = []action{
 			return wire.ReconcileRequest{EffectID: id, Method: events.MethodResubmitSameKey}
 		}},
 	{Name: "acknowledge", Label: "Accept the risk", Verb: wire.EffectAcknowledge, NeedsReason: true, Description: "Accepting the risk does not resolve the outcome. Each " +
-		"effect stays unknown, and its budget stays reserved.", appliesTo: isUnknown, request: newReasonRequest},
+		"effect stays unknown, and its budget stays reserved.", appliesTo: isUnknown, request: newRequestWithReason},
 	{Name: "settle", Label: "Record the outcome", Verb: wire.EffectSettle, appliesTo: isUnknown, request: newSettleRequest},
 	{Name: "revoke", Label: "Revoke", Verb: wire.PermitRevoke, NeedsReason: true, Description: "Each effect is permanently canceled and " +
-		"will never be sent. The reason you enter is visible to the producer that requested the effect.", appliesTo: isUnsent, request: newReasonRequest},
+		"will never be sent. The reason you enter is visible to the producer that requested the effect.", appliesTo: isUnsent, request: newRequestWithReason},
 	{Name: "withdraw", Label: "Withdraw", Verb: wire.EffectWithdraw, NeedsReason: true, Description: "Each effect is permanently canceled and " +
-		"will never be sent.", appliesTo: isUnsent, request: newReasonRequest},
+		"will never be sent.", appliesTo: isUnsent, request: newRequestWithReason},
 }
 
 // newSettleRequest builds a request to settle an effect with the operator's outcome and evidence.

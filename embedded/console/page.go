@@ -77,7 +77,7 @@ func (c *Console) render(w http.ResponseWriter, status int, name string, p *page
 		if err := then.then.State.Unread(); err != nil {
 			p.history.evict(then)
 			p.past = nil
-			p.renderRefusal(wire.NewError(wire.LedgerUnavailable, "cannot show the past state because the node's temporary store is unreadable ("+err.Error()+"); reload the page to replay the log from the beginning"))
+			p.renderRefusal(wire.NewError(wire.LedgerUnavailable, "cannot show the ledger as it was at that point, because the node's temporary store is unreadable ("+err.Error()+"); reload the page to replay the log from the beginning"))
 			return
 		}
 		body = addAtParamToLinks(body, then.at)

@@ -78,9 +78,10 @@ func (o Options) Validate() error {
 
 // A Server is an embedded NATS server.
 type Server struct {
-	opts          Options
-	nats          atomic.Pointer[server.Server] // nil while stopped
-	restored      atomic.Bool                   // true once the running server has restored its streams
+	opts Options
+	nats atomic.Pointer[server.Server] // nil while stopped
+	// true once the running server has restored its streams
+	restored      atomic.Bool
 	authenticator *authenticator
 	keys          map[Service]nkeys.KeyPair
 	log           *slog.Logger

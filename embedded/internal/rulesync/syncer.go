@@ -156,7 +156,7 @@ func (s *Syncer) LoadLate(ctx context.Context) {
 	}
 	s.announceInitialLoad(err)
 	if err := s.authorizeUsersInLog(ctx); err != nil {
-		s.cfg.Logger.Error("cannot grant access to the users recorded in the log", "error", err)
+		s.cfg.Logger.Error("cannot load the log's user list into the NATS server", "error", err)
 	}
 }
 
