@@ -99,15 +99,34 @@ func (s *State) isRetryable(p step, e *Effect, at events.Instant) bool {
 	if p.latest().EffectID != e.ID || len(p) == events.MaxStepAttempts || !s.hasRetryableOutcome(e, at) {
 		return false
 	}
-	// An attempt that was prepared before a gap in the log's history is never retried. Checking e
-	// is enough, because a step's attempts are all on the same side of the gap.
-	if gap := s.head.Gap; gap != nil && e.PreparedIn.Less(gap.Position) {
-		return false
-	}
-	return !slices.ContainsFunc(p, func(c *Causal) bool {
+	return !s.precedesGap(e) && !s.isContradicted(p)
+}
+
+// precedesGap reports whether e was prepared before a gap in the log's history, which may contain
+// a later attempt. A step's attempts are all on the same side of the gap, because an attempt that
+// precedes the gap is never retried.
+func (s *State) precedesGap(e *Effect) bool {
+	return s.head.Gap != nil && e.PreparedIn.Less(s.head.Gap.Position)
+}
+
+// isContradicted reports whether later evidence contradicts the outcome of any attempt of step p.
+func (s *State) isContradicted(p step) bool {
+	return slices.ContainsFunc(p, func(c *Causal) bool {
 		attempt := s.Effect(c.EffectID)
 		return c.Contradicted || attempt != nil && len(attempt.Contradicted) > 0
 	})
+}
+
+// isStepInDoubt reports whether the action of e's step may have been performed, even though e was
+// refused or had no effect.
+func (s *State) isStepInDoubt(e *Effect, at events.Instant) bool {
+	switch d := e.Settled; {
+	case len(e.Contradicted) > 0, s.precedesGap(e) && s.hasRetryableOutcome(e, at):
+		return true
+	case d != nil && d.Late && d.AttemptID == "" && e.wasResubmitted():
+		return true // The outcome of the original send proves nothing about the resubmission.
+	}
+	return e.Prepared.Binding.Retry != nil && s.isContradicted(s.step(e.causalRecord()))
 }
 
 // addRetryFields fills in the retry-related fields of an effect's view.
@@ -115,6 +134,7 @@ func (s *State) addRetryFields(e *Effect, v *wire.Effect, at events.Instant) {
 	if r := e.Prepared.Binding.Retry; r != nil {
 		v.RetryNumber = r.Number
 	}
+	v.StepInDoubt = (v.State == wire.StateRefused || v.Outcome == events.OutcomeNoEffect) && s.isStepInDoubt(e, at)
 	// The effect cannot be retried, so it cannot have a later attempt.
 	if !s.hasRetryableOutcome(e, at) {
 		return

@@ -143,6 +143,7 @@ func TestOutcomeDeterminesRetryability(t *testing.T) {
 	}
 	held := submitCharge("pay")
 	held.Admit = false
+	inDoubt := map[string]bool{"late result during a resubmission": true, "contradicted": true, "before missing history": true}
 	for _, c := range []struct {
 		name string
 		want bool
@@ -207,6 +208,9 @@ func TestOutcomeDeterminesRetryability(t *testing.T) {
 			id := c.end(w)
 			if got := w.view(id).Retryable; got != c.want {
 				t.Errorf("retryable is %v", got)
+			}
+			if got := w.view(id).StepInDoubt; got != inDoubt[c.name] {
+				t.Errorf("step_in_doubt is %v", got)
 			}
 			if !c.want {
 				w.wantRepeat(withRetry(submitCharge("pay")), id)
@@ -301,7 +305,7 @@ func TestContradictionEndsTheStep(t *testing.T) {
 		w.addRateLimitedAttempt()
 		third := w.submit()
 		w.mustDo(w.Report(first, events.OutcomeSucceeded, nil))
-		if v := w.view(third); v.Outcome != events.OutcomeNoEffect || v.Reason != events.ReasonContradicted || v.Retryable {
+		if v := w.view(third); v.Outcome != events.OutcomeNoEffect || v.Reason != events.ReasonContradicted || v.Retryable || !v.StepInDoubt {
 			t.Errorf("%+v", v)
 		}
 		if w.Do(w.Claim(third)).Claimed {
@@ -318,8 +322,8 @@ func TestContradictionEndsTheStep(t *testing.T) {
 		w.mustDo(w.RateLimited(second))
 		w.Tick(48 * time.Hour)
 		w.mustDo(aggregate.Collect{Limit: 10})
-		if w.State.Effect(first) != nil || w.view(second).Retryable {
-			t.Errorf("want the first attempt collected and the second not retryable: %+v", w.view(second))
+		if w.State.Effect(first) != nil || w.view(second).Retryable || !w.view(second).StepInDoubt {
+			t.Errorf("want the first attempt collected, and the second in doubt and not retryable: %+v", w.view(second))
 		}
 		w.wantRepeat(newRetryWithTask("long"), second)
 	})

@@ -22,6 +22,9 @@ func TestHintsNeverSuggestDuplicatingAnEffect(t *testing.T) {
 			{State: wire.StateUnknown},
 			{State: wire.StateSettled, Outcome: events.OutcomeSucceeded},
 			{State: wire.StateSettled, Outcome: events.OutcomePartial},
+			{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Operation: "charge", StepInDoubt: true},
+			{State: wire.StateRefused, Reason: events.ReasonExpired, Operation: "charge", StepInDoubt: true},
+			{State: wire.StateRefused}, // collected
 		} {
 			x.EffectID, x.TaskID = "E", "shop"
 			says := adviceForRefusal(&wire.Error{Code: code, Effect: &x})

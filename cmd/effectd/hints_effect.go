@@ -80,12 +80,14 @@ func (e *env) printUnknownListingHint(effects ...wire.Effect) {
 	e.note("  → %s", text)
 }
 
-// attemptHint returns the hint for an effect that has been retried or can be retried. It returns ""
-// for any other effect.
+// attemptHint returns the hint for an effect that has been retried, can be retried, or must not be
+// retried because its step is in doubt. It returns "" for any other effect.
 func attemptHint(x *wire.Effect) string {
 	switch {
 	case x.LatestAttempt != "":
 		return "this step has been retried; to see the latest attempt, run: effectd get " + shellQuote(string(x.LatestAttempt))
+	case x.StepInDoubt:
+		return "this step may have taken effect after all, so do not submit it again; ask an operator to check the service's records"
 	case !x.Retryable:
 		return ""
 	}

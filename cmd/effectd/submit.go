@@ -174,7 +174,8 @@ func (c *submitCmd) Run(e *env) error {
 			return c.enqueue(ctx, e, l, r)
 		}
 		x, err := c.submitAndWait(ctx, e, l, r)
-		if err == nil && x.State == wire.StateSettled && x.Outcome == events.OutcomeNoEffect && attemptHint(&x) == "" && !isContradicted(&x) && !isCollected(&x) {
+		if err == nil && x.State == wire.StateSettled && x.Outcome == events.OutcomeNoEffect && attemptHint(&x) == "" &&
+			!isContradicted(&x) && !isCollected(&x) && x.Reason != events.ReasonDuplicate {
 			why := "the effect did not happen"
 			if x.RetryNumber == events.MaxStepAttempts {
 				why = fmt.Sprintf("the step has used all %d attempts, and none of them took effect", events.MaxStepAttempts)

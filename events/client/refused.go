@@ -3,7 +3,6 @@ package client
 import (
 	"time"
 
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -106,21 +105,21 @@ func newRefusedResult(e *wire.Error) Refused {
 				"Request.Retry set to true"
 			break
 		}
-		r.Again, r.Next = false, adviceForReason(e.Effect.Reason)
+		r.Again, r.Next = false, adviceForRefusedEffect(e.Effect)
 	default:
 		r.Again, r.Next = false, "call Step to see the effect's outcome, and do not submit the action under another step"
 	}
 	return r
 }
 
-// adviceForReason returns the advice for an effect that was refused and cannot be retried. It
-// suggests a new step only if the reason rules out that the action has already been performed.
-func adviceForReason(why events.Reason) string {
-	switch why {
-	case events.ReasonContradicted:
-		return "this attempt was not sent, but an earlier attempt of the step may have taken effect; do not submit the " +
-			"action under another step, and ask an operator to check the evidence"
-	case "": // the effect's record has been collected
+// adviceForRefusedEffect returns the advice for an effect that was refused and cannot be retried.
+// It suggests a new step only if the action cannot have been performed already.
+func adviceForRefusedEffect(e *wire.Effect) string {
+	switch {
+	case e.StepInDoubt:
+		return "this attempt was not sent, but another attempt at the step may have taken effect; do not submit the " +
+			"action under another step, and ask an operator to check the service's records"
+	case e.Reason == "": // the effect's record has been collected
 		return "the effect was not sent, and the ledger no longer stores the reason; do not submit the action under " +
 			"another step until you have checked that it was not already performed"
 	default:

@@ -87,6 +87,9 @@ type Effect struct {
 	Result events.Raw `json:"result,omitzero"`
 	// Retryable is set if resubmitting the step with `retry` would create another attempt.
 	Retryable bool `json:"retryable,omitzero"`
+	// StepInDoubt is set if this attempt was refused or had no effect, but the step's action may
+	// have been performed anyway. The caller must not submit the action under another step.
+	StepInDoubt bool `json:"step_in_doubt,omitzero"`
 	// RetryAfterMS is the delay that the service requested before a retry.
 	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
 	// RetryNumber numbers the attempts of a step, so it is 2 for the first retry. It is absent for

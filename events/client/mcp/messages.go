@@ -25,6 +25,9 @@ const (
 	adviceAlreadyRequested = "This action was already requested. Do not request it again, even under another step or with a " +
 		"changed payload. " + adviceTellUser
 
+	adviceInDoubt = "The action may have been performed anyway, by another request for the same step. An operator must check " +
+		"the service's records. Do not repeat the action in any way. " + adviceTellUser
+
 	// A collected record does not show whether the effect was a duplicate or was contradicted.
 	adviceCheckFirst = "The ledger no longer stores the details of this effect. Do not request the action again unless your " +
 		"user confirms that it has not been done."
@@ -57,6 +60,9 @@ func describeSettled(x *wire.Effect) (what, next string) {
 		}
 	case events.OutcomeNoEffect:
 		what, next = "The ledger has proof that "+name+" did not happen.", adviceForNoEffect(x)
+		if x.StepInDoubt {
+			what = "This attempt at " + name + " was recorded as having no effect."
+		}
 		if x.Reason != "" && x.Reason != events.ReasonClassified {
 			what += " Reason: " + string(x.Reason) + "."
 		}
@@ -127,6 +133,8 @@ func adviceForMismatch(x *wire.Effect) string {
 	switch {
 	case x.Retryable:
 		return "To try the earlier action again, call the tool with the original payload and \"retry\": true." + other
+	case x.StepInDoubt:
+		return adviceInDoubt + other
 	case x.State == wire.StateRefused, x.Reason == events.ReasonDuplicate:
 		return adviceForRefusal(x.Reason)
 	case x.State == wire.StatePermitted && x.AdmitError != nil:
@@ -198,8 +206,6 @@ func adviceForRefusal(why events.Reason) string {
 		return "A person denied the request. " + adviceTellUser + " Do not request the same action again. Use a new step only if your user asks for a different action."
 	case events.ReasonDuplicate:
 		return adviceAlreadyRequested
-	case events.ReasonContradicted:
-		return "An earlier attempt of this step may have taken effect after all. " + adviceAlreadyRequested
 	case "": // the effect's record has been collected
 		return adviceCheckFirst
 	case events.ReasonPolicyDenied:

@@ -24,11 +24,13 @@ func sampleEffects() (out []wire.Effect) {
 			wire.Effect{State: wire.StateSettled, Outcome: o, Means: events.MeansAccepted, Completion: &wire.Completion{Outcome: events.OutcomeFailed}})
 	}
 	for _, r := range []events.Reason{events.ReasonPolicyDenied, events.ReasonApprovalDenied, events.ReasonExpired, events.ReasonWithdrawn, events.ReasonTaskClosed,
-		events.ReasonContradicted, ""} {
+		""} {
 		out = append(out, wire.Effect{State: wire.StateRefused, Reason: r})
 	}
 	out = append(out, wire.Effect{State: wire.StateRefused, Reason: events.ReasonExpired, Retryable: true},
 		wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Retryable: true, RetryAfterMS: 1500, Result: events.Raw(`{"code":"rate_limit"}`)},
+		wire.Effect{State: wire.StateRefused, Reason: events.ReasonExpired, StepInDoubt: true},
+		wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Reason: events.ReasonContradicted, StepInDoubt: true},
 		wire.Effect{State: wire.StateAdmitted, HeldBy: wire.HeldByRate},
 		wire.Effect{State: wire.StatePermitted, AdmitError: &wire.AdmitError{Code: wire.BudgetExceeded}},
 		wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Contradicted: make([]events.Contradicted, 1)})
@@ -74,9 +76,9 @@ func TestResultMessagesMatchEffectState(t *testing.T) {
 			r.EffectID != "" || x != nil && r.Earlier.State != x.State) { // see invariant T7
 			t.Errorf("%+v", r)
 		}
-		over := x != nil && (x.State == wire.StateRefused && x.Reason != events.ReasonContradicted && x.Reason != "" ||
+		over := x != nil && (x.State == wire.StateRefused && x.Reason != "" ||
 			x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0 && x.Operation != "")
-		if names := strings.Contains(r.summary+r.Next, "new step"); names && (!over || x.Retryable) {
+		if names := strings.Contains(r.summary+r.Next, "new step"); names && (!over || x.Retryable || x.StepInDoubt) {
 			t.Errorf("%+v suggests a new step", r)
 		}
 		if offers := strings.Contains(r.Next, `"retry": true`); offers && (x == nil || !x.Retryable) {

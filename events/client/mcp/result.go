@@ -108,6 +108,9 @@ func describeEffect(x *wire.Effect) Result {
 	if x.Retryable {
 		r.Next = retryAdvice(x.RetryAfterMS)
 	}
+	if x.StepInDoubt {
+		r.Next = adviceInDoubt
+	}
 	if len(x.Result) > 0 {
 		r.summary += " Data from the service's response: " + string(x.Result)
 	}

@@ -226,6 +226,7 @@ export interface Decided {
   provider_ref?: string;
   result?: unknown;
   retryable?: boolean;
+  step_in_doubt?: boolean;
   retry_after_ms?: number;
   retry_number?: number;
   latest_attempt?: string;
@@ -328,6 +329,7 @@ export interface Effect {
   provider_ref?: string;
   result?: unknown;
   retryable?: boolean;
+  step_in_doubt?: boolean;
   retry_after_ms?: number;
   retry_number?: number;
   latest_attempt?: string;

@@ -20,7 +20,7 @@ const next = {
   newStep: "the effect was not sent and never will be; if you still need the action, fix the problem described in the error message and submit the action as a new step",
   retry: "the effect was not sent; to try again, submit the same request under the same step with retry set to true",
   duplicate: "the effect was not sent, because the action was already requested; do not submit it under another step, and do not change its payload to bypass the duplicate check",
-  contradicted: "this attempt was not sent, but an earlier attempt of the step may have taken effect; do not submit the action under another step, and ask an operator to check the evidence",
+  inDoubt: "this attempt was not sent, but another attempt at the step may have taken effect; do not submit the action under another step, and ask an operator to check the service's records",
   collected: "the effect was not sent, and the ledger no longer stores the reason; do not submit the action under another step until you have checked that it was not already performed",
   look: "check the outcomes of this run's effects first, and use another run or step only for actions that have not been submitted before",
 };
@@ -81,7 +81,7 @@ export function refusedBy({ code, message, field, limit, retry_after_ms, effect 
       return refused(true, next.later);
     case "refused":
       if (code === "duplicate_effect") return refused(false, next.duplicate);
-      if (effect.reason === "contradicted") return refused(false, next.contradicted);
+      if (effect.step_in_doubt) return refused(false, next.inDoubt);
       if (!effect.reason) return refused(false, next.collected);
       return effect.retryable && code === "expired" ? refused(true, next.retry) : refused(false, next.newStep);
   }

@@ -110,11 +110,11 @@ def advise(code: str | None, effect: dict[str, Any] | None) -> tuple[bool, str]:
                 "the effect was not sent; to try again, submit the same request under the same "
                 "step with retry=True"
             )
-        case {"state": "refused", "reason": "contradicted"}:
+        case {"state": "refused", "step_in_doubt": True}:
             return False, (
-                "this attempt was not sent, but an earlier attempt of the step may have taken "
-                "effect; do not submit the action under another step, and ask an operator to check "
-                "the evidence"
+                "this attempt was not sent, but another attempt at the step may have taken effect; "
+                "do not submit the action under another step, and ask an operator to check the "
+                "service's records"
             )
         case {"state": "refused", "reason": _}:
             return False, (
