@@ -206,7 +206,7 @@ func printArchiveBench(p *page, r *bench.ArchiveGrowth) {
 	p.field("archive", formatSize(int64(r.ArchiveBytesPerEffect))+" per effect")
 	p.field("projection, tree", formatSize(int64(r.OtherBytesPerEffect))+" per effect")
 	p.field("peak memory", formatSize(r.PeakResidentBytes))
-	p.field("restart after kill", fmt.Sprintf("%.0f ms at the end of the run, %.0f ms after the first 10%% of the effects", r.StartMS, r.FirstStartMS))
+	p.field("restart after kill", fmt.Sprintf("%.0f ms at the end of the run, %.0f ms after the first 10%% of the effects (medians of 5)", r.StartMS, r.FirstStartMS))
 	p.field("verify", fmt.Sprintf("%.1f s", r.VerifyMS/1000))
 }
 
