@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector/feed"
@@ -63,11 +64,8 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	}
 	if o.Entries = n.extendSourceWithArchive(o.Entries); o.Entries != nil {
 		last, err := f.checkCopy(ctx, o)
-		if errors.Is(err, ErrIncomplete) && hasAnchoredEntry(ctx, js, n, anchored) {
+		if errors.Is(err, ErrIncomplete) && !errors.Is(err, ErrOutdatedAnchor) && hasAnchoredEntry(ctx, js, n, anchored) {
 			return r, ErrAlreadyRestored
-		}
-		if err == nil {
-			err = f.checkAnchorIsCurrent()
 		}
 		if err == nil {
 			err = f.upload(ctx, js, o, last)
@@ -85,18 +83,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if f.log, err = eventlog.Attach(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID(), Replicas: replicas}, n.dir.config)); err != nil {
 		return r, fmt.Errorf("recover: %w", err)
 	}
-	last, err := f.log.Last(ctx)
-	for err == nil && f.last < last {
-		err = f.checkNextBatch(ctx)
-		n.dir.opts.Progress("recover", f.last, last)
-	}
-	if err == nil {
-		err = f.validate()
-	}
-	if err == nil {
-		err = f.checkAdoptable(ctx)
-	}
-	if err != nil {
+	if err := f.checkServerLog(ctx); err != nil {
 		return r, fmt.Errorf("recover from the %s: %w", f.from, err)
 	}
 	if err := f.deleteStaleStreams(ctx, js); err != nil {
@@ -163,6 +150,35 @@ func readLastPublishedEntries(ctx context.Context, js jetstream.JetStream) (seen
 		}
 	}
 	return seen, nil
+}
+
+// checkServerLog audits the log that is on the server, and checks that it is complete. If the owner
+// has accepted a loss, it then appends any later entries that the archive has. Otherwise new
+// entries would be written at sequence numbers that the archive already uses.
+func (rec *recovery) checkServerLog(ctx context.Context) error {
+	last, err := rec.log.Last(ctx)
+	for err == nil && rec.last < last {
+		err = rec.checkNextBatch(ctx)
+		rec.node.dir.opts.Progress("recover", rec.last, last)
+	}
+	last, sha := rec.last, rec.sha256
+	if err == nil && rec.acceptLoss {
+		err = rec.node.readArchiveAfter(ctx, last, sha, func(s events.Stored) error { return rec.add(ctx, s) })
+	}
+	if err == nil {
+		err = rec.validate()
+	}
+	if err == nil {
+		err = rec.checkAdoptable(ctx)
+	}
+	if err != nil || rec.last == last {
+		return err
+	}
+	err = rec.node.readArchiveAfter(ctx, last, sha, func(s events.Stored) error { return rec.appendRestoredEntry(ctx, rec.log, s) })
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrPartlyRestored, err)
+	}
+	return nil
 }
 
 // checkNextBatch audits the next batch of entries in a log that is already on the server.

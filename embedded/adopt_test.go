@@ -106,6 +106,11 @@ func TestAdoptRefusesLogBehindFeed(t *testing.T) {
 			t.Fatal(err)
 		}
 		restoreLog(t, js, writer.openHome().LedgerID(), c.entries)
+		// A new node cannot detect that entries are missing, so it must wait for the recovery.
+		_, err := embedded.Join(t.Context(), embedded.JoinOptions{Data: t.TempDir(), NATSURL: away.opts.NATSURL, NKeyFile: away.opts.NKeyFile})
+		if err == nil || !strings.Contains(err.Error(), "effectd recover") {
+			t.Errorf("join before the recovery: %v", err)
+		}
 		if _, err := embedded.Adopt(t.Context(), away.opts); (err == nil) != c.good {
 			t.Errorf("%d of %d entries: %v", len(c.entries), len(all), err)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // If the archive contains entries that are missing from the log, the log is not trusted, and
@@ -165,11 +166,17 @@ func TestOutdatedNodeCannotRestoreToExternalServer(t *testing.T) {
 	t.Cleanup(func() { standby.stop(); leader.stop() }) // stop the nodes before the server
 	wantRefused := func(_ embedded.Recovered, err error) {
 		t.Helper()
-		if !errors.Is(err, embedded.ErrIncomplete) || !strings.Contains(err.Error(), "anchor is older than the archive") {
+		if !errors.Is(err, embedded.ErrOutdatedAnchor) {
 			t.Fatalf("got %v, want a refusal because of the outdated anchor", err)
 		}
 	}
-	wantRefused(embedded.Recover(t.Context(), embedded.RecoverOptions{Options: standby.opts, From: "export", Entries: newEntryIterator(incomplete)}))
+	// The node refuses the copy even while the archive is not mounted.
+	for _, move := range [][2]string{{a.archive, a.archive + ".away"}, {a.archive + ".away", a.archive}} {
+		if err := os.Rename(move[0], move[1]); err != nil {
+			t.Fatal(err)
+		}
+		wantRefused(embedded.Recover(t.Context(), embedded.RecoverOptions{Options: standby.opts, From: "export", Entries: newEntryIterator(incomplete)}))
+	}
 
 	// Interrupt the leader's restore, so that the server has only the incomplete copy.
 	reads := 0
@@ -197,4 +204,40 @@ func TestOutdatedNodeCannotRestoreToExternalServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.checkRepeats()
+}
+
+// If the owner accepts a log on an external server that ends before the archive does, the recovery
+// appends the archived entries, so that their requests are still recognized (invariant M12).
+func TestAcceptedLossOnExternalServerKeepsArchivedEntries(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	s := newService(t)
+	r := newFixture(t, s)
+	x := r.switchToExternalServer()
+	t.Cleanup(r.stop) // stop the node before the server
+	a := configureArchive(r, s, "replicas: 1\n")
+	a.enableArchive()
+	old := a.exportLog()
+	a.start()
+	a.sendCharges(1)
+	archived := a.archiveAll().Archived
+	a.stop()
+	js := x.connect()
+	if err := js.DeleteStream(t.Context(), wire.LogStream); err != nil {
+		t.Fatal(err)
+	}
+	restoreLog(t, js, a.openHome().LedgerID(), old)
+	done, err := embedded.AdoptWithLoss(t.Context(), a.opts)
+	if err != nil || done.LastGood.Seq != archived || !done.Unconfirmed {
+		t.Fatalf("%+v, %v, want the log to reach entry %d", done, err, archived)
+	}
+	a.start()
+	for _, sent := range a.effects {
+		if e, err := a.userClient("operator").Get(t.Context(), wire.GetRequest{EffectID: sent.EffectID}); err != nil || e.Outcome != events.OutcomeSucceeded {
+			t.Errorf("%s, %v", formatEffect(e), err)
+		}
+	}
+	if reason := a.node.Ready().Reason; !strings.Contains(reason, "confirm-place") {
+		t.Errorf("the node is read-only because %q, want it to wait for the confirmation", reason)
+	}
 }

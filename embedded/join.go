@@ -134,5 +134,11 @@ func auditLog(ctx context.Context, log *eventlog.Stream, m anchor.Mark, step fun
 	if m.Seq == 0 {
 		return m, end, errors.New("the log is empty because effectd init did not finish")
 	}
+	// A new node has no anchor with which to detect missing entries, so it must not be the first to
+	// trust a restored log.
+	if a.State().Head().Fingerprint != m.Fingerprint {
+		return m, end, errors.New("the log was restored or copied to this server, and no node has checked it yet; run effectd " +
+			"recover with --nats on an existing node first, or with --accept-loss if no node's data directory is left")
+	}
 	return m, end, nil
 }

@@ -88,9 +88,6 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, fmt.Errorf("recover: %w", err)
 	}
 	rec.backupDir = o.Beside
-	// An anchor that is behind the archive is outdated, so it cannot prove that a copy of the log
-	// is complete.
-	rec.historyMissing = rec.historyMissing || rec.archivedAhead > 0
 	end, err := rec.run(ctx, n.extendSourceWithArchive(o.Entries))
 	if err != nil {
 		return r, errors.Join(err, rec.dirs.abandon())
@@ -227,6 +224,7 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 	if err := rec.validate(); err != nil {
 		return m, err
 	}
+	rec.historyMissing = rec.historyMissing || rec.isAnchorOutdated()
 	if m, err = rec.recordRecovery(ctx); err != nil {
 		return m, err
 	}

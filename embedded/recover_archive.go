@@ -2,7 +2,7 @@ package embedded
 
 import (
 	"context"
-	"fmt"
+	"errors"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -18,51 +18,66 @@ type entrySource = func(ctx context.Context, use func(events.Stored) error) erro
 // source stops at that point without an error, and [recovery.validate] decides whether the result
 // is complete.
 func (n *offlineNode) extendSourceWithArchive(source entrySource) entrySource {
-	dir := n.dir.config.Archive.Dir
-	if dir == "" || source == nil {
-		return source
+	if source == nil {
+		return nil
 	}
 	return func(ctx context.Context, use func(events.Stored) error) error {
 		last, sha := uint64(0), events.ZeroDigest
 		if err := source(ctx, func(s events.Stored) error { last, sha = s.Seq, s.SHA256; return use(s) }); err != nil {
 			return err
 		}
-		m := findNewestManifest(dir, n.dir.home, last+1)
-		keys, _ := n.dir.home.HeadKeys()
-		if m == nil || !m.IsSignedBy(keys...) {
-			return nil
-		}
-		for segments := archive.NewSegments(dir); last < m.Last && ctx.Err() == nil; last++ {
-			var s events.Stored
-			bodies, err := segments.Bodies(m.Event(dir), last+1, 1)
-			if err == nil {
-				s, err = events.Open(bodies[0])
-			}
-			if err != nil || s.Prev != sha {
-				n.dir.opts.Logger.Warn("cannot extend the recovered log from the archive: the next entry is unreadable or "+
-					"breaks the hash chain", "entry", last+1, "error", err)
-				break
-			}
-			if err := use(s); err != nil {
-				return err
-			}
-			sha = s.SHA256
-		}
-		return ctx.Err()
+		return n.readArchiveAfter(ctx, last, sha, use)
 	}
 }
 
-// checkAnchorIsCurrent returns [ErrIncomplete] if the node's anchor is behind the archive, unless
-// the owner has accepted a loss. Such an anchor was either rolled back or belongs to a node that
-// has not been the leader for a long time, so it cannot prove that a restored log is complete
-// (invariant M12).
-func (rec *recovery) checkAnchorIsCurrent() error {
-	if rec.archivedAhead == 0 || rec.acceptLoss {
+// readArchiveAfter calls `use` for each archived entry after the entry with the given sequence
+// number and digest. It stops without an error at an entry that is unreadable or that breaks the
+// hash chain.
+func (n *offlineNode) readArchiveAfter(ctx context.Context, last uint64, sha events.Digest, use func(events.Stored) error) error {
+	dir := n.dir.config.Archive.Dir
+	m := findNewestManifest(dir, n.dir.home, last+1)
+	keys, _ := n.dir.home.HeadKeys()
+	if m == nil || !m.IsSignedBy(keys...) {
 		return nil
 	}
-	return incompleteError{fmt.Errorf("this node cannot check that the log is complete, because its anchor is older than the "+
-		"archive (which ends at entry %d); if the ledger has other nodes, recover the most recent leader first",
-		rec.archivedAhead)}
+	for segments := archive.NewSegments(dir); last < m.Last && ctx.Err() == nil; last++ {
+		var s events.Stored
+		bodies, err := segments.Bodies(m.Event(dir), last+1, 1)
+		if err == nil {
+			s, err = events.Open(bodies[0])
+		}
+		if err != nil || s.Prev != sha {
+			n.dir.opts.Logger.Warn("cannot extend the recovered log from the archive: the next entry is unreadable or "+
+				"breaks the hash chain", "entry", last+1, "error", err)
+			break
+		}
+		if err := use(s); err != nil {
+			return err
+		}
+		sha = s.SHA256
+	}
+	return ctx.Err()
+}
+
+// ErrOutdatedAnchor is returned, together with [ErrIncomplete], when a node whose anchor is behind
+// the archive tries to restore the log on an external server.
+var ErrOutdatedAnchor = errors.New("this node cannot check that the log is complete, because its anchor is older than the archive")
+
+// isAnchorOutdated reports whether the node's anchor is behind the archive. Such an anchor was
+// either rolled back or belongs to a node that has been down for a long time, so it cannot prove
+// that a restored log is complete (invariant M12). The entries that have been read so far also show
+// how far the archive extends, which matters if its directory is not mounted.
+func (rec *recovery) isAnchorOutdated() bool {
+	return rec.archivedAhead > 0 || len(rec.seen) > 0 && rec.audit.State().Head().Archived.Last > rec.seen[0].seq
+}
+
+// checkAnchorIsCurrent returns [ErrOutdatedAnchor] if the anchor is outdated, unless the owner has
+// accepted a loss.
+func (rec *recovery) checkAnchorIsCurrent() error {
+	if rec.isAnchorOutdated() && !rec.acceptLoss {
+		return incompleteError{ErrOutdatedAnchor}
+	}
+	return nil
 }
 
 // checkAdoptable is like [recovery.checkAnchorIsCurrent], but accepts an outdated anchor if another

@@ -56,6 +56,9 @@ func (rec *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint
 	if err := o.Entries(ctx, func(s events.Stored) error { return trial.add(ctx, s) }); err != nil {
 		return 0, err
 	}
+	if err := trial.checkAnchorIsCurrent(); err != nil {
+		return 0, err
+	}
 	return trial.last, trial.validate()
 }
 

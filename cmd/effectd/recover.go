@@ -66,6 +66,9 @@ func (c *recoverCmd) nextStep(err error) string {
 		return "nothing was changed; start the node by running effectd serve with the same --nats and --nkey flags"
 	case errors.Is(err, embedded.ErrReplicas):
 		return "nothing was changed on the server; use a cluster, or set \"replicas: 1\" in effectd.yaml if one replica is enough"
+	case errors.Is(err, embedded.ErrOutdatedAnchor):
+		return "nothing was changed; recover the most recent leader first, and then run recover here without --export, --backup " +
+			"or --mirror. If no node has a newer anchor, pass --accept-loss; " + page
 	case errors.Is(err, embedded.ErrIncomplete):
 		return "nothing was changed; if you do not have a newer copy of the log, pass --accept-loss to recover from this copy; " + page
 	case c.NATS != "" && !c.hasRecoverySource() && errors.Is(err, eventlog.ErrUntrusted):
