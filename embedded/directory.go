@@ -41,7 +41,7 @@ func openDirectory(o Options) (*dataDirectory, error) {
 		return nil, err
 	}
 	if o.NATSURL == "" && h.Elsewhere() {
-		return nil, fmt.Errorf("%s: the log is on an external NATS server; specify the server with --nats and a key with --nkey", h.Dir())
+		return nil, fmt.Errorf("%s: the log is on an external NATS server; specify the server with --nats and a key with --nkey or --creds", h.Dir())
 	}
 	return lockDirectory(o, h)
 }

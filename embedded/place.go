@@ -104,7 +104,7 @@ func newStoreMovedError(h *home.Home, m *home.Moved) error {
 	if m == nil {
 		return nil
 	}
-	return fmt.Errorf("%s: this ledger's log was moved to %s; specify that server with --nats and a key with --nkey", h.Dir(), m.To)
+	return fmt.Errorf("%s: this ledger's log was moved to %s; specify that server with --nats and a key with --nkey or --creds", h.Dir(), m.To)
 }
 
 // unconfirmedError returns an error that explains why writes and sends are blocked until the owner

@@ -137,7 +137,7 @@ func Unquoted(message string) string {
 		return message + "; if the file contains Markdown code fences, remove them"
 	}
 	if strings.HasSuffix(message, "must be specified") || strings.HasPrefix(message, "mapping value is not allowed") {
-		return message + "; if the value contains a colon, comma, bracket or brace, put it in quotes"
+		return message + "; check the indentation, and if the value contains a colon, comma, bracket or brace, put it in quotes"
 	}
 	return message
 }

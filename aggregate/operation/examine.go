@@ -142,6 +142,9 @@ func (s sample) hint() string {
 	if absent, ok := strings.CutPrefix(s.variation, "without "); ok {
 		return "check has(payload." + absent + ") before reading the field, or add the field to \"required\" in the input schema"
 	}
+	if s.variation == "" {
+		return "check the field names that the expression reads, and make it handle every payload that the input schema allows"
+	}
 	return "make the expression handle every payload that the input schema allows, or make the schema stricter"
 }
 

@@ -157,14 +157,14 @@ var adviceByCode = map[wire.Code]string{
 		"effectd user list",
 	wire.SelfApproval:  "ask another approver to approve or deny the effect",
 	wire.UnknownEffect: "list the effects that you are allowed to see: effectd list",
-	wire.UnknownTask: "ask an operator to open the task and make you one of its holders: effectd task open TASK " +
-		"--holder TENANT/NAME",
+	wire.UnknownTask: "if the task exists, ask an operator to make you one of its holders; otherwise, an operator can " +
+		"open it: effectd task open TASK --holder TENANT/NAME",
 	wire.UnknownOperation: "list the operations with effectd operation list; to load a file that was added to " +
 		"operations/, run: effectd policy apply",
 	wire.UnknownRun: "a run is created by its first effect and belongs to the producer that requested the " +
 		"effect; use --as NAME to act as that producer",
 	wire.BindingMismatch: "this step was already used for a different request; to see that request, run effectd get --run-id RUN --step " +
-		"ID; to repeat the step, submit the original request unchanged",
+		"ID; to repeat the step, submit the original request unchanged; a different action needs its own --step",
 	wire.PermitRequired:    "the effect needs approval first; an approver can run effectd pending, then effectd approve EFFECT",
 	wire.TooLate:           "wait for the effect's outcome: effectd get EFFECT --wait terminal",
 	wire.IllegalTransition: "check the effect's current state: effectd history EFFECT",

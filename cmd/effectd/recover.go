@@ -28,7 +28,7 @@ type recoverCmd struct {
 	Mirror       string `placeholder:"URL" xor:"from" aliases:"from-nats" help:"Restore from a NATS server that has a copy of the log, such as a mirror. Requires --mirror-nkey."`
 	MirrorNKey   string `name:"mirror-nkey" placeholder:"FILE" type:"existingfile" aliases:"from-nkey" help:"File with the nkey seed for the --mirror server."`
 	MirrorStream string `placeholder:"NAME" default:"EFFECTS" aliases:"from-stream" help:"Stream on the --mirror server that contains the copy (default: ${default})."`
-	NATS         string `name:"nats" placeholder:"URL" help:"External NATS server to restore the log to. If you do not specify a source, the command uses the log that is already on this server. Requires --nkey."`
+	NATS         string `name:"nats" placeholder:"URL" help:"External NATS server to restore the log to. If you do not specify a source, the command uses the log that is already on this server. Separate several URLs with commas. Requires --nkey or --creds."`
 	NKey         string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats server."`
 	AcceptLoss   bool   `name:"accept-loss" help:"Recover even if entries are missing or the anchor is lost. No effects are sent until you run \"effectd ledger confirm-place\"."`
 	natsFlags

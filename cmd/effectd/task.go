@@ -30,7 +30,7 @@ type taskCmd struct {
 type taskOpenCmd struct {
 	target
 	Task     string         `arg:"" help:"ID of the new task."`
-	Budget   events.Amounts `short:"b" mapsep:"," placeholder:"UNIT=N" help:"Spending limit for each unit. Units that are not listed have no budget."`
+	Budget   events.Amounts `short:"b" mapsep:"," placeholder:"UNIT=N" help:"Spending limit for each unit. An effect is refused if it has a cost in a unit that has no budget."`
 	Exposure events.Amounts `mapsep:"," placeholder:"UNIT=N" help:"Maximum amount of each unit that can be reserved for unresolved effects at one time."`
 	limitFlags
 	Holder  []string `placeholder:"TENANT/NAME" help:"User who may use the task (default: the user who opens it)."`

@@ -271,7 +271,7 @@ func checkIntake(i *wire.Intake, trusted bool) Diagnosis {
 // not reported as a problem.
 func checkFeed(f *wire.Feed) Diagnosis {
 	if f.Reason != "" {
-		return newWarningDiagnosis("feed", display.Feed(f), "the log is not affected; the feed catches up automatically once the cause is fixed")
+		return newWarningDiagnosis("feed", display.Feed(f), "the feed catches up automatically once the cause is fixed")
 	}
 	return newOKDiagnosis("feed", display.Feed(f))
 }
