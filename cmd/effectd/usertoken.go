@@ -163,7 +163,7 @@ func (c *userRemoveTokenCmd) Run(e *env) error {
 	}
 	if home.Unlocked(h.Dir()) == nil { // if a node is running, it checks the ID itself
 		if tokens, err := e.loadUserTokens(h, who); err == nil && !slices.ContainsFunc(tokens, func(t events.Token) bool { return t.ID == id }) {
-			return clierr.Hint(fmt.Errorf("%s has no token with ID %s", who, id), "%s", listThem)
+			return clierr.Hint(fmt.Errorf("%s does not have a token with ID %s", who, id), "%s", listThem)
 		}
 	}
 	if err := h.RevokeToken(who, id); err != nil {

@@ -33,7 +33,7 @@ func documentedOutcome(a Answer) string {
 // Every row of the table in docs/reference/adapters.md is tested with real servers and executors.
 func TestDocumentedOutcomes(t *testing.T) {
 	rows := map[string]func(*testing.T) string{
-		"a reply with effect id and status": func(t *testing.T) string {
+		"a reply with effect ID and status": func(t *testing.T) string {
 			s := startServer(t)
 			startExecutor(t, s, replyWith(successReply))
 			return documentedOutcome(Do(t.Context(), newTestCall(), newUserOptions(s, "asker")))
@@ -152,7 +152,7 @@ func addLostCases(rows map[string]func(*testing.T) string) {
 		"the reply is for another effect": {short: true, reason: events.ReasonTimeout, want: "did not contain this effect's ID: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Respond([]byte(`{"effect_id":"E2","status":200}`))
 		}},
-		"the reply is not JSON, or has no effect id": {short: true, reason: events.ReasonTimeout, want: "did not contain this effect's ID: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
+		"the reply is not JSON, or has no effect ID": {short: true, reason: events.ReasonTimeout, want: "did not contain this effect's ID: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Respond([]byte(`done`))
 		}},
 		"the reply has no status": {reason: events.ReasonAdapterError, want: "does not include a status", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) { _ = m.Respond(m.Data) }},

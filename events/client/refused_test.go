@@ -34,7 +34,7 @@ func TestRefusalAdviceNeverCausesDuplicateEffect(t *testing.T) {
 			t.Errorf("%s does not mention earlier requests: %s", code, r.Next)
 		}
 	}
-	if r := newRefusedResult(&wire.Error{Code: wire.PolicyDenied, Effect: &wire.Effect{State: wire.StateRefused}}); r.Again || !strings.Contains(r.Next, "new step") {
+	if r := newRefusedResult(&wire.Error{Code: wire.PolicyDenied, Effect: &wire.Effect{State: wire.StateRefused, Reason: events.ReasonPolicyDenied}}); r.Again || !strings.Contains(r.Next, "new step") {
 		t.Errorf("%+v", r)
 	}
 	if r := newRefusedResult(&wire.Error{Code: wire.BudgetExceeded, Effect: &wire.Effect{State: wire.StatePermitted}}); !r.Again || !strings.Contains(r.Next, "same step") {
