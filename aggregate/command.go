@@ -125,7 +125,7 @@ type (
 	OpenTask struct {
 		Caller
 		Request   wire.TaskOpenRequest
-		ExpiresAt events.Instant
+		ExpiresAt events.Instant // ignored if the request has a duration
 		Location  *time.Location // the request's time zone; nil if it has none
 	}
 	// CloseTask closes a task. The task and its descendants then no longer authorize effects.
@@ -140,7 +140,7 @@ type (
 		Caller
 		Request       wire.PrepareRequest // its Payload and Precondition must be in canonical form
 		RequestSHA256 events.Digest
-		ExpiresAt     events.Instant // zero if the request sets no expiry
+		ExpiresAt     events.Instant // zero unless the request sets an absolute expiry
 		Queued        events.Instant // when the request was queued; zero if it was not
 		Payload       operation.Payload
 		Sealing       Sealing    // needed if the payload is protected

@@ -22,6 +22,9 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	if user.Role == events.RoleProducer && r.Parent == "" {
 		return wire.FieldError(wire.Forbidden, "parent", "a producer can open a task only as a subtask of a task that it holds")
 	}
+	if r.ExpiresInMS > 0 {
+		c.ExpiresAt = t.in.At.Add(time.Duration(r.ExpiresInMS) * time.Millisecond)
+	}
 	opened := events.TaskOpened{Parent: r.Parent, Budgets: maps.Clone(r.Budgets), Exposure: r.Exposure,
 		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, Require: r.Require, Limits: r.Limits}
 	if t.s.Format() >= 2 {

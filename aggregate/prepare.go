@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -246,7 +247,10 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 // expiry returns the earliest expiry among the request, the contract, the user and the tasks.
 func (c Prepare) expiry(t *draft, user events.User, longest time.Duration, chain []*Task) events.Instant {
 	at := t.in.At.Add(longest)
-	if c.ExpiresAt != 0 {
+	if ms := c.Request.ExpiresInMS; ms > 0 {
+		// The duration of a queued request is measured from the time when it was queued.
+		at = min(at, cmp.Or(c.Queued, t.in.At).Add(time.Duration(ms)*time.Millisecond))
+	} else if c.ExpiresAt != 0 {
 		at = min(at, c.ExpiresAt)
 	}
 	if user.ExpiresAt != 0 {

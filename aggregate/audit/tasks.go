@@ -8,6 +8,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
+// maxClockLeadBeforeFormat4 is how much later than its entry a task's lifetime may have begun in log
+// formats 2 and 3. effectd 0.2.0 and 0.3.0 read the clock when the request arrived, which could be
+// after the batch had taken its timestamp. The bound covers the age of a batch (under a second) and
+// several tolerated steps of the wall clock (5 seconds each).
+const maxClockLeadBeforeFormat4 = time.Minute
+
 // checkTaskOpened checks that a new task is consistent with its parent task, and that the user was
 // allowed to open it.
 func (a *Audit) checkTaskOpened(ev *events.Event, d events.TaskOpened) {
@@ -27,7 +33,11 @@ func (a *Audit) checkTaskOpened(ev *events.Event, d events.TaskOpened) {
 	}
 	if d.ExpiresInMS != 0 {
 		a.requireFormat2("a task with an \"expires_in_ms\" field")
-		a.check(ruleTransitions, d.ExpiresInMS > 0 && d.ExpiresAt <= ev.Time.Add(time.Duration(d.ExpiresInMS)*time.Millisecond), IllegalTransition, "the task expires later than its "+
+		latest := ev.Time.Add(time.Duration(d.ExpiresInMS) * time.Millisecond)
+		if a.head.Format < 4 {
+			latest = latest.Add(maxClockLeadBeforeFormat4)
+		}
+		a.check(ruleTransitions, d.ExpiresInMS > 0 && d.ExpiresAt <= latest, IllegalTransition, "the task expires later than its "+
 			"\"expires_in_ms\" field allows")
 	}
 	if len(d.Require) > 0 {

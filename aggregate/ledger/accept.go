@@ -19,10 +19,6 @@ func (e *Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.Submi
 	}
 	cmd, refusal := e.buildPrepareCommand(ctx, c, r, true)
 	cmd.Queued = since
-	// A relative expiry is measured from the time when the request was queued.
-	if r.ExpiresInMS > 0 {
-		cmd.ExpiresAt, _ = parseRequestedExpiry("", r.ExpiresInMS, since)
-	}
 	if refusal == nil {
 		_, refusal = e.submitPrepare(ctx, &cmd)
 	}

@@ -3,7 +3,6 @@ package ledger
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
@@ -159,12 +158,10 @@ func toHandlerResult(v *wire.Effect, refusal *wire.Error) (any, *wire.Error) {
 	return v, nil
 }
 
-// parseRequestedExpiry returns the expiry that a request specifies, or zero if it specifies none.
-func parseRequestedExpiry(at string, inMS int64, since events.Instant) (events.Instant, *wire.Error) {
-	switch {
-	case inMS > 0:
-		return since.Add(time.Duration(inMS) * time.Millisecond), nil
-	case at == "":
+// parseRequestedExpiry returns the absolute expiry that a request specifies, or zero if it has none.
+// A duration is resolved by the decision, because only the decision has the entry's timestamp.
+func parseRequestedExpiry(at string) (events.Instant, *wire.Error) {
+	if at == "" {
 		return 0, nil
 	}
 	end, err := events.ParseTime(at)
@@ -198,9 +195,8 @@ func (e *Endpoints) buildPrepareCommand(ctx context.Context, c aggregate.Caller,
 	if refusal := e.evaluate(&cmd); refusal != nil {
 		return cmd, refusal
 	}
-	now, _ := e.ledger.Now()
 	var refusal *wire.Error
-	if cmd.ExpiresAt, refusal = parseRequestedExpiry(r.ExpiresAt, r.ExpiresInMS, now); refusal != nil {
+	if cmd.ExpiresAt, refusal = parseRequestedExpiry(r.ExpiresAt); refusal != nil {
 		return cmd, refusal
 	}
 	if e.ledger.State().Protects(r.Operation) {

@@ -12,8 +12,7 @@ import (
 )
 
 func (e *Endpoints) openTask(ctx context.Context, c aggregate.Caller, r wire.TaskOpenRequest) (any, *wire.Error) {
-	now, _ := e.ledger.Now()
-	at, refusal := parseRequestedExpiry(r.ExpiresAt, r.ExpiresInMS, now)
+	at, refusal := parseRequestedExpiry(r.ExpiresAt)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -25,7 +24,7 @@ func (e *Endpoints) openTask(ctx context.Context, c aggregate.Caller, r wire.Tas
 }
 
 func (e *Endpoints) amendTask(ctx context.Context, c aggregate.Caller, r wire.TaskAmendRequest) (any, *wire.Error) {
-	at, refusal := parseRequestedExpiry(r.ExpiresAt, 0, 0)
+	at, refusal := parseRequestedExpiry(r.ExpiresAt)
 	if refusal != nil {
 		return nil, refusal
 	}
