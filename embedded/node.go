@@ -28,7 +28,7 @@ import (
 )
 
 // Version is the semantic version of the program.
-const Version = "0.3.0"
+const Version = "0.4.0"
 
 // Program is the program name and version, as recorded in the log.
 const Program = "effectd/" + Version

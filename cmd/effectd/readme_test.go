@@ -305,6 +305,25 @@ func TestOperationFileDocsAreValidAndComplete(t *testing.T) {
 	}
 }
 
+// The README begins with commands that need only a checkout and Go, and that CI runs as written.
+func TestReadmeBeginsWithCommandsThatCIRuns(t *testing.T) {
+	t.Parallel()
+	var got []string
+	for line := range strings.Lines(parseShellBlocks(readFile(t, "../../README.md"))[0].text) {
+		command, _, _ := strings.Cut(line, "#")
+		got = append(got, strings.TrimSpace(command))
+	}
+	if want := []string{"go run ./cmd/effectd demo", "go test ./..."}; !slices.Equal(got, want) {
+		t.Errorf("the README's first commands = %q, want %q", got, want)
+	}
+	ci := strings.Split(readFile(t, "../../.ci/run"), "\n")
+	for _, command := range got {
+		if !slices.Contains(ci, command) {
+			t.Errorf(".ci/run does not run %q", command)
+		}
+	}
+}
+
 // The client documentation shows the same program that the tests run.
 func TestClientsPageShowsTestedProgram(t *testing.T) {
 	t.Parallel()
