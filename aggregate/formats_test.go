@@ -52,6 +52,12 @@ func TestFormat2StaysReadable(t *testing.T) {
 	checkFormatStaysReadable(t, 2, events.TypeLedgerRecovered, events.TypeKeyChanged)
 }
 
+// TestFormat3StaysReadable checks that a log in format 3 uses only the events and fields that
+// version 0.3.0 understands.
+func TestFormat3StaysReadable(t *testing.T) {
+	checkFormatStaysReadable(t, 3, events.TypeLedgerRecovered, events.TypeKeyChanged)
+}
+
 // checkFormatStaysReadable validates random logs in the given format against that format's released
 // schemas. The logs must cover every event type except those in `absent`, which no random command
 // produces.
