@@ -123,7 +123,7 @@ func (t *draft) buildAdmittedEvent(e *Effect) (admitted events.Admitted, refusal
 	if len(lines) > maxUncheckedLines && t.exceedsRecordLimit(t.maxEventSize(eventEnvelope{actor: e.Actor(), effect: e}, admitted)) {
 		return admitted, wire.NewError(wire.RecordTooLarge, t.refusalText(
 			"the reservation in task and ancestors exceeds the record limit of the ledger",
-			"the record that reserves budget in the task and its ancestors would exceed the ledger's record size limit"))
+			t.recordTooLarge("", "the record that reserves budget in the task and its ancestors").Message))
 	}
 	return admitted, nil
 }

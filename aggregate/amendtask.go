@@ -80,7 +80,7 @@ func (c AmendTask) decide(t *draft) *wire.Error {
 	}
 	about := eventEnvelope{tenant: c.Tenant, actor: c.Actor(), task: task.ID}
 	if t.exceedsRecordLimit(t.maxEventSize(about, amended) + int64(encodedSize(task.Accounts)+encodedSize(task.Exposure))) {
-		return wire.NewError(wire.RecordTooLarge, "the amended task exceeds the ledger's record size limit")
+		return t.recordTooLarge("", "the amended task")
 	}
 	t.emit(about, amended)
 	return nil

@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
@@ -163,6 +164,12 @@ func (t *draft) maxEventSize(about eventEnvelope, data events.Data) int64 {
 func (t *draft) exceedsRecordLimit(size int64) bool {
 	limit := t.s.head.Limits.RecordBytes
 	return limit > 0 && size > limit
+}
+
+// recordTooLarge returns the refusal for something that exceeds the ledger's record limit.
+func (t *draft) recordTooLarge(field, what string) *wire.Error {
+	return wire.FieldError(wire.RecordTooLarge, field, what+" exceeds the ledger's record size limit of "+
+		strconv.FormatInt(t.s.head.Limits.RecordBytes, 10)+" bytes")
 }
 
 // push appends an encoded event to the decision and applies it to the state.

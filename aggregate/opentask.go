@@ -75,7 +75,7 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	}
 	about := eventEnvelope{tenant: c.Tenant, actor: c.Actor(), task: r.TaskID}
 	if t.exceedsRecordLimit(t.maxEventSize(about, opened)) {
-		return wire.NewError(wire.RecordTooLarge, "the encoded record exceeds the ledger's record size limit")
+		return t.recordTooLarge("", "the encoded record")
 	}
 	t.d.TaskID = r.TaskID
 	t.emit(about, opened)

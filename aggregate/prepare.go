@@ -174,7 +174,7 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 	}
 	// report an oversized payload before any other payload error
 	if t.exceedsRecordLimit(int64(len(r.Payload))) {
-		return nil, wire.FieldError(wire.RecordTooLarge, "payload", "the payload exceeds the ledger's record size limit")
+		return nil, t.recordTooLarge("payload", "the payload")
 	}
 	contract := op.Contract
 	wanted := requiredGuarantees(r.Require, chain)
@@ -346,7 +346,7 @@ func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequ
 	}
 	switch {
 	case t.exceedsRecordLimit(largest):
-		return wire.FieldError(wire.RecordTooLarge, "payload", "the encoded record exceeds the ledger's record size limit")
+		return t.recordTooLarge("payload", "the encoded record")
 	case limits.EffectRecords > 0 && t.s.records >= limits.EffectRecords:
 		return wire.NewError(wire.CapacityExhausted, "the ledger has reached its maximum number of effect records")
 	case limits.LiveBytes > 0 && live > limits.LiveBytes-t.s.backlogReserve(e.Actor()):

@@ -37,7 +37,7 @@ func (a apiNode) forward(ctx context.Context, token events.Digest, r endpoint.Re
 		reply, refusal := n.requests.callHandler(ctx, chain(func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 			var m *nats.Msg
 			if m, err = a.sendToLeader(ctx, token, r); err != nil {
-				return nil, translateForwardError(err)
+				return nil, translateForwardError(err, n.connections.ledger.MaxPayload())
 			}
 			return parseForwardedReply(m)
 		}, n.requests.limitInFlight), r)

@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -341,16 +342,24 @@ func (c *checkpointer) newInclusionProofHandler(q *projector.Queries) endpoint.S
 		if refusal == nil {
 			refusal = c.requireSigner()
 		}
-		if refusal == nil {
+		if refusal == nil && request.Head == "" {
 			refusal = c.awaitHead(ctx, p.Events[len(p.Events)-1].Position, request.TimeoutMS)
 		}
 		if refusal != nil {
 			return nil, refusal
 		}
-		p.Successors = c.collectRotationStatements(c.signer.Last().Note)
-		err := c.signer.Prove(c.tree, p)
-		if err == nil && !slices.Equal(p.Successors, c.collectRotationStatements(p.Head)) {
+		head := cmp.Or(request.Head, c.signer.Last().Note)
+		p.Successors = c.collectRotationStatements(head)
+		err := c.signer.Prove(c.tree, p, head)
+		switch isForeign := errors.Is(err, heads.ErrForeignHead); {
+		case isForeign && request.Head != "":
+			return nil, wire.FieldError(wire.InvalidRequest, "head", "is not signed by the ledger's current key; request the proof again without a head")
+		case isForeign, err == nil && !slices.Equal(p.Successors, c.collectRotationStatements(head)):
 			return nil, wire.NewError(wire.LedgerUnavailable, "the ledger's signing key was just rotated; retry the same request")
+		}
+		p.Events = p.Events[min(request.Offset, int64(len(p.Events))):]
+		if request.Limit > 0 {
+			p.Events = p.Events[:min(request.Limit, int64(len(p.Events)))]
 		}
 		return p, c.toProofRefusal(err)
 	}

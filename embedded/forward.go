@@ -3,6 +3,7 @@ package embedded
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -40,7 +41,7 @@ func (cn consoleNode) forward(r endpoint.Request) (any, *wire.Error) {
 		err = json.Unmarshal(m.Data, &reply)
 	}
 	if err != nil {
-		return nil, translateForwardError(err)
+		return nil, translateForwardError(err, n.connections.ledger.MaxPayload())
 	}
 	if reply.Refusal != nil {
 		return nil, reply.Refusal
@@ -56,7 +57,7 @@ func (cn consoleNode) forward(r endpoint.Request) (any, *wire.Error) {
 // translateForwardError converts err, the error from forwarding a request to the leader, into a
 // refusal. If the request could not be sent, it is known to have had no effect, because the
 // connection does not buffer messages for later delivery.
-func translateForwardError(err error) *wire.Error {
+func translateForwardError(err error, maxPayload int64) *wire.Error {
 	switch {
 	case errors.Is(err, nats.ErrNoResponders):
 		return leadership.StandbyError()
@@ -64,7 +65,7 @@ func translateForwardError(err error) *wire.Error {
 		return wire.NewError(wire.LedgerUnavailable, "nothing was done, because this node is a standby and is "+
 			"disconnected from the NATS server; retry after the node has reconnected")
 	case errors.Is(err, nats.ErrMaxPayload):
-		return wire.NewError(wire.RecordTooLarge, "nothing was done, because the request exceeds the maximum message size")
+		return wire.NewError(wire.RecordTooLarge, fmt.Sprintf("nothing was done, because the request exceeds the limit of %d bytes", maxPayload))
 	}
 	return wire.NewError(wire.CommitUnknown, "this node is a standby and the leader has not replied; the request may have "+
 		"taken effect, so check the current status before you retry")

@@ -36,7 +36,7 @@ func TestForwardErrorIsAmbiguousOnlyIfSent(t *testing.T) {
 	}
 	ask := func(ctx context.Context, subject string, size int) *wire.Error {
 		_, err := conn.RequestWithContext(ctx, subject, make([]byte, size))
-		return translateForwardError(err)
+		return translateForwardError(err, conn.MaxPayload())
 	}
 	check := func(name string, got *wire.Error, code wire.Code, done string) {
 		t.Helper()
@@ -45,7 +45,7 @@ func TestForwardErrorIsAmbiguousOnlyIfSent(t *testing.T) {
 		}
 	}
 	check("no leader", ask(t.Context(), "nobody", 1), wire.LedgerUnavailable, "retry")
-	check("too large", ask(t.Context(), "silent", 2048), wire.RecordTooLarge, "nothing was done")
+	check("too large", ask(t.Context(), "silent", 2048), wire.RecordTooLarge, "nothing was done, because the request exceeds the limit of 1024 bytes")
 	ctx, leave := context.WithCancel(t.Context())
 	go func() { answered <- ask(ctx, "silent", 1) }()
 	<-asked

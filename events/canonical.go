@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"strings"
 	"sync"
@@ -56,11 +57,18 @@ var canonicalOptions = json.JoinOptions(
 // Canonicalize validates untrusted JSON and returns a copy in the canonical form of RFC 8785. It
 // returns an [*InvalidJSON] for duplicate names, invalid UTF-8, lone surrogates, numbers that are
 // not finite or exceed ±(2^53−1), nesting deeper than [MaxDepth], and trailing data.
-func Canonicalize(raw []byte) (Raw, error) {
+func Canonicalize(raw []byte) (Raw, error) { return canonicalize(raw, MaxDepth) }
+
+// CanonicalizeLogged is like [Canonicalize], for a document that contains events from the log. Like
+// [Open], it does not apply [MaxDepth], because an event is nested more deeply than the input that
+// it records.
+func CanonicalizeLogged(raw []byte) (Raw, error) { return canonicalize(raw, math.MaxInt) }
+
+func canonicalize(raw []byte, maxDepth int) (Raw, error) {
 	if isPlainJSON(raw) {
 		return bytes.Clone(raw), nil
 	}
-	if problem, offset := findBoundsViolation(raw, MaxDepth); problem != "" {
+	if problem, offset := findBoundsViolation(raw, maxDepth); problem != "" {
 		return nil, newErrorAtOffset(raw, problem, offset)
 	}
 	out, err := jsontext.AppendFormat(nil, raw, canonicalOptions)

@@ -73,7 +73,7 @@ func (a *Audit) verifySignatures(p *wire.Passport, key checkpoint.Verifier) (che
 // verifyInclusion checks that the signed log contains event n at the stated position.
 func (a *Audit) verifyInclusion(p *wire.Passport, n int, head checkpoint.Head) (events.Event, bool) {
 	item, at := &p.Events[n], &p.Proof.Events[n]
-	body, err := events.Canonicalize(item.Event)
+	body, err := events.CanonicalizeLogged(item.Event)
 	same := err == nil && events.DigestBytes(body) == at.SHA256 && item.Position == at.Position
 	if !a.check(ruleDigests, same, DigestMismatch, "the event or its position does not match the proof") {
 		return events.Event{}, false

@@ -246,8 +246,23 @@ func (c *Client) sendAndWait(ctx context.Context, open *call, body []byte) (*nat
 	if errors.Is(err, context.Canceled) && errors.Is(context.Cause(ctx), errConnectionLost) {
 		return nil, fmt.Errorf("%w: %w", ErrNoAnswer, errConnectionLost)
 	}
+	if errors.Is(err, nats.ErrMaxPayload) {
+		return nil, newTooLargeError(c.conn.MaxPayload())
+	}
 	return m, classifyNATSError(err)
 }
+
+// A tooLargeError reports a request that was not sent because it does not fit in one message. It
+// wraps the refusal that the ledger would give, and [nats.ErrMaxPayload].
+type tooLargeError struct{ refusal *wire.Error }
+
+func newTooLargeError(limit int64) error {
+	return tooLargeError{wire.NewError(wire.RecordTooLarge, fmt.Sprintf("the request exceeds the limit of %d bytes; a payload "+
+		"must also fit in the ledger's record size limit, which is 65536 bytes by default", limit))}
+}
+
+func (e tooLargeError) Error() string   { return e.refusal.Error() }
+func (e tooLargeError) Unwrap() []error { return []error{e.refusal, nats.ErrMaxPayload} }
 
 // defaultTimeout returns the default timeout for req, which is the request's wait time plus
 // [Patience].
@@ -285,8 +300,6 @@ func classifyNATSError(err error) error {
 		return fmt.Errorf("%w: %w", ErrUnreachable, notConnectedError{err})
 	case errors.Is(err, nats.ErrNoResponders), errors.Is(err, nats.ErrNoServers):
 		return fmt.Errorf("%w: %w", ErrUnreachable, err)
-	case errors.Is(err, nats.ErrMaxPayload):
-		return fmt.Errorf("request too large: %w", err)
 	}
 	return fmt.Errorf("%w: %w", ErrNoAnswer, err)
 }

@@ -123,7 +123,7 @@ func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) 
 	case t.IsClosed():
 		return nil, errClosed
 	case len(m.Data) > wire.MaxHTTPBody:
-		return nil, fmt.Errorf("request too large: %w", nats.ErrMaxPayload)
+		return nil, newTooLargeError(wire.MaxHTTPBody)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

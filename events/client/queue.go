@@ -53,7 +53,8 @@ func (c *Client) Queue(ctx context.Context, r wire.SubmitRequest) (wire.Queued, 
 func convertPublishError(code int, description string) error {
 	const tooLarge = 10054
 	if code == tooLarge {
-		return wire.NewError(wire.RecordTooLarge, "the request is too large for the queue")
+		return wire.NewError(wire.RecordTooLarge, "the request exceeds the queue's limit, which is 16384 bytes more than the "+
+			"ledger's record size limit (65536 bytes by default)")
 	}
 	return wire.NewError(wire.CapacityExhausted, "the queue rejected the request: "+description)
 }

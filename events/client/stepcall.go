@@ -158,10 +158,10 @@ func (sc *stepCall) interpretReply(e *wire.Effect, err error) (Result, error) {
 	switch {
 	case err == nil:
 		return sc.handleEffect(e), nil
+	case errors.Is(err, nats.ErrMaxPayload):
+		return nil, fmt.Errorf("%s: %w: %w", sc.describeStep(), ErrInvalid, err)
 	case errors.As(err, &refusal) && !errors.Is(err, ErrDenied):
 		return sc.handleRefusal(refusal), nil
-	case errors.Is(err, nats.ErrMaxPayload):
-		return nil, fmt.Errorf("%s: %w: the request exceeds the server's maximum payload size: %w", sc.describeStep(), ErrInvalid, err)
 	}
 	sc.lastErr = err
 	// Even if this request was never delivered, an earlier one may have been processed, so never

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 
 	"github.com/effectd/effectd/events/wire"
 )
@@ -179,10 +180,37 @@ func (c *Client) Operations(ctx context.Context) (wire.List[wire.Operation], err
 	}
 }
 
-// Inclusion returns a proof that the events of an effect are in the log.
+// Inclusion returns a proof that the events of an effect are in the log. If the whole proof does not
+// fit in one message, Inclusion reads it in pages.
 func (c *Client) Inclusion(ctx context.Context, r wire.InclusionRequest) (wire.Inclusion, error) {
-	return Call[wire.InclusionRequest, wire.Inclusion](ctx, c, wire.ProofInclusion, r)
+	read := func() (wire.Inclusion, error) {
+		return Call[wire.InclusionRequest, wire.Inclusion](ctx, c, wire.ProofInclusion, r)
+	}
+	proof, err := read()
+	var refusal *wire.Error
+	if r.Limit != 0 || !errors.As(err, &refusal) || refusal.Code != wire.RecordTooLarge {
+		return proof, err
+	}
+	// The first page only selects the head, which fixes the proof while the log grows.
+	r.Limit = 1
+	if proof, err = read(); err != nil {
+		return proof, err
+	}
+	r.Head, r.Limit = proof.Head, proofPageEvents
+	for all := []wire.Included{}; ; r.Offset += r.Limit {
+		if proof, err = read(); err != nil {
+			return proof, err
+		}
+		if all = append(all, proof.Events...); len(proof.Events) < proofPageEvents {
+			proof.Events = all
+			return proof, nil
+		}
+	}
 }
+
+// proofPageEvents is the number of events in a page of a proof. An event takes about 2 KiB in a log
+// of 2^40 events, so a page fits in the smallest message that a ledger's server may have, 1 MiB.
+const proofPageEvents = 400
 
 // Consistency returns the latest signed head and a proof that it extends an earlier head.
 func (c *Client) Consistency(ctx context.Context, r wire.ConsistencyRequest) (wire.Consistency, error) {

@@ -22,7 +22,11 @@ func Decode[T any](raw []byte) (T, *Error) {
 	if len(bytes.TrimSpace(raw)) == 0 {
 		raw = []byte("{}")
 	}
-	body, err := events.Canonicalize(raw)
+	canonicalize := events.Canonicalize
+	if _, hasEvents := any(&req).(*Passport); hasEvents {
+		canonicalize = events.CanonicalizeLogged
+	}
+	body, err := canonicalize(raw)
 	if err != nil {
 		return req, newInvalidJSONError(err)
 	}

@@ -13,6 +13,13 @@ type (
 		Receipt  bool            `json:"receipt,omitzero"`
 		// TimeoutMS is how long to wait for a signed head that covers the events.
 		TimeoutMS int64 `json:"timeout_ms,omitzero"`
+		// Limit and Offset select a page of the proof's events, for a proof that does not fit in one
+		// message. Every other member of the reply, including the signature, describes the whole proof.
+		Limit  int64 `json:"limit,omitzero"`
+		Offset int64 `json:"offset,omitzero"`
+		// Head is the signed head of an earlier reply. Pages that name the same head belong to the
+		// same proof.
+		Head string `json:"head,omitzero"`
 	}
 	// A ConsistencyRequest requests a proof that the latest signed log head extends an earlier one.
 	// If Size is zero, the reply contains only the latest head, without a proof.
@@ -22,7 +29,8 @@ type (
 )
 
 func (r *InclusionRequest) check() *Error {
-	return firstError(CheckID("effect_id", r.EffectID), CheckMS("timeout_ms", r.TimeoutMS))
+	return firstError(CheckID("effect_id", r.EffectID), CheckMS("timeout_ms", r.TimeoutMS), CheckAmount("limit", r.Limit),
+		CheckAmount("offset", r.Offset))
 }
 
 func (r *ConsistencyRequest) check() *Error { return CheckAmount("size", r.Size) }

@@ -1,6 +1,10 @@
 package heads
 
 import (
+	"errors"
+	"fmt"
+	"slices"
+
 	"golang.org/x/mod/sumdb/tlog"
 
 	"github.com/effectd/effectd/events"
@@ -14,17 +18,24 @@ type prover interface {
 	Consistency(size, earlier int64) (tlog.TreeProof, error)
 }
 
-// Prove fills in p with an inclusion proof for each of its events and with the latest head, and
-// then signs p. The latest head must cover all of the events in p.
-func (s *Signer) Prove(t prover, p *wire.Inclusion) error {
-	head, key := s.Last(), s.key.Load()
-	// This check fails if the key has just been rotated and the head has not been signed again yet.
-	if _, err := key.Verifier.Open(head.Note); err != nil {
-		return err
+// ErrForeignHead is returned for a head that the current key did not sign. That includes the latest
+// head, if the key has just been rotated and the head has not been signed again yet.
+var ErrForeignHead = errors.New("the head is not signed by the ledger's current key")
+
+// Prove fills in p with the signed head in `note` and an inclusion proof for each of its events, and
+// then signs p. It removes the events that come after that head.
+func (s *Signer) Prove(t prover, p *wire.Inclusion, note string) error {
+	key := s.key.Load()
+	head, err := key.Verifier.Open(note)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrForeignHead, err)
+	}
+	p.Events = slices.DeleteFunc(p.Events, func(e wire.Included) bool { return head.Position.Less(e.Position) })
+	if p.Receipt != nil && head.Position.Less(p.Receipt.DurablePosition) {
+		p.Receipt = nil
 	}
 	for i := range p.Events {
 		e := &p.Events[i]
-		var err error
 		if e.Leaf, err = t.Leaf(e.Position); err != nil {
 			return err
 		}
@@ -34,8 +45,7 @@ func (s *Signer) Prove(t prover, p *wire.Inclusion) error {
 		}
 		e.Hashes = encodeHashes(hashes)
 	}
-	p.Key, p.Head = key.Verifier.Name(), head.Note
-	var err error
+	p.Key, p.Head = key.Verifier.Name(), note
 	p.Signature, err = key.SignDocument(wire.InclusionDocument, p.Digest())
 	return err
 }

@@ -131,7 +131,7 @@ func convertClientResult(step events.CausalID, answer client.Result, err error) 
 	case errors.Is(err, client.ErrInvalid) && errors.As(err, &refusal):
 		return newRefusedResult(step, refusal)
 	case errors.Is(err, client.ErrInvalid):
-		return newRefusedResult(step, wire.FieldError(wire.RecordTooLarge, "payload", "the request exceeds the ledger's size limit"))
+		return newRefusedResult(step, wire.NewError(wire.InvalidRequest, err.Error()))
 	case errors.Is(err, client.ErrNoAnswer):
 		return newUnansweredResult(step)
 	case errors.Is(err, client.ErrDenied):

@@ -31,7 +31,8 @@ const sessionTimeout = 24 * time.Hour
 func (s *Server) HTTP(token string, hosts ...string) http.Handler {
 	serve := func(*http.Request) *sdk.Server { return s.mcp }
 	// Disable the SDK's check of the Host header, because the handler below performs its own.
-	options := sdk.StreamableHTTPOptions{Logger: s.sdkLogger, SessionTimeout: sessionTimeout, DisableLocalhostProtection: true}
+	options := sdk.StreamableHTTPOptions{Logger: s.sdkLogger, SessionTimeout: sessionTimeout, DisableLocalhostProtection: true,
+		MaxRequestBodyBytes: maxMessageBytes}
 	sessions := sdk.NewStreamableHTTPHandler(serve, &options)
 	options.Stateless = true
 	requests := sdk.NewStreamableHTTPHandler(serve, &options)
@@ -45,6 +46,8 @@ func (s *Server) HTTP(token string, hosts ...string) http.Handler {
 		case !isAuthorized(r.Header.Get("Authorization"), token):
 			w.Header().Set("WWW-Authenticate", `Bearer realm="effectd"`)
 			http.Error(w, "The token is missing or invalid. Send this server's token in an \"Authorization: Bearer TOKEN\" header.", http.StatusUnauthorized)
+		case r.ContentLength > maxMessageBytes:
+			http.Error(w, tooLargeMessage, http.StatusRequestEntityTooLarge)
 		case version >= firstStatelessVersion:
 			requests.ServeHTTP(w, r)
 		default:

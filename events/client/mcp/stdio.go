@@ -11,7 +11,15 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/effectd/effectd/events/wire"
 )
+
+// maxMessageBytes limits a message on every transport. It is far above the ledger's own limits, so
+// that an oversized call is normally refused in a tool result, which the agent can read.
+const maxMessageBytes = sdk.DefaultMaxLineLength
+
+var tooLargeMessage = fmt.Sprintf("%s: the message was ignored because it is longer than %d bytes", wire.RecordTooLarge, maxMessageBytes)
 
 // Stdio returns a transport for newline-delimited JSON-RPC over the given streams. The transport
 // does not close the streams. It replies to a malformed line with an error and continues, whereas
@@ -49,8 +57,7 @@ func (f *lineFilter) Read(p []byte) (int, error) {
 		var refusal *jsonrpc.Error
 		switch {
 		case tooLong:
-			refusal = &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: fmt.Sprintf("the message was ignored because it is "+
-				"longer than %d bytes", sdk.DefaultMaxLineLength)}
+			refusal = &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: tooLargeMessage}
 		case len(line) == 0 && err != nil:
 			return 0, err
 		case len(line) == 0:
@@ -78,7 +85,7 @@ func (f *lineFilter) Read(p []byte) (int, error) {
 func (f *lineFilter) readLine() (line []byte, tooLong bool, err error) {
 	for {
 		part, err := f.in.ReadSlice('\n')
-		if tooLong = tooLong || len(line)+len(part) > sdk.DefaultMaxLineLength; !tooLong {
+		if tooLong = tooLong || len(line)+len(part) > maxMessageBytes; !tooLong {
 			line = append(line, part...)
 		}
 		if !errors.Is(err, bufio.ErrBufferFull) {

@@ -239,8 +239,10 @@ export class Denied extends Error {}
 
 /** The request is invalid and was not sent. */
 export class InvalidRequest extends TypeError {
-  constructor(field: string, message: string);
+  constructor(field: string, message: string, code?: string);
   readonly field: string;
+  /** `record_too_large` if the request does not fit in one message. */
+  readonly code: string | undefined;
 }
 
 /** The ledger refused a request sent with {@link Client.call}. */

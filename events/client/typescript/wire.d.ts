@@ -505,6 +505,9 @@ export interface InclusionRequest {
   effect_id: string;
   receipt?: boolean;
   timeout_ms?: number;
+  limit?: number;
+  offset?: number;
+  head?: string;
 }
 
 export interface Intake {

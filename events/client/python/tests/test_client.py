@@ -59,6 +59,17 @@ def test_invalid_request_is_not_sent(ledger, arguments, field):
     assert not ledger.requests
 
 
+def test_oversized_request_names_the_limit(ledger):
+    payload, text = "x" * 3 * 2**20, "^record_too_large: .*limit of 2097152 bytes"
+    with ledger.client() as client:
+        with pytest.raises(effectd.InvalidRequest, match=text) as raised:
+            client.do(**{**ASK, "payload": payload})
+        with pytest.raises(effectd.InvalidRequest, match=text):
+            client.call("effect.prepare", {"payload": payload})
+    assert pickle.loads(pickle.dumps(raised.value)).code == "record_too_large"
+    assert not ledger.requests
+
+
 def test_accepted_job_reports_its_completion():
     job = effect(outcome="succeeded", means="accepted", completion={"outcome": "failed"})
     http = httpx.Client(transport=httpx.MockTransport(lambda _: httpx.Response(200, json=job)))

@@ -112,7 +112,9 @@ export class Connection {
     if (cause instanceof errors.PermissionViolationError) {
       throw new Denied(`${this.tenant}/${this.user} is not allowed to use ${cause.subject || subject}; check that the key belongs to this user`, { cause });
     }
-    if (cause instanceof errors.InvalidArgumentError) throw new InvalidRequest("payload", "the request exceeds the NATS server's maximum payload size");
+    if (cause instanceof errors.InvalidArgumentError) {
+      throw new InvalidRequest("payload", `the request exceeds the limit of ${this.nats.info?.max_payload} bytes; a payload must also fit in the ledger's record size limit, which is 65536 bytes by default`, "record_too_large");
+    }
     return { lost: error };
   }
 }

@@ -22,10 +22,12 @@ export class InvalidRequest extends TypeError {
   /**
    * @param {string} field
    * @param {string} message
+   * @param {string} [code]
    */
-  constructor(field, message) {
-    super(`${field}: ${message}`);
+  constructor(field, message, code) {
+    super(code ? `${code}: ${field}: ${message}` : `${field}: ${message}`);
     this.field = field;
+    this.code = code;
   }
 }
 

@@ -48,6 +48,16 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     await assert.rejects(users.producer.call("run.finish", { run_id: "none", outcome: "succeeded" }), (error) => error instanceof Refusal && error.code === "unknown_run");
   });
 
+  test("names the limit that an oversized request exceeds", async () => {
+    const sized = (bytes) => ({ ...charge("oversized", 1), payload: { account: "a".repeat(bytes), amount: 1 } });
+    const refused = await users.producer.do(sized(1 << 20));
+    assert.equal(refused.code, "record_too_large");
+    assert.match(refused.message, /limit of 65536 bytes/);
+    const unsent = { name: "InvalidRequest", code: "record_too_large", message: /^record_too_large: .*limit of 2097152 bytes/ };
+    await assert.rejects(users.producer.do(sized(3 << 20)), unsent);
+    await assert.rejects(users.producer.call("effect.prepare", { payload: sized(3 << 20).payload }), unsent);
+  });
+
   test("amends a task, and reports its limit", async () => {
     const limits = [{ unit: "usd_cents", max: 100, window: "24h" }];
     await users.operator.call("task.open", { task_id: "daily", budgets: { usd_cents: 1000 }, holders: ["main/producer"], expires_in_ms: 3_600_000, limits });

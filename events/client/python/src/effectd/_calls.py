@@ -14,7 +14,7 @@ from ._advice import BEFORE_LOOKUP
 from ._deadline import MARGIN, Deadline
 from ._errors import Denied, EffectdError, InvalidRequest, NoAnswer, Refusal, Unreachable
 from ._http import Misconfigured, Reply, Send, check_verb
-from ._request import to_body
+from ._request import check_size, to_body
 from ._results import Refused, Result, Underway, Waiting, refused, result_of
 
 T = TypeVar("T")
@@ -74,7 +74,8 @@ def wait(ids: dict[str, Any], deadline: Deadline) -> Call[Result]:
 
 def call(verb: str, body: Mapping[str, object] | None, deadline: Deadline) -> Call[dict[str, Any]]:
     """Send one request."""
-    reply: Reply = yield Send(check_verb(verb), to_body({} if body is None else body), deadline)
+    request = check_size("body", to_body({} if body is None else body))
+    reply: Reply = yield Send(check_verb(verb), request, deadline)
     match reply:
         case dict():
             return reply

@@ -23,15 +23,19 @@ class Denied(EffectdError):
 
 
 class InvalidRequest(EffectdError, ValueError):
-    """The request is invalid and was not sent. `field` identifies the invalid value."""
+    """The request is invalid and was not sent. `field` identifies the invalid value.
 
-    def __init__(self, field: str, message: str) -> None:
+    `code` is "record_too_large" if the request does not fit in one message, and otherwise None.
+    """
+
+    def __init__(self, field: str, message: str, code: str | None = None) -> None:
         super().__init__(field, message)
         self.field = field
         self.message = message
+        self.code = code
 
     def __str__(self) -> str:
-        return f"{self.field}: {self.message}"
+        return ": ".join(filter(None, (self.code, self.field, self.message)))
 
 
 class Refusal(EffectdError):

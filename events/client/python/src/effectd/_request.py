@@ -9,7 +9,8 @@ from ._errors import InvalidRequest
 
 MAX_NUMBER = 2**53 - 1
 MAX_DEPTH = 64
-MAX_BODY = 2 * 1024 * 1024 - 64  # the API's size limit, minus space for the wait parameters
+MAX_BODY = 2 * 1024 * 1024  # the API's size limit
+WAIT_BYTES = 64  # space for the wait parameters
 
 
 class Options(TypedDict, total=False):
@@ -64,8 +65,18 @@ def submit_body(
         "payload": _copy("payload", payload),
         **to_body({name: value for name, value in options.items() if value is not None}),
     }
-    if len(encode(body)) > MAX_BODY:
-        raise InvalidRequest("payload", "the request exceeds 2 MiB; send a smaller payload")
+    return check_size("payload", body)
+
+
+def check_size(field: str, body: dict[str, Any]) -> dict[str, Any]:
+    """Return `body`, or raise InvalidRequest if it does not fit in one request."""
+    if len(encode(body)) + WAIT_BYTES > MAX_BODY:
+        raise InvalidRequest(
+            field,
+            f"the request exceeds the limit of {MAX_BODY} bytes; a payload must also fit in the "
+            "ledger's record size limit, which is 65536 bytes by default",
+            "record_too_large",
+        )
     return body
 
 
