@@ -59,7 +59,8 @@ type (
 		Name    events.OperationName
 		Version int64
 	}
-	// ChangePolicy replaces the owner's policy. It is a no-op if the text is unchanged.
+	// ChangePolicy replaces the owner's policy. It is a no-op if the text is unchanged, unless
+	// [State.CanEnforceQuorums] is true.
 	ChangePolicy struct {
 		Text string
 		// Replaces is the policy revision that Text is based on. The command is refused if the

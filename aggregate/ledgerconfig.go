@@ -126,7 +126,7 @@ func (c RetireOperation) decide(t *draft) *wire.Error {
 // decide replaces the owner's policy.
 func (c ChangePolicy) decide(t *draft) *wire.Error {
 	digest := events.DigestBytes([]byte(c.Text))
-	if t.s.rules.revision > 0 && digest == t.s.rules.digest {
+	if t.s.rules.revision > 0 && digest == t.s.rules.digest && !t.s.CanEnforceQuorums() {
 		t.d.Repeat = true
 		return nil
 	}

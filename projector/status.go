@@ -29,10 +29,7 @@ func (q *Queries) getStatus(ctx context.Context, c aggregate.Caller, _ wire.Empt
 		Effects: map[wire.State]int64{}, Intake: standing.Intake, Heads: standing.Heads, Feed: standing.Feed, Troubles: splitLines(standing.Troubles), Warnings: splitLines(standing.Warnings), Time: q.projection.now(state),
 	}
 	out.Pauses, out.Held = state.PausesSeenBy(c), state.PausedBacklog(c.Tenant)
-	if state.IgnoresQuorums() {
-		out.Warnings = append(out.Warnings, "the @approvals and @approvers annotations have no effect, because the current policy was recorded in a log format older than 3. "+
-			"To enforce them, change any line of the policy file and run effectd policy apply")
-	}
+	out.Warnings = append(out.Warnings, state.DescribeUnenforcedRules()...)
 	state.EachTotal(func(t *aggregate.Total) bool {
 		for _, s := range wire.States() {
 			if n := t.In(s); t.Tenant == c.Tenant && n > 0 {

@@ -165,7 +165,7 @@ func TestPassportChecksEveryApproval(t *testing.T) {
 }
 
 // If a policy was recorded in log format 2, its annotations are ignored. This remains true after
-// the log is upgraded, until the policy is replaced.
+// the log is upgraded, until a policy with valid annotations is recorded again.
 func TestFormat2PolicyAnnotationsAreIgnoredAfterUpgrade(t *testing.T) {
 	for _, annotated := range []string{rehearsal.Quorums(2), `@approvals("see wiki") permit(principal, action == Action::"preview", resource);`} {
 		d := newTamperedLogFromStory(&sampleLog{World: rehearsal.NewInFormat(2)})
@@ -183,15 +183,26 @@ func TestFormat2PolicyAnnotationsAreIgnoredAfterUpgrade(t *testing.T) {
 			w.State.Apply(&e)
 			w.Entries = append(w.Entries, e)
 		}
-		for _, step := range []events.CausalID{"before", "after"} {
+		isSentWithOneSignature := func(step events.CausalID) bool {
 			id := w.Do(rehearsal.Submit(rehearsal.Producer, "wire", chargePayload, "run", step)).EffectID
 			w.Do(w.Approve(rehearsal.Approver, id))
-			if !w.Do(w.Claim(id)).Claimed || !w.Do(aggregate.ChangePolicy{Text: text}).Repeat || !w.State.IgnoresQuorums() {
-				t.Fatalf("%s the upgrade, the annotations have an effect", step)
-			}
-			upgrade := w.Takeover().(aggregate.OpenLedger)
-			upgrade.Upgrade = true
-			w.Do(upgrade)
+			return w.Do(w.Claim(id)).Claimed
+		}
+		if !w.Do(aggregate.ChangePolicy{Text: text}).Repeat || !isSentWithOneSignature("before") {
+			t.Fatal("the annotations have an effect in format 2, want them ignored")
+		}
+		upgrade := w.Takeover().(aggregate.OpenLedger)
+		upgrade.Upgrade = true
+		w.Do(upgrade)
+		if !isSentWithOneSignature("after") || !w.State.IgnoresQuorums() {
+			t.Fatal("the upgrade enforced the annotations, want them ignored")
+		}
+		w.Do(aggregate.ChangePolicy{Text: text})
+		if enforced, want := !isSentWithOneSignature("again"), annotated == rehearsal.Quorums(2); enforced != want {
+			t.Fatalf("enforced after the policy was recorded again = %t, want %t for %s", enforced, want, annotated)
+		}
+		if !w.Do(aggregate.ChangePolicy{Text: text}).Repeat {
+			t.Fatal("the same policy was recorded a third time, want a repeat")
 		}
 		if r := runAudit(w.Entries); r.First != nil {
 			t.Fatal(*r.First)

@@ -113,6 +113,7 @@ type Contract struct {
 
 	guarantees []events.Guarantee
 	decimals   bool // the schema uses the type "number"; see [Contract.newScope]
+	contents   bool // the schema uses `format`, `contentEncoding` or `contentMediaType`
 	// If this contract is a copy of a cached contract, `original` points to the cached contract,
 	// with which it shares its compiled parts. Otherwise it is nil.
 	original *Contract
@@ -196,6 +197,10 @@ func (c *Contract) Lifetime(conditional bool) time.Duration {
 	}
 	return c.Expires
 }
+
+// IgnoresStringFormats reports whether the schema has `format` or content keywords that are not
+// enforced because the contract was registered in log format 1.
+func (c *Contract) IgnoresStringFormats() bool { return c.contents && c.Format < 2 }
 
 // MinFormat returns the lowest log format in which the contract can be registered.
 func (c *Contract) MinFormat() int {
@@ -303,7 +308,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 	out.fields = parseSchemaFields(s.get("input"))
 	c.checkExposes(s.get("exposes"), s.get("input"))
 	out.refs = c.parseReferenceFields(s.get("input"), s.get("exposes"))
-	out.decimals = c.decimals && c.format >= 2
+	out.decimals, out.contents = c.decimals && c.format >= 2, c.contents
 	l := &exprCompiler{secrets: out.Secrets, refs: out.refs, proposed: c.proposed, format: c.format}
 	out.resource = c.compileTargetTemplate(s.requireField("resource"), l, payloadVars, out.Exposes, selectSegmentEscaper)
 	out.Unique = c.parseUniqueSection(s.get("unique"), l, out.Exposes)

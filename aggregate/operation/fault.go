@@ -44,6 +44,7 @@ type compiler struct {
 	proposed bool // the contract has not been registered yet
 	format   int  // format version of the log that contains, or will contain, the contract
 	decimals bool // the schema uses the type "number"
+	contents bool // the schema uses `format`, `contentEncoding` or `contentMediaType`
 	required requirements
 	refs     []*node // `format` keywords with the value "effect-ref"
 	// acceptedOnly is true if the contract uses an exec adapter and does not set

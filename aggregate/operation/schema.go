@@ -132,6 +132,7 @@ func (c *compiler) checkKeywords(n *node) {
 			continue
 		}
 		c.checkKeyword(f, kind)
+		c.contents = c.contents || supportedKeywordValues[f.name] != nil
 	}
 	if c.proposed {
 		c.checkIneffectiveKeywords(n)

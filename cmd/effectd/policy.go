@@ -218,6 +218,12 @@ func (c *policyApplyCmd) Run(e *env) error {
 			return err
 		}
 	}
+	parsed, parseErr := policy.Parse(text, nil) // the node, or the check below, reports the error
+	if parsed.HasQuorums() && parsed.CheckQuorums() == nil {
+		if err := h.Rebase(func(b *home.Basis) { b.Reapply = true }); err != nil {
+			return err
+		}
+	}
 	node, err := e.reloadNode(h, func(r nodefile.Info) bool { return r.PolicySHA256 == digest })
 	known := err == nil
 	if errors.Is(err, connect.ErrNotRunning) {
@@ -230,11 +236,14 @@ func (c *policyApplyCmd) Run(e *env) error {
 		if err := c.checkOutdated(e, h, node); err != nil {
 			return err
 		}
+		if node.IgnoredQuorums != "" {
+			return errors.New("the files were loaded, but " + node.IgnoredQuorums)
+		}
 	}
 	contracts, _ := datadir.Contracts(e.ctx, h) // errors in the files were reported above
 	warnings := datadir.Warnings(contracts)
-	if p, err := policy.Parse(text, nil); err == nil {
-		warnings = append(warnings, datadir.AnnotationWarnings(h, h.PolicyFile(), p, e.now())...)
+	if parseErr == nil {
+		warnings = append(warnings, datadir.AnnotationWarnings(h, h.PolicyFile(), parsed, e.now())...)
 	}
 	for _, w := range warnings {
 		e.note("warning: %s", sanitize(w))

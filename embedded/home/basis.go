@@ -28,6 +28,9 @@ type Basis struct {
 	Policy Revision `json:"policy"`
 	Users  Revision `json:"users"`
 	Limits Revision `json:"limits,omitzero"` // the limits in effectd.yaml
+	// Reapply is set by `effectd policy apply` until the next load. It asks the node to record the
+	// policy again if that enforces annotations that an older log format ignored.
+	Reapply bool `json:"reapply,omitzero"`
 	// Rotated maps each new public key to the key that it replaced, so that the log records a
 	// rotation rather than a new user. A mapping is removed once the rotation is in the log.
 	Rotated map[string]string `json:"rotated,omitempty"`

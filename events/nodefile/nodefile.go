@@ -73,6 +73,8 @@ type Reload struct {
 	// AlsoChanged contains "limits" if the reload recorded new limits in the log, and "users" if it
 	// recorded a new user list.
 	AlsoChanged []string `json:"also_changed,omitempty"`
+	// IgnoredQuorums explains why the policy's @approvals and @approvers annotations are not enforced.
+	IgnoredQuorums string `json:"ignored_quorums,omitzero"`
 	// TokenResults lists the results of the most recent token changes, oldest first.
 	TokenResults []TokenResult `json:"token_results,omitempty"`
 }

@@ -66,7 +66,9 @@ func (s *Syncer) load(ctx context.Context) error {
 		}
 		s.result.AlsoChanged = append(s.result.AlsoChanged, "users")
 	}
-	if policy.isChanged() {
+	// Enforcing ignored annotations can stop payments, for example until the approvers have been
+	// given their groups, so neither a start nor another command's reload does it.
+	if policy.isChanged() || files.reapply && !policy.isBehind() && s.cfg.Ledger.State().CanEnforceQuorums() {
 		if err := s.submit(ctx, aggregate.ChangePolicy{Text: string(p.policy), Replaces: policy.revision}); err != nil {
 			return fmt.Errorf("%s: %w", policy.file, err)
 		}
@@ -81,6 +83,10 @@ func (s *Syncer) load(ctx context.Context) error {
 	}
 	if err := s.loadOperations(ctx, p); err != nil {
 		return err
+	}
+	s.result.IgnoredQuorums = s.cfg.Ledger.State().DescribeIgnoredQuorums()
+	for _, warning := range s.cfg.Ledger.State().DescribeUnenforcedRules() {
+		s.cfg.Logger.Warn("a rule from an older log format is not enforced", "warning", warning)
 	}
 	return s.authorize(ctx)
 }
@@ -166,7 +172,7 @@ func (s *Syncer) saveBaseRevisions(files sources) error {
 	}
 	return s.cfg.Home.Rebase(func(kept *home.Basis) {
 		b.Rotated, b.LostPasskeys = pendingRotations(kept.Rotated, state.Users()), kept.LostPasskeys
-		b.Inherited, b.Tokens = kept.Inherited, kept.Tokens
+		b.Inherited, b.Tokens, b.Reapply = kept.Inherited, kept.Tokens, kept.Reapply && !files.reapply
 		*kept = b
 	})
 }

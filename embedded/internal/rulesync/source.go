@@ -31,7 +31,10 @@ type source struct {
 
 // sources holds the configuration files that are versioned in the log. Loading one of these files
 // replaces its previous revision.
-type sources struct{ users, policy, limits source }
+type sources struct {
+	users, policy, limits source
+	reapply               bool // see [home.Basis.Reapply]
+}
 
 // isChanged reports whether the file proposes a change.
 func (s source) isChanged() bool { return s.digest != s.logged && !s.isBehind() }
@@ -67,6 +70,7 @@ func (s *Syncer) compareFilesWithLog(ctx context.Context, p proposal) (files sou
 	if err != nil {
 		return files, err
 	}
+	files.reapply = basis.Reapply
 	const fetch = "effectd policy fetch"
 	files.users = source{file: s.cfg.Home.UsersFile(), digest: events.DigestOf(p.users), logged: events.DigestOf(state.Users()), revision: state.AccessRevision(), base: basis.Users,
 		table: identifyUsers(p.users, state, basis.Rotated),
