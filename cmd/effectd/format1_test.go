@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -149,6 +150,14 @@ func wantSubset(t *testing.T, what string, was, is any) {
 			wantSubset(t, what+"."+name, value, now[name])
 		}
 		return
+	}
+	if items, ok := was.([]any); ok {
+		if now, _ := is.([]any); len(now) == len(items) {
+			for i := range items {
+				wantSubset(t, fmt.Sprint(what, ".", i), items[i], now[i])
+			}
+			return
+		}
 	}
 	// Skip the position, because it advances as the log grows.
 	if !reflect.DeepEqual(was, is) && !strings.HasSuffix(what, ".position") {

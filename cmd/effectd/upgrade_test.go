@@ -30,6 +30,7 @@ type release struct{ version, commit string }
 var (
 	release1 = release{"0.1.0", "4532134"}
 	release2 = release{"0.2.0", "8d4fe57"}
+	release3 = release{"0.3.0", "fa03ee6f"}
 )
 
 // build builds the release from the repository's history, and returns the path of its binary.
@@ -139,8 +140,8 @@ func (c *chargeSubmitter) awaitProgress(when string) {
 // and upgraded again, one at a time and under load. Finally, the log format is upgraded.
 func TestRollingUpgrade(t *testing.T) {
 	tiertest.Soak(t)
-	for _, r := range []release{release1, release2} {
-		// Run the subtests serially, because nodes of the released versions fail over if the
+	for _, r := range []release{release1, release2, release3} {
+		// Run the subtests serially, because nodes of versions before 0.3.0 fail over if the
 		// machine stalls even briefly.
 		t.Run(r.version, func(t *testing.T) { replaceNodes(t, r.build(t)) })
 	}
@@ -210,7 +211,7 @@ func replaceNodes(t *testing.T, before string) {
 		}
 		args := []string{"serve", "--data", dirs[i], "--nats", url, "--nkey", key, "--json"}
 		config := fmt.Sprintf("node: node-%d\nreplicas: 1\n", i)
-		if program == effectdBinaryPath(t) { // released versions do not support this setting
+		if program == effectdBinaryPath(t) || strings.HasSuffix(program, release3.version) { // earlier versions lack this setting
 			config += longFailoverTimeoutConfig
 		}
 		writeFileInDir(t, dirs[i], "effectd.yaml", config)
@@ -251,7 +252,7 @@ func replaceNodes(t *testing.T, before string) {
 		c.phase.Add(1)
 		c.awaitProgress(step.when)
 	}
-	if before != effectdBinaryPath(t) {
+	if before != effectdBinaryPath(t) && !strings.HasSuffix(before, release3.version) {
 		do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "0", `{"account":"a","amount":1}`).want(t, 1).wantStderr(t, "unsupported", "effectd ledger upgrade")
 	}
 	if reply := decodeJSON[wire.UpgradeReply](t, do("ledger", "upgrade", "--json").want(t, 0)); reply.Format != events.NewestLogFormat {
