@@ -216,6 +216,7 @@ func Types() []Data {
 		Archived{},
 		Paused{}, Resumed{}, Approved{},
 		TaskAmended{},
+		Corrected{}, Corroborated{}, EvidenceUnapplied{}, Retained{}, StepEnded{},
 	}
 }
 
@@ -264,6 +265,11 @@ var dataDecoders = map[Type]dataDecoder{
 	TypeTokenAdded:          newDataDecoder[TokenAdded](),
 	TypeTokenRemoved:        newDataDecoder[TokenRemoved](),
 	TypeArchived:            newDataDecoder[Archived](),
+	TypeCorrected:           newDataDecoder[Corrected](),
+	TypeCorroborated:        newDataDecoder[Corroborated](),
+	TypeEvidenceUnapplied:   newDataDecoder[EvidenceUnapplied](),
+	TypeRetained:            newDataDecoder[Retained](),
+	TypeStepEnded:           newDataDecoder[StepEnded](),
 }
 
 func decodeAs[T Data](b jsontext.Value) (Data, error) {

@@ -26,8 +26,16 @@ type Context struct {
 type Auth struct {
 	Source   string `json:"source"`   // source of the identity, such as "nkey"
 	Strength string `json:"strength"` // strength of the authentication, such as "signature"
-	UserID   string `json:"user_id,omitzero"`
+	// TokenID identifies the bearer token, if Source is [AuthToken]. It was added in log format 4.
+	TokenID string `json:"token_id,omitzero"`
+	UserID  string `json:"user_id,omitzero"`
 }
+
+// Values of [Auth.Source].
+const (
+	AuthNKey  = "nkey"
+	AuthToken = "token" // added in log format 4
+)
 
 // Adapter identifies the kind and build of the adapter that sends the effect.
 type Adapter struct {
@@ -226,6 +234,10 @@ const ReasonContradicted Reason = "contradicted"
 // ReasonDuplicate means that an unclaimed effect was terminated because another effect holds the
 // same business key. Added in log format 3.
 const ReasonDuplicate Reason = "duplicate_effect"
+
+// ReasonKeyOutdated means that an unclaimed effect was terminated because its operation's business
+// key was declared or changed after the effect was prepared. Added in log format 4.
+const ReasonKeyOutdated Reason = "business_key_outdated"
 
 // ReasonRunFinished is reported only to executors. It means that the effect's run has finished.
 const ReasonRunFinished Reason = "run_finished"

@@ -8,7 +8,7 @@ const Format = 1
 // determines which members and events an entry may contain, and which decision rules apply to the
 // entry. A ledger keeps writing its log's existing format (see [LedgerOpened]), so that older and
 // newer nodes can run together.
-const NewestLogFormat = 3
+const NewestLogFormat = 4
 
 // LogFormat is the newest log format that version 0.2.0 supports.
 //
@@ -57,6 +57,12 @@ const (
 	TypeTokenRemoved Type = "token-removed" // added in log format 3
 
 	TypeArchived Type = "archived" // added in log format 3
+
+	TypeCorrected         Type = "corrected"          // added in log format 4
+	TypeCorroborated      Type = "corroborated"       // added in log format 4
+	TypeEvidenceUnapplied Type = "evidence-unapplied" // added in log format 4
+	TypeRetained          Type = "retained"           // added in log format 4
+	TypeStepEnded         Type = "step-ended"         // added in log format 4
 )
 
 // Data is the type-specific part of an event.

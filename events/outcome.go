@@ -156,7 +156,10 @@ type Settled struct {
 	Retry        bool   `json:"retry,omitzero"`
 	RetryAfterMS int64  `json:"retry_after_ms,omitzero"`
 	Signature    string `json:"signature,omitzero"`
-	Statement    string `json:"statement,omitzero"`
+	// StatedCost contains the valid amounts that the evidence itself stated. The cost in every other
+	// unit is a default. It was added in log format 4.
+	StatedCost Amounts `json:"stated_cost,omitempty"`
+	Statement  string  `json:"statement,omitzero"`
 	// passkey signature, used instead of Signature
 	WebAuthn *WebAuthn `json:"webauthn,omitzero"`
 }
@@ -214,19 +217,41 @@ type ReconcileEnded struct {
 	Unanswered bool `json:"unanswered,omitzero"`
 }
 
-// Acknowledged records that an operator accepted the risk of an unknown effect. The effect's state
-// and reservation are unchanged.
+// Acknowledged records that an operator accepted the risk of an unknown effect. Since log format 4,
+// it also closes the effect's open contradictions and its warning about unapplied evidence. The
+// effect's state, reservation and cost are unchanged.
 type Acknowledged struct {
 	By     Actor  `json:"by"`
 	Reason string `json:"reason"`
 }
 
-// Contradicted records later evidence that conflicts with a settled outcome. The effect's state is
-// unchanged.
+// Contradicted records later evidence that conflicts with the earlier evidence for a settled
+// effect. The effect's state is unchanged. Differs, Means, ProviderRef and StatedCost were added in
+// log format 4. Before that, only the outcome could differ.
 type Contradicted struct {
-	Cost     Amounts  `json:"cost,omitempty"` // additional cost, charged as overrun
-	Evidence Evidence `json:"evidence"`
-	Outcome  Outcome  `json:"outcome"`
+	Cost        Amounts      `json:"cost,omitempty"` // additional cost, charged as overrun
+	Differs     []Difference `json:"differs,omitempty"`
+	Evidence    Evidence     `json:"evidence"`
+	Means       Means        `json:"means,omitzero"`
+	Outcome     Outcome      `json:"outcome"`
+	ProviderRef string       `json:"provider_ref,omitzero"`
+	StatedCost  Amounts      `json:"stated_cost,omitempty"` // see [Settled.StatedCost]
+}
+
+// A Difference names a value in which two pieces of evidence disagree.
+type Difference string
+
+// Values of [Difference], in the order in which [Contradicted] lists them.
+const (
+	DiffersInOutcome     Difference = "outcome"
+	DiffersInProviderRef Difference = "provider_ref"
+	DiffersInCost        Difference = "cost"
+)
+
+// PutsInDoubt reports whether the contradiction puts its step in doubt. Every contradiction does,
+// unless only the provider reference differs.
+func (c Contradicted) PutsInDoubt() bool {
+	return len(c.Differs) != 1 || c.Differs[0] != DiffersInProviderRef
 }
 
 // AdmissionRefused records that a permitted effect was not admitted because of a budget, exposure
@@ -250,12 +275,15 @@ type Completed struct {
 	ProviderRef string    `json:"provider_ref,omitzero"`
 	PublicKey   string    `json:"public_key,omitzero"`
 	Reason      Reason    `json:"reason"` // ReasonReconciled or ReasonOperatorEstablished
-	Signature   string    `json:"signature,omitzero"`
-	Statement   string    `json:"statement,omitzero"`
-	WebAuthn    *WebAuthn `json:"webauthn,omitzero"` // passkey signature, used instead of Signature
+	// Released is the amount that is returned, because the job cost less than had been charged. It
+	// was added in log format 4.
+	Released   Amounts   `json:"released,omitempty"`
+	Signature  string    `json:"signature,omitzero"`
+	StatedCost Amounts   `json:"stated_cost,omitempty"` // see [Settled.StatedCost]
+	Statement  string    `json:"statement,omitzero"`
+	WebAuthn   *WebAuthn `json:"webauthn,omitzero"` // passkey signature, used instead of Signature
 	// ZeroCost is set if the job has a business key and failed with a final cost of zero. In that
-	// case the key is released, but the amount that was charged when the job was accepted is not
-	// refunded. The field was added in log format 3.
+	// case the key is released. The field was added in log format 3.
 	ZeroCost bool `json:"zero_cost,omitzero"`
 }
 

@@ -9,14 +9,23 @@ import (
 // MaxTaskLimits is the maximum number of limits on one task.
 const MaxTaskLimits = 16
 
+// MaxApprovals is the largest number of approvals that a policy, a limit or a business key can
+// require.
+const MaxApprovals = 16
+
 // A TaskLimit caps the amount of one unit that a task and its descendants can use within a time
 // window. It was added in log format 3.
 type TaskLimit struct {
-	Max    int64      `json:"max"`
-	Over   LimitOver  `json:"over,omitzero"`
-	Per    LimitScope `json:"per,omitzero"`
-	Unit   Unit       `json:"unit"`
-	Window Window     `json:"window"`
+	// Approvals is the number of approvers that are needed to lift a soft limit, and Approvers is
+	// the group that they must belong to. By default, any one approver can lift the limit. Both
+	// fields were added in log format 4.
+	Approvals int        `json:"approvals,omitzero"`
+	Approvers string     `json:"approvers,omitzero"`
+	Max       int64      `json:"max"`
+	Over      LimitOver  `json:"over,omitzero"`
+	Per       LimitScope `json:"per,omitzero"`
+	Unit      Unit       `json:"unit"`
+	Window    Window     `json:"window"`
 }
 
 // LimitOver specifies what happens to an effect that would exceed a limit. By default, the effect
@@ -40,12 +49,17 @@ const (
 // IsSoft reports whether an approval can lift the limit.
 func (l TaskLimit) IsSoft() bool { return l.Over == OverApproval }
 
-// SameCounter reports whether l and other count the same usage, which means that they are identical
-// except possibly for Max.
+// SameCounter reports whether l and other are the same limit, which means that they count the same
+// usage and are either both soft or both hard.
 func (l TaskLimit) SameCounter(other TaskLimit) bool {
+	return l.Over == other.Over && l.SameUsage(other)
+}
+
+// SameUsage reports whether l and other have the same unit, window and scope.
+func (l TaskLimit) SameUsage(other TaskLimit) bool {
 	length, rolls := l.Window.Rolling()
 	otherLength, _ := other.Window.Rolling()
-	return l.Unit == other.Unit && l.Per == other.Per && l.Over == other.Over && (l.Window == other.Window || rolls && length == otherLength)
+	return l.Unit == other.Unit && l.Per == other.Per && (l.Window == other.Window || rolls && length == otherLength)
 }
 
 // String formats the limit in command-line syntax, such as "usd_cents=500/24h/resource".

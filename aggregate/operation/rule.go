@@ -222,6 +222,17 @@ func (c *Contract) RuleRetries(name string) bool {
 	return slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.name == name && r.retry })
 }
 
+// StatedUnits returns the units for which the named rule states a cost.
+func (c *Contract) StatedUnits(name string) (units []events.Unit) {
+	rules := c.allRules()
+	if i := slices.IndexFunc(rules, func(r rule) bool { return r.name == name }); i >= 0 {
+		for _, term := range rules[i].cost {
+			units = append(units, term.unit)
+		}
+	}
+	return units
+}
+
 // HasResult reports whether any rule has a result expression.
 func (c *Contract) HasResult() bool {
 	return slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.result != nil })

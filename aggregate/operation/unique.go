@@ -3,6 +3,7 @@ package operation
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -24,6 +25,10 @@ type Unique struct {
 	// Approval selects how duplicates are handled. If it is true, a duplicate waits for approval.
 	// Otherwise, the duplicate is refused.
 	Approval bool
+	// Approvals is the number of approvers that a duplicate needs, and Approvers is the group that
+	// they must belong to. By default, any one approver is enough.
+	Approvals int
+	Approvers string
 
 	template     *template
 	line, column int
@@ -36,12 +41,18 @@ func (c *compiler) parseUniqueSection(n *node, l *exprCompiler, exposes []string
 	if n == nil || c.format < 3 {
 		return nil
 	}
-	s := c.parseSection(n, "key", "within", "duplicate")
+	s := c.parseSection(n, c.withFormat4Keys([]string{"key", "within", "duplicate"}, "approvers", "approvals")...)
 	key := s.requireField("key")
 	u := &Unique{
 		Within:   c.parseDurationValue(s.get("within"), time.Second, maxRetention, 0),
 		Approval: c.parseEnumValue(s.get("duplicate"), "refuse", "approval") == "approval",
 		template: c.compileTargetTemplate(key, l, varPayload, exposes, func(string) func(string) (string, error) { return normalizeKeyValue }),
+	}
+	u.Approvals, u.Approvers = int(c.parseIntValue(s.get("approvals"), 1, events.MaxApprovals, 0)), c.parseTokenValue(s.get("approvers"))
+	for _, name := range []string{"approvers", "approvals"} {
+		if who := s.get(name); who != nil && !u.Approval {
+			c.errorf(who, "this setting requires \"duplicate: approval\"")
+		}
 	}
 	if u.template == nil {
 		return u
@@ -101,6 +112,36 @@ func (c *Contract) BusinessKey(p Payload) (string, error) {
 		return "", fmt.Errorf("unique.key: the key is longer than %d bytes", maxBusinessKeyLen)
 	}
 	return key, nil
+}
+
+// BusinessKeyFor returns the business key that c gives to an effect of the version `own`, whose
+// exposed fields are given. It fails if the key reads a field that `own` does not expose,
+// because treating that field as absent could give a duplicate a different key.
+func (c *Contract) BusinessKeyFor(own *Contract, exposed map[string]any) (string, error) {
+	if field := c.KeyFieldHiddenBy(own); field != "" {
+		return "", fmt.Errorf("unique.key of version %d reads payload.%s, which version %d does not expose; use version %d",
+			c.Version, field, own.Version, c.Version)
+	}
+	return c.BusinessKey(Payload{value: exposed})
+}
+
+// KeyFieldHiddenBy returns a payload field that c's business key reads and that the version `own`
+// does not expose, or "" if there is none.
+func (c *Contract) KeyFieldHiddenBy(own *Contract) string {
+	if c.Unique == nil {
+		return ""
+	}
+	for _, part := range c.Unique.template.parts {
+		if part.program == nil {
+			continue
+		}
+		for _, field := range part.program.fields {
+			if !slices.Contains(own.Exposes, field) {
+				return field
+			}
+		}
+	}
+	return ""
 }
 
 // NormalizeKey returns text in the form in which business keys are stored and compared: NFKC,

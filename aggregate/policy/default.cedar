@@ -4,7 +4,7 @@
 //               and in Tenant::"TENANT"
 //   action      Action::"commit"            send an effect without approval
 //               Action::"request_approval"  submit an effect for a signed approval
-//               Action::"preview" "observe" "reconcile" "resubmit" "settle" "acknowledge"
+//               Action::"preview" "observe" "reconcile" "resubmit" "settle" "correct" "acknowledge"
 //   resource    Operation::"NAME"
 //   context     target, task, version, max_cost {UNIT: …}, auth {source, strength},
 //               payload: the fields that the operation exposes
@@ -24,7 +24,7 @@ when { principal in Tenant::"main" };
 @id("operators-oversee")
 permit (
     principal in Role::"operator",
-    action in [Action::"reconcile", Action::"resubmit", Action::"settle", Action::"acknowledge", Action::"observe"],
+    action in [Action::"reconcile", Action::"resubmit", Action::"settle", Action::"correct", Action::"acknowledge", Action::"observe"],
     resource is Operation
 );
 

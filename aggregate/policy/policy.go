@@ -25,10 +25,11 @@ const (
 	// ActionResubmit is the action of sending the same request again with the same idempotency key.
 	ActionResubmit    = "resubmit"
 	ActionSettle      = "settle"      // record an outcome with evidence
-	ActionAcknowledge = "acknowledge" // accept the risk of an unknown outcome
+	ActionAcknowledge = "acknowledge" // accept the risk of an unknown outcome, or close an alarm
+	ActionCorrect     = "correct"     // change the cost of a settled effect
 )
 
-var actions = []string{ActionCommit, ActionRequestApproval, ActionPreview, ActionObserve, ActionReconcile, ActionResubmit, ActionSettle, ActionAcknowledge}
+var actions = []string{ActionCommit, ActionRequestApproval, ActionPreview, ActionObserve, ActionReconcile, ActionResubmit, ActionSettle, ActionAcknowledge, ActionCorrect}
 
 // The Cedar entity types.
 const (

@@ -12,7 +12,7 @@ import (
 )
 
 // MaxApprovals is the maximum allowed value of @approvals.
-const MaxApprovals = 16
+const MaxApprovals = events.MaxApprovals
 
 // A Quorum is the approval requirement that a `forbid` policy declares with @approvals and
 // @approvers. An effect that matches the policy is permitted only after approval by Count distinct

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -49,6 +50,10 @@ type Settlement struct {
 	Operator       events.Actor    `json:"operator"`
 	IssuedAt       events.Instant  `json:"issued_at"`
 	Nonce          string          `json:"nonce,omitzero"` // see [Statement.Nonce]
+	// Cost and ProviderRef are set if the operator states them. Both were added in log format 4.
+	// Cost is a pointer so that Settlement remains comparable.
+	Cost        *events.Amounts `json:"cost,omitzero"`
+	ProviderRef string          `json:"provider_ref,omitzero"`
 }
 
 // Text returns the canonical text to sign. [ParseStatement] is its inverse.
@@ -141,6 +146,8 @@ func (s Settlement) Check(want Settlement) error {
 	d.checkField("binding_digest", s.BindingDigest == want.BindingDigest)
 	d.checkField("outcome", s.Outcome == want.Outcome && s.Outcome != events.OutcomeUnknown)
 	d.checkField("evidence_sha256", s.EvidenceSHA256 == want.EvidenceSHA256)
+	d.checkField("cost", amountsEqual(*cmp.Or(s.Cost, new(events.Amounts)), *cmp.Or(want.Cost, new(events.Amounts))))
+	d.checkField("provider_ref", s.ProviderRef == want.ProviderRef)
 	d.checkField("operator", s.Operator == want.Operator)
 	d.checkField("issued_at", isValidIssueTime(s.IssuedAt, want.IssuedAt))
 	return d.err()

@@ -24,7 +24,7 @@ var verbsByRole = map[events.Role][]wire.Verb{
 		wire.EffectGet, wire.EffectList, wire.EffectHistory, wire.RunGet, wire.PermitRevoke, wire.LedgerConfirm,
 		wire.LedgerPause, wire.LedgerResume, wire.LedgerReport,
 		wire.ArchiveRun, wire.ArchiveStatus,
-		wire.EffectResponse, wire.EffectReconcile, wire.EffectSettle, wire.EffectAcknowledge, wire.DenialsRead, wire.PayloadShred,
+		wire.EffectResponse, wire.EffectReconcile, wire.EffectSettle, wire.EffectAcknowledge, wire.EffectCorrect, wire.DenialsRead, wire.PayloadShred,
 		wire.ProofInclusion, wire.ProofConsistency, wire.LedgerUsage, wire.LedgerUpgrade,
 	},
 	events.RoleApprover: {wire.PermitPending, wire.PermitApprove, wire.PermitDeny, wire.EffectGet, wire.EffectList, wire.EffectHistory, wire.ProofInclusion},

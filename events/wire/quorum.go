@@ -5,9 +5,10 @@ import (
 	"strings"
 )
 
-// A Quorum is the number of approvals that one policy requires for an effect.
+// A Quorum is the number of approvals that one policy, soft limit or business key requires for an
+// effect.
 type Quorum struct {
-	Policy string `json:"policy"`         // the policy's @id
+	Policy string `json:"policy"`         // the policy's @id, or a description of the limit or key
 	Group  string `json:"group,omitzero"` // absent if any approver is eligible
 	Needed int    `json:"needed"`
 	Signed int    `json:"signed"` // number of eligible approvals so far

@@ -25,6 +25,9 @@ func RefusalError(r events.Reason) *Error {
 		return NewError(Revoked, "new evidence shows that an earlier attempt of the step may have taken effect")
 	case events.ReasonDuplicate:
 		return NewError(DuplicateEffect, "another effect already held the same business key")
+	case events.ReasonKeyOutdated:
+		return NewError(OperationRetired, "the operation's business key was declared or changed after the effect was prepared, "+
+			"so the effect cannot be checked for duplicates")
 	case events.ReasonContextMismatch:
 		return NewError(EffectContextMismatch, "the request's context differs from the context that the effect was prepared with")
 	}
@@ -33,7 +36,7 @@ func RefusalError(r events.Reason) *Error {
 
 // RefusalError returns the error for e, which must be a refused effect. Where available, the
 // message includes the reason given by the policy, or the ID of the earlier effect that e
-// duplicates.
+// duplicates. For a repeated request, the message states that the refusal is the stored one.
 func (e *Effect) RefusalError() *Error {
 	err := RefusalError(e.Reason)
 	err.Effect = e
@@ -42,6 +45,9 @@ func (e *Effect) RefusalError() *Error {
 		err.Message = "effect " + string(e.DuplicateOf) + " already held the same business key"
 	case e.Reason == events.ReasonPolicyDenied && e.Refusal != nil && e.Refusal.Reason != "":
 		err.Message += ": " + e.Refusal.Reason
+	}
+	if e.Repeat {
+		err.Message += " (this is the stored refusal of the step; a repeated request is not decided again)"
 	}
 	return err
 }

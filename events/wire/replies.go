@@ -39,8 +39,10 @@ const (
 
 // Effect is the reply that describes one effect.
 type Effect struct {
-	EffectID  events.EffectID      `json:"effect_id"`
-	State     State                `json:"state"`
+	EffectID events.EffectID `json:"effect_id"`
+	State    State           `json:"state"`
+	// Advice tells the caller what to do next. Versions before 0.4.0 omit it.
+	Advice    Advice               `json:"advice,omitzero"`
 	Operation events.OperationName `json:"operation,omitzero"`
 	Version   int64                `json:"version,omitzero"`
 	Tenant    events.Tenant        `json:"tenant,omitzero"`
@@ -49,7 +51,9 @@ type Effect struct {
 	RunID     events.RunID         `json:"run_id,omitzero"`
 	CausalID  events.CausalID      `json:"causal_id,omitzero"`
 	// Subject is the person on whose behalf the producer claims to act.
-	Subject        string                `json:"subject,omitzero"`
+	Subject string `json:"subject,omitzero"`
+	// TokenID identifies the bearer token with which the effect was requested, if there was one.
+	TokenID        string                `json:"token_id,omitzero"`
 	Resource       string                `json:"resource,omitzero"`
 	BindingDigest  events.Digest         `json:"binding_digest,omitzero"`
 	IntentSHA256   events.Digest         `json:"intent_sha256,omitzero"`
@@ -85,11 +89,17 @@ type Effect struct {
 	// Result is the value of the `result` expression in the contract rule that matched the
 	// service's response.
 	Result events.Raw `json:"result,omitzero"`
-	// Retryable is set if resubmitting the step with `retry` would create another attempt.
+	// Retryable is set if sending the same request with `retry` would create another attempt that
+	// may be sent.
 	Retryable bool `json:"retryable,omitzero"`
-	// StepInDoubt is set if this attempt was refused or had no effect, but the step's action may
-	// have been performed anyway. The caller must not submit the action under another step.
+	// Resubmittable is set if the outcome is unknown, and the effect may now be sent again with the
+	// same idempotency key. The operator still needs the policy's permission.
+	Resubmittable bool `json:"resubmittable,omitzero"`
+	// StepInDoubt is set if what happened to the step's action may differ from this attempt's
+	// outcome. The caller must not submit the action under another step.
 	StepInDoubt bool `json:"step_in_doubt,omitzero"`
+	// StepEnded is set if the attempt was revoked or withdrawn while it could still be retried.
+	StepEnded *StepEnded `json:"step_ended,omitzero"`
 	// RetryAfterMS is the delay that the service requested before a retry.
 	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
 	// RetryNumber numbers the attempts of a step, so it is 2 for the first retry. It is absent for
@@ -99,10 +109,12 @@ type Effect struct {
 	// was retried after this attempt.
 	LatestAttempt events.EffectID `json:"latest_attempt,omitzero"`
 	// HeldBy is the reason why an admitted effect has not been sent yet.
-	HeldBy          HeldBy         `json:"held_by,omitzero"`
-	HeldUntil       events.Instant `json:"held_until,omitzero"`  // see [Held.Until]
-	HeldDetail      string         `json:"held_detail,omitzero"` // see [Held.Detail]
-	Cost            events.Amounts `json:"cost,omitempty"`
+	HeldBy     HeldBy         `json:"held_by,omitzero"`
+	HeldUntil  events.Instant `json:"held_until,omitzero"`  // see [Held.Until]
+	HeldDetail string         `json:"held_detail,omitzero"` // see [Held.Detail]
+	Cost       events.Amounts `json:"cost,omitempty"`       // the cost of the settlement
+	// Charged is the cost that is charged now, after the completion, contradictions and corrections.
+	Charged         events.Amounts `json:"charged,omitempty"`
 	Overrun         events.Amounts `json:"overrun,omitempty"`
 	CostInvalid     bool           `json:"cost_invalid,omitzero"`
 	Late            bool           `json:"late,omitzero"`
@@ -112,15 +124,35 @@ type Effect struct {
 	Acknowledged    *Acknowledged  `json:"acknowledged,omitzero"`
 	// Completion is the final result of an asynchronous job. It applies when the service's initial
 	// response confirmed only that the job had been accepted.
-	Completion       *Completion           `json:"completion,omitzero"`
-	Contradicted     []events.Contradicted `json:"contradicted,omitempty"`
-	AdmitError       *AdmitError           `json:"admit_error,omitzero"`
-	CreatedAt        events.Instant        `json:"created_at,omitzero"`
-	UpdatedAt        events.Instant        `json:"updated_at,omitzero"`
-	ExpiresAt        events.Instant        `json:"expires_at,omitzero"`
-	IdempotencyUntil events.Instant        `json:"idempotency_until,omitzero"`
-	Position         events.Position       `json:"position"`
-	Repeat           bool                  `json:"repeat"`
+	Completion   *Completion           `json:"completion,omitzero"`
+	Contradicted []events.Contradicted `json:"contradicted,omitempty"`
+	// ContradictionsOpen is the number of contradictions that no operator has closed. They are the
+	// last ones in Contradicted.
+	ContradictionsOpen int          `json:"contradictions_open,omitzero"`
+	Corrections        []Correction `json:"corrections,omitempty"`
+	// Unapplied is set while there is an open warning about evidence that could not be applied.
+	Unapplied        *Unapplied      `json:"unapplied,omitzero"`
+	AdmitError       *AdmitError     `json:"admit_error,omitzero"`
+	CreatedAt        events.Instant  `json:"created_at,omitzero"`
+	UpdatedAt        events.Instant  `json:"updated_at,omitzero"`
+	ExpiresAt        events.Instant  `json:"expires_at,omitzero"`
+	IdempotencyUntil events.Instant  `json:"idempotency_until,omitzero"`
+	Position         events.Position `json:"position"`
+	Repeat           bool            `json:"repeat"`
+}
+
+// StepEnded records who ended a step that could have been retried, and why.
+type StepEnded struct {
+	Reason events.Reason  `json:"reason"` // "revoked" or "withdrawn"
+	By     events.Actor   `json:"by"`
+	Detail string         `json:"detail,omitzero"`
+	At     events.Instant `json:"at"`
+}
+
+// Unapplied describes a warning that evidence named an effect but could not be applied to it.
+type Unapplied struct {
+	Cause events.UnappliedCause `json:"cause"`
+	Since events.Instant        `json:"since"`
 }
 
 // Permit describes the permit of an effect.
@@ -142,7 +174,7 @@ type Permit struct {
 	// belongs to more than one of those groups counts toward each of them.
 	Needed int `json:"needed,omitzero"`
 	// Quorums lists the approval requirements of a pending effect. There is one for each applicable
-	// policy that has an `@approvals` or `@approvers` annotation.
+	// policy, soft limit and business key that names a number or a group of approvers.
 	Quorums *[]Quorum `json:"quorums,omitzero"`
 }
 
@@ -168,18 +200,19 @@ type Attempt struct {
 
 // Completion is the final result of an asynchronous job that the service accepted earlier. Cost is
 // the amount charged on completion, in addition to the amount that was charged when the job was
-// accepted.
+// accepted. Released is the part of that earlier amount that was returned.
 type Completion struct {
 	Outcome     events.Outcome  `json:"outcome"`
 	Reason      events.Reason   `json:"reason"`
 	Evidence    events.Evidence `json:"evidence"`
 	Cost        events.Amounts  `json:"cost"`
+	Released    events.Amounts  `json:"released,omitempty"`
 	CostInvalid bool            `json:"cost_invalid,omitzero"`
 	ProviderRef string          `json:"provider_ref,omitzero"`
 	At          events.Instant  `json:"at"`
 }
 
-// Acknowledged records who accepted the risk of an unknown outcome.
+// Acknowledged records who last acknowledged an unknown outcome, a contradiction or a warning.
 type Acknowledged struct {
 	By     events.Actor   `json:"by"`
 	Reason string         `json:"reason"`
@@ -253,8 +286,10 @@ type Run struct {
 	// outcome.
 	Accepted    int64                    `json:"accepted,omitzero"`
 	Completions map[events.Outcome]int64 `json:"completions,omitempty"`
-	Position    events.Position          `json:"position"`
-	Repeat      bool                     `json:"repeat"`
+	// Contradicted is the number of settled effects whose evidence was contradicted later.
+	Contradicted int64           `json:"contradicted,omitzero"`
+	Position     events.Position `json:"position"`
+	Repeat       bool            `json:"repeat"`
 }
 
 // List is a page of items.
@@ -306,7 +341,7 @@ type Operation struct {
 	Outcomes bool                   `json:"outcomes,omitzero"` // the contract has outcome rules
 	// Supports reports, for each guarantee name, whether the contract provides that guarantee.
 	Supports map[string]bool `json:"supports"`
-	// Unique describes the operation's business key, if the contract declares one.
+	// Unique describes the business key that applies to new effects of this version, if any.
 	Unique *Unique `json:"unique,omitzero"`
 	// ReadOnly is set if the owner has declared that the operation has no side effects.
 	ReadOnly bool `json:"read_only,omitzero"`
@@ -328,6 +363,9 @@ type Unique struct {
 	// milliseconds. If WithinMS is absent, the key is never released.
 	WithinMS  int64  `json:"within_ms,omitzero"`
 	Duplicate string `json:"duplicate"` // "refuse" or "approval"
+	// Approvals is the number of approvers that a duplicate needs, and Approvers is their group.
+	Approvals int    `json:"approvals,omitzero"`
+	Approvers string `json:"approvers,omitzero"`
 }
 
 // Pending describes an effect that awaits approval. It includes the approval and denial statements

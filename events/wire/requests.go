@@ -65,7 +65,7 @@ func Verbs() []Verb {
 		RunCancel, RunFinish, RunGet, OperationList, LedgerStatus, EffectHistory, LedgerConfirm, DenialsRead,
 		TaskList, PayloadShred, ProofInclusion, ProofConsistency, LedgerUsage, LedgerUpgrade, EffectResponse,
 		LedgerPause, LedgerResume, LedgerReport,
-		ArchiveRun, ArchiveStatus,
+		ArchiveRun, ArchiveStatus, EffectCorrect,
 	}
 }
 
@@ -240,12 +240,16 @@ type (
 	}
 	// SettleRequest records the outcome of an unknown effect, with evidence.
 	SettleRequest struct {
-		EffectID  events.EffectID `json:"effect_id"`
-		Outcome   events.Outcome  `json:"outcome"`
-		Evidence  events.Raw      `json:"evidence"`
-		Statement string          `json:"statement,omitzero"`
-		Signature string          `json:"signature,omitzero"`
-		PublicKey string          `json:"public_key,omitzero"`
+		EffectID events.EffectID `json:"effect_id"`
+		Outcome  events.Outcome  `json:"outcome"`
+		Evidence events.Raw      `json:"evidence"`
+		// Cost is what the effect cost. A unit that it omits is charged the maximum, or keeps the
+		// charge of an accepted job. A cost below the maximum needs a signed statement.
+		Cost        events.Amounts `json:"cost,omitempty"`
+		ProviderRef string         `json:"provider_ref,omitzero"`
+		Statement   string         `json:"statement,omitzero"`
+		Signature   string         `json:"signature,omitzero"`
+		PublicKey   string         `json:"public_key,omitzero"`
 		// WebAuthn is a passkey signature, as an alternative to Signature and PublicKey.
 		WebAuthn *events.WebAuthn `json:"webauthn,omitzero"`
 	}

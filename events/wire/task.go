@@ -11,6 +11,9 @@ import (
 // TaskAmend changes the terms of an open task.
 const TaskAmend Verb = "task.amend"
 
+// AnyApprover is the value of a limit's `approvers` with which an amendment removes the group.
+const AnyApprover = "*"
+
 // TaskAmendRequest changes a task. Values are absolute rather than deltas, and omitted fields are
 // left unchanged.
 type TaskAmendRequest struct {
@@ -19,8 +22,9 @@ type TaskAmendRequest struct {
 	// units are left unchanged.
 	Budgets  events.Amounts `json:"budgets,omitempty"`
 	Exposure events.Amounts `json:"exposure,omitempty"`
-	// Limits replaces all of the task's limits, so an empty list removes them. A limit's usage
-	// counter is preserved if only the maximum changes.
+	// Limits replaces all of the task's limits, so an empty list removes them. A limit keeps the
+	// usage of its unit, window and scope. A soft limit that omits its approvers or approvals keeps
+	// them.
 	Limits *[]events.TaskLimit `json:"limits,omitzero"`
 	// Holders, if set, replaces the task's entire list of holders.
 	Holders   []events.Actor `json:"holders,omitempty"`
@@ -98,6 +102,13 @@ func CheckLimits(limits []events.TaskLimit) *Error {
 		case l.Over != "" && !l.IsSoft():
 			return FieldError(InvalidRequest, field+".over", "must be \"approval\"; omit the field to refuse effects that "+
 				"exceed the limit")
+		case !l.IsSoft() && (l.Approvers != "" || l.Approvals != 0):
+			return FieldError(InvalidRequest, field, "only a soft limit can have \"approvers\" or \"approvals\"; set \"over\" to "+
+				"\"approval\", or remove them")
+		case l.Approvers != "" && l.Approvers != AnyApprover && !events.ValidToken(l.Approvers):
+			return FieldError(InvalidRequest, field+".approvers", "must be one group name of 1 to 64 characters from a-z 0-9 - _")
+		case l.Approvals < 0 || l.Approvals > events.MaxApprovals:
+			return FieldError(InvalidRequest, field+".approvals", fmt.Sprintf("must be between 1 and %d", events.MaxApprovals))
 		case slices.ContainsFunc(limits[:i], l.SameCounter):
 			return FieldError(InvalidRequest, field, "duplicates an earlier limit with the same \"unit\", \"window\", \"per\" and "+
 				"\"over\" values; remove one of the two limits")

@@ -218,11 +218,16 @@ func (r *ReconcileRequest) check() *Error {
 }
 
 func (r *SettleRequest) check() *Error {
-	if len(r.Evidence) == 0 || r.Evidence[0] != '{' {
+	return firstError(checkEvidenceDocument(r.Evidence), checkSingleSignature(r.WebAuthn, r.Signature, r.PublicKey), CheckID("effect_id", r.EffectID),
+		CheckOneOf("outcome", r.Outcome, events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect),
+		CheckAmounts("cost", r.Cost), CheckOptionalID("provider_ref", r.ProviderRef))
+}
+
+func checkEvidenceDocument(document events.Raw) *Error {
+	if len(document) == 0 || document[0] != '{' {
 		return FieldError(InvalidRequest, "evidence", "must be an object")
 	}
-	return firstError(checkSingleSignature(r.WebAuthn, r.Signature, r.PublicKey), CheckID("effect_id", r.EffectID), CheckOneOf("outcome", r.Outcome,
-		events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect))
+	return nil
 }
 
 func (r *RunRequest) check() *Error {

@@ -29,6 +29,8 @@ export interface AdmitRequest {
   subject?: string;
 }
 
+export type Advice = "check_first" | "ask_operator" | "accepted" | "done" | "wait" | "repeat" | "retry" | "stop" | "new_step";
+
 export type Amounts = Record<string, number>;
 
 export interface ApprovalRequest {
@@ -75,6 +77,7 @@ export type AttemptResult = "conclusive" | "inconclusive" | "superseded";
 export interface Auth {
   source: string;
   strength: string;
+  token_id?: string;
   user_id?: string;
 }
 
@@ -151,6 +154,7 @@ export interface Completion {
   reason: string;
   evidence: Evidence;
   cost: Amounts;
+  released?: Amounts;
   cost_invalid?: boolean;
   provider_ref?: string;
   at: string;
@@ -183,8 +187,32 @@ export interface Context {
 
 export interface Contradicted {
   cost?: Amounts;
+  differs?: Difference[];
   evidence: Evidence;
+  means?: Means;
   outcome: Outcome;
+  provider_ref?: string;
+  stated_cost?: Amounts;
+}
+
+export interface CorrectRequest {
+  effect_id: string;
+  cost: Amounts;
+  release_key?: boolean;
+  evidence: unknown;
+  statement?: string;
+  signature?: string;
+  public_key?: string;
+  webauthn?: WebAuthn;
+}
+
+export interface Correction {
+  number: number;
+  cost: Amounts;
+  release_key?: boolean;
+  by: string;
+  evidence: Evidence;
+  at: string;
 }
 
 export interface Currency {
@@ -195,6 +223,7 @@ export interface Currency {
 export interface Decided {
   effect_id?: string;
   state?: State;
+  advice?: Advice;
   operation?: string;
   version?: number;
   tenant?: string;
@@ -203,6 +232,7 @@ export interface Decided {
   run_id?: string;
   causal_id?: string;
   subject?: string;
+  token_id?: string;
   resource?: string;
   binding_digest?: string;
   intent_sha256?: string;
@@ -226,7 +256,9 @@ export interface Decided {
   provider_ref?: string;
   result?: unknown;
   retryable?: boolean;
+  resubmittable?: boolean;
   step_in_doubt?: boolean;
+  step_ended?: StepEnded;
   retry_after_ms?: number;
   retry_number?: number;
   latest_attempt?: string;
@@ -234,6 +266,7 @@ export interface Decided {
   held_until?: string;
   held_detail?: string;
   cost?: Amounts;
+  charged?: Amounts;
   overrun?: Amounts;
   cost_invalid?: boolean;
   late?: boolean;
@@ -243,6 +276,9 @@ export interface Decided {
   acknowledged?: Acknowledged;
   completion?: Completion;
   contradicted?: Contradicted[];
+  contradictions_open?: number;
+  corrections?: Correction[];
+  unapplied?: Unapplied;
   admit_error?: AdmitError;
   created_at?: string;
   updated_at?: string;
@@ -283,6 +319,8 @@ export interface DenialListRequest {
   cursor?: string;
 }
 
+export type Difference = "outcome" | "provider_ref" | "cost";
+
 export interface Duplicate {
   effect_id: string;
   principal: string;
@@ -298,6 +336,7 @@ export interface Duplicate {
 export interface Effect {
   effect_id: string;
   state: State;
+  advice?: Advice;
   operation?: string;
   version?: number;
   tenant?: string;
@@ -306,6 +345,7 @@ export interface Effect {
   run_id?: string;
   causal_id?: string;
   subject?: string;
+  token_id?: string;
   resource?: string;
   binding_digest?: string;
   intent_sha256?: string;
@@ -329,7 +369,9 @@ export interface Effect {
   provider_ref?: string;
   result?: unknown;
   retryable?: boolean;
+  resubmittable?: boolean;
   step_in_doubt?: boolean;
+  step_ended?: StepEnded;
   retry_after_ms?: number;
   retry_number?: number;
   latest_attempt?: string;
@@ -337,6 +379,7 @@ export interface Effect {
   held_until?: string;
   held_detail?: string;
   cost?: Amounts;
+  charged?: Amounts;
   overrun?: Amounts;
   cost_invalid?: boolean;
   late?: boolean;
@@ -346,6 +389,9 @@ export interface Effect {
   acknowledged?: Acknowledged;
   completion?: Completion;
   contradicted?: Contradicted[];
+  contradictions_open?: number;
+  corrections?: Correction[];
+  unapplied?: Unapplied;
   admit_error?: AdmitError;
   created_at?: string;
   updated_at?: string;
@@ -518,6 +564,8 @@ export interface Intake {
 }
 
 export interface LiftedLimit {
+  approvals?: number;
+  approvers?: string;
   max: number;
   over?: LimitOver;
   per?: LimitScope;
@@ -528,6 +576,7 @@ export interface LiftedLimit {
 
 export interface Lifts {
   duplicate_of?: string;
+  holders?: string[];
   limits?: LiftedLimit[];
 }
 
@@ -536,6 +585,8 @@ export type LimitOver = "approval";
 export type LimitScope = "resource" | "principal";
 
 export interface LimitStatus {
+  approvals?: number;
+  approvers?: string;
   max: number;
   over?: LimitOver;
   per?: LimitScope;
@@ -570,6 +621,8 @@ export interface ListRequest {
   reason?: string;
   principal?: string;
   subject?: string;
+  token_id?: string;
+  contradicted?: boolean;
   search?: string;
   since?: string;
   until?: string;
@@ -855,6 +908,7 @@ export interface Run {
   audit_incomplete?: number;
   accepted?: number;
   completions?: Partial<Record<Outcome, number>>;
+  contradicted?: number;
   position: string;
   repeat: boolean;
 }
@@ -871,6 +925,8 @@ export interface SettleRequest {
   effect_id: string;
   outcome: Outcome;
   evidence: unknown;
+  cost?: Amounts;
+  provider_ref?: string;
   statement?: string;
   signature?: string;
   public_key?: string;
@@ -922,6 +978,13 @@ export interface Status {
   troubles?: string[];
   warnings?: string[];
   time: string;
+}
+
+export interface StepEnded {
+  reason: string;
+  by: string;
+  detail?: string;
+  at: string;
 }
 
 export interface Store {
@@ -999,6 +1062,8 @@ export interface TaskGetRequest {
 }
 
 export interface TaskLimit {
+  approvals?: number;
+  approvers?: string;
   max: number;
   over?: LimitOver;
   per?: LimitScope;
@@ -1032,10 +1097,19 @@ export interface TaskOpenRequest {
   timezone?: string;
 }
 
+export interface Unapplied {
+  cause: UnappliedCause;
+  since: string;
+}
+
+export type UnappliedCause = "collected" | "shredded";
+
 export interface Unique {
   key: string;
   within_ms?: number;
   duplicate: string;
+  approvals?: number;
+  approvers?: string;
 }
 
 export interface Unknown {
@@ -1115,4 +1189,5 @@ export interface Verbs {
   "ledger.report": { request: ReportRequest; reply: Report };
   "archive.run": { request: ArchiveRunRequest; reply: Archive };
   "archive.status": { request: EmptyRequest; reply: Archive };
+  "effect.correct": { request: CorrectRequest; reply: Effect };
 }

@@ -1,0 +1,71 @@
+package events
+
+// This file defines the events that can follow an effect's settlement without changing its
+// outcome. All of them were added in log format 4.
+
+// Corrected records an operator's signed correction of the cost of a settled effect. It also closes
+// the effect's open contradictions.
+type Corrected struct {
+	Charged Amounts `json:"charged,omitempty"` // amount by which the cost rises
+	// Cost is the effect's new total cost in the units that it lists.
+	Cost      Amounts  `json:"cost"`
+	Evidence  Evidence `json:"evidence"`
+	Number    int      `json:"number"` // an effect's first correction has number 1
+	PublicKey string   `json:"public_key"`
+	// ReleaseKey is set if the effect no longer holds its business key.
+	ReleaseKey bool      `json:"release_key,omitzero"`
+	Released   Amounts   `json:"released,omitempty"` // amount by which the cost falls
+	Signature  string    `json:"signature,omitzero"`
+	Statement  string    `json:"statement"`
+	WebAuthn   *WebAuthn `json:"webauthn,omitzero"` // passkey signature, used instead of Signature
+}
+
+// Corroborated records evidence that agrees with a settled effect and is the first to state a
+// provider reference. Later evidence is compared with that reference.
+type Corroborated struct {
+	Evidence    Evidence `json:"evidence"`
+	ProviderRef string   `json:"provider_ref"`
+}
+
+// EvidenceUnapplied records that evidence named an effect but could not be applied to it. The
+// effect may have been collected.
+type EvidenceUnapplied struct {
+	Cause UnappliedCause `json:"cause"`
+	// Fingerprint is a keyed digest of the evidence, by which a redelivery is recognized.
+	Fingerprint Digest `json:"fingerprint"`
+}
+
+// UnappliedCause is the reason why evidence could not be applied.
+type UnappliedCause string
+
+// Values of [UnappliedCause].
+const (
+	UnappliedCollected UnappliedCause = "collected" // the effect's record was collected
+	UnappliedShredded  UnappliedCause = "shredded"  // the rule needs a payload that was shredded
+)
+
+// Retained records that an accepted job is not collected before Until, because its task has been
+// extended and the job's result can still arrive.
+type Retained struct {
+	Until Instant `json:"until"`
+}
+
+// StepEnded records that a retryable attempt was revoked or withdrawn, so its step cannot be
+// retried.
+type StepEnded struct {
+	By     Actor  `json:"by"`
+	Detail string `json:"detail,omitzero"`
+	Reason Reason `json:"reason"` // ReasonRevoked or ReasonWithdrawn
+}
+
+func (Corrected) Type() Type         { return TypeCorrected }
+func (Corroborated) Type() Type      { return TypeCorroborated }
+func (EvidenceUnapplied) Type() Type { return TypeEvidenceUnapplied }
+func (Retained) Type() Type          { return TypeRetained }
+func (StepEnded) Type() Type         { return TypeStepEnded }
+
+func (Corrected) isData()         {}
+func (Corroborated) isData()      {}
+func (EvidenceUnapplied) isData() {}
+func (Retained) isData()          {}
+func (StepEnded) isData()         {}

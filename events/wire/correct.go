@@ -1,0 +1,38 @@
+package wire
+
+import "github.com/effectd/effectd/events"
+
+// EffectCorrect corrects the cost of a settled effect.
+const EffectCorrect Verb = "effect.correct"
+
+// A CorrectRequest carries an operator's signed correction. The statement contains the correction's
+// number, which is one more than the number of the effect's earlier corrections.
+type CorrectRequest struct {
+	EffectID events.EffectID `json:"effect_id"`
+	// Cost is the effect's new total cost in the units that it lists.
+	Cost events.Amounts `json:"cost"`
+	// ReleaseKey releases the effect's business key. It needs a cost of zero in every unit.
+	ReleaseKey bool       `json:"release_key,omitzero"`
+	Evidence   events.Raw `json:"evidence"`
+	Statement  string     `json:"statement,omitzero"`
+	Signature  string     `json:"signature,omitzero"`
+	PublicKey  string     `json:"public_key,omitzero"`
+	// WebAuthn is a passkey signature, as an alternative to Signature and PublicKey.
+	WebAuthn *events.WebAuthn `json:"webauthn,omitzero"`
+}
+
+func (r *CorrectRequest) check() *Error {
+	return firstError(checkEvidenceDocument(r.Evidence), checkSingleSignature(r.WebAuthn, r.Signature, r.PublicKey),
+		CheckID("effect_id", r.EffectID), CheckAmounts("cost", r.Cost))
+}
+
+// Correction describes one correction of an effect's cost.
+type Correction struct {
+	Number int `json:"number"`
+	// Cost is the effect's new total cost in the units that the correction listed.
+	Cost       events.Amounts  `json:"cost"`
+	ReleaseKey bool            `json:"release_key,omitzero"`
+	By         events.Actor    `json:"by"`
+	Evidence   events.Evidence `json:"evidence"`
+	At         events.Instant  `json:"at"`
+}
