@@ -1,7 +1,6 @@
 package aggregate
 
 import (
-	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -22,7 +21,7 @@ func (c Admit) decide(t *draft) *wire.Error {
 	}
 	t.d.Repeat = true
 	waiting := e.isBeforeAdmission()
-	if !matchesSealedContext(&e.Prepared.Context, c.Request.SealedContext) {
+	if !matchesSealedContext(&e.Prepared.Context, c.Request.SealedContext) || t.s.hasOtherAuthSource(e, c.TokenID) {
 		if waiting {
 			t.terminateEffect(e, events.SystemActor, events.ReasonContextMismatch)
 			return RefusalError(events.ReasonContextMismatch)
@@ -126,79 +125,6 @@ func (t *draft) buildAdmittedEvent(e *Effect) (admitted events.Admitted, refusal
 			t.recordTooLarge("", "the record that reserves budget in the task and its ancestors").Message))
 	}
 	return admitted, nil
-}
-
-// endReason returns the reason why an unclaimed effect is no longer authorized, or "" if the effect
-// is still authorized. It performs the checks of specification section 7, except for the budget
-// check.
-func (s *State) endReason(e *Effect, at events.Instant) events.Reason {
-	if reason := s.lapseReason(e, at); reason != "" {
-		return reason
-	}
-	if s.isForbidden(e, at) || s.isApprovalRevoked(e, at) {
-		return events.ReasonPolicyDenied
-	}
-	if s.isKeyReacquired(e, at) {
-		return events.ReasonDuplicate
-	}
-	return ""
-}
-
-// isApprovalRevoked reports whether the effect's approver, or the passkey that signed the approval,
-// has been removed, or whether too few approvals are left. Removing a stolen key therefore stops
-// every unsent effect that was approved with that key.
-func (s *State) isApprovalRevoked(e *Effect, at events.Instant) bool {
-	if s.Format() < 2 || e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval {
-		return false
-	}
-	u, known := s.User(e.Permit.Authorization.Approver)
-	return !known || u.Role != events.RoleApprover || u.Expired(at) || !s.rules.hasSigningKey(u, e.Permit.PublicKey, e.Permit.WebAuthn != nil) ||
-		s.lacksQuorum(e, u, at)
-}
-
-// isForbidden reports whether the current rules no longer allow an effect.
-func (s *State) isForbidden(e *Effect, at events.Instant) bool {
-	user, known := s.User(e.Actor())
-	op := s.contract(&e.Prepared.Binding)
-	if !known || user.Expired(at) || op == nil || !s.Owned(e) {
-		return true
-	}
-	c := s.policyContext(e, op.Contract)
-	if allowed, _ := s.authorize(policy.ActionCommit, user, op.Contract, c); allowed.Allow {
-		return false
-	}
-	waitsOrApproved := e.Permit == nil || e.Permit.Authorization.Kind == events.AuthorizationApproval
-	approval, _ := s.authorize(policy.ActionRequestApproval, user, op.Contract, c)
-	return !waitsOrApproved || !approval.Allow
-}
-
-// lapseReason is like [State.endReason], but returns only reasons that are permanent, which makes
-// them safe to report in queries before they are recorded in the log. It ignores the policy,
-// because a policy change could be reverted before the log records that the effect has ended.
-func (s *State) lapseReason(e *Effect, at events.Instant) events.Reason {
-	if at >= e.ExpiresAt() {
-		return events.ReasonExpired
-	}
-	return s.closeReason(e, at)
-}
-
-// closeReason returns the reason why the effect's task, operation or run no longer authorizes the
-// effect, or "" if all three still do. It ignores the effect's own expiry.
-func (s *State) closeReason(e *Effect, at events.Instant) events.Reason {
-	chain := s.taskWithAncestors(e.Tenant, e.TaskID())
-	if len(chain) == 0 || !chain[0].Holds(e.Actor()) || wasHolderRemovedAfter(chain, e.Actor(), e.PreparedIn) {
-		return events.ReasonTaskClosed
-	}
-	if reason := s.taskEndReason(chain, at); reason != "" {
-		return reason
-	}
-	if op := s.contract(&e.Prepared.Binding); op != nil && op.Retired {
-		return events.ReasonOperationRetired
-	}
-	if run := s.Run(e.Tenant, e.Prepared.Context.RunID); run != nil && run.Cancelled {
-		return events.ReasonRunCancelled
-	}
-	return ""
 }
 
 // refusalText selects the text of an admission refusal according to the log format.

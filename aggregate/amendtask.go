@@ -48,7 +48,7 @@ func (c AmendTask) decide(t *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	if refusal := t.requireFormat3(""); refusal != nil {
+	if refusal := t.requireFormat(3, ""); refusal != nil {
 		return refusal
 	}
 	chain := t.s.taskWithAncestors(c.Tenant, c.Request.TaskID)
@@ -89,12 +89,12 @@ func (c AmendTask) decide(t *draft) *wire.Error {
 // checkProducer checks that the calling producer may amend chain[0], the target task.
 func (c AmendTask) checkProducer(t *draft, chain []*Task) *wire.Error {
 	switch task := chain[0]; {
+	case len(chain) > 1 && task.OpenedBy == c.Actor() && !t.s.Holds(chain[1], c.Actor()):
+		return wire.FieldError(wire.Forbidden, "task_id", "a producer must be a holder of the parent task to amend this task")
 	case len(chain) == 1 || !t.s.isOpener(task, c.Actor()):
 		return wire.FieldError(wire.Forbidden, "task_id", "only an operator or the producer that opened the task can amend it")
 	case task.Amended != nil && task.Amended.ByOperator:
 		return wire.FieldError(wire.Forbidden, "task_id", "an operator has amended the task, so only an operator can amend it again")
-	case !t.s.Holds(chain[1], c.Actor()):
-		return wire.FieldError(wire.Forbidden, "task_id", "a producer must be a holder of the parent task to amend this task")
 	}
 	return nil
 }
@@ -109,8 +109,11 @@ func (c AmendTask) diffTerms(t *draft, chain []*Task) (d events.TaskAmended, cha
 		limit, capped := task.Exposure[u]
 		return capped && n == limit
 	})
-	if r.Limits != nil && !slices.Equal(*r.Limits, task.limitDefinitions()) {
-		d.Limits = r.Limits
+	if r.Limits != nil {
+		current := task.limitDefinitions()
+		if limits := resolveApprovers(*r.Limits, current); !slices.Equal(limits, current) {
+			d.Limits = &limits
+		}
 	}
 	holders := slices.Compact(slices.Sorted(slices.Values(r.Holders)))
 	if len(holders) > 0 && (!slices.Equal(holders, task.Holders) || !slices.Equal(holders, t.s.activeHolders(task))) {
@@ -144,6 +147,11 @@ func isSameZone(a, b *events.Zone, at events.Instant) bool {
 func (c AmendTask) check(t *draft, user events.User, chain []*Task, d *events.TaskAmended) *wire.Error {
 	if refusal := checkHolderTenants(c.Tenant, d.Holders); refusal != nil {
 		return refusal
+	}
+	if d.Limits != nil {
+		if refusal := t.checkLimitsSupported(*d.Limits); refusal != nil {
+			return refusal
+		}
 	}
 	if d.ExpiresAt != 0 && d.ExpiresAt <= t.in.At {
 		return wire.FieldError(wire.InvalidRequest, "expires_at", "must be later than the current ledger time; to end the "+
@@ -197,7 +205,7 @@ func (s *State) amendTask(ev *events.Event, pos events.Position, d events.TaskAm
 			t.Zone = d.Zone
 		}
 		if d.Limits != nil {
-			added = t.setLimits(*d.Limits)
+			added = t.setLimits(*d.Limits, s.Format())
 		}
 	})
 	s.countUnsettled(s.Task(ev.Tenant, ev.TaskID), added)

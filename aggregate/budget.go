@@ -188,12 +188,87 @@ func (s *State) spend(tenant events.Tenant, id events.TaskID, cost, overrun even
 		s.updateTask(tenant, task.ID, func(t *Task) {
 			for u, amount := range cost {
 				a := t.Accounts[u]
+				if s.Format() >= 4 {
+					a.Excess = clampAmount(a.Excess + a.Spent + amount - clampAmount(a.Spent+amount))
+				}
 				a.Spent = clampAmount(a.Spent + amount)
 				a.Overrun = clampAmount(a.Overrun + overrun[u])
 				t.Accounts[u] = a
 			}
 		})
 	}
+}
+
+// release returns an amount that was charged to the task and every ancestor.
+func (s *State) release(tenant events.Tenant, id events.TaskID, amounts events.Amounts) {
+	if len(amounts) == 0 {
+		return
+	}
+	for _, task := range s.taskWithAncestors(tenant, id) {
+		s.updateTask(tenant, task.ID, func(t *Task) {
+			for u, amount := range amounts {
+				a := t.Accounts[u]
+				if a.Excess == events.MaxAmount {
+					continue // the true sum is not known, so the account stays exhausted
+				}
+				fromExcess := min(amount, a.Excess)
+				amount -= fromExcess
+				a.Excess, a.Spent, a.Overrun = a.Excess-fromExcess, max(0, a.Spent-amount), max(0, a.Overrun-amount)
+				t.Accounts[u] = a
+			}
+		})
+	}
+}
+
+// costChange returns by how much the given totals are above and below the amounts that are charged.
+// It ignores the units that `totals` does not list.
+func costChange(charged, totals events.Amounts) (more, less events.Amounts) {
+	more, less = events.Amounts{}, events.Amounts{}
+	for u, total := range totals {
+		if total > charged[u] {
+			more[u] = total - charged[u]
+		} else if total < charged[u] {
+			less[u] = charged[u] - total
+		}
+	}
+	return nilIfEmpty(more), nilIfEmpty(less)
+}
+
+func nilIfEmpty(a events.Amounts) events.Amounts {
+	if len(a) == 0 {
+		return nil
+	}
+	return a
+}
+
+// totalSpent returns the amounts that are charged now for a settled effect.
+func (e *Effect) totalSpent() events.Amounts {
+	total := events.Amounts{}
+	add := func(amounts events.Amounts, sign int64) {
+		for u, amount := range amounts {
+			total[u] += sign * amount
+		}
+	}
+	add(spentAmounts(e.Settled.Outcome, e.Settled.Cost), +1)
+	for _, c := range e.Contradicted {
+		add(c.Cost, +1)
+	}
+	if c := e.Completion; c != nil {
+		add(c.Cost, +1)
+		add(c.Released, -1)
+	}
+	for _, c := range e.Corrections {
+		add(c.Charged, +1)
+		add(c.Released, -1)
+	}
+	return total
+}
+
+// currentCost is like [Effect.totalSpent], without the count of effects.
+func (e *Effect) currentCost() events.Amounts {
+	cost := e.totalSpent()
+	delete(cost, UnitEffects)
+	return cost
 }
 
 // clampAmount caps a sum at the maximum amount. Without the cap, a service that repeatedly reports

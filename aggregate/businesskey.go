@@ -48,38 +48,37 @@ type Duplicate struct {
 // BusinessKey returns the effect's normalized business key, or "" if its contract declares none.
 func (e *Effect) BusinessKey() string { return e.Prepared.Binding.BusinessKey }
 
-// keyRecordID returns the ID of the record for e's business key. The parts of the ID are separated
-// by NUL bytes, which a business key cannot contain.
-func (e *Effect) keyRecordID() string {
-	return string(e.Tenant) + "\x00" + string(e.Operation()) + "\x00" + e.BusinessKey()
+// keyRecordID returns the ID of the record for a business key of e's tenant and operation. The
+// parts of the ID are separated by NUL bytes, which a business key cannot contain.
+func (e *Effect) keyRecordID(key string) string {
+	return string(e.Tenant) + "\x00" + string(e.Operation()) + "\x00" + key
 }
 
-// otherHolders returns the effects other than e that hold its business key at the given time.
-func (s *State) otherHolders(e *Effect, at events.Instant) (others []keyHolder) {
-	if e.BusinessKey() == "" {
+// keyHolders returns the recorded holders of a business key of e's tenant and operation, including
+// those whose time has passed. The caller must not modify the result.
+func (s *State) keyHolders(e *Effect, key string) []keyHolder {
+	if key == "" {
 		return nil
 	}
-	if k := findRecord(s, s.keys, KindBusinessKey, e.keyRecordID()); k != nil {
-		for _, h := range k.Holders {
-			if h.EffectID != e.ID && h.isActive(at) {
-				others = append(others, h)
-			}
+	if k := findRecord(s, s.keys, KindBusinessKey, e.keyRecordID(key)); k != nil {
+		return k.Holders
+	}
+	return nil
+}
+
+// holdersOf returns the effects other than e that hold a business key at the given time.
+func (s *State) holdersOf(e *Effect, key string, at events.Instant) (others []keyHolder) {
+	for _, h := range s.keyHolders(e, key) {
+		if h.EffectID != e.ID && h.isActive(at) {
+			others = append(others, h)
 		}
 	}
 	return others
 }
 
-// allowsDuplicates reports whether e's contract lets a person approve a duplicate.
-func (s *State) allowsDuplicates(e *Effect) bool {
-	op := s.contract(&e.Prepared.Binding)
-	return op != nil && op.Contract.Unique != nil && op.Contract.Unique.Approval
-}
-
-// isUnapprovedDuplicate reports whether another effect holds e's business key, and e's permit does
-// not allow e to duplicate any of the holders.
-func (s *State) isUnapprovedDuplicate(e *Effect, at events.Instant) bool {
-	others := s.otherHolders(e, at)
-	return len(others) > 0 && !slices.ContainsFunc(others, func(h keyHolder) bool { return h.EffectID == e.liftedControls().DuplicateOf })
+// otherHolders returns the effects other than e that hold its business key at the given time.
+func (s *State) otherHolders(e *Effect, at events.Instant) []keyHolder {
+	return s.holdersOf(e, e.BusinessKey(), at)
 }
 
 // isKeyReacquired reports whether another effect has reacquired e's business key since e was
@@ -89,9 +88,9 @@ func (s *State) isKeyReacquired(e *Effect, at events.Instant) bool {
 	return slices.ContainsFunc(s.otherHolders(e, at), func(h keyHolder) bool { return e.PreparedIn.Less(h.Contradicted) })
 }
 
-// foldBusinessKey updates the record of e's business key in response to an event about e. The event
-// must already have been applied to e.
-func (s *State) foldBusinessKey(e *Effect, ev *events.Event, pos events.Position) {
+// foldBusinessKey updates the record of e's business key in response to an event about e. `old`
+// and `e` are the effect's records before and after the event.
+func (s *State) foldBusinessKey(old, e *Effect, ev *events.Event, pos events.Position) {
 	if e.BusinessKey() == "" {
 		return
 	}
@@ -108,6 +107,9 @@ func (s *State) foldBusinessKey(e *Effect, ev *events.Event, pos events.Position
 		if d.Reason == events.ReasonDuplicate {
 			s.recordDuplicate(e, "", ev.Time)
 		}
+		if s.Format() >= 4 && e.isUnprovenAfterResubmission() {
+			e.KeyState = keyKept
+		}
 		s.updateHolder(e, ev.Time, events.Position{})
 	case events.Unknown:
 		if e.Admission == nil { // another copy of the ledger may have admitted the effect
@@ -116,10 +118,36 @@ func (s *State) foldBusinessKey(e *Effect, ev *events.Event, pos events.Position
 	case events.Admitted, events.Completed:
 		s.updateHolder(e, ev.Time, events.Position{})
 	case events.Contradicted:
-		s.updateHolder(e, ev.Time, pos)
-		s.head.Retractions++ // triggers a sweep that ends the unclaimed duplicates
+		if d.PutsInDoubt() {
+			s.reacquireKey(e, ev.Time, pos)
+		}
+	case events.Corrected:
+		if d.ReleaseKey {
+			e.KeyState = keyReleased
+			s.updateHolder(e, ev.Time, events.Position{})
+		} else if old.releasesKey() && !isZeroCost(d.Cost) {
+			s.reacquireKey(e, ev.Time, pos)
+		}
 	default: // other events do not affect the key
 	}
+}
+
+// A keyState overrides what an effect's outcome implies for its business key. It was added in log
+// format 4.
+type keyState string
+
+const (
+	keyKept     keyState = "kept"     // the action may have happened in spite of the outcome
+	keyReleased keyState = "released" // an operator released the key
+)
+
+// reacquireKey makes e hold its business key again, because its action may have happened.
+func (s *State) reacquireKey(e *Effect, at events.Instant, pos events.Position) {
+	if s.Format() >= 4 {
+		e.KeyState = keyKept
+	}
+	s.updateHolder(e, at, pos)
+	s.head.Retractions++ // triggers a sweep that ends the unclaimed duplicates
 }
 
 // recordDuplicate sets e.Duplicate to identify the effect that e duplicates. That effect is the key
@@ -134,10 +162,9 @@ func (s *State) recordDuplicate(e *Effect, named events.EffectID, at events.Inst
 }
 
 // updateHolder adds e to the holders of its business key or removes it, depending on e's state. If
-// the event being applied is a contradiction, `contradicted` is the event's log position. Otherwise
-// it is zero.
+// e reacquires the key, `contradicted` is the log position of the event. Otherwise it is zero.
 func (s *State) updateHolder(e *Effect, at events.Instant, contradicted events.Position) {
-	id, next := e.keyRecordID(), &businessKey{changed: s.head.Last.Seq}
+	id, next := e.keyRecordID(e.BusinessKey()), &businessKey{changed: s.head.Last.Seq}
 	if old := findRecord(s, s.keys, KindBusinessKey, id); old != nil {
 		next.Holders = slices.DeleteFunc(slices.Clone(old.Holders), func(h keyHolder) bool { return !h.isActive(at) })
 	}
@@ -166,7 +193,7 @@ func (s *State) hasKeyRecord(e *Effect) bool {
 	if e.BusinessKey() == "" || e.Admission == nil && e.Unknown == nil {
 		return true
 	}
-	k := findRecord(s, s.keys, KindBusinessKey, e.keyRecordID())
+	k := findRecord(s, s.keys, KindBusinessKey, e.keyRecordID(e.BusinessKey()))
 	return k != nil && (!e.holdsReservation() || slices.ContainsFunc(k.Holders, func(h keyHolder) bool { return h.EffectID == e.ID }))
 }
 
@@ -184,17 +211,19 @@ func (s *State) evictKeys(seq uint64) {
 
 // keyRetention returns how long e keeps its business key after succeeding. Zero means forever.
 func (s *State) keyRetention(e *Effect) time.Duration {
-	if op := s.contract(&e.Prepared.Binding); op != nil && op.Contract.Unique != nil {
-		return op.Contract.Unique.Within
+	if u := s.unique(e); u != nil {
+		return u.Within
 	}
 	return 0
 }
 
 // releasesKey reports whether e releases its business key, which is the case if e provably had no
-// effect or failed at zero cost.
+// effect or failed at zero cost, or if an operator released the key.
 func (e *Effect) releasesKey() bool {
 	switch {
-	case e.Settled == nil || len(e.Contradicted) > 0:
+	case e.KeyState != "":
+		return e.KeyState == keyReleased
+	case e.Settled == nil || e.isDisputed():
 		return false
 	case e.Completion != nil:
 		return e.Completion.Outcome == events.OutcomeNoEffect || e.Completion.ZeroCost

@@ -20,7 +20,7 @@ const (
 	// a settlement, or the completion of an accepted job
 	settledEventBytes = 2<<10 + maxConclusiveEvidenceBytes
 	// the cost in one measured unit
-	costBytesPerUnit = 200
+	costBytesPerUnit = 300
 	// maximum encoded size of inconclusive evidence
 	maxInconclusiveEvidenceBytes = 3 << 10
 	// maximum encoded size of conclusive evidence
@@ -91,7 +91,7 @@ func (s *State) maxHeldBytes(c Command) int64 {
 		return limit - limit/16
 	case Sweep, Orphaned, ReadBarrier, Collect, LoseTrack: // these commands only end existing work
 		return math.MaxInt64
-	case Report, EndAttempt, ReportWebhook:
+	case Report, EndAttempt, ReportWebhook, ReportUnapplied:
 		// a service's response is never dropped (specification section 5)
 		return math.MaxInt64
 	default:

@@ -1,7 +1,6 @@
 package aggregate
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -134,6 +133,7 @@ func (t *draft) markSpooled(e *Effect, o events.Outcome, evidence events.Evidenc
 func (e *Effect) hasEvidence(evidence events.Evidence) bool {
 	return e.Unknown != nil && e.Unknown.Evidence != nil && isSameEvidence(*e.Unknown.Evidence, evidence) ||
 		e.Settled != nil && isSameEvidence(e.Settled.Evidence, evidence) ||
+		e.Corroborated != nil && isSameEvidence(e.Corroborated.Evidence, evidence) ||
 		slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return isSameEvidence(c.Evidence, evidence) })
 }
 
@@ -163,6 +163,7 @@ func (t *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as s
 	}
 	settled := events.Settled{Outcome: r.Outcome, Means: r.Means, Reason: r.Reason, Evidence: r.Evidence, Cost: cost,
 		CostInvalid: invalid, Overrun: overrun, ProviderRef: r.ProviderRef, Late: as.late, AuditIncomplete: as.auditIncomplete, AttemptID: as.attempt}
+	settled.StatedCost = t.s.statedCost(r)
 	if t.s.allowsRetry(e, r) {
 		settled.Retry, settled.RetryAfterMS = true, min(max(r.RetryAfterMS, 0), wire.MaxMS)
 	}
@@ -172,51 +173,6 @@ func (t *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as s
 	}
 	t.emitEffectEvent(e, actor, settled)
 	t.d.Repeat = false
-}
-
-// recordContradiction records evidence that disagrees with the settled outcome. Any additional cost
-// that the evidence proves is charged as overrun.
-func (t *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
-	// A read changes nothing, so a late response to a read is never a contradiction.
-	if e.isConsistentWith(r) || t.s.isReadOnly(e) {
-		return
-	}
-	for _, c := range e.Contradicted {
-		if c.Outcome == r.Outcome && isSameEvidence(c.Evidence, r.Evidence) {
-			return // the same evidence, delivered again
-		}
-	}
-	var extra events.Amounts
-	cost, _, _ := chargedCost(e, r)
-	charged := e.totalSpent()
-	for u, amount := range spentAmounts(r.Outcome, cost) {
-		if more := amount - charged[u]; more > 0 {
-			if extra == nil {
-				extra = events.Amounts{}
-			}
-			extra[u] = more
-		}
-	}
-	t.emitEffectEvent(e, actor, events.Contradicted{Outcome: r.Outcome, Evidence: r.Evidence, Cost: extra})
-	t.d.Repeat = false
-	t.endUnclaimedAttempt(e)
-}
-
-// totalSpent returns the total amounts charged so far for a settled effect.
-func (e *Effect) totalSpent() events.Amounts {
-	total := events.Amounts{}
-	maps.Copy(total, spentAmounts(e.Settled.Outcome, e.Settled.Cost))
-	for _, c := range e.Contradicted {
-		for u, amount := range c.Cost {
-			total[u] += amount
-		}
-	}
-	if e.Completion != nil {
-		for u, amount := range e.Completion.Cost {
-			total[u] += amount
-		}
-	}
-	return total
 }
 
 // isSameEvidence reports whether a and b are equal. The timestamp of operator evidence is ignored,

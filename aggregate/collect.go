@@ -12,7 +12,8 @@ import (
 const MaxCollected = 256
 
 // decide removes terminal records whose retention period has ended (see [State.retentionHorizon]),
-// starting with the oldest. Open and unknown effects are never removed.
+// starting with the oldest. Open and unknown effects, and effects with an open contradiction, are
+// never removed.
 func (c Collect) decide(t *draft) *wire.Error {
 	about := systemSubject
 	if c.Caller != (Caller{}) {
@@ -21,13 +22,21 @@ func (c Collect) decide(t *draft) *wire.Error {
 		}
 		about.actor = c.Actor()
 	}
-	var gone []events.EffectID
+	var gone, retained []events.EffectID
 	end := dueKey(t.in.At, "")
 	for k, id := range t.s.effectsByHorizon() {
-		if k >= end || len(gone) == min(c.Limit, MaxCollected) {
+		if k >= end || len(gone) == min(c.Limit, MaxCollected) || len(retained) == maxRetained {
 			break
 		}
-		gone = append(gone, id)
+		if t.s.jobRetention(t.s.Effect(id)) < t.in.At {
+			gone = append(gone, id)
+		} else if t.s.Format() >= 4 {
+			retained = append(retained, id)
+		}
+	}
+	for _, id := range retained {
+		e := t.s.Effect(id)
+		t.emitEffectEvent(e, events.SystemActor, events.Retained{Until: t.s.jobRetention(e)})
 	}
 	if len(gone) > 0 {
 		t.emit(about, events.Collected{Effects: gone, Horizon: t.in.At})
@@ -35,12 +44,29 @@ func (c Collect) decide(t *draft) *wire.Error {
 	return nil
 }
 
+// maxRetained is the maximum number of jobs whose retention one decision extends.
+const maxRetained = 32
+
+// jobRetention returns the current expiry of the task of an accepted job whose result can still
+// arrive through a query or a webhook. It returns zero for every other effect.
+func (s *State) jobRetention(e *Effect) events.Instant {
+	if !e.Accepted() {
+		return 0
+	}
+	op, task := s.contract(&e.Prepared.Binding), s.Task(e.Tenant, e.TaskID())
+	if op == nil || task == nil || op.Contract.Webhook == nil && !op.Contract.Supports()["query"] {
+		return 0
+	}
+	return task.ExpiresAt
+}
+
 // retentionHorizon returns the time after which a terminal record can be removed. By then nothing
 // can refer to the record, because its binding and task have expired and the service has discarded
 // the idempotency key. It returns zero for a non-terminal record.
 //
 // The computation uses the expiry that the task had when the effect was prepared, so that amending
-// the task does not invalidate the horizon index.
+// the task does not invalidate the horizon index. When an accepted job reaches that time in a task
+// that has been extended, [Collect] moves its horizon with a [events.Retained] event.
 func (s *State) retentionHorizon(e *Effect) events.Instant {
 	if e == nil || !e.isFinished() {
 		return 0

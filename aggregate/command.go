@@ -150,6 +150,9 @@ type (
 		Admit         bool
 		Traceparent   string // trace context of the request; may be empty
 		Tracestate    string // W3C tracestate value that accompanies Traceparent
+		// TokenID identifies the bearer token that authenticated the request. It is empty if the NATS
+		// server did.
+		TokenID string
 		// Retry requests a new attempt of the step. The flag is ignored unless the latest attempt
 		// is retryable.
 		Retry bool
@@ -164,8 +167,10 @@ type (
 	Admit struct {
 		Caller
 		Request wire.AdmitRequest
+		TokenID string // see [Prepare.TokenID]
 	}
-	// Withdraw cancels one of the caller's own effects that has not been claimed yet.
+	// Withdraw cancels one of the caller's own effects that has not been claimed yet, or ends a step
+	// that could be retried.
 	Withdraw struct {
 		Caller
 		EffectID events.EffectID
@@ -185,8 +190,8 @@ type (
 		Signed   policy.Signed
 		Reason   string // free text, not covered by the signature
 	}
-	// Revoke cancels an effect that has not been claimed yet. The effect can belong to any producer
-	// in the caller's tenant.
+	// Revoke is like [Withdraw] for an operator. The effect can belong to any producer in the
+	// caller's tenant.
 	Revoke struct {
 		Caller
 		EffectID events.EffectID
@@ -211,9 +216,12 @@ type (
 		Outcome  events.Outcome
 		Evidence events.Evidence
 		Signed   *policy.Signed
+		// Cost is the cost in the units that the operator states. Other units get their default.
+		Cost        events.Amounts
+		ProviderRef string
 	}
-	// Acknowledge records that an operator accepts the risk of an unknown effect. An
-	// acknowledgement proves nothing about the outcome.
+	// Acknowledge records that an operator accepts the risk of an unknown effect, or closes its
+	// alarms. An acknowledgement proves nothing about the outcome.
 	Acknowledge struct {
 		Caller
 		EffectID events.EffectID

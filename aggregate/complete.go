@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/effectd/effectd/events"
@@ -40,13 +41,16 @@ func (e *Effect) isConsistentWith(r Result) bool {
 }
 
 // complete records the final result of an accepted job, unless one is already recorded. The
-// effect's outcome does not change, and nothing is refunded.
+// effect's outcome does not change.
 func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptions) {
 	if a := e.Running(); a != nil && a.AttemptID != as.attempt {
 		e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
 	}
 	completed := events.Completed{AttemptID: as.attempt, Cost: additionalCost(e, r), CostInvalid: r.CostInvalid, Evidence: r.Evidence, Outcome: r.Outcome,
 		ProviderRef: r.ProviderRef, Reason: r.Reason, ZeroCost: e.failedAtZeroCost(r)}
+	if completed.StatedCost = t.s.statedCost(r); t.s.Format() >= 4 {
+		completed.Released = releasedCost(e, r.Outcome, completed.StatedCost)
+	}
 	if as.signed != nil {
 		completed.Statement, completed.Signature, completed.PublicKey = as.signed.Statement, as.signed.Signature, as.signed.PublicKey
 		completed.WebAuthn = as.signed.WebAuthn
@@ -73,6 +77,30 @@ func additionalCost(e *Effect, r Result) events.Amounts {
 		}
 	}
 	return out
+}
+
+// releasedCost returns how much less a completed job costs than has been charged for it. A job that
+// had no effect costs nothing.
+func releasedCost(e *Effect, o events.Outcome, stated events.Amounts) events.Amounts {
+	charged := e.currentCost()
+	if o == events.OutcomeNoEffect {
+		maps.DeleteFunc(charged, func(_ events.Unit, amount int64) bool { return amount == 0 })
+		return nilIfEmpty(charged)
+	}
+	_, less := costChange(charged, stated)
+	return less
+}
+
+// finalOutcome returns the outcome of the effect's completion or, if there is none, of its
+// settlement.
+func (e *Effect) finalOutcome() events.Outcome {
+	switch {
+	case e.Completion != nil:
+		return e.Completion.Outcome
+	case e.Settled != nil:
+		return e.Settled.Outcome
+	}
+	return events.OutcomeUnknown
 }
 
 // countedAttempts returns the number of attempts that count toward [MaxAttempts]. Polls and

@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A Limit is one of a task's usage limits. ID identifies the counters that track the usage. The ID
-// is preserved when an amendment changes only the maximum. IDs are never reused, so a new limit
-// starts with empty counters.
+// A Limit is one of a task's usage limits. ID identifies the counters that track the usage. Limits
+// with the same usage can share an ID; see [Task.setLimits]. A limit with a new ID starts with empty
+// counters.
 type Limit struct {
 	events.TaskLimit
 	ID int64 `json:"id"`
@@ -106,6 +106,19 @@ func (c *counter) add(cost bucket, at events.Instant) {
 	c.Buckets = slices.Insert(c.Buckets, i, cost)
 }
 
+// subtract takes an amount out of the bucket that it was added to, if that bucket still counts. A
+// bucket that has reached the maximum amount is left alone, because its true sum is not known.
+func (c *counter) subtract(cost bucket) {
+	i := slices.IndexFunc(c.Buckets, func(b bucket) bool { return b.Until == cost.Until })
+	if i < 0 || c.Buckets[i].Amount == events.MaxAmount {
+		return
+	}
+	c.Buckets = slices.Clone(c.Buckets)
+	if c.Buckets[i].Amount -= cost.Amount; c.Buckets[i].Amount <= 0 {
+		c.Buckets = slices.Delete(c.Buckets, i, i+1)
+	}
+}
+
 func counterKey(t *Task, l *Limit, of LimitScope) string {
 	return taskKey(t.Tenant, t.ID) + "\x00" + strconv.FormatInt(l.ID, 10) + "\x00" + l.counterSubject(of)
 }
@@ -143,60 +156,6 @@ func (e *Effect) heldAmount(u events.Unit) int64 {
 	return e.maxAmount(u)
 }
 
-// admissionTime returns the time from which the effect's cost counts against limits, which is
-// normally the time of admission. If this log contains no admission but another copy of the ledger
-// may have admitted the effect, it returns the time at which the outcome became unknown.
-func (e *Effect) admissionTime() events.Instant {
-	switch {
-	case e.Admission != nil:
-		return e.Admission.Receipt.CommittedAt
-	case e.Unknown != nil:
-		return e.Unknown.Since
-	}
-	return e.CreatedAt
-}
-
-// updateLimitCounters updates the counters of an effect's task and its ancestors after an event.
-// `old` and `e` are the effect's records before and after the event.
-func (s *State) updateLimitCounters(old, e *Effect, data events.Data) {
-	var cost events.Amounts
-	switch d := data.(type) {
-	case events.Admitted, events.Unknown:
-	case events.Settled:
-		cost = d.Cost
-	case events.Completed:
-		cost = d.Cost
-	case events.Contradicted:
-		cost = d.Cost
-	default: // other events change neither the held amount nor the cost
-		return
-	}
-	happened := old.Settled == nil && e.Settled != nil && e.Settled.Outcome != events.OutcomeNoEffect
-	// The depth is bounded because a forged log can contain a cycle.
-	for id, depth := e.TaskID(), 0; id != "" && depth < MaxTaskDepth; depth++ {
-		task := s.Task(e.Tenant, id)
-		if task == nil {
-			return
-		}
-		id = task.Parent
-		for i := range task.Limits {
-			l := &task.Limits[i]
-			held, spent := e.heldAmount(l.Unit)-old.heldAmount(l.Unit), cost[l.Unit]
-			if happened && l.Unit == UnitEffects {
-				spent = 1
-			}
-			if held == 0 && spent == 0 {
-				continue
-			}
-			s.updateCounter(counterKey(task, l, e.limitScope()), func(c *counter) {
-				if c.Held += held; held <= 0 {
-					c.add(bucket{usageExpiryTime(l.Window, task.Zone, e.admissionTime()), spent}, e.UpdatedAt)
-				}
-			})
-		}
-	}
-}
-
 // countUnsettled initializes the counters of newly added limits with the unsettled effects of the
 // task and its descendants.
 func (s *State) countUnsettled(task *Task, added []Limit) {
@@ -224,8 +183,8 @@ func (s *State) countUnsettled(task *Task, added []Limit) {
 func (s *State) checkCounters() (errs []error) {
 	want, current := map[string]int64{}, map[string]bool{}
 	s.EachTask(func(t *Task) bool {
-		for i := range t.Limits {
-			current[counterKey(t, &t.Limits[i], LimitScope{})] = true
+		for l := range t.countedLimits {
+			current[counterKey(t, l, LimitScope{})] = true
 		}
 		return true
 	})
@@ -234,9 +193,9 @@ func (s *State) checkCounters() (errs []error) {
 	}
 	s.EachEffect(func(e *Effect) bool {
 		for _, t := range s.taskWithAncestors(e.Tenant, e.TaskID()) {
-			for i := range t.Limits {
-				if held := e.heldAmount(t.Limits[i].Unit); held > 0 {
-					want[counterKey(t, &t.Limits[i], e.limitScope())] += held
+			for l := range t.countedLimits {
+				if held := e.heldAmount(l.Unit); held > 0 {
+					want[counterKey(t, l, e.limitScope())] += held
 				}
 			}
 		}

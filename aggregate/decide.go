@@ -36,8 +36,8 @@ type Decision struct {
 	AttemptID events.AttemptID
 	TaskID    events.TaskID
 	RunID     events.RunID
-	// Collected is set if the request repeats an earlier request whose effect has been
-	// garbage-collected. It contains the record that was retained for that effect.
+	// Collected is set if the request concerns an effect that has been garbage-collected. It
+	// contains the record that was retained for that effect.
 	Collected *Causal
 	// Repeat reports that the request repeated an earlier one and created nothing new.
 	Repeat bool
@@ -111,6 +111,7 @@ type eventEnvelope struct {
 	tenant    events.Tenant
 	actor     events.Actor
 	effect    *Effect
+	collected *Causal // set instead of effect if the effect has been collected
 	operation events.OperationName
 	task      events.TaskID
 	run       events.RunID
@@ -146,6 +147,9 @@ func (t *draft) newEvent(about eventEnvelope, data events.Data) events.Event {
 	if e := about.effect; e != nil {
 		ev.Tenant, ev.EffectID, ev.Operation, ev.TaskID = e.Tenant, e.ID, e.Operation(), e.TaskID()
 		ev.RunID, ev.CausalID, ev.IntentSHA256 = e.Prepared.Context.RunID, e.Prepared.Context.CausalID, e.IntentSHA256()
+	}
+	if c := about.collected; c != nil {
+		ev.Tenant, ev.EffectID, ev.RunID, ev.CausalID = c.Tenant, c.EffectID, c.RunID, c.CausalID
 	}
 	if a, ok := data.(events.Admitted); ok {
 		ev.IntentSHA256 = events.DigestOf(&a.Intent)
@@ -241,4 +245,13 @@ func RefusalError(r events.Reason) *wire.Error { return wire.RefusalError(r) }
 // DigestNonce returns the digest that the log stores in place of a claim's nonce.
 func DigestNonce(nonce string) events.Digest {
 	return events.DigestBytes([]byte(nonce))
+}
+
+// requireFormat returns an error for the named request field if the log's format is older than the
+// given one.
+func (t *draft) requireFormat(format int, field string) *wire.Error {
+	if t.s.Format() >= format {
+		return nil
+	}
+	return wire.FieldError(wire.Unsupported, field, "this feature requires log format "+strconv.Itoa(format)+"; run effectd ledger upgrade")
 }

@@ -37,16 +37,21 @@
 //	    All attempts send the same request with the same key. After a contradiction,
 //	    no attempt of the step is claimed. (Since log format 3.)
 //	A11 An effect is admitted only if no other effect holds its business key, or if an
-//	    approver's signed statement identifies an effect that does. Every effect that may
+//	    approver's signed statement names every effect that does. Every effect that may
 //	    have happened holds its key until the contract releases it. (Since log format 3.)
 //	A12 An effect is admitted only if its maximum cost, added to the current usage, is
 //	    within every limit of its task and the task's ancestors, except for a soft limit
 //	    that the approval lifts. The usage is the maximum cost of all unsettled effects
-//	    plus the settled cost of the effects admitted within the limit's window.
+//	    plus the settled cost of the effects sent within the limit's window.
 //	    (Since log format 3.)
 //	A14 While a pause covers an effect, the effect is not prepared, claimed or resubmitted.
 //	    (Since log format 3.)
 //	A15 When an approved effect is permitted, admitted or claimed, it has as many distinct
-//	    approvers from each group as the policy requires at that moment.
-//	    (Since log format 3.)
+//	    approvers from each group as the policy and the lifted controls require at that
+//	    moment. (Since log format 3.)
+//	A16 A claim, a resubmission and a retry pass the same checks, except for the
+//	    differences that sendRefusal lists. (Since log format 4.)
+//	A17 Evidence that differs from earlier evidence is recorded, and the effect is not
+//	    collected until an operator has closed the contradiction. Only a completion or a
+//	    signed correction lowers a cost. (Since log format 4.)
 package aggregate

@@ -36,11 +36,19 @@ type Effect struct {
 	Acknowledged *wire.Acknowledged    `json:"acknowledged,omitzero"`
 	Contradicted []events.Contradicted `json:"contradicted,omitempty"`
 
+	// The fields in this group were added in log format 4.
+	ContradictionsClosed int                  `json:"contradictions_closed,omitzero"` // the first ones in Contradicted
+	Corrections          []Correction         `json:"corrections,omitempty"`
+	Corroborated         *events.Corroborated `json:"corroborated,omitzero"`
+	Counted              []countedCost        `json:"counted,omitempty"`
+	KeyState             keyState             `json:"key_state,omitzero"`
+	StepEnded            *wire.StepEnded      `json:"step_ended,omitzero"`
+
 	// PreparedIn is the log position of the effect's Prepared event. It is zero in log formats 1
 	// and 2.
 	PreparedIn events.Position `json:"prepared_in,omitzero"`
 	// TaskExpiresAt is the task's expiry at the time the effect was prepared. It is set only if the
-	// task had been amended by then.
+	// task had been amended by then, or if an accepted job has since been retained for longer.
 	TaskExpiresAt events.Instant `json:"task_expires_at,omitzero"`
 	// ExpectsResult is set if the contract records results. The ledger then reserves space for the
 	// effect's result.
@@ -141,6 +149,8 @@ func (e *Effect) ProviderRef() string {
 	switch {
 	case e.Settled != nil && e.Settled.ProviderRef != "":
 		return e.Settled.ProviderRef
+	case e.Corroborated != nil:
+		return e.Corroborated.ProviderRef
 	case e.Completion != nil:
 		return e.Completion.ProviderRef
 	}
@@ -259,7 +269,11 @@ type Causal struct {
 	Retry        *events.Retry `json:"retry,omitzero"`
 	Claimed      bool          `json:"claimed,omitzero"`
 	Contradicted bool          `json:"contradicted,omitzero"`
-	changed      uint64
+	// Operation and Free are set when the effect is collected, since log format 4. Free means that the
+	// effect failed and nothing is charged for it.
+	Operation events.OperationName `json:"operation,omitzero"`
+	Free      bool                 `json:"free,omitzero"`
+	changed   uint64
 }
 
 // causalRecord builds the [Causal] record for an effect that has not been collected.
@@ -273,9 +287,10 @@ func (e *Effect) causalKey() string {
 	return causalKey(e.Tenant, e.Prepared.Context.RunID, e.Prepared.Context.CausalID)
 }
 
-// isFinished reports whether the effect is terminal and has no running attempt or scheduled poll.
+// isFinished reports whether the effect is terminal and has no running attempt, scheduled poll or
+// open contradiction.
 func (e *Effect) isFinished() bool {
-	return e.State.Terminal() && e.Running() == nil && e.Polling == nil
+	return e.State.Terminal() && e.Running() == nil && e.Polling == nil && e.OpenContradictions() == 0
 }
 
 // Run is the record of one invocation of a program or agent, which groups the effects that the

@@ -18,6 +18,7 @@ type evaluation struct {
 	contract *operation.Contract
 	invalid  *wire.Error // the error from validating the payload, if any
 
+	keyed      *operation.Contract // see [State.keyContract]
 	references events.References
 	terms      *contractTerms // nil if the payload is invalid or the references were refused
 
@@ -57,7 +58,7 @@ func (s *State) Evaluate(c Prepare) Prepare {
 		return c
 	}
 	contract := op.Contract
-	x := &evaluation{contract: contract, invalid: c.validate(contract), rules: s.rules, format: s.Format()}
+	x := &evaluation{contract: contract, keyed: s.keyContract(contract), invalid: c.validate(contract), rules: s.rules, format: s.Format()}
 	c.evaluation = x
 	if x.invalid != nil {
 		return c
@@ -69,10 +70,10 @@ func (s *State) Evaluate(c Prepare) Prepare {
 	if x.references, refusal = t.resolveReferences(c, contract); refusal != nil {
 		return c
 	}
-	if x.terms = c.computeTerms(contract, x.references); x.terms.refusal != nil {
+	if x.terms = c.computeTerms(contract, x.keyed, x.references); x.terms.refusal != nil {
 		return c
 	}
-	e := &Effect{Prepared: &events.Prepared{Context: s.sealContext(user, c.Request.SealedContext),
+	e := &Effect{Prepared: &events.Prepared{Context: s.sealContext(user, c.TokenID, c.Request.SealedContext),
 		Binding: events.Binding{Resource: x.terms.resource, TaskID: c.Request.TaskID, OperationVersion: contract.Version, MaxCost: x.terms.bound}}}
 	x.verdict = c.evaluatePolicy(s, user, e, contract)
 	return c
@@ -106,8 +107,8 @@ func (c Prepare) validate(contract *operation.Contract) *wire.Error {
 }
 
 // computeTerms computes the resource, the business key and the cost bound of a valid payload.
-func (c Prepare) computeTerms(contract *operation.Contract, references events.References) *contractTerms {
-	if x := c.cachedEvaluation(contract); x != nil && x.terms != nil && equalReferences(x.references, references) {
+func (c Prepare) computeTerms(contract, keyed *operation.Contract, references events.References) *contractTerms {
+	if x := c.cachedEvaluation(contract); x != nil && x.terms != nil && x.keyed == keyed && equalReferences(x.references, references) {
 		return x.terms
 	}
 	payload := c.Payload
@@ -121,7 +122,7 @@ func (c Prepare) computeTerms(contract *operation.Contract, references events.Re
 	if err != nil {
 		return &contractTerms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", "cannot compute the resource from the payload: "+err.Error())}
 	}
-	key, err := contract.BusinessKey(payload)
+	key, err := businessKeyOf(keyed, contract, payload)
 	if err != nil {
 		return &contractTerms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", "cannot compute the business key from the payload: "+err.Error())}
 	}

@@ -40,6 +40,10 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		if s.head.LedgerID != "" && s.Format() < 2 && d.Format >= 2 {
 			s.head.Upgraded = ev.Time
 		}
+		if s.head.LedgerID != "" && s.Format() < 4 && d.Format >= 4 {
+			s.head.Format4From = pos
+			s.head.Retractions++ // the newest business keys now govern every version
+		}
 		s.head.LedgerID, s.head.Fingerprint, s.head.Limits = d.LedgerID, d.StoreFingerprint, d.Limits
 		s.head.Format = d.Format
 		if !d.Standby {
@@ -60,6 +64,9 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		s.applyRecovered(ev, pos, &d)
 	case events.OperationRegistered:
 		s.setRules(s.rules.withOperation(s.Format(), ev.Operation, d))
+		if s.Format() >= 4 {
+			s.head.Retractions++ // the new version may declare a business key
+		}
 	case events.OperationRetired:
 		s.setRules(s.rules.withRetiredVersion(ev.Operation, d.Version))
 		s.head.Retractions++
@@ -102,6 +109,9 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		s.collect(d.Effects)
 	case events.Prepared:
 		s.applyPrepared(ev, pos, d, size)
+	case events.EvidenceUnapplied, events.Acknowledged:
+		s.foldUnapplied(ev)
+		s.applyEffectEvent(ev, pos, entryTime, size)
 	default:
 		s.applyEffectEvent(ev, pos, entryTime, size)
 	}
@@ -110,7 +120,7 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 func (s *State) openTask(ev *events.Event, pos events.Position, d events.TaskOpened) {
 	t := &Task{Tenant: ev.Tenant, ID: ev.TaskID, Parent: d.Parent, OpenedBy: ev.Actor, Holders: d.Holders, ExpiresAt: d.ExpiresAt, LivesMS: d.ExpiresInMS,
 		Exposure: d.Exposure, Accounts: map[events.Unit]Account{}, Opened: s.identityPosition(pos), Position: pos, Depth: 1, Require: d.Require, Zone: d.Zone}
-	t.setLimits(d.Limits)
+	t.setLimits(d.Limits, s.Format())
 	if parent := s.Task(ev.Tenant, d.Parent); parent != nil {
 		t.Depth = parent.Depth + 1
 		if parent.Amended != nil {
@@ -206,6 +216,18 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		s.endAttempt(&e, d)
 	case events.Acknowledged:
 		e.Acknowledged = &wire.Acknowledged{By: d.By, Reason: d.Reason, At: ev.Time}
+		e.ContradictionsClosed = len(e.Contradicted)
+	case events.Corrected:
+		e.Corrections, e.ContradictionsClosed = append(slices.Clone(e.Corrections), Correction{Corrected: d, At: ev.Time}), len(e.Contradicted)
+		s.spend(e.Tenant, e.TaskID(), d.Charged, d.Charged)
+		s.release(e.Tenant, e.TaskID(), d.Released)
+	case events.Corroborated:
+		e.Corroborated = &d
+	case events.StepEnded:
+		e.StepEnded = &wire.StepEnded{Reason: d.Reason, By: d.By, Detail: d.Detail, At: ev.Time}
+	case events.Retained:
+		e.TaskExpiresAt = d.Until
+	case events.EvidenceUnapplied: // the warning is a record of its own
 	case events.Contradicted:
 		e.Contradicted = append(slices.Clone(e.Contradicted), d)
 		s.spend(e.Tenant, e.TaskID(), d.Cost, d.Cost)
@@ -216,10 +238,11 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 	case events.Completed:
 		e.Completion, e.Polling = &Completion{Completed: d, At: ev.Time}, nil
 		s.spend(e.Tenant, e.TaskID(), d.Cost, d.Cost)
+		s.release(e.Tenant, e.TaskID(), d.Released)
 	default: // evolve handles the events that do not concern a single effect
 		return
 	}
-	s.foldBusinessKey(&e, ev, pos)
+	s.foldBusinessKey(old, &e, ev, pos)
 	s.updateLimitCounters(old, &e, ev.Data)
 	s.replaceEffect(old, &e, size)
 }
@@ -280,6 +303,11 @@ func (s *State) reindex(before, after *Effect) {
 		s.open.Delete(string(before.ID))
 	} else if to && !from {
 		s.open.Set(string(after.ID), after.ID)
+	}
+	if after.OpenContradictions() > 0 {
+		s.alarms.Set(string(after.ID), after.ID)
+	} else if before.OpenContradictions() > 0 {
+		s.alarms.Delete(string(before.ID))
 	}
 	s.updateAgeIndex(before, after)
 	s.reservedSpace += after.reservedSpace() - before.reservedSpace()
@@ -342,6 +370,9 @@ func (s *State) collect(ids []events.EffectID) {
 		c.Collected, c.changed = true, s.head.Last.Seq
 		if e.PreparedIn != (events.Position{}) {
 			c.Claimed, c.Contradicted = e.Claim != nil, len(e.Contradicted) > 0
+		}
+		if s.Format() >= 4 {
+			c.Contradicted, c.Operation, c.Free = left.Disputed, e.Operation(), e.Settled != nil && e.failedWithoutCost()
 		}
 		s.causal.Set(e.causalKey(), c)
 		s.touch(KindCausal, e.causalKey())

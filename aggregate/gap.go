@@ -168,7 +168,7 @@ const Never events.Instant = math.MaxInt64
 // are lost. If there is no gap, or the owner has explicitly allowed the operation, it returns
 // [Never].
 func (s *State) Recognized(c *operation.Contract) events.Instant {
-	return s.head.Gap.deduplicatedUntil(c, Never)
+	return s.deduplicatedUntil(s.head.Gap, c, Never)
 }
 
 // WouldRecognize returns the value that [State.Recognized] would return if history were missing
@@ -176,7 +176,7 @@ func (s *State) Recognized(c *operation.Contract) events.Instant {
 func (s *State) WouldRecognize(c *operation.Contract, since events.Instant, allowed []events.OperationName) events.Instant {
 	gap := s.newGap(since)
 	gap.Allowed = allowed
-	return gap.deduplicatedUntil(c, Never)
+	return s.deduplicatedUntil(gap, c, Never)
 }
 
 // deduplicatedUntil implements [State.Recognized]. It walks the gaps from newest to oldest, and
@@ -185,11 +185,11 @@ func (s *State) WouldRecognize(c *operation.Contract, since events.Instant, allo
 //
 // The exemption applies only to requests that were made after the owner's confirmation. An earlier
 // request was already in the queue, so another copy of the ledger may have processed it.
-func (g *Gap) deduplicatedUntil(c *operation.Contract, requested events.Instant) events.Instant {
+func (s *State) deduplicatedUntil(g *Gap, c *operation.Contract, requested events.Instant) events.Instant {
 	until := Never
 	for ; g != nil && (requested < g.Since || !slices.Contains(g.Allowed, c.Name)); g = g.Before {
 		known := g.From
-		if i := c.Idempotency; c.Unique == nil && !g.OtherKeys && i != nil && i.Concurrent && i.MismatchHarmless() {
+		if i := c.Idempotency; s.keyContract(c).Unique == nil && !g.OtherKeys && i != nil && i.Concurrent && i.MismatchHarmless() {
 			// Allow for the duration of a send and for clock skew.
 			known = known.Add(max(i.Retention-c.Timeout-time.Minute, 0))
 		}

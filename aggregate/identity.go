@@ -84,9 +84,14 @@ func (s *State) activeHolders(t *Task) []events.Actor {
 	return slices.DeleteFunc(slices.Clone(t.Holders), func(h events.Actor) bool { return !s.Holds(t, h) })
 }
 
-// isOpener reports whether the task was opened by the user who currently has the given name.
+// isOpener reports whether the user who currently has the given name opened the task, and still
+// holds the parent from which that authority came.
 func (s *State) isOpener(t *Task, name events.Actor) bool {
-	return t.OpenedBy == name && s.isOwnerSince(name, t.Opened)
+	if t.OpenedBy != name || !s.isOwnerSince(name, t.Opened) {
+		return false
+	}
+	parent := s.Task(t.Tenant, t.Parent)
+	return parent == nil || s.Holds(parent, name)
 }
 
 // Began reports whether the caller started the run.

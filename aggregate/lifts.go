@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/oklog/ulid/v2"
 
@@ -51,6 +52,9 @@ func (s *State) evaluateApprovalRequest(e *Effect, producer events.User) (policy
 func (s *State) requiredLifts(e *Effect, at events.Instant) (needed events.Lifts) {
 	if others := s.otherHolders(e, at); len(others) > 0 && s.allowsDuplicates(e) {
 		needed.DuplicateOf = others[0].EffectID
+		for i := 0; i < len(others) && s.Format() >= 4; i++ {
+			needed.Holders = append(needed.Holders, others[i].EffectID)
+		}
 	}
 	needed.Limits = s.findLiftableLimits(e, at)
 	return needed
@@ -69,12 +73,18 @@ func (s *State) isLiftable(e *Effect, signed policy.Statement) bool {
 	if signed.Lifts == nil {
 		return true
 	}
-	if first := signed.Lifts.DuplicateOf; first != "" {
-		if _, err := ulid.ParseStrict(string(first)); err != nil || !s.allowsDuplicates(e) {
+	lifts := signed.Lifts
+	if lifts.DuplicateOf != "" || len(lifts.Holders) > 0 {
+		isInvalid := func(id events.EffectID) bool {
+			_, err := ulid.ParseStrict(string(id))
+			return err != nil
+		}
+		if isInvalid(lifts.DuplicateOf) || slices.ContainsFunc(lifts.Holders, isInvalid) || !s.allowsDuplicates(e) ||
+			len(lifts.Holders) > 0 && s.Format() < 4 {
 			return false
 		}
 	}
-	if slices.ContainsFunc(signed.Lifts.Limits, func(l events.LiftedLimit) bool { return !l.IsSoft() }) {
+	if slices.ContainsFunc(lifts.Limits, func(l events.LiftedLimit) bool { return !l.IsSoft() || namesApprovers(l.TaskLimit) && s.Format() < 4 }) {
 		return false
 	}
 	return s.Format() >= 3 && signed.Decision == policy.DecisionApprove
@@ -94,11 +104,43 @@ func (t *draft) checkLifts(e *Effect, signed policy.Statement) *wire.Error {
 			"not allow the \"request_approval\" action for this effect; review the pending effect again and sign its "+
 			"current statement")
 	}
-	if !signed.Lifts.OrZero().Covers(t.s.requiredLifts(e, t.in.At)) {
+	lifted, needed := signed.Lifts.OrZero(), t.s.requiredLifts(e, t.in.At)
+	if i := slices.IndexFunc(needed.Holders, func(h events.EffectID) bool { return !lifted.Names(h) }); i >= 0 {
+		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement does not name effect "+string(needed.Holders[i])+
+			", which holds the same business key, so this approval would repeat the action once more; review the pending effect "+
+			"again, and sign its current statement only if that is intended")
+	}
+	if !lifted.Covers(needed) {
 		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement is missing a limit or duplicate check that "+
 			"the approval needs to override; review the pending effect again and sign its current statement")
 	}
 	return nil
+}
+
+// liftQuorums returns the quorums that the owner currently requires for overriding the given
+// controls.
+func (s *State) liftQuorums(e *Effect, lifts events.Lifts) (all []policy.Quorum) {
+	add := func(control, group string, count int) {
+		if group != "" || count > 0 {
+			all = append(all, policy.Quorum{Policy: control, Group: group, Count: max(count, 1)})
+		}
+	}
+	if lifts.DuplicateOf != "" {
+		if u := s.unique(e); u != nil {
+			add("business key", u.Approvers, u.Approvals)
+		}
+	}
+	if len(lifts.Limits) == 0 {
+		return all
+	}
+	for _, task := range s.taskWithAncestors(e.Tenant, e.TaskID()) {
+		for _, l := range task.Limits {
+			if lifts.HasLimit(task.ID, l.TaskLimit) {
+				add("limit "+l.String()+" of task "+string(task.ID), l.Approvers, l.Approvals)
+			}
+		}
+	}
+	return all
 }
 
 // describeDuplicate explains why a duplicate needs an approval, or returns "" if the effect is not
@@ -109,6 +151,9 @@ func describeDuplicate(p *wire.Pending) string {
 		return ""
 	}
 	reason := "this effect duplicates effect " + string(d.EffectID) + ", which has the same business key"
+	if d.Others > 0 {
+		reason += " (" + strconv.Itoa(d.Others+1) + " effects hold that key)"
+	}
 	if d.Unsettled {
 		reason = "an earlier effect has not been settled and may still take effect: " + reason
 	}

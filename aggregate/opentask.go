@@ -26,7 +26,7 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 		c.ExpiresAt = t.in.At.Add(time.Duration(r.ExpiresInMS) * time.Millisecond)
 	}
 	opened := events.TaskOpened{Parent: r.Parent, Budgets: maps.Clone(r.Budgets), Exposure: r.Exposure,
-		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, Require: r.Require, Limits: r.Limits}
+		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, Require: r.Require, Limits: resolveApprovers(r.Limits, nil)}
 	if t.s.Format() >= 2 {
 		opened.ExpiresInMS = r.ExpiresInMS
 	}
@@ -52,9 +52,12 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 		opened.Zone = buildZone(c.Location, t.in.At, opened.ExpiresAt)
 	}
 	if len(opened.Limits) > 0 || opened.Zone != nil {
-		if refusal := t.requireFormat3("limits"); refusal != nil {
+		if refusal := t.requireFormat(3, "limits"); refusal != nil {
 			return refusal
 		}
+	}
+	if refusal := t.checkLimitsSupported(opened.Limits); refusal != nil {
+		return refusal
 	}
 	if known != nil && known.matchesOriginalTerms(&opened) && (user.Role == events.RoleOperator || t.s.isOpener(known, c.Actor()) || t.s.Holds(known, c.Actor())) {
 		if slices.ContainsFunc(known.Holders, func(h events.Actor) bool { return !t.s.isOwnerSince(h, known.grantPosition(h)) }) {

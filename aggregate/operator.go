@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"fmt"
+	"maps"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
@@ -18,26 +19,20 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
+	result := Result{Outcome: c.Outcome, Reason: events.ReasonOperatorEstablished, Cost: c.Cost, ProviderRef: c.ProviderRef}
+	if refusal := c.checkValues(t, e); refusal != nil {
+		return refusal
+	}
 	completable := t.s.isCompletable(e)
-	if e.State == wire.StateSettled && !completable && e.isConsistentWith(Result{Outcome: c.Outcome}) {
-		t.d.Repeat = true
-		return nil
+	if e.State == wire.StateSettled && !completable && e.isConsistentWith(result) {
+		return c.replyToRepeat(t, e, result)
 	}
 	if e.State != wire.StateUnknown && !completable && e.Completion == nil {
 		return wire.NewError(wire.IllegalTransition, "an operator can settle an effect only if its outcome is unknown")
 	}
-	evidence := c.Evidence
-	evidence.Source, evidence.Who, evidence.At = sourceOperator, c.Actor(), t.in.At
-	evidence.SHA256 = events.DigestBytes(evidence.Named)
-	if n := len(evidence.Named); n > MaxEvidence {
-		return wire.FieldError(wire.RecordTooLarge, "evidence", fmt.Sprintf(
-			"the evidence document is %d bytes long, but the limit is %d bytes; store the document elsewhere "+
-				"and use its location as the reference",
-			n, MaxEvidence))
-	}
-	if len(events.CanonicalOf(evidence)) > maxConclusiveEvidenceBytes {
-		return wire.FieldError(wire.RecordTooLarge, "evidence.reference", "the reference is too long to be stored together "+
-			"with the evidence document")
+	evidence, refusal := t.operatorEvidence(c.Caller, c.Evidence)
+	if refusal != nil {
+		return refusal
 	}
 	if lacks := t.s.missingEvidence(e, c.Outcome, "", evidence.Named); lacks != "" {
 		return wire.FieldError(wire.InvalidRequest, "evidence."+lacks, "the operation requires this field to settle an "+
@@ -54,7 +49,7 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	if c.Signed != nil {
 		as.signed = &events.Settled{Statement: c.Signed.Statement, Signature: c.Signed.Signature, PublicKey: c.Signed.PublicKey, WebAuthn: c.Signed.WebAuthn}
 	}
-	result := Result{Outcome: c.Outcome, Reason: events.ReasonOperatorEstablished, Evidence: evidence}
+	result.Evidence = evidence
 	if completable {
 		t.complete(e, c.Actor(), result, as)
 		return nil
@@ -65,45 +60,121 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	return nil
 }
 
+// checkValues checks the cost and the provider reference that the operator states.
+func (c SettleByOperator) checkValues(t *draft, e *Effect) *wire.Error {
+	switch {
+	case len(c.Cost) > 0 && t.s.Format() < 4:
+		return t.requireFormat(4, "cost")
+	case c.ProviderRef != "" && t.s.Format() < 4:
+		return t.requireFormat(4, "provider_ref")
+	case c.Outcome == events.OutcomeNoEffect && !isZeroCost(c.Cost):
+		return wire.FieldError(wire.InvalidRequest, "cost", "the outcome \"no_effect\" cannot have a cost; omit the cost, or state another outcome")
+	}
+	return e.checkCostUnits(c.Cost)
+}
+
+// checkCostUnits refuses a cost in a unit that the effect is not charged in, which is most likely a
+// misspelling that would leave the intended unit unchanged.
+func (e *Effect) checkCostUnits(cost events.Amounts) *wire.Error {
+	known := events.Amounts{}
+	maps.Copy(known, e.Prepared.Binding.MaxCost)
+	if e.Settled != nil {
+		maps.Copy(known, e.currentCost())
+	}
+	for _, u := range sortedUnits(cost) {
+		if _, ok := known[u]; !ok || u == UnitEffects {
+			return wire.FieldError(wire.InvalidRequest, "cost."+string(u), fmt.Sprintf("the effect is not charged in this unit; its units are %v", sortedUnits(known)))
+		}
+	}
+	return nil
+}
+
+// replyToRepeat handles a settlement with the outcome that the effect already has. It refuses values
+// that were not recorded, because the operator would otherwise assume that they had been.
+func (c SettleByOperator) replyToRepeat(t *draft, e *Effect, r Result) *wire.Error {
+	was := t.s.earlierTestimony(e, r)
+	for u, amount := range t.s.statedCost(r) {
+		if recorded, stated := was.stated[u]; stated && amount != recorded || !stated && amount != was.defaulted[u] {
+			return wire.FieldError(wire.IllegalTransition, "cost", "the effect is already settled at another cost; to change the cost, use effectd correct")
+		}
+	}
+	if c.ProviderRef != "" && c.ProviderRef != was.providerRef {
+		return wire.FieldError(wire.IllegalTransition, "provider_ref", "the effect is already settled, and its provider reference cannot be changed")
+	}
+	t.d.Repeat = true
+	return nil
+}
+
+// operatorEvidence completes the evidence that an operator submits, and checks its size.
+func (t *draft) operatorEvidence(c Caller, evidence events.Evidence) (events.Evidence, *wire.Error) {
+	evidence.Source, evidence.Who, evidence.At = sourceOperator, c.Actor(), t.in.At
+	evidence.SHA256 = events.DigestBytes(evidence.Named)
+	if n := len(evidence.Named); n > MaxEvidence {
+		return evidence, wire.FieldError(wire.RecordTooLarge, "evidence", fmt.Sprintf(
+			"the evidence document is %d bytes long, but the limit is %d bytes; store the document elsewhere "+
+				"and use its location as the reference",
+			n, MaxEvidence))
+	}
+	if len(events.CanonicalOf(evidence)) > maxConclusiveEvidenceBytes {
+		return evidence, wire.FieldError(wire.RecordTooLarge, "evidence.reference", "the reference is too long to be stored together "+
+			"with the evidence document")
+	}
+	return evidence, nil
+}
+
 // sourceOperator is the source of evidence that an operator submits.
 const sourceOperator = "operator"
 
 // verifySignature verifies the operator's signed statement, if there is one. A statement is
-// required for the outcome no_effect.
+// required for the outcome no_effect, and for a cost below the maximum or below the current charge.
 func (c SettleByOperator) verifySignature(t *draft, user events.User, e *Effect, evidence events.Digest) *wire.Error {
 	if c.Signed == nil {
 		if c.Outcome == events.OutcomeNoEffect {
 			return wire.FieldError(wire.ApprovalInvalid, "statement", "settling an effect as \"no_effect\" requires the "+
 				"operator's signature")
 		}
+		for _, u := range sortedUnits(c.Cost) {
+			if c.Cost[u] < e.Prepared.Binding.MaxCost[u] || e.Settled != nil && c.Cost[u] < e.totalSpent()[u] {
+				return wire.FieldError(wire.ApprovalInvalid, "statement", "settling an effect below its maximum cost requires the "+
+					"operator's signature")
+			}
+		}
 		return nil
 	}
 	_, err := policy.VerifySettlement(*c.Signed, t.signingKeys(user, *c.Signed), policy.Settlement{V: events.Format, LedgerID: t.s.head.LedgerID,
 		EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, Outcome: c.Outcome, EvidenceSHA256: evidence,
-		Operator: c.Actor(), IssuedAt: t.in.At})
+		Operator: c.Actor(), IssuedAt: t.in.At, Cost: &c.Cost, ProviderRef: c.ProviderRef})
 	if err != nil {
 		return wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
 	}
 	return nil
 }
 
-// decide records that an operator accepts the risk of an unknown outcome. It neither settles the
-// effect nor releases any budget.
+// decide records that an operator accepts the risk of an unknown outcome, or closes the effect's
+// open contradictions and its warning about unapplied evidence. It changes no outcome and no cost.
 func (c Acknowledge) decide(t *draft) *wire.Error {
 	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
 	if refusal != nil {
 		return refusal
+	}
+	if u, ok := t.s.unapplied.Get(string(c.EffectID)); ok && u.Tenant == c.Tenant && t.s.Effect(c.EffectID) == nil {
+		return c.acknowledgeCollected(t, user, u)
 	}
 	e, refusal := t.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionAcknowledge)
 	if refusal != nil {
 		return refusal
 	}
 	switch {
-	case e.Acknowledged != nil:
+	case e.OpenContradictions() > 0 || t.s.openWarning(e.ID) != nil:
+		if refusal := t.requireFormat(4, ""); refusal != nil {
+			return refusal
+		}
+	case e.Acknowledged != nil || len(e.Contradicted) > 0:
 		t.d.Repeat = true
 		return nil
 	case e.State != wire.StateUnknown:
-		return wire.NewError(wire.IllegalTransition, "an effect can be acknowledged only if its outcome is unknown")
+		return wire.NewError(wire.IllegalTransition, "an effect can be acknowledged only if its outcome is unknown, or if it has an "+
+			"open contradiction or a warning about unapplied evidence")
 	}
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal

@@ -51,6 +51,9 @@ func (c Prepare) decide(t *draft) *wire.Error {
 
 // create prepares a new effect, which is a step's first attempt or a retry.
 func (c Prepare) create(t *draft, user events.User) *wire.Error {
+	if refusal := t.checkToken(c.Caller, c.TokenID); refusal != nil {
+		return refusal
+	}
 	if refusal := t.checkRunOpen(c.Caller, *c.Request.RunID); refusal != nil {
 		return refusal
 	}
@@ -80,7 +83,9 @@ func (c Prepare) replyToRepeat(t *draft, latest *Causal) *wire.Error {
 		return nil
 	}
 	c.Request.CausalID = &latest.CausalID
-	if t.d.Frozen = !t.s.Owned(e) || !matchesSealedContext(&e.Prepared.Context, c.Request.SealedContext); t.d.Frozen {
+	// An effect that was only prepared is admitted only from the source that prepared it.
+	fromElsewhere := e.Prepared.OnPermit == events.OnPermitHold && e.isBeforeAdmission() && t.s.hasOtherAuthSource(e, c.TokenID)
+	if t.d.Frozen = fromElsewhere || !t.s.Owned(e) || !matchesSealedContext(&e.Prepared.Context, c.Request.SealedContext); t.d.Frozen {
 		return nil
 	}
 	switch e = t.recordLapse(e); e.State {
@@ -161,13 +166,13 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 		return nil, wire.FieldError(wire.Unsupported, "subject", "specifying a subject requires log format 2; run effectd ledger upgrade")
 	}
 	recognized := t.s.Recognized(op.Contract)
-	if recognized <= t.in.At && op.Contract.Unique != nil {
+	if recognized <= t.in.At && t.s.keyContract(op.Contract).Unique != nil {
 		return nil, wire.FieldError(wire.Unsupported, "operation", "cannot check for duplicate business keys, because part of the ledger's history is missing; to accept the risk of duplicates, the owner can run effectd ledger confirm-place --allow "+string(op.Contract.Name))
 	}
 	if recognized <= t.in.At {
 		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, so this request could duplicate an effect that was sent during the missing period; to accept this risk, the owner can run effectd ledger confirm-place --allow "+string(op.Contract.Name))
 	}
-	if c.Queued != 0 && t.s.head.Gap.deduplicatedUntil(op.Contract, c.Queued) <= t.in.At {
+	if c.Queued != 0 && t.s.deduplicatedUntil(t.s.head.Gap, op.Contract, c.Queued) <= t.in.At {
 		return nil, wire.FieldError(wire.Unsupported, "operation", "the request was already in the queue when part of the "+
 			"ledger's history was lost, so it may have taken effect; check with the service, and resubmit the "+
 			"request only if it did not take effect")
@@ -199,7 +204,7 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 	if refusal != nil {
 		return nil, refusal
 	}
-	terms := c.computeTerms(contract, references)
+	terms := c.computeTerms(contract, t.s.keyContract(contract), references)
 	if terms.refusal != nil {
 		return nil, terms.refusal
 	}
@@ -216,7 +221,7 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 	if expires <= t.in.At {
 		return nil, wire.FieldError(wire.Expired, "expires_at", "must be later than the current ledger time")
 	}
-	ctx := t.s.sealContext(user, r.SealedContext)
+	ctx := t.s.sealContext(user, c.TokenID, r.SealedContext)
 	id := events.EffectID(t.nextID())
 	prepared := c.payloadFields(contract)
 	payloadSHA256 := prepared.Binding.PayloadSHA256
@@ -338,9 +343,9 @@ func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequ
 	if approvalRequest != nil {
 		statement := t.s.buildApprovalStatement(e, policy.DecisionApprove, "", 0).Text()
 		size := len(approvalRequest.JSON()) + 2*len(statement) + 8192
-		if limits := t.s.findLiftableLimits(e, t.in.At); len(limits) > 0 {
-			// The lifted limits appear in both the statement and the authorization.
-			size += 3 * encodedSize(limits)
+		if lifts := t.s.requiredLifts(e, t.in.At); !lifts.IsZero() {
+			// The lifted controls appear in both the statement and the authorization.
+			size += 3 * encodedSize(&lifts)
 		}
 		largest = max(largest, int64(size))
 	}
@@ -357,37 +362,4 @@ func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequ
 		return wire.NewError(wire.QuotaExceeded, "the principal has reached its maximum number of prepared effects")
 	}
 	return nil
-}
-
-// authentication is the method by which the NATS server authenticates every principal.
-var authentication = events.Auth{Source: "nkey", Strength: "signature"}
-
-// sealContext builds an effect's sealed context. The caller's identity comes from the user list,
-// and the provenance fields, such as the run ID, come from the request.
-func (s *State) sealContext(u events.User, c wire.SealedContext) events.Context {
-	ctx := events.Context{V: events.Format, Tenant: u.Tenant, Principal: u.Principal,
-		Auth: authentication, RunID: *c.RunID, CausalID: *c.CausalID}
-	if s.Format() >= 2 {
-		ctx.Auth.UserID = u.Identity()
-	}
-	for _, f := range []struct {
-		to   *string
-		from *string
-	}{{&ctx.Service, c.Service}, {&ctx.Session, c.Session}, {&ctx.Process, c.Process}, {&ctx.HostBinding, c.HostBinding}, {&ctx.Subject, c.Subject}} {
-		if f.from != nil {
-			*f.to = *f.from
-		}
-	}
-	return ctx
-}
-
-// matchesSealedContext reports whether every field of the request's context c is identical to the
-// corresponding field of the sealed context ctx. A field that is present in only one of them counts
-// as a difference.
-func matchesSealedContext(ctx *events.Context, c wire.SealedContext) bool {
-	same := func(sealed string, given *string) bool {
-		return given == nil && sealed == "" || given != nil && sealed != "" && *given == sealed
-	}
-	return c.RunID != nil && *c.RunID == ctx.RunID && c.CausalID != nil && *c.CausalID == ctx.CausalID &&
-		same(ctx.Service, c.Service) && same(ctx.Session, c.Session) && same(ctx.Process, c.Process) && same(ctx.HostBinding, c.HostBinding) && same(ctx.Subject, c.Subject)
 }

@@ -51,7 +51,7 @@ func (s *State) quorums(e *Effect) []policy.Quorum {
 func (s *State) IgnoresQuorums() bool { return s.rules.policy.HasQuorums() && !s.rules.hasQuorums }
 
 // A ballot contains the quorums that an effect requires and the valid approvals that it has
-// received. Both are determined by the current policy and user list.
+// received. Both are determined by the current policy, controls and user list.
 type ballot struct {
 	quorums   []policy.Quorum
 	approvals []Approval
@@ -61,7 +61,7 @@ type ballot struct {
 // ballot returns the ballot of an effect at the given time. The ballot excludes the final approval,
 // which is stored in the permit.
 func (s *State) ballot(e *Effect, at events.Instant) ballot {
-	if e.Permit != nil || len(e.Approvals) == 0 {
+	if e.Permit != nil {
 		return s.ballotWithLifts(e, at, e.liftedControls())
 	}
 	return s.ballotWithLifts(e, at, s.requiredLifts(e, at))
@@ -71,7 +71,7 @@ func (s *State) ballot(e *Effect, at events.Instant) ballot {
 // controls. An approval counts only if its statement lists all of those controls, because an
 // approver cannot consent to an override without having seen it.
 func (s *State) ballotWithLifts(e *Effect, at events.Instant, lifts events.Lifts) ballot {
-	b := ballot{quorums: s.quorums(e)}
+	b := ballot{quorums: append(s.quorums(e), s.liftQuorums(e, lifts)...)}
 	for _, a := range e.Approvals {
 		u, known := s.User(a.Approver)
 		if known && u.Identity() == a.UserID && u.Role == events.RoleApprover && !u.Expired(at) && b.isEligible(u) &&
@@ -166,9 +166,9 @@ func (b ballot) checkEligible(u events.User) *wire.Error {
 }
 
 // lacksQuorum reports whether an effect that was permitted by approval no longer has enough valid
-// approvals, because the policy or the users have changed.
+// approvals, because the policy, the controls or the users have changed.
 func (s *State) lacksQuorum(e *Effect, approver events.User, at events.Instant) bool {
-	return s.rules.hasQuorums && !s.ballot(e, at).isCompleteWith(approver)
+	return (s.rules.hasQuorums || e.Permit.Authorization.Lifts != nil) && !s.ballot(e, at).isCompleteWith(approver)
 }
 
 // recordApproval records a verified approval for an effect that will still need more approvals

@@ -69,7 +69,7 @@ func (c StartAttempt) decide(t *draft) *wire.Error {
 			return wire.FieldError(wire.ReconciliationUnsupported, "method", "the operation does not declare a query")
 		}
 	case events.MethodResubmitSameKey:
-		if refusal := t.checkResubmittable(e, contract.Contract, end, c.CredentialSHA256); refusal != nil {
+		if refusal := checkResubmittable(e, contract.Contract, end, c.CredentialSHA256); refusal != nil {
 			return refusal
 		}
 		if refusal := t.s.checkResubmitAuthority(e, user, t.in.At); refusal != nil {

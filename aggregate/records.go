@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 
 	"github.com/tidwall/btree"
@@ -37,6 +38,8 @@ const (
 	KindTally Kind = 'y'
 	// KindCounter is the kind of record that tracks a task's usage of one of its limits.
 	KindCounter Kind = 'm'
+	// KindUnapplied is the kind of an [Unapplied] record.
+	KindUnapplied Kind = 'u'
 )
 
 // These are the kinds of index rows. Index rows are used to find records that are not in memory.
@@ -58,8 +61,14 @@ const (
 
 // Kinds lists every kind of record in loading order.
 func Kinds() []Kind {
-	return []Kind{KindHead, KindRules, KindTotal, KindTally, KindTask, KindCounter, KindRun, KindCausal, KindEffect, KindBusinessKey}
+	return slices.Concat(residentKinds, evictableKinds)
 }
+
+// Records of the resident kinds are always in memory.
+var (
+	residentKinds  = []Kind{KindHead, KindRules, KindTotal, KindUnapplied}
+	evictableKinds = []Kind{KindTally, KindTask, KindCounter, KindRun, KindCausal, KindEffect, KindBusinessKey}
+)
 
 // Key identifies one record of the state.
 type Key struct {
@@ -134,6 +143,9 @@ func (s *State) UseRecord(k Key, use func([]byte)) bool {
 	case KindTotal:
 		t, _ := s.totals.Get(k.ID)
 		return withEncodedRecord(t, use)
+	case KindUnapplied:
+		u, _ := s.unapplied.Get(k.ID)
+		return withEncodedRecord(u, use)
 	case KindTally:
 		return withEncodedRecord(findRecord(s, s.tallies, k.Kind, k.ID), use)
 	default: // Any other kind is an index row, not a record.
@@ -219,6 +231,8 @@ func (s *State) Load(k Key, value []byte) error {
 			s.totals.Set(k.ID, t)
 			s.records += t.Records()
 		})
+	case KindUnapplied:
+		err = loadRecord(value, func(u *Unapplied) { s.unapplied.Set(k.ID, u) })
 	case KindTally:
 		err = loadRecord(value, func(t *Tally) { s.tallies.Set(k.ID, t) })
 	default:
@@ -293,6 +307,7 @@ func (s *State) eachRecord(f func(Key, []byte)) {
 	visit(Key{Kind: KindHead})
 	visit(Key{Kind: KindRules})
 	s.totals.Scan(func(id string, _ *Total) bool { visit(Key{KindTotal, id}); return true })
+	s.unapplied.Scan(func(id string, _ *Unapplied) bool { visit(Key{KindUnapplied, id}); return true })
 	visitRecords(s, s.tallies, KindTally, visit, f)
 	visitRecords(s, s.tasks, KindTask, visit, f)
 	visitRecords(s, s.counters, KindCounter, visit, f)

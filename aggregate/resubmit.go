@@ -7,16 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// If the original request never arrived, a resubmission is the first request to reach the service.
-// A resubmission must therefore pass the same checks as a claim, both when it is authorized and
-// just before it is sent.
-//
-// The one exception is that the permit and the binding are allowed to have expired. In place of
-// that check, an operator must authorize the resubmission, and the service must still retain the
-// idempotency key.
-
 // checkResubmitAuthority checks that the effect is still authorized and that the operator may
-// resubmit it.
+// resubmit it. It runs when the resubmission is authorized, and again just before it is sent.
 func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at events.Instant) *wire.Error {
 	o := s.contract(&e.Prepared.Binding)
 	if o == nil {
@@ -25,28 +17,34 @@ func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at event
 	if allowed, _ := s.authorize(policy.ActionResubmit, operator, o.Contract, s.policyContext(e, o.Contract)); !allowed.Allow {
 		return wire.FieldError(wire.PolicyDenied, "method", `the owner's policy does not allow resubmitting this effect; the policy must explicitly permit Action::"resubmit", because a resubmission can cause the action to happen if the original request never reached the service`)
 	}
-	reason := s.closeReason(e, at)
-	if run := s.Run(e.Tenant, e.Prepared.Context.RunID); reason == "" && run != nil && run.Outcome == events.RunOutcomeCancelled {
-		reason = events.ReasonRunCancelled
-	}
-	if reason == "" && s.isForbidden(e, at) {
-		return wire.FieldError(wire.PolicyDenied, "method", "the owner's policy no longer allows the effect; reconcile it "+
-			"with the query method, or settle it with evidence")
-	}
-	if reason == "" && s.isKeyReacquired(e, at) {
-		return wire.FieldError(wire.DuplicateEffect, "method", "new evidence shows that another effect with the same "+
-			"business key may have happened; reconcile this effect with the query method, or settle it with evidence")
-	}
-	if reason == "" {
+	const instead = "; reconcile the effect with the \"query\" method, or settle it with evidence"
+	switch reason := s.sendRefusal(e, byResubmission, at); reason {
+	case "":
 		return pausedError(s.PauseOf(e))
+	case events.ReasonPolicyDenied:
+		return wire.FieldError(wire.PolicyDenied, "method", "the owner's policy no longer allows the effect, or the effect no longer "+
+			"has the approvers that it needs"+instead)
+	case events.ReasonDuplicate:
+		return wire.FieldError(wire.DuplicateEffect, "method", "another effect with the same business key may have happened, or "+
+			"has been approved in place of this one"+instead)
+	default:
+		refusal := RefusalError(reason)
+		return wire.FieldError(refusal.Code, "method", refusal.Message+instead)
 	}
-	refusal := RefusalError(reason)
-	return wire.FieldError(refusal.Code, "method", refusal.Message+"; reconcile the effect with the \"query\" method, or settle it with evidence")
+}
+
+// isResubmittable reports whether an operator who has the policy's permission could resubmit e now,
+// provided that the operation's secrets have not changed.
+func (s *State) isResubmittable(e *Effect, at events.Instant) bool {
+	op := s.contract(&e.Prepared.Binding)
+	return e.State == wire.StateUnknown && e.Claim != nil && op != nil && e.Running() == nil && e.countedAttempts() < MaxAttempts &&
+		checkResubmittable(e, op.Contract, at.Add(DefaultAttemptDeadline), e.Claim.CredentialSHA256) == nil &&
+		s.sendRefusal(e, byResubmission, at) == "" && s.PauseOf(e) == nil
 }
 
 // checkResubmittable checks that the effect's contract and original claim allow it to be
 // resubmitted with the same idempotency key before the deadline.
-func (t *draft) checkResubmittable(e *Effect, c *operation.Contract, deadline events.Instant, credential events.Digest) *wire.Error {
+func checkResubmittable(e *Effect, c *operation.Contract, deadline events.Instant, credential events.Digest) *wire.Error {
 	switch {
 	case !c.Supports()["resubmit_same_key"]:
 		return wire.FieldError(wire.ReconciliationUnsupported, "method", "the operation does not support resubmitting an "+

@@ -94,9 +94,10 @@ func (e *Effect) wasResubmitted() bool {
 	})
 }
 
-// isRetryable reports whether attempt e of step p may be retried.
-func (s *State) isRetryable(p step, e *Effect, at events.Instant) bool {
-	if p.latest().EffectID != e.ID || len(p) == events.MaxStepAttempts || !s.hasRetryableOutcome(e, at) {
+// canHaveNextAttempt reports whether the history of step p allows an attempt after e. That attempt
+// is then checked like every new effect.
+func (s *State) canHaveNextAttempt(p step, e *Effect, at events.Instant) bool {
+	if p.latest().EffectID != e.ID || e.StepEnded != nil || s.openWarning(e.ID) != nil || len(p) == events.MaxStepAttempts || !s.hasRetryableOutcome(e, at) {
 		return false
 	}
 	return !s.precedesGap(e) && !s.isContradicted(p)
@@ -109,43 +110,12 @@ func (s *State) precedesGap(e *Effect) bool {
 	return s.head.Gap != nil && e.PreparedIn.Less(s.head.Gap.Position)
 }
 
-// isContradicted reports whether later evidence contradicts the outcome of any attempt of step p.
+// isContradicted reports whether later evidence disputes any attempt of step p.
 func (s *State) isContradicted(p step) bool {
 	return slices.ContainsFunc(p, func(c *Causal) bool {
 		attempt := s.Effect(c.EffectID)
-		return c.Contradicted || attempt != nil && len(attempt.Contradicted) > 0
+		return c.Contradicted || attempt != nil && attempt.isDisputed()
 	})
-}
-
-// isStepInDoubt reports whether the action of e's step may have been performed, even though e was
-// refused or had no effect.
-func (s *State) isStepInDoubt(e *Effect, at events.Instant) bool {
-	switch d := e.Settled; {
-	case len(e.Contradicted) > 0, s.precedesGap(e) && s.hasRetryableOutcome(e, at):
-		return true
-	case d != nil && d.Late && d.AttemptID == "" && e.wasResubmitted():
-		return true // The outcome of the original send proves nothing about the resubmission.
-	}
-	return e.Prepared.Binding.Retry != nil && s.isContradicted(s.step(e.causalRecord()))
-}
-
-// addRetryFields fills in the retry-related fields of an effect's view.
-func (s *State) addRetryFields(e *Effect, v *wire.Effect, at events.Instant) {
-	if r := e.Prepared.Binding.Retry; r != nil {
-		v.RetryNumber = r.Number
-	}
-	v.StepInDoubt = (v.State == wire.StateRefused || v.Outcome == events.OutcomeNoEffect) && s.isStepInDoubt(e, at)
-	// The effect cannot be retried, so it cannot have a later attempt.
-	if !s.hasRetryableOutcome(e, at) {
-		return
-	}
-	p := s.step(e.causalRecord())
-	if latest := p.latest(); latest.EffectID != e.ID {
-		v.LatestAttempt = latest.EffectID
-	}
-	if v.Retryable = s.isRetryable(p, e, at); v.Retryable && e.Settled != nil {
-		v.RetryAfterMS = e.Settled.RetryAfterMS
-	}
 }
 
 // Repeated returns the latest attempt of the request's step, or nil if the step is new. It also
@@ -165,7 +135,7 @@ func (s *State) attemptToRetry(c Prepare, p step, at events.Instant) *Effect {
 	if !c.Retry || c.Decided {
 		return nil
 	}
-	if e := s.Effect(p.latest().EffectID); e != nil && s.Owned(e) && s.isRetryable(p, e, at) {
+	if e := s.Effect(p.latest().EffectID); e != nil && s.Owned(e) && s.canHaveNextAttempt(p, e, at) {
 		return e
 	}
 	return nil

@@ -158,21 +158,23 @@ func (s *State) authorize(action string, who events.User, o *operation.Contract,
 }
 
 // MayAsk reports whether the policy might allow the producer to commit the operation, or to request
-// approval for it, with at least one payload. If MayAsk returns false, the policy denies the
+// approval for it, with at least one payload and one way to authenticate. If MayAsk returns false, the policy denies the
 // operation regardless of the payload.
 func (s *State) MayAsk(who events.User, o *Operation) bool {
-	k := o.Contract
-	if s.Format() < 2 { // format 1 uses plain Cedar, which skips policies that fail to evaluate
-		return true
-	}
+	// Format 1 uses plain Cedar, which skips policies that fail to evaluate.
+	return s.Format() < 2 || s.isPossible(who, policy.ActionCommit, o.Contract) || s.isPossible(who, policy.ActionRequestApproval, o.Contract)
+}
+
+// isPossible reports whether the policy might allow an action on some effect of a contract.
+func (s *State) isPossible(who events.User, action string, k *operation.Contract) bool {
 	costs := make(events.Amounts, len(k.Units))
 	for _, u := range k.Units {
 		costs[u] = 0
 	}
-	r := policy.Request{Tenant: who.Tenant, Principal: who.Principal, Role: who.Role, Operation: k.Name,
-		Context: policy.Context{Version: k.Version, MaxCost: costs, Auth: authentication, Lacks: s.versions(k.Name).Lack, Free: s.versions(k.Name).Free, Supports: s.visibleGuarantees(k)}}
-	return slices.ContainsFunc([]string{policy.ActionCommit, policy.ActionRequestApproval}, func(action string) bool {
-		r.Action = action
+	r := policy.Request{Action: action, Tenant: who.Tenant, Principal: who.Principal, Role: who.Role, Operation: k.Name,
+		Context: policy.Context{Version: k.Version, MaxCost: costs, Lacks: s.versions(k.Name).Lack, Free: s.versions(k.Name).Free, Supports: s.visibleGuarantees(k)}}
+	return slices.ContainsFunc([]string{"", "any token"}, func(tokenID string) bool {
+		r.Context.Auth = s.authentication(tokenID)
 		return s.rules.policy.Possible(r)
 	})
 }

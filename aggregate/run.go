@@ -99,6 +99,8 @@ func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
 		return against(wire.OutcomeMismatch, "one of the run's effects has failed, and none has succeeded")
 	case c.Outcome == events.RunRejected && run.held > 0:
 		return against(wire.RunUnresolved, "one of the run's effects may have been executed, or may still be executed")
+	case c.Outcome == events.RunRejected && run.disputed > 0 && t.s.Format() >= 4:
+		return against(wire.OutcomeMismatch, "later evidence shows that one of the run's effects may have been executed")
 	case c.Outcome == events.RunRejected && run.ends[events.OutcomeSucceeded]+run.ends[events.OutcomePartial] > 0:
 		return against(wire.OutcomeMismatch, "one of the run's effects has already been executed")
 	}
@@ -110,6 +112,7 @@ type runSummary struct {
 	open       int64 // neither settled nor refused
 	held       int64 // admitted, dispatched or unknown
 	incomplete int64 // effects whose result was spooled outside the log
+	disputed   int64 // effects that may have happened in spite of their outcome
 	ends       map[events.Outcome]int64
 }
 
@@ -124,6 +127,9 @@ func (r *runSummary) add(e Ending) {
 	}
 	if e.AuditIncomplete {
 		r.incomplete += e.Effects
+	}
+	if e.Disputed {
+		r.disputed += e.Effects
 	}
 	r.ends[e.finalOutcome()] += e.Effects
 }

@@ -331,7 +331,7 @@ func (s *State) EachSealed(refs map[string]bool, f func(*Effect)) {
 // unfinished records are loaded into memory.
 func Restore(from Snapshot, limit int) (*State, error) {
 	s := New()
-	for _, kind := range []Kind{KindHead, KindRules, KindTotal} {
+	for _, kind := range residentKinds {
 		if err := s.loadRows(from, kind); err != nil {
 			return nil, err
 		}
@@ -339,7 +339,7 @@ func Restore(from Snapshot, limit int) (*State, error) {
 	if few, err := hasAtMostRecords(from, limit); err != nil {
 		return nil, err
 	} else if few {
-		for _, kind := range Kinds()[3:] {
+		for _, kind := range evictableKinds {
 			if err := s.loadRows(from, kind); err != nil {
 				return nil, err
 			}
@@ -385,7 +385,7 @@ func (s *State) loadRows(from Snapshot, kind Kind) error {
 // hasAtMostRecords reports whether a snapshot has at most `limit` evictable records.
 func hasAtMostRecords(from Snapshot, limit int) (bool, error) {
 	n := 0
-	for _, kind := range Kinds()[3:] {
+	for _, kind := range evictableKinds {
 		rows, err := from.Rows(kind, "", limit+1-n)
 		if n += len(rows); err != nil || n > limit {
 			return false, err

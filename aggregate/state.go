@@ -29,14 +29,16 @@ type State struct {
 	// open contains the effects that a change to the rules can still affect. See
 	// [Effect.isRevocable].
 	open     *btree.Map[string, events.EffectID]
-	prepared *btree.Map[string, int64] // number of prepared effects per principal
-	backlog  *btree.Map[string, int64] // number of unsettled effects per principal
+	alarms   *btree.Map[string, events.EffectID] // effects that have an open contradiction
+	prepared *btree.Map[string, int64]           // number of prepared effects per principal
+	backlog  *btree.Map[string, int64]           // number of unsettled effects per principal
 	// since indexes the open effects by state and by the time at which they entered that state.
 	since         *btree.Map[string, events.EffectID]
 	totals        *btree.Map[string, *Total]
 	tallies       *btree.Map[string, *Tally]
 	keys          *btree.Map[string, *businessKey]
 	counters      *btree.Map[string, *counter]
+	unapplied     *btree.Map[string, *Unapplied]
 	records       int64            // number of effect records
 	holding       int              // number of effects that hold a reservation
 	reservedSpace int64            // bytes reserved for future events
@@ -69,6 +71,8 @@ type Head struct {
 	// Upgraded is the time at which the log was upgraded from format 1. It is 0 if there was no
 	// such upgrade.
 	Upgraded events.Instant `json:"upgraded,omitzero"`
+	// Format4From is the position at which an older log was upgraded to format 4 or later.
+	Format4From events.Position `json:"format4_from,omitzero"`
 	// Gap is the most recent gap in the ledger's history, or nil.
 	Gap *Gap `json:"gap,omitzero"`
 	// Archived is the newest segment of the archive. It is zero if nothing is archived.
@@ -85,7 +89,7 @@ type Head struct {
 	Nodes map[string]Life `json:"nodes"`
 	// Retractions counts the events that can cause an effect to be stopped before it is claimed.
 	// Such an event occurs when a task is closed, a run is cancelled, the policy changes, an
-	// operation is retired or a business key is taken again.
+	// operation is registered or retired, or a business key is taken again.
 	Retractions int64 `json:"retractions"`
 	LiveBytes   int64 `json:"live_bytes"` // encoded size of the live effects' events
 	// Failing contains the operations whose last send failed; see [Head.FailingAt].
@@ -155,25 +159,27 @@ const btreeDegree = 8
 // New returns an empty state to which no entries have been applied.
 func New() *State {
 	return &State{
-		head:     Head{SHA256: events.ZeroDigest, Nodes: map[string]Life{}},
-		rules:    &rules{users: map[events.Actor]events.User{}, versions: map[events.OperationName][]*Operation{}},
-		tasks:    btree.NewMap[string, *Task](btreeDegree),
-		effects:  btree.NewMap[string, *Effect](btreeDegree),
-		causal:   btree.NewMap[string, *Causal](btreeDegree),
-		runs:     btree.NewMap[string, *Run](btreeDegree),
-		due:      btree.NewMap[string, events.EffectID](btreeDegree),
-		horizons: btree.NewMap[string, events.EffectID](btreeDegree),
-		auto:     btree.NewMap[string, events.EffectID](btreeDegree),
-		open:     btree.NewMap[string, events.EffectID](btreeDegree),
-		prepared: btree.NewMap[string, int64](btreeDegree),
-		backlog:  btree.NewMap[string, int64](btreeDegree),
-		since:    btree.NewMap[string, events.EffectID](btreeDegree),
-		totals:   btree.NewMap[string, *Total](btreeDegree),
-		tallies:  btree.NewMap[string, *Tally](btreeDegree),
-		keys:     btree.NewMap[string, *businessKey](btreeDegree),
-		counters: btree.NewMap[string, *counter](btreeDegree),
-		touched:  map[Key]struct{}{},
-		readErr:  new(readFailure),
+		head:      Head{SHA256: events.ZeroDigest, Nodes: map[string]Life{}},
+		rules:     &rules{users: map[events.Actor]events.User{}, versions: map[events.OperationName][]*Operation{}},
+		tasks:     btree.NewMap[string, *Task](btreeDegree),
+		effects:   btree.NewMap[string, *Effect](btreeDegree),
+		causal:    btree.NewMap[string, *Causal](btreeDegree),
+		runs:      btree.NewMap[string, *Run](btreeDegree),
+		due:       btree.NewMap[string, events.EffectID](btreeDegree),
+		horizons:  btree.NewMap[string, events.EffectID](btreeDegree),
+		auto:      btree.NewMap[string, events.EffectID](btreeDegree),
+		open:      btree.NewMap[string, events.EffectID](btreeDegree),
+		prepared:  btree.NewMap[string, int64](btreeDegree),
+		backlog:   btree.NewMap[string, int64](btreeDegree),
+		since:     btree.NewMap[string, events.EffectID](btreeDegree),
+		totals:    btree.NewMap[string, *Total](btreeDegree),
+		tallies:   btree.NewMap[string, *Tally](btreeDegree),
+		keys:      btree.NewMap[string, *businessKey](btreeDegree),
+		counters:  btree.NewMap[string, *counter](btreeDegree),
+		alarms:    btree.NewMap[string, events.EffectID](btreeDegree),
+		unapplied: btree.NewMap[string, *Unapplied](btreeDegree),
+		touched:   map[Key]struct{}{},
+		readErr:   new(readFailure),
 
 		branchMu: new(sync.Mutex),
 	}
@@ -189,6 +195,7 @@ func (s *State) Branch() *State {
 	b.due, b.horizons, b.auto, b.open, b.prepared = s.due.Copy(), s.horizons.Copy(), s.auto.Copy(), s.open.Copy(), s.prepared.Copy()
 	b.since, b.totals, b.tallies = s.since.Copy(), s.totals.Copy(), s.tallies.Copy()
 	b.backlog, b.keys, b.counters = s.backlog.Copy(), s.keys.Copy(), s.counters.Copy()
+	b.alarms, b.unapplied = s.alarms.Copy(), s.unapplied.Copy()
 	b.touched, b.readErr = map[Key]struct{}{}, new(readFailure)
 	return &b
 }
@@ -353,6 +360,9 @@ func Follows(s *State, e *events.Stored) error {
 func MostEvents(c Command) int {
 	if sweep, ok := c.(Sweep); ok {
 		return 2*sweep.Limit + 1
+	}
+	if _, ok := c.(Collect); ok {
+		return maxRetained + 1
 	}
 	if lost, ok := c.(LoseTrack); ok {
 		return lost.Limit

@@ -38,12 +38,15 @@ type Task struct {
 	// descendants.
 	Require []events.Guarantee `json:"require,omitempty"`
 
-	// The remaining fields were added in log format 3.
+	// The next four fields were added in log format 3.
 	Limits  []Limit      `json:"limits,omitempty"`
 	Zone    *events.Zone `json:"zone,omitzero"`
 	Amended *Amendments  `json:"amended,omitzero"`
 	// Caps is set if the parent task had already been amended when this task was opened.
 	Caps *ChildCaps `json:"caps,omitzero"`
+	// Removed lists the most recently removed limits, whose counters keep counting. It was added in
+	// log format 4.
+	Removed []Limit `json:"removed,omitempty"`
 
 	changed uint64 // sequence number of the last change
 }
@@ -66,6 +69,8 @@ type Account struct {
 	Spent    int64 `json:"spent"`
 	Unknown  int64 `json:"unknown"`
 	Overrun  int64 `json:"overrun,omitzero"`
+	// Excess is the spending that Spent omits because it has reached the maximum amount.
+	Excess int64 `json:"excess,omitzero"`
 }
 
 // available returns the amount that can still be reserved. The result can be negative after an

@@ -165,28 +165,78 @@ func (t *Task) limitDefinitions() (terms []events.TaskLimit) {
 	return terms
 }
 
-// setLimits replaces the task's limits and returns the ones that are new. The IDs of new limits are
-// derived from the task's current revision.
-func (t *Task) setLimits(terms []events.TaskLimit) (added []Limit) {
-	before := t.Limits
-	t.Limits = nil
+// setLimits replaces the task's limits and returns the ones that need a new counter. The IDs of new
+// counters are derived from the task's current revision.
+//
+// Since log format 4, a counter belongs to a unit, window and scope. Soft and hard limits share it,
+// and it keeps counting after its limit is removed.
+func (t *Task) setLimits(terms []events.TaskLimit, format int) (added []Limit) {
+	before, known := t.Limits, slices.Concat(t.Limits, t.Removed)
+	t.Limits, t.Removed = nil, nil
 	for i, term := range terms {
 		l := Limit{TaskLimit: term, ID: t.Revision()*events.MaxTaskLimits + int64(i)}
 		if kept := slices.IndexFunc(before, func(b Limit) bool { return b.SameCounter(term) }); kept >= 0 {
 			l.ID = before[kept].ID
+		} else if shared := indexOfUsage(known, term); shared >= 0 && format >= 4 {
+			l.ID = known[shared].ID
 		} else {
-			added = append(added, l)
+			added, known = append(added, l), append(known, l)
 		}
 		t.Limits = append(t.Limits, l)
+	}
+	for _, l := range known {
+		if format >= 4 && indexOfUsage(t.Limits, l.TaskLimit) < 0 && indexOfUsage(t.Removed, l.TaskLimit) < 0 && len(t.Removed) < events.MaxTaskLimits {
+			t.Removed = append(t.Removed, l)
+		}
 	}
 	return added
 }
 
-// requireFormat3 returns an error for the named request field if the log's format is older than
-// version 3, because older formats cannot store the field.
-func (t *draft) requireFormat3(field string) *wire.Error {
-	if t.s.Format() >= 3 {
-		return nil
+func indexOfUsage(limits []Limit, of events.TaskLimit) int {
+	return slices.IndexFunc(limits, func(l Limit) bool { return l.SameUsage(of) })
+}
+
+// countedLimits yields one limit for each of the task's counters.
+func (t *Task) countedLimits(yield func(*Limit) bool) {
+	for _, limits := range [...][]Limit{t.Limits, t.Removed} {
+		for i := range limits {
+			isShared := slices.ContainsFunc(limits[:i], func(l Limit) bool { return l.ID == limits[i].ID })
+			if !isShared && !yield(&limits[i]) {
+				return
+			}
+		}
 	}
-	return wire.FieldError(wire.Unsupported, field, "this feature requires log format 3; run effectd ledger upgrade")
+}
+
+func namesApprovers(l events.TaskLimit) bool { return l.Approvers != "" || l.Approvals != 0 }
+
+// resolveApprovers returns the requested limits as the log records them. A soft limit that omits
+// its approvers or approvals keeps those of the limit that it replaces, so that an amendment never
+// weakens a control by omission.
+func resolveApprovers(requested, current []events.TaskLimit) []events.TaskLimit {
+	dropped := slices.DeleteFunc(slices.Clone(current), func(c events.TaskLimit) bool {
+		return !namesApprovers(c) || slices.ContainsFunc(requested, c.SameCounter)
+	})
+	resolved := slices.Clone(requested)
+	for i := range resolved {
+		l, replaced := &resolved[i], events.TaskLimit{}
+		if same := slices.IndexFunc(current, l.SameCounter); same >= 0 {
+			replaced = current[same]
+		} else if l.IsSoft() && len(dropped) > 0 {
+			replaced = dropped[max(0, slices.IndexFunc(dropped, func(d events.TaskLimit) bool { return d.Unit == l.Unit }))]
+		}
+		l.Approvers, l.Approvals = cmp.Or(l.Approvers, replaced.Approvers), cmp.Or(l.Approvals, replaced.Approvals)
+		if l.Approvers == wire.AnyApprover {
+			l.Approvers = ""
+		}
+	}
+	return resolved
+}
+
+// checkLimitsSupported refuses limits that the log's format cannot store.
+func (t *draft) checkLimitsSupported(limits []events.TaskLimit) *wire.Error {
+	if slices.ContainsFunc(limits, namesApprovers) {
+		return t.requireFormat(4, "limits")
+	}
+	return nil
 }

@@ -128,6 +128,8 @@ type Ending struct {
 	Completion      events.Outcome `json:"completion,omitzero"` // final outcome of an accepted job
 	Accepted        bool           `json:"accepted,omitzero"`
 	AuditIncomplete bool           `json:"audit_incomplete,omitzero"`
+	Contradicted    bool           `json:"contradicted,omitzero"`
+	Disputed        bool           `json:"disputed,omitzero"` // the action may have happened in spite of the outcome
 	Effects         int64          `json:"effects"`
 }
 
@@ -146,7 +148,8 @@ type Tally struct {
 // status returns the effect's current state and outcome as an [Ending], which determines how the
 // effect is counted in its run.
 func (e *Effect) status() Ending {
-	is := Ending{State: e.State, Accepted: e.Accepted(), AuditIncomplete: e.AuditIncomplete()}
+	is := Ending{State: e.State, Accepted: e.Accepted(), AuditIncomplete: e.AuditIncomplete(),
+		Contradicted: len(e.Contradicted) > 0, Disputed: e.isDisputed() || e.isUnprovenAfterResubmission()}
 	if e.Settled != nil {
 		is.Outcome = e.Settled.Outcome
 	}

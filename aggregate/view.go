@@ -1,6 +1,8 @@
 package aggregate
 
 import (
+	"cmp"
+
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -18,6 +20,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 		MaxCost: p.Binding.MaxCost, Require: p.Require, Preview: p.Preview, Previewed: p.Previewed, Reservation: e.reservation(), Acknowledged: e.Acknowledged, Contradicted: e.Contradicted,
 		CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt, ExpiresAt: e.ExpiresAt(), Position: s.head.Last,
 	}
+	v.TokenID, v.StepEnded, v.Unapplied = p.Context.Auth.TokenID, e.StepEnded, s.openWarning(e.ID)
 	if op := s.contract(&p.Binding); op != nil {
 		if sent := op.Contract.KeySent(v.IdempotencyKey); sent != v.IdempotencyKey {
 			v.KeySent = string(sent)
@@ -44,11 +47,12 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	if d := e.Settled; d != nil {
 		evidence := d.Evidence
 		evidence.ResultSealed = "" // the node decrypts this value into the Result field
-		v.Outcome, v.Means, v.Reason, v.Evidence, v.ProviderRef = d.Outcome, d.Means, d.Reason, &evidence, d.ProviderRef
+		v.Outcome, v.Means, v.Reason, v.Evidence, v.ProviderRef = d.Outcome, d.Means, d.Reason, &evidence, cmp.Or(d.ProviderRef, e.corroboratedRef())
 		v.Cost, v.Overrun, v.CostInvalid, v.Late = d.Cost, d.Overrun, d.CostInvalid, d.Late
+		v.Charged, v.Corrections, v.ContradictionsOpen = nilIfEmpty(e.currentCost()), e.correctionViews(), e.OpenContradictions()
 	}
 	if c := e.Completion; c != nil {
-		v.Completion = &wire.Completion{Outcome: c.Outcome, Reason: c.Reason, Evidence: c.Evidence, Cost: c.Cost, CostInvalid: c.CostInvalid,
+		v.Completion = &wire.Completion{Outcome: c.Outcome, Reason: c.Reason, Evidence: c.Evidence, Cost: c.Cost, Released: c.Released, CostInvalid: c.CostInvalid,
 			ProviderRef: c.ProviderRef, At: c.At}
 		v.Completion.Evidence.ResultSealed = ""
 	}
@@ -59,7 +63,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	}
 	s.markRefusedIfLapsed(e, v, at)
 	s.addPauseToView(e, v)
-	s.addRetryFields(e, v, at)
+	s.addAdvice(e, v, at)
 	v.AdmitError = e.admitErrorView(v.State)
 	v.Permit = newPermitView(e, v)
 	s.addApprovalsToView(e, v.Permit, at)
@@ -104,9 +108,11 @@ func (s *State) CollectedView(c *Causal) *wire.Effect {
 	if c.Retry != nil {
 		v.RetryNumber = c.Retry.Number
 	}
-	if latest := s.step(c).latest(); latest.EffectID != c.EffectID {
+	attempts := s.step(c)
+	if latest := attempts.latest(); latest.EffectID != c.EffectID {
 		v.LatestAttempt = latest.EffectID
 	}
+	v.Advice, v.StepInDoubt, v.Unapplied = s.stepAdvice(attempts, s.head.Time), s.collectedStanding(c, attempts).inDoubt, s.openWarning(c.EffectID)
 	return v
 }
 
@@ -154,6 +160,9 @@ func (s *State) RunView(r *Run, at events.Instant) *wire.Run {
 		if e.Accepted {
 			v.Accepted += e.Effects
 		}
+		if e.Contradicted {
+			v.Contradicted += e.Effects
+		}
 		if e.AuditIncomplete {
 			v.AuditIncomplete += e.Effects
 		}
@@ -176,8 +185,8 @@ func addCount(in map[events.Outcome]int64, o events.Outcome, n int64) map[events
 // OperationView returns the API representation of a contract version.
 func (s *State) OperationView(o *Operation) wire.Operation {
 	v := o.View()
-	if u := o.Contract.Unique; u != nil {
-		v.Unique = &wire.Unique{Key: u.Key, WithinMS: u.Within.Milliseconds(), Duplicate: "refuse"}
+	if u := s.keyContract(o.Contract).Unique; u != nil {
+		v.Unique = &wire.Unique{Key: u.Key, WithinMS: u.Within.Milliseconds(), Duplicate: "refuse", Approvals: u.Approvals, Approvers: u.Approvers}
 		if u.Approval {
 			v.Unique.Duplicate = "approval"
 		}

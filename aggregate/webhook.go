@@ -1,7 +1,6 @@
 package aggregate
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/events"
@@ -39,14 +38,19 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 		return wire.NewError(wire.LedgerUnavailable, "the effect is still being sent; deliver the webhook again")
 	case e.State != wire.StateSettled:
 		t.settleWithEvidence(e, events.SystemActor, r, settleOptions{})
-	case t.s.isCompletable(e) && r.isFinal():
+	case t.s.isCompletable(e) && r.isFinal() && !t.s.concernsOtherJob(e, r):
 		t.complete(e, events.SystemActor, r, settleOptions{})
-	case !slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool {
-		return c.Outcome == r.Outcome && c.Evidence.Source == SourceWebhook
-	}):
+	default:
 		t.recordContradiction(e, events.SystemActor, r)
 	}
 	return nil
+}
+
+// concernsOtherJob reports whether r may be the result of a job that an earlier attempt of e's step
+// started. Such a result must not complete e's job, because a failure would release the business
+// key while that job is still running.
+func (s *State) concernsOtherJob(e *Effect, r Result) bool {
+	return s.Format() >= 4 && e.followsClaim() && r.ProviderRef != "" && e.ProviderRef() != "" && r.ProviderRef != e.ProviderRef()
 }
 
 // MayHaveBeenSent reports whether the effect has been claimed for sending, or might have been

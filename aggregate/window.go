@@ -8,16 +8,16 @@ import (
 )
 
 // usageExpiryTime returns the time at which an effect's cost stops counting against a limit, given
-// the time at which the effect was admitted. For a calendar window, this is the end of the calendar
+// the effect's [State.usageTime]. For a calendar window, this is the end of the calendar
 // period. A rolling window is divided into buckets, and the cost stops counting one window length
-// after the end of the bucket in which the effect was admitted.
-func usageExpiryTime(w events.Window, zone *events.Zone, admitted events.Instant) events.Instant {
+// after the end of the bucket that contains that time.
+func usageExpiryTime(w events.Window, zone *events.Zone, from events.Instant) events.Instant {
 	if length, rolls := w.Rolling(); rolls {
 		bucket := events.Instant(length / events.WindowBuckets)
-		return (admitted - admitted%bucket + bucket).Add(length)
+		return (from - from%bucket + bucket).Add(length)
 	}
-	offsets := currentAndLaterOffsets(zone, admitted)
-	next := nextCalendarBoundary(w, admitted.Add(offsetDuration(offsets[0])).Time())
+	offsets := currentAndLaterOffsets(zone, from)
+	next := nextCalendarBoundary(w, from.Add(offsetDuration(offsets[0])).Time())
 	// an hour that repeats when the clock is set back counts as two windows
 	if w == events.WindowHour {
 		return next.Add(-offsetDuration(offsets[0]))

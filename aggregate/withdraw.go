@@ -30,7 +30,7 @@ func (c Revoke) decide(t *draft) *wire.Error {
 }
 
 // cancelUnclaimed cancels an effect that has not been claimed yet. Once an effect has been claimed,
-// it is too late to cancel it.
+// it is too late to cancel it, but a step that could be retried can still be ended.
 func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Reason, why string) *wire.Error {
 	if refusal := checkReason(why); refusal != nil {
 		return refusal
@@ -38,15 +38,27 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 	e = t.recordLapse(e)
 	switch {
 	case e.State == wire.StateRefused && e.Refused.Reason == reason,
-		e.State == wire.StateSettled && e.Settled.Reason == reason:
+		e.State == wire.StateSettled && e.Settled.Reason == reason,
+		e.StepEnded != nil && e.StepEnded.Reason == reason:
 		t.d.Repeat = true
 		return nil
-	case !e.isBeforeClaim():
-		return wire.NewError(wire.TooLate, "it is too late to stop the effect, because it has already been claimed for "+
-			"sending or has ended; nothing was undone")
+	case e.isBeforeClaim():
+		t.terminateEffectWithDetail(e, actor, reason, why)
+		return nil
 	}
-	t.terminateEffectWithDetail(e, actor, reason, why)
-	return nil
+	message := "it is too late to stop the effect, because it has already been claimed for sending or has ended; nothing was undone"
+	attempts := t.s.step(e.causalRecord())
+	switch latest := attempts.latest().EffectID; {
+	case latest != e.ID:
+		message += ", and the step's latest attempt is effect " + string(latest)
+	case !t.s.canHaveNextAttempt(attempts, e, t.in.At):
+	case t.s.Format() < 4:
+		message += ", and the step can still be retried; ending the step requires log format 4, so run effectd ledger upgrade"
+	default:
+		t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
+		return nil
+	}
+	return wire.NewError(wire.TooLate, message)
 }
 
 // terminateEffect terminates an effect that has not been claimed. If the effect has not been

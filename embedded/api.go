@@ -86,6 +86,7 @@ func (a apiNode) serveAsTokenUser(ctx context.Context, token events.Digest, r en
 		return nil, refusal
 	}
 	r.Tenant, r.Principal, r.Subject = user.Tenant, user.Principal, wire.APISubject(user.Tenant, user.Principal, r.Verb)
+	r.TokenID = events.TokenID(token)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// Start watching the token only after one interval has passed. Most requests finish sooner than

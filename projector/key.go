@@ -13,9 +13,9 @@ import (
 
 // Format versions of the key space and row encoding. A store with a different version is rebuilt.
 const (
-	storeFormatVersion = "8"
+	storeFormatVersion = "9"
 	// for a [Scratch] store, which contains only records and their indexes
-	scratchFormatVersion = "6"
+	scratchFormatVersion = "7"
 )
 
 // Table prefixes for rows other than state records.
@@ -171,6 +171,7 @@ var tableNames = map[byte]string{
 	byte(aggregate.KindOpenTask): "open tasks", byte(aggregate.KindSealed): "protected payloads",
 	byte(aggregate.KindReference):   "effects by provider reference",
 	byte(aggregate.KindBusinessKey): "business key", byte(aggregate.KindCounter): "limit counter",
+	byte(aggregate.KindUnapplied): "unapplied evidence",
 }
 
 // newRowDifference returns a [RowDifference] that describes the given key in human-readable form.

@@ -77,6 +77,7 @@ func (e *Endpoints) Serve() map[wire.Verb]endpoint.Serve {
 		wire.EffectReconcile:   endpoint.Decoded(e.reconcile),
 		wire.EffectSettle:      endpoint.Decoded(e.settle),
 		wire.EffectAcknowledge: endpoint.Decoded(e.acknowledge),
+		wire.EffectCorrect:     endpoint.Decoded(e.correct),
 		wire.LedgerPause:       endpoint.Decoded(e.pause),
 		wire.LedgerResume:      endpoint.Decoded(e.resume),
 		wire.RunCancel:         endpoint.Decoded(e.cancelRun),
@@ -121,7 +122,7 @@ func (o Outcome) effectView() *wire.Effect {
 	}
 	if o.Collected != nil {
 		v := o.State.CollectedView(o.Collected)
-		v.Repeat = true
+		v.Repeat = o.Repeat
 		return v
 	}
 	e := o.State.Effect(o.EffectID)
@@ -187,7 +188,7 @@ func (e *Endpoints) prepare(ctx context.Context, c aggregate.Caller, r wire.Prep
 // and evaluates the payload in advance, so that the writer does not have to. If the ledger is full,
 // it refuses the request unless the request repeats an earlier one.
 func (e *Endpoints) buildPrepareCommand(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, admit bool) (aggregate.Prepare, *wire.Error) {
-	cmd := aggregate.Prepare{Caller: c, Request: r.PrepareRequest, RequestSHA256: r.Digest(), Admit: admit, Retry: r.Retry,
+	cmd := aggregate.Prepare{Caller: c, Request: r.PrepareRequest, RequestSHA256: r.Digest(), Admit: admit, Retry: r.Retry, TokenID: endpoint.TokenID(ctx),
 		Traceparent: tracecontext.Of(ctx), Tracestate: tracecontext.StateOf(ctx)}
 	if refusal := e.refuseIfFull(cmd); refusal != nil {
 		return cmd, refusal
@@ -280,7 +281,7 @@ func (e *Endpoints) credentialFingerprint(c *operation.Contract) aggregate.Crede
 func (e *Endpoints) Protects(o events.OperationName) bool { return e.ledger.State().Protects(o) }
 
 func (e *Endpoints) admit(ctx context.Context, c aggregate.Caller, r wire.AdmitRequest) (any, *wire.Error) {
-	return e.doAndReply(ctx, c, aggregate.Admit{Caller: c, Request: r})
+	return e.doAndReply(ctx, c, aggregate.Admit{Caller: c, Request: r, TokenID: endpoint.TokenID(ctx)})
 }
 
 func (e *Endpoints) withdraw(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {

@@ -18,11 +18,27 @@ func (e *Endpoints) settle(ctx context.Context, c aggregate.Caller, r wire.Settl
 	if refusal != nil {
 		return nil, refusal
 	}
-	cmd := aggregate.SettleByOperator{Caller: c, EffectID: r.EffectID, Outcome: r.Outcome, Evidence: evidence}
-	if r.Statement != "" || r.Signature != "" || r.PublicKey != "" || r.WebAuthn != nil {
-		cmd.Signed = &policy.Signed{Statement: r.Statement, Signature: r.Signature, PublicKey: r.PublicKey, WebAuthn: r.WebAuthn}
+	return e.doAndReply(ctx, c, aggregate.SettleByOperator{Caller: c, EffectID: r.EffectID, Outcome: r.Outcome, Evidence: evidence,
+		Cost: r.Cost, ProviderRef: r.ProviderRef, Signed: optionalSignature(r.Statement, r.Signature, r.PublicKey, r.WebAuthn)})
+}
+
+// correct records an operator's correction of the cost of a settled effect.
+func (e *Endpoints) correct(ctx context.Context, c aggregate.Caller, r wire.CorrectRequest) (any, *wire.Error) {
+	evidence, refusal := parseOperatorEvidence(r.Evidence)
+	if refusal != nil {
+		return nil, refusal
 	}
-	return e.doAndReply(ctx, c, cmd)
+	return e.doAndReply(ctx, c, aggregate.Correct{Caller: c, EffectID: r.EffectID, Cost: r.Cost, ReleaseKey: r.ReleaseKey, Evidence: evidence,
+		Signed: optionalSignature(r.Statement, r.Signature, r.PublicKey, r.WebAuthn)})
+}
+
+// optionalSignature returns the signed statement of a request, or nil if the request has none.
+func optionalSignature(statement, signature, publicKey string, passkey *events.WebAuthn) *policy.Signed {
+	signed := policy.Signed{Statement: statement, Signature: signature, PublicKey: publicKey, WebAuthn: passkey}
+	if signed == (policy.Signed{}) {
+		return nil
+	}
+	return &signed
 }
 
 // parseOperatorEvidence parses and validates the evidence document that an operator submits. The
@@ -44,7 +60,7 @@ func parseOperatorEvidence(document events.Raw) (events.Evidence, *wire.Error) {
 	return events.Evidence{Named: document, Reference: fields.Reference}, nil
 }
 
-// acknowledge records that an operator accepts the risk of an unknown effect.
+// acknowledge records that an operator accepts the risk of an unknown effect, or closes its alarms.
 func (e *Endpoints) acknowledge(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {
 	if r.Reason == "" {
 		return nil, wire.FieldError(wire.InvalidRequest, "reason", "a reason is required; explain why you accept the risk")

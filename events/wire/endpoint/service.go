@@ -32,6 +32,17 @@ type Request struct {
 	Subject string
 	Body    []byte
 	Header  nats.Header
+	// TokenID identifies the bearer token that authenticated the caller. It is empty if the NATS
+	// server did, and is never taken from a message.
+	TokenID string
+}
+
+type tokenKey struct{}
+
+// TokenID returns [Request.TokenID] in a handler that was adapted with [Decoded].
+func TokenID(ctx context.Context) string {
+	id, _ := ctx.Value(tokenKey{}).(string)
+	return id
 }
 
 // Serve handles a request, and returns either a value to encode as JSON or a refusal. It may block.
@@ -48,6 +59,9 @@ func Decoded[C ~struct {
 		request, refusal := wire.Decode[Q](r.Body)
 		if refusal != nil {
 			return nil, refusal
+		}
+		if r.TokenID != "" {
+			ctx = context.WithValue(ctx, tokenKey{}, r.TokenID)
 		}
 		return serve(ctx, C(r.Caller), request)
 	}

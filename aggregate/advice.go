@@ -1,0 +1,118 @@
+package aggregate
+
+import (
+	"cmp"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A standing contains the facts about an attempt that determine the advice for its step.
+type standing struct {
+	Ending
+	reason    events.Reason // why the attempt ended, or why it cannot be retried
+	inDoubt   bool
+	free      bool // nothing is charged
+	retryable bool
+	collected bool
+}
+
+// advice implements the table in specification section 6. The first case that fits applies.
+func (st *standing) advice() wire.Advice {
+	outcome := st.finalOutcome()
+	switch {
+	case st.State == wire.StateUnknown, st.inDoubt, outcome == events.OutcomePartial, outcome == events.OutcomeFailed && !st.free:
+		return wire.AdviceAskOperator
+	case st.Accepted:
+		return wire.AdviceAccepted
+	case outcome == events.OutcomeSucceeded:
+		return wire.AdviceDone
+	case st.State == wire.StatePermitted:
+		return wire.AdviceRepeat
+	case !st.State.Terminal():
+		return wire.AdviceWait
+	case st.retryable:
+		return wire.AdviceRetry
+	case st.collected, st.reason == events.ReasonPolicyDenied, st.reason == events.ReasonApprovalDenied, st.reason == events.ReasonRevoked,
+		st.reason == events.ReasonDuplicate:
+		return wire.AdviceStop
+	}
+	return wire.AdviceNewStep
+}
+
+// standingOf returns the standing of a live effect. `attempts` is its step, and may be nil if the
+// effect is the step's only attempt and cannot be retried.
+func (s *State) standingOf(e *Effect, attempts step, at events.Instant) standing {
+	st := standing{Ending: e.status()}
+	switch {
+	case e.Refused != nil:
+		st.reason = e.Refused.Reason
+	case e.Settled != nil:
+		st.reason, st.free = e.Settled.Reason, e.failedWithoutCost()
+	case e.isBeforeAdmission():
+		if st.reason = s.lapseReason(e, at); st.reason != "" {
+			st.State = wire.StateRefused
+		}
+	}
+	st.inDoubt = st.Disputed || s.hasUnexaminedEvidence(e.ID, &st.Ending) ||
+		s.precedesGap(e) && s.hasRetryableOutcome(e, at) || s.isContradicted(attempts)
+	if e.StepEnded != nil {
+		st.reason = e.StepEnded.Reason
+	} else if attempts != nil && s.canHaveNextAttempt(attempts, e, at) {
+		st.reason = s.sendRefusal(e, byRetry, at)
+		st.retryable = st.reason == ""
+	}
+	return st
+}
+
+// collectedStanding returns the standing of a collected effect.
+func (s *State) collectedStanding(c *Causal, attempts step) standing {
+	st := standing{Ending: Ending{State: c.State, Outcome: c.Outcome, Completion: c.Completion, Accepted: c.Accepted}, free: c.Free, collected: true}
+	st.inDoubt = s.isContradicted(attempts) || s.hasUnexaminedEvidence(c.EffectID, &st.Ending)
+	return st
+}
+
+// stepAdvice returns the advice for a step, which is that of its latest attempt. An earlier attempt
+// had no effect, but that is no reason for a new step.
+func (s *State) stepAdvice(attempts step, at events.Instant) wire.Advice {
+	latest := attempts.latest()
+	st := s.collectedStanding(latest, attempts)
+	if e := s.Effect(latest.EffectID); e != nil {
+		st = s.standingOf(e, attempts, at)
+	}
+	return st.advice()
+}
+
+// addAdvice fills in the advice of an effect's view, and the members that it is derived from.
+func (s *State) addAdvice(e *Effect, v *wire.Effect, at events.Instant) {
+	var attempts step
+	if r := e.Prepared.Binding.Retry; r != nil || s.hasRetryableOutcome(e, at) {
+		attempts, v.RetryNumber = s.step(e.causalRecord()), cmp.Or(r, &events.Retry{}).Number
+	}
+	st := s.standingOf(e, attempts, at)
+	v.Advice, v.StepInDoubt, v.Retryable, v.Resubmittable = st.advice(), st.inDoubt, st.retryable, s.isResubmittable(e, at)
+	if v.Retryable && e.Settled != nil {
+		v.RetryAfterMS = e.Settled.RetryAfterMS
+	}
+	if attempts != nil && attempts.latest().EffectID != e.ID {
+		v.LatestAttempt, v.Advice = attempts.latest().EffectID, s.stepAdvice(attempts, at)
+	}
+}
+
+// failedWithoutCost reports whether the settled effect e failed, and nothing is charged for it.
+func (e *Effect) failedWithoutCost() bool {
+	return e.finalOutcome() == events.OutcomeFailed && isZeroCost(e.currentCost())
+}
+
+// isUnprovenAfterResubmission reports whether a late result of the original send settled e as
+// no_effect after e had been resubmitted. That result proves nothing about the resubmission.
+func (e *Effect) isUnprovenAfterResubmission() bool {
+	d := e.Settled
+	return d != nil && d.Outcome == events.OutcomeNoEffect && d.Late && d.AttemptID == "" && e.wasResubmitted()
+}
+
+// hasUnexaminedEvidence reports whether evidence that could not be applied may prove an action that
+// is not recorded as a success.
+func (s *State) hasUnexaminedEvidence(id events.EffectID, is *Ending) bool {
+	return is.finalOutcome() != events.OutcomeSucceeded && s.openWarning(id) != nil
+}

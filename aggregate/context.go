@@ -1,0 +1,60 @@
+package aggregate
+
+import (
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// authentication describes how a caller was authenticated: by the bearer token with the given ID
+// or, if the ID is empty, by the NATS server. Log formats before 4 cannot record a token.
+func (s *State) authentication(tokenID string) events.Auth {
+	if tokenID != "" && s.Format() >= 4 {
+		return events.Auth{Source: events.AuthToken, Strength: "bearer", TokenID: tokenID}
+	}
+	return events.Auth{Source: events.AuthNKey, Strength: "signature"}
+}
+
+// hasOtherAuthSource reports whether a caller was authenticated in another way than when e was
+// prepared. The source of an effect that was prepared before log format 4 is not known.
+func (s *State) hasOtherAuthSource(e *Effect, tokenID string) bool {
+	return !e.PreparedIn.Less(s.head.Format4From) && s.authentication(tokenID).Source != e.Prepared.Context.Auth.Source
+}
+
+// checkToken refuses a request whose bearer token has been revoked or has expired since the node
+// checked it.
+func (t *draft) checkToken(c Caller, id string) *wire.Error {
+	if token, known := t.s.Token(id); id != "" && (!known || token.User != c.Actor() || token.Expired(t.in.At)) {
+		return wire.NewError(wire.Unauthenticated, "the token has expired or was revoked")
+	}
+	return nil
+}
+
+// sealContext builds an effect's sealed context. The caller's identity comes from the user list,
+// and the provenance fields, such as the run ID, come from the request.
+func (s *State) sealContext(u events.User, tokenID string, c wire.SealedContext) events.Context {
+	ctx := events.Context{V: events.Format, Tenant: u.Tenant, Principal: u.Principal,
+		Auth: s.authentication(tokenID), RunID: *c.RunID, CausalID: *c.CausalID}
+	if s.Format() >= 2 {
+		ctx.Auth.UserID = u.Identity()
+	}
+	for _, f := range []struct {
+		to   *string
+		from *string
+	}{{&ctx.Service, c.Service}, {&ctx.Session, c.Session}, {&ctx.Process, c.Process}, {&ctx.HostBinding, c.HostBinding}, {&ctx.Subject, c.Subject}} {
+		if f.from != nil {
+			*f.to = *f.from
+		}
+	}
+	return ctx
+}
+
+// matchesSealedContext reports whether every field of the request's context c is identical to the
+// corresponding field of the sealed context ctx. A field that is present in only one of them counts
+// as a difference.
+func matchesSealedContext(ctx *events.Context, c wire.SealedContext) bool {
+	same := func(sealed string, given *string) bool {
+		return given == nil && sealed == "" || given != nil && sealed != "" && *given == sealed
+	}
+	return c.RunID != nil && *c.RunID == ctx.RunID && c.CausalID != nil && *c.CausalID == ctx.CausalID &&
+		same(ctx.Service, c.Service) && same(ctx.Session, c.Session) && same(ctx.Process, c.Process) && same(ctx.HostBinding, c.HostBinding) && same(ctx.Subject, c.Subject)
+}

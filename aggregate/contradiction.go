@@ -1,0 +1,186 @@
+package aggregate
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/effectd/effectd/events"
+)
+
+// A testimony is what one piece of evidence states about an effect.
+type testimony struct {
+	outcome     events.Outcome
+	accepted    bool // the evidence shows only that a job was accepted
+	providerRef string
+	stated      events.Amounts // the cost that the evidence states
+	defaulted   events.Amounts // the cost that was assumed in the other units
+}
+
+// statedCost returns the valid amounts that r states. It returns nil before log format 4, which
+// does not record them.
+func (s *State) statedCost(r Result) events.Amounts {
+	if s.Format() < 4 || len(r.Cost) == 0 || r.Outcome == events.OutcomeNoEffect {
+		return nil
+	}
+	stated := maps.Clone(r.Cost)
+	maps.DeleteFunc(stated, func(u events.Unit, amount int64) bool {
+		return u == UnitEffects || amount < 0 || amount > events.MaxAmount
+	})
+	return nilIfEmpty(stated)
+}
+
+// earlierTestimony returns the evidence with which r is compared: the completion of a job if r is
+// final, and the settlement otherwise. Corrections are not evidence about the service.
+func (s *State) earlierTestimony(e *Effect, r Result) testimony {
+	ruleUnits := func(rule string) []events.Unit {
+		if op := s.contract(&e.Prepared.Binding); op != nil {
+			return op.Contract.StatedUnits(rule)
+		}
+		return nil
+	}
+	d := e.Settled
+	was := testimony{d.Outcome, d.Means == events.MeansAccepted, cmp.Or(d.ProviderRef, e.corroboratedRef()), d.StatedCost, d.Cost}
+	if was.stated == nil && !d.CostInvalid { // settled before log format 4, or without a stated cost
+		was.stated = events.Amounts{}
+		for _, u := range ruleUnits(d.Evidence.Rule) {
+			was.stated[u] = d.Cost[u]
+		}
+	}
+	c := e.Completion
+	if c == nil || !r.isFinal() {
+		return was
+	}
+	final := testimony{c.Outcome, false, cmp.Or(c.ProviderRef, was.providerRef), events.Amounts{}, events.Amounts{}}
+	for _, amounts := range []events.Amounts{d.Cost, c.Cost} {
+		for u, amount := range amounts {
+			final.defaulted[u] += amount
+		}
+	}
+	if c.Outcome != events.OutcomeNoEffect && len(ruleUnits(c.Evidence.Rule)) == 0 {
+		maps.Copy(final.stated, was.stated)
+	}
+	maps.Copy(final.stated, c.StatedCost)
+	return final
+}
+
+// valueDifferences compares the provider reference and the cost of new evidence with was. A value
+// is compared only if both sides state it, except that a stated cost above a default differs too.
+//
+// A job's acceptance can arrive after its result, and can have its own reference and an estimated
+// cost. Its reference is compared only if `retried` is set, because the step may then have started
+// two jobs.
+func (was testimony) valueDifferences(now testimony, retried bool) (all []events.Difference) {
+	isLateAcceptance := now.accepted && !was.accepted && was.outcome != events.OutcomeNoEffect
+	if was.providerRef != "" && now.providerRef != "" && was.providerRef != now.providerRef && (retried || !isLateAcceptance) {
+		all = append(all, events.DiffersInProviderRef)
+	}
+	for u, amount := range now.stated {
+		if earlier, stated := was.stated[u]; !isLateAcceptance && (stated && amount != earlier || !stated && amount > was.defaulted[u]) {
+			return append(all, events.DiffersInCost)
+		}
+	}
+	return all
+}
+
+// differences returns the values in which r differs from the evidence for the settled effect e. It
+// returns nil if r agrees with that evidence or with an earlier contradiction.
+func (s *State) differences(e *Effect, r Result) (all []events.Difference) {
+	if !e.isConsistentWith(r) {
+		all = append(all, events.DiffersInOutcome)
+	}
+	now := testimony{outcome: r.Outcome, accepted: !r.isFinal(), providerRef: r.ProviderRef, stated: s.statedCost(r)}
+	if s.Format() >= 4 {
+		all = append(all, s.earlierTestimony(e, r).valueDifferences(now, e.followsClaim())...)
+	}
+	for _, c := range e.Contradicted {
+		switch {
+		case c.Outcome != r.Outcome:
+		case isSameEvidence(c.Evidence, r.Evidence):
+			return nil
+		case len(c.Differs) == 0: // Earlier log formats record no values to compare with.
+			if c.Evidence.Source == SourceWebhook && r.Evidence.Source == SourceWebhook {
+				return nil
+			}
+		case len(testimony{c.Outcome, c.Means == events.MeansAccepted, c.ProviderRef, c.StatedCost, e.Prepared.Binding.MaxCost}.valueDifferences(now, e.followsClaim())) == 0:
+			return nil
+		}
+	}
+	return all
+}
+
+// followsClaim reports whether an earlier attempt of e's step was claimed.
+func (e *Effect) followsClaim() bool {
+	r := e.Prepared.Binding.Retry
+	return r != nil && r.FirstClaimAt != 0
+}
+
+// recordContradiction compares new evidence with the evidence for a settled effect, and records it
+// if it differs. Any additional cost that the evidence proves is charged as overrun.
+func (t *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
+	// A read changes nothing, so a late response to a read is never a contradiction.
+	if t.s.isReadOnly(e) {
+		return
+	}
+	d := events.Contradicted{Outcome: r.Outcome, Evidence: r.Evidence, Differs: t.s.differences(e, r)}
+	if len(d.Differs) == 0 {
+		t.corroborate(e, actor, r)
+		return
+	}
+	cost, _, _ := chargedCost(e, r)
+	switch {
+	case slices.Contains(d.Differs, events.DiffersInOutcome):
+		d.Cost, _ = costChange(e.totalSpent(), spentAmounts(r.Outcome, cost))
+	case d.PutsInDoubt():
+		d.Cost, _ = costChange(e.totalSpent(), t.s.statedCost(r))
+	}
+	if t.s.Format() >= 4 {
+		d.Means, d.ProviderRef, d.StatedCost = r.Means, r.ProviderRef, t.s.statedCost(r)
+	} else {
+		d.Differs = nil
+	}
+	t.emitEffectEvent(e, actor, d)
+	t.d.Repeat = false
+	if d.PutsInDoubt() {
+		t.endUnclaimedAttempt(e)
+	}
+}
+
+// corroborate records the first provider reference for an effect that was settled without one, so
+// that evidence of a second charge can be told from a redelivery.
+func (t *draft) corroborate(e *Effect, actor events.Actor, r Result) {
+	if t.s.Format() < 4 || r.ProviderRef == "" || e.ProviderRef() != "" || !e.isConsistentWith(r) || !r.isFinal() && e.Settled.Means != events.MeansAccepted {
+		return
+	}
+	r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
+	t.emitEffectEvent(e, actor, events.Corroborated{Evidence: r.Evidence, ProviderRef: r.ProviderRef})
+}
+
+func (e *Effect) corroboratedRef() string {
+	if e.Corroborated == nil {
+		return ""
+	}
+	return e.Corroborated.ProviderRef
+}
+
+// isDisputed reports whether a contradiction has put the effect's step in doubt, or an operator has
+// charged for an effect that was recorded as having had no effect. Closing an alarm does not end
+// the dispute.
+func (e *Effect) isDisputed() bool {
+	return slices.ContainsFunc(e.Contradicted, events.Contradicted.PutsInDoubt) || e.finalOutcome() == events.OutcomeNoEffect &&
+		slices.ContainsFunc(e.Corrections, func(c Correction) bool { return len(c.Charged) > 0 })
+}
+
+// OpenContradictions returns the number of the effect's contradictions that no operator has closed.
+func (e *Effect) OpenContradictions() int {
+	if e == nil {
+		return 0
+	}
+	return len(e.Contradicted) - e.ContradictionsClosed
+}
+
+// EachContradicted calls f for every effect that has an open contradiction, oldest effect first. It
+// stops when f returns false. These effects are always in memory.
+func (s *State) EachContradicted(f func(*Effect) bool) {
+	s.alarms.Scan(func(_ string, id events.EffectID) bool { return f(s.Effect(id)) })
+}

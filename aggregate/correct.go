@@ -1,0 +1,106 @@
+package aggregate
+
+import (
+	"fmt"
+	"maps"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Correct is the command with which an operator changes the cost of a settled effect, for example
+// after a payment was returned. Evidence is as in [SettleByOperator].
+type Correct struct {
+	Caller
+	EffectID   events.EffectID
+	Cost       events.Amounts // the new total in the units that it lists
+	ReleaseKey bool
+	Evidence   events.Evidence
+	Signed     *policy.Signed
+}
+
+// A Correction is one correction of an effect's cost, with the time at which it was logged.
+type Correction struct {
+	events.Corrected
+	At events.Instant `json:"at"`
+}
+
+func (c Correct) decide(t *draft) *wire.Error {
+	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
+	if refusal != nil {
+		return refusal
+	}
+	if refusal := t.requireFormat(4, ""); refusal != nil {
+		return refusal
+	}
+	e, refusal := t.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionCorrect)
+	if refusal != nil {
+		return refusal
+	}
+	if e.State != wire.StateSettled {
+		return wire.NewError(wire.IllegalTransition, "only a settled effect can be corrected; if the outcome is unknown, settle the effect instead")
+	}
+	evidence, refusal := t.operatorEvidence(c.Caller, c.Evidence)
+	if refusal != nil {
+		return refusal
+	}
+	if c.Signed == nil {
+		return wire.FieldError(wire.ApprovalInvalid, "statement", "a correction requires the operator's signature")
+	}
+	signed := c.Signed.By(t.signingKeys(user, *c.Signed))
+	statement, err := policy.VerifyCorrection(signed, t.signingKeys(user, signed), policy.Correction{V: events.Format, LedgerID: t.s.head.LedgerID,
+		EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, Cost: c.Cost, EvidenceSHA256: evidence.SHA256, ReleaseKey: c.ReleaseKey,
+		Operator: c.Actor(), IssuedAt: t.in.At})
+	if err != nil {
+		return wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
+	}
+	n := len(e.Corrections)
+	if t.d.Repeat = n > 0 && e.Corrections[n-1].Statement == signed.Statement; t.d.Repeat {
+		return nil
+	}
+	if statement.Number != n+1 {
+		return wire.FieldError(wire.RevisionMismatch, "statement", fmt.Sprintf("the statement is for correction %d, but the effect's next "+
+			"correction is number %d; read the effect again, and sign a new statement if you still need the correction", statement.Number, n+1))
+	}
+	if refusal := c.checkCost(e); refusal != nil {
+		return refusal
+	}
+	d := events.Corrected{Number: n + 1, Cost: statement.Cost, ReleaseKey: c.ReleaseKey, Evidence: evidence,
+		Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey, WebAuthn: signed.WebAuthn}
+	d.Charged, d.Released = costChange(e.totalSpent(), c.Cost)
+	if e = t.emitEffectEvent(e, c.Actor(), d); e.isDisputed() {
+		t.endUnclaimedAttempt(e)
+	}
+	return nil
+}
+
+// checkCost checks that the new cost and the release of the key fit the effect.
+func (c Correct) checkCost(e *Effect) *wire.Error {
+	if refusal := e.checkCostUnits(c.Cost); refusal != nil {
+		return refusal
+	}
+	total := e.currentCost()
+	maps.Copy(total, c.Cost)
+	switch {
+	case len(c.Cost) == 0 && len(total) > 0:
+		return wire.FieldError(wire.InvalidRequest, "cost", "is required")
+	case !isZeroCost(c.Cost) && !e.MayHaveBeenSent():
+		return wire.FieldError(wire.IllegalTransition, "cost", "the effect was never sent, so it cannot have a cost")
+	case c.ReleaseKey && !isZeroCost(total):
+		return wire.FieldError(wire.InvalidRequest, "release_key", "the business key can be released only at a cost of zero in every "+
+			"unit, because the action could otherwise be paid for twice")
+	case c.ReleaseKey && e.Accepted():
+		return wire.FieldError(wire.IllegalTransition, "release_key", "the service has accepted a job that has not finished, so the "+
+			"action can still happen; reconcile or settle the job first")
+	}
+	return nil
+}
+
+// correctionViews returns the API representation of the effect's corrections.
+func (e *Effect) correctionViews() (all []wire.Correction) {
+	for _, c := range e.Corrections {
+		all = append(all, wire.Correction{Number: c.Number, Cost: c.Cost, ReleaseKey: c.ReleaseKey, By: c.Evidence.Who, Evidence: c.Evidence, At: c.At})
+	}
+	return all
+}

@@ -1,0 +1,155 @@
+package aggregate
+
+import (
+	"slices"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A sendKind is one of the ways in which an effect's request can reach the service.
+type sendKind uint8
+
+const (
+	byClaim sendKind = iota
+	// A resubmission may be the first request that arrives, so it needs everything that a claim
+	// needs. Only the permit and the binding may have expired. In their place, an operator authorizes
+	// the resubmission, and the service must still retain the idempotency key.
+	byResubmission
+	// A retry is a new effect with the same request. It gets its own permit and business key.
+	byRetry
+)
+
+// sendRefusal returns the reason why e's request may not go to the service in the given way, or ""
+// if it may (invariant A16). Approvals, admissions, claims, resubmissions, the sweep and the hints
+// in views all call it. It does not check budgets and limits, which admission reserves, or pauses,
+// which only delay an effect.
+func (s *State) sendRefusal(e *Effect, kind sendKind, at events.Instant) events.Reason {
+	if kind == byClaim && at >= e.ExpiresAt() {
+		return events.ReasonExpired
+	}
+	if reason := s.closeReason(e, at); reason != "" {
+		return reason
+	}
+	if kind != byClaim {
+		switch run := s.Run(e.Tenant, e.Prepared.Context.RunID); {
+		case run == nil:
+		case run.Outcome == events.RunOutcomeCancelled:
+			return events.ReasonRunCancelled
+		case run.Outcome != "" && kind == byRetry:
+			return events.ReasonRunFinished
+		}
+	}
+	authorized := e
+	if kind == byRetry {
+		authorized = &Effect{Tenant: e.Tenant, Principal: e.Principal, Prepared: e.Prepared}
+	}
+	if s.isForbidden(authorized, at) || s.isApprovalRevoked(authorized, at) {
+		return events.ReasonPolicyDenied
+	}
+	return s.keyRefusal(e, kind, at)
+}
+
+// endReason returns the reason why an unclaimed effect must end, or "" if it is still authorized.
+func (s *State) endReason(e *Effect, at events.Instant) events.Reason {
+	return s.sendRefusal(e, byClaim, at)
+}
+
+// keyRefusal is the part of [State.sendRefusal] that concerns the business key.
+func (s *State) keyRefusal(e *Effect, kind sendKind, at events.Instant) events.Reason {
+	key, computed := s.currentKey(e)
+	if !computed {
+		return events.ReasonKeyOutdated
+	}
+	// An effect that would have to acquire the key first must find it free.
+	outdated := key != "" && key != e.BusinessKey()
+	if (kind == byRetry || kind == byResubmission && outdated) && len(s.holdersOf(e, key, at)) > 0 {
+		return events.ReasonDuplicate
+	}
+	switch {
+	case kind == byRetry:
+	case outdated:
+		return events.ReasonKeyOutdated
+	case s.isKeyReacquired(e, at), kind == byResubmission && s.isReplaced(e, at):
+		return events.ReasonDuplicate
+	}
+	return ""
+}
+
+// isReplaced reports whether another effect has been authorized in place of the unknown effect e:
+// either it acquired e's business key later, or its permit lifts the key and it can still be
+// admitted.
+func (s *State) isReplaced(e *Effect, at events.Instant) (replaced bool) {
+	holders := s.keyHolders(e, e.BusinessKey())
+	own := slices.IndexFunc(holders, func(h keyHolder) bool { return h.EffectID == e.ID })
+	if own < 0 {
+		return false
+	}
+	if slices.ContainsFunc(holders[own+1:], func(h keyHolder) bool { return h.isActive(at) }) {
+		return true
+	}
+	s.Longest(wire.StatePermitted, func(other *Effect, _ events.Instant) bool {
+		replaced = other.liftedControls().DuplicateOf != "" && other.keyRecordID(other.BusinessKey()) == e.keyRecordID(e.BusinessKey()) &&
+			s.lapseReason(other, at) == ""
+		return !replaced
+	})
+	return replaced
+}
+
+// isApprovalRevoked reports whether the effect's approver, or the passkey that signed the approval,
+// has been removed, or whether too few approvals are left. Removing a stolen key therefore stops
+// every unsent effect that was approved with that key.
+func (s *State) isApprovalRevoked(e *Effect, at events.Instant) bool {
+	if s.Format() < 2 || e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval {
+		return false
+	}
+	u, known := s.User(e.Permit.Authorization.Approver)
+	return !known || u.Role != events.RoleApprover || u.Expired(at) || !s.rules.hasSigningKey(u, e.Permit.PublicKey, e.Permit.WebAuthn != nil) ||
+		s.lacksQuorum(e, u, at)
+}
+
+// isForbidden reports whether the current rules no longer allow an effect.
+func (s *State) isForbidden(e *Effect, at events.Instant) bool {
+	user, known := s.User(e.Actor())
+	op := s.contract(&e.Prepared.Binding)
+	if !known || user.Expired(at) || op == nil || !s.Owned(e) {
+		return true
+	}
+	c := s.policyContext(e, op.Contract)
+	if allowed, _ := s.authorize(policy.ActionCommit, user, op.Contract, c); allowed.Allow {
+		return false
+	}
+	waitsOrApproved := e.Permit == nil || e.Permit.Authorization.Kind == events.AuthorizationApproval
+	approval, _ := s.authorize(policy.ActionRequestApproval, user, op.Contract, c)
+	return !waitsOrApproved || !approval.Allow
+}
+
+// lapseReason is like [State.endReason], but returns only reasons that are permanent, which makes
+// them safe to report in queries before they are recorded in the log. It ignores the policy,
+// because a policy change could be reverted before the log records that the effect has ended.
+func (s *State) lapseReason(e *Effect, at events.Instant) events.Reason {
+	if at >= e.ExpiresAt() {
+		return events.ReasonExpired
+	}
+	return s.closeReason(e, at)
+}
+
+// closeReason returns the reason why the effect's task, operation or run no longer authorizes the
+// effect, or "" if all three still do. It ignores the effect's own expiry.
+func (s *State) closeReason(e *Effect, at events.Instant) events.Reason {
+	chain := s.taskWithAncestors(e.Tenant, e.TaskID())
+	if len(chain) == 0 || !chain[0].Holds(e.Actor()) || wasHolderRemovedAfter(chain, e.Actor(), e.PreparedIn) {
+		return events.ReasonTaskClosed
+	}
+	if reason := s.taskEndReason(chain, at); reason != "" {
+		return reason
+	}
+	if op := s.contract(&e.Prepared.Binding); op != nil && op.Retired {
+		return events.ReasonOperationRetired
+	}
+	if run := s.Run(e.Tenant, e.Prepared.Context.RunID); run != nil && run.Cancelled {
+		return events.ReasonRunCancelled
+	}
+	return ""
+}

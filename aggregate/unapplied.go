@@ -1,0 +1,114 @@
+package aggregate
+
+import (
+	"slices"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Unapplied records that evidence named an effect but could not be applied to it. The record
+// outlives the effect, and is always in memory. It was added in log format 4.
+type Unapplied struct {
+	Tenant    events.Tenant        `json:"tenant"`
+	Operation events.OperationName `json:"operation"`
+	EffectID  events.EffectID      `json:"effect_id"`
+	RunID     events.RunID         `json:"run_id"`
+	CausalID  events.CausalID      `json:"causal_id"`
+	wire.Unapplied
+	Open bool `json:"open,omitzero"` // no operator has acknowledged the warning yet
+	// Seen contains the fingerprints of the most recent evidence.
+	Seen []events.Digest `json:"seen"`
+}
+
+// maxSeenFingerprints limits the length of [Unapplied.Seen].
+const maxSeenFingerprints = 32
+
+// ReportUnapplied is the command that raises a warning about evidence for an effect that has been
+// collected, or whose payload has been shredded. The effect is identified by its run and causal ID,
+// which remain after it has been collected.
+type ReportUnapplied struct {
+	Tenant      events.Tenant
+	RunID       events.RunID
+	CausalID    events.CausalID
+	Operation   events.OperationName
+	Fingerprint events.Digest // see [events.EvidenceUnapplied]
+}
+
+func (c ReportUnapplied) decide(t *draft) *wire.Error {
+	if refusal := t.requireFormat(4, ""); refusal != nil {
+		return refusal
+	}
+	known := t.s.Causal(c.Tenant, c.RunID, c.CausalID)
+	if known == nil || len(t.s.rules.versions[c.Operation]) == 0 || !events.ValidDigest(string(c.Fingerprint)) {
+		return wire.NoSuchEffect()
+	}
+	cause, about := events.UnappliedCollected, eventEnvelope{actor: events.SystemActor, collected: known, operation: c.Operation}
+	if e := t.s.Effect(known.EffectID); e != nil && e.MayHaveBeenSent() && e.Operation() == c.Operation {
+		cause, about = events.UnappliedShredded, eventEnvelope{actor: events.SystemActor, effect: e}
+	} else if !known.Collected || known.Operation != "" && known.Operation != c.Operation {
+		return wire.NoSuchEffect()
+	}
+	if u, ok := t.s.unapplied.Get(string(known.EffectID)); ok && slices.Contains(u.Seen, c.Fingerprint) {
+		t.d.Repeat = true
+		return nil
+	}
+	t.emit(about, events.EvidenceUnapplied{Cause: cause, Fingerprint: c.Fingerprint})
+	return nil
+}
+
+// acknowledgeCollected closes the warning about an effect that has been collected. The policy can
+// no longer see the effect, so it must allow the operator to acknowledge some effect of the
+// operation.
+func (c Acknowledge) acknowledgeCollected(t *draft, user events.User, u *Unapplied) *wire.Error {
+	if !slices.ContainsFunc(t.s.rules.versions[u.Operation], func(o *Operation) bool { return t.s.isPossible(user, policy.ActionAcknowledge, o.Contract) }) {
+		return wire.NewError(wire.PolicyDenied, "the owner's policy does not allow "+policy.ActionAcknowledge)
+	}
+	known := t.s.Causal(u.Tenant, u.RunID, u.CausalID)
+	if known == nil {
+		return wire.NoSuchEffect()
+	}
+	if refusal := checkReason(c.Reason); refusal != nil {
+		return refusal
+	}
+	if t.d.EffectID, t.d.Collected, t.d.Repeat = u.EffectID, known, !u.Open; u.Open {
+		t.emit(eventEnvelope{actor: c.Actor(), collected: known, operation: u.Operation}, events.Acknowledged{By: c.Actor(), Reason: c.Reason})
+	}
+	return nil
+}
+
+// foldUnapplied opens or closes the warning about the effect that an event refers to.
+func (s *State) foldUnapplied(ev *events.Event) {
+	next := Unapplied{Tenant: ev.Tenant, Operation: ev.Operation, EffectID: ev.EffectID, RunID: ev.RunID, CausalID: ev.CausalID}
+	if old, ok := s.unapplied.Get(string(ev.EffectID)); ok {
+		next = *old
+	}
+	d, raises := ev.Data.(events.EvidenceUnapplied)
+	if !raises && !next.Open {
+		return
+	}
+	if raises && !next.Open {
+		next.Unapplied = wire.Unapplied{Cause: d.Cause, Since: ev.Time}
+	}
+	if next.Open = raises; raises {
+		next.Seen = append(slices.Clip(next.Seen[max(0, len(next.Seen)+1-maxSeenFingerprints):]), d.Fingerprint)
+	}
+	s.unapplied.Set(string(ev.EffectID), &next)
+	s.touch(KindUnapplied, string(ev.EffectID))
+}
+
+// openWarning returns the open warning about unapplied evidence for an effect, or nil.
+func (s *State) openWarning(id events.EffectID) *wire.Unapplied {
+	if u, ok := s.unapplied.Get(string(id)); ok && u.Open {
+		warning := u.Unapplied
+		return &warning
+	}
+	return nil
+}
+
+// EachUnapplied calls f for every open warning about unapplied evidence, oldest effect first. It
+// stops when f returns false.
+func (s *State) EachUnapplied(f func(*Unapplied) bool) {
+	s.unapplied.Scan(func(_ string, u *Unapplied) bool { return !u.Open || f(u) })
+}
