@@ -1,0 +1,122 @@
+package wire
+
+import (
+	"maps"
+
+	"github.com/effectd/effectd/events"
+)
+
+// This file puts the ledger's advice into words, and derives the members that an older node does
+// not report. The TypeScript and Python clients have the same rules, and the shared client cases
+// test all three.
+
+const noOtherStep = "do not submit the action under another step"
+
+var meaningByAdvice = map[Advice]string{
+	AdviceCheckFirst: "the action may have happened, so check what happened first; a corrected request needs a new step and a " +
+		"new approval",
+	AdviceAskOperator: "the action may have happened, or partly happened; " + noOtherStep + " or perform it in any other way, " +
+		"and ask an operator to check the service's records",
+	AdviceAccepted: "the service has accepted the job, which can still fail; " + noOtherStep,
+	AdviceDone:     "the action has happened; " + noOtherStep,
+	AdviceWait:     "the effect has no outcome yet; ask again later, and " + noOtherStep,
+	AdviceRepeat:   "the effect has not been sent; submit the same request under the same step again later",
+	AdviceRetry:    "the action did not happen; to try again, submit the same request under the same step with retry set",
+	AdviceStop:     noOtherStep + ", and do not try another way",
+	AdviceNewStep:  "the step has ended without performing the action; if you still need it, fix the cause and submit it as a new step",
+}
+
+// Meaning describes the advice in a phrase that starts in lower case. It returns "" for advice that
+// this version does not define.
+func (a Advice) Meaning() string { return meaningByAdvice[a] }
+
+// AdviceOrFallback returns the ledger's advice. If the node is too old to give any, or gives advice
+// that this version does not define, it returns the most cautious advice that the effect's state
+// allows. That is never [AdviceNewStep], because only the ledger can prove that a new step is safe.
+func (e *Effect) AdviceOrFallback() Advice {
+	outcome := e.Outcome
+	if e.Completion != nil {
+		outcome = e.Completion.Outcome
+	}
+	isCollected := e.Operation == "" // the reply then omits the cost
+	switch {
+	case e.Advice.Meaning() != "":
+		return e.Advice
+	case e.StepInDoubt, len(e.Contradicted) > 0, e.Reason == events.ReasonContradicted:
+		return AdviceAskOperator
+	case outcome == events.OutcomeSucceeded && e.Means == events.MeansAccepted && e.Completion == nil:
+		return AdviceAccepted
+	case outcome == events.OutcomeSucceeded:
+		return AdviceDone
+	case e.State == StatePrepared, e.State == StateAdmitted, e.State == StateDispatched:
+		return AdviceWait
+	case e.State == StatePermitted:
+		return AdviceRepeat
+	case e.Retryable:
+		return AdviceRetry
+	case e.State == StateRefused, outcome == events.OutcomeNoEffect, outcome == events.OutcomeFailed && !isCollected && !e.HasCost():
+		return AdviceStop
+	}
+	return AdviceAskOperator
+}
+
+// CurrentCost returns the cost that is charged now. For an older node, which reports neither
+// Charged nor Advice, it adds the costs of the completion and of any contradictions to Cost.
+func (e *Effect) CurrentCost() events.Amounts {
+	if e.Advice != "" {
+		return e.Charged
+	}
+	total := maps.Clone(e.Cost)
+	add := func(cost events.Amounts) {
+		for unit, n := range cost {
+			if total == nil {
+				total = events.Amounts{}
+			}
+			total[unit] += n
+		}
+	}
+	if e.Completion != nil {
+		add(e.Completion.Cost)
+	}
+	for _, c := range e.Contradicted {
+		add(c.Cost)
+	}
+	return total
+}
+
+// HasCost reports whether anything is charged now, apart from the built-in unit that counts effects.
+func (e *Effect) HasCost() bool {
+	for unit, n := range e.CurrentCost() {
+		if unit != "effects" && n > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// Caveat returns a phrase that explains why the reply may not describe the present: the outcome has
+// been contradicted, or a repeated request returned the stored end of the step. It returns "" if
+// neither applies.
+func (e *Effect) Caveat() string {
+	const repeats = " of the step, which a repeat returns even if the cause has gone"
+	switch advice := e.AdviceOrFallback(); {
+	case len(e.Contradicted) > 0:
+		return "later evidence contradicts the recorded result"
+	case !e.Repeat:
+		return ""
+	case e.State == StateRefused:
+		return "this is the stored refusal" + repeats
+	case advice == AdviceStop, advice == AdviceNewStep:
+		return "this is the stored result" + repeats
+	}
+	return ""
+}
+
+// Next describes what the effect's producer should do next, including any [Effect.Caveat].
+func (e *Effect) Next() string {
+	next := e.AdviceOrFallback().Meaning()
+	if caveat := e.Caveat(); caveat != "" {
+		return caveat + "; " + next
+	}
+	return next
+}
