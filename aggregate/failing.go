@@ -21,6 +21,14 @@ type Failing struct {
 	Detail string         `json:"detail,omitzero"` // description of the last failure
 }
 
+// A FailingShare is one tenant's part of an operation's run of failed sends.
+type FailingShare struct {
+	Failing
+	Latest              events.EffectID  `json:"latest"`   // the effect of the last failed send
+	Producer            events.Principal `json:"producer"` // the producer of that effect
+	HasSeveralProducers bool             `json:"several_producers,omitzero"`
+}
+
 // An operation is considered to be failing after failureThreshold consecutive sends have failed. It
 // stays in that state until a send succeeds, or until nothing has been sent for failureTTL.
 const (
@@ -29,7 +37,7 @@ const (
 	maxFailureDetail = 200 // bytes
 )
 
-// trackFailure updates [Head.Failing] with the result of a send.
+// trackFailure updates [Head.Failing] and [Head.FailingShares] with the result of a send.
 func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason, proof *events.Evidence) {
 	proof = cmp.Or(proof, &events.Evidence{})
 	switch {
@@ -48,21 +56,31 @@ func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason,
 	if works && !known {
 		return
 	}
-	h.Failing = maps.Clone(h.Failing) // the map is shared with other branches
-	if works {
+	// The maps are shared with other branches.
+	h.Failing, h.FailingShares = maps.Clone(h.Failing), maps.Clone(h.FailingShares)
+	if works || ev.Time.Sub(before.Last) > failureTTL {
 		delete(h.Failing, ev.Operation)
-		return
+		maps.DeleteFunc(h.FailingShares, func(key string, _ FailingShare) bool { return strings.HasSuffix(key, "/"+string(ev.Operation)) })
 	}
-	if !known || ev.Time.Sub(before.Last) > failureTTL {
-		before = Failing{Since: ev.Time}
+	if works {
+		return
 	}
 	if h.Failing == nil {
 		h.Failing = map[events.OperationName]Failing{}
 	}
+	if h.FailingShares == nil {
+		h.FailingShares = map[string]FailingShare{}
+	}
 	detail := cmp.Or(proof.Detail, string(reason))
 	// Truncate the detail, because the head is stored with every entry.
 	detail = strings.ToValidUTF8(detail[:min(len(detail), maxFailureDetail)], "")
-	h.Failing[ev.Operation] = Failing{Sends: before.Sends + 1, Since: before.Since, Last: ev.Time, Status: proof.Status, Detail: detail}
+	extend := func(f Failing) Failing {
+		return Failing{Sends: f.Sends + 1, Since: cmp.Or(f.Since, ev.Time), Last: ev.Time, Status: proof.Status, Detail: detail}
+	}
+	h.Failing[ev.Operation] = extend(h.Failing[ev.Operation])
+	share, hasFailed := h.FailingIn(was.Tenant, ev.Operation)
+	h.FailingShares[unknownCountKey(was.Tenant, ev.Operation)] = FailingShare{Failing: extend(share.Failing), Latest: was.ID, Producer: was.Principal,
+		HasSeveralProducers: share.HasSeveralProducers || hasFailed && share.Producer != was.Principal}
 }
 
 // isServiceFailure reports whether an HTTP status indicates a problem with the credentials or the
@@ -81,4 +99,11 @@ func (h Head) FailingAt(at events.Instant) map[events.OperationName]Failing {
 		}
 	}
 	return all
+}
+
+// FailingIn returns a tenant's share of an operation's current run of failed sends. It returns
+// false if none of those sends belongs to the tenant.
+func (h Head) FailingIn(t events.Tenant, o events.OperationName) (FailingShare, bool) {
+	share, ok := h.FailingShares[unknownCountKey(t, o)]
+	return share, ok
 }

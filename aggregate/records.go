@@ -337,8 +337,8 @@ func visitRecords[T any](s *State, held *btree.Map[string, *T], kind Kind, visit
 }
 
 // Digest returns the SHA-256 of all records in loading order, excluding totals, tallies and
-// [Head.Failing]. Equal states have equal digests in every version. The records are hashed in
-// parallel.
+// failed sends ([Head.Failing]). Equal states have equal digests in every version. The records are
+// hashed in parallel.
 func (s *State) Digest() events.Digest {
 	all := sha256.New()
 	for lines := range workers.InOrder(s.digestBatches, buildDigestInput) {
@@ -364,7 +364,7 @@ func (s *State) digestBatches(yield func(encodedRecords) bool) {
 			return
 		case k.Kind == KindHead:
 			head := s.head
-			head.Failing = nil
+			head.Failing, head.FailingShares = nil, nil
 			b = events.CanonicalOf(head)
 		}
 		part.values = append(part.values, b...)

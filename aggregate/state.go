@@ -94,6 +94,8 @@ type Head struct {
 	LiveBytes   int64 `json:"live_bytes"` // encoded size of the live effects' events
 	// Failing contains the operations whose last send failed; see [Head.FailingAt].
 	Failing map[events.OperationName]Failing `json:"failing,omitempty"`
+	// FailingShares divides Failing among the tenants, keyed by "tenant/operation".
+	FailingShares map[string]FailingShare `json:"failing_shares,omitempty"`
 	// Unknowns counts consecutive unknown outcomes, keyed by "tenant/operation". Each count is
 	// compared with the `pause_after_unknown` threshold in the operation's contract.
 	Unknowns map[string]int64 `json:"unknowns,omitempty"`

@@ -68,7 +68,7 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 	if n.sending, err = n.newSender(results); err != nil {
 		return nil, err
 	}
-	n.held = &holdReasonAnnotator{dispatcher: n.sending.effects, hasWriter: n.ledger.HasWriter, conn: n.connections.ledger,
+	n.held = &holdReasonAnnotator{dispatcher: n.sending.effects, state: n.newestState, hasWriter: n.ledger.HasWriter, conn: n.connections.ledger,
 		subject: wire.NodeSubject(d.home.LedgerID(), verbHeldEffects), logger: n.logger}
 	if n.connections.isShared() {
 		n.peers = &peerHealth{conn: n.connections.ledger, subject: wire.NodeSubject(d.home.LedgerID(), verbHealth),
@@ -93,7 +93,7 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 	taken := func() bool { return n.ledger.HasTakenOver() || !n.ledger.HasWriter() }
 	n.requests = &requestServer{ledger: n.ledger, hasTakenOver: taken, traces: traces, tracer: d.opts.tracer(),
 		denials: denials.Noting, replied: newReplyObserver(n.monitor), log: n.logger}
-	n.queries = projector.NewQueries(projection, n.store.reader(), n)
+	n.queries = projector.NewQueries(projection, n.store.reader(), sharedStanding{n})
 	n.archiver = n.newArchiver()
 	n.handlers = n.newHandlers(commands)
 	return n, nil
@@ -180,7 +180,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 			handlers[verb] = chain(serve, n.held.annotate, reader.OpenResults)
 		}
 	}
-	reads[wire.LedgerStatus] = n.withNodeList(reads[wire.LedgerStatus])
+	reads[wire.LedgerStatus] = n.withFindings(reads[wire.LedgerStatus])
 	reads[wire.EffectResponse] = serveResponse
 	return handlers{reads: reads, proofs: proofs, commands: writes, upgrade: n.incarnation.upgrade}
 }

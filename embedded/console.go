@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate"
@@ -39,15 +40,15 @@ func (cn consoleNode) Fresh(ctx context.Context) { _ = cn.node.queries.Fresh(ctx
 func (cn consoleNode) Now() events.Instant { return cn.node.ledger.Instant() }
 
 // Health implements [console.Node].
-func (cn consoleNode) Health() console.Health {
+func (cn consoleNode) Health(c aggregate.Caller) console.Health {
 	n, v := cn.node, cn.node.healthSnapshot()
-	h := console.Health{Node: n.Name(), Standby: !n.ledger.HasWriter(), Failing: monitor.Failing(v.State, v.Now)}
-	for _, f := range v.Findings() {
-		switch {
-		case f.Unready:
-			h.Lacks = append(h.Lacks, f.Message)
-		case !f.Listed:
-			h.Warnings = append(h.Warnings, f.Message)
+	h, all := console.Health{Node: n.Name(), Standby: !n.ledger.HasWriter()}, v.Findings(monitor.ReaderOf(v.State, c))
+	h.Lacks, _ = monitor.Lines(all, func(f monitor.Finding) bool { return f.Unready })
+	troubles, warnings := monitor.Lines(all, func(f monitor.Finding) bool { return !f.Unready && !f.Listed })
+	h.Warnings = slices.Concat(troubles, warnings, prefixWithNodeNames(n.peerReports(), func(r nodeReport) []string { return slices.Concat(r.Troubles, r.Warnings) }))
+	for _, f := range all {
+		if f.Failure != nil {
+			h.Failing = append(h.Failing, *f.Failure)
 		}
 	}
 	return h

@@ -1,8 +1,8 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -12,6 +12,8 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
@@ -26,7 +28,10 @@ const heldQueryTimeout = 500 * time.Millisecond
 
 type heldEffectsQuery struct {
 	Effects []events.EffectID `json:"effects,omitempty"`
-	Backlog bool              `json:"backlog,omitzero"`
+	// Backlog requests the backlog of all tenants, and BacklogOf the backlog that one user may see.
+	// They are separate so that a leader of version 0.3.0 does not reply to the latter.
+	Backlog   bool              `json:"backlog,omitzero"`
+	BacklogOf *aggregate.Caller `json:"backlog_of,omitzero"`
 }
 
 type heldEffectsReply struct {
@@ -40,8 +45,8 @@ type heldEffectsReply struct {
 type holdReasonAnnotator struct {
 	dispatcher interface {
 		HeldBy(events.EffectID) (wire.Held, bool)
-		Backlog() []wire.Held
 	}
+	state     func() *aggregate.State
 	hasWriter func() bool
 	conn      *nats.Conn
 	subject   string
@@ -49,7 +54,7 @@ type holdReasonAnnotator struct {
 }
 
 // annotate is middleware that adds the reasons why effects are waiting to any reply that contains
-// an effect, a list of effects or the ledger's status.
+// an effect or a list of effects.
 func (h *holdReasonAnnotator) annotate(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
@@ -58,8 +63,6 @@ func (h *holdReasonAnnotator) annotate(next endpoint.Serve) endpoint.Serve {
 			reply = h.withReason(ctx, v)
 		case *wire.List[*wire.Effect]:
 			h.addReasons(ctx, v.Items)
-		case *wire.Status:
-			h.addBacklog(ctx, v)
 		}
 		if refusal != nil && refusal.Effect != nil { // for example, after a wait has timed out
 			copied := *refusal
@@ -98,18 +101,41 @@ func (h *holdReasonAnnotator) addReasons(ctx context.Context, views []*wire.Effe
 	}
 }
 
-func (h *holdReasonAnnotator) addBacklog(ctx context.Context, status *wire.Status) {
-	if status.Effects[wire.StateAdmitted] == 0 {
-		return
-	}
-	status.Held = append(status.Held, h.lookUpReasons(ctx, heldEffectsQuery{Backlog: true}).Backlog...)
-	for _, held := range status.Held {
-		if held.HeldBy == wire.HeldByUnreachable {
-			status.Warnings = append(status.Warnings, fmt.Sprintf("cannot connect to the service for operation %s, so its "+
-				"effects are waiting and may expire: %s",
-				held.Operation, strings.ReplaceAll(held.Detail, "\n", " ")))
+// backlog counts the reader's admitted effects that are waiting to be sent, grouped by operation
+// and reason.
+func (h *holdReasonAnnotator) backlog(ctx context.Context, r monitor.Reader) (all []wire.Held) {
+	isQueued := false
+	eachAdmitted(h.state(), r, func(e *aggregate.Effect, isPaused bool) {
+		if isPaused {
+			all = addHeld(all, wire.Held{Operation: e.Operation(), HeldBy: wire.HeldByPause, Effects: 1})
 		}
+		isQueued = isQueued || !isPaused
+	})
+	if !isQueued {
+		return all
 	}
+	return append(all, h.lookUpReasons(ctx, heldEffectsQuery{Backlog: r.Caller() == nil, BacklogOf: r.Caller()}).Backlog...)
+}
+
+func eachAdmitted(s *aggregate.State, r monitor.Reader, f func(e *aggregate.Effect, isPaused bool)) {
+	s.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
+		if r.MayCount(s, e) {
+			f(e, s.PauseOf(e) != nil)
+		}
+		return true
+	})
+}
+
+// addHeld adds waiting effects to groups, which are sorted by operation and reason.
+func addHeld(groups []wire.Held, held wire.Held) []wire.Held {
+	i, found := slices.BinarySearchFunc(groups, held, func(a, b wire.Held) int {
+		return cmp.Or(cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.HeldBy, b.HeldBy))
+	})
+	if !found {
+		return slices.Insert(groups, i, held)
+	}
+	groups[i].Effects += held.Effects
+	return groups
 }
 
 // lookUpReasons asks both this node's dispatcher and the leader why the requested effects are
@@ -129,12 +155,7 @@ func (h *holdReasonAnnotator) lookUpReasons(ctx context.Context, request heldEff
 	}
 	maps.Copy(reply.Effects, leader.Effects)
 	for _, held := range leader.Backlog {
-		same := func(own wire.Held) bool { return own.Operation == held.Operation && own.HeldBy == held.HeldBy }
-		if i := slices.IndexFunc(reply.Backlog, same); i >= 0 {
-			reply.Backlog[i].Effects += held.Effects
-		} else {
-			reply.Backlog = append(reply.Backlog, held)
-		}
+		reply.Backlog = addHeld(reply.Backlog, held)
 	}
 	return reply
 }
@@ -146,8 +167,16 @@ func (h *holdReasonAnnotator) localReasons(request heldEffectsQuery) heldEffects
 			reply.Effects[id] = held
 		}
 	}
-	if request.Backlog {
-		reply.Backlog = h.dispatcher.Backlog()
+	if request.Backlog || request.BacklogOf != nil {
+		s, r := h.state(), monitor.Owner()
+		if request.BacklogOf != nil {
+			r = monitor.ReaderOf(s, *request.BacklogOf)
+		}
+		eachAdmitted(s, r, func(e *aggregate.Effect, _ bool) {
+			if held, ok := h.dispatcher.HeldBy(e.ID); ok {
+				reply.Backlog = addHeld(reply.Backlog, held)
+			}
+		})
 	}
 	return reply
 }

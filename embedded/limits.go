@@ -1,9 +1,12 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -29,8 +32,8 @@ func (c *capacityMonitor) collectLimitUsage() []monitor.Limit {
 	all := []monitor.Limit{
 		newLimit("effect_records", int64(state.EffectCount()), bounds.EffectRecords, refused),
 		withReserve(newLimit("live_bytes", state.Held(), bounds.LiveBytes, refused), liveReserve(state)),
-		newLimit("prepared_per_principal", maxPreparedPerUser(state), bounds.PreparedPerPrincipal, "a user cannot prepare new effects"),
 	}
+	all = append(all, preparedLimits(state)...)
 	if free := c.diskFree.Load(); free > 0 {
 		all = append(all, monitor.Limit{Name: "disk_reserve", Used: int64(c.config.DiskReserve), Bound: free, PerNode: true, Consequence: refused,
 			Usage: fmt.Sprintf("%d MiB of disk space is free, and disk_reserve is %d MiB", free>>20, c.config.DiskReserve>>20)})
@@ -80,16 +83,31 @@ func newLimit(name string, used, bound int64, stops string) monitor.Limit {
 	return monitor.Limit{Name: name, Used: used, Bound: bound, Consequence: stops, Usage: fmt.Sprintf("%d of %d %s are in use", used, bound, name)}
 }
 
-// maxPreparedPerUser returns the highest per-user count of effects that have not been admitted yet.
-func maxPreparedPerUser(s *aggregate.State) (most int64) {
-	of := map[events.Actor]int64{}
+// preparedLimits returns each user's count of effects that have not been admitted yet. The first
+// item belongs to no user, so that the limit's metric always exists.
+func preparedLimits(s *aggregate.State) []monitor.Limit {
+	const name = "prepared_per_principal"
+	of, bound := map[aggregate.Caller]int64{}, s.Head().Limits.PreparedPerPrincipal
 	s.EachTotal(func(t *aggregate.Total) bool {
-		who := events.ActorOf(t.Tenant, t.Principal)
-		of[who] += t.Prepared + t.Permitted
-		most = max(most, of[who])
+		if n := t.Prepared + t.Permitted; n > 0 {
+			of[aggregate.Caller{Tenant: t.Tenant, Principal: t.Principal}] += n
+		}
 		return true
 	})
-	return most
+	all := []monitor.Limit{{Name: name, Bound: bound}}
+	for who, n := range of {
+		l := newLimit(name, n, bound, "a user cannot prepare new effects")
+		l.User, l.Usage = who, l.Usage+" by "+string(who.Principal)
+		all = append(all, l)
+	}
+	return sortByUser(all)
+}
+
+func sortByUser(all []monitor.Limit) []monitor.Limit {
+	slices.SortFunc(all, func(a, b monitor.Limit) int {
+		return cmp.Or(cmp.Compare(a.User.Tenant, b.User.Tenant), cmp.Compare(a.User.Principal, b.User.Principal))
+	})
+	return all
 }
 
 // auxStats is the latest measurement of the auxiliary streams.
@@ -144,7 +162,7 @@ func (c *capacityMonitor) readAuxStats(ctx context.Context, js jetstream.JetStre
 		b.limits = append(b.limits, newLimit("payload_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "new effects with a protected payload are refused"))
 	}
 	if s, err := js.Stream(ctx, wire.RequestStream); err == nil {
-		b.limits = append(b.limits, readQueueUsage(ctx, s))
+		b.limits = append(b.limits, readQueueUsage(ctx, s)...)
 	}
 	if c.noFeed {
 		return b
@@ -160,24 +178,23 @@ func (c *capacityMonitor) readAuxStats(ctx context.Context, js jetstream.JetStre
 	return b
 }
 
-// readQueueUsage returns the usage of the request queue. The queue has both an overall limit and a
-// per-user limit, so readQueueUsage reports whichever is closer to being reached.
-func readQueueUsage(ctx context.Context, s jetstream.Stream) monitor.Limit {
+// readQueueUsage returns the usage of the request queue's overall limit, and of the limit of each
+// user who has queued requests.
+func readQueueUsage(ctx context.Context, s jetstream.Stream) []monitor.Limit {
 	i := s.CachedInfo()
-	all := newLimit("request_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "the queue refuses all requests")
+	all := []monitor.Limit{newLimit("request_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "the queue refuses all requests")}
 	if i.State.Msgs == 0 {
 		return all
 	}
 	if i, err := s.Info(ctx, jetstream.WithSubjectFilter(wire.RequestPrefix+">")); err == nil {
-		for _, waiting := range i.State.Subjects {
-			one := monitor.Limit{Name: all.Name, Used: int64(waiting), Bound: i.Config.MaxMsgsPerSubject, Consequence: "the queue refuses a user's new requests",
-				Usage: fmt.Sprintf("one user has %d queued requests, and the per-user limit (derived from request_bytes) is %d", waiting, i.Config.MaxMsgsPerSubject)}
-			if one.Ratio() > all.Ratio() {
-				all = one
-			}
+		for subject, waiting := range i.State.Subjects {
+			tenant, user, _ := strings.Cut(strings.TrimPrefix(subject, wire.RequestPrefix), ".")
+			all = append(all, monitor.Limit{Name: "request_bytes", Used: int64(waiting), Bound: i.Config.MaxMsgsPerSubject, Consequence: "the queue refuses a user's new requests",
+				User:  aggregate.Caller{Tenant: events.Tenant(tenant), Principal: events.Principal(user)},
+				Usage: fmt.Sprintf("user %s has %d queued requests, and the per-user limit (derived from request_bytes) is %d", user, waiting, i.Config.MaxMsgsPerSubject)})
 		}
 	}
-	return all
+	return sortByUser(all)
 }
 
 // feedLag tracks how far the feed is behind the log. Each sample records the number of events in

@@ -3,6 +3,7 @@ package embedded
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"time"
 
@@ -76,6 +77,7 @@ func (n *Node) serveWeb() error {
 		n.web = append(n.web, s)
 		s.Health(n.unreadyReasons)
 		s.Handle("GET /metrics", s.Only(n.monitor.Handler()))
+		s.Handle("GET /findings", s.OnlyWithToken(http.HandlerFunc(n.serveFindings)))
 		if address == d.opts.Console && len(n.web) == 1 {
 			n.mountAPI(s, exposed && c.TLS == nil)
 			if err := n.serveConsole(s, exposed && c.TLS == nil); err != nil {
@@ -111,7 +113,7 @@ func (n *Node) Live(within time.Duration) error {
 // unreadyReasons returns why this node is not ready, or nil if it is ready.
 func (n *Node) unreadyReasons() (all []string) {
 	v := n.healthSnapshot()
-	for _, f := range v.Findings() {
+	for _, f := range v.LocalFindings() {
 		if f.Unready {
 			all = append(all, f.Message)
 		}

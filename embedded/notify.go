@@ -15,7 +15,7 @@ func (n *Node) newNotifier() *notify.Notifier {
 		return nil
 	}
 	return notify.New(notify.Config{URL: c.URL, Format: c.Format, On: c.On.All(), MinAge: time.Duration(c.MinAge), File: filepath.Join(n.dir.home.Dir(), "notified.json"),
-		JetStream: n.js, State: n.store.projection.State, Now: n.ledger.Instant, Distrusted: n.ledger.Distrusted, Leads: n.Writes,
+		JetStream: n.js, State: n.store.projection.State, Now: n.ledger.Instant, View: n.healthSnapshot,
 		Link: func(path string) string {
 			// Prefer the configured console URL, even if another node serves it.
 			at := cmp.Or(n.dir.config.Console.URL, n.announcer.consoleURL)

@@ -2,12 +2,13 @@ package embedded
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -21,7 +22,6 @@ func (w fakeBacklogDispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
 	h, ok := w[id]
 	return h, ok
 }
-func (w fakeBacklogDispatcher) Backlog() []wire.Held { return slices.Collect(maps.Values(w)) }
 
 // When effects are waiting in the leader's dispatcher, a standby can also report why they are
 // waiting. It does so without modifying the effect views, which are shared between requests.
@@ -29,14 +29,19 @@ func TestStandbyReportsWhyEffectsAreHeld(t *testing.T) {
 	t.Parallel()
 	n, _ := startLeader(t, initLedgerDir(t))
 	unreachable := wire.Held{Operation: "charge", HeldBy: wire.HeldByUnreachable, Effects: 1, Until: rehearsal.Start, Detail: "connection refused"}
-	leader, standby := *n.held, *n.held
-	leader.dispatcher = fakeBacklogDispatcher{"far": unreachable}
-	standby.dispatcher = fakeBacklogDispatcher{"near": {Operation: "note", HeldBy: wire.HeldByConcurrency, Effects: 1}}
+	w := rehearsal.New()
+	farID := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":1}`, "r", "far")).EffectID
+	nearID := w.Do(rehearsal.Submit(rehearsal.Other, "note", "{}", "o", "near")).EffectID
+	leader := *n.held
+	leader.state = func() *aggregate.State { return w.State }
+	standby := leader
+	leader.dispatcher = fakeBacklogDispatcher{farID: unreachable}
+	standby.dispatcher = fakeBacklogDispatcher{nearID: {Operation: "note", HeldBy: wire.HeldByConcurrency, Effects: 1}}
 	standby.hasWriter = func() bool { return false }
 	annotated := func(reply any, refusal *wire.Error) (any, *wire.Error) {
 		return standby.annotate(func(context.Context, endpoint.Request) (any, *wire.Error) { return reply, refusal })(t.Context(), endpoint.Request{})
 	}
-	far, near := &wire.Effect{EffectID: "far", State: wire.StateAdmitted}, &wire.Effect{EffectID: "near", State: wire.StateAdmitted}
+	far, near := &wire.Effect{EffectID: farID, State: wire.StateAdmitted}, &wire.Effect{EffectID: nearID, State: wire.StateAdmitted}
 	if reply, _ := annotated(near, nil); reply.(*wire.Effect).HeldBy != wire.HeldByConcurrency {
 		t.Errorf("without a leader, the standby's own reason is missing: %+v", reply)
 	}
@@ -58,15 +63,26 @@ func TestStandbyReportsWhyEffectsAreHeld(t *testing.T) {
 			return refusal == nil && list.Items[0].HeldBy == unreachable.HeldBy && list.Items[1].HeldBy == wire.HeldByConcurrency
 		},
 		"status": func() bool {
-			status := &wire.Status{Effects: map[wire.State]int64{wire.StateAdmitted: 2}}
-			_, refusal := annotated(status, nil)
-			return refusal == nil && len(status.Held) == 2 && len(status.Warnings) == 1
+			return len(standby.backlog(t.Context(), monitor.Owner())) == 2
 		},
 	} {
 		// Poll for the reason, because the leader subscribes in the background and only provides
 		// reasons on a best-effort basis.
 		if !wait.Until(t.Context(), time.Minute, 5*time.Millisecond, hasReason) {
 			t.Fatalf("%s: the leader's reason is missing", name)
+		}
+	}
+	for who, want := range map[aggregate.Caller][]events.OperationName{rehearsal.Operator: {"charge", "note"}, rehearsal.Producer: {"charge"},
+		rehearsal.Other: {"note"}, rehearsal.Foreman: nil, rehearsal.Stranger: nil} {
+		var got []events.OperationName
+		for _, held := range leader.localReasons(heldEffectsQuery{BacklogOf: &who}).Backlog {
+			got = append(got, held.Operation)
+		}
+		for _, held := range standby.localReasons(heldEffectsQuery{BacklogOf: &who}).Backlog {
+			got = append(got, held.Operation)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s sees waiting effects of %v, want %v", who.Actor(), got, want)
 		}
 	}
 	if far.HeldBy != "" || near.HeldBy != "" {

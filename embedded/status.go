@@ -2,11 +2,14 @@ package embedded
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
@@ -51,8 +54,21 @@ func (n *Node) Acknowledged() uint64 {
 // reads the log calls Distrust when it finds damage.
 func (n *Node) Distrust(reason string) { n.ledger.Distrust(reason) }
 
-// Standing returns the parts of the ledger's status that the projection cannot provide.
+// Standing returns the parts of the ledger's status that the projection cannot provide. It includes
+// the findings of all tenants.
 func (n *Node) Standing() projector.Standing {
+	s := sharedStanding{n}.Standing()
+	troubles, warnings := n.describeFindings(monitor.Owner(), n.held.backlog(context.Background(), monitor.Owner()))
+	s.Troubles, s.Warnings = strings.Join(troubles, "\n"), strings.Join(warnings, "\n")
+	return s
+}
+
+// sharedStanding provides the part of a node's standing that is the same for every user.
+type sharedStanding struct{ *Node }
+
+// Standing returns the node's standing without any findings, and refreshes the reports of the other
+// nodes.
+func (n sharedStanding) Standing() projector.Standing {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	v := n.healthSnapshot()
@@ -62,35 +78,50 @@ func (n *Node) Standing() projector.Standing {
 	s := projector.Standing{Trusted: v.Distrusted == "", Reason: v.Distrusted, ClockTrusted: v.ClockTrusted, Standby: !n.ledger.HasWriter(), Dispatching: v.Dispatching,
 		Node: n.self.Node, Program: Program, LogBytes: n.capacity.logBytes(ctx), Intake: n.queue.status(ctx), Heads: n.checkpoints.status(ctx, n.ledger.HasWriter()), Feed: v.Feed}
 	s.Feed.Reason = v.FeedReason()
-	var others []nodeReport
-	if n.peers != nil {
-		others = n.peers.refreshReports(context.Background())
+	if n.peers != nil && slices.ContainsFunc(n.peers.refreshReports(context.Background()), func(r nodeReport) bool { return r.ClockStepped }) {
+		s.ClockTrusted = false
 	}
-	troubles, warnings := formatFindings(&v, func(f monitor.Finding) bool { return !f.Dedicated && (!f.Local || len(others) == 0) })
+	return s
+}
+
+// describeFindings returns a line for each finding of any node that the reader may see, except for
+// the findings that have a dedicated field in a status.
+func (n *Node) describeFindings(r monitor.Reader, backlog []wire.Held) (troubles, warnings []string) {
+	v, others := n.healthSnapshot(), n.peerReports()
+	v.Backlog = backlog
+	troubles, warnings = monitor.Lines(v.Findings(r), func(f monitor.Finding) bool { return !f.Dedicated && (!f.Local || len(others) == 0) })
 	if len(others) > 0 {
 		all := append(others, n.buildReportFromView(&v))
 		slices.SortFunc(all, compareReports)
 		troubles = append(prefixWithNodeNames(all, func(r nodeReport) []string { return r.Troubles }), troubles...)
 		warnings = append(prefixWithNodeNames(all, func(r nodeReport) []string { return r.Warnings }), warnings...)
-		s.ClockTrusted = !slices.ContainsFunc(all, func(r nodeReport) bool { return r.ClockStepped })
-	}
-	s.Troubles, s.Warnings = strings.Join(troubles, "\n"), strings.Join(warnings, "\n")
-	return s
-}
-
-// formatFindings formats each finding that satisfies `include` as a single line. It returns the
-// problems and the warnings separately.
-func formatFindings(v *monitor.View, include func(monitor.Finding) bool) (troubles, warnings []string) {
-	for _, f := range v.Findings() {
-		switch line := strings.ReplaceAll(f.Message, "\n", " "); {
-		case !include(f):
-		case f.Warning:
-			warnings = append(warnings, line)
-		default:
-			troubles = append(troubles, line)
-		}
 	}
 	return troubles, warnings
+}
+
+// peerReports returns the latest reports of the other nodes, if there are any.
+func (n *Node) peerReports() []nodeReport {
+	if n.peers == nil {
+		return nil
+	}
+	return n.peers.knownReports()
+}
+
+// serveFindings replies with the problems, warnings and pauses of all tenants, for the owner's
+// `doctor`.
+func (n *Node) serveFindings(w http.ResponseWriter, r *http.Request) {
+	var reply struct {
+		Troubles []string     `json:"troubles,omitempty"`
+		Warnings []string     `json:"warnings,omitempty"`
+		Pauses   []wire.Pause `json:"pauses,omitempty"`
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), time.Second)
+	defer cancel()
+	_ = n.queries.Fresh(ctx) // a log that does not respond is itself a finding
+	reply.Troubles, reply.Warnings = n.describeFindings(monitor.Owner(), n.held.backlog(r.Context(), monitor.Owner()))
+	reply.Pauses = n.newestState().AllPauses()
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(events.CanonicalOf(reply)) // Write fails only if the client has gone.
 }
 
 func (n *Node) buildReport() nodeReport {
@@ -101,16 +132,22 @@ func (n *Node) buildReport() nodeReport {
 func (n *Node) buildReportFromView(v *monitor.View) nodeReport {
 	r := nodeReport{Node: n.self.Node, Incarnation: n.self.Incarnation, Program: Program,
 		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready(), ClockStepped: !v.ClockTrusted}
-	r.Troubles, r.Warnings = formatFindings(v, func(f monitor.Finding) bool { return f.Local })
+	r.Troubles, r.Warnings = monitor.Lines(v.LocalFindings(), func(monitor.Finding) bool { return true })
 	return r
 }
 
-// withNodeList is middleware that adds the node list to a status reply.
-func (n *Node) withNodeList(next endpoint.Serve) endpoint.Serve {
+// withFindings is middleware that completes a status reply with the findings and the waiting
+// effects that the caller may see, and with the node list.
+func (n *Node) withFindings(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
-		if status, ok := reply.(*wire.Status); ok && n.peers != nil {
-			status.Nodes = n.nodeStatuses()
+		if status, ok := reply.(*wire.Status); ok {
+			reader := monitor.ReaderOf(n.newestState(), aggregate.Caller(r.Caller))
+			status.Held = n.held.backlog(ctx, reader)
+			status.Troubles, status.Warnings = n.describeFindings(reader, status.Held)
+			if n.peers != nil {
+				status.Nodes = n.nodeStatuses()
+			}
 		}
 		return reply, refusal
 	}

@@ -29,7 +29,6 @@ func (q *Queries) getStatus(ctx context.Context, c aggregate.Caller, _ wire.Empt
 		Effects: map[wire.State]int64{}, Intake: standing.Intake, Heads: standing.Heads, Feed: standing.Feed, Troubles: splitLines(standing.Troubles), Warnings: splitLines(standing.Warnings), Time: q.projection.now(state),
 	}
 	out.Pauses, out.Held = state.PausesSeenBy(c), state.PausedBacklog(c.Tenant)
-	out.Warnings = append(out.Warnings, state.DescribeUnenforcedRules()...)
 	state.EachTotal(func(t *aggregate.Total) bool {
 		for _, s := range wire.States() {
 			if n := t.In(s); t.Tenant == c.Tenant && n > 0 {

@@ -29,7 +29,8 @@ type Node interface {
 	Fresh(ctx context.Context)
 	// Now returns the ledger time.
 	Now() events.Instant
-	Health() Health
+	// Health returns the problems that the user may see.
+	Health(aggregate.Caller) Health
 	// Contradicted returns the tenant's contradicted effects, newest first. Effects that have been
 	// garbage-collected are omitted.
 	Contradicted(events.Tenant) ([]events.EffectID, error)

@@ -30,7 +30,7 @@ func (n fakeNode) State() *aggregate.State                 { return n.World.Stat
 func (n fakeNode) Fresh(context.Context)                   {}
 func (n fakeNode) Now() events.Instant                     { return n.At }
 func (n fakeNode) Ask(endpoint.Request) (any, *wire.Error) { return 1, nil }
-func (n fakeNode) Health() Health                          { return Health{} }
+func (n fakeNode) Health(aggregate.Caller) Health          { return Health{} }
 func (n fakeNode) Contradicted(events.Tenant) ([]events.EffectID, error) {
 	return nil, nil
 }

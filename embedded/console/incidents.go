@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -58,35 +57,12 @@ func unknownResponseStatus(x *wire.Effect) int64 {
 	return x.Unknown.Evidence.Status
 }
 
-// failingOperations returns the operations whose recent sends have all failed. The ledger counts
-// failed sends across all tenants, so the details of a failure are included only if the user is
-// allowed to see all of the operation's effects. Otherwise, only the operation's name is included
-// (invariant C1).
-func (v *userRequest) failingOperations() (all []monitor.Failure) {
+// failingOperations returns the operations whose recent sends have all failed.
+func (v *userRequest) failingOperations() []monitor.Failure {
 	if v.past != nil {
 		return nil
 	}
-	for _, f := range v.health().Failing {
-		if !v.canSeeAllOperationEffects(f.Operation) {
-			f = monitor.Failure{Operation: f.Operation}
-		}
-		all = append(all, f)
-	}
-	return all
-}
-
-// canSeeAllOperationEffects reports whether the user may see every effect of an operation, in every
-// tenant.
-func (v *userRequest) canSeeAllOperationEffects(name events.OperationName) bool {
-	s := v.state()
-	seesAll := v.canUseVerb(wire.EffectList) && v.user.Role != events.RoleProducer
-	s.EachTotal(func(t *aggregate.Total) bool {
-		seesAll = seesAll && (t.Operation != name || t.Tenant == v.who.Tenant)
-		return seesAll
-	})
-	return seesAll && !slices.ContainsFunc(s.Operations(), func(o *aggregate.Operation) bool {
-		return o.Contract.Name == name && s.Observable(v.user, name, o.Contract.Version, "") != policy.CoversAll
-	})
+	return v.health().Failing
 }
 
 // maxResponsesPerPage limits the number of stored responses that are read to render one page.

@@ -42,7 +42,9 @@ func (n *simulatedNode) Fresh(context.Context)                                 {
 func (n *simulatedNode) Now() events.Instant                                   { return n.world.At }
 func (n *simulatedNode) Contradicted(events.Tenant) ([]events.EffectID, error) { return nil, nil }
 
-func (n *simulatedNode) Health() console.Health       { return console.Health{Node: rehearsal.Node} }
+func (n *simulatedNode) Health(aggregate.Caller) console.Health {
+	return console.Health{Node: rehearsal.Node}
+}
 func (n *simulatedNode) Standing() projector.Standing { return projector.Standing{Trusted: true} }
 func (n *simulatedNode) Acknowledged() uint64         { return 0 }
 func (n *simulatedNode) Distrust(string)              {}

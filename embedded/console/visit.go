@@ -72,7 +72,7 @@ func (c *Console) authenticateRequest(w http.ResponseWriter, r *http.Request) *u
 		return nil
 	}
 	return &userRequest{Console: c, w: w, r: r, session: open, who: open.who, user: user, began: time.Now(), seq: state.Seq(),
-		health: sync.OnceValue(c.node.Health), supported: map[contractVersion]map[string]bool{}}
+		health: sync.OnceValue(func() Health { return c.node.Health(aggregate.Caller(open.who)) }), supported: map[contractVersion]map[string]bool{}}
 }
 
 // hasValidToken reports whether the submitted form includes this session's CSRF token (invariant

@@ -10,17 +10,18 @@ import (
 
 // Notification kinds.
 const (
-	NotifyApproval = "approval" // an effect awaits approval
-	NotifyUnknown  = "unknown"  // an effect's outcome is unknown
-	NotifyRefused  = "refused"  // an effect was refused
-	NotifyDistrust = "distrust" // the ledger failed a check and is untrusted
-	NotifyBudget   = "budget"   // a task has nearly spent its budget
-	NotifyPause    = "pause"    // sending was paused
+	NotifyApproval     = "approval"     // an effect awaits approval
+	NotifyUnknown      = "unknown"      // an effect's outcome is unknown
+	NotifyRefused      = "refused"      // an effect was refused
+	NotifyDistrust     = "distrust"     // the ledger failed a check and is untrusted
+	NotifyBudget       = "budget"       // a task has nearly spent its budget
+	NotifyPause        = "pause"        // sending was paused
+	NotifyContradicted = "contradicted" // evidence contradicts the record of a settled effect
 )
 
 // NotifyKinds returns all notification kinds.
 func NotifyKinds() []string {
-	return []string{NotifyApproval, NotifyUnknown, NotifyRefused, NotifyDistrust, NotifyBudget, NotifyPause}
+	return []string{NotifyApproval, NotifyUnknown, NotifyRefused, NotifyDistrust, NotifyBudget, NotifyPause, NotifyContradicted}
 }
 
 // Notification formats.

@@ -44,7 +44,7 @@ groups:
         annotations:
           summary: "{{ if gt $value 1.0 }}An effect was admitted {{ $value | humanizeDuration }} ago and has not been sent.{{ else }}{{ $labels.instance }} has stopped sending, because it cannot write to its disk or its anchor.{{ end }}"
       - alert: EffectdOperationFails
-        expr: effectd_failing_sends >= 3
+        expr: effectd_failing_sends > 0
         for: 1m
         labels: {severity: page}
         annotations:

@@ -4,7 +4,7 @@
 //	log entries ─▶ Monitor.Entry ─┐
 //	refusals, durations ──────────┼─▶ Handler: /metrics ─▶ alert rules
 //	View, a snapshot of the node ─┤
-//	                              └─▶ Findings: ledger.status, doctor, console, /readyz
+//	                              └─▶ Findings: ledger.status, doctor, console, notifications, /readyz
 //
 // Invariants:
 //
@@ -15,4 +15,6 @@
 //	    if the corresponding alert expression is true for that view's metrics.
 //	O4  If appends or requests fail for a reason that an operator must fix, a finding is reported,
 //	    even when no other finding explains the cause.
+//	O5  A user's findings reveal nothing about another tenant. A producer's or an executor's findings
+//	    reveal no count, ID or error text of another producer's effects.
 package monitor

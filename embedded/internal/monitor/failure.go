@@ -2,15 +2,18 @@ package monitor
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 )
 
-// A Failure describes an operation whose recent sends have all failed.
+// A Failure describes an operation whose recent sends have all failed. Only Operation is set if the
+// reader may not see all of those sends.
 type Failure struct {
 	Operation events.OperationName
 	Sends     int64 // consecutive failed sends
@@ -18,10 +21,22 @@ type Failure struct {
 	Detail    string // description of the most recent failure
 }
 
-// Failing returns the operations whose recent sends have all failed, according to the log. The
-// operation that has been failing longest comes first.
-func Failing(s *aggregate.State, now events.Instant) (all []Failure) {
-	for name, f := range s.Head().FailingAt(now) {
+// failures returns the operations whose recent sends have all failed, according to the log. A user
+// gets only the sends of their own tenant. The operation that has been failing longest comes first.
+func (v *View) failures(r Reader) (all []Failure) {
+	s, tenant, isProducer := v.State, r.user.Tenant, r.user.Role == events.RoleProducer
+	for name, f := range s.Head().FailingAt(v.Now) {
+		switch share, hasFailed := s.Head().FailingIn(tenant, name); {
+		case r.isOwner:
+		case !hasFailed:
+			continue
+		case r.maySeeAll(s, tenant, name), isProducer && !share.HasSeveralProducers && r.maySee(s, s.Effect(share.Latest)):
+			f = share.Failing
+		case r.oversees(tenant), isProducer && share.HasSeveralProducers:
+			f = aggregate.Failing{}
+		default:
+			continue
+		}
 		if f.Status >= 400 { // an HTTP status, not an exit code
 			f.Detail = "the service responded with " + formatHTTPStatus(f.Status)
 		}
@@ -31,6 +46,23 @@ func Failing(s *aggregate.State, now events.Instant) (all []Failure) {
 		return cmp.Or(cmp.Compare(a.Since, b.Since), cmp.Compare(a.Operation, b.Operation))
 	})
 	return all
+}
+
+func (f Failure) toFinding(r Reader) Finding {
+	found := Finding{Alert: "EffectdOperationFails", Tenant: r.user.Tenant, Listed: true, Failure: &f,
+		Message: fmt.Sprintf("%s: the latest sends did not receive a usable response; %s", f.Operation, words.AfterFailingSends)}
+	if f.Sends == 0 {
+		return found
+	}
+	since, when := formatTime(f.Since.Time()), f.Since.Time().Format("2006-01-02 15:04 UTC")
+	sends, text := fmt.Sprintf("the last %d sends (since %s)", f.Sends, since), fmt.Sprintf("The last %d sends of %s (since %s)", f.Sends, f.Operation, when)
+	if f.Sends == 1 {
+		sends, text = "the last send, at "+since+",", fmt.Sprintf("The last send of %s, at %s,", f.Operation, when)
+	}
+	found.Message = fmt.Sprintf("%s: %s did not receive a usable response: %s; %s", f.Operation, sends, f.Detail, words.AfterFailingSends)
+	found.Notice = &Notice{On: NotifyFailing, Subject: fmt.Sprint(f.Operation, " ", f.Since.Time().UnixMilli()), Title: "An operation is failing", Operation: f.Operation,
+		Path: "/", Text: text + ` did not receive a usable response. To see the cause, run "effectd ledger status".`}
+	return found
 }
 
 func formatHTTPStatus(status int64) string {

@@ -3,21 +3,78 @@ package monitor
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
-	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // A Finding is one problem with a ledger or with the reporting node.
 type Finding struct {
-	Alert     string // name of the corresponding alert, if any
-	Message   string // the problem and its remedy
-	Warning   bool   // true if the problem has not interrupted service yet
-	Unready   bool   // the problem makes this node unready
-	Dedicated bool   // ledger.status has a dedicated field for the problem
-	Local     bool   // only this node can observe the problem
-	Listed    bool   // true if the console already lists the affected effects or operations
+	Tenant    events.Tenant // the tenant that has the problem; empty if all tenants share it
+	Alert     string        // name of the corresponding alert, if any
+	Check     string        // label of the `effectd_problem` metric, if the alert is based on it
+	Message   string        // the problem and its remedy
+	Warning   bool          // true if the problem has not interrupted service yet
+	Unready   bool          // the problem makes this node unready
+	Dedicated bool          // ledger.status has a dedicated field for the problem
+	Local     bool          // only this node can observe the problem
+	Listed    bool          // true if the console already lists the affected effects or operations
+	Failure   *Failure      // set if the problem is a failing operation
+	Notice    *Notice       // set if a notification is sent for as long as the problem lasts
+}
+
+// A Notice is a finding's wording for a notification. Unlike the finding's message, it omits error
+// text from services, which might contain a resource name.
+type Notice struct {
+	On          string // the kind of notification
+	Subject     string // distinguishes notices of the same kind
+	Title, Text string
+	Path        string // the console's page about the problem
+	Operation   events.OperationName
+}
+
+// NotifyFailing is the kind of notice that reports a failing operation.
+const NotifyFailing = "failing"
+
+// Line returns the message as a single line, which names any tenant other than the default one.
+func (f Finding) Line() string {
+	line := strings.ReplaceAll(f.Message, "\n", " ")
+	if f.Tenant != "" && f.Tenant != home.DefaultTenant {
+		return "in tenant " + string(f.Tenant) + ", " + line
+	}
+	return line
+}
+
+// maxLinesPerKind limits the findings of one kind that [Lines] lists, so that a status always fits
+// in a reply.
+const maxLinesPerKind = 100
+
+// Lines returns a line for each of the findings that satisfy `include`, with the problems and the
+// warnings apart.
+func Lines(all []Finding, include func(Finding) bool) (troubles, warnings []string) {
+	type kind struct{ alert, check string }
+	total, listed := map[kind]int{}, map[kind]int{}
+	all = slices.DeleteFunc(slices.Clone(all), func(f Finding) bool { return !include(f) })
+	for _, f := range all {
+		total[kind{f.Alert, f.Check}]++
+	}
+	for _, f := range all {
+		k, lines := kind{f.Alert, f.Check}, &troubles
+		if f.Warning {
+			lines = &warnings
+		}
+		switch listed[k]++; {
+		case listed[k] < maxLinesPerKind || listed[k] == total[k] && total[k] == maxLinesPerKind:
+			*lines = append(*lines, f.Line())
+		case listed[k] == maxLinesPerKind:
+			*lines = append(*lines, fmt.Sprintf("%s (and %d more like this)", f.Line(), total[k]-listed[k]))
+		}
+	}
+	return troubles, warnings
 }
 
 // Thresholds for findings. The alert rules use the same values.
@@ -33,42 +90,51 @@ const (
 	certRenewalWindow = 14 * 24 * time.Hour
 )
 
-// Findings returns all current problems. Every health report is derived from these findings
-// (invariant O3).
-func (v *View) Findings() []Finding {
-	all := v.nodeFindings()
+// Findings returns the current problems that the reader may see. Every health report is derived
+// from these findings (invariants O3 and O5).
+func (v *View) Findings(r Reader) []Finding {
+	reading := *v
+	reading.State = v.State.Reading() // a record that cannot be read must not affect the node's state
+	return slices.Concat(v.LocalFindings(), reading.ledgerFindings(r), reading.evidenceFindings(r), reading.waitFindings(r), reading.budgetFindings(r))
+}
+
+// LocalFindings returns the problems that only this node can observe. They belong to no tenant.
+func (v *View) LocalFindings() []Finding {
+	all := append(v.nodeFindings(), v.limitFindings(func(l Limit) bool { return l.PerNode })...)
 	for i := range all {
 		all[i].Local = true
 	}
-	if v.isFeedLate() {
-		all = append(all, Finding{Alert: "EffectdFeedBehind", Warning: true, Dedicated: true, Message: "the feed is behind: " + v.FeedReason()})
-	}
-	all = append(all, v.limitFindings()...)
-	for _, f := range Failing(v.State, v.Now) {
-		since := formatTime(f.Since.Time())
-		sends := fmt.Sprintf("the last %d sends (since %s) did not receive a usable response", f.Sends, since)
-		if f.Sends == 1 {
-			sends = "the last send, at " + since + ", did not receive a usable response"
-		}
-		all = append(all, Finding{Alert: "EffectdOperationFails", Listed: true,
-			Message: fmt.Sprintf("%s: %s: %s; %s", f.Operation, sends, f.Detail, words.AfterFailingSends)})
-	}
-	for _, p := range v.State.AllPauses() {
-		all = append(all, Finding{Alert: "EffectdPaused", Warning: true, Dedicated: true, Listed: true,
-			Message: fmt.Sprintf("in tenant %s, %s has been paused since %s: %s; to lift the pause, run effectd resume", p.Tenant, p.Describe(), formatTime(p.Since.Time()), p.Reason)})
-	}
-	return append(all, v.effectFindings()...)
+	return all
 }
 
 // Ready reports whether the node is ready, which is the case unless one of its findings has
 // [Finding.Unready] set.
 func (v *View) Ready() bool {
-	for _, f := range v.Findings() {
-		if f.Unready {
-			return false
-		}
+	return !slices.ContainsFunc(v.LocalFindings(), func(f Finding) bool { return f.Unready })
+}
+
+func (v *View) ledgerFindings(r Reader) (all []Finding) {
+	if v.isFeedLate() {
+		all = append(all, Finding{Alert: "EffectdFeedBehind", Warning: true, Dedicated: true, Message: "the feed is behind: " + v.FeedReason()})
 	}
-	return true
+	all = append(all, v.limitFindings(func(l Limit) bool {
+		return !l.PerNode && (l.User == aggregate.Caller{} || r.oversees(l.User.Tenant) || l.User == *r.Caller())
+	})...)
+	for _, message := range v.State.DescribeUnenforcedRules() {
+		all = append(all, Problem{Check: "rules", Warning: true, Message: message}.toFinding())
+	}
+	for _, f := range v.failures(r) {
+		all = append(all, f.toFinding(r))
+	}
+	pauses := v.State.AllPauses()
+	if !r.isOwner {
+		pauses = v.State.PausesSeenBy(*r.Caller())
+	}
+	for _, p := range pauses {
+		all = append(all, Finding{Tenant: p.Tenant, Alert: "EffectdPaused", Warning: true, Dedicated: true, Listed: true,
+			Message: fmt.Sprintf("%s has been paused since %s: %s; to lift the pause, run effectd resume", p.Describe(), formatTime(p.Since.Time()), p.Reason)})
+	}
+	return all
 }
 
 // ExplainsAppends reports whether an existing finding explains why appends are failing.
@@ -85,7 +151,9 @@ func (v *View) ExplainsRefusals() bool {
 
 func (v *View) nodeFindings() (all []Finding) {
 	if v.Distrusted != "" {
-		all = append(all, Finding{Alert: "EffectdNotTrusted", Unready: true, Dedicated: true, Message: "the ledger is not trusted: " + v.Distrusted})
+		all = append(all, Finding{Alert: "EffectdNotTrusted", Unready: true, Dedicated: true, Message: "the ledger is not trusted: " + v.Distrusted,
+			Notice: &Notice{On: home.NotifyDistrust, Title: "The ledger is not trusted", Path: "/",
+				Text: "The ledger has stopped writing to the log and sending effects: " + v.Distrusted}})
 	}
 	if !v.ClockTrusted {
 		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: true, Dedicated: true,
@@ -129,12 +197,15 @@ func (v *View) FeedReason() string {
 	return v.Feed.Reason
 }
 
-func (v *View) limitFindings() (all []Finding) {
+func (v *View) limitFindings(include func(Limit) bool) (all []Finding) {
 	for _, l := range v.Limits {
-		if r := l.Ratio(); r >= 1 {
-			all = append(all, Finding{Alert: "EffectdLimitReached", Unready: l.PerNode, Local: l.PerNode, Message: l.Consequence + ": " + l.Usage + l.remedy()})
-		} else if r >= nearLimitRatio {
-			all = append(all, Finding{Alert: "EffectdNearLimit", Warning: true, Local: l.PerNode, Message: fmt.Sprintf("usage has reached %d%% of the limit at which %s: %s%s", int(100*r), l.Consequence, l.Usage, l.remedy())})
+		switch r := l.Ratio(); {
+		case !include(l):
+		case r >= 1:
+			all = append(all, Finding{Tenant: l.User.Tenant, Alert: "EffectdLimitReached", Unready: l.PerNode, Message: l.Consequence + ": " + l.Usage + l.remedy()})
+		case r >= nearLimitRatio:
+			all = append(all, Finding{Tenant: l.User.Tenant, Alert: "EffectdNearLimit", Warning: true,
+				Message: fmt.Sprintf("usage has reached %d%% of the limit at which %s: %s%s", int(100*r), l.Consequence, l.Usage, l.remedy())})
 		}
 	}
 	return all
@@ -150,18 +221,41 @@ func (l Limit) remedy() string {
 	return "; free up space, or change the limit in effectd.yaml and restart the node"
 }
 
-// effectFindings reports effects that have been in one state for too long.
-func (v *View) effectFindings() (all []Finding) {
-	if age := v.oldestAge(wire.StateAdmitted); age > maxSendDelay {
-		all = append(all, Finding{Alert: "EffectdNothingSent", Message: "an effect was admitted " + formatDuration(age) + " ago and has not been sent; run effectd list --state admitted"})
+// waitFindings reports effects that cannot be sent, or have been in one state for too long.
+func (v *View) waitFindings(r Reader) (all []Finding) {
+	if age, tenant := v.oldestAge(r, wire.StateAdmitted); age > maxSendDelay {
+		all = append(all, Finding{Tenant: tenant, Alert: "EffectdNothingSent", Message: "an effect was admitted " + formatDuration(age) + " ago and has not been sent; run effectd list --state admitted"})
 	}
-	if age := v.oldestAge(wire.StateUnknown); age > maxUnknownAge {
-		all = append(all, Finding{Alert: "EffectdUnknownForLong", Warning: true, Listed: true,
+	if age, tenant := v.oldestAge(r, wire.StateUnknown); age > maxUnknownAge {
+		all = append(all, Finding{Tenant: tenant, Alert: "EffectdUnknownForLong", Warning: true, Listed: true,
 			Message: "the outcome of an effect has been unknown for " + formatDuration(age) + ", and its budget is still reserved; run effectd list --state unknown, then effectd reconcile"})
 	}
-	if age := v.oldestAge(wire.StatePrepared); age > maxApprovalWait {
-		all = append(all, Finding{Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Message: "an effect has been awaiting approval for " + formatDuration(age) + "; run effectd pending"})
+	if age, tenant := v.oldestAge(r, wire.StatePrepared); age > maxApprovalWait {
+		all = append(all, Finding{Tenant: tenant, Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Message: "an effect has been awaiting approval for " + formatDuration(age) + "; run effectd pending"})
 	}
+	for _, held := range v.Backlog {
+		if held.HeldBy == wire.HeldByUnreachable { // no alert, because EffectdNothingSent fires if the wait lasts
+			all = append(all, Finding{Tenant: r.user.Tenant, Warning: true, Listed: true,
+				Message: fmt.Sprintf("cannot connect to the service for operation %s, so its effects are waiting and may expire: %s", held.Operation, held.Detail)})
+		}
+	}
+	return all
+}
+
+// isNearlySpent reports whether at most a tenth of a budget is left.
+func isNearlySpent(used, budget int64) bool { return budget-used <= budget/10 }
+
+// budgetFindings reports the open root tasks that have nearly spent a budget.
+func (v *View) budgetFindings(r Reader) (all []Finding) {
+	v.eachBudget(func(t *aggregate.Task, unit events.Unit, used, budget int64) {
+		if !isNearlySpent(used, budget) || !r.isOwner && !v.State.MaySeeTask(*r.Caller(), t) {
+			return
+		}
+		task, left := string(t.Tenant)+"/"+string(t.ID), fmt.Sprintf("has %d of %d %s left", max(0, budget-used), budget, unit)
+		all = append(all, Finding{Tenant: t.Tenant, Alert: "EffectdBudgetNearlySpent", Warning: true, Listed: true,
+			Message: fmt.Sprintf("task %s %s; to raise its budget, run effectd task amend", t.ID, left),
+			Notice:  &Notice{On: home.NotifyBudget, Subject: task + " " + string(unit), Title: "A budget is nearly spent", Path: "/tasks", Text: "Task " + task + " " + left + "."}})
+	})
 	return all
 }
 

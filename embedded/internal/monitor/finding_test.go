@@ -36,26 +36,13 @@ func TestEachFindingFiresItsAlert(t *testing.T) {
 	dir := t.TempDir()
 	var cases strings.Builder
 	cases.WriteString("rule_files: [rules.yaml]\nevaluation_interval: 1m\ntests:\n")
-	// These two alerts do not have a corresponding finding. A node cannot report that it is down,
-	// and a nearly spent budget concerns a task rather than the node.
-	tried := map[string]bool{"EffectdDown": true, "EffectdBudgetNearlySpent": true}
+	tried := map[string]bool{"EffectdDown": true} // a node cannot report that it is down
 	for _, c := range newAlertScenarios() {
 		tried[c.alert] = true
 		for _, wrong := range []bool{false, true} {
-			w := newMonitoredLedger(t)
-			v := monitor.View{State: w.State, ClockTrusted: true, Leads: true, Dispatching: true}
-			if c.setupLog != nil {
-				c.setupLog(w, wrong)
-			}
-			v.State, v.Now = w.State, w.At.Add(c.age)
-			if !wrong {
-				v.Now = w.At.Add(c.age - 2*time.Second)
-			}
-			if c.setupView != nil {
-				c.setupView(&v, wrong)
-			}
+			w, v := c.build(t, wrong)
 			found := map[string]bool{}
-			for _, f := range v.Findings() {
+			for _, f := range v.Findings(monitor.Owner()) {
 				severity := "page"
 				if f.Warning {
 					severity = "ticket"
@@ -111,6 +98,25 @@ type alertScenario struct {
 	setupLog  func(w *monitoredLedger, wrong bool)
 	age       time.Duration // how long the problem must last before it is reported
 	setupView func(v *monitor.View, wrong bool)
+	// isPerUser is set if the view's problem belongs to one producer, and concernsHolders if the
+	// log's problem affects every holder of the task.
+	isPerUser, concernsHolders bool
+}
+
+// build returns a ledger and a view that have the problem, or stop just short of it.
+func (c alertScenario) build(t *testing.T, wrong bool) (*monitoredLedger, monitor.View) {
+	w := newMonitoredLedger(t)
+	if c.setupLog != nil {
+		c.setupLog(w, wrong)
+	}
+	v := *w.view()
+	if v.Now = w.At.Add(c.age); !wrong {
+		v.Now = v.Now.Add(-2 * time.Second)
+	}
+	if c.setupView != nil {
+		c.setupView(&v, wrong)
+	}
+	return w, v
 }
 
 func newAlertScenarios() []alertScenario {
@@ -163,6 +169,15 @@ func newAlertScenarios() []alertScenario {
 			}
 		}},
 		{alert: "EffectdNearLimit", setupView: limit(80, 79)},
+		{alert: "EffectdNearLimit", isPerUser: true, setupView: func(v *monitor.View, wrong bool) {
+			limit(80, 79)(v, wrong)
+			v.Limits[0].User = rehearsal.Producer
+			v.Limits = append(v.Limits, monitor.Limit{Name: v.Limits[0].Name, Used: 1, Bound: 100, User: rehearsal.Stranger})
+		}},
+		{alert: "EffectdBudgetNearlySpent", concernsHolders: true, setupLog: func(w *monitoredLedger, wrong bool) {
+			amount := map[bool]int{true: 9000, false: 8999}[wrong]
+			w.apply(rehearsal.Submit(rehearsal.Producer, "charge", fmt.Sprintf(`{"account":"a","amount":%d}`, amount), "run", "large"))
+		}},
 		{alert: "EffectdFeedBehind", setupView: func(v *monitor.View, wrong bool) {
 			v.Feed, v.FeedLate = wire.Feed{Behind: 5}, either(wrong, 61*time.Second, time.Minute)
 		}},
@@ -185,7 +200,7 @@ func newAlertScenarios() []alertScenario {
 		{alert: "EffectdNothingSent", age: time.Minute + time.Second, setupLog: func(w *monitoredLedger, _ bool) {
 			w.apply(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", "admitted"))
 		}},
-		{alert: "EffectdPaused", age: time.Minute + time.Second, setupLog: func(w *monitoredLedger, wrong bool) {
+		{alert: "EffectdPaused", concernsHolders: true, age: time.Minute + time.Second, setupLog: func(w *monitoredLedger, wrong bool) {
 			if wrong { // the waiting effect must not also fire EffectdNothingSent
 				w.apply(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", "admitted"))
 				w.apply(aggregate.Pause{Caller: rehearsal.Operator, Reason: "outage"})

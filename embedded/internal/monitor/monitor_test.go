@@ -36,6 +36,11 @@ func newMonitoredLedger(t *testing.T) *monitoredLedger {
 	return w
 }
 
+// view returns the view of a healthy leader.
+func (l *monitoredLedger) view() *monitor.View {
+	return &monitor.View{State: l.State, Now: l.At, ClockTrusted: true, Leads: true, Dispatching: true}
+}
+
 func (l *monitoredLedger) apply(c aggregate.Command) events.EffectID {
 	l.Helper()
 	d := l.Do(c)
@@ -51,12 +56,22 @@ func (l *monitoredLedger) apply(c aggregate.Command) events.EffectID {
 // send simulates a two-second send with the given outcome and HTTP status.
 func (l *monitoredLedger) send(causal events.CausalID, o events.Outcome, status int64) {
 	l.Helper()
-	id := l.apply(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", causal))
+	l.sendAs(rehearsal.Producer, causal, o, status)
+}
+
+func (l *monitoredLedger) sendAs(who aggregate.Caller, causal events.CausalID, o events.Outcome, status int64) events.EffectID {
+	l.Helper()
+	run := events.RunID("run")
+	if who != rehearsal.Producer {
+		run = events.RunID(who.Principal)
+	}
+	id := l.apply(rehearsal.Submit(who, "charge", payload, run, causal))
 	l.apply(l.Claim(id))
 	l.Tick(2 * time.Second)
 	report := l.Report(id, o, nil)
 	report.Result.Evidence.Status = status
 	l.apply(report)
+	return id
 }
 
 // The scraped metrics reflect the log.
@@ -121,8 +136,10 @@ func TestConsecutiveFailuresMarkOperationFailing(t *testing.T) {
 	failing := func(when string, want ...int64) {
 		t.Helper()
 		var got []int64
-		for _, f := range monitor.Failing(w.State, w.At) {
-			got = append(got, f.Sends)
+		for _, f := range w.view().Findings(monitor.Owner()) {
+			if f.Failure != nil {
+				got = append(got, f.Failure.Sends)
+			}
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%s: %v sends fail, want %v", when, got, want)
@@ -137,8 +154,9 @@ func TestConsecutiveFailuresMarkOperationFailing(t *testing.T) {
 	failing("two failures")
 	w.send("down", events.OutcomeFailed, 503)
 	failing("three failures", 3)
-	if f := monitor.Failing(w.State, w.At); f[0].Operation != "charge" || f[0].Detail != "the service responded with 503 Service Unavailable" {
-		t.Errorf("%+v", f[0])
+	want := "the service responded with 503 Service Unavailable"
+	if f := w.view().Findings(monitor.Owner())[0].Failure; f.Operation != "charge" || f.Detail != want {
+		t.Errorf("failure = %+v, want charge with %q", f, want)
 	}
 	w.send("works", events.OutcomeSucceeded, 200)
 	failing("it works again")

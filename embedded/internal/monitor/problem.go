@@ -75,14 +75,7 @@ func (p *Problems) Current() (all []Problem) {
 
 func (p Problem) toFinding() Finding {
 	if p.Warning {
-		return Finding{Alert: "EffectdWarning", Warning: true, Message: p.Message}
+		return Finding{Alert: "EffectdWarning", Check: p.Check, Warning: true, Message: p.Message}
 	}
-	return Finding{Alert: "EffectdTrouble", Unready: p.Unready, Message: p.Message}
-}
-
-func (p Problem) level() string {
-	if p.Warning {
-		return "warning"
-	}
-	return "trouble"
+	return Finding{Alert: "EffectdTrouble", Check: p.Check, Unready: p.Unready, Message: p.Message}
 }

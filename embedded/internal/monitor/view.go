@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -28,9 +29,12 @@ type View struct {
 	FeedLate     time.Duration // how long the oldest unpublished event has been waiting
 	Limits       []Limit
 	Problems     []Problem
-	Backup       error         // why the backup cannot be written
-	BackupLate   time.Duration // how long the backup has been failing
-	Certificate  time.Time     // expiry of the node's certificate; zero if it has none
+	// Backlog is the reader's admitted effects that are waiting to be sent. It is set only for a
+	// status, because a standby has to ask the leader for it.
+	Backlog     []wire.Held
+	Backup      error         // why the backup cannot be written
+	BackupLate  time.Duration // how long the backup has been failing
+	Certificate time.Time     // expiry of the node's certificate; zero if it has none
 }
 
 // A Limit reports the usage of one resource limit.
@@ -41,6 +45,8 @@ type Limit struct {
 	Consequence string // describes the consequence of reaching the limit
 	Usage       string // describes the current usage
 	PerNode     bool   // the limit is per node, so another node may have capacity
+	// User is set if each user has a limit of their own.
+	User aggregate.Caller
 }
 
 // Ratio returns the fraction of the limit that is used. A value of 1 means that the limit is
@@ -124,20 +130,32 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 		return true
 	})
 	gauge(descApprovalsWaiting, float64(waiting))
-	gauge(descOldestUnknownAge, v.oldestAge(wire.StateUnknown).Seconds())
-	gauge(descOldestApprovalAge, v.oldestAge(wire.StatePrepared).Seconds())
-	gauge(descOldestAdmittedAge, v.oldestAge(wire.StateAdmitted).Seconds())
+	for state, d := range map[wire.State]*prometheus.Desc{wire.StateUnknown: descOldestUnknownAge, wire.StatePrepared: descOldestApprovalAge, wire.StateAdmitted: descOldestAdmittedAge} {
+		age, _ := v.oldestAge(Owner(), state)
+		gauge(d, age.Seconds())
+	}
 	for _, b := range v.collectBudgetUsage() {
 		gauge(descBudget, b.ratio, b.task, string(b.unit))
 	}
 	for _, l := range v.taskLimits() {
 		gauge(descTaskLimit, l.ratio, l.task, string(l.Unit), string(l.Window), cmp.Or(string(l.Over), "refuse"))
 	}
+	fullest := map[string]float64{}
 	for _, l := range v.Limits {
-		gauge(descLimit, l.Ratio(), l.Name)
+		fullest[l.Name] = max(fullest[l.Name], l.Ratio())
 	}
-	for _, p := range v.Problems {
-		gauge(descProblem, 1, p.Check, p.level())
+	for name, ratio := range fullest {
+		gauge(descLimit, ratio, name)
+	}
+	checks := map[string]bool{}
+	for _, f := range v.Findings(Owner()) {
+		if f.Check != "" && !checks[f.Check] {
+			checks[f.Check] = true
+			gauge(descProblem, 1, f.Check, map[bool]string{false: "trouble", true: "warning"}[f.Warning])
+		}
+		if f.Failure != nil {
+			gauge(descFailingSends, float64(f.Failure.Sends), string(f.Failure.Operation))
+		}
 	}
 	for d, yes := range map[*prometheus.Desc]bool{descTrusted: v.Distrusted == "", descClockTrusted: v.ClockTrusted, descDispatching: v.Dispatching, descSendsHeld: v.Held != "", descLeader: v.Leads, descReady: v.Ready()} {
 		gauge(d, map[bool]float64{true: 1}[yes])
@@ -148,9 +166,6 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descFeedBehindEvents, float64(v.Feed.Behind))
 	gauge(descFeedBehindSeconds, v.FeedLate.Seconds())
 	gauge(descBackupFailingSeconds, v.BackupLate.Seconds())
-	for _, f := range Failing(v.State, v.Now) {
-		gauge(descFailingSends, float64(f.Sends), string(f.Operation))
-	}
 	pauses := map[[3]string]float64{} // keyed by label values, which never identify a user
 	for _, p := range v.State.AllPauses() {
 		scope, _ := p.Selector()
@@ -164,18 +179,33 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// oldestAge returns the longest time that any effect has been in the given state, or 0 if there is
-// no such effect. It ignores unknown effects that an operator has acknowledged, and admitted
-// effects that are paused.
-func (v *View) oldestAge(in wire.State) (age time.Duration) {
+// oldestAge returns the longest time that any of the reader's effects has been in the given state,
+// and that effect's tenant. The age is 0 if there is no such effect. It ignores unknown effects
+// that an operator has acknowledged, and admitted effects that are paused.
+func (v *View) oldestAge(r Reader, in wire.State) (age time.Duration, tenant events.Tenant) {
 	v.State.Longest(in, func(e *aggregate.Effect, since events.Instant) bool {
-		if e.Acknowledged != nil || in == wire.StateAdmitted && v.State.PauseOf(e) != nil {
+		if e.Acknowledged != nil || in == wire.StateAdmitted && v.State.PauseOf(e) != nil || !r.MayCount(v.State, e) {
 			return true
 		}
-		age = max(0, v.Now.Sub(since))
+		age, tenant = max(0, v.Now.Sub(since)), e.Tenant
 		return false
 	})
-	return age
+	return age, tenant
+}
+
+// eachBudget calls f for each budget of each open root task.
+func (v *View) eachBudget(f func(t *aggregate.Task, unit events.Unit, used, budget int64)) {
+	v.State.EachOpenTask(v.Now, func(t *aggregate.Task) bool {
+		if t.Parent != "" {
+			return true
+		}
+		for _, unit := range slices.Sorted(maps.Keys(t.Accounts)) {
+			if a := t.Accounts[unit]; a.Max > 0 {
+				f(t, unit, a.Reserved+a.Spent, a.Max)
+			}
+		}
+		return true
+	})
 }
 
 // budgetUsage records what fraction of its budget for one unit a task has used.
@@ -187,16 +217,8 @@ type budgetUsage struct {
 
 // collectBudgetUsage returns the budgets of the open root tasks with the highest usage.
 func (v *View) collectBudgetUsage() (all []budgetUsage) {
-	v.State.EachOpenTask(v.Now, func(t *aggregate.Task) bool {
-		if t.Parent != "" {
-			return true
-		}
-		for unit, a := range t.Accounts {
-			if a.Max > 0 {
-				all = append(all, budgetUsage{string(t.Tenant) + "/" + string(t.ID), unit, float64(a.Reserved+a.Spent) / float64(a.Max)})
-			}
-		}
-		return true
+	v.eachBudget(func(t *aggregate.Task, unit events.Unit, used, budget int64) {
+		all = append(all, budgetUsage{string(t.Tenant) + "/" + string(t.ID), unit, float64(used) / float64(budget)})
 	})
 	slices.SortFunc(all, func(a, b budgetUsage) int {
 		return cmp.Or(cmp.Compare(b.ratio, a.ratio), cmp.Compare(a.task, b.task), cmp.Compare(a.unit, b.unit))

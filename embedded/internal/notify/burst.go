@@ -187,6 +187,8 @@ func (o *outbox) summarize(notices []*Notice) *Notice {
 		what, path = "are awaiting approval", "/approvals"
 	case home.NotifyUnknown:
 		what, path = "may have happened", "/effects?state=unknown"
+	case home.NotifyContradicted:
+		what, path = "were contradicted", "/"
 	}
 	s.Title, s.Link = fmt.Sprintf("%d more effects %s", s.Count, what), o.link(path)
 	s.Text = s.Title + ": " + strings.Join(parts, ", ") + "."

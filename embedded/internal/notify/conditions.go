@@ -3,29 +3,21 @@ package notify
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"os"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
 
-	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/wait"
 )
 
-const (
-	// time between reminders about an ongoing condition (invariant N2)
-	repeatInterval = 24 * time.Hour
-	// notifyFailing is the kind of notice that reports a failing operation. These notices are sent
-	// whenever "unknown" notifications are enabled.
-	notifyFailing = "failing"
-)
+// repeatInterval is the time between reminders about an ongoing condition (invariant N2).
+const repeatInterval = 24 * time.Hour
 
 // notificationHistory maps each condition to the time of its last notification.
 type notificationHistory map[string]time.Time
@@ -78,43 +70,13 @@ func (n *Notifier) Conditions(ctx context.Context) {
 	}
 }
 
-// isNearlySpent reports whether at most a tenth of a budget is left.
-func isNearlySpent(used, budget int64) bool { return budget-used <= budget/10 }
-
 // currentConditions returns a notice for each ongoing condition, keyed by a stable identifier.
 func (n *Notifier) currentConditions() map[string]*Notice {
-	all := map[string]*Notice{}
-	if why := n.Distrusted(); why != "" && slices.Contains(n.On, home.NotifyDistrust) {
-		all[home.NotifyDistrust] = &Notice{On: home.NotifyDistrust, Title: "The ledger is not trusted", Text: "The ledger has stopped writing to the log and sending effects: " + why, Link: n.Link("/"), At: n.Now()}
-		return all
-	}
-	if n.Leads() && slices.Contains(n.On, home.NotifyUnknown) {
-		// Leave out the failure's details, because they might contain a resource name (invariant
-		// N3).
-		for _, f := range monitor.Failing(n.State(), n.Now()) {
-			since := f.Since.Time().Format("2006-01-02 15:04 UTC")
-			sends := fmt.Sprintf("The last %d sends of %s (since %s) did not receive a usable response.", f.Sends, f.Operation, since)
-			if f.Sends == 1 {
-				sends = fmt.Sprintf("The last send of %s, at %s, did not receive a usable response.", f.Operation, since)
-			}
-			all[fmt.Sprint(notifyFailing, " ", f.Operation, " ", f.Since.Time().UnixMilli())] = &Notice{On: notifyFailing, Title: "An operation is failing",
-				Operation: f.Operation, At: n.Now(), Link: n.Link("/"),
-				Text: sends + " To see the cause, run \"effectd ledger status\"."}
+	all, v := map[string]*Notice{}, n.View()
+	for _, f := range v.Findings(monitor.Owner()) {
+		if c := f.Notice; c != nil && n.isEnabled(c.On) && (f.Local || v.Leads && v.Distrusted == "") {
+			all[strings.TrimSpace(c.On+" "+c.Subject)] = &Notice{On: c.On, Title: c.Title, Text: c.Text, Operation: c.Operation, Link: n.Link(c.Path), At: v.Now}
 		}
 	}
-	if !n.Leads() || !slices.Contains(n.On, home.NotifyBudget) {
-		return all
-	}
-	n.State().EachOpenTask(n.Now(), func(t *aggregate.Task) bool {
-		for unit, a := range t.Accounts {
-			if t.Parent != "" || a.Max == 0 || !isNearlySpent(a.Reserved+a.Spent, a.Max) {
-				continue
-			}
-			task := string(t.Tenant) + "/" + string(t.ID)
-			all[home.NotifyBudget+" "+task+" "+string(unit)] = &Notice{On: home.NotifyBudget, Title: "A budget is nearly spent", At: n.Now(), Link: n.Link("/tasks"),
-				Text: fmt.Sprintf("Task %[3]s has %[4]d of %[1]d %[2]s left.", a.Max, unit, task, max(0, a.Max-a.Reserved-a.Spent))}
-		}
-		return true
-	})
 	return all
 }

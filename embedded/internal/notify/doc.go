@@ -1,7 +1,7 @@
 // Package notify sends notifications to people through a webhook, ntfy or Slack.
 //
 //	EFFECT_FEED ──durable consumer──▶ still needs attention? ─▶ POST ─▶ acknowledge
-//	state, polled every few seconds ▶ not notified recently? ─▶ POST ─▶ record in a file
+//	findings, polled every 5 s ─────▶ not notified recently? ─▶ POST ─▶ record in a file
 //
 // Invariants:
 //

@@ -26,14 +26,13 @@ type Config struct {
 	MinAge time.Duration // how long an effect must wait before it triggers a notification
 	File   string        // path of the file that records when each condition was last reported
 
-	JetStream  jetstream.JetStream
-	State      func() *aggregate.State // this node's current state
-	Now        func() events.Instant
-	Distrusted func() string // returns why the ledger is untrusted, or "" if it is trusted
-	Leads      func() bool
-	Link       func(path string) string // returns a console URL, or "" if there is no console
-	Problems   *monitor.Problems
-	Logger     *slog.Logger
+	JetStream jetstream.JetStream
+	State     func() *aggregate.State // this node's current state
+	Now       func() events.Instant
+	View      func() monitor.View
+	Link      func(path string) string // returns a console URL, or "" if there is no console
+	Problems  *monitor.Problems
+	Logger    *slog.Logger
 }
 
 // A Notifier sends notifications.
@@ -53,7 +52,14 @@ const consumerName = "notify"
 
 // triggerEvents maps each notification kind to the event that triggers it.
 var triggerEvents = map[string]events.Type{home.NotifyApproval: events.TypePrepared, home.NotifyUnknown: events.TypeUnknown, home.NotifyRefused: events.TypeRefused,
-	home.NotifyPause: events.TypePaused}
+	home.NotifyPause: events.TypePaused, home.NotifyContradicted: events.TypeContradicted}
+
+// isEnabled reports whether notifications of the given kind are configured, or are implied by
+// "unknown".
+func (n *Notifier) isEnabled(kind string) bool {
+	isImplied := kind == monitor.NotifyFailing || kind == home.NotifyContradicted
+	return slices.Contains(n.On, kind) || isImplied && slices.Contains(n.On, home.NotifyUnknown)
+}
 
 // These are the names of the health checks under which notification failures are reported.
 const (
@@ -84,7 +90,7 @@ const (
 func (n *Notifier) Effects(ctx context.Context) {
 	var subjects []string
 	for kind, event := range triggerEvents {
-		if slices.Contains(n.On, kind) {
+		if n.isEnabled(kind) {
 			subjects = append(subjects, wire.FeedPrefix+"*.*."+string(event))
 		}
 	}
@@ -207,6 +213,10 @@ func (n *Notifier) noticeForDelivery(d delivery) (*Notice, time.Duration) {
 func (n *Notifier) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
 	if d, ok := ev.Data.(events.Paused); ok {
 		return n.noticeForPause(ev, d), 0
+	}
+	if ev.Type == events.TypeContradicted { // reported at once, even if it has been closed since
+		return &Notice{On: home.NotifyContradicted, Title: "An effect was contradicted", EffectID: ev.EffectID, Operation: ev.Operation, At: ev.Time, Link: n.Link("/effects/" + string(ev.EffectID)),
+			Text: fmt.Sprintf("New evidence contradicts the record of %s in tenant %s. The alarm stays open until an operator corrects or acknowledges the effect: %s", ev.Operation, ev.Tenant, ev.EffectID)}, 0
 	}
 	s := n.State()
 	if s.Head().Time < ev.Time { // The feed can be ahead of this node's state.

@@ -88,10 +88,14 @@ func (s *Server) Handle(pattern string, h http.Handler) { s.mux.Handle(pattern, 
 // Trusted reports whether a request may see detailed information. Only local requests and requests
 // with the bearer token are trusted.
 func (s *Server) Trusted(r *http.Request) bool {
+	return s.hasToken(r) || !strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ") && isLocal(r)
+}
+
+func (s *Server) hasToken(r *http.Request) bool {
 	given, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	// Strip any byte-order mark, because a copy of the token file may start with one.
 	shown := events.WithoutMark([]byte(given))
-	return ok && subtle.ConstantTimeCompare(shown, []byte(s.token)) == 1 || !ok && isLocal(r)
+	return ok && subtle.ConstantTimeCompare(shown, []byte(s.token)) == 1
 }
 
 // isLocal reports whether r comes directly from this machine and has a loopback host in its Host
@@ -134,6 +138,19 @@ func (s *Server) Only(h http.Handler) http.Handler {
 		if !s.Trusted(r) {
 			w.Header().Set("WWW-Authenticate", "Bearer")
 			http.Error(w, "remote requests must include the bearer token from keys/metrics.token in the node's data directory", http.StatusUnauthorized)
+			return
+		}
+		h.ServeHTTP(w, r)
+	})
+}
+
+// OnlyWithToken is like [Server.Only], but requires the token from local requests too, because
+// users of different tenants may share the machine.
+func (s *Server) OnlyWithToken(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !s.hasToken(r) {
+			w.Header().Set("WWW-Authenticate", "Bearer")
+			http.Error(w, "the request must include the bearer token from keys/metrics.token in the node's data directory", http.StatusUnauthorized)
 			return
 		}
 		h.ServeHTTP(w, r)

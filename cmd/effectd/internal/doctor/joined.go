@@ -2,9 +2,9 @@ package doctor
 
 import (
 	"context"
-	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
@@ -21,7 +21,16 @@ func (doc *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.C
 	if err != nil || home.Unlocked(h.Dir()) == nil {
 		return append(append(found, checkDisk(h, cfg)), doc.checkStopped(ctx, h, nil, "not running")...)
 	}
-	return append(found, checkReadiness(ctx, node)...)
+	running := checkReadiness(ctx, node)
+	if all, err := fetchFindings(ctx, h); err == nil {
+		// The findings include the reasons why the node is not ready, except for an untrusted log
+		// or clock.
+		isListed := func(d Diagnosis) bool {
+			return slices.ContainsFunc(all.Troubles, func(trouble string) bool { return strings.HasSuffix(trouble, d.Says) })
+		}
+		running = append(slices.DeleteFunc(running, isListed), all.diagnose()...)
+	}
+	return append(found, running...)
 }
 
 const filesOnOtherNodeMessage = "the policy, users and operations are in another node's data directory"
@@ -51,28 +60,11 @@ func checkReadiness(ctx context.Context, r nodefile.Info) []Diagnosis {
 	if r.LocalURL == "" {
 		return []Diagnosis{newOKDiagnosis("node", "running on "+r.NATSURL+"; readiness was not checked, because the console is disabled")}
 	}
-	trust, err := r.TLS()
+	status, body, err := getFromNode(ctx, r, "/readyz", http.Header{})
 	if err != nil {
 		return []Diagnosis{newUnresponsiveDiagnosis(err)}
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: trust}}
-	defer client.CloseIdleConnections()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, r.LocalURL+"/readyz", http.NoBody)
-	if err != nil {
-		return []Diagnosis{newUnresponsiveDiagnosis(err)}
-	}
-	resp, err := client.Do(request)
-	if err != nil {
-		return []Diagnosis{newUnresponsiveDiagnosis(err)}
-	}
-	defer func() { _ = resp.Body.Close() }()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<16))
-	if err != nil {
-		return []Diagnosis{newUnresponsiveDiagnosis(err)}
-	}
-	if resp.StatusCode == http.StatusOK {
+	if status == http.StatusOK {
 		return []Diagnosis{newOKDiagnosis("node", "ready, running on "+r.NATSURL)}
 	}
 	var found []Diagnosis

@@ -24,7 +24,10 @@ const requestTimeout = 15 * time.Second
 
 // checkNode queries the running node. If no node is running, it checks whether a node could start.
 func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*operation.Contract) []Diagnosis {
-	t := connect.Target{Data: doc.Data}
+	t, tenants := connect.Target{Data: doc.Data}, doc.listTenants(h)
+	if len(tenants) > 0 {
+		t.As = string(tenants[0].operator)
+	}
 	who, err := t.Identity(events.RoleOperator)
 	if errors.Is(err, connect.ErrNotRunning) {
 		return doc.checkStopped(ctx, h, contracts, "not running")
@@ -60,16 +63,7 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	if node, err := connect.Node(h); err == nil && len(node.Later) > 0 {
 		found = append(found, newWarningDiagnosis("configuration", datadir.DescribePending(h, node), "restart the node"))
 	}
-	for _, trouble := range s.Troubles {
-		found = append(found, diagnoseLedgerProblem(trouble))
-	}
-	for _, p := range s.Pauses {
-		found = append(found, newWarningDiagnosis("pause", p.Describe()+" was paused by "+string(p.By)+" at "+display.Time(p.Since)+": "+p.Reason,
-			"to lift the pause: "+display.ResumeCommand(p.PauseScope)))
-	}
-	for _, w := range s.Warnings {
-		found = append(found, newWarningDiagnosis("ledger", w, ""))
-	}
+	found = append(found, doc.checkTenants(ctx, h, tenants, &s)...)
 	list, err := l.Operations(ctx)
 	if err != nil {
 		return append(found, newFaultDiagnosis("versions", err.Error(), ""))
@@ -79,14 +73,6 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 		registered[embedded.OperationVersion{Name: o.Name, Number: o.Version}] = o.Digest
 	}
 	return append(found, append(checkHistoryGap(list.Items), checkVersions(h, contracts, registered))...)
-}
-
-// diagnoseLedgerProblem converts a problem reported in the ledger's status to a diagnosis.
-func diagnoseLedgerProblem(trouble string) Diagnosis {
-	if problem, isFailing := strings.CutSuffix(trouble, "; "+words.AfterFailingSends); isFailing {
-		return newFaultDiagnosis("ledger", problem, words.AfterFailingSends)
-	}
-	return newFaultDiagnosis("ledger", trouble, "the node recovers automatically once the cause is fixed; finished effects are not sent again")
 }
 
 // checkHistoryGap warns about operations that will stop accepting new effects because part of the

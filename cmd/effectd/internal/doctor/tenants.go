@@ -1,0 +1,176 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// findings is the part of a status that differs between tenants. A node's `/findings` endpoint
+// reports it for all tenants at once.
+type findings struct {
+	Troubles []string     `json:"troubles"`
+	Warnings []string     `json:"warnings"`
+	Pauses   []wire.Pause `json:"pauses"`
+}
+
+// A tenant is a tenant of the ledger, and an operator of it whose key is in the data directory.
+type tenant struct {
+	name     events.Tenant
+	operator events.Actor // empty if there is none
+}
+
+// listTenants returns the tenants that have users. Those with an operator come first, starting with
+// the default tenant.
+func (doc *Doctor) listTenants(h *home.Home) (all []tenant) {
+	users, _ := h.Users() // checkUsers reports any error
+	for _, u := range users {
+		i := slices.IndexFunc(all, func(t tenant) bool { return t.name == u.Tenant })
+		if i < 0 {
+			i, all = len(all), append(all, tenant{name: u.Tenant})
+		}
+		isPreferred := all[i].operator == "" || string(u.Principal) == string(events.RoleOperator)
+		if isPreferred && u.Role == events.RoleOperator && !u.Expired(events.InstantOf(doc.Now())) && h.SeedFile(u) != "" {
+			all[i].operator = events.ActorOf(u.Tenant, u.Principal)
+		}
+	}
+	rank := func(t tenant) int {
+		return slices.Index([]bool{t.operator != "" && t.name == home.DefaultTenant, t.operator != "", true}, true)
+	}
+	slices.SortStableFunc(all, func(a, b tenant) int { return cmp.Compare(rank(a), rank(b)) })
+	return all
+}
+
+// checkTenants reports the findings of all tenants. `first` is the status of the first tenant. If
+// the node does not serve `/findings`, the findings of each other tenant come from its own status.
+func (doc *Doctor) checkTenants(ctx context.Context, h *home.Home, tenants []tenant, first *wire.Status) (found []Diagnosis) {
+	all, err := fetchFindings(ctx, h)
+	if err == nil {
+		return all.diagnose()
+	}
+	all = findings{first.Troubles, first.Warnings, first.Pauses}
+	for _, t := range tenants[min(1, len(tenants)):] {
+		failure := doc.actAsOperator(t, func(l *client.Client) error {
+			s, err := l.Status(ctx)
+			isShared := func(line string) bool { return !strings.HasPrefix(line, "in tenant "+string(t.name)+", ") }
+			all.Troubles = append(all.Troubles, slices.DeleteFunc(s.Troubles, isShared)...)
+			all.Warnings = append(all.Warnings, slices.DeleteFunc(s.Warnings, isShared)...)
+			all.Pauses = append(all.Pauses, s.Pauses...)
+			return err
+		})
+		if failure != nil {
+			found = append(found, newWarningDiagnosis("ledger", "tenant "+string(t.name)+" was not checked: "+err.Error()+", and "+failure.Error(),
+				"run effectd ledger status as a user of that tenant"))
+		}
+	}
+	return append(all.diagnose(), found...)
+}
+
+// actAsOperator calls f with a connection of the tenant's operator.
+func (doc *Doctor) actAsOperator(t tenant, f func(*client.Client) error) error {
+	if t.operator == "" {
+		return errors.New("this directory has no key of an operator of that tenant")
+	}
+	who, err := connect.Target{Data: doc.Data, As: string(t.operator)}.Identity(events.RoleOperator)
+	if err != nil {
+		return err
+	}
+	l, err := who.Dial()
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	return f(l)
+}
+
+// fetchFindings asks the running node for the findings of all tenants.
+func fetchFindings(ctx context.Context, h *home.Home) (all findings, err error) {
+	node, err := connect.Node(h)
+	if err != nil {
+		return all, err
+	}
+	if node.LocalURL == "" {
+		return all, errors.New("the console is disabled")
+	}
+	token, err := home.ReadSecret(filepath.Join(h.KeysDir(), "metrics.token"))
+	if err != nil {
+		return all, err
+	}
+	status, body, err := getFromNode(ctx, node, "/findings", http.Header{"Authorization": {"Bearer " + strings.TrimSpace(token)}})
+	if err != nil {
+		return all, err
+	}
+	if status != http.StatusOK {
+		return all, errors.New("the node responded to /findings with " + http.StatusText(status))
+	}
+	return all, json.Unmarshal(body, &all)
+}
+
+// getFromNode sends a GET request to the address at which the node serves its console.
+func getFromNode(ctx context.Context, node nodefile.Info, path string, header http.Header) (status int, body []byte, err error) {
+	trust, err := node.TLS()
+	if err != nil {
+		return 0, nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	transport := &http.Transport{TLSClientConfig: trust}
+	defer transport.CloseIdleConnections()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, node.LocalURL+path, http.NoBody)
+	if err != nil {
+		return 0, nil, err
+	}
+	request.Header = header
+	resp, err := transport.RoundTrip(request)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	body, err = io.ReadAll(io.LimitReader(resp.Body, 4<<20))
+	return resp.StatusCode, body, err
+}
+
+func (f findings) diagnose() (found []Diagnosis) {
+	for _, trouble := range f.Troubles {
+		found = append(found, diagnoseLedgerProblem(trouble))
+	}
+	for _, p := range f.Pauses {
+		where, as := "", ""
+		if p.Tenant != home.DefaultTenant {
+			where, as = "in tenant "+string(p.Tenant)+", ", " --as "+string(p.Tenant)+"/OPERATOR"
+		}
+		found = append(found, newWarningDiagnosis("pause", where+p.Describe()+" was paused by "+string(p.By)+" at "+display.Time(p.Since)+": "+p.Reason,
+			"to lift the pause: "+display.ResumeCommand(p.PauseScope)+as))
+	}
+	for _, w := range f.Warnings {
+		found = append(found, newWarningDiagnosis("ledger", w, ""))
+	}
+	return found
+}
+
+// diagnoseLedgerProblem converts a problem reported in the ledger's status to a diagnosis.
+func diagnoseLedgerProblem(trouble string) Diagnosis {
+	if problem, isFailing := strings.CutSuffix(trouble, "; "+words.AfterFailingSends); isFailing {
+		return newFaultDiagnosis("ledger", problem, words.AfterFailingSends)
+	}
+	if problem, remedy, isAlarm := strings.Cut(trouble, "; to close the alarm, "); isAlarm {
+		return newFaultDiagnosis("ledger", problem, remedy)
+	}
+	return newFaultDiagnosis("ledger", trouble, "the node recovers automatically once the cause is fixed; finished effects are not sent again")
+}

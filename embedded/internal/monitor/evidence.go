@@ -1,0 +1,3 @@
+package monitor
+
+func (v *View) evidenceFindings(r Reader) (all []Finding) { return nil }
