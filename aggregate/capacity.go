@@ -150,6 +150,9 @@ func (s *State) sanitizeResult(e *Effect, r Result) Result {
 	result, sealed := r.Evidence.Result, r.Evidence.ResultSealed
 	// these two fields are checked against their own size limits below
 	r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
+	if s.Format() >= 4 && e.hasUnnamedRule(r) {
+		r.Evidence.Rule = customRule
+	}
 	if r = r.truncateEvidence(); s.Format() >= 2 {
 		r = r.trimToSize(maxConclusiveEvidenceBytes)
 	}

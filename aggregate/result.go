@@ -41,6 +41,17 @@ func (r Result) In(format int) Result {
 	return r
 }
 
+// customRule is recorded as the rule of a result that a custom adapter drew from a response by its
+// own means. The audit can then tell such a result from one whose rule was removed from the log.
+const customRule = "custom"
+
+// hasUnnamedRule reports whether r draws an outcome from a response without naming a rule, and is not
+// the file adapter's report of a written file.
+func (e *Effect) hasUnnamedRule(r Result) bool {
+	isWrite := e.Prepared.Binding.Adapter.Kind == operation.KindFile && r.Outcome == events.OutcomeSucceeded && len(r.Cost) == 0
+	return r.Outcome != events.OutcomeUnknown && r.Evidence.SHA256 != "" && r.Evidence.Rule == "" && !isWrite
+}
+
 // isEmbeddable reports whether a result is canonical JSON that can be embedded in any message
 // without exceeding [events.MaxDepth]. Readers reject messages that exceed this depth, and would
 // then lose the outcome along with the result.

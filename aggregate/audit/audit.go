@@ -20,6 +20,7 @@ type Audit struct {
 	effects   recordCache[effectRecord]
 	keys      recordCache[keyRecord]
 	usages    recordCache[usage]
+	warnings  recordCache[warning] // keyed by effect ID
 	store     *spillStore
 	isPartial bool // the log does not begin at entry 1
 	want      expectedHead
@@ -42,6 +43,7 @@ func New() *Audit {
 		runs: newRecordCache(store, "run ", (*run).isIdle), effects: newRecordCache(store, "effect ", (*effectRecord).isFinished)}
 	a.keys = newRecordCache(store, "key ", func(*keyRecord) bool { return true })
 	a.usages = newRecordCache(store, "usage ", func(*usage) bool { return true })
+	a.warnings = newRecordCache(store, "warning ", func(*warning) bool { return true })
 	a.effects.compact, a.effects.restore = a.compact, a.restore
 	a.report.Rules = make([]Rule, ruleCount)
 	for i := range a.report.Rules {
@@ -127,6 +129,7 @@ func (a *Audit) Next(d Digested) {
 		a.report.Events++
 		a.at = events.Position{Seq: e.Seq, Index: i}
 		a.checkEnvelope(e, ev)
+		a.checkOlderFormat(ev)
 		a.checkEvent(ev, &d.sums[i])
 		a.checkAutomaticPauseRecorded(e, i)
 		apply(i)
@@ -139,11 +142,16 @@ func (a *Audit) Next(d Digested) {
 	a.compareHead(e)
 	a.state.Seal(e.Seq, e.SHA256, e.Time)
 	a.compareAccounts(e)
+	a.evictRecords()
+	a.store.evict(a.state)
+}
+
+func (a *Audit) evictRecords() {
 	a.effects.evict()
 	a.runs.evict()
 	a.keys.evict()
 	a.usages.evict()
-	a.store.evict(a.state)
+	a.warnings.evict()
 }
 
 // checkEvent checks one event and records the facts that later checks need.
@@ -173,6 +181,10 @@ func (a *Audit) checkEvent(ev *events.Event, s *eventDigests) {
 		a.checkCollected(d)
 	case events.Prepared:
 		a.checkPrepared(ev, d, s)
+	case events.EvidenceUnapplied:
+		a.checkUnapplied(ev, d)
+	case events.Acknowledged:
+		a.checkAcknowledged(ev, d)
 	default:
 		a.checkEffectEvent(ev, s)
 	}

@@ -3,6 +3,7 @@ package audit
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/effectd/effectd/aggregate"
@@ -37,6 +38,8 @@ type task struct {
 
 	Tenant events.Tenant `json:"tenant"`
 	Limits []limit       `json:"limits,omitempty"`
+	// Former lists the removed limits whose usage is still counted, most recently removed first.
+	Former []limit `json:"former,omitempty"`
 	// Offsets lists the UTC offsets of the task's time zone. It is empty if the task uses UTC.
 	Offsets []events.ZoneOffset `json:"offsets,omitempty"`
 
@@ -55,6 +58,8 @@ type account struct {
 	Spent    int64 `json:"spent"`
 	Unknown  int64 `json:"unknown"`
 	Overrun  int64 `json:"overrun"`
+	// Excess is the part of the spending that does not fit in Spent. A release takes from it first.
+	Excess int64 `json:"excess,omitzero"`
 }
 
 func (t *task) getOrCreateAccount(u events.Unit) *account {
@@ -127,7 +132,7 @@ func (a *Audit) applyReservation(e *effectRecord, want, lines []events.Reservati
 	})
 	a.check(ruleReservations, len(want) > 0 && slices.Equal(want, lines), ReservationWrong,
 		"the reservation must equal the effect's maximum cost in its task and in every ancestor task")
-	e.Lines, e.Reserved = lines, a.now
+	e.Lines, e.CountsAt = lines, a.now
 	a.adjustLimitReservations(e, +1)
 	a.books.updateAccounts(e.Tenant, lines, func(c *account, n int64) { c.Reserved += n })
 }
@@ -161,10 +166,97 @@ func (a *Audit) charge(e *effectRecord, cost, overrun events.Amounts) {
 	for _, t := range tasks {
 		for u, amount := range cost {
 			c := t.getOrCreateAccount(u)
+			if a.head.Format >= 4 {
+				c.Excess = min(c.Excess+max(c.Spent+max(amount, 0)-events.MaxAmount, 0), events.MaxAmount)
+			}
 			c.Spent = min(c.Spent+max(amount, 0), events.MaxAmount)
 			c.Overrun = min(c.Overrun+max(overrun[u], 0), events.MaxAmount)
 		}
 	}
+}
+
+// release returns part of an effect's cost to its task and every ancestor.
+func (a *Audit) release(e *effectRecord, amounts events.Amounts) {
+	if len(amounts) == 0 {
+		return
+	}
+	a.releaseLimits(e, amounts)
+	_, tasks := a.books.taskWithAncestors(e.Tenant, e.Prepared.Binding.TaskID)
+	for _, t := range tasks {
+		for u, amount := range amounts {
+			// The true spending is unknown once the excess itself has reached the maximum.
+			if c := t.getOrCreateAccount(u); amount > 0 && c.Excess < events.MaxAmount {
+				rest := max(amount-c.Excess, 0)
+				c.Excess, c.Spent, c.Overrun = c.Excess-(amount-rest), max(c.Spent-rest, 0), max(c.Overrun-rest, 0)
+			}
+		}
+	}
+}
+
+// changeCost checks that a later event changes a settled effect's cost by exactly the expected
+// amounts, and applies the change. An increase is charged as overrun.
+func (a *Audit) changeCost(e *effectRecord, more, less, wantMore, wantLess events.Amounts) {
+	a.check(ruleBudget, maps.Equal(more, wantMore) && maps.Equal(less, wantLess), CostMismatch,
+		"the amounts that the event charges or releases do not follow from its evidence and the cost that was charged before")
+	if e.Charged == nil {
+		e.Charged = events.Amounts{}
+	}
+	for u, amount := range more {
+		e.Charged[u] += amount
+	}
+	for u, amount := range less {
+		e.Charged[u] -= amount
+	}
+	a.charge(e, more, more)
+	a.release(e, less)
+}
+
+// excess returns the amount by which x exceeds y, for each unit in which it does.
+func excess(x, y events.Amounts) events.Amounts {
+	out := events.Amounts{}
+	for u, amount := range x {
+		if amount > y[u] {
+			out[u] = amount - y[u]
+		}
+	}
+	return out
+}
+
+// overlay returns a copy of base in which the units that `top` lists have top's amounts.
+func overlay(base, top events.Amounts) events.Amounts {
+	out := make(events.Amounts, len(base))
+	maps.Copy(out, base)
+	maps.Copy(out, top)
+	return out
+}
+
+func sumAmounts(x, y events.Amounts) events.Amounts {
+	out := overlay(x, nil)
+	for u, amount := range y {
+		out[u] += amount
+	}
+	return out
+}
+
+// zeroAmounts returns an amount of zero for each unit of cost, other than "effects".
+func zeroAmounts(cost events.Amounts) events.Amounts {
+	out := events.Amounts{}
+	for u := range cost {
+		if u != aggregate.UnitEffects {
+			out[u] = 0
+		}
+	}
+	return out
+}
+
+// isFree reports whether a cost is zero in every unit other than "effects".
+func isFree(cost events.Amounts) bool {
+	for u, amount := range cost {
+		if amount != 0 && u != aggregate.UnitEffects {
+			return false
+		}
+	}
+	return true
 }
 
 // checkBalances checks that the budget invariant in section 10 of the specification holds for every
@@ -204,7 +296,7 @@ func (a *Audit) compareTask(key taskKey) {
 	if same {
 		for u, f := range folded.Accounts {
 			c := own.getOrCreateAccount(u)
-			same = same && account{f.Max, f.Reserved, f.Spent, f.Unknown, f.Overrun} == *c
+			same = same && account{f.Max, f.Reserved, f.Spent, f.Unknown, f.Overrun, f.Excess} == *c
 		}
 		same = same && len(folded.Accounts) == len(own.Accounts)
 	}

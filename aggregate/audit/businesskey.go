@@ -1,9 +1,9 @@
 package audit
 
 import (
+	"iter"
 	"maps"
 	"reflect"
-	"slices"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
@@ -18,6 +18,8 @@ type keyRecord struct {
 // A keyHold records that an effect holds a business key, and for how long.
 type keyHold struct {
 	Until events.Instant `json:"until,omitzero"` // zero if the hold never expires
+	// Admitted is the log position of the effect's admission. It is zero if the log contains none.
+	Admitted events.Position `json:"admitted,omitzero"`
 	// Contradicted is the log position of the most recent evidence that contradicted the effect's
 	// outcome.
 	Contradicted events.Position `json:"contradicted,omitzero"`
@@ -28,11 +30,31 @@ func (e *effectRecord) qualifiedBusinessKey() string {
 	return string(e.Tenant) + "\x00" + string(b.Operation) + "\x00" + b.BusinessKey
 }
 
-// businessKeySpec returns the business key declaration of an effect's contract, or the zero value
+// keyContract returns the contract whose `unique` section applies to effects of the version `own`.
+// Since log format 4, that is the operation's newest unretired version, if it has such a section.
+func (r *rules) keyContract(own *contract) *contract {
+	if r.format < 4 {
+		return own
+	}
+	var newest *contract
+	for _, v := range r.versions[own.Name] {
+		if c := r.contracts[contractVersion{v.Name, v.Version}]; !c.retired && (newest == nil || c.Version > newest.Version) {
+			newest = c
+		}
+	}
+	if newest == nil || newest.Unique == nil {
+		return own
+	}
+	return newest
+}
+
+// businessKeySpec returns the business key declaration that applies to an effect, or the zero value
 // if there is none.
 func (a *Audit) businessKeySpec(e *effectRecord) operation.Unique {
-	if c := a.rules.lookupContract(&e.Prepared.Binding); c != nil && c.Unique != nil {
-		return *c.Unique
+	if own := a.rules.lookupContract(&e.Prepared.Binding); own != nil {
+		if u := a.rules.keyContract(own).Unique; u != nil {
+			return *u
+		}
 	}
 	return operation.Unique{}
 }
@@ -40,76 +62,159 @@ func (a *Audit) businessKeySpec(e *effectRecord) operation.Unique {
 // checkBusinessKey recomputes an effect's business key from the logged payload or, if the payload
 // is protected, from its exposed fields.
 func (a *Audit) checkBusinessKey(e *effectRecord, c *contract, payload operation.Payload) {
-	if c.Unique == nil && e.Prepared.Binding.BusinessKey == "" {
+	governing := a.rules.keyContract(c)
+	if governing.Unique == nil && e.Prepared.Binding.BusinessKey == "" {
 		return
 	}
 	key, err := c.BusinessKey(payload)
+	if governing != c {
+		key, err = governing.BusinessKeyFor(c.Contract, e.exposedFields(c))
+	}
 	a.check(ruleContracts, err == nil && key == e.Prepared.Binding.BusinessKey, ContractMismatch, "the business key does not match "+
 		"the key computed from the payload")
-	e.PreparedIn = a.at
+	e.PreparedIn, e.KeyVersion = a.at, governing.Version
 }
 
-// businessKeyStatus describes the other effects that currently hold e's business key:
-//   - `held` is true if there is at least one such effect.
-//   - `byNamed` is true if the effect with the ID `named` is one of them.
-//   - `retaken` is true if the outcome of any of them was contradicted after e was prepared.
-func (a *Audit) businessKeyStatus(e *effectRecord, named events.EffectID) (held, byNamed, retaken bool) {
-	if e.Prepared.Binding.BusinessKey == "" {
-		return false, false, false
+// isKeyOutdated reports whether the `unique` section that now applies to e gives it another business
+// key than the one that it has, or none.
+func (a *Audit) isKeyOutdated(e *effectRecord) bool {
+	own := a.rules.lookupContract(&e.Prepared.Binding)
+	if a.head.Format < 4 || own == nil {
+		return false
 	}
-	if k := a.keys.get(e.qualifiedBusinessKey()); k != nil {
+	governing := a.rules.keyContract(own)
+	if governing.Unique == nil || governing.Version == e.KeyVersion {
+		return false
+	}
+	key, err := governing.BusinessKeyFor(own.Contract, e.exposedFields(own))
+	return err != nil || key != e.Prepared.Binding.BusinessKey
+}
+
+// otherHolds returns the holds of the other effects that currently hold e's business key.
+func (a *Audit) otherHolds(e *effectRecord) iter.Seq2[events.EffectID, keyHold] {
+	return func(yield func(events.EffectID, keyHold) bool) {
+		if e.Prepared.Binding.BusinessKey == "" {
+			return
+		}
+		k := a.keys.get(e.qualifiedBusinessKey())
+		if k == nil {
+			return
+		}
 		for id, h := range k.Holds {
-			if id != e.ID && (h.Until == 0 || a.now < h.Until) {
-				held, byNamed, retaken = true, byNamed || id == named, retaken || e.PreparedIn.Less(h.Contradicted)
+			if id != e.ID && (h.Until == 0 || a.now < h.Until) && !yield(id, h) {
+				return
 			}
 		}
 	}
-	return held, byNamed, retaken
 }
 
-// approvedDuplicateID returns the ID of the earlier effect that an approver has allowed e to
-// duplicate, or "" if e's permit does not include such an approval.
-func (a *Audit) approvedDuplicateID(e *effectRecord) events.EffectID {
-	if e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval || !a.businessKeySpec(e).Approval {
-		return ""
+// businessKeyStatus describes the other effects that currently hold e's business key:
+//   - `unapproved` is true if there is such an effect, and e's permit does not name every one of
+//     them. Before log format 4, naming one is enough.
+//   - `retaken` is true if the outcome of any of them was contradicted after e was prepared.
+func (a *Audit) businessKeyStatus(e *effectRecord) (unapproved, retaken bool) {
+	var lifts events.Lifts
+	if e.Permit != nil && e.Permit.Authorization.Kind == events.AuthorizationApproval && a.businessKeySpec(e).Approval {
+		lifts = e.Permit.Authorization.Lifts.OrZero()
 	}
-	return e.Permit.Authorization.Lifts.OrZero().DuplicateOf
+	namesOne := false
+	for id, h := range a.otherHolds(e) {
+		unapproved, namesOne = unapproved || !lifts.Names(id), namesOne || lifts.Names(id)
+		retaken = retaken || e.PreparedIn.Less(h.Contradicted)
+	}
+	return unapproved && (a.head.Format >= 4 || !namesOne), retaken
 }
+
+func liftsKey(l events.Lifts) bool { return l.DuplicateOf != "" || len(l.Holders) > 0 }
 
 // isDuplicate reports whether e can be terminated as a duplicate because another effect holds its
 // business key.
 func (a *Audit) isDuplicate(e *effectRecord) bool {
-	held, approved, retaken := a.businessKeyStatus(e, a.approvedDuplicateID(e))
-	return retaken || held && !approved && !e.Admitted
+	unapproved, retaken := a.businessKeyStatus(e)
+	return retaken || unapproved && !e.Admitted
+}
+
+// checkCurrentKey checks that e's business key is the one that its operation now gives it.
+func (a *Audit) checkCurrentKey(e *effectRecord) {
+	if a.head.Format >= 4 {
+		a.check(ruleUnique, !a.isKeyOutdated(e), DuplicateBusinessKey, "the effect lacks the business key that the newest "+
+			"version of its operation gives it")
+	}
+}
+
+// checkResubmittedKey checks that a resubmission cannot repeat an action for which another effect
+// has been admitted or approved since.
+func (a *Audit) checkResubmittedKey(e *effectRecord) {
+	_, retaken := a.businessKeyStatus(e)
+	a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the effect was resubmitted even though another effect had regained "+
+		"the business key as a result of new evidence")
+	a.checkCurrentKey(e)
+	if a.head.Format < 4 || e.Prepared.Binding.BusinessKey == "" {
+		return
+	}
+	replaced := false
+	for _, h := range a.otherHolds(e) {
+		replaced = replaced || e.Receipt.DurablePosition.Less(h.Admitted)
+	}
+	for _, other := range a.effects.inMemory { // permitted effects are never evicted
+		replaced = replaced || other.Stage == stagePermitted && other.Permit != nil &&
+			liftsKey(other.Permit.Authorization.Lifts.OrZero()) && other.qualifiedBusinessKey() == e.qualifiedBusinessKey() && a.lapseReason(other) == ""
+	}
+	a.check(ruleUnique, !replaced, DuplicateBusinessKey, "the effect was resubmitted even though a later effect with the same "+
+		"business key had been admitted or approved")
 }
 
 // auditBusinessKey checks that an event is consistent with the current holders of the effect's
 // business key, and then updates the set of holders. The event must already have been applied to
 // the effect's record.
 func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
-	if d, ok := ev.Data.(events.Completed); ok && d.ZeroCost {
-		a.check(ruleBudget, e.Prepared.Binding.BusinessKey != "" && d.Outcome == events.OutcomeFailed && len(d.Cost) == 0 && !d.CostInvalid,
-			CostMismatch, "\"zero_cost\" can be set only for a failed job that has a business key and incurred no cost")
+	advances := ev.Type == events.TypePermitted || ev.Type == events.TypeAdmitted || ev.Type == events.TypeDispatched
+	if advances {
+		a.checkCurrentKey(e)
 	}
 	if e.Prepared.Binding.BusinessKey == "" {
 		return
 	}
-	switch ev.Type {
-	case events.TypePermitted, events.TypeAdmitted, events.TypeDispatched:
-		held, approved, retaken := a.businessKeyStatus(e, a.approvedDuplicateID(e))
-		a.check(ruleUnique, !held || approved || ev.Type == events.TypeDispatched, DuplicateBusinessKey,
+	if advances {
+		unapproved, retaken := a.businessKeyStatus(e)
+		a.check(ruleUnique, !unapproved || ev.Type == events.TypeDispatched, DuplicateBusinessKey,
 			"the effect has the same business key as another effect, and was not approved as a duplicate of that effect")
 		a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the business key belongs to another effect again, because new "+
 			"evidence contradicted that effect's recorded outcome")
 	}
-	if slices.Contains([]events.Type{events.TypeAdmitted, events.TypeUnknown, events.TypeSettled, events.TypeCompleted, events.TypeContradicted}, ev.Type) {
-		a.updateBusinessKeyHold(ev, e)
+	switch d := ev.Data.(type) {
+	case events.Admitted, events.Unknown, events.Settled, events.Completed:
+		e.KeyReleased = a.releasesKey(e)
+		a.updateBusinessKeyHold(e, false)
+	case events.Contradicted:
+		if d.PutsInDoubt() {
+			e.KeyReleased, e.LateSuccess = false, e.LateSuccess || d.Outcome == events.OutcomeSucceeded
+			a.updateBusinessKeyHold(e, true)
+		}
+	case events.Corrected:
+		if retakes := e.KeyReleased && !isFree(d.Cost); retakes || d.ReleaseKey {
+			e.KeyReleased = !retakes
+			a.updateBusinessKeyHold(e, retakes)
+		}
+	default: // other events do not affect the key
 	}
 }
 
-// updateBusinessKeyHold acquires or releases the effect's business key in response to an event,
-// following the rules in section 7 of the specification.
-func (a *Audit) updateBusinessKeyHold(ev *events.Event, e *effectRecord) {
+// releasesKey reports whether e's outcome releases its business key: e provably had no effect, or
+// failed at no cost.
+func (a *Audit) releasesKey(e *effectRecord) bool {
+	// The response to the original send proves nothing about a resubmission.
+	if e.InDoubt || a.head.Format >= 4 && e.isResubmissionInDoubt() {
+		return false
+	}
+	outcome, free := e.finalOutcome()
+	return outcome == events.OutcomeNoEffect || outcome == events.OutcomeFailed && free
+}
+
+// updateBusinessKeyHold acquires or releases the effect's business key, following the rules in
+// section 7 of the specification. If `retakes` is set, the current event takes the key back from the
+// effects that were prepared before it.
+func (a *Audit) updateBusinessKeyHold(e *effectRecord, retakes bool) {
 	name := e.qualifiedBusinessKey()
 	k := a.keys.get(name)
 	if k == nil {
@@ -120,16 +225,15 @@ func (a *Audit) updateBusinessKeyHold(ev *events.Event, e *effectRecord) {
 		k.Holds = map[events.EffectID]keyHold{}
 	}
 	maps.DeleteFunc(k.Holds, func(_ events.EffectID, h keyHold) bool { return h.Until != 0 && h.Until <= a.now })
-	h := keyHold{Contradicted: k.Holds[e.ID].Contradicted}
-	if d, ok := ev.Data.(events.Contradicted); ok {
-		h.Contradicted, e.LateSuccess = a.at, e.LateSuccess || d.Outcome == events.OutcomeSucceeded
+	h := keyHold{Admitted: e.Receipt.DurablePosition, Contradicted: k.Holds[e.ID].Contradicted}
+	if retakes {
+		h.Contradicted = a.at
 	}
-	outcome, free := e.finalOutcome()
+	outcome, _ := e.finalOutcome()
 	if within := a.businessKeySpec(e).Within; within > 0 && outcome != events.OutcomeUnknown && (outcome == events.OutcomeSucceeded || e.LateSuccess) {
 		h.Until = a.now.Add(within)
 	}
-	k.Holds[e.ID] = h
-	if h.Contradicted == (events.Position{}) && (outcome == events.OutcomeNoEffect || outcome == events.OutcomeFailed && free) {
+	if k.Holds[e.ID] = h; e.KeyReleased {
 		delete(k.Holds, e.ID)
 	}
 	a.keys.markChanged(name, k)

@@ -73,13 +73,14 @@ func TestAuditDetectsUnauthorizedDuplicates(t *testing.T) {
 			return position(findEvent[events.Admitted](l.tamperedLog, l.first, 0))
 		}},
 		{"admitted after a failure at a cost", audit.DuplicateBusinessKey, func(l businessKeyLog) events.Position {
-			editEvent(l.tamperedLog, l.released, func(_ *event, d *events.Settled) { d.Cost = events.Amounts{"usd_cents": 1} })
+			editEvent(l.tamperedLog, l.released, func(_ *event, d *events.Settled) { d.Cost, d.StatedCost = cents(1), cents(1) })
 			return position(findEvent[events.Admitted](l.tamperedLog, l.first, 0))
 		}},
 		{"claimed after a contradiction", audit.DuplicateBusinessKey, func(l businessKeyLog) events.Position {
 			i, j := findEvent[events.Settled](l.tamperedLog, l.released, 0)
 			ev := l.log[i].Events[j]
-			ev.Data = events.Contradicted{Outcome: events.OutcomeSucceeded, Evidence: events.Evidence{Source: "query"}}
+			ev.Data = events.Contradicted{Outcome: events.OutcomeSucceeded, Differs: []events.Difference{events.DiffersInOutcome}, Cost: cents(5),
+				Evidence: events.Evidence{Source: "query"}}
 			admission, _ := findEvent[events.Admitted](l.tamperedLog, l.first, 0)
 			l.appendEvent(admission, ev)
 			return position(findEvent[events.Dispatched](l.tamperedLog, l.first, 0))

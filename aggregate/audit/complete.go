@@ -19,7 +19,7 @@ func (a *Audit) requireFormat2(what string) {
 }
 
 // checkCompleted checks that an accepted job is completed only once, and that its result was
-// established by a reconciliation attempt or by an operator. It also charges any additional cost to
+// established by a reconciliation attempt or by an operator. It also applies the change in cost to
 // the effect's task.
 func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Completed) {
 	a.requireFormat2("a completion")
@@ -29,22 +29,51 @@ func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Compl
 	a.check(ruleTransitions, d.Outcome != events.OutcomeUnknown && e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition,
 		"the job was completed without a proven outcome, or while another attempt was running")
 	if d.Reason == events.ReasonOperatorEstablished {
-		a.checkOperatorSettlement(ev, e, events.Settled{Outcome: d.Outcome, Evidence: d.Evidence, Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn})
+		a.checkOperatorSettlement(ev, e, events.Settled{Outcome: d.Outcome, Evidence: d.Evidence, Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn,
+			StatedCost: d.StatedCost, ProviderRef: d.ProviderRef})
+		a.check(ruleTransitions, d.Evidence.Source == sourceOperator && !d.CostInvalid && (d.ProviderRef == "" || a.head.Format >= 4), OutcomeUnfounded,
+			"the completion's reason does not fit its evidence")
 	} else {
-		a.check(ruleTransitions, d.Reason == events.ReasonReconciled && d.Evidence.Source != "operator", IllegalTransition, "the job's result came from neither a "+
+		a.check(ruleTransitions, d.Reason == events.ReasonReconciled && d.Evidence.Source != sourceOperator, IllegalTransition, "the job's result came from neither a "+
 			"reconciliation attempt nor an operator")
 	}
 	a.checkRequiredEvidence(e, d.Outcome, "", d.Evidence.Named)
 	a.checkWebhook(e, d.Outcome, &d.Evidence)
-	ok := d.Outcome != events.OutcomeNoEffect || len(d.Cost) == 0
-	for u, amount := range d.Cost {
-		ok = ok && amount > 0 && amount <= events.MaxAmount && u != aggregate.UnitEffects
-		e.Charged[u] += max(amount, 0)
-		ok = ok && e.Charged[u] <= events.MaxAmount
-	}
-	a.check(ruleBudget, ok, CostMismatch, "the additional cost is not a valid amount")
-	a.charge(e, d.Cost, d.Cost)
+	rule, terms, _ := a.checkVerdict(e, verdict{&d.Evidence, d.Outcome, nil, &d.ProviderRef})
+	a.check(ruleContracts, rule.Means != events.MeansAccepted, OutcomeUnfounded, "the job was completed by a rule that proves only its acceptance")
+	a.checkCompletionCost(e, d, terms)
 	e.Completed, e.Conclusive = &d, ""
+	a.doubtChargedNoEffect(e)
+}
+
+// checkCompletionCost checks what a completion charges and releases. Nothing is released before log
+// format 4.
+func (a *Audit) checkCompletionCost(e *effectRecord, d events.Completed, terms costTerms) {
+	stated := d.StatedCost
+	if a.head.Format < 4 {
+		total := sumAmounts(e.Charged, d.Cost)
+		if d.ZeroCost {
+			total = zeroAmounts(e.Charged)
+		}
+		stated = inferStatedCost(terms, total)
+	}
+	if d.Outcome == events.OutcomeNoEffect {
+		stated = zeroAmounts(e.Charged)
+	} else {
+		a.checkStatedCost(stated, &d.CostInvalid, terms)
+	}
+	total := overlay(e.Charged, stated)
+	var released events.Amounts
+	if a.head.Format >= 4 {
+		released = excess(e.Charged, total)
+	}
+	if d.CostInvalid && d.Outcome != events.OutcomeNoEffect {
+		total = overlay(e.Prepared.Binding.MaxCost, stated)
+	}
+	isFreeFailure := e.Prepared.Binding.BusinessKey != "" && d.Outcome == events.OutcomeFailed && !d.CostInvalid && isFree(total)
+	a.check(ruleBudget, d.ZeroCost == isFreeFailure, CostMismatch, "\"zero_cost\" must be set if and only if a job that has a "+
+		"business key failed at no cost")
+	a.changeCost(e, d.Cost, d.Released, excess(total, e.Charged), released)
 }
 
 // checkAdmissionRefused checks that the log does not record more admission refusals for an effect

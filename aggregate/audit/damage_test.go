@@ -249,7 +249,7 @@ var undetectableTampering = map[string]func(*tamperedLog){
 	},
 	"a provider reference": func(d *tamperedLog) { editEvent(d, d.sent, func(_ *event, s *events.Settled) { s.ProviderRef = "x" }) },
 	"a measured cost": func(d *tamperedLog) {
-		editEvent(d, d.lost, func(_ *event, s *events.Settled) { s.Cost = events.Amounts{"usd_cents": 1} })
+		editEvent(d, d.lost, func(_ *event, s *events.Settled) { s.Cost, s.StatedCost = cents(1), cents(1) })
 	},
 	"a dispatcher's outcome": func(d *tamperedLog) {
 		editEvent(d, d.lost, func(_ *event, s *events.Settled) { s.Outcome = events.OutcomeFailed })

@@ -40,15 +40,14 @@
 //   - truncation of the log, or its replacement by another log;
 //   - removal of an event that no later event depends on, such as the end of a run. A whole entry
 //     can be removed only after the last claimed admission, because receipts contain positions;
-//   - changes to the evidence, provider reference, measured cost or outcome of a dispatcher's
-//     settlement, because the service's response is not in the log (changes to a settlement that an
-//     operator signed are detected);
+//   - changes to the outcome, provider reference or measured cost of a settlement together with its
+//     evidence, if another response or a custom adapter could have produced the result, because the
+//     service's response is not in the log (changes to what an operator signed are detected);
 //   - changes to a payload field that no schema, cost, resource or policy reads, if every digest
 //     from payload_sha256 to intent_sha256 is recomputed;
 //   - a protected payload that violates its schema or cost bound, because it is not in the log (its
 //     dispatcher checks both before the claim);
-//   - changes to a result or to the rule that a response matched, and thus to whether it allows a
-//     retry;
+//   - changes to the value of a rule's result expression;
 //   - changes to request_sha256, because the log does not record how absent members were sent;
 //   - time shifts that respect the order of events and every expiry, and changes to writer names,
 //     program names and claim nonces;

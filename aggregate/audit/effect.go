@@ -3,7 +3,6 @@ package audit
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/effectd/effectd/events"
 )
@@ -38,9 +37,10 @@ type effectRecord struct {
 	Since    events.Instant           `json:"since"` // time at which the effect was prepared
 	Permit   *events.Permit           `json:"permit,omitzero"`
 	Lines    []events.ReservationLine `json:"lines,omitempty"`
-	// Reserved is the time at which the effect's budget was reserved. It determines the window in
-	// which the effect's cost counts against limits.
-	Reserved events.Instant `json:"reserved,omitzero"`
+	// CountsAt determines the window in which the effect's cost counts against limits. It is the time
+	// of the reservation or, if the effect was settled in log format 4 or later, of its latest send.
+	CountsAt events.Instant `json:"counts_at,omitzero"`
+	Counted  []countedCost  `json:"counted,omitempty"`
 
 	At events.Position `json:"at"` // position of the prepared event
 	// TaskExpires is the expiry time that the task had when the effect was prepared.
@@ -64,8 +64,18 @@ type effectRecord struct {
 	Auto      int               `json:"auto,omitzero"` // number of automatic attempts
 	Settled   *events.Settled   `json:"settled,omitzero"`
 	Completed *events.Completed `json:"completed,omitzero"`
-	Charged   events.Amounts    `json:"charged"`
-	Acked     bool              `json:"acked,omitzero"`
+	Charged   events.Amounts    `json:"charged"` // the cost that is charged now
+	// Acked is true if the effect was acknowledged while it was unknown.
+	Acked bool `json:"acked,omitzero"`
+	// Corroborated is the provider reference from a corroborated event.
+	Corroborated string `json:"corroborated,omitzero"`
+	// Alarm is true while the effect has an open contradiction.
+	Alarm       bool `json:"alarm,omitzero"`
+	Corrections int  `json:"corrections,omitzero"`
+	Raised      bool `json:"raised,omitzero"` // a correction has raised the cost
+	// InDoubt is true if a contradiction or a correction has put the effect's outcome in doubt.
+	InDoubt   bool `json:"in_doubt,omitzero"`
+	StepEnded bool `json:"step_ended,omitzero"`
 	// Astray is true if the effect was open when a gap in the ledger's history occurred, and has
 	// not been marked as unknown yet.
 	Astray bool `json:"astray,omitzero"`
@@ -79,14 +89,17 @@ type effectRecord struct {
 	// Gaps is the number of gaps that the ledger's history had when the effect was prepared.
 	Gaps    int           `json:"gaps,omitzero"`
 	Refused events.Reason `json:"refused,omitzero"`
-	// Resubmitted is true if a resubmission of the effect may have reached the service.
-	Resubmitted bool `json:"resubmitted,omitzero"`
-	// method of the latest reconciliation attempt
-	Method  events.Method `json:"method,omitzero"`
-	Retried bool          `json:"retried,omitzero"` // true if the step has a later attempt
+	// Resubmitted is the start of the latest resubmission that may have reached the service, or zero.
+	Resubmitted events.Instant `json:"resubmitted,omitzero"`
+	// method and start of the latest reconciliation attempt
+	Method  events.Method  `json:"method,omitzero"`
+	Started events.Instant `json:"started,omitzero"`
+	Retried bool           `json:"retried,omitzero"` // true if the step has a later attempt
 
-	// PreparedIn and LateSuccess are set only if the effect has a business key.
-	PreparedIn events.Position `json:"prepared_in,omitzero"`
+	// The fields from PreparedIn to LateSuccess are set only if the effect has a business key.
+	PreparedIn  events.Position `json:"prepared_in,omitzero"`
+	KeyVersion  int64           `json:"key_version,omitzero"` // the version whose `unique` gave the key
+	KeyReleased bool            `json:"key_released,omitzero"`
 	// LateSuccess is true if later evidence contradicted the recorded outcome by reporting a
 	// success.
 	LateSuccess bool `json:"late_success,omitzero"`
@@ -145,11 +158,14 @@ var transitions = map[events.Type]struct {
 	events.TypeSettled:          {[]stage{stageAdmitted, stageDispatched, stageUnknown}, stageSettled, DuplicateSettle},
 	events.TypeReconcileStarted: {[]stage{stageUnknown, stageSettled}, stageUnchanged, ""},
 	events.TypeReconcileEnded:   {[]stage{stageUnknown, stageSettled}, stageUnchanged, ""},
-	events.TypeAcknowledged:     {[]stage{stageUnknown}, stageUnknown, ""},
 	events.TypeContradicted:     {[]stage{stageSettled}, stageSettled, ""},
 	events.TypeAdmissionRefused: {[]stage{stagePermitted}, stagePermitted, ""},
 	events.TypeCompleted:        {[]stage{stageSettled}, stageSettled, ""},
 	events.TypeSpooled:          {[]stage{stageUnknown, stageSettled}, stageUnchanged, ""},
+	events.TypeCorrected:        {[]stage{stageSettled}, stageSettled, ""},
+	events.TypeCorroborated:     {[]stage{stageSettled}, stageSettled, ""},
+	events.TypeRetained:         {[]stage{stageSettled}, stageSettled, ""},
+	events.TypeStepEnded:        {[]stage{stageSettled, stageRefused}, stageUnchanged, ""},
 }
 
 // advance moves the effect to the stage that follows an event of type t.
@@ -219,12 +235,16 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		a.requireFormat2("a spooled result that does not change the outcome")
 		a.check(ruleTransitions, !e.Incomplete, IllegalTransition, "the effect is already marked as having a spooled result")
 		e.Incomplete = true
-	case events.Acknowledged:
-		a.check(ruleTransitions, !e.Acked, IllegalTransition, "the effect has already been acknowledged")
-		a.checkOperator(ev, e, "acknowledge")
-		e.Acked = true
 	case events.Contradicted:
-		a.checkContradicted(e, d)
+		a.checkContradicted(ev, e, d)
+	case events.Corroborated:
+		a.checkCorroborated(e, d)
+	case events.Corrected:
+		a.checkCorrected(ev, e, d)
+	case events.Retained:
+		a.checkRetained(e, d)
+	case events.StepEnded:
+		a.checkStepEnded(ev, e, d)
 	default:
 		// The remaining events either do not belong to a single effect or need only the transition
 		// check above.
@@ -273,44 +293,22 @@ func (a *Audit) checkExists(ev *events.Event, e *effectRecord) bool {
 	return a.check(ruleTransitions, e != nil, IllegalTransition, "the effect was never prepared, or has been garbage-collected")
 }
 
+// checkStepFields is like [Audit.checkCommonFields] for the fields that outlive the effect's record.
+func (a *Audit) checkStepFields(ev *events.Event, e *effectRecord) {
+	c := &e.Prepared.Context
+	a.check(rulePairs, ev.Operation == e.Prepared.Binding.Operation, OperationMismatch, "the event's operation does not match the effect's operation")
+	a.check(rulePairs, ev.Tenant == e.Tenant && ev.RunID == c.RunID && ev.CausalID == c.CausalID, EnvelopeMismatch,
+		"the event's tenant, run or causal ID does not match the effect")
+}
+
 // checkCommonFields checks that the fields in an event's envelope match the effect that the event
 // belongs to.
 func (a *Audit) checkCommonFields(ev *events.Event, e *effectRecord) {
-	c, b := &e.Prepared.Context, &e.Prepared.Binding
-	a.check(rulePairs, ev.Operation == b.Operation, OperationMismatch, "the event's operation does not match the effect's operation")
-	a.check(rulePairs, ev.Tenant == e.Tenant && ev.TaskID == b.TaskID && ev.RunID == c.RunID && ev.CausalID == c.CausalID, EnvelopeMismatch,
-		"the event's tenant, task, run or causal ID does not match the effect")
+	a.checkStepFields(ev, e)
+	a.check(rulePairs, ev.TaskID == e.Prepared.Binding.TaskID, EnvelopeMismatch, "the event's task does not match the effect")
 	if ev.Type != events.TypeAdmitted {
 		a.check(rulePairs, ev.IntentSHA256 == e.Intent, IntentMismatch, "the event's \"intent_sha256\" does not match the "+
 			"digest that was recorded when the effect was admitted")
-	}
-}
-
-// checkCollected checks that the effects listed in the event are safe to garbage-collect, meaning
-// that no later event can refer to them. It then removes their records.
-func (a *Audit) checkCollected(d events.Collected) {
-	for _, id := range d.Effects {
-		e := a.effects.get(string(id))
-		if !a.check(ruleCollected, e != nil, IllegalTransition, "the event garbage-collects an effect that does not exist") {
-			continue
-		}
-		a.check(rulePairs, !e.Admitted || e.Stage == stageSettled, IntentNoResult, "an admitted effect was garbage-collected "+
-			"before it was settled")
-		a.check(ruleCollected, e.Stage == stageSettled || e.Stage == stageRefused, IllegalTransition, "an effect was garbage-collected before it "+
-			"reached a terminal state")
-		horizon := max(e.Prepared.Binding.ExpiresAt, e.TaskExpires)
-		if e.Claim != nil {
-			horizon = max(horizon, e.Claim.IdempotencyUntil, e.Claimed.Add(time.Duration(e.Claim.DeadlineMS)*time.Millisecond))
-		}
-		a.check(ruleCollected, horizon < a.now && d.Horizon <= a.now, CollectedEarly, "an effect was garbage-collected before its "+
-			"binding, task and idempotency window had all expired")
-		if e.PollUntil != 0 {
-			a.check(ruleCollected, !e.isAccepted(), CollectedEarly, "an accepted job was garbage-collected while it was still being polled")
-		}
-		if r := a.lookupRun(e); r != nil && e.Incomplete && a.head.Format < 2 {
-			r.Marked-- // format 1 keeps only the outcome of a collected effect
-		}
-		a.effects.drop(string(id))
 	}
 }
 
@@ -355,10 +353,10 @@ func (a *Audit) authorizationEndReason(e *effectRecord) events.Reason {
 }
 
 // isApprovalRevoked reports whether the effect's approval has become invalid, either because the
-// approver or their passkey has been removed, or because too few valid approvals remain. It returns
-// false for a claimed effect, because by then it is too late to stop the send.
+// approver or their passkey has been removed, or because too few valid approvals remain. Before log
+// format 4 it returns false for a claimed effect, so a resubmission did not need valid approvals.
 func (a *Audit) isApprovalRevoked(e *effectRecord) bool {
-	if a.rules.format < 2 || e.Permit == nil || e.Claim != nil || e.Permit.Authorization.Kind != events.AuthorizationApproval {
+	if a.rules.format < 2 || e.Permit == nil || e.Claim != nil && a.rules.format < 4 || e.Permit.Authorization.Kind != events.AuthorizationApproval {
 		return false
 	}
 	u, known := a.rules.users[e.Permit.Authorization.Approver]

@@ -68,7 +68,7 @@ func (a *Audit) checkUnknownReservation(e *effectRecord, d events.Unknown) {
 	}
 	want := a.expectedReservation(e)
 	if a.needsAmendment(e) {
-		e.Reserved = a.now
+		e.CountsAt = a.now
 		a.check(ruleReservations, len(d.Reservation.Lines) == 0, ReservationWrong, "the effect has a reservation, even though "+
 			"the budgets recorded in the log could never have covered its cost")
 	} else {

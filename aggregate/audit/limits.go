@@ -11,8 +11,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A limit is the audit's record of one task limit. Since is the log position at which the limit
-// took effect.
+// maxFormerLimits is the number of removed limits whose usage a task keeps counting.
+const maxFormerLimits = 16
+
+// A limit is the audit's record of one task limit. Since and Index identify its usage. Since is the
+// log position at which the counting began.
 type limit struct {
 	Terms events.TaskLimit `json:"terms"`
 	Since events.Position  `json:"since"`
@@ -33,23 +36,60 @@ type expiringAmount struct {
 	Until  events.Instant `json:"until"`
 }
 
+// A countedCost is the amount that one effect has added to a limit's usage.
+type countedCost struct {
+	Usage  string         `json:"usage"` // see [limit.usageName]
+	Unit   events.Unit    `json:"unit"`
+	Amount int64          `json:"amount"`
+	Until  events.Instant `json:"until"`
+}
+
+func (l limit) sharesUsage(other limit) bool { return l.Since == other.Since && l.Index == other.Index }
+
+// countedLimits returns one limit for each usage that the task counts.
+func (t *task) countedLimits() (all []limit) {
+	for _, l := range slices.Concat(t.Limits, t.Former) {
+		if !slices.ContainsFunc(all, l.sharesUsage) {
+			all = append(all, l)
+		}
+	}
+	return all
+}
+
 // setLimits validates a task's new limits and replaces the old ones with them. If only a limit's
-// maximum changes, its usage is preserved. A newly added limit starts out with the amounts that
+// maximum changes, its usage is preserved. Since log format 4, so is the usage of any current or
+// former limit with the same unit, window and scope. Any other limit starts out with the amounts that
 // unsettled effects have already reserved.
 func (a *Audit) setLimits(key taskKey, t *task, terms []events.TaskLimit) {
 	a.requireFormat3("a limit on a task")
-	if !a.check(ruleBudget, wire.CheckLimits(terms) == nil, LimitOverdrawn, "one of the task's limits is malformed") {
+	isUnresolved := func(l events.TaskLimit) bool { return l.Approvers == wire.AnyApprover }
+	if !a.check(ruleBudget, wire.CheckLimits(terms) == nil && !slices.ContainsFunc(terms, isUnresolved), LimitOverdrawn, "one of the task's limits is malformed") {
 		return
 	}
 	var next, added []limit
 	for i, term := range terms {
 		l := limit{Terms: term, Since: a.at, Index: i}
-		if kept := slices.IndexFunc(t.Limits, func(l limit) bool { return l.Terms.SameCounter(term) }); kept >= 0 {
-			l.Since, l.Index = t.Limits[kept].Since, t.Limits[kept].Index
+		known := slices.Concat(t.Limits, t.Former, next)
+		kept := slices.IndexFunc(t.Limits, func(l limit) bool { return l.Terms.SameCounter(term) })
+		if kept < 0 && a.head.Format >= 4 {
+			kept = slices.IndexFunc(known, func(l limit) bool { return l.Terms.SameUsage(term) })
+		}
+		if kept >= 0 {
+			l.Since, l.Index = known[kept].Since, known[kept].Index
 		} else {
 			added = append(added, l)
 		}
 		next = append(next, l)
+	}
+	if a.head.Format >= 4 {
+		var former []limit
+		for _, l := range t.countedLimits() {
+			isSame := func(other limit) bool { return other.Terms.SameUsage(l.Terms) }
+			if len(former) < maxFormerLimits && !slices.ContainsFunc(next, isSame) && !slices.ContainsFunc(former, isSame) {
+				former = append(former, l)
+			}
+		}
+		t.Former = former
 	}
 	t.Limits = next
 	if c := t.Accounts[aggregate.UnitEffects]; len(added) == 0 || c == nil || c.Reserved == 0 {
@@ -58,7 +98,7 @@ func (a *Audit) setLimits(key taskKey, t *task, terms []events.TaskLimit) {
 	for _, e := range a.effects.inMemory { // unsettled effects are never evicted
 		for _, l := range added {
 			if !e.isFinished() && e.Settled == nil && e.Tenant == key.tenant {
-				a.getOrCreateUsage(l, e).Held += reservedAmount(e.Lines, key.id, l.Terms.Unit)
+				a.getOrCreateUsage(l.usageName(e)).Held += reservedAmount(e.Lines, key.id, l.Terms.Unit)
 			}
 		}
 	}
@@ -87,9 +127,8 @@ func reservedAmount(lines []events.ReservationLine, id events.TaskID, u events.U
 	return 0
 }
 
-// getOrCreateUsage returns the usage record of limit l that applies to the effect. The caller may
-// modify the record.
-func (a *Audit) getOrCreateUsage(l limit, e *effectRecord) *usage {
+// usageName returns the name of the limit's usage record that applies to the effect.
+func (l limit) usageName(e *effectRecord) string {
 	name := fmt.Sprintf("%s/%d/", l.Since, l.Index)
 	switch l.Terms.Per {
 	case events.PerResource:
@@ -97,6 +136,11 @@ func (a *Audit) getOrCreateUsage(l limit, e *effectRecord) *usage {
 	case events.PerPrincipal:
 		name += string(e.Prepared.Context.Principal)
 	}
+	return name
+}
+
+// getOrCreateUsage returns a usage record, which the caller may modify.
+func (a *Audit) getOrCreateUsage(name string) *usage {
 	u := a.usages.get(name)
 	if u == nil {
 		u = new(usage)
@@ -117,6 +161,17 @@ func (a *Audit) eachLimit(e *effectRecord, f func(events.TaskID, *task, limit)) 
 	}
 }
 
+// eachUsage is like [Audit.eachLimit], but includes former limits, and calls f only once for limits
+// that share their usage.
+func (a *Audit) eachUsage(e *effectRecord, f func(events.TaskID, *task, limit)) {
+	ids, tasks := a.books.taskWithAncestors(e.Tenant, e.Prepared.Binding.TaskID)
+	for i, t := range tasks {
+		for _, l := range t.countedLimits() {
+			f(ids[i], t, l)
+		}
+	}
+}
+
 // wouldExceedLimit reports whether admitting an effect now would exceed a limit.
 func (a *Audit) wouldExceedLimit(e *effectRecord, l limit) bool {
 	want := e.Prepared.Binding.MaxCost[l.Terms.Unit]
@@ -126,7 +181,7 @@ func (a *Audit) wouldExceedLimit(e *effectRecord, l limit) bool {
 	if want <= 0 {
 		return false
 	}
-	u := a.getOrCreateUsage(l, e)
+	u := a.getOrCreateUsage(l.usageName(e))
 	left := l.Terms.Max - u.Held - want
 	for _, c := range u.Costs {
 		left = max(left-c.Amount, -1)
@@ -149,22 +204,27 @@ func (a *Audit) checkLimits(e *effectRecord) {
 // adjustLimitReservations adds an effect's reservation to the usage of each applicable limit. If
 // `sign` is -1, it subtracts the reservation instead.
 func (a *Audit) adjustLimitReservations(e *effectRecord, sign int64) {
-	a.eachLimit(e, func(id events.TaskID, _ *task, l limit) {
+	a.eachUsage(e, func(id events.TaskID, _ *task, l limit) {
 		if amount := reservedAmount(e.Lines, id, l.Terms.Unit); amount != 0 {
-			a.getOrCreateUsage(l, e).Held += sign * amount
+			a.getOrCreateUsage(l.usageName(e)).Held += sign * amount
 		}
 	})
 }
 
-// chargeLimits adds a cost to each limit's usage, in the window that contains the effect's
-// admission time.
+// chargeLimits adds a cost to each limit's usage, in the window that contains e.CountsAt.
 func (a *Audit) chargeLimits(e *effectRecord, cost events.Amounts) {
-	a.eachLimit(e, func(_ events.TaskID, t *task, l limit) {
+	a.eachUsage(e, func(_ events.TaskID, t *task, l limit) {
 		amount := min(cost[l.Terms.Unit], events.MaxAmount)
 		if amount <= 0 {
 			return
 		}
-		u, until := a.getOrCreateUsage(l, e), windowEnd(l.Terms.Window, t.Offsets, e.Reserved)
+		name, until := l.usageName(e), windowEnd(l.Terms.Window, t.Offsets, e.CountsAt)
+		// A change of the time zone does not keep a later charge beyond the effect's original window.
+		if i := slices.IndexFunc(e.Counted, func(c countedCost) bool { return c.Usage == name }); i >= 0 && a.head.Format >= 4 {
+			until = min(until, e.Counted[i].Until)
+		}
+		u := a.getOrCreateUsage(name)
+		e.Counted = append(e.Counted, countedCost{name, l.Terms.Unit, amount, until})
 		if i := slices.IndexFunc(u.Costs, func(c expiringAmount) bool { return c.Until == until }); i >= 0 {
 			u.Costs[i].Amount = min(u.Costs[i].Amount+amount, events.MaxAmount)
 		} else {
@@ -173,8 +233,25 @@ func (a *Audit) chargeLimits(e *effectRecord, cost events.Amounts) {
 	})
 }
 
+// releaseLimits subtracts released amounts from each usage, but never more than the effect added.
+func (a *Audit) releaseLimits(e *effectRecord, released events.Amounts) {
+	done := map[string]int64{}
+	for i := range slices.Backward(e.Counted) {
+		c := &e.Counted[i]
+		amount := min(c.Amount, released[c.Unit]-done[c.Usage])
+		if amount <= 0 {
+			continue
+		}
+		c.Amount, done[c.Usage] = c.Amount-amount, done[c.Usage]+amount
+		u := a.getOrCreateUsage(c.Usage)
+		if j := slices.IndexFunc(u.Costs, func(x expiringAmount) bool { return x.Until == c.Until }); j >= 0 {
+			u.Costs[j].Amount = max(u.Costs[j].Amount-amount, 0)
+		}
+	}
+}
+
 // windowEnd returns the time at which an effect's cost stops counting against a limit with window
-// w, given the time at which the effect was admitted.
+// w, given the time from which it counts.
 func windowEnd(w events.Window, offsets []events.ZoneOffset, at events.Instant) events.Instant {
 	if length, rolls := w.Rolling(); rolls {
 		width := int64(length) / events.WindowBuckets

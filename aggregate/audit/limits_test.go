@@ -106,3 +106,15 @@ func TestApprovalOverridesOnlyListedSoftLimits(t *testing.T) {
 		})
 	}
 }
+
+// A release frees exactly its amount of a limit.
+func TestReleaseFreesLimit(t *testing.T) {
+	p := newPayouts(t, 4, "")
+	p.setLimits(events.TaskLimit{Unit: "usd_cents", Max: 140, Window: events.WindowDay})
+	p.webhook(p.send(p.submit("a"), 202, ""), `{"state":"failed"}`)
+	p.correct(p.send(p.submit("b"), 201, paidBody), 1, cents(40), false)
+	id := p.submit("c")
+	d := p.tamper()
+	editEvent(d, "", func(_ *event, a *events.TaskAmended) { (*a.Limits)[0].Max-- })
+	wantFinding(t, runAudit(d.rebuildHashChain()).First, audit.LimitOverdrawn, position(findEvent[events.Admitted](d, id, 0)))
+}

@@ -35,6 +35,7 @@ func (a *Audit) checkPartialEntry(d *Digested) {
 		a.report.Events++
 		a.at = events.Position{Seq: e.Seq, Index: i}
 		a.checkEnvelope(e, &e.Events[i])
+		a.checkOlderFormat(&e.Events[i])
 		a.checkSelfContainedDigests(&e.Events[i], &d.sums[i])
 	}
 }

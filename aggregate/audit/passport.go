@@ -134,10 +134,16 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 			a.head.Format = 1
 		}
 		a.checkBindingDigests(ev, &d, &s)
+		a.head.Format = events.NewestLogFormat // the log may have been upgraded since
 		return &effectRecord{ID: ev.EffectID, Tenant: ev.Tenant, Prepared: d, Since: ev.Time}
 	}
 	if !a.check(ruleTransitions, e != nil, IllegalTransition, "the event refers to an effect that was never prepared") {
 		return nil
+	}
+	if ev.Type == events.TypeAcknowledged || ev.Type == events.TypeEvidenceUnapplied {
+		// These events change nothing about the effect, and can follow its collection.
+		a.checkStepFields(ev, e)
+		return e
 	}
 	a.checkCommonFields(ev, e)
 	a.checkTransition(ev, e)
@@ -162,6 +168,9 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 		a.check(ruleTransitions, e.isAccepted() && e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition,
 			"the effect is not an accepted job, or has already been completed")
 		e.Completed, e.Conclusive = &d, ""
+	case events.Corrected:
+		signed := extractCorrection(d)
+		a.checkCorrectionStatement(ev, e, d, ruleDigests, signed.Named())
 	case events.ReconcileStarted:
 		a.countAttempt(ev, e, d)
 		a.check(ruleTransitions, e.Stage != stageSettled || e.isAccepted(), IllegalTransition, "the effect was reconciled after it was "+

@@ -104,7 +104,7 @@ func (a *Audit) checkApproval(ev *events.Event, e *effectRecord, p *events.Permi
 	a.check(ruleDigests, p.Authorization.StatementSHA256 == events.DigestBytes([]byte(p.Statement)), DigestMismatch, "\"statement_sha256\" does not match the "+
 		"digest of the signed statement")
 	if ok {
-		a.checkApproverEligible(e, u)
+		a.checkApproverEligible(e, u, p.Authorization.Lifts)
 		a.verifyStatement(e, u, extractApproval(p), policy.DecisionApprove)
 	}
 }
@@ -138,7 +138,7 @@ func (a *Audit) checkRefused(ev *events.Event, e *effectRecord, d events.Refused
 	switch d.Reason {
 	case events.ReasonApprovalDenied:
 		if u, ok := a.checkRole(ev.Actor, e.Tenant, events.RoleApprover); ok {
-			a.checkApproverEligible(e, u)
+			a.checkDenierEligible(e, u)
 			a.verifyStatement(e, u, policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn, Batch: d.Batch}, policy.DecisionDeny)
 		}
 	case events.ReasonContextMismatch:
@@ -185,6 +185,8 @@ func (a *Audit) checkEndReason(ev *events.Event, e *effectRecord, reason events.
 		ok = ev.Actor == events.SystemActor && a.isStepContradicted(e)
 	case events.ReasonDuplicate:
 		ok = ev.Actor == events.SystemActor && a.isDuplicate(e)
+	case events.ReasonKeyOutdated:
+		ok = ev.Actor == events.SystemActor && a.isKeyOutdated(e)
 	case events.ReasonUnsendable:
 		ok = ev.Actor == events.SystemActor && e.Admitted
 	case events.ReasonExpired, events.ReasonTaskClosed, events.ReasonOperationRetired, events.ReasonRunCancelled:

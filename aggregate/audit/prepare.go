@@ -96,6 +96,7 @@ func (a *Audit) checkProducer(ev *events.Event, e *effectRecord) {
 	u, _ := a.checkRole(ev.Actor, ev.Tenant, events.RoleProducer)
 	a.check(ruleAuthority, e.Prepared.Context.Auth.UserID == a.rules.expectedUserID(u), Unauthorized, "\"user_id\" does not match the current user "+
 		"with this principal name")
+	a.checkAuth(ev.Actor, e.Prepared.Context.Auth)
 	_, tasks := a.books.taskWithAncestors(ev.Tenant, b.TaskID)
 	a.check(ruleAuthority, len(tasks) > 0 && a.canUseTask(tasks[0], ev.Actor), Unauthorized, "the producer is not a holder of the task")
 	a.check(ruleAuthority, taskEndReason(tasks, a.now) == "", Unauthorized, "the task or one of its ancestors is closed or has expired")

@@ -44,7 +44,7 @@ func (a *Audit) checkPartialApproval(ev *events.Event, e *effectRecord, d events
 	if u, ok := a.checkRole(ev.Actor, e.Tenant, events.RoleApprover); ok {
 		a.check(ruleAuthority, d.UserID == u.Identity() && !e.isOwnedBy(u), Unauthorized, "the effect was approved by its own "+
 			"producer, or \"user_id\" does not match the approver")
-		a.checkApproverEligible(e, u)
+		a.checkApproverEligible(e, u, parseApprovalLifts(d))
 		a.verifyStatement(e, u, extractSignedStatement(d), policy.DecisionApprove)
 		_, again := a.findValidApprovers(e, parseApprovalLifts(d))[u.Identity()]
 		a.check(ruleTransitions, !again && a.describeUnmetQuorum(e, u, parseApprovalLifts(d)) != "", IllegalTransition, "the approver had already approved this "+
@@ -53,8 +53,36 @@ func (a *Audit) checkPartialApproval(ev *events.Event, e *effectRecord, d events
 	e.addApproval(ev.Actor, d)
 }
 
-// requiredQuorums returns the quorums that the logged policy requires for an effect.
-func (r *rules) requiredQuorums(e *effectRecord) []policy.Quorum {
+// requiredQuorums returns the quorums that an approval with the given overrides needs: those of the
+// policy, and one for each overridden soft limit or business key that names its approvers.
+func (a *Audit) requiredQuorums(e *effectRecord, lifts *events.Lifts) []quorum {
+	var all []quorum
+	for _, q := range a.rules.policyQuorums(e) {
+		all = append(all, quorum{"policy " + q.Policy, q.Group, q.Count})
+	}
+	if lifts == nil || a.head.Format < 4 {
+		return all
+	}
+	a.eachLimit(e, func(id events.TaskID, _ *task, l limit) {
+		if namesApprovers(l.Terms) && lifts.HasLimit(id, l.Terms) {
+			all = append(all, quorum{fmt.Sprintf("the limit %s of task %s", l.Terms, id), l.Terms.Approvers, max(l.Terms.Approvals, 1)})
+		}
+	})
+	if u := a.businessKeySpec(e); liftsKey(*lifts) && (u.Approvers != "" || u.Approvals != 0) {
+		all = append(all, quorum{"the business key", u.Approvers, max(u.Approvals, 1)})
+	}
+	return all
+}
+
+// A quorum is a number of distinct approvers from one group, or from any group if group is empty.
+type quorum struct {
+	of    string // describes the control that requires the quorum
+	group string
+	count int
+}
+
+// policyQuorums returns the quorums that the logged policy requires for an effect.
+func (r *rules) policyQuorums(e *effectRecord) []policy.Quorum {
 	if !r.hasQuorums {
 		return nil
 	}
@@ -67,11 +95,27 @@ func (r *rules) requiredQuorums(e *effectRecord) []policy.Quorum {
 
 // checkApproverEligible checks that an approver belongs to one of the groups whose approval the
 // effect requires. The check passes if no group is required.
-func (a *Audit) checkApproverEligible(e *effectRecord, u events.User) {
-	if quorums := a.rules.requiredQuorums(e); len(quorums) > 0 {
-		a.check(ruleAuthority, slices.ContainsFunc(quorums, func(q policy.Quorum) bool { return isMember(u, q.Group) }), Unauthorized,
-			"the approver does not belong to any of the approver groups that the policy specifies")
+func (a *Audit) checkApproverEligible(e *effectRecord, u events.User, lifts *events.Lifts) {
+	if quorums := a.requiredQuorums(e, lifts); len(quorums) > 0 {
+		a.check(ruleAuthority, slices.ContainsFunc(quorums, func(q quorum) bool { return isMember(u, q.group) }), Unauthorized,
+			"the approver does not belong to any of the groups whose approval the effect requires")
 	}
+}
+
+// checkDenierEligible is like [Audit.checkApproverEligible] for a denial. A denial lists no
+// overrides, so the approvers of any control that applies to the effect may sign it.
+func (a *Audit) checkDenierEligible(e *effectRecord, u events.User) {
+	if len(a.rules.policyQuorums(e)) == 0 {
+		return
+	}
+	var all events.Lifts
+	a.eachLimit(e, func(id events.TaskID, _ *task, l limit) {
+		all.Limits = append(all.Limits, events.LiftedLimit{TaskLimit: l.Terms, TaskID: id})
+	})
+	for id := range a.otherHolds(e) {
+		all.DuplicateOf = id
+	}
+	a.checkApproverEligible(e, u, &all)
 }
 
 func isMember(u events.User, group string) bool {
@@ -97,7 +141,7 @@ func (a *Audit) findValidApprovers(e *effectRecord, lifts *events.Lifts) map[str
 // reached every quorum. It counts the approval by `last`, and each earlier approval that is still
 // valid and covers the overrides in `lifts`.
 func (a *Audit) describeUnmetQuorum(e *effectRecord, last events.User, lifts *events.Lifts) string {
-	quorums := a.rules.requiredQuorums(e)
+	quorums := a.requiredQuorums(e, lifts)
 	if len(quorums) == 0 {
 		return ""
 	}
@@ -106,21 +150,23 @@ func (a *Audit) describeUnmetQuorum(e *effectRecord, last events.User, lifts *ev
 	for _, q := range quorums {
 		n := 0
 		for _, u := range signers {
-			if isMember(u, q.Group) {
+			if isMember(u, q.group) {
 				n++
 			}
 		}
-		if n < q.Count {
-			return fmt.Sprintf("policy %s requires %d distinct eligible approvers, but the effect has %d", q.Policy, q.Count, n)
+		if n < q.count {
+			return fmt.Sprintf("%s requires %d distinct eligible approvers, but the effect has %d", q.of, q.count, n)
 		}
 	}
 	return ""
 }
 
 // checkQuorums checks that an approval-based permit has enough distinct approvers. The check runs
-// when the permit is issued, and again at admission and at claim time.
+// when the permit is issued, and again at admission and at claim time. Since log format 4, it also
+// runs at a resubmission.
 func (a *Audit) checkQuorums(e *effectRecord, p *events.Permit) {
-	if a.rules.hasQuorums && p != nil && e.Claim == nil && p.Authorization.Kind == events.AuthorizationApproval {
+	applies := a.head.Format >= 4 || a.rules.hasQuorums && e.Claim == nil
+	if applies && p != nil && p.Authorization.Kind == events.AuthorizationApproval {
 		missing := a.describeUnmetQuorum(e, a.rules.users[p.Authorization.Approver], p.Authorization.Lifts)
 		a.check(ruleAuthority, missing == "", TooFewApprovers, missing)
 	}

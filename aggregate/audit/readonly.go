@@ -17,7 +17,7 @@ func (a *Audit) isReadOnly(e *effectRecord) bool {
 // that has been claimed spends 1 from the `effects` budget, and any other effect spends nothing. If
 // the contract is not available, for example when verifying a passport, either cost is accepted.
 func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
-	isFree := len(d.Cost) == 0
+	isEmpty := len(d.Cost) == 0
 	isOneRead := e.Claim != nil && maps.Equal(d.Cost, events.Amounts{aggregate.UnitEffects: 1})
 	switch {
 	case a.rules.lookupContract(&e.Prepared.Binding) == nil && isOneRead && len(d.Overrun) == 0:
@@ -25,7 +25,7 @@ func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 		a.check(ruleBudget, isOneRead && len(d.Overrun) == 0, CostMismatch, "a claimed read-only effect must be charged "+
 			"exactly 1 against the \"effects\" budget")
 	default:
-		a.check(ruleBudget, isFree && len(d.Overrun) == 0, CostMismatch, "the outcome is \"no_effect\", but a cost was charged")
+		a.check(ruleBudget, isEmpty && len(d.Overrun) == 0, CostMismatch, "the outcome is \"no_effect\", but a cost was charged")
 	}
 }
 
@@ -36,6 +36,12 @@ func (a *Audit) checkLostSend(e *effectRecord, d events.Settled) {
 		a.check(ruleContracts, a.isReadOnly(e) && d.Outcome == events.OutcomeNoEffect, ContractMismatch,
 			"the effect was settled even though its response was lost, but its contract does not set \"read_only\"")
 	}
+}
+
+// isInconclusiveRead reports whether a read-only effect was settled because its send proved nothing.
+// The evidence can then name a rule whose required values were missing.
+func (a *Audit) isInconclusiveRead(e *effectRecord, d events.Settled) bool {
+	return d.Outcome == events.OutcomeNoEffect && d.Reason == events.ReasonUnclassified && a.isReadOnly(e)
 }
 
 // checkUnknownRead checks the reason why a read-only effect became unknown. The only valid reason

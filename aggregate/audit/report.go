@@ -61,6 +61,8 @@ const (
 	LimitOverdrawn    Code = "limit_overdrawn"    // a windowed limit is exceeded or malformed
 	// the charged cost contradicts the cost bound or the outcome
 	CostMismatch Code = "cost_mismatch"
+	// The rule, statement or reason that an event names cannot give the recorded outcome.
+	OutcomeUnfounded Code = "outcome_unfounded"
 	// The budget accounts in the ledger's state differ from the accounts recomputed from the log.
 	BooksDiffer Code = "books_differ"
 	// A record was garbage-collected while later events could still refer to it.

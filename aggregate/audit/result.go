@@ -17,6 +17,8 @@ func extractEvidence(data events.Data) *events.Evidence {
 		return &d.Evidence
 	case events.Contradicted:
 		return &d.Evidence
+	case events.Corroborated:
+		return &d.Evidence
 	case events.Spooled:
 		return &d.Evidence
 	case events.Unknown:

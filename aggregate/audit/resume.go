@@ -15,7 +15,7 @@ import (
 
 // savedAuditVersion is the format version of a saved audit. Increment the version whenever the
 // checks or the saved data change, so that logs are verified again from the beginning.
-const savedAuditVersion = 4
+const savedAuditVersion = 5
 
 // savedAudit contains the part of an audit's progress that is not kept in the [Store].
 type savedAudit struct {
@@ -46,10 +46,7 @@ func (a *Audit) Save() ([]byte, error) {
 		return nil, errors.New("cannot save the audit's progress: its store is missing or has failed")
 	}
 	a.store.resident = 0
-	a.effects.evict()
-	a.runs.evict()
-	a.keys.evict()
-	a.usages.evict()
+	a.evictRecords()
 	s := savedAudit{V: savedAuditVersion, Report: a.report, Head: a.head, Tree: a.want.tree, Rules: a.ruleChanges, Tasks: map[string]*task{}, Lives: a.effects.inMemory, Runs: a.runs.inMemory}
 	for k, t := range a.books {
 		s.Tasks[string(k.tenant)+"\x00"+string(k.id)] = t
@@ -92,8 +89,10 @@ func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit
 	a.report.Rules[ruleHead] = Rule{Name: ruleNames[ruleHead]}
 	a.effects.resume(s.Lives)
 	a.runs.resume(s.Runs)
-	a.keys.resume(nil)   // business keys are saved only in the store
-	a.usages.resume(nil) // usage records are saved only in the store
+	// The other records are saved only in the store.
+	a.keys.resume(nil)
+	a.usages.resume(nil)
+	a.warnings.resume(nil)
 	a.resumeSeq, a.report.Before = s.Head.Seq, s.Head.Seq
 	return a, nil
 }

@@ -28,7 +28,7 @@ func (e *effectRecord) isRetryable() bool {
 		return e.Refused == events.ReasonExpired && e.Permit != nil
 	}
 	d := e.Settled
-	if d == nil || d.Outcome != events.OutcomeNoEffect || e.Resubmitted && d.AttemptID == "" {
+	if d == nil || d.Outcome != events.OutcomeNoEffect || e.Resubmitted != 0 && d.AttemptID == "" {
 		return false
 	}
 	switch d.Reason {
@@ -36,6 +36,13 @@ func (e *effectRecord) isRetryable() bool {
 		return true
 	}
 	return d.Retry
+}
+
+// isResubmissionInDoubt reports whether the effect was resubmitted, and then settled as `no_effect`
+// by the late response to its original send.
+func (e *effectRecord) isResubmissionInDoubt() bool {
+	d := e.Settled
+	return d != nil && d.Outcome == events.OutcomeNoEffect && d.Late && d.AttemptID == "" && e.Resubmitted != 0
 }
 
 // isStepContradicted reports whether any attempt of the effect's step was contradicted.
@@ -59,6 +66,8 @@ func (a *Audit) checkRetry(e *effectRecord) {
 	require := func(ok bool, message string) { a.check(ruleTransitions, ok, RetryUnfounded, message) }
 	require(previous.Format >= 3 && previous.isRetryable() && !a.isReadOnly(previous), "the previous attempt did not end with a "+
 		"retryable outcome")
+	require(!previous.StepEnded, "the step was revoked or withdrawn")
+	require(!a.hasOpenWarning(previous.ID), "evidence about the previous attempt could not be applied, and has not been acknowledged")
 	require(!previous.Retried, "the previous attempt has already been retried")
 	require(!a.isStepContradicted(previous), "new evidence contradicts the recorded outcome of an earlier attempt of this step")
 	require(previous.Gaps == a.head.Gaps, "the step cannot be retried, because it began before a gap in the ledger's history")
@@ -81,4 +90,28 @@ func (a *Audit) checkRetry(e *effectRecord) {
 	require(b.OperationDigest == before.Binding.OperationDigest && b.PayloadSHA256 == before.Binding.PayloadSHA256 &&
 		b.IdempotencyKey == before.Binding.IdempotencyKey && bytes.Equal(b.Precondition, before.Binding.Precondition) &&
 		reflect.DeepEqual(b.References, before.Binding.References), "the retry's request differs from the previous attempt's request")
+}
+
+// checkStepEnded checks that the step could still have been retried, and that the actor was allowed
+// to revoke or withdraw it.
+func (a *Audit) checkStepEnded(ev *events.Event, e *effectRecord, d events.StepEnded) {
+	a.check(ruleTransitions, e.isRetryable() && !e.Retried && !e.StepEnded, IllegalTransition, "the event ends a step that could not be retried")
+	if a.check(ruleTransitions, d.By == ev.Actor && (d.Reason == events.ReasonRevoked || d.Reason == events.ReasonWithdrawn), ReasonUnfounded,
+		"a step can be ended only by the actor's revocation or withdrawal") {
+		a.checkEndReason(ev, e, d.Reason)
+	}
+	e.StepEnded = true
+}
+
+// putStepInDoubt records that the action of e's step may have been performed, whatever its attempts'
+// outcomes are.
+func (a *Audit) putStepInDoubt(e *effectRecord) {
+	if r := a.lookupRun(e); r != nil && !e.InDoubt {
+		r.Doubts++
+		if r.Contradicted == nil {
+			r.Contradicted = map[events.EffectID]bool{}
+		}
+		r.Contradicted[e.firstAttemptID()] = true
+	}
+	e.InDoubt = true
 }

@@ -80,7 +80,8 @@ func findEventPosition[T events.Data](l retryLog, id events.EffectID) events.Pos
 func (l retryLog) appendContradiction(entry int) {
 	i, j := findEvent[events.Settled](l.tamperedLog, l.first, 0)
 	ev := l.log[i].Events[j]
-	ev.Data = events.Contradicted{Outcome: events.OutcomeSucceeded, Evidence: events.Evidence{Source: "query"}}
+	ev.Data = events.Contradicted{Outcome: events.OutcomeSucceeded, Differs: []events.Difference{events.DiffersInOutcome},
+		Cost: events.Amounts{"usd_cents": 100, "effects": 1}, Evidence: events.Evidence{Source: "query"}}
 	l.appendEvent(entry, ev)
 }
 
@@ -97,7 +98,7 @@ func TestAuditDetectsForgedRetries(t *testing.T) {
 		forge func(retryLog) events.Position
 	}{
 		{"after an outcome without retry", audit.RetryUnfounded, func(l retryLog) events.Position {
-			editSettled(l, l.first, func(s *events.Settled) { s.Retry = false })
+			editSettled(l, l.first, func(s *events.Settled) { s.Retry, s.Evidence.Rule = false, "" })
 			return findEventPosition[events.Prepared](l, l.second)
 		}},
 		{"retry by a rule that has none", audit.RetryUnfounded, func(l retryLog) events.Position {

@@ -13,6 +13,7 @@ type run struct {
 	Ends      map[events.Outcome]int   `json:"ends,omitempty"` // number of effects per outcome
 	// number of effects whose result was spooled
 	Marked int `json:"marked,omitzero"`
+	Doubts int `json:"doubts,omitzero"` // number of effects whose outcome is in doubt
 	// Contradicted is the set of steps in which an attempt was contradicted. Each step is
 	// identified by the effect ID of its first attempt.
 	Contradicted map[events.EffectID]bool `json:"contradicted,omitempty"`
@@ -126,5 +127,7 @@ func (a *Audit) checkRunOutcome(r *run, o events.RunOutcome) {
 		}
 		a.check(ruleTransitions, r.Ends[events.OutcomeSucceeded]+r.Ends[events.OutcomePartial] == 0, IllegalTransition,
 			"the run finished as \"rejected\", but one of its effects was executed")
+		a.check(ruleTransitions, a.head.Format < 4 || r.Doubts == 0, IllegalTransition,
+			"the run finished as \"rejected\", but one of its steps is in doubt")
 	}
 }

@@ -1,6 +1,9 @@
 package audit
 
 import (
+	"cmp"
+	"maps"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
@@ -20,6 +23,11 @@ func (a *Audit) checkSettled(ev *events.Event, e *effectRecord, d events.Settled
 	case d.Reason == events.ReasonOperatorEstablished:
 		a.checkOperatorSettlement(ev, e, d)
 	}
+	a.checkSettlementReason(e, d)
+	a.checkSettlementEvidence(e, d)
+	if a.head.Format >= 4 {
+		e.CountsAt = cmp.Or(e.Resubmitted, e.Claimed, e.CountsAt)
+	}
 	if e.Stage == stageUnknown {
 		a.books.updateAccounts(e.Tenant, e.Lines, func(c *account, n int64) { c.Unknown -= n })
 	}
@@ -32,6 +40,43 @@ func (a *Audit) checkSettled(ev *events.Event, e *effectRecord, d events.Settled
 	if c := a.rules.lookupContract(&e.Prepared.Binding); e.isAccepted() && c != nil && c.Reconcile != nil && c.Reconcile.AutoFor > 0 {
 		e.LastPoll, e.PollUntil = a.now, a.now.Add(c.Reconcile.AutoFor)
 	}
+}
+
+// checkSettlementReason checks that a settlement's reason fits its outcome and its evidence.
+func (a *Audit) checkSettlementReason(e *effectRecord, d events.Settled) {
+	ok := (d.Reason == events.ReasonOperatorEstablished) == (d.Evidence.Source == sourceOperator)
+	switch {
+	case e.Stage == stageAdmitted || d.Evidence.Source == "ledger":
+		ok = ok && (e.Stage == stageAdmitted || d.Reason == events.ReasonDispatcherLost) && d.Evidence.Rule == "" && d.Means == "" && d.ProviderRef == ""
+	case d.Reason == events.ReasonOperatorEstablished:
+		ok = ok && d.Means == "" && !d.CostInvalid && (d.ProviderRef == "" || a.head.Format >= 4)
+	case isRuleName(d.Evidence.Rule):
+		ok = ok && (d.Reason == events.ReasonClassified || d.Reason == events.ReasonReconciled || a.isInconclusiveRead(e, d))
+	case d.Reason == events.ReasonNotSent:
+		ok = ok && d.Outcome == events.OutcomeNoEffect
+	}
+	a.check(ruleTransitions, ok, OutcomeUnfounded, "the settlement's reason does not fit its outcome or its evidence")
+}
+
+// checkSettlementEvidence checks that the settlement's evidence can give its outcome and cost.
+func (a *Audit) checkSettlementEvidence(e *effectRecord, d events.Settled) {
+	if e.Stage == stageAdmitted || a.isInconclusiveRead(e, d) {
+		return
+	}
+	rule, terms, named := a.checkVerdict(e, verdict{&d.Evidence, d.Outcome, &d.Means, &d.ProviderRef})
+	if named && e.Claim != nil && !a.isReadOnly(e) {
+		a.check(ruleContracts, d.Retry == rule.Retry, RetryUnfounded, `"retry" differs from the rule that the evidence names`)
+	}
+	if d.Outcome == events.OutcomeNoEffect {
+		return // see checkNoEffectCost
+	}
+	stated := d.StatedCost
+	if a.head.Format < 4 {
+		stated = inferStatedCost(terms, d.Cost)
+	}
+	a.checkStatedCost(stated, &d.CostInvalid, terms)
+	a.check(ruleBudget, maps.Equal(d.Cost, overlay(e.Prepared.Binding.MaxCost, stated)), CostMismatch,
+		"the cost must be the amount that the evidence states, or the maximum cost in a unit for which it states none")
 }
 
 // checkOutcome performs the settlement checks that depend only on the effect's own events, and not
@@ -105,13 +150,24 @@ func (a *Audit) checkOperatorSettlement(ev *events.Event, e *effectRecord, d eve
 	u, ok := a.checkOperator(ev, e, "settle")
 	a.check(ruleDigests, d.Evidence.SHA256 == events.DigestBytes(d.Evidence.Named), DigestMismatch, "the evidence digest does not match the "+
 		"evidence document")
-	if d.Statement == "" && d.Outcome != events.OutcomeNoEffect || !ok {
+	lowers := d.Outcome == events.OutcomeNoEffect
+	for unit, amount := range d.StatedCost {
+		lowers = lowers || amount < max(e.Prepared.Binding.MaxCost[unit], e.Charged[unit])
+	}
+	if d.Statement == "" && !lowers || !ok {
 		return
+	}
+	// A cost of zero that is signed together with `no_effect` is not recorded as a stated cost.
+	if signed, _ := policy.ParseSettlement(d.Statement); d.Outcome == events.OutcomeNoEffect && signed.Cost != nil && isFree(*signed.Cost) {
+		d.StatedCost = *signed.Cost
 	}
 	_, err := policy.VerifySettlement(policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn}, a.signingKeys(u, d.PublicKey),
 		policy.Settlement{V: events.Format, LedgerID: a.head.Ledger, EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, Outcome: d.Outcome,
-			EvidenceSHA256: d.Evidence.SHA256, Operator: ev.Actor, IssuedAt: a.now})
+			EvidenceSHA256: d.Evidence.SHA256, Cost: &d.StatedCost, ProviderRef: d.ProviderRef, Operator: ev.Actor, IssuedAt: a.now})
 	a.check(ruleAuthority, err == nil, SignatureInvalid, "the statement is not signed by the operator, or does not match this settlement")
+	if a.head.Format >= 4 {
+		a.checkCitedReference(&d.Evidence)
+	}
 }
 
 // checkOperator checks that the event's actor is an operator in the effect's tenant, that the
@@ -121,31 +177,6 @@ func (a *Audit) checkOperator(ev *events.Event, e *effectRecord, action string) 
 	allowed := a.check(ruleAuthority, !e.isOwnedBy(u) && a.rules.allows(action, ev.Actor, e), Unauthorized, "the operator acted on their own effect, "+
 		"or the policy recorded in the log does not allow the "+action+" action")
 	return u, ok && allowed
-}
-
-// checkContradicted checks a contradiction and charges any additional cost as overrun.
-func (a *Audit) checkContradicted(e *effectRecord, d events.Contradicted) {
-	if e.Settled == nil {
-		return // already reported as an illegal transition
-	}
-	a.checkWebhook(e, d.Outcome, &d.Evidence)
-	disagrees := d.Outcome != e.Settled.Outcome || e.Completed != nil && d.Outcome != e.Completed.Outcome
-	a.check(ruleTransitions, disagrees && d.Outcome != events.OutcomeUnknown, IllegalTransition, "the evidence is recorded as a "+
-		"contradiction, but it matches the recorded outcome or is inconclusive")
-	ok := d.Outcome != events.OutcomeNoEffect || len(d.Cost) == 0
-	for u, amount := range d.Cost {
-		ok = ok && amount > 0 && amount <= events.MaxAmount
-		e.Charged[u] += max(amount, 0)
-		ok = ok && e.Charged[u] <= events.MaxAmount && (u != aggregate.UnitEffects || e.Charged[u] == 1)
-	}
-	a.check(ruleBudget, ok, CostMismatch, "the additional cost is not a valid amount")
-	if r := a.lookupRun(e); r != nil && e.Format >= 3 {
-		if r.Contradicted == nil {
-			r.Contradicted = map[events.EffectID]bool{}
-		}
-		r.Contradicted[e.firstAttemptID()] = true
-	}
-	a.charge(e, d.Cost, d.Cost)
 }
 
 // checkAttemptStarted checks that a reconciliation attempt is authorized, has a deadline and does
@@ -188,7 +219,7 @@ func (a *Audit) countAttempt(ev *events.Event, e *effectRecord, d events.Reconci
 	e.Polling = e.Stage == stageSettled && ev.Actor == events.SystemActor
 	a.check(ruleTransitions, e.Running == "" && (e.Polling || e.Attempts < aggregate.MaxAttempts), IllegalTransition, "another attempt is running, or the effect "+
 		"has had too many attempts")
-	e.Running, e.Method = d.AttemptID, d.Method
+	e.Running, e.Method, e.Started = d.AttemptID, d.Method, a.now
 	if !e.Polling {
 		e.Attempts++
 	}
@@ -215,9 +246,8 @@ func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.Re
 	}
 	a.checkOperator(ev, e, policy.ActionResubmit)
 	a.checkNotPaused(e, "resubmitted")
-	_, _, retaken := a.businessKeyStatus(e, "")
-	a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the effect was resubmitted even though another effect had regained "+
-		"the business key as a result of new evidence")
+	a.checkResubmittedKey(e)
+	a.checkQuorums(e, e.Permit)
 	a.check(ruleAuthority, a.authorizationEndReason(e) == "" && !a.isDenied(e), Unauthorized, "the effect was resubmitted after it had lost its authorization")
 	_, tasks := a.books.taskWithAncestors(e.Tenant, e.Prepared.Binding.TaskID)
 	a.check(ruleAuthority, taskEndReason(tasks, d.Deadline-1) == "", Unauthorized, "the attempt's deadline is later than its task's expiry")
@@ -237,7 +267,9 @@ func (a *Audit) checkAttemptEnded(e *effectRecord, d events.ReconcileEnded) {
 	a.check(ruleTransitions, e.Running != "" && d.AttemptID == e.Running, IllegalTransition, "the event ends a reconciliation attempt "+
 		"that is not running")
 	e.Running, e.Conclusive = "", ""
-	e.Resubmitted = e.Resubmitted || e.Method == events.MethodResubmitSameKey && !d.Unanswered
+	if e.Method == events.MethodResubmitSameKey && !d.Unanswered {
+		e.Resubmitted = e.Started
+	}
 	if d.Result == events.AttemptConclusive {
 		e.Conclusive = d.AttemptID
 	}

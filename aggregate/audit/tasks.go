@@ -98,6 +98,8 @@ func (a *Audit) checkTaskClosed(ev *events.Event) {
 		return
 	}
 	u, _ := a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator, events.RoleProducer)
-	a.check(ruleAuthority, u.Role == events.RoleOperator || (a.canUseTask(t, ev.Actor) || a.isOpenedBy(t, ev.Actor)) && t.Parent != "", Unauthorized, "the actor is not allowed to close the task")
+	parent := a.books[taskKey{ev.Tenant, t.Parent}]
+	isOpener := parent != nil && a.isOpenedBy(t, ev.Actor) && (a.head.Format < 4 || a.canUseTask(parent, ev.Actor))
+	a.check(ruleAuthority, u.Role == events.RoleOperator || isOpener || parent != nil && a.canUseTask(t, ev.Actor), Unauthorized, "the actor is not allowed to close the task")
 	t.Closed = true
 }

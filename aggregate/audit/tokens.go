@@ -47,3 +47,14 @@ func (r *rules) dropTokensOfFormerUsers(before map[events.Actor]events.User) {
 		return !stays || u.Identity() != before[t.User].Identity()
 	})
 }
+
+// checkAuth checks that an effect's context names a token exactly if the request used one, and that
+// the token was valid for the producer.
+func (a *Audit) checkAuth(producer events.Actor, auth events.Auth) {
+	if auth.Source != events.AuthToken && auth.TokenID == "" && auth.Strength != "bearer" {
+		return
+	}
+	t, known := a.rules.tokens[auth.TokenID]
+	a.check(ruleAuthority, auth.Source == events.AuthToken && auth.Strength == "bearer" && known && t.User == producer && !t.Expired(a.now), Unauthorized,
+		"the effect's context does not name a valid bearer token of its producer")
+}

@@ -28,10 +28,14 @@ reconcile:
 }
 
 // RateLimited returns a command that reports an HTTP 429 response for a claimed effect. The
-// response matches [RetryRule], so a retry is allowed.
+// response matches [RetryRule], so a retry is allowed. If the effect's contract lacks that rule, the
+// report names no rule but still asks for a retry.
 func (w *World) RateLimited(id events.EffectID) aggregate.Report {
 	cmd := w.Report(id, events.OutcomeNoEffect, nil)
-	cmd.Result.Evidence.Status, cmd.Result.Evidence.Rule = 429, RetryRule
+	cmd.Result.Evidence.Status = 429
+	if e := w.State.Effect(id); e != nil && w.State.Operation(e.Operation(), e.Prepared.Binding.OperationVersion).Contract.RuleRetries(RetryRule) {
+		cmd.Result.Evidence.Rule = RetryRule
+	}
 	cmd.Result.Retry, cmd.Result.RetryAfterMS = true, 2000
 	return cmd
 }

@@ -2,8 +2,10 @@ package words
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
@@ -47,13 +49,26 @@ func Event(ev *events.Event) string {
 	case events.AdmissionRefused:
 		return joinNonEmpty(d.Code, d.Field) + ": " + d.Message
 	case events.Completed:
-		return joinNonEmpty(string(d.Outcome)+describeCost(d.Cost), describeStatus(d.Evidence.Status), d.Evidence.Detail) + describeDocument(&d.Evidence)
+		return joinNonEmpty(string(d.Outcome)+describeCost(d.Cost), describeAmounts("released", d.Released), describeStatus(d.Evidence.Status), d.Evidence.Detail) + describeDocument(&d.Evidence)
 	case events.Spooled:
 		return joinNonEmpty(cmp.Or(string(d.Outcome), "no proven outcome")+", reported late from the spool", describeStatus(d.Evidence.Status), d.Evidence.Detail)
 	case events.Acknowledged:
 		return joinNonEmpty("by "+string(d.By), d.Reason)
 	case events.Contradicted:
-		return string(d.Outcome)
+		return joinNonEmpty(string(d.Outcome), describeDifferences(d.Differs), describeReference(d.ProviderRef), describeAmounts("charged", d.Cost))
+	case events.Corroborated:
+		return joinNonEmpty("by "+d.Evidence.Source, describeReference(d.ProviderRef))
+	case events.Corrected:
+		return describeCorrection(ev.Actor, d)
+	case events.StepEnded:
+		return joinNonEmpty(string(d.Reason)+" by "+string(d.By), d.Detail)
+	case events.Retained:
+		return "until " + d.Until.Time().Format(time.RFC3339) + ", for the job's result"
+	case events.EvidenceUnapplied:
+		if d.Cause == events.UnappliedShredded {
+			return "the payload was shredded"
+		}
+		return "the effect was collected"
 	default:
 		return describeLedgerEvent(ev)
 	}
@@ -110,6 +125,40 @@ func describeLedgerEvent(ev *events.Event) string {
 	}
 }
 
+func describeCorrection(by events.Actor, d events.Corrected) string {
+	key := ""
+	if d.ReleaseKey {
+		key = "business key released"
+	}
+	return joinNonEmpty("number "+strconv.Itoa(d.Number)+" by "+string(by)+describeCost(d.Cost), describeAmounts("charged", d.Charged),
+		describeAmounts("released", d.Released), key) + describeDocument(&d.Evidence)
+}
+
+func describeDifferences(all []events.Difference) string {
+	if len(all) == 0 {
+		return ""
+	}
+	names := make([]string, len(all))
+	for i, d := range all {
+		names[i] = strings.Replace(string(d), "provider_ref", "provider reference", 1)
+	}
+	return "differs in " + strings.Join(names, " and ")
+}
+
+func describeReference(ref string) string {
+	if ref == "" {
+		return ""
+	}
+	return "provider reference " + ref
+}
+
+func describeAmounts(verb string, a events.Amounts) string {
+	if len(a) == 0 {
+		return ""
+	}
+	return verb + " " + Amounts(a)
+}
+
 func describeRetry(r *events.Retry) string {
 	if r == nil {
 		return ""
@@ -125,10 +174,16 @@ func describeRefusal(r *events.Refusal) string {
 }
 
 func describeDuplicate(l events.Lifts) string {
-	if l.DuplicateOf == "" {
+	var holders []string
+	for _, id := range append([]events.EffectID{l.DuplicateOf}, l.Holders...) {
+		if id != "" && !slices.Contains(holders, string(id)) {
+			holders = append(holders, string(id))
+		}
+	}
+	if len(holders) == 0 {
 		return ""
 	}
-	return ", as a duplicate of " + string(l.DuplicateOf)
+	return ", as a duplicate of " + strings.Join(holders, " and ")
 }
 
 func describeRequiredGuarantees(all []events.Guarantee) string {

@@ -1,0 +1,124 @@
+package audit
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+)
+
+// checkContradicted checks a contradiction and charges any additional cost as overrun.
+func (a *Audit) checkContradicted(ev *events.Event, e *effectRecord, d events.Contradicted) {
+	if e.Settled == nil {
+		return // already reported as an illegal transition
+	}
+	a.checkWebhook(e, d.Outcome, &d.Evidence)
+	v := verdict{evidence: &d.Evidence, outcome: d.Outcome}
+	if a.head.Format >= 4 {
+		v.means, v.providerRef = &d.Means, &d.ProviderRef
+		a.checkDifferences(e, d)
+	} else {
+		disagrees := d.Outcome != e.Settled.Outcome || e.Completed != nil && d.Outcome != e.Completed.Outcome
+		a.check(ruleTransitions, disagrees, IllegalTransition, "the evidence is recorded as a contradiction, but it matches the recorded outcome")
+	}
+	a.check(ruleTransitions, d.Outcome != events.OutcomeUnknown, IllegalTransition, "inconclusive evidence is recorded as a contradiction")
+	if d.Evidence.Source == sourceOperator {
+		a.checkOperator(ev, e, policy.ActionSettle)
+	}
+	_, terms, _ := a.checkVerdict(e, v)
+	a.changeCost(e, d.Cost, nil, excess(a.contradictedCost(e, d, terms), e.Charged), nil)
+	if e.Alarm = true; d.PutsInDoubt() {
+		a.putStepInDoubt(e)
+	}
+}
+
+// contradictedCost returns the total cost up to which a contradiction charges.
+func (a *Audit) contradictedCost(e *effectRecord, d events.Contradicted, terms costTerms) events.Amounts {
+	if d.Outcome == events.OutcomeNoEffect {
+		return nil
+	}
+	stated := d.StatedCost
+	if a.head.Format < 4 {
+		stated = inferStatedCost(terms, overlay(zeroAmounts(e.Prepared.Binding.MaxCost), sumAmounts(e.Charged, d.Cost)))
+	}
+	a.checkStatedCost(stated, nil, terms)
+	switch {
+	case !d.PutsInDoubt():
+		return nil
+	case len(d.Differs) > 0 && !slices.Contains(d.Differs, events.DiffersInOutcome):
+		return stated
+	}
+	total := overlay(e.Prepared.Binding.MaxCost, stated)
+	total[aggregate.UnitEffects] = 1
+	return total
+}
+
+// checkDifferences checks that a contradiction lists the values in which it differs from the
+// effect's completion, or from its settlement if there is none or the evidence is not final.
+func (a *Audit) checkDifferences(e *effectRecord, d events.Contradicted) {
+	was, accepted := e.Settled, d.Means == events.MeansAccepted
+	outcome, ref, stated := was.Outcome, cmp.Or(was.ProviderRef, e.Corroborated), was.StatedCost
+	if c := e.Completed; c != nil && !accepted {
+		outcome, ref, stated = c.Outcome, cmp.Or(c.ProviderRef, ref), c.StatedCost
+	}
+	// A job's acceptance can arrive after its result, with its own reference and an estimated cost.
+	isLateAcceptance := accepted && was.Means != events.MeansAccepted && was.Outcome != events.OutcomeNoEffect
+	isReordered := isLateAcceptance && (d.Evidence.Source == aggregate.SourceWebhook || was.Evidence.Source == aggregate.SourceWebhook)
+	isRetry := e.Prepared.Binding.Retry != nil && e.Prepared.Binding.Retry.FirstClaimAt != 0
+	var want []events.Difference
+	if d.Outcome != outcome && !isReordered {
+		want = append(want, events.DiffersInOutcome)
+	}
+	if ref != "" && d.ProviderRef != "" && ref != d.ProviderRef && (isRetry || !isLateAcceptance) {
+		want = append(want, events.DiffersInProviderRef)
+	}
+	// An amount that the earlier event does not record as stated may have been stated in an older
+	// format or by the job's acceptance, so either reading of it is accepted.
+	differs, mayDiffer := false, false
+	for u, amount := range d.StatedCost {
+		if earlier, known := stated[u]; known {
+			differs = differs || amount != earlier
+		} else {
+			earlier = e.provenCost(u, accepted)
+			differs, mayDiffer = differs || amount > earlier, mayDiffer || amount < earlier
+		}
+	}
+	if !isLateAcceptance && (differs || mayDiffer && slices.Contains(d.Differs, events.DiffersInCost)) {
+		want = append(want, events.DiffersInCost)
+	}
+	a.check(ruleTransitions, len(want) > 0 && slices.Equal(d.Differs, want), IllegalTransition,
+		fmt.Sprintf("the contradiction lists the differences %v, but its evidence differs from the earlier evidence in %v", d.Differs, want))
+}
+
+// provenCost returns what the settlement charged in a unit, together with the completion unless only
+// the acceptance is wanted.
+func (e *effectRecord) provenCost(u events.Unit, acceptance bool) int64 {
+	if e.Completed == nil || acceptance {
+		return e.Settled.Cost[u]
+	}
+	return e.Settled.Cost[u] + e.Completed.Cost[u]
+}
+
+// checkCorroborated checks that agreeing evidence gives the effect its first provider reference.
+func (a *Audit) checkCorroborated(e *effectRecord, d events.Corroborated) {
+	if e.Settled == nil {
+		return // already reported as an illegal transition
+	}
+	known, final := cmp.Or(e.Settled.ProviderRef, e.Corroborated), e.Settled.Outcome
+	if c := e.Completed; c != nil {
+		known, final = cmp.Or(known, c.ProviderRef), c.Outcome
+	}
+	a.check(ruleTransitions, known == "" && d.ProviderRef != "", IllegalTransition, "the evidence has no provider reference, or the "+
+		"effect already has one")
+	if rule, _, named := a.checkVerdict(e, verdict{evidence: &d.Evidence, providerRef: &d.ProviderRef}); named {
+		agrees := rule.Outcome == final
+		if rule.Means == events.MeansAccepted {
+			agrees = e.Settled.Means == events.MeansAccepted
+		}
+		a.check(ruleContracts, agrees, OutcomeUnfounded, "the evidence is recorded as a corroboration, but its rule gives another outcome")
+	}
+	e.Corroborated = d.ProviderRef
+}

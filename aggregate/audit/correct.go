@@ -1,0 +1,61 @@
+package audit
+
+import (
+	"fmt"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+)
+
+// checkCorrected checks an operator's correction, and applies the change in cost.
+func (a *Audit) checkCorrected(ev *events.Event, e *effectRecord, d events.Corrected) {
+	if e.Settled == nil {
+		return // already reported as an illegal transition
+	}
+	u, _ := a.checkOperator(ev, e, policy.ActionCorrect)
+	a.checkCorrectionStatement(ev, e, d, ruleAuthority, a.signingKeys(u, d.PublicKey))
+	valid := true
+	for unit, amount := range d.Cost {
+		_, bounded := e.Prepared.Binding.MaxCost[unit]
+		_, charged := e.Charged[unit]
+		valid = valid && isAmount(amount) && unit != aggregate.UnitEffects && (bounded || charged)
+	}
+	a.check(ruleBudget, valid, CostMismatch, "the corrected cost has an invalid amount, or a unit that the effect does not use")
+	a.check(ruleBudget, isFree(d.Cost) || e.Claim != nil || e.Lost, CostMismatch, "the correction charges an effect that was never sent")
+	total := overlay(e.Charged, d.Cost)
+	if d.ReleaseKey {
+		a.check(ruleUnique, isFree(total), DuplicateBusinessKey, "the correction releases the business key, but the effect still has a cost")
+		a.check(ruleUnique, !e.isAccepted(), DuplicateBusinessKey, "the correction releases the business key of a job that has not finished")
+	}
+	a.changeCost(e, d.Charged, d.Released, excess(total, e.Charged), excess(e.Charged, total))
+	e.Alarm, e.Raised = false, e.Raised || len(d.Charged) > 0
+	a.doubtChargedNoEffect(e)
+}
+
+// doubtChargedNoEffect puts the step in doubt if an operator has charged for an effect whose final
+// outcome is `no_effect`.
+func (a *Audit) doubtChargedNoEffect(e *effectRecord) {
+	if outcome, _ := e.finalOutcome(); e.Raised && outcome == events.OutcomeNoEffect {
+		a.putStepInDoubt(e)
+	}
+}
+
+// checkCorrectionStatement checks that a correction is the effect's next one, and that one of the
+// given keys signed exactly that correction.
+func (a *Audit) checkCorrectionStatement(ev *events.Event, e *effectRecord, d events.Corrected, r ruleID, keys policy.Keys) {
+	e.Corrections++
+	a.check(ruleTransitions, d.Number == e.Corrections, RevisionGap,
+		fmt.Sprintf("correction %d is out of sequence: the effect's next correction is number %d", d.Number, e.Corrections))
+	a.check(ruleDigests, d.Evidence.Source == sourceOperator && d.Evidence.SHA256 == events.DigestBytes(d.Evidence.Named), DigestMismatch,
+		"the correction's evidence is not an operator's document with a matching digest")
+	a.checkCitedReference(&d.Evidence)
+	_, err := policy.VerifyCorrection(extractCorrection(d), keys, policy.Correction{V: events.Format, LedgerID: a.head.Ledger, EffectID: e.ID,
+		BindingDigest: e.Prepared.BindingDigest, Cost: d.Cost, EvidenceSHA256: d.Evidence.SHA256, Number: e.Corrections, ReleaseKey: d.ReleaseKey,
+		Operator: ev.Actor, IssuedAt: a.now})
+	a.check(r, err == nil, SignatureInvalid, "the statement is not signed by the operator, or does not match this correction")
+}
+
+func extractCorrection(d events.Corrected) policy.Signed {
+	return policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn}
+}
