@@ -180,14 +180,14 @@ func (t *draft) recordLateResult(e *Effect, c EndAttempt) {
 // isNotFoundConclusive reports whether a "not found" response proves that the effect did not
 // happen. Three conditions must hold: the contract must declare such a response conclusive, no
 // request for the effect can still reach the service, and the settling window must have passed
-// since then.
+// between then and the start of the query, because the service may have answered at any later time.
 func (t *draft) isNotFoundConclusive(e *Effect) bool {
 	op := t.s.contract(&e.Prepared.Binding)
 	if op == nil || op.Contract.Reconcile == nil || !op.Contract.Reconcile.NotFoundIsConclusive {
 		return false
 	}
 	over, known := t.s.sendCutoffTime(e)
-	return known && t.in.At >= over.Add(op.Contract.Reconcile.SettlingWindow)
+	return known && e.Running().StartedAt >= over.Add(op.Contract.Reconcile.SettlingWindow)
 }
 
 // sendCutoffTime returns the time after which neither the original send nor a resubmission can

@@ -13,8 +13,9 @@ import (
 // newWebhookHandler returns the handler for webhooks. A standby classifies each webhook locally,
 // and forwards only the classification to the leader.
 func (n *Node) newWebhookHandler() http.Handler {
-	return webhook.New(webhook.Config{Ledger: n.ledger, Current: n.currentState, EffectOfKey: n.queries.KeyOwner, Payloads: n.payloads,
-		Secret: newSecretReader(n.dir.opts.Config, n.logger), Now: time.Now, Observe: n.monitor.Webhook, Logger: n.logger})
+	return webhook.New(webhook.Config{Ledger: n.ledger, Current: n.currentState, EffectOfKey: n.queries.KeyOwner, Collected: n.queries.Collected,
+		Payloads: n.payloads,
+		Secret:   newSecretReader(n.dir.opts.Config, n.logger), Now: time.Now, Observe: n.monitor.Webhook, Logger: n.logger})
 }
 
 // currentState waits for the projection to catch up with the log, and then returns its state.

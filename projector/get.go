@@ -78,6 +78,14 @@ func (q *Queries) KeyOwner(key events.IdempotencyKey) (events.EffectID, error) {
 	return first, state.Unread()
 }
 
+// Collected returns the record that remains of a collected effect. It returns nil if the effect is
+// live or does not exist.
+func (q *Queries) Collected(id events.EffectID) (*aggregate.Causal, error) {
+	state := q.projection.State().Reading()
+	c, err := q.projection.findCollectedRecord(state, id)
+	return c, errors.Join(err, state.Unread())
+}
+
 // getVisibleEffect returns the caller's view of an effect. If the caller is not allowed to see the
 // effect, getVisibleEffect returns a not-found error (invariant P7).
 func (q *Queries) getVisibleEffect(ctx context.Context, c aggregate.Caller, id events.EffectID) (*wire.Effect, *wire.Error) {

@@ -2,6 +2,7 @@ package projector
 
 import (
 	"encoding/binary"
+	"strconv"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -26,7 +27,7 @@ func encodeSummary(e *aggregate.Effect) []byte {
 	}
 	var settledRef, completedRef string
 	if e.Settled != nil {
-		settledRef = e.Settled.ProviderRef
+		settledRef = e.ProviderRef()
 	}
 	if e.Completion != nil {
 		completedRef = e.Completion.ProviderRef
@@ -34,24 +35,26 @@ func encodeSummary(e *aggregate.Effect) []byte {
 	c := &e.Prepared.Context
 	return makeKey(tableByCreation, string(binary.BigEndian.AppendUint64(nil, uint64(e.CreatedAt))), string(e.State), string(e.Operation()), string(e.TaskID()), string(c.RunID),
 		e.Prepared.Binding.Resource, string(outcome), string(reason), string(e.Principal), c.Subject,
-		string(c.CausalID), e.BusinessKey(), settledRef, completedRef)[1:]
+		string(c.CausalID), e.BusinessKey(), settledRef, completedRef, c.Auth.TokenID, strconv.Itoa(e.OpenContradictions()))[1:]
 }
 
 // decodeSummary decodes the output of [encodeSummary].
 func decodeSummary(b []byte) (*wire.Effect, error) {
-	var all [14]string
+	var all [16]string
 	for i := range all {
 		var err error
 		if all[i], b, err = cutName(b); err != nil {
 			return nil, err
 		}
 	}
-	if len(all[0]) != 8 || len(b) > 0 {
+	open, err := strconv.Atoi(all[15])
+	if err != nil || len(all[0]) != 8 || len(b) > 0 {
 		return nil, errMalformedName
 	}
 	return &wire.Effect{CreatedAt: events.Instant(binary.BigEndian.Uint64([]byte(all[0]))), State: wire.State(all[1]), Operation: events.OperationName(all[2]), TaskID: events.TaskID(all[3]),
 		RunID: events.RunID(all[4]), Resource: all[5], Outcome: events.Outcome(all[6]), Reason: events.Reason(all[7]), Principal: events.Principal(all[8]), Subject: all[9],
-		CausalID: events.CausalID(all[10]), BusinessKey: all[11], ProviderRef: all[12], Completion: &wire.Completion{ProviderRef: all[13]}}, nil
+		CausalID: events.CausalID(all[10]), BusinessKey: all[11], ProviderRef: all[12], Completion: &wire.Completion{ProviderRef: all[13]},
+		TokenID: all[14], ContradictionsOpen: open}, nil
 }
 
 // isExcludedBySummary reports whether an effect's summary is enough to prove that the effect does

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 )
@@ -56,12 +57,14 @@ func (r *Reconciler) performAttempt(ctx context.Context, e *aggregate.Effect, a 
 func (r *Reconciler) loadInput(ctx context.Context, q *runningAttempt) error {
 	e, b := q.effect, &q.effect.Prepared.Binding
 	payload, err := r.cfg.Payload(ctx, e)
-	if err != nil {
+	// A job's result can still be queried if neither the query nor the matching rule reads the payload.
+	shredded := errors.Is(err, sealed.ErrGone) && e.Accepted()
+	if err != nil && !shredded {
 		return aggregate.NotSent(err.Error())
 	}
-	q.input = operation.Input{Payload: payload.WithReferences(b.References), Precondition: b.Precondition, Resource: b.Resource,
+	q.input = operation.Input{Shredded: shredded, Payload: payload.WithReferences(b.References), Precondition: b.Precondition, Resource: b.Resource,
 		EffectID: e.FirstID(), IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: e.SentAt().Time(), Secret: q.secrets.Value}
-	if q.contract.Payload == operation.PayloadProtected && q.contract.HasResult() && r.cfg.ResultSealer != nil {
+	if !shredded && q.contract.Payload == operation.PayloadProtected && q.contract.HasResult() && r.cfg.ResultSealer != nil {
 		if q.seal, err = r.cfg.ResultSealer(ctx, e); err != nil {
 			return aggregate.NotSent(err.Error())
 		}

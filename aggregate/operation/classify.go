@@ -58,6 +58,8 @@ type Verdict struct {
 	// the effect is absent, for example because more pages remain. It describes the reason
 	// (invariant O13).
 	Incomplete string
+	// NeedsPayload is true if a rule that may match reads a payload that has been shredded.
+	NeedsPayload bool
 }
 
 func (r Response) isSuccess() bool { return r.Status >= 200 && r.Status < 300 }
@@ -111,6 +113,10 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 	nameless, lacks := "", ""
 	for i := range rules {
 		verdict, ok := rules[i].evaluate(v, scrubber)
+		if verdict.NeedsPayload {
+			// A later rule proves nothing, because this one might have matched first.
+			return Verdict{NeedsPayload: true, Incomplete: rules[i].name + " reads the payload, which has been shredded"}, false
+		}
 		if ok && verdict.claimsAbsence() && v.response.aborted != "" {
 			return Verdict{Incomplete: v.response.aborted + ".when exceeded the evaluation limits and was aborted, " +
 				"so the response does not prove that the effect is absent"}, false
@@ -134,7 +140,11 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 // cannot be evaluated (invariant O6). The rule's `cost` and `result` expressions have no influence
 // on whether it matches, because an invalid cost or result must not change the outcome.
 func (r *rule) evaluate(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool) {
+	v.missed = false
 	match, err := r.when.eval(v)
+	if err != nil && v.missed {
+		return Verdict{NeedsPayload: true}, false
+	}
 	if errors.As(err, new(interpreter.EvalCancelledError)) {
 		v.response.aborted = r.name
 	}
@@ -147,6 +157,19 @@ func (r *rule) evaluate(v *scope, scrubber func(limit int) *Scrubber) (Verdict, 
 	if err != nil || match != types.True {
 		return Verdict{}, false
 	}
+	v.missed = false
+	verdict, ok := r.extract(v, scrubber)
+	if v.missed {
+		return Verdict{NeedsPayload: true}, false
+	}
+	return verdict, ok
+}
+
+// extract returns the verdict of a rule whose condition is true.
+//
+// Without the payload, its hidden values cannot be scrubbed from the response. Only the provider
+// reference and valid costs are then recorded.
+func (r *rule) extract(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool) {
 	scrub := func(s string) string { return scrubber(len(s)).Text(s) }
 	out := Verdict{Rule: r.name, Outcome: r.outcome, Means: r.means, NotFound: r.notFound, Retry: r.retry}
 	named := extractedValues{}
@@ -158,7 +181,18 @@ func (r *rule) evaluate(v *scope, scrubber func(limit int) *Scrubber) (Verdict, 
 		if err != nil {
 			return Verdict{Nameless: r.name, Lacks: "provider_ref does not evaluate to a valid provider reference"}, false
 		}
+		if v.Shredded && strings.Contains(v.ProviderRef, "[secret]") {
+			out.ProviderRef = v.ProviderRef // this service's references contain hidden values
+		}
 		named.ProviderRef = out.ProviderRef
+	}
+	if v.Shredded {
+		scrub = func(s string) string {
+			if !isRecordable(s) {
+				return ""
+			}
+			return "[shredded]"
+		}
 	}
 	if lacks := r.evalRequirements(v, &named, scrub); lacks != "" {
 		return Verdict{Nameless: r.name, Lacks: lacks}, false
@@ -180,7 +214,7 @@ func (r *rule) evaluate(v *scope, scrubber func(limit int) *Scrubber) (Verdict, 
 	if out.Named = named.canonicalJSON(); out.Named == nil && len(r.audit)+len(r.cleanup) > 0 {
 		return Verdict{Nameless: r.name, Lacks: "audit produces values that are too long to record in the log"}, false
 	}
-	if r.result != nil {
+	if r.result != nil && !v.Shredded {
 		out.Result, out.ResultError = r.evaluateResult(v, scrubber)
 	}
 	return out, true

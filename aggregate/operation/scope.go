@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -23,6 +24,8 @@ type Input struct {
 	// SentAt is the time at which the effect was claimed. Queries can read it as `sent_at`. If
 	// SentAt is zero, any expression that reads `sent_at` fails.
 	SentAt time.Time
+	// Shredded is set if the payload no longer exists. Only rules that do not read it can then match.
+	Shredded bool
 }
 
 // A scope supplies the values of variables while an expression is being evaluated. The compiler has
@@ -35,6 +38,9 @@ type scope struct {
 	// byRef is set once an expression has read `provider_ref`. byKey is set once an expression has
 	// read the effect's idempotency key or ID.
 	byRef, byKey bool
+	// collected is set if nothing is known about the effect. missed is set once an expression has
+	// read a variable that is unavailable for that reason, or because the payload was shredded.
+	collected, missed bool
 }
 
 var _ cel.Activation = (*scope)(nil)
@@ -60,8 +66,15 @@ func (c *Contract) newResponseScope(r Response, in Input) *scope {
 	return s
 }
 
+// effectVariables lists the variables whose values come from the effect's record.
+var effectVariables = []string{"payload", "precondition", "references", "sent_at", "resource", "effect_id", "idempotency_key", "provider_ref"}
+
 // ResolveName returns the value of a variable.
 func (s *scope) ResolveName(name string) (any, bool) {
+	if s.Shredded && name == "payload" || s.collected && slices.Contains(effectVariables, name) {
+		s.missed = true
+		return nil, false
+	}
 	switch name {
 	case "payload":
 		return s.payload, true

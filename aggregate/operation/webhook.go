@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"cel.dev/cel-go/common/types"
+
 	"github.com/effectd/effectd/events"
 )
 
@@ -146,6 +148,15 @@ func (c *Contract) ClassifyWebhook(r *WebhookRequest, in Input) (Verdict, bool) 
 	v := c.newScope(in)
 	v.response = &r.vars
 	return c.match(c.Webhook.rules, v)
+}
+
+// MayMatch reports whether a rule could match the request for some effect.
+func (w *Webhook) MayMatch(r *WebhookRequest) bool {
+	return slices.ContainsFunc(w.rules, func(one rule) bool {
+		v := &scope{response: &r.vars, collected: true}
+		match, err := one.when.eval(v)
+		return match == types.True || err != nil && v.missed
+	})
 }
 
 // Proves reports whether any webhook rule produces the given outcome. The receiver may be nil.

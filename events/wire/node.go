@@ -15,6 +15,8 @@ const (
 	NodeAbandon NodeVerb = "abandon"
 	NodePropose NodeVerb = "propose"
 	NodeWebhook NodeVerb = "webhook"
+	// NodeUnapplied reports a webhook that cannot be applied to its effect.
+	NodeUnapplied NodeVerb = "unapplied"
 	// NodeEnter registers a new incarnation of a standby node, which allows that node to claim
 	// effects.
 	NodeEnter NodeVerb = "enter"
@@ -22,7 +24,24 @@ const (
 
 // NodeVerbs lists every NodeVerb.
 func NodeVerbs() []NodeVerb {
-	return []NodeVerb{NodeClaim, NodeResult, NodeAbandon, NodePropose, NodeEnter, NodeWebhook}
+	return []NodeVerb{NodeClaim, NodeResult, NodeAbandon, NodePropose, NodeEnter, NodeWebhook, NodeUnapplied}
+}
+
+// An UnappliedRequest reports evidence for an effect that has been collected, or whose payload has
+// been shredded.
+type UnappliedRequest struct {
+	V           int                  `json:"v"`
+	LedgerID    events.LedgerID      `json:"ledger_id"`
+	Tenant      events.Tenant        `json:"tenant"`
+	RunID       events.RunID         `json:"run_id"`
+	CausalID    events.CausalID      `json:"causal_id"`
+	Operation   events.OperationName `json:"operation"`
+	Fingerprint events.Digest        `json:"fingerprint"`
+}
+
+func (r *UnappliedRequest) check() *Error {
+	return firstError(CheckID("ledger_id", r.LedgerID), CheckToken("tenant", r.Tenant), CheckID("run_id", r.RunID),
+		CheckID("causal_id", r.CausalID), CheckToken("operation", r.Operation), CheckID("fingerprint", r.Fingerprint))
 }
 
 // NodeAlive queries the leader's name and incarnation. Only the leader replies.

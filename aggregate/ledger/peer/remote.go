@@ -134,6 +134,9 @@ func (r *Remote) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 	case aggregate.ReportWebhook:
 		return r.request(ctx, wire.NodeSubject(id, wire.NodeWebhook), events.CanonicalOf(wire.WebhookRequest{V: events.Format, LedgerID: id,
 			EffectID: c.EffectID, Result: wire.SendResult(c.Result)}))
+	case aggregate.ReportUnapplied:
+		return r.request(ctx, wire.NodeSubject(id, wire.NodeUnapplied), events.CanonicalOf(wire.UnappliedRequest{V: events.Format, LedgerID: id,
+			Tenant: c.Tenant, RunID: c.RunID, CausalID: c.CausalID, Operation: c.Operation, Fingerprint: c.Fingerprint}))
 	case aggregate.EnterStandby:
 		return r.request(ctx, wire.NodeSubject(id, wire.NodeEnter), events.CanonicalOf(wire.EnterRequest{V: events.Format, LedgerID: id,
 			Dispatcher: events.Dispatcher{Node: c.Node, Incarnation: c.Incarnation}, Program: c.Program}))

@@ -129,6 +129,10 @@ func (s *server) decodeCommand(verb wire.NodeVerb, body []byte) (aggregate.Comma
 	case wire.NodeWebhook:
 		r, refusal := wire.Decode[wire.WebhookRequest](body)
 		return aggregate.ReportWebhook{EffectID: r.EffectID, Result: aggregate.Result(r.Result)}, s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)
+	case wire.NodeUnapplied:
+		r, refusal := wire.Decode[wire.UnappliedRequest](body)
+		return aggregate.ReportUnapplied{Tenant: r.Tenant, RunID: r.RunID, CausalID: r.CausalID, Operation: r.Operation, Fingerprint: r.Fingerprint},
+			s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)
 	case wire.NodePropose:
 		r, refusal := wire.Decode[wire.ProposeRequest](body)
 		if refusal = s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal); refusal != nil {

@@ -37,7 +37,7 @@ func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor,
 		return false, err
 	}
 	m, err := at.read(ctx, e.Prepared.PayloadRef)
-	if errors.Is(err, errGone) {
+	if errors.Is(err, ErrGone) {
 		return found, nil
 	}
 	if err != nil {
@@ -83,7 +83,7 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.C
 	s.orphans.startTidyPass()
 	for ref, over := range refs {
 		m, err := at.read(ctx, ref)
-		if errors.Is(err, errGone) || err == nil && !over && events.InstantOf(m.Time).Add(minOrphanAge) > instant {
+		if errors.Is(err, ErrGone) || err == nil && !over && events.InstantOf(m.Time).Add(minOrphanAge) > instant {
 			continue
 		}
 		if err != nil {

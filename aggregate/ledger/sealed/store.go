@@ -147,7 +147,7 @@ func (s *Store) put(ctx context.Context, at *streamAndKey, subject string, paylo
 		s.orphans.protect(subject)
 		if _, e := at.read(ctx, subject); e == nil {
 			return nil
-		} else if !errors.Is(e, errGone) {
+		} else if !errors.Is(e, ErrGone) {
 			break
 		}
 	}
@@ -261,11 +261,11 @@ func (a *streamAndKey) read(ctx context.Context, subject string) (*jetstream.Raw
 }
 
 // find fetches a message that is known to have been stored on the given subject. Unlike
-// [streamAndKey.read], it returns errGone only after confirming that the message is really missing.
+// [streamAndKey.read], it returns ErrGone only after confirming that the message is really missing.
 func (a *streamAndKey) find(ctx context.Context, subject string, replicas int) (*jetstream.RawStreamMsg, error) {
 	m, err := beside.Find(ctx, a.js, wire.PayloadStream, replicas, beside.Request{LastFor: subject})
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return nil, errGone
+		return nil, ErrGone
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrAway, err)
@@ -273,7 +273,8 @@ func (a *streamAndKey) find(ctx context.Context, subject string, replicas int) (
 	return m, nil
 }
 
-var errGone = errors.New("the protected payload is gone, because it was either shredded or lost")
+// ErrGone is returned when a payload has been shredded or lost.
+var ErrGone = errors.New("the protected payload is gone, because it was either shredded or lost")
 
 // Usage returns the stream's size and, if protected payloads are unavailable, the reason.
 func (s *Store) Usage(ctx context.Context) wire.Payloads {

@@ -31,6 +31,7 @@ type delivery struct {
 	// secret.
 	keyless []events.Digest
 	request *operation.WebhookRequest
+	body    []byte
 	digest  events.Digest // digest of the body
 }
 
@@ -38,20 +39,28 @@ type delivery struct {
 // contract, and submits the result.
 func (h *Handler) record(ctx context.Context, d *delivery) (Result, error) {
 	e, c, err := h.awaitEffect(ctx, d)
-	if err != nil || e == nil {
-		return Unmatched, err
+	if err != nil {
+		return "", err
 	}
-	result, matched, err := h.classify(ctx, d, e, c)
-	if err != nil || !matched {
-		return Ignored, err
+	if e == nil {
+		return h.recordForCollected(ctx, d)
 	}
+	result, verdict, err := h.classify(ctx, d, e, c)
+	switch {
+	case err != nil:
+		return "", err
+	case verdict.NeedsPayload:
+		step := &e.Prepared.Context
+		return h.warn(ctx, d, c, aggregate.ReportUnapplied{Tenant: e.Tenant, RunID: step.RunID, CausalID: step.CausalID})
+	case verdict.Rule == "":
+		return Ignored, nil
+	}
+	// If the effect was collected in the meantime, the refusal makes the service deliver the webhook
+	// again.
 	o, err := h.cfg.Ledger.Do(ctx, events.SystemActor, aggregate.ReportWebhook{EffectID: e.ID, Result: result})
 	switch {
 	case err != nil:
 		return "", err
-	case o.Refusal != nil && o.Refusal.Code == wire.UnknownEffect:
-		// The effect was garbage-collected in the meantime.
-		return Unmatched, nil
 	case o.Refusal != nil:
 		return "", o.Refusal
 	case o.Repeat:
@@ -171,26 +180,23 @@ func (h *Handler) candidateEffects(s *aggregate.State, c *operation.Contract, su
 }
 
 // classify applies the contract's rules to a delivery, and returns the result in a form that is
-// safe to write to the log.
-func (h *Handler) classify(ctx context.Context, d *delivery, e *aggregate.Effect, c *operation.Contract) (r aggregate.Result, matched bool, err error) {
+// safe to write to the log. The verdict names no rule if none matches.
+func (h *Handler) classify(ctx context.Context, d *delivery, e *aggregate.Effect, c *operation.Contract) (r aggregate.Result, v operation.Verdict, err error) {
 	payload, err := h.cfg.Payloads.Open(ctx, e)
 	var seal func(events.Raw) string
 	if err == nil && c.Payload == operation.PayloadProtected && c.HasResult() {
 		seal, err = h.cfg.Payloads.ResultSealer(ctx, e)
 	}
-	if errors.Is(err, sealed.ErrAway) || err != nil && e.State != wire.StateSettled {
-		return r, false, err
-	}
-	if err != nil { // Without the payload, we cannot scrub the payload's values from the evidence.
-		h.cfg.Logger.Warn("ignoring a webhook for an effect whose payload is no longer available", "effect_id", e.ID, "error", err)
-		return r, false, nil
+	shredded := errors.Is(err, sealed.ErrGone)
+	if err != nil && !shredded {
+		return r, v, err
 	}
 	b, secrets := &e.Prepared.Binding, c.Hold(h.cfg.Secret)
 	payload = e.WithReferences(payload)
-	v, matched := c.ClassifyWebhook(d.request, operation.Input{Payload: payload, Precondition: b.Precondition, Resource: b.Resource, EffectID: e.FirstID(),
+	v, _ = c.ClassifyWebhook(d.request, operation.Input{Shredded: shredded, Payload: payload, Precondition: b.Precondition, Resource: b.Resource, EffectID: e.FirstID(),
 		IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: e.SentAt().Time(), Secret: secrets.Value})
 	r = aggregate.Result{Outcome: v.Outcome, Means: v.Means, Reason: events.ReasonReconciled, Cost: v.Cost, CostInvalid: v.CostInvalid, ProviderRef: v.ProviderRef,
 		Evidence: events.Evidence{Source: aggregate.SourceWebhook, At: events.InstantOf(h.cfg.Now()), SHA256: d.digest, Rule: v.Rule, Named: v.Named,
 			Result: v.Result, Detail: v.ResultError}}
-	return r.Kept(c, payload, secrets.Values()).Sealed(c, seal).In(events.NewestLogFormat), matched, nil
+	return r.Kept(c, payload, secrets.Values()).Sealed(c, seal).In(events.NewestLogFormat), v, nil
 }

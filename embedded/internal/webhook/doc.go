@@ -14,4 +14,6 @@
 //	K4  The handler concludes that an effect does not exist only after its state has caught up. The
 //	    state must include every entry that was in the log when the request arrived, and the results
 //	    of all sends that were in flight at that time.
+//	K5  Evidence for a known idempotency key is never dropped silently. If the effect was collected,
+//	    or a rule needs its shredded payload, the ledger raises a warning.
 package webhook

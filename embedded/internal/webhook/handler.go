@@ -34,7 +34,7 @@ type Result string
 
 // These are the possible results. Recorded, Ignored and Unmatched are answered with status 200.
 const (
-	Recorded  Result = "recorded"  // the webhook added an event to the log
+	Recorded  Result = "recorded"  // the log has the result, or a warning about it
 	Ignored   Result = "ignored"   // no rule matches, or the log already has the result
 	Unmatched Result = "unmatched" // the ledger has no such effect
 	Rejected  Result = "rejected"  // the request is not a valid webhook
@@ -56,6 +56,8 @@ type Config struct {
 	// EffectOfKey returns the ID of the effect that an idempotency key identifies, or "" if there
 	// is no such effect.
 	EffectOfKey func(events.IdempotencyKey) (events.EffectID, error)
+	// Collected returns the record that remains of a collected effect, or nil if the effect is live.
+	Collected func(events.EffectID) (*aggregate.Causal, error)
 	// Payloads decrypts protected payloads, and encrypts the results of the effects that they
 	// belong to.
 	Payloads interface {
@@ -135,7 +137,7 @@ func webhookVersions(s *aggregate.State, name events.OperationName) (versions []
 
 // receive verifies a webhook, and records its result.
 func (h *Handler) receive(ctx context.Context, versions []*operation.Contract, header http.Header, body []byte) (Result, *wire.Error) {
-	d := &delivery{name: versions[0].Name, digest: events.DigestBytes(body)}
+	d := &delivery{name: versions[0].Name, body: body, digest: events.DigestBytes(body)}
 	checked := map[operation.WebhookSignature]*wire.Error{}
 	for _, c := range versions {
 		refusal, done := checked[c.Webhook.Verify]

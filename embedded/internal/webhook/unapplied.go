@@ -1,0 +1,67 @@
+package webhook
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// recordForCollected raises a warning if a delivery that matches no live effect names the
+// idempotency key of a collected one (invariant K5). The version of that effect is no longer known,
+// so the rules of every verified version are tried.
+func (h *Handler) recordForCollected(ctx context.Context, d *delivery) (Result, error) {
+	result := Unmatched
+	for _, c := range d.verified {
+		key := c.Webhook.Subject(d.request)
+		if key == "" || c.Webhook.ByReference {
+			continue
+		}
+		id, err := h.cfg.EffectOfKey(events.IdempotencyKey(key))
+		var step *aggregate.Causal
+		if err == nil && id != "" {
+			step, err = h.cfg.Collected(id)
+		}
+		switch {
+		case err != nil:
+			return "", err
+		case step == nil || step.Operation != "" && step.Operation != d.name:
+		case c.Webhook.MayMatch(d.request):
+			return h.warn(ctx, d, c, aggregate.ReportUnapplied{Tenant: step.Tenant, RunID: step.RunID, CausalID: step.CausalID})
+		default:
+			result = Ignored
+		}
+	}
+	return result, nil
+}
+
+// warn records that a delivery cannot be applied to the effect that `report` identifies.
+func (h *Handler) warn(ctx context.Context, d *delivery, c *operation.Contract, report aggregate.ReportUnapplied) (Result, error) {
+	// The digest is keyed, because the body can contain values of a protected payload.
+	secret, _ := h.cfg.Secret(c.Webhook.Verify.Secret)
+	mac := hmac.New(sha256.New, []byte("effectd unapplied evidence\x00"+secret))
+	mac.Write(d.body)
+	report.Operation, report.Fingerprint = d.name, events.Digest(hex.EncodeToString(mac.Sum(nil)))
+	if h.cfg.Ledger.State().Format() < 4 {
+		h.cfg.Logger.Warn("cannot apply a webhook, because its effect was collected or its payload was shredded; "+
+			"run effectd ledger upgrade to have such webhooks reported in the status", "run_id", report.RunID, "causal_id", report.CausalID)
+		return Ignored, nil
+	}
+	o, err := h.cfg.Ledger.Do(ctx, events.SystemActor, report)
+	switch {
+	case err != nil:
+		return "", err
+	case o.Refusal != nil && o.Refusal.Code == wire.UnknownEffect:
+		return Unmatched, nil
+	case o.Refusal != nil:
+		return "", o.Refusal
+	case o.Repeat:
+		return Ignored, nil
+	}
+	return Recorded, nil
+}
