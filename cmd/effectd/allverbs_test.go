@@ -89,6 +89,13 @@ var verbRequests = map[wire.Verb]func(*verbRound) (user string, request any){
 		return "operator", wire.SettleRequest{EffectID: x.EffectID, Outcome: events.OutcomeNoEffect, Evidence: bankEvidence,
 			Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey}
 	},
+	wire.EffectCorrect: func(r *verbRound) (string, any) {
+		x, returned := r.submit(""), events.Amounts{"usd_cents": 0}
+		signed := r.sign("operator", policy.Correction{V: events.Format, LedgerID: r.ledger, EffectID: x.EffectID, BindingDigest: x.BindingDigest, Number: 1,
+			Cost: returned, ReleaseKey: true, EvidenceSHA256: events.DigestBytes(bankEvidence), Operator: "main/operator", IssuedAt: events.InstantOf(time.Now())}.Text())
+		return "operator", wire.CorrectRequest{EffectID: x.EffectID, Cost: returned, ReleaseKey: true, Evidence: bankEvidence,
+			Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey}
+	},
 	wire.EffectAcknowledge: func(r *verbRound) (string, any) {
 		return "operator", wire.EffectReasonRequest{EffectID: r.submit("lose").EffectID, Reason: "investigating"}
 	},

@@ -252,11 +252,25 @@ func replaceNodes(t *testing.T, before string) {
 		c.phase.Add(1)
 		c.awaitProgress(step.when)
 	}
-	if before != effectdBinaryPath(t) && !strings.HasSuffix(before, release3.version) {
-		do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "0", `{"account":"a","amount":1}`).want(t, 1).wantStderr(t, "unsupported", "effectd ledger upgrade")
+	operator, err := client.Dial(url, filepath.Join(dirs[0], "keys", "operator.nk"), "main", "operator")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer operator.Close()
+	// No released version can read a soft limit that names its approvers.
+	guarded := wire.TaskOpenRequest{TaskID: "guarded", ExpiresInMS: time.Hour.Milliseconds(), Budgets: events.Amounts{"usd_cents": 100},
+		Limits: []events.TaskLimit{{Unit: "usd_cents", Max: 10, Window: "day", Over: events.OverApproval, Approvals: 2}}}
+	if before != effectdBinaryPath(t) {
+		var refusal *wire.Error
+		if _, err := operator.TaskOpen(t.Context(), guarded); !errors.As(err, &refusal) || refusal.Code != wire.Unsupported || !strings.Contains(refusal.Message, "effectd ledger upgrade") {
+			t.Errorf("before the upgrade: error = %v, want unsupported and a hint to upgrade", err)
+		}
 	}
 	if reply := decodeJSON[wire.UpgradeReply](t, do("ledger", "upgrade", "--json").want(t, 0)); reply.Format != events.NewestLogFormat {
 		t.Errorf("upgraded to log format %d", reply.Format)
+	}
+	if _, err := operator.TaskOpen(t.Context(), guarded); err != nil {
+		t.Errorf("after the upgrade: error = %v, want the task to open", err)
 	}
 	c.awaitProgress("in the new format")
 	stopLoad()
