@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -21,11 +23,15 @@ type Effects struct {
 
 type effectRow struct {
 	cells       string // the cells that precede the amounts, already encoded as CSV
+	lastCells   string // the cells that follow them
 	spent, held events.Amounts
 }
 
 var effectColumns = []string{"created_at", "effect_id", "state", "outcome", "completion", "reason", "operation", "resource",
 	"task", "run_id", "causal_id", "principal", "subject", "provider_ref", "business_key"}
+
+// lastEffectColumns follow the amounts, so that the columns of earlier releases keep their positions.
+var lastEffectColumns = []string{"contradicted", "contradictions_open", "corrections", "token_id"}
 
 // Add appends a row.
 func (e *Effects) Add(x *wire.Effect) {
@@ -33,7 +39,7 @@ func (e *Effects) Add(x *wire.Effect) {
 	if x.Completion != nil {
 		completion = *x.Completion
 	}
-	row := effectRow{spent: events.Amounts{}}
+	row := effectRow{spent: words.Charged(x)}
 	reason := x.Reason
 	if x.Unknown != nil {
 		reason = x.Unknown.Reason
@@ -45,15 +51,12 @@ func (e *Effects) Add(x *wire.Effect) {
 		cmp.Or(x.ProviderRef, completion.ProviderRef), x.BusinessKey)
 	row.cells = string(f.bytes)
 
-	costs := []events.Amounts{x.Cost, completion.Cost}
-	for _, c := range x.Contradicted {
-		costs = append(costs, c.Cost)
-	}
-	for _, cost := range costs {
-		for u, n := range cost {
-			row.spent[u] = min(row.spent[u]+n, events.MaxAmount)
-		}
-	}
+	var last csvWriter
+	last.addText(strings.Join(words.Differences(x.Contradicted...), " "))
+	last.addUnquoted(strconv.Itoa(x.ContradictionsOpen), strconv.Itoa(len(x.Corrections)))
+	last.addText(x.TokenID)
+	row.lastCells = string(last.bytes)
+
 	if !x.State.Terminal() {
 		row.held = words.OwnLines(x.TaskID, x.Reservation)
 	}
@@ -78,12 +81,14 @@ func (e *Effects) CSV() []byte {
 	for _, u := range units {
 		f.addText("spent_"+string(u), "held_"+string(u))
 	}
+	f.addUnquoted(lastEffectColumns...)
 	f.endRow()
 	for _, row := range e.rows {
 		f.addUnquoted(row.cells)
 		for _, u := range units {
 			f.addUnquoted(words.Number(row.spent[u]), words.Number(row.held[u]))
 		}
+		f.addUnquoted(row.lastCells)
 		f.endRow()
 	}
 	return f.finish()

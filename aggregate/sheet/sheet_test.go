@@ -56,9 +56,13 @@ func TestEffectsExportHasColumnsPerUnit(t *testing.T) {
 	e.Add(&wire.Effect{EffectID: "E2", State: wire.StateSettled, Outcome: events.OutcomeSucceeded, TaskID: "a", Resource: "=1+1", Reservation: reservation,
 		Cost: events.Amounts{"calls": 1}, Contradicted: []events.Contradicted{{Cost: events.Amounts{"calls": 2}}},
 		Completion: &wire.Completion{Outcome: events.OutcomeFailed, ProviderRef: "job", Cost: events.Amounts{"calls": 4}}})
-	want := strings.Join(effectColumns, ",") + `,"spent_calls","held_calls","spent_yen","held_yen"` + "\r\n" +
-		`1970-01-01T00:00:00Z,"E1","unknown",,,"timeout",,,"a",,,,,,,0,0,0,9` + "\r\n" +
-		`1970-01-01T00:00:00Z,"E2","settled","succeeded","failed",,,"'=1+1","a",,,,,"job",,7,0,0,0` + "\r\n"
+	e.Add(&wire.Effect{EffectID: "E3", State: wire.StateSettled, Advice: wire.AdviceAskOperator, TokenID: "t1", Cost: events.Amounts{"calls": 5}, Charged: events.Amounts{"calls": 1},
+		Contradicted:       []events.Contradicted{{Differs: []events.Difference{events.DiffersInCost}}, {Differs: []events.Difference{events.DiffersInProviderRef}}},
+		ContradictionsOpen: 1, Corrections: make([]wire.Correction, 2)})
+	want := strings.Join(effectColumns, ",") + `,"spent_calls","held_calls","spent_yen","held_yen",contradicted,contradictions_open,corrections,token_id` + "\r\n" +
+		`1970-01-01T00:00:00Z,"E1","unknown",,,"timeout",,,"a",,,,,,,0,0,0,9,,0,0,` + "\r\n" +
+		`1970-01-01T00:00:00Z,"E2","settled","succeeded","failed",,,"'=1+1","a",,,,,"job",,7,0,0,0,"outcome",0,0,` + "\r\n" +
+		`1970-01-01T00:00:00Z,"E3","settled",,,,,,,,,,,,,1,0,0,0,"provider_ref cost",1,2,"t1"` + "\r\n"
 	if got := string(e.CSV()); got != want {
 		t.Errorf("got\n%s", got)
 	}

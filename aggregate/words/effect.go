@@ -19,7 +19,9 @@ const AfterFailingSends = "the service may already have recovered, but this repo
 	"that ended as no_effect, and resolve the unknown effects with effectd reconcile --all"
 
 // State describes an effect's state, including the reason for that state.
-func State(x *wire.Effect) string {
+func State(x *wire.Effect) string { return describeLifecycleState(x) + describeLaterEvents(x) }
+
+func describeLifecycleState(x *wire.Effect) string {
 	switch x.State {
 	case wire.StatePrepared:
 		if x.Permit != nil && x.Permit.State == wire.PermitPendingState {

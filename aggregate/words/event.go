@@ -16,7 +16,8 @@ import (
 func Event(ev *events.Event) string {
 	switch d := ev.Data.(type) {
 	case events.Prepared:
-		return string(ev.Operation) + " → " + d.Binding.Resource + describeMaxCost(d.Binding.MaxCost) + describeRequiredGuarantees(d.Require) + describeRetry(d.Binding.Retry)
+		return string(ev.Operation) + " → " + d.Binding.Resource + describeMaxCost(d.Binding.MaxCost) + describeRequiredGuarantees(d.Require) + describeRetry(d.Binding.Retry) +
+			describeToken(d.Context.Auth)
 	case events.Permitted:
 		return describeAuthorization(d.Permit.Authorization) + describeDuplicate(d.Permit.Authorization.Lifts.OrZero())
 	case events.Approved:
@@ -55,7 +56,7 @@ func Event(ev *events.Event) string {
 	case events.Acknowledged:
 		return joinNonEmpty("by "+string(d.By), d.Reason)
 	case events.Contradicted:
-		return joinNonEmpty(string(d.Outcome), describeDifferences(d.Differs), describeReference(d.ProviderRef), describeAmounts("charged", d.Cost))
+		return joinNonEmpty(string(d.Outcome), "differs in "+describeDifferences(d), describeReference(d.ProviderRef), describeAmounts("charged", d.Cost))
 	case events.Corroborated:
 		return joinNonEmpty("by "+d.Evidence.Source, describeReference(d.ProviderRef))
 	case events.Corrected:
@@ -134,15 +135,11 @@ func describeCorrection(by events.Actor, d events.Corrected) string {
 		describeAmounts("released", d.Released), key) + describeDocument(&d.Evidence)
 }
 
-func describeDifferences(all []events.Difference) string {
-	if len(all) == 0 {
+func describeToken(a events.Auth) string {
+	if a.TokenID == "" {
 		return ""
 	}
-	names := make([]string, len(all))
-	for i, d := range all {
-		names[i] = strings.Replace(string(d), "provider_ref", "provider reference", 1)
-	}
-	return "differs in " + strings.Join(names, " and ")
+	return ", with token " + a.TokenID
 }
 
 func describeReference(ref string) string {

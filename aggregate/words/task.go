@@ -4,13 +4,24 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
+
+// LiftedBy returns a suffix that names who may lift a soft limit or a business key, as in " by 2
+// from finance". It returns "" if any one approver may.
+func LiftedBy(group string, approvals int) string {
+	if group == "" && approvals <= 1 {
+		return ""
+	}
+	return " by " + aggregate.QuorumWords([]wire.Quorum{{Group: group, Needed: max(approvals, 1)}})
+}
 
 // describeLimit describes a limit, such as "limit usd_cents=5000/day".
 func describeLimit(l events.TaskLimit) string {
 	if l.IsSoft() {
-		return "approval required above " + l.String()
+		return "approval" + LiftedBy(l.Approvers, l.Approvals) + " required above " + l.String()
 	}
 	return "limit " + l.String()
 }

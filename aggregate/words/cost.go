@@ -1,0 +1,135 @@
+package words
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Charged returns the cost that is now charged for an effect, without the built-in unit "effects".
+// The caller may modify the result.
+func Charged(x *wire.Effect) events.Amounts {
+	total := events.Amounts{}
+	maps.Copy(total, x.CurrentCost())
+	delete(total, aggregate.UnitEffects)
+	return total
+}
+
+// IsFree reports whether a cost is zero in every unit.
+func IsFree(cost events.Amounts) bool {
+	return !slices.ContainsFunc(slices.Collect(maps.Values(cost)), func(n int64) bool { return n != 0 })
+}
+
+// A Forecast describes what an operator's settlement or correction does if the ledger accepts it.
+type Forecast struct {
+	// Before and After are the effect's total cost, as [Charged] reports it.
+	Before, After events.Amounts
+	// Key states what happens to the business key, as in "is released". It is empty if the effect
+	// has no key.
+	Key            string
+	NeedsSignature bool
+}
+
+// ForecastSettlement returns the forecast for settling an unknown effect or completing an accepted
+// job. `stated` is the cost that the operator states, if any.
+func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Amounts) Forecast {
+	f := Forecast{Before: Charged(x), After: events.Amounts{}, NeedsSignature: outcome == events.OutcomeNoEffect}
+	for u, n := range stated {
+		f.NeedsSignature = f.NeedsSignature || n < max(x.MaxCost[u], f.Before[u])
+	}
+	if outcome != events.OutcomeNoEffect {
+		if x.State == wire.StateSettled {
+			maps.Copy(f.After, f.Before)
+		} else {
+			maps.Copy(f.After, x.MaxCost)
+		}
+		maps.Copy(f.After, stated)
+	}
+	switch {
+	case x.BusinessKey == "":
+	case outcome == events.OutcomeSucceeded:
+		f.Key = "stays held"
+	case outcome == events.OutcomePartial || !IsFree(f.After) || slices.ContainsFunc(x.Contradicted, events.Contradicted.PutsInDoubt):
+		f.Key = "stays held until a correction releases it"
+	default:
+		f.Key = "is released"
+	}
+	return f
+}
+
+// ForecastCorrection returns the forecast for correcting the cost of a settled effect.
+func ForecastCorrection(x *wire.Effect, cost events.Amounts, releaseKey bool) Forecast {
+	f := Forecast{Before: Charged(x), After: Charged(x), NeedsSignature: true}
+	maps.Copy(f.After, cost)
+	switch {
+	case x.BusinessKey == "":
+	case releaseKey && !IsFree(f.After):
+		f.Key = "cannot be released, because the cost is not zero"
+	case releaseKey && x.Means == events.MeansAccepted && x.Completion == nil:
+		f.Key = "cannot be released, because the job has not completed"
+	case releaseKey:
+		f.Key = "is released, so the action can be requested again"
+	case IsFree(f.Before) && !IsFree(f.After):
+		f.Key = "is held again if it had been released"
+	default:
+		f.Key = "is not released by this correction"
+	}
+	return f
+}
+
+// Differences lists the values in which any of the contradictions differs from earlier evidence.
+func Differences(all ...events.Contradicted) (names []string) {
+	for _, d := range []events.Difference{events.DiffersInOutcome, events.DiffersInProviderRef, events.DiffersInCost} {
+		if slices.ContainsFunc(all, func(c events.Contradicted) bool {
+			// Before log format 4, only the outcome could differ.
+			return slices.Contains(c.Differs, d) || len(c.Differs) == 0 && d == events.DiffersInOutcome
+		}) {
+			names = append(names, string(d))
+		}
+	}
+	return names
+}
+
+// describeDifferences formats [Differences], as in "outcome and provider reference".
+func describeDifferences(all ...events.Contradicted) string {
+	return strings.Replace(strings.Join(Differences(all...), " and "), string(events.DiffersInProviderRef), "provider reference", 1)
+}
+
+// Contradiction describes what later evidence stated and what differs, as in "succeeded, reference
+// ch_2; differs in outcome". It omits amounts, so that the caller can format them.
+func Contradiction(c *events.Contradicted) string {
+	text := describeOutcome(c.Outcome, c.Means)
+	if c.ProviderRef != "" {
+		text += ", reference " + c.ProviderRef
+	}
+	return text + "; differs in " + describeDifferences(*c)
+}
+
+// describeLaterEvents returns a suffix for an effect's state that names what was recorded after the
+// effect ended.
+func describeLaterEvents(x *wire.Effect) (text string) {
+	if len(x.Contradicted) > 0 {
+		text = ", contradicted in " + describeDifferences(x.Contradicted...)
+		if x.ContradictionsOpen > 0 {
+			text += " (open)"
+		} else if x.Advice != "" { // a node before 0.4.0 does not close contradictions
+			text += " (closed)"
+		}
+	} else if x.StepInDoubt {
+		text = ", step in doubt"
+	}
+	if len(x.Corrections) > 0 {
+		text += ", corrected"
+	}
+	if x.Unapplied != nil {
+		text += ", evidence not applied"
+	}
+	if x.StepEnded != nil {
+		text += ", step ended"
+	}
+	return text
+}
