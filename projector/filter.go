@@ -50,6 +50,8 @@ func newListFilter(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error)
 func (f *filter) spans(before events.EffectID) []span {
 	tenant := f.caller.Tenant
 	switch {
+	case f.unindexed.Contradicted && f.subtree == nil:
+		return []span{f.span(contradictedPrefix(tenant), before)}
 	case f.subtree != nil && f.subtree.tasks != nil:
 		var all []span
 		for _, id := range f.subtree.tasks {
