@@ -185,6 +185,7 @@ func addCount(in map[events.Outcome]int64, o events.Outcome, n int64) map[events
 // OperationView returns the API representation of a contract version.
 func (s *State) OperationView(o *Operation) wire.Operation {
 	v := o.View()
+	v.Exposes = append([]string{}, o.Contract.Exposes...)
 	if u := s.keyContract(o.Contract).Unique; u != nil {
 		v.Unique = &wire.Unique{Key: u.Key, WithinMS: u.Within.Milliseconds(), Duplicate: "refuse", Approvals: u.Approvals, Approvers: u.Approvers}
 		if u.Approval {

@@ -336,6 +336,9 @@ type Operation struct {
 	Retired     bool                 `json:"retired,omitzero"`
 	Input       events.Raw           `json:"input,omitzero"`
 	Units       []events.Unit        `json:"units"`
+	// Exposes lists the payload fields that policy, approvers and a business key can read. Versions
+	// before 0.4.0 omit it.
+	Exposes []string `json:"exposes,omitzero"`
 	// Cost contains the contract's maximum-cost expression for each unit.
 	Cost     map[events.Unit]string `json:"cost,omitempty"`
 	Outcomes bool                   `json:"outcomes,omitzero"` // the contract has outcome rules
