@@ -8,12 +8,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// acknowledgeCmd records that an operator accepts the risk of an unknown effect. The effect's
-// outcome remains unknown.
+// acknowledgeCmd records that an operator accepts the risk of an unknown effect, or closes an
+// effect's open contradictions and its warning about unapplied evidence.
 type acknowledgeCmd struct {
 	target
 	effectRef
-	Reason string `required:"" placeholder:"TEXT" help:"Reason for accepting the risk, recorded in the log."`
+	Reason string `required:"" placeholder:"TEXT" help:"Reason for accepting the risk or closing the alarm, recorded in the log."`
 }
 
 // Run implements the command.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -44,10 +45,12 @@ type sendFunc func(*client.Client, context.Context, wire.ApprovalRequest) (wire.
 type approvalOffer struct {
 	effect    wire.Pending
 	statement policy.Statement
+	holders   []string // describes each holder of the business key, other than the first
 }
 
 // decide shows the statement for each selected effect and prompts once for confirmation. It then
-// signs and sends each decision separately.
+// signs and sends each decision separately. A statement is never fetched again, because the approver
+// would sign an override that they have not seen.
 func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pending) string, send sendFunc) error {
 	return f.callWithIdentity(e, events.RoleApprover, func(who connect.Identity, l *client.Client) error {
 		refs := []effectRef{f.effectRef}
@@ -75,7 +78,7 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 				return err
 			}
 			x, err := send(l, e.ctx, wire.ApprovalRequest{EffectID: o.effect.EffectID, Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey})
-			if err := e.showEffect(&x, markOutcomeUnknown(err), false); err != nil {
+			if err := e.showEffect(&x, o.explainOutdated(e, l, markOutcomeUnknown(err)), false); err != nil {
 				errs = append(errs, err)
 			}
 		}
@@ -103,14 +106,33 @@ func (ref *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor
 			"not match the decision made by %s", approver), "to check that this program and the node have the same "+
 			"version, run effectd ledger status")
 	}
-	return &approvalOffer{list.Pending[0], s}, nil
+	return &approvalOffer{list.Pending[0], s, e.describeOtherHolders(l, &list.Pending[0])}, nil
+}
+
+// explainOutdated adds a hint to err if the approval was refused because another effect acquired
+// the business key after the statement was fetched.
+func (o *approvalOffer) explainOutdated(e *env, l *client.Client, err error) error {
+	var refusal *wire.Error
+	if !errors.As(err, &refusal) || refusal.Code != wire.ApprovalInvalid || o.statement.Decision != policy.DecisionApprove {
+		return err
+	}
+	// if the lookup fails, the hint is just less specific
+	list, _ := l.Pending(e.ctx, wire.PendingRequest{EffectID: o.effect.EffectID})
+	for _, x := range list.Pending {
+		if unseen := slices.DeleteFunc(keyHolders(&x), o.statement.Lifts.OrZero().Names); len(unseen) > 0 {
+			return clierr.Hint(err, "effect %s was not approved, because %s acquired the same business key after you were shown the statement; "+
+				"only if the action must happen once more, review it again with effectd approve %[1]s; otherwise, run: effectd deny %[1]s", x.EffectID, joinIDs(unseen))
+		}
+	}
+	return err
 }
 
 // matchesShownDuplicate checks the duplicate override in `lifts`, if there is one. It reports
-// whether the override refers to the earlier effect that the approver is shown as the duplicate of
-// x.
+// whether the override refers to the earlier effects that the approver is shown as the holders of
+// x's business key.
 func matchesShownDuplicate(lifts events.Lifts, x *wire.Pending) bool {
-	return lifts.DuplicateOf == "" || x.Duplicate != nil && x.Duplicate.EffectID == lifts.DuplicateOf
+	return slices.Equal(lifts.Holders, x.Lifts.OrZero().Holders) && lifts.DuplicateOf != "" && x.Duplicate != nil && x.Duplicate.EffectID == lifts.DuplicateOf ||
+		lifts.DuplicateOf == "" && len(lifts.Holders) == 0
 }
 
 // reportErrors combines errs into a single error. If there is only one error, it is returned
@@ -177,6 +199,10 @@ func printOffers(p *page, all []approvalOffer, now time.Time) {
 		if i > 0 {
 			p.line("")
 		}
+		printDuplicate(p, all[i].effect.Duplicate, all[i].holders, now)
+		if j := slices.IndexFunc(all[:i], all[i].sharesKey); j >= 0 && all[i].statement.Decision == policy.DecisionApprove {
+			p.field("SAME KEY", "effect "+string(all[j].effect.EffectID)+" above has the same business key; while it holds the key, this approval is refused")
+		}
 		printStatement(p, &all[i].statement, &all[i].effect, now)
 	}
 	if len(all) > 1 {
@@ -185,9 +211,13 @@ func printOffers(p *page, all []approvalOffer, now time.Time) {
 	}
 }
 
+func (o *approvalOffer) sharesKey(other approvalOffer) bool {
+	a, b := &o.effect, &other.effect
+	return a.BusinessKey != "" && a.BusinessKey == b.BusinessKey && a.Operation == b.Operation && a.EffectID != b.EffectID
+}
+
 // printStatement shows one statement together with the ledger's details of the effect.
 func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time) {
-	printDuplicate(p, x.Duplicate, now)
 	p.field(s.Decision, string(s.Operation)+" "+s.Resource)
 	p.field("request", display.Fields(x.Exposed))
 	p.field("business key", x.BusinessKey)
@@ -202,8 +232,8 @@ func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time
 	p.field("maximum cost", formatAmounts(s.MaxCost))
 	if s.Decision == policy.DecisionApprove { // the budget is irrelevant to a denial
 		p.field("budget", describeBudget(x.Budget))
-		for _, l := range s.Lifts.OrZero().Limits {
-			p.field("lifts", "the soft limit "+l.String()+" of task "+string(l.TaskID))
+		for _, control := range describeLifts(s.Lifts.OrZero(), x) {
+			p.field("lifts", control)
 		}
 	}
 	p.field("expires", formatTime(s.ExpiresAt, now))

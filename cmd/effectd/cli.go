@@ -24,7 +24,7 @@ type cli struct {
 	Submit   submitCmd   `cmd:"" group:"effects" help:"Request an effect: prepare it, admit it, and send it at most once."`
 	Prepare  prepareCmd  `cmd:"" group:"effects" help:"Prepare an effect without admitting or sending it."`
 	Admit    admitCmd    `cmd:"" group:"effects" help:"Admit a prepared effect, so that it is sent."`
-	Withdraw withdrawCmd `cmd:"" group:"effects" help:"Cancel one of your own effects before it is sent."`
+	Withdraw withdrawCmd `cmd:"" group:"effects" help:"Cancel one of your own effects before it is sent, or stop its step from being retried."`
 	Get      getCmd      `cmd:"" group:"effects" help:"Show one effect."`
 	List     listCmd     `cmd:"" group:"effects" help:"List effects, newest first."`
 	History  historyCmd  `cmd:"" group:"effects" help:"Show the timeline of an effect."`
@@ -42,10 +42,11 @@ type cli struct {
 	Report      reportCmd      `cmd:"" group:"people" help:"Show the total amounts spent and reserved, by day, month, task, operation or principal."`
 	Pause       pauseCmd       `cmd:"" group:"people" help:"Pause new requests and sends for the whole tenant, or for one operation, task or producer."`
 	Resume      resumeCmd      `cmd:"" group:"people" help:"Lift a pause, so that waiting effects are sent. Pass the same flags that you used to pause."`
-	Revoke      revokeCmd      `cmd:"" group:"people" help:"Cancel any user's effect before it is sent."`
+	Revoke      revokeCmd      `cmd:"" group:"people" help:"Cancel any user's effect before it is sent, or stop its step from being retried."`
 	Reconcile   reconcileCmd   `cmd:"" group:"people" help:"Query the service for the outcome of one unknown effect, or of all of them."`
 	Settle      settleCmd      `cmd:"" group:"people" help:"Record the outcome of an unknown effect, with evidence."`
-	Acknowledge acknowledgeCmd `cmd:"" group:"people" help:"Accept the risk of an unknown effect. Its outcome stays unknown."`
+	Correct     correctCmd     `cmd:"" group:"people" help:"Correct the cost of a settled effect with your signature. Its outcome does not change."`
+	Acknowledge acknowledgeCmd `cmd:"" group:"people" help:"Accept the risk of an unknown effect, or close the alarms of a settled one. Its outcome does not change."`
 	Ledger      ledgerCmd      `cmd:"" group:"people" help:"Inspect and maintain the ledger."`
 
 	Operation operationCmd `cmd:"" group:"owner" help:"List, check, test and retire operations."`

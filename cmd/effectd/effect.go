@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -35,6 +36,7 @@ func printEffect(p *page, x *wire.Effect, now time.Time) {
 	if x.Principal != "" {
 		p.field("requested by", string(events.ActorOf(x.Tenant, x.Principal)))
 	}
+	p.field("with token", x.TokenID)
 	p.field("on behalf of", x.Subject)
 	p.field("requires", formatGuarantees(x.Require))
 	p.field("permit", describePermit(x.Permit))
@@ -68,6 +70,13 @@ func printRetryInfo(p *page, x *wire.Effect) {
 		p.field("retryable", "yes, after "+formatDuration(time.Duration(x.RetryAfterMS)*time.Millisecond))
 	case x.Retryable:
 		p.field("retryable", "yes")
+	}
+	if end := x.StepEnded; end != nil {
+		text := string(end.Reason) + " by " + string(end.By) + ", so it cannot be retried"
+		if end.Detail != "" {
+			text += ": " + end.Detail
+		}
+		p.field("step ended", text)
 	}
 }
 
@@ -116,10 +125,13 @@ func describePreview(shown events.Raw, read *events.Previewed) string {
 	return display.Fields(shown)
 }
 
-// printCost shows the amount that was charged for an effect. If the cost is not known yet, it shows
+// printCost shows the amount that is now charged for an effect. If the cost is not known yet, it shows
 // the reserved amount instead.
 func printCost(p *page, x *wire.Effect) {
-	switch {
+	switch charged := words.Charged(x); {
+	case (x.Completion != nil || len(x.Contradicted)+len(x.Corrections) > 0) && !isSameCost(charged, x.Cost):
+		p.field("cost", formatCost(charged)+" (first settled at "+formatCost(x.Cost)+")")
+		return // the settlement's overrun is outdated too
 	case x.State == wire.StateSettled && x.CostInvalid:
 		p.field("cost", formatAmounts(x.Cost)+" (the maximum was charged because the service did not report a valid cost)")
 	case x.State == wire.StateSettled:
@@ -193,12 +205,16 @@ func printProblems(p *page, x *wire.Effect, now time.Time) {
 		if len(c.Cost) > 0 {
 			further = ", additional cost " + formatAmounts(c.Cost)
 		}
+		if len(c.Released) > 0 {
+			further += ", released " + formatAmounts(c.Released)
+		}
+		if c.ProviderRef != "" && c.ProviderRef != x.ProviderRef {
+			further += ", reference " + c.ProviderRef
+		}
 		p.field("completion", string(c.Outcome)+further+", "+formatTime(c.At, now))
 		p.field("proven by", describeEvidence(&c.Evidence))
 	}
-	for _, c := range x.Contradicted {
-		p.field("contradicted", string(c.Outcome)+", "+describeEvidence(&c.Evidence))
-	}
+	printLaterEvidence(p, x, now)
 	if x.AdmitError != nil {
 		p.field("not admitted", string(x.AdmitError.Code)+": "+x.AdmitError.Message)
 		p.field("since", formatTime(x.AdmitError.At, now))
@@ -217,10 +233,14 @@ func printEffectTable(p *page, items []wire.Effect, now time.Time) {
 		p.line("no effects")
 		return
 	}
-	p.row("EFFECT", "STATE", "OPERATION", "RESOURCE", "TASK", "COST", "AGE")
+	columns := []string{"EFFECT", "STATE", "OPERATION", "RESOURCE", "TASK", "COST", "AGE"}
+	if slices.ContainsFunc(items, func(x wire.Effect) bool { return x.TokenID != "" }) {
+		columns = append(columns, "TOKEN")
+	}
+	p.row(columns...)
 	for i := range items {
 		x := &items[i]
-		cost := x.Cost
+		cost := words.Charged(x)
 		if x.State != wire.StateSettled {
 			cost = x.MaxCost
 		}
@@ -228,7 +248,8 @@ func printEffectTable(p *page, items []wire.Effect, now time.Time) {
 		if x.Operation != "" {
 			operation = string(x.Operation) + " v" + strconv.FormatInt(x.Version, 10)
 		}
-		p.row(string(x.EffectID), describeState(x), operation, x.Resource, string(x.TaskID), formatAmounts(cost), formatAge(x.CreatedAt, now))
+		cells := []string{string(x.EffectID), describeState(x), operation, x.Resource, string(x.TaskID), formatAmounts(cost), formatAge(x.CreatedAt, now), x.TokenID}
+		p.row(cells[:len(columns)]...)
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
@@ -27,6 +28,9 @@ var (
 func formatCount[N int | int64 | uint64](n N, one, many string) string {
 	return words.Count(n, one, many)
 }
+
+// formatCost is like formatAmounts, but does not return "" for an empty cost.
+func formatCost(cost events.Amounts) string { return cmp.Or(formatAmounts(cost), "nothing") }
 
 // formatTime formats a time in both absolute and relative form.
 func formatTime(at events.Instant, now time.Time) string {

@@ -51,6 +51,9 @@ func (e *env) printHistory(pages []wire.History) error {
 		return err
 	}
 	e.printPage(func(p *page) { printTimeline(p, steps) })
+	if len(steps) > 0 {
+		e.printCurrentCost(steps[0].ev.EffectID)
+	}
 	if id := unresolvedEffectID(steps); id != "" {
 		x := wire.Effect{EffectID: id}
 		if e.ledger != nil { // Fetch the effect, because the hint depends on its contract.

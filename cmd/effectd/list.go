@@ -8,6 +8,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/aggregate/sheet"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -28,7 +29,10 @@ type listCmd struct {
 	Subject   string `placeholder:"WHO" help:"Filter by the subject on whose behalf the effect was requested."`
 	Since     string `placeholder:"TIME|1h" help:"Show only effects created at or after this time. A duration such as 1h means one hour ago."`
 	Until     string `placeholder:"TIME|1h" help:"Show only effects created before this time. A duration such as 1h means one hour ago."`
-	CSV       bool   `name:"csv" help:"Print all matching effects as CSV, for use in a spreadsheet."`
+	// Token is a pointer so that an empty value is rejected instead of selecting every effect.
+	Token        *string `placeholder:"ID" help:"Show only effects that were requested with this bearer token. Run \"effectd user remove-token NAME\" to list a user's token IDs."`
+	Contradicted bool    `help:"Show only effects with an open contradiction."`
+	CSV          bool    `name:"csv" help:"Print all matching effects as CSV, for use in a spreadsheet."`
 	pagingFlags
 	asOfFlag
 	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Require the result to reflect the log up to at least this position."`
@@ -55,6 +59,7 @@ func (c *listCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		var unknown []wire.Effect
 		var export sheet.Effects
+		contradicted := false
 		err := c.forEachPage(e, func(cursor string) (string, error) {
 			r.Cursor = cursor
 			list, err := l.List(ctx, r)
@@ -62,6 +67,7 @@ func (c *listCmd) Run(e *env) error {
 				c.showPage(e, &export, list, list.Items, e.now())
 			}
 			for _, x := range list.Items {
+				contradicted = contradicted || x.ContradictionsOpen > 0
 				if x.State == wire.StateUnknown && x.Acknowledged == nil {
 					unknown = append(unknown, x)
 				}
@@ -73,6 +79,9 @@ func (c *listCmd) Run(e *env) error {
 		}
 		if len(unknown) > 0 && !c.CSV {
 			e.printUnknownListingHint(unknown...)
+		}
+		if contradicted && !c.CSV && !e.json {
+			e.note("  → to see the evidence of an open contradiction and how to close it, run: effectd get EFFECT")
 		}
 		return err
 	})
@@ -92,7 +101,13 @@ func (c *listCmd) showPage(e *env, export *sheet.Effects, reply any, effects []w
 func (c *listCmd) buildRequest(e *env) (wire.ListRequest, error) {
 	r := wire.ListRequest{State: c.State, Operation: events.OperationName(c.Operation), TaskID: events.TaskID(c.Task),
 		Search: c.Search, Limit: c.Limit, MinPosition: c.MinPosition, EffectFilter: wire.EffectFilter{RunID: events.RunID(c.RunID), Resource: c.Resource,
-			Outcome: events.Outcome(c.Outcome), Reason: events.Reason(c.Reason), Principal: events.Principal(c.User), Subject: c.Subject}}
+			Outcome: events.Outcome(c.Outcome), Reason: events.Reason(c.Reason), Principal: events.Principal(c.User), Subject: c.Subject, Contradicted: c.Contradicted}}
+	if c.Token != nil {
+		r.TokenID = *c.Token
+		if _, _, isSecret := wire.UserOfToken(r.TokenID); isSecret || r.TokenID == "" {
+			return r, clierr.Usage("--token takes the ID of a token, not the token itself or an empty value", "to list a user's token IDs, run: effectd user remove-token NAME")
+		}
+	}
 	var err error
 	if r.Since, err = parseTime("since", c.Since, e.now(), -1); err != nil {
 		return r, err

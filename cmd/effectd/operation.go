@@ -63,6 +63,9 @@ func printOperations(p *page, items []wire.Operation) {
 		}
 	}
 	for _, o := range items {
+		if o.Unique != nil && !o.Retired {
+			p.line(string(o.Name) + " v" + formatNumber(o.Version) + " " + describeUnique(o.Unique))
+		}
 		if !o.Until.IsZero() && !o.Retired {
 			p.line(p.addConnectionFlags(string(o.Name) + " v" + formatNumber(o.Version) + " accepts new effects only until " + formatClockTime(o.Until) + ". Part of the ledger's history has been lost, so after that time a new effect could duplicate one that is missing from the log. To accept that risk, run: effectd ledger confirm-place --allow " + string(o.Name)))
 		}

@@ -54,6 +54,11 @@ func printPending(p *page, items []wire.Pending, now time.Time) {
 		p.row(string(x.EffectID), truncate(display.Request(x)), truncate(describePreview(x.Preview, x.Previewed)), truncate(pendingReason(x)), describeBudget(x.Budget),
 			formatDuration(max(0, x.ExpiresAt.Time().Sub(now))))
 	}
+	for i := range items {
+		for _, control := range describeLifts(items[i].Lifts.OrZero(), &items[i]) {
+			p.line("approving " + string(items[i].EffectID) + " lifts " + control)
+		}
+	}
 }
 
 // describeReference returns a one-line summary of r, which is an effect that another effect refers

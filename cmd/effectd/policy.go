@@ -224,6 +224,9 @@ func (c *policyApplyCmd) Run(e *env) error {
 			return err
 		}
 	}
+	contracts, _ := datadir.Contracts(e.ctx, h) // errors in the files are reported below
+	// After the reload, the node lists the new key for every version, so compare the keys first.
+	keyWarnings := e.checkBusinessKeys(h.Dir(), contracts)
 	node, err := e.reloadNode(h, func(r nodefile.Info) bool { return r.PolicySHA256 == digest })
 	known := err == nil
 	if errors.Is(err, connect.ErrNotRunning) {
@@ -240,7 +243,6 @@ func (c *policyApplyCmd) Run(e *env) error {
 			return errors.New("the files were loaded, but " + node.IgnoredQuorums)
 		}
 	}
-	contracts, _ := datadir.Contracts(e.ctx, h) // errors in the files were reported above
 	warnings := datadir.Warnings(contracts)
 	if parseErr == nil {
 		warnings = append(warnings, datadir.AnnotationWarnings(h, h.PolicyFile(), parsed, e.now())...)
@@ -248,7 +250,7 @@ func (c *policyApplyCmd) Run(e *env) error {
 	for _, w := range warnings {
 		e.note("warning: %s", sanitize(w))
 	}
-	e.printBusinessKeyWarnings(h.Dir(), contracts)
+	e.printBusinessKeyWarnings(contracts, keyWarnings)
 	e.show(struct {
 		PolicySHA256 events.Digest `json:"policy_sha256"`
 		Revision     int64         `json:"revision,omitzero"`

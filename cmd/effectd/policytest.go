@@ -12,7 +12,7 @@ import (
 type policyTestCmd struct {
 	policyFileFlags
 	Policy string `placeholder:"FILE" type:"existingfile" help:"Policy file (default: policy.cedar in the configuration directory)."`
-	File   string `arg:"" type:"existingfile" help:"YAML file with a list of examples. Each example can have the fields \"name\", \"principal\", \"role\", \"operation\", \"version\", \"task\", \"subject\", \"payload\", \"action\" and \"expect\"."`
+	File   string `arg:"" type:"existingfile" help:"YAML file with a list of examples. Each example can have the fields \"name\", \"principal\", \"role\", \"operation\", \"version\", \"task\", \"subject\", \"payload\", \"auth\", \"action\" and \"expect\"."`
 }
 
 // An exampleResult is the policy's decision on one example.

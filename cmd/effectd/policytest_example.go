@@ -23,6 +23,7 @@ type example struct {
 	Task      string         `yaml:"task"`
 	Subject   string         `yaml:"subject"` // the person on whose behalf the effect is requested
 	Payload   map[string]any `yaml:"payload"`
+	Auth      string         `yaml:"auth"` // "nkey" (the default) or "token"
 	// if empty, "commit" is tried first, then "request_approval"
 	Action string `yaml:"action"`
 	Expect string `yaml:"expect"`
@@ -87,8 +88,11 @@ func (ev *evaluator) citeErrors(errors []events.PolicyError) []policyCitation {
 	return out
 }
 
-// check validates the example's action and expected decision.
+// check validates the example's auth source, action and expected decision.
 func (ex *example) check() error {
+	if ex.Auth != "" && ex.Auth != events.AuthNKey && ex.Auth != events.AuthToken {
+		return fmt.Errorf("auth: must be %s or %s", events.AuthNKey, events.AuthToken)
+	}
 	valid := []string{policy.ActionCommit, policy.ActionRequestApproval, expectDeny}
 	if ex.Action != "" {
 		if !slices.Contains(policy.Actions(), ex.Action) {
@@ -143,7 +147,10 @@ func (ev *evaluator) findContract(q example) (found *operation.Contract) {
 
 // buildPolicyContext derives the policy context from the contract and the example's payload.
 func buildPolicyContext(c *operation.Contract, q example) (policy.Context, error) {
-	out := policy.Context{Task: events.TaskID(q.Task), Subject: q.Subject, Version: c.Version, Supports: c.Guarantees(), Auth: events.Auth{Source: "nkey", Strength: "signature"}}
+	out := policy.Context{Task: events.TaskID(q.Task), Subject: q.Subject, Version: c.Version, Supports: c.Guarantees(), Auth: events.Auth{Source: events.AuthNKey, Strength: "signature"}}
+	if q.Auth == events.AuthToken {
+		out.Auth = events.Auth{Source: events.AuthToken, Strength: "bearer"}
+	}
 	if q.Payload == nil {
 		q.Payload = map[string]any{}
 	}

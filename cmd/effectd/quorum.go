@@ -2,9 +2,11 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -41,6 +43,28 @@ func formatPermitApprovals(p *wire.Permit) string {
 		quorums = *p.Quorums
 	}
 	return describeApprovals(*p.Approvals, p.Needed, quorums)
+}
+
+// describeLifts describes each control that an approval of x overrides, and who may override it.
+func describeLifts(lifts events.Lifts, x *wire.Pending) (controls []string) {
+	if lifts.DuplicateOf != "" {
+		var key wire.Quorum
+		if i := slices.IndexFunc(x.Quorums, func(q wire.Quorum) bool { return q.Policy == "business key" }); i >= 0 {
+			key = x.Quorums[i]
+		}
+		controls = append(controls, "the business key "+x.BusinessKey+", held by "+joinIDs(keyHolders(x))+describeLifters(key.Group, key.Needed))
+	}
+	for _, l := range lifts.Limits {
+		controls = append(controls, "the soft limit "+l.String()+" of task "+string(l.TaskID)+describeLifters(l.Approvers, l.Approvals))
+	}
+	return controls
+}
+
+func describeLifters(group string, approvals int) string {
+	if by := words.LiftedBy(group, approvals); by != "" {
+		return "; needs approval" + by
+	}
+	return ""
 }
 
 // pendingReason explains why an effect is waiting for approval. If the effect needs several

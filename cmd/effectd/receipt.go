@@ -38,6 +38,7 @@ func (c *receiptCmd) Run(e *env) error {
 			}
 		}
 		e.show(p, func(out *page) { printReceipt(out, p, c.Out) })
+		e.printCurrentCost(id)
 		return nil
 	})
 }

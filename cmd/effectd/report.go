@@ -52,6 +52,13 @@ func (c *reportCmd) Run(e *env) error {
 		if len(report.Restricted) > 0 {
 			e.note("warning: %s", words.Restriction(report.Restricted))
 		}
+		if !e.json {
+			// if the lookup fails, only the warning is missing
+			open, _ := l.List(ctx, wire.ListRequest{Limit: 1, EffectFilter: wire.EffectFilter{Contradicted: true}})
+			if len(open.Items) > 0 {
+				e.note("warning: some effects have an open contradiction, so their cost may be wrong; to see them, run: effectd list --contradicted")
+			}
+		}
 		return nil
 	})
 }

@@ -43,7 +43,7 @@ func TestReport(t *testing.T) {
 	for _, flags := range [][]string{{}, {"--limit", "1"}, {"--as-of", "0s", "--as", "auditor"}} {
 		text := do(append([]string{"list", "--csv"}, flags...)...).want(t, 0).out
 		rows, err := csv.NewReader(strings.NewReader(strings.TrimPrefix(text, "\ufeff"))).ReadAll()
-		if err != nil || len(rows) != 4 || !containsInOrder(text, "\ufeffcreated_at", `"unknown"`, `"'=1+1"`, ",0,7\r\n", "account/Zoë", ",1250,0\r\n") {
+		if err != nil || len(rows) != 4 || !containsInOrder(text, "\ufeffcreated_at", `"unknown"`, `"'=1+1"`, ",0,7,", "account/Zoë", ",1250,0,") {
 			t.Errorf("list --csv %s: %v\n%s", flags, err, text)
 		}
 	}

@@ -74,6 +74,9 @@ func (c *runGetCmd) Run(e *env) error {
 		if r.Effects[wire.StateUnknown] > 0 {
 			e.printUnknownListingHint()
 		}
+		if r.Contradicted > 0 && !e.json {
+			e.note("  → to see what differs and the cost that is now charged, run: effectd list --run-id %s", shellQuote(string(r.RunID)))
+		}
 		return nil
 	})
 }
@@ -89,6 +92,9 @@ func printRun(p *page, r *wire.Run) {
 	}
 	for _, o := range slices.Sorted(maps.Keys(r.Outcomes)) {
 		p.field("proven", string(o)+": "+formatNumber(r.Outcomes[o]))
+	}
+	if r.Contradicted > 0 {
+		p.field("contradicted", formatCount(r.Contradicted, "effect", "effects")+", by later evidence")
 	}
 	if r.AuditIncomplete > 0 {
 		p.field("audit incomplete", formatCount(int(r.AuditIncomplete), "result was", "results were")+" saved to the local spool before being written to the log")

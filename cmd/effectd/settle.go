@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
@@ -17,15 +18,17 @@ import (
 type settleCmd struct {
 	target
 	effectRef
-	Outcome   string            `required:"" enum:"succeeded,failed,partial,no_effect" help:"Outcome that the evidence proves: ${enum}. Do not settle an effect if you are unsure of its outcome."`
-	Source    string            `placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
-	Reference string            `placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
-	Who       string            `placeholder:"TEXT" help:"Person who checked the evidence (default: the current user)."`
-	Audit     map[string]string `mapsep:"none" placeholder:"NAME=TEXT" help:"Set an audit field. Some operations require audit fields when the outcome is \"succeeded\"."`
-	Cleanup   []string          `placeholder:"NAME" help:"Name of a cleanup step that you have verified. Some operations require this when the outcome is \"succeeded\"."`
-	Evidence  string            `placeholder:"JSON" help:"Provide the evidence as a JSON document instead of using the individual evidence flags. The document can include additional fields. Pass inline JSON, @FILE, or - for standard input."`
-	Sign      bool              `help:"Sign the settlement even if it does not release any budget. Settlements with the outcome \"no_effect\" are always signed."`
-	Yes       bool              `short:"y" help:"Sign without prompting for confirmation."`
+	Outcome     string            `required:"" enum:"succeeded,failed,partial,no_effect" help:"Outcome that the evidence proves: ${enum}. Do not settle an effect if you are unsure of its outcome."`
+	Cost        events.Amounts    `placeholder:"UNIT=N" help:"What the effect cost. A unit that you omit is charged the effect's maximum cost, even if the outcome is \"failed\"."`
+	ProviderRef string            `name:"provider-ref" placeholder:"REF" help:"The service's ID for the action, such as a charge ID. Later evidence is compared with it."`
+	Source      string            `placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
+	Reference   string            `placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
+	Who         string            `placeholder:"TEXT" help:"Person who checked the evidence (default: the current user)."`
+	Audit       map[string]string `mapsep:"none" placeholder:"NAME=TEXT" help:"Set an audit field. Some operations require audit fields when the outcome is \"succeeded\"."`
+	Cleanup     []string          `placeholder:"NAME" help:"Name of a cleanup step that you have verified. Some operations require this when the outcome is \"succeeded\"."`
+	Evidence    string            `placeholder:"JSON" help:"Provide the evidence as a JSON document instead of using the individual evidence flags. The document can include additional fields. Pass inline JSON, @FILE, or - for standard input."`
+	Sign        bool              `help:"Sign the settlement even if it does not release any budget. Settlements with the outcome \"no_effect\" or a cost below the maximum are always signed."`
+	Yes         bool              `short:"y" help:"Sign without prompting for confirmation."`
 }
 
 // Validate checks that the evidence is provided either with `--evidence` or with individual flags
@@ -46,8 +49,8 @@ func (c *settleCmd) Run(e *env) error {
 	return c.callWithIdentity(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error { return c.settle(e, who, l) })
 }
 
-// settle sends the settlement request to the ledger. If the outcome is `no_effect`, the operator
-// must sign the request, because that outcome releases the effect's reserved budget.
+// settle sends the settlement request to the ledger. The operator must sign a settlement that
+// releases reserved budget. Only a signed settlement prompts for confirmation.
 func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error {
 	operator := events.ActorOf(who.Tenant, who.Principal)
 	evidence := c.evidenceFromFlags(operator)
@@ -61,19 +64,50 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 	if err != nil {
 		return err
 	}
-	request := wire.SettleRequest{EffectID: id, Outcome: events.Outcome(c.Outcome), Evidence: evidence}
-	if c.Sign || request.Outcome == events.OutcomeNoEffect {
-		if err := c.sign(e, l, who, &request); err != nil {
+	request := wire.SettleRequest{EffectID: id, Outcome: events.Outcome(c.Outcome), Evidence: evidence, Cost: c.Cost, ProviderRef: c.ProviderRef}
+	// An operator who may settle but not observe can still send an unsigned settlement.
+	x, unseen := l.Get(e.ctx, wire.GetRequest{EffectID: id})
+	switch {
+	case c.Sign || words.ForecastSettlement(&x, request.Outcome, request.Cost).NeedsSignature:
+		if unseen != nil {
+			return unseen
+		}
+		if err := c.sign(e, l, who, &x, &request); err != nil {
 			return err
 		}
+	case unseen == nil && !e.json:
+		p := newPage(e.err)
+		printSettlementForecast(p, &x, request.Outcome, request.Cost)
+		p.flush()
 	}
-	x, err := l.Settle(e.ctx, request)
+	x, err = l.Settle(e.ctx, request)
+	if err == nil {
+		defer c.warnAboutDefaultCost(e, &x)
+	}
 	return e.showEffect(&x, markOutcomeUnknown(err), false)
+}
+
+// warnAboutDefaultCost warns if x is charged for a failure only because --cost was omitted.
+func (c *settleCmd) warnAboutDefaultCost(e *env, x *wire.Effect) {
+	if len(c.Cost) > 0 || x.Repeat || !isFailureWithCost(x) {
+		return
+	}
+	key, flag := "", ""
+	if x.BusinessKey != "" {
+		key, flag = " and keeps its business key", " --release-key"
+	}
+	e.note("warning: without --cost, the failed effect is charged %s%s; if it cost nothing, run: effectd correct %s --cost UNIT=0%s "+
+		"--source TEXT --reference TEXT", formatAmounts(words.Charged(x)), key, x.EffectID, flag)
+}
+
+// newEvidenceDocument returns the fields that every operator's evidence has.
+func newEvidenceDocument(who, source, reference string) map[string]any {
+	return map[string]any{"who": who, "source": source, "reference": reference}
 }
 
 // evidenceFromFlags builds the evidence document from the flags.
 func (c *settleCmd) evidenceFromFlags(operator events.Actor) events.Raw {
-	doc := map[string]any{"who": cmp.Or(c.Who, string(operator)), "source": c.Source, "reference": c.Reference}
+	doc := newEvidenceDocument(cmp.Or(c.Who, string(operator)), c.Source, c.Reference)
 	if len(c.Audit) > 0 {
 		doc["audit"] = c.Audit
 	}
@@ -88,18 +122,18 @@ func (c *settleCmd) evidenceFromFlags(operator events.Actor) events.Raw {
 }
 
 // sign shows the statement, prompts for confirmation, and adds the signature to r.
-func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, r *wire.SettleRequest) error {
-	x, err := l.Get(e.ctx, wire.GetRequest{EffectID: r.EffectID})
-	if err != nil {
-		return err
-	}
+func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, x *wire.Effect, r *wire.SettleRequest) error {
 	status, err := l.Status(e.ctx)
 	if err != nil {
 		return err
 	}
 	s := policy.Settlement{V: events.Format, LedgerID: status.LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest, Outcome: r.Outcome,
-		EvidenceSHA256: events.DigestBytes(r.Evidence), Operator: events.ActorOf(who.Tenant, who.Principal), IssuedAt: events.InstantOf(e.now())}
-	if err := e.confirm(c.Yes, func(p *page) { printSettlement(p, &s, &x, r.Evidence) }); err != nil {
+		EvidenceSHA256: events.DigestBytes(r.Evidence), Operator: events.ActorOf(who.Tenant, who.Principal), IssuedAt: events.InstantOf(e.now()),
+		ProviderRef: r.ProviderRef}
+	if len(r.Cost) > 0 {
+		s.Cost = &r.Cost
+	}
+	if err := e.confirm(c.Yes, func(p *page) { printSettlement(p, &s, x, r.Evidence) }); err != nil {
 		return err
 	}
 	signed, err := who.Sign(s.Text())
@@ -116,17 +150,38 @@ func printSettlement(p *page, s *policy.Settlement, x *wire.Effect, evidence eve
 	did := map[events.Outcome]string{events.OutcomeSucceeded: "succeeded", events.OutcomeFailed: "failed", events.OutcomePartial: "partially succeeded",
 		events.OutcomeNoEffect: "had no effect"}
 	p.field("statement", string(x.Operation)+" "+x.Resource+" "+did[s.Outcome])
-	switch {
-	case x.Means == events.MeansAccepted:
-		p.field("frees", "nothing; the amount was charged when the service accepted the job, and is not refunded")
-	case s.Outcome == events.OutcomeNoEffect:
-		p.field("frees", formatAmounts(x.MaxCost))
-	default:
-		p.field("charges", formatAmounts(x.MaxCost))
-	}
+	printSettlementForecast(p, x, s.Outcome, *cmp.Or(s.Cost, new(events.Amounts)))
+	p.field("reference", s.ProviderRef)
 	p.field("evidence", display.Fields(evidence))
 	p.field("effect", string(s.EffectID))
 	p.field("binding", string(s.BindingDigest))
 	p.field("ledger", string(s.LedgerID))
 	p.field("signed by", string(s.Operator))
+}
+
+// printSettlementForecast prints what a settlement charges, and what happens to the business key.
+// It prints nothing unless x is unknown or an unfinished job, because any other effect already has
+// its final outcome.
+func printSettlementForecast(p *page, x *wire.Effect, outcome events.Outcome, stated events.Amounts) {
+	f := words.ForecastSettlement(x, outcome, stated)
+	switch {
+	case x.Means == events.MeansAccepted && x.Completion == nil:
+		p.field("charges", formatCost(f.After)+" in total, instead of "+formatCost(f.Before)+" for the accepted job")
+	case x.State != wire.StateUnknown:
+		return
+	case outcome == events.OutcomeNoEffect:
+		p.field("frees", formatAmounts(x.MaxCost))
+	case isSameCost(f.After, x.MaxCost) && !words.IsFree(f.After):
+		p.field("charges", formatAmounts(f.After)+" (the maximum cost)")
+	default:
+		p.field("charges", formatCost(f.After))
+		p.field("maximum cost", formatAmounts(x.MaxCost))
+	}
+	printKeyForecast(p, x, f)
+}
+
+func printKeyForecast(p *page, x *wire.Effect, f words.Forecast) {
+	if f.Key != "" {
+		p.field("business key", x.BusinessKey+" "+f.Key)
+	}
 }

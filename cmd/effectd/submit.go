@@ -229,6 +229,7 @@ func (e *env) showEffect(x *wire.Effect, err error, awaited bool) error {
 	}
 	e.show(x, func(p *page) { printEffect(p, x, e.now()) })
 	e.printEffectHints(x)
+	e.printAlarmHints(x)
 	if awaited {
 		return outcomeExitCode(x)
 	}

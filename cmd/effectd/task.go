@@ -61,7 +61,10 @@ func (c *taskOpenCmd) Run(e *env) error {
 
 // warnAboutTask warns about task settings that are probably mistakes.
 func (e *env) warnAboutTask(ctx context.Context, l *client.Client, c *target, t *wire.Task) {
-	c.warnIfNoProducer(e, t)
+	if users := c.localUsers(); users != nil {
+		e.warnIfNoProducer(users, t)
+		e.warnIfTooFewApprovers(users, c.tenant(), t)
+	}
 	unused := e.warnUnusedUnits(ctx, l, t)
 	for _, limit := range t.Limits {
 		if _, budgeted := t.Budgets[limit.Unit]; !budgeted && !slices.Contains(unused, limit.Unit) {
@@ -70,18 +73,26 @@ func (e *env) warnAboutTask(ctx context.Context, l *client.Client, c *target, t 
 	}
 }
 
-// warnIfNoProducer warns if none of the task's holders is a producer, which often indicates a
-// misspelled name. The check is skipped if there is no local user list.
-func (c *target) warnIfNoProducer(e *env, t *wire.Task) {
+// localUsers returns the ledger's users, or nil if there is no readable local user list.
+func (c *target) localUsers() []events.User {
 	if c.resolver().IsRemote() {
-		return
+		return nil
 	}
 	h, err := home.Open(c.Data, "")
 	if err != nil || !h.HoldsFiles() {
-		return
+		return nil
 	}
 	users, err := h.Users()
-	if err != nil || slices.ContainsFunc(users, func(u events.User) bool {
+	if err != nil {
+		return nil
+	}
+	return users
+}
+
+// warnIfNoProducer warns if none of the task's holders is a producer, which often indicates a
+// misspelled name.
+func (e *env) warnIfNoProducer(users []events.User, t *wire.Task) {
+	if slices.ContainsFunc(users, func(u events.User) bool {
 		return u.Role == events.RoleProducer && slices.Contains(t.Holders, events.ActorOf(u.Tenant, u.Principal))
 	}) {
 		return

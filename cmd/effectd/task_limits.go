@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -15,11 +18,18 @@ import (
 type limitFlags struct {
 	Limit        []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Limit spending of UNIT to N per WINDOW, and refuse any effect that would exceed the limit. WINDOW is hour, day, week, month, or a rolling duration from 1s to 90d. Append /resource or /principal to apply the limit separately to each resource or principal."`
 	ApproveAbove []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Like --limit, but an effect that would bring the total above N requires approval instead of being refused."`
-	Timezone     string   `placeholder:"ZONE" help:"Time zone for calendar windows, such as Europe/Berlin (default for a new task: UTC)."`
+	// Approvers and Approvals are pointers so that an empty or zero value can be rejected.
+	Approvers *string `placeholder:"GROUP" help:"Group whose members may lift the --approve-above limits of this command. Use '*' for any approver (default: any approver, or unchanged in an amendment)."`
+	Approvals *int    `placeholder:"N" help:"Number of approvers needed to lift the --approve-above limits of this command (default: 1, or unchanged in an amendment)."`
+	Timezone  string  `placeholder:"ZONE" help:"Time zone for calendar windows, such as Europe/Berlin (default for a new task: UTC)."`
 }
 
 // parseLimits parses the values of `--limit` and `--approve-above` into a single list of limits.
 func (f *limitFlags) parseLimits() (all []events.TaskLimit, err error) {
+	group, approvals, err := f.parseApprovers()
+	if err != nil {
+		return nil, err
+	}
 	for _, flag := range []limitFlag{{"limit", f.Limit, ""}, {"approve-above", f.ApproveAbove, events.OverApproval}} {
 		for _, value := range flag.values {
 			for _, text := range splitLimits(value) {
@@ -30,11 +40,51 @@ func (f *limitFlags) parseLimits() (all []events.TaskLimit, err error) {
 				if slices.ContainsFunc(all, l.SameCounter) {
 					return nil, clierr.Usage("--"+flag.name+" "+sanitize(text)+": more than one limit was given for this unit and window", "keep only one of them")
 				}
+				if l.IsSoft() {
+					l.Approvers, l.Approvals = group, approvals
+				}
 				all = append(all, l)
 			}
 		}
 	}
 	return all, nil
+}
+
+// parseApprovers returns the values of `--approvers` and `--approvals`. An omitted value is zero.
+func (f *limitFlags) parseApprovers() (group string, approvals int, err error) {
+	group, approvals = *cmp.Or(f.Approvers, new(string)), *cmp.Or(f.Approvals, new(int))
+	switch {
+	case (f.Approvers != nil || f.Approvals != nil) && len(f.ApproveAbove) == 0:
+		err = clierr.Usage("--approvers and --approvals apply to the --approve-above limits of the same command, but there are none",
+			"for example, --approve-above usd_cents=5000/day --approvers finance --approvals 2")
+	case f.Approvers != nil && group != wire.AnyApprover && !events.ValidToken(group):
+		err = clierr.Usage("--approvers: the group must be 1 to 64 characters long and contain only a-z, 0-9, \"-\" and \"_\"",
+			"to list the users and their groups, run effectd user list")
+	case f.Approvals != nil && (approvals < 1 || approvals > events.MaxApprovals):
+		err = clierr.Usage("--approvals must be from 1 to "+strconv.Itoa(events.MaxApprovals), "for example, --approvals 2")
+	}
+	return group, approvals, err
+}
+
+// warnIfTooFewApprovers warns about each soft limit of t that the given users cannot lift.
+func (e *env) warnIfTooFewApprovers(users []events.User, tenant events.Tenant, t *wire.Task) {
+	for _, l := range t.Limits {
+		quorum, available := policy.Quorum{Group: l.Approvers, Count: max(l.Approvals, 1)}, 0
+		for _, u := range users {
+			if u.Role == events.RoleApprover && u.Tenant == tenant && !u.Expired(events.InstantOf(e.now())) && quorum.Includes(u) {
+				available++
+			}
+		}
+		if !l.IsSoft() || available >= quorum.Count {
+			continue
+		}
+		group, flag := "", ""
+		if l.Approvers != "" {
+			group, flag = " in the group "+l.Approvers, " --group "+l.Approvers
+		}
+		e.note("warning: too few approvers%s (%d required, %d available), so the limit %s cannot be lifted; to add an approver, run: "+
+			"effectd user add NAME --role approver%s", group, quorum.Count, available, l.TaskLimit, flag)
+	}
 }
 
 // splitLimits splits a comma-separated list of limits. A malformed limit such as
@@ -117,7 +167,7 @@ func printLimits(p *page, t *wire.Task, now time.Time) {
 			name += " of " + string(l.TaskID)
 		}
 		if l.IsSoft() {
-			beyond = "approval"
+			beyond = "approval" + words.LiftedBy(l.Approvers, l.Approvals)
 		}
 		switch {
 		case l.LimitUse == nil:

@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -27,7 +29,9 @@ func (e *env) checkBusinessKeys(data string, contracts []*operation.Contract) ma
 		e.note("warning: %s", sanitize(err.Error()))
 	}
 	for _, c := range contracts {
-		known = append(known, datadir.VersionOf(c))
+		if !slices.ContainsFunc(known, func(v datadir.Version) bool { return v.Name == c.Name && v.Number == c.Version }) {
+			known = append(known, datadir.VersionOf(c))
+		}
 	}
 	warnings := map[string][]operation.Doubt{}
 	for _, c := range contracts {
@@ -37,8 +41,7 @@ func (e *env) checkBusinessKeys(data string, contracts []*operation.Contract) ma
 }
 
 // printBusinessKeyWarnings prints the result of [env.checkBusinessKeys].
-func (e *env) printBusinessKeyWarnings(data string, contracts []*operation.Contract) {
-	warnings := e.checkBusinessKeys(data, contracts)
+func (e *env) printBusinessKeyWarnings(contracts []*operation.Contract, warnings map[string][]operation.Doubt) {
 	for _, c := range contracts {
 		for _, w := range warnings[c.File] {
 			e.note("warning: %s", sanitize(fmt.Sprintf("%s:%d:%d: %s: %s; %s", c.File, w.Line, w.Column, w.Key, w.Says, w.Next)))
@@ -76,8 +79,56 @@ func (c *operationCheckCmd) checkBusinessKeys(e *env) map[string][]operation.Dou
 	return e.checkBusinessKeys(cmp.Or(data, defaultDataDir), contracts)
 }
 
-// printDuplicate shows an approver the earlier effect that has the same business key.
-func printDuplicate(p *page, d *wire.Duplicate, now time.Time) {
+// describeUnique describes an operation's business key, and what happens to a duplicate.
+func describeUnique(u *wire.Unique) string {
+	text := "has the business key " + u.Key
+	if u.WithinMS > 0 {
+		text += ", held for " + formatDuration(time.Duration(u.WithinMS)*time.Millisecond) + " after a success"
+	}
+	if u.Duplicate != "approval" {
+		return text + "; a duplicate is refused"
+	}
+	return text + "; a duplicate needs approval" + words.LiftedBy(u.Approvers, u.Approvals)
+}
+
+// keyHolders returns the effects that hold the business key of x, as far as the node lists them.
+func keyHolders(x *wire.Pending) []events.EffectID {
+	if holders := x.Lifts.OrZero().Holders; len(holders) > 0 || x.Duplicate == nil {
+		return slices.Clone(holders)
+	}
+	return []events.EffectID{x.Duplicate.EffectID}
+}
+
+func joinIDs(ids []events.EffectID) string {
+	out := make([]string, len(ids))
+	for i, id := range ids {
+		out[i] = string(id)
+	}
+	return strings.Join(out, ", ")
+}
+
+// describeOtherHolders describes the holders of x's business key that x.Duplicate does not. A
+// holder that the approver cannot read is described only by its ID.
+func (e *env) describeOtherHolders(l *client.Client, x *wire.Pending) (lines []string) {
+	for _, id := range keyHolders(x) {
+		if x.Duplicate != nil && id == x.Duplicate.EffectID {
+			continue
+		}
+		text := string(id)
+		if holder, err := l.Get(e.ctx, wire.GetRequest{EffectID: id}); err == nil {
+			text += ", " + describeState(&holder)
+			if cost := words.Charged(&holder); len(cost) > 0 {
+				text += ", cost " + formatAmounts(cost)
+			}
+		}
+		lines = append(lines, text)
+	}
+	return lines
+}
+
+// printDuplicate shows an approver the earlier effects that have the same business key. `others`
+// describes the effects after the first.
+func printDuplicate(p *page, d *wire.Duplicate, others []string, now time.Time) {
 	if d == nil {
 		return
 	}
@@ -93,12 +144,15 @@ func printDuplicate(p *page, d *wire.Duplicate, now time.Time) {
 	p.field("duplicate of", string(d.EffectID)+", "+state+", requested by "+string(d.Principal))
 	if x := d.Effect; x != nil {
 		p.field("earlier request", display.Fields(d.Exposed))
-		p.field("earlier cost", formatAmounts(x.Cost))
+		p.field("earlier cost", formatAmounts(words.Charged(x)))
 		p.field("earlier reference", x.ProviderRef)
 		p.field("earlier time", formatTime(x.CreatedAt, now))
 	}
-	if d.Others > 0 {
-		p.field("also held by", formatCount(d.Others, "other effect", "other effects"))
+	for _, holder := range others {
+		p.field("also held by", holder)
+	}
+	if unlisted := d.Others - len(others); unlisted > 0 {
+		p.field("also held by", formatCount(unlisted, "other effect", "other effects"))
 	}
 }
 
@@ -125,7 +179,7 @@ func duplicateHint(x *wire.Effect) string {
 }
 
 // explainDuplicate adds a hint to a `duplicate_effect` error if the original effect failed but
-// still incurred a cost. The hint is needed because such an effect never releases its business key.
+// still incurred a cost. The hint is needed because only a correction releases such an effect's key.
 func (e *env) explainDuplicate(err error) error {
 	var refusal *wire.Error
 	if !errors.As(err, &refusal) || refusal.Code != wire.DuplicateEffect || refusal.Effect == nil || refusal.Effect.DuplicateOf == "" || e.ledger == nil {
@@ -136,21 +190,18 @@ func (e *env) explainDuplicate(err error) error {
 	if !isFailureWithCost(&first) {
 		return err
 	}
-	return clierr.Hint(err, "this effect was not sent, because an earlier effect holds its business key permanently. That effect failed but incurred a cost "+
-		"(see effectd get %s). To repeat the action, create a new version of the operation with \"duplicate: approval\" in its \"unique\" section. "+
-		"Then submit the action with a new --step and have it approved", first.EffectID)
+	caveat := refusal.Effect.Caveat()
+	if caveat != "" {
+		caveat += "; "
+	}
+	return clierr.Hint(err, caveat+"this effect was not sent, because an earlier effect holds its business key. That effect failed but incurred a cost "+
+		"(see effectd get %s). If the service's records show that it cost nothing, an operator can release the key: "+
+		"effectd correct %[1]s --cost UNIT=0 --release-key --source TEXT --reference TEXT", first.EffectID)
 }
 
-// isFailureWithCost reports whether an effect failed but still incurred a cost. It returns false if
-// other evidence contradicts the failure.
+// isFailureWithCost reports whether an effect or its job failed but still incurred a cost. It
+// returns false if other evidence contradicts the failure.
 func isFailureWithCost(x *wire.Effect) bool {
-	if x.Outcome != events.OutcomeFailed || isContradicted(x) {
-		return false
-	}
-	for unit, amount := range x.Cost {
-		if unit != operation.EffectsUnit && amount > 0 {
-			return true
-		}
-	}
-	return false
+	failed := x.Outcome == events.OutcomeFailed || x.Completion != nil && x.Completion.Outcome == events.OutcomeFailed
+	return failed && len(x.Contradicted) == 0 && !x.StepInDoubt && x.HasCost()
 }

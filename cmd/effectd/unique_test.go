@@ -79,11 +79,9 @@ func TestWarnsWhenBusinessKeyChanges(t *testing.T) {
 	write("1", "")
 	serve(t, dir)
 	write("2", `unique: {key: "${payload.account}"}`)
-	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, "effectd operation retire charge 1")
-	effectd(t, "doctor", "--data", dir).want(t, 0).wantStdout(t, "version 1 has no key", "past effects", "effectd operation retire")
-	effectd(t, "operation", "retire", "charge", "1", "--data", dir).want(t, 0)
-	if r := effectd(t, "doctor", "--data", dir).want(t, 0); strings.Contains(r.out, "has no key") {
-		t.Errorf("a warning although the version is retired: %s", r.out)
+	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, "version 1 has no key", "can be repeated once")
+	if r := effectd(t, "doctor", "--data", dir).want(t, 0); strings.Contains(r.out, "operation retire") {
+		t.Errorf("doctor suggests retiring a version, want no warning while the new key applies to it: %s", r.out)
 	}
 	write("3", `unique: {key: "${payload.account}", within: 30d}`)
 	if r := effectd(t, "policy", "apply", "--data", dir).want(t, 0); strings.Contains(r.err, "unique") {
@@ -94,6 +92,18 @@ func TestWarnsWhenBusinessKeyChanges(t *testing.T) {
 	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, "unique.key: the business key expression changed")
 	write("5", "")
 	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, "this version has no key")
+
+	// The key of the newest version makes a version unusable if it does not expose the key's fields.
+	writeFileInDir(t, dir, "operations/charge.yaml", strings.NewReplacer("URL", "http://127.0.0.1:9", "version: 1", "version: 5",
+		"properties: {", "properties: {invoice: {type: string}, ", "required: [", "required: [invoice, ", "exposes: [", "exposes: [invoice, ").Replace(retryableChargeContract)+`unique: {key: "${payload.invoice}"}`)
+	const unusable = "version 4, which does not expose payload.invoice"
+	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, unusable)
+	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, unusable, "effectd operation retire charge 4")
+	effectd(t, "doctor", "--data", dir).want(t, 0).wantStdout(t, unusable)
+	effectd(t, "operation", "retire", "charge", "4", "--data", dir).want(t, 0)
+	if r := effectd(t, "doctor", "--data", dir).want(t, 0); strings.Contains(r.out, unusable) {
+		t.Errorf("doctor warns about version 4, want no warning after it is retired: %s", r.out)
+	}
 }
 
 func TestRefusalShowsPolicyReason(t *testing.T) {

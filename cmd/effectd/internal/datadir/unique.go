@@ -18,13 +18,16 @@ import (
 type Version struct {
 	Name   events.OperationName
 	Number int64
-	Key    string // empty if the version declares no key
-	Active bool   // whether the version is registered and has not been retired
+	// Key is empty if the version has no key. A running node reports the key that applies to the
+	// version, which a newer version may have declared.
+	Key     string
+	Exposes []string // nil if the node does not report the exposed fields
+	Active  bool     // false if the version has been retired
 }
 
 // VersionOf returns the version that a contract declares.
 func VersionOf(c *operation.Contract) Version {
-	v := Version{Name: c.Name, Number: c.Version}
+	v := Version{Name: c.Name, Number: c.Version, Exposes: append([]string{}, c.Exposes...), Active: true}
 	if c.Unique != nil {
 		v.Key = c.Unique.Key
 	}
@@ -54,7 +57,7 @@ func Versions(ctx context.Context, data string, contracts []*operation.Contract)
 	}
 	var all []Version
 	for _, o := range listed {
-		v := Version{Name: o.Name, Number: o.Version, Active: !o.Retired}
+		v := Version{Name: o.Name, Number: o.Version, Exposes: o.Exposes, Active: !o.Retired}
 		if o.Unique != nil {
 			v.Key = o.Unique.Key
 		}
@@ -90,7 +93,6 @@ func readVersionsFromLog(ctx context.Context, target connect.Target) (all []Vers
 			if d, ok := ev.Data.(events.OperationRegistered); ok {
 				if c, err := operation.CompileIn(s.V, "contract", []byte(d.Contract)); err == nil {
 					all = append(all, VersionOf(c))
-					all[len(all)-1].Active = true
 				}
 			} else if d, ok := ev.Data.(events.OperationRetired); ok {
 				if i := slices.IndexFunc(all, func(v Version) bool { return v.Name == ev.Operation && v.Number == d.Version }); i >= 0 {
@@ -104,10 +106,9 @@ func readVersionsFromLog(ctx context.Context, target connect.Target) (all []Vers
 }
 
 // KeyWarnings compares c's business key with the keys of the operation's earlier versions in
-// `others`. It warns if the key has changed, and also warns about each active version that a
-// producer could use to bypass the key.
+// `others`. It warns if the key was added, changed or removed, and includes [UnusableVersions].
 func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
-	this, warnings := VersionOf(c), KeyBypasses(c, others)
+	this, warnings := VersionOf(c), UnusableVersions(c, others)
 	warn := func(says, next string) { warnings = append(warnings, newKeyWarning(c, says, next)) }
 	var previous Version
 	for _, v := range others {
@@ -116,27 +117,41 @@ func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
 		}
 	}
 	switch {
-	case previous.Key == "" || previous.Key == this.Key:
+	case previous.Number == 0 || previous.Key == this.Key:
+	case slices.ContainsFunc(others, this.isSupersededBy): // the newer version has its own warnings
+	case previous.Key == "":
+		warn(fmt.Sprintf("version %d has no key, so its past effects hold none, and each of those actions can be repeated once; its unsent "+
+			"effects end, and its unknown effects cannot be resubmitted", previous.Number), "make sure that your programs do not request those actions again")
 	case this.Key == "":
 		warn(fmt.Sprintf("version %d had the business key %q, but this version has no key, so duplicate effects will not be detected", previous.Number, previous.Key),
 			"keep the \"unique\" section unless it is safe to repeat the action")
 	default:
 		warn(fmt.Sprintf("the business key expression changed from %q in version %d to %q, so a duplicate of an earlier effect might not be "+
-			"recognized", previous.Key, previous.Number, this.Key), "make sure that both expressions produce the same key "+
+			"recognized, and unsent effects whose key changes end", previous.Key, previous.Number, this.Key), "make sure that both expressions produce the same key "+
 			"for the same action")
 	}
 	return warnings
 }
 
-// KeyBypasses returns a warning for each earlier version in `others` that is still active and does
-// not have a business key, because a producer could request that version to bypass c's key.
-func KeyBypasses(c *operation.Contract, others []Version) (warnings []operation.Doubt) {
+func (v Version) isSupersededBy(other Version) bool {
+	return other.Name == v.Name && other.Number > v.Number && other.Active
+}
+
+// UnusableVersions returns a warning for each earlier active version in `others` that does not
+// expose the fields of c's business key. The ledger refuses every request for such a version while
+// c is the newest one.
+func UnusableVersions(c *operation.Contract, others []Version) (warnings []operation.Doubt) {
+	if slices.ContainsFunc(others, VersionOf(c).isSupersededBy) {
+		return nil
+	}
 	for _, v := range others {
-		if c.Unique != nil && v.Name == c.Name && v.Number < c.Version && v.Active && v.Key == "" {
+		if v.Name != c.Name || v.Number >= c.Version || !v.Active || v.Exposes == nil {
+			continue
+		}
+		if field := c.KeyFieldHiddenBy(&operation.Contract{Exposes: v.Exposes}); field != "" {
 			warnings = append(warnings, newKeyWarning(c,
-				fmt.Sprintf("version %d has no key, so a producer can repeat an action by requesting that version. No business keys were recorded "+
-					"for its past effects, so each of those actions can be repeated once even after the version is retired", v.Number),
-				fmt.Sprintf("retire that version: effectd operation retire %s %d", v.Name, v.Number)))
+				fmt.Sprintf("this key also applies to version %d, which does not expose payload.%s, so every request for that version is refused", v.Number, field),
+				fmt.Sprintf("move its producers to version %d, and retire it: effectd operation retire %s %d", c.Version, v.Name, v.Number)))
 		}
 	}
 	return warnings

@@ -185,8 +185,8 @@ func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operat
 	return contracts, all
 }
 
-// checkBusinessKeys warns about operation versions that a producer could use to bypass a later
-// version's business key.
+// checkBusinessKeys warns about operation versions that cannot be used, because they do not expose
+// the fields of a later version's business key.
 func (doc *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contracts []*operation.Contract) (found []Diagnosis) {
 	retired, _ := h.Retired() // checkVersions reports any error
 	versions, err := datadir.Versions(ctx, doc.Data, contracts)
@@ -197,7 +197,7 @@ func (doc *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contract
 		return slices.ContainsFunc(retired, func(r home.Retired) bool { return r.Operation == v.Name && r.Version == v.Number })
 	})
 	for _, contract := range contracts {
-		for _, w := range datadir.KeyBypasses(contract, versions) {
+		for _, w := range datadir.UnusableVersions(contract, versions) {
 			if d := newWarningDiagnosis("unique", string(contract.Name)+": "+w.Says, w.Next); !slices.Contains(found, d) {
 				found = append(found, d)
 			}

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// printLaterEvidence shows an effect's contradictions, its corrections, and any evidence that could
+// not be applied.
+func printLaterEvidence(p *page, x *wire.Effect, now time.Time) {
+	for i := range x.Contradicted {
+		status := ""
+		if i >= len(x.Contradicted)-x.ContradictionsOpen {
+			status = "OPEN: "
+		} else if x.Advice != "" { // a node before 0.4.0 does not close contradictions
+			status = "closed: "
+		}
+		p.field("contradicted", status+describeContradiction(&x.Contradicted[i]))
+	}
+	for _, c := range x.Corrections {
+		text := "cost " + formatCost(c.Cost)
+		if c.ReleaseKey {
+			text += ", business key released"
+		}
+		p.field("correction "+strconv.Itoa(c.Number), text+"; "+describeEvidence(&c.Evidence)+", "+formatTime(c.At, now))
+	}
+	if u := x.Unapplied; u != nil {
+		why := map[events.UnappliedCause]string{events.UnappliedCollected: "the effect had been collected", events.UnappliedShredded: "the payload had been shredded"}
+		p.field("not applied", "evidence arrived after "+why[u.Cause]+", "+formatTime(u.Since, now))
+	}
+}
+
+func describeContradiction(c *events.Contradicted) string {
+	text := words.Contradiction(c)
+	if len(c.StatedCost) > 0 {
+		text += "; stated cost " + formatAmounts(c.StatedCost)
+	}
+	return text + "; " + describeEvidence(&c.Evidence)
+}
+
+// printAlarmHints prints how an operator closes the effect's open alarms.
+func (e *env) printAlarmHints(x *wire.Effect) {
+	id := shellQuote(string(x.EffectID))
+	switch {
+	case e.json:
+	case x.ContradictionsOpen > 0:
+		e.note("  → later evidence contradicts this effect; an operator can check the service's records, and then correct the cost with "+
+			"effectd correct %s --cost UNIT=N --source TEXT --reference TEXT; or, if the cost is right, close the alarm: effectd acknowledge %[1]s --reason TEXT", id)
+	case x.Unapplied != nil:
+		e.note("  → the recorded outcome may be wrong; an operator can check the service's records, and then clear the warning: "+
+			"effectd acknowledge %s --reason TEXT", id)
+	}
+}
+
+// printCurrentCost follows a view of an effect's past, such as its history or its receipt, with its
+// current cost and alarms. It prints nothing unless something was recorded after the settlement.
+func (e *env) printCurrentCost(id events.EffectID) {
+	if e.json || e.ledger == nil {
+		return
+	}
+	x, err := e.ledger.Get(e.ctx, wire.GetRequest{EffectID: id})
+	if err != nil || len(x.Contradicted)+len(x.Corrections) == 0 && x.Completion == nil && x.Unapplied == nil {
+		return // the view itself is complete, so a failed lookup does not fail the command
+	}
+	e.printPage(func(p *page) {
+		p.line("")
+		p.field("state now", describeState(&x))
+		p.field("cost now", formatAmounts(words.Charged(&x)))
+		printLaterEvidence(p, &x, e.now())
+	})
+	e.printAlarmHints(&x)
+}

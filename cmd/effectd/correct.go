@@ -1,0 +1,159 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// correctCmd signs a correction of the cost of a settled effect.
+type correctCmd struct {
+	target
+	effectRef
+	Cost       events.Amounts `placeholder:"UNIT=N" help:"The effect's new total cost in a unit. Other units keep their cost."`
+	ReleaseKey bool           `help:"Release the effect's business key, so that the action can be requested again. Requires a cost of zero."`
+	Source     string         `required:"" placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
+	Reference  string         `required:"" placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
+	Who        string         `placeholder:"TEXT" help:"Person who checked the evidence (default: the current user)."`
+	Yes        bool           `short:"y" help:"Sign without prompting for confirmation."`
+}
+
+// Validate checks that there is something to correct. It is called by the kong parser.
+func (c *correctCmd) Validate() error {
+	if len(c.Cost) == 0 && !c.ReleaseKey {
+		return clierr.Usage("specify the effect's new total cost with --cost UNIT=N", "")
+	}
+	return c.effectRef.Validate()
+}
+
+// Run implements the command.
+func (c *correctCmd) Run(e *env) error {
+	return c.callWithIdentity(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error { return c.correct(e, who, l) })
+}
+
+func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) error {
+	status, err := l.Status(e.ctx)
+	if err != nil {
+		return err
+	}
+	if status.Format < 4 {
+		return clierr.Hint(wire.NewError(wire.Unsupported, "corrections require log format 4"), "once every node is running this "+
+			"version, run effectd ledger upgrade")
+	}
+	x, err := l.Get(e.ctx, c.buildGetRequest())
+	if err != nil {
+		return err
+	}
+	operator := events.ActorOf(who.Tenant, who.Principal)
+	r := wire.CorrectRequest{EffectID: x.EffectID, Cost: c.Cost, ReleaseKey: c.ReleaseKey,
+		Evidence: events.CanonicalOf(newEvidenceDocument(cmp.Or(c.Who, string(operator)), c.Source, c.Reference))}
+	if x.Repeat, err = checkCorrection(&x, &r); err != nil || x.Repeat {
+		return e.showEffect(&x, err, false)
+	}
+	s := policy.Correction{V: events.Format, LedgerID: status.LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest, Cost: r.Cost,
+		EvidenceSHA256: events.DigestBytes(r.Evidence), Number: len(x.Corrections) + 1, ReleaseKey: r.ReleaseKey, Operator: operator}
+	if err := e.confirm(c.Yes, func(p *page) { printCorrection(p, &s, &x, r.Evidence) }); err != nil {
+		return err
+	}
+	// The correction closes every open contradiction, so none may have arrived during the prompt.
+	current, err := l.Get(e.ctx, wire.GetRequest{EffectID: x.EffectID})
+	if err != nil {
+		return err
+	}
+	if len(current.Contradicted) != len(x.Contradicted) || (current.Completion == nil) != (x.Completion == nil) {
+		return explainCorrection(wire.NewError(wire.RevisionMismatch, "nothing was signed, because new evidence arrived for the effect"))
+	}
+	s.IssuedAt = events.InstantOf(e.now())
+	signed, err := who.Sign(s.Text())
+	if err != nil {
+		return err
+	}
+	r.Statement, r.Signature, r.PublicKey = signed.Statement, signed.Signature, signed.PublicKey
+	x, err = client.Call[wire.CorrectRequest, wire.Effect](e.ctx, l, wire.EffectCorrect, r)
+	return e.showEffect(&x, explainCorrection(markOutcomeUnknown(err)), false)
+}
+
+// checkCorrection reports whether r is already recorded for x, and returns an error if r must not be
+// signed. Each run of the command signs a new statement with the next number, so the ledger cannot
+// recognize a repeated command. Without this check, one could undo a later correction.
+func checkCorrection(x *wire.Effect, r *wire.CorrectRequest) (repeat bool, err error) {
+	switch {
+	case x.Operation == "":
+		return false, clierr.Hint(wire.NewError(wire.IllegalTransition, "the effect has been collected, so its cost can no longer be corrected"),
+			"to see what was recorded, run: effectd history EFFECT")
+	case x.State == wire.StateUnknown:
+		return false, clierr.Hint(wire.NewError(wire.IllegalTransition, "the effect's outcome is unknown, and only a settled effect can be corrected"),
+			"record the proven outcome and its cost: effectd settle EFFECT --outcome OUTCOME --cost UNIT=N")
+	case x.State != wire.StateSettled:
+		return false, wire.NewError(wire.IllegalTransition, "the effect is "+string(x.State)+", and only a settled effect can be corrected")
+	}
+	i := slices.IndexFunc(x.Corrections, func(c wire.Correction) bool {
+		return maps.Equal(c.Cost, r.Cost) && c.ReleaseKey == r.ReleaseKey && c.Evidence.SHA256 == events.DigestBytes(r.Evidence)
+	})
+	if i < 0 {
+		return false, nil
+	}
+	if f := words.ForecastCorrection(x, r.Cost, r.ReleaseKey); isSameCost(f.Before, f.After) && x.ContradictionsOpen == 0 && i == len(x.Corrections)-1 {
+		return true, nil
+	}
+	return false, clierr.Hint(wire.NewError(wire.RevisionMismatch, fmt.Sprintf("this is already recorded as correction %d, and the effect has changed since", i+1)),
+		"review the effect with effectd get EFFECT; to record this cost again, pass a new --reference")
+}
+
+// isSameCost reports whether two costs are equal. A missing unit counts as zero.
+func isSameCost(a, b events.Amounts) bool {
+	for _, u := range slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b)) {
+		if a[u] != b[u] {
+			return false
+		}
+	}
+	return true
+}
+
+// explainCorrection adds the next step to the errors whose usual hint does not fit a correction.
+func explainCorrection(err error) error {
+	var refusal *wire.Error
+	if !errors.As(err, &refusal) {
+		return err
+	}
+	next := map[wire.Code]string{
+		wire.PolicyDenied: `a policy that was created before 0.4.0 lacks this action; the owner can add Action::"correct" to the ` +
+			`actions of "operators-oversee" in policy.cedar, and then run: effectd policy apply`,
+		wire.RevisionMismatch: "review the effect with effectd get EFFECT, and run this command again if the correction is still right",
+		wire.ApprovalInvalid:  "check that the key belongs to this operator and that this machine's clock is right",
+	}[refusal.Code]
+	if next == "" {
+		return err
+	}
+	return clierr.Hint(err, "%s", next)
+}
+
+// printCorrection prints the statement to sign, and what it changes.
+func printCorrection(p *page, s *policy.Correction, x *wire.Effect, evidence events.Raw) {
+	f := words.ForecastCorrection(x, s.Cost, s.ReleaseKey)
+	p.field("correction", strconv.Itoa(s.Number)+" of "+string(x.Operation)+" "+x.Resource)
+	p.field("state", describeState(x))
+	p.field("old cost", formatCost(f.Before))
+	p.field("new cost", formatCost(f.After))
+	printKeyForecast(p, x, f)
+	for i := len(x.Contradicted) - x.ContradictionsOpen; i < len(x.Contradicted); i++ {
+		p.field("closes", describeContradiction(&x.Contradicted[i]))
+	}
+	p.field("evidence", display.Fields(evidence))
+	p.field("effect", string(s.EffectID))
+	p.field("binding", string(s.BindingDigest))
+	p.field("ledger", string(s.LedgerID))
+	p.field("signed by", string(s.Operator))
+}

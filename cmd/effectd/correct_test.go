@@ -1,0 +1,143 @@
+package main
+
+import (
+	"io"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// A declined payment is paid again, and a webhook then proves the first one. Every view shows the
+// contradiction and the cost until an operator corrects it.
+func TestContradictionIsShownAndCorrected(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, uniqueInvoice, "")
+	first, second := b.pay("first", "a", 402), b.pay("second", "a", 201)
+	b.do("list", "--contradicted").want(t, 0).wantStdout(t, "no effects")
+	b.notify(first, "paid", "ch_1", "recorded")
+	b.wantSpent(10000)
+
+	const open = "failed, contradicted in outcome (open)"
+	at := b.get(first).Position.String()
+	for _, view := range [][]string{{"get", first}, {"get", first, "--as-of", at}, {"list"}, {"list", "--contradicted", "--as-of", at}, {"history", first}, {"receipt", first}} {
+		b.do(view...).want(t, 0).wantStdout(t, open, "usd_cents 5000")
+	}
+	b.do("get", first).wantStdout(t, "OPEN: succeeded, reference ch_1; differs in outcome").wantStderr(t, "effectd correct "+first, "effectd acknowledge "+first)
+	if r := b.do("list", "--contradicted").want(t, 0).wantStdout(t, first); strings.Contains(r.out, second) {
+		t.Errorf("list --contradicted has the uncontradicted effect %s, want only %s:\n%s", second, first, r.out)
+	}
+	b.do("list", "--csv", "--contradicted").want(t, 0).wantStdout(t, `,5000,0,"outcome",1,0,`)
+	b.do("run", "get", "r").want(t, 0).wantStdout(t, "contradicted", "1 effect")
+	b.do("report").want(t, 0).wantStderr(t, "effectd list --contradicted")
+	b.do("watch", "--from", "1", "--type", "contradicted", "-n", "1").want(t, 0).wantStdout(t, first, "outcome")
+
+	returned := withEvidence("return 1", "correct", first, "--cost", "usd_cents=0", "--data", b.dir)
+	if r := effectdWithStdin(t, "no\n", returned...).want(t, 1); !containsInOrder(r.err, "old cost", "usd_cents 5000", "new cost", "usd_cents 0", "closes", "nothing was signed") {
+		t.Errorf("want the old cost, the new cost and the contradiction before the prompt:\n%s", r.err)
+	}
+	b.wantSpent(10000)
+	effectdWithStdin(t, "yes\n", returned...).want(t, 0).wantStdout(t, "(closed), corrected", "correction 1", "return 1")
+	effectd(t, returned...).want(t, 0).wantStdout(t, "repeat")
+	b.notify(first, "paid", "ch_1", "ignored")
+	b.wantSpent(5000)
+	b.do("list", "--contradicted").want(t, 0).wantStdout(t, "no effects")
+	b.do("history", first).want(t, 0).wantStdout(t, "corrected", "cost now")
+
+	// Repeating the first command does not undo a later correction.
+	b.do(withEvidence("fee 2", "correct", first, "--cost", "usd_cents=30")...).want(t, 0).wantStdout(t, "correction 2")
+	effectd(t, returned...).want(t, 1).wantStderr(t, "revision_mismatch", "correction 1", "new --reference")
+	b.wantSpent(5030)
+	b.close(1)
+}
+
+// Both attempts of a step were charged, and a webhook names the charge that the ledger does not have.
+func TestOtherReferenceIsAcknowledged(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "")
+	b.pay("s", "a", 429)
+	paid := b.pay("s", "a", 201, "--retry")
+	b.notify(paid, "paid", "ch_1", "recorded")
+	b.do("get", paid).want(t, 0).wantStdout(t, "OPEN: succeeded, reference ch_1; differs in provider reference")
+	b.wantSpent(5000)
+	b.do("acknowledge", paid, "--reason", "credit note 7").want(t, 0).wantStdout(t, "(closed)", "credit note 7")
+	b.do("list", "--contradicted").want(t, 0).wantStdout(t, "no effects")
+
+	// A correction is not signed if a contradiction arrives during the prompt.
+	answer, answers := io.Pipe()
+	defer answers.Close()
+	prompt := invocation{}.startInBackground(t, answer, nopWriteCloser{io.Discard}, withEvidence("1", "correct", paid, "--cost", "usd_cents=10", "--data", b.dir)...)
+	eventually(t, "the command prompts", func() bool { return strings.Contains(prompt.errs.String(), "Sign this?") })
+	b.notify(paid, "paid", "ch_9", "recorded")
+	if _, err := io.WriteString(answers, "yes\n"); err != nil {
+		t.Fatal(err)
+	}
+	cmdResult{code: prompt.wait(t), err: prompt.errs.String()}.want(t, 1).wantStderr(t, "new evidence arrived")
+	b.do("list", "--contradicted").want(t, 0).wantStdout(t, paid)
+	b.close(1)
+}
+
+type nopWriteCloser struct{ io.Writer }
+
+func (nopWriteCloser) Close() error { return nil }
+
+func TestSettlementStatesCostAndKey(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, uniqueInvoice, "")
+
+	// Without --cost, a failure is charged in full and keeps its key, until it is corrected.
+	full := b.pay("a1", "a", 500)
+	b.do(withEvidence("1", "correct", full, "--cost", "usd_cents=0")...).want(t, 1).wantStderr(t, "illegal_transition", "effectd settle "+full)
+	effectdWithStdin(t, "no\n", withEvidence("1", "settle", full, "--outcome", "failed", "--data", b.dir)...).want(t, 0).
+		wantStderr(t, "usd_cents 5000 (the maximum cost)", "a stays held", "effectd correct "+full)
+	b.do(withEvidence("1", "settle", full, "--outcome", "failed", "--cost", "usd_cents=0")...).want(t, 1).wantStderr(t, "effectd correct")
+	b.wantSpent(5000)
+	b.do(payArgs("a2", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "--release-key")
+	b.do(withEvidence("1", "correct", full, "--cost", "usd_cents=1", "--release-key")...).want(t, 1).wantStderr(t, "cannot be released", "release_key")
+	b.do(withEvidence("1", "correct", full, "--cost", "usd_cent=0")...).want(t, 1).wantStderr(t, "cost.usd_cent")
+	b.do(withEvidence("1", "correct", full, "--cost", "usd_cents=0", "--release-key")...).want(t, 0).wantStdout(t, "business key released")
+	b.pay("a3", "a", 201)
+	b.wantSpent(5000)
+
+	// A lower cost is signed, and a failure at no cost releases the key.
+	free := withEvidence("2", "settle", b.pay("b1", "b", 500), "--outcome", "failed", "--cost", "usd_cents=0", "--data", b.dir)
+	effectdWithStdin(t, "no\n", free...).want(t, 1).wantStderr(t, "usd_cents 0", "b is released", "nothing was signed")
+	effectd(t, free...).want(t, 0)
+	b.pay("b2", "b", 201)
+	b.wantSpent(10000)
+
+	found := b.pay("c1", "c", 500)
+	b.do(withEvidence("3", "settle", found, "--outcome", "succeeded", "--cost", "usd_cents=4000", "--provider-ref", "ch_77")...).want(t, 0).wantStdout(t, "ch_77")
+	b.notify(found, "paid", "ch_77", "ignored")
+	b.wantSpent(14000)
+
+	// A job that fails at no cost returns its charge, whether the service or an operator reports it.
+	job := b.pay("d1", "d", 202)
+	b.notify(job, "returned", "", "recorded")
+	b.do("get", job).want(t, 0).wantStdout(t, "released usd_cents 5000", "first settled at usd_cents 5000")
+	job = b.pay("d2", "d", 202)
+	b.do(withEvidence("4", "settle", job, "--outcome", "failed", "--cost", "usd_cents=0")...).want(t, 0).wantStderr(t, "instead of usd_cents 5000", "d is released")
+	b.pay("d3", "d", 201)
+	b.wantSpent(19000)
+	b.close(3)
+}
+
+// The default policy of an earlier release does not grant the action "correct". The change that the
+// hint describes is enough. Settling needs neither that action nor "observe".
+func TestCorrectionNamesMissingPolicyAction(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "")
+	replace := func(old, with string) {
+		editFile(t, filepath.Join(b.dir, "policy.cedar"), func(text string) string { return strings.Replace(text, old, with, 1) })
+		b.do("policy", "apply").want(t, 0)
+	}
+	id := b.pay("s", "a", 500)
+	replace(`Action::"correct", Action::"acknowledge", Action::"observe"]`, `Action::"acknowledge"]`)
+	b.do(withEvidence("1", "settle", id, "--outcome", "succeeded")...).want(t, 0)
+	replace(`Action::"acknowledge"]`, `Action::"acknowledge", Action::"observe"]`)
+	correct := withEvidence("2", "correct", id, "--cost", "usd_cents=0")
+	b.do(correct...).want(t, 1).wantStderr(t, "policy_denied", `add Action::"correct"`, "operators-oversee", "effectd policy apply")
+	replace(`Action::"observe"]`, `Action::"observe", Action::"correct"]`)
+	b.do(correct...).want(t, 0)
+	b.wantSpent(0)
+	b.close(0)
+}
