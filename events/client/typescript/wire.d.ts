@@ -652,6 +652,7 @@ export interface Operation {
   retired?: boolean;
   input?: unknown;
   units: string[];
+  exposes?: string[];
   cost?: Record<string, string>;
   outcomes?: boolean;
   supports: Record<string, boolean>;
