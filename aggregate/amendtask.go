@@ -52,7 +52,7 @@ func (c AmendTask) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	chain := t.s.taskWithAncestors(c.Tenant, c.Request.TaskID)
-	if len(chain) == 0 || !t.s.MaySeeTask(c.Caller, chain[0]) {
+	if len(chain) == 0 || !t.s.MaySeeTask(c.Caller, chain[0]) && !t.s.hasOpened(chain[0], c.Actor()) {
 		return wire.NoSuchTask("task_id")
 	}
 	task := chain[0]
@@ -89,12 +89,12 @@ func (c AmendTask) decide(t *draft) *wire.Error {
 // checkProducer checks that the calling producer may amend chain[0], the target task.
 func (c AmendTask) checkProducer(t *draft, chain []*Task) *wire.Error {
 	switch task := chain[0]; {
-	case len(chain) > 1 && task.OpenedBy == c.Actor() && !t.s.Holds(chain[1], c.Actor()):
-		return wire.FieldError(wire.Forbidden, "task_id", "a producer must be a holder of the parent task to amend this task")
-	case len(chain) == 1 || !t.s.isOpener(task, c.Actor()):
+	case len(chain) == 1 || !t.s.hasOpened(task, c.Actor()):
 		return wire.FieldError(wire.Forbidden, "task_id", "only an operator or the producer that opened the task can amend it")
 	case task.Amended != nil && task.Amended.ByOperator:
 		return wire.FieldError(wire.Forbidden, "task_id", "an operator has amended the task, so only an operator can amend it again")
+	case !t.s.isOpener(task, c.Actor()):
+		return wire.FieldError(wire.Forbidden, "task_id", "a producer must be a holder of the parent task to amend this task")
 	}
 	return nil
 }

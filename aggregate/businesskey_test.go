@@ -13,11 +13,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// These constants identify the versions of the [rehearsal.Bill] contract.
+// These constants identify the kinds of the [rehearsal.Bill] contract.
 const (
 	billRefusesDuplicates = iota + 1
 	billRequiresDuplicateApproval
 	billHoldsKeyForever
+	billHasNoKey
 )
 
 // billFixture is a test ledger in which the "bill" operation is registered. All of its requests use
@@ -29,15 +30,26 @@ type billFixture struct {
 
 func newBillFixture(t *testing.T) *billFixture {
 	w := &billFixture{retryFixture: newRetryFixture(t)}
-	for version := range int64(3) {
-		w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Bill(version + 1)})
-	}
 	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
 	return w
 }
 
-// newBillCommand returns a submit command with a new run and step.
-func (w *billFixture) newBillCommand(c aggregate.Caller, version int64, amount int) aggregate.Prepare {
+// govern makes sure that the newest version has the `unique` section of the given kind.
+func (w *billFixture) govern(kind int64) {
+	if newest := w.State.Operation("bill", 0); newest == nil {
+		w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Bill(kind)})
+	} else if v := newest.Contract.Version; (v-kind)%rehearsal.BillKinds != 0 {
+		w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Bill((v/rehearsal.BillKinds+1)*rehearsal.BillKinds + kind)})
+	}
+}
+
+// newBillCommand returns a submit command with a new run and step, for a version of the given kind.
+func (w *billFixture) newBillCommand(c aggregate.Caller, kind int64, amount int) aggregate.Prepare {
+	w.govern(kind)
+	return w.billCommand(c, w.State.Operation("bill", 0).Contract.Version, amount)
+}
+
+func (w *billFixture) billCommand(c aggregate.Caller, version int64, amount int) aggregate.Prepare {
 	w.steps++
 	name := fmt.Sprint("step-", w.steps)
 	cmd := rehearsal.PrepareAs(c, wire.PrepareRequest{TaskID: "t", Operation: "bill", Version: version,
@@ -53,9 +65,9 @@ func (w *billFixture) submitAndClaim(version int64) events.EffectID {
 
 func (w *billFixture) isKeyHeld() bool {
 	w.t.Helper()
-	cmd := w.newBillCommand(rehearsal.Other, billRefusesDuplicates, 5)
+	cmd := w.billCommand(rehearsal.Other, 0, 5)
 	cmd.Admit = false
-	return w.view(w.mustDo(cmd)).Reason == events.ReasonDuplicate
+	return w.view(w.mustDo(cmd)).State != wire.StatePermitted
 }
 
 func (w *billFixture) pendingApproval(id events.EffectID) *wire.Pending {
@@ -159,13 +171,13 @@ func TestDuplicateApprovalIdentifiesOriginal(t *testing.T) {
 	w := newBillFixture(t)
 	early := w.mustDo(w.newBillCommand(rehearsal.Other, billRequiresDuplicateApproval, 101))
 	stale := w.Approve(rehearsal.Approver, early)
-	first := w.submitAndClaim(billRefusesDuplicates)
+	first := w.submitAndClaim(billRequiresDuplicateApproval)
 	wantRefusal(t, w.Do(stale), wire.ApprovalInvalid)
 
 	second := w.mustDo(w.newBillCommand(rehearsal.Other, billRequiresDuplicateApproval, 5))
 	p := w.pendingApproval(second)
 	if d := p.Duplicate; d.EffectID != first || !d.Unsettled || d.Effect.State != wire.StateDispatched ||
-		!strings.Contains(p.Statement, `"lifts":{"duplicate_of":"`+string(first)+`"}`) || !strings.HasPrefix(p.Reason, "an earlier effect has not been settled") {
+		!strings.Contains(p.Statement, `"lifts":{"duplicate_of":"`+string(first)+`","holders":["`+string(first)+`"]}`) || !strings.HasPrefix(p.Reason, "an earlier effect has not been settled") {
 		t.Errorf("pending: %+v", p)
 	}
 	for _, lifts := range []any{map[string]any{}, map[string]any{"duplicate_of": early}, map[string]any{"duplicate_of": "x"}} {

@@ -84,10 +84,15 @@ func (s *State) activeHolders(t *Task) []events.Actor {
 	return slices.DeleteFunc(slices.Clone(t.Holders), func(h events.Actor) bool { return !s.Holds(t, h) })
 }
 
-// isOpener reports whether the user who currently has the given name opened the task, and still
-// holds the parent from which that authority came.
+// hasOpened reports whether the task was opened by the user who currently has the given name.
+func (s *State) hasOpened(t *Task, name events.Actor) bool {
+	return t.OpenedBy == name && s.isOwnerSince(name, t.Opened)
+}
+
+// isOpener reports whether the user has the authority of a task's opener. That authority comes from
+// the parent, so it ends when the user no longer holds the parent.
 func (s *State) isOpener(t *Task, name events.Actor) bool {
-	if t.OpenedBy != name || !s.isOwnerSince(name, t.Opened) {
+	if !s.hasOpened(t, name) {
 		return false
 	}
 	parent := s.Task(t.Tenant, t.Parent)

@@ -24,12 +24,19 @@ forbid(principal, action == Action::"commit", resource == Operation::"bill") whe
 // BillWithin is how long a successful effect holds its business key in versions 1 and 2 of [Bill].
 const BillWithin = 2 * time.Minute
 
+// BillKinds is the number of different versions of [Bill].
+const BillKinds = 4
+
 // Bill returns a version of the operation "bill", which is like [RetryingCharge] but uses the
 // account as the business key. Version 1 refuses duplicates. Version 2 requires an approval for
 // duplicates. Version 3 refuses duplicates and never releases the key of a successful effect.
+// Version 4 has no key, and later versions repeat these [BillKinds] kinds.
 func Bill(version int64) *operation.Contract {
-	unique := map[int64]string{1: ", within: 2m", 2: ", within: 2m, duplicate: approval"}[version]
+	unique := map[int64]string{1: ", within: 2m", 2: ", within: 2m, duplicate: approval"}[version%BillKinds]
 	text := strings.Replace(RetryingCharge().Text, "name: charge\nversion: 3\n", fmt.Sprintf("name: bill\nversion: %d\n", version), 1)
+	if version%BillKinds == 0 {
+		return Contract(text)
+	}
 	return Contract(text + `unique: {key: "account/${payload.account}"` + unique + "}\n")
 }
 
@@ -39,10 +46,13 @@ func (w *Walker) Billing() aggregate.Command {
 	if w.State.Format() < 3 {
 		return w.randomPrepare()
 	}
-	for version := int64(1); version <= 3; version++ {
-		if w.State.Operation("bill", version) == nil {
-			return aggregate.RegisterOperation{Contract: Bill(version)}
-		}
+	newest := int64(0)
+	for w.State.Operation("bill", newest+1) != nil {
+		newest++
+	}
+	// The versions that allow duplicates stay the newest for longest, because they have the most cases.
+	if newest < 2 || w.Pick(map[bool]int{true: 64, false: 12}[newest%BillKinds == 2]) == 0 {
+		return aggregate.RegisterOperation{Contract: Bill(newest + 1)}
 	}
 	if text, _, _ := w.State.Policy(); strings.HasPrefix(text, Policy) && !strings.Contains(text, billPolicies) {
 		return aggregate.ChangePolicy{Text: text + billPolicies}
@@ -75,7 +85,7 @@ func (w *Walker) Billing() aggregate.Command {
 		return w.Retrying()
 	}
 	account := []string{"a", "A", " a", "ａ", "b", "B\t", "c"}[w.Pick(7)]
-	r := wire.PrepareRequest{TaskID: "t", Operation: "bill", Version: []int64{1, 1, 2, 2, 2, 3}[w.Pick(6)],
+	r := wire.PrepareRequest{TaskID: "t", Operation: "bill", Version: newest - int64(w.Pick(int(min(newest, BillKinds)))),
 		Payload:       events.Raw(fmt.Sprintf(`{"account":%q,"amount":%d}`, account, []int{0, 5, 5, 101}[w.Pick(4)])),
 		SealedContext: Sealed(w.pickRunID(), events.CausalID(fmt.Sprint("bill-", w.Pick(1000))))}
 	if w.State.Task("main", w.shortLivedTaskID()) != nil {
