@@ -22,18 +22,20 @@ type keyChecker struct {
 	blocked bool
 	clock   int // number of events so far
 	seen    map[string]int
+	newest  int64 // the newest version of "bill"
 }
 
 type trackedBill struct {
-	business   string
-	version    int64
-	preparedAt int
-	statement  string
-	possible   bool           // the effect may have happened
-	until      events.Instant // the end of the `within` period; zero if that period has not begun
-	disputedAt int            // event number of the latest contradiction
-	pending    bool           // the effect is an accepted job that has not completed
-	succeeded  bool
+	business    string
+	version     int64
+	preparedAt  int
+	statement   string
+	possible    bool           // the effect may have happened
+	until       events.Instant // the end of the `within` period; zero if that period has not begun
+	disputedAt  int            // event number of the latest contradiction
+	pending     bool           // the effect is an accepted job that has not completed
+	succeeded   bool
+	resubmitted bool
 }
 
 func newKeyChecker(seen map[string]int) *keyChecker {
@@ -53,7 +55,7 @@ func (k *keyChecker) checkEntries(t rapid.TB, entries []events.Stored) {
 func (k *keyChecker) otherKeyHolders(b *trackedBill, at events.Instant) map[events.EffectID]*trackedBill {
 	all := map[events.EffectID]*trackedBill{}
 	for id, other := range k.bills {
-		if other != b && other.business == b.business && other.possible && (other.until == 0 || at < other.until) {
+		if other != b && b.business != "" && other.business == b.business && other.possible && (other.until == 0 || at < other.until) {
 			all[id] = other
 		}
 	}
@@ -68,19 +70,31 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		return
 	}
 	b := k.bills[ev.EffectID]
+	if d, ok := ev.Data.(events.OperationRegistered); ok {
+		k.newest = d.Version
+	}
+	if _, isNew := ev.Data.(events.Prepared); !isNew && b == nil {
+		return
+	}
 	switch d := ev.Data.(type) {
 	case events.Prepared:
 		var payload struct{ Account string }
-		if err := json.Unmarshal(d.Payload, &payload); err != nil || k.blocked {
+		if err := json.Unmarshal(d.Payload, &payload); err != nil || k.blocked && k.kind(d.Binding.OperationVersion) != billHasNoKey {
 			t.Fatalf("%s is prepared; missing history: %v; payload: %v", ev.EffectID, k.blocked, err)
 		}
 		account := strings.ToLower(strings.TrimSpace(strings.ReplaceAll(payload.Account, "ａ", "a")))
 		k.bills[ev.EffectID] = &trackedBill{business: fmt.Sprint(ev.Tenant, " ", account), version: d.Binding.OperationVersion, preparedAt: k.clock}
+		if k.kind(d.Binding.OperationVersion) == billHasNoKey {
+			k.bills[ev.EffectID].business = ""
+		}
 	case events.Permitted:
 		b.statement = d.Permit.Statement
 	case events.Admitted:
 		k.checkAdmission(t, ev, b)
 	case events.Dispatched:
+		if b.business == "" && k.kind(b.version) != billHasNoKey {
+			t.Fatalf("%s is claimed without a key, although its operation has one", ev.EffectID)
+		}
 		for id, rival := range k.otherKeyHolders(b, ev.Time) {
 			if rival.disputedAt > b.preparedAt {
 				t.Fatalf("%s is claimed after the contradiction of %s", ev.EffectID, id)
@@ -99,13 +113,24 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 			k.seen["ended by a contradiction"]++
 		}
 		b.pending = d.Means == events.MeansAccepted
-		b.recordOutcome(ev.Time, d.Outcome, d.Cost["usd_cents"] == 0 && d.Cost["bytes"] == 0 && !d.CostInvalid)
+		b.recordOutcome(k, ev.Time, d.Outcome, d.Cost["usd_cents"] == 0 && d.Cost["bytes"] == 0 && !d.CostInvalid)
+		b.possible = b.possible || d.Late && b.resubmitted && d.Outcome == events.OutcomeNoEffect
+	case events.ReconcileStarted:
+		b.resubmitted = b.resubmitted || d.Method == events.MethodResubmitSameKey
 	case events.Completed:
 		b.pending = false
-		b.recordOutcome(ev.Time, d.Outcome, d.ZeroCost)
+		b.recordOutcome(k, ev.Time, d.Outcome, d.ZeroCost)
 	case events.Contradicted:
 		b.possible, b.disputedAt, b.succeeded = true, k.clock, b.succeeded || d.Outcome == events.OutcomeSucceeded
-		b.recordOutcome(ev.Time, "", false)
+		b.recordOutcome(k, ev.Time, "", false)
+	case events.Corrected:
+		if d.ReleaseKey {
+			k.seen["released by an operator"]++
+			b.possible = false
+		} else if !b.possible && d.Cost["usd_cents"] > 0 {
+			b.possible, b.disputedAt = true, k.clock
+			b.recordOutcome(k, ev.Time, "", false)
+		}
 	default:
 	}
 }
@@ -121,20 +146,30 @@ func (k *keyChecker) checkAdmission(t rapid.TB, ev *events.Event, b *trackedBill
 		return
 	}
 	for id := range rivals {
-		if b.version == 2 && strings.Contains(b.statement, `"duplicate_of":"`+string(id)+`"`) {
-			k.seen["approved"]++
-			return
+		if !strings.Contains(b.statement, `"`+string(id)+`"`) {
+			t.Fatalf("%s is admitted although %s may have happened for %q, and no approver was shown it", ev.EffectID, id, b.business)
 		}
 	}
-	t.Fatalf("%s is admitted although %d effects for %q may have happened", ev.EffectID, len(rivals), b.business)
+	k.seen["approved"]++
 }
 
-func (b *trackedBill) recordOutcome(at events.Instant, o events.Outcome, free bool) {
+// kind returns the kind of `unique` section that governs a version: that of the newest version, if
+// it has one.
+func (k *keyChecker) kind(version int64) int64 {
+	if k.newest%rehearsal.BillKinds != 0 {
+		version = k.newest
+	}
+	return (version-1)%rehearsal.BillKinds + 1
+}
+
+func (b *trackedBill) recordOutcome(k *keyChecker, at events.Instant, o events.Outcome, free bool) {
 	if b.pending {
 		return
 	}
-	if b.succeeded = b.succeeded || o == events.OutcomeSucceeded; b.succeeded && b.version != 3 {
-		b.until = at.Add(rehearsal.BillWithin)
+	if b.succeeded = b.succeeded || o == events.OutcomeSucceeded; b.succeeded {
+		if b.until = 0; k.kind(b.version) < billHoldsKeyForever {
+			b.until = at.Add(rehearsal.BillWithin)
+		}
 	}
 	if b.disputedAt == 0 && (o == events.OutcomeNoEffect || o == events.OutcomeFailed && free) {
 		b.possible = false
@@ -184,7 +219,7 @@ func TestBusinessKeyAllowsOnlyOneEffect(t *testing.T) {
 		}
 		checkAuditAndDigest(t, w.World)
 	})
-	for _, situation := range []string{"refused", "approved", "after within", "ended by a contradiction"} {
+	for _, situation := range []string{"refused", "approved", "after within", "ended by a contradiction", "released by an operator"} {
 		if seen[situation] == 0 {
 			t.Errorf("the runs never reached %q: %v", situation, seen)
 		}

@@ -1,6 +1,7 @@
 package aggregate_test
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -104,6 +105,7 @@ type oracleTask struct {
 	limits    []oracleLimit
 	zone      *time.Location
 	zoneSince int
+	counters  map[events.TaskLimit]int // for each unit, window and scope, the event from which it is counted
 }
 
 type oracleLimit struct {
@@ -112,11 +114,12 @@ type oracleLimit struct {
 }
 
 type oracleEffect struct {
-	prepared events.Prepared
-	lifted   []events.LiftedLimit
-	admitted events.Instant // zero until the effect is admitted
-	holds    bool
-	costs    []oracleCost
+	prepared           events.Prepared
+	lifted             []events.LiftedLimit
+	admitted           events.Instant // the time that determines the effect's window; zero until it is admitted
+	beforeResubmission events.Instant
+	holds              bool
+	costs              []oracleCost
 }
 
 type oracleCost struct {
@@ -129,7 +132,7 @@ func (o *limitOracle) checkEvent(ev *events.Event) error {
 	e, task := o.effects[ev.EffectID], o.tasks[ev.TaskID]
 	switch d := ev.Data.(type) {
 	case events.TaskOpened:
-		o.tasks[ev.TaskID] = &oracleTask{parent: d.Parent, zone: time.UTC}
+		o.tasks[ev.TaskID] = &oracleTask{parent: d.Parent, zone: time.UTC, counters: map[events.TaskLimit]int{}}
 	case events.TaskAmended:
 		o.amend(task, d)
 	case events.Prepared:
@@ -147,12 +150,26 @@ func (o *limitOracle) checkEvent(ev *events.Event) error {
 		if d.Reservation != nil {
 			e.admitted, e.holds = ev.Time, len(d.Reservation.Lines) > 0
 		}
+	case events.Dispatched:
+		e.admitted = ev.Time
+	case events.ReconcileStarted:
+		if d.Method == events.MethodResubmitSameKey {
+			e.beforeResubmission, e.admitted = e.admitted, ev.Time
+		} else {
+			e.beforeResubmission = e.admitted
+		}
+	case events.ReconcileEnded:
+		if d.Unanswered {
+			e.admitted = e.beforeResubmission
+		}
+	case events.Corrected:
+		e.costs = append(e.costs, oracleCost{o.events, d.Charged}, oracleCost{o.events, negated(d.Released)})
 	case events.Settled:
 		if e.holds = false; d.Outcome != events.OutcomeNoEffect {
 			e.costs = append(e.costs, oracleCost{o.events, d.Cost}, oracleCost{o.events, events.Amounts{"effects": 1}})
 		}
 	case events.Completed:
-		e.costs = append(e.costs, oracleCost{o.events, d.Cost})
+		e.costs = append(e.costs, oracleCost{o.events, d.Cost}, oracleCost{o.events, negated(d.Released)})
 	case events.Contradicted:
 		e.costs = append(e.costs, oracleCost{o.events, d.Cost})
 	}
@@ -166,17 +183,20 @@ func (o *limitOracle) amend(task *oracleTask, d events.TaskAmended) {
 	if d.Limits == nil {
 		return
 	}
-	before := task.limits
 	task.limits = nil
 	for _, l := range *d.Limits {
-		next := oracleLimit{l, o.events}
-		for _, old := range before {
-			if old.Max = l.Max; old.TaskLimit == l {
-				next.since = old.since
-			}
-		}
-		task.limits = append(task.limits, next)
+		usage := events.TaskLimit{Unit: l.Unit, Window: l.Window, Per: l.Per}
+		task.counters[usage] = cmp.Or(task.counters[usage], o.events)
+		task.limits = append(task.limits, oracleLimit{l, task.counters[usage]})
 	}
+}
+
+func negated(a events.Amounts) events.Amounts {
+	out := events.Amounts{}
+	for u, amount := range a {
+		out[u] = -amount
+	}
+	return out
 }
 
 func (e *oracleEffect) maxCost(u events.Unit) int64 {
@@ -213,11 +233,13 @@ func (o *limitOracle) usage(id events.TaskID, l oracleLimit, e *oracleEffect, co
 		if other.holds {
 			sum += other.maxCost(l.Unit)
 		}
+		counted := int64(0) // a release returns no more than the effect has added
 		for _, cost := range other.costs {
 			if cost.event > l.since && counts(other, cost) {
-				sum += cost.amounts[l.Unit]
+				counted = max(0, counted+cost.amounts[l.Unit])
 			}
 		}
+		sum += counted
 	}
 	return sum
 }

@@ -150,7 +150,9 @@ func TestOutcomeDeterminesRetryability(t *testing.T) {
 		end  func(retryFixture) events.EffectID
 	}{
 		{"rule with retry", true, retryFixture.addRateLimitedAttempt},
-		{"not sent", true, report(func(r *aggregate.Result) { r.Retry, r.Reason = false, events.ReasonNotSent })},
+		{"not sent", true, report(func(r *aggregate.Result) {
+			r.Retry, r.Reason, r.Evidence.Rule, r.Evidence.Status = false, events.ReasonNotSent, "", 0
+		})},
 		{"unsendable", true, func(w retryFixture) events.EffectID { return w.mustDo(w.Abandon(w.submit())) }},
 		{"expired after admission", true, func(w retryFixture) events.EffectID { return expire(w, w.submit()) }},
 		{"expired before admission", true, func(w retryFixture) events.EffectID { return expire(w, w.mustDo(held)) }},
@@ -165,9 +167,9 @@ func TestOutcomeDeterminesRetryability(t *testing.T) {
 			end.Unanswered = true
 			return w.mustDo(w.RateLimited(w.mustDo(end)))
 		}},
-		{"rule without retry", false, report(func(r *aggregate.Result) { r.Retry = false })},
-		{"retry claimed for another rule", false, report(func(r *aggregate.Result) { r.Evidence.Rule = "outcomes[0]" })},
-		{"failed", false, report(func(r *aggregate.Result) { r.Outcome = events.OutcomeFailed })},
+		{"rule without retry", false, report(func(r *aggregate.Result) { r.Retry, r.Evidence.Rule = false, "" })},
+		{"retry claimed without a rule", false, report(func(r *aggregate.Result) { r.Evidence.Rule = "" })},
+		{"failed", false, report(func(r *aggregate.Result) { r.Outcome, r.Evidence.Rule = events.OutcomeFailed, "" })},
 		{"unknown", false, report(func(r *aggregate.Result) { r.Outcome, r.Reason = "", events.ReasonTimeout })},
 		{"withdrawn", false, func(w retryFixture) events.EffectID {
 			return w.mustDo(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: w.submit()})
@@ -320,6 +322,7 @@ func TestContradictionEndsTheStep(t *testing.T) {
 		second := w.mustDo(w.Claim(w.mustDo(newRetryWithTask("long"))))
 		w.mustDo(w.Report(first, events.OutcomeSucceeded, nil))
 		w.mustDo(w.RateLimited(second))
+		w.mustDo(aggregate.Acknowledge{Caller: rehearsal.Operator, EffectID: first, Reason: "refunded"})
 		w.Tick(48 * time.Hour)
 		w.mustDo(aggregate.Collect{Limit: 10})
 		if w.State.Effect(first) != nil || w.view(second).Retryable || !w.view(second).StepInDoubt {

@@ -136,6 +136,10 @@ func TestAmendedLimitKeepsUsageButNewLimitStartsFresh(t *testing.T) {
 	// a zero-cost charge is not subject to the limit
 	mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 0))
 	s.setLimits("t")
+	s.pay("t", 30)
+	s.setLimits("t", daily)
+	s.checkLimitUsage("t", 180, 0)
+	daily.Window = "2h"
 	s.setLimits("t", daily)
 	s.checkLimitUsage("t", 0, 0)
 }

@@ -87,8 +87,11 @@ func (w *simulatedLedger) randomTransition(t *rapid.T, id events.EffectID) aggre
 	case e.State == wire.StateUnknown && e.Running() != nil:
 		return aggregate.EndAttempt{EffectID: id, AttemptID: e.Running().AttemptID,
 			Result: aggregate.Result{Outcome: outcome, Reason: events.ReasonReconciled, Evidence: events.Evidence{Source: "query"}}}
-	case e.State == wire.StateUnknown && rapid.Bool().Draw(t, "acknowledge"):
+	case (e.State == wire.StateUnknown || e.OpenContradictions() > 0) && rapid.Bool().Draw(t, "acknowledge"):
 		return aggregate.Acknowledge{Caller: operator, EffectID: id, Reason: "known"}
+	case e.State == wire.StateSettled && rapid.IntRange(0, 3).Draw(t, "unapplied") == 0:
+		return aggregate.ReportUnapplied{Tenant: e.Tenant, RunID: e.Prepared.Context.RunID, CausalID: e.Prepared.Context.CausalID,
+			Operation: e.Operation(), Fingerprint: events.DigestOf(outcome)}
 	case e.State == wire.StateUnknown:
 		return aggregate.StartAttempt{Caller: operator, EffectID: id, Dispatcher: dispatcher}
 	}

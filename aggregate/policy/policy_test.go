@@ -46,7 +46,7 @@ func TestDefaultPolicyAllowsOnlySpecifiedActions(t *testing.T) {
 		t.Fatal(err)
 	}
 	may := map[events.Role]string{
-		events.RoleProducer: "commit", events.RoleOperator: "observe reconcile resubmit settle acknowledge",
+		events.RoleProducer: "commit", events.RoleOperator: "observe reconcile resubmit settle correct acknowledge",
 		events.RoleAuditor: "observe", events.RoleApprover: "observe", events.RoleExecutor: "",
 	}
 	for role, allowed := range may {

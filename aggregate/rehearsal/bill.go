@@ -60,7 +60,9 @@ func (w *Walker) Billing() aggregate.Command {
 	if gap := w.State.Head().Gap; gap != nil && !slices.Contains(gap.Allowed, "bill") && w.Pick(8) == 0 {
 		return aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: Node, Place: "restored", Allowed: []events.OperationName{"bill"}}}
 	}
-	switch w.Pick(16) {
+	switch w.Pick(17) {
+	case 16:
+		return w.randomCorrection()
 	case 0, 1:
 		return w.Approve(Approver, w.pickEffect(wire.StatePrepared))
 	case 2: // approve with a statement whose overrides are missing or made up

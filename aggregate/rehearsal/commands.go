@@ -174,12 +174,20 @@ func (w *World) End(id events.EffectID, o events.Outcome, notFound bool) aggrega
 
 // Settle returns an operator's signed settlement of an unknown effect, with evidence.
 func (w *World) Settle(c aggregate.Caller, id events.EffectID, o events.Outcome) aggregate.SettleByOperator {
+	return w.SettleAt(c, id, o, nil)
+}
+
+// SettleAt is like [World.Settle], and also states a cost unless it is nil.
+func (w *World) SettleAt(c aggregate.Caller, id events.EffectID, o events.Outcome, cost events.Amounts) aggregate.SettleByOperator {
 	document := events.CanonicalOf(map[string]any{"who": c.Actor(), "source": "the service's books", "reference": "ticket 7"})
-	cmd := aggregate.SettleByOperator{Caller: c, EffectID: id, Outcome: o, Evidence: events.Evidence{Named: document, Reference: "ticket 7"}}
+	cmd := aggregate.SettleByOperator{Caller: c, EffectID: id, Outcome: o, Cost: cost, Evidence: events.Evidence{Named: document, Reference: "ticket 7"}}
 	text := map[string]any{"v": 1, "ledger_id": LedgerID, "effect_id": id, "outcome": o,
 		"evidence_sha256": events.DigestBytes(document), "operator": c.Actor(), "issued_at": w.At}
 	if e := w.State.Effect(id); e != nil {
 		text["binding_digest"] = e.Prepared.BindingDigest
+	}
+	if cost != nil {
+		text["cost"] = cost
 	}
 	statement := string(events.CanonicalOf(text))
 	signature, public := sign(c, statement)

@@ -32,7 +32,7 @@ func (w *Walker) Random() aggregate.Command {
 		w.randomReport, w.randomReport, w.randomReport, w.randomSweep, w.randomStartAttempt, w.randomStartAttempt, w.randomEndAttempt, w.randomEndAttempt, w.randomOperatorCommand, w.randomWithdrawOrRevoke, w.randomRunCommand, w.randomTaskCommand, w.randomLedgerCommand,
 		w.Retrying, w.Retrying, w.Retrying, w.Retrying,
 		w.Billing, w.Billing, w.Billing,
-		w.Amending,
+		w.Amending, w.randomCorrection,
 	}
 	if w.Controls {
 		return w.mixInControlCommands(makers[w.Pick(len(makers))]())
