@@ -3,6 +3,7 @@ package audit_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/audit"
@@ -70,6 +71,15 @@ func TestAuditDetectsResultThatItsRuleCannotGive(t *testing.T) {
 					s.Evidence.Source, s.Evidence.Rule = "query", "reconcile.rules[0]"
 				})},
 				{"a rejected resubmission as no_effect", audit.OutcomeUnfounded, "no such rule", editResult(400, "", func(s *events.Settled) { s.Evidence.Source = "resubmit_same_key" })},
+				{"other evidence than the attempt's", audit.OutcomeUnfounded, "attempt", func(p *payouts) (*tamperedLog, events.Position) {
+					id := p.send(p.submit("a"), 0, "")
+					p.do(p.Start(rehearsal.Operator, id, events.MethodQuery))
+					end := p.End(id, events.OutcomeSucceeded, false)
+					end.Result.Means, end.Result.Evidence.Rule = events.MeansCompleted, "reconcile.rules[1]"
+					p.do(end)
+					d := p.tamper()
+					return d, editEvent(d, id, func(_ *event, s *events.Settled) { setNoEffect(s); s.Evidence.Rule = "" })
+				}},
 				{"acceptance as completion", audit.OutcomeUnfounded, "means", editResult(202, "", func(s *events.Settled) { s.Means = events.MeansCompleted })},
 				{"another provider reference", audit.OutcomeUnfounded, "provider reference", editResult(201, paidBody, func(s *events.Settled) { s.ProviderRef = "po_2" })},
 				{"an invented provider reference", audit.OutcomeUnfounded, "provider reference", editResult(202, "", func(s *events.Settled) { s.ProviderRef = "po_2" })},
@@ -102,6 +112,19 @@ func TestAuditDetectsResultThatItsRuleCannotGive(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAuditDetectsEarlyNotFound(t *testing.T) {
+	w := rehearsal.New()
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", chargePayload, "run", "1")).EffectID
+	w.Do(w.Claim(id))
+	w.Do(w.Report(id, events.OutcomeUnknown, nil))
+	w.Do(w.Start(rehearsal.Operator, id, events.MethodQuery))
+	w.Tick(10 * time.Second) // the window passes only after the query has started
+	end := w.End(id, events.OutcomeNoEffect, false)
+	end.Result.Evidence.Status, end.Result.Evidence.Rule = 404, "reconcile.rules[1]"
+	w.Do(end)
+	wantFinding(t, runAudit(w.Entries).First, audit.OutcomeUnfounded, events.Position{Seq: uint64(len(w.Entries)), Index: 1})
 }
 
 func TestAuditDetectsRemovedRule(t *testing.T) {

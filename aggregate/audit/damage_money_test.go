@@ -142,6 +142,15 @@ func TestAuditAppliesMoneyRulesOfTheEntrysFormat(t *testing.T) {
 			d := p.asFormat4()
 			return d, position(findEvent[events.Admitted](d, id, 0))
 		}},
+		{"a key is reused after a resubmission of unknown fate", audit.DuplicateBusinessKey, "same business key", func(p *payouts) (*tamperedLog, events.Position) {
+			p.register(2, uniqueInvoice)
+			first := p.send(p.submit("a"), 0, "")
+			p.do(p.Start(rehearsal.Operator, first, events.MethodResubmitSameKey))
+			p.do(p.report(first, 400, ""))
+			id := p.submit("a")
+			d := p.asFormat4()
+			return d, position(findEvent[events.Permitted](d, id, 0))
+		}},
 		{"a rejected run with a contradiction", audit.IllegalTransition, "in doubt", func(p *payouts) (*tamperedLog, events.Position) {
 			id := p.send(p.submit("a"), 400, "")
 			p.webhook(id, `{"state":"lost"}`)
@@ -197,6 +206,15 @@ func TestAuditDetectsLostAuthority(t *testing.T) {
 			})
 		}
 	}
+	withToken := func(owner aggregate.Caller, lifetime time.Duration) func(*payouts) (*tamperedLog, events.Position) {
+		return func(p *payouts) (*tamperedLog, events.Position) {
+			sha := events.DigestBytes([]byte("token"))
+			user, _ := p.State.User(owner.Actor())
+			p.do(aggregate.AddToken{UserID: user.Identity(), Token: events.Token{ID: events.TokenID(sha), SHA256: sha, User: owner.Actor(), ExpiresAt: p.At.Add(lifetime)}})
+			p.Tick(time.Minute)
+			return withAuth(events.Auth{Source: "token", Strength: "bearer", TokenID: events.TokenID(sha)})(p)
+		}
+	}
 	runForgeries(t, 4, "", []forgery{
 		{"a retry of a revoked step", audit.RetryUnfounded, "revoked", func(p *payouts) (*tamperedLog, events.Position) {
 			first := p.send(p.submit("a"), 429, "")
@@ -223,6 +241,8 @@ func TestAuditDetectsLostAuthority(t *testing.T) {
 			editEvent(d, "", func(ev *event, _ *events.TaskClosed) { ev.TaskID = "child" })
 			return d, at
 		}},
+		{"another user's token", audit.Unauthorized, "token", withToken(rehearsal.Other, time.Hour)},
+		{"an expired token", audit.Unauthorized, "token", withToken(rehearsal.Producer, time.Second)},
 		{"a token that does not exist", audit.Unauthorized, "token", withAuth(events.Auth{Source: "token", Strength: "bearer", TokenID: "0123456789abcdef"})},
 		{"a token without an ID", audit.Unauthorized, "token", withAuth(events.Auth{Source: "token", Strength: "bearer"})},
 		{"a token that claims to be a key", audit.Unauthorized, "token", withAuth(events.Auth{Source: "nkey", Strength: "signature", TokenID: "0123456789abcdef"})},

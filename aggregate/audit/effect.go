@@ -58,6 +58,8 @@ type effectRecord struct {
 	// Conclusive identifies a reconciliation attempt that has determined the effect's outcome. It
 	// is cleared once that outcome has been recorded.
 	Conclusive events.AttemptID `json:"conclusive,omitzero"`
+	// Concluded is the rule and status in that attempt's evidence.
+	Concluded matchedRule `json:"concluded,omitzero"`
 	// Attempts is the number of reconciliation attempts that count toward the attempt limit. It is
 	// reset when the effect is settled.
 	Attempts  int               `json:"attempts,omitzero"`

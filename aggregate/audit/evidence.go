@@ -24,6 +24,12 @@ type verdict struct {
 	providerRef *string        // nil if the event does not record it
 }
 
+// A matchedRule is the name of a rule, and the status of the response that it matched.
+type matchedRule struct {
+	Name   string `json:"name"`
+	Status int64  `json:"status"`
+}
+
 // costTerms describes the costs that a piece of evidence can state. It states nothing in any other
 // unit.
 type costTerms struct {
@@ -43,6 +49,10 @@ func (t costTerms) isOpen(u events.Unit) bool { return t.anyUnit || slices.Conta
 func (a *Audit) checkVerdict(e *effectRecord, v verdict) (rule operation.RuleTerms, cost costTerms, named bool) {
 	b, proof := &e.Prepared.Binding, v.evidence
 	c := a.rules.lookupContract(b)
+	if e.Conclusive != "" && e.Concluded.Name != "" {
+		a.check(ruleContracts, e.Concluded == matchedRule{proof.Rule, proof.Status}, OutcomeUnfounded, "the evidence differs from that of "+
+			"the reconciliation attempt that determined the outcome")
+	}
 	switch {
 	case proof.Source == sourceOperator:
 		a.check(ruleContracts, proof.Rule == "", OutcomeUnfounded, "an operator's evidence names one of the contract's rules")
@@ -68,7 +78,11 @@ func (a *Audit) checkVerdict(e *effectRecord, v verdict) (rule operation.RuleTer
 	if rule.NotFound {
 		rule.Outcome = events.OutcomeNoEffect
 		require(c.Reconcile.NotFoundIsConclusive && e.Completed == nil && !e.isAccepted(), `but "not found" proves nothing about this effect`)
-		require(e.Claim == nil || e.Lost || a.now >= e.Claimed.Add(c.Reconcile.SettlingWindow), "but the contract's settling window had not passed")
+		asked := a.now
+		if a.head.Format >= 4 {
+			asked = e.Started
+		}
+		require(e.Claim == nil || e.Lost || asked >= e.Claimed.Add(c.Reconcile.SettlingWindow), "but the contract's settling window had not passed")
 	}
 	a.checkLazy(ruleContracts, v.outcome == rule.Outcome || v.outcome == "", OutcomeUnfounded, func() string {
 		return fmt.Sprintf("the outcome is recorded as %q, but the rule %s gives %q", v.outcome, proof.Rule, rule.Outcome)

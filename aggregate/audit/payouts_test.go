@@ -94,23 +94,31 @@ func (p *payouts) submit(invoice string) events.EffectID {
 func (p *payouts) send(id events.EffectID, status int64, body string) events.EffectID {
 	p.t.Helper()
 	p.do(p.Claim(id))
+	return p.do(p.report(id, status, body))
+}
+
+func (p *payouts) report(id events.EffectID, status int64, body string) aggregate.Report {
 	report := p.Report(id, events.OutcomeUnknown, nil)
 	if status != 0 {
-		v, _ := p.contract.Classify(operation.Response{Status: status, Body: []byte(body)}, p.input(id))
+		v, _ := p.contract.Classify(operation.Response{Status: status, Body: []byte(body)}, p.input())
 		report.Result = p.result(v, "adapter", status, body)
 		report.Result.Reason = events.ReasonClassified
 	}
-	return p.do(report)
+	return report
 }
 
 func (p *payouts) webhook(id events.EffectID, body string) {
 	p.t.Helper()
-	v, _ := p.contract.ClassifyWebhook(operation.NewWebhookRequest(nil, []byte(body)), p.input(id))
-	p.do(aggregate.ReportWebhook{EffectID: id, Result: p.result(v, aggregate.SourceWebhook, 0, body)})
+	p.do(p.delivery(id, body))
 }
 
-func (p *payouts) input(id events.EffectID) operation.Input {
-	payload, _ := operation.ParsePayload(p.State.Effect(id).Prepared.Payload)
+func (p *payouts) delivery(id events.EffectID, body string) aggregate.ReportWebhook {
+	v, _ := p.contract.ClassifyWebhook(operation.NewWebhookRequest(nil, []byte(body)), p.input())
+	return aggregate.ReportWebhook{EffectID: id, Result: p.result(v, aggregate.SourceWebhook, 0, body)}
+}
+
+func (p *payouts) input() operation.Input {
+	payload, _ := operation.ParsePayload(events.Raw(`{"amount":100}`))
 	return operation.Input{Payload: payload}
 }
 
@@ -140,9 +148,13 @@ func (p *payouts) correction(id events.EffectID, number int, cost events.Amounts
 
 func (p *payouts) correct(id events.EffectID, number int, cost events.Amounts, releaseKey bool) {
 	p.t.Helper()
+	p.do(p.signedCorrection(id, number, cost, releaseKey))
+}
+
+func (p *payouts) signedCorrection(id events.EffectID, number int, cost events.Amounts, releaseKey bool) aggregate.Correct {
 	d := p.correction(id, number, cost, releaseKey)
-	p.do(aggregate.Correct{Caller: rehearsal.Operator, EffectID: id, Cost: cost, ReleaseKey: releaseKey, Evidence: d.Evidence,
-		Signed: &policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey}})
+	return aggregate.Correct{Caller: rehearsal.Operator, EffectID: id, Cost: cost, ReleaseKey: releaseKey, Evidence: d.Evidence,
+		Signed: &policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey}}
 }
 
 func (p *payouts) setLimits(limits ...events.TaskLimit) {

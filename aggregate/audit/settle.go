@@ -271,7 +271,10 @@ func (a *Audit) checkAttemptEnded(e *effectRecord, d events.ReconcileEnded) {
 		e.Resubmitted = e.Started
 	}
 	if d.Result == events.AttemptConclusive {
-		e.Conclusive = d.AttemptID
+		e.Conclusive, e.Concluded = d.AttemptID, matchedRule{}
+		if d.Evidence != nil {
+			e.Concluded = matchedRule{d.Evidence.Rule, d.Evidence.Status}
+		}
 	}
 	if d.Unanswered {
 		a.requireFormat2("a reconciliation attempt that is marked as unanswered")
