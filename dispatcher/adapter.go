@@ -33,6 +33,9 @@ type Shot interface {
 	// deadline includes a monotonic clock reading, and is checked immediately before the first byte
 	// is sent. If ctx is canceled, Fire stops waiting for a response, but its result still reports
 	// accurately whether anything may have been sent.
+	//
+	// The evidence may name one of the contract's rules only if the result is that rule's unchanged
+	// verdict, as from [Judge], because `effectd verify` compares the two.
 	Fire(ctx context.Context, deadline time.Time) aggregate.Result
 }
 

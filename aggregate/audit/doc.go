@@ -18,7 +18,8 @@
 //
 // Invariants:
 //
-//	U1  A log that package aggregate wrote has no findings.
+//	U1  A log that package aggregate wrote has no findings, provided that each
+//	    result that names one of a contract's rules is that rule's verdict.
 //	U2  Whatever a log contains, the audit reports problems only as findings.
 //	U3  The first finding is at the first event that the rules could not have
 //	    produced. Later findings may be consequences of it.
