@@ -34,6 +34,8 @@ type Forecast struct {
 	NeedsSignature bool
 }
 
+const keyReleased = "is released, unless another effect also holds it"
+
 // ForecastSettlement returns the forecast for settling an unknown effect or completing an accepted
 // job. `stated` is the cost that the operator states, if any.
 func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Amounts) Forecast {
@@ -56,7 +58,7 @@ func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Am
 	case outcome == events.OutcomePartial || !IsFree(f.After) || slices.ContainsFunc(x.Contradicted, events.Contradicted.PutsInDoubt):
 		f.Key = "stays held until a correction releases it"
 	default:
-		f.Key = "is released"
+		f.Key = keyReleased
 	}
 	return f
 }
@@ -72,7 +74,7 @@ func ForecastCorrection(x *wire.Effect, cost events.Amounts, releaseKey bool) Fo
 	case releaseKey && x.Means == events.MeansAccepted && x.Completion == nil:
 		f.Key = "cannot be released, because the job has not completed"
 	case releaseKey:
-		f.Key = "is released, so the action can be requested again"
+		f.Key = keyReleased
 	case IsFree(f.Before) && !IsFree(f.After):
 		f.Key = "is held again if it had been released"
 	default:

@@ -72,7 +72,13 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 				return err
 			}
 		}
-		for _, o := range offers {
+		for i, o := range offers {
+			// Before log format 4, the ledger accepts a statement that names only the first holder.
+			if lifts := o.statement.Lifts.OrZero(); lifts.DuplicateOf != "" && len(lifts.Holders) == 0 && slices.ContainsFunc(offers[:i], o.sharesKey) {
+				errs = append(errs, clierr.Hint(fmt.Errorf("effect %s was not approved, because an earlier effect of this command has the same "+
+					"business key", o.effect.EffectID), "only if the action must happen once more, run: effectd approve %s", o.effect.EffectID))
+				continue
+			}
 			signed, err := who.Sign(o.statement.Text())
 			if err != nil {
 				return err
@@ -201,7 +207,7 @@ func printOffers(p *page, all []approvalOffer, now time.Time) {
 		}
 		printDuplicate(p, all[i].effect.Duplicate, all[i].holders, now)
 		if j := slices.IndexFunc(all[:i], all[i].sharesKey); j >= 0 && all[i].statement.Decision == policy.DecisionApprove {
-			p.field("SAME KEY", "effect "+string(all[j].effect.EffectID)+" above has the same business key; while it holds the key, this approval is refused")
+			p.field("SAME KEY", "effect "+string(all[j].effect.EffectID)+" above has the same business key, and this statement does not cover a duplicate of it")
 		}
 		printStatement(p, &all[i].statement, &all[i].effect, now)
 	}

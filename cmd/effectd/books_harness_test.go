@@ -26,7 +26,7 @@ input:
   type: object
   required: [invoice, amount]
   additionalProperties: false
-  properties: {invoice: {type: string}, amount: {type: integer, minimum: 1}}
+  properties: {invoice: {type: string}, amount: {type: integer, minimum: 1}, memo: {type: string}}
 resource: invoice/${payload.invoice}
 exposes: [invoice, amount]
 cost: {usd_cents: payload.amount}

@@ -141,3 +141,18 @@ func TestCorrectionNamesMissingPolicyAction(t *testing.T) {
 	b.wantSpent(0)
 	b.close(0)
 }
+
+func TestUnappliedEvidenceIsAcknowledged(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, `    - {when: request.json.type == "matched" && payload.memo == request.json.id, outcome: succeeded}
+payload: protected`, "")
+	id := b.pay("s", "a", 402)
+	b.do("payload", "shred", id).want(t, 0)
+	b.notify(id, "matched", "memo", "recorded")
+	b.do("get", id).want(t, 0).wantStdout(t, "evidence not applied", "the payload had been shredded").wantStderr(t, "effectd acknowledge "+id)
+	b.do("acknowledge", id, "--reason", "not on the statement").want(t, 0)
+	if x := b.get(id); x.Unapplied != nil {
+		t.Errorf("unapplied = %+v, want no warning after the acknowledgement", x.Unapplied)
+	}
+	b.close(0)
+}
