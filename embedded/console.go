@@ -54,11 +54,6 @@ func (cn consoleNode) Health(c aggregate.Caller) console.Health {
 	return h
 }
 
-// Contradicted implements [console.Node].
-func (cn consoleNode) Contradicted(t events.Tenant) ([]events.EffectID, error) {
-	return cn.node.store.projection.Contradicted(t)
-}
-
 // Await implements [console.Node].
 func (cn consoleNode) Await(ctx context.Context, seq uint64) error {
 	return cn.node.store.projection.AwaitPosition(ctx, events.Position{Seq: seq})

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -22,10 +21,14 @@ type action struct {
 	Verb        wire.Verb
 	NeedsReason bool // the action requires a reason
 	Description string
-	guarantee   string // the guarantee that the effect's contract must have, if any
-	Confirms    bool   // ask for confirmation even for a single effect
+	Confirms    bool // ask for confirmation even for a single effect
 	request     func(events.EffectID, url.Values) any
 	appliesTo   func(*wire.Effect) bool
+	// isPossible, if set, reports whether the ledger can perform the action on an effect that the
+	// action applies to. Obstacle describes the other effects, following the word "effects".
+	isPossible func(*userRequest, *wire.Effect) bool
+	Obstacle   string
+	done       string // the notice after a success; default: the effect's state
 }
 
 func newRequestWithReason(id events.EffectID, form url.Values) any {
@@ -38,34 +41,37 @@ func isUnsent(x *wire.Effect) bool {
 	return x.State == wire.StatePrepared || x.State == wire.StatePermitted || x.State == wire.StateAdmitted
 }
 
+// isStoppable reports whether an effect can still be canceled, or its step ended before a retry.
+func isStoppable(x *wire.Effect) bool { return isUnsent(x) || x.Retryable }
+
 var actions = []action{
 	{Name: "reconcile", Label: "Query the service", Verb: wire.EffectReconcile, Description: "Queries the service once for the outcome of " +
-		"each effect. Nothing is resent.", appliesTo: isUnknown, guarantee: guaranteeQuery,
-		request: func(id events.EffectID, _ url.Values) any { return wire.ReconcileRequest{EffectID: id} }},
+		"each effect. Nothing is resent.", appliesTo: isUnknown, Obstacle: "whose contract does not define a query",
+		isPossible: func(v *userRequest, x *wire.Effect) bool { return v.contractGuarantees(x)[guaranteeQuery] },
+		request:    func(id events.EffectID, _ url.Values) any { return wire.ReconcileRequest{EffectID: id} }},
 	{Name: "resubmit", Label: "Resend with the same key", Verb: wire.EffectReconcile, Description: "Sends each request again. If the original " +
 		"request never arrived, the effect happens now. According to the contract, the service acts only once per idempotency key.",
-		appliesTo: isUnknown, guarantee: guaranteeResubmit, Confirms: true,
+		appliesTo: isUnknown, Confirms: true, Obstacle: "that the ledger would refuse to resend now",
+		isPossible: func(_ *userRequest, x *wire.Effect) bool { return x.Resubmittable },
 		request: func(id events.EffectID, _ url.Values) any {
 			return wire.ReconcileRequest{EffectID: id, Method: events.MethodResubmitSameKey}
 		}},
 	{Name: "acknowledge", Label: "Accept the risk", Verb: wire.EffectAcknowledge, NeedsReason: true, Description: "Accepting the risk does not resolve the outcome. Each " +
 		"effect stays unknown, and its budget stays reserved.", appliesTo: isUnknown, request: newRequestWithReason},
-	{Name: "settle", Label: "Record the outcome", Verb: wire.EffectSettle, appliesTo: isUnknown, request: newSettleRequest},
-	{Name: "revoke", Label: "Revoke", Verb: wire.PermitRevoke, NeedsReason: true, Description: "Each effect is permanently canceled and " +
-		"will never be sent. The reason you enter is visible to the producer that requested the effect.", appliesTo: isUnsent, request: newRequestWithReason},
-	{Name: "withdraw", Label: "Withdraw", Verb: wire.EffectWithdraw, NeedsReason: true, Description: "Each effect is permanently canceled and " +
-		"will never be sent.", appliesTo: isUnsent, request: newRequestWithReason},
+	{Name: "close", Label: "Close the contradiction", Verb: wire.EffectAcknowledge, NeedsReason: true, Description: "Closing a contradiction " +
+		"ends its alarm. The outcome and the charged cost stay as they are.", request: newRequestWithReason, done: "the contradiction is closed",
+		appliesTo: func(x *wire.Effect) bool { return x.ContradictionsOpen > 0 }},
+	{Name: "clear", Label: "Clear the warning", Verb: wire.EffectAcknowledge, NeedsReason: true, Description: "Clearing the warning does not " +
+		"apply the evidence. The outcome and the cost stay as they are.", request: newRequestWithReason, done: "the warning is cleared",
+		appliesTo: func(x *wire.Effect) bool { return x.Unapplied != nil }},
+	{Name: "revoke", Label: "Revoke", Verb: wire.PermitRevoke, NeedsReason: true, Description: stopDescription +
+		" The reason you enter is visible to the producer that requested the effect.", appliesTo: isStoppable, request: newRequestWithReason},
+	{Name: "withdraw", Label: "Withdraw", Verb: wire.EffectWithdraw, NeedsReason: true, Description: stopDescription,
+		appliesTo: isStoppable, request: newRequestWithReason},
 }
 
-// newSettleRequest builds a request to settle an effect with the operator's outcome and evidence.
-func newSettleRequest(id events.EffectID, form url.Values) any {
-	return wire.SettleRequest{EffectID: id, Outcome: events.Outcome(form.Get("outcome")), Evidence: parseEvidence(form)}
-}
-
-// parseEvidence builds the evidence document from a form.
-func parseEvidence(form url.Values) events.Raw {
-	return events.CanonicalOf(map[string]string{"source": strings.TrimSpace(form.Get("source")), "reference": strings.TrimSpace(form.Get("reference")), "who": form.Get("who")})
-}
+const stopDescription = "An effect that has not been sent is permanently canceled. If an attempt can be retried, its step " +
+	"ends, so that no retry is sent."
 
 // findAction returns the action with the given name. It returns nil if there is no such action or
 // if the user's role is not allowed to use it.
@@ -77,21 +83,19 @@ func (v *userRequest) findAction(name string) *action {
 	return &actions[i]
 }
 
-// Actions returns the actions that the user may apply to effects in the same state as x.
-func (p *page) Actions(x *wire.Effect) (all []action) {
+// Actions returns the actions that the user may apply to at least one of the effects.
+func (p *page) Actions(effects ...*wire.Effect) (all []action) {
 	for _, d := range actions {
-		// A list can contain effects from several operations. For a bulk action, we therefore wait
-		// until the confirmation page to check whether each effect's contract supports the action.
-		if d.Name != "settle" && p.May(d.Verb) && d.appliesTo(x) && (x.Operation == "" || p.isSupported(&d, x)) {
+		if p.May(d.Verb) && slices.ContainsFunc(effects, func(x *wire.Effect) bool { return d.appliesTo(x) && p.isSupported(&d, x) }) {
 			all = append(all, d)
 		}
 	}
 	return all
 }
 
-// isSupported reports whether an effect's contract allows an action.
+// isSupported reports whether the ledger can perform an action on an effect.
 func (v *userRequest) isSupported(d *action, x *wire.Effect) bool {
-	return d.guarantee == "" || v.contractGuarantees(x)[d.guarantee]
+	return d.isPossible == nil || d.isPossible(v, x)
 }
 
 // Limits on a bulk action.
@@ -108,7 +112,11 @@ type confirmActionPage struct {
 	Items       []*wire.Effect
 	Held        events.Amounts
 	Remaining   int // number of selected effects in excess of maxBulkEffects
-	Unsupported int // number of selected effects whose contract disallows the action
+	Unsupported int // number of selected effects on which the action is not possible
+}
+
+func (v *userRequest) newRoleError() *wire.Error {
+	return wire.NewError(wire.Forbidden, "the "+string(v.user.Role)+" role is not allowed to perform this action")
 }
 
 // handleAction applies an action. It first asks for confirmation if the action applies to several
@@ -117,7 +125,7 @@ func (v *userRequest) handleAction() {
 	form := v.r.PostForm
 	d := v.findAction(form.Get("do"))
 	if d == nil {
-		v.renderRefusal(wire.NewError(wire.Forbidden, "the "+string(v.user.Role)+" role is not allowed to perform this action"))
+		v.renderRefusal(v.newRoleError())
 		return
 	}
 	ids := form["effect"]
@@ -141,11 +149,10 @@ func (v *userRequest) handleAction() {
 func (v *userRequest) applyAction(d *action, id events.EffectID, form url.Values) {
 	x, refusal := call[*wire.Effect](v, d.Verb, d.request(id, form))
 	if refusal != nil {
-		v.session.setNotice(&notice{Text: policy.Legible(refusal.Error())})
-	} else {
-		v.session.setNotice(&notice{Good: newVerdict(d.Verb, x, nil).IsGood, Text: policy.Legible(describeResult(d, x))})
+		v.returnToEffect(id, false, refusal.Error())
+		return
 	}
-	v.redirect("/effects/" + url.PathEscape(string(id)))
+	v.returnToEffect(id, newVerdict(d.Verb, x, nil).IsGood, describeResult(d, x))
 }
 
 // describeResult returns the notice to show after an action.
@@ -153,7 +160,10 @@ func describeResult(d *action, x *wire.Effect) string {
 	if n := len(x.Attempts); d.Verb == wire.EffectReconcile && x.State == wire.StateUnknown && n > 0 {
 		return "The outcome is still unknown: " + words.Attempt(&x.Attempts[n-1], string(x.Attempts[n-1].Result)) + "."
 	}
-	return "Done: " + words.State(x) + "."
+	if x.StepEnded != nil && (d.Verb == wire.PermitRevoke || d.Verb == wire.EffectWithdraw) {
+		return "Done: the step has ended, so it cannot be retried."
+	}
+	return "Done: " + cmp.Or(d.done, words.State(x)) + "."
 }
 
 // loadSelection fills p with the effects that are listed in the form. If the form's "all" field is

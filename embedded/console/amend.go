@@ -20,16 +20,6 @@ type amendPage struct {
 	Budgets []budget
 	Form    url.Values
 	Error   *wire.Error
-	units   words.Units
-}
-
-// In returns the label for an amount's input field. The label is the currency code if the unit is a
-// currency, and the unit's name otherwise.
-func (p amendPage) In(unit events.Unit) string {
-	if c, known := p.units.Currency(unit); known {
-		return c.Code
-	}
-	return string(unit)
 }
 
 // expiryLayout is the format of a datetime-local input.
@@ -67,7 +57,7 @@ func (v *userRequest) handleAmend() {
 		v.renderRefusal(refusal)
 		return
 	}
-	body := amendPage{Task: t, Budgets: sortedBudgets(t), Form: newAmendForm(t, v.units), units: v.units}
+	body := amendPage{Task: t, Budgets: sortedBudgets(t), Form: newAmendForm(t, v.units)}
 	status := http.StatusOK
 	if v.r.Method == http.MethodPost {
 		if body.Error = v.submitAmendment(t); body.Error == nil {

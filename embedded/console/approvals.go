@@ -18,8 +18,9 @@ type approval struct {
 	// Pending.
 	Pending         *wire.Pending
 	Fields          []fieldRow
-	DuplicateFields []fieldRow   // the fields of Pending.Duplicate
-	Denied          *wire.Effect // an earlier denial of the same payload
+	DuplicateFields []fieldRow     // the fields of Pending.Duplicate
+	Holders         []*wire.Effect // see [userRequest.keyHolders]; set only on the signing page
+	Denied          *wire.Effect   // an earlier denial of the same payload
 	// Shortfall explains why the effect would not be admitted. See
 	// [userRequest.forecastShortfalls].
 	Shortfall string
@@ -140,6 +141,27 @@ func (v *userRequest) addDetails(all []*approval) {
 			a.DuplicateFields = v.payloadRows(d.Effect, d.Exposed)
 		}
 	}
+}
+
+// keyHolders returns the effects that hold the business key of a pending duplicate. If the user may
+// not see a holder, or the holder has been collected, only its ID is set.
+func (v *userRequest) keyHolders(p *wire.Pending) (all []*wire.Effect) {
+	if p.Duplicate == nil {
+		return nil
+	}
+	ids := p.Lifts.OrZero().Holders
+	if len(ids) == 0 { // the duplicate cannot be approved, so no statement names the other holders
+		ids = []events.EffectID{p.Duplicate.EffectID}
+	}
+	s := v.state()
+	for _, id := range ids {
+		x := &wire.Effect{EffectID: id}
+		if e := s.Effect(id); e != nil && v.canSee(e) {
+			x = s.View(e, v.now())
+		}
+		all = append(all, x)
+	}
+	return all
 }
 
 // nextApproval returns a link to the oldest effect that still awaits the user's approval, or nil.

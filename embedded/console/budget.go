@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -103,6 +104,19 @@ func describeWindow(l events.TaskLimit) string {
 	}
 	if l.Per != "" {
 		text += " for each " + string(l.Per)
+	}
+	return text
+}
+
+// describeLifters describes the approvals that lift a soft limit or a business key, such as "2
+// approvals from group finance". It returns "" if neither a number nor a group is set.
+func describeLifters(approvals int, group string) string {
+	if approvals == 0 && group == "" {
+		return ""
+	}
+	text := words.Count(max(approvals, 1), "approval", "approvals")
+	if group != "" {
+		text += " from group " + escapeForDisplay(group)
 	}
 	return text
 }

@@ -31,9 +31,6 @@ type Node interface {
 	Now() events.Instant
 	// Health returns the problems that the user may see.
 	Health(aggregate.Caller) Health
-	// Contradicted returns the tenant's contradicted effects, newest first. Effects that have been
-	// garbage-collected are omitted.
-	Contradicted(events.Tenant) ([]events.EffectID, error)
 	// Await blocks until State includes entry seq. It returns an error if that can never happen.
 	Await(ctx context.Context, seq uint64) error
 	registrar
@@ -108,32 +105,33 @@ func New(c Config) (*Console, error) {
 	mux.HandleFunc("GET /invitations/{link}", s.serveInvitation)
 	mux.HandleFunc("POST /invitations/{link}", s.register)
 	for pattern, show := range map[string]func(*userRequest){
-		"GET /{$}":                     (*userRequest).serveAttentionPage,
-		"GET /effects":                 (*userRequest).serveEffectList,
-		"GET /effects/{id}":            (*userRequest).serveEffect,
-		"GET /effects/{id}/proof":      (*userRequest).servePassport,
-		"POST /effects/{id}/no-effect": (*userRequest).settleNoEffect,
-		"GET /approvals":               (*userRequest).serveApprovals,
-		"GET /approvals/sign":          (*userRequest).serveSigningPage,
-		"POST /approvals/sign":         (*userRequest).submitSignedDecision,
-		"GET /tasks":                   (*userRequest).serveTaskTree,
-		"GET /task":                    (*userRequest).serveTask,
-		"GET /spend":                   (*userRequest).serveSpendPage,
-		"GET /spend.csv":               (*userRequest).exportSpending,
-		"GET /operations":              (*userRequest).serveOperationList,
-		"GET /operations/{name}":       (*userRequest).serveOperation,
-		"GET /log":                     (*userRequest).serveLog,
-		"GET /live":                    (*userRequest).serveLiveUpdates,
-		"GET /":                        (*userRequest).notFound,
-		"GET /policy":                  (*userRequest).servePolicy,
-		"POST /policy":                 (*userRequest).servePolicy,
-		"GET /pause":                   (*userRequest).servePauseConfirmation,
-		"POST /pause":                  (*userRequest).pauseOrResume,
-		"GET /task/amend":              (*userRequest).handleAmend,
-		"POST /task/amend":             (*userRequest).handleAmend,
-		"POST /act":                    (*userRequest).handleAction,
-		"POST /switch":                 (*userRequest).switchUser,
-		"POST /sign-out":               (*userRequest).signOut,
+		"GET /{$}":                   (*userRequest).serveAttentionPage,
+		"GET /effects":               (*userRequest).serveEffectList,
+		"GET /effects/{id}":          (*userRequest).serveEffect,
+		"GET /effects/{id}/proof":    (*userRequest).servePassport,
+		"POST /effects/{id}/settle":  (*userRequest).handleSettle,
+		"POST /effects/{id}/correct": (*userRequest).handleCorrect,
+		"GET /approvals":             (*userRequest).serveApprovals,
+		"GET /approvals/sign":        (*userRequest).serveSigningPage,
+		"POST /approvals/sign":       (*userRequest).submitSignedDecision,
+		"GET /tasks":                 (*userRequest).serveTaskTree,
+		"GET /task":                  (*userRequest).serveTask,
+		"GET /spend":                 (*userRequest).serveSpendPage,
+		"GET /spend.csv":             (*userRequest).exportSpending,
+		"GET /operations":            (*userRequest).serveOperationList,
+		"GET /operations/{name}":     (*userRequest).serveOperation,
+		"GET /log":                   (*userRequest).serveLog,
+		"GET /live":                  (*userRequest).serveLiveUpdates,
+		"GET /":                      (*userRequest).notFound,
+		"GET /policy":                (*userRequest).servePolicy,
+		"POST /policy":               (*userRequest).servePolicy,
+		"GET /pause":                 (*userRequest).servePauseConfirmation,
+		"POST /pause":                (*userRequest).pauseOrResume,
+		"GET /task/amend":            (*userRequest).handleAmend,
+		"POST /task/amend":           (*userRequest).handleAmend,
+		"POST /act":                  (*userRequest).handleAction,
+		"POST /switch":               (*userRequest).switchUser,
+		"POST /sign-out":             (*userRequest).signOut,
 	} {
 		mux.Handle(pattern, s.requireSession(show))
 	}

@@ -23,4 +23,6 @@
 //	C10 A count or total covers everything that its label describes, never just one page of a list.
 //	C11 The result of an action reports only what the ledger can prove. For example, an effect is
 //	    not reported as sent just because it was approved.
+//	C12 The ledger decides whether an effect may be resent, retried or requested under a new step.
+//	    The console only puts that decision into words.
 package console

@@ -81,11 +81,8 @@ func (p effectPage) Payload() events.Raw {
 	return p.Request.Payload
 }
 
-// Names of the contract guarantees that some actions require.
-const (
-	guaranteeQuery    = "query"
-	guaranteeResubmit = "resubmit_same_key"
-)
+// guaranteeQuery is the contract guarantee that a reconciliation query requires.
+const guaranteeQuery = "query"
 
 type contractVersion struct {
 	name    events.OperationName
@@ -143,7 +140,7 @@ func (p *effectPage) addTimelineStep(item wire.HistoryItem, ev *events.Event) {
 		s.Kind = outcomeBadge(&wire.Effect{Outcome: d.Outcome}).Kind
 	case events.Unknown:
 		s.Kind = "unknown"
-	case events.Refused, events.Contradicted, events.AdmissionRefused:
+	case events.Refused, events.Contradicted, events.AdmissionRefused, events.EvidenceUnapplied:
 		s.Kind = "bad"
 	default: // The data from all other events is already included in p.Effect.
 	}
@@ -160,16 +157,6 @@ func actorLabel(a events.Actor) string {
 // Waits reports whether the effect awaits approval.
 func (p effectPage) Waits() bool {
 	return p.State == wire.StatePrepared && p.Permit != nil && p.Permit.State == wire.PermitPendingState
-}
-
-// Unsent reports whether the effect can still be canceled before it is sent.
-func (p effectPage) Unsent() bool {
-	return p.State == wire.StatePrepared || p.State == wire.StatePermitted || p.State == wire.StateAdmitted
-}
-
-// OpenJob reports whether the service has accepted a job whose completion is not yet known.
-func (p effectPage) OpenJob() bool {
-	return p.State == wire.StateSettled && p.Means == events.MeansAccepted && p.Completion == nil
 }
 
 // RetryAfter returns the delay that the service requested before a retry.
@@ -206,5 +193,10 @@ func (a effectActions) Unqueryable() bool {
 
 // Settles reports whether the user may settle the effect manually.
 func (a effectActions) Settles() bool {
-	return a.past == nil && a.canUseVerb(wire.EffectSettle) && (isUnknown(a.Effect.Effect) || a.Effect.OpenJob())
+	return a.May(wire.EffectSettle) && isSettleable(a.Effect.Effect)
+}
+
+// Corrects reports whether the user may correct the effect's cost.
+func (a effectActions) Corrects() bool {
+	return a.May(wire.EffectCorrect) && isCorrectable(a.Effect.Effect)
 }

@@ -23,25 +23,26 @@ type effectsPage struct {
 func (effectsPage) States() []wire.State { return wire.States() }
 
 // Outcomes returns the choices for the outcome filter.
-func (effectsPage) Outcomes() []events.Outcome {
-	return []events.Outcome{events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect}
-}
+func (effectsPage) Outcomes() []events.Outcome { return outcomes }
+
+var outcomes = []events.Outcome{events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect}
 
 // parseFilter reads the list filter from a query string or form.
 func parseFilter(q url.Values) wire.ListRequest {
 	return wire.ListRequest{State: q.Get("state"), Operation: events.OperationName(q.Get("operation")), TaskID: events.TaskID(q.Get("task")),
 		Subtasks: q.Get("task") != "", Search: q.Get("search"), Since: q.Get("since"), Until: q.Get("until"), Cursor: q.Get("cursor"),
 		EffectFilter: wire.EffectFilter{RunID: events.RunID(q.Get("run")), Resource: q.Get("resource"), Outcome: events.Outcome(q.Get("outcome")),
-			Reason: events.Reason(q.Get("reason")), Principal: events.Principal(q.Get("principal")), Subject: q.Get("subject")}}
+			Reason: events.Reason(q.Get("reason")), Principal: events.Principal(q.Get("principal")), Subject: q.Get("subject"),
+			TokenID: q.Get("token_id"), Contradicted: q.Get("contradicted") != ""}}
 }
 
 // BulkActions returns the bulk actions that can be applied to the list. Bulk actions are available
-// only when the list is filtered by state.
+// only when the list is filtered by a state that is not final.
 func (e effectsPage) BulkActions(p *page) []action {
-	if e.Filter.State == "" || len(e.Items) == 0 {
+	if e.Filter.State == "" || wire.State(e.Filter.State).Terminal() {
 		return nil
 	}
-	return p.Actions(&wire.Effect{State: wire.State(e.Filter.State)})
+	return p.Actions(e.Items...)
 }
 
 // serveEffectList serves the page that lists effects, newest first.

@@ -43,7 +43,7 @@ permit (principal in Role::"producer", action in [Action::"commit", Action::"req
 @id("large-payments") @reason("more than USD 50.00 is looked at by a person")
 forbid (principal, action == Action::"commit", resource == Operation::"charge") when { context.max_cost.usd_cents > 5000 };
 @id("operators-oversee")
-permit (principal in Role::"operator", action in [Action::"observe", Action::"reconcile", Action::"resubmit", Action::"settle", Action::"acknowledge"], resource);
+permit (principal in Role::"operator", action in [Action::"observe", Action::"reconcile", Action::"resubmit", Action::"settle", Action::"acknowledge", Action::"correct"], resource);
 @id("others-observe")
 permit (principal, action == Action::"observe", resource);
 `

@@ -28,7 +28,7 @@ func (v *userRequest) forecastShortfalls(all []*approval) {
 			a.Shortfall = "is a duplicate, which the operation's contract does not allow"
 			continue
 		}
-		if a.Pending.BusinessKey != "" && a.Pending.Duplicate == nil && keys[key] {
+		if a.Pending.BusinessKey != "" && keys[key] {
 			a.Shortfall = "duplicates another effect in this batch"
 			continue
 		}

@@ -46,18 +46,25 @@ var templateFuncs = template.FuncMap{
 	"moment": func(at events.Instant) template.HTML {
 		return timeElement(at, at.Time().Format("2006-01-02 15:04:05 UTC"))
 	},
-	"window": describeWindow,
-	"used":   limitPercent,
-	"scope":  formatScopeParam,
-	"actor":  actorLabel,
-	"words":  underscoresToSpaces,
+	"window":         describeWindow,
+	"used":           limitPercent,
+	"scope":          formatScopeParam,
+	"lifters":        describeLifters,
+	"costUnits":      costUnits,
+	"contradictions": listContradictions,
+	"unapplied":      explainUnapplied,
+	"actor":          actorLabel,
+	"words":          underscoresToSpaces,
 }
 
 // amountFuncs returns the template functions that format amounts.
 func amountFuncs(units words.Units) template.FuncMap {
 	return template.FuncMap{
-		"money":  func(a events.Amounts) string { return formatAmounts(units, a) },
-		"amount": units.Format,
+		"money":     func(a events.Amounts) string { return formatAmounts(units, a) },
+		"amount":    units.Format,
+		"decimal":   units.Decimal,
+		"inputUnit": func(u events.Unit) string { return inputUnit(units, u) },
+		"remarks":   func(x *wire.Effect) []remark { return listRemarks(units, x) },
 	}
 }
 
@@ -107,13 +114,19 @@ func newStateBadge(x *wire.Effect) badge {
 	return badge{"over", "", string(x.State)}
 }
 
-// contradictedBadge replaces the outcome's badge when later evidence contradicts the outcome,
+// These badges replace the outcome's badge when later evidence contradicts the recorded evidence,
 // because there is no proof of which of the two is correct.
-var contradictedBadge = badge{"bad", "!", "contradicted"}
+var (
+	contradictedBadge        = badge{"bad", "!", "contradicted"}
+	closedContradictionBadge = badge{"over", "!", "contradicted, closed"}
+)
 
 func outcomeBadge(x *wire.Effect) badge {
-	if len(x.Contradicted) > 0 {
+	switch {
+	case x.ContradictionsOpen > 0:
 		return contradictedBadge
+	case len(x.Contradicted) > 0:
+		return closedContradictionBadge
 	}
 	outcome := x.Outcome
 	if x.Completion != nil {
@@ -204,20 +217,13 @@ func formatAmounts(units words.Units, a events.Amounts) string {
 	return strings.Join(parts, ", ")
 }
 
-// displayCost returns the cost to show for an effect. For a settled effect, this is the total
-// amount charged. For any other effect, it is the reserved amount, or the maximum cost if nothing
+// displayCost returns the cost to show for an effect. For a settled effect, this is the amount
+// charged now. For any other effect, it is the reserved amount, or the maximum cost if nothing
 // is reserved.
 func displayCost(x *wire.Effect) events.Amounts {
 	switch {
 	case x.State == wire.StateSettled:
-		cost := maps.Clone(x.Cost)
-		if x.Completion != nil {
-			cost = addAmounts(cost, x.Completion.Cost)
-		}
-		for _, c := range x.Contradicted {
-			cost = addAmounts(cost, c.Cost)
-		}
-		return cost
+		return x.CurrentCost()
 	case len(x.Reservation) > 0:
 		return words.OwnLines(x.TaskID, x.Reservation)
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-var hiddenInputPattern = regexp.MustCompile(`<input type="hidden" name="([a-z]+)" value="([^"]*)">`)
+var hiddenInputPattern = regexp.MustCompile(`<input type="hidden" name="([a-z_.]+)" value="([^"]*)">`)
 
 // parseHiddenFields returns the hidden fields of the first form after marker.
 func parseHiddenFields(page, marker string) url.Values {

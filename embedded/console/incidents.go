@@ -131,7 +131,7 @@ func (i *incident) add(x *wire.Effect, supports map[string]bool) {
 	if supports[guaranteeQuery] {
 		c.Queryable++
 	}
-	if supports[guaranteeResubmit] {
+	if x.Resubmittable {
 		c.Resubmittable++
 	}
 	if x.Acknowledged != nil {

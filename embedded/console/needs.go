@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -15,7 +14,7 @@ import (
 type attentionPage struct {
 	Health       Health
 	Contradicted effectGroup
-	Unread       error // set if the contradicted effects cannot be read
+	Unapplied    effectGroup // effects with evidence that could not be applied
 	Pauses       []wire.Pause
 	Incidents    []*incident
 	Unknown      effectGroup
@@ -30,7 +29,7 @@ type attentionPage struct {
 
 // Calm reports whether nothing needs attention.
 func (p *attentionPage) Calm() bool {
-	return p.Unread == nil && p.Contradicted.Count+len(p.Pauses)+len(p.Incidents)+p.Waiting.Count+p.Unadmitted.Count+len(p.Lapsed)+p.LowBudgets+p.NearLimits+
+	return p.Contradicted.Count+p.Unapplied.Count+len(p.Pauses)+len(p.Incidents)+p.Waiting.Count+p.Unadmitted.Count+len(p.Lapsed)+p.LowBudgets+p.NearLimits+
 		len(p.Health.Lacks)+len(p.Health.Warnings) == 0
 }
 
@@ -81,33 +80,13 @@ func (v *userRequest) findLapsedApprovalsByState(state wire.State) (all []*wire.
 	return all
 }
 
-// contradictedEffects returns the contradicted effects that the user may see.
-func (v *userRequest) contradictedEffects() (g effectGroup, err error) {
-	s, now := v.state().Reading(), v.now()
-	add := func(e *aggregate.Effect) bool {
-		if e != nil && len(e.Contradicted) > 0 && v.canSee(e) {
-			g.add(s.View(e, now))
-		}
-		return true
-	}
-	if v.past != nil { // past states are not indexed, so scan all effects
-		s.EachEffect(add)
-		return g, s.Unread()
-	}
-	ids, err := v.node.Contradicted(v.who.Tenant)
-	for _, id := range ids {
-		add(s.Effect(id))
-	}
-	return g, cmp.Or(err, s.Unread())
-}
-
 // serveAttentionPage serves the "Needs you" page.
 func (v *userRequest) serveAttentionPage() {
 	body := &attentionPage{Pauses: v.visiblePauses(), Waiting: v.loadInbox("", maxSummaryItems)}
 	if v.past == nil { // health data and the index of expired effects exist only for the present
 		body.Health, body.Lapsed = v.health(), v.lapsedApprovals()
 	}
-	body.Contradicted, body.Unread = v.contradictedEffects()
+	body.Contradicted, body.Unapplied = v.contradictedEffects(""), v.unappliedEffects()
 	body.Incidents, body.Unknown = v.collectIncidents(v.failingOperations())
 	v.forEachOpenEffect(wire.StatePermitted, func(x *wire.Effect) {
 		if x.AdmitError != nil {
@@ -120,7 +99,7 @@ func (v *userRequest) serveAttentionPage() {
 	body.Limits, body.NearLimits = near[:min(len(near), maxSummaryItems)], len(near)
 	title := "Needs you"
 	// Put the count in the title, so that it is visible in the browser tab.
-	if n := body.Contradicted.Count + body.Unknown.Count + body.Waiting.Count + body.Unadmitted.Count; n > 0 {
+	if n := body.Contradicted.Count + body.Unapplied.Count + body.Unknown.Count + body.Waiting.Count + body.Unadmitted.Count; n > 0 {
 		title = fmt.Sprintf("(%d) %s", n, title)
 	}
 	v.showPage("needs", page{Title: title, Here: "/", Live: true, Body: body})

@@ -24,11 +24,33 @@ webhook:
   rules: [{when: request.json.type == "canceled", outcome: failed, final: true}]
 `
 
+const hookSecret = "hook-secret"
+
+// postWebhook delivers a signed webhook for an operation.
+func (f *fixture) postWebhook(operation, body string) {
+	f.Helper()
+	mac := hmac.New(sha256.New, []byte(hookSecret))
+	mac.Write([]byte(body))
+	r, err := http.NewRequestWithContext(f.Context(), http.MethodPost, f.node.Ready().APIURL+"/hooks/"+operation, strings.NewReader(body))
+	if err != nil {
+		f.Fatal(err)
+	}
+	r.Header.Set("X-Signature", hex.EncodeToString(mac.Sum(nil)))
+	response, err := http.DefaultClient.Do(r)
+	if err != nil {
+		f.Fatal(err)
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		f.Fatalf("webhook status = %d, want 200", response.StatusCode)
+	}
+}
+
 func TestContradictionNeedsAttention(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) {
 		w.policy += hideFromApproversPolicy
-		w.writeFile("secrets/HOOK", "hook-secret")
+		w.writeFile("secrets/HOOK", hookSecret)
 		w.writeFile("operations/bill.yaml", strings.NewReplacer("name: charge", "name: bill", "secrets: [", "secrets: [HOOK, ").Replace(payments.Contract(w.service.URL))+cancelWebhookYAML)
 	})
 	x, err := w.submit("shop", "bill", "one", map[string]any{"account": "alice", "amount": 100}, wire.WaitTerminal)
@@ -38,19 +60,7 @@ func TestContradictionNeedsAttention(t *testing.T) {
 	b := w.newSignedInBrowser("operator")
 	b.assertPage("/", "Nothing needs you")
 
-	body := fmt.Sprintf(`{"type":"canceled","key":%q}`, x.IdempotencyKey)
-	mac := hmac.New(sha256.New, []byte("hook-secret"))
-	mac.Write([]byte(body))
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, w.node.Ready().APIURL+"/hooks/bill", strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.Header.Set("X-Signature", hex.EncodeToString(mac.Sum(nil)))
-	response, err := http.DefaultClient.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer response.Body.Close()
+	w.postWebhook("bill", fmt.Sprintf(`{"type":"canceled","key":%q}`, x.IdempotencyKey))
 	b.assertPage("/", "1 effect is contradicted", string(x.EffectID), "recorded: succeeded; later evidence: failed", "!Nothing needs you")
 	w.newSignedInBrowser("approver").assertPage("/", "Nothing needs you")
 }

@@ -43,7 +43,7 @@ type outcomeTally struct {
 
 func (t *outcomeTally) add(x *wire.Effect) {
 	b := newStateBadge(x)
-	if b == contradictedBadge {
+	if b == contradictedBadge || b == closedContradictionBadge {
 		t.Contradicted++
 		return
 	}

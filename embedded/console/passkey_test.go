@@ -225,8 +225,9 @@ func TestPasskeyInBrowser(t *testing.T) {
 	c.run(chromedp.WaitVisible(".top nav"))
 	c.visit("/effects/" + string(lost.EffectID))
 	c.run(chromedp.Click(`//summary[.="Record the outcome"]`), chromedp.SendKeys(`input[name=source]`, "the books"), chromedp.SendKeys(`input[name=reference]`, "page 7"),
-		chromedp.Click(`//button[.="Nothing happened…"]`))
-	c.waitForText("releases its reservation of USD 9.00")
+		chromedp.Evaluate[chromedp.Void](`void (document.querySelector("select[name=outcome]").value = "no_effect")`))
+	c.click(`form[action$="/settle"] button`)
+	c.waitForText("Reserved now\nUSD 9.00\nCharged afterward\nnothing")
 	sign("from the books: page 7")
 
 	c.run(chromedp.Click(`details.who summary`))

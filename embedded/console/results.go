@@ -29,6 +29,12 @@ func (r actionResult) Explanation() string {
 	return r.Verdict.Words
 }
 
+// CanSignAgain reports whether the ledger refused a statement for an effect that is still waiting,
+// for example because an earlier effect of the batch has taken its business key.
+func (r actionResult) CanSignAgain() bool {
+	return r.Refusal != nil && r.Refusal.Code == wire.ApprovalInvalid && (r.State == "" || r.State == wire.StatePrepared)
+}
+
 // A verdict summarizes the result of an action in a few words. It never claims more than the
 // effect's state proves.
 type verdict struct {

@@ -11,7 +11,7 @@ import (
 // charged to the task, and no page presents the original outcome as proven.
 func TestContradictedOutcomeIsNotShownAsProven(t *testing.T) {
 	t.Parallel()
-	x := &wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect,
+	x := &wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, ContradictionsOpen: 1,
 		Contradicted: []events.Contradicted{{Outcome: events.OutcomeSucceeded, Cost: events.Amounts{"usd_cents": 700}}}}
 	if got := formatAmounts(nil, displayCost(x)); got != "USD 7.00" {
 		t.Errorf("the cost is %s", got)

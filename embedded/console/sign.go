@@ -56,7 +56,7 @@ func (v *userRequest) serveSigningPage() {
 		if body.Deny {
 			text = x.DenyStatement
 		}
-		body.Items = append(body.Items, &approval{Effect: s.View(e, v.now()), Pending: &x})
+		body.Items = append(body.Items, &approval{Effect: s.View(e, v.now()), Pending: &x, Holders: v.keyHolders(&x)})
 		body.Stated = append(body.Stated, wire.Stated{EffectID: x.EffectID, Statement: text})
 	}
 	if len(body.Items) > 0 {

@@ -75,6 +75,8 @@ type spendPage struct {
 	Task    events.TaskID
 	Refusal *wire.Error
 	Warning string
+	// Contradicted is the number of the task's effects with an open contradiction, on any day.
+	Contradicted int
 
 	Totals []wire.Spending
 	// Unit is the budget unit that the chart and the breakdowns show.
@@ -139,7 +141,7 @@ func (v *userRequest) serveSpendPage() {
 	}
 	p := v.parseSpendQuery()
 	if p.Refusal == nil {
-		p.Refusal = v.loadSpending(p)
+		p.Refusal, p.Contradicted = v.loadSpending(p), v.contradictedEffects(p.Task).Count
 	}
 	v.showPage("spend", page{Title: "Spend", Here: "/spend", Live: true, Body: p})
 }
@@ -159,8 +161,7 @@ func (v *userRequest) loadSpending(p *spendPage) *wire.Error {
 	if !slices.ContainsFunc(p.Totals, func(s wire.Spending) bool { return s.Unit == p.Unit }) {
 		p.Unit = p.Totals[0].Unit
 	}
-	currency, _ := v.units.Currency(p.Unit)
-	p.UnitName = cmp.Or(currency.Code, string(p.Unit))
+	p.UnitName = inputUnit(v.units, p.Unit)
 	isOtherUnit := func(r wire.ReportRow) bool { return r.Unit != p.Unit }
 	rows := slices.DeleteFunc(report.Items, isOtherUnit)
 	p.Chart = newSpendChart(p.dateRange, rows, func(n int64) string { return v.axisLabel(p.Unit, n) })

@@ -37,10 +37,9 @@ type simulatedNode struct {
 	handlers map[wire.Verb]endpoint.Serve
 }
 
-func (n *simulatedNode) State() *aggregate.State                               { return n.world.State }
-func (n *simulatedNode) Fresh(context.Context)                                 {}
-func (n *simulatedNode) Now() events.Instant                                   { return n.world.At }
-func (n *simulatedNode) Contradicted(events.Tenant) ([]events.EffectID, error) { return nil, nil }
+func (n *simulatedNode) State() *aggregate.State { return n.world.State }
+func (n *simulatedNode) Fresh(context.Context)   {}
+func (n *simulatedNode) Now() events.Instant     { return n.world.At }
 
 func (n *simulatedNode) Health(aggregate.Caller) console.Health {
 	return console.Health{Node: rehearsal.Node}

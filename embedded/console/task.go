@@ -12,6 +12,7 @@ type taskPage struct {
 	Children     []taskRow
 	MoreChildren bool
 	Pauses       []wire.Pause   // the pauses that apply to the task
+	Contradicted int            // number of effects with an open contradiction
 	Effects      []*wire.Effect // the latest effects of the task and its descendants
 }
 
@@ -25,7 +26,7 @@ func (v *userRequest) serveTask() {
 		return
 	}
 	body := taskPage{taskRow: v.newTaskRow(t, 0), Pauses: v.findCoveringPauses(wire.PauseScope{TaskID: id})}
-	body.Budgets = sortedBudgets(t)
+	body.Budgets, body.Contradicted = sortedBudgets(t), v.contradictedEffects(id).Count
 	below, refusal := v.listTasks(wire.TaskListRequest{Under: id, Limit: 100})
 	if refusal == nil {
 		body.Effects, refusal = v.latestEffects(wire.ListRequest{TaskID: id, Subtasks: true}, 2*maxSummaryItems)

@@ -182,11 +182,11 @@ func TestProducerSeesNoOperatorData(t *testing.T) {
 }
 
 // addApprover adds an approver before the node starts.
-func (f *fixture) addApprover(name events.Principal) {
+func (f *fixture) addApprover(name events.Principal, groups ...string) {
 	f.Helper()
 	h, err := home.Open(f.dir, "")
 	if err == nil {
-		_, _, err = h.AddUser(home.NewUser{Principal: name, Role: events.RoleApprover})
+		_, _, err = h.AddUser(home.NewUser{Principal: name, Role: events.RoleApprover, Groups: groups})
 	}
 	if err != nil {
 		f.Fatal(err)

@@ -1,0 +1,38 @@
+package console
+
+import (
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+)
+
+// contradictedEffects returns the effects with an open contradiction that the user may see. If a
+// task is given, it returns only the effects of that task and its descendants.
+func (v *userRequest) contradictedEffects(task events.TaskID) (g effectGroup) {
+	s, now := v.state(), v.now()
+	isTask := func(t *aggregate.Task) bool { return t.ID == task }
+	s.EachContradicted(func(e *aggregate.Effect) bool {
+		if v.canSee(e) && (task == "" || slices.ContainsFunc(v.taskAndAncestors(e.TaskID()), isTask)) {
+			g.add(s.View(e, now))
+		}
+		return true
+	})
+	return g
+}
+
+// unappliedEffects returns the effects with an open warning about unapplied evidence that the user
+// may see.
+func (v *userRequest) unappliedEffects() (g effectGroup) {
+	v.state().EachUnapplied(func(u *aggregate.Unapplied) bool {
+		if u.Tenant != v.who.Tenant {
+			return true
+		}
+		// The effect may have been collected, so the ledger decides whether the user may see it.
+		if x, refusal := v.getEffect(u.EffectID); refusal == nil {
+			g.add(x)
+		}
+		return true
+	})
+	return g
+}

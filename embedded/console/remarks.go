@@ -1,0 +1,86 @@
+package console
+
+import (
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A remark is a fact about an effect that its state and its amount do not convey. Every list shows
+// an effect's remarks.
+type remark struct {
+	Text    string
+	IsAlarm bool // an operator has yet to deal with it
+}
+
+func listRemarks(units words.Units, x *wire.Effect) (all []remark) {
+	add := func(isAlarm bool, text string) { all = append(all, remark{escapeForDisplay(text) + ".", isAlarm}) }
+	recorded := x.Outcome
+	if c := x.Completion; c != nil {
+		recorded = c.Outcome
+		if len(c.Released) > 0 {
+			add(false, formatAmounts(units, c.Released)+" was released when the job ended")
+		}
+	}
+	for _, c := range listContradictions(x) {
+		add(c.IsOpen, c.Heading()+" (recorded: "+underscoresToSpaces(recorded)+"; later evidence: "+underscoresToSpaces(c.Outcome)+")")
+	}
+	if x.StepInDoubt && len(x.Contradicted) == 0 {
+		add(false, "The step is in doubt")
+	}
+	if n := len(x.Corrections); n > 0 {
+		last := x.Corrections[n-1]
+		text := "Corrected to " + formatAmounts(units, last.Cost) + " by " + string(last.By)
+		if last.ReleaseKey {
+			text += ", who released the business key"
+		}
+		if n > 1 {
+			text += ", after " + words.Count(n-1, "earlier correction", "earlier corrections")
+		}
+		add(false, text)
+	}
+	if end := x.StepEnded; end != nil {
+		add(false, "The step was "+string(end.Reason)+" by "+string(end.By)+", so it cannot be retried")
+	}
+	if x.Unapplied != nil {
+		add(true, explainUnapplied(x.Unapplied))
+	}
+	if x.TokenID != "" {
+		add(false, "Requested with token "+x.TokenID)
+	}
+	return all
+}
+
+// A contradiction is contradicting evidence, with the state of its alarm.
+type contradiction struct {
+	events.Contradicted
+	IsOpen bool
+}
+
+// listContradictions returns an effect's contradictions, oldest first.
+func listContradictions(x *wire.Effect) (all []contradiction) {
+	for i, c := range x.Contradicted {
+		all = append(all, contradiction{c, i >= len(x.Contradicted)-x.ContradictionsOpen})
+	}
+	return all
+}
+
+// Heading reports whether the contradiction is open, and which values differ.
+func (c contradiction) Heading() string {
+	differs := " contradiction in " + strings.Replace(strings.Join(words.Differences(c.Contradicted), " and "), "provider_ref", "reference", 1)
+	if c.IsOpen {
+		return "Open" + differs
+	}
+	return "Closed" + differs
+}
+
+// explainUnapplied returns a sentence that explains a warning about unapplied evidence. The sentence
+// does not end with a period.
+func explainUnapplied(u *wire.Unapplied) string {
+	if u.Cause == events.UnappliedShredded {
+		return "Evidence could not be applied, because the payload was shredded"
+	}
+	return "Evidence could not be applied, because the effect was collected"
+}

@@ -1,0 +1,134 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A review shows what a settlement or a correction will change, before the operator confirms it.
+// The form is posted twice: first to get the review, and then with the "sure" field set.
+type review struct {
+	*wire.Effect
+	Forecast  words.Forecast
+	Fields    []queryParam // the operator's input, which the confirmation posts again
+	Evidence  events.Raw
+	Statement string // the statement to sign, or "" if no signature is needed
+	Command   string // the equivalent command, for an operator who has no passkey
+}
+
+func newReview(x *wire.Effect, form url.Values, forecast words.Forecast) review {
+	r := review{Effect: x, Forecast: forecast, Evidence: parseEvidence(form)}
+	for _, name := range slices.Sorted(maps.Keys(form)) {
+		if name != "token" {
+			r.Fields = append(r.Fields, queryParam{name, form.Get(name)})
+		}
+	}
+	return r
+}
+
+// RawStatement returns the statement to be signed, for display.
+func (r review) RawStatement() events.Raw { return events.Raw(r.Statement) }
+
+// Path returns the path that the form was posted to.
+func (p *page) Path() string { return p.r.URL.EscapedPath() }
+
+// costUnits returns the units in which an operator can state an effect's cost.
+func costUnits(x *wire.Effect) []events.Unit {
+	all := addAmounts(addAmounts(nil, x.MaxCost), displayCost(x))
+	delete(all, effectCountUnit)
+	return slices.Sorted(maps.Keys(all))
+}
+
+// inputUnit returns the label for an amount's input field. The label is the currency code if the
+// unit is a currency, and the unit's name otherwise.
+func inputUnit(units words.Units, unit events.Unit) string {
+	currency, _ := units.Currency(unit)
+	return cmp.Or(currency.Code, string(unit))
+}
+
+// parseReviewForm checks that a form names its evidence, and returns the cost that the form states.
+// Amounts are entered as they are displayed, and an empty field states nothing.
+func parseReviewForm(x *wire.Effect, form url.Values, units words.Units) (cost events.Amounts, err error) {
+	if strings.TrimSpace(form.Get("source")) == "" || strings.TrimSpace(form.Get("reference")) == "" {
+		return nil, errors.New("enter both a source and a reference for your evidence")
+	}
+	for _, u := range costUnits(x) {
+		if text := strings.TrimSpace(form.Get("cost." + string(u))); text != "" {
+			n, err := units.Parse(u, text)
+			if err != nil {
+				return nil, fmt.Errorf("cost in %s: %w", inputUnit(units, u), err)
+			}
+			cost = addAmounts(cost, events.Amounts{u: n})
+		}
+	}
+	return cost, nil
+}
+
+// parseEvidence builds the evidence document from a form.
+func parseEvidence(form url.Values) events.Raw {
+	return events.CanonicalOf(map[string]string{"source": strings.TrimSpace(form.Get("source")), "reference": strings.TrimSpace(form.Get("reference")), "who": form.Get("who")})
+}
+
+// formatCostFlags returns the command-line flags that state a cost.
+func formatCostFlags(cost events.Amounts) (flags string) {
+	for _, u := range slices.Sorted(maps.Keys(cost)) {
+		flags += fmt.Sprintf(" --cost %s=%d", u, cost[u])
+	}
+	return flags
+}
+
+// loadReviewedEffect returns the effect of a settlement or correction, and the cost that the form
+// states. It returns a nil effect if it has already written a response.
+func (v *userRequest) loadReviewedEffect(verb wire.Verb) (*wire.Effect, events.Amounts) {
+	if !v.canUseVerb(verb) {
+		v.renderRefusal(v.newRoleError())
+		return nil, nil
+	}
+	x, refusal := v.getEffect(events.EffectID(v.r.PathValue("id")))
+	if refusal != nil {
+		v.renderRefusal(refusal)
+		return nil, nil
+	}
+	cost, err := parseReviewForm(x, v.r.PostForm, v.units)
+	if err != nil {
+		v.rejectForm(x.EffectID, err.Error())
+		return nil, nil
+	}
+	return x, cost
+}
+
+// rejectForm returns to an effect's page with the reason why a form was not submitted.
+func (v *userRequest) rejectForm(id events.EffectID, why string) {
+	v.returnToEffect(id, false, "Nothing was recorded: "+why+".")
+}
+
+// returnToEffect redirects to an effect's page, which then shows the text as a notice.
+func (v *userRequest) returnToEffect(id events.EffectID, isGood bool, text string) {
+	v.session.setNotice(&notice{Good: isGood, Text: policy.Legible(text)})
+	v.redirect("/effects/" + url.PathEscape(string(id)))
+}
+
+// submitReviewed sends a confirmed settlement or correction, and reports the cost that the ledger
+// has charged.
+func (v *userRequest) submitReviewed(id events.EffectID, verb wire.Verb, request any) {
+	x, refusal := call[*wire.Effect](v, verb, request)
+	if refusal != nil {
+		v.returnToEffect(id, false, refusal.Error())
+		return
+	}
+	text := "Done: "
+	if x.Repeat {
+		text = "Nothing was changed, because this was already recorded: "
+	}
+	v.returnToEffect(id, !x.Repeat && x.ContradictionsOpen == 0, text+words.State(x)+". Charged now: "+formatAmounts(v.units, displayCost(x))+".")
+}

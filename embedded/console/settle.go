@@ -1,0 +1,67 @@
+package console
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// settlePage is the review of an operator's settlement.
+type settlePage struct {
+	review
+	Request wire.SettleRequest
+}
+
+// handleSettle shows what recording an outcome will charge and what happens to the business key.
+// Once the operator has confirmed, it settles the effect.
+func (v *userRequest) handleSettle() {
+	x, cost := v.loadReviewedEffect(wire.EffectSettle)
+	if x == nil {
+		return
+	}
+	form := v.r.PostForm
+	r := wire.SettleRequest{EffectID: x.EffectID, Outcome: events.Outcome(form.Get("outcome")), Cost: cost,
+		ProviderRef: strings.TrimSpace(form.Get("provider_ref")), Evidence: parseEvidence(form)}
+	switch {
+	case form.Has("sure"):
+		if assertion := parseWebAuthn(v.r); assertion.Signature != "" {
+			r.Statement, r.WebAuthn = form.Get("statement"), &assertion
+		}
+		v.submitReviewed(x.EffectID, wire.EffectSettle, r)
+	case !isSettleable(x):
+		v.rejectForm(x.EffectID, "the effect is not waiting for an outcome")
+	case !slices.Contains(outcomes, r.Outcome):
+		v.rejectForm(x.EffectID, "choose an outcome")
+	case r.Outcome == events.OutcomeNoEffect && !words.IsFree(cost):
+		v.rejectForm(x.EffectID, "leave the cost empty if nothing happened")
+	default:
+		v.showPage("settle", page{Title: "Record the outcome", Here: "/effects", Body: v.reviewSettlement(x, r)})
+	}
+}
+
+func (v *userRequest) reviewSettlement(x *wire.Effect, r wire.SettleRequest) settlePage {
+	p := settlePage{review: newReview(x, v.r.PostForm, words.ForecastSettlement(x, r.Outcome, r.Cost)), Request: r}
+	if !p.Forecast.NeedsSignature {
+		return p
+	}
+	s := policy.Settlement{V: events.Format, LedgerID: v.state().Head().LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest, Outcome: r.Outcome,
+		ProviderRef: r.ProviderRef, EvidenceSHA256: events.DigestBytes(r.Evidence), Operator: v.caller().Actor(), IssuedAt: v.node.Now(), Nonce: newNonce()}
+	if r.Cost != nil {
+		s.Cost = &r.Cost
+	}
+	p.Statement = s.Text()
+	p.Command = "effectd settle " + string(x.EffectID) + " --outcome " + string(r.Outcome) + formatCostFlags(r.Cost)
+	if r.ProviderRef != "" {
+		p.Command += " --provider-ref …"
+	}
+	return p
+}
+
+// isSettleable reports whether an effect's outcome, or the outcome of its job, is still missing.
+func isSettleable(x *wire.Effect) bool {
+	return isUnknown(x) || x.State == wire.StateSettled && x.Means == events.MeansAccepted && x.Completion == nil
+}
