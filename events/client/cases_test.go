@@ -96,6 +96,14 @@ func TestConformanceCasesOnNATS(t *testing.T) {
 	}
 }
 
+func TestConformanceCasesCoverEveryAdvice(t *testing.T) {
+	for _, advice := range wire.AllAdvice() {
+		if !slices.ContainsFunc(loadClientCases(t), func(c clientCase) bool { return c.Result["advice"] == string(advice) }) {
+			t.Errorf("no case expects the advice %q, want one", advice)
+		}
+	}
+}
+
 func loadClientCases(t *testing.T) []clientCase {
 	var list struct {
 		Ask     caseArgs
@@ -246,25 +254,29 @@ func summarizeResult(r Result, err error, asked map[string]any) map[string]any {
 	}
 	switch r := r.(type) {
 	case Settled:
-		cost := map[string]any{}
-		for unit, n := range r.Cost {
-			cost[string(unit)] = float64(n)
-		}
-		all = map[string]any{"kind": "settled", "outcome": string(r.Outcome), "means": string(r.Means), "provider_ref": r.ProviderRef, "cost": cost, "reason": string(r.Reason)}
+		all = map[string]any{"kind": "settled", "outcome": string(r.Outcome), "means": string(r.Means), "provider_ref": r.ProviderRef, "cost": amountsAsJSON(r.Cost), "reason": string(r.Reason),
+			"charged": amountsAsJSON(r.Charged), "contradicted": float64(len(r.Contradicted)), "corrections": float64(len(r.Corrections))}
 	case Unknown:
 		all = map[string]any{"kind": "unknown", "reason": string(r.Unknown.Reason)}
 	case Waiting:
 		all = map[string]any{"kind": "waiting", "until": r.Until.Format(time.RFC3339)}
 	case Refused:
-		all = map[string]any{"kind": "refused", "code": string(r.Code), "field": r.Field, "again": r.Again, "next_has": r.Next}
-		if part, ok := asked["next_has"].(string); ok && strings.Contains(r.Next, part) {
-			all["next_has"] = part
+		all = map[string]any{"kind": "refused", "code": string(r.Code), "field": r.Field, "again": r.Again, "next_has": r.Next, "advice": nil}
+		if r.Advice != "" {
+			all["advice"] = string(r.Advice)
 		}
 	case Underway:
 		all = map[string]any{"kind": "underway"}
 	}
 	if r != nil && r.Snapshot() != nil {
 		all["effect_id"] = string(r.Snapshot().EffectID)
+		if all["kind"] != "refused" {
+			all["advice"], all["next_has"] = string(r.Snapshot().Advice), r.Snapshot().Next()
+		}
+	}
+	next, _ := all["next_has"].(string)
+	if part, ok := asked["next_has"].(string); ok && strings.Contains(next, part) {
+		all["next_has"] = part
 	}
 	for name := range all {
 		if _, wanted := asked[name]; !wanted && name != "kind" && name != "error" {
@@ -272,6 +284,14 @@ func summarizeResult(r Result, err error, asked map[string]any) map[string]any {
 		}
 	}
 	return all
+}
+
+func amountsAsJSON(a events.Amounts) map[string]any {
+	out := map[string]any{}
+	for unit, n := range a {
+		out[string(unit)] = float64(n)
+	}
+	return out
 }
 
 func startPlainNATSServer(t *testing.T) string {

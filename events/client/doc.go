@@ -7,7 +7,7 @@
 //		Operation: "charge", Payload: Charge{Account: "anna", Amount: 250000},
 //	})
 //	switch r := result.(type) {
-//	case client.Settled:  // the outcome is proven
+//	case client.Settled:  // the outcome is proven; r.Advice says what to do next
 //	case client.Waiting:  // a person has to approve it
 //	case client.Unknown:  // it may have happened; never redo it in another way
 //	case client.Refused:  // the ledger refused it; r.Next explains what to do
@@ -46,6 +46,7 @@
 //	    only after a timeout.
 //	C3  Do resends a request only with the same IDs and content. If an earlier reply may have
 //	    been lost, Do ignores refusals that the ledger issues before it looks up the step.
-//	C4  Only the ledger decides whether a step may be retried, and the client never renames a step.
+//	C4  Only the ledger decides whether a retry or a new step is safe, and the client never renames
+//	    a step.
 //	C5  A result describes the latest attempt of a step, never one that has been superseded.
 package client

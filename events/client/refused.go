@@ -15,8 +15,8 @@ var preLookupCodes = map[wire.Code]bool{
 }
 
 // adviceByCode maps an error code to advice for the caller. It is used for refusals that did not
-// create an effect. The advice never suggests using a new step if the original step may have taken
-// effect.
+// create an effect, or that left it unadmitted. The advice never suggests using a new step if the
+// original step may have taken effect.
 var adviceByCode = map[wire.Code]string{
 	wire.InvalidRequest:       "correct the request and retry the same step",
 	wire.InvalidPayload:       "correct the payload and retry the same step",
@@ -54,7 +54,7 @@ var adviceByCode = map[wire.Code]string{
 	wire.BudgetExceeded: "the cost exceeds the task's budget or the request's maximum cost. You can raise the budget (effectd task amend), raise " +
 		"the maximum cost, or wait for reserved budget to be released. Then retry the same step",
 	wire.LimitExceeded: "the cost exceeds one of the task's limits. Wait for the limit to reset or raise it (effectd task amend), then retry " +
-		"the same step. Set Request.Retry to true, because the effect may expire in the meantime",
+		"the same step",
 	wire.ExposureExceeded: "too much of the task's budget is reserved for effects whose outcome is unknown; retry the same " +
 		"step after those effects have been settled",
 	wire.CapacityExhausted: "the ledger is full; retry the same step after an operator has freed space",
@@ -88,42 +88,15 @@ func newRefusedResult(e *wire.Error) Refused {
 	if r.Next == "" {
 		r.Next = "follow the advice in the error message, and keep using the same step"
 	}
-	if e.Effect == nil {
+	// After a binding mismatch, the effect and its advice belong to a different request.
+	if e.Effect == nil || e.Code == wire.BindingMismatch {
 		return r
 	}
-	if e.Code == wire.DuplicateEffect {
-		r.Again, r.Next = false, "the effect was not sent, because the action was already requested; do not submit it under "+
-			"another step, and do not change its payload to bypass the duplicate check"
-		return r
-	}
-	switch e.Effect.State {
-	case wire.StatePrepared, wire.StatePermitted:
-		r.Again = true
-	case wire.StateRefused:
-		if e.Effect.Retryable && e.Code == wire.Expired {
-			r.Again, r.Next = true, "the effect was not sent; to try again, submit the same request under the same step with "+
-				"Request.Retry set to true"
-			break
-		}
-		r.Again, r.Next = false, adviceForRefusedEffect(e.Effect)
-	default:
-		r.Again, r.Next = false, "call Step to see the effect's outcome, and do not submit the action under another step"
+	r.Advice = addFallbacks(e.Effect).Advice
+	isUnadmitted := e.Effect.State == wire.StatePrepared || e.Effect.State == wire.StatePermitted
+	r.Again = r.Advice == wire.AdviceRetry || r.Advice == wire.AdviceRepeat || r.Advice == wire.AdviceWait && isUnadmitted
+	if !r.Again || !isUnadmitted { // otherwise the code has the more specific remedy
+		r.Next = e.Effect.Next()
 	}
 	return r
-}
-
-// adviceForRefusedEffect returns the advice for an effect that was refused and cannot be retried.
-// It suggests a new step only if the action cannot have been performed already.
-func adviceForRefusedEffect(e *wire.Effect) string {
-	switch {
-	case e.StepInDoubt:
-		return "this attempt was not sent, but another attempt at the step may have taken effect; do not submit the " +
-			"action under another step, and ask an operator to check the service's records"
-	case e.Reason == "": // the effect's record has been collected
-		return "the effect was not sent, and the ledger no longer stores the reason; do not submit the action under " +
-			"another step until you have checked that it was not already performed"
-	default:
-		return "the effect was not sent and never will be; if you still need the action, fix the reported problem and " +
-			"submit the action as a new step"
-	}
 }

@@ -22,6 +22,9 @@ func TestRefusalAdviceNeverCausesDuplicateEffect(t *testing.T) {
 			{State: wire.StateSettled, Outcome: events.OutcomeSucceeded},
 			{State: wire.StateSettled, Outcome: events.OutcomePartial},
 		} {
+			if code == wire.BindingMismatch { // the effect belongs to another request
+				continue
+			}
 			if r := newRefusedResult(&wire.Error{Code: code, Effect: e}); r.Again || strings.Contains(r.Next, "new step") || !noOtherStep.MatchString(r.Next) {
 				t.Errorf("%s of an effect that is %s: %s", code, e.State, r.Next)
 			}
@@ -33,9 +36,6 @@ func TestRefusalAdviceNeverCausesDuplicateEffect(t *testing.T) {
 		if preLookupCodes[code] && code != wire.CapacityExhausted && !strings.Contains(r.Next, "may still have taken effect") {
 			t.Errorf("%s does not mention earlier requests: %s", code, r.Next)
 		}
-	}
-	if r := newRefusedResult(&wire.Error{Code: wire.PolicyDenied, Effect: &wire.Effect{State: wire.StateRefused, Reason: events.ReasonPolicyDenied}}); r.Again || !strings.Contains(r.Next, "new step") {
-		t.Errorf("%+v", r)
 	}
 	if r := newRefusedResult(&wire.Error{Code: wire.BudgetExceeded, Effect: &wire.Effect{State: wire.StatePermitted}}); !r.Again || !strings.Contains(r.Next, "same step") {
 		t.Errorf("%+v", r)

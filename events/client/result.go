@@ -14,6 +14,9 @@ import (
 // A Result is the state of a step as reported by the ledger. It is always one of [Settled],
 // [Waiting], [Unknown], [Refused] and [Underway]. String returns a human-readable summary.
 //
+// Each result has an Advice field with the ledger's advice on what to do next, and Next puts that
+// advice into words. For an older node, the client fills in [wire.Effect.AdviceOrFallback].
+//
 //sumtype:decl
 type Result interface {
 	fmt.Stringer
@@ -31,10 +34,11 @@ type (
 	//   - "no_effect": nothing happened. If Retryable is set, you can try again by submitting the
 	//     same step with [Request.Retry].
 	//
-	// Cost is the amount that was charged to the task, in each unit. ProviderRef is the service's
-	// identifier for the effect, and Evidence is the proof of the outcome. If Means is "accepted",
-	// the service has accepted a job that it may finish later, and Completion is nil until the
-	// result of that job is known.
+	// Act on Advice rather than on Outcome, which stays as it is even if Contradicted lists later
+	// evidence against it. Charged is the amount that is charged to the task now, in each unit, and
+	// Cost is the amount at settlement. ProviderRef is the service's identifier for the effect, and
+	// Evidence is the proof of the outcome. If Means is "accepted", the service has accepted a job
+	// that it may finish later, and Completion is nil until the result of that job is known.
 	Settled struct{ wire.Effect }
 
 	// Waiting means that the effect needs human approval and has not been sent. The effect is sent
@@ -67,6 +71,8 @@ type (
 		Field   string
 		Message string
 		Next    string // human-readable advice on what to do next
+		// Advice is the ledger's advice for the effect. It is empty if this request has no effect.
+		Advice wire.Advice
 		// Again reports whether the run and step can be reused, either to retry later or for a
 		// corrected request. If it is false, Next explains what to check first.
 		Again  bool
@@ -107,14 +113,27 @@ func (r Settled) String() string {
 	} else if r.Means == events.MeansAccepted {
 		text += " (accepted, completion not confirmed)"
 	}
+	if r.Outcome == events.OutcomeNoEffect && r.Reason != "" && r.Reason != events.ReasonClassified {
+		text += " (" + string(r.Reason) + ")"
+	}
 	if r.ProviderRef != "" {
 		text += ", reference " + r.ProviderRef
 	}
-	for i, unit := range slices.Sorted(maps.Keys(r.Cost)) {
+	cost := r.CurrentCost()
+	for i, unit := range slices.Sorted(maps.Keys(cost)) {
 		if i == 0 {
 			text += ", cost"
 		}
-		text += fmt.Sprintf(" %s=%d", unit, r.Cost[unit])
+		text += fmt.Sprintf(" %s=%d", unit, cost[unit])
+	}
+	if len(r.Corrections) > 0 {
+		text += ", corrected by an operator"
+	}
+	for _, c := range r.Contradicted {
+		text += ", contradicted by later evidence (" + string(c.Outcome) + ")"
+	}
+	if r.StepInDoubt && len(r.Contradicted) == 0 {
+		text += ", but the step may have taken effect"
 	}
 	return text
 }
@@ -145,7 +164,7 @@ func (r Refused) String() string {
 
 // resultFromEffect returns the result for the current state of e.
 func resultFromEffect(e *wire.Effect) Result {
-	switch e.State {
+	switch addFallbacks(e).State {
 	case wire.StateSettled:
 		return Settled{*e}
 	case wire.StateUnknown:
@@ -163,6 +182,12 @@ func resultFromEffect(e *wire.Effect) Result {
 	case wire.StateAdmitted, wire.StateDispatched:
 	}
 	return Underway{*e}
+}
+
+// addFallbacks fills in the members that an older node does not report, and returns e.
+func addFallbacks(e *wire.Effect) *wire.Effect {
+	e.Charged, e.Advice = e.CurrentCost(), e.AdviceOrFallback()
+	return e
 }
 
 // refusalFromEffect returns an error that explains why e was refused. If the effect's record has

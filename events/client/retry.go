@@ -50,5 +50,5 @@ func isRetryable(r Result) bool {
 	if refusal, ok := r.(Refused); ok && refusal.Code != wire.Expired {
 		return false
 	}
-	return r.Snapshot() != nil && r.Snapshot().Retryable
+	return r.Snapshot() != nil && r.Snapshot().Advice == wire.AdviceRetry
 }

@@ -129,8 +129,15 @@ func (c *Client) Settle(ctx context.Context, r wire.SettleRequest) (wire.Effect,
 	return Call[wire.SettleRequest, wire.Effect](ctx, c, wire.EffectSettle, r)
 }
 
+// Correct records the true cost of a settled effect, and closes its open contradictions. The request
+// must contain a signed statement. The outcome does not change.
+func (c *Client) Correct(ctx context.Context, r wire.CorrectRequest) (wire.Effect, error) {
+	return Call[wire.CorrectRequest, wire.Effect](ctx, c, wire.EffectCorrect, r)
+}
+
 // Acknowledge records that an operator accepts the risk of an effect whose outcome is unknown. The
-// effect remains `unknown` and keeps its reservation.
+// effect remains `unknown` and keeps its reservation. For a settled effect, Acknowledge closes the
+// open contradictions and clears the warning about evidence that could not be applied.
 func (c *Client) Acknowledge(ctx context.Context, r wire.EffectReasonRequest) (wire.Effect, error) {
 	return Call[wire.EffectReasonRequest, wire.Effect](ctx, c, wire.EffectAcknowledge, r)
 }

@@ -2,7 +2,7 @@
 // submit effects. Each server acts as a single principal, within a single task and run.
 //
 //	model ── tools/call charge {step, payload} ──▶ Server ── Do {task, run, step, operation, payload} ──▶ ledger
-//	      ◀── {state, outcome, next} and text ───┘
+//	      ◀── {state, advice, next} and text ────┘
 //
 // The package maintains the following invariants:
 //
@@ -13,8 +13,8 @@
 //	T3  No input from a client or a model counts as an approval. A tool accepts the arguments
 //	    `step`, `payload`, `retry` and `precondition`, and rejects all others.
 //	T4  An effect that may have happened is never reported as an error, because models react to
-//	    errors by trying another way. A new step is suggested only if it is proven that nothing
-//	    happened.
+//	    errors by trying another way. A retry or a new step is suggested only if the ledger
+//	    advises it.
 //	T5  Under [Strict], an effect is submitted only if its contract provides a way to resolve an
 //	    unknown outcome.
 //	T6  Every call returns within [AnswerWithin].

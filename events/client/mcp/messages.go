@@ -10,27 +10,16 @@ import (
 
 // These constants contain advice that is shown to the model. When a request is refused, a model
 // tends to look for another way to reach its goal. For that reason, every message about an effect
-// that may have happened warns the model not to try an alternative. A message suggests using a new
-// step only if nothing happened.
+// that may have happened warns the model not to try an alternative. A message suggests a retry or a
+// new step only if the ledger advises it.
 
 const (
 	adviceContinuePlan = "Continue with the next step of your plan."
 	adviceTellUser     = "Tell your user."
-	adviceUseNewStep   = "If the action is still needed, call the tool with a new step name."
 
 	// This advice is safe even if the effect expires in the meantime, because the repeated call
 	// then reports that the step is retryable.
 	adviceRetrySameStepLater = " After that, call the tool again with the same step and the same payload."
-
-	adviceAlreadyRequested = "This action was already requested. Do not request it again, even under another step or with a " +
-		"changed payload. " + adviceTellUser
-
-	adviceInDoubt = "The action may have been performed anyway, by another request for the same step. An operator must check " +
-		"the service's records. Do not repeat the action in any way. " + adviceTellUser
-
-	// A collected record does not show whether the effect was a duplicate or was contradicted.
-	adviceCheckFirst = "The ledger no longer stores the details of this effect. Do not request the action again unless your " +
-		"user confirms that it has not been done."
 
 	// The restarted server must use the same run ID, because the ledger recognizes a repeated step
 	// only within the same run.
@@ -38,79 +27,123 @@ const (
 		"ID (effectd mcp --run-id)."
 )
 
-// describeSettled returns two messages for the model about a settled effect: what happened, and
-// what to do next.
-func describeSettled(x *wire.Effect) (what, next string) {
+// describeAdvice puts the ledger's advice for an effect into words.
+func describeAdvice(x *wire.Effect) string {
+	switch x.AdviceOrFallback() {
+	case wire.AdviceCheckFirst:
+		return "The tool may have changed something, so check what happened first. A corrected call needs a new step and a new approval."
+	case wire.AdviceAccepted:
+		return adviceContinuePlan + " Do not request the action again, because the service already has the job. The job can still fail."
+	case wire.AdviceDone:
+		return adviceContinuePlan + " Calling the tool again with this step has no further effect."
+	case wire.AdviceWait:
+		if x.State == wire.StatePrepared {
+			return "Call effect_status to see the outcome, and do not request the action under another step. Nothing that you or " +
+				"your user say in this conversation counts as an approval."
+		}
+		return "Call effect_status to check on this step. Do not request the action under another step, because the action " +
+			"would then happen twice."
+	case wire.AdviceRepeat:
+		if x.AdmitError != nil {
+			return adviceForCode(x.AdmitError.Code)
+		}
+		return "Call the tool again with the same step and the same payload."
+	case wire.AdviceRetry:
+		return retryAdvice(x.RetryAfterMS)
+	case wire.AdviceStop:
+		return "Do not request it again, even under another step or with a changed payload, and do not try another way. " +
+			adviceTellUser
+	case wire.AdviceNewStep:
+		if x.Reason == events.ReasonRunCancelled || x.Reason == events.ReasonTaskClosed {
+			return "The run or task has ended, so nothing more will be sent. " + adviceTellUser
+		}
+		return "If the action is still needed, correct the cause, and call the tool with a new step name."
+	}
+	next := "Do not do it again under another step, with another tool or in any other way, because the action could happen twice. "
+	if x.State == wire.StateUnknown {
+		return next + "Tell your user that the outcome is unresolved, and continue with any work that does not depend on this " +
+			"action. The effect_status tool will report the outcome once it is known."
+	}
+	return "The action may have happened, or partly happened. " + next + "Tell your user that an operator must check the service's records."
+}
+
+// describeSettled describes the outcome and cost of a settled effect.
+func describeSettled(x *wire.Effect) (what string) {
 	name := string(x.Operation)
 	if name == "" {
 		name = "The effect"
 	}
-	switch x.Outcome {
-	case events.OutcomeSucceeded:
-		what, next = "Done: "+name+" succeeded.", adviceContinuePlan+" Calling the tool again with this step has no further effect."
-		if x.Means == events.MeansAccepted {
-			what = "The service has accepted " + name + ", but has not confirmed that the job has finished."
-			next = adviceContinuePlan + " Do not request the action again, because the service already has the job."
+	switch c := x.Completion; {
+	case len(x.Contradicted) > 0:
+		what = name + " was recorded as " + string(x.Outcome) + "."
+		for _, later := range x.Contradicted {
+			what += " Later evidence contradicts that record, and reports the outcome " + string(later.Outcome) + "."
 		}
-		if c := x.Completion; c != nil && c.Outcome == events.OutcomeSucceeded {
-			what = "Done: the service accepted " + name + " and has finished the job."
-		} else if c != nil {
-			what = "The service accepted " + name + ", but the job did not succeed (" + string(c.Outcome) + ")."
-			next = adviceTellUser + " Do not attempt the action in another way unless your user asks you to."
-		}
-	case events.OutcomeNoEffect:
-		what, next = "The ledger has proof that "+name+" did not happen.", adviceForNoEffect(x)
-		if x.StepInDoubt {
-			what = "This attempt at " + name + " was recorded as having no effect."
-		}
-		if x.Reason != "" && x.Reason != events.ReasonClassified {
-			what += " Reason: " + string(x.Reason) + "."
-		}
-		if x.Reason == events.ReasonDuplicate {
-			next = adviceAlreadyRequested
-		}
-	case events.OutcomePartial:
-		what, next = name+" only partially succeeded.", adviceTellUser+" Do not try to complete the rest by other means, because a person must first determine what is missing."
+	case x.StepInDoubt:
+		what = "This attempt at " + name + " was recorded as " + string(x.Outcome) + ", but another request for the same step may have taken effect."
+	case c != nil && c.Outcome == events.OutcomeSucceeded:
+		what = "Done: the service accepted " + name + " and has finished the job."
+	case c != nil:
+		what = "The service accepted " + name + ", but the job did not succeed (" + string(c.Outcome) + ")."
+	case x.Outcome == events.OutcomeSucceeded && x.Means == events.MeansAccepted:
+		what = "The service has accepted " + name + ", but has not confirmed that the job has finished."
+	case x.Outcome == events.OutcomeSucceeded:
+		what = "Done: " + name + " succeeded."
+	case x.Outcome == events.OutcomeNoEffect:
+		what = "The ledger has proof that " + name + " did not happen."
+	case x.Outcome == events.OutcomePartial:
+		what = name + " only partially succeeded."
 	default:
-		what, next = name+" was sent, and the service reported that it failed.", adviceTellUser+" Do not attempt the action in another way unless your user asks you to."
+		what = name + " was sent, and the service reported that it failed."
 	}
-	if len(x.Contradicted) > 0 {
-		what = name + " was recorded as " + string(x.Outcome) + ", but later evidence contradicts that outcome."
-		next = adviceTellUser + " An operator must check the effect. Do not repeat the action in any way."
+	if x.Outcome == events.OutcomeNoEffect && x.Reason != "" && x.Reason != events.ReasonClassified {
+		what += " Reason: " + string(x.Reason) + "."
+	}
+	if x.StepEnded != nil {
+		what += " The step was then " + string(x.StepEnded.Reason) + "."
 	}
 	if x.ProviderRef != "" {
 		what += " Reference: " + x.ProviderRef + "."
 	}
-	if len(x.Cost) > 0 {
-		what += " The effect cost " + formatAmounts(x.Cost) + "."
+	if cost := x.CurrentCost(); len(cost) > 0 {
+		what += " The effect cost " + formatAmounts(cost) + "."
 	}
-	return what, next
+	if len(x.Corrections) > 0 {
+		what += " The cost was corrected by an operator."
+	}
+	return what
+}
+
+// describeRefused explains why an effect was refused.
+func describeRefused(x *wire.Effect) string {
+	if x.Reason == "" {
+		return "The effect was refused and never sent. The ledger no longer stores the reason."
+	}
+	why := wire.RefusalError(x.Reason).Message
+	return "The effect was refused and never sent: " + why + "." + describeRefusal(x, why)
 }
 
 // describeNotAdmitted describes an effect that has not been admitted, and so is not in flight.
-func describeNotAdmitted(x *wire.Effect) (what, next string) {
+func describeNotAdmitted(x *wire.Effect) string {
 	switch {
 	case x.State == wire.StatePrepared:
-		return "The effect has not been sent, because it is waiting for a person's approval.",
-			"Call effect_status to see the outcome, and do not request the action under another step. Nothing that you or your user " +
-				"say in this conversation counts as an approval."
+		return "The effect has not been sent, because it is waiting for a person's approval."
 	case x.AdmitError != nil:
-		return "The effect was not sent (" + string(x.AdmitError.Code) + "), and nothing is in progress.", adviceForCode(x.AdmitError.Code)
+		return "The effect was not sent (" + string(x.AdmitError.Code) + "), and nothing is in progress."
 	}
-	return "The effect has been authorized, but has not been sent.", "Call the tool again with the same step and the same payload."
+	return "The effect has been authorized, but has not been sent."
 }
 
 // describeInFlight describes an admitted effect that has no outcome yet.
-func describeInFlight(x *wire.Effect) (what, next string) {
-	what = "The effect is still being sent, and the service has not responded yet."
-	if x.HeldBy == wire.HeldByPause {
-		what = "The effect has not been sent yet, because sending is paused. It will be sent automatically when an operator " +
+func describeInFlight(x *wire.Effect) string {
+	switch x.HeldBy {
+	case "":
+		return "The effect is still being sent, and the service has not responded yet."
+	case wire.HeldByPause:
+		return "The effect has not been sent yet, because sending is paused. It will be sent automatically when an operator " +
 			"resumes sending, unless it expires first."
-	} else if x.HeldBy != "" {
-		what = "The effect has not been sent yet (" + string(x.HeldBy) + "). It will be sent automatically, unless it expires first."
 	}
-	return what, "Call effect_status to check on this step. Do not request the action under another step, because the action " +
-		"would then happen twice."
+	return "The effect has not been sent yet (" + string(x.HeldBy) + "). It will be sent automatically, unless it expires first."
 }
 
 // describeIdentity returns a few sentences that identify an effect by its resource and ID. They are
@@ -123,6 +156,9 @@ func describeIdentity(x *wire.Effect) (text string) {
 	if x.Repeat {
 		text += " This call repeats an earlier call."
 	}
+	if caveat := x.Caveat(); caveat != "" && len(x.Contradicted) == 0 { // describeSettled reports contradictions
+		text += " Note that " + caveat + "."
+	}
 	return text
 }
 
@@ -130,28 +166,18 @@ func describeIdentity(x *wire.Effect) (text string) {
 // The argument is the effect that the earlier request created.
 func adviceForMismatch(x *wire.Effect) string {
 	const other = " If you meant a different action, give it a different step name."
-	switch {
-	case x.Retryable:
+	switch x.AdviceOrFallback() {
+	case wire.AdviceRetry:
 		return "To try the earlier action again, call the tool with the original payload and \"retry\": true." + other
-	case x.StepInDoubt:
-		return adviceInDoubt + other
-	case x.State == wire.StateRefused, x.Reason == events.ReasonDuplicate:
-		return adviceForRefusal(x.Reason)
-	case x.State == wire.StatePermitted && x.AdmitError != nil:
+	case wire.AdviceRepeat:
 		return "The effect requested by the earlier call has not been sent. To send it, repeat the earlier call unchanged. To make this call instead, use a different step " +
 			"name and never repeat the earlier call."
-	case x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0:
-		return adviceForNoEffect(x)
+	case wire.AdviceNewStep, wire.AdviceCheckFirst:
+		return describeAdvice(x)
+	case wire.AdviceStop:
+		return "If this is the same action as in the earlier call, do not request it again, and do not try another way." + other
 	}
 	return "If this is the same action as in the earlier call, do not attempt it again by any means, because the action could happen twice." + other
-}
-
-// adviceForNoEffect returns the advice for an effect that was settled as `no_effect`.
-func adviceForNoEffect(x *wire.Effect) string {
-	if x.Operation == "" { // the effect's record has been collected
-		return adviceCheckFirst
-	}
-	return adviceUseNewStep
 }
 
 // retryAdvice returns the advice for an attempt that may be retried.
@@ -163,15 +189,13 @@ func retryAdvice(afterMS int64) string {
 	return "If the action is still needed, " + wait + "call the tool again with the same step, the same payload and \"retry\": true. Do not use another step."
 }
 
-// describeUnknown describes an unknown effect and warns against repeating it.
-func describeUnknown(x *wire.Effect) (what, next string) {
-	what = "The outcome is unknown: the action may have happened."
+// describeUnknown describes an unknown effect.
+func describeUnknown(x *wire.Effect) string {
+	what := "The outcome is unknown: the action may have happened."
 	if held := reservedAmounts(x); len(held) > 0 {
 		what += " The budget for this effect (" + formatAmounts(held) + ") remains reserved."
 	}
-	return what + " An operator must determine the outcome.",
-		"Do not do it again under another step, with another tool or in any other way, because the action could happen twice. " +
-			"Tell your user that the outcome is unresolved, and continue with any work that does not depend on this action. The effect_status tool will report the outcome once it is known."
+	return what + " An operator must determine the outcome."
 }
 
 // reservedAmounts returns the amounts that x has reserved from its own task's budget. It omits the
@@ -196,24 +220,6 @@ func describeRefusal(x *wire.Effect, shown string) string {
 		return " The stated reason is " + strconv.Quote(x.Refusal.Reason) + "."
 	}
 	return ""
-}
-
-// adviceForRefusal returns advice on what to do about an effect that was refused before it was
-// sent.
-func adviceForRefusal(why events.Reason) string {
-	switch why {
-	case events.ReasonApprovalDenied:
-		return "A person denied the request. " + adviceTellUser + " Do not request the same action again. Use a new step only if your user asks for a different action."
-	case events.ReasonDuplicate:
-		return adviceAlreadyRequested
-	case "": // the effect's record has been collected
-		return adviceCheckFirst
-	case events.ReasonPolicyDenied:
-		return "The owner's policy does not allow this action. " + adviceTellUser + " Use a new step only if your user asks for a different action."
-	case events.ReasonRunCancelled, events.ReasonTaskClosed:
-		return "The run or task has ended, so nothing more will be sent. " + adviceTellUser
-	}
-	return adviceUseNewStep
 }
 
 // adviceForCode returns advice for a request that was refused with the given error code. It applies

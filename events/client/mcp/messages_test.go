@@ -34,6 +34,8 @@ func sampleEffects() (out []wire.Effect) {
 		wire.Effect{State: wire.StateAdmitted, HeldBy: wire.HeldByRate},
 		wire.Effect{State: wire.StatePermitted, AdmitError: &wire.AdmitError{Code: wire.BudgetExceeded}},
 		wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Contradicted: make([]events.Contradicted, 1)})
+	out = append(out, wire.Effect{State: wire.StateRefused, Reason: events.ReasonWithdrawn, Advice: wire.AdviceNewStep},
+		wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeFailed, Advice: wire.AdviceNewStep, Corrections: make([]wire.Correction, 1)})
 	for i := range out {
 		out[i].EffectID, out[i].CausalID, out[i].Operation, out[i].Tenant = "E", "pay-anna", "charge", "main"
 		out[i].Resource = "acct/anna"
@@ -43,7 +45,7 @@ func sampleEffects() (out []wire.Effect) {
 }
 
 // An effect that may have happened is not reported as a tool error, and a result suggests using a
-// new step name only if nothing happened (invariant T4).
+// new step name only if the ledger advises it (invariant T4).
 func TestResultMessagesMatchEffectState(t *testing.T) {
 	schema := compileSchema(t, resultSchema)
 	check := func(r Result, x *wire.Effect) {
@@ -76,15 +78,13 @@ func TestResultMessagesMatchEffectState(t *testing.T) {
 			r.EffectID != "" || x != nil && r.Earlier.State != x.State) { // see invariant T7
 			t.Errorf("%+v", r)
 		}
-		over := x != nil && (x.State == wire.StateRefused && x.Reason != "" ||
-			x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0 && x.Operation != "")
-		if names := strings.Contains(r.summary+r.Next, "new step"); names && (!over || x.Retryable || x.StepInDoubt) {
+		if strings.Contains(r.summary+r.Next, "new step") && (x == nil || x.Advice != wire.AdviceNewStep) {
 			t.Errorf("%+v suggests a new step", r)
 		}
 		if offers := strings.Contains(r.Next, `"retry": true`); offers && (x == nil || !x.Retryable) {
 			t.Errorf("%+v offers a retry", r)
 		}
-		if x != nil && wasAdmitted(x.State) && r.failed {
+		if x != nil && (wasAdmitted(x.State) || x.StepInDoubt) && r.failed {
 			t.Errorf("%+v is an error", r)
 		}
 	}
@@ -112,6 +112,15 @@ func TestRetryableAttemptIncludesRetryAdvice(t *testing.T) {
 	}
 	if r := describeEffect(&wire.Effect{State: wire.StateAdmitted, CausalID: "pay#2"}); r.Step != "pay#2" {
 		t.Errorf("a first attempt is reported as step %q", r.Step)
+	}
+}
+
+func TestResultSchemaAllowsEveryAdvice(t *testing.T) {
+	schema := compileSchema(t, resultSchema)
+	for _, advice := range wire.AllAdvice() {
+		if err := schema.Validate(map[string]any{"repeat": false, "next": "", "advice": string(advice)}); err != nil {
+			t.Errorf("advice %q: %v, want it to be valid", advice, err)
+		}
 	}
 }
 

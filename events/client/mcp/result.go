@@ -47,6 +47,13 @@ type Result struct {
 	Refusal     *events.Refusal `json:"refusal,omitzero"`
 	DuplicateOf events.EffectID `json:"duplicate_of,omitzero"`
 
+	// Advice is the ledger's advice for the effect, which Next puts into words.
+	Advice wire.Advice `json:"advice,omitzero"`
+	// Charged is the cost that is charged now, whereas Cost is the cost at settlement.
+	Charged      events.Amounts  `json:"charged,omitempty"`
+	Contradicted []Contradiction `json:"contradicted,omitempty"`
+	Corrections  []Correction    `json:"corrections,omitempty"`
+
 	// Response is the text of the service's stored response, for clients that show only structured
 	// content.
 	Response     string        `json:"response,omitzero"`
@@ -64,6 +71,16 @@ type Result struct {
 type Decision struct {
 	Who   string         `json:"who"`
 	Until events.Instant `json:"until,omitzero"`
+}
+
+// A Contradiction summarizes evidence that contradicts an effect's recorded result.
+type Contradiction struct {
+	Outcome events.Outcome `json:"outcome"`
+}
+
+// A Correction summarizes an operator's correction of an effect's cost.
+type Correction struct {
+	Cost events.Amounts `json:"cost"`
 }
 
 // toToolResult converts r to an MCP tool result.
@@ -89,27 +106,28 @@ func describeEffect(x *wire.Effect) Result {
 	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: baseStepName(x), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
 		Resource: x.Resource, Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
 	r.Refusal, r.DuplicateOf = x.Refusal, x.DuplicateOf
+	r.Advice, r.Next, r.Charged = x.AdviceOrFallback(), describeAdvice(x), x.CurrentCost()
+	for _, c := range x.Contradicted {
+		r.Contradicted = append(r.Contradicted, Contradiction{Outcome: c.Outcome})
+	}
+	for _, c := range x.Corrections {
+		r.Corrections = append(r.Corrections, Correction{Cost: c.Cost})
+	}
 	switch x.State {
 	case wire.StateSettled:
-		r.summary, r.Next = describeSettled(x)
+		r.summary = describeSettled(x)
 	case wire.StateUnknown:
-		r.summary, r.Next = describeUnknown(x)
+		r.summary = describeUnknown(x)
 	case wire.StateRefused:
-		r.summary, r.Next = "The effect was refused and never sent."+describeRefusal(x, ""), adviceForRefusal(x.Reason)
+		r.summary = describeRefused(x)
 	case wire.StatePrepared, wire.StatePermitted:
-		r.summary, r.Next = describeNotAdmitted(x)
+		r.summary = describeNotAdmitted(x)
 	default:
-		r.summary, r.Next = describeInFlight(x)
+		r.summary = describeInFlight(x)
 	}
 	r.summary += describeIdentity(x)
 	if x.Reason != "" && x.Reason != events.ReasonClassified {
 		r.reason = " (" + string(x.Reason) + ")"
-	}
-	if x.Retryable {
-		r.Next = retryAdvice(x.RetryAfterMS)
-	}
-	if x.StepInDoubt {
-		r.Next = adviceInDoubt
 	}
 	if len(x.Result) > 0 {
 		r.summary += " Data from the service's response: " + string(x.Result)
@@ -197,9 +215,9 @@ func newRefusedResult(step events.CausalID, e *wire.Error) Result {
 	case e.Effect != nil && wasAdmitted(e.Effect.State):
 		r.summary = "The ledger will take no further action for this step (" + why + "). " + r.summary
 	default:
-		r.failed = true
+		r.failed = r.Advice != wire.AdviceAskOperator // invariant T4
 		r.summary = "This call has sent nothing. " + string(e.Code) + ": " + why + "."
-		if e.Effect == nil || e.Effect.State != wire.StateRefused {
+		if r.Advice == "" || r.Advice == wire.AdviceRepeat || r.Advice == wire.AdviceWait {
 			r.Next = adviceForCode(e.Code)
 		}
 		if e.RetryAfterMS > 0 {

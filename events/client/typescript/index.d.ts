@@ -1,8 +1,8 @@
 /// <reference lib="esnext.disposable" />
 import type { NatsConnection, NodeConnectionOptions } from "@nats-io/transport-node";
-import type { Amounts, Authority, Code, Effect, Error as WireError, ExecRequest, Guarantee, Means, Outcome, Verbs } from "./wire.js";
+import type { Advice, Amounts, Authority, Code, Effect, Error as WireError, ExecRequest, Guarantee, Means, Outcome, Verbs } from "./wire.js";
 
-export type { Amounts, Authority, Code, Effect, ExecRequest, Guarantee, Means, Outcome, Verbs } from "./wire.js";
+export type { Advice, Amounts, Authority, Code, Effect, ExecRequest, Guarantee, Means, Outcome, Verbs } from "./wire.js";
 /** All wire types. */
 export type * as wire from "./wire.js";
 
@@ -149,8 +149,16 @@ export interface Request<P = unknown> extends Step {
 /** The state of an effect, as reported by the ledger. */
 export type Result = Settled | Waiting | Unknown | Refused | Underway;
 
-/** The effect is terminal, and `outcome` is proven. */
-export interface Settled {
+/** The members that tell the caller what to do next. */
+export interface Advised {
+  /** The ledger's advice. For an older node, it is the most cautious advice that the state allows. */
+  advice: Advice;
+  /** The advice in words. */
+  next: string;
+}
+
+/** The effect is terminal, and `outcome` is proven. Act on `advice`, because `outcome` stays even if later evidence contradicts it. */
+export interface Settled extends Advised {
   kind: "settled";
   outcome: Outcome;
   /** `accepted` means that the service has accepted the job but not yet completed it. */
@@ -162,12 +170,19 @@ export interface Settled {
   result?: unknown;
   /** Whether you can start another attempt by submitting the same request with `retry` set. */
   retryable?: boolean;
+  /** The cost at settlement. */
   cost: Amounts;
+  /** The cost that is charged now, after any completion, contradiction or correction. */
+  charged: Amounts;
+  /** Later evidence that contradicts the recorded result. */
+  contradicted: NonNullable<Effect["contradicted"]>;
+  /** An operator's corrections of the cost, oldest first. */
+  corrections: NonNullable<Effect["corrections"]>;
   effect: Effect;
 }
 
 /** The effect needs human approval. You can call {@link Client.wait} at any time to wait for the outcome. */
-export interface Waiting {
+export interface Waiting extends Advised {
   kind: "waiting";
   /** The possible approvers, as TENANT/NAME. */
   approvers: string[];
@@ -177,7 +192,7 @@ export interface Waiting {
 }
 
 /** The effect may have happened. An operator must resolve the outcome. Do not attempt the action again by any other means. */
-export interface Unknown {
+export interface Unknown extends Advised {
   kind: "unknown";
   reason: string;
   effect: Effect;
@@ -192,6 +207,8 @@ export interface Refused {
   field?: string;
   /** Whether the run and step can be reused, either to retry later or for a corrected request. */
   again: boolean;
+  /** The ledger's advice for the effect. Absent if this request has no effect. */
+  advice?: Advice;
   /** Human-readable advice on what to do next. */
   next: string;
   /** The limit that was exceeded and its current usage. Set only if `code` is `limit_exceeded`. */
@@ -202,7 +219,7 @@ export interface Refused {
 }
 
 /** The call timed out while the effect was in progress. Retry with the same IDs. */
-export interface Underway {
+export interface Underway extends Advised {
   kind: "underway";
   effect: Effect;
 }

@@ -26,11 +26,11 @@ def payment(invoice: str) -> dict[str, Any] | None:
 def report(result: effectd.Result) -> str:
     """Describe a result to the model."""
     match result:
-        case effectd.Settled():
+        case effectd.Settled(advice="done"):
             return str(result)
         case effectd.Refused(code="binding_mismatch"):
             return "This invoice was already submitted with other details. Ask a person to check."
-        case effectd.Refused():
+        case effectd.Settled() | effectd.Refused():
             return f"{result}; {result.next}"
         case _:
             return f"{result}. Do not pay it in another way. Call this tool later for the outcome."

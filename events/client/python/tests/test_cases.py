@@ -22,6 +22,8 @@ def member(result, name):
             return type(result).__name__.lower()
         case "effect_id":
             return result.effect["effect_id"]
+        case "contradicted" | "corrections":
+            return len(getattr(result, name))
         case "until":
             return result.until.isoformat().replace("+00:00", "Z")
     return getattr(result, name)
@@ -45,6 +47,12 @@ def test_case(case, ledger):
 
     if "next_has" in want:
         assert want.pop("next_has") in result.next
+    if want.get("contradicted"):
+        assert "contradicted" in str(result)
+    if want.get("corrections"):
+        assert "corrected" in str(result)
+    for unit, amount in want.get("charged", {}).items():
+        assert f"{unit}={amount}" in str(result)
     assert {name: member(result, name) for name in want} == want
     assert ledger.now <= within_ms / 1000 + 1e-9
     if script and script[-1].get("always"):

@@ -1,7 +1,9 @@
+import { advise, chargedOf } from "./advice.js";
+
 /** @typedef {import("../index.js").Result} Result */
 
 /** Maps a refusal reason to its error code, for the cases where the two names differ. */
-const codes = { approval_denied: "policy_denied", withdrawn: "revoked", contradicted: "revoked" };
+const codes = { approval_denied: "policy_denied", withdrawn: "revoked", contradicted: "revoked", business_key_outdated: "operation_retired" };
 
 /** The error codes after which the caller cannot reuse the same run and step, even though no effect was created. */
 const used = new Set(["binding_mismatch", "unknown_run", "run_cancelled", "run_finished"]);
@@ -17,11 +19,6 @@ const next = {
   undecided: "retry the same step later. An earlier request for this step may still have taken effect",
   paused: "this request had no effect; retry the same step after an operator has lifted the pause",
   correct: "fix the problem described in the error message and retry the same step",
-  newStep: "the effect was not sent and never will be; if you still need the action, fix the problem described in the error message and submit the action as a new step",
-  retry: "the effect was not sent; to try again, submit the same request under the same step with retry set to true",
-  duplicate: "the effect was not sent, because the action was already requested; do not submit it under another step, and do not change its payload to bypass the duplicate check",
-  inDoubt: "this attempt was not sent, but another attempt at the step may have taken effect; do not submit the action under another step, and ask an operator to check the service's records",
-  collected: "the effect was not sent, and the ledger no longer stores the reason; do not submit the action under another step until you have checked that it was not already performed",
   look: "check the outcomes of this run's effects first, and use another run or step only for actions that have not been submitted before",
 };
 
@@ -32,6 +29,7 @@ const next = {
  * @returns {Result}
  */
 export function resultOf(effect) {
+  const advised = advise(effect);
   switch (effect.state) {
     case "settled":
       return {
@@ -41,24 +39,28 @@ export function resultOf(effect) {
         reason: effect.reason,
         providerRef: effect.provider_ref,
         cost: effect.cost ?? {},
+        charged: chargedOf(effect),
+        contradicted: effect.contradicted ?? [],
+        corrections: effect.corrections ?? [],
+        ...advised,
         ...(effect.result !== undefined && { result: effect.result }),
         ...(effect.retryable && { retryable: true }),
         effect,
       };
     case "unknown":
-      return { kind: "unknown", reason: effect.unknown?.reason ?? "", effect };
+      return { kind: "unknown", reason: effect.unknown?.reason ?? "", ...advised, effect };
     case "refused": {
       const reason = effect.reason ?? "illegal_transition"; // the reason is not available once the effect's record has been collected
       const code = codes[/** @type {keyof typeof codes} */ (reason)] ?? reason;
-      const why = effect.refusal?.reason ? `: ${effect.refusal.reason}` : "";
+      const why = [effect.reason, effect.refusal?.reason].map((part) => (part ? `: ${part}` : "")).join("");
       return refusedBy({ code: /** @type {import("../wire.js").Code} */ (code), message: `the effect was refused before it was sent${why}`, effect });
     }
     case "prepared":
-      return { kind: "waiting", approvers: effect.permit?.approvers ?? [], until: effect.expires_at, effect };
+      return { kind: "waiting", approvers: effect.permit?.approvers ?? [], until: effect.expires_at, ...advised, effect };
     case "permitted":
       if (effect.admit_error) return refusedBy({ ...effect.admit_error, effect });
   }
-  return { kind: "underway", effect };
+  return { kind: "underway", ...advised, effect };
 }
 
 /**
@@ -71,19 +73,13 @@ export function refusedBy({ code, message, field, limit, retry_after_ms, effect 
   const exceeded = { ...(limit && { limit }), ...(retry_after_ms && { retryAfterMs: retry_after_ms }) };
   /** @param {boolean} again @param {string} next */
   const refused = (again, next) => /** @type {const} */ ({ kind: "refused", code, message, field, again, next, ...exceeded, effect });
-  switch (effect?.state) {
-    case undefined:
-      if (code === "paused") return refused(true, next.paused);
-      if (used.has(code)) return refused(false, next.look);
-      return refused(true, beforeLookup.has(code) ? next.undecided : next.correct);
-    case "prepared":
-    case "permitted":
-      return refused(true, next.later);
-    case "refused":
-      if (code === "duplicate_effect") return refused(false, next.duplicate);
-      if (effect.step_in_doubt) return refused(false, next.inDoubt);
-      if (!effect.reason) return refused(false, next.collected);
-      return effect.retryable && code === "expired" ? refused(true, next.retry) : refused(false, next.newStep);
+  // After a binding mismatch, the effect and its advice belong to a different request.
+  if (!effect || code === "binding_mismatch") {
+    if (code === "paused") return refused(true, next.paused);
+    if (used.has(code)) return refused(false, next.look);
+    return refused(true, beforeLookup.has(code) ? next.undecided : next.correct);
   }
-  return refused(false, next.look);
+  const { advice, next: words } = advise(effect);
+  const unadmitted = (advice === "wait" || advice === "repeat") && (effect.state === "prepared" || effect.state === "permitted");
+  return { ...refused(unadmitted || advice === "retry", unadmitted ? next.later : words), advice };
 }

@@ -17,7 +17,7 @@ export async function withRetries(until, submit) {
     const result = await submit();
     const { effect } = result;
     // A refusal of the request itself is final, even if the effect attached to the refusal is retryable.
-    if (!effect?.retryable || (result.kind === "refused" && result.code !== "expired")) return result;
+    if (!effect || result.advice !== "retry" || (result.kind === "refused" && result.code !== "expired")) return result;
     if (effect.effect_id === previous) return result; // the ledger did not create a new attempt
     previous = effect.effect_id;
     const delay = Math.max(least, effect.retry_after_ms ?? 0) + (Math.random() * least) / 2;

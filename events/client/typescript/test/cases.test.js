@@ -74,7 +74,8 @@ describe("every client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS
       } else {
         if (result instanceof Error) throw result;
         const { effect_id, next_has, ...want } = ours(c.result);
-        assert.deepEqual(Object.fromEntries(Object.keys(want).map((name) => [name, result[name]])), want);
+        const member = (name) => (Array.isArray(result[name]) ? result[name].length : (result[name] ?? null));
+        assert.deepEqual(Object.fromEntries(Object.keys(want).map((name) => [name, member(name)])), want);
         if (next_has) assert.ok(result.next.includes(next_has), result.next);
         if (effect_id) assert.equal(result.effect.effect_id, effect_id);
       }

@@ -12,17 +12,19 @@ P1  A request is only ever resent with the same IDs and the same content.
 P2  An error reports that a call had no effect only if none of the call's requests could have been
     processed. For this reason, once a response has been lost, the client ignores any refusal that
     the ledger issues before it has looked up the step.
-P3  Only the ledger decides whether a step may be retried, and the client never renames a step.
+P3  Only the ledger decides whether a retry or a new step is safe. The client never renames a step.
 P4  A result always describes the latest attempt of a step, never a superseded attempt.
 P5  The token is sent only to the configured URL and never appears in an error.
 """
 
+from ._advice import Advice
 from ._client import AsyncClient, Client
 from ._errors import Denied, EffectdError, InvalidRequest, NoAnswer, Refusal, Unreachable
 from ._request import Amendment, Options
 from ._results import Outcome, Refused, Result, Settled, Underway, Unknown, Waiting
 
 __all__ = [
+    "Advice",
     "Amendment",
     "AsyncClient",
     "Client",

@@ -1,9 +1,33 @@
-"""Advice on what to do after the ledger refuses a request.
+"""Puts the ledger's advice and refusals into words.
 
-The advice never suggests using a new step if the original step may have taken effect.
+Only the ledger decides whether a retry or a new step is safe (invariant P3).
 """
 
-from typing import Any
+from collections import Counter
+from typing import Any, Literal, TypeAlias
+
+Advice: TypeAlias = Literal[
+    "check_first", "ask_operator", "accepted", "done", "wait", "repeat", "retry", "stop", "new_step"
+]
+
+_SAME_STEP = "do not submit the action under another step"
+
+MEANINGS: dict[Advice, str] = {
+    "check_first": "the action may have happened, so check what happened first; a corrected "
+    "request needs a new step and a new approval",
+    "ask_operator": f"the action may have happened, or partly happened; {_SAME_STEP} or perform it "
+    "in any other way, and ask an operator to check the service's records",
+    "accepted": f"the service has accepted the job, which can still fail; {_SAME_STEP}",
+    "done": f"the action has happened; {_SAME_STEP}",
+    "wait": f"the effect has no outcome yet; ask again later, and {_SAME_STEP}",
+    "repeat": "the effect has not been sent; submit the same request under the same step again "
+    "later",
+    "retry": "the action did not happen; to try again, submit the same request under the same step "
+    "with retry set",
+    "stop": f"{_SAME_STEP}, and do not try another way",
+    "new_step": "the step has ended without performing the action; if you still need it, fix the "
+    "cause and submit it as a new step",
+}
 
 BEFORE_LOOKUP = frozenset(
     {
@@ -66,10 +90,7 @@ NEXT: dict[str | None, str] = {
     "paused": "this request had no effect; retry the same step after an operator has lifted the "
     "pause",
     "limit_exceeded": "the cost exceeds one of the task's limits; retry the same step after the "
-    "limit has reset or has been raised (effectd task amend). Pass retry=True when you do, because "
-    "the effect may have expired by then",
-    "duplicate_effect": "the effect was not sent, because the action was already requested; do not "
-    "submit it under another step, and do not change its payload to bypass the duplicate check",
+    "limit has reset or has been raised (effectd task amend)",
     "unknown_verb": f"correct the URL of the HTTP API; then retry the same step{_EARLIER}",
     "method_not_allowed": "configure the proxy to preserve the request's method; then retry the "
     f"same step{_EARLIER}",
@@ -95,38 +116,70 @@ NEXT: dict[str | None, str] = {
 }
 
 
-def advise(code: str | None, effect: dict[str, Any] | None) -> tuple[bool, str]:
-    """Return whether the run and step can be reused, along with advice on what to do next."""
-    advice = NEXT.get(code, "follow the advice in the error message, and keep using the same step")
-    match effect:
-        case _ if code == "duplicate_effect":
-            return False, advice
-        case None:
-            return code not in _USED_UP, advice
-        case {"state": "prepared" | "permitted"}:
-            return True, advice
-        case {"state": "refused", "retryable": True} if code == "expired":
-            return True, (
-                "the effect was not sent; to try again, submit the same request under the same "
-                "step with retry=True"
-            )
-        case {"state": "refused", "step_in_doubt": True}:
-            return False, (
-                "this attempt was not sent, but another attempt at the step may have taken effect; "
-                "do not submit the action under another step, and ask an operator to check the "
-                "service's records"
-            )
-        case {"state": "refused", "reason": _}:
-            return False, (
-                "the effect was not sent and never will be; if you still need the action, fix the "
-                "problem described in the error message and submit the action as a new step"
-            )
-        case {"state": "refused"}:  # the effect's record has been collected
-            return False, (
-                "the effect was not sent, and the ledger no longer stores the reason; do not "
-                "submit the action under another step until you have checked that it was not "
-                "already performed"
-            )
-    return False, (
-        "call step() to see the effect's outcome, and do not submit the action under another step"
+def advice_of(effect: dict[str, Any]) -> Advice:
+    """Return the ledger's advice, or else the most cautious advice that the state allows.
+
+    The fallback is for a node that is too old to give advice, or that gives advice which this
+    version does not define. It is never "new_step", which only the ledger can prove to be safe.
+    """
+    if effect.get("advice") in MEANINGS:
+        advice: Advice = effect["advice"]
+        return advice
+    if (
+        effect.get("step_in_doubt")
+        or effect.get("contradicted")
+        or effect.get("reason") == "contradicted"
+    ):
+        return "ask_operator"
+    outcome = effect.get("completion", effect).get("outcome")
+    if outcome == "succeeded":
+        is_running = effect.get("means") == "accepted" and "completion" not in effect
+        return "accepted" if is_running else "done"
+    if effect["state"] in ("prepared", "admitted", "dispatched"):
+        return "wait"
+    if effect["state"] == "permitted":
+        return "repeat"
+    if effect.get("retryable"):
+        return "retry"
+    is_free = "operation" in effect and not any(  # a collected effect has no operation or cost
+        n for unit, n in charged_of(effect).items() if unit != "effects"
     )
+    if effect["state"] == "refused" or outcome == "no_effect" or (outcome == "failed" and is_free):
+        return "stop"
+    return "ask_operator"
+
+
+def charged_of(effect: dict[str, Any]) -> dict[str, int]:
+    """Return the cost that is charged now. An older node reports only its parts."""
+    if "advice" in effect:
+        return dict(effect.get("charged", {}))
+    total: Counter[str] = Counter()
+    for part in (effect, effect.get("completion", {}), *effect.get("contradicted", [])):
+        total.update(part.get("cost", {}))
+    return dict(total)
+
+
+def next_of(effect: dict[str, Any]) -> str:
+    """Describe what to do next, and why the reply may not describe the present."""
+    advice = advice_of(effect)
+    if effect.get("contradicted"):
+        return f"later evidence contradicts the recorded result; {MEANINGS[advice]}"
+    if effect.get("repeat") and (effect["state"] == "refused" or advice in ("stop", "new_step")):
+        stored = "refusal" if effect["state"] == "refused" else "result"
+        return (
+            f"this is the stored {stored} of the step, which a repeat returns even if the cause "
+            f"has gone; {MEANINGS[advice]}"
+        )
+    return MEANINGS[advice]
+
+
+def advise(code: str | None, effect: dict[str, Any] | None) -> tuple[Advice | None, bool, str]:
+    """Return a refusal's advice, whether its run and step can be reused, and what to do next."""
+    remedy = NEXT.get(code, "follow the advice in the error message, and keep using the same step")
+    # After a binding mismatch, the effect and its advice belong to a different request.
+    if effect is None or code == "binding_mismatch":
+        return None, code not in _USED_UP, remedy
+    advice = advice_of(effect)
+    if advice in ("wait", "repeat") and effect["state"] in ("prepared", "permitted"):
+        return advice, True, remedy
+    return advice, advice == "retry", next_of(effect)

@@ -48,7 +48,7 @@ def do(
         result = yield from _StepCall("effect.submit", body, deadline).run()
         attempts += 1
         effect = result.effect
-        if not retry or attempts == max_attempts or not effect or not effect.get("retryable"):
+        if not retry or attempts == max_attempts or not effect or result.advice != "retry":
             return result
         if isinstance(result, Refused) and result.code != "expired":
             return result  # the request itself was refused

@@ -5,14 +5,33 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import Any, Literal, TypeAlias
 
-from ._advice import advise
+from ._advice import Advice, advice_of, advise, charged_of, next_of
 
 Outcome: TypeAlias = Literal["succeeded", "failed", "partial", "no_effect"]
 
 
+class _Advised:
+    """The members of every result that describes an effect, except for a refusal."""
+
+    effect: dict[str, Any]
+
+    @property
+    def advice(self) -> Advice:
+        """The ledger's advice on what to do next."""
+        return advice_of(self.effect)
+
+    @property
+    def next(self) -> str:
+        """The advice in words."""
+        return next_of(self.effect)
+
+
 @dataclass(frozen=True, kw_only=True)
-class Settled:
+class Settled(_Advised):
     """The outcome is proven and final.
+
+    Act on `advice` rather than on `outcome`, which stays as it is even if `contradicted` lists
+    later evidence against it.
 
     If `means` is "accepted", the service has accepted a job that it may finish later, and
     `completion` reports the job's outcome. If `retryable` is true, nothing happened, and you can
@@ -25,6 +44,7 @@ class Settled:
     provider_ref: str | None
     """The service's identifier for the effect."""
     cost: dict[str, int]
+    """The cost at settlement. See `charged` for the current cost."""
     result: Any
     """The service's result, if the operation defines one."""
     retryable: bool
@@ -37,21 +57,44 @@ class Settled:
         outcome: Outcome | None = self.effect.get("completion", {}).get("outcome")
         return outcome
 
+    @property
+    def charged(self) -> dict[str, int]:
+        """The cost that is charged now, after any completion, contradiction or correction."""
+        return charged_of(self.effect)
+
+    @property
+    def contradicted(self) -> list[dict[str, Any]]:
+        """Later evidence that contradicts the recorded result."""
+        return list(self.effect.get("contradicted", []))
+
+    @property
+    def corrections(self) -> list[dict[str, Any]]:
+        """An operator's corrections of the cost, oldest first."""
+        return list(self.effect.get("corrections", []))
+
     def __str__(self) -> str:
         text: str = self.outcome
         if self.completion:
             text += f" (accepted), completion: {self.completion}"
         elif self.means == "accepted":
             text += " (accepted, completion not confirmed)"
+        if self.outcome == "no_effect" and self.reason not in (None, "classified"):
+            text += f" ({self.reason})"
         if self.provider_ref:
             text += f", reference {self.provider_ref}"
-        if self.cost:
-            text += ", cost " + " ".join(f"{unit}={n}" for unit, n in sorted(self.cost.items()))
+        if self.charged:
+            text += ", cost " + " ".join(f"{unit}={n}" for unit, n in sorted(self.charged.items()))
+        if self.corrections:
+            text += ", corrected by an operator"
+        for later in self.contradicted:
+            text += f", contradicted by later evidence ({later['outcome']})"
+        if self.effect.get("step_in_doubt") and not self.contradicted:
+            text += ", but the step may have taken effect"
         return text
 
 
 @dataclass(frozen=True, kw_only=True)
-class Waiting:
+class Waiting(_Advised):
     """The effect needs human approval, and is sent automatically once it is approved.
 
     To get the outcome, call `wait`, or call `do` again. Submitting the same payload under another
@@ -72,7 +115,7 @@ class Waiting:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Unknown:
+class Unknown(_Advised):
     """The effect may have happened, but there is no proof either way.
 
     The effect's budget stays reserved until the outcome is resolved. Never repeat the action under
@@ -91,7 +134,7 @@ class Unknown:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Underway:
+class Underway(_Advised):
     """The effect is still in progress. To keep waiting, call `wait`, or call `do` again."""
 
     effect: dict[str, Any] = dataclasses.field(repr=False)
@@ -121,6 +164,8 @@ class Refused:
     """The effect, or None if no effect was created."""
     error: dict[str, Any] = dataclasses.field(repr=False)
     """The complete error object that the ledger returned."""
+    advice: Advice | None = None
+    """The ledger's advice for the effect. None if this request has no effect."""
 
     def __str__(self) -> str:
         return ": ".join(filter(None, ("refused", self.code, self.field, self.message)))
@@ -138,6 +183,10 @@ _REFUSALS = {
     "task_closed": ("task_closed", "the effect's task or a parent task is closed"),
     "run_cancelled": ("run_cancelled", "the effect's run was canceled"),
     "operation_retired": ("operation_retired", "this version of the operation has been retired"),
+    "business_key_outdated": (
+        "operation_retired",
+        "the operation's business key was declared or changed after the effect was prepared",
+    ),
     "contradicted": (
         "revoked",
         "new evidence shows that an earlier attempt of the step may have taken effect",
@@ -189,12 +238,13 @@ def result_of(effect: dict[str, Any]) -> Result:
 
 def refused(error: dict[str, Any]) -> Refused:
     """Convert an error from the ledger into a result that includes advice on what to do next."""
-    again, advice = advise(error["code"], error.get("effect"))
+    advice, again, words = advise(error["code"], error.get("effect"))
     return Refused(
         code=error["code"],
         field=error.get("field"),
         message=error.get("message", ""),
-        next=advice,
+        advice=advice,
+        next=words,
         again=again,
         limit=error.get("limit"),
         retry_after=error.get("retry_after_ms", 0) / 1000 or None,

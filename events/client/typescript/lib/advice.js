@@ -1,0 +1,74 @@
+// Puts the ledger's advice into words. Only the ledger decides whether a retry or a new step is safe.
+
+/** @typedef {import("../wire.js").Effect} Effect */
+/** @typedef {import("../index.js").Advice} Advice */
+
+const sameStep = "do not submit the action under another step";
+
+/** @type {Record<Advice, string>} */
+const meanings = {
+  check_first: "the action may have happened, so check what happened first; a corrected request needs a new step and a new approval",
+  ask_operator: `the action may have happened, or partly happened; ${sameStep} or perform it in any other way, and ask an operator to check the service's records`,
+  accepted: `the service has accepted the job, which can still fail; ${sameStep}`,
+  done: `the action has happened; ${sameStep}`,
+  wait: `the effect has no outcome yet; ask again later, and ${sameStep}`,
+  repeat: "the effect has not been sent; submit the same request under the same step again later",
+  retry: "the action did not happen; to try again, submit the same request under the same step with retry set",
+  stop: `${sameStep}, and do not try another way`,
+  new_step: "the step has ended without performing the action; if you still need it, fix the cause and submit it as a new step",
+};
+
+/**
+ * Returns the ledger's advice. If the node is too old to give any, or gives advice that this version
+ * does not define, it returns the most cautious advice that the state allows. That is never
+ * `new_step`, which only the ledger can prove to be safe.
+ *
+ * @param {Effect} effect
+ * @returns {Advice}
+ */
+function adviceOf(effect) {
+  const { advice, state, completion } = effect;
+  if (advice && Object.hasOwn(meanings, advice)) return advice;
+  if (effect.step_in_doubt || effect.contradicted?.length || effect.reason === "contradicted") return "ask_operator";
+  const { outcome } = completion ?? effect;
+  if (outcome === "succeeded") return effect.means === "accepted" && !completion ? "accepted" : "done";
+  if (state === "prepared" || state === "admitted" || state === "dispatched") return "wait";
+  if (state === "permitted") return "repeat";
+  if (effect.retryable) return "retry";
+  // A collected effect has neither an operation nor a cost.
+  const free = effect.operation && Object.entries(chargedOf(effect)).every(([unit, n]) => unit === "effects" || n === 0);
+  return state === "refused" || outcome === "no_effect" || (outcome === "failed" && free) ? "stop" : "ask_operator";
+}
+
+/**
+ * Returns the cost that is charged now. An older node reports only its parts.
+ *
+ * @param {Effect} effect
+ * @returns {import("../wire.js").Amounts}
+ */
+export function chargedOf(effect) {
+  if (effect.advice) return effect.charged ?? {};
+  const total = new Map();
+  for (const part of [effect, effect.completion, ...(effect.contradicted ?? [])]) {
+    for (const [unit, n] of Object.entries(part?.cost ?? {})) total.set(unit, (total.get(unit) ?? 0) + n);
+  }
+  return Object.fromEntries(total);
+}
+
+/**
+ * Returns the advice for an effect, and words that also say why the reply may not describe the present.
+ *
+ * @param {Effect} effect
+ * @returns {import("../index.js").Advised}
+ */
+export function advise(effect) {
+  const advice = adviceOf(effect);
+  const refused = effect.state === "refused";
+  let caveat = "";
+  if (effect.contradicted?.length) {
+    caveat = "later evidence contradicts the recorded result; ";
+  } else if (effect.repeat && (refused || advice === "stop" || advice === "new_step")) {
+    caveat = `this is the stored ${refused ? "refusal" : "result"} of the step, which a repeat returns even if the cause has gone; `;
+  }
+  return { advice, next: caveat + meanings[advice] };
+}
