@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -151,8 +150,9 @@ var adviceByCode = map[wire.Code]string{
 		"operation list",
 	wire.ApprovalInvalid: "the signature must cover the exact approval statement provided by the ledger; run effectd pending, " +
 		"then effectd approve EFFECT",
-	wire.PolicyDenied:          "review the policy with effectd policy show; to test a change to the policy, run: effectd policy test",
-	wire.EffectContextMismatch: "use the same user, run, step, service, session, process and host that were used to prepare the effect",
+	wire.PolicyDenied: "review the policy with effectd policy show; to test a change to the policy, run: effectd policy test",
+	wire.EffectContextMismatch: "use the same user, kind of credential (key or token), run, step, service, session, process and " +
+		"host that were used to prepare the effect",
 	wire.Forbidden: "use --as NAME to select a user whose role allows this command; to list the users, run: " +
 		"effectd user list",
 	wire.SelfApproval:  "ask another approver to approve or deny the effect",
@@ -174,13 +174,13 @@ var adviceByCode = map[wire.Code]string{
 	wire.OutcomeMismatch: "the run's outcome must be consistent with the outcomes of its effects; to see those outcomes, " +
 		"run: effectd run get RUN",
 	wire.TaskExists:        "if you meant to repeat the original request, use the same arguments; to inspect the existing task, run: effectd task get TASK",
-	wire.DuplicateEffect:   "the action was already requested; check the outcome of the earlier effect: effectd list",
+	wire.DuplicateEffect:   "another effect held the same business key; check the outcome of that effect: effectd list",
 	wire.AttemptInProgress: "wait for the current attempt to finish: effectd get EFFECT",
 	wire.Expired: "first run effectd list to check whether the effect was already submitted; if the task has " +
 		"expired, an operator can open another task for new work",
 	wire.TaskClosed: "first run effectd list to check the outcomes of the task's effects; if you have new work, an operator can open " +
 		"another task",
-	wire.Revoked: "the effect was never sent; if you still need it, submit it with a new --step",
+	wire.Revoked: "see what happened to the effect: effectd history EFFECT",
 	wire.RunCancelled: "start another run only if you have new work; before you do, check the outcomes of this run's " +
 		"effects: effectd run get RUN",
 	wire.OperationRetired: "list the available operations: effectd operation list",
@@ -218,10 +218,11 @@ var adviceByCode = map[wire.Code]string{
 		"acknowledge EFFECT",
 }
 
-// authorityEndedCodes is the set of error codes which mean that an effect is no longer authorized,
-// for example because it has expired or its task has been closed.
-var authorityEndedCodes = map[wire.Code]bool{
+// effectStateCodes is the set of error codes that report the state of an effect, such as its expiry,
+// rather than a fault in the request. The next step is then the ledger's advice for the effect.
+var effectStateCodes = map[wire.Code]bool{
 	wire.Expired: true, wire.TaskClosed: true, wire.Revoked: true, wire.RunCancelled: true, wire.RunFinished: true, wire.OperationRetired: true,
+	wire.DuplicateEffect: true, wire.TooLate: true,
 }
 
 // adviceForRefusal returns the next step for a refusal. If the refusal includes an effect, the
@@ -236,18 +237,25 @@ func adviceForRefusal(refusal *wire.Error) string {
 	case x == nil:
 		return adviceByCode[refusal.Code]
 	}
-	code := refusal.Code
-	if code == wire.WaitTimeout && x.Permit != nil && x.Permit.State == wire.PermitPendingState {
-		code = wire.PermitRequired
+	if isStoredRefusal(refusal) && x.Advice != "" {
+		first := *x // the node's message already says whether this is a repeat
+		first.Repeat, x = false, &first
 	}
-	next := adviceByCode[code]
-	if code == wire.DuplicateEffect {
-		next = cmp.Or(duplicateHint(x), next)
+	switch code := refusal.Code; {
+	case code == wire.WaitTimeout && x.Permit != nil && x.Permit.State == wire.PermitPendingState:
+		return adviceByCode[wire.PermitRequired]
+	case code == wire.EffectContextMismatch && x.State == wire.StateRefused:
+		return adviceHint(x) + "; to admit an effect, " + adviceByCode[code]
+	case effectStateCodes[code], isStoredRefusal(refusal):
+		return adviceHint(x)
 	}
-	if authorityEndedCodes[code] {
-		next = hintAfterAuthorityEnded(x)
-	}
-	return next
+	return adviceByCode[refusal.Code]
+}
+
+// isStoredRefusal reports whether the error gives the reason for which its effect was refused.
+func isStoredRefusal(refusal *wire.Error) bool {
+	x := refusal.Effect
+	return x != nil && x.State == wire.StateRefused && x.Reason != "" && refusal.Code == wire.RefusalError(x.Reason).Code
 }
 
 // adviceForLimit returns the next step to suggest when a request exceeds a limit. The limit may
@@ -258,7 +266,7 @@ func adviceForLimit(l *wire.LimitStatus) string {
 		flag = "--approve-above "
 	}
 	_, window, _ := strings.Cut(l.TaskLimit.String(), "/")
-	return "repeat the command later with the same IDs (add --retry if the effect has expired by then), or ask an operator to raise " +
+	return "repeat the command later with the same IDs, or ask an operator to raise " +
 		"the limit: effectd task amend " + shellQuote(string(l.TaskID)) + " " + flag + string(l.Unit) + "=N/" + window
 }
 

@@ -23,22 +23,19 @@ func parseOverBudgetTaskID(message string) string {
 	return ""
 }
 
-// admissionHint returns the hint for a permitted effect whose admission was refused, or "" for any
-// other effect.
-func admissionHint(x *wire.Effect) string {
-	if x.State != wire.StatePermitted || x.AdmitError == nil {
-		return ""
-	}
-	unit, message, _ := strings.Cut(x.AdmitError.Message, ": ")
-	remedy := "fix the cause of the refusal"
+// admissionRemedy returns the remedy for a refused admission.
+func admissionRemedy(refusal *wire.AdmitError) string {
+	unit, message, _ := strings.Cut(refusal.Message, ": ")
 	if task := parseOverBudgetTaskID(message); task != "" {
-		remedy = "an operator can raise the budget: effectd task amend " + shellQuote(task) + " --budget " + unit + "=N"
-	} else if m := limitExceededPattern.FindStringSubmatch(message); m != nil {
-		flag := " --limit "
-		if m[1] == "soft " {
-			flag = " --approve-above "
-		}
-		remedy = "an operator can raise the limit: effectd task amend " + shellQuote(m[3]) + flag + unit + "=N/" + m[2]
+		return "an operator can raise the budget: effectd task amend " + shellQuote(task) + " --budget " + unit + "=N"
 	}
-	return "the effect will not be sent automatically; " + remedy + "; the producer must then repeat the request with --run-id " + shellQuote(string(x.RunID)) + " --step " + shellQuote(originalCausalID(x)) + " (and with --retry if the effect has expired by then)"
+	m := limitExceededPattern.FindStringSubmatch(message)
+	if m == nil {
+		return "fix the cause of the refusal"
+	}
+	flag := " --limit "
+	if m[1] == "soft " {
+		flag = " --approve-above "
+	}
+	return "an operator can raise the limit: effectd task amend " + shellQuote(m[3]) + flag + unit + "=N/" + m[2]
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,14 +11,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file contains the hints that suggest the next step for an effect. Following a hint must
-// never execute the effect a second time.
+// This file contains the hints that suggest the next step for an effect. They only put the ledger's
+// advice into words, so that following a hint never executes the effect a second time.
 
 const (
 	unknownOutcomeWarning = "the effect may have happened, so do not submit it as a new request; "
 	settleHint            = "an operator can record the proven outcome: effectd settle EFFECT"
 	queryHint             = "an operator can query the service: effectd reconcile EFFECT"
 	resubmitHint          = "an operator can resend the request with the same key: effectd reconcile EFFECT --method resubmit_same_key"
+	newStepHint           = "if you still need the action, fix the cause and submit it with a new --step"
 )
 
 // recoveryOptions lists the reconciliation methods that are available for unknown effects.
@@ -38,7 +40,7 @@ func (r recoveryOptions) hint() string {
 
 // lookUpRecoveryOptions returns the reconciliation methods available for at least one of the
 // effects. If a contract cannot be read, the operation is assumed to support queries, because a
-// query is always safe to try.
+// query is always safe to try. Only the ledger decides whether a resubmission is safe.
 func (e *env) lookUpRecoveryOptions(effects ...wire.Effect) (r recoveryOptions) {
 	if e.ledger == nil || len(effects) == 0 {
 		return recoveryOptions{query: true}
@@ -47,14 +49,8 @@ func (e *env) lookUpRecoveryOptions(effects ...wire.Effect) (r recoveryOptions) 
 	registered, _ := e.ledger.Operations(e.ctx)
 	for _, x := range effects {
 		i := slices.IndexFunc(registered.Items, func(o wire.Operation) bool { return o.Name == x.Operation && o.Version == x.Version })
-		if i < 0 {
-			r.query = true
-			continue
-		}
-		o := registered.Items[i]
-		keyIsValid := x.IdempotencyUntil.IsZero() || e.now().Before(x.IdempotencyUntil.Time())
-		r.query = r.query || o.Supports[string(events.GuaranteeQuery)]
-		r.resubmit = r.resubmit || o.Supports[string(events.GuaranteeResubmitSameKey)] && keyIsValid && !o.Retired
+		r.query = r.query || i < 0 || registered.Items[i].Supports[string(events.GuaranteeQuery)]
+		r.resubmit = r.resubmit || x.Resubmittable
 	}
 	return r
 }
@@ -80,23 +76,59 @@ func (e *env) printUnknownListingHint(effects ...wire.Effect) {
 	e.note("  → %s", text)
 }
 
-// attemptHint returns the hint for an effect that has been retried, can be retried, or must not be
-// retried because its step is in doubt. It returns "" for any other effect.
-func attemptHint(x *wire.Effect) string {
+// adviceHint puts the ledger's advice for an effect into words, with the commands that carry it
+// out.
+func adviceHint(x *wire.Effect) string {
+	advice, id := x.AdviceOrFallback(), shellQuote(string(x.EffectID))
+	step := "--run-id " + shellQuote(string(x.RunID)) + " --step " + shellQuote(originalCausalID(x))
+	hint := advice.Meaning()
 	switch {
 	case x.LatestAttempt != "":
-		return "this step has been retried; to see the latest attempt, run: effectd get " + shellQuote(string(x.LatestAttempt))
-	case x.StepInDoubt:
-		return "this step may have taken effect after all, so do not submit it again; ask an operator to check the service's records"
-	case !x.Retryable:
-		return ""
+		hint = "this step has been retried; to see the latest attempt, run: effectd get " + shellQuote(string(x.LatestAttempt))
+		if advice == wire.AdviceAskOperator {
+			hint = advice.Meaning() + "; " + hint
+		}
+	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown:
+		hint = strings.ReplaceAll(recoveryOptions{query: true, resubmit: x.Resubmittable}.hint(), "EFFECT", id)
+	case advice == wire.AdviceWait:
+		hint = "wait for the effect's outcome: effectd get " + id + " --wait terminal"
+	case advice == wire.AdviceRepeat && x.AdmitError != nil:
+		hint = "the effect will not be sent automatically; " + admissionRemedy(x.AdmitError) + "; the producer must then repeat the request with " + step
+	case advice == wire.AdviceRepeat:
+		hint = "the effect will not be sent until its producer admits it, or submits the same request with " + step
+	case advice == wire.AdviceRetry:
+		delay := ""
+		if x.RetryAfterMS > 0 {
+			delay = "wait " + formatDuration(time.Duration(x.RetryAfterMS)*time.Millisecond) + " as the service requested, then "
+		}
+		hint = "the effect did not happen; to try again, " + delay + "submit the same request with --retry " + step
+	case advice == wire.AdviceStop:
+		hint += stopDetail(x)
+	case advice == wire.AdviceNewStep && x.RetryNumber == events.MaxStepAttempts:
+		hint = fmt.Sprintf("the step has used all %d attempts, and none of them took effect; %s", events.MaxStepAttempts, newStepHint)
+	case advice == wire.AdviceNewStep:
+		hint = "the step has ended without performing the action; " + newStepHint
 	}
-	delay := ""
-	if x.RetryAfterMS > 0 {
-		delay = "wait " + formatDuration(time.Duration(x.RetryAfterMS)*time.Millisecond) + " as the service requested, then "
+	if caveat := x.Caveat(); caveat != "" {
+		return caveat + "; " + hint
 	}
-	return "the effect did not happen; to try again, " + delay + "submit the same request with --retry --run-id " +
-		shellQuote(string(x.RunID)) + " --step " + shellQuote(originalCausalID(x))
+	return hint
+}
+
+// stopDetail returns the clause that tells the user where to find out why an effect was stopped.
+func stopDetail(x *wire.Effect) string {
+	const duplicate = "; the effect was not sent, because another effect held its business key at the time; "
+	switch {
+	case x.Reason == events.ReasonDuplicate && x.DuplicateOf != "":
+		return duplicate + "to see the outcome of the earlier effect, run: effectd get " + shellQuote(string(x.DuplicateOf))
+	case x.Reason == events.ReasonDuplicate:
+		return duplicate + "an operator can find the earlier effect by running: effectd get " + shellQuote(string(x.EffectID))
+	case x.Reason == events.ReasonPolicyDenied:
+		return "; " + adviceByCode[wire.PolicyDenied]
+	case x.Advice == "":
+		return "; the node is too old to give advice, so this is the most cautious advice"
+	}
+	return "; to see what happened to the effect, run: effectd history " + shellQuote(string(x.EffectID))
 }
 
 // originalCausalID returns the causal ID under which the effect's step was first submitted, without
@@ -108,51 +140,14 @@ func originalCausalID(x *wire.Effect) string {
 	return strings.TrimSuffix(string(x.CausalID), "#"+strconv.Itoa(x.RetryNumber))
 }
 
-// isContradicted reports whether later evidence contradicts the recorded outcome of this effect or
-// of an earlier attempt at the same step.
-func isContradicted(x *wire.Effect) bool {
-	return len(x.Contradicted) > 0 || x.Reason == events.ReasonContradicted
-}
-
-// isCollected reports whether the effect's record has been collected. Its view then no longer shows
-// whether it was a duplicate or was contradicted, so it is not safe to suggest a new step.
-func isCollected(x *wire.Effect) bool { return x.Operation == "" }
-
-// hintAfterAuthorityEnded returns the hint for an effect that is no longer authorized, for example
-// because its task has been closed. The hint suggests submitting a new step only if the effect
-// provably did not happen and cannot be retried.
-func hintAfterAuthorityEnded(x *wire.Effect) string {
-	switch {
-	case x.State == wire.StateUnknown:
-		// the effect is no longer authorized, so it can't be resubmitted
-		return recoveryOptions{query: true}.hint()
-	case attemptHint(x) != "":
-		return attemptHint(x)
-	case duplicateHint(x) != "":
-		return duplicateHint(x)
-	case isContradicted(x):
-		return "this step may have taken effect after all, so do not submit it again; to see the evidence, run: effectd get " +
-			"--run-id RUN --step ID"
-	case isCollected(x):
-		return "see what happened to the effect: effectd history EFFECT"
-	case x.State == wire.StateRefused, x.Outcome == events.OutcomeNoEffect:
-		return "the effect did not happen; if you still need it, submit it with a new --step and a valid task, run and operation"
-	case x.State == wire.StateSettled:
-		return "see the effect's outcome: effectd get EFFECT"
-	}
-	return "wait for the effect's outcome: effectd get EFFECT --wait terminal"
-}
-
 // printEffectHints prints the next-step hints for an effect after the effect has been displayed.
 func (e *env) printEffectHints(x *wire.Effect) {
-	if x.State == wire.StateUnknown && x.Acknowledged == nil {
+	switch advice := x.AdviceOrFallback(); {
+	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown && x.Acknowledged == nil:
 		e.printUnknownEffectHint(x)
-	}
-	if next := attemptHint(x); next != "" {
-		e.note("  → %s", next)
-	}
-	if next := admissionHint(x); next != "" && !e.json {
-		e.note("  → %s", sanitize(next))
+	case advice == wire.AdviceDone && x.LatestAttempt == "", e.json && !x.State.Terminal():
+	default:
+		e.note("  → %s", sanitize(adviceHint(x)))
 	}
 	if !e.json && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Status != 0 {
 		e.note("  → an operator can read the service's response, if it was stored: effectd response %s", x.EffectID)

@@ -94,10 +94,10 @@ func TestHintDependsOnAttemptOutcome(t *testing.T) {
 		"--retry --run-id r --step 'a#2'": {State: wire.StateRefused, Retryable: true, CausalID: "a#2"},
 		"wait 1.5 s":                      {State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Retryable: true, RetryAfterMS: 1500},
 		"effectd get LATER":               {State: wire.StateRefused, LatestAttempt: "LATER"},
-		"do not submit it again":          {State: wire.StateRefused, Reason: events.ReasonContradicted},
+		"may have happened":               {State: wire.StateRefused, Reason: events.ReasonContradicted},
 	} {
 		x.RunID = "r"
-		for code := range authorityEndedCodes {
+		for code := range effectStateCodes {
 			if got := adviceForRefusal(&wire.Error{Code: code, Effect: &x}); !strings.Contains(got, want) || strings.Contains(got, "new --step") {
 				t.Errorf("%s: got %q, want %q", code, got, want)
 			}

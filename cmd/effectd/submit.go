@@ -174,14 +174,6 @@ func (c *submitCmd) Run(e *env) error {
 			return c.enqueue(ctx, e, l, r)
 		}
 		x, err := c.submitAndWait(ctx, e, l, r)
-		if err == nil && x.State == wire.StateSettled && x.Outcome == events.OutcomeNoEffect && attemptHint(&x) == "" &&
-			!isContradicted(&x) && !isCollected(&x) && x.Reason != events.ReasonDuplicate {
-			why := "the effect did not happen"
-			if x.RetryNumber == events.MaxStepAttempts {
-				why = fmt.Sprintf("the step has used all %d attempts, and none of them took effect", events.MaxStepAttempts)
-			}
-			defer e.note("  → %s; if you still want to perform the action, submit it with a new --step", why)
-		}
 		return e.showEffect(&x, markOutcomeUnknown(err), true)
 	})
 }
@@ -202,6 +194,11 @@ func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client,
 	x, err = l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: c.Wait, TimeoutMS: waitTimeoutMillis(c.Wait, c.Timeout)})
 	// Use the first reply's Repeat flag, because the second request is always a repeat.
 	x.Repeat = repeat
+	var refusal *wire.Error
+	if errors.As(err, &refusal) && isStoredRefusal(refusal) {
+		refusal.Effect.Repeat = repeat
+		return x, refusal.Effect.RefusalError()
+	}
 	return x, err
 }
 

@@ -166,18 +166,6 @@ func printRefusal(p *page, x *wire.Effect) {
 	p.field("duplicate of", string(x.DuplicateOf))
 }
 
-// duplicateHint returns the hint for an effect that was refused as a duplicate, or "" for any other
-// effect.
-func duplicateHint(x *wire.Effect) string {
-	switch {
-	case x.Reason != events.ReasonDuplicate:
-		return ""
-	case x.DuplicateOf != "":
-		return "this effect was not sent, because the same action was already requested; to see the outcome of the earlier effect, run: effectd get " + shellQuote(string(x.DuplicateOf))
-	}
-	return "this effect was not sent, because the same action was already requested; an operator can find the earlier effect by running: effectd get " + shellQuote(string(x.EffectID))
-}
-
 // explainDuplicate adds a hint to a `duplicate_effect` error if the original effect failed but
 // still incurred a cost. The hint is needed because only a correction releases such an effect's key.
 func (e *env) explainDuplicate(err error) error {
