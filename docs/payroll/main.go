@@ -39,7 +39,7 @@ func pay(c *client.Client, o Order) error {
 	}
 	switch r := result.(type) {
 	case client.Settled:
-		fmt.Println(o.To, r.Outcome)
+		fmt.Println(o.To, r) // the outcome, the cost and any later contradiction
 	case client.Waiting:
 		fmt.Println(o.To, "is waiting for approval; run the program again later")
 	case client.Unknown:
