@@ -48,7 +48,13 @@ func (s *State) earlierTestimony(e *Effect, r Result) testimony {
 		}
 	}
 	c := e.Completion
-	if c == nil || !r.isFinal() {
+	if c == nil {
+		return was
+	}
+	if !r.isFinal() {
+		if r.ProviderRef == c.ProviderRef { // a late acceptance may use the reference of the result
+			was.providerRef = c.ProviderRef
+		}
 		return was
 	}
 	final := testimony{c.Outcome, false, cmp.Or(c.ProviderRef, was.providerRef), events.Amounts{}, events.Amounts{}}

@@ -144,8 +144,6 @@ func TestOutcomeDeterminesRetryability(t *testing.T) {
 	held := submitCharge("pay")
 	held.Admit = false
 	inDoubt := map[string]bool{"late result during a resubmission": true, "contradicted": true, "before missing history": true}
-	// These results differ from the rule that they name, which the audit reports.
-	misreported := map[string]bool{"not sent": true, "rule without retry": true, "retry claimed for another rule": true, "failed": true}
 	for _, c := range []struct {
 		name string
 		want bool
@@ -208,11 +206,7 @@ func TestOutcomeDeterminesRetryability(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := retryFixture{rehearsal.New(), t}
-			w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()})
-			if !misreported[c.name] {
-				defer checkAuditAndDigest(t, w.World)
-			}
+			w := newRetryFixture(t)
 			id := c.end(w)
 			if got := w.view(id).Retryable; got != c.want {
 				t.Errorf("retryable is %v", got)

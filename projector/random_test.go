@@ -89,7 +89,7 @@ func (w *simulatedLedger) randomTransition(t *rapid.T, id events.EffectID) aggre
 			Result: aggregate.Result{Outcome: outcome, Reason: events.ReasonReconciled, Evidence: events.Evidence{Source: "query"}}}
 	case (e.State == wire.StateUnknown || e.OpenContradictions() > 0) && rapid.Bool().Draw(t, "acknowledge"):
 		return aggregate.Acknowledge{Caller: operator, EffectID: id, Reason: "known"}
-	case e.State == wire.StateSettled && rapid.IntRange(0, 3).Draw(t, "unapplied") == 0:
+	case e.State == wire.StateSettled && e.Claim != nil && len(e.Contradicted) > 0 && outcome == events.OutcomeUnknown:
 		return aggregate.ReportUnapplied{Tenant: e.Tenant, RunID: e.Prepared.Context.RunID, CausalID: e.Prepared.Context.CausalID,
 			Operation: e.Operation(), Fingerprint: events.DigestOf(outcome)}
 	case e.State == wire.StateUnknown:

@@ -303,7 +303,8 @@ func TestReportEdgeCases(t *testing.T) {
 	head := branch.Head()
 	entry := events.Entry{V: events.Format, LedgerID: "01LEDGER", Seq: head.Seq + 1, Prev: head.SHA256, Time: w.at + 1, Writer: "01WRITER"}
 	var encoded [][]byte
-	for i, c := range []aggregate.Command{w.reportWithCost(ids[0], events.OutcomeSucceeded, "", 7), aggregate.Collect{Limit: 1}} {
+	for i, c := range []aggregate.Command{w.reportWithCost(ids[0], events.OutcomeSucceeded, "", 7),
+		aggregate.Acknowledge{Caller: operator, EffectID: ids[0], Reason: "checked"}, aggregate.Collect{Limit: 1}} {
 		d := branch.Decide(c, aggregate.Input{At: w.at + events.Instant(i), ID: w.nextBaseID(), Seq: entry.Seq, Index: len(entry.Events)})
 		entry.Events, encoded = append(entry.Events, d.Events...), append(encoded, d.Encoded...)
 	}

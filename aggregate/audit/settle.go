@@ -247,6 +247,8 @@ func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.Re
 	a.checkOperator(ev, e, policy.ActionResubmit)
 	a.checkNotPaused(e, "resubmitted")
 	a.checkResubmittedKey(e)
+	a.check(ruleTransitions, a.head.Format < 4 || !a.isStepContradicted(e), RetryUnfounded, "the effect was resubmitted after new evidence "+
+		"had contradicted an earlier attempt of its step")
 	a.checkQuorums(e, e.Permit)
 	a.check(ruleAuthority, a.authorizationEndReason(e) == "" && !a.isDenied(e), Unauthorized, "the effect was resubmitted after it had lost its authorization")
 	_, tasks := a.books.taskWithAncestors(e.Tenant, e.Prepared.Binding.TaskID)
