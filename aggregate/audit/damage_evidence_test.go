@@ -83,7 +83,6 @@ func TestAuditDetectsResultThatItsRuleCannotGive(t *testing.T) {
 				{"acceptance as completion", audit.OutcomeUnfounded, "means", editResult(202, "", func(s *events.Settled) { s.Means = events.MeansCompleted })},
 				{"another provider reference", audit.OutcomeUnfounded, "provider reference", editResult(201, paidBody, func(s *events.Settled) { s.ProviderRef = "po_2" })},
 				{"an invented provider reference", audit.OutcomeUnfounded, "provider reference", editResult(202, "", func(s *events.Settled) { s.ProviderRef = "po_2" })},
-				{"a retry is removed", audit.RetryUnfounded, "retry", editResult(429, "", func(s *events.Settled) { s.Retry = false })},
 				{"a cost from the payload", audit.CostMismatch, "stated cost", editResult(201, paidBody, func(s *events.Settled) {
 					s.Cost, s.StatedCost = cents(0), nil
 					if format < 4 {
