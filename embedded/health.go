@@ -36,6 +36,9 @@ func (n *Node) watchHealth(ctx context.Context) {
 	read := func() conditions {
 		return conditions{n.Writes(), n.ledger.State().Head().Limits, n.connections.ledger.Stats().Reconnects}
 	}
+	if v := n.healthSnapshot(); v.OpenContradictions() > 0 {
+		n.logger.Error("the ledger has open contradictions; run effectd list --contradicted", "count", v.OpenContradictions())
+	}
 	for before := read(); wait.For(ctx, healthInterval); {
 		if now := read(); now != before {
 			before = now

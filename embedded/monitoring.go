@@ -3,6 +3,7 @@ package embedded
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"path/filepath"
 	"time"
@@ -36,10 +37,14 @@ func (w writerLog) Append(ctx context.Context, s events.Stored) error {
 	return err
 }
 
-// projectedLog wraps the log to count the entries that the projection reads.
+// projectedLog wraps the log to count the entries that the projection reads, and to write a log
+// line for each new alarm.
 type projectedLog struct {
 	*eventlog.Stream
 	monitor *monitor.Monitor // nil if metrics are off
+	logger  *slog.Logger
+	// opened is the time at which the node opened its store. Older entries are being replayed.
+	opened events.Instant
 }
 
 // Tail implements [eventlog.Log].
@@ -49,8 +54,25 @@ func (p projectedLog) Tail(ctx context.Context, from uint64, prev events.Digest,
 		if err == nil && p.monitor != nil {
 			p.monitor.Entry(&e)
 		}
+		if err == nil && e.Time >= p.opened {
+			p.logAlarms(&e)
+		}
 		return err
 	})
+}
+
+func (p projectedLog) logAlarms(e *events.Stored) {
+	for i := range e.Events {
+		switch ev := &e.Events[i]; d := ev.Data.(type) {
+		case events.Contradicted:
+			p.logger.Error("an effect is contradicted by later evidence; run effectd list --contradicted",
+				"tenant", ev.Tenant, "operation", ev.Operation, "effect", ev.EffectID, "differs", d.Differs)
+		case events.EvidenceUnapplied:
+			p.logger.Warn("evidence for an effect could not be applied; run effectd ledger status",
+				"tenant", ev.Tenant, "operation", ev.Operation, "effect", ev.EffectID, "cause", d.Cause)
+		default:
+		}
+	}
 }
 
 // serveWeb starts the HTTP servers for health checks, metrics, the console and the API.

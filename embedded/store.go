@@ -36,6 +36,7 @@ type store struct {
 	ledger        *leadership.Authority // is notified when the store finds damage
 	monitor       *monitor.Monitor      // nil if metrics are off
 	problems      *monitor.Problems
+	opened        events.Instant // when the store was opened
 
 	log         *eventlog.Stream // nil if the stream is missing or misconfigured
 	anchor      *anchor.Anchor   // nil if the anchor file is missing
@@ -68,7 +69,7 @@ func (h *storeHealth) sinceLastResponse() time.Duration {
 // with a store that can still serve reads. If it returns a `fatal` error, the store cannot be used.
 func openStore(ctx context.Context, d *dataDirectory, conns *connections, js jetstream.JetStream, authority *leadership.Authority, m *monitor.Monitor) (s *store, distrust, fatal error) {
 	s = &store{home: d.home, scrubInterval: time.Duration(d.config.ScrubEvery), logger: d.opts.Logger, ledger: authority, problems: &m.Problems,
-		archiveDir: d.config.Archive.Dir}
+		archiveDir: d.config.Archive.Dir, opened: events.InstantOf(time.Now())}
 	if !d.opts.NoMetrics {
 		s.monitor = m
 	}
@@ -118,7 +119,7 @@ func (s *store) lastSeq(d time.Duration) (uint64, error) {
 
 // foldLog keeps the projection up to date with the log.
 func (s *store) foldLog(ctx context.Context) {
-	err := s.projection.Run(ctx, projectedLog{s.log, s.monitor})
+	err := s.projection.Run(ctx, projectedLog{s.log, s.monitor, s.logger, s.opened})
 	if ctx.Err() == nil {
 		s.ledger.Distrust(err.Error())
 	}

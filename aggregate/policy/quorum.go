@@ -57,6 +57,20 @@ func (p *Policy) Quorums(commit Decision) (all []Quorum) {
 	return all
 }
 
+// QuorumsFor returns the quorums of the policies whose scope includes an operation, whether or not
+// their conditions hold.
+func (p *Policy) QuorumsFor(operation events.OperationName) (all []Quorum) {
+	if !p.HasQuorums() {
+		return nil
+	}
+	for _, n := range p.policies {
+		if q, ok := p.quorums[string(n.id)]; ok && scopeMatches((*ast.Policy)(n.policy.AST()).Resource, string(operation)) {
+			all = append(all, q)
+		}
+	}
+	return all
+}
+
 // UnmetQuorums checks the quorums against the given users. It returns a fault for each quorum that
 // cannot be met because none of the tenants has enough approvers.
 func (p *Policy) UnmetQuorums(users []events.User) (faults Faults) {

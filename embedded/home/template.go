@@ -88,7 +88,7 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # notify:
 #   url:                           # default: no notifications
 #   format: json                   # or ntfy, slack
-#   on: [approval, unknown, refused, distrust, budget, pause]
+#   on: [approval, unknown, refused, distrust, budget, pause, contradicted]
 #   min_age:                       # how long an effect waits before you are notified; default: no delay
 # TLS for client connections. Paths are PEM files relative to this directory, reloaded on SIGHUP.
 # tls:

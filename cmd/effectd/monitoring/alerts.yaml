@@ -49,6 +49,11 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.operation }}: the last {{ $value }} sends got no usable response."
+      - alert: EffectdContradicted
+        expr: effectd_contradictions_open > 0
+        labels: {severity: page}
+        annotations:
+          summary: "Later evidence contradicts what the ledger recorded (open contradictions: {{ $value }}). Run: effectd list --contradicted"
       - alert: EffectdLimitReached
         expr: effectd_limit_ratio >= 1
         for: 1m

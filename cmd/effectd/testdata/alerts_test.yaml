@@ -67,3 +67,13 @@ tests:
       - eval_time: 7m
         alertname: EffectdFeedBehind
         exp_alerts: [{exp_labels: {severity: ticket, job: effectd, instance: a}, exp_annotations: {summary: "The feed is behind the log by 7m 0s, so its consumers see stale data."}}]
+  - name: a contradiction fires at once, and until it is closed
+    interval: 15s
+    input_series:
+      - {series: 'effectd_contradictions_open{job="effectd",instance="a"}', values: '0x3 2x20 0x10'}
+    alert_rule_test:
+      - {eval_time: 45s, alertname: EffectdContradicted, exp_alerts: []}
+      - eval_time: 1m
+        alertname: EffectdContradicted
+        exp_alerts: [{exp_labels: {severity: page, job: effectd, instance: a}, exp_annotations: {summary: "Later evidence contradicts what the ledger recorded (open contradictions: 2). Run: effectd list --contradicted"}}]
+      - {eval_time: 7m, alertname: EffectdContradicted, exp_alerts: []}

@@ -32,6 +32,7 @@ func (m *Monitor) initCounters(s *aggregate.State) {
 			m.duplicates.WithLabelValues(name, "refused")
 			m.duplicates.WithLabelValues(name, "approved")
 			m.settled.WithLabelValues(name, string(events.OutcomeNoEffect), string(events.ReasonDuplicate))
+			m.settled.WithLabelValues(name, string(events.OutcomeNoEffect), string(events.ReasonKeyOutdated))
 		}
 		if o.Contract.Webhook != nil {
 			for _, result := range webhook.Results() {

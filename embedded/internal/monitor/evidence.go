@@ -1,3 +1,64 @@
 package monitor
 
-func (v *View) evidenceFindings(r Reader) (all []Finding) { return nil }
+import (
+	"fmt"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+)
+
+// evidenceFindings reports the open contradictions, and the evidence that could not be applied. A
+// reader who oversees a tenant but may not read such an effect gets a finding that does not name it.
+func (v *View) evidenceFindings(r Reader) (all []Finding) {
+	s, first := v.State, ""
+	if s.Format() < 4 {
+		first = "run effectd ledger upgrade, then "
+	}
+	alarm := Finding{Alert: "EffectdContradicted", Listed: true}
+	warning := Finding{Alert: "EffectdWarning", Check: "evidence", Warning: true, Listed: true}
+	add := func(f Finding, t events.Tenant, format string, args ...any) {
+		f.Tenant, f.Message = t, fmt.Sprintf(format, args...)
+		all = append(all, f)
+	}
+	var hasHiddenAlarm, hasHiddenWarning bool
+	s.EachContradicted(func(e *aggregate.Effect) bool {
+		if !r.maySee(s, e) {
+			hasHiddenAlarm = hasHiddenAlarm || r.oversees(e.Tenant)
+			return true
+		}
+		add(alarm, e.Tenant, "effect %[1]s (%[2]s) is contradicted by later evidence, so its recorded outcome or cost may be wrong; to close the alarm, "+
+			"%[3]sreview it with effectd list --contradicted, and run either effectd correct %[1]s or effectd acknowledge %[1]s --reason TEXT", e.ID, e.Operation(), first)
+		return true
+	})
+	s.EachUnapplied(func(u *aggregate.Unapplied) bool {
+		if !r.maySeeAll(s, u.Tenant, u.Operation) && !r.maySee(s, s.Effect(u.EffectID)) {
+			hasHiddenWarning = hasHiddenWarning || r.oversees(u.Tenant)
+			return true
+		}
+		cause := "the effect had been collected"
+		if u.Cause == events.UnappliedShredded {
+			cause = "its payload had been shredded"
+		}
+		add(warning, u.Tenant, "evidence for effect %[1]s (%[2]s) arrived at %[3]s and could not be applied, because %[4]s; compare the effect "+
+			"with the service's records, then run effectd acknowledge %[1]s --reason TEXT", u.EffectID, u.Operation, formatTime(u.Since.Time()), cause)
+		return true
+	})
+	alarm.Listed, warning.Listed = false, false // the console lists only effects that the user may read
+	if hasHiddenAlarm {
+		add(alarm, r.user.Tenant, "an effect that you may not read is contradicted by later evidence; to close the alarm, ask an operator who may read it")
+	}
+	if hasHiddenWarning {
+		add(warning, r.user.Tenant, "evidence for an effect that you may not read could not be applied; tell an operator who may read it")
+	}
+	return all
+}
+
+// OpenContradictions returns the number of contradictions, in all tenants, that no operator has
+// closed.
+func (v *View) OpenContradictions() (n int) {
+	v.State.EachContradicted(func(e *aggregate.Effect) bool {
+		n += e.OpenContradictions()
+		return true
+	})
+	return n
+}

@@ -36,9 +36,7 @@ func TestEachFindingFiresItsAlert(t *testing.T) {
 	dir := t.TempDir()
 	var cases strings.Builder
 	cases.WriteString("rule_files: [rules.yaml]\nevaluation_interval: 1m\ntests:\n")
-	tried := map[string]bool{"EffectdDown": true} // a node cannot report that it is down
 	for _, c := range newAlertScenarios() {
-		tried[c.alert] = true
 		for _, wrong := range []bool{false, true} {
 			w, v := c.build(t, wrong)
 			found := map[string]bool{}
@@ -78,11 +76,6 @@ func TestEachFindingFiresItsAlert(t *testing.T) {
 	for name, text := range map[string]string{"rules.yaml": quick.String(), "cases.yaml": cases.String()} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
-		}
-	}
-	for _, m := range regexp.MustCompile(`alert: (\w+)`).FindAllSubmatch(rules, -1) {
-		if !tried[string(m[1])] {
-			t.Errorf("alert %s has no corresponding finding", m[1])
 		}
 	}
 	command := exec.Command(promtool, "test", "rules", "cases.yaml")
@@ -206,9 +199,64 @@ func newAlertScenarios() []alertScenario {
 				w.apply(aggregate.Pause{Caller: rehearsal.Operator, Reason: "outage"})
 			}
 		}},
+		{alert: "EffectdContradicted", setupLog: func(w *monitoredLedger, wrong bool) {
+			if id := w.contradict("declined"); !wrong {
+				w.apply(aggregate.Acknowledge{Caller: rehearsal.Operator, EffectID: id, Reason: "refunded"})
+			}
+		}},
+		{alert: "EffectdWarning", setupLog: func(w *monitoredLedger, wrong bool) {
+			if id := w.reportUnapplied("paid", "first"); !wrong {
+				w.apply(aggregate.Acknowledge{Caller: rehearsal.Operator, EffectID: id, Reason: "checked"})
+			}
+		}},
 		{alert: "EffectdUnknownForLong", age: time.Hour + time.Second, setupLog: func(w *monitoredLedger, _ bool) { w.send("lost", events.OutcomeUnknown, 0) }},
 		{alert: "EffectdApprovalWaits", age: 5*time.Minute + time.Second, setupLog: func(w *monitoredLedger, _ bool) {
 			w.apply(rehearsal.Submit(rehearsal.Producer, "wire", payload, "run", "waits"))
 		}},
+	}
+}
+
+// Every kind of finding is a line in the status and in the console, unless this table names the
+// place where the display shows it instead. The table also lists the findings that are notified for
+// as long as they last.
+func TestEveryKindOfFindingIsDisplayed(t *testing.T) {
+	type exception struct{ statusField, consoleCard, notification string }
+	exceptions := map[string]exception{
+		"EffectdNotTrusted":        {statusField: "trusted", notification: "distrust"},
+		"EffectdClockNotTrusted":   {statusField: "clock_trusted"},
+		"EffectdFeedBehind":        {statusField: "feed"},
+		"EffectdPaused":            {statusField: "pauses", consoleCard: "pauses"},
+		"EffectdOperationFails":    {consoleCard: "incidents", notification: "failing"},
+		"EffectdUnknownForLong":    {consoleCard: "incidents"},
+		"EffectdApprovalWaits":     {consoleCard: "approvals"},
+		"EffectdBudgetNearlySpent": {consoleCard: "budgets", notification: "budget"},
+		"EffectdContradicted":      {consoleCard: "contradictions"},
+		"EffectdWarning evidence":  {consoleCard: "unapplied evidence"},
+	}
+	rules, err := os.ReadFile("../../../cmd/effectd/monitoring/alerts.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := map[string]bool{"EffectdDown": true} // a node cannot report that it is down
+	for _, c := range newAlertScenarios() {
+		_, v := c.build(t, true)
+		for _, f := range v.Findings(monitor.Owner()) {
+			found[f.Alert] = true
+			want, notification := exceptions[strings.TrimSpace(f.Alert+" "+f.Check)], ""
+			if f.Notice != nil {
+				notification = f.Notice.On
+			}
+			if f.Dedicated != (want.statusField != "") || f.Listed != (want.consoleCard != "") || notification != want.notification {
+				t.Errorf("%s: dedicated = %v, listed = %v, notification = %q, want %+v", f.Alert, f.Dedicated, f.Listed, notification, want)
+			}
+			if f.Unready && (f.Warning || !f.Local || v.Ready()) {
+				t.Errorf("%s: finding = %+v, ready = %v, want a local trouble that makes the node unready", f.Alert, f, v.Ready())
+			}
+		}
+	}
+	for _, m := range regexp.MustCompile(`alert: (\w+)`).FindAllSubmatch(rules, -1) {
+		if !found[string(m[1])] {
+			t.Errorf("alert %s has no corresponding finding", m[1])
+		}
 	}
 }

@@ -74,6 +74,7 @@ var (
 	descEffects          = newDesc("effects", "Number of retained effects, by state and operation.", "state", "operation")
 	descOldestUnknownAge = newDesc("unknown_oldest_seconds", "Age of the oldest unacknowledged effect with an unknown "+
 		"outcome; 0 if there is none.")
+	descContradictions    = newDesc("contradictions_open", "Number of contradictions that no operator has corrected or acknowledged.")
 	descApprovalsWaiting  = newDesc("approvals_waiting", "Number of effects that are awaiting approval.")
 	descOldestApprovalAge = newDesc("approval_oldest_seconds", "How long the oldest pending effect has been waiting for "+
 		"approval; 0 if there is none.")
@@ -104,7 +105,7 @@ var (
 		"node does not have a certificate.")
 	descLedgerInfo = newDesc("ledger_info", "Always 1. The ledger label identifies the ledger that this node belongs to.", "ledger")
 	descProblem    = newDesc("problem", "1 while a health check on this node is failing. To see the cause, run effectd ledger status.", "check", "level")
-	descriptions   = []*prometheus.Desc{descEffects, descOldestUnknownAge, descApprovalsWaiting, descOldestApprovalAge, descOldestAdmittedAge, descBudget, descTaskLimit, descLimit, descLogBytes, descLogSilentSeconds, descTrusted,
+	descriptions   = []*prometheus.Desc{descEffects, descOldestUnknownAge, descContradictions, descApprovalsWaiting, descOldestApprovalAge, descOldestAdmittedAge, descBudget, descTaskLimit, descLimit, descLogBytes, descLogSilentSeconds, descTrusted,
 		descClockTrusted, descDispatching, descSendsHeld, descLeader, descReady, descFeedBehindEvents, descFeedBehindSeconds, descBackupFailingSeconds, descFailingSends, descPaused, descCertificateExpiry, descProblem, descLedgerInfo}
 )
 
@@ -130,6 +131,7 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 		return true
 	})
 	gauge(descApprovalsWaiting, float64(waiting))
+	gauge(descContradictions, float64(v.OpenContradictions()))
 	for state, d := range map[wire.State]*prometheus.Desc{wire.StateUnknown: descOldestUnknownAge, wire.StatePrepared: descOldestApprovalAge, wire.StateAdmitted: descOldestAdmittedAge} {
 		age, _ := v.oldestAge(Owner(), state)
 		gauge(d, age.Seconds())

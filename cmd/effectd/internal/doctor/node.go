@@ -72,6 +72,7 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	for _, o := range list.Items {
 		registered[embedded.OperationVersion{Name: o.Name, Number: o.Version}] = o.Digest
 	}
+	found = append(found, doc.checkSoftLimits(ctx, h, tenants, list.Items, s.Time)...)
 	return append(found, append(checkHistoryGap(list.Items), checkVersions(h, contracts, registered))...)
 }
 
