@@ -49,20 +49,17 @@ forbid (principal, action == Action::"commit", resource);`
 }
 
 // If a request duplicates an earlier effect that failed but still incurred a cost, the hint
-// explains how to repeat the action, and following the hint works.
+// explains how to release the key, and following the hint works.
 func TestHintForDuplicateOfChargedFailure(t *testing.T) {
 	t.Parallel()
 	do, _ := startLedgerWithScriptedService(t, strings.Replace(retryableChargeContract, "cost: {}", `cost: {usd_cents: "5"}`, 1)+`unique: {key: "${payload.account}"}`, 400, 200)
 	do("task", "amend", "shop", "-b", "usd_cents=100").want(t, 0)
 	do(buildSubmitArgsForStep("first", "a", "--wait", "terminal")...).want(t, 1).wantStdout(t, "failed")
-	do(buildSubmitArgsForStep("second", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "holds its business key permanently", "duplicate: approval")
+	do(buildSubmitArgsForStep("second", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "effectd correct", "--release-key")
+	do(buildSubmitArgsForStep("second", "a")...).want(t, 1).wantStderr(t, "stored refusal", "--release-key")
 
-	policyFile := decodeJSON[map[string]any](t, do("policy", "check", "--json"))["file"].(string)
-	editFile(t, filepath.Join(filepath.Dir(policyFile), "operations", "charge.yaml"), strings.NewReplacer(
-		"version: 1", "version: 2", `account}"}`, `account}", duplicate: approval}`).Replace)
-	do("policy", "apply").want(t, 0)
-	do(buildSubmitArgsForStep("third", "a", "--wait", "none")...).want(t, 0)
-	do("approve", "--yes", "--run-id", "third", "--step", "third").want(t, 0)
+	do("correct", "--run-id", "first", "--step", "first", "--cost", "usd_cents=0", "--release-key", "--source", "bank", "--reference", "statement", "--yes").want(t, 0)
+	do(buildSubmitArgsForStep("second", "a")...).want(t, 1).wantStderr(t, "stored refusal", "held its business key at the time")
 	do(buildSubmitArgsForStep("third", "a", "--wait", "terminal")...).want(t, 0)
 }
 

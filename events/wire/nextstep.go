@@ -30,9 +30,9 @@ var meaningByAdvice = map[Advice]string{
 // this version does not define.
 func (a Advice) Meaning() string { return meaningByAdvice[a] }
 
-// AdviceOrFallback returns the ledger's advice. If the node is too old to give any, or gives advice
-// that this version does not define, it returns the most cautious advice that the effect's state
-// allows. That is never [AdviceNewStep], because only the ledger can prove that a new step is safe.
+// AdviceOrFallback returns the ledger's advice, or [AdviceAskOperator] if this version does not
+// define it. If the node is too old to give advice, it returns the most cautious advice that the
+// effect's state allows. That is never [AdviceNewStep], which only the ledger can prove to be safe.
 func (e *Effect) AdviceOrFallback() Advice {
 	outcome := e.Outcome
 	if e.Completion != nil {
@@ -42,7 +42,7 @@ func (e *Effect) AdviceOrFallback() Advice {
 	switch {
 	case e.Advice.Meaning() != "":
 		return e.Advice
-	case e.StepInDoubt, len(e.Contradicted) > 0, e.Reason == events.ReasonContradicted:
+	case e.Advice != "", e.StepInDoubt, len(e.Contradicted) > 0, e.Reason == events.ReasonContradicted:
 		return AdviceAskOperator
 	case outcome == events.OutcomeSucceeded && e.Means == events.MeansAccepted && e.Completion == nil:
 		return AdviceAccepted

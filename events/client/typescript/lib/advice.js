@@ -19,8 +19,8 @@ const meanings = {
 };
 
 /**
- * Returns the ledger's advice. If the node is too old to give any, or gives advice that this version
- * does not define, it returns the most cautious advice that the state allows. That is never
+ * Returns the ledger's advice, or `ask_operator` if this version does not define it. If the node is
+ * too old to give advice, it returns the most cautious advice that the state allows. That is never
  * `new_step`, which only the ledger can prove to be safe.
  *
  * @param {Effect} effect
@@ -28,7 +28,7 @@ const meanings = {
  */
 function adviceOf(effect) {
   const { advice, state, completion } = effect;
-  if (advice && Object.hasOwn(meanings, advice)) return advice;
+  if (advice) return Object.hasOwn(meanings, advice) ? advice : "ask_operator";
   if (effect.step_in_doubt || effect.contradicted?.length || effect.reason === "contradicted") return "ask_operator";
   const { outcome } = completion ?? effect;
   if (outcome === "succeeded") return effect.means === "accepted" && !completion ? "accepted" : "done";

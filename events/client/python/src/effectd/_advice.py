@@ -119,12 +119,12 @@ NEXT: dict[str | None, str] = {
 def advice_of(effect: dict[str, Any]) -> Advice:
     """Return the ledger's advice, or else the most cautious advice that the state allows.
 
-    The fallback is for a node that is too old to give advice, or that gives advice which this
-    version does not define. It is never "new_step", which only the ledger can prove to be safe.
+    The fallback is for a node that is too old to give advice. It is never "new_step", which only
+    the ledger can prove to be safe. Advice that this version does not define is "ask_operator".
     """
-    if effect.get("advice") in MEANINGS:
+    if "advice" in effect:
         advice: Advice = effect["advice"]
-        return advice
+        return advice if advice in MEANINGS else "ask_operator"
     if (
         effect.get("step_in_doubt")
         or effect.get("contradicted")
