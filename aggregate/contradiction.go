@@ -92,7 +92,7 @@ func (was testimony) valueDifferences(now testimony, retried bool) (all []events
 // differences returns the values in which r differs from the evidence for the settled effect e. It
 // returns nil if r agrees with that evidence or with an earlier contradiction.
 func (s *State) differences(e *Effect, r Result) (all []events.Difference) {
-	if !e.isConsistentWith(r) {
+	if !e.isConsistentWith(r) || s.Format() >= 4 && e.isReversedBy(r) {
 		all = append(all, events.DiffersInOutcome)
 	}
 	now := testimony{outcome: r.Outcome, accepted: !r.isFinal(), providerRef: r.ProviderRef, stated: s.statedCost(r)}
@@ -113,6 +113,22 @@ func (s *State) differences(e *Effect, r Result) (all []events.Difference) {
 		}
 	}
 	return all
+}
+
+// isReversedBy reports whether r denies a success that a contradiction proved under the same provider
+// reference, and that is still charged. Such evidence agrees with the settled outcome again, but it
+// is news unless the service had given that outcome with a reference, which r may only repeat.
+func (e *Effect) isReversedBy(r Result) bool {
+	if r.ProviderRef == "" || r.Outcome == events.OutcomeSucceeded || r.Evidence.Source == sourceOperator || isZeroCost(e.currentCost()) {
+		return false
+	}
+	source := e.Settled.Evidence.Source
+	if e.Completion != nil {
+		source = e.Completion.Evidence.Source
+	}
+	return (source == sourceOperator || e.ProviderRef() == "") && slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool {
+		return c.Outcome == events.OutcomeSucceeded && c.ProviderRef == r.ProviderRef
+	})
 }
 
 // followsClaim reports whether an earlier attempt of e's step was claimed.

@@ -93,6 +93,24 @@ func TestSecondReferenceIsFoundAfterSettlementWithoutOne(t *testing.T) {
 	}
 }
 
+func TestReturnOfAContradictingPaymentIsAnAlarm(t *testing.T) {
+	// If the decline had the reference, the same evidence may be a redelivery of the decline.
+	for declineRef, want := range map[string]int{"": 1, "a": 0} {
+		w := newRetryFixture(t)
+		id := w.submitAndClaim()
+		w.report(id, events.OutcomeFailed, declineRef, 0)
+		w.report(id, events.OutcomeSucceeded, "a", 60)
+		mustSucceed(t, w.acknowledge(id))
+		for range 2 {
+			w.report(id, events.OutcomeFailed, "a", 0)
+		}
+		if got := w.view(id).ContradictionsOpen; got != want {
+			t.Errorf("after a decline with the reference %q, %d contradictions are open, want %d", declineRef, got, want)
+		}
+		w.wantCharged(id, 60)
+	}
+}
+
 func TestOpenContradictionIsNotCollected(t *testing.T) {
 	w := newRetryFixture(t)
 	id := w.submitAndClaim()

@@ -30,6 +30,9 @@ func (a *Audit) checkContradicted(ev *events.Event, e *effectRecord, d events.Co
 	}
 	_, terms, _ := a.checkVerdict(e, v)
 	a.changeCost(e, d.Cost, nil, excess(a.contradictedCost(e, d, terms), e.Charged), nil)
+	if d.Outcome == events.OutcomeSucceeded && d.ProviderRef != "" {
+		e.ProvenRefs = append(e.ProvenRefs, d.ProviderRef)
+	}
 	if e.Alarm = true; d.PutsInDoubt() {
 		a.putStepInDoubt(e)
 	}
@@ -69,7 +72,9 @@ func (a *Audit) checkDifferences(e *effectRecord, d events.Contradicted) {
 	isReordered := isLateAcceptance && (d.Evidence.Source == aggregate.SourceWebhook || was.Evidence.Source == aggregate.SourceWebhook)
 	isRetry := e.Prepared.Binding.Retry != nil && e.Prepared.Binding.Retry.FirstClaimAt != 0
 	var want []events.Difference
-	if d.Outcome != outcome && !isReordered {
+	// Evidence that denies a success which a contradiction proved may differ from that contradiction.
+	isReversal := d.Outcome != events.OutcomeSucceeded && slices.Contains(e.ProvenRefs, d.ProviderRef) && slices.Contains(d.Differs, events.DiffersInOutcome)
+	if d.Outcome != outcome && !isReordered || isReversal {
 		want = append(want, events.DiffersInOutcome)
 	}
 	if ref != "" && d.ProviderRef != "" && ref != d.ProviderRef && (isRetry || !isLateAcceptance) {

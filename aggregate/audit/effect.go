@@ -71,6 +71,8 @@ type effectRecord struct {
 	Acked bool `json:"acked,omitzero"`
 	// Corroborated is the provider reference from a corroborated event.
 	Corroborated string `json:"corroborated,omitzero"`
+	// ProvenRefs are the provider references of the contradictions that proved a success.
+	ProvenRefs []string `json:"proven_refs,omitempty"`
 	// Alarm is true while the effect has an open contradiction.
 	Alarm       bool `json:"alarm,omitzero"`
 	Corrections int  `json:"corrections,omitzero"`
