@@ -191,6 +191,16 @@ func TestDuplicateApprovalIdentifiesOriginal(t *testing.T) {
 	}
 }
 
+func TestApprovedDuplicateIsNotAdmittedOnceDuplicatesAreRefused(t *testing.T) {
+	w := newBillFixture(t)
+	w.submitAndClaim(billRequiresDuplicateApproval)
+	cmd := w.newBillCommand(rehearsal.Other, billRequiresDuplicateApproval, 5)
+	cmd.Admit = false
+	duplicate := w.mustDo(w.Approve(rehearsal.Approver, w.mustDo(cmd)))
+	w.govern(billHoldsKeyForever)
+	wantRefusal(t, w.Do(w.Admit(rehearsal.Other, duplicate)), wire.DuplicateEffect)
+}
+
 func TestPolicyControlsDuplicateApproval(t *testing.T) {
 	const commit = `permit(principal, action == Action::"commit", resource);`
 	w := newBillFixture(t)

@@ -58,7 +58,8 @@ func (s *State) allowsDuplicates(e *Effect) bool {
 }
 
 // isUnapprovedDuplicate reports whether another effect holds e's business key without e's permit
-// naming it. Before log format 4, it was enough for the permit to name one of the holders.
+// naming it, or without the governing `unique` section allowing duplicates. Before log format 4, it
+// was enough for the permit to name one of the holders.
 func (s *State) isUnapprovedDuplicate(e *Effect, at events.Instant) bool {
 	others, named := s.otherHolders(e, at), 0
 	for _, h := range others {
@@ -66,5 +67,8 @@ func (s *State) isUnapprovedDuplicate(e *Effect, at events.Instant) bool {
 			named++
 		}
 	}
-	return named < len(others) && (named == 0 || s.Format() >= 4)
+	if s.Format() < 4 {
+		return len(others) > 0 && named == 0
+	}
+	return len(others) > 0 && (named < len(others) || !s.allowsDuplicates(e))
 }
