@@ -1,0 +1,79 @@
+package worldsim
+
+import (
+	"slices"
+	"time"
+)
+
+// An action is something that a person does.
+type action struct {
+	run    func(*world)
+	weight int
+	theme  theme // runs with another theme may leave the action out
+}
+
+var actions = []action{
+	{(*world).payInvoice, 40, everyTheme},
+	{(*world).followAdvice, 24, everyTheme},
+	{(*world).review, 30, everyTheme},
+	{(*world).repeatBlindly, 6, dishonesty},
+	{(*world).withdraw, 2, noTheme},
+	{(*world).endRun, 1, congestion},
+
+	{(*world).query, 6, noTheme},
+	{(*world).resubmit, 16, outage},
+	{(*world).settleByHand, 5, noTheme},
+	{(*world).acknowledge, 3, dishonesty},
+	{(*world).correctByHand, 5, noTheme},
+	{(*world).revoke, 2, dishonesty},
+	{(*world).shred, 9, dishonesty},
+	{(*world).collect, 4, noTheme},
+	{(*world).pause, 3, congestion},
+
+	{(*world).openTask, 1, slowJobs},
+	{(*world).openSubtask, 2, noTheme},
+	{(*world).amendLimits, 4, congestion},
+	{(*world).amendBudget, 2, noTheme},
+	{(*world).amendExpiry, 6, slowJobs},
+	{(*world).amendHolders, 1, noTheme},
+	{(*world).closeTask, 1, noTheme},
+
+	{(*world).addVersion, 3, noTheme},
+	{(*world).retireVersion, 1, noTheme},
+	{(*world).changePolicy, 2, outage},
+	{(*world).replaceUser, 3, outage},
+	{(*world).swapGroups, 2, outage},
+	{(*world).togglePasskey, 1, noTheme},
+	{(*world).toggleToken, 2, noTheme},
+	{(*world).changeCapacity, 1, noTheme},
+	{(*world).misplaceSecret, 1, noTheme},
+	{(*world).restart, 4, congestion},
+	{(*world).recoverStore, 1, noTheme},
+	{(*world).maintain, 2, noTheme},
+	{(*world).runOutOfRoom, 1, noTheme},
+	{(*world).idle, 2, slowJobs},
+}
+
+// newActionPicker draws the weights of a run, and returns a function that picks the next action.
+func (w *world) newActionPicker() func() func(*world) {
+	var urn []action
+	for _, a := range actions {
+		factor := pick(w, 0, 0, 1, 1, 3)
+		switch {
+		case a.theme == everyTheme:
+			factor = pick(w, 1, 2)
+		case a.theme == w.traits.theme && a.theme != noTheme:
+			factor = pick(w, 1, 3)
+		}
+		urn = append(urn, slices.Repeat([]action{a}, a.weight*factor)...)
+	}
+	return func() func(*world) { return pick(w, urn...).run }
+}
+
+// idle lets enough time pass for permits, tasks and idempotency keys to expire. A scheduled job may
+// collect the old effects in the meantime.
+func (w *world) idle() {
+	if w.pass(w.upTo(pick(w, 20*time.Second, 3*time.Minute))); w.chance(0.5) {
+		w.collect()
+	}
+}

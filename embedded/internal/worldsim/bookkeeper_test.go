@@ -1,0 +1,136 @@
+package worldsim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file holds the actions with which operators change the books. They can read the service's
+// dashboard, which shows the true charges, and they sometimes misread it.
+
+var dashboard = events.Raw(`{"reference":"today's list","source":"the dashboard"}`)
+
+func (s *step) hasPendingCharge() bool {
+	return slices.ContainsFunc(s.charges, func(c *charge) bool { return c.status == statusPending })
+}
+
+func (w *world) settleByHand() {
+	e := pickRecent(w, w.effects, w.isUnresolved)
+	switch {
+	case e == nil:
+	case w.strikes(humanError):
+		r := wire.SettleRequest{Outcome: pick(w, events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect)}
+		if r.Outcome != events.OutcomeNoEffect && w.chance(0.5) {
+			r.Cost = events.Amounts{cents: pick(w, 0, e.step.invoice.amount/10, e.step.invoice.amount)}
+		}
+		w.settle(e, r)
+	case !e.step.hasPendingCharge():
+		w.settleTruthfully(e)
+	}
+}
+
+func (w *world) settleTruthfully(e *effect) {
+	r := wire.SettleRequest{Outcome: events.OutcomeNoEffect}
+	for _, c := range e.step.charges {
+		if c.effect == e {
+			r = wire.SettleRequest{Outcome: events.OutcomeFailed, Cost: events.Amounts{cents: c.taken()}, ProviderRef: pick(w, c.ref, "")}
+			if c.isLive() {
+				r.Outcome = events.OutcomeSucceeded
+			}
+		}
+	}
+	w.settle(e, r)
+}
+
+func (w *world) settle(e *effect, r wire.SettleRequest) {
+	p, s := w.operator(), e.step
+	statement := policy.Settlement{V: events.Format, LedgerID: rehearsal.LedgerID, EffectID: e.id, BindingDigest: w.view(e).BindingDigest,
+		Outcome: r.Outcome, ProviderRef: r.ProviderRef, EvidenceSHA256: events.DigestBytes(dashboard), Operator: p.actor(), IssuedAt: events.InstantOf(w.now())}
+	if r.Cost != nil {
+		statement.Cost = &r.Cost
+	}
+	r.EffectID, r.Evidence, r.Statement, r.PublicKey = e.id, dashboard, statement.Text(), p.key.public
+	r.Signature = p.sign(r.Statement)
+	w.tell("%s settles %v as %s at %v, reference %q", p.name, e, r.Outcome, r.Cost, r.ProviderRef)
+	if !w.succeeds(p, wire.EffectSettle, r) {
+		return
+	}
+	cost, isStated := r.Cost[cents]
+	if !isStated && r.Outcome != events.OutcomeNoEffect {
+		cost, s.isDefaulted = s.invoice.amount, true
+	}
+	e.noteStated(cost, cost == 0 && (r.Outcome == events.OutcomeNoEffect || r.Outcome == events.OutcomeFailed))
+}
+
+func (e *effect) noteStated(cost int64, isUnpaid bool) {
+	if e.lowestStated == nil || cost < *e.lowestStated {
+		e.lowestStated = &cost
+	}
+	e.isWrittenOff = e.isWrittenOff || isUnpaid
+}
+
+// needsCorrection reports whether a settled effect has the wrong cost, or keeps its invoice from
+// being paid although nothing was taken.
+func (w *world) needsCorrection(e *effect) bool {
+	if !w.isIn(wire.StateSettled)(e) || e.booked != e.taken() {
+		return w.isIn(wire.StateSettled)(e)
+	}
+	v := w.view(e)
+	wasReleased := len(v.Corrections) > 0 && v.Corrections[len(v.Corrections)-1].ReleaseKey && v.ContradictionsOpen == 0
+	return e.taken() == 0 && e.wasSent && !wasReleased && (v.Advice == wire.AdviceAskOperator || e.outcome == events.OutcomeSucceeded)
+}
+
+func (w *world) correctByHand() {
+	if w.strikes(humanError) {
+		if e := pickRecent(w, w.effects, w.isIn(wire.StateSettled)); e != nil {
+			w.correct(e, pick(w, 0, 0, e.step.invoice.amount/10, e.step.invoice.amount), w.chance(0.3))
+		}
+	} else if e := pickRecent(w, w.effects, w.needsCorrection); e != nil && !e.step.hasPendingCharge() {
+		w.correctTruthfully(e)
+	}
+}
+
+func (w *world) correctTruthfully(e *effect) { w.correct(e, e.taken(), e.taken() == 0) }
+
+func (w *world) correct(e *effect, cost int64, releaseKey bool) {
+	p, v := w.operator(), w.view(e)
+	r := wire.CorrectRequest{EffectID: e.id, Cost: events.Amounts{cents: cost}, ReleaseKey: releaseKey, Evidence: dashboard, PublicKey: p.key.public}
+	r.Statement = policy.Correction{V: events.Format, LedgerID: rehearsal.LedgerID, EffectID: e.id, BindingDigest: v.BindingDigest, Cost: r.Cost,
+		EvidenceSHA256: events.DigestBytes(dashboard), Number: len(v.Corrections) + 1, ReleaseKey: releaseKey, Operator: p.actor(), IssuedAt: events.InstantOf(w.now())}.Text()
+	r.Signature = p.sign(r.Statement)
+	w.tell("%s corrects %v to %d, releasing the key: %v", p.name, e, cost, releaseKey)
+	if !w.succeeds(p, wire.EffectCorrect, r) {
+		return
+	}
+	w.countIf(releaseKey && v.BusinessKey != "", keyReleased)
+	e.noteStated(cost, releaseKey || cost == 0 && e.outcome == events.OutcomeFailed)
+	e.step.noteReview()
+	if w.strikes(requestDuplicated) {
+		w.after(w.upTo(20*time.Second), func() {
+			before := e.booked
+			if w.succeeds(p, wire.EffectCorrect, r); e.booked != before {
+				w.violate("X4", "a delayed repeat of a correction changed %v from %d to %d, want no change", e, before, e.booked)
+			}
+		})
+	}
+}
+
+func (s *step) noteReview() { s.isReviewed, s.isTolerated = true, s.booked() != s.taken() }
+
+func (w *world) acknowledge() {
+	if e := pickRecent(w, w.effects, w.hasAlarm); e != nil {
+		w.acknowledgeAlarm(e)
+	}
+}
+
+func (w *world) acknowledgeAlarm(e *effect) {
+	w.tell("an operator acknowledges %v", e)
+	if w.succeeds(w.operator(), wire.EffectAcknowledge, wire.EffectReasonRequest{EffectID: e.id, Reason: "seen"}) && !w.hasAlarm(e) {
+		e.step.noteReview()
+	}
+}

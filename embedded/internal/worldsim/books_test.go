@@ -1,0 +1,166 @@
+package worldsim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file checks the invariants that compare the books with the world: X3 and X4.
+
+// noteEvidence records that the ledger has received a fact.
+func (w *world) noteEvidence(f fact) {
+	if c := f.charge; c != nil && f.status == c.status && c.told != c.status {
+		s := c.effect.step
+		c.told, s.hasNewEvidence, s.isOld = c.status, true, s.isOld || w.isInFormerFormat()
+		if c.isLive() && c.provenAt == 0 && !s.isOld && !slices.ContainsFunc(s.attempts, w.isCollected) {
+			c.provenAt = w.nextMoment()
+		}
+		w.countIf(s.isShredded, evidenceAfterShredding)
+		w.countIf(w.isCollected(c.effect), evidenceAfterCollection)
+	}
+}
+
+// hasAlarm reports whether the ledger's status asks an operator to look at the effect.
+func (w *world) hasAlarm(e *effect) bool {
+	state, found := w.node.ledger.State(), w.isIn(wire.StateUnknown)(e)
+	state.EachContradicted(func(other *aggregate.Effect) bool {
+		found = found || other.ID == e.id
+		return !found
+	})
+	state.EachUnapplied(func(u *aggregate.Unapplied) bool {
+		found = found || u.EffectID == e.id
+		return !found
+	})
+	return found
+}
+
+// differs reports whether the books differ from the world in a way that no operator has accepted.
+func (s *step) differs() bool {
+	if s.differsInOutcome() && !s.isReviewed {
+		return true
+	}
+	// Evidence is never compared with a correction, because it may be a redelivery. A difference that
+	// consists of the corrections alone is therefore the operators' own.
+	return !s.isTolerated && s.booked()-s.corrected != s.taken() && (s.booked() < s.taken() || s.booked() > s.taken() && !s.isDefaulted)
+}
+
+// checkCollection checks that the books do not become final while a job may still fail (invariant
+// X4).
+func (w *world) checkCollection(e *effect) {
+	w.tell("  log: %v collected", e)
+	if e.isUnfinishedJob && w.now().Before(e.step.task.expires) && !w.isInFormerFormat() {
+		w.violate("X4", "the unfinished job %v was collected, want it kept until %s expires", e, e.step.task.id)
+	}
+}
+
+// checkBooks compares the books with the world for the steps that have new evidence (invariant X3).
+// It waits until the node has logged the responses that it has received.
+func (w *world) checkBooks() {
+	if w.node.waiting > 0 {
+		return
+	}
+	for _, f := range w.node.unrecorded {
+		w.noteEvidence(f)
+	}
+	w.node.unrecorded = nil
+	for _, s := range w.steps {
+		if !s.hasNewEvidence || slices.ContainsFunc(s.attempts, w.isIn(wire.StateDispatched)) {
+			continue
+		}
+		s.hasNewEvidence = false
+		switch {
+		case s.isOld, !s.differs(), slices.ContainsFunc(s.charges, func(c *charge) bool { return c.told != c.status }):
+		case s.hasPendingCharge() && s.latest().lowestStated != nil:
+			// An acceptance may be older than the operator's information. The job's result will tell.
+		case slices.ContainsFunc(s.attempts, w.hasAlarm):
+			w.count(differenceAlarmed)
+		default:
+			w.violate("X3", "the books have %d for %v and the service took %d, or their outcomes differ, but no alarm is open", s.booked(), s, s.taken())
+		}
+	}
+}
+
+// cleanUp stops the faults, lets an operator make the books right, and checks the result (invariant
+// X4).
+func (w *world) cleanUp() {
+	w.tell("the faults stop")
+	w.isCalm = true
+	w.setCapacity(rehearsal.Limits.EffectRecords)
+	w.applyPolicy(policyTerms{})
+	for _, t := range w.tasks {
+		w.close(t, w.operator())
+	}
+	w.pass(2 * settlingWindow)
+	for _, c := range w.service.charges {
+		w.finishJob(c)
+	}
+	for len(w.agenda) > 0 {
+		w.pass(w.agenda[len(w.agenda)-1].at.Sub(w.now()))
+	}
+	for _, e := range w.effects {
+		if w.isUnresolved(e) {
+			w.settleTruthfully(e)
+		}
+		if w.needsCorrection(e) {
+			w.correctTruthfully(e)
+		}
+		if w.hasAlarm(e) {
+			w.acknowledgeAlarm(e)
+		}
+	}
+	w.checkTotals()
+	w.checkUnpaidInvoices()
+}
+
+func (w *world) isCollected(e *effect) bool { return w.node.ledger.State().Effect(e.id) == nil }
+
+func (w *world) checkTotals() {
+	want := map[*task]int64{}
+	for _, s := range w.steps {
+		if slices.ContainsFunc(s.attempts, w.hasAlarm) {
+			w.violate("X4", "the operator could not close the alarm for %v", s)
+		}
+		// The cost of a collected effect is final.
+		if s.booked() != s.taken() && !slices.ContainsFunc(s.attempts, w.isCollected) {
+			w.violate("X4", "the operator could not bring %v from %d to %d", s, s.booked(), s.taken())
+		}
+		for _, t := range s.task.chain() {
+			want[t] += s.booked()
+		}
+	}
+	state := w.node.ledger.State()
+	for _, t := range w.tasks {
+		if got := state.TaskView(state.Task(tenant, t.id)).Budgets[cents]; got.Spent != want[t] || got.Reserved != 0 {
+			w.violate("X4", "%s has spent %d and reserved %d, want %d and 0", t.id, got.Spent, got.Reserved, want[t])
+		}
+	}
+}
+
+// checkUnpaidInvoices checks that every invoice for which no money has left can still be paid.
+func (w *world) checkUnpaidInvoices() {
+	t := &task{opener: w.operator(), holders: w.staff(events.RoleProducer), budget: 1_000_000}
+	w.open(t, time.Hour, false)
+	var payments []*step
+	for _, inv := range w.invoices {
+		if !slices.ContainsFunc(w.steps, func(s *step) bool {
+			return s.invoice == inv && (s.taken() > 0 || slices.ContainsFunc(s.attempts, w.isCollected))
+		}) {
+			s := w.newStep(t.holders[0], t, inv)
+			*s.request.RunID = "last-run"
+			w.tell("%s requests %v for the unpaid %s", s.producer.name, s, inv.id)
+			w.submit(s, false)
+			payments = append(payments, s)
+		}
+	}
+	w.pass(time.Second)
+	for _, s := range payments {
+		if s.taken() == 0 {
+			w.violate("X4", "%s is unpaid, and %v could not pay it", s.invoice.id, s)
+		}
+	}
+}

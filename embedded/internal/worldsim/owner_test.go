@@ -1,0 +1,243 @@
+package worldsim
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file holds the actions of the ledger's owner, who edits its files and runs its node.
+
+// found creates the ledger with its first users, rules and task.
+func (w *world) found() {
+	w.site = newSite()
+	state := aggregate.New()
+	if w.traits.upgradeAfter > 0 {
+		first := rehearsal.NewInFormat(formerFormat).Entries[0]
+		if err := w.site.log.Append(w.t.Context(), first); err != nil {
+			w.t.Fatalf("appending the first entry: %v", err)
+		}
+		state.Apply(&first)
+	}
+	w.startNode(state, func() { w.openLedger(rehearsal.Fingerprint, false) })
+	w.hire("pat", events.RoleProducer)
+	w.hire("pia", events.RoleProducer)
+	w.hire("olga", events.RoleOperator)
+	w.hire("otto", events.RoleOperator)
+	w.hire("fay", events.RoleApprover, "finance")
+	w.hire("fred", events.RoleApprover, "finance")
+	w.hire("mark", events.RoleApprover, "marketing")
+	w.applyUsers()
+	w.addVersion()
+	w.changePolicy()
+	w.openTask()
+}
+
+func (w *world) mustCommand(c aggregate.Command) {
+	if !w.command(c) {
+		w.t.Fatalf("want the owner's command to be accepted: %s", w.story[len(w.story)-1])
+	}
+}
+
+func (w *world) openLedger(store events.Digest, upgrade bool) {
+	w.mustCommand(aggregate.OpenLedger{LedgerID: rehearsal.LedgerID, Writer: w.node.self.Incarnation, Node: rehearsal.Node,
+		Program: "worldsim", Limits: rehearsal.Limits, Fingerprint: store, Upgrade: upgrade})
+}
+
+// formerFormat is the log format in which some runs begin. The invariants X1 to X3 are promised only
+// for the requests and the evidence that follow the upgrade.
+const formerFormat = 3
+
+func (w *world) isInFormerFormat() bool { return w.node.ledger.State().Format() == formerFormat }
+
+func (w *world) upgrade() {
+	w.tell("the owner upgrades the log")
+	w.count(logUpgraded)
+	w.restartWith(func() { w.openLedger(w.node.ledger.State().Head().Fingerprint, true) })
+	for _, t := range w.tasks {
+		for i := range t.limits {
+			t.limits[i].since = w.nextMoment()
+		}
+	}
+}
+
+func (w *world) applyUsers() {
+	var users []events.User
+	for _, p := range w.people {
+		if !p.isGone {
+			users = append(users, events.User{Tenant: tenant, Principal: p.name, Role: p.role, Groups: p.groups, PublicKey: p.key.public})
+		}
+	}
+	w.mustCommand(aggregate.ChangeAccess{Users: users})
+}
+
+// replaceUser removes a user, and gives the name to a successor with a new key.
+func (w *world) replaceUser() {
+	p := w.anyone(pick(w, events.RoleApprover, events.RoleApprover, events.RoleApprover, events.RoleApprover, events.RoleOperator, events.RoleProducer))
+	w.tell("the owner replaces %s", p.name)
+	p.isGone = true
+	w.hire(p.name, p.role, p.groups...)
+	w.applyUsers()
+}
+
+// swapGroups lets two approvers change places.
+func (w *world) swapGroups() {
+	a, b := w.anyone(events.RoleApprover), w.anyone(events.RoleApprover)
+	a.groups, b.groups = b.groups, a.groups
+	w.tell("the owner moves %s to %v and %s to %v", a.name, a.groups, b.name, b.groups)
+	w.applyUsers()
+}
+
+func (w *world) togglePasskey() {
+	p := w.anyone(events.RoleApprover)
+	w.tell("the owner adds or removes the passkey of %s", p.name)
+	if p.passkey != nil {
+		w.mustCommand(aggregate.RemovePasskey{User: p.actor(), ID: p.passkey.ID})
+		p.passkey = nil
+		return
+	}
+	p.passkey = rehearsal.NewDevice(fmt.Sprint("phone ", w.nextMoment()), "https://ledger.example.org")
+	w.mustCommand(aggregate.AddPasskey{User: p.actor(), UserID: p.key.public, Passkey: p.passkey.Passkey()})
+}
+
+func (w *world) toggleToken() {
+	p := w.anyone(events.RoleProducer)
+	if p.token != "" {
+		w.mustCommand(aggregate.RemoveToken{User: p.actor(), ID: p.token})
+		p.token = ""
+		return
+	}
+	digest := events.DigestOf(w.nextMoment())
+	p.token = events.TokenID(digest)
+	w.mustCommand(aggregate.AddToken{UserID: p.key.public, Token: events.Token{ID: p.token, SHA256: digest, User: p.actor()}})
+}
+
+func (w *world) randomQuorum() quorum {
+	return pick(w, quorum{}, quorum{}, quorum{"finance", 1}, quorum{"finance", 2})
+}
+
+// randomLifters returns the approvers of a soft limit or of duplicates.
+func (w *world) randomLifters() quorum {
+	if w.isInFormerFormat() {
+		return quorum{}
+	}
+	return w.randomQuorum()
+}
+
+// maxVersions bounds the number of distinct contracts that have to be compiled.
+const maxVersions = 3
+
+func (w *world) addVersion() {
+	number := len(w.rules.versions) + 1
+	if number > maxVersions {
+		return
+	}
+	u := uniqueness{isDeclared: w.chance(0.85) && (number > 1 || w.chance(0.7))}
+	if u.isApprovable = u.isDeclared && w.chance(0.65); u.isApprovable {
+		u.lifters = w.randomLifters()
+	}
+	w.tell("the owner adds version %d with %+v", number, u)
+	w.mustCommand(aggregate.RegisterOperation{Contract: w.traits.contract.compile(number, u)})
+	w.rules.versions = append(w.rules.versions, version{unique: u})
+}
+
+// retireVersion retires a version, unless it is the only one left.
+func (w *world) retireVersion() {
+	if len(filter(w.rules.versions, func(v version) bool { return !v.isRetired })) < 2 {
+		return
+	}
+	i := w.random.IntN(len(w.rules.versions))
+	w.tell("the owner retires version %d", i+1)
+	w.mustCommand(aggregate.RetireOperation{Name: payOperation, Version: int64(i + 1)})
+	w.rules.versions[i].isRetired = true
+}
+
+func (w *world) changePolicy() {
+	w.applyPolicy(policyTerms{above: pick[int64](w, 0, 0, 1500, 4000), approvers: w.randomQuorum(), blockedVendor: pick(w, "", "", "", "", vendors[0])})
+}
+
+func (w *world) applyPolicy(p policyTerms) {
+	w.tell("the owner applies the policy %+v", p)
+	w.mustCommand(aggregate.ChangePolicy{Text: p.text()})
+	w.rules.policy = p
+}
+
+// changeCapacity sometimes leaves so few records that the node collects effects by itself.
+func (w *world) changeCapacity() { w.setCapacity(pick(w, 24, rehearsal.Limits.EffectRecords)) }
+
+func (w *world) setCapacity(records int64) {
+	limits := rehearsal.Limits
+	limits.EffectRecords = records
+	w.mustCommand(aggregate.ChangeLimits{Limits: limits})
+}
+
+// misplaceSecret removes or replaces the API key, and restores it a little later.
+func (w *world) misplaceSecret() {
+	w.tell("the owner misplaces the API key")
+	if w.site.secrets.Delete(apiSecret); w.chance(0.5) {
+		w.site.secrets.Store(apiSecret, "second API key")
+	}
+	w.after(w.upTo(4*w.traits.pace), func() { w.site.secrets.Store(apiSecret, "first API key") })
+}
+
+// restart kills the node, sometimes with its spool, and starts it again.
+func (w *world) restart() {
+	w.tell("the node restarts")
+	w.restartWith(func() { w.openLedger(w.node.ledger.State().Head().Fingerprint, false) })
+}
+
+func (w *world) restartWith(first func()) {
+	w.node.stop()
+	w.catchUp()
+	if w.chance(0.2) {
+		w.site.disk = vfs.NewMem()
+	}
+	w.startNode(w.node.ledger.State().Branch(), first)
+}
+
+// recoverStore moves the whole log to a new store. A cautious owner also declares that entries may
+// be missing, which makes every open effect unknown.
+func (w *world) recoverStore() {
+	store, isCautious := events.DigestOf(w.nextMoment()), w.chance(0.5)
+	w.tell("the owner recovers the ledger, cautious: %v", isCautious)
+	w.restartWith(func() {
+		w.mustCommand(aggregate.RecoverLedger{From: "store", Fingerprint: store, HistoryMissing: isCautious})
+		w.openLedger(store, false)
+		if isCautious {
+			w.mustCommand(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored", Allowed: []events.OperationName{payOperation}}})
+			w.mustCommand(aggregate.LoseTrack{Limit: len(w.effects) + 1})
+		}
+	})
+}
+
+// maintain does one of the chores that should never affect a payment.
+func (w *world) maintain() {
+	head := w.node.ledger.State().Head()
+	former := "key 0"
+	if len(head.Keys) > 0 {
+		former = head.Keys[len(head.Keys)-1].PublicKey
+	}
+	w.mustCommand(pick[aggregate.Command](w,
+		aggregate.ReadBarrier{},
+		aggregate.Sweep{Limit: 4, Recheck: true},
+		aggregate.EnterStandby{Node: "standby", Incarnation: incarnation(1000 + w.nextMoment()), Program: "worldsim"},
+		aggregate.ChangeKey{KeyChanged: events.KeyChanged{Key: events.KeyOfPayloads, Former: former, PublicKey: fmt.Sprint("key ", w.nextMoment())}},
+		aggregate.RecordArchived{Segment: events.Archived{Dir: "archive", First: head.Archived.Last + 1, Last: head.Seq,
+			LastSHA256: head.SHA256, ManifestSHA256: events.DigestOf(head.Seq)}},
+	))
+}
+
+// runOutOfRoom refuses an admission in the way that the writer does when the disk is full.
+func (w *world) runOutOfRoom() {
+	if i := slices.IndexFunc(w.effects, w.isIn(wire.StatePermitted)); i >= 0 {
+		e := w.effects[i]
+		w.command(aggregate.RefuseForRoom{Why: wire.NewError(wire.CapacityExhausted, "the disk is full"),
+			Of: aggregate.Admit{Caller: e.step.producer.caller(), Request: wire.AdmitRequest{EffectID: e.id}}})
+	}
+}

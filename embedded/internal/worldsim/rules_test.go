@@ -1,0 +1,176 @@
+package worldsim
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file holds the owner's intentions, and translates them into contracts and policies.
+
+const (
+	payOperation              = "pay"
+	cents         events.Unit = "usd_cents"
+	apiSecret                 = "API_KEY"
+	webhookSecret             = "WEBHOOK_KEY"
+)
+
+// rules are the controls that the owner believes to be in force.
+type rules struct {
+	versions []version // version n has the index n-1
+	policy   policyTerms
+	pauses   []wire.PauseScope
+}
+
+type version struct {
+	unique    uniqueness
+	isRetired bool
+}
+
+// uniqueness is the `unique` section of a version.
+type uniqueness struct {
+	isDeclared   bool
+	isApprovable bool
+	lifters      quorum
+}
+
+// A quorum is the number of approvers that something needs, and their group, if any.
+type quorum struct {
+	group     string
+	approvals int
+}
+
+func (q quorum) isMetBy(signatures []signature) bool {
+	return len(filter(signatures, func(s signature) bool { return q.group == "" || slices.Contains(s.groups, q.group) })) >= max(q.approvals, 1)
+}
+
+// uniquenessOf returns the section that applies to an effect of the given version.
+func (r *rules) uniquenessOf(number int64) uniqueness {
+	for _, v := range slices.Backward(r.versions) {
+		if !v.isRetired {
+			if v.unique.isDeclared {
+				return v.unique
+			}
+			break
+		}
+	}
+	return r.versions[number-1].unique
+}
+
+// contractTraits are the properties that all versions of the operation share in a run.
+type contractTraits struct {
+	isProtected bool
+	statesCost  bool          // the rules read the amount that was taken
+	isAutomatic bool          // the node queries and polls by itself, and believes "not found"
+	within      time.Duration // how long a paid invoice stays unique; zero means forever
+}
+
+const contractText = `name: pay
+version: %[1]d
+input:
+  type: object
+  required: [invoice, vendor, amount]
+  additionalProperties: false
+  properties: {invoice: {type: string}, vendor: {type: string}, amount: {type: integer}}
+resource: vendor/${payload.vendor}
+exposes: [invoice, vendor, amount]
+cost: {usd_cents: payload.amount}
+expires: 40s
+timeout: 2s
+adapter:
+  kind: http
+  method: POST
+  url: https://pay.example/charges
+  headers: {Authorization: "Bearer ${secret.API_KEY}"}
+secrets: [API_KEY, WEBHOOK_KEY]
+idempotency: {header: Idempotency-Key, scope: account, retention: %[2]v, concurrent: true, mismatch: rejected}
+outcomes:
+  - {when: 'response.status == 200 && response.json.status == "pending"', outcome: succeeded, means: accepted, provider_ref: response.json.id}
+  - {when: 'response.status == 200 && response.json.status == "paid"', outcome: succeeded, means: completed, provider_ref: response.json.id%[3]s}
+  - {when: 'response.status == 200 && response.json.status in ["failed", "returned"]', outcome: failed, provider_ref: response.json.id, cost: {usd_cents: "0"}}
+  - {when: response.status == 402, outcome: failed, cost: {usd_cents: "0"}}
+  - {when: response.status == 429, outcome: no_effect, retry: true}
+  - {when: response.status == 400, outcome: no_effect}
+reconcile:
+  query:
+    url: https://pay.example/charges?key=${idempotency_key}
+    headers: {Authorization: "Bearer ${secret.API_KEY}"}
+  rules:
+    - {when: 'response.status == 200 && response.json.status == "pending"', outcome: succeeded, means: accepted, provider_ref: response.json.id}
+    - {when: 'response.status == 200 && response.json.status == "paid"', outcome: succeeded, means: completed, provider_ref: response.json.id%[3]s}
+    - {when: 'response.status == 200 && response.json.status in ["failed", "returned"]', outcome: failed, provider_ref: response.json.id, cost: {usd_cents: "0"}}
+    - {when: response.status == 404, not_found: true}
+  resubmit_same_key: true
+%[5]s
+webhook:
+  verify: {scheme: hmac_sha256, secret: WEBHOOK_KEY, header: X-Signature}
+  key: request.json.key
+  rules:
+    - {when: request.json.status == "pending", outcome: succeeded, means: accepted, provider_ref: request.json.id}
+    - {when: request.json.status == "paid", outcome: succeeded, means: completed, provider_ref: request.json.id%[4]s}
+    - {when: 'request.json.status in ["failed", "returned"]', outcome: failed, final: true, provider_ref: request.json.id, cost: {usd_cents: "0"}}
+`
+
+// contracts holds the compiled contracts by their text, because compiling takes longer than a run.
+var contracts sync.Map
+
+func (c contractTraits) compile(number int, u uniqueness) *operation.Contract {
+	responseCost, webhookCost, automatic := "", "", "  not_found_is_conclusive: false"
+	if c.statesCost {
+		responseCost, webhookCost = ", cost: {usd_cents: response.json.amount}", ", cost: {usd_cents: request.json.amount}"
+	}
+	if c.isAutomatic {
+		automatic = fmt.Sprintf("  not_found_is_conclusive: true\n  settling_window: %v\n  auto: true\n  auto_for: 20s", settlingWindow)
+	}
+	text := fmt.Sprintf(contractText, number, keyRetention, responseCost, webhookCost, automatic)
+	if c.isProtected {
+		text += "payload: protected\n"
+	}
+	if u.isDeclared {
+		text += "unique:\n  key: invoice/${payload.invoice}\n"
+		if c.within > 0 {
+			text += fmt.Sprintf("  within: %v\n", c.within)
+		}
+		if u.isApprovable {
+			text += "  duplicate: approval\n"
+		}
+		if u.lifters != (quorum{}) {
+			text += fmt.Sprintf("  approvers: %s\n  approvals: %d\n", u.lifters.group, u.lifters.approvals)
+		}
+	}
+	known, ok := contracts.Load(text)
+	if !ok {
+		known, _ = contracts.LoadOrStore(text, must(operation.Compile("pay.yaml", []byte(text))))
+	}
+	return known.(*operation.Contract)
+}
+
+// policyTerms describe the owner's policy.
+type policyTerms struct {
+	above         int64 // larger payments need the approvers; zero means that none does
+	approvers     quorum
+	blockedVendor string
+}
+
+func (p policyTerms) text() string {
+	text := `permit(principal in Role::"producer", action in [Action::"commit", Action::"request_approval"], resource);
+permit(principal in Role::"operator", action, resource);
+permit(principal in Role::"approver", action == Action::"observe", resource);
+`
+	if p.above > 0 {
+		text += fmt.Sprintf("@id(\"large\") @approvals(\"%d\")", max(p.approvers.approvals, 1))
+		if p.approvers.group != "" {
+			text += fmt.Sprintf(" @approvers(%q)", p.approvers.group)
+		}
+		text += fmt.Sprintf("\nforbid(principal, action == Action::\"commit\", resource) when { context.max_cost.usd_cents > %d };\n", p.above)
+	}
+	if p.blockedVendor != "" {
+		text += fmt.Sprintf("forbid(principal in Role::\"producer\", action, resource) when { context.payload.vendor == %q };\n", p.blockedVendor)
+	}
+	return text
+}

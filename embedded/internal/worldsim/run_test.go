@@ -1,0 +1,54 @@
+package worldsim
+
+import (
+	"maps"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+// sampleSize is the number of seeds in the fixed sample, which begins with the seed 1.
+const sampleSize = 100
+
+// TestTheBooksMatchTheWorld runs consecutive seeds, and stops at the first that violates an invariant.
+// To see that run again, set EFFECTD_TEST_SEED to its seed.
+func TestTheBooksMatchTheWorld(t *testing.T) {
+	// A run's heap is tiny, so by default the collector would take a fifth of the time.
+	defer debug.SetGCPercent(debug.SetGCPercent(600))
+	first, size := tiertest.Seed(t), tiertest.Pick[uint64](sampleSize, 3*sampleSize, 2000)
+	counts, commands := map[situation]int{}, map[string]bool{}
+	for i := range size {
+		r := simulate(t, first+i)
+		if len(r.violations) > 0 || t.Failed() {
+			t.Fatalf("the run:\n%s\n\nEFFECTD_TEST_SEED=%d violates these invariants, want none:\n%s", strings.Join(r.story, "\n"), first+i, strings.Join(r.violations, "\n"))
+		}
+		maps.Copy(commands, r.commands)
+		for s, n := range r.counts {
+			counts[s] += n
+		}
+	}
+	for _, name := range commandTypes(t) {
+		if !commands[name] {
+			t.Errorf("no run issued aggregate.%s, want an action that generates it", name)
+		}
+	}
+	for _, s := range expectedSituations() {
+		if t.Logf("%6d times, %s", counts[s], s); counts[s] == 0 {
+			t.Errorf("%q never occurred in %d runs, want it at least once", s, size)
+		}
+	}
+}
+
+func TestASeedReproducesItsRun(t *testing.T) {
+	first := tiertest.Seed(t)
+	for i := range tiertest.Pick[uint64](5, 20, 100) {
+		a, b := simulate(t, first+i), simulate(t, first+i)
+		if a.head != b.head || !slices.Equal(a.story, b.story) {
+			t.Fatalf("two runs of seed %d end with the entries %s and %s, want the same log and the same story:\n%s\n\n%s",
+				first+i, a.head, b.head, strings.Join(a.story, "\n"), strings.Join(b.story, "\n"))
+		}
+	}
+}

@@ -1,0 +1,187 @@
+package worldsim
+
+import (
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+)
+
+// The service promises that it executes an idempotency key once within keyRetention, that a request
+// arrives within settlingWindow after its sender stopped waiting or never, that it takes no more
+// than the requested amount, and that it takes nothing if it responds with a refusal.
+const (
+	keyRetention   = 100 * time.Second
+	settlingWindow = 4 * time.Second
+)
+
+// A service is the payment service. Its charges are the truth.
+type service struct {
+	charges []*charge
+}
+
+type status string
+
+const (
+	statusPending  status = "pending"
+	statusPaid     status = "paid"
+	statusFailed   status = "failed"
+	statusReturned status = "returned" // paid, and later sent back by the recipient's bank
+)
+
+// A charge is the service's record of a request that it executed.
+type charge struct {
+	*departure
+	ref      string
+	amount   int64
+	status   status
+	paidAt   time.Time
+	told     status // the latest status that the ledger has received
+	provenAt int    // the moment at which a live effect received the proof of the payment
+
+	// isReplayed is set if the service responds to a repeated key with this charge.
+	isReplayed bool
+}
+
+// isLive reports whether the money is gone or on its way.
+func (c *charge) isLive() bool { return c.status == statusPending || c.status == statusPaid }
+
+func (c *charge) taken() int64 {
+	if c.isLive() {
+		return c.amount
+	}
+	return 0
+}
+
+func (c *charge) String() string { return fmt.Sprintf("%s (%d, %v)", c.ref, c.amount, c.departure) }
+
+// A fact is a message from the service about a charge.
+type fact struct {
+	charge *charge
+	status status
+	body   []byte
+}
+
+func (c *charge) describe() fact {
+	return fact{c, c.status, events.CanonicalOf(map[string]any{"id": c.ref, "key": c.effect.step.key, "status": c.status, "amount": c.amount})}
+}
+
+// A response is the service's response, and the fact that it contains, if any.
+type response struct {
+	operation.Response
+	fact fact
+}
+
+func respond(code int64, f fact) response {
+	r := response{operation.Response{Status: code, Headers: map[string]string{"content-type": "application/json"}, Body: f.body}, f}
+	if f.body == nil {
+		r.Body = []byte("{}")
+	}
+	return r
+}
+
+// execute handles a request for a payment.
+func (w *world) execute(d *departure) response {
+	if c := w.findReplayed(d); c != nil {
+		w.count(keyReplayed)
+		return respond(http.StatusOK, c.describe())
+	}
+	refusal := int64(0)
+	switch {
+	case w.strikes(rateLimit):
+		refusal = http.StatusTooManyRequests
+	case w.strikes(decline):
+		refusal = pick[int64](w, http.StatusPaymentRequired, http.StatusPaymentRequired, http.StatusBadRequest)
+	case w.strikes(serverError):
+		if w.chance(0.5) {
+			w.charge(d, statusPaid)
+		}
+		return respond(http.StatusInternalServerError, fact{})
+	case w.strikes(slowJob):
+		return respond(http.StatusOK, w.charge(d, statusPending).describe())
+	default:
+		return respond(http.StatusOK, w.charge(d, statusPaid).describe())
+	}
+	if w.strikes(chargeDespiteError) {
+		w.count(chargedDespiteError)
+		d.effect.step.isPromiseBroken = true
+		w.charge(d, statusPaid).isReplayed = false
+	} else if refusal == http.StatusPaymentRequired {
+		if c := w.charge(d, statusFailed); w.chance(0.5) { // otherwise only the webhook has the reference
+			return respond(http.StatusOK, c.describe())
+		}
+	}
+	return respond(refusal, fact{})
+}
+
+func (w *world) findReplayed(d *departure) *charge {
+	for _, c := range d.effect.step.charges {
+		if c.isReplayed && w.now().Sub(c.at) < keyRetention+settlingWindow {
+			return c
+		}
+	}
+	return nil
+}
+
+// lookUp handles a query. It returns the latest charge that has the step's key.
+func (w *world) lookUp(s *step) response {
+	switch {
+	case w.strikes(serverError):
+		return respond(http.StatusServiceUnavailable, fact{})
+	case len(s.charges) == 0:
+		return respond(http.StatusNotFound, fact{})
+	}
+	return respond(http.StatusOK, s.charges[len(s.charges)-1].describe())
+}
+
+// charge records a new charge, and schedules what happens to it later.
+func (w *world) charge(d *departure, initial status) *charge {
+	s := d.effect.step
+	c := &charge{departure: d, ref: fmt.Sprint("ch_", len(w.service.charges)+1), amount: s.invoice.amount, isReplayed: true}
+	w.service.charges, s.charges = append(w.service.charges, c), append(s.charges, c)
+	w.setStatus(c, initial)
+	if initial == statusPending {
+		w.after(w.upTo(pick(w, 3*time.Second, w.traits.jobTime, w.traits.jobTime)), func() { w.finishJob(c) })
+	}
+	if c.isLive() {
+		w.countIf(d.isResubmission, resubmissionCharged)
+		w.countIf(s.taken() > c.amount, stepChargedTwice)
+		w.checkDuplicates(c)
+		w.checkLimits(c)
+		w.checkBudgets(c)
+	}
+	return c
+}
+
+func (w *world) finishJob(c *charge) {
+	if c.status == statusPending {
+		w.setStatus(c, pick(w, statusPaid, statusFailed))
+	}
+}
+
+func (w *world) setStatus(c *charge, to status) {
+	if c.status == statusPending && to == statusFailed {
+		w.count(jobFailedLate)
+	}
+	if c.status = to; to == statusPaid {
+		c.paidAt = w.now()
+		switch {
+		case !w.traits.contract.statesCost:
+		case w.strikes(discount):
+			c.amount -= 100
+		case w.strikes(surcharge) && w.chance(0.3):
+			c.amount, c.effect.step.isPromiseBroken = c.amount+100, true
+		}
+		if w.strikes(paymentReturned) {
+			w.after(w.upTo(30*time.Second), func() {
+				if !w.isCalm {
+					w.setStatus(c, statusReturned)
+				}
+			})
+		}
+	}
+	w.tell("the service records %v as %s", c, to)
+	w.sendWebhook(c.describe())
+}

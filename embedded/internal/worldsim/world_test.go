@@ -1,0 +1,222 @@
+// Package worldsim tests the ledger against a model of the outside world.
+//
+//	producers, approvers, ──▶ endpoints ─▶ writer ─▶ dispatcher, reconciler ──▶ network ─▶ service
+//	operators and the owner                  ▲                                               │
+//	                                         └──────── webhook handler ◀──────── network ◀───┘
+//
+// The middle of the diagram is the real code. The service keeps the true record of charges, and the
+// people remember what they configured and signed. The invariants are judged from those two sources
+// and never by calling the ledger's rules, so they can notice that a rule is missing:
+//
+//	X1  While the service keeps its promises, an invoice is charged at most once after `unique`
+//	    was declared, plus once for each approval that named every earlier charge.
+//	X2  The money that left in any window is within each hard limit and budget, and above a soft
+//	    limit only with the right approvers.
+//	X3  Every difference between the world and the books is an open alarm once its evidence has
+//	    arrived.
+//	X4  When the faults stop, an operator can close every alarm and bring every total to the truth.
+//	X5  The log passes the audit, and every passport verifies.
+//	X6  A request leaves only while the people who must allow it still do.
+//	X7  While the service keeps its promises, a producer is never advised to request a payment
+//	    that was charged.
+//
+// A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
+// The node's goroutines stop at a gate before every command and request, and the driver lets them
+// through one at a time.
+package worldsim
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/effectd/effectd/events"
+)
+
+// A world is one run of the simulation.
+type world struct {
+	t       *testing.T
+	random  *rand.Rand
+	entropy *rand.ChaCha8 // for the writer's IDs
+	traits  traits
+	began   time.Time
+	agenda  []appointment
+	isCalm  bool // the faults have stopped
+
+	site    *site
+	node    *node
+	service service
+	rules   rules
+	people  []*person
+	tasks   []*task
+
+	invoices []*invoice
+	steps    []*step
+	effects  []*effect
+	byID     map[events.EffectID]*effect
+	observed int // number of log entries that have been observed
+	moment   int // orders admissions, departures and changes of limits
+
+	result
+}
+
+// A result is the record of a run.
+type result struct {
+	violations []string
+	story      []string
+	counts     map[situation]int
+	commands   map[string]bool // names of the command types that were decided
+	head       events.Digest
+}
+
+// actionsPerRun is the number of actions that people take before the faults stop.
+const actionsPerRun = 90
+
+// simulate runs the world of one seed.
+func simulate(t *testing.T, seed uint64) (r result) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, seed)
+		defer func() { r = w.result }()
+		w.found()
+		defer func() { w.node.stop() }()
+		next := w.newActionPicker()
+		for i := range actionsPerRun {
+			if i > 0 && i == w.traits.upgradeAfter {
+				w.upgrade()
+			}
+			next()(w)
+			w.pass(w.upTo(w.traits.pace))
+		}
+		if w.traits.theme == slowJobs || w.chance(0.3) { // the last jobs and webhooks arrive overnight
+			w.pass(2 * time.Minute)
+			w.collect()
+		}
+		w.cleanUp()
+		w.checkLog()
+	})
+	return r
+}
+
+func newWorld(t *testing.T, seed uint64) *world {
+	var key [32]byte
+	binary.BigEndian.PutUint64(key[:], seed)
+	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), entropy: rand.NewChaCha8(key), began: time.Now(),
+		byID: map[events.EffectID]*effect{}, result: result{counts: map[situation]int{}, commands: map[string]bool{}}}
+	w.traits = w.randomTraits()
+	return w
+}
+
+// epoch is the time at which every run begins. The calendar hour ends during most runs.
+var epoch = time.Date(2026, 1, 1, 0, 59, 20, 0, time.UTC)
+
+func (w *world) now() time.Time { return epoch.Add(time.Since(w.began)) }
+
+func (w *world) nextMoment() int {
+	w.moment++
+	return w.moment
+}
+
+// An appointment is something that the driver does at a given time.
+type appointment struct {
+	at  time.Time
+	run func()
+}
+
+// after schedules f. Appointments for the same time are kept in the order in which they were made.
+func (w *world) after(d time.Duration, f func()) {
+	at := w.now().Add(d)
+	i, _ := slices.BinarySearchFunc(w.agenda, at, func(a appointment, at time.Time) int { return cmp.Or(a.at.Compare(at), -1) })
+	w.agenda = slices.Insert(w.agenda, i, appointment{at, f})
+}
+
+// pass lets time pass, and keeps the appointments that become due.
+func (w *world) pass(d time.Duration) {
+	for end := w.now().Add(d); ; {
+		w.catchUp()
+		for _, c := range w.node.gate.takeArrivals() {
+			c.handle()
+		}
+		now, wake := w.now(), end
+		if len(w.agenda) > 0 && !w.agenda[0].at.After(now) {
+			due := w.agenda[0]
+			w.agenda = w.agenda[1:]
+			due.run()
+			continue
+		}
+		w.checkBooks()
+		if !now.Before(end) {
+			return
+		}
+		if len(w.agenda) > 0 && w.agenda[0].at.Before(end) {
+			wake = w.agenda[0].at
+		}
+		time.Sleep(min(wake.Sub(now), time.Second)) // the node's timers also send goroutines to the gate
+	}
+}
+
+// catchUp waits until the node is idle, and then observes the new entries of its log.
+func (w *world) catchUp() {
+	synctest.Wait()
+	for _, entry := range w.site.log.since(w.observed) {
+		w.observed++
+		for i := range entry.Events {
+			w.observe(&entry.Events[i])
+		}
+	}
+}
+
+// tell adds a line to the story that is printed if the run fails.
+func (w *world) tell(format string, args ...any) {
+	w.story = append(w.story, fmt.Sprintf("%8.3f ", time.Since(w.began).Seconds())+fmt.Sprintf(format, args...))
+}
+
+// violate records that an invariant does not hold.
+func (w *world) violate(invariant, format string, args ...any) {
+	text := invariant + ": " + fmt.Sprintf(format, args...)
+	if !slices.Contains(w.violations, text) {
+		w.violations = append(w.violations, text)
+		w.tell("VIOLATION of %s", text)
+	}
+}
+
+func (w *world) chance(p float64) bool { return w.random.Float64() < p }
+
+// upTo returns a positive whole number of milliseconds that is at most d.
+func (w *world) upTo(d time.Duration) time.Duration {
+	return time.Duration(1+w.random.Int64N(d.Milliseconds())) * time.Millisecond
+}
+
+func pick[T any](w *world, from ...T) T { return from[w.random.IntN(len(from))] }
+
+// pickRecent returns one of the last few elements that satisfy ok, or nil if none does.
+func pickRecent[T any](w *world, from []*T, ok func(*T) bool) *T {
+	found := filter(from, ok)
+	if len(found) == 0 {
+		return nil
+	}
+	return pick(w, found[max(0, len(found)-pick(w, 1, 3, 3, 20)):]...)
+}
+
+func filter[T any](from []T, ok func(T) bool) (found []T) {
+	for _, x := range from {
+		if ok(x) {
+			found = append(found, x)
+		}
+	}
+	return found
+}
+
+func always[T any](T) bool { return true }
+
+// must returns v, and panics if the simulation itself is broken.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
