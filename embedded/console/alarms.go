@@ -5,6 +5,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // contradictedEffects returns the effects with an open contradiction that the user may see. If a
@@ -22,17 +23,20 @@ func (v *userRequest) contradictedEffects(task events.TaskID) (g effectGroup) {
 }
 
 // unappliedEffects returns the effects with an open warning about unapplied evidence that the user
-// may see.
-func (v *userRequest) unappliedEffects() (g effectGroup) {
+// may see. If an effect cannot be read, it returns the effects so far and the error.
+func (v *userRequest) unappliedEffects() (g effectGroup, unread *wire.Error) {
 	v.state().EachUnapplied(func(u *aggregate.Unapplied) bool {
 		if u.Tenant != v.who.Tenant {
 			return true
 		}
 		// The effect may have been collected, so the ledger decides whether the user may see it.
-		if x, refusal := v.getEffect(u.EffectID); refusal == nil {
+		switch x, refusal := v.getEffect(u.EffectID); {
+		case refusal == nil:
 			g.add(x)
+		case refusal.Code != wire.UnknownEffect && refusal.Code != wire.Forbidden:
+			unread = refusal
 		}
-		return true
+		return unread == nil
 	})
-	return g
+	return g, unread
 }

@@ -24,6 +24,7 @@ type approval struct {
 	// Shortfall explains why the effect would not be admitted. See
 	// [userRequest.forecastShortfalls].
 	Shortfall string
+	IsBarred  bool // the ledger would refuse the approval itself, so the effect would not be sent later
 }
 
 // PolicyReason returns the reason why approval is required, omitting any details about duplicates
@@ -153,15 +154,19 @@ func (v *userRequest) keyHolders(p *wire.Pending) (all []*wire.Effect) {
 	if len(ids) == 0 { // the duplicate cannot be approved, so no statement names the other holders
 		ids = []events.EffectID{p.Duplicate.EffectID}
 	}
-	s := v.state()
 	for _, id := range ids {
-		x := &wire.Effect{EffectID: id}
-		if e := s.Effect(id); e != nil && v.canSee(e) {
-			x = s.View(e, v.now())
-		}
-		all = append(all, x)
+		all = append(all, cmp.Or(v.Visible(id), &wire.Effect{EffectID: id}))
 	}
 	return all
+}
+
+// Visible returns an effect, or nil if the user may not see it or it has been collected.
+func (v *userRequest) Visible(id events.EffectID) *wire.Effect {
+	s := v.state()
+	if e := s.Effect(id); e != nil && v.canSee(e) {
+		return s.View(e, v.now())
+	}
+	return nil
 }
 
 // nextApproval returns a link to the oldest effect that still awaits the user's approval, or nil.

@@ -16,6 +16,8 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -314,6 +316,45 @@ func TestUnappliedEvidenceIsShownUntilCleared(t *testing.T) {
 	b.assertPage("/", "Nothing needs you")
 }
 
+func TestUnappliedEvidenceIsShownForCollectedEffect(t *testing.T) {
+	t.Parallel()
+	w := rehearsal.New()
+	w.Do(aggregate.ChangePolicy{Text: `permit (principal, action, resource);`})
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":1}`, "run", "1")).EffectID
+	w.Do(w.Claim(id))
+	w.Do(w.Report(id, events.OutcomeFailed, nil))
+	w.Do(w.Report(id, events.OutcomeSucceeded, nil))
+	w.Do(aggregate.Acknowledge{Caller: rehearsal.Operator, EffectID: id, Reason: "checked"})
+	w.At = w.At.Add(400 * 24 * time.Hour)
+	w.Do(aggregate.Collect{Limit: 10})
+	if d := w.Do(aggregate.ReportUnapplied{Tenant: "main", RunID: "run", CausalID: "1", Operation: "charge", Fingerprint: events.DigestBytes(nil)}); d.Refusal != nil {
+		t.Fatal(d.Refusal)
+	}
+	b := newSimulatedFixture(t, w).newSignedInBrowser("operator")
+	const warning = "Evidence could not be applied, because the effect was collected"
+	b.assertPage("/", warning, string(id))
+	b.assertPage("/effects/"+string(id), warning, "Clear the warning", "Closed contradiction in outcome", "!Correct the cost")
+}
+
+// The signing page shows what is now charged for an effect that the payload refers to.
+func TestSigningPageShowsContradictedReference(t *testing.T) {
+	t.Parallel()
+	w := newPayoutFixture(t, func(w *fixture) {
+		w.writeFile("operations/recall.yaml", strings.NewReplacer("parcel", "recall", "{type: object}",
+			"{type: object, properties: {payout: {type: string, format: effect-ref}}}\nexposes: [payout]").Replace(fmt.Sprintf(parcelContract, w.service.URL)))
+		w.policy += `forbid (principal, action == Action::"commit", resource == Operation::"recall");`
+	})
+	x := w.payOut("a", "7", http.StatusOK)
+	recall, err := w.submit("shop", "recall", "b", map[string]any{"payout": x.EffectID}, wire.WaitNone)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.reportPaid(x, "po_1", 4500)
+	page := w.newPasskeyApprover("approver").getSigningPage(recall)
+	w.assertText(page, "Referenced effects", "USD 45.00")
+	w.assertText(page, "Referenced effects", "Open contradiction in cost")
+}
+
 // After its replacement has been paid, an unknown effect is not offered for resending anywhere.
 func TestResendIsOfferedOnlyIfResubmittable(t *testing.T) {
 	t.Parallel()
@@ -378,6 +419,10 @@ func TestEffectsAreListedByToken(t *testing.T) {
 	b, list := w.newSignedInBrowser("operator"), "/effects?token_id="+token.ID
 	b.assertPage(pathOf(x), `href="`+list+`"`)
 	b.assertPage(list, "Requested with token "+token.ID, "!"+string(withKey.EffectID))
+	approver := w.newSignedInBrowser("approver")
+	for _, path := range []string{"/approvals", "/approvals/sign?effect=" + string(x.EffectID)} {
+		approver.assertPage(path, "Requested with token "+token.ID)
+	}
 	form := parseHiddenFields(b.mustGetPage(list+"&state=prepared"), `action="/act"`)
 	form.Set("do", "revoke")
 	form.Set("all", "1")
@@ -396,6 +441,7 @@ func TestBatchOfDuplicatesPaysOnlyOne(t *testing.T) {
 	page := a.getSigningPage(first, second)
 	w.assertText(page, "", "Group finance: 0 of 1, for business key.")
 	w.assertText(page, "", "1 of these 2 effects (USD 40.00) would not be sent")
+	w.assertText(page, "", "duplicates another effect in this batch, so the ledger would refuse this approval.")
 	result := a.sign(page)
 	w.assertText(result, "", "1 refused by the ledger")
 	w.assertText(result, "", "does not name effect %s", first.EffectID)
@@ -443,6 +489,7 @@ func TestCorrectionInBrowser(t *testing.T) {
 	c.addAuthenticator()
 	c.visit(w.invite("operator"))
 	c.click(`form[data-passkey] button:enabled`)
+	c.visit("/")
 	c.waitForText("1 effect is contradicted")
 	c.click(`a.what`)
 	const form = `form[action$="/correct"] `

@@ -41,4 +41,4 @@ func (v *userRequest) reviewCorrection(x *wire.Effect, r wire.CorrectRequest) re
 }
 
 // isCorrectable reports whether an effect is settled and has not been collected.
-func isCorrectable(x *wire.Effect) bool { return x.State == wire.StateSettled && x.Operation != "" }
+func isCorrectable(x *wire.Effect) bool { return x.State == wire.StateSettled && !isCollected(x) }

@@ -144,7 +144,27 @@ func (p *effectPage) addTimelineStep(item wire.HistoryItem, ev *events.Event) {
 		s.Kind = "bad"
 	default: // The data from all other events is already included in p.Effect.
 	}
+	if isCollected(p.Effect) {
+		p.restoreResult(ev)
+	}
 	p.Steps = append(p.Steps, s)
+}
+
+// isCollected reports whether x is the short view that remains of a collected effect.
+func isCollected(x *wire.Effect) bool { return x.Operation == "" }
+
+// restoreResult adds an event's part of the result to the view of a collected effect. The view has
+// only the settled outcome, which a completion or a contradiction may have superseded.
+func (p *effectPage) restoreResult(ev *events.Event) {
+	switch d := ev.Data.(type) {
+	case events.Settled:
+		p.Means, p.Cost, p.ProviderRef = d.Means, d.Cost, d.ProviderRef
+	case events.Completed:
+		p.Completion = &wire.Completion{Outcome: d.Outcome, Evidence: d.Evidence, Cost: d.Cost, Released: d.Released, ProviderRef: d.ProviderRef, At: ev.Time}
+	case events.Contradicted:
+		p.Contradicted = append(p.Contradicted, d)
+	default: // The timeline shows all other events.
+	}
 }
 
 func actorLabel(a events.Actor) string {

@@ -25,11 +25,11 @@ func (v *userRequest) forecastShortfalls(all []*approval) {
 	for _, a := range all {
 		key := string(a.Operation) + " " + a.Pending.BusinessKey
 		if d := a.Pending.Duplicate; d != nil && !d.Approvable {
-			a.Shortfall = "is a duplicate, which the operation's contract does not allow"
+			a.Shortfall, a.IsBarred = "is a duplicate, which the operation's contract does not allow", true
 			continue
 		}
 		if a.Pending.BusinessKey != "" && keys[key] {
-			a.Shortfall = "duplicates another effect in this batch"
+			a.Shortfall, a.IsBarred = "duplicates another effect in this batch", true
 			continue
 		}
 		var after map[forecastCounter]int64

@@ -15,6 +15,7 @@ type attentionPage struct {
 	Health       Health
 	Contradicted effectGroup
 	Unapplied    effectGroup // effects with evidence that could not be applied
+	Unread       *wire.Error // set if Unapplied is incomplete
 	Pauses       []wire.Pause
 	Incidents    []*incident
 	Unknown      effectGroup
@@ -29,7 +30,7 @@ type attentionPage struct {
 
 // Calm reports whether nothing needs attention.
 func (p *attentionPage) Calm() bool {
-	return p.Contradicted.Count+p.Unapplied.Count+len(p.Pauses)+len(p.Incidents)+p.Waiting.Count+p.Unadmitted.Count+len(p.Lapsed)+p.LowBudgets+p.NearLimits+
+	return p.Unread == nil && p.Contradicted.Count+p.Unapplied.Count+len(p.Pauses)+len(p.Incidents)+p.Waiting.Count+p.Unadmitted.Count+len(p.Lapsed)+p.LowBudgets+p.NearLimits+
 		len(p.Health.Lacks)+len(p.Health.Warnings) == 0
 }
 
@@ -86,7 +87,8 @@ func (v *userRequest) serveAttentionPage() {
 	if v.past == nil { // health data and the index of expired effects exist only for the present
 		body.Health, body.Lapsed = v.health(), v.lapsedApprovals()
 	}
-	body.Contradicted, body.Unapplied = v.contradictedEffects(""), v.unappliedEffects()
+	body.Contradicted = v.contradictedEffects("")
+	body.Unapplied, body.Unread = v.unappliedEffects()
 	body.Incidents, body.Unknown = v.collectIncidents(v.failingOperations())
 	v.forEachOpenEffect(wire.StatePermitted, func(x *wire.Effect) {
 		if x.AdmitError != nil {

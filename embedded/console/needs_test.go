@@ -62,7 +62,7 @@ func TestContradictionNeedsAttention(t *testing.T) {
 
 	w.postWebhook("bill", fmt.Sprintf(`{"type":"canceled","key":%q}`, x.IdempotencyKey))
 	b.assertPage("/", "1 effect is contradicted", string(x.EffectID), "recorded: succeeded; later evidence: failed", "!Nothing needs you")
-	w.newSignedInBrowser("approver").assertPage("/", "Nothing needs you")
+	w.newSignedInBrowser("approver").assertPage("/", "an effect that you may not read is contradicted", "!"+string(x.EffectID), "!account/alice")
 }
 
 // If an approved effect is admitted but then expires during an outage, it is settled as `no_effect`

@@ -63,5 +63,5 @@ func (v *userRequest) reviewSettlement(x *wire.Effect, r wire.SettleRequest) set
 
 // isSettleable reports whether an effect's outcome, or the outcome of its job, is still missing.
 func isSettleable(x *wire.Effect) bool {
-	return isUnknown(x) || x.State == wire.StateSettled && x.Means == events.MeansAccepted && x.Completion == nil
+	return isUnknown(x) || !isCollected(x) && x.Means == events.MeansAccepted && x.Completion == nil
 }

@@ -53,6 +53,10 @@ func (n *simulatedNode) Await(ctx context.Context, _ uint64) error {
 	return ctx.Err()
 }
 
+func (n *simulatedNode) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {
+	return n.world.Entries[min(int(from)-1, len(n.world.Entries)):], nil
+}
+
 func (n *simulatedNode) Ask(r endpoint.Request) (any, *wire.Error) {
 	return n.handlers[r.Verb](context.Background(), r)
 }
@@ -94,7 +98,12 @@ func newSpendingFixture(t *testing.T) (_ *fixture, january int64) {
 			january += cents
 		}
 	}
+	return newSimulatedFixture(t, w), january
+}
 
+// newSimulatedFixture returns a fixture whose console shows a simulated ledger, and supports only
+// reads.
+func newSimulatedFixture(t *testing.T, w *rehearsal.World) *fixture {
 	p, err := projector.Open(t.TempDir(), projector.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -104,7 +113,7 @@ func newSpendingFixture(t *testing.T) (_ *fixture, january int64) {
 		t.Fatal(err)
 	}
 	node := &simulatedNode{world: w}
-	node.handlers = projector.NewQueries(p, nil, node).Serve()
+	node.handlers = projector.NewQueries(p, node, node).Serve()
 	c, err := console.New(console.Config{Node: node, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	if err != nil {
 		t.Fatal(err)
@@ -113,11 +122,11 @@ func newSpendingFixture(t *testing.T) (_ *fixture, january int64) {
 	t.Cleanup(server.Close)
 	t.Cleanup(c.Close)
 	f := &fixture{TB: t, dir: t.TempDir(), url: server.URL}
-	for _, who := range []aggregate.Caller{rehearsal.Auditor, rehearsal.Approver} {
+	for _, who := range []aggregate.Caller{rehearsal.Auditor, rehearsal.Approver, rehearsal.Operator} {
 		seed, _ := rehearsal.Key(who).Seed()
 		f.writeFile("keys/"+string(who.Principal)+".nk", string(seed))
 	}
-	return f, january
+	return f
 }
 
 // sumSpentCents sums the "spent" column of a CSV report that is grouped by day and operation.
