@@ -64,6 +64,8 @@ func (w *world) settle(e *effect, r wire.SettleRequest) {
 	if !isStated && r.Outcome != events.OutcomeNoEffect {
 		cost, s.isDefaulted = s.invoice.amount, true
 	}
+	// If the contract does not read the amount, no evidence can reveal a wrong one.
+	s.isTolerated = s.isTolerated || !w.traits.contract.statesCost && cost < s.invoice.amount && r.Outcome == events.OutcomeSucceeded
 	e.noteStated(cost, cost == 0 && (r.Outcome == events.OutcomeNoEffect || r.Outcome == events.OutcomeFailed))
 }
 

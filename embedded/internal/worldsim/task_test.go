@@ -94,11 +94,9 @@ func (w *world) openTask() {
 	w.open(t, pick(w, 30*time.Second, w.traits.taskLife, w.traits.taskLife), w.chance(0.6))
 }
 
-func (w *world) openSubtask() {
-	if parent := pickRecent(w, w.tasks, w.isOpen); parent != nil {
-		t := &task{parent: parent, opener: pick(w, parent.holders...), holders: parent.holders, budget: min(parent.budget, pick[int64](w, 8000, 50_000))}
-		w.open(t, time.Hour, w.chance(0.3))
-	}
+func (w *world) openSubtask(parent *task) {
+	t := &task{parent: parent, opener: pick(w, parent.holders...), holders: parent.holders, budget: min(parent.budget, pick[int64](w, 8000, 50_000))}
+	w.open(t, time.Hour, w.chance(0.3))
 }
 
 func (w *world) open(t *task, life time.Duration, hasLimit bool) {
@@ -126,87 +124,94 @@ func (w *world) manager(t *task) *person {
 	return w.operator()
 }
 
-// amend sends the amendment that `change` fills in for an open task. It returns nil if there is no
-// such task or the amendment is refused.
-func (w *world) amend(change func(*task, *wire.TaskAmendRequest)) (*task, *wire.Task) {
-	t := pickRecent(w, w.tasks, w.isOpen)
-	if t == nil {
-		return nil, nil
+// onOpenTask turns an action on a task into an action that picks an open task first.
+func onOpenTask(act func(*world, *task)) func(*world) {
+	return func(w *world) {
+		if t := pickRecent(w, w.tasks, w.isOpen); t != nil {
+			act(w, t)
+		}
 	}
-	by, r := w.manager(t), wire.TaskAmendRequest{TaskID: t.id}
-	change(t, &r)
+}
+
+// amend returns the amended task, or nil if the amendment is refused.
+func (w *world) amend(t *task, r wire.TaskAmendRequest) *wire.Task {
+	by := w.manager(t)
+	r.TaskID = t.id
 	w.tell("%s amends %s", by.name, events.CanonicalOf(r))
 	reply, refusal := w.request(by, wire.TaskAmend, r)
 	if refusal != nil {
-		return nil, nil
+		return nil
 	}
 	w.checkManager(t, by)
-	return t, reply.(*wire.Task)
+	return reply.(*wire.Task)
 }
 
-func (w *world) amendLimits() {
-	var limits []events.TaskLimit
-	t, _ := w.amend(func(t *task, r *wire.TaskAmendRequest) {
-		r.Limits = &[]events.TaskLimit{}
-		add := func(l events.TaskLimit, keepsLifters bool) {
-			limits = append(limits, l)
-			if keepsLifters {
-				l.Approvers, l.Approvals = "", 0
-			} else if l.IsSoft() && !w.isInFormerFormat() {
-				l.Approvers, l.Approvals = cmp.Or(l.Approvers, wire.AnyApprover), max(l.Approvals, 1)
-			}
-			*r.Limits = append(*r.Limits, l)
+func (w *world) amendLimits(t *task) {
+	intended, sent := []events.TaskLimit{}, []events.TaskLimit{}
+	add := func(l events.TaskLimit, keepsLifters bool) {
+		intended = append(intended, l)
+		if keepsLifters {
+			l.Approvers, l.Approvals = "", 0
+		} else if l.IsSoft() && !w.isInFormerFormat() {
+			l.Approvers, l.Approvals = cmp.Or(l.Approvers, wire.AnyApprover), max(l.Approvals, 1)
 		}
-		for _, l := range t.limits {
-			switch w.random.IntN(6) {
-			case 0: // the limit is removed
-			case 1, 2:
-				l.Max = pick(w, l.Max/2+1, l.Max, l.Max*2)
-				add(l.TaskLimit, true)
-			case 3:
-				add(w.toggleSoftness(w.toggleSoftness(l.TaskLimit)), false)
-			default:
-				add(w.toggleSoftness(l.TaskLimit), false)
-			}
+		sent = append(sent, l)
+	}
+	for _, l := range t.limits {
+		switch w.random.IntN(6) {
+		case 0: // the limit is removed
+		case 1, 2:
+			l.Max = pick(w, l.Max/2+1, l.Max, l.Max*2)
+			add(l.TaskLimit, true)
+		case 3: // a soft limit gets other approvers
+			add(w.toggleSoftness(w.toggleSoftness(l.TaskLimit)), false)
+		default:
+			add(w.toggleSoftness(l.TaskLimit), false)
 		}
-		if l := w.randomLimit(); len(limits) < 2 && w.chance(0.3) && !slices.ContainsFunc(t.limits, func(old limit) bool { return old.countsLike(l) }) {
-			add(l, false)
-		}
-	})
-	if t != nil {
-		w.setLimits(t, limits)
+	}
+	if l := w.randomLimit(); len(sent) < 2 && w.chance(0.3) && !slices.ContainsFunc(t.limits, func(old limit) bool { return old.countsLike(l) }) {
+		add(l, false)
+	}
+	if w.amend(t, wire.TaskAmendRequest{Limits: &sent}) != nil {
+		w.setLimits(t, intended)
 	}
 }
 
-func (w *world) amendBudget() {
+func (w *world) amendBudget(t *task) {
 	budget := pick[int64](w, 10_000, 30_000, 200_000)
-	if t, _ := w.amend(func(_ *task, r *wire.TaskAmendRequest) { r.Budgets = events.Amounts{cents: budget} }); t != nil {
+	if w.amend(t, wire.TaskAmendRequest{Budgets: events.Amounts{cents: budget}}) != nil {
 		t.budget = budget
 	}
 }
 
-func (w *world) amendExpiry() {
-	at := w.now().Add(pick(w, 20*time.Second, time.Minute, time.Hour))
-	if t, reply := w.amend(func(_ *task, r *wire.TaskAmendRequest) { r.ExpiresAt = events.InstantOf(at).String() }); t != nil {
+func (w *world) amendExpiry(t *task) {
+	w.setExpiry(t, w.now().Add(pick(w, 20*time.Second, time.Minute, time.Hour)))
+}
+
+// extendForJob extends the task of a job that is taking long.
+func (w *world) extendForJob() {
+	if e := pickRecent(w, w.effects, func(e *effect) bool { return e.isUnfinishedJob && w.isOpen(e.step.task) }); e != nil {
+		w.setExpiry(e.step.task, w.now().Add(time.Hour))
+	}
+}
+
+func (w *world) setExpiry(t *task, at time.Time) {
+	if reply := w.amend(t, wire.TaskAmendRequest{ExpiresAt: events.InstantOf(at).String()}); reply != nil {
 		t.expires = reply.ExpiresAt.Time()
 	}
 }
 
-func (w *world) amendHolders() {
+func (w *world) amendHolders(t *task) {
 	holders := w.staff(events.RoleProducer)
 	if w.chance(0.5) {
 		holders = []*person{pick(w, holders...)}
 	}
-	if t, _ := w.amend(func(_ *task, r *wire.TaskAmendRequest) { r.Holders = actors(holders) }); t != nil {
+	if w.amend(t, wire.TaskAmendRequest{Holders: actors(holders)}) != nil {
 		t.holders = holders
 	}
 }
 
-func (w *world) closeTask() {
-	if t := pickRecent(w, w.tasks, w.isOpen); t != nil {
-		w.close(t, w.manager(t))
-	}
-}
+func (w *world) closeTask(t *task) { w.close(t, w.manager(t)) }
 
 func (w *world) close(t *task, by *person) {
 	if w.succeeds(by, wire.TaskCloseVerb, wire.TaskCloseRequest{TaskID: t.id}) {
