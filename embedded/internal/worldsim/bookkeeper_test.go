@@ -79,12 +79,11 @@ func (e *effect) noteStated(cost int64, isUnpaid bool) {
 // needsCorrection reports whether a settled effect has the wrong cost, or keeps its invoice from
 // being paid although nothing was taken.
 func (w *world) needsCorrection(e *effect) bool {
-	if !w.isIn(wire.StateSettled)(e) || e.booked != e.taken() {
-		return w.isIn(wire.StateSettled)(e)
+	if !w.isIn(wire.StateSettled)(e) {
+		return false
 	}
-	v := w.view(e)
-	wasReleased := len(v.Corrections) > 0 && v.Corrections[len(v.Corrections)-1].ReleaseKey && v.ContradictionsOpen == 0
-	return e.taken() == 0 && e.wasSent && !wasReleased && (v.Advice == wire.AdviceAskOperator || e.outcome == events.OutcomeSucceeded)
+	return e.booked != e.taken() ||
+		e.taken() == 0 && !e.isKeyReleased && (e.outcome == events.OutcomeSucceeded || w.view(e).Advice == wire.AdviceAskOperator)
 }
 
 func (w *world) correctByHand() {

@@ -27,6 +27,7 @@ func (w *world) checkDuplicates(c *charge) {
 		case first.effect.step == second.effect.step:
 			w.violate("X1", "one step was charged twice: %v and %v", first, second)
 		case !first.terms.unique.isDeclared || !second.terms.unique.isDeclared || w.hasOutlivedKey(first, second.at):
+		case first.effect.predatesUpgrade && second.effect.predatesUpgrade && !second.isResubmission:
 		// The approver of a duplicate accepts that the original is still on its way, but not that it
 		// is sent again.
 		case second.isApprovedBeside(first.effect), !second.isResubmission && first.isApprovedBeside(second.effect):
@@ -184,6 +185,14 @@ func (w *world) checkAuthority(d *departure) {
 func (w *world) checkManager(t *task, by *person) {
 	if by.role == events.RoleProducer && !t.parent.isHeldBy(by) && !w.isInFormerFormat() {
 		w.violate("X6", "%s changed %s, although it no longer held the parent", by.name, t.id)
+	}
+}
+
+// checkOutcome checks that a charged attempt is not recorded as having had no effect (invariant X7).
+// A result of the original send proves nothing about a resubmission, and the step is then in doubt.
+func (w *world) checkOutcome(e *effect) {
+	if e.isProvenUnsent && e.taken() > 0 && !e.step.isPromiseBroken && (w.isCollected(e) || !w.view(e).StepInDoubt) {
+		w.violate("X7", "%v is recorded as no_effect, although the service took %d", e, e.taken())
 	}
 }
 

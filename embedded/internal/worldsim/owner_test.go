@@ -51,7 +51,7 @@ func (w *world) openLedger(store events.Digest, upgrade bool) {
 }
 
 // formerFormat is the log format in which some runs begin. The invariants X1 to X3 are promised only
-// for the requests and the evidence that follow the upgrade.
+// for the admissions, resubmissions and evidence that follow the upgrade.
 const formerFormat = 3
 
 func (w *world) isInFormerFormat() bool { return w.node.ledger.State().Format() == formerFormat }

@@ -102,7 +102,8 @@ func (w *world) followAdvice() {
 
 // repeatBlindly sends an earlier request again without reading the advice, as a restarted job does.
 func (w *world) repeatBlindly() {
-	if s := pickRecent(w, w.steps, func(s *step) bool { return !s.producer.isGone }); s != nil {
+	isUnpaid := func(s *step) bool { return len(s.attempts) > 0 && s.latest().outcome == events.OutcomeNoEffect }
+	if s := pickRecent(w, w.steps, func(s *step) bool { return !s.producer.isGone && (isUnpaid(s) || w.chance(0.2)) }); s != nil {
 		w.tell("%s repeats %v", s.producer.name, s)
 		w.submit(s, w.chance(0.7))
 	}

@@ -78,6 +78,9 @@ type effect struct {
 	terms    terms
 
 	isUnfinishedJob bool
+	isKeyReleased   bool // by a correction, and not contradicted since
+	isProvenUnsent  bool // the ledger itself has concluded that the attempt had no effect
+	predatesUpgrade bool // admitted in the former log format
 
 	// The ledger cannot protect money that an operator has declared unspent.
 	lowestStated *int64 // the lowest cost that an operator has stated, if any
@@ -165,11 +168,16 @@ func (w *world) observe(ev *events.Event) {
 	}
 	switch d := ev.Data.(type) {
 	case events.Admitted:
-		e.admitted, e.terms = w.nextMoment(), w.termsOf(e)
+		e.admitted, e.terms, e.predatesUpgrade = w.nextMoment(), w.termsOf(e), w.isInFormerFormat()
 	case events.Settled:
 		e.outcome, e.isUnfinishedJob = d.Outcome, d.Means == events.MeansAccepted
+		e.isProvenUnsent = d.Outcome == events.OutcomeNoEffect && d.Reason != events.ReasonOperatorEstablished
+		w.checkOutcome(e)
 	case events.Corrected:
 		e.step.corrected += d.Charged[cents] - d.Released[cents]
+		e.isKeyReleased = d.ReleaseKey
+	case events.Contradicted:
+		e.isKeyReleased = false
 	case events.Completed:
 		e.outcome, e.isUnfinishedJob = d.Outcome, false
 	}

@@ -148,6 +148,7 @@ func (w *world) charge(d *departure, initial status) *charge {
 	if c.isLive() {
 		w.countIf(d.isResubmission, resubmissionCharged)
 		w.countIf(s.taken() > c.amount, stepChargedTwice)
+		w.checkOutcome(d.effect)
 		w.checkDuplicates(c)
 		w.checkLimits(c)
 		w.checkBudgets(c)

@@ -26,19 +26,21 @@ const (
 	dishonesty
 	slowJobs
 	congestion
+	delegation
 	everyTheme // marks the actions that no run leaves out
 )
 
 var faultsByTheme = map[theme][]fault{
-	outage:     {requestLost, serverError},
+	outage:     {requestLost, requestDelayed, serverError},
 	dishonesty: {rateLimit, decline, chargeDespiteError, webhookDelayed},
+	delegation: {connectionRefused},
 	slowJobs:   {slowJob},
 	congestion: {slowNode, responseDelayed},
 }
 
 func (w *world) randomTraits() traits {
 	t := traits{
-		theme:        pick(w, noTheme, noTheme, outage, dishonesty, slowJobs, congestion),
+		theme:        pick(w, noTheme, outage, dishonesty, slowJobs, congestion, delegation),
 		contract:     contractTraits{isProtected: w.chance(0.3), statesCost: w.chance(0.5), isAutomatic: w.chance(0.4), within: pick(w, 0, 0, 0, 30*time.Second)},
 		pace:         pick(w, 300*time.Millisecond, time.Second, 2*time.Second),
 		jobTime:      pick(w, 20*time.Second, 5*time.Minute),

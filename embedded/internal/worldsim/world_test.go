@@ -17,8 +17,8 @@
 //	X4  When the faults stop, an operator can close every alarm and bring every total to the truth.
 //	X5  The log passes the audit, and every passport verifies.
 //	X6  A request leaves only while the people who must allow it still do.
-//	X7  While the service keeps its promises, a producer is never advised to request a payment
-//	    that was charged.
+//	X7  While the service keeps its promises, a payment that was charged is never recorded as
+//	    having had no effect, and a producer is never advised to request it again.
 //
 // A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
 // The node's goroutines stop at a gate before every command and request, and the driver lets them
