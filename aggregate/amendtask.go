@@ -111,7 +111,7 @@ func (c AmendTask) diffTerms(t *draft, chain []*Task) (d events.TaskAmended, cha
 	})
 	if r.Limits != nil {
 		current := task.limitDefinitions()
-		if limits := resolveApprovers(*r.Limits, current); !slices.Equal(limits, current) {
+		if limits := resolveApprovers(*r.Limits, current, task.RemovedSoft); !slices.Equal(limits, current) {
 			d.Limits = &limits
 		}
 	}

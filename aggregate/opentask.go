@@ -26,7 +26,7 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 		c.ExpiresAt = t.in.At.Add(time.Duration(r.ExpiresInMS) * time.Millisecond)
 	}
 	opened := events.TaskOpened{Parent: r.Parent, Budgets: maps.Clone(r.Budgets), Exposure: r.Exposure,
-		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, Require: r.Require, Limits: resolveApprovers(r.Limits, nil)}
+		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, Require: r.Require, Limits: resolveApprovers(r.Limits, nil, nil)}
 	if t.s.Format() >= 2 {
 		opened.ExpiresInMS = r.ExpiresInMS
 	}

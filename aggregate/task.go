@@ -47,6 +47,8 @@ type Task struct {
 	// Removed lists the most recently removed limits, whose counters keep counting. It was added in
 	// log format 4.
 	Removed []Limit `json:"removed,omitempty"`
+	// RemovedSoft lists the most recently removed soft limits that named their approvers.
+	RemovedSoft []events.TaskLimit `json:"removed_soft,omitempty"`
 
 	changed uint64 // sequence number of the last change
 }

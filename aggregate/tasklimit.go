@@ -172,6 +172,8 @@ func (t *Task) limitDefinitions() (terms []events.TaskLimit) {
 // and it keeps counting after its limit is removed.
 func (t *Task) setLimits(terms []events.TaskLimit, format int) (added []Limit) {
 	before, known := t.Limits, slices.Concat(t.Limits, t.Removed)
+	t.RemovedSoft = droppedApprovers(terms, slices.Concat(t.limitDefinitions(), t.RemovedSoft))
+	t.RemovedSoft = t.RemovedSoft[:min(len(t.RemovedSoft), events.MaxTaskLimits)]
 	t.Limits, t.Removed = nil, nil
 	for i, term := range terms {
 		l := Limit{TaskLimit: term, ID: t.Revision()*events.MaxTaskLimits + int64(i)}
@@ -210,18 +212,26 @@ func (t *Task) countedLimits(yield func(*Limit) bool) {
 
 func namesApprovers(l events.TaskLimit) bool { return l.Approvers != "" || l.Approvals != 0 }
 
+// droppedApprovers returns the limits that name their approvers and are not among the requested ones.
+func droppedApprovers(requested, limits []events.TaskLimit) (dropped []events.TaskLimit) {
+	for _, l := range limits {
+		if namesApprovers(l) && !slices.ContainsFunc(requested, l.SameCounter) {
+			dropped = append(dropped, l)
+		}
+	}
+	return dropped
+}
+
 // resolveApprovers returns the requested limits as the log records them. A soft limit that omits
-// its approvers or approvals keeps those of the limit that it replaces, so that an amendment never
-// weakens a control by omission.
-func resolveApprovers(requested, current []events.TaskLimit) []events.TaskLimit {
-	dropped := slices.DeleteFunc(slices.Clone(current), func(c events.TaskLimit) bool {
-		return !namesApprovers(c) || slices.ContainsFunc(requested, c.SameCounter)
-	})
+// its approvers or approvals keeps those that it last had, or else those of the limit that it
+// replaces, so that an amendment never weakens a control by omission.
+func resolveApprovers(requested, current, removed []events.TaskLimit) []events.TaskLimit {
+	dropped, known := droppedApprovers(requested, current), slices.Concat(current, removed)
 	resolved := slices.Clone(requested)
 	for i := range resolved {
 		l, replaced := &resolved[i], events.TaskLimit{}
-		if same := slices.IndexFunc(current, l.SameCounter); same >= 0 {
-			replaced = current[same]
+		if same := slices.IndexFunc(known, l.SameCounter); same >= 0 {
+			replaced = known[same]
 		} else if l.IsSoft() && len(dropped) > 0 {
 			replaced = dropped[max(0, slices.IndexFunc(dropped, func(d events.TaskLimit) bool { return d.Unit == l.Unit }))]
 		}

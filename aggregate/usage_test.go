@@ -120,3 +120,20 @@ func TestAmendmentKeepsOmittedApprovers(t *testing.T) {
 		}
 	}
 }
+
+func TestSoftLimitKeepsApproversWhileItIsHard(t *testing.T) {
+	s := newTaskFixture(t)
+	hard := events.TaskLimit{Unit: "usd_cents", Max: 100, Window: "day"}
+	soft := hard
+	soft.Over = events.OverApproval
+	for _, want := range []struct{ requested, kept string }{{"finance", "finance"}, {wire.AnyApprover, ""}} {
+		named := soft
+		named.Approvers, named.Approvals = want.requested, 2
+		s.setLimits("t", named)
+		s.setLimits("t", hard)
+		s.setLimits("t", soft)
+		if got := s.State.Task("main", "t").Limits[0]; got.Approvers != want.kept || got.Approvals != 2 {
+			t.Errorf("the limit needs %d of %q, want 2 of %q", got.Approvals, got.Approvers, want.kept)
+		}
+	}
+}

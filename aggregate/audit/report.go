@@ -185,7 +185,7 @@ var ruleTitles = [ruleCount]string{
 	rulePairs:        "every result matches the intent recorded at admission",
 	ruleReceipts:     "every receipt matches its admission",
 	ruleReservations: "every effect reserves exactly its maximum cost in each task",
-	ruleBudget:       "no budget is overdrawn at any point in the log",
+	ruleBudget:       "no effect is admitted beyond a budget or a limit",
 	ruleCollected:    "no record is garbage-collected while it may still be needed",
 	ruleHead:         "the log matches the signed head",
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"strconv"
 	"time"
 
@@ -50,6 +51,9 @@ func (e *env) printAlarmHints(x *wire.Effect) {
 	case x.ContradictionsOpen > 0:
 		e.note("  → later evidence contradicts this effect; an operator can check the service's records, and then correct the cost with "+
 			"effectd correct %s --cost UNIT=N --source TEXT --reference TEXT; or, if the cost is right, close the alarm: effectd acknowledge %[1]s --reason TEXT", id)
+		if same := cmp.Or(x.BusinessKey, x.Resource); same != "" {
+			e.note("  → another step may have performed the same action; to check, run: effectd list --search %s", sanitize(shellQuote(same)))
+		}
 	case x.Unapplied != nil:
 		e.note("  → the recorded outcome may be wrong; an operator can check the service's records, and then clear the warning: "+
 			"effectd acknowledge %s --reason TEXT", id)

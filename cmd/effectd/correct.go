@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -59,6 +60,13 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 	operator := events.ActorOf(who.Tenant, who.Principal)
 	r := wire.CorrectRequest{EffectID: x.EffectID, Cost: c.Cost, ReleaseKey: c.ReleaseKey,
 		Evidence: events.CanonicalOf(newEvidenceDocument(cmp.Or(c.Who, string(operator)), c.Source, c.Reference))}
+	if len(r.Cost) == 0 { // --release-key alone confirms the current cost
+		r.Cost = events.Amounts{}
+		for unit := range x.MaxCost {
+			r.Cost[unit] = x.CurrentCost()[unit]
+		}
+		delete(r.Cost, aggregate.UnitEffects)
+	}
 	if x.Repeat, err = checkCorrection(&x, &r); err != nil || x.Repeat {
 		return e.showEffect(&x, err, false)
 	}
@@ -95,7 +103,7 @@ func checkCorrection(x *wire.Effect, r *wire.CorrectRequest) (repeat bool, err e
 			"to see what was recorded, run: effectd history EFFECT")
 	case x.State == wire.StateUnknown:
 		return false, clierr.Hint(wire.NewError(wire.IllegalTransition, "the effect's outcome is unknown, and only a settled effect can be corrected"),
-			"record the proven outcome and its cost: effectd settle EFFECT --outcome OUTCOME --cost UNIT=N")
+			"record the proven outcome and its cost: effectd settle EFFECT --outcome OUTCOME --cost UNIT=N --source TEXT --reference TEXT")
 	case x.State != wire.StateSettled:
 		return false, wire.NewError(wire.IllegalTransition, "the effect is "+string(x.State)+", and only a settled effect can be corrected")
 	}
@@ -147,6 +155,11 @@ func printCorrection(p *page, s *policy.Correction, x *wire.Effect, evidence eve
 	p.field("state", describeState(x))
 	p.field("old cost", formatCost(f.Before))
 	p.field("new cost", formatCost(f.After))
+	for _, unit := range slices.Sorted(maps.Keys(s.Cost)) {
+		if s.Cost[unit] > max(x.MaxCost[unit], f.Before[unit]) {
+			p.field("WARNING", "the new cost is above the effect's maximum of "+formatAmounts(events.Amounts{unit: x.MaxCost[unit]})+", and may overdraw its budget")
+		}
+	}
 	printKeyForecast(p, x, f)
 	for i := len(x.Contradicted) - x.ContradictionsOpen; i < len(x.Contradicted); i++ {
 		p.field("closes", describeContradiction(&x.Contradicted[i]))

@@ -241,7 +241,7 @@ func printEffectTable(p *page, items []wire.Effect, now time.Time) {
 	for i := range items {
 		x := &items[i]
 		cost := words.Charged(x)
-		if x.State != wire.StateSettled {
+		if !x.State.Terminal() {
 			cost = x.MaxCost
 		}
 		operation := ""

@@ -231,7 +231,7 @@ func adviceForRefusal(refusal *wire.Error) string {
 	x := refusal.Effect
 	switch {
 	case refusal.Limit != nil:
-		return adviceForLimit(refusal.Limit)
+		return adviceForLimit(refusal.Limit, x)
 	case refusal.Code == wire.BudgetExceeded && strings.HasPrefix(refusal.Field, "max_cost."):
 		return "raise or omit --max-cost"
 	case x == nil:
@@ -260,14 +260,17 @@ func isStoredRefusal(refusal *wire.Error) bool {
 
 // adviceForLimit returns the next step to suggest when a request exceeds a limit. The limit may
 // have been set on an ancestor of the effect's task.
-func adviceForLimit(l *wire.LimitStatus) string {
+func adviceForLimit(l *wire.LimitStatus, x *wire.Effect) string {
 	flag := "--limit "
 	if l.IsSoft() {
 		flag = "--approve-above "
 	}
 	_, window, _ := strings.Cut(l.TaskLimit.String(), "/")
-	return "repeat the command later with the same IDs, or ask an operator to raise " +
-		"the limit: effectd task amend " + shellQuote(string(l.TaskID)) + " " + flag + string(l.Unit) + "=N/" + window
+	raise := "ask an operator to raise the limit: effectd task amend " + shellQuote(string(l.TaskID)) + " " + flag + string(l.Unit) + "=N/" + window
+	if x != nil && x.MaxCost[l.Unit] > l.Max { // waiting cannot help
+		return raise + "; then repeat the command with the same IDs"
+	}
+	return "repeat the command later with the same IDs, or " + raise
 }
 
 func adviceForError(err error, refusal *wire.Error) string {

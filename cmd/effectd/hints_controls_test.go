@@ -58,7 +58,14 @@ func TestHintForDuplicateOfChargedFailure(t *testing.T) {
 	do(buildSubmitArgsForStep("second", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "effectd correct", "--release-key")
 	do(buildSubmitArgsForStep("second", "a")...).want(t, 1).wantStderr(t, "stored refusal", "--release-key")
 
-	do("correct", "--run-id", "first", "--step", "first", "--cost", "usd_cents=0", "--release-key", "--source", "bank", "--reference", "statement", "--yes").want(t, 0)
+	correct := func(args ...string) cmdResult {
+		t.Helper()
+		return do(append([]string{"correct", "--run-id", "first", "--step", "first", "--source", "bank", "--reference", "statement", "--yes"}, args...)...)
+	}
+	correct("--release-key").want(t, 1).wantStderr(t, "only at a cost of zero")
+	correct("--cost", "usd_cents=0").want(t, 0).wantStderr(t, "must release its business key")
+	do(buildSubmitArgsForStep("early", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "--release-key")
+	correct("--release-key").want(t, 0)
 	do(buildSubmitArgsForStep("second", "a")...).want(t, 1).wantStderr(t, "stored refusal", "held its business key at the time")
 	do(buildSubmitArgsForStep("third", "a", "--wait", "terminal")...).want(t, 0)
 }

@@ -68,8 +68,13 @@ func (e *env) printUnknownListingHint(effects ...wire.Effect) {
 	if e.json {
 		return
 	}
-	text := "effects in the unknown state may have happened, so do not submit them as new requests; an operator can query the services: effectd reconcile --all"
-	if e.lookUpRecoveryOptions(effects...).resubmit {
+	text, ways := "effects in the unknown state may have happened, so do not submit them as new requests; ", e.lookUpRecoveryOptions(effects...)
+	if ways.query {
+		text += "an operator can query the services: effectd reconcile --all"
+	} else {
+		text += settleHint
+	}
+	if ways.resubmit {
 		text += "; or resend the requests with the same keys, if their contracts allow it: effectd reconcile --all --method " +
 			"resubmit_same_key"
 	}
@@ -108,6 +113,9 @@ func adviceHint(x *wire.Effect) string {
 		hint = fmt.Sprintf("the step has used all %d attempts, and none of them took effect; %s", events.MaxStepAttempts, newStepHint)
 	case advice == wire.AdviceNewStep:
 		hint = "the step has ended without performing the action; " + newStepHint
+		if keepsKeyAfterCorrection(x) {
+			hint += "; first, an operator must release its business key: effectd correct " + id + " --release-key --source TEXT --reference TEXT"
+		}
 	}
 	if caveat := x.Caveat(); caveat != "" {
 		return caveat + "; " + hint
@@ -143,7 +151,7 @@ func originalCausalID(x *wire.Effect) string {
 // printEffectHints prints the next-step hints for an effect after the effect has been displayed.
 func (e *env) printEffectHints(x *wire.Effect) {
 	switch advice := x.AdviceOrFallback(); {
-	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown && x.Acknowledged == nil:
+	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown:
 		e.printUnknownEffectHint(x)
 	case advice == wire.AdviceDone && x.LatestAttempt == "", e.json && !x.State.Terminal():
 	default:

@@ -72,7 +72,9 @@ func (c *runGetCmd) Run(e *env) error {
 		}
 		e.show(r, func(p *page) { printRun(p, &r) })
 		if r.Effects[wire.StateUnknown] > 0 {
-			e.printUnknownListingHint()
+			// if the lookup fails, the hint is just less specific
+			unknown, _ := l.List(ctx, wire.ListRequest{State: string(wire.StateUnknown), EffectFilter: wire.EffectFilter{RunID: r.RunID}})
+			e.printUnknownListingHint(unknown.Items...)
 		}
 		if r.Contradicted > 0 && !e.json {
 			e.note("  → to see what differs and the cost that is now charged, run: effectd list --run-id %s", shellQuote(string(r.RunID)))

@@ -175,14 +175,14 @@ func (e *env) explainDuplicate(err error) error {
 	}
 	// Ignore the error, because a failed lookup only results in a less specific hint.
 	first, _ := e.ledger.Get(e.ctx, wire.GetRequest{EffectID: refusal.Effect.DuplicateOf})
-	if !isFailureWithCost(&first) {
+	if !isFailureWithCost(&first) && !(first.Advice == wire.AdviceNewStep && keepsKeyAfterCorrection(&first)) {
 		return err
 	}
 	caveat := refusal.Effect.Caveat()
 	if caveat != "" {
 		caveat += "; "
 	}
-	return clierr.Hint(err, caveat+"this effect was not sent, because an earlier effect holds its business key. That effect failed but incurred a cost "+
+	return clierr.Hint(err, caveat+"this effect was not sent, because an earlier effect holds its business key. That effect failed but was charged "+
 		"(see effectd get %s). If the service's records show that it cost nothing, an operator can release the key: "+
 		"effectd correct %[1]s --cost UNIT=0 --release-key --source TEXT --reference TEXT", first.EffectID)
 }
@@ -192,4 +192,14 @@ func (e *env) explainDuplicate(err error) error {
 func isFailureWithCost(x *wire.Effect) bool {
 	failed := x.Outcome == events.OutcomeFailed || x.Completion != nil && x.Completion.Outcome == events.OutcomeFailed
 	return failed && len(x.Contradicted) == 0 && !x.StepInDoubt && x.HasCost()
+}
+
+// keepsKeyAfterCorrection reports whether x failed at a cost, and its corrections have left its
+// business key held.
+func keepsKeyAfterCorrection(x *wire.Effect) bool {
+	isHeld := len(x.Corrections) > 0 && x.Completion == nil && x.Outcome == events.OutcomeFailed && !words.IsFree(x.Cost)
+	for _, c := range x.Corrections {
+		isHeld = !c.ReleaseKey && (isHeld || !words.IsFree(c.Cost))
+	}
+	return isHeld && x.BusinessKey != ""
 }

@@ -27,7 +27,7 @@ func (v *View) evidenceFindings(r Reader) (all []Finding) {
 			return true
 		}
 		add(alarm, e.Tenant, "effect %[1]s (%[2]s) is contradicted by later evidence, so its recorded outcome or cost may be wrong; to close the alarm, "+
-			"%[3]sreview it with effectd list --contradicted, and run either effectd correct %[1]s or effectd acknowledge %[1]s --reason TEXT", e.ID, e.Operation(), first)
+			"%[3]sreview it with effectd list --contradicted, and run either effectd correct %[1]s --cost UNIT=N --source TEXT --reference TEXT or effectd acknowledge %[1]s --reason TEXT", e.ID, e.Operation(), first)
 		return true
 	})
 	s.EachUnapplied(func(u *aggregate.Unapplied) bool {
