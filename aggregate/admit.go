@@ -23,6 +23,7 @@ func (c Admit) decide(t *draft) *wire.Error {
 	waiting := e.isBeforeAdmission()
 	if !matchesSealedContext(&e.Prepared.Context, c.Request.SealedContext) || t.s.hasOtherAuthSource(e, c.TokenID) {
 		if waiting {
+			t.d.Repeat = false
 			t.terminateEffect(e, events.SystemActor, events.ReasonContextMismatch)
 			return RefusalError(events.ReasonContextMismatch)
 		}

@@ -54,8 +54,7 @@ func (s *State) standingOf(e *Effect, attempts step, at events.Instant) standing
 			st.State = wire.StateRefused
 		}
 	}
-	st.inDoubt = st.Disputed || s.hasUnexaminedEvidence(e.ID, &st.Ending) ||
-		s.precedesGap(e) && s.hasRetryableOutcome(e, at) || s.isContradicted(attempts)
+	st.inDoubt = st.Disputed || s.precedesGap(e) && s.hasRetryableOutcome(e, at) || s.isContradicted(attempts)
 	if e.StepEnded != nil {
 		st.reason = e.StepEnded.Reason
 	} else if attempts != nil && s.canHaveNextAttempt(attempts, e, at) {
@@ -68,7 +67,8 @@ func (s *State) standingOf(e *Effect, attempts step, at events.Instant) standing
 // collectedStanding returns the standing of a collected effect.
 func (s *State) collectedStanding(c *Causal, attempts step) standing {
 	st := standing{Ending: Ending{State: c.State, Outcome: c.Outcome, Completion: c.Completion, Accepted: c.Accepted}, free: c.Free, collected: true}
-	st.inDoubt = s.isContradicted(attempts) || s.hasUnexaminedEvidence(c.EffectID, &st.Ending)
+	_, hasUnapplied := s.unapplied.Get(string(c.EffectID))
+	st.inDoubt = s.isContradicted(attempts) || hasUnapplied && st.finalOutcome() != events.OutcomeSucceeded
 	return st
 }
 
@@ -109,10 +109,4 @@ func (e *Effect) failedWithoutCost() bool {
 func (e *Effect) isUnprovenAfterResubmission() bool {
 	d := e.Settled
 	return d != nil && d.Outcome == events.OutcomeNoEffect && d.Late && d.AttemptID == "" && e.wasResubmitted()
-}
-
-// hasUnexaminedEvidence reports whether evidence that could not be applied may prove an action that
-// is not recorded as a success.
-func (s *State) hasUnexaminedEvidence(id events.EffectID, is *Ending) bool {
-	return is.finalOutcome() != events.OutcomeSucceeded && s.openWarning(id) != nil
 }

@@ -51,7 +51,11 @@ func (e *Effect) BusinessKey() string { return e.Prepared.Binding.BusinessKey }
 // keyRecordID returns the ID of the record for a business key of e's tenant and operation. The
 // parts of the ID are separated by NUL bytes, which a business key cannot contain.
 func (e *Effect) keyRecordID(key string) string {
-	return string(e.Tenant) + "\x00" + string(e.Operation()) + "\x00" + key
+	return keyRecordID(e.Tenant, e.Operation(), key)
+}
+
+func keyRecordID(t events.Tenant, o events.OperationName, key string) string {
+	return string(t) + "\x00" + string(o) + "\x00" + key
 }
 
 // keyHolders returns the recorded holders of a business key of e's tenant and operation, including
@@ -118,7 +122,11 @@ func (s *State) foldBusinessKey(old, e *Effect, ev *events.Event, pos events.Pos
 	case events.Admitted, events.Completed:
 		s.updateHolder(e, ev.Time, events.Position{})
 	case events.Contradicted:
-		if d.PutsInDoubt() {
+		if d.PutsInDoubt() || e.isDisputed() && !old.isDisputed() {
+			s.reacquireKey(e, ev.Time, pos)
+		}
+	case events.EvidenceUnapplied:
+		if old.releasesKey() {
 			s.reacquireKey(e, ev.Time, pos)
 		}
 	case events.Corrected:
@@ -148,6 +156,18 @@ func (s *State) reacquireKey(e *Effect, at events.Instant, pos events.Position) 
 	}
 	s.updateHolder(e, at, pos)
 	s.head.Retractions++ // triggers a sweep that ends the unclaimed duplicates
+}
+
+// reacquireCollectedKey is like [State.reacquireKey] for an effect that has been collected.
+func (s *State) reacquireCollectedKey(c *Causal, at events.Instant, pos events.Position) {
+	id, next := keyRecordID(c.Tenant, c.Operation, c.ReleasedKey), &businessKey{changed: s.head.Last.Seq}
+	if old := findRecord(s, s.keys, KindBusinessKey, id); old != nil {
+		next.Holders = slices.DeleteFunc(slices.Clone(old.Holders), func(h keyHolder) bool { return !h.isActive(at) || h.EffectID == c.EffectID })
+	}
+	next.Holders = append(next.Holders, keyHolder{EffectID: c.EffectID, Principal: c.Principal, Contradicted: pos})
+	s.keys.Set(id, next)
+	s.touch(KindBusinessKey, id)
+	s.head.Retractions++
 }
 
 // recordDuplicate sets e.Duplicate to identify the effect that e duplicates. That effect is the key

@@ -48,7 +48,7 @@ func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptio
 	}
 	completed := events.Completed{AttemptID: as.attempt, Cost: additionalCost(e, r), CostInvalid: r.CostInvalid, Evidence: r.Evidence, Outcome: r.Outcome,
 		ProviderRef: r.ProviderRef, Reason: r.Reason, ZeroCost: e.failedAtZeroCost(r)}
-	if completed.StatedCost = t.s.statedCost(r); t.s.Format() >= 4 {
+	if completed.StatedCost = t.s.statedCost(r); t.s.Format() >= 4 && !e.keepsCostAfter(r) {
 		completed.Released = releasedCost(e, r.Outcome, completed.StatedCost)
 	}
 	if as.signed != nil {
@@ -67,6 +67,12 @@ func additionalCost(e *Effect, r Result) events.Amounts {
 	if r.CostInvalid {
 		cost, _, _ = chargedCost(e, r)
 	}
+	// A job that an operator had written off has succeeded after all.
+	if r.Outcome == events.OutcomeSucceeded && r.Reason != events.ReasonOperatorEstablished && !r.CostInvalid && len(e.Corrections) > 0 && isZeroCost(e.currentCost()) {
+		cost = events.Amounts{}
+		maps.Copy(cost, e.Settled.Cost)
+		maps.Copy(cost, r.Cost)
+	}
 	out, charged := events.Amounts{}, e.totalSpent()
 	if r.Outcome == events.OutcomeNoEffect {
 		return out
@@ -77,6 +83,12 @@ func additionalCost(e *Effect, r Result) events.Amounts {
 		}
 	}
 	return out
+}
+
+// keepsCostAfter reports whether the service's result r returns none of the job's cost, because the
+// cost may belong to another job of the same step.
+func (e *Effect) keepsCostAfter(r Result) bool {
+	return r.Outcome != events.OutcomeSucceeded && r.Reason != events.ReasonOperatorEstablished && e.hasOtherSuccess()
 }
 
 // releasedCost returns how much less a completed job costs than has been charged for it. A job that

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/go-json-experiment/json"
+
 	"github.com/effectd/effectd/events"
 )
 
@@ -101,11 +103,12 @@ func (s *State) differences(e *Effect, r Result) (all []events.Difference) {
 	}
 	for _, c := range e.Contradicted {
 		switch {
-		case c.Outcome != r.Outcome:
+		case c.Outcome != r.Outcome, c.Means == events.MeansAccepted && r.isFinal():
 		case isSameEvidence(c.Evidence, r.Evidence):
 			return nil
-		case len(c.Differs) == 0: // Earlier log formats record no values to compare with.
-			if c.Evidence.Source == SourceWebhook && r.Evidence.Source == SourceWebhook {
+		case len(c.Differs) == 0:
+			if c.Evidence.Source == SourceWebhook && r.Evidence.Source == SourceWebhook &&
+				(s.Format() < 4 || len(namedTestimony(c, e).valueDifferences(now, e.followsClaim())) == 0) {
 				return nil
 			}
 		case len(testimony{c.Outcome, c.Means == events.MeansAccepted, c.ProviderRef, c.StatedCost, e.Prepared.Binding.MaxCost}.valueDifferences(now, e.followsClaim())) == 0:
@@ -113,6 +116,17 @@ func (s *State) differences(e *Effect, r Result) (all []events.Difference) {
 		}
 	}
 	return all
+}
+
+// namedTestimony returns what a contradiction from before log format 4 states. Such an event has its
+// values only in its evidence.
+func namedTestimony(c events.Contradicted, e *Effect) testimony {
+	var named struct {
+		ProviderRef string         `json:"provider_ref"`
+		Cost        events.Amounts `json:"cost"`
+	}
+	_ = json.Unmarshal(c.Evidence.Named, &named) // a value that cannot be read counts as not stated
+	return testimony{c.Outcome, false, named.ProviderRef, named.Cost, e.Prepared.Binding.MaxCost}
 }
 
 // isReversedBy reports whether r denies a success that a contradiction proved under the same provider
@@ -185,12 +199,41 @@ func (e *Effect) corroboratedRef() string {
 	return e.Corroborated.ProviderRef
 }
 
-// isDisputed reports whether a contradiction has put the effect's step in doubt, or an operator has
-// charged for an effect that was recorded as having had no effect. Closing an alarm does not end
-// the dispute.
+// isDisputed reports whether the effect's action may have happened in spite of its outcome. Closing
+// an alarm does not end the dispute.
 func (e *Effect) isDisputed() bool {
-	return slices.ContainsFunc(e.Contradicted, events.Contradicted.PutsInDoubt) || e.finalOutcome() == events.OutcomeNoEffect &&
-		slices.ContainsFunc(e.Corrections, func(c Correction) bool { return len(c.Charged) > 0 })
+	switch outcome := e.finalOutcome(); {
+	case slices.ContainsFunc(e.Contradicted, events.Contradicted.PutsInDoubt):
+		return true
+	case outcome == events.OutcomeUnknown, outcome == events.OutcomeSucceeded:
+		return false
+	case outcome == events.OutcomeNoEffect && slices.ContainsFunc(e.Corrections, func(c Correction) bool { return len(c.Charged) > 0 }):
+		return true
+	}
+	return e.HasUnapplied || e.hasOtherSuccess()
+}
+
+// hasOtherSuccess reports whether the service has reported a success, or an accepted job, under
+// another reference than the effect's own. The failure of the effect's own job does not undo that.
+func (e *Effect) hasOtherSuccess() bool {
+	return slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool {
+		return c.Outcome == events.OutcomeSucceeded && slices.Contains(c.Differs, events.DiffersInProviderRef)
+	})
+}
+
+// hasUnfinishedJob reports whether a job may still be running. The job can be the effect's own, or
+// one that is known only from a contradiction.
+func (e *Effect) hasUnfinishedJob() bool {
+	for i, job := range e.Contradicted {
+		isFinished := slices.Equal(job.Differs, []events.Difference{events.DiffersInCost}) // it is the effect's own job
+		for j, c := range e.Contradicted {
+			isFinished = isFinished || c.Means != events.MeansAccepted && (j > i || c.ProviderRef != "" && c.ProviderRef == job.ProviderRef)
+		}
+		if job.Means == events.MeansAccepted && !isFinished {
+			return true
+		}
+	}
+	return e.Accepted()
 }
 
 // OpenContradictions returns the number of the effect's contradictions that no operator has closed.

@@ -43,6 +43,7 @@ type Effect struct {
 	Counted              []countedCost        `json:"counted,omitempty"`
 	KeyState             keyState             `json:"key_state,omitzero"`
 	StepEnded            *wire.StepEnded      `json:"step_ended,omitzero"`
+	HasUnapplied         bool                 `json:"has_unapplied,omitzero"` // see [Unapplied]
 
 	// PreparedIn is the log position of the effect's Prepared event. It is zero in log formats 1
 	// and 2.
@@ -273,7 +274,9 @@ type Causal struct {
 	// effect failed and nothing is charged for it.
 	Operation events.OperationName `json:"operation,omitzero"`
 	Free      bool                 `json:"free,omitzero"`
-	changed   uint64
+	// ReleasedKey is the business key that a collected effect had released after it was sent.
+	ReleasedKey string `json:"released_key,omitzero"`
+	changed     uint64
 }
 
 // causalRecord builds the [Causal] record for an effect that has not been collected.

@@ -110,7 +110,7 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	case events.Prepared:
 		s.applyPrepared(ev, pos, d, size)
 	case events.EvidenceUnapplied, events.Acknowledged:
-		s.foldUnapplied(ev)
+		s.foldUnapplied(ev, pos)
 		s.applyEffectEvent(ev, pos, entryTime, size)
 	default:
 		s.applyEffectEvent(ev, pos, entryTime, size)
@@ -228,6 +228,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 	case events.Retained:
 		e.TaskExpiresAt = d.Until
 	case events.EvidenceUnapplied: // the warning is a record of its own
+		e.HasUnapplied = true
 	case events.Contradicted:
 		e.Contradicted = append(slices.Clone(e.Contradicted), d)
 		s.spend(e.Tenant, e.TaskID(), d.Cost, d.Cost)
@@ -373,6 +374,9 @@ func (s *State) collect(ids []events.EffectID) {
 		}
 		if s.Format() >= 4 {
 			c.Contradicted, c.Operation, c.Free = left.Disputed, e.Operation(), e.Settled != nil && e.failedWithoutCost()
+			if e.MayHaveBeenSent() && e.releasesKey() {
+				c.ReleasedKey = e.BusinessKey()
+			}
 		}
 		s.causal.Set(e.causalKey(), c)
 		s.touch(KindCausal, e.causalKey())

@@ -97,7 +97,7 @@ func (e *Effect) wasResubmitted() bool {
 // canHaveNextAttempt reports whether the history of step p allows an attempt after e. That attempt
 // is then checked like every new effect.
 func (s *State) canHaveNextAttempt(p step, e *Effect, at events.Instant) bool {
-	if p.latest().EffectID != e.ID || e.StepEnded != nil || s.openWarning(e.ID) != nil || len(p) == events.MaxStepAttempts || !s.hasRetryableOutcome(e, at) {
+	if p.latest().EffectID != e.ID || e.StepEnded != nil || len(p) == events.MaxStepAttempts || !s.hasRetryableOutcome(e, at) {
 		return false
 	}
 	return !s.precedesGap(e) && !s.isContradicted(p)

@@ -194,10 +194,9 @@ func TestRevokingRetryableAttemptEndsTheStep(t *testing.T) {
 	} {
 		w := newRetryFixture(t)
 		first, second := w.addRateLimitedAttempt(), w.addRateLimitedAttempt()
-		if d := w.Do(end(first)); d.Refusal == nil || !strings.Contains(d.Refusal.Message, string(second)) {
-			t.Errorf("refusal for an earlier attempt = %v, want one that names the latest attempt", d.Refusal)
+		if d := w.Do(end(first)); d.Refusal != nil || d.EffectID != second {
+			t.Errorf("ending the first attempt: refusal = %v for effect %s, want the latest attempt to be ended", d.Refusal, d.EffectID)
 		}
-		w.mustDo(end(second))
 		if d := w.Do(end(second)); !d.Repeat || d.Refusal != nil {
 			t.Errorf("second request: repeat = %v, refusal = %v; want a repeat", d.Repeat, d.Refusal)
 		}

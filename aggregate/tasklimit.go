@@ -171,10 +171,19 @@ func (t *Task) limitDefinitions() (terms []events.TaskLimit) {
 // Since log format 4, a counter belongs to a unit, window and scope. Soft and hard limits share it,
 // and it keeps counting after its limit is removed.
 func (t *Task) setLimits(terms []events.TaskLimit, format int) (added []Limit) {
-	before, known := t.Limits, slices.Concat(t.Limits, t.Removed)
+	known := slices.Concat(t.Limits, t.Removed)
+	before := known[:len(t.Limits)]
 	t.RemovedSoft = droppedApprovers(terms, slices.Concat(t.limitDefinitions(), t.RemovedSoft))
 	t.RemovedSoft = t.RemovedSoft[:min(len(t.RemovedSoft), events.MaxTaskLimits)]
 	t.Limits, t.Removed = nil, nil
+	// Before log format 4, a soft and a hard limit had a counter each. The older one has counted more.
+	for i, l := range known {
+		for _, other := range known {
+			if format >= 4 && other.SameUsage(l.TaskLimit) {
+				known[i].ID = min(known[i].ID, other.ID)
+			}
+		}
+	}
 	for i, term := range terms {
 		l := Limit{TaskLimit: term, ID: t.Revision()*events.MaxTaskLimits + int64(i)}
 		if kept := slices.IndexFunc(before, func(b Limit) bool { return b.SameCounter(term) }); kept >= 0 {

@@ -55,6 +55,9 @@ func (c ReportUnapplied) decide(t *draft) *wire.Error {
 		return nil
 	}
 	t.emit(about, events.EvidenceUnapplied{Cause: cause, Fingerprint: c.Fingerprint})
+	if e := t.s.Effect(known.EffectID); e != nil && e.isDisputed() {
+		t.endUnclaimedAttempt(e)
+	}
 	return nil
 }
 
@@ -79,7 +82,7 @@ func (c Acknowledge) acknowledgeCollected(t *draft, user events.User, u *Unappli
 }
 
 // foldUnapplied opens or closes the warning about the effect that an event refers to.
-func (s *State) foldUnapplied(ev *events.Event) {
+func (s *State) foldUnapplied(ev *events.Event, pos events.Position) {
 	next := Unapplied{Tenant: ev.Tenant, Operation: ev.Operation, EffectID: ev.EffectID, RunID: ev.RunID, CausalID: ev.CausalID}
 	if old, ok := s.unapplied.Get(string(ev.EffectID)); ok {
 		next = *old
@@ -93,6 +96,9 @@ func (s *State) foldUnapplied(ev *events.Event) {
 	}
 	if next.Open = raises; raises {
 		next.Seen = append(slices.Clip(next.Seen[max(0, len(next.Seen)+1-maxSeenFingerprints):]), d.Fingerprint)
+	}
+	if c := s.Causal(ev.Tenant, ev.RunID, ev.CausalID); raises && c != nil && c.ReleasedKey != "" {
+		s.reacquireCollectedKey(c, ev.Time, pos)
 	}
 	s.unapplied.Set(string(ev.EffectID), &next)
 	s.touch(KindUnapplied, string(ev.EffectID))

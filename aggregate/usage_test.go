@@ -137,3 +137,18 @@ func TestSoftLimitKeepsApproversWhileItIsHard(t *testing.T) {
 		}
 	}
 }
+
+func TestOlderCounterFromBeforeTheUpgradeIsKept(t *testing.T) {
+	s := newTaskFixture(t)
+	s.World = rehearsal.NewInFormat(3)
+	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Operator, "limited", "", usdCents(1000), rehearsal.Producer)))
+	hard := events.TaskLimit{Unit: "usd_cents", Max: 500, Window: "day"}
+	soft := hard
+	soft.Over = events.OverApproval
+	s.setLimits("limited", soft)
+	s.pay("limited", 300)
+	s.setLimits("limited", hard, soft)
+	retryFixture{s.World, t}.upgrade()
+	s.setLimits("limited", hard)
+	s.checkLimitUsage("limited", 300, 0)
+}

@@ -35,6 +35,12 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 	if refusal := checkReason(why); refusal != nil {
 		return refusal
 	}
+	// A step is usually named by its first attempt, but only its latest attempt can be retried.
+	attempts := t.s.step(e.causalRecord())
+	if latest := t.s.Effect(attempts.latest().EffectID); t.s.Format() >= 4 && latest != nil &&
+		(latest.StepEnded != nil || t.s.canHaveNextAttempt(attempts, latest, t.in.At)) {
+		e, t.d.EffectID = latest, latest.ID
+	}
 	e = t.recordLapse(e)
 	switch {
 	case e.State == wire.StateRefused && e.Refused.Reason == reason,
@@ -47,7 +53,6 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 		return nil
 	}
 	message := "it is too late to stop the effect, because it has already been claimed for sending or has ended; nothing was undone"
-	attempts := t.s.step(e.causalRecord())
 	switch latest := attempts.latest().EffectID; {
 	case latest != e.ID:
 		message += ", and the step's latest attempt is effect " + string(latest)

@@ -68,6 +68,10 @@ func cutGroup(b []byte) (g spendingGroup, rest []byte, err error) {
 // unit.
 type spendingSums []wire.Spending
 
+// maxStoredSpent keeps a sum from overflowing. It is far above the maximum amount that a report shows,
+// so that the correction of an absurd cost leaves the other effects' spending in the sum.
+const maxStoredSpent = 1 << 61
+
 // add adds `other` to s, or subtracts it if sign is -1.
 func (s spendingSums) add(other spendingSums, sign int64) spendingSums {
 	for _, o := range other {
@@ -75,11 +79,9 @@ func (s spendingSums) add(other spendingSums, sign int64) spendingSums {
 		if !found {
 			s = slices.Insert(s, i, wire.Spending{Unit: o.Unit})
 		}
-		// Spent is the only field that is capped at the maximum amount. It never decreases, so the
-		// capped result does not depend on the order of the additions (invariant P2).
 		x := &s[i]
 		x.Count, x.Held, x.Unknown = x.Count+sign*o.Count, x.Held+sign*o.Held, x.Unknown+sign*o.Unknown
-		x.Spent = min(x.Spent+sign*o.Spent, events.MaxAmount)
+		x.Spent = min(x.Spent+sign*o.Spent, maxStoredSpent)
 	}
 	return s
 }

@@ -542,3 +542,10 @@ func buildMonthOfSpending(b *testing.B, n int) *Queries {
 	}
 	return newTestQueries(p, w)
 }
+
+func TestCorrectionOfAbsurdCostKeepsOtherSpendingInSums(t *testing.T) {
+	spent := func(n int64) spendingSums { return spendingSums{{Unit: "usd_cents", Spent: n}} }
+	if got := spent(700).add(spent(events.MaxAmount), 1).add(spent(events.MaxAmount-50), -1)[0].Spent; got != 750 {
+		t.Errorf("spent = %d, want 750", got)
+	}
+}

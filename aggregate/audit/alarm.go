@@ -37,6 +37,15 @@ func (a *Audit) checkUnapplied(ev *events.Event, d events.EvidenceUnapplied) {
 		"the unapplied evidence has an invalid fingerprint, or has already been recorded")
 	w.Open, w.Fingerprints = true, append(w.Fingerprints, d.Fingerprint)
 	w.Fingerprints = w.Fingerprints[max(0, len(w.Fingerprints)-maxFingerprints):]
+	if e != nil {
+		e.Unapplied = true
+		a.auditBusinessKey(ev, e)
+	} else if step := a.before.state.Causal(ev.Tenant, ev.RunID, ev.CausalID); step.ReleasedKey != "" {
+		name := qualifyKey(ev.Tenant, step.Operation, step.ReleasedKey)
+		k := a.loadKey(name)
+		k.Holds[ev.EffectID] = keyHold{Contradicted: a.at}
+		a.keys.markChanged(name, k)
+	}
 }
 
 func (a *Audit) hasOpenWarning(id events.EffectID) bool {

@@ -27,7 +27,11 @@ type keyHold struct {
 
 func (e *effectRecord) qualifiedBusinessKey() string {
 	b := &e.Prepared.Binding
-	return string(e.Tenant) + "\x00" + string(b.Operation) + "\x00" + b.BusinessKey
+	return qualifyKey(e.Tenant, b.Operation, b.BusinessKey)
+}
+
+func qualifyKey(t events.Tenant, o events.OperationName, key string) string {
+	return string(t) + "\x00" + string(o) + "\x00" + key
 }
 
 // keyContract returns the contract whose `unique` section applies to effects of the version `own`.
@@ -168,6 +172,7 @@ func (a *Audit) checkResubmittedKey(e *effectRecord) {
 // business key, and then updates the set of holders. The event must already have been applied to
 // the effect's record.
 func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
+	isNewDoubt := a.doubtOutcome(e)
 	advances := ev.Type == events.TypePermitted || ev.Type == events.TypeAdmitted || ev.Type == events.TypeDispatched
 	if advances {
 		a.checkCurrentKey(e)
@@ -187,8 +192,14 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 		e.KeyReleased = a.releasesKey(e)
 		a.updateBusinessKeyHold(e, false)
 	case events.Contradicted:
-		if d.PutsInDoubt() {
-			e.KeyReleased, e.LateSuccess = false, e.LateSuccess || d.Outcome == events.OutcomeSucceeded
+		e.LateSuccess = e.LateSuccess || d.Outcome == events.OutcomeSucceeded
+		if d.PutsInDoubt() || isNewDoubt {
+			e.KeyReleased = false
+			a.updateBusinessKeyHold(e, true)
+		}
+	case events.EvidenceUnapplied:
+		if e.KeyReleased {
+			e.KeyReleased = false
 			a.updateBusinessKeyHold(e, true)
 		}
 	case events.Corrected:
@@ -211,11 +222,8 @@ func (a *Audit) releasesKey(e *effectRecord) bool {
 	return outcome == events.OutcomeNoEffect || outcome == events.OutcomeFailed && free
 }
 
-// updateBusinessKeyHold acquires or releases the effect's business key, following the rules in
-// section 7 of the specification. If `retakes` is set, the current event takes the key back from the
-// effects that were prepared before it.
-func (a *Audit) updateBusinessKeyHold(e *effectRecord, retakes bool) {
-	name := e.qualifiedBusinessKey()
+// loadKey returns the record of a business key without its expired holds, and creates it if needed.
+func (a *Audit) loadKey(name string) *keyRecord {
 	k := a.keys.get(name)
 	if k == nil {
 		k = &keyRecord{}
@@ -225,6 +233,15 @@ func (a *Audit) updateBusinessKeyHold(e *effectRecord, retakes bool) {
 		k.Holds = map[events.EffectID]keyHold{}
 	}
 	maps.DeleteFunc(k.Holds, func(_ events.EffectID, h keyHold) bool { return h.Until != 0 && h.Until <= a.now })
+	return k
+}
+
+// updateBusinessKeyHold acquires or releases the effect's business key, following the rules in
+// section 7 of the specification. If `retakes` is set, the current event takes the key back from the
+// effects that were prepared before it.
+func (a *Audit) updateBusinessKeyHold(e *effectRecord, retakes bool) {
+	name := e.qualifiedBusinessKey()
+	k := a.loadKey(name)
 	h := keyHold{Admitted: e.Receipt.DurablePosition, Contradicted: k.Holds[e.ID].Contradicted}
 	if retakes {
 		h.Contradicted = a.at

@@ -43,7 +43,6 @@ func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Compl
 	a.check(ruleContracts, rule.Means != events.MeansAccepted, OutcomeUnfounded, "the job was completed by a rule that proves only its acceptance")
 	a.checkCompletionCost(e, d, terms)
 	e.Completed, e.Conclusive = &d, ""
-	a.doubtChargedNoEffect(e)
 }
 
 // checkCompletionCost checks what a completion charges and releases. Nothing is released before log
@@ -63,8 +62,12 @@ func (a *Audit) checkCompletionCost(e *effectRecord, d events.Completed, terms c
 		a.checkStatedCost(stated, &d.CostInvalid, terms)
 	}
 	total := overlay(e.Charged, stated)
+	succeeded, byService := d.Outcome == events.OutcomeSucceeded, d.Reason != events.ReasonOperatorEstablished
+	if succeeded && byService && e.Corrections > 0 && isFree(e.Charged) { // the job had been written off
+		total = overlay(overlay(e.Charged, e.Settled.Cost), stated)
+	}
 	var released events.Amounts
-	if a.head.Format >= 4 {
+	if a.head.Format >= 4 && (succeeded || !byService || !e.OtherSuccess) {
 		released = excess(e.Charged, total)
 	}
 	if d.CostInvalid && d.Outcome != events.OutcomeNoEffect {

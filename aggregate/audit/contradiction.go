@@ -33,6 +33,7 @@ func (a *Audit) checkContradicted(ev *events.Event, e *effectRecord, d events.Co
 	if d.Outcome == events.OutcomeSucceeded && d.ProviderRef != "" {
 		e.ProvenRefs = append(e.ProvenRefs, d.ProviderRef)
 	}
+	e.OtherSuccess = e.OtherSuccess || d.Outcome == events.OutcomeSucceeded && slices.Contains(d.Differs, events.DiffersInProviderRef)
 	if e.Alarm = true; d.PutsInDoubt() {
 		a.putStepInDoubt(e)
 	}

@@ -30,15 +30,6 @@ func (a *Audit) checkCorrected(ev *events.Event, e *effectRecord, d events.Corre
 	}
 	a.changeCost(e, d.Charged, d.Released, excess(total, e.Charged), excess(e.Charged, total))
 	e.Alarm, e.Raised = false, e.Raised || len(d.Charged) > 0
-	a.doubtChargedNoEffect(e)
-}
-
-// doubtChargedNoEffect puts the step in doubt if an operator has charged for an effect whose final
-// outcome is `no_effect`.
-func (a *Audit) doubtChargedNoEffect(e *effectRecord) {
-	if outcome, _ := e.finalOutcome(); e.Raised && outcome == events.OutcomeNoEffect {
-		a.putStepInDoubt(e)
-	}
 }
 
 // checkCorrectionStatement checks that a correction is the effect's next one, and that one of the

@@ -77,7 +77,11 @@ type effectRecord struct {
 	Alarm       bool `json:"alarm,omitzero"`
 	Corrections int  `json:"corrections,omitzero"`
 	Raised      bool `json:"raised,omitzero"` // a correction has raised the cost
-	// InDoubt is true if a contradiction or a correction has put the effect's outcome in doubt.
+	// OtherSuccess is true if the service has reported a success under another reference, and
+	// Unapplied if evidence could not be applied.
+	OtherSuccess bool `json:"other_success,omitzero"`
+	Unapplied    bool `json:"unapplied,omitzero"`
+	// InDoubt is true if later evidence or a correction has put the effect's outcome in doubt.
 	InDoubt   bool `json:"in_doubt,omitzero"`
 	StepEnded bool `json:"step_ended,omitzero"`
 	// Astray is true if the effect was open when a gap in the ledger's history occurred, and has

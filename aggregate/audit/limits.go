@@ -56,6 +56,20 @@ func (t *task) countedLimits() (all []limit) {
 	return all
 }
 
+// keepOldestUsages makes the limits that have the same unit, window and scope share the usage that has
+// been counted the longest. They can have separate ones from before log format 4.
+func (t *task) keepOldestUsages() {
+	t.Limits = slices.Clone(t.Limits)
+	for i := range t.Limits {
+		l := &t.Limits[i]
+		for _, other := range t.Limits {
+			if other.Terms.SameUsage(l.Terms) && (other.Since.Less(l.Since) || other.Since == l.Since && other.Index < l.Index) {
+				l.Since, l.Index = other.Since, other.Index
+			}
+		}
+	}
+}
+
 // setLimits validates a task's new limits and replaces the old ones with them. If only a limit's
 // maximum changes, its usage is preserved. Since log format 4, so is the usage of any current or
 // former limit with the same unit, window and scope. Any other limit starts out with the amounts that
@@ -65,6 +79,9 @@ func (a *Audit) setLimits(key taskKey, t *task, terms []events.TaskLimit) {
 	isUnresolved := func(l events.TaskLimit) bool { return l.Approvers == wire.AnyApprover }
 	if !a.check(ruleBudget, wire.CheckLimits(terms) == nil && !slices.ContainsFunc(terms, isUnresolved), LimitOverdrawn, "one of the task's limits is malformed") {
 		return
+	}
+	if a.head.Format >= 4 {
+		t.keepOldestUsages()
 	}
 	var next, added []limit
 	for i, term := range terms {

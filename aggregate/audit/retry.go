@@ -103,6 +103,18 @@ func (a *Audit) checkStepEnded(ev *events.Event, e *effectRecord, d events.StepE
 	e.StepEnded = true
 }
 
+// doubtOutcome puts the step in doubt if its final outcome is not a success, although something
+// else in the log suggests one. It reports whether that is new.
+func (a *Audit) doubtOutcome(e *effectRecord) bool {
+	outcome, _ := e.finalOutcome()
+	isNew := !e.InDoubt && (e.Raised && outcome == events.OutcomeNoEffect ||
+		(e.OtherSuccess || e.Unapplied) && outcome != events.OutcomeUnknown && outcome != events.OutcomeSucceeded)
+	if isNew {
+		a.putStepInDoubt(e)
+	}
+	return isNew
+}
+
 // putStepInDoubt records that the action of e's step may have been performed, whatever its attempts'
 // outcomes are.
 func (a *Audit) putStepInDoubt(e *effectRecord) {

@@ -100,7 +100,8 @@ func adviceHint(x *wire.Effect) string {
 	case advice == wire.AdviceRepeat && x.AdmitError != nil:
 		hint = "the effect will not be sent automatically; " + admissionRemedy(x.AdmitError) + "; the producer must then repeat the request with " + step
 	case advice == wire.AdviceRepeat:
-		hint = "the effect will not be sent until its producer admits it, or submits the same request with " + step
+		hint = "the effect will not be sent until its producer admits it, or submits the same request with " + step +
+			", with the kind of credentials (key or token) that prepared it"
 	case advice == wire.AdviceRetry:
 		delay := ""
 		if x.RetryAfterMS > 0 {

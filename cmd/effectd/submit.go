@@ -133,7 +133,7 @@ type submitCmd struct {
 	Wait    string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"What to wait for: \"none\" returns immediately, \"admitted\" waits until the effect is admitted, and \"terminal\" waits until it has a result."`
 	Timeout time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal)."`
 	Queue   bool          `help:"Add the request to the durable queue, and return without waiting for a decision."`
-	Retry   bool          `help:"Start a new attempt if the step's latest attempt is retryable. Otherwise, this flag is ignored and the request is handled like any repeated request. Requires --run-id and --step."`
+	Retry   bool          `help:"Request a new attempt if the step's latest attempt provably had no effect and may be repeated. Otherwise, this flag is ignored and the request is handled like any repeated request. Requires --run-id and --step."`
 }
 
 // Validate checks that `--retry` is used together with `--run-id` and `--step`, and is not used
