@@ -111,6 +111,8 @@ func (s *State) differences(e *Effect, r Result) (all []events.Difference) {
 				(s.Format() < 4 || len(namedTestimony(c, e).valueDifferences(now, e.followsClaim())) == 0) {
 				return nil
 			}
+		case c.ProviderRef == "" && c.Evidence.Source != sourceOperator && e.isDeniedBy(r):
+			// The earlier contradiction may have been about another request. This one names the payment.
 		case len(testimony{c.Outcome, c.Means == events.MeansAccepted, c.ProviderRef, c.StatedCost, e.Prepared.Binding.MaxCost}.valueDifferences(now, e.followsClaim())) == 0:
 			return nil
 		}
@@ -143,6 +145,13 @@ func (e *Effect) isReversedBy(r Result) bool {
 	return (source == sourceOperator || e.ProviderRef() == "") && slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool {
 		return c.Outcome == events.OutcomeSucceeded && c.ProviderRef == r.ProviderRef
 	})
+}
+
+// isDeniedBy reports whether r names the reference of e's recorded success, which is still charged,
+// and gives another outcome.
+func (e *Effect) isDeniedBy(r Result) bool {
+	return r.ProviderRef != "" && r.ProviderRef == e.ProviderRef() && r.Outcome != events.OutcomeSucceeded &&
+		e.finalOutcome() == events.OutcomeSucceeded && !isZeroCost(e.currentCost())
 }
 
 // followsClaim reports whether an earlier attempt of e's step was claimed.

@@ -111,6 +111,20 @@ func TestReturnOfAContradictingPaymentIsAnAlarm(t *testing.T) {
 	}
 }
 
+func TestReturnAfterALateDeclineIsAnAlarm(t *testing.T) {
+	w := newRetryFixture(t)
+	id := w.submitAndClaim()
+	w.report(id, events.OutcomeSucceeded, "a", 60)
+	w.report(id, events.OutcomeFailed, "", 0)
+	mustSucceed(t, w.acknowledge(id))
+	for range 2 {
+		w.report(id, events.OutcomeFailed, "a", 0)
+	}
+	if got := w.view(id).ContradictionsOpen; got != 1 {
+		t.Errorf("%d contradictions are open, want 1", got)
+	}
+}
+
 func TestOpenContradictionIsNotCollected(t *testing.T) {
 	w := newRetryFixture(t)
 	id := w.submitAndClaim()
@@ -171,19 +185,33 @@ func TestCompletionSettlesItsStatedCost(t *testing.T) {
 	}
 }
 
-func TestResultOfEarlierAttemptsJobDoesNotCompleteTheLaterOne(t *testing.T) {
-	w := retryFixture{rehearsal.New(), t}
-	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.RetryingCharge().Text + `secrets: [HOOK]
+func TestResultOfEarlierRequestsJobDoesNotCompleteTheLaterOne(t *testing.T) {
+	for name, acceptLaterJob := range map[string]func(retryFixture) events.EffectID{
+		"retry": func(w retryFixture) events.EffectID {
+			w.addRateLimitedAttempt()
+			return w.acceptJob(w.submitAndClaim())
+		},
+		"resubmission": func(w retryFixture) events.EffectID {
+			id := w.submitAndClaim()
+			w.report(id, events.OutcomeUnknown, "", -1)
+			w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
+			end := w.End(id, events.OutcomeSucceeded, false)
+			end.Result.Means, end.Result.ProviderRef = events.MeansAccepted, "job_2"
+			return w.mustDo(end)
+		},
+	} {
+		w := retryFixture{rehearsal.New(), t}
+		w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.RetryingCharge().Text + `secrets: [HOOK]
 webhook:
   verify: {scheme: stripe, secret: HOOK}
   key: request.json.key
   rules: [{when: request.json.failed, outcome: failed, final: true}]
 `)})
-	w.addRateLimitedAttempt()
-	id := w.acceptJob(w.submitAndClaim())
-	w.mustDo(aggregate.ReportWebhook{EffectID: id, Result: aggregate.Result{Outcome: events.OutcomeFailed, ProviderRef: "job_1", Cost: usdCents(0)}})
-	if v := w.view(id); v.Completion != nil || v.ContradictionsOpen != 1 {
-		t.Errorf("completion = %+v with %d open contradictions, want no completion and one contradiction", v.Completion, v.ContradictionsOpen)
+		id := acceptLaterJob(w)
+		w.mustDo(aggregate.ReportWebhook{EffectID: id, Result: aggregate.Result{Outcome: events.OutcomeFailed, ProviderRef: "job_1", Cost: usdCents(0)}})
+		if v := w.view(id); v.Completion != nil || v.ContradictionsOpen != 1 {
+			t.Errorf("%s: completion = %+v with %d open contradictions, want no completion and one contradiction", name, v.Completion, v.ContradictionsOpen)
+		}
 	}
 }
 
