@@ -55,7 +55,7 @@ func TestFormat2StaysReadable(t *testing.T) {
 // TestFormat3StaysReadable checks that a log in format 3 uses only the events and fields that
 // version 0.3.0 understands.
 func TestFormat3StaysReadable(t *testing.T) {
-	checkFormatStaysReadable(t, 3, events.TypeLedgerRecovered, events.TypeKeyChanged)
+	checkFormatStaysReadable(t, 3, events.TypeLedgerRecovered, events.TypeKeyChanged, events.TypeArchived, events.TypeTokenAdded, events.TypeTokenRemoved)
 }
 
 // checkFormatStaysReadable validates random logs in the given format against that format's released
@@ -69,6 +69,9 @@ func checkFormatStaysReadable(t *testing.T, format int, absent ...events.Type) {
 		w := rehearsal.Walker{World: rehearsal.NewInFormat(format)}
 		w.Pick = pick
 		w.Calm = w.Pick(4) > 0
+		if w.Controls = format >= 3 && w.Pick(2) == 0; w.Controls {
+			w.AddControls()
+		}
 		for range 20 + w.Pick(250) {
 			w.Step()
 		}

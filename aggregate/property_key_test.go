@@ -36,6 +36,8 @@ type trackedBill struct {
 	pending     bool           // the effect is an accepted job that has not completed
 	succeeded   bool
 	resubmitted bool
+	sent        bool
+	unapplied   bool // some evidence could not be applied
 }
 
 func newKeyChecker(seen map[string]int) *keyChecker {
@@ -92,7 +94,7 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 	case events.Admitted:
 		k.checkAdmission(t, ev, b)
 	case events.Dispatched:
-		if b.business == "" && k.kind(b.version) != billHasNoKey {
+		if b.sent = true; b.business == "" && k.kind(b.version) != billHasNoKey {
 			t.Fatalf("%s is claimed without a key, although its operation has one", ev.EffectID)
 		}
 		for id, rival := range k.otherKeyHolders(b, ev.Time) {
@@ -107,7 +109,14 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 			}
 		}
 	case events.Unknown:
-		b.possible = true
+		b.possible, b.sent = true, true
+	case events.EvidenceUnapplied:
+		if b.unapplied = true; b.sent && !b.possible {
+			b.possible, b.disputedAt, b.until = true, k.clock, 0
+			if d.Cause != events.UnappliedCollected {
+				b.recordOutcome(k, ev.Time, "", false)
+			}
+		}
 	case events.Settled:
 		if d.Reason == events.ReasonDuplicate {
 			k.seen["ended by a contradiction"]++
@@ -171,7 +180,7 @@ func (b *trackedBill) recordOutcome(k *keyChecker, at events.Instant, o events.O
 			b.until = at.Add(rehearsal.BillWithin)
 		}
 	}
-	if b.disputedAt == 0 && (o == events.OutcomeNoEffect || o == events.OutcomeFailed && free) {
+	if b.disputedAt == 0 && !b.unapplied && (o == events.OutcomeNoEffect || o == events.OutcomeFailed && free) {
 		b.possible = false
 	}
 }

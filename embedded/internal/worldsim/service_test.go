@@ -88,7 +88,7 @@ func (w *world) execute(d *departure) response {
 		w.count(keyReplayed)
 		return respond(http.StatusOK, c.describe())
 	}
-	refusal := int64(0)
+	var refusal int64
 	switch {
 	case w.strikes(rateLimit):
 		refusal = http.StatusTooManyRequests
