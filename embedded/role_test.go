@@ -38,6 +38,7 @@ func (r *fixture) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]an
 		wire.EffectAcknowledge: wire.EffectReasonRequest{EffectID: lost.EffectID, Reason: "test"},
 		wire.EffectReconcile:   wire.ReconcileRequest{EffectID: lost.EffectID},
 		wire.EffectSettle:      wire.SettleRequest{EffectID: lost.EffectID, Outcome: events.OutcomeFailed, Evidence: operatorEvidence},
+		wire.EffectCorrect:     wire.CorrectRequest{EffectID: held.EffectID, Cost: events.Amounts{"usd_cents": 0}, Evidence: operatorEvidence},
 		wire.PermitPending:     wire.PendingRequest{},
 		wire.PermitApprove:     r.newSignedDecision("approver", waits.EffectID, p.Statement),
 		wire.PermitDeny:        r.newSignedDecision("approver", waits.EffectID, p.DenyStatement),
@@ -83,7 +84,7 @@ func TestVerbsAreRestrictedByRole(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newApprovalFixture(t, s, 100_000)
-	r.writeFile("policy.cedar", largeChargePolicy+`permit (principal, action in [Action::"settle", Action::"acknowledge"], resource);`)
+	r.writeFile("policy.cedar", largeChargePolicy+`permit (principal, action in [Action::"settle", Action::"correct", Action::"acknowledge"], resource);`)
 	r.reload()
 	s.setHandler(dropConnection)
 	lost, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "lost", 6), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
