@@ -25,7 +25,7 @@ var roleMatrix = map[wire.Verb]string{
 	wire.LedgerPause: "O", wire.LedgerResume: "O", wire.LedgerReport: "OU",
 	wire.ArchiveRun: "O", wire.ArchiveStatus: "OU",
 	wire.PermitPending: "A", wire.PermitApprove: "A", wire.PermitDeny: "A", wire.PermitRevoke: "O",
-	wire.EffectReconcile: "O", wire.EffectSettle: "O", wire.EffectAcknowledge: "O", wire.PayloadShred: "O", wire.LedgerUsage: "OU",
+	wire.EffectReconcile: "O", wire.EffectSettle: "O", wire.EffectCorrect: "O", wire.EffectAcknowledge: "O", wire.PayloadShred: "O", wire.LedgerUsage: "OU",
 	wire.EffectResponse: "PO", wire.RunCancel: "P", wire.RunFinish: "P", wire.RunGet: "POU",
 	wire.ProofInclusion: "POAU", wire.ProofConsistency: "OU",
 	wire.DenialsRead: "OU", wire.OperationList: "POAUE", wire.LedgerStatus: "POAUE",
