@@ -206,9 +206,10 @@ func TestExportSpendingInBrowser(t *testing.T) {
 	b.click(`//a[.="Zürich"]`)
 	b.run(chromedp.Click("#download"))
 	for deadline := time.Now().Add(waitTimeout); ; wait.For(t.Context(), 20*time.Millisecond) {
-		// The browser renames the file when the download is complete.
+		// The browser reserves the name with an empty file, which it replaces when the download is complete.
 		files, _ := filepath.Glob(filepath.Join(downloads, "spend_Z*rich_2026-01-01_2026-01-31_by_day_operation.csv"))
-		if len(files) == 0 && time.Now().Before(deadline) {
+		isEmpty := func(file string) bool { info, err := os.Stat(file); return err != nil || info.Size() == 0 }
+		if (len(files) == 0 || isEmpty(files[0])) && time.Now().Before(deadline) {
 			continue
 		}
 		if len(files) != 1 {
