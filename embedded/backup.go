@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/wait"
@@ -23,9 +24,9 @@ import (
 
 // Names of the files in a backup directory.
 const (
-	backupLogFile      = "log.jsonl"
-	backupPayloadsFile = "payloads.jsonl"
-	backupRequestsFile = "requests.jsonl"
+	backupLogFile      = backupstore.LogFile
+	backupPayloadsFile = backupstore.PayloadsFile
+	backupRequestsFile = backupstore.RequestsFile
 )
 
 // backupScrubInterval is how often the files of a backup are checked even if they seem unmodified.
@@ -231,11 +232,18 @@ func (b *backup) readMessages(ctx context.Context, name string, from uint64) (al
 // those streams were missing. Payloads are published immediately, whereas requests are saved to a
 // file for the next leader to submit.
 func (rec *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStream) error {
+	if rec.backupDir == "" {
+		return nil
+	}
+	store, err := backupstore.Open(rec.backupDir)
+	if err != nil {
+		return err
+	}
 	for stream, restore := range map[string]func() (int, error){
-		wire.PayloadStream: func() (int, error) { return rec.restorePayloads(ctx, js) },
-		wire.RequestStream: rec.restoreRequests,
+		wire.PayloadStream: func() (int, error) { return restorePayloads(ctx, store, js) },
+		wire.RequestStream: func() (int, error) { return rec.restoreRequests(ctx, store) },
 	} {
-		if rec.backupDir == "" || !slices.Contains(rec.recreated, stream) {
+		if !slices.Contains(rec.recreated, stream) {
 			continue
 		}
 		n, err := restore()
@@ -249,8 +257,8 @@ func (rec *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStre
 	return nil
 }
 
-func (rec *recovery) restorePayloads(ctx context.Context, js jetstream.JetStream) (n int, err error) {
-	_, err = archive.ReadMessages(filepath.Join(rec.backupDir, backupPayloadsFile), func(m archive.Message) error {
+func restorePayloads(ctx context.Context, store backupstore.Store, js jetstream.JetStream) (n int, err error) {
+	err = store.Payloads(ctx, func(m archive.Message) error {
 		_, err := js.PublishMsg(ctx, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
 		var refused *jetstream.APIError
 		if errors.As(err, &refused) && refused.ErrorCode == errCodeSubjectExists {
@@ -263,9 +271,9 @@ func (rec *recovery) restorePayloads(ctx context.Context, js jetstream.JetStream
 	return n, err
 }
 
-func (rec *recovery) restoreRequests() (int, error) {
+func (rec *recovery) restoreRequests(ctx context.Context, store backupstore.Store) (int, error) {
 	var waiting []archive.Message
-	_, err := archive.ReadMessages(filepath.Join(rec.backupDir, backupRequestsFile), func(m archive.Message) error { waiting = append(waiting, m); return nil })
+	err := store.Requests(ctx, func(m archive.Message) error { waiting = append(waiting, m); return nil })
 	if err != nil || len(waiting) == 0 {
 		return 0, err
 	}

@@ -52,6 +52,18 @@ func Open(file string) (*Reader, error) {
 	return r, nil
 }
 
+// NewReader returns a reader of a log that has the given number of entries. The `next` function
+// returns the stored bytes of each entry in a newly allocated slice, and then [io.EOF].
+// [Reader.Close] calls `release`, unless it is nil. Progress is measured in entries.
+func NewReader(entries uint64, next func() ([]byte, error), release func()) *Reader {
+	r := &Reader{read: &countingReader{}, size: int64(entries), close: release}
+	r.next = func() ([]byte, error) {
+		r.read.n++
+		return next()
+	}
+	return r
+}
+
 func openFile(name string) (*Reader, error) {
 	f, err := os.Open(name)
 	if err != nil {

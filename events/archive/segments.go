@@ -201,13 +201,7 @@ func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 		return nil, fmt.Errorf("%w: manifest %s was altered or was signed with a different key; try the other keys listed by "+
 			"\"effectd keys\"", checkpoint.ErrInvalid, manifestPath(dir, m.First))
 	}
-	r := &Reader{read: &countingReader{}, size: int64(m.Last)}
-	next := NewSegments(dir).newEntryIterator(m.Event(dir), m.Last)
-	r.next = func() ([]byte, error) {
-		r.read.n++ // for an archive, progress is measured in entries rather than bytes
-		return next()
-	}
-	return r, nil
+	return NewReader(m.Last, NewSegments(dir).newEntryIterator(m.Event(dir), m.Last), nil), nil
 }
 
 // newEntryIterator returns a function that yields entries 1 through `last`, followed by io.EOF.

@@ -1,0 +1,120 @@
+package backupstore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/atomicfile"
+)
+
+// Names of the files in a backup directory.
+const (
+	LogFile      = "log.jsonl"
+	PayloadsFile = "payloads.jsonl"
+	RequestsFile = "requests.jsonl"
+)
+
+// A directory is a [Store] in the file system.
+type directory string
+
+func (d directory) path(name string) string { return filepath.Join(string(d), name) }
+
+// statLog returns an error unless the directory contains a log file that is not empty.
+func (d directory) statLog() (fs.FileInfo, error) {
+	info, err := os.Stat(d.path(LogFile))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, fmt.Errorf("%w in %s: %s does not exist", ErrAbsent, d, LogFile)
+	case err != nil:
+		return nil, unreachable(err)
+	case !info.Mode().IsRegular():
+		return nil, damaged(fmt.Errorf("%s is not a regular file", d.path(LogFile)))
+	case info.Size() == 0:
+		return nil, fmt.Errorf("%w in %s: %s is empty", ErrAbsent, d, LogFile)
+	}
+	return info, nil
+}
+
+// maxTailBytes is more than the size of an entry and an incomplete line that follows it.
+const maxTailBytes = 32 << 20
+
+func (d directory) End(context.Context) (End, error) {
+	info, err := d.statLog()
+	if err != nil {
+		return End{}, err
+	}
+	f, err := os.Open(d.path(LogFile))
+	if err != nil {
+		return End{}, unreachable(err)
+	}
+	defer f.Close()
+	for size := int64(32 << 10); size <= maxTailBytes; size *= 4 {
+		tail := make([]byte, min(size, info.Size()))
+		if _, err := f.ReadAt(tail, info.Size()-int64(len(tail))); err != nil {
+			return End{}, unreachable(fmt.Errorf("read %s: %w", f.Name(), err))
+		}
+		end := bytes.LastIndexByte(tail, '\n') // an incomplete last line is still being written
+		begin := bytes.LastIndexByte(tail[:max(end, 0)], '\n') + 1
+		if begin == 0 && size < info.Size() {
+			continue
+		}
+		if end < 0 {
+			return End{}, fmt.Errorf("%w in %s: %s has no complete entry", ErrAbsent, d, LogFile)
+		}
+		if h := archive.HeaderOf(tail[begin:end]); h.Seq > 0 {
+			return End{LedgerID: h.LedgerID, Seq: h.Seq, SHA256: events.DigestBytes(tail[begin:end]), Time: h.Time, Written: info.ModTime()}, nil
+		}
+		break
+	}
+	return End{}, damaged(fmt.Errorf("the last line of %s is not an entry", f.Name()))
+}
+
+func (d directory) Log(context.Context) (*archive.Reader, error) {
+	if _, err := d.statLog(); err != nil {
+		return nil, err
+	}
+	log, err := archive.Open(d.path(LogFile))
+	return log, unreachable(err)
+}
+
+func (d directory) Payloads(_ context.Context, use func(archive.Message) error) error {
+	return d.readMessages(PayloadsFile, use)
+}
+
+func (d directory) Requests(_ context.Context, use func(archive.Message) error) error {
+	return d.readMessages(RequestsFile, use)
+}
+
+func (d directory) readMessages(name string, use func(archive.Message) error) error {
+	var refused error
+	_, err := archive.ReadMessages(d.path(name), func(m archive.Message) error { refused = use(m); return refused })
+	switch {
+	case refused != nil:
+		return err
+	case errors.Is(err, archive.ErrDamaged):
+		return damaged(err)
+	}
+	return unreachable(err)
+}
+
+func (d directory) Keyring(context.Context) ([]byte, error) {
+	keyring, err := os.ReadFile(d.path(keyringName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, noKeyringError{string(d)}
+	}
+	return keyring, unreachable(err)
+}
+
+func (d directory) WriteKeyring(_ context.Context, keyring []byte) error {
+	if _, err := os.Stat(string(d)); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w in %s: the directory does not exist", ErrAbsent, d)
+	}
+	return unreachable(atomicfile.Write(d.path(keyringName), keyring, 0o600))
+}

@@ -1,0 +1,24 @@
+// Package backupstore reads a ledger's backup from a directory or from object storage, and writes
+// it to object storage.
+//
+//	directory   log.jsonl, payloads.jsonl, requests.jsonl, keyring.json
+//	s3://…      log/RANK_GENERATION_FIRST-LAST_TIME_LEDGER_DIGEST.jsonl.zst
+//	            payloads/GENERATION/FIRST-LAST_DIGEST.jsonl
+//	            requests/GENERATION/REVISION_DIGEST.jsonl
+//	            keyring.json
+//
+// The objects have the following invariants:
+//
+//	B1  Each generation is a whole backup that begins at entry 1. A writer changes only the
+//	    objects of its own generation.
+//	B2  A name determines its object's contents, so two writers cannot overwrite each other. The
+//	    name of a log object describes its last entry, and the newest log object sorts first.
+//	B3  A generation is ignored until it has caught up with the log once. The log objects that
+//	    are written before then are marked as partial.
+//	B4  Payloads are written before the log that refers to them. The queue is read before the end
+//	    of the log is chosen, and replaces an earlier queue only after the log has been written.
+//	B5  An object is deleted only after its replacement has been listed. Readers accept objects
+//	    that overlap, so a writer can be killed at any point.
+//	B6  A writer lists the log's objects before and after it writes, and stops if one of them ends
+//	    in an entry that its own log does not have.
+package backupstore

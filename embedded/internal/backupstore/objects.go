@@ -1,0 +1,263 @@
+package backupstore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/objectstore"
+)
+
+// objects is a [Store] in object storage.
+type objects struct{ bucket *objectstore.Bucket }
+
+// maxRelistings limits how often a reader lists the objects again in a row, because a running
+// writer has replaced the one that it was about to read.
+const maxRelistings = 8
+
+func (s objects) End(ctx context.Context) (End, error) {
+	for after := ""; ; {
+		page, err := s.bucket.List(ctx, logPrefix, after, 16)
+		if err != nil {
+			return End{}, unreachable(err)
+		}
+		if len(page) == 0 && after == "" {
+			return End{}, fmt.Errorf("%w in %s: the prefix has no objects of a log", ErrAbsent, s.bucket.URL(""))
+		}
+		if len(page) == 0 {
+			return End{}, fmt.Errorf("%w in %s: no backup has been completed there", ErrAbsent, s.bucket.URL(""))
+		}
+		// A partial object is normally the newest of an unfinished generation. The writer that
+		// finished the generation may have been behind it, so the generation is searched.
+		for _, listed := range page {
+			if o, ok := parseLogObject(listed); ok && !o.partial {
+				return o.End, nil
+			}
+		}
+		after = page[len(page)-1].Name
+	}
+}
+
+func (s objects) listLog(ctx context.Context, generation events.Instant) (all []logObject, err error) {
+	listed, err := s.bucket.List(ctx, logPrefixOf(generation), "", 0)
+	for _, l := range listed {
+		if o, ok := parseLogObject(l); ok {
+			all = append(all, o)
+		}
+	}
+	return all, unreachable(err)
+}
+
+// get reads an object that has been listed. If it is gone, the error matches [fs.ErrNotExist].
+func (s objects) get(ctx context.Context, name string) ([]byte, error) {
+	body, err := s.bucket.Get(ctx, name)
+	return body, unreachable(err)
+}
+
+func (s objects) alteredError(name string) error {
+	return damaged(fmt.Errorf("object %s was altered", s.bucket.URL(name)))
+}
+
+// readLogObject returns the contents of an object after it has verified every entry.
+func (s objects) readLogObject(ctx context.Context, o logObject) ([]byte, error) {
+	body, err := s.get(ctx, o.name())
+	if err != nil {
+		return nil, err
+	}
+	lines, err := newLineReader(body)
+	if err != nil {
+		return nil, err
+	}
+	defer lines.close()
+	for seq, prev := o.first, events.Digest(""); ; seq++ {
+		line, err := lines.next()
+		if errors.Is(err, io.EOF) && seq == o.Seq+1 && prev == o.SHA256 {
+			return body, nil
+		}
+		if h := archive.HeaderOf(line); err != nil || h.Seq != seq || prev != "" && h.Prev != prev {
+			return nil, s.alteredError(o.name())
+		}
+		prev = events.DigestBytes(line)
+	}
+}
+
+func (s objects) Log(ctx context.Context) (*archive.Reader, error) {
+	end, err := s.End(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c := &logCursor{store: s, end: end}
+	if err := c.list(ctx); err != nil {
+		return nil, err
+	}
+	return archive.NewReader(end.Seq, func() ([]byte, error) { return c.next(ctx) }, c.closeObject), nil
+}
+
+// A logCursor reads the entries of one generation up to a given end.
+type logCursor struct {
+	store  objects
+	end    End
+	needed []logObject
+	// ends holds the digest that each listed object claims for its last entry.
+	ends map[uint64][]logObject
+
+	last  uint64      // the last entry that was returned
+	lines *lineReader // the open object, or nil
+	at    uint64      // the entry that `lines` returns next
+}
+
+func (c *logCursor) list(ctx context.Context) error {
+	all, err := c.store.listLog(ctx, c.end.Generation)
+	c.needed, _ = splitCovered(all)
+	c.ends = map[uint64][]logObject{}
+	for _, o := range all {
+		c.ends[o.Seq] = append(c.ends[o.Seq], o)
+	}
+	return err
+}
+
+func (c *logCursor) next(ctx context.Context) ([]byte, error) {
+	for c.last < c.end.Seq {
+		if c.lines == nil {
+			if err := c.openObject(ctx); err != nil {
+				return nil, err
+			}
+		}
+		line, err := c.lines.next()
+		if errors.Is(err, io.EOF) {
+			c.closeObject()
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if c.at++; c.at-1 <= c.last {
+			continue // the objects overlap
+		}
+		c.last++
+		for _, o := range c.ends[c.last] {
+			if o.SHA256 != events.DigestBytes(line) {
+				return nil, damaged(fmt.Errorf("object %s has another entry %d than the other objects, so two copies of the ledger "+
+					"have written to this backup", c.store.bucket.URL(o.name()), c.last))
+			}
+		}
+		return line, nil
+	}
+	return nil, io.EOF
+}
+
+// openObject opens the object that has the next entry.
+func (c *logCursor) openObject(ctx context.Context) (err error) {
+	for range maxRelistings {
+		i := slices.IndexFunc(c.needed, func(o logObject) bool { return o.Seq > c.last })
+		if i < 0 || c.needed[i].first > c.last+1 {
+			// A listing of several pages can miss an object that is compacted in the meantime.
+			err = damaged(fmt.Errorf("the object with entry %d is missing from %s", c.last+1, c.store.bucket.URL("")))
+		} else {
+			var body []byte
+			if body, err = c.store.readLogObject(ctx, c.needed[i]); err == nil {
+				c.at = c.needed[i].first
+				c.lines, err = newLineReader(body)
+			}
+			if !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+		if err := c.list(ctx); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+func (c *logCursor) closeObject() {
+	if c.lines != nil {
+		c.lines.close()
+		c.lines = nil
+	}
+}
+
+func (s objects) listMessages(ctx context.Context, prefix string) ([]objectstore.Object, error) {
+	listed, err := s.bucket.List(ctx, prefix, "", 0)
+	return slices.DeleteFunc(listed, func(o objectstore.Object) bool { return !messageNamePattern.MatchString(o.Name) }), unreachable(err)
+}
+
+func (s objects) readMessages(ctx context.Context, name string, use func(archive.Message) error) error {
+	body, err := s.get(ctx, name)
+	if err != nil {
+		return err
+	}
+	if !strings.HasSuffix(name, messageSuffix(body)) {
+		return s.alteredError(name)
+	}
+	for line := range bytes.Lines(body) {
+		var m archive.Message
+		if json.Unmarshal(line, &m) != nil {
+			return s.alteredError(name)
+		}
+		if err := use(m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readNewestGeneration reads the messages of the objects that `choose` selects from a listing.
+func (s objects) readNewestGeneration(ctx context.Context, prefixOf func(events.Instant) string,
+	choose func([]objectstore.Object) ([]objectstore.Object, error), use func(archive.Message) error) error {
+	end, err := s.End(ctx)
+	if err != nil {
+		return err
+	}
+	done := map[string]bool{}
+	for attempt := 1; ; attempt++ {
+		listed, err := s.listMessages(ctx, prefixOf(end.Generation))
+		if err == nil {
+			listed, err = choose(listed)
+		}
+		var refused error
+		for _, o := range listed {
+			if err == nil && !done[o.Name] {
+				err = s.readMessages(ctx, o.Name, func(m archive.Message) error { refused = use(m); return refused })
+				done[o.Name] = err == nil
+			}
+		}
+		if refused != nil || !errors.Is(err, fs.ErrNotExist) || attempt == maxRelistings {
+			return err
+		}
+	}
+}
+
+func (s objects) Payloads(ctx context.Context, use func(archive.Message) error) error {
+	return s.readNewestGeneration(ctx, payloadPrefixOf, func(all []objectstore.Object) ([]objectstore.Object, error) { return all, nil }, use)
+}
+
+func (s objects) Requests(ctx context.Context, use func(archive.Message) error) error {
+	return s.readNewestGeneration(ctx, requestPrefixOf, func(all []objectstore.Object) ([]objectstore.Object, error) {
+		if len(all) == 0 {
+			return nil, damaged(fmt.Errorf("the object with the queued requests is missing from %s", s.bucket.URL("")))
+		}
+		return all[len(all)-1:], nil
+	}, use)
+}
+
+func (s objects) Keyring(ctx context.Context) ([]byte, error) {
+	keyring, err := s.bucket.Get(ctx, keyringName)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, noKeyringError{s.bucket.URL("")}
+	}
+	return keyring, unreachable(err)
+}
+
+func (s objects) WriteKeyring(ctx context.Context, keyring []byte) error {
+	return unreachable(s.bucket.Put(ctx, keyringName, keyring))
+}

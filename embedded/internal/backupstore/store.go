@@ -1,0 +1,107 @@
+package backupstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/objectstore"
+)
+
+// Each failure of a [Store] matches one of these errors, except that an entry or callback can fail
+// for its own reasons.
+var (
+	// ErrAbsent means that the location holds no backup, or that the backup has no keyring.
+	ErrAbsent = errors.New("there is no backup")
+	// ErrUnreachable means that nothing is known about the backup, for example because the store
+	// did not respond, rejected the credentials or has no such bucket.
+	ErrUnreachable = errors.New("the backup is unreachable")
+	// ErrDamaged means that a part of the backup is missing or has been altered.
+	ErrDamaged = errors.New("the backup is damaged")
+)
+
+// A Store is the location of a backup. It never creates a directory or a bucket.
+type Store interface {
+	// End describes the last entry of the newest generation, in constant time.
+	End(ctx context.Context) (End, error)
+	// Log opens the log of the newest generation. The caller must close the reader.
+	Log(ctx context.Context) (*archive.Reader, error)
+	// Payloads calls `use` for each sealed payload. A payload may occur more than once.
+	Payloads(ctx context.Context, use func(archive.Message) error) error
+	// Requests calls `use` for each queued request, in order.
+	Requests(ctx context.Context, use func(archive.Message) error) error
+	// Keyring returns the encrypted keyring.
+	Keyring(ctx context.Context) ([]byte, error)
+	// WriteKeyring replaces the encrypted keyring atomically and durably.
+	WriteKeyring(ctx context.Context, keyring []byte) error
+}
+
+// An End describes the last entry in a backup, or in one of its objects.
+type End struct {
+	LedgerID events.LedgerID
+	Seq      uint64
+	SHA256   events.Digest
+	Time     events.Instant
+	// Generation is recorded only in object storage, and is 0 in a directory.
+	Generation events.Instant
+	// Written is when the file or object was last written, by the clock of the store.
+	Written time.Time
+}
+
+const keyringName = "keyring.json"
+
+// Open returns the store at a directory or an s3:// URL. It does not access the store.
+func Open(location string) (Store, error) {
+	if !objectstore.IsURL(location) {
+		return directory(location), nil
+	}
+	b, err := objectstore.Open(location)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	return objects{b}, nil
+}
+
+// Entries calls `use` for each entry of a backup's log, in order.
+func Entries(ctx context.Context, s Store, use func(events.Stored) error) error {
+	log, err := s.Log(ctx)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	for ctx.Err() == nil {
+		entry, err := log.Entry()
+		var distrust *eventlog.Distrust
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil
+		case errors.As(err, &distrust) && !distrust.Newer:
+			return damaged(err)
+		case err != nil:
+			return err
+		}
+		if err := use(entry); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+func unreachable(cause error) error {
+	if cause == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", ErrUnreachable, cause)
+}
+
+func damaged(cause error) error { return fmt.Errorf("%w: %w", ErrDamaged, cause) }
+
+type noKeyringError struct{ location string }
+
+func (e noKeyringError) Error() string { return "the backup in " + e.location + " has no keyring" }
+func (noKeyringError) Unwrap() error   { return ErrAbsent }

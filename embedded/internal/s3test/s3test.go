@@ -1,0 +1,196 @@
+// Package s3test provides S3 buckets in memory, into which tests can inject faults. It does not
+// check signatures; the tests against MinIO do.
+package s3test
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/xml"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// A Fault is what happens to one request.
+type Fault int
+
+// The faults that a [Bucket] can inject.
+const (
+	None         Fault = iota
+	Fail               // The request has no effect, and gets a server error.
+	Full               // The request has no effect, because the store is full.
+	LoseResponse       // The request takes effect, and then the connection is closed.
+)
+
+// A Bucket is a bucket in memory. It ignores the conditions of writes, as some stores do.
+type Bucket struct {
+	// URL is the location of a prefix in the bucket. All names are relative to it.
+	URL string
+
+	mu       sync.Mutex
+	objects  map[string]object
+	fault    func(method, name string) Fault
+	requests int
+}
+
+type object struct {
+	body     []byte
+	modified time.Time
+}
+
+const prefix = "ledger/"
+
+var (
+	buckets sync.Map
+	count   atomic.Int64
+)
+
+// start starts the one server of this process, because the environment can name only one endpoint.
+var start = sync.OnceValue(func() error {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		name, key, _ := strings.Cut(r.URL.Path[1:], "/")
+		if b, found := buckets.Load(name); found {
+			b.(*Bucket).serve(w, r, strings.TrimPrefix(key, prefix))
+		} else {
+			refuse(w, http.StatusNotFound, "NoSuchBucket")
+		}
+	}))
+	for name, value := range map[string]string{"AWS_ENDPOINT_URL": server.URL, "AWS_ENDPOINT_URL_S3": server.URL, "AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test", "AWS_SESSION_TOKEN": ""} {
+		if err := os.Setenv(name, value); err != nil {
+			return err
+		}
+	}
+	return nil
+})
+
+// New returns an empty bucket, and points the AWS_* variables of the process at its server.
+func New(t testing.TB) *Bucket {
+	t.Helper()
+	if err := start(); err != nil {
+		t.Fatal(err)
+	}
+	name := fmt.Sprintf("bucket-%d", count.Add(1))
+	b := &Bucket{URL: "s3://" + name + "/" + strings.TrimSuffix(prefix, "/"), objects: map[string]object{}}
+	buckets.Store(name, b)
+	t.Cleanup(func() { buckets.Delete(name) })
+	return b
+}
+
+// Inject sets the function that chooses the fault for each request, or removes it if f is nil. The
+// name is empty for a listing. Calls of f are serialized, and f must not use the bucket.
+func (b *Bucket) Inject(f func(method, name string) Fault) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.fault = f
+}
+
+// Requests returns the number of requests so far.
+func (b *Bucket) Requests() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.requests
+}
+
+// Objects returns a copy of the objects whose names begin with the given prefix.
+func (b *Bucket) Objects(prefix string) map[string][]byte {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	all := map[string][]byte{}
+	for name, o := range b.objects {
+		if strings.HasPrefix(name, prefix) {
+			all[name] = bytes.Clone(o.body)
+		}
+	}
+	return all
+}
+
+// Set replaces an object, or deletes it if body is nil.
+func (b *Bucket) Set(name string, body []byte) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.objects[name] = (object{body, time.Now()}); body == nil {
+		delete(b.objects, name)
+	}
+}
+
+func refuse(w http.ResponseWriter, status int, code string) {
+	w.Header().Set("Connection", "close")
+	w.WriteHeader(status)
+	_, _ = fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", code)
+}
+
+func (b *Bucket) serve(w http.ResponseWriter, r *http.Request, name string) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		panic(http.ErrAbortHandler)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.requests++
+	fault := None
+	if b.fault != nil {
+		fault = b.fault(r.Method, name)
+	}
+	if fault == LoseResponse {
+		w = httptest.NewRecorder()
+		defer panic(http.ErrAbortHandler)
+	}
+	o, found := b.objects[name]
+	switch {
+	case fault == Fail:
+		refuse(w, http.StatusServiceUnavailable, "SlowDown")
+	case fault == Full:
+		refuse(w, http.StatusInsufficientStorage, "XMinioStorageFull")
+	case name == "":
+		b.list(w, r)
+	case r.Method == http.MethodPut:
+		b.objects[name] = object{body, time.Now()}
+	case r.Method == http.MethodDelete:
+		delete(b.objects, name)
+	case !found:
+		refuse(w, http.StatusNotFound, "NoSuchKey")
+	default:
+		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(o.body))
+	}
+}
+
+func (b *Bucket) list(w http.ResponseWriter, r *http.Request) {
+	type entry struct {
+		Key, ETag    string
+		Size         int
+		LastModified time.Time
+	}
+	var page struct {
+		XMLName               xml.Name `xml:"ListBucketResult"`
+		Contents              []entry
+		IsTruncated           bool
+		NextContinuationToken string
+	}
+	q := r.URL.Query()
+	limit, err := strconv.Atoi(q.Get("max-keys"))
+	if err != nil {
+		limit = 1000
+	}
+	for _, name := range slices.Sorted(maps.Keys(b.objects)) {
+		key, o := prefix+name, b.objects[name]
+		if !strings.HasPrefix(key, q.Get("prefix")) || key <= max(q.Get("start-after"), q.Get("continuation-token")) {
+			continue
+		}
+		if len(page.Contents) == limit {
+			page.IsTruncated, page.NextContinuationToken = true, page.Contents[limit-1].Key
+			break
+		}
+		page.Contents = append(page.Contents, entry{key, fmt.Sprintf("%x", sha256.Sum256(o.body)), len(o.body), o.modified})
+	}
+	_ = xml.NewEncoder(w).Encode(page) // the client reports a truncated listing
+}
