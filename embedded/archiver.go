@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
@@ -107,6 +108,9 @@ func (a *archiver) batchingDelay() time.Duration {
 func (a *archiver) run(ctx context.Context) {
 	defer a.reportResult(nil)
 	interval := min(a.batchingDelay()/4, time.Second)
+	if objectstore.IsURL(a.config.Dir) { // each pass sends requests, which are billed
+		interval = min(a.batchingDelay()/4, 30*time.Second)
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -186,8 +190,10 @@ func (a *archiver) runPass(ctx context.Context, due, cutoff events.Instant) erro
 			return err
 		}
 		newest = m.Event(a.config.Dir)
-		if err := atomicfile.Sync(a.config.Dir); err != nil { // makes the manifest durable
-			return err
+		if !objectstore.IsURL(a.config.Dir) {
+			if err := atomicfile.Sync(a.config.Dir); err != nil { // makes the manifest durable
+				return err
+			}
 		}
 		if err = a.ledger.DoSystem(ctx, aggregate.RecordArchived{Segment: newest}); err == nil {
 			err = archive.RemoveAttempts(a.config.Dir, m)
@@ -215,6 +221,12 @@ func checkArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, n
 	case !stream.Purgeable:
 		return wire.NewError(wire.Unsupported, "archiving has not been enabled for this ledger; stop all nodes and run effectd archive enable")
 	}
+	if objectstore.IsURL(c.Dir) {
+		if newest.Last == 0 {
+			return checkBucket(c.Dir)
+		}
+		return archive.Walk(c.Dir, newest, newest.Last, func(*archive.Manifest) error { return nil })
+	}
 	info, err := os.Stat(c.Dir)
 	if err == nil && !info.IsDir() {
 		err = fmt.Errorf("%s is not a directory", c.Dir)
@@ -229,6 +241,18 @@ func checkArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, n
 	return archive.Walk(c.Dir, newest, newest.Last, func(*archive.Manifest) error { return nil })
 }
 
+// checkBucket returns an error unless the objects at an s3:// URL can be listed.
+func checkBucket(url string) error {
+	b, err := objectstore.Open(url)
+	if err == nil {
+		_, err = b.List(context.Background(), "", "", 1)
+	}
+	if err != nil {
+		return fmt.Errorf("the archive is unavailable: %w", err)
+	}
+	return nil
+}
+
 // nextSegment returns the manifest of the segment that follows `newest`, or nil if no entries are
 // due for archiving. The returned segment has been verified, it ends at or before `head`, and its
 // entries have been copied to the feed and the backup.
@@ -240,6 +264,9 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 	// the startup check missed this because the directory was unreadable (invariant M12)
 	if errors.Is(err, eventlog.ErrUntrusted) {
 		a.ledger.Distrust(err.Error())
+		return nil, err
+	}
+	if errors.Is(err, objectstore.ErrUnavailable) {
 		return nil, err
 	}
 	if m != nil || !errors.Is(err, os.ErrNotExist) {

@@ -47,6 +47,7 @@ type backup struct {
 	logger   *slog.Logger
 	log      logReader
 	js       jetstream.JetStream
+	objects  *objectBackup // nil unless dir is an s3:// URL
 
 	writing  sync.Mutex // guards the fields below, except for failure
 	scrubbed time.Time  // when the file stamps were last reset, to force a full check
@@ -100,6 +101,9 @@ func (b *backup) update(ctx context.Context) error {
 }
 
 func (b *backup) write(ctx context.Context) error {
+	if b.objects != nil {
+		return b.objects.write(ctx)
+	}
 	if err := os.MkdirAll(b.dir, 0o700); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/projector/anchor"
 )
 
@@ -74,6 +75,9 @@ func EnableArchive(ctx context.Context, opts Options) (m Migration, err error) {
 func makeArchiveDir(dir string, stream eventlog.Status) error {
 	if dir == "" || stream.FirstSeq > 1 {
 		return nil
+	}
+	if objectstore.IsURL(dir) {
+		return checkBucket(dir)
 	}
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return fmt.Errorf("create the archive directory: %w", err)

@@ -176,6 +176,7 @@ func (n *Node) startFollowers(ctx context.Context) {
 		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })
 	if c := n.dir.config; c.Backup != "" {
 		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js}
+		n.backup.objects = n.newObjectBackup(n.backup)
 		n.spawn(ctx, n.backup.run)
 	}
 }
@@ -238,6 +239,9 @@ func (n *Node) servePeers(ctx context.Context) {
 // stops accepting requests, stops the dispatcher, and finally stops the writer (invariant M6). Stop
 // returns once everything has been written to disk, or when ctx is canceled.
 func (n *Node) Stop(ctx context.Context) error {
+	if n.backup != nil && n.backup.objects != nil && n.ledger.IsLeader() {
+		n.backup.objects.ledAtStop.Store(true)
+	}
 	n.member.HandOver(ctx)
 	n.stopLeading()
 	<-n.leadingDone

@@ -105,6 +105,8 @@ func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true, WrapUpperBound: 120}),
 		kong.ExplicitGroups(helpGroups()),
 		kong.Vars{"data": defaultDataDir},
+		kong.NamedMapper("location", locationMapper{}),
+		kong.NamedMapper("existinglocation", locationMapper{mustExist: true}),
 		kong.KindMapper(reflect.Int, intMapper{}),
 		kong.KindMapper(reflect.Int64, intMapper{}),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), durationMapper{}),

@@ -14,7 +14,7 @@ type joinCmd struct {
 	NATS string `name:"nats" required:"" placeholder:"URL" help:"NATS server that stores the log."`
 	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats server."`
 	natsFlags
-	Archive string `placeholder:"DIR" type:"existingdir" help:"Archive directory on this machine. The path is saved in effectd.yaml. Without this flag, the node reads from the directory recorded in the log, but does not archive entries."`
+	Archive string `placeholder:"DIR" type:"existinglocation" help:"Archive directory on this machine, or an s3:// URL. The value is saved in effectd.yaml. Without this flag, the node reads from the directory recorded in the log, but does not archive entries."`
 }
 
 // Run implements the command.

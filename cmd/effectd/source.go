@@ -16,7 +16,7 @@ type logSourceFlags struct {
 	Backup string `placeholder:"DIR" type:"path" xor:"taken" help:"Read the log from a backup created by \"nats backup stream\", instead of from a ledger."`
 	Export string `placeholder:"FILE" type:"path" xor:"taken" help:"Read the log from a file written by \"effectd export\", instead of from a ledger."`
 
-	ArchiveDir string `placeholder:"DIR" type:"path" help:"Directory to read archived entries from when using --nats or --backup (default: the directory recorded in the log)."`
+	ArchiveDir string `placeholder:"DIR" type:"location" help:"Directory or s3:// URL to read archived entries from when using --nats or --backup (default: the directory recorded in the log)."`
 }
 
 // open opens the source. The caller must close the result.

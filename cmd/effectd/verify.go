@@ -26,7 +26,8 @@ const codeUnreadable audit.Code = "ledger_untrusted"
 type verifyCmd struct {
 	logSourceFlags
 	signatureCheckFlags
-	Archive  string `placeholder:"DIR" type:"existingdir" xor:"taken" help:"Verify the segments in an archive directory instead of a ledger. Only --key is needed."`
+	From     string `placeholder:"URL" type:"location" xor:"taken" help:"Verify the continuous backup in a directory or at s3://BUCKET/PREFIX instead of a ledger."`
+	Archive  string `placeholder:"DIR" type:"existinglocation" xor:"taken" help:"Verify the segments in an archive directory or at an s3:// URL instead of a ledger. Only --key is needed."`
 	Anchor   string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor file, which is used to detect a truncated log (default: inside the data directory)."`
 	Verified string `placeholder:"DIR" type:"path" help:"Save progress in this directory, so that the next run checks only new entries."`
 	FromHead string `placeholder:"FILE|latest" help:"Like --head, but check only the entries added since you last verified this ledger. Progress is saved in the --verified directory (default: your cache directory)."`
@@ -110,8 +111,15 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 	return verify.Log(e.ctx, entries, o)
 }
 
-// openEntries opens the archive if --archive is set, and the regular entry source otherwise.
+// openEntries opens the source that the flags select.
 func (c *verifyCmd) openEntries(e *env) (*logsource.Entries, error) {
+	if c.From != "" {
+		log, err := embedded.OpenBackup(e.ctx, c.From)
+		if err != nil {
+			return nil, err
+		}
+		return logsource.FromFile(log), nil
+	}
 	if c.Archive == "" {
 		entries, err := c.open(e)
 		if c.ArchiveDir != "" && errors.Is(err, home.ErrNotLedger) {

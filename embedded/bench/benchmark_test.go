@@ -2,7 +2,9 @@ package bench
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -14,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/internal/s3test"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -145,7 +148,42 @@ func BenchmarkFeed(b *testing.B) { compareWithDefaults(b, embedded.Options{NoFee
 // does not.
 func BenchmarkMetrics(b *testing.B) { compareWithDefaults(b, embedded.Options{NoMetrics: true}) }
 
+// BenchmarkBackup is like BenchmarkFeed, but compares a ledger that has a backup in object storage
+// with one that has no backup. The backup is updated every 250 ms, so that it keeps up even in a
+// short round; choose a -benchtime at which a round takes several seconds. The store is a server in
+// this process, unless EFFECTD_BENCH_BACKUP is set to an s3:// URL and the AWS_* variables are set.
+func BenchmarkBackup(b *testing.B) {
+	compareRounds(b, func(b *testing.B, inFlight int, withBackup bool) roundResult {
+		if !withBackup {
+			return runRound(b, inFlight, embedded.Options{}, "")
+		}
+		location := os.Getenv("EFFECTD_BENCH_BACKUP")
+		if location == "" {
+			bucket := s3test.New(b)
+			defer bucket.Clear()
+			location = bucket.URL
+		}
+		location += "/" + rand.Text()
+		result := runRound(b, inFlight, embedded.Options{}, "backup: "+location+"\nbackup_every: 250ms\n")
+		log, err := embedded.OpenBackup(b.Context(), location)
+		if err != nil {
+			b.Fatal(err)
+		}
+		log.Close()
+		return result
+	})
+}
+
 func compareWithDefaults(b *testing.B, without embedded.Options) {
+	compareRounds(b, func(b *testing.B, inFlight int, withFeature bool) roundResult {
+		if withFeature {
+			return runRound(b, inFlight, embedded.Options{}, "")
+		}
+		return runRound(b, inFlight, without, "")
+	})
+}
+
+func compareRounds(b *testing.B, round func(b *testing.B, inFlight int, withFeature bool) roundResult) {
 	// Use the same GC target as the effectd command.
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	for _, n := range concurrencyLevels {
@@ -157,7 +195,7 @@ func compareWithDefaults(b *testing.B, without embedded.Options) {
 			for pair := range roundPairs {
 				var of [2]roundResult
 				for _, with := range [][]int{{0, 1}, {1, 0}}[pair%2] {
-					of[with] = runRound(b, n, []embedded.Options{without, {}}[with])
+					of[with] = round(b, n, with == 1)
 				}
 				rates = append(rates, of[0].elapsed.Seconds()/of[1].elapsed.Seconds())
 				spents = append(spents, of[1].spent.Seconds()/of[0].spent.Seconds())
@@ -186,8 +224,8 @@ type roundResult struct {
 }
 
 // runRound measures one ledger after a warm-up.
-func runRound(b *testing.B, inFlight int, without embedded.Options) (out roundResult) {
-	r, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), &ledgerPipeline{service: &stubAdapter{sent: func(events.EffectID) {}}, without: without})
+func runRound(b *testing.B, inFlight int, without embedded.Options, settings string) (out roundResult) {
+	r, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), &ledgerPipeline{service: &stubAdapter{sent: func(events.EffectID) {}}, without: without, settings: settings})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -47,6 +47,7 @@ type ledgerPipeline struct {
 	limits    []events.TaskLimit // the task's limits
 	operator  *client.Client
 	producers []*client.Client
+	settings  string           // additional lines of effectd.yaml
 	without   embedded.Options // features to disable; only NoFeed and NoMetrics are used
 }
 
@@ -72,7 +73,7 @@ func (lp *ledgerPipeline) open(ctx context.Context, data string) error {
 		sender.RootCAs = lp.web.roots
 		operationFile, adapter = lp.web.contract, sender
 	}
-	for name, text := range map[string]string{"effectd.yaml": unlimitedConfigYAML, "operations/charge.yaml": operationFile} {
+	for name, text := range map[string]string{"effectd.yaml": unlimitedConfigYAML + lp.settings, "operations/charge.yaml": operationFile} {
 		if err := os.WriteFile(filepath.Join(data, name), []byte(text), 0o600); err != nil {
 			return err
 		}

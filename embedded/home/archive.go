@@ -13,8 +13,8 @@ import (
 // ArchiveConfig configures the archive, which stores old entries that are moved out of the log's
 // stream.
 type ArchiveConfig struct {
-	// Dir is the directory that stores the segments. Every node must be able to read it. If Dir is
-	// empty, archiving is disabled.
+	// Dir is the directory or s3:// URL that stores the segments. Every node must be able to read
+	// it. If Dir is empty, archiving is disabled.
 	Dir string `yaml:"dir"`
 	// Keep is how long entries stay in the log's stream before they are archived (default 30 days).
 	Keep Retention `yaml:"keep"`

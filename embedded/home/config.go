@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/objectstore"
 )
 
 // Config is the content of effectd.yaml. [Config.WithDefaults] replaces zero values with defaults.
@@ -76,8 +77,8 @@ type Config struct {
 	// FailoverTimeout is how long the leader may be silent before a standby takes over (default 2
 	// s). The other inter-node timeouts scale with this value.
 	FailoverTimeout Duration `yaml:"failover_timeout"`
-	// Backup is the directory in which the node keeps a copy of the log, protected payloads and
-	// queued requests (default: none). The directory should be on another machine's disk.
+	// Backup is the directory or s3:// URL in which the node keeps a copy of the log, protected
+	// payloads and queued requests (default: none). A directory should be on another machine's disk.
 	// BackupEvery is the interval between backup updates (default 1 min).
 	Backup      string   `yaml:"backup"`
 	BackupEvery Duration `yaml:"backup_every"`
@@ -120,12 +121,12 @@ func (h *Home) LoadConfig() (Config, error) {
 	}
 	c, err := parseConfig(h.ConfigFile(), text, h.parseFile)
 	for _, file := range []*string{&c.TLS.Cert, &c.TLS.Key, &c.TLS.CA, &c.Backup, &c.Archive.Dir} {
-		if *file != "" && !filepath.IsAbs(*file) {
+		if *file != "" && !filepath.IsAbs(*file) && !objectstore.IsURL(*file) {
 			*file = filepath.Join(h.ConfigDir(), *file)
 		}
 	}
 	// Make the path absolute, because it is recorded in the log for other processes to use.
-	if err == nil && c.Archive.Dir != "" {
+	if err == nil && c.Archive.Dir != "" && !objectstore.IsURL(c.Archive.Dir) {
 		c.Archive.Dir, err = filepath.Abs(c.Archive.Dir)
 	}
 	return c, err
@@ -163,6 +164,11 @@ func (c Config) Validate() error {
 	checkRange := func(key string, v, least, most int64) {
 		if v != 0 && (v < least || v > most) {
 			errs = append(errs, fmt.Errorf("%s: must be between %d and %d", key, least, most))
+		}
+	}
+	for key, location := range map[string]string{"backup": c.Backup, "archive.dir": c.Archive.Dir} {
+		if err := objectstore.CheckURL(location); err != nil && objectstore.IsURL(location) {
+			errs = append(errs, fmt.Errorf("%s: %w", key, err))
 		}
 	}
 	if c.Node != "" && !events.ValidToken(c.Node) {

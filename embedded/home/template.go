@@ -48,12 +48,12 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # checkpoint_every interval if the log has grown.
 # checkpoint_events: 10000
 # checkpoint_every: 10s
-# A directory for a continuous backup of the log, protected payloads and queued requests. Use
-# another disk, preferably on another machine.
+# A directory or s3://BUCKET/PREFIX for a continuous backup of the log, protected payloads and
+# queued requests. Put a directory on another disk, preferably on another machine.
 # backup:                          # default: none
 # backup_every: 1m
-# Old entries are moved from the log's stream to this directory. Every node must be able to
-# read it. After you set it, stop all nodes and run effectd archive enable.
+# Old entries are moved from the log's stream to this directory or s3:// URL. Every node must be
+# able to read it. After you set it, stop all nodes and run effectd archive enable.
 # archive:
 #   dir:                           # default: no archive
 #   keep:                          # how long entries stay in the stream; default: 30d

@@ -31,7 +31,7 @@
 //	                                                           ▲ digest
 //	                                                        the log's newest archived event
 //
-// Segments have the following invariants:
+// An archive is a directory or an s3://BUCKET/PREFIX URL. Segments have the following invariants:
 //
 //	S1  A published segment never changes. Its file is synced to disk and read back before its
 //	    manifest is created. Only one writer can create the manifest for the segment that

@@ -3,10 +3,8 @@ package archive
 import (
 	"errors"
 	"fmt"
-	"io"
 	"iter"
-	"os"
-	"path/filepath"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -60,7 +58,7 @@ const (
 func namePrefix(first uint64) string { return fmt.Sprintf("%012d", first) }
 
 func manifestPath(dir string, first uint64) string {
-	return filepath.Join(dir, namePrefix(first)+manifestSuffix)
+	return pathOf(dir, namePrefix(first)+manifestSuffix)
 }
 
 // File returns the name of the segment file. The name includes a digest of the contents, so
@@ -108,12 +106,7 @@ func (m *Manifest) IsSignedBy(keys ...checkpoint.Verifier) bool {
 // missing.
 func ReadManifest(dir string, first uint64) (*Manifest, error) {
 	path := manifestPath(dir, first)
-	f, _, err := openRegularFile(path, "manifest")
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxManifestBytes))
+	text, err := readSmallFile(dir, namePrefix(first)+manifestSuffix, "manifest", maxManifestBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -153,20 +146,23 @@ func readManifestWithDigest(dir string, first uint64, sha events.Digest) (*Manif
 // Newest returns the manifest with the highest sequence number in a directory, or nil if there is
 // none. It does not verify that the manifest is authentic.
 func Newest(dir string) (*Manifest, error) {
-	firsts, err := listFirstSeqs(dir, manifestSuffix)
-	if err != nil || len(firsts) == 0 {
-		return nil, err
+	for first, err := range newestFirstSeqs(dir, manifestSuffix) {
+		if err != nil {
+			return nil, err
+		}
+		return ReadManifest(dir, first)
 	}
-	return ReadManifest(dir, firsts[0])
+	return nil, nil
 }
 
 // NewestFirst yields the readable manifests in a directory, starting with the newest. It skips
 // damaged manifests, and does not verify that the others are authentic.
 func NewestFirst(dir string) iter.Seq[*Manifest] {
 	return func(yield func(*Manifest) bool) {
-		// an unreadable directory has nothing to yield
-		firsts, _ := listFirstSeqs(dir, manifestSuffix)
-		for _, first := range firsts {
+		for first, err := range newestFirstSeqs(dir, manifestSuffix) {
+			if err != nil { // an unreadable directory has nothing to yield
+				return
+			}
 			if m, err := ReadManifest(dir, first); err == nil && !yield(m) {
 				return
 			}
@@ -174,12 +170,32 @@ func NewestFirst(dir string) iter.Seq[*Manifest] {
 	}
 }
 
-// listFirstSeqs returns the starting sequence numbers of the files with the given suffix, in
+// newestFirstSeqs yields the starting sequence numbers of the files with the given suffix, in
+// descending order. It lists the older files only if the caller asks for them.
+func newestFirstSeqs(dir, suffix string) iter.Seq2[uint64, error] {
+	return func(yield func(uint64, error) bool) {
+		names, hasOlder, err := listNewestNames(dir)
+		for before := uint64(math.MaxUint64); err == nil; hasOlder = false {
+			for _, first := range parseFirstSeqs(names, suffix) {
+				if first < before && !yield(first, nil) {
+					return
+				}
+				before = min(before, first)
+			}
+			if !hasOlder {
+				return
+			}
+			names, err = listNames(dir, "")
+		}
+		yield(0, err)
+	}
+}
+
+// parseFirstSeqs returns the starting sequence numbers in the names with the given suffix, in
 // descending order.
-func listFirstSeqs(dir, suffix string) (firsts []uint64, err error) {
-	files, err := os.ReadDir(dir)
-	for _, f := range files {
-		if name, ok := strings.CutSuffix(f.Name(), suffix); ok {
+func parseFirstSeqs(names []string, suffix string) (firsts []uint64) {
+	for _, name := range names {
+		if name, ok := strings.CutSuffix(name, suffix); ok {
 			digits, _, _ := strings.Cut(name, "-")
 			if first, err := strconv.ParseUint(digits, 10, 53); err == nil && first > 0 && digits == namePrefix(first) {
 				firsts = append(firsts, first)
@@ -188,32 +204,8 @@ func listFirstSeqs(dir, suffix string) (firsts []uint64, err error) {
 	}
 	slices.Sort(firsts)
 	slices.Reverse(firsts)
-	return firsts, err
+	return firsts
 }
-
-// openRegularFile opens a regular file and also returns its size. The `what` argument describes the
-// file in error messages.
-func openRegularFile(path, what string) (*os.File, int64, error) {
-	info, err := os.Stat(path) // stat before opening, because opening a pipe would block
-	switch {
-	case errors.Is(err, os.ErrNotExist):
-		return nil, 0, missingFileError{what + " " + path}
-	case err != nil:
-		return nil, 0, err
-	case !info.Mode().IsRegular():
-		return nil, 0, fmt.Errorf("%s %s is not a regular file", what, path)
-	}
-	f, err := os.Open(path)
-	return f, info.Size(), err
-}
-
-type missingFileError struct{ what string }
-
-func (e missingFileError) Error() string {
-	return e.what + " is missing; mount the archive directory, or restore the file from a copy of the archive"
-}
-
-func (missingFileError) Unwrap() error { return os.ErrNotExist }
 
 // ErrAltered indicates that a segment or manifest has been modified since it was written. Use
 // [errors.Is] to check for it.

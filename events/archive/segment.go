@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/checkpoint"
+	"github.com/effectd/effectd/events/objectstore"
 )
 
 const (
@@ -65,7 +66,9 @@ func HeaderOf(body []byte) (h Header) {
 // created the manifest. A SegmentWriter is not safe for concurrent use.
 type SegmentWriter struct {
 	dir      string
-	file     *os.File
+	file     *os.File            // the temporary file, in a directory
+	bucket   *objectstore.Bucket // nil in a directory
+	object   []byte              // the compressed frames, in object storage
 	manifest Manifest
 	text     []byte // uncompressed lines buffered for the current frame
 	frame    []byte // buffer for the compressed frame
@@ -81,13 +84,17 @@ func NewSegment(dir string, ledger events.LedgerID, newest events.Archived) (*Se
 	if newest.Last == 0 {
 		w.manifest.LastSHA256 = events.ZeroDigest
 	}
+	var err error
+	if objectstore.IsURL(dir) {
+		w.bucket, err = objectstore.Open(dir)
+		return w, err
+	}
 	// Remove any temporary files left behind by a crash, so that they do not fill up the disk. If
 	// one of the files is still in use by a concurrent writer, removing it causes that writer to
 	// fail.
 	if err := removeUnpublishedFiles(dir, w.manifest.First, func(name string) bool { return strings.HasSuffix(name, temporarySuffix) }); err != nil {
 		return nil, err
 	}
-	var err error
 	w.file, err = createTempFile(dir, w.manifest.First)
 	return w, err
 }
@@ -107,10 +114,10 @@ func createTempFile(dir string, first uint64) (*os.File, error) {
 // removeUnpublishedFiles removes the matching files left behind by earlier attempts to write a
 // segment.
 func removeUnpublishedFiles(dir string, first uint64, match func(name string) bool) error {
-	files, err := os.ReadDir(dir)
-	for _, f := range files {
-		if strings.HasPrefix(f.Name(), namePrefix(first)+"-") && match(f.Name()) {
-			if failed := os.Remove(filepath.Join(dir, f.Name())); !errors.Is(failed, os.ErrNotExist) {
+	names, err := listNames(dir, namePrefix(first)+"-")
+	for _, name := range names {
+		if match(name) {
+			if failed := removeFile(dir, name); !errors.Is(failed, os.ErrNotExist) {
 				err = errors.Join(err, failed)
 			}
 		}
@@ -139,6 +146,10 @@ func (w *SegmentWriter) flushFrame() error {
 	}
 	w.frame, w.text = frameEncoder().EncodeAll(w.text, w.frame[:0]), w.text[:0]
 	w.manifest.Frames = append(w.manifest.Frames, Frame{Last: w.manifest.Last, Bytes: int64(len(w.frame)), SHA256: events.DigestBytes(w.frame)})
+	if w.bucket != nil {
+		w.object = append(w.object, w.frame...)
+		return nil
+	}
 	_, err := w.file.Write(w.frame)
 	return err
 }
@@ -153,6 +164,12 @@ func (w *SegmentWriter) IsFull() bool { return w.bytes >= SegmentBytes }
 func (w *SegmentWriter) Store(ctx context.Context) error {
 	if err := w.flushFrame(); err != nil {
 		return err
+	}
+	if w.bucket != nil {
+		if err := w.bucket.Put(ctx, w.manifest.File(), w.object); err != nil {
+			return err
+		}
+		return VerifySegment(ctx, w.dir, &w.manifest)
 	}
 	if err := errors.Join(w.file.Sync(), w.file.Close()); err != nil {
 		return err
@@ -175,20 +192,29 @@ func (w *SegmentWriter) Publish(key *checkpoint.Key, successors []string) (_ *Ma
 	if m.Signature, err = key.SignDocument(manifestKind, events.DigestOf(&m)); err != nil {
 		return nil, err
 	}
-	f, err := createTempFile(w.dir, m.First)
+	text := m.encode()
+	if w.bucket != nil {
+		err = w.bucket.Create(context.Background(), namePrefix(m.First)+manifestSuffix, text)
+	} else {
+		err = createManifestFile(w.dir, m.First, text)
+	}
 	if err != nil {
 		return nil, err
 	}
+	return readManifestWithDigest(w.dir, m.First, events.DigestBytes(text))
+}
+
+func createManifestFile(dir string, first uint64, text []byte) error {
+	f, err := createTempFile(dir, first)
+	if err != nil {
+		return err
+	}
 	defer os.Remove(f.Name()) //nolint:errcheck // the next attempt removes it
-	text := m.encode()
 	_, err = f.Write(text)
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return nil, err
+		return err
 	}
-	if err := linkIfAbsent(f.Name(), manifestPath(w.dir, m.First)); err != nil {
-		return nil, err
-	}
-	return readManifestWithDigest(w.dir, m.First, events.DigestBytes(text))
+	return linkIfAbsent(f.Name(), manifestPath(dir, first))
 }
 
 // linkIfAbsent links a file to a new name, and fails if that name already exists. On a file system
@@ -207,6 +233,9 @@ func linkIfAbsent(file, name string) error {
 // Close closes the writer. If [SegmentWriter.Store] has not stored the segment, Close also removes
 // the temporary file.
 func (w *SegmentWriter) Close() {
+	if w.file == nil {
+		return
+	}
 	_ = w.file.Close()           // if the segment was stored, Store has already checked for errors
 	_ = os.Remove(w.file.Name()) // if this fails, the next NewSegment call removes the file
 }
@@ -223,15 +252,15 @@ func RemoveAttempts(dir string, m *Manifest) error {
 
 // A segment is an open segment file and its manifest.
 type segment struct {
-	*os.File
+	openedFile
 	manifest *Manifest
 }
 
 func openSegment(dir string, m *Manifest) (segment, error) {
-	path := filepath.Join(dir, m.File())
-	f, size, err := openRegularFile(path, "segment")
-	if err == nil && size != m.Bytes() {
-		err = errors.Join(newAlteredError("segment", path), f.Close())
+	f, err := openForReading(dir, m.File(), "segment")
+	if err == nil && f.size != m.Bytes() {
+		f.close()
+		err = newAlteredError("segment", f.path)
 	}
 	return segment{f, m}, err
 }
@@ -246,14 +275,14 @@ func (s segment) readFrame(i int) (bodies [][]byte, err error) {
 	f := s.manifest.Frames[i]
 	compressed := make([]byte, f.Bytes)
 	if _, err := s.ReadAt(compressed, offset); err != nil {
-		return nil, fmt.Errorf("read segment %s: %w", s.Name(), err)
+		return nil, fmt.Errorf("read segment %s: %w", s.path, err)
 	}
 	if events.DigestBytes(compressed) != f.SHA256 {
-		return nil, newAlteredError("segment", s.Name())
+		return nil, newAlteredError("segment", s.path)
 	}
 	text, err := frameDecoder().DecodeAll(compressed, nil)
 	if err != nil || uint64(bytes.Count(text, []byte{'\n'})) != f.Last-first+1 || text[len(text)-1] != '\n' {
-		return nil, newAlteredError("segment", s.Name())
+		return nil, newAlteredError("segment", s.path)
 	}
 	return bytes.Split(text[:len(text)-1], []byte{'\n'}), nil
 }
@@ -265,7 +294,7 @@ func VerifySegment(ctx context.Context, dir string, m *Manifest) error {
 	if err != nil {
 		return err
 	}
-	defer s.Close()
+	defer s.close()
 	next, prev := m.First, events.Digest("")
 	for i := range m.Frames {
 		bodies, err := s.readFrame(i)
@@ -274,13 +303,13 @@ func VerifySegment(ctx context.Context, dir string, m *Manifest) error {
 		}
 		for _, body := range bodies {
 			if h := HeaderOf(body); h.Seq != next || prev != "" && h.Prev != prev || h.LedgerID != m.LedgerID {
-				return newAlteredError("segment", s.Name())
+				return newAlteredError("segment", s.path)
 			}
 			next, prev = next+1, events.DigestBytes(body)
 		}
 	}
 	if prev != m.LastSHA256 {
-		return newAlteredError("segment", s.Name())
+		return newAlteredError("segment", s.path)
 	}
 	return nil
 }

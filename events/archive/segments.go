@@ -8,11 +8,13 @@ import (
 	"io"
 	"slices"
 	"sort"
+	"strings"
 	"sync"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/objectstore"
 )
 
 // Segments reads the entries in an archive directory. It implements [eventlog.Archive], and is safe
@@ -84,7 +86,7 @@ func (s *Segments) read(newest events.Archived, from uint64, limit int) ([][]byt
 		if err != nil {
 			return nil, err
 		}
-		defer file.Close()
+		defer file.close()
 		i := sort.Search(len(m.Frames), func(i int) bool { return m.Frames[i].Last >= from })
 		bodies, err := file.readFrame(i)
 		if err != nil {
@@ -164,19 +166,57 @@ func Verify(ctx context.Context, dir string, newest events.Archived, from uint64
 }
 
 // Measure returns the number of segments and their total size, including the manifests. It verifies
-// the manifests and each segment's size, but does not read the segments.
+// the manifests and each segment's size, but does not read the segments. In object storage it
+// checks only that they are listed.
 func Measure(dir string, newest events.Archived) (segments, size int64, err error) {
+	if objectstore.IsURL(dir) {
+		return measureObjects(dir, newest)
+	}
 	var damage error
 	err = Walk(dir, newest, 1, func(m *Manifest) error {
 		segments, size = segments+1, size+m.Bytes()+m.size
 		file, err := openSegment(dir, m)
 		if err == nil {
-			err = file.Close()
+			file.close()
 		}
 		damage = cmp.Or(err, damage)
 		return nil
 	})
 	return segments, size, cmp.Or(err, damage)
+}
+
+// measureObjects is [Measure] for object storage, where reading every manifest would take too long.
+func measureObjects(url string, newest events.Archived) (segments, size int64, err error) {
+	b, err := objectstore.Open(url)
+	if err != nil {
+		return 0, 0, err
+	}
+	objects, err := b.List(context.Background(), "", "", 0)
+	if err != nil {
+		return 0, 0, err
+	}
+	sizes := map[string]int64{} // by the part of the name before the first dot
+	var names []string
+	for _, o := range objects {
+		stem, _, _ := strings.Cut(o.Name, ".")
+		sizes[stem], names = o.Size, append(names, o.Name)
+	}
+	firsts, last := parseFirstSeqs(names, manifestSuffix), newest.Last
+	for _, first := range firsts {
+		if segmentSize, found := sizes[namePrefix(first)+"-"+namePrefix(last)]; found {
+			segments, size, last = segments+1, size+segmentSize+sizes[namePrefix(first)], first-1
+		}
+	}
+	if last > 0 { // the manifests identify the missing object
+		err = Walk(url, newest, last, func(m *Manifest) error {
+			if m.Last != last {
+				return nil
+			}
+			_, err := openSegment(url, m)
+			return err
+		})
+	}
+	return segments, size, err
 }
 
 // OpenSegments returns a reader for an entire archive, without using the log. The newest manifest
@@ -188,7 +228,8 @@ func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	stored, err := listFirstSeqs(dir, segmentSuffix)
+	names, err := listNames(dir, "")
+	stored := parseFirstSeqs(names, segmentSuffix)
 	switch {
 	case err != nil:
 		return nil, err

@@ -110,8 +110,7 @@ func (w webIdentity) credentials(ctx context.Context) (aws.Credentials, error) {
 	case now().Before(cached.Expires):
 		return cached, nil
 	}
-	// The cause is not wrapped, so that a missing token file is not mistaken for a missing object.
-	return fresh, errors.New("exchange the token in AWS_WEB_IDENTITY_TOKEN_FILE for credentials: " + err.Error())
+	return fresh, fmt.Errorf("exchange the token in AWS_WEB_IDENTITY_TOKEN_FILE for credentials: %w", err)
 }
 
 // assumeRole reads the token file again for each exchange, because another program renews it.

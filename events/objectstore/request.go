@@ -70,8 +70,10 @@ func (b *Bucket) do(ctx context.Context, r request) (response, error) {
 		if transient && attempt < maxAttempts && wait.For(ctx, time.Duration(attempt*attempt)*retryDelay) {
 			continue
 		}
-		if err == nil {
-			err = b.explainRefusal(r, got)
+		if err != nil {
+			err = unavailableError{err}
+		} else if err = b.explainRefusal(r, got); !errors.Is(err, fs.ErrNotExist) {
+			err = unavailableError{err}
 		}
 		return response{}, fmt.Errorf("%s %s: %w", r.action, b.URL(r.name), err)
 	}
@@ -174,6 +176,16 @@ func (b *Bucket) explainRefusal(r request, got response) error {
 	}
 	return fmt.Errorf("the store refused the request (%s)", detail)
 }
+
+// ErrUnavailable matches the error of a request that failed, unless the object does not exist.
+var ErrUnavailable = errors.New("the object store is unavailable")
+
+// An unavailableError hides the type of its cause, so that a missing local file, such as a token
+// file, is not mistaken for a missing object.
+type unavailableError struct{ cause error }
+
+func (e unavailableError) Error() string { return e.cause.Error() }
+func (unavailableError) Unwrap() error   { return ErrUnavailable }
 
 type missingObjectError struct{}
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -76,12 +77,32 @@ func (d directory) End(context.Context) (End, error) {
 	return End{}, damaged(fmt.Errorf("the last line of %s is not an entry", f.Name()))
 }
 
-func (d directory) Log(context.Context) (*archive.Reader, error) {
-	if _, err := d.statLog(); err != nil {
+// Log stops at the entry that End returns, because a crash or a running node may have left an
+// incomplete line after it.
+func (d directory) Log(ctx context.Context) (*archive.Reader, error) {
+	end, err := d.End(ctx)
+	if err != nil {
 		return nil, err
 	}
-	log, err := archive.Open(d.path(LogFile))
-	return log, unreachable(err)
+	file, err := archive.Open(d.path(LogFile))
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	var last archive.Header
+	return archive.NewReader(end.Seq, func() ([]byte, error) {
+		if last.Seq == end.Seq {
+			return nil, io.EOF
+		}
+		body, err := file.Body()
+		h := archive.HeaderOf(body)
+		if last == (archive.Header{}) && h.Seq > 1 {
+			return nil, damaged(fmt.Errorf("%s begins at entry %d", d.path(LogFile), h.Seq))
+		}
+		if h.Seq > 0 {
+			last = h
+		}
+		return body, err
+	}, file.Close), nil
 }
 
 func (d directory) Payloads(_ context.Context, use func(archive.Message) error) error {

@@ -3,6 +3,7 @@ package backupstore
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -15,14 +16,14 @@ import (
 // A listing is always ascending, so the name of a log object begins with a rank: the differences
 // between these values and its generation and last entry (invariant B2).
 const (
-	maxGeneration events.Instant = 1e14 - 1
+	maxGeneration events.Instant = math.MaxInt64
 	maxSeq        uint64         = 1e14 - 1
 )
 
 const logPrefix = "log/"
 
 func logPrefixOf(generation events.Instant) string {
-	return fmt.Sprintf("%s%014d", logPrefix, maxGeneration-generation)
+	return fmt.Sprintf("%s%019d", logPrefix, maxGeneration-generation)
 }
 
 func payloadPrefixOf(generation events.Instant) string {
@@ -50,7 +51,7 @@ func (o logObject) name() string {
 	return fmt.Sprintf("%s%014d_%d_%d-%d_%d_%s_%s%s", logPrefixOf(o.Generation), maxSeq-o.Seq, o.Generation, o.first, o.Seq, o.Time, o.LedgerID, o.SHA256, suffix)
 }
 
-var logNamePattern = regexp.MustCompile(`^log/\d{28}_(\d{1,14})_(\d{1,14})-(\d{1,14})_(\d{1,14})_([^_]+)_([0-9a-f]{64})(\.partial)?\.jsonl\.zst$`)
+var logNamePattern = regexp.MustCompile(`^log/\d{33}_(\d{1,19})_(\d{1,14})-(\d{1,14})_(\d{1,19})_([^_]+)_([0-9a-f]{64})(\.partial)?\.jsonl\.zst$`)
 
 // parseLogObject returns false for an object that effectd did not write.
 func parseLogObject(listed objectstore.Object) (logObject, bool) {

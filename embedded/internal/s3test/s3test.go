@@ -45,7 +45,12 @@ type Bucket struct {
 
 type object struct {
 	body     []byte
+	etag     string
 	modified time.Time
+}
+
+func newObject(body []byte) object {
+	return object{body, fmt.Sprintf("%x", sha256.Sum256(body)), time.Now()}
 }
 
 const prefix = "ledger/"
@@ -118,9 +123,16 @@ func (b *Bucket) Objects(prefix string) map[string][]byte {
 func (b *Bucket) Set(name string, body []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.objects[name] = (object{body, time.Now()}); body == nil {
+	if b.objects[name] = newObject(body); body == nil {
 		delete(b.objects, name)
 	}
+}
+
+// Clear deletes all objects.
+func (b *Bucket) Clear() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	clear(b.objects)
 }
 
 func refuse(w http.ResponseWriter, status int, code string) {
@@ -154,7 +166,7 @@ func (b *Bucket) serve(w http.ResponseWriter, r *http.Request, name string) {
 	case name == "":
 		b.list(w, r)
 	case r.Method == http.MethodPut:
-		b.objects[name] = object{body, time.Now()}
+		b.objects[name] = newObject(body)
 	case r.Method == http.MethodDelete:
 		delete(b.objects, name)
 	case !found:
@@ -190,7 +202,7 @@ func (b *Bucket) list(w http.ResponseWriter, r *http.Request) {
 			page.IsTruncated, page.NextContinuationToken = true, page.Contents[limit-1].Key
 			break
 		}
-		page.Contents = append(page.Contents, entry{key, fmt.Sprintf("%x", sha256.Sum256(o.body)), len(o.body), o.modified})
+		page.Contents = append(page.Contents, entry{key, o.etag, len(o.body), o.modified})
 	}
 	_ = xml.NewEncoder(w).Encode(page) // the client reports a truncated listing
 }

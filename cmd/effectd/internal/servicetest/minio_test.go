@@ -19,21 +19,26 @@ const s3BucketURL = "https://your-bucket.s3.us-east-1.amazonaws.com"
 
 var s3Secrets = map[string]string{"S3_ACCESS_KEY_ID": "minio-test-user", "S3_SECRET_ACCESS_KEY": "minio-test-password"}
 
-// startMinIO starts MinIO with a private bucket named "private".
-func startMinIO(t *testing.T) apiClient {
+// newS3Client returns a client that signs its requests with s3Secrets.
+func newS3Client(t *testing.T, address string) apiClient {
 	credentials := aws.Credentials{AccessKeyID: s3Secrets["S3_ACCESS_KEY_ID"], SecretAccessKey: s3Secrets["S3_SECRET_ACCESS_KEY"]}
-	address := freeAddress()
-	cmd := newServerCommand(t.TempDir(), installedPath(t, "conda/bin/minio"), "server", "--address", address, "data")
-	cmd.Env = append(cmd.Env, "MINIO_ROOT_USER="+credentials.AccessKeyID, "MINIO_ROOT_PASSWORD="+credentials.SecretAccessKey,
-		"MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off",
-		"MINIO_CI_CD=1") // Allow MinIO to run on a small, shared disk.
-	store := apiClient{base: "http://" + address, authorize: func(r *http.Request, body string) {
+	return apiClient{base: "http://" + address, authorize: func(r *http.Request, body string) {
 		sum := sha256.Sum256([]byte(body))
 		digest := hex.EncodeToString(sum[:])
 		r.Header.Set("X-Amz-Content-Sha256", digest)
 		check(t, v4.NewSigner().SignHTTP(r.Context(), credentials, r, digest, "s3", "us-east-1", time.Now(),
 			func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }))
 	}}
+}
+
+// startMinIO starts MinIO with a private bucket named "private".
+func startMinIO(t *testing.T) apiClient {
+	address := freeAddress()
+	cmd := newServerCommand(t.TempDir(), installedPath(t, "conda/bin/minio"), "server", "--address", address, "data")
+	cmd.Env = append(cmd.Env, "MINIO_ROOT_USER="+s3Secrets["S3_ACCESS_KEY_ID"], "MINIO_ROOT_PASSWORD="+s3Secrets["S3_SECRET_ACCESS_KEY"],
+		"MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off",
+		"MINIO_CI_CD=1") // Allow MinIO to run on a small, shared disk.
+	store := newS3Client(t, address)
 	startServer(t, cmd, store.newHealthCheck("/"))
 	store.call(t, 200, "PUT", "/private", "")
 	apiClient{base: store.base}.call(t, 403, "PUT", "/private/anonymous", "x")

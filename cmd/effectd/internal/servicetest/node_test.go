@@ -73,6 +73,7 @@ func disableAutoReconcile(text string) string { return autoReconcilePattern.Repl
 type testNode struct {
 	t     *testing.T
 	dir   string
+	env   []string // additional environment variables of every command
 	steps atomic.Int32
 }
 
@@ -101,16 +102,23 @@ func newNode(t *testing.T, secrets map[string]string, contracts ...string) *test
 func startNode(t *testing.T, secrets map[string]string, contracts ...string) *testNode {
 	t.Helper()
 	n := newNode(t, secrets, contracts...)
-	ready := filepath.Join(t.TempDir(), "ready")
-	stdout := must(os.Create(ready))(t)
-	defer stdout.Close()
-	cmd := newServerCommand(n.dir, must(buildProgram())(t), "serve", "--data", n.dir, "--listen", "127.0.0.1:0", "--console", "off")
-	cmd.Stdout = stdout
-	startServer(t, cmd, func() bool { return bytes.Contains(must(os.ReadFile(ready))(t), []byte("\n")) })
+	n.serve()
 	t.Cleanup(func() { n.mustRun("verify") })
 	n.mustRun("task", "open", "work", "--holder", "main/producer", "--expires", "1h",
 		"--budget", "usd_cents=1000000", "--budget", "objects=1000")
 	return n
+}
+
+// serve starts the node, and returns a function that kills it.
+func (n *testNode) serve() (kill func()) {
+	t := n.t
+	t.Helper()
+	ready := filepath.Join(t.TempDir(), "ready")
+	stdout := must(os.Create(ready))(t)
+	defer stdout.Close()
+	cmd := newServerCommand(n.dir, must(buildProgram())(t), "serve", "--data", n.dir, "--listen", "127.0.0.1:0", "--console", "off")
+	cmd.Env, cmd.Stdout = append(cmd.Env, n.env...), stdout
+	return startServer(t, cmd, func() bool { return bytes.Contains(must(os.ReadFile(ready))(t), []byte("\n")) })
 }
 
 func (n *testNode) setSecret(name, value string) {
@@ -145,7 +153,7 @@ func (n *testNode) run(args ...string) commandResult {
 	defer cancel()
 	var stdout, stderr strings.Builder
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = []string{"EFFECTD_DATA=" + n.dir}, &stdout, &stderr
+	cmd.Env, cmd.Stdout, cmd.Stderr = append([]string{"EFFECTD_DATA=" + n.dir}, n.env...), &stdout, &stderr
 	if err := cmd.Run(); ctx.Err() != nil || err != nil && !errors.As(err, new(*exec.ExitError)) {
 		n.t.Fatalf("effectd %v: %v\n%s", args, err, &stderr)
 	}

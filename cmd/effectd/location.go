@@ -1,0 +1,36 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"reflect"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/effectd/effectd/events/objectstore"
+)
+
+// A locationMapper decodes a flag that is either a directory or an s3:// URL.
+type locationMapper struct{ mustExist bool }
+
+// Decode implements [kong.Mapper].
+func (m locationMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
+	var location string
+	if err := ctx.Scan.PopValueInto("directory or URL", &location); err != nil {
+		return err
+	}
+	if objectstore.IsURL(location) {
+		target.SetString(location)
+		return objectstore.CheckURL(location)
+	}
+	location = kong.ExpandPath(location)
+	target.SetString(location)
+	if !m.mustExist {
+		return nil
+	}
+	info, err := os.Stat(location)
+	if err == nil && !info.IsDir() {
+		return fmt.Errorf("%q exists but is not a directory", location)
+	}
+	return err
+}

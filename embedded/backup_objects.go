@@ -1,0 +1,152 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/objectstore"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// An objectBackup writes a node's [backup] to object storage. All nodes share that backup, so only
+// the leader writes to it. It is the [backupstore.Source] of its writer.
+type objectBackup struct {
+	backup *backup
+	ledger *leadership.Authority
+	log    *eventlog.Stream
+	writer *backupstore.Writer // nil until the first write
+	// ledAtStop is set if the node was the leader when it began to stop. Such a node writes the last
+	// update, because there may be no next leader.
+	ledAtStop atomic.Bool
+}
+
+// newObjectBackup returns nil if the backup is in a directory.
+func (n *Node) newObjectBackup(b *backup) *objectBackup {
+	if !objectstore.IsURL(b.dir) {
+		return nil
+	}
+	return &objectBackup{backup: b, ledger: n.ledger, log: n.store.log}
+}
+
+func (o *objectBackup) isWriter() bool { return o.ledger.IsLeader() || o.ledAtStop.Load() }
+
+func (o *objectBackup) write(ctx context.Context) (err error) {
+	if !o.isWriter() {
+		return nil
+	}
+	if reason := o.ledger.Distrusted(); reason != "" {
+		return eventlog.Refusal(reason)
+	}
+	head := o.ledger.State().Head()
+	if o.writer == nil {
+		if o.writer, err = backupstore.NewWriter(o.backup.dir, head.LedgerID, o, o.backup.logger); err != nil {
+			return err
+		}
+	}
+	var generation events.Instant
+	if head.Gap != nil {
+		generation = head.Gap.Since
+	}
+	return o.writer.Write(ctx, generation)
+}
+
+func (o *objectBackup) Last(ctx context.Context) (uint64, error) { return o.log.Last(ctx) }
+
+// Bodies avoids decoding the entries, unless they have been archived.
+func (o *objectBackup) Bodies(ctx context.Context, from uint64) (bodies [][]byte, err error) {
+	if from >= o.log.First() {
+		return o.log.Bodies(ctx, from)
+	}
+	entries, err := o.log.Read(ctx, from, 0)
+	if len(entries) == 0 {
+		return nil, errors.Join(fmt.Errorf("cannot read entry %d", from), err)
+	}
+	for _, s := range entries {
+		bodies = append(bodies, s.Body)
+	}
+	return bodies, nil
+}
+
+func (o *objectBackup) Digest(ctx context.Context, seq uint64) (events.Digest, error) {
+	if last, err := o.log.Last(ctx); err != nil || last < seq {
+		return "", err
+	}
+	s, err := eventlog.Seen(ctx, o.log, seq)
+	return s.SHA256, err
+}
+
+func (o *objectBackup) QueueVersion(ctx context.Context) (string, error) {
+	stream, err := o.backup.js.Stream(ctx, wire.RequestStream)
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	state := stream.CachedInfo().State
+	return fmt.Sprint(state.LastSeq, state.Msgs), nil
+}
+
+func (o *objectBackup) Queue(ctx context.Context) ([]archive.Message, error) {
+	return o.backup.readMessages(ctx, wire.RequestStream, 1)
+}
+
+func (o *objectBackup) PayloadSubjects(ctx context.Context) (map[string]bool, error) {
+	stream, err := o.backup.js.Stream(ctx, wire.PayloadStream)
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	info, err := stream.Info(ctx, jetstream.WithSubjectFilter(wire.PayloadPrefix+">"))
+	if err != nil {
+		return nil, err
+	}
+	subjects := make(map[string]bool, len(info.State.Subjects))
+	for subject := range info.State.Subjects {
+		subjects[subject] = true
+	}
+	return subjects, nil
+}
+
+func (o *objectBackup) Payloads(ctx context.Context, from uint64) ([]archive.Message, error) {
+	return o.backup.readMessages(ctx, wire.PayloadStream, from)
+}
+
+func (o *objectBackup) Unfinished(subjects map[string]bool) (map[string]bool, error) {
+	state, unfinished := o.ledger.State().Reading(), map[string]bool{}
+	state.EachSealed(subjects, func(e *aggregate.Effect) {
+		if !e.State.Terminal() {
+			unfinished[e.Prepared.PayloadRef] = true
+		}
+	})
+	return unfinished, state.Unread()
+}
+
+// OpenBackup opens the log of the backup in a directory or at an s3:// URL. It first reads the
+// backup's payloads and queued requests, and returns an error if they are damaged. The caller must
+// close the reader.
+func OpenBackup(ctx context.Context, location string) (log *archive.Reader, err error) {
+	store, err := backupstore.Open(location)
+	if err == nil {
+		ignore := func(archive.Message) error { return nil }
+		if err = store.Payloads(ctx, ignore); err == nil {
+			err = store.Requests(ctx, ignore)
+		}
+	}
+	if err == nil {
+		log, err = store.Log(ctx)
+	}
+	return log, err
+}

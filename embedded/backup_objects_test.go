@@ -1,0 +1,169 @@
+package embedded_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/internal/s3test"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+// readBackupLength returns the number of entries in a backup, or 0 if it cannot be read.
+func readBackupLength(t *testing.T, location string) (entries int) {
+	log, err := embedded.OpenBackup(t.Context(), location)
+	if err != nil {
+		return 0
+	}
+	defer log.Close()
+	for ; ; entries++ {
+		if _, err := log.Entry(); errors.Is(err, io.EOF) {
+			return entries
+		} else if err != nil {
+			return 0
+		}
+	}
+}
+
+// startLedgerWithBuckets starts a ledger that has its backup and archive in object storage. The
+// backup is updated only by archiving and by a shutdown.
+func startLedgerWithBuckets(t *testing.T) (a *archivingFixture, backup, segments *s3test.Bucket) {
+	t.Helper()
+	s := newService(t)
+	backup, segments = s3test.New(t), s3test.New(t)
+	a = &archivingFixture{fixture: newFixture(t, s), service: s}
+	a.writeFile("effectd.yaml", "backup: "+backup.URL+"\nbackup_every: 24h\narchive: {dir: "+segments.URL+"}\n")
+	a.enableArchive()
+	a.start()
+	a.openTask("shop", 1_000_000)
+	a.sendCharges(1)
+	return a, backup, segments
+}
+
+func TestArchivingToObjectsResumesAtEveryStep(t *testing.T) {
+	t.Parallel()
+	a, backup, segments := startLedgerWithBuckets(t)
+	for _, step := range []string{"stored", "published", "recorded"} {
+		reached := a.injectCrash(step)
+		a.restart()
+		a.sendCharges(1)
+		if _, err := a.tryArchive(); err == nil || !reached.Load() {
+			t.Fatalf("%s: archiving returned %v, want the injected failure", step, err)
+		}
+		a.opts.OnStep(nil)
+		a.restart()
+		a.sendCharges(1)
+		s, size := a.archiveAll(), 0
+		for _, body := range segments.Objects("") {
+			size += len(body)
+		}
+		if n := len(segments.Objects("")); int64(n) != 2*s.Segments || int64(size) != s.Bytes {
+			t.Fatalf("%s: the bucket has %d objects of %d bytes, want %d of %d", step, n, size, 2*s.Segments, s.Bytes)
+		}
+	}
+	// A backup that is lost is written again from the archive.
+	for name := range backup.Objects("log/") {
+		if strings.Contains(name, "_1-") {
+			backup.Set(name, nil)
+		}
+	}
+	a.stop()
+	if got, want := readBackupLength(t, backup.URL), len(a.exportLog()); got != want {
+		t.Fatalf("the backup has %d entries after a shutdown, want %d", got, want)
+	}
+	if err := os.RemoveAll(a.openHome().ProjectionDir()); err != nil {
+		t.Fatal(err)
+	}
+	a.start()
+	a.checkRepeats()
+
+	oldest := slices.Min(slices.Collect(maps.Keys(segments.Objects(""))))
+	segments.Set(oldest, nil)
+	if reason := a.archiveStatus().Reason; !strings.Contains(reason, segments.URL+"/"+oldest+" is missing") {
+		t.Errorf("the archive's status has the reason %q, want the missing segment", reason)
+	}
+}
+
+// While a store fails, the ledger keeps sending and purges nothing.
+func TestFailingObjectStoreCausesNoDistrust(t *testing.T) {
+	t.Parallel()
+	a, backup, segments := startLedgerWithBuckets(t)
+	for _, bucket := range []*s3test.Bucket{backup, segments} {
+		for _, fault := range []s3test.Fault{s3test.Fail, s3test.Full, s3test.LoseResponse} {
+			first := a.archiveAll().FirstSeq
+			bucket.Inject(func(method, _ string) s3test.Fault {
+				if fault == s3test.Fail || method == http.MethodPut {
+					return fault
+				}
+				return s3test.None
+			})
+			a.sendCharges(1)
+			_, err := a.tryArchive()
+			if fault == s3test.LoseResponse && err != nil {
+				t.Fatalf("%s: archiving failed although its writes took effect: %v", bucket.URL, err)
+			}
+			if fault != s3test.LoseResponse && (err == nil || !strings.Contains(err.Error(), bucket.URL) || a.archiveStatus().FirstSeq != first) {
+				t.Fatalf("%s, fault %d: archiving returned %v, want an error that names the store, and no purge", bucket.URL, fault, err)
+			}
+			a.sendCharges(1)
+			bucket.Inject(nil)
+		}
+	}
+	a.restart()
+	a.checkRepeats()
+	a.sendCharges(1)
+	a.stop()
+	if got, want := readBackupLength(t, backup.URL), len(a.exportLog()); got != want {
+		t.Fatalf("the backup has %d entries, want %d", got, want)
+	}
+}
+
+func TestOnlyTheLeaderWritesToObjects(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	s := newService(t)
+	_, first, standby := startLeaderAndStandby(t, s)
+	a, bucket := &archivingFixture{fixture: first, service: s}, s3test.New(t)
+	standby.stop()
+	standby.writeFile("effectd.yaml", "replicas: 1\nbackup: "+bucket.URL+"\nbackup_every: 10ms\n")
+	standby.start()
+	a.sendCharges(3)
+	standby.restart()
+	if objects := bucket.Objects(""); len(objects) > 0 {
+		t.Fatalf("a standby wrote %v, want nothing", slices.Sorted(maps.Keys(objects)))
+	}
+	if err := standby.node.TakeOver(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	entries := len(a.readWholeLog())
+	eventually(t, "the new leader writes the backup", func() bool { return readBackupLength(t, bucket.URL) >= entries })
+}
+
+// The newest manifest is found without listing the whole archive.
+func TestNewestManifestAmongManyObjects(t *testing.T) {
+	t.Parallel()
+	for _, segments := range []int{1, 499, 500, 501, 1000, 12_345} {
+		bucket, newest := s3test.New(t), ""
+		for i := range segments {
+			first := 1 + 7*i
+			newest = fmt.Sprintf("%012d.manifest.json", first)
+			bucket.Set(newest, []byte("{}"))
+			bucket.Set(fmt.Sprintf("%012d-%012d.0123456789ab.jsonl.zst", first, first+6), []byte{})
+		}
+		// The error identifies the manifest that was read.
+		if _, err := archive.Newest(bucket.URL); !errors.Is(err, archive.ErrAltered) || !strings.Contains(err.Error(), newest) {
+			t.Errorf("%d segments: error = %v, want one about %s", segments, err, newest)
+		}
+		if n := bucket.Requests(); n > 14 {
+			t.Errorf("%d segments: %d requests, want at most 14", segments, n)
+		}
+	}
+}

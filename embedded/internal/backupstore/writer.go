@@ -1,0 +1,249 @@
+package backupstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/objectstore"
+)
+
+// A Source is the ledger that a [Writer] copies.
+type Source interface {
+	// Last returns the sequence number of the log's last entry.
+	Last(ctx context.Context) (uint64, error)
+	// Bodies returns the stored bytes of one or more consecutive entries.
+	Bodies(ctx context.Context, from uint64) ([][]byte, error)
+	// Digest returns the verified digest of an entry, or "" if the log ends before that entry.
+	Digest(ctx context.Context, seq uint64) (events.Digest, error)
+
+	// QueueVersion returns a value that changes whenever the queue changes.
+	QueueVersion(ctx context.Context) (string, error)
+	// Queue returns all queued requests.
+	Queue(ctx context.Context) ([]archive.Message, error)
+
+	// PayloadSubjects returns the subjects of all payloads, or nil if there is no payload stream.
+	PayloadSubjects(ctx context.Context) (map[string]bool, error)
+	// Payloads returns the next payloads from a stream sequence number on, or none at the end.
+	Payloads(ctx context.Context, from uint64) ([]archive.Message, error)
+	// Unfinished returns those of the given subjects that an unfinished effect refers to.
+	Unfinished(subjects map[string]bool) (map[string]bool, error)
+}
+
+// A ForeignEntryError reports that the backup has an entry of this ledger that is not in the
+// writer's log, or that belongs to a newer generation (invariant B6).
+type ForeignEntryError struct {
+	Location string
+	End      End
+}
+
+func (e *ForeignEntryError) Error() string {
+	return fmt.Sprintf("the backup in %s has an entry %d that is not in this log; either another copy of the ledger writes to "+
+		"that backup, or this log was rolled back", e.Location, e.End.Seq)
+}
+
+// A Writer keeps a backup in object storage up to date. It derives all of its work from listings,
+// and its fields are only caches. A Writer is not safe for concurrent use.
+type Writer struct {
+	store  objects
+	ledger events.LedgerID
+	source Source
+	logger *slog.Logger
+
+	fullBytes       int64 // an object of this size is not merged with others
+	maxSmallObjects int   // the newest small objects are merged when there are this many
+
+	generation events.Instant
+	log        map[string]logCheck     // by name
+	payloads   map[string]payloadIndex // by name
+	// nextPayload is the stream sequence number at which new payloads are expected, or 0.
+	nextPayload uint64
+	queue       struct{ version, name, etag string } // of the queue that was last written
+}
+
+// NewWriter returns a writer for an s3:// URL. It does not contact the store.
+func NewWriter(location string, ledger events.LedgerID, source Source, logger *slog.Logger) (*Writer, error) {
+	b, err := objectstore.Open(location)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	return &Writer{store: objects{b}, ledger: ledger, source: source, logger: logger, fullBytes: 4 << 20, maxSmallObjects: 32}, nil
+}
+
+// Write brings a generation of the backup up to date, removes shredded payloads from it, and
+// compacts it. After an error or a crash, the backup has everything that it had before.
+func (w *Writer) Write(ctx context.Context, generation events.Instant) error {
+	w.generation = generation
+	if err := w.checkNewestGeneration(ctx); err != nil {
+		return err
+	}
+	log, err := w.listOwnLog(ctx)
+	if err != nil {
+		return err
+	}
+	// See invariant B4 for the order of these steps.
+	queue, err := w.readQueue(ctx)
+	if err != nil {
+		return err
+	}
+	last, err := w.source.Last(ctx)
+	if err != nil {
+		return err
+	}
+	live, payloads, err := w.copyPayloads(ctx)
+	if err != nil {
+		return err
+	}
+	if len(queue.listed) == 0 { // a complete generation always has a queue
+		if err := w.writeQueue(ctx, queue); err != nil {
+			return err
+		}
+	}
+	if log, err = w.copyLog(ctx, log, last); err != nil {
+		return err
+	}
+	if err := w.writeQueue(ctx, queue); err != nil {
+		return err
+	}
+	if err := w.compactPayloads(ctx, live, payloads); err != nil {
+		return err
+	}
+	if log, err = w.compactLog(ctx, log); err != nil {
+		return err
+	}
+	return w.scrubLog(ctx, log)
+}
+
+// checkNewestGeneration returns an error if the backup is another ledger's, or if a restored copy
+// of this ledger has taken it over.
+func (w *Writer) checkNewestGeneration(ctx context.Context) error {
+	end, err := w.store.End(ctx)
+	switch {
+	case errors.Is(err, ErrAbsent):
+		return nil
+	case err != nil:
+		return err
+	case end.LedgerID != w.ledger || end.Generation > w.generation:
+		return w.foreignError(end)
+	}
+	return nil
+}
+
+func (w *Writer) foreignError(end End) error {
+	if end.LedgerID != w.ledger {
+		return fmt.Errorf("%s contains the backup of a different ledger, %s; give each ledger its own prefix", w.store.bucket.URL(""), end.LedgerID)
+	}
+	return &ForeignEntryError{Location: w.store.bucket.URL(""), End: end}
+}
+
+func (w *Writer) put(ctx context.Context, name string, body []byte) error {
+	return unreachable(w.store.bucket.Put(ctx, name, body))
+}
+
+func (w *Writer) delete(ctx context.Context, name string) error {
+	return unreachable(w.store.bucket.Delete(ctx, name))
+}
+
+func (w *Writer) unlistedError(name string) error {
+	return unreachable(fmt.Errorf("the store accepted %s, but does not list it", w.store.bucket.URL(name)))
+}
+
+// nextMerge returns the range of consecutive objects that should become one, or an empty range. It
+// leaves at most one small object between two full ones. Among the newest small objects it skips
+// those that are larger than all later ones together, so that each byte is rewritten only a few
+// times.
+func (w *Writer) nextMerge(sizes []int64) (begin, end int) {
+	for begin < len(sizes) {
+		var total int64
+		for end = begin; end < len(sizes) && sizes[end] < w.fullBytes; end++ {
+			total += sizes[end]
+		}
+		if isNewest := end == len(sizes); end-begin < 2 || isNewest && end-begin < w.maxSmallObjects {
+			begin = end + 1
+			continue
+		}
+		for ; end == len(sizes) && end-begin > 2 && 2*sizes[begin] > total; begin++ {
+			total -= sizes[begin]
+		}
+		for ; end-begin > 2 && total-sizes[end-1] >= w.fullBytes; end-- {
+			total -= sizes[end-1]
+		}
+		return begin, end
+	}
+	return 0, 0
+}
+
+func appendMessage(body []byte, m archive.Message) ([]byte, error) {
+	line, err := json.Marshal(m, json.Deterministic(true))
+	return append(append(body, line...), '\n'), err
+}
+
+// A queueUpdate is the queue as it was read, and the objects that it replaces.
+type queueUpdate struct {
+	listed  []objectstore.Object
+	changed bool
+	version string
+	body    []byte
+}
+
+func (w *Writer) readQueue(ctx context.Context) (_ *queueUpdate, err error) {
+	u := &queueUpdate{}
+	if u.listed, err = w.store.listMessages(ctx, requestPrefixOf(w.generation)); err != nil {
+		return nil, err
+	}
+	if u.version, err = w.source.QueueVersion(ctx); err != nil {
+		return nil, err
+	}
+	isOwn := len(u.listed) == 1 && u.listed[0].Name == w.queue.name && u.listed[0].ETag == w.queue.etag
+	if isOwn && u.version == w.queue.version {
+		return u, nil
+	}
+	waiting, err := w.source.Queue(ctx)
+	for _, m := range waiting {
+		if err == nil {
+			u.body, err = appendMessage(u.body, m)
+		}
+	}
+	u.changed = !isOwn || !strings.HasSuffix(w.queue.name, messageSuffix(u.body))
+	return u, err
+}
+
+// writeQueue stores a changed queue under the next revision, and deletes the earlier revisions.
+func (w *Writer) writeQueue(ctx context.Context, u *queueUpdate) error {
+	if !u.changed {
+		return nil
+	}
+	prefix := requestPrefixOf(w.generation)
+	var revision uint64
+	if len(u.listed) > 0 {
+		digits, _, _ := strings.Cut(u.listed[len(u.listed)-1].Name[len(prefix):], "_")
+		revision, _ = strconv.ParseUint(digits, 10, 64) // the listing has only well-formed names
+	}
+	name := fmt.Sprintf("%s%014d%s", prefix, revision+1, messageSuffix(u.body))
+	if err := w.put(ctx, name, u.body); err != nil {
+		return err
+	}
+	listed, err := w.store.listMessages(ctx, prefix)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(listed, func(o objectstore.Object) bool { return o.Name == name })
+	if i < 0 {
+		return w.unlistedError(name)
+	}
+	u.changed, w.queue.version, w.queue.name, w.queue.etag = false, u.version, name, listed[i].ETag
+	for _, old := range listed[:i] {
+		if err := w.delete(ctx, old.Name); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,214 @@
+package backupstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+)
+
+// A logCheck records how far a writer has checked a log object.
+type logCheck struct {
+	isOwn bool // the log has the object's last entry
+	// isIntact is set if the object was written or verified. It applies to the version that has
+	// the given ETag, or to the next version that is listed if the ETag is empty.
+	isIntact bool
+	etag     string
+}
+
+// recentObjects is how many of the newest objects a writer compares with its log. Their hash chain
+// covers the older objects, except for those that overlap.
+const recentObjects = 64
+
+// listOwnLog lists the generation's log objects, and returns an error if another writer has stored
+// different entries (invariant B6).
+func (w *Writer) listOwnLog(ctx context.Context) ([]logObject, error) {
+	all, err := w.store.listLog(ctx, w.generation)
+	if err != nil {
+		return nil, err
+	}
+	checks := make(map[string]logCheck, len(all))
+	for _, o := range all {
+		c := w.log[o.name()]
+		c.isIntact, c.etag = c.isIntact && (c.etag == "" || c.etag == o.etag), o.etag
+		checks[o.name()] = c
+	}
+	w.log = checks
+	reached := uint64(math.MaxUint64) // the first entry of the newer objects
+	for i, o := range all {
+		if i < recentObjects || o.Seq >= reached || i+1 < len(all) && all[i+1].Seq >= o.first || o.LedgerID != w.ledger {
+			if err := w.checkIsOwn(ctx, o); err != nil {
+				return nil, err
+			}
+		}
+		reached = min(reached, o.first)
+	}
+	return all, nil
+}
+
+func (w *Writer) checkIsOwn(ctx context.Context, o logObject) error {
+	c := w.log[o.name()]
+	if c.isOwn {
+		return nil
+	}
+	digest, err := w.source.Digest(ctx, o.Seq)
+	if err != nil {
+		return err
+	}
+	if digest != o.SHA256 {
+		return w.foreignError(o.End)
+	}
+	c.isOwn = true
+	w.log[o.name()] = c
+	return nil
+}
+
+// copyLog writes the entries up to `last` that no object has, and returns a new listing.
+func (w *Writer) copyLog(ctx context.Context, all []logObject, last uint64) ([]logObject, error) {
+	isNew := !slices.ContainsFunc(all, func(o logObject) bool { return !o.partial })
+	needed, _ := splitCovered(all)
+	next, newest := uint64(1), ""
+	for _, following := range append(needed, logObject{first: last + 1}) {
+		for end := min(following.first-1, last); next <= end; {
+			o, body, err := w.readEntries(ctx, next, end, 2*w.fullBytes)
+			if err != nil {
+				return nil, err
+			}
+			o.partial = isNew && o.Seq < last
+			if err := w.putLogObject(ctx, o, body); err != nil {
+				return nil, err
+			}
+			next, newest = o.Seq+1, o.name()
+		}
+		next = max(next, following.Seq+1)
+	}
+	if newest == "" {
+		return all, nil
+	}
+	all, err := w.listAfterWriting(ctx, newest)
+	if err != nil {
+		return nil, err
+	}
+	return all, w.checkNewestGeneration(ctx)
+}
+
+func (w *Writer) listAfterWriting(ctx context.Context, name string) ([]logObject, error) {
+	all, err := w.listOwnLog(ctx)
+	if _, listed := w.log[name]; err == nil && !listed {
+		return nil, w.unlistedError(name)
+	}
+	return all, err
+}
+
+// readEntries encodes the log's entries from `first` to `last`, or fewer if they exceed maxBytes.
+func (w *Writer) readEntries(ctx context.Context, first, last uint64, maxBytes int64) (logObject, []byte, error) {
+	o := logObject{first: first, End: End{LedgerID: w.ledger, Generation: w.generation, Seq: first - 1}}
+	var out lineWriter
+	for o.Seq < last && int64(len(out.frames)) < maxBytes {
+		bodies, err := w.source.Bodies(ctx, o.Seq+1)
+		if err != nil {
+			return o, nil, err
+		}
+		for _, body := range bodies[:min(uint64(len(bodies)), last-o.Seq)] {
+			h := archive.HeaderOf(body)
+			if h.Seq != o.Seq+1 || o.SHA256 != "" && h.Prev != o.SHA256 {
+				return o, nil, fmt.Errorf("entry %d does not continue the log's hash chain", o.Seq+1)
+			}
+			o.Seq, o.Time, o.SHA256 = h.Seq, h.Time, events.DigestBytes(body)
+			if out.add(body); int64(len(out.frames)) >= maxBytes {
+				break
+			}
+		}
+	}
+	// The hash chain does not cover the last entry.
+	digest, err := w.source.Digest(ctx, o.Seq)
+	if err == nil && digest != o.SHA256 {
+		err = fmt.Errorf("entry %d changed while it was read", o.Seq)
+	}
+	return o, out.flush(), err
+}
+
+func (w *Writer) putLogObject(ctx context.Context, o logObject, body []byte) error {
+	err := w.put(ctx, o.name(), body)
+	if err == nil {
+		w.log[o.name()] = logCheck{isOwn: true, isIntact: true}
+	}
+	return err
+}
+
+// rewriteLogObject writes the entries from `first` to the end of an object as one object, and
+// returns its name. It reads them from the log, so damage in the old objects is not copied.
+func (w *Writer) rewriteLogObject(ctx context.Context, first uint64, last logObject) (string, error) {
+	if err := w.checkIsOwn(ctx, last); err != nil {
+		return "", err
+	}
+	o, body, err := w.readEntries(ctx, first, last.Seq, math.MaxInt64)
+	if err != nil {
+		return "", err
+	}
+	o.partial = last.partial
+	return o.name(), w.putLogObject(ctx, o, body)
+}
+
+// compactLog merges small objects and deletes the objects that others cover (invariant B5). It
+// returns the objects that remain.
+func (w *Writer) compactLog(ctx context.Context, all []logObject) ([]logObject, error) {
+	for {
+		needed, covered := splitCovered(all)
+		if len(needed) == 0 || needed[len(needed)-1].partial { // another writer is still catching up
+			return needed, nil
+		}
+		for _, o := range covered {
+			if err := w.checkIsOwn(ctx, o); err != nil {
+				return nil, err
+			}
+			if err := w.delete(ctx, o.name()); err != nil {
+				return nil, err
+			}
+		}
+		sizes := make([]int64, len(needed))
+		for i, o := range needed {
+			sizes[i] = o.size
+		}
+		begin, end := w.nextMerge(sizes)
+		if begin == end {
+			return needed, nil
+		}
+		name, err := w.rewriteLogObject(ctx, needed[begin].first, needed[end-1])
+		if err == nil {
+			all, err = w.listAfterWriting(ctx, name)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// scrubLog verifies some of the objects that this writer has neither written nor verified, newest
+// first, and rewrites those that are damaged.
+func (w *Writer) scrubLog(ctx context.Context, needed []logObject) error {
+	var read int64
+	for _, o := range slices.Backward(needed) {
+		c := w.log[o.name()]
+		if c.isIntact || read >= w.fullBytes {
+			continue
+		}
+		read += o.size
+		_, err := w.store.readLogObject(ctx, o)
+		if err == nil {
+			c.isIntact = true
+			w.log[o.name()] = c
+		} else if errors.Is(err, ErrDamaged) {
+			w.logger.Warn("rewriting a damaged backup object", "object", w.store.bucket.URL(o.name()))
+			_, err = w.rewriteLogObject(ctx, o.first, o)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,464 @@
+package backupstore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/embedded/internal/s3test"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+)
+
+const (
+	testLedger events.LedgerID = "01JZ8M6B7C8D9E0F1G2H3J4K5M"
+	epoch      events.Instant  = 1_800_000_000e9
+	gapTime                    = epoch + 5000
+)
+
+// A model is a [Source] in memory. Its entries have only a header and some text.
+type model struct {
+	id         events.LedgerID
+	log        [][]byte
+	payloads   []archive.Message
+	queue      []archive.Message
+	unfinished map[string]bool
+	seq        uint64
+}
+
+func (m *model) clone() *model {
+	return &model{m.id, slices.Clone(m.log), slices.Clone(m.payloads), slices.Clone(m.queue), maps.Clone(m.unfinished), m.seq}
+}
+
+// grow adds an entry and a payload, and replaces the queue.
+func (m *model) grow(text string) {
+	prev := events.ZeroDigest
+	if len(m.log) > 0 {
+		prev = events.DigestBytes(m.log[len(m.log)-1])
+	}
+	m.seq++
+	m.log = append(m.log, fmt.Appendf(nil, `{"events":[%q],"ledger_id":%q,"prev":%q,"seq":%d,"time":%q}`, text, m.id, prev, len(m.log)+1, epoch+events.Instant(len(m.log))))
+	m.payloads = append(m.payloads, archive.Message{Seq: m.seq, Subject: fmt.Sprintf("payload.%d.", len(m.log)), Data: []byte("sealed")})
+	m.queue = []archive.Message{{Seq: m.seq, Subject: fmt.Sprint("request.", len(m.log))}}
+}
+
+func (m *model) Last(context.Context) (uint64, error) { return uint64(len(m.log)), nil }
+func (m *model) Bodies(_ context.Context, from uint64) ([][]byte, error) {
+	return m.log[from-1 : min(int(from)+2, len(m.log))], nil
+}
+
+func (m *model) Digest(_ context.Context, seq uint64) (events.Digest, error) {
+	if seq > uint64(len(m.log)) {
+		return "", nil
+	}
+	return events.DigestBytes(m.log[seq-1]), nil
+}
+func (m *model) QueueVersion(context.Context) (string, error)        { return fmt.Sprint(m.seq), nil }
+func (m *model) Queue(context.Context) ([]archive.Message, error)    { return m.queue, nil }
+func (m *model) Unfinished(map[string]bool) (map[string]bool, error) { return m.unfinished, nil }
+func (m *model) PayloadSubjects(context.Context) (map[string]bool, error) {
+	return subjectsOf(m.payloads), nil
+}
+
+func (m *model) Payloads(_ context.Context, from uint64) ([]archive.Message, error) {
+	rest := slices.DeleteFunc(slices.Clone(m.payloads), func(p archive.Message) bool { return p.Seq < from })
+	return rest[:min(len(rest), 3)], nil
+}
+
+func subjectsOf(messages []archive.Message) map[string]bool {
+	subjects := map[string]bool{}
+	for _, m := range messages {
+		subjects[m.Subject] = true
+	}
+	return subjects
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func newWriter(t *testing.T, b *s3test.Bucket, m *model) *Writer {
+	t.Helper()
+	w, err := NewWriter(b.URL, m.id, m, slog.New(slog.DiscardHandler))
+	check(t, err)
+	w.maxSmallObjects = 4
+	return w
+}
+
+// newBackup returns a backup that was written once after each of the given number of entries.
+func newBackup(t *testing.T, entries int) (*s3test.Bucket, *model, *Writer) {
+	t.Helper()
+	b, m := s3test.New(t), &model{id: testLedger}
+	w := newWriter(t, b, m)
+	for range entries {
+		m.grow("first")
+		check(t, w.Write(t.Context(), 0))
+	}
+	return b, m, w
+}
+
+func readBack(ctx context.Context, location string) (*model, error) {
+	s, err := Open(location)
+	if err != nil {
+		return nil, err
+	}
+	log, err := s.Log(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer log.Close()
+	m := &model{}
+	for {
+		body, err := log.Body()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+		m.log = append(m.log, body)
+	}
+	return m, errors.Join(s.Payloads(ctx, func(p archive.Message) error { m.payloads = append(m.payloads, p); return nil }),
+		s.Requests(ctx, func(r archive.Message) error { m.queue = append(m.queue, r); return nil }))
+}
+
+func wantBackup(t *testing.T, b *s3test.Bucket, want *model) {
+	t.Helper()
+	got, err := readBack(t.Context(), b.URL)
+	check(t, err)
+	if !slices.EqualFunc(got.log, want.log, bytes.Equal) {
+		t.Fatalf("the backup has the entries\n%s\nwant\n%s", got.log, want.log)
+	}
+	if got, want := subjectsOf(append(got.payloads, got.queue...)), subjectsOf(slices.Concat(want.payloads, want.queue)); !maps.Equal(got, want) {
+		t.Fatalf("the backup has the payloads and requests %v, want %v", got, want)
+	}
+}
+
+// One update appends, shreds and compacts. It is interrupted at each of its requests in turn.
+func TestInterruptedUpdateLosesNothing(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name       string
+		fault      s3test.Fault
+		kill       bool
+		generation events.Instant
+	}{
+		{"killed before a request", s3test.Fail, true, 0},
+		{"killed after a request", s3test.LoseResponse, true, 0},
+		{"killed in a new generation", s3test.LoseResponse, true, gapTime},
+		{"store fails", s3test.Fail, false, 0},
+		{"store is full", s3test.Full, false, 0},
+		{"responses to writes are lost", s3test.LoseResponse, false, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			deletes := map[string]bool{}
+			for step := 1; ; step++ {
+				b, m, w := newBackup(t, 3)
+				before := m.clone()
+				m.grow("second")
+				m.grow("second")
+				if c.generation != 0 { // the generation needs several objects
+					m.grow(strings.Repeat("x", frameBytes))
+					m.grow("third")
+					w.fullBytes = 1
+				}
+				m.payloads = m.payloads[1:]
+				ctx, kill := context.WithCancel(t.Context())
+				requests := 0
+				b.Inject(func(method, name string) s3test.Fault {
+					if requests++; method == http.MethodDelete {
+						deletes[name[:strings.Index(name, "/")]] = true
+					}
+					switch {
+					case requests < step, !c.kill && c.fault != s3test.Fail && method != http.MethodPut:
+						return s3test.None
+					case c.kill:
+						kill()
+					}
+					return c.fault
+				})
+				err := w.Write(ctx, c.generation)
+				kill()
+				b.Inject(nil)
+				if !c.kill && c.fault == s3test.LoseResponse && err != nil {
+					t.Fatalf("request %d: the update failed although its writes took effect: %v", step, err)
+				}
+				if err != nil && (!errors.Is(err, ErrUnreachable) || c.fault == s3test.Full && !strings.Contains(err.Error(), "store is full")) {
+					t.Fatalf("request %d: error = %v, want one that names the store's failure", step, err)
+				}
+				got, failed := readBack(t.Context(), b.URL)
+				check(t, failed)
+				if len(got.log) != len(before.log) && len(got.log) != len(m.log) {
+					t.Fatalf("request %d: the backup has %d entries, want %d or %d", step, len(got.log), len(before.log), len(m.log))
+				}
+				for _, p := range m.payloads[:len(got.log)-1] {
+					if !subjectsOf(got.payloads)[p.Subject] {
+						t.Fatalf("request %d: the backup has %d entries, but not %s", step, len(got.log), p.Subject)
+					}
+				}
+				if len(got.queue) != 1 || got.queue[0].Seq > uint64(len(got.log)) {
+					t.Fatalf("request %d: the queue is %v, want one that is not newer than entry %d", step, got.queue, len(got.log))
+				}
+				if c.kill {
+					w = newWriter(t, b, m)
+				}
+				check(t, w.Write(t.Context(), c.generation))
+				wantBackup(t, b, m)
+				if requests < step {
+					break
+				}
+			}
+			if c.generation == 0 && len(deletes) != 3 {
+				t.Errorf("the update deleted objects of %v, want the log, the payloads and the requests", deletes)
+			}
+		})
+	}
+}
+
+func TestShreddedPayloadLeavesTheCurrentGeneration(t *testing.T) {
+	t.Parallel()
+	b, m, w := newBackup(t, 6)
+	older := b.Objects("")
+	m.grow("gap")
+	check(t, w.Write(t.Context(), gapTime))
+	shredded, lost := m.payloads[1], m.payloads[2]
+	m.payloads, m.unfinished = slices.Delete(m.payloads, 1, 3), map[string]bool{lost.Subject: true}
+	check(t, newWriter(t, b, m).Write(t.Context(), gapTime))
+	for name, body := range b.Objects(payloadPrefixOf(gapTime)) {
+		if bytes.Contains(body, []byte(shredded.Subject)) {
+			t.Errorf("%s still contains the shredded payload", name)
+		}
+	}
+	m.payloads = append(m.payloads, lost)
+	wantBackup(t, b, m)
+	now := b.Objects("")
+	for name, body := range older {
+		if !bytes.Equal(now[name], body) {
+			t.Errorf("%s of the older generation has changed", name)
+		}
+	}
+}
+
+func TestPayloadsOfARenumberedStreamAreCopied(t *testing.T) {
+	t.Parallel()
+	b, m, w := newBackup(t, 5)
+	m.payloads, m.seq = m.payloads[4:], 1
+	m.payloads[0].Seq = 1
+	m.grow("restored")
+	check(t, w.Write(t.Context(), 0))
+	wantBackup(t, b, m)
+}
+
+func TestSecondWriterIsFound(t *testing.T) {
+	t.Parallel()
+	wantForeign := func(t *testing.T, err error, seq uint64) {
+		t.Helper()
+		if foreign := (*ForeignEntryError)(nil); !errors.As(err, &foreign) || foreign.End.Seq != seq {
+			t.Fatalf("error = %v, want a foreign entry %d", err, seq)
+		}
+	}
+	for _, ahead := range []int{1, 2, 3} {
+		t.Run(fmt.Sprintf("its %d entries arrive during a write of 2", ahead), func(t *testing.T) {
+			b, m, w := newBackup(t, 2)
+			other, elsewhere := m.clone(), s3test.New(t)
+			check(t, newWriter(t, elsewhere, other).Write(t.Context(), 0))
+			common := elsewhere.Objects(logPrefix)
+			for range ahead {
+				other.grow("copy")
+			}
+			check(t, newWriter(t, elsewhere, other).Write(t.Context(), 0))
+			m.grow("original")
+			m.grow("original")
+			w.source = beforeBodies{m, func() {
+				for name, body := range elsewhere.Objects(logPrefix) {
+					if common[name] == nil {
+						b.Set(name, body)
+					}
+				}
+			}}
+			wantForeign(t, w.Write(t.Context(), 0), uint64(2+ahead))
+			wantForeign(t, newWriter(t, b, other).Write(t.Context(), 0), 4)
+			if _, err := readBack(t.Context(), b.URL); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "two copies") {
+				t.Errorf("reading: error = %v, want one that names the two copies", err)
+			}
+		})
+	}
+	b, m, w := newBackup(t, 3)
+	next := m.clone()
+	next.grow("failover")
+	check(t, newWriter(t, b, next).Write(t.Context(), 0))
+	before := b.Objects("")
+	wantForeign(t, w.Write(t.Context(), 0), 4) // as after a rollback
+	stranger := &model{id: "01JZ8M6B7C8D9E0F1G2H3J4K5N"}
+	stranger.grow("stranger")
+	if err := newWriter(t, b, stranger).Write(t.Context(), gapTime); err == nil || !strings.Contains(err.Error(), "different ledger") {
+		t.Errorf("another ledger: error = %v, want one that names a different ledger", err)
+	}
+	if !maps.EqualFunc(before, b.Objects(""), bytes.Equal) {
+		t.Error("a refused update changed the backup")
+	}
+	*m = *next.clone() // a later leader of the same log is not foreign
+	check(t, w.Write(t.Context(), 0))
+	next.grow("gap")
+	check(t, newWriter(t, b, next).Write(t.Context(), gapTime))
+	wantForeign(t, w.Write(t.Context(), 0), 5)
+}
+
+type beforeBodies struct {
+	*model
+	hook func()
+}
+
+func (s beforeBodies) Bodies(ctx context.Context, from uint64) ([][]byte, error) {
+	s.hook()
+	return s.model.Bodies(ctx, from)
+}
+
+func TestDamagedObjectIsNamedAndRepaired(t *testing.T) {
+	t.Parallel()
+	for _, prefix := range []string{"log/", "payloads/", "requests/"} {
+		for kind, damage := range map[string]func([]byte) []byte{
+			"flipped":   func(body []byte) []byte { body[len(body)/2] ^= 1; return body },
+			"truncated": func(body []byte) []byte { return body[:len(body)-5] },
+			"emptied":   func([]byte) []byte { return []byte{} },
+			"deleted":   func([]byte) []byte { return nil },
+		} {
+			b, m, w := newBackup(t, 3)
+			all := b.Objects(prefix)
+			name := slices.Sorted(maps.Keys(all))[len(all)/2]
+			b.Set(name, damage(all[name]))
+			_, err := readBack(t.Context(), b.URL)
+			switch {
+			case kind == "deleted" && prefix == "payloads/": // only the log shows which payloads should exist
+			case kind == "deleted" && (!errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "is missing")),
+				kind != "deleted" && (!errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), name+" was altered")):
+				t.Errorf("%s was %s: error = %v, want one that names the damage", name, kind, err)
+			}
+			check(t, w.Write(t.Context(), 0))
+			wantBackup(t, b, m)
+		}
+	}
+}
+
+func TestReaderFollowsACompaction(t *testing.T) {
+	t.Parallel()
+	b, m, w := newBackup(t, 3)
+	log, err := w.store.Log(t.Context())
+	check(t, err)
+	defer log.Close()
+	for i, want := range slices.Clone(m.log) {
+		if got, err := log.Body(); !bytes.Equal(got, want) {
+			t.Fatalf("entry %d = %s, %v, want %s", i+1, got, err, want)
+		}
+		m.grow("later")
+		check(t, w.Write(t.Context(), 0))
+		if n := len(b.Objects(logPrefix)); i == 0 && n != 1 {
+			t.Fatalf("%d log objects, want 1 after the compaction", n)
+		}
+	}
+}
+
+func TestAMonthLeavesFewObjects(t *testing.T) {
+	t.Parallel()
+	w := newWriter(t, s3test.New(t), &model{})
+	w.maxSmallObjects = 32
+	for name, sizeAt := range map[string]func(minute int) int64{
+		"quiet":         func(int) int64 { return 600 },
+		"steady":        func(int) int64 { return 200 << 10 },
+		"hourly bursts": func(minute int) int64 { return 600 + int64(max(0, 1-minute%60))*(5<<20) },
+	} {
+		var sizes []int64
+		var total, rewritten int64
+		for minute := range 31 * 24 * 60 {
+			sizes, total = append(sizes, sizeAt(minute)), total+sizeAt(minute)
+			for from := max(0, len(sizes)-80); ; { // the older objects are final
+				begin, end := w.nextMerge(sizes[from:])
+				if begin == end {
+					break
+				}
+				var merged int64
+				for _, size := range sizes[from+begin : from+end] {
+					merged += size
+				}
+				sizes, rewritten = slices.Replace(sizes, from+begin, from+end, merged), rewritten+merged
+			}
+		}
+		if len(sizes) > 3000 || rewritten > 8*total {
+			t.Errorf("%s: %d objects, and each byte was rewritten %d times; want at most 3000 and 8", name, len(sizes), rewritten/total)
+		}
+	}
+}
+
+func TestEndOfObjectsNeedsOneRequest(t *testing.T) {
+	t.Parallel()
+	b, m, w := newBackup(t, 0)
+	if _, err := w.store.End(t.Context()); !errors.Is(err, ErrAbsent) {
+		t.Errorf("empty prefix: error = %v, want %v", err, ErrAbsent)
+	}
+	w.fullBytes = 1
+	for range 40 {
+		m.grow("first")
+		check(t, w.Write(t.Context(), 0))
+	}
+	m.log = m.log[:5]
+	m.grow("gap")
+	check(t, w.Write(t.Context(), gapTime))
+	before := b.Requests()
+	got, err := w.store.End(t.Context())
+	check(t, err)
+	want := End{LedgerID: testLedger, Seq: 6, SHA256: events.DigestBytes(m.log[5]), Time: epoch + 5, Generation: gapTime, Written: got.Written}
+	if n := b.Requests() - before; got != want || got.Written.IsZero() || n != 1 {
+		t.Errorf("end = %+v after %d requests, want %+v after 1", got, n, want)
+	}
+	missing, err := Open("s3://missing/ledger")
+	check(t, err)
+	if _, err := missing.Keyring(t.Context()); !errors.Is(err, ErrUnreachable) || errors.Is(err, ErrAbsent) {
+		t.Errorf("missing bucket: error = %v, want only %v", err, ErrUnreachable)
+	}
+}
+
+func TestEndOfDirectory(t *testing.T) {
+	t.Parallel()
+	m := &model{id: testLedger}
+	m.grow("first")
+	m.grow(strings.Repeat("x", 200<<10))
+	first, both := string(m.log[0])+"\n", string(bytes.Join(m.log, []byte("\n")))+"\n"
+	for name, c := range map[string]struct {
+		text string
+		seq  uint64
+		err  error
+	}{
+		"one entry":        {first, 1, nil},
+		"large entry":      {both, 2, nil},
+		"incomplete entry": {both[:len(both)-9], 1, nil},
+		"no whole entry":   {first[:9], 0, ErrAbsent},
+		"empty":            {"", 0, ErrAbsent},
+		"other text":       {both + "text\n", 0, ErrDamaged},
+	} {
+		dir := t.TempDir()
+		check(t, os.WriteFile(filepath.Join(dir, LogFile), []byte(c.text), 0o600))
+		got, err := directory(dir).End(t.Context())
+		if c.err == nil {
+			if read, err := readBack(t.Context(), dir); err != nil || uint64(len(read.log)) != c.seq {
+				t.Errorf("%s: reading the log: %v, want %d entries", name, err, c.seq)
+			}
+		}
+		if want, _ := m.Digest(t.Context(), max(c.seq, 1)); got.Seq != c.seq || !errors.Is(err, c.err) || err == nil && got.SHA256 != want {
+			t.Errorf("%s: end = %+v, %v, want entry %d, %v", name, got, err, c.seq, c.err)
+		}
+	}
+}
