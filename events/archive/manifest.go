@@ -13,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/checkpoint"
+	"github.com/effectd/effectd/events/objectstore"
 )
 
 // A Manifest describes one segment of the archive. Each manifest contains the digest of the
@@ -159,11 +160,26 @@ func Newest(dir string) (*Manifest, error) {
 // damaged manifests, and does not verify that the others are authentic.
 func NewestFirst(dir string) iter.Seq[*Manifest] {
 	return func(yield func(*Manifest) bool) {
-		for first, err := range newestFirstSeqs(dir, manifestSuffix) {
-			if err != nil { // an unreadable directory has nothing to yield
+		for m, err := range Manifests(dir) {
+			if err != nil || !yield(m) { // an unreadable archive has nothing to yield
 				return
 			}
-			if m, err := ReadManifest(dir, first); err == nil && !yield(m) {
+		}
+	}
+}
+
+// Manifests is like [NewestFirst], but ends with an error if the archive cannot be listed, or if
+// its object store is unavailable.
+func Manifests(dir string) iter.Seq2[*Manifest, error] {
+	return func(yield func(*Manifest, error) bool) {
+		for first, err := range newestFirstSeqs(dir, manifestSuffix) {
+			var m *Manifest
+			if err == nil {
+				if m, err = ReadManifest(dir, first); err != nil && !errors.Is(err, objectstore.ErrUnavailable) {
+					continue
+				}
+			}
+			if !yield(m, err) || err != nil {
 				return
 			}
 		}
