@@ -129,9 +129,9 @@ func TestFailingObjectStoreCausesNoDistrust(t *testing.T) {
 func TestOnlyTheLeaderWritesToObjects(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	s := newService(t)
+	s, bucket := newService(t), s3test.New(t)
 	_, first, standby := startLeaderAndStandby(t, s)
-	a, bucket := &archivingFixture{fixture: first, service: s}, s3test.New(t)
+	a := &archivingFixture{fixture: first, service: s}
 	standby.stop()
 	standby.writeFile("effectd.yaml", "replicas: 1\nbackup: "+bucket.URL+"\nbackup_every: 10ms\n")
 	standby.start()

@@ -16,7 +16,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -55,39 +54,55 @@ func newObject(body []byte) object {
 
 const prefix = "ledger/"
 
-var (
-	buckets sync.Map
-	count   atomic.Int64
-)
+// shared is the one server of this process, because the environment can name only one endpoint. It
+// runs while there are buckets.
+var shared struct {
+	sync.Mutex
+	server  *httptest.Server
+	buckets map[string]*Bucket
+	created int
+}
 
-// start starts the one server of this process, because the environment can name only one endpoint.
-var start = sync.OnceValue(func() error {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		name, key, _ := strings.Cut(r.URL.Path[1:], "/")
-		if b, found := buckets.Load(name); found {
-			b.(*Bucket).serve(w, r, strings.TrimPrefix(key, prefix))
-		} else {
-			refuse(w, http.StatusNotFound, "NoSuchBucket")
-		}
-	}))
-	for name, value := range map[string]string{"AWS_ENDPOINT_URL": server.URL, "AWS_ENDPOINT_URL_S3": server.URL, "AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test", "AWS_SESSION_TOKEN": ""} {
-		if err := os.Setenv(name, value); err != nil {
-			return err
-		}
+func route(w http.ResponseWriter, r *http.Request) {
+	name, key, _ := strings.Cut(r.URL.Path[1:], "/")
+	shared.Lock()
+	b := shared.buckets[name]
+	shared.Unlock()
+	if b == nil {
+		refuse(w, http.StatusNotFound, "NoSuchBucket")
+		return
 	}
-	return nil
-})
+	b.serve(w, r, strings.TrimPrefix(key, prefix))
+}
 
-// New returns an empty bucket, and points the AWS_* variables of the process at its server.
+// New returns an empty bucket that exists until the test ends, and points the AWS_* variables of
+// the process at its server.
 func New(t testing.TB) *Bucket {
 	t.Helper()
-	if err := start(); err != nil {
-		t.Fatal(err)
+	shared.Lock()
+	defer shared.Unlock()
+	if len(shared.buckets) == 0 {
+		shared.server, shared.buckets = httptest.NewServer(http.HandlerFunc(route)), map[string]*Bucket{}
+		for name, value := range map[string]string{"AWS_ENDPOINT_URL": shared.server.URL, "AWS_ENDPOINT_URL_S3": shared.server.URL,
+			"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test", "AWS_SESSION_TOKEN": ""} {
+			if err := os.Setenv(name, value); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
-	name := fmt.Sprintf("bucket-%d", count.Add(1))
+	shared.created++
+	name, server := fmt.Sprintf("bucket-%d", shared.created), shared.server
 	b := &Bucket{URL: "s3://" + name + "/" + strings.TrimSuffix(prefix, "/"), objects: map[string]object{}}
-	buckets.Store(name, b)
-	t.Cleanup(func() { buckets.Delete(name) })
+	shared.buckets[name] = b
+	t.Cleanup(func() {
+		shared.Lock()
+		delete(shared.buckets, name)
+		isLast := len(shared.buckets) == 0
+		shared.Unlock()
+		if isLast {
+			server.Close()
+		}
+	})
 	return b
 }
 

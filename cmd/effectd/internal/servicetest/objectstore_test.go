@@ -79,6 +79,14 @@ func checkBackupAndArchive(t *testing.T, store apiClient) {
 		kill()
 		kill = n.serve()
 	}
+	// Each command adds an object, until they are merged.
+	most := 0
+	eventually(t, "a compaction", func() bool {
+		n.mustRun("task", "open", "task-"+n.nextStepName(), "--holder", "main/producer", "--expires", "1h", "--budget", "usd_cents=1")
+		count := len(listObjects(t, store, prefix+"backup/log/"))
+		most = max(most, count)
+		return count < most
+	})
 	// A purge waits for the backup.
 	n.mustRun("archive", "run", "--keep", "0s")
 	countPayloads := func() (count int) {
