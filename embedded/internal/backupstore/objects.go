@@ -147,7 +147,7 @@ func (c *logCursor) next(ctx context.Context) ([]byte, error) {
 		for _, o := range c.ends[c.last] {
 			if o.SHA256 != events.DigestBytes(line) {
 				return nil, damaged(fmt.Errorf("object %s has another entry %d than the other objects, so two copies of the ledger "+
-					"have written to this backup", c.store.bucket.URL(o.name()), c.last))
+					"have written to this backup; delete the log objects of the copy that you give up", c.store.bucket.URL(o.name()), c.last))
 			}
 		}
 		return line, nil
