@@ -60,6 +60,7 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		s.head.Keys = append(slices.Clip(s.head.Keys), d)
 	case events.Archived:
 		s.head.Archived = d
+	case events.MarkForgotten: // only the node that it names acts on it
 	case events.LedgerRecovered:
 		s.applyRecovered(ev, pos, &d)
 	case events.OperationRegistered:

@@ -4,27 +4,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
+	"strings"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/wire"
-	"github.com/effectd/effectd/projector/feed"
-	"github.com/effectd/effectd/projector/heads"
+	"github.com/effectd/effectd/projector/anchor"
 )
 
 // Adopt makes a stopped node trust a log that has been restored on an external server. This is
 // necessary because a restored log has a new store fingerprint.
 //
-// The log must contain an unchanged copy of every entry that the node's anchor and projection have
-// seen, and of every entry that other nodes have published. If it does not, Adopt fails without
-// changing anything.
+// The log must contain an unchanged copy of every entry that a mark or the node's projection
+// records. If it does not, Adopt fails without changing anything.
 //
-// Each of the ledger's nodes must adopt the log. The first node to do so records the recovery and
-// recreates any streams that were not restored.
+// Each of the ledger's nodes must adopt the log. The first node to do so recreates any streams that
+// were not restored, and the last one records the recovery. No node writes before then.
 func Adopt(ctx context.Context, opts Options) (r Recovered, err error) {
 	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream"})
 }
@@ -44,7 +42,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
-	f, anchored, err := n.newRecovery(o.From, o.AcceptLoss)
+	f, anchored, err := n.newRecovery(ctx, o.From, o.AcceptLoss)
 	if err != nil {
 		return r, err
 	}
@@ -55,17 +53,21 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if err != nil {
 		return r, err
 	}
-	if !o.AcceptLoss {
-		others, err := readLastPublishedEntries(ctx, js)
-		if err != nil {
-			return r, err
-		}
-		f.seen = append(f.seen, others...)
+	isLive, err := f.readServerMarks(ctx, js)
+	if err != nil {
+		return r, fmt.Errorf("recover: %w", err)
+	}
+	// A running leader has the whole log, so this node's lost anchor could not prove anything more.
+	if f.anchorErr != nil && !o.AcceptLoss && !isLive {
+		return r, incompleteError{f.anchorErr}
 	}
 	if o.Entries = n.extendSourceWithArchive(o.Entries); o.Entries != nil {
 		last, err := f.checkCopy(ctx, o)
 		if errors.Is(err, ErrIncomplete) && !errors.Is(err, ErrOutdatedAnchor) && hasAnchoredEntry(ctx, js, n, anchored) {
 			return r, ErrAlreadyRestored
+		}
+		if err == nil && isLive {
+			return r, ErrLeaderRunning
 		}
 		if err == nil {
 			err = f.upload(ctx, js, o, last)
@@ -83,28 +85,18 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if f.log, err = eventlog.Attach(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID(), Replicas: replicas}, n.dir.config)); err != nil {
 		return r, fmt.Errorf("recover: %w", err)
 	}
-	if err := f.checkServerLog(ctx); err != nil {
+	if err := f.checkServerLog(ctx, js, isLive); err != nil {
 		return r, fmt.Errorf("recover from the %s: %w", f.from, err)
 	}
-	if err := f.deleteStaleStreams(ctx, js); err != nil {
-		return r, fmt.Errorf("recover: %w", err)
-	}
-	if f.backupDir = o.Beside; f.backupDir != "" {
-		if err := f.markStreamsFromInterruptedRestore(ctx, js); err != nil {
-			return r, fmt.Errorf("recover: %w", err)
-		}
-	}
-	if err := f.createAuxStreams(ctx, js, replicas); err != nil {
-		return r, err
-	}
-	end, err := f.recordRecovery(ctx)
+	f.backupDir = o.Beside
+	end, awaited, err := f.restoreOnServer(ctx, js, replicas, isLive)
 	if err != nil {
 		return r, err
 	}
 	if err := f.requireLossConfirmation(); err != nil {
 		return r, err
 	}
-	if err := n.resetAnchor(ctx, end); err != nil {
+	if err := n.finishRecovery(ctx, end); err != nil {
 		return r, err
 	}
 	if o.Entries != nil {
@@ -112,50 +104,92 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 			return r, err
 		}
 	}
-	return f.result(end), n.dir.home.LeaveStore(home.Moved{LedgerID: n.dir.home.LedgerID(), To: o.NATSURL, At: now().Wall, Seq: end.Seq, SHA256: end.SHA256})
+	r = f.result(end)
+	if gap := f.audit.State().Head().Gap; len(awaited) > 0 {
+		r.Awaits = strings.Join(awaited, ", ")
+	} else if gap != nil && !gap.Confirmed {
+		r.Unconfirmed = true
+	}
+	return r, n.dir.home.LeaveStore(home.Moved{LedgerID: n.dir.home.LedgerID(), To: o.NATSURL, At: now().Wall, Seq: end.Seq, SHA256: end.SHA256})
 }
 
-// readLastPublishedEntries returns the newest log entry that is referenced by the signed heads, and
-// the newest one that is referenced by the feed, if those streams exist. These entries matter
-// because other nodes may have written to the log and sent effects while this node was down.
-func readLastPublishedEntries(ctx context.Context, js jetstream.JetStream) (seen []seenEntry, err error) {
-	// Use a timeout, because a cluster does not reply at all during a leader election.
-	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
-	defer cancel()
-	for name, newest := range map[string]func() (seenEntry, error){
-		wire.HeadStream: func() (seenEntry, error) {
-			note, err := heads.Newest(ctx, js)
-			if err != nil {
-				return seenEntry{}, err
-			}
-			h, err := heads.Read(note)
-			return seenEntry{seq: h.Position.Seq, sha256: h.Entry}, err
-		},
-		wire.FeedStream: func() (seenEntry, error) {
-			at, entry, err := feed.Newest(ctx, js)
-			return seenEntry{seq: at.Seq, sha256: entry}, err
-		},
-	} {
-		_, err := js.Stream(ctx, name)
-		var w seenEntry
-		if err == nil {
-			w, err = newest()
+// restoreOnServer does this node's part in restoring a log that it has checked. The last node to do
+// its part records the recovery. It returns the mark for this node's anchor, and the nodes whose
+// part is still missing.
+func (rec *recovery) restoreOnServer(ctx context.Context, js jetstream.JetStream, replicas int, isLive bool) (end anchor.Mark, awaited []string, err error) {
+	status, err := rec.log.Status(ctx)
+	if err != nil {
+		return end, nil, err
+	}
+	notes, err := marks.ReadNotes(ctx, js)
+	if err != nil {
+		return end, nil, fmt.Errorf("recover: %w", err)
+	}
+	head, store := rec.audit.State().Head(), status.Fingerprint(rec.node.dir.home.LedgerID())
+	isBegun := notes.Restore != nil && notes.Restore.Store == store
+	if head.Fingerprint == store && !isBegun && (isLive || !rec.isDisputed()) && (!rec.acceptLoss || rec.hasRecordedLoss(isLive)) {
+		rec.historyMissing = false // the log needs nothing, and only this node's files change
+		if err = rec.createAuxStreams(ctx, js, replicas); err == nil {
+			end, err = rec.recordRecovery(ctx)
 		}
-		switch {
-		case err == nil:
-			w.source = "the stream " + name
-			seen = append(seen, w)
-		case !errors.Is(err, jetstream.ErrStreamNotFound) && !errors.Is(err, jetstream.ErrMsgNotFound):
-			return nil, fmt.Errorf("recover: %s: %w", name, err)
+		return end, nil, err
+	}
+	if isLive {
+		return end, nil, ErrLeaderRunning
+	}
+	if !isBegun || notes.Restore.Anchored() < max(head.Archived.Last, rec.archivedAhead()) {
+		if err := rec.checkAnchorIsCurrent(); err != nil {
+			return end, nil, fmt.Errorf("recover from the %s: %w", rec.from, err)
 		}
 	}
-	return seen, nil
+	restore, err := rec.noteRestore(ctx, js, rec.log, rec.contribute)
+	if err == nil {
+		err = rec.deleteStaleStreams(ctx, js)
+	}
+	if err == nil && rec.backupDir != "" {
+		err = rec.markStreamsFromInterruptedRestore(ctx, js)
+	}
+	if err != nil {
+		return end, nil, fmt.Errorf("recover: %w", err)
+	}
+	if err := rec.createAuxStreams(ctx, js, replicas); err != nil {
+		return end, nil, err
+	}
+	if awaited = rec.conclude(restore); len(awaited) > 0 {
+		// The anchor keeps its position, because it proves nothing about later entries.
+		rec.historyMissing, end = false, rec.node.anchor.Load()
+		end.Fingerprint = store
+		return end, awaited, marks.EditNotes(ctx, js, func(n *marks.Notes) { n.Disputed = nil })
+	}
+	rec.from = restore.From
+	if end, err = rec.recordRecovery(ctx); err != nil {
+		return end, nil, err
+	}
+	return end, nil, marks.EditNotes(ctx, js, func(n *marks.Notes) { *n = marks.Notes{} })
+}
+
+// noteRestore records on the log's stream that a restore has begun, which makes every node wait,
+// and applies a change to that note.
+func (rec *recovery) noteRestore(ctx context.Context, js jetstream.JetStream, log eventlog.Log, change func(*marks.Restore)) (r *marks.Restore, err error) {
+	status, err := log.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	store := status.Fingerprint(rec.node.dir.home.LedgerID())
+	err = marks.EditNotes(ctx, js, func(n *marks.Notes) {
+		if n.Restore == nil || n.Restore.Store != store {
+			n.Restore = &marks.Restore{Store: store, From: rec.from}
+		}
+		r = n.Restore
+		change(r)
+	})
+	return r, err
 }
 
 // checkServerLog audits the log that is on the server, and checks that it is complete. If the owner
 // has accepted a loss, it then appends any later entries that the archive has. Otherwise new
 // entries would be written at sequence numbers that the archive already uses.
-func (rec *recovery) checkServerLog(ctx context.Context) error {
+func (rec *recovery) checkServerLog(ctx context.Context, js jetstream.JetStream, isLive bool) error {
 	last, err := rec.log.Last(ctx)
 	for err == nil && rec.last < last {
 		err = rec.checkNextBatch(ctx)
@@ -166,12 +200,15 @@ func (rec *recovery) checkServerLog(ctx context.Context) error {
 		err = rec.node.readArchiveAfter(ctx, last, sha, func(s events.Stored) error { return rec.add(ctx, s) })
 	}
 	if err == nil {
-		err = rec.validate()
-	}
-	if err == nil {
-		err = rec.checkAdoptable(ctx)
+		err = rec.validate(ctx)
 	}
 	if err != nil || rec.last == last {
+		return err
+	}
+	if isLive {
+		return ErrLeaderRunning
+	}
+	if _, err := rec.noteRestore(ctx, js, rec.log, func(*marks.Restore) {}); err != nil {
 		return err
 	}
 	err = rec.node.readArchiveAfter(ctx, last, sha, func(s events.Stored) error { return rec.appendRestoredEntry(ctx, rec.log, s) })

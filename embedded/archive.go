@@ -29,7 +29,7 @@ func withArchive(c eventlog.Config, settings home.Config) eventlog.Config {
 func (n *Node) newArchiver() *archiver {
 	d := n.dir
 	return &archiver{home: d.home, config: d.config.Archive, logger: n.logger, ledger: n.ledger, log: n.store.log, segments: n.store.segments, projection: n.store.projection,
-		problems: &n.monitor.Problems, step: d.opts.step, mark: n.store.Mark, signer: n.checkpoints.currentSigningKey, awaitFeedAndBackup: n.awaitFeedAndBackup,
+		problems: &n.monitor.Problems, step: d.opts.step, mark: n.store.Mark, signer: n.checkpoints.currentSigningKey, awaitFeedAndBackup: n.awaitFeedAndBackup, marks: n.marks,
 		redispatch: func() { n.sending.effects.LookAfter(math.MaxInt64) }, requests: make(chan archiveRequest)}
 }
 
@@ -232,38 +232,6 @@ func ArchiveStatus(ctx context.Context, opts Options) (s wire.Archive, err error
 	s = describeArchive(n.dir.config.Archive, format, stream, newest)
 	s.Position = events.Position{Seq: last.Seq, Index: len(last.Events) - 1}
 	return s, nil
-}
-
-// checkArchiveEnd checks that the archive does not contain entries that are missing from the log
-// (invariant M12). If it does, the returned error marks the ledger as untrusted. The check does not
-// read any segments, and it ignores damaged manifests because the archiver reports those.
-func checkArchiveEnd(ctx context.Context, log eventlog.Log, stream eventlog.Status, dir string, h *home.Home) error {
-	m := findNewestManifest(dir, h, stream.FirstSeq)
-	if m == nil {
-		return nil
-	}
-	return checkRecordedEntry(ctx, log, stream.LastSeq, "the archive in "+dir, m.Last, m.LastSHA256)
-}
-
-// findNewestManifest returns the ledger's newest intact manifest in dir. It returns nil if there is
-// no such manifest, or if the manifest's segment ends before entry minLast.
-//
-// Damaged manifests are skipped, so that a damaged manifest cannot hide a rollback of the log.
-// Signatures are verified only if this node has the ledger's key.
-func findNewestManifest(dir string, h *home.Home, minLast uint64) *archive.Manifest {
-	if dir == "" {
-		return nil
-	}
-	keys, keyErr := h.HeadKeys()
-	for m := range archive.NewestFirst(dir) {
-		if m.Last < minLast {
-			break
-		}
-		if m.LedgerID == h.LedgerID() && (keyErr != nil || m.IsSignedBy(keys...)) {
-			return m
-		}
-	}
-	return nil
 }
 
 // checkSegments verifies the segments that are needed to read a log from its beginning.

@@ -221,6 +221,10 @@ func TestDamagedArchivePreventsPurge(t *testing.T) {
 				t.Fatal(err)
 			}
 
+			if c.file == a.archive { // a node waits for a missing archive
+				_, err := embedded.ForgetMark(a.dir, "archive")
+				must(t, err)
+			}
 			a.start()
 			a.checkRepeats()
 			names(a.readFirstEffectHistory())
@@ -256,9 +260,9 @@ func TestArchivingWaitsForBackup(t *testing.T) {
 	if _, err := a.tryArchive(); err == nil || !strings.Contains(err.Error(), "backup") || a.archiveStatus().FirstSeq != 1 {
 		t.Fatal(err)
 	}
-	if err := os.Remove(backup); err != nil {
-		t.Fatal(err)
-	}
+	_, err := embedded.ForgetMark(a.dir, "backup")
+	must(t, errors.Join(err, os.Remove(backup), os.Mkdir(backup, 0o700)))
+	a.restart()
 	s := a.archiveAll()
 	if text, err := os.ReadFile(filepath.Join(backup, "log.jsonl")); err != nil || uint64(strings.Count(string(text), "\n")) < s.Archived {
 		t.Fatalf("the backup lacks archived entries: %v", err)

@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -48,6 +49,7 @@ type archiver struct {
 	segments   *archive.Segments
 	projection *projector.Projection
 	problems   *monitor.Problems
+	marks      *markGuard
 	step       stepHook
 
 	// mark records the sequence number and digest of a log entry in the anchor file.
@@ -261,9 +263,7 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 	if err == nil {
 		err = a.checkUnrecordedSegment(ctx, m, newest)
 	}
-	// the startup check missed this because the directory was unreadable (invariant M12)
 	if errors.Is(err, eventlog.ErrUntrusted) {
-		a.ledger.Distrust(err.Error())
 		return nil, err
 	}
 	if errors.Is(err, objectstore.ErrUnavailable) {
@@ -302,12 +302,16 @@ func (a *archiver) checkUnrecordedSegment(ctx context.Context, m *archive.Manife
 	case !m.IsSignedBy(keys...):
 		return errors.New("the segment's manifest is not signed with this ledger's key")
 	}
-	last, err := a.log.Last(ctx)
-	if err == nil {
-		err = checkRecordedEntry(ctx, a.log, last, "the archive in "+a.config.Dir, m.Last, m.LastSHA256)
+	// The start may have missed the segment, if the directory was unreadable (invariant M12).
+	if _, err := a.marks.check(ctx, false); err != nil {
+		return err
 	}
+	r, err := marks.Compare(ctx, marks.Stream{Log: a.log}, marks.Mark{Kind: marks.Archive, Seq: m.Last, SHA256: m.LastSHA256, Time: aggregate.Never})
 	if err != nil {
 		return err
+	}
+	if len(r.Contained) == 0 {
+		return errors.New("the segment contains entries whose loss an operator has accepted")
 	}
 	if !m.Follows(newest) {
 		return errors.New("the segment's manifest does not continue from the previous segment")
@@ -435,6 +439,9 @@ func (a *archiver) verifyOrRewriteSegments(ctx context.Context, newest events.Ar
 // log. It first advances the anchor and the projection past those entries, so that the node does
 // not need to read a segment at its next startup.
 func (a *archiver) purge(ctx context.Context, last uint64) error {
+	if err := a.marks.awaitPeerBackups(ctx, last); err != nil {
+		return err
+	}
 	head := a.ledger.State().Head()
 	err := a.mark(ctx, head.Seq, head.SHA256)
 	if err == nil {

@@ -49,6 +49,13 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 	if n.store, distrust, err = openStore(ctx, d, n.connections, n.js, n.ledger, n.monitor); err != nil {
 		return nil, err
 	}
+	if n.marks, err = n.newMarkGuard(); err != nil {
+		return nil, err
+	}
+	distrust, wait, err := n.marks.checkAtStart(ctx, distrust)
+	if err != nil {
+		return nil, err
+	}
 	log, projection := n.store.log, n.store.projection
 	n.capacity = &capacityMonitor{home: d.home, config: d.config, noFeed: d.opts.NoFeed, logger: n.logger, server: n.connections.server,
 		ledger: n.ledger, log: log, projection: projection, health: &n.store.health, payloads: n.payloads, spool: results, problems: &n.monitor.Problems}
@@ -60,8 +67,14 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 		if distrust, err = d.checkPlaceAgainstLog(projection.State().Head(), n.connections.isShared()); err != nil {
 			return nil, err
 		}
+		if n.isWaiting = wait != nil; n.isWaiting {
+			distrust = wait
+		}
+		if err := d.rememberAnchorDir(); err != nil {
+			return nil, err
+		}
 	}
-	n.incarnation = &incarnation{self: n.self, home: d.home, config: d.config, log: log, describe: n.connections.describeStore, ledger: n.ledger}
+	n.incarnation = &incarnation{self: n.self, home: d.home, config: d.config, log: log, describe: n.connections.describeStore, ledger: n.ledger, marks: n.marks}
 	n.queue = &requestQueue{dir: d.home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
 	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter}
 	n.rules = n.newRuleSyncer()

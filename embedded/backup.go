@@ -18,7 +18,6 @@ import (
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
-	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -47,7 +46,9 @@ type backup struct {
 	logger   *slog.Logger
 	log      logReader
 	js       jetstream.JetStream
-	objects  *objectBackup // nil unless dir is an s3:// URL
+	objects  *objectBackup   // nil unless dir is an s3:// URL
+	guard    *markGuard      // compares the log with its marks
+	due      <-chan struct{} // signaled when another node waits for the backup
 
 	writing  sync.Mutex // guards the fields below, except for failure
 	scrubbed time.Time  // when the file stamps were last reset, to force a full check
@@ -62,6 +63,7 @@ type backup struct {
 	payloadSeq                uint64 // the stream sequence number of the last payload written
 
 	failure atomic.Pointer[backupFailure] // nil while the backup is up to date
+	written atomic.Pointer[time.Time]     // when the backup was last up to date, or the node started
 }
 
 // A backupFailure records why the backup cannot be written, and when the failures began.
@@ -85,7 +87,7 @@ func (b *backup) run(ctx context.Context) {
 			b.failure.Store(&backupFailure{err, before.since})
 		}
 	}
-	for wait.For(ctx, b.interval) {
+	for b.awaitNextWrite(ctx) {
 		write(ctx)
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalWriteTimeout)
@@ -97,7 +99,7 @@ func (b *backup) run(ctx context.Context) {
 func (b *backup) update(ctx context.Context) error {
 	b.writing.Lock()
 	defer b.writing.Unlock()
-	return b.write(ctx)
+	return b.writeGuarded(ctx)
 }
 
 func (b *backup) write(ctx context.Context) error {

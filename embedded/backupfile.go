@@ -69,7 +69,7 @@ func (b *backup) checkLogFile(ctx context.Context, path string) error {
 
 func (b *backup) foreignBackupError() error {
 	return fmt.Errorf("backup directory %s either belongs to a different log or contains entries that are missing from this "+
-		"ledger's log; specify an empty directory", b.dir)
+		"ledger's log", b.dir)
 }
 
 // checkPayloadFile determines where the backup of payloads should resume, both as a file offset and

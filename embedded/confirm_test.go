@@ -3,24 +3,21 @@ package embedded_test
 import (
 	"context"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// If a node loses its anchor and the owner confirms the loss while another node is the leader, the
+// If the owner confirms a loss in one data directory while another node is the leader, the
 // ledger is unaffected when the first node later takes over. Open effects do not become unknown,
 // and the head-signing key does not change.
 func TestLossConfirmedWhileAnotherNodeLeads(t *testing.T) {
 	t.Parallel()
 	x, first, second := startLeaderAndStandby(t, newService(t))
 	second.stop()
-	if err := os.RemoveAll(filepath.Join(second.dir, "anchor")); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := embedded.AdoptWithLoss(t.Context(), second.opts); err != nil {
+	if err := second.openHome().Lose(home.Config{}, 1); err != nil {
 		t.Fatal(err)
 	}
 	key, err := os.ReadFile(first.openHome().HeadKeyFile())

@@ -29,6 +29,9 @@ type dataDirectory struct {
 	canSetPlace       bool   // setting `place` in effectd.yaml would resolve the mismatch
 	needsConfirmation bool   // the owner must run `confirm-place` before anything is written
 
+	// formerAnchorDir is the remembered directory of the anchor, if the options specify another one.
+	formerAnchorDir string
+
 	announceMu sync.Mutex // guards node.json
 	released   bool       // node.json has been removed permanently
 }
@@ -66,7 +69,11 @@ func lockDirectory(o Options, h *home.Home) (*dataDirectory, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &dataDirectory{opts: o, home: h, config: c, lock: lock}, nil
+	d := &dataDirectory{opts: o, home: h, config: c, lock: lock}
+	if o.anchorDir(h) != h.AnchorDir() {
+		d.formerAnchorDir = h.AnchorDir()
+	}
+	return d, nil
 }
 
 // Name returns the name under which this node appears in the log.
@@ -84,6 +91,15 @@ func (d *dataDirectory) openAnchor() (*anchor.Anchor, anchor.Mark, error) {
 		return a, mark, newDistrustError(0, "the anchor belongs to another ledger")
 	}
 	return a, mark, nil
+}
+
+// rememberAnchorDir makes later commands use the anchor that the options specify. Call it once that
+// anchor is known to match the log.
+func (d *dataDirectory) rememberAnchorDir() error {
+	if err := d.home.RememberAnchorDir(d.opts.anchorDir(d.home)); err != nil {
+		return fmt.Errorf("record the anchor's directory: %w", err)
+	}
+	return nil
 }
 
 // onRelease registers a cleanup function to be called by [dataDirectory.release].

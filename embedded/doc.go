@@ -46,4 +46,7 @@
 //	M13 A migration deletes the old stream only after a verified copy is durable, and the anchor
 //	    accepts the new stream only if the log records it. An interrupted migration can be
 //	    resumed from any point.
+//	M14 Before a node first writes or sends, and before every backup, it compares the log with every
+//	    mark that it can reach. A conflict stops every node until recover has checked the log (see
+//	    package marks).
 package embedded

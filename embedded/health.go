@@ -92,6 +92,12 @@ func (n *Node) problems(v *monitor.View) []monitor.Problem {
 			Message: "the projection is being repaired from the log; until the repair is complete, effect histories are " +
 				"unavailable and requests about finished effects may fail: " + err.Error()})
 	}
+	if n.backup != nil && v.Distrusted == "" {
+		if age := n.backup.lateBy(); age > 0 {
+			all = append(all, monitor.Problem{Check: "backup", Message: "the backup in " + n.backup.dir + " is late: it was last up to date at least " +
+				age.Truncate(time.Second).String() + " ago; check that it is reachable and has free space"})
+		}
+	}
 	if !v.ExplainsAppends() && n.ledger.HasWriter() {
 		all = append(all, n.monitor.Appends.Problems(v.State.Seq())...)
 	}

@@ -27,6 +27,7 @@ type incarnation struct {
 	log      *eventlog.Stream
 	describe func(eventlog.Status) events.Store
 	ledger   *leadership.Authority
+	marks    *markGuard
 }
 
 // Open implements [leadership.Opener]. It leaves the limits unchanged.
@@ -55,7 +56,10 @@ func (inc *incarnation) open(ctx context.Context, l *ledger.Ledger, limits event
 	if err := leadership.AsError(l.Do(ctx, events.SystemActor, open)); err != nil {
 		return err
 	}
-	return inc.recordConfirmation(ctx, l)
+	if err := inc.recordConfirmation(ctx, l); err != nil {
+		return err
+	}
+	return inc.marks.logForgottenMarks(ctx, l)
 }
 
 // upgrade switches the log to the newest format that this program can write. An operator requests

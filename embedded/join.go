@@ -5,13 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -78,8 +81,10 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	if err != nil {
 		return r, fmt.Errorf("join: %w", err)
 	}
-	mark, end, err := auditLog(ctx, log, anchor.Mark{LedgerID: id, Fingerprint: status.Fingerprint(id), Time: events.InstantOf(time.Now())},
-		func(done uint64) { opts.Progress("check", done, max(done, status.LastSeq)) })
+	head, err := auditLog(ctx, log, status.Fingerprint(id), func(done uint64) { opts.Progress("check", done, max(done, status.LastSeq)) })
+	if err == nil {
+		err = checkMarksForJoin(ctx, js, marks.Peers{Conn: conns.ledger, Ledger: id}, marks.Stream{Log: log, Known: head}, o.Archive)
+	}
 	if err != nil {
 		return r, fmt.Errorf("join: %w", err)
 	}
@@ -88,11 +93,12 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 		begin.Settings += fmt.Sprintf("\n# Set \"keep\" to the same value as on the other nodes. The default is "+
 			"30d.\narchive:\n  dir: %q\n", o.Archive)
 	}
+	mark := anchor.Mark{LedgerID: id, Fingerprint: head.Fingerprint, Seq: head.Seq, SHA256: head.SHA256, Time: head.Time}
 	h, err := home.Init(o.Data, begin, func(h *home.Home) error { return anchor.Create(vfs.Default, h.AnchorDir(), mark) })
 	if err != nil {
 		return r, err
 	}
-	return JoinResult{LedgerID: string(id), Data: h.Dir(), Checked: end}, nil
+	return JoinResult{LedgerID: string(id), Data: h.Dir(), Checked: head.Last}, nil
 }
 
 // formatJoinedNodeConfig returns the initial effectd.yaml of a joined node.
@@ -104,41 +110,69 @@ func formatJoinedNodeConfig(replicas int, ca string) string {
 	return text + "\n# The node's name in the log. effectd appends a unique ID to it. The default is the host name.\n# node: node\n"
 }
 
-// auditLog verifies the whole log. It returns the anchor mark m, updated to refer to the last
-// entry, and the position at which the log ends.
-func auditLog(ctx context.Context, log *eventlog.Stream, m anchor.Mark, step func(done uint64)) (anchor.Mark, events.Position, error) {
-	end, a, scratch := events.Position{}, audit.New(), home.ScratchStore()
+// auditLog verifies the whole log, which must belong to the given store, and returns its head.
+func auditLog(ctx context.Context, log *eventlog.Stream, store events.Digest, step func(done uint64)) (head aggregate.Head, err error) {
+	a, scratch := audit.New(), home.ScratchStore()
 	defer func() { _ = scratch.Close() }()
 	a.Keep(scratch, aggregate.Resident)
-	for {
-		entries, err := log.Read(ctx, m.Seq+1, 0)
+	for last := uint64(0); ; step(last) {
+		entries, err := log.Read(ctx, last+1, 0)
 		if err != nil {
-			return m, end, err
+			return head, err
 		}
 		if len(entries) == 0 {
 			break
 		}
 		for _, s := range entries {
 			a.Entry(s)
-			m.Seq, m.SHA256 = s.Seq, s.SHA256
-			end = events.Position{Seq: s.Seq, Index: len(s.Events) - 1}
+			last = s.Seq
 		}
 		if err := a.Unread(); err != nil {
-			return m, end, err
+			return head, err
 		}
-		step(m.Seq)
 	}
 	if first := a.Report().First; first != nil {
-		return m, end, newDistrustError(first.Position.Seq, fmt.Sprintf("%s: %s", first.Code, first.Message))
+		return head, newDistrustError(first.Position.Seq, fmt.Sprintf("%s: %s", first.Code, first.Message))
 	}
-	if m.Seq == 0 {
-		return m, end, errors.New("the log is empty because effectd init did not finish")
+	if head = a.State().Head(); head.Seq == 0 {
+		return head, errors.New("the log is empty because effectd init did not finish")
 	}
-	// A new node has no anchor with which to detect missing entries, so it must not be the first to
-	// trust a restored log.
-	if a.State().Head().Fingerprint != m.Fingerprint {
-		return m, end, errors.New("the log was restored or copied to this server, and no node has checked it yet; run effectd " +
-			"recover with --nats on an existing node first, or with --accept-loss if no node's data directory is left")
+	if head.Fingerprint != store {
+		return head, errUncheckedLog
 	}
-	return m, end, nil
+	return head, nil
+}
+
+// errUncheckedLog keeps a new node from being the first to trust a restored log, because it has no
+// anchor with which to detect missing entries.
+var errUncheckedLog = errors.New("the log was restored or copied to this server, and not every node has checked it yet; run effectd " +
+	"recover with --nats on each existing node first, or with --accept-loss if a node's data directory is lost")
+
+// checkMarksForJoin compares the log with the marks that a node without a data directory can reach.
+func checkMarksForJoin(ctx context.Context, js jetstream.JetStream, peers marks.Peers, log marks.Stream, archiveDir string) error {
+	running, err := peers.Ask(ctx)
+	if err != nil {
+		return err
+	}
+	all, _ := marksOfPeers(running)
+	published, err := readStreamMarks(ctx, js, peers.Ledger)
+	if err != nil {
+		return err
+	}
+	notes, err := marks.ReadNotes(ctx, js)
+	if err != nil {
+		return err
+	}
+	// The node's first start waits for an archive that it cannot read or verify.
+	if end, _ := (&archiveMarkReader{ledger: peers.Ledger, dir: archiveDir}).read(log.Known, 1); !end.isUnverified {
+		all = append(all, end.Mark)
+	}
+	r, err := requireMarks(ctx, log, slices.Concat(all, published, notes.Disputed)...)
+	if len(r.Conflicts) > 0 {
+		return errors.Join(fmt.Errorf("%w; stop every node, and run effectd recover with --nats on an existing one", err), publishConflicts(ctx, js, peers, r.Conflicts, ""))
+	}
+	if err == nil && notes.Restore != nil && notes.Restore.Store == log.Known.Fingerprint {
+		return errUncheckedLog
+	}
+	return err
 }

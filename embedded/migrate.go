@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
@@ -51,7 +52,7 @@ func EnableArchive(ctx context.Context, opts Options) (m Migration, err error) {
 	if err != nil {
 		return m, err
 	}
-	f, mark, err := n.newRecovery(migrationSource, false)
+	f, mark, err := n.newRecovery(ctx, migrationSource, false)
 	if err != nil {
 		return m, err
 	}
@@ -194,14 +195,14 @@ func followMigration(ctx context.Context, log eventlog.Log, a *anchor.Anchor, ma
 	if err != nil || !status.Purgeable || current == mark.Fingerprint || status.LastSeq <= mark.Seq {
 		return mark, err
 	}
-	if err := checkRecordedEntry(ctx, log, status.LastSeq, "the anchor", mark.Seq, mark.SHA256); err != nil {
+	if r, err := marks.Compare(ctx, marks.Stream{Log: log}, anchorMark(mark)); err != nil || len(r.Contained) == 0 {
 		return mark, err
 	}
 	followed := mark
 	err = forEachEntry(ctx, log, mark.Seq+1, status.LastSeq, func(s events.Stored) (bool, error) {
 		for i := range s.Events {
 			if d, ok := s.Events[i].Data.(events.LedgerRecovered); ok && d.From == migrationSource && d.OldFingerprint == mark.Fingerprint && d.NewFingerprint == current {
-				followed.Fingerprint, followed.Seq, followed.SHA256 = current, s.Seq, s.SHA256
+				followed.Fingerprint, followed.Seq, followed.SHA256, followed.Time = current, s.Seq, s.SHA256, s.Time
 			}
 		}
 		return followed == mark, nil

@@ -186,11 +186,11 @@ func (m *streamMigration) exportLog(ctx context.Context, old *eventlog.Stream) e
 // auditExport verifies that the export file contains every entry that any node is known to have
 // seen or published. It returns the sequence number of the file's last entry.
 func (m *streamMigration) auditExport(ctx context.Context, file string) (last uint64, err error) {
-	others, err := readLastPublishedEntries(ctx, m.js)
+	others, err := readStreamMarks(ctx, m.js, m.node.dir.home.LedgerID())
 	if err != nil {
 		return 0, err
 	}
-	m.seen = append(m.seen, others...)
+	m.marks = append(m.marks, others...)
 	return m.checkCopy(ctx, RecoverOptions{Entries: newExportEntrySource(file)})
 }
 
@@ -226,7 +226,7 @@ func (m *streamMigration) restore(ctx context.Context) error {
 		m.node.dir.opts.Progress("check", m.last, last)
 	}
 	if err == nil {
-		err = m.validate()
+		err = m.validate(ctx)
 	}
 	if err != nil {
 		return err

@@ -46,6 +46,8 @@ type Node struct {
 	member      *leadership.Member    // switches this node between the leader and standby roles
 	incarnation *incarnation
 	store       *store
+	marks       *markGuard
+	isWaiting   bool // the node started without writing, for a reason that can pass by itself
 	payloads    *sealed.Store
 	capacity    *capacityMonitor
 	rules       *rulesync.Syncer
@@ -175,8 +177,9 @@ func (n *Node) startFollowers(ctx context.Context) {
 		func(ctx context.Context) { n.capacity.measureLoop(ctx, places) },
 		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })
 	if c := n.dir.config; c.Backup != "" {
-		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js}
+		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js, guard: n.marks, due: n.marks.backUpNow}
 		n.backup.objects = n.newObjectBackup(n.backup)
+		n.backup.markWritten()
 		n.spawn(ctx, n.backup.run)
 	}
 }
@@ -184,6 +187,9 @@ func (n *Node) startFollowers(ctx context.Context) {
 // serve starts serving requests.
 func (n *Node) serve(ctx context.Context) error {
 	n.spawn(ctx, n.queue.denials.Run)
+	if err := n.serveMarks(ctx); err != nil {
+		return err
+	}
 	var router endpoint.Shared
 	if n.connections.isShared() {
 		if err := n.member.Listen(ctx); err != nil {
@@ -275,9 +281,7 @@ func (n *Node) Reload(ctx context.Context) error {
 		if err := n.dir.requireConfirmation(); err != nil {
 			return err
 		}
-		n.group.Go(func() error { return ErrConfirmed }) // the caller of Start restarts the node
-		n.stopLeading()
-		n.cancel()
+		n.restart()
 		return nil
 	}
 	if err := n.apiCert.load(n.dir.config.TLS); err != nil {

@@ -19,7 +19,7 @@ type Options struct {
 	// Config is the directory that contains operations/, policy.cedar, secrets/ and the user list.
 	// It defaults to Data.
 	Config string
-	Anchor string // the anchor's directory; defaults to a subdirectory of Data
+	Anchor string // the anchor's directory; defaults to the last one used, or to one inside Data
 	// Listen is the HOST:PORT address of the embedded server. The default is 127.0.0.1:4222. Port 0
 	// selects a free port.
 	Listen  string

@@ -14,6 +14,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -40,6 +41,7 @@ type nodeReport struct {
 	ClockStepped bool               `json:"clock_stepped,omitzero"`
 	Troubles     []string           `json:"troubles,omitempty"`
 	Warnings     []string           `json:"warnings,omitempty"`
+	Marks        []marks.Mark       `json:"marks,omitempty"`
 
 	received time.Time
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // ErrConfirmed is returned by a node that stopped because the owner confirmed the ledger's
-// location. Restart the node to enable writes.
+// location, or because another reason to wait has passed or arisen. Start the node again.
 var ErrConfirmed = errors.New("the ledger's location was confirmed; the node must restart")
 
 // checkLocation determines whether the directory has been moved or copied. It returns an error if

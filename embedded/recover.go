@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -20,7 +19,6 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/effectd/effectd/projector"
 	"github.com/effectd/effectd/projector/anchor"
 )
 
@@ -55,13 +53,16 @@ type Recovered struct {
 	// Unconfirmed is true if the owner must confirm that the ledger continues without the missing
 	// history.
 	Unconfirmed bool `json:"unconfirmed,omitzero"`
+	// Awaits names the nodes, separated by commas, whose anchors have not been compared with the log
+	// yet. No node writes until each of them has run recover, or the owner has accepted the loss.
+	Awaits string `json:"awaits,omitzero"`
 }
 
 // Recover rebuilds the log of a stopped node in a new store. It reads the entries from a copy of
 // the log, and then adds any later entries that the damaged store still has.
 //
-// The rebuilt log must contain an identical copy of every entry that the anchor and the projection
-// have seen. If it does not, Recover fails without changing anything. If Recover is interrupted,
+// The rebuilt log must contain an identical copy of every entry that a mark or the projection
+// records. If it does not, Recover fails without changing anything. If Recover is interrupted,
 // the next call starts over.
 //
 // If o.NATSURL is set, Recover writes the copy to that server instead, and then behaves like
@@ -80,7 +81,7 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
-	rec, mark, err := n.newRecovery(o.From, o.AcceptLoss)
+	rec, mark, err := n.newRecovery(ctx, o.From, o.AcceptLoss)
 	if err != nil {
 		return r, err
 	}
@@ -98,7 +99,7 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if err := rec.dirs.swap(); err != nil {
 		return r, err
 	}
-	if err := n.resetAnchor(ctx, end); err != nil {
+	if err := n.finishRecovery(ctx, end); err != nil {
 		return r, err
 	}
 	err = rec.dirs.finish()
@@ -109,7 +110,7 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 
 // newRecovery prepares to recover the log. It also returns the [anchor.Mark] that is currently
 // stored in the anchor.
-func (n *offlineNode) newRecovery(from string, acceptLoss bool) (*recovery, anchor.Mark, error) {
+func (n *offlineNode) newRecovery(ctx context.Context, from string, acceptLoss bool) (*recovery, anchor.Mark, error) {
 	_, _, mismatch, err := n.dir.home.Place(n.dir.config)
 	if err != nil {
 		return nil, anchor.Mark{}, err
@@ -124,65 +125,32 @@ func (n *offlineNode) newRecovery(from string, acceptLoss bool) (*recovery, anch
 		n.dir.onRelease(func(context.Context) error { return n.anchor.Close() })
 	}
 	if err == nil {
-		f.seen, f.anchored = n.seenEntries(mark), mark.Fingerprint
-		if m := findNewestManifest(n.dir.config.Archive.Dir, n.dir.home, 1); m != nil {
-			f.seen = append(f.seen, seenEntry{"the archive", m.Last, m.LastSHA256})
-			if m.Last > mark.Seq {
-				f.archivedAhead = m.Last
-			}
-		}
-	} else if !acceptLoss {
+		f.anchor = anchorMark(mark)
+	} else if f.anchorErr = err; !acceptLoss && n.dir.opts.NATSURL == "" || from == migrationSource {
 		return nil, mark, incompleteError{err}
 	}
-	return f, mark, nil
-}
-
-// A seenEntry identifies a log entry that the anchor, the projection or another node has recorded,
-// and that a recovered log must therefore contain.
-type seenEntry struct {
-	source string
-	seq    uint64
-	sha256 events.Digest
-}
-
-// seenEntries returns the last entry that the anchor has recorded. If the projection is readable,
-// the result also includes the last entry that the projection has applied.
-func (n *offlineNode) seenEntries(mark anchor.Mark) []seenEntry {
-	seen := []seenEntry{{"the anchor", mark.Seq, mark.SHA256}}
-	if p, err := projector.Open(n.dir.home.ProjectionDir(), projector.Options{}); err == nil {
-		if head := p.State().Head(); head.LedgerID == n.dir.home.LedgerID() {
-			seen = append(seen, seenEntry{"the projection", head.Seq, head.SHA256})
-		}
-		_ = p.Close()
-	}
-	return seen
+	return f, mark, f.readOwnMarks(ctx)
 }
 
 // A recovery holds the state needed to rebuild the log in a new store, or to verify a store that
 // has already been restored.
 type recovery struct {
-	node      *offlineNode
-	from      string
-	seen      []seenEntry
-	dirs      *storeDirs // nil if the log has already been restored and only needs to be verified
-	audit     *audit.Audit
-	log       *eventlog.Stream
-	last      uint64
-	sha256    events.Digest // digest of the last entry
-	lastGood  events.Position
-	salvaged  uint64
-	recreated []string
-	backupDir string // backup directory, or ""
-	// anchored is the store fingerprint that the anchor has recorded.
-	anchored       events.Digest
+	node *offlineNode
+	from string
+	evidence
+	dirs           *storeDirs // nil if the log has already been restored and only needs to be verified
+	audit          *audit.Audit
+	log            *eventlog.Stream
+	last           uint64
+	sha256         events.Digest // digest of the last entry
+	lastGood       events.Position
+	salvaged       uint64
+	recreated      []string
+	backupDir      string         // backup directory, or ""
 	acceptLoss     bool           // allow previously seen entries to be missing
 	historyMissing bool           // the log may be missing part of the ledger's history
-	lossRecorded   bool           // another node has already recorded the loss in the log
 	time           events.Instant // time of the source's last entry
 	keepsAll       bool           // stop purging archived entries from the new stream
-	// archivedAhead is the sequence of the last archived entry if the archive is ahead of the
-	// anchor, and 0 otherwise.
-	archivedAhead uint64
 	// migrated is the status of the source stream when an undamaged log is being migrated. It is
 	// nil when a damaged log is being recovered.
 	migrated *eventlog.Status
@@ -221,10 +189,12 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 	if err := rec.salvage(ctx); err != nil {
 		return m, err
 	}
-	if err := rec.validate(); err != nil {
+	if err := rec.validate(ctx); err != nil {
 		return m, err
 	}
-	rec.historyMissing = rec.historyMissing || rec.isAnchorOutdated()
+	if err := rec.concludeAlone(); err != nil {
+		return m, err
+	}
 	if m, err = rec.recordRecovery(ctx); err != nil {
 		return m, err
 	}
@@ -259,7 +229,7 @@ func (rec *recovery) createAuxStreams(ctx context.Context, js jetstream.JetStrea
 
 func discardResult[T any](_ T, err error) error { return err }
 
-// add checks the next entry against the previously seen entries, and appends it to the new store.
+// add audits the next entry, and appends it to the new store.
 func (rec *recovery) add(ctx context.Context, s events.Stored) error {
 	switch {
 	case s.LedgerID != rec.node.dir.home.LedgerID():
@@ -267,11 +237,7 @@ func (rec *recovery) add(ctx context.Context, s events.Stored) error {
 	case s.Seq != rec.last+1:
 		return newDistrustError(rec.last+1, "missing")
 	}
-	for _, w := range rec.seen {
-		if s.Seq == w.seq && s.SHA256 != w.sha256 && !rec.acceptLoss {
-			return incompleteError{newDistrustError(s.Seq, "the entry differs from the one recorded by "+w.source)}
-		}
-	}
+	rec.observe(&s)
 	rec.audit.Entry(s)
 	if err := rec.audit.Unread(); err != nil {
 		return err
@@ -334,29 +300,27 @@ func (rec *recovery) salvage(ctx context.Context) error {
 // validate returns an error if the recovered log is missing entries that were seen before, or if it
 // fails the audit after the anchored entry. Audit findings up to the anchored entry are ignored,
 // because those entries are known to belong to this ledger.
-func (rec *recovery) validate() error {
+func (rec *recovery) validate(ctx context.Context) error {
 	if rec.last == 0 {
 		return newDistrustError(1, "no log entries are left to recover")
 	}
-	for _, w := range rec.seen {
-		if rec.last < w.seq && !rec.acceptLoss {
-			return incompleteError{newDistrustError(rec.last+1, fmt.Sprintf("the %s ends at entry %d, but %s has recorded entry %d", rec.from, rec.last, w.source, w.seq))}
-		}
+	if err := rec.compareMarks(ctx); err != nil {
+		return err
 	}
 	// The archive always lags far behind the log, so an anchor that is even older cannot prove that
 	// the log is complete.
-	if rec.last <= rec.archivedAhead && !rec.acceptLoss {
+	if rec.last <= rec.archivedAhead() && !rec.acceptLoss {
 		return incompleteError{newDistrustError(rec.last+1, "the archive is newer than the anchor, and the log always "+
 			"extends beyond the archive, so the latest entries must be missing from every recovery source")}
 	}
-	if first := rec.audit.Report().First; first != nil && (rec.acceptLoss || first.Position.Seq > rec.seen[0].seq) {
+	if first := rec.audit.Report().First; first != nil && (rec.acceptLoss || first.Position.Seq > rec.anchor.Seq) {
 		return newDistrustError(first.Position.Seq, fmt.Sprintf("%s: %s", first.Code, first.Message))
 	}
 	return nil
 }
 
-// recordRecovery appends an entry that records the recovery, as the first new entry in the store.
-// It returns the [anchor.Mark] that the caller should write to the anchor.
+// recordRecovery appends an entry that records the recovery, if the store is new or history is
+// missing. It returns the [anchor.Mark] that the caller should write to the anchor.
 func (rec *recovery) recordRecovery(ctx context.Context) (m anchor.Mark, err error) {
 	id := rec.node.dir.home.LedgerID()
 	status, err := rec.log.Status(ctx)
@@ -364,18 +328,19 @@ func (rec *recovery) recordRecovery(ctx context.Context) (m anchor.Mark, err err
 		return m, err
 	}
 	state, fingerprint := rec.audit.State(), status.Fingerprint(id)
-	if state.Head().Fingerprint != fingerprint {
-		l := ledger.New(ledger.Config{Writer: events.Incarnation(newID()), Read: now, Entropy: rand.Reader}, rec.log, state)
+	if state.Head().Fingerprint != fingerprint || rec.historyMissing && state.Format() >= 2 {
+		// A gap supersedes only the marks that are older than it, whatever this machine's clock says.
+		ahead := max(0, (rec.newestConflict() + 1).Sub(now().Wall))
+		read := func() ledger.Reading { r := now(); r.Wall = r.Wall.Add(ahead); return r }
+		l := ledger.New(ledger.Config{Writer: events.Incarnation(newID()), Read: read, Entropy: rand.Reader}, rec.log, state)
 		defer runWriter(context.WithoutCancel(ctx), l)()
 		if err := leadership.AsError(l.Do(ctx, events.SystemActor, aggregate.RecoverLedger{From: rec.from, Fingerprint: fingerprint, HistoryMissing: rec.historyMissing})); err != nil {
 			return m, fmt.Errorf("recover: %w", err)
 		}
 		state = l.State()
-	} else {
-		rec.lossRecorded = rec.hasRecordedLoss(fingerprint) && rec.anchored != fingerprint
 	}
 	head := state.Head()
-	return anchor.Mark{LedgerID: id, Fingerprint: fingerprint, Seq: head.Seq, SHA256: head.SHA256, Time: events.InstantOf(time.Now())}, nil
+	return anchor.Mark{LedgerID: id, Fingerprint: fingerprint, Seq: head.Seq, SHA256: head.SHA256, Time: head.Time}, nil
 }
 
 func (rec *recovery) result(m anchor.Mark) Recovered {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
@@ -35,9 +36,18 @@ func (n *offlineNode) extendSourceWithArchive(source entrySource) entrySource {
 // hash chain.
 func (n *offlineNode) readArchiveAfter(ctx context.Context, last uint64, sha events.Digest, use func(events.Stored) error) error {
 	dir := n.dir.config.Archive.Dir
-	m := findNewestManifest(dir, n.dir.home, last+1)
+	if dir == "" {
+		return nil
+	}
 	keys, _ := n.dir.home.HeadKeys()
-	if m == nil || !m.IsSignedBy(keys...) {
+	var m *archive.Manifest
+	for newest := range archive.NewestFirst(dir) {
+		if newest.Last <= last || newest.LedgerID == n.dir.home.LedgerID() && newest.IsSignedBy(keys...) {
+			m = newest
+			break
+		}
+	}
+	if m == nil {
 		return nil
 	}
 	for segments := archive.NewSegments(dir); last < m.Last && ctx.Err() == nil; last++ {
@@ -68,7 +78,18 @@ var ErrOutdatedAnchor = errors.New("this node cannot check that the log is compl
 // that a restored log is complete (invariant M12). The entries that have been read so far also show
 // how far the archive extends, which matters if its directory is not mounted.
 func (rec *recovery) isAnchorOutdated() bool {
-	return rec.archivedAhead > 0 || len(rec.seen) > 0 && rec.audit.State().Head().Archived.Last > rec.seen[0].seq
+	return rec.archivedAhead() > 0 || rec.anchor.Seq > 0 && rec.audit.State().Head().Archived.Last > rec.anchor.Seq
+}
+
+// archivedAhead returns the last archived entry if the archive is ahead of the anchor, and
+// otherwise 0.
+func (rec *recovery) archivedAhead() uint64 {
+	for _, m := range rec.marks {
+		if m.Kind == marks.Archive && m.Seq > rec.anchor.Seq && m.Time >= rec.audit.State().Head().Generation() {
+			return m.Seq
+		}
+	}
+	return 0
 }
 
 // checkAnchorIsCurrent returns [ErrOutdatedAnchor] if the anchor is outdated, unless the owner has
@@ -78,20 +99,6 @@ func (rec *recovery) checkAnchorIsCurrent() error {
 		return incompleteError{ErrOutdatedAnchor}
 	}
 	return nil
-}
-
-// checkAdoptable is like [recovery.checkAnchorIsCurrent], but accepts an outdated anchor if another
-// node has already checked the restored log and recorded the recovery in it.
-func (rec *recovery) checkAdoptable(ctx context.Context) error {
-	status, err := rec.log.Status(ctx)
-	if err != nil {
-		return err
-	}
-	store := status.Fingerprint(rec.node.dir.home.LedgerID())
-	if rec.audit.State().Head().Fingerprint == store && rec.anchored != store {
-		return nil
-	}
-	return rec.checkAnchorIsCurrent()
 }
 
 // appendRestoredEntry appends an entry to a log that is being restored. If the entry records that a

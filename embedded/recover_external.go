@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
@@ -59,7 +60,7 @@ func (rec *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint
 	if err := trial.checkAnchorIsCurrent(); err != nil {
 		return 0, err
 	}
-	return trial.last, trial.validate()
+	return trial.last, trial.validate(ctx)
 }
 
 // upload writes a copy of the log, up to the given sequence number, to an external server. It
@@ -96,6 +97,12 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 			}
 			return err
 		case s.Seq > stored:
+			// No node may write to a log that is only partly refilled.
+			if s.Seq == stored+1 && rec.from != migrationSource {
+				if _, err := rec.noteRestore(ctx, js, log, func(*marks.Restore) {}); err != nil {
+					return err
+				}
+			}
 			if err := rec.appendRestoredEntry(ctx, log, s); err != nil {
 				return fmt.Errorf("%w: %w", ErrPartlyRestored, err)
 			}

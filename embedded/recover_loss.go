@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
@@ -47,14 +49,8 @@ func (rec *recovery) staleStreams() []string {
 	return []string{wire.FeedStream, wire.HeadStream}
 }
 
-// deleteStaleStreams deletes the streams that may contain data from lost log entries. It does
-// nothing if another node has already recovered the log, because in that case the streams have been
-// rebuilt from the remaining entries.
+// deleteStaleStreams deletes the streams that may contain data from lost log entries.
 func (rec *recovery) deleteStaleStreams(ctx context.Context, js jetstream.JetStream) error {
-	status, err := rec.log.Status(ctx)
-	if err != nil || rec.hasRecordedLoss(status.Fingerprint(rec.node.dir.home.LedgerID())) {
-		return err
-	}
 	for _, name := range rec.staleStreams() {
 		if err := js.DeleteStream(ctx, name); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 			return fmt.Errorf("%s: %w", name, err)
@@ -63,31 +59,36 @@ func (rec *recovery) deleteStaleStreams(ctx context.Context, js jetstream.JetStr
 	return nil
 }
 
-// hasRecordedLoss reports whether the log already records that it was recovered into the given
-// store and that part of its history was lost.
-func (rec *recovery) hasRecordedLoss(store events.Digest) bool {
+// hasRecordedLoss reports whether the log already has the gap that the owner is asking for: one
+// that is still unconfirmed, or that the running leader recorded after this node last ran.
+func (rec *recovery) hasRecordedLoss(isLive bool) bool {
 	head := rec.audit.State().Head()
-	return head.Fingerprint == store && head.Gap != nil && head.Gap.Store == store
+	return head.Gap != nil && len(rec.compared.Conflicts) == 0 && (!head.Gap.Confirmed || isLive && rec.anchor.Seq > 0 && rec.anchor.Time < head.Generation())
 }
 
-// requireLossConfirmation marks the data directory so that no node writes to the ledger until the
-// owner confirms the loss. It also deletes the data that was derived from the lost part of the log.
+// requireLossConfirmation marks the data directory so that the node does not write to the ledger
+// until the owner confirms the loss. It also deletes the data that was derived from the lost part
+// of the log.
 func (rec *recovery) requireLossConfirmation() error {
 	h := rec.node.dir.home
-	if !rec.historyMissing {
-		return nil
-	}
-	// If another node has already recorded the loss, its confirmation applies to all nodes.
-	if !rec.lossRecorded {
+	if rec.historyMissing {
 		if err := h.Lose(rec.node.dir.config, rec.time); err != nil {
 			return err
 		}
 	}
-	if !rec.acceptLoss {
+	if !rec.acceptLoss && !rec.compared.Supersedes(marks.Anchor, "") && !rec.compared.Supersedes(marks.Projection, "") {
 		return nil
 	}
 	return errors.Join(projector.Reset(h.ProjectionDir(), projector.Options{}), os.RemoveAll(h.TreeDir()),
 		anchor.ForgetHead(vfs.Default, rec.node.dir.opts.anchorDir(h)))
+}
+
+// finishRecovery makes the node trust the recovered log.
+func (n *offlineNode) finishRecovery(ctx context.Context, m anchor.Mark) error {
+	if err := n.resetAnchor(ctx, m); err != nil {
+		return err
+	}
+	return errors.Join(n.dir.rememberAnchorDir(), n.forgetDisputes())
 }
 
 // resetAnchor points the anchor at the new store, and recreates the anchor if it was lost.
@@ -96,7 +97,8 @@ func (n *offlineNode) resetAnchor(ctx context.Context, m anchor.Mark) error {
 		return errors.Join(n.anchor.Replace(ctx, m), n.dir.home.Reach(m.Seq))
 	}
 	dir := n.dir.opts.anchorDir(n.dir.home)
-	if err := os.RemoveAll(dir); err != nil { // the existing anchor is unreadable
+	// The existing anchor is unreadable. Its directory may be a mount point that holds other files.
+	if err := errors.Join(os.RemoveAll(filepath.Join(dir, "anchor")), anchor.ForgetHead(vfs.Default, dir)); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -131,7 +131,7 @@ func (n *Node) buildReport() nodeReport {
 
 func (n *Node) buildReportFromView(v *monitor.View) nodeReport {
 	r := nodeReport{Node: n.self.Node, Incarnation: n.self.Incarnation, Program: Program,
-		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready(), ClockStepped: !v.ClockTrusted}
+		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready(), ClockStepped: !v.ClockTrusted, Marks: n.marks.knownOwnMarks()}
 	r.Troubles, r.Warnings = monitor.Lines(v.LocalFindings(), func(monitor.Finding) bool { return true })
 	return r
 }
@@ -145,6 +145,7 @@ func (n *Node) withFindings(next endpoint.Serve) endpoint.Serve {
 			reader := monitor.ReaderOf(n.newestState(), aggregate.Caller(r.Caller))
 			status.Held = n.held.backlog(ctx, reader)
 			status.Troubles, status.Warnings = n.describeFindings(reader, status.Held)
+			status.Marks = n.markStatuses(ctx, aggregate.Caller(r.Caller))
 			if n.peers != nil {
 				status.Nodes = n.nodeStatuses()
 			}

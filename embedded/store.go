@@ -1,7 +1,6 @@
 package embedded
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,11 +11,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -45,6 +46,8 @@ type store struct {
 	archiveDir  string            // archive directory from the configuration, if any
 	isPurgeable bool              // whether archived entries can be purged from the stream
 	health      storeHealth
+	// isAnchorMissing is set if the anchor did not exist at the start, as when a disk is not mounted.
+	isAnchorMissing bool
 	// reached is the highest sequence number that has been saved in the data directory with
 	// [home.Home.Reach]. Only anchorLastEntry uses this field.
 	reached uint64
@@ -78,7 +81,7 @@ func openStore(ctx context.Context, d *dataDirectory, conns *connections, js jet
 	if distrust != nil && !errors.Is(distrust, eventlog.ErrUntrusted) {
 		return nil, nil, distrust
 	}
-	if s.projection, fatal = openProjection(d.home.ProjectionDir(), d.home.LedgerID(), projector.Options{Now: authority.Instant, Logger: s.logger, Folded: authority.Folded}); fatal != nil {
+	if s.projection, fatal = openProjection(d.home.ProjectionDir(), d.home.LedgerID(), s.projectionOptions()); fatal != nil {
 		return nil, nil, fatal
 	}
 	opened := s // Keep a reference, because returning a fatal error sets s to nil.
@@ -88,11 +91,12 @@ func openStore(ctx context.Context, d *dataDirectory, conns *connections, js jet
 	if s.anchor, mark, err = d.openAnchor(); distrust == nil {
 		distrust = err
 	}
-	if s.anchor != nil {
+	if s.isAnchorMissing = !pathExists(filepath.Join(d.opts.anchorDir(d.home), "anchor")); s.anchor != nil {
 		d.onRelease(func(context.Context) error { return opened.anchor.Close() })
 	}
+	var isSuperseded bool
 	if distrust == nil {
-		distrust = s.checkHistory(ctx, mark)
+		isSuperseded, distrust = s.checkHistory(ctx, mark)
 	}
 	if s.log == nil {
 		return s, withAnchorPosition(distrust, mark), nil
@@ -102,12 +106,19 @@ func openStore(ctx context.Context, d *dataDirectory, conns *connections, js jet
 	if err := s.projection.CatchUp(ctx, s.log, func(done, total uint64) { d.opts.Progress("projection", done, total) }); distrust == nil {
 		distrust = err
 	}
+	if distrust == nil && isSuperseded {
+		distrust = s.followGeneration(ctx, d.opts.anchorDir(d.home))
+	}
 	if distrust != nil && !errors.Is(distrust, eventlog.ErrUntrusted) {
 		// This error means that the log could not be checked, not that it is damaged, so report the
 		// error as fatal.
 		return nil, nil, distrust
 	}
 	return s, distrust, nil
+}
+
+func (s *store) projectionOptions() projector.Options {
+	return projector.Options{Now: s.ledger.Instant, Logger: s.logger, Folded: s.ledger.Folded}
 }
 
 // lastSeq returns the log's last sequence number, waiting at most d.
@@ -183,58 +194,91 @@ func withAnchorPosition(err error, mark anchor.Mark) error {
 	return newDistrustError(d.Seq, fmt.Sprintf("%s; the last entry recorded in the anchor is %d", d.Reason, mark.Seq))
 }
 
-// checkHistory verifies the log against the anchor and the projection.
-func (s *store) checkHistory(ctx context.Context, mark anchor.Mark) error {
-	mark, err := followMigration(ctx, s.log, s.anchor, mark)
-	if err != nil {
-		return err
+// checkHistory verifies the log against the anchor and the projection. It discards a projection
+// that belongs to an older generation, and reports whether the anchor does.
+func (s *store) checkHistory(ctx context.Context, mark anchor.Mark) (isSuperseded bool, err error) {
+	if mark, err = followMigration(ctx, s.log, s.anchor, mark); err != nil {
+		return false, err
 	}
-	status, err := checkAnchor(ctx, s.log, mark)
+	status, err := checkFingerprint(ctx, s.log, mark)
 	if err != nil {
-		return err
+		return false, err
 	}
 	s.isPurgeable = status.Purgeable
 	head := s.projection.State().Head()
-	if err := checkArchiveEnd(ctx, s.log, status, cmp.Or(s.archiveDir, head.Archived.Dir), s.home); err != nil {
-		return err
+	r, err := requireMarks(ctx, marks.Stream{Log: s.log, Known: head}, anchorMark(mark), projectionMark(head))
+	if err == nil && r.Supersedes(marks.Projection, "") {
+		err = s.discardProjection()
 	}
-	if err := checkRecordedEntry(ctx, s.log, status.LastSeq, "the projection", head.Seq, head.SHA256); err != nil || status.Bytes > maxStartupScrubBytes {
-		return err
+	if err == nil && status.Bytes <= maxStartupScrubBytes {
+		err = s.verifyEntries(ctx, status.LastSeq, func(time.Duration) {})
 	}
-	return s.verifyEntries(ctx, status.LastSeq, func(time.Duration) {})
+	return r.Supersedes(marks.Anchor, ""), err
 }
 
-// checkAnchor verifies that the log has the fingerprint that the anchor recorded, and still
-// contains the anchored entry.
-func checkAnchor(ctx context.Context, log eventlog.Log, mark anchor.Mark) (eventlog.Status, error) {
+// discardProjection replaces the projection with an empty one, and deletes the Merkle tree.
+func (s *store) discardProjection() error {
+	s.logger.Warn("rebuilding the projection", "reason", "it contains entries whose loss an operator has accepted")
+	dir, opts := s.home.ProjectionDir(), s.projectionOptions()
+	if err := errors.Join(s.projection.Close(), os.RemoveAll(s.home.TreeDir())); err != nil {
+		return err
+	}
+	if err := projector.Reset(dir, opts); err != nil {
+		return err
+	}
+	fresh, err := projector.Open(dir, opts)
+	if err == nil {
+		s.projection = fresh
+	}
+	return err
+}
+
+// followGeneration moves an anchor from a history that the ledger has given up to the log's end.
+func (s *store) followGeneration(ctx context.Context, dir string) error {
+	if err := anchor.ForgetHead(vfs.Default, dir); err != nil {
+		return err
+	}
+	m, head := s.anchor.Load(), s.projection.State().Head()
+	m.Seq, m.SHA256, m.Time = head.Seq, head.SHA256, head.Time
+	return s.anchor.Replace(ctx, m)
+}
+
+// anchorMark returns the anchor's mark, which is empty if there is no anchor of this ledger.
+func (s *store) anchorMark() marks.Mark {
+	if s.anchor == nil || s.anchor.Load().LedgerID != s.home.LedgerID() {
+		return marks.Mark{Kind: marks.Anchor}
+	}
+	return anchorMark(s.anchor.Load())
+}
+
+// errStreamRecreated is the distrust of a log that is not in the store that the anchor records.
+var errStreamRecreated = newDistrustError(0, "the log stream was recreated: its fingerprint differs from the one recorded in the anchor")
+
+func checkFingerprint(ctx context.Context, log eventlog.Log, mark anchor.Mark) (eventlog.Status, error) {
 	status, err := log.Status(ctx)
-	if err != nil {
-		return status, err
+	if err == nil && status.Fingerprint(mark.LedgerID) != mark.Fingerprint {
+		err = errStreamRecreated
 	}
-	if status.Fingerprint(mark.LedgerID) != mark.Fingerprint {
-		return status, newDistrustError(0, "the log stream was recreated: its fingerprint differs from the one recorded in the anchor")
-	}
-	return status, checkRecordedEntry(ctx, log, status.LastSeq, "the anchor", mark.Seq, mark.SHA256)
+	return status, err
 }
 
-// checkRecordedEntry verifies that the log still contains a previously recorded entry, given its
-// sequence number and digest. `who` names the component that recorded the entry, for use in error
-// messages.
-func checkRecordedEntry(ctx context.Context, log eventlog.Log, last uint64, who string, seq uint64, sha events.Digest) error {
-	if seq == 0 {
-		return nil
+// checkAnchor verifies that the log has the fingerprint that the anchor recorded, and does not
+// conflict with the anchored entry.
+func checkAnchor(ctx context.Context, log eventlog.Log, mark anchor.Mark) (eventlog.Status, error) {
+	status, err := checkFingerprint(ctx, log, mark)
+	if err == nil {
+		_, err = requireMarks(ctx, marks.Stream{Log: log}, anchorMark(mark))
 	}
-	found, err := eventlog.Seen(ctx, log, seq)
-	if errors.Is(err, eventlog.ErrUntrusted) && last < seq {
-		return newDistrustError(last+1, fmt.Sprintf("the log ends at entry %d, but %s has recorded entry %d", last, who, seq))
+	return status, err
+}
+
+// requireMarks is like [marks.Compare], but returns any conflict as distrust.
+func requireMarks(ctx context.Context, log marks.History, all ...marks.Mark) (marks.Result, error) {
+	r, err := marks.Compare(ctx, log, all...)
+	if err == nil && len(r.Conflicts) > 0 {
+		err = newConflictError("log", r.Conflicts)
 	}
-	if err != nil {
-		return err
-	}
-	if found.SHA256 != sha {
-		return newDistrustError(seq, "the entry differs from the one recorded by "+who)
-	}
-	return nil
+	return r, err
 }
 
 // Mark durably records a log entry in the anchor. It is called for every claim before the claimed
@@ -243,8 +287,8 @@ func checkRecordedEntry(ctx context.Context, log eventlog.Log, last uint64, who 
 // If the anchor belongs to a different log, Mark marks the ledger as untrusted. If the anchor
 // cannot be written, no effects are claimed until a write succeeds again.
 func (s *store) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
-	err := s.anchor.Ensure(ctx, anchor.Mark{LedgerID: s.home.LedgerID(), Fingerprint: s.ledger.State().Head().Fingerprint,
-		Seq: seq, SHA256: sha, Time: events.InstantOf(time.Now())})
+	head := s.ledger.State().Head()
+	err := s.anchor.Ensure(ctx, anchor.Mark{LedgerID: s.home.LedgerID(), Fingerprint: head.Fingerprint, Seq: seq, SHA256: sha, Time: head.Time})
 	if errors.Is(err, anchor.ErrOther) {
 		s.ledger.Distrust(err.Error())
 	}

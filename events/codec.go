@@ -216,7 +216,7 @@ func Types() []Data {
 		Archived{},
 		Paused{}, Resumed{}, Approved{},
 		TaskAmended{},
-		Corrected{}, Corroborated{}, EvidenceUnapplied{}, Retained{}, StepEnded{},
+		Corrected{}, Corroborated{}, EvidenceUnapplied{}, Retained{}, StepEnded{}, MarkForgotten{},
 	}
 }
 
@@ -269,6 +269,7 @@ var dataDecoders = map[Type]dataDecoder{
 	TypeCorroborated:        newDataDecoder[Corroborated](),
 	TypeEvidenceUnapplied:   newDataDecoder[EvidenceUnapplied](),
 	TypeRetained:            newDataDecoder[Retained](),
+	TypeMarkForgotten:       newDataDecoder[MarkForgotten](),
 	TypeStepEnded:           newDataDecoder[StepEnded](),
 }
 

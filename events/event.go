@@ -62,6 +62,7 @@ const (
 	TypeCorroborated      Type = "corroborated"       // added in log format 4
 	TypeEvidenceUnapplied Type = "evidence-unapplied" // added in log format 4
 	TypeRetained          Type = "retained"           // added in log format 4
+	TypeMarkForgotten     Type = "mark-forgotten"     // added in log format 4
 	TypeStepEnded         Type = "step-ended"         // added in log format 4
 )
 

@@ -145,6 +145,7 @@ var sampleDataAfterFormat1 = []Data{
 	EvidenceUnapplied{Cause: UnappliedCollected, Fingerprint: DigestBytes([]byte("webhook"))},
 	Retained{Until: mustParseInstant("2026-04-13T09:26:53Z")},
 	StepEnded{By: "main/operator", Detail: "paid by hand", Reason: ReasonRevoked},
+	MarkForgotten{Location: "/mnt/backup", Mark: "backup", Node: "node-1"},
 }
 
 var (

@@ -18,3 +18,10 @@ func (a *Audit) checkArchived(ev *events.Event, d events.Archived) {
 		"the archive segment has an invalid digest")
 	a.head.Archived = d.Last
 }
+
+// checkMarkForgotten checks that the ledger itself gave up a mark that can be given up.
+func (a *Audit) checkMarkForgotten(ev *events.Event, d events.MarkForgotten) {
+	a.check(ruleAuthority, ev.Tenant == events.SystemTenant && ev.Actor == events.SystemActor, Unauthorized,
+		"a mark was forgotten by an actor other than the ledger")
+	a.check(ruleTransitions, d.Mark == "backup" || d.Mark == "archive", IllegalTransition, "only the backup and the archive can be forgotten")
+}

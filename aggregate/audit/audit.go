@@ -161,6 +161,8 @@ func (a *Audit) checkEvent(ev *events.Event, s *eventDigests) {
 		events.TokenAdded, events.TokenRemoved:
 		a.ruleChanges = append(a.ruleChanges, ruleChange{a.at.Seq, events.CanonicalOf(ev)})
 		a.applyRuleChange(ev)
+	case events.MarkForgotten:
+		a.checkMarkForgotten(ev, d)
 	case events.Archived:
 		a.checkArchived(ev, d)
 	case events.TaskOpened:

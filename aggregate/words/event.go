@@ -99,6 +99,8 @@ func describeLedgerEvent(ev *events.Event) string {
 		return joinNonEmpty("revision "+Number(d.Revision), Count(len(d.Users), "user", "users"))
 	case events.PasskeysChanged:
 		return joinNonEmpty(string(d.User), Count(len(d.Passkeys), "passkey", "passkeys"))
+	case events.MarkForgotten:
+		return joinNonEmpty(d.Mark, d.Location, d.Node)
 	case events.Archived:
 		return "entries " + Number(int64(d.First)) + " to " + Number(int64(d.Last))
 	case events.TokenAdded:

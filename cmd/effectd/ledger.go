@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"errors"
+	"time"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
@@ -18,6 +20,7 @@ type ledgerCmd struct {
 	Status       ledgerStatusCmd       `cmd:"" help:"Show whether the ledger is trusted, whether it is sending effects, and how much storage it uses."`
 	Usage        ledgerUsageCmd        `cmd:"" help:"Show how much storage each user and operation uses, and when records can be garbage-collected."`
 	ConfirmPlace ledgerConfirmPlaceCmd `cmd:"" name:"confirm-place" help:"Review a copied, moved or restored ledger, and enable writes in its new location."`
+	ForgetMark   ledgerForgetMarkCmd   `cmd:"" name:"forget-mark" help:"Let a node start without its backup or the archive, if that is lost for good."`
 	ConfirmClock ledgerConfirmClockCmd `cmd:"" name:"confirm-clock" help:"Accept the current system time after a clock jump, and resume writes."`
 	Upgrade      ledgerUpgradeCmd      `cmd:"" help:"Switch the log to the newest format. Upgrade every node to this version of effectd first."`
 }
@@ -68,6 +71,21 @@ func describeStore(s events.Store) string {
 	return string(s.Kind) + ", " + formatCount(s.Replicas, "copy", "copies") + "; " + synced
 }
 
+// describeMark describes how far a mark has reached, and the age of that entry.
+func describeMark(m wire.MarkStatus, withNode bool) string {
+	text := m.Name
+	if m.Location != "" {
+		text += " in " + m.Location
+	}
+	if withNode && m.Node != "" {
+		text += " of node " + m.Node
+	}
+	if m.Seq == 0 {
+		return text + ": no entry"
+	}
+	return text + ": entry " + formatNumber(int64(m.Seq)) + ", " + words.Duration(time.Duration(m.AgeMS)*time.Millisecond) + " old"
+}
+
 func printStatus(p *page, s *wire.Status) {
 	p.field("ledger", string(s.LedgerID))
 	trusted := "yes"
@@ -98,6 +116,9 @@ func printStatus(p *page, s *wire.Status) {
 	p.field("signed", display.Heads(&s.Heads))
 	p.field("feed", display.Feed(&s.Feed))
 	p.field("position", s.Position.String())
+	for _, m := range s.Marks {
+		p.field("mark", describeMark(m, len(s.Nodes) > 1))
+	}
 	if s.Store.Kind != "" {
 		p.field("store", describeStore(s.Store))
 	}

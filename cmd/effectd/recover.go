@@ -22,7 +22,7 @@ import (
 type recoverCmd struct {
 	dataDirFlag
 	Config       string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the data directory)."`
-	Anchor       string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
+	Anchor       string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: the one that the node used last)."`
 	Backup       string `placeholder:"DIR" type:"path" xor:"from" aliases:"from-backup" help:"Restore from a backup created by \"nats backup stream\"."`
 	Export       string `placeholder:"FILE" type:"path" xor:"from" aliases:"from-export" help:"Restore from a file written by \"effectd export\"."`
 	Mirror       string `placeholder:"URL" xor:"from" aliases:"from-nats" help:"Restore from a NATS server that has a copy of the log, such as a mirror. Requires --mirror-nkey."`
@@ -64,6 +64,9 @@ func (c *recoverCmd) nextStep(err error) string {
 		return "fix the cause, then run the same command again to resume"
 	case errors.Is(err, embedded.ErrAlreadyRestored):
 		return "nothing was changed; start the node by running effectd serve with the same --nats and --nkey flags"
+	case errors.Is(err, embedded.ErrLeaderRunning):
+		return "nothing was changed; stop every node and run this command again; if only this node's anchor is lost, leave " +
+			"the others running, and run it without --accept-loss and without a source"
 	case errors.Is(err, embedded.ErrReplicas):
 		return "nothing was changed on the server; use a cluster, or set \"replicas: 1\" in effectd.yaml if one replica is enough"
 	case errors.Is(err, embedded.ErrOutdatedAnchor):
@@ -159,6 +162,11 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 	next := "effectd serve --data " + shellQuote(r.Data)
 	if by.NATS != "" {
 		next += by.formatFlags(by.NATS, by.NKey)
+	}
+	if r.Awaits != "" {
+		p.line("No node will write until the log has been compared with the anchors of these nodes: " + r.Awaits + ". On each of them, run: effectd recover" + by.formatFlags(by.NATS, by.NKey))
+		p.line("If one of them is lost for good, run this instead: effectd recover --data " + shellQuote(r.Data) + by.formatFlags(by.NATS, by.NKey) + " --accept-loss")
+		return
 	}
 	if r.Unconfirmed && by.NATS != "" {
 		p.line("The log may be missing effects that were already sent. First, start a node (it will be read-only): " + next)

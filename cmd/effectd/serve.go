@@ -20,7 +20,7 @@ import (
 type nodeFlags struct {
 	dataDirFlag
 	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operation files, policy, secrets and settings (default: the data directory)."`
-	Anchor string `placeholder:"DIR" type:"path" help:"Directory for the anchor file, which is used to detect a truncated log. Put it on a separate disk if possible (default: inside the data directory)."`
+	Anchor string `placeholder:"DIR" type:"path" help:"Directory for the anchor file, which is used to detect a truncated log. Put it on a separate disk if possible. The data directory remembers it (default: inside the data directory)."`
 	NATS   string `name:"nats" placeholder:"URL" help:"Use this NATS server instead of the embedded one. Separate several URLs with commas. Requires --nkey or --creds."`
 	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File containing the nkey seed that the ledger uses to connect to the server specified by --nats."`
 	natsFlags
@@ -121,7 +121,7 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 		if err = e.superviseNode(node, reloads, manager); !errors.Is(err, embedded.ErrConfirmed) {
 			return err
 		}
-		log.Info("ledger location confirmed; restarting the node")
+		log.Info("restarting the node, to check again whether it may write")
 		o.Listen = withBoundPort(o.Listen, node.Ready().NATSURL)
 	}
 }

@@ -23,9 +23,10 @@ var (
 
 // A Home is a data directory that contains a ledger.
 type Home struct {
-	dir      string
-	config   string
-	identity identity
+	dir       string
+	config    string
+	identity  identity
+	anchorDir string // empty if the anchor is inside the data directory
 }
 
 // identity is the content of ledger.json.
@@ -59,6 +60,9 @@ func Open(dir, configDir string) (*Home, error) {
 		return nil, fmt.Errorf("%s: %w", dir, ErrNotLedger)
 	}
 	if err := h.readIdentity(h.identityFile()); err != nil {
+		return nil, err
+	}
+	if err := h.readAnchorLocation(); err != nil {
 		return nil, err
 	}
 	return h, nil
@@ -142,8 +146,7 @@ func (h *Home) Dir() string           { return h.dir }
 func (h *Home) KeysDir() string       { return filepath.Join(h.dir, "keys") }
 func (h *Home) NATSDir() string       { return filepath.Join(h.dir, "nats") }
 func (h *Home) ProjectionDir() string { return filepath.Join(h.dir, "projection") }
-func (h *Home) AnchorDir() string     { return filepath.Join(h.dir, "anchor") }
-func (h *Home) anchorFile() string    { return filepath.Join(h.AnchorDir(), "anchor") }
+func (h *Home) anchorFile() string    { return filepath.Join(h.defaultAnchorDir(), "anchor") }
 func (h *Home) TreeDir() string       { return filepath.Join(h.dir, "tree") }
 func (h *Home) SpoolDir() string      { return filepath.Join(h.dir, "spool") }
 func (h *Home) UsersFile() string     { return filepath.Join(h.dir, "users.yaml") }

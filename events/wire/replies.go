@@ -489,6 +489,9 @@ type Status struct {
 	// Nodes lists the ledger's nodes, sorted by name. It is set only if the ledger uses an external
 	// NATS server.
 	Nodes []NodeStatus `json:"nodes,omitempty"`
+	// Marks lists the records of how far the log has reached. It is set only for operators and
+	// auditors.
+	Marks []MarkStatus `json:"marks,omitempty"`
 	// Pauses lists the active pauses in the caller's tenant, oldest first.
 	Pauses []Pause `json:"pauses,omitempty"`
 	// Held lists the operations that have admitted effects waiting to be sent, with the reasons.

@@ -631,6 +631,14 @@ export interface ListRequest {
   min_position?: string;
 }
 
+export interface MarkStatus {
+  name: string;
+  node?: string;
+  location?: string;
+  seq: number;
+  age_ms: number;
+}
+
 export type Means = "accepted" | "completed";
 
 export type Method = "query" | "resubmit_same_key";
@@ -974,6 +982,7 @@ export interface Status {
   heads: Heads;
   feed: Feed;
   nodes?: NodeStatus[];
+  marks?: MarkStatus[];
   pauses?: Pause[];
   held?: Held[];
   troubles?: string[];

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,9 +97,27 @@ func (doc *Doctor) checkStore(h *home.Home) Diagnosis {
 	}
 	mark, err := anchor.Read(vfs.Default, dir)
 	if err != nil {
-		return newFaultDiagnosis("store", err.Error()+": "+dir, "restore the anchor from a backup; without it, a truncated log cannot be detected")
+		return newFaultDiagnosis("store", err.Error()+": "+dir, "if the anchor's disk is not mounted, mount it; an older copy of the anchor would "+
+			"hide lost entries, so if the anchor is lost, run: effectd recover --data "+display.ShellWord(h.Dir())+" --accept-loss")
 	}
 	return newOKDiagnosis("store", fmt.Sprintf("the anchor is at entry %d; to check the log against the anchor, run: effectd verify", mark.Seq))
+}
+
+// checkPlaceSetting warns if `place` turns off the detection of copies, and no mark outside of the
+// data directory could show that a copy is outdated.
+func (doc *Doctor) checkPlaceSetting(h *home.Home, cfg home.Config) []Diagnosis {
+	dir, err := filepath.Abs(h.Dir())
+	if cfg.Place == "" || h.Elsewhere() || err != nil {
+		return nil
+	}
+	for _, mark := range []string{cmp.Or(doc.Anchor, h.AnchorDir()), cfg.Backup, cfg.Archive.Dir} {
+		path, err := filepath.Abs(mark)
+		if mark != "" && err == nil && (strings.Contains(mark, "://") || !strings.HasPrefix(path+"/", dir+"/")) {
+			return nil
+		}
+	}
+	return []Diagnosis{newWarningDiagnosis("place", "\"place\" is set, and no mark exists outside of the data directory, so an older copy of the "+
+		"directory would be trusted and could send effects again", "set \"backup\" in "+h.ConfigFile()+" to a location on another disk")}
 }
 
 // isAccessibleToOthers reports whether other users can open a file, given its mode and the modes of

@@ -1,0 +1,18 @@
+// Package marks decides whether the log has gone backwards (specification section 16). A [Mark] is
+// any record of how far the log has reached. The start of a node, join, recover and every backup
+// collect the marks that they can reach, and pass them to [Compare].
+//
+//	anchor, backup, archive ─┐                    ┌─ the log contains the entry
+//	feed, signed heads ──────┼─▶ Compare(log) ────┼─ superseded: the log has a later gap
+//	running peers ───────────┤                    └─ conflict ─▶ Memory and Notes, until recover
+//	Memory, Notes ───────────┘
+//
+// Invariants:
+//
+//	R1  A mark is read before the log is, so a log that only grows never conflicts with a mark.
+//	R2  A failure to read the log is an error, never a conflict.
+//	R3  Each gap starts a generation. Ledger time never decreases, and recover dates a gap later
+//	    than every mark that it gives up, so a mark's time identifies its generation.
+//	R4  A conflict lasts until recover has checked the log or the log has a later gap, even if the
+//	    mark is removed or the log grows.
+package marks

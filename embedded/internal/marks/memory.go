@@ -1,0 +1,71 @@
+package marks
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
+)
+
+// Memory is what a data directory remembers about marks. Only the process that holds the
+// directory's lock writes it.
+type Memory struct {
+	// Disputed lists the marks that have conflicted with the log (invariant R4).
+	Disputed []Mark `json:"disputed,omitempty"`
+	// Backup is the backup that this node has written most recently.
+	Backup string `json:"backup,omitzero"`
+	// BackupForgotten is set from the time at which an operator gave up that backup until the node
+	// writes a backup again.
+	BackupForgotten bool `json:"backup_forgotten,omitzero"`
+	// ArchiveRead is set once this node has read the archive of a log in format 4.
+	ArchiveRead bool `json:"archive_read,omitzero"`
+	// ArchiveForgotten is the last archived entry at the time at which an operator gave up the
+	// archive. The archive is required again once it has grown.
+	ArchiveForgotten uint64 `json:"archive_forgotten,omitzero"`
+	// Unlogged lists the marks that have been given up, until the log records them.
+	Unlogged []events.MarkForgotten `json:"unlogged,omitempty"`
+}
+
+func memoryFile(dir string) string { return filepath.Join(dir, "marks.json") }
+
+// LoadMemory reads the memory of a data directory, which is empty if it has never been saved.
+func LoadMemory(dir string) (m Memory, err error) {
+	text, err := os.ReadFile(memoryFile(dir))
+	if errors.Is(err, os.ErrNotExist) {
+		return m, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &m)
+	}
+	if err != nil {
+		return Memory{}, fmt.Errorf("read %s: %w", memoryFile(dir), err)
+	}
+	return m, nil
+}
+
+// Save durably replaces the memory of a data directory.
+func (m Memory) Save(dir string) error {
+	return atomicfile.Write(memoryFile(dir), append(events.CanonicalOf(m), '\n'), 0o600)
+}
+
+// Dispute returns the list with the given marks added as disputed, and reports whether any of them
+// is new. A projection is left out, because it proves no send and its owner may delete it.
+func Dispute(list []Mark, all []Conflict, node string) (_ []Mark, changed bool) {
+	for _, c := range all {
+		m := c.Mark
+		if m.Kind == Projection || slices.ContainsFunc(list, func(o Mark) bool { return o.Kind == m.Kind && o.SHA256 == m.SHA256 && o.Time >= m.Time }) {
+			continue
+		}
+		if m.Disputed = true; m.Node == "" {
+			m.Node = node
+		}
+		list, changed = append(slices.Clip(list), m), true
+	}
+	return list, changed
+}

@@ -1,0 +1,121 @@
+package embedded
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/objectstore"
+)
+
+// newConflictError returns the distrust that the conflicts cause. It names up to three marks,
+// starting with the one that reaches furthest. The log is referred to by the given noun.
+func newConflictError(log string, conflicts []marks.Conflict) error {
+	conflicts = slices.Clone(conflicts)
+	slices.SortStableFunc(conflicts, func(a, b marks.Conflict) int { return cmp.Compare(b.Seq, a.Seq) })
+	first, _ := conflicts[0].Describe(log)
+	var named []marks.Kind
+	var reasons []string
+	for _, c := range conflicts {
+		if seq, reason := c.Describe(log); !slices.Contains(named, c.Kind) && (len(named) < 3 || c.Kind == marks.Backup) {
+			first, named, reasons = min(first, seq), append(named, c.Kind), append(reasons, reason)
+		}
+	}
+	return newDistrustError(first, strings.Join(reasons, "; "))
+}
+
+// adviseRecovery returns the next step for a log that conflicts with marks. The backup is this
+// node's own, and is empty if it has none.
+func (d *dataDirectory) adviseRecovery(conflicts []marks.Conflict, backup marks.Mark) string {
+	var reached uint64
+	var differs, isBackupAhead bool
+	for _, c := range conflicts {
+		if c.Ahead || c.Differs {
+			reached, differs = max(reached, c.Seq), differs || c.Differs
+			isBackupAhead = isBackupAhead || backup.Seq > 0 && c.Kind == marks.Backup && c.SHA256 == backup.SHA256
+		}
+	}
+	isShared := d.opts.NATSURL != ""
+	stop := "stop the node"
+	if isShared {
+		stop = "stop every node"
+	}
+	if reached == 0 && isShared {
+		return stop + ", and run: " + d.recoverCommand()
+	}
+	// An external stream that has diverged cannot be completed from a copy.
+	if !isBackupAhead || differs && isShared {
+		return fmt.Sprintf("%s; if a backup or an export has the missing entries, pass it to recover with --export FILE; otherwise, run: %s",
+			stop, d.recoverCommand("--accept-loss"))
+	}
+	flags := []string{"--export", filepath.Join(backup.Location, backupLogFile)}
+	if objectstore.IsURL(backup.Location) {
+		flags[1] = backup.Location
+	}
+	if differs || backup.Seq < reached {
+		flags = append(flags, "--accept-loss")
+	}
+	return stop + ", and restore the log from the backup by running: " + d.recoverCommand(flags...)
+}
+
+// recoverCommand returns the command that recovers this directory.
+func (d *dataDirectory) recoverCommand(flags ...string) string {
+	o, words := d.opts, []string{"effectd", "recover", "--data", d.home.Dir()}
+	add := func(flag, value, implied string) {
+		if value != "" && value != implied {
+			words = append(words, flag, value)
+		}
+	}
+	add("--config", o.Config, o.Data)
+	add("--anchor", o.Anchor, d.home.AnchorDir())
+	if o.NATSURL != "" {
+		add("--nats", o.NATSURL, "")
+		add("--nkey", o.NKeyFile, o.NATS.Creds)
+		add("--creds", o.NATS.Creds, "")
+		add("--tls-ca", o.NATS.CA, "")
+		add("--tls-cert", o.NATS.Cert, "")
+		add("--tls-key", o.NATS.Key, "")
+		add("--js-domain", o.NATS.Domain, "")
+	}
+	words = append(words, flags...)
+	for i := range words {
+		words[i] = shellWord(words[i])
+	}
+	return strings.Join(words, " ")
+}
+
+// shellWord quotes a word if a shell would otherwise change it.
+func shellWord(word string) string {
+	if strings.ContainsAny(word, " \t\n\"'`$&|;<>()[]{}*?!#~\\") {
+		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	}
+	return word
+}
+
+// awaitedNodes returns the nodes that the log lists, and whose anchors a restore has not compared
+// with it. A node that was last recorded before gapAt belongs to an older generation, and an
+// embedded server has only the node that wrote last.
+func awaitedNodes(head aggregate.Head, gapAt events.Instant, compared map[string]uint64) (awaited []string) {
+	var ids []string
+	for name := range compared {
+		ids = append(ids, nodeID(name))
+	}
+	for _, name := range slices.Sorted(maps.Keys(head.Nodes)) {
+		life := head.Nodes[name]
+		isCurrent := life == head.Writer() || head.Store.Kind != events.StoreEmbedded && life.Since >= gapAt
+		if isCurrent && !slices.Contains(ids, nodeID(name)) {
+			awaited = append(awaited, name)
+		}
+	}
+	return awaited
+}
+
+// nodeID returns the part of a node's name that identifies its data directory. The rest is a
+// setting, and by default the host name.
+func nodeID(name string) string { return name[strings.LastIndexByte(name, '-')+1:] }

@@ -1,0 +1,360 @@
+package embedded
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/objectstore"
+)
+
+// A markGuard compares a node's log with its marks: at the start, before every backup, and when
+// another node asks for it (invariant M14).
+type markGuard struct {
+	dir      *dataDirectory
+	store    *store
+	js       jetstream.JetStream
+	peers    *marks.Peers // nil if the server is embedded
+	problems *monitor.Problems
+	archive  *archiveMarkReader
+
+	compareNow chan struct{}
+	backUpNow  chan struct{}
+	// backup is the end of this node's backup when it was last read, or nil if there is none.
+	backup atomic.Pointer[marks.Mark]
+	// archived is the end of the archive when it was last read, or nil if there is none.
+	archived atomic.Pointer[marks.Mark]
+	// hasUnlogged mirrors the memory, so that a takeover never waits for a comparison.
+	hasUnlogged atomic.Bool
+
+	mu     sync.Mutex // serializes comparisons, and guards memory
+	memory marks.Memory
+}
+
+func (n *Node) newMarkGuard() (g *markGuard, err error) {
+	d := n.dir
+	g = &markGuard{dir: d, store: n.store, js: n.js, problems: &n.monitor.Problems, compareNow: make(chan struct{}, 1), backUpNow: make(chan struct{}, 1),
+		archive: &archiveMarkReader{ledger: d.home.LedgerID(), home: d.home, dir: d.config.Archive.Dir}}
+	if n.connections.isShared() {
+		g.peers = &marks.Peers{Conn: n.connections.ledger, Ledger: d.home.LedgerID()}
+	}
+	if g.memory, err = marks.LoadMemory(d.home.Dir()); err != nil {
+		return nil, err
+	}
+	g.hasUnlogged.Store(len(g.memory.Unlogged) > 0)
+	return g, g.acceptForgetRequests()
+}
+
+// A comparison is the result of comparing the log with the marks that a node could reach.
+type comparison struct {
+	marks.Result
+	backup marks.Mark
+	// unread explains, for each required mark that could not be read, why and what to do.
+	unread         map[marks.Kind]error
+	backupErr      error // why the backup could not be read, even if it is not required
+	restore        *marks.Restore
+	hasTrustedPeer bool
+	isPartial      bool // the feed or the signed heads did not reply
+}
+
+// markTimeout limits how long a comparison waits for the feed and the signed heads.
+const markTimeout = 3 * time.Second
+
+// compare reads the marks and then compares the log with them. It leaves out the running nodes, the
+// feed and the signed heads unless `everything` is set. Conflicts are recorded before it returns.
+func (g *markGuard) compare(ctx context.Context, everything bool) (c comparison, err error) {
+	var remote []marks.Mark
+	if everything {
+		if remote, err = g.readRemoteMarks(ctx, &c); err != nil {
+			return c, err
+		}
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	status, err := g.store.log.Status(ctx)
+	if err != nil {
+		return c, err
+	}
+	head := g.store.projection.State().Head()
+	history := marks.Stream{Log: g.store.log, Known: head}
+	all := slices.Concat(g.readOwnMarks(ctx, head, &c), remote, g.memory.Disputed)
+	archived, err := g.readArchive(ctx, history, status, &c)
+	if err != nil {
+		return c, err
+	}
+	if all = append(all, archived); g.peers != nil {
+		notes, err := marks.ReadNotes(ctx, g.js)
+		if err != nil {
+			return c, err
+		}
+		if all = append(all, notes.Disputed...); notes.Restore != nil && notes.Restore.Store == status.Fingerprint(g.dir.home.LedgerID()) {
+			c.restore = notes.Restore
+		}
+	}
+	if c.Result, err = marks.Compare(ctx, history, all...); err != nil {
+		return c, err
+	}
+	g.recordConflicts(ctx, c.Conflicts)
+	for _, kind := range []marks.Kind{marks.Backup, marks.Archive} {
+		if check := string(kind) + "_mark"; c.unread[kind] == nil {
+			g.problems.Clear(check)
+		} else {
+			g.problems.Raise(monitor.Problem{Check: check, Message: c.unread[kind].Error()})
+		}
+	}
+	return c, nil
+}
+
+func (g *markGuard) readRemoteMarks(ctx context.Context, c *comparison) (all []marks.Mark, err error) {
+	if g.peers != nil {
+		peers, err := g.askOthers(ctx)
+		if err != nil {
+			return nil, err
+		}
+		all, c.hasTrustedPeer = marksOfPeers(peers)
+	}
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	published, err := readStreamMarks(ctx, g.js, g.dir.home.LedgerID())
+	c.isPartial = err != nil
+	return append(all, published...), nil
+}
+
+func (g *markGuard) askOthers(ctx context.Context) ([]marks.Peer, error) {
+	peers, err := g.peers.Ask(ctx)
+	return slices.DeleteFunc(peers, func(p marks.Peer) bool { return p.Node == g.dir.Name() }), err
+}
+
+// readOwnMarks returns the node's anchor and backup, and the ones that it used before.
+func (g *markGuard) readOwnMarks(ctx context.Context, head aggregate.Head, c *comparison) []marks.Mark {
+	d := g.dir
+	all := append(d.readFormerMarks(ctx, g.memory), g.store.anchorMark())
+	c.unread = map[marks.Kind]error{}
+	if d.config.Backup == "" {
+		return all
+	}
+	c.backup, c.backupErr = g.readBackup(ctx)
+	if c.backup.Seq == 0 && g.memory.Backup == d.config.Backup && !g.memory.BackupForgotten && head.Format >= 4 {
+		c.unread[marks.Backup] = d.newUnreadMarkError(c.backup, cmp.Or(c.backupErr, errors.New("it is missing or empty")))
+	}
+	return append(all, c.backup)
+}
+
+// readBackup reads the end of the node's backup, which becomes required once it has an entry.
+func (g *markGuard) readBackup(ctx context.Context) (marks.Mark, error) {
+	m, err := readBackupMark(ctx, g.dir.config.Backup, g.dir.home.LedgerID())
+	if g.backup.Store(&m); m.Seq > 0 && (g.memory.Backup != m.Location || g.memory.BackupForgotten) {
+		g.remember(func(next *marks.Memory) { next.Backup, next.BackupForgotten = m.Location, false })
+	}
+	return m, err
+}
+
+// readArchive returns the end of the archive, unless the stream itself proves that the log extends
+// beyond it.
+func (g *markGuard) readArchive(ctx context.Context, history marks.Stream, stream eventlog.Status, c *comparison) (marks.Mark, error) {
+	head := history.Known
+	end, err := g.archive.read(head, stream.FirstSeq)
+	isUsed := g.memory.ArchiveRead || head.Archived.Last >= head.Format4From.Seq && head.Archived.Last > g.memory.ArchiveForgotten
+	switch {
+	case err != nil && isUsed && head.Format >= 4:
+		c.unread[marks.Archive] = g.dir.newUnreadMarkError(end.Mark, err)
+	case err == nil && end.Location != "" && stream.Purgeable && !g.memory.ArchiveRead && head.Format >= 4:
+		g.remember(func(next *marks.Memory) { next.ArchiveRead = true })
+	}
+	if !end.isUnverified {
+		return end.Mark, nil
+	}
+	// Such a manifest is either foreign or proof of a rollback, and only the key can tell which.
+	r, err := marks.Compare(ctx, history, end.Mark)
+	if len(r.Conflicts) > 0 {
+		c.unread[marks.Archive] = fmt.Errorf("%s has a manifest that does not match the log, and this node cannot check its signature; "+
+			"copy %s from the node where you ran effectd init", end.Mark, g.dir.home.HeadKeyFile())
+	}
+	return marks.Mark{}, err
+}
+
+func (d *dataDirectory) newUnreadMarkError(m marks.Mark, cause error) error {
+	return fmt.Errorf("%s cannot be read, so a rollback of the log could go unnoticed: %w; make it available again; "+
+		"only if it is lost for good, run: effectd ledger forget-mark %s --data %s", m, cause, m.Kind, shellWord(d.home.Dir()))
+}
+
+// remember changes the memory. If it cannot be saved, the next comparison repeats the change.
+func (g *markGuard) remember(change func(*marks.Memory)) {
+	if err := g.saveMemory(change); err != nil {
+		g.dir.opts.Logger.Error("cannot record the state of the marks in the data directory", "error", err)
+	}
+}
+
+func (g *markGuard) saveMemory(change func(*marks.Memory)) error {
+	next := g.memory
+	change(&next)
+	err := next.Save(g.dir.home.Dir())
+	if err == nil {
+		g.memory = next
+		g.hasUnlogged.Store(len(next.Unlogged) > 0)
+	}
+	return err
+}
+
+// recordConflicts makes conflicts last across restarts, and tells the other nodes about them.
+func (g *markGuard) recordConflicts(ctx context.Context, all []marks.Conflict) {
+	if disputed, changed := marks.Dispute(g.memory.Disputed, all, ""); changed {
+		g.remember(func(next *marks.Memory) { next.Disputed = disputed })
+	}
+	if g.peers == nil {
+		return
+	}
+	if err := publishConflicts(ctx, g.js, *g.peers, all, g.dir.Name()); err != nil && ctx.Err() == nil {
+		g.dir.opts.Logger.Error("cannot tell the other nodes that the log has gone backwards", "error", err)
+	}
+}
+
+// publishConflicts adds the marks that the log does not contain to the notes on its stream.
+func publishConflicts(ctx context.Context, js jetstream.JetStream, peers marks.Peers, all []marks.Conflict, node string) error {
+	all = slices.DeleteFunc(slices.Clone(all), func(c marks.Conflict) bool { return !c.Ahead && !c.Differs })
+	if len(all) == 0 {
+		return nil
+	}
+	changed := false
+	err := marks.EditNotes(ctx, js, func(n *marks.Notes) { n.Disputed, changed = marks.Dispute(n.Disputed, all, node) })
+	if changed {
+		peers.Send(marks.CompareNow)
+	}
+	return err
+}
+
+// distrustOf returns the distrust that a comparison causes, with the next step, or nil.
+func (g *markGuard) distrustOf(c *comparison) error {
+	if len(c.Conflicts) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w; %s", newConflictError("log", c.Conflicts), g.dir.adviseRecovery(c.Conflicts, c.backup))
+}
+
+// waitReason returns why a node that has just started must wait although no mark conflicts with the
+// log, or nil.
+func (g *markGuard) waitReason(c *comparison) error {
+	if c.restore != nil {
+		return fmt.Errorf("the log is being restored, and has not been compared with the anchor of every node; stop the nodes, and "+
+			"run recover on each of them, adding --accept-loss only if a node is lost for good: %s", g.dir.recoverCommand())
+	}
+	if c.hasTrustedPeer {
+		return nil
+	}
+	return cmp.Or(c.unread[marks.Backup], c.unread[marks.Archive])
+}
+
+// checkAtStart compares the log with every mark before the node first writes or sends. The argument
+// is the distrust that opening the store has caused, if any. The result `distrust` replaces it, and
+// `wait` is a reason not to write that can pass by itself.
+func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wait, fatal error) {
+	if g.store.log == nil || errors.Is(found, events.ErrNewer) {
+		return found, nil, nil
+	}
+	c, err := g.compare(ctx, true)
+	if c.isPartial {
+		notifyOnce(g.compareNow)
+	}
+	switch {
+	case err != nil && (found != nil || errors.Is(err, eventlog.ErrUntrusted)):
+		return cmp.Or(found, err), nil, nil
+	case err != nil:
+		return nil, nil, fmt.Errorf("compare the log with its marks: %w", err)
+	case errors.Is(found, errStreamRecreated) && len(c.Conflicts) == 0:
+		return fmt.Errorf("%w; if the log was restored, stop the node and run: %s", found, g.dir.recoverCommand()), nil, nil
+	case errors.Is(found, errStreamRecreated):
+		return fmt.Errorf("%w; %s", found, g.dir.adviseRecovery(c.Conflicts, c.backup)), nil, nil
+	case len(c.Conflicts) > 0:
+		return g.distrustOf(&c), nil, nil
+	case g.store.anchor == nil && found != nil:
+		return fmt.Errorf("%w; if its disk is not mounted, mount it at %s; never put an older anchor there; if the anchor is lost, stop the node and run: %s",
+			found, g.dir.opts.anchorDir(g.dir.home), g.recoverAnchorCommand(&c)), nil, nil
+	case found != nil:
+		return found, nil, nil
+	}
+	return nil, g.waitReason(&c), nil
+}
+
+// recoverAnchorCommand returns the command that replaces a lost anchor.
+func (g *markGuard) recoverAnchorCommand(c *comparison) string {
+	if c.hasTrustedPeer {
+		return g.dir.recoverCommand()
+	}
+	return g.dir.recoverCommand("--accept-loss")
+}
+
+// check compares the log of a running node with its marks, and distrusts the log if they conflict.
+// It returns that distrust, or the error that prevented the comparison.
+func (g *markGuard) check(ctx context.Context, everything bool) (comparison, error) {
+	c, err := g.compare(ctx, everything)
+	if err != nil {
+		return c, err
+	}
+	if err = g.distrustOf(&c); err != nil {
+		g.store.ledger.Distrust(err.Error())
+	}
+	return c, err
+}
+
+// beforeBackup returns an error unless the backup may be written. It also reports whether the
+// backup ends in a history that the ledger has given up.
+func (g *markGuard) beforeBackup(ctx context.Context) (isSuperseded bool, err error) {
+	c, err := g.check(ctx, true)
+	if err != nil {
+		return false, err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	location := g.dir.config.Backup
+	switch {
+	case c.backupErr != nil:
+		return false, fmt.Errorf("%s cannot be read: %w", c.backup, c.backupErr)
+	case c.backup.Seq > 0 || g.memory.Backup != location:
+	case objectstore.IsURL(location):
+		return false, c.unread[marks.Backup]
+	case !pathExists(location):
+		return false, fmt.Errorf("the directory %s is missing, and effectd does not recreate it; %w", location,
+			cmp.Or(c.unread[marks.Backup], errors.New("mount it, or create it to start a new backup")))
+	case !hasBackupFiles(location): // a single lost file is rewritten, but this may be a mount point
+		return false, c.unread[marks.Backup]
+	}
+	return c.Supersedes(marks.Backup, location), nil
+}
+
+// afterBackup advances the anchor to the end of the backup, because recover concludes from a backup
+// that is ahead of the anchor that the anchor was rolled back.
+func (g *markGuard) afterBackup(ctx context.Context) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	end, err := g.readBackup(ctx)
+	if err != nil || end.Seq == 0 {
+		return err
+	}
+	g.problems.Clear(string(marks.Backup) + "_mark")
+	// A standby does not write to an object store, so the end may be one that it has not compared.
+	r, err := marks.Compare(ctx, marks.Stream{Log: g.store.log}, end)
+	if err == nil && len(r.Contained) > 0 && g.store.ledger.Distrusted() == "" {
+		_ = g.store.Mark(context.WithoutCancel(ctx), end.Seq, end.SHA256) // an unwritable anchor is reported separately
+	}
+	return err
+}
+
+// notifyOnce signals a channel that has a buffer of one, unless a signal is already pending.
+func notifyOnce(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,279 @@
+package embedded_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// newRollbackWorld returns a stopped deployment with one snapshot of every disk. After the
+// snapshot, only the first node has run, and it has sent another request.
+func newRollbackWorld(t *testing.T, layout simLayout) *simOperator {
+	t.Parallel()
+	o := &simOperator{simWorld: newSimWorld(t, rand.New(rand.NewPCG(1, 0)), &situations{count: map[string]int{}}, layout)}
+	o.work()
+	o.start(o.nodes[0])
+	o.sendNew()
+	o.stopAll()
+	return o
+}
+
+func (o *simOperator) rollBackStream() {
+	o.whileServerIsDown(func() { o.stream.restore(o, o.stream.snapshots[0], false) })
+}
+
+// wantDistrust starts a node, and checks that its reason not to write contains each of the texts.
+func (o *simOperator) wantDistrust(n *deployedNode, texts ...string) string {
+	o.Helper()
+	o.start(n)
+	reason := n.node.Ready().Reason
+	for _, text := range texts {
+		if !strings.Contains(reason, text) {
+			o.failf("%s does not write because %q, want a reason with %q", n.data.name, reason, text)
+		}
+	}
+	return reason
+}
+
+// awaitRestart waits until a node asks to be restarted, and restarts it.
+func (o *simOperator) awaitRestart(n *deployedNode) {
+	o.Helper()
+	receive(o, "the node stops waiting", n.node.Done())
+	o.stop(n)
+	if o.start(n); !n.node.Ready().Trusted {
+		o.failf("want %s to be trusted after its restart", n.data.name)
+	}
+}
+
+// A backup that is ahead stops the ledger even after the backup is gone. Restoring from it records a
+// gap, because the anchor was rolled back too.
+func TestBackupAheadOfLogIsDistrusted(t *testing.T) {
+	o := newRollbackWorld(t, simLayout{})
+	n := o.nodes[0]
+	o.rollBackStream()
+	reason := o.wantDistrust(n, "the backup in "+n.backup.dir, "effectd recover --data "+n.dir+" --export "+filepath.Join(n.backup.dir, "log.jsonl"))
+	o.stopAll()
+	o.unmount(n.backup)
+	_, err := embedded.ForgetMark(n.dir, "backup")
+	must(t, err)
+	o.wantDistrust(n, "the backup in "+n.backup.dir)
+	o.stopAll()
+	o.mountAll()
+	o.follow(n, reason)
+	o.wantDistrust(n, "confirm-place")
+	o.stopAll()
+	o.repair(true)
+}
+
+// After a loss has been accepted, the old backup is kept, and proves nothing any more.
+func TestBackupOfOlderGenerationIsSetAside(t *testing.T) {
+	o := newRollbackWorld(t, simLayout{})
+	n := o.nodes[0]
+	o.rollBackStream()
+	o.runRecover(n, []string{"--accept-loss"})
+	o.repair(true)
+	o.work()
+	if kept, _ := filepath.Glob(filepath.Join(n.backup.dir, "before-*", "log.jsonl")); len(kept) != 1 || !n.backup.sends[o.requests[0]] {
+		t.Errorf("old backups = %v, new backup has %v, want one old backup and a new one with %v", kept, n.backup.sends, o.requests)
+	}
+}
+
+func TestDataDirectoryRemembersItsAnchor(t *testing.T) {
+	o := newRollbackWorld(t, simLayout{hasAnchorDisk: true})
+	n := o.nodes[0]
+	o.rollBackStream()
+	n.backup.restore(t, n.backup.snapshots[0], false)
+	n.opts.Anchor = ""
+	o.wantDistrust(n, "the anchor has recorded")
+	copied := filepath.Join(t.TempDir(), "copy")
+	o.stopAll()
+	must(t, os.CopyFS(copied, os.DirFS(n.dir)))
+	if got, want := (&fixture{TB: t, dir: copied}).openHome().AnchorDir(), filepath.Join(copied, "anchor"); got != want {
+		t.Errorf("the anchor of a copy is in %s, want %s", got, want)
+	}
+}
+
+// A node waits for a required mark until the mark appears or is forgotten, and never writes below
+// a mount point.
+func TestNodeWaitsForRequiredMarks(t *testing.T) {
+	o := newRollbackWorld(t, simLayout{hasAnchorDisk: true})
+	n := o.nodes[0]
+	for _, d := range []*disk{n.anchor, n.backup} {
+		o.unmount(d)
+		o.wantDistrust(n, d.dir)
+		o.mountAll()
+		o.awaitRestart(n)
+		o.stopAll()
+	}
+	must(t, os.RemoveAll(n.backup.dir))
+	o.wantDistrust(n, "effectd ledger forget-mark backup")
+	if troubles := n.status().Troubles; !strings.Contains(strings.Join(troubles, "\n"), n.backup.dir) {
+		t.Errorf("troubles = %q, want one about %s", troubles, n.backup.dir)
+	}
+	_, err := embedded.ForgetMark(n.dir, "backup")
+	must(t, err)
+	o.awaitRestart(n)
+	o.sendNew()
+	eventually(t, "the status lists every mark", func() bool {
+		return slices.EqualFunc(n.status().Marks, []string{"anchor", "backup", "feed", "heads"}, func(m wire.MarkStatus, name string) bool { return m.Name == name })
+	})
+	o.stopAll()
+	if got := countEvents(n.readStoredLog(), events.TypeMarkForgotten, ""); got != 1 {
+		t.Errorf("the log has %d mark-forgotten events, want 1", got)
+	}
+	if _, err := os.Stat(n.backup.dir); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("stat of the backup's directory = %v, want it not to be recreated", err)
+	}
+}
+
+// One node's evidence stops a stale leader, a new node, and every later start. A loss that one node
+// accepts is in the log at once, so the stale node waits until it is confirmed.
+func TestRolledBackStreamStopsEveryNode(t *testing.T) {
+	tiertest.System(t)
+	o := newRollbackWorld(t, simLayout{isExternal: true})
+	current, stale := o.nodes[0], o.nodes[1]
+	o.rollBackStream()
+	o.start(stale)
+	if _, err := embedded.AdoptWithLoss(t.Context(), current.opts); !errors.Is(err, embedded.ErrLeaderRunning) {
+		t.Errorf("recover beside a leader = %v, want %v", err, embedded.ErrLeaderRunning)
+	}
+	o.wantDistrust(current, "has recorded entry", "effectd recover")
+	eventually(t, "the stale leader stops", func() bool { return !stale.node.Ready().Trusted })
+	o.stopAll()
+	if err := o.join(); err == nil || !strings.Contains(err.Error(), "effectd recover") {
+		t.Errorf("join = %v, want a refusal that names recover", err)
+	}
+	o.wantDistrust(stale, current.backup.dir)
+	o.stopAll()
+	o.runRecover(current, []string{"--accept-loss"})
+	o.wantDistrust(stale, "confirm-place")
+	o.confirm(current)
+	o.start(current)
+	o.awaitRestart(stale)
+	o.repeatRequests()
+}
+
+// A restored log is complete only after every node has compared it with its anchor.
+func TestRestoreWaitsForEveryNode(t *testing.T) {
+	tiertest.System(t)
+	o := newRollbackWorld(t, simLayout{isExternal: true})
+	current, stale := o.nodes[0], o.nodes[1]
+	o.whileServerIsDown(func() { o.stream.lose(t) })
+	restore := func(n *deployedNode) embedded.Recovered {
+		return o.runRecover(n, []string{"--export", filepath.Join(n.backup.dir, "log.jsonl")})
+	}
+	if r := restore(stale); r.Awaits == "" {
+		t.Fatalf("recover on the stale node = %+v, want it to wait for the other node", r)
+	}
+	o.wantDistrust(stale, "run recover on each of them")
+	if err := o.join(); err == nil {
+		t.Error("join succeeds, want it refused during the restore")
+	}
+	if r := restore(current); r.Awaits != "" || r.Unconfirmed {
+		t.Fatalf("recover on the last node = %+v, want a complete ledger", r)
+	}
+	o.awaitRestart(stale)
+	o.protectEverything()
+	o.repeatRequests()
+	o.sendNew()
+}
+
+// A lost anchor is replaced without a gap while another node leads.
+func TestLeaderVouchesForLostAnchor(t *testing.T) {
+	tiertest.System(t)
+	o := newRollbackWorld(t, simLayout{isExternal: true})
+	leader, standby := o.nodes[0], o.nodes[1]
+	must(t, os.RemoveAll(filepath.Join(standby.dir, "anchor")))
+	o.start(leader)
+	reason := o.wantDistrust(standby, "never put an older anchor")
+	o.stop(standby)
+	o.follow(standby, reason)
+	if o.start(standby); !standby.node.Ready().Trusted || o.hadGap {
+		o.failf("want the standby to be trusted without a gap")
+	}
+}
+
+// A purge makes every running node's backup catch up, and waits for one that cannot.
+func TestPurgeWaitsForStandbysBackup(t *testing.T) {
+	tiertest.System(t)
+	o := newRollbackWorld(t, simLayout{isExternal: true, hasArchive: true})
+	leader, standby := o.nodes[0], o.nodes[1]
+	o.start(leader)
+	o.start(standby)
+	o.sendNew()
+	a := &archivingFixture{fixture: leader.fixture}
+	archived := a.archiveAll().Archived
+	text, err := os.ReadFile(filepath.Join(standby.backup.dir, "log.jsonl"))
+	if got := uint64(strings.Count(string(text), "\n")); err != nil || got < archived {
+		t.Errorf("the standby's backup has %d entries (%v), want the %d that were purged", got, err, archived)
+	}
+}
+
+// Restarts and failovers under load never look like a rollback, although every node keeps comparing
+// the log with marks that move.
+func TestRestartsUnderLoadCauseNoDistrust(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	rng := rand.New(rand.NewPCG(tiertest.Seed(t), 0))
+	w := newSimWorld(t, rng, &situations{count: map[string]int{}}, simLayout{isExternal: true, hasArchive: true})
+	w.stopAll()
+	for _, n := range w.nodes {
+		n.writeFile("effectd.yaml", fmt.Sprintf("replicas: 1\nbackup: %s\nbackup_every: 50ms\narchive: {dir: %s, keep: 1s}\n", n.backup.dir, w.archive.dir))
+		w.start(n)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var load sync.WaitGroup
+	defer load.Wait()
+	defer stop()
+	var requests atomic.Int64
+	producer := dial(t, w.server.server.ClientURL(), w.keys, "producer")
+	for range 2 {
+		load.Go(func() {
+			for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+				within, cancel := context.WithTimeout(ctx, time.Second)
+				// Requests fail while the leader changes, and the service counts the ones that matter.
+				_, _ = producer.Submit(within, wire.SubmitRequest{PrepareRequest: newAccountCharge("r", fmt.Sprint(requests.Add(1)/2)), Wait: wire.WaitTerminal})
+				cancel()
+			}
+		})
+	}
+	for range tiertest.Pick(0, 6, 200) {
+		switch n := w.nodes[rng.IntN(len(w.nodes))]; rng.IntN(4) {
+		case 0:
+			must(t, n.node.TakeOver(t.Context()))
+		case 1:
+			w.stopAll()
+		default:
+			w.stop(n)
+		}
+		for _, n := range w.nodes {
+			if w.start(n); !n.node.Ready().Trusted {
+				w.failf("%s distrusts a ledger to which nothing happened: %s", n.data.name, n.node.Ready().Reason)
+			}
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.sends) == 0 {
+		t.Error("nothing was sent, want load")
+	}
+	for request, n := range w.sends {
+		if n > 1 {
+			t.Errorf("request %s was sent %d times, want once", request, n)
+		}
+	}
+}

@@ -1,0 +1,215 @@
+package embedded
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/checkpoint"
+	"github.com/effectd/effectd/events/eventlog/beside"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector/anchor"
+	"github.com/effectd/effectd/projector/feed"
+	"github.com/effectd/effectd/projector/heads"
+)
+
+func anchorMark(m anchor.Mark) marks.Mark {
+	return marks.Mark{Kind: marks.Anchor, Seq: m.Seq, SHA256: m.SHA256, Time: m.Time}
+}
+
+func projectionMark(head aggregate.Head) marks.Mark {
+	return marks.Mark{Kind: marks.Projection, Seq: head.Seq, SHA256: head.SHA256, Time: head.Time}
+}
+
+// readFormerMarks returns the anchor and the backup that the directory used before its settings
+// changed, as far as they can still be read. Pointing a node elsewhere must not hide a rollback.
+func (d *dataDirectory) readFormerMarks(ctx context.Context, memory marks.Memory) (all []marks.Mark) {
+	if dir := d.formerAnchorDir; dir != "" {
+		if a, err := anchor.Read(vfs.Default, dir); err == nil && a.LedgerID == d.home.LedgerID() {
+			m := anchorMark(a)
+			m.Location = dir
+			all = append(all, m)
+		}
+	}
+	if memory.Backup != "" && memory.Backup != d.config.Backup {
+		if m, err := readBackupMark(ctx, memory.Backup, d.home.LedgerID()); err == nil {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// backupMarkTimeout is how long an object store may take before its backup counts as unreadable.
+const backupMarkTimeout = 10 * time.Second
+
+// readBackupMark returns the end of a backup. The mark is empty if there is no backup there.
+func readBackupMark(ctx context.Context, location string, of events.LedgerID) (marks.Mark, error) {
+	m := marks.Mark{Kind: marks.Backup, Location: location}
+	store, err := backupstore.Open(location)
+	if err != nil {
+		return m, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, backupMarkTimeout)
+	defer cancel()
+	last, err := store.End(ctx)
+	switch {
+	case errors.Is(err, backupstore.ErrAbsent):
+		return m, nil
+	case err != nil:
+		return m, err
+	case last.LedgerID != of:
+		return m, errors.New("it belongs to a different log; set \"backup\" to a location that no other ledger uses")
+	}
+	m.Seq, m.SHA256, m.Time = last.Seq, last.SHA256, last.Time
+	return m, nil
+}
+
+// An archiveMarkReader reads the end of a ledger's archive.
+type archiveMarkReader struct {
+	ledger events.LedgerID
+	home   *home.Home // nil if there is no data directory yet
+	dir    string     // the configured directory, if any
+	dated  atomic.Pointer[marks.Mark]
+}
+
+// An archiveMark is the end of an archive.
+type archiveMark struct {
+	marks.Mark
+	// isUnverified is set if this node has no key with which to check the manifest's signature.
+	isUnverified bool
+}
+
+// read returns the archive's newest intact manifest as a mark, so that a damaged manifest cannot
+// hide a rollback. The mark is empty if that manifest ends before entry minLast. An error means
+// that the archive as a whole is missing.
+func (r *archiveMarkReader) read(head aggregate.Head, minLast uint64) (archiveMark, error) {
+	dir := cmp.Or(r.dir, head.Archived.Dir)
+	end := archiveMark{Mark: marks.Mark{Kind: marks.Archive, Location: dir}}
+	if dir == "" {
+		return end, nil
+	}
+	if found, err := archive.HasSegments(dir); err != nil {
+		return end, err
+	} else if !found && head.Archived.Last > 0 {
+		return end, errors.New("it contains no segments")
+	}
+	keys := r.signingKeys(head)
+	for m := range archive.NewestFirst(dir) {
+		if m.Last < minLast {
+			break
+		}
+		isAuthentic := m.Event(dir).ManifestSHA256 == head.Archived.ManifestSHA256 || m.IsSignedBy(keys...)
+		if m.LedgerID != r.ledger || !isAuthentic && len(keys) > 0 {
+			continue
+		}
+		at, isIntact := r.date(dir, m)
+		if isAuthentic || isIntact {
+			end.Seq, end.SHA256, end.Time, end.isUnverified = m.Last, m.LastSHA256, at, !isAuthentic
+			break
+		}
+	}
+	return end, nil
+}
+
+// signingKeys returns the keys that the directory or the log knows to have signed for the ledger.
+func (r *archiveMarkReader) signingKeys(head aggregate.Head) (keys []checkpoint.Verifier) {
+	if r.home != nil {
+		keys, _ = r.home.HeadKeys() // a joined node may have none
+	}
+	for _, c := range head.Keys {
+		for _, text := range []string{c.Former, c.PublicKey} {
+			if key, err := checkpoint.ParseVerifier(text); err == nil && c.Key == events.KeyOfHeads {
+				keys = append(keys, key)
+			}
+		}
+	}
+	return keys
+}
+
+// date returns the time of a segment's last entry. If the segment is damaged, it returns the time
+// at which the manifest was written, which is later.
+func (r *archiveMarkReader) date(dir string, m *archive.Manifest) (at events.Instant, isIntact bool) {
+	if known := r.dated.Load(); known != nil && known.SHA256 == m.LastSHA256 {
+		return known.Time, true
+	}
+	bodies, err := archive.NewSegments(dir).Bodies(m.Event(dir), m.Last, 1)
+	if err != nil || events.DigestBytes(bodies[0]) != m.LastSHA256 {
+		return cmp.Or(m.Written(dir), now().Wall), false
+	}
+	at = archive.HeaderOf(bodies[0]).Time
+	r.dated.Store(&marks.Mark{SHA256: m.LastSHA256, Time: at})
+	return at, true
+}
+
+// readStreamMarks returns the newest entries that the feed and the signed heads refer to. After an
+// error, it still returns the marks that it could read.
+func readStreamMarks(ctx context.Context, js jetstream.JetStream, of events.LedgerID) (all []marks.Mark, failed error) {
+	for _, name := range []string{wire.FeedStream, wire.HeadStream} {
+		var m marks.Mark
+		stream, err := js.Stream(ctx, name)
+		switch {
+		case err != nil:
+		case name == wire.HeadStream:
+			m, err = readHeadsMark(ctx, js, of)
+		case stream.CachedInfo().Config.Metadata[feed.MadeFor] == string(of):
+			m, err = readFeedMark(ctx, js)
+		}
+		if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) && !errors.Is(err, jetstream.ErrMsgNotFound) {
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", name, err))
+		}
+		all = append(all, m)
+	}
+	return slices.DeleteFunc(all, func(m marks.Mark) bool { return m.Seq == 0 }), failed
+}
+
+// readHeadsMark returns an empty mark if the newest message is not a head of the ledger.
+func readHeadsMark(ctx context.Context, js jetstream.JetStream, of events.LedgerID) (m marks.Mark, err error) {
+	note, err := heads.Newest(ctx, js)
+	if h, invalid := heads.Read(note); invalid == nil && h.LedgerID == of {
+		m = marks.Mark{Kind: marks.Heads, Seq: h.Position.Seq, SHA256: h.Entry, Time: h.Time}
+	}
+	return m, err
+}
+
+// readFeedMark returns an empty mark if the newest message is not an event.
+func readFeedMark(ctx context.Context, js jetstream.JetStream) (m marks.Mark, err error) {
+	last, err := beside.AtLeader(ctx, js, wire.FeedStream, beside.Request{LastFor: wire.FeedPrefix + ">"})
+	if err != nil {
+		return m, err
+	}
+	var event struct {
+		Time events.Instant `json:"time"`
+	}
+	at, invalid := events.ParsePosition(last.Header.Get(feed.HeaderPosition))
+	if sha := last.Header.Get(feed.HeaderEntrySHA256); invalid == nil && events.ValidDigest(sha) && json.Unmarshal(last.Data, &event) == nil {
+		m = marks.Mark{Kind: marks.Feed, Seq: at.Seq, SHA256: events.Digest(sha), Time: event.Time}
+	}
+	return m, nil
+}
+
+// marksOfPeers returns the marks that the running nodes have reported, and whether any of those
+// nodes trusts the log.
+func marksOfPeers(peers []marks.Peer) (all []marks.Mark, isTrusted bool) {
+	for _, p := range peers {
+		isTrusted = isTrusted || p.Trusted
+		for _, m := range p.Marks {
+			m.Node = p.Node
+			all = append(all, m)
+		}
+	}
+	return all, isTrusted
+}

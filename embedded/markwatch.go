@@ -1,0 +1,212 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/objectstore"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector/anchor"
+)
+
+// markPollInterval is how often a node checks whether its marks need attention. It reads them only
+// every streamCheckInterval, unless it is waiting or something has changed.
+const markPollInterval = 250 * time.Millisecond
+
+// serveMarks answers the other nodes' requests for this node's marks, and keeps comparing the log
+// with the marks, until ctx is canceled.
+func (n *Node) serveMarks(ctx context.Context) error {
+	g, stop := n.marks, func() {}
+	if g.peers != nil {
+		var err error
+		if stop, err = g.peers.Serve(n.describeAsPeer, g.onSignal); err != nil {
+			return err
+		}
+	}
+	n.spawn(ctx, func(ctx context.Context) {
+		if n.store.log != nil {
+			n.watchMarks(ctx)
+		}
+		<-ctx.Done()
+		stop()
+	})
+	return nil
+}
+
+func (n *Node) describeAsPeer() marks.Peer {
+	return marks.Peer{Node: n.self.Node, Trusted: n.ledger.Distrusted() == "", Marks: n.marks.knownOwnMarks()}
+}
+
+// knownOwnMarks returns the node's anchor and backup without reading them.
+func (g *markGuard) knownOwnMarks() []marks.Mark {
+	all := []marks.Mark{g.store.anchorMark()}
+	if backup := g.backup.Load(); backup != nil {
+		all = append(all, *backup)
+	}
+	return all
+}
+
+func (g *markGuard) onSignal(s marks.Signal) {
+	switch s {
+	case marks.CompareNow:
+		notifyOnce(g.compareNow)
+	case marks.BackUpNow:
+		notifyOnce(g.backUpNow)
+	}
+}
+
+// watchMarks compares the log with the marks when another node asks for it, when the node has
+// reconnected or lost its trust, and periodically. It restarts a node whose reason to wait has
+// passed, and a node that must begin to wait.
+func (n *Node) watchMarks(ctx context.Context) {
+	type conditions struct {
+		isTrusted  bool
+		reconnects uint64
+	}
+	read := func() conditions {
+		return conditions{n.ledger.Distrusted() == "", n.connections.ledger.Stats().Reconnects}
+	}
+	g, gap := n.marks, n.store.projection.State().Head().Gap
+	tick := time.NewTicker(markPollInterval)
+	defer tick.Stop()
+	var archived uint64
+	var compared time.Time // zero at first, because a signal may have been sent during the start
+	for before, everything := read(), false; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-g.compareNow:
+			compared, everything = time.Time{}, true
+		case <-tick.C:
+		}
+		if now := read(); now != before {
+			before, compared, everything = now, time.Time{}, true
+		}
+		if newest := n.store.projection.State().Head().Gap; before.isTrusted && newest != nil && !newest.Confirmed && (gap == nil || gap.Position != newest.Position) {
+			n.ledger.Distrust("another node has recorded that part of the ledger's history is missing")
+			n.restart()
+			return
+		}
+		if n.canResume(ctx) {
+			n.restart()
+			return
+		}
+		if before.isTrusted {
+			n.followForgetRequests(ctx)
+		}
+		isDue := time.Since(compared) >= streamCheckInterval || n.isWaiting && time.Since(compared) >= time.Second
+		if head := n.store.projection.State().Head(); isDue || head.Archived.Last != archived {
+			archived = head.Archived.Last
+			if end, _ := g.archive.read(head, 0); end.Location != "" { // the comparison reports an error
+				g.archived.Store(&end.Mark)
+			}
+		}
+		if !isDue {
+			continue
+		}
+		c, err := g.check(ctx, everything || n.isWaiting)
+		if err == nil && (n.isWaiting && g.waitReason(&c) == nil || c.restore != nil && before.isTrusted) || n.isWaiting && len(c.Conflicts) > 0 {
+			n.ledger.Distrust("the log is being restored")
+			n.restart() // the next start gives the current reason, if there is one
+			return
+		}
+		if compared = time.Now(); err == nil || errors.Is(err, eventlog.ErrUntrusted) {
+			everything = everything && c.isPartial
+		}
+	}
+}
+
+// canResume reports whether a node that has not written since its start should start again, because
+// an operator has acted or its anchor has appeared.
+func (n *Node) canResume(ctx context.Context) bool {
+	d := n.dir
+	switch {
+	case n.store.anchor == nil:
+		_, err := anchor.Read(vfs.Default, d.opts.anchorDir(d.home))
+		return err == nil && n.store.isAnchorMissing
+	case n.isWaiting && len(d.forgetRequests()) > 0:
+		return true
+	case !d.needsConfirmation || d.mismatch != "" || n.peers == nil:
+		return false
+	}
+	// The log has an unconfirmed gap, and nothing but a leader that confirms it appends much more.
+	entries, _ := n.store.log.Read(ctx, n.store.projection.State().Seq()+1, 0) // a failed read is repeated
+	for i := range entries {
+		for j := range entries[i].Events {
+			if r, ok := entries[i].Events[j].Data.(events.LedgerRecovered); ok && r.Confirmed != nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// restart stops the node with [ErrConfirmed], so that the caller of Start starts it again.
+func (n *Node) restart() {
+	n.group.Go(func() error { return ErrConfirmed })
+	n.stopLeading()
+	n.cancel()
+}
+
+// peerBackupTimeout is how long a purge waits for the other nodes' backups before it reports them.
+const peerBackupTimeout = 10 * time.Second
+
+// awaitPeerBackups blocks until the backup of every running node contains the given entry.
+func (g *markGuard) awaitPeerBackups(ctx context.Context, seq uint64) error {
+	for began := time.Now(); g.peers != nil; {
+		peers, err := g.askOthers(ctx)
+		if err != nil {
+			return err
+		}
+		all, _ := marksOfPeers(peers)
+		for _, m := range all {
+			if m.Kind == marks.Backup && m.Seq < seq && !objectstore.IsURL(m.Location) {
+				err = fmt.Errorf("the entries have not been copied to %s yet", m)
+			}
+		}
+		if err == nil || time.Since(began) > peerBackupTimeout {
+			return err
+		}
+		if g.peers.Send(marks.BackUpNow); !wait.For(ctx, markPollInterval) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// markStatuses returns the marks of every running node and the marks that they share, if the caller
+// is an operator or an auditor.
+func (n *Node) markStatuses(ctx context.Context, caller aggregate.Caller) (all []wire.MarkStatus) {
+	state := n.newestState()
+	if u, ok := state.User(caller.Actor()); !ok || u.Role != events.RoleOperator && u.Role != events.RoleAuditor {
+		return nil
+	}
+	peers := []marks.Peer{n.describeAsPeer()}
+	for _, r := range n.peerReports() {
+		peers = append(peers, marks.Peer{Node: r.Node, Marks: r.Marks})
+	}
+	found, _ := marksOfPeers(peers)
+	if end := n.marks.archived.Load(); end != nil {
+		found = append(found, *end)
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	published, _ := readStreamMarks(ctx, n.js, n.dir.home.LedgerID())
+	for _, m := range append(found, published...) {
+		s := wire.MarkStatus{Name: string(m.Kind), Node: m.Node, Location: m.Location, Seq: m.Seq}
+		if m.Seq > 0 {
+			s.AgeMS = max(0, n.ledger.Instant().Sub(m.Time).Milliseconds())
+		}
+		all = append(all, s)
+	}
+	return all
+}

@@ -1,0 +1,358 @@
+package embedded_test
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+var mistakeSeeds = flag.Int("mistakes", 0, "how many seeds TestOperatorsMistakes runs, instead of its tier's number")
+
+// Operators roll back, lose and unmount each part of a deployment separately, start stale nodes and
+// copies, and then do what the messages tell them. Producers keep repeating their requests, and the
+// service does not deduplicate. A request is never sent again while a reachable mark has evidence of
+// it, unless the operation was allowed after a gap; a ledger to which nothing harmful happened is
+// trusted; and the messages lead back to a working ledger (invariant M14).
+func TestOperatorsMistakes(t *testing.T) {
+	tiertest.System(t)
+	first, seeds, seen := tiertest.Seed(t), tiertest.Pick(0, 6, 300), &situations{count: map[string]int{}}
+	if *mistakeSeeds > 0 {
+		seeds = *mistakeSeeds
+	}
+	t.Run("seed", func(t *testing.T) {
+		for i := range uint64(seeds) {
+			t.Run(fmt.Sprint(first+i), func(t *testing.T) {
+				t.Parallel()
+				rng := rand.New(rand.NewPCG(first+i, 0))
+				layout := simLayout{isExternal: rng.IntN(2) == 0, hasAnchorDisk: rng.IntN(2) == 0, hasArchive: rng.IntN(4) == 0}
+				o := &simOperator{simWorld: newSimWorld(t, rng, seen, layout)}
+				for range 2 {
+					o.work()
+					o.work()
+					o.repair(o.makeMistakes())
+				}
+			})
+		}
+	})
+	t.Log(seen.count)
+	for _, situation := range []string{"roll back", "copy back", "lose", "lose a node", "unmount", "omit --anchor", "join", "join is refused",
+		"recover", "accept the loss", "confirm-place", "forget-mark", "mount", "nothing harmful", "undetectable rollback"} {
+		if seeds >= 300 && seen.count[situation] == 0 {
+			t.Errorf("the situation %q never occurred, want every situation at least once", situation)
+		}
+	}
+}
+
+// A simOperator runs a deployment, and makes ordinary mistakes.
+type simOperator struct {
+	*simWorld
+	lostAnchors  []*disk // of the nodes that were lost
+	isStreamLost bool
+	hadGap       bool
+	// confirmer is the node on which a gap was confirmed, while its operation is not allowed yet.
+	confirmer *deployedNode
+}
+
+func (o *simOperator) anyNode() *deployedNode { return o.nodes[o.rng.IntN(len(o.nodes))] }
+
+func (o *simOperator) shuffledNodes() []*deployedNode {
+	all := slices.Clone(o.nodes)
+	o.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return all
+}
+
+// work sends a request while some of the nodes run, and then takes a snapshot of every disk.
+func (o *simOperator) work() {
+	for i, n := range o.shuffledNodes() {
+		if i > 0 && len(n.data.snapshots) > 0 && o.chance(2) {
+			o.stop(n) // this node becomes stale
+		} else if o.start(n); !n.node.Ready().Trusted {
+			o.failf("%s distrusts a ledger to which nothing happened", n.data.name)
+		}
+	}
+	o.sendNew()
+	if n := o.trustedNode(); o.archive != nil && o.chance(2) {
+		// Archiving fails on a node without the signing key, which is no concern of this test.
+		operator := dial(o, n.node.Ready().NATSURL, o.keys, "operator")
+		if s, err := operator.ArchiveRun(o.Context(), wire.ArchiveRunRequest{KeepMS: new(int64)}); err == nil && !s.More && s.Reason == "" {
+			o.note("archive")
+			o.archive.sends = union(o.archive.sends, o.stream.sends)
+		}
+		operator.Close()
+	}
+	o.stopAll()
+	o.whileServerIsDown(func() {
+		for _, d := range o.disks() {
+			d.snapshot(o)
+		}
+	})
+}
+
+// disks returns the disks that can be rolled back.
+func (o *simOperator) disks() []*disk {
+	all := []*disk{o.stream}
+	for _, n := range o.nodes {
+		for _, d := range []*disk{n.data, n.anchor, n.backup} {
+			if !slices.Contains(all, d) {
+				all = append(all, d)
+			}
+		}
+	}
+	return all
+}
+
+func (o *simOperator) rollBack(d *disk, asCopy bool) {
+	i := o.rng.IntN(max(1, len(d.snapshots)-1))
+	o.note(map[bool]string{false: "roll back", true: "copy back"}[asCopy], d.name, " to snapshot ", i)
+	d.restore(o, d.snapshots[i], asCopy)
+}
+
+// makeMistakes damages the stopped deployment, and reports whether a node may distrust the result.
+func (o *simOperator) makeMistakes() (isHarmful bool) {
+	o.whileServerIsDown(func() {
+		switch x := o.rng.IntN(10); {
+		case x < 6:
+			o.rollBack(o.stream, o.server == nil && x == 0)
+			isHarmful = true
+		case x < 9 && o.server != nil:
+			o.note("lose", o.stream.name)
+			o.stream.lose(o)
+			o.isStreamLost, isHarmful = true, true
+		}
+	})
+	for range o.rng.IntN(3) {
+		n := o.anyNode()
+		switch x := o.rng.IntN(8); {
+		case x < 2 && !slices.Contains(o.unmounted, n.backup):
+			o.rollBack(n.backup, false)
+		case x == 2:
+			o.rollBack(n.anchor, false)
+			isHarmful = true
+		case x == 3 && len(o.nodes) > 1:
+			o.note("lose a node", n.data.name)
+			o.nodes, o.lostAnchors = slices.DeleteFunc(o.nodes, func(m *deployedNode) bool { return m == n }), append(o.lostAnchors, n.anchor)
+		case x == 4 && !o.isStreamLost && !slices.Contains(o.unmounted, n.backup):
+			o.note("lose", n.backup.name)
+			n.backup.lose(o)
+			isHarmful = true
+		case x == 5:
+			o.unmount(n.backup)
+			isHarmful = true
+		case x == 6 && n.anchor != n.data:
+			o.note("lose", n.anchor.name)
+			n.anchor.lose(o)
+			isHarmful = true
+		}
+	}
+	for _, n := range o.nodes {
+		if n.opts.Anchor != "" && o.chance(2) {
+			o.note("omit --anchor", n.data.name)
+			n.opts.Anchor = ""
+		}
+	}
+	return isHarmful
+}
+
+func (o *simOperator) unmount(d *disk) {
+	if !slices.Contains(o.unmounted, d) {
+		o.note("unmount", d.name)
+		must(o, errors.Join(os.Rename(d.dir, d.dir+".away"), os.Mkdir(d.dir, 0o700)))
+		o.unmounted = append(o.unmounted, d)
+	}
+}
+
+// mountAll mounts the disks late. Nothing may have been written below their mount points.
+func (o *simOperator) mountAll() {
+	for _, d := range o.unmounted {
+		o.note("mount", d.name)
+		if err := os.Remove(d.dir); err != nil {
+			o.failf("want nothing below the mount point of %s: %v", d.name, err)
+		}
+		must(o, os.Rename(d.dir+".away", d.dir))
+	}
+	o.unmounted = nil
+}
+
+// repair starts nodes in any order and follows their messages until the ledger works.
+func (o *simOperator) repair(isHarmful bool) {
+	if !isHarmful {
+		o.note("nothing harmful")
+	} else if o.server != nil && !o.isStreamLost && o.chance(3) {
+		o.runRecover(o.anyNode(), []string{"--accept-loss"}) // the operator knows of the rollback
+	}
+	for attempt := range 12 {
+		order := o.shuffledNodes()
+		if i := slices.Index(order, o.confirmer); i > 0 {
+			order[0], order[i] = order[i], order[0]
+		}
+		for _, n := range order {
+			o.start(n)
+			if attempt > 0 || o.chance(2) {
+				o.repeatRequests()
+			}
+		}
+		if o.server != nil && len(o.nodes) < 3 && o.chance(3) {
+			if err := o.join(); err != nil {
+				o.note("join is refused", err)
+			} else {
+				o.note("join")
+			}
+		}
+		o.repeatRequests()
+		n, reason := o.findUntrusted()
+		if n != nil && !isHarmful {
+			o.failf("%s distrusts a ledger to which nothing harmful happened", n.data.name)
+		}
+		o.stopAll()
+		switch {
+		case len(o.unmounted) > 0:
+			o.mountAll()
+		case n != nil:
+			o.follow(n, reason)
+		case o.confirmer != nil:
+			// The operator has checked the service, so the producers stop repeating their requests.
+			o.confirm(o.confirmer, "charge")
+			o.start(o.confirmer)
+			o.confirmer, o.requests, o.protected = nil, nil, nil
+		default:
+			o.protected, o.isStreamLost = nil, false
+			return
+		}
+	}
+	o.failf("the messages did not lead back to a working ledger")
+}
+
+func (o *simOperator) findUntrusted() (*deployedNode, string) {
+	for _, n := range o.shuffledNodes() {
+		if ready := n.node.Ready(); !ready.Trusted {
+			return n, ready.Reason
+		}
+	}
+	return nil, ""
+}
+
+// follow runs the last command in a message. Without one, the operator restores the node's backup.
+func (o *simOperator) follow(n *deployedNode, message string) {
+	var words []string
+	if at := strings.LastIndex(message, ": effectd "); at >= 0 {
+		words = strings.Fields(message[at:])[2:]
+	}
+	switch {
+	case slices.Contains(words, "confirm-place"):
+		o.confirm(n)
+	case slices.Contains(words, "forget-mark"):
+		o.note("forget-mark", n.data.name)
+		_, err := embedded.ForgetMark(n.dir, words[2])
+		must(o, err)
+	case strings.Contains(message, "run recover on each of them"):
+		var awaits bool
+		for _, each := range o.shuffledNodes() {
+			awaits = o.runRecover(each, words).Awaits != ""
+		}
+		if awaits {
+			o.runRecover(n, append(words, "--accept-loss"))
+		}
+	case len(words) > 0:
+		o.runRecover(n, words)
+	default:
+		o.runRecover(n, []string{"--export", filepath.Join(n.backup.dir, "log.jsonl")})
+	}
+}
+
+// runRecover runs recover with the given flags, and then as its errors advise.
+func (o *simOperator) runRecover(n *deployedNode, flags []string) embedded.Recovered {
+	opts := embedded.RecoverOptions{Options: n.opts, From: "damaged store", AcceptLoss: slices.Contains(flags, "--accept-loss"), Entries: newEntryIterator(nil)}
+	i := slices.Index(flags, "--export")
+	if i >= 0 {
+		opts.From, opts.Entries, opts.Beside = "export", exportEntries(flags[i+1]), filepath.Dir(flags[i+1])
+	} else if o.server != nil {
+		opts.Entries = nil
+	}
+	var r embedded.Recovered
+	var err error
+	if opts.Entries == nil && opts.AcceptLoss {
+		r, err = embedded.AdoptWithLoss(o.Context(), n.opts)
+	} else {
+		r, err = embedded.Recover(o.Context(), opts)
+	}
+	o.note(map[bool]string{false: "recover", true: "accept the loss"}[opts.AcceptLoss], n.data.name, " ", opts.From, fmt.Sprintf(": %v, %v", r.Unconfirmed, err))
+	switch {
+	case errors.Is(err, embedded.ErrIncomplete) && !opts.AcceptLoss:
+		return o.runRecover(n, append(slices.Clone(flags), "--accept-loss"))
+	case err != nil && strings.Contains(err.Error(), "restore to servers whose stores are empty"):
+		o.whileServerIsDown(func() { o.stream.lose(o) })
+		return o.runRecover(n, flags)
+	case errors.Is(err, embedded.ErrAlreadyRestored):
+	case err != nil:
+		o.failf("recover fails, want it to succeed or to name the next step: %v", err)
+	case r.Unconfirmed:
+		o.protectEverything()
+	case o.isStreamLost && !o.hadGap: // the log lists the first two nodes
+		for _, d := range o.lostAnchors {
+			o.protected = union(o.protected, d.sends)
+		}
+		for _, each := range o.nodes {
+			o.protected = union(o.protected, each.anchor.sends)
+		}
+	}
+	if o.protected == nil {
+		o.protected = map[string]bool{}
+	}
+	return r
+}
+
+func (o *simOperator) protectEverything() {
+	o.protected, o.hadGap = map[string]bool{}, true
+	for _, r := range o.requests {
+		o.protected[r] = true
+	}
+}
+
+// confirm runs confirm-place on a stopped node.
+func (o *simOperator) confirm(n *deployedNode, allow ...events.OperationName) {
+	o.note("confirm-place", n.data.name, allow)
+	log, release, err := embedded.OpenLog(o.Context(), n.opts)
+	must(o, err)
+	end := foldAndCheck(o, readAll(o, log))
+	release()
+	r, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: n.dir, External: o.server != nil, Allow: allow}, end)
+	must(o, err)
+	if r.HistoryMissing {
+		o.protectEverything()
+		o.confirmer = n
+	}
+}
+
+func exportEntries(file string) func(context.Context, func(events.Stored) error) error {
+	return func(_ context.Context, use func(events.Stored) error) error {
+		r, err := archive.Open(file)
+		if err != nil {
+			return err
+		}
+		defer r.Close()
+		for err == nil {
+			var s events.Stored
+			if s, err = r.Entry(); err == nil {
+				err = use(s)
+			}
+		}
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		return err
+	}
+}
