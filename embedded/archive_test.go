@@ -221,11 +221,13 @@ func TestDamagedArchivePreventsPurge(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			if c.file == a.archive { // a node waits for a missing archive
-				_, err := embedded.ForgetMark(a.dir, "archive")
-				must(t, err)
+			if c.file == a.archive { // a node that starts without the archive waits for it
+				must(t, errors.Join(os.RemoveAll(c.file), os.Rename(c.file+".intact", c.file)))
+				a.start()
+				must(t, errors.Join(os.Rename(c.file, c.file+".intact"), c.damage()))
+			} else {
+				a.start()
 			}
-			a.start()
 			a.checkRepeats()
 			names(a.readFirstEffectHistory())
 			a.sendCharges(1) // the ledger is still trusted
@@ -246,6 +248,50 @@ func TestDamagedArchivePreventsPurge(t *testing.T) {
 		a.archiveAll()
 		a.readWholeLog()
 	})
+}
+
+// Lost manifests are rebuilt exactly. If the whole archive is lost, a node waits until an operator
+// gives it up, and archiving then resumes.
+func TestArchivingResumesAfterLoss(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	a := startArchivingLedger(t, "")
+	for range 3 {
+		a.sendCharges(1)
+		a.archiveAll()
+	}
+	a.stop()
+	lost := map[string][]byte{}
+	for _, file := range a.globArchive("*.json")[1:] {
+		text, err := os.ReadFile(file)
+		must(t, errors.Join(err, os.Remove(file)))
+		lost[file] = text
+	}
+	a.start()
+	a.sendCharges(1)
+	a.archiveAll()
+	for file, want := range lost {
+		if got, err := os.ReadFile(file); string(got) != string(want) {
+			t.Errorf("rebuilt %s = %s, %v, want %s", file, got, err, want)
+		}
+	}
+	a.readWholeLog()
+
+	a.stop()
+	must(t, errors.Join(os.RemoveAll(a.archive), os.Mkdir(a.archive, 0o700)))
+	a.start()
+	if reason := a.node.Ready().Reason; !strings.Contains(reason, "forget-mark archive") {
+		t.Fatalf("the node does not write because %q, want it to wait for the archive", reason)
+	}
+	a.stop()
+	_, err := embedded.ForgetMark(a.dir, "archive")
+	must(t, err)
+	a.start()
+	a.sendCharges(1)
+	if _, err := a.tryArchive(); err != nil || len(a.globArchive("*.json")) == 0 {
+		t.Errorf("archive run = %v, want a new segment", err)
+	}
+	a.checkRepeats()
 }
 
 // Entries are not purged until they have been backed up (invariant M11).

@@ -168,10 +168,7 @@ func (a *archiver) runPass(ctx context.Context, due, cutoff events.Instant) erro
 	}
 	state := a.ledger.State()
 	head := state.Head()
-	if err := checkArchivable(a.config, state.Format(), status, head.Archived); err != nil {
-		return err
-	}
-	if err := a.segments.Recheck(head.Archived); err != nil {
+	if err := a.checkOrRepair(ctx, state.Format(), status, head.Archived); err != nil {
 		return err
 	}
 	if status.FirstSeq <= head.Archived.Last {
@@ -475,6 +472,8 @@ func (a *archiver) scrub(ctx context.Context, interval time.Duration) {
 		})
 		switch {
 		case ctx.Err() != nil:
+		case errors.Is(err, os.ErrNotExist) && a.rebuildManifests(ctx, newest):
+			next = 0
 		case err == nil:
 			next = interval
 			a.damage.Store(nil)

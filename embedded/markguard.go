@@ -36,8 +36,10 @@ type markGuard struct {
 	backup atomic.Pointer[marks.Mark]
 	// archived is the end of the archive when it was last read, or nil if there is none.
 	archived atomic.Pointer[marks.Mark]
-	// hasUnlogged mirrors the memory, so that a takeover never waits for a comparison.
-	hasUnlogged atomic.Bool
+	// These fields mirror the memory, so that a takeover or an archiving pass never waits for a
+	// comparison.
+	hasUnlogged      atomic.Bool
+	archiveForgotten atomic.Uint64
 
 	mu     sync.Mutex // serializes comparisons, and guards memory
 	memory marks.Memory
@@ -53,7 +55,7 @@ func (n *Node) newMarkGuard() (g *markGuard, err error) {
 	if g.memory, err = marks.LoadMemory(d.home.Dir()); err != nil {
 		return nil, err
 	}
-	g.hasUnlogged.Store(len(g.memory.Unlogged) > 0)
+	g.setMemory(g.memory)
 	return g, g.acceptForgetRequests()
 }
 
@@ -202,10 +204,15 @@ func (g *markGuard) saveMemory(change func(*marks.Memory)) error {
 	change(&next)
 	err := next.Save(g.dir.home.Dir())
 	if err == nil {
-		g.memory = next
-		g.hasUnlogged.Store(len(next.Unlogged) > 0)
+		g.setMemory(next)
 	}
 	return err
+}
+
+func (g *markGuard) setMemory(m marks.Memory) {
+	g.memory = m
+	g.hasUnlogged.Store(len(m.Unlogged) > 0)
+	g.archiveForgotten.Store(m.ArchiveForgotten)
 }
 
 // recordConflicts makes conflicts last across restarts, and tells the other nodes about them.

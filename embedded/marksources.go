@@ -108,7 +108,10 @@ func (r *archiveMarkReader) read(head aggregate.Head, minLast uint64) (archiveMa
 		return end, errors.New("it contains no segments")
 	}
 	keys := r.signingKeys(head)
-	for m := range archive.NewestFirst(dir) {
+	for m, err := range archive.Manifests(dir) {
+		if err != nil {
+			return end, err
+		}
 		if m.Last < minLast {
 			break
 		}

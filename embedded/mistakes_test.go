@@ -269,7 +269,11 @@ func (o *simOperator) follow(n *deployedNode, message string) {
 	case len(words) > 0:
 		o.runRecover(n, words)
 	default:
-		o.runRecover(n, []string{"--export", filepath.Join(n.backup.dir, "log.jsonl")})
+		flags := []string{"--export", filepath.Join(n.backup.dir, "log.jsonl")}
+		if _, err := os.Stat(flags[1]); err != nil {
+			flags = []string{"--accept-loss"}
+		}
+		o.runRecover(n, flags)
 	}
 }
 

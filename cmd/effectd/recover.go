@@ -65,7 +65,7 @@ func (c *recoverCmd) nextStep(err error) string {
 	case errors.Is(err, embedded.ErrAlreadyRestored):
 		return "nothing was changed; start the node by running effectd serve with the same --nats and --nkey flags"
 	case errors.Is(err, embedded.ErrLeaderRunning):
-		return "nothing was changed; stop every node and run this command again; if only this node's anchor is lost, leave " +
+		return "nothing was changed; stop every node, and any client that subscribes to effects.node.>, and run this command again; if only this node's anchor is lost, leave " +
 			"the others running, and run it without --accept-loss and without a source"
 	case errors.Is(err, embedded.ErrReplicas):
 		return "nothing was changed on the server; use a cluster, or set \"replicas: 1\" in effectd.yaml if one replica is enough"

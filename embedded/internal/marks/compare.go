@@ -88,13 +88,21 @@ type Result struct {
 
 // Compare compares a log with marks, which the caller must already have read (invariant R1).
 func Compare(ctx context.Context, log History, all ...Mark) (r Result, err error) {
+	// Confirming the end of a replicated log takes seconds, so it is done once.
+	last, hasEnded := uint64(0), false
 	for _, m := range all {
 		if m.Seq == 0 {
 			continue
 		}
-		sha, last, err := log.Digest(ctx, m)
-		if err != nil {
-			return r, err
+		var sha events.Digest
+		if !hasEnded || m.Seq <= last {
+			var end uint64
+			if sha, end, err = log.Digest(ctx, m); err != nil {
+				return r, err
+			}
+			if sha == "" {
+				last = end
+			}
 		}
 		if sha == m.SHA256 && !m.Disputed {
 			r.Contained = append(r.Contained, m)
@@ -106,6 +114,7 @@ func Compare(ctx context.Context, log History, all ...Mark) (r Result, err error
 		case older:
 			r.Superseded = append(r.Superseded, m)
 		default:
+			hasEnded = hasEnded || sha == ""
 			r.Conflicts = append(r.Conflicts, Conflict{Mark: m, Ahead: sha == "", Last: last, Differs: sha != "" && sha != m.SHA256})
 		}
 	}

@@ -19,6 +19,16 @@ type Stream struct {
 
 // Digest implements [History]. The stream's leader confirms that an entry is missing.
 func (s Stream) Digest(ctx context.Context, m Mark) (events.Digest, uint64, error) {
+	last, err := s.Log.Last(ctx)
+	if err == nil && last < m.Seq {
+		// A mark of an older generation causes no distrust, so its absence needs no confirmation.
+		if older, err := s.HasGapAfter(ctx, m.Time); older || err != nil {
+			return "", last, err
+		}
+	}
+	if err != nil {
+		return "", 0, err
+	}
 	found, err := eventlog.Seen(ctx, s.Log, m.Seq)
 	switch {
 	case errors.Is(err, eventlog.ErrArchive):
@@ -30,9 +40,8 @@ func (s Stream) Digest(ctx context.Context, m Mark) (events.Digest, uint64, erro
 	case !errors.Is(err, eventlog.ErrUntrusted) || errors.Is(err, events.ErrNewer):
 		return found.SHA256, 0, err
 	}
-	last, unread := s.Log.Last(ctx)
-	if unread != nil || last < m.Seq {
-		return "", last, unread
+	if last, err = s.Log.Last(ctx); err != nil || last < m.Seq {
+		return "", last, err
 	}
 	// The log is damaged, unless it has grown since the entry was found to be missing.
 	found, err = eventlog.Seen(ctx, s.Log, m.Seq)
@@ -45,7 +54,8 @@ const searchBatch = 64
 // HasGapAfter implements [History]. It searches backwards, and stops at the given time.
 func (s Stream) HasGapAfter(ctx context.Context, at events.Instant) (bool, error) {
 	var searched uint64 // the entries up to this one contain no later gap
-	if s.Known.Seq > 0 {
+	end, err := s.Log.Last(ctx)
+	if err == nil && s.Known.Seq > 0 && s.Known.Seq <= end {
 		sha, _, err := s.Digest(ctx, Mark{Seq: s.Known.Seq, SHA256: s.Known.SHA256})
 		if err != nil {
 			return false, err
@@ -56,7 +66,6 @@ func (s Stream) HasGapAfter(ctx context.Context, at events.Instant) (bool, error
 			}
 		}
 	}
-	end, err := s.Log.Last(ctx)
 	for err == nil && end > searched {
 		from, isOlder := max(searched, end-min(end, searchBatch))+1, false
 		for seq := from; seq <= end; {

@@ -1,0 +1,67 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/eventlog"
+)
+
+// checkOrRepair returns an error if archiving is currently not possible. It rebuilds lost manifests.
+// If an operator has given up the archive, the next segment no longer needs the earlier ones.
+func (a *archiver) checkOrRepair(ctx context.Context, format int, stream eventlog.Status, newest events.Archived) error {
+	check := func() error {
+		if err := checkArchivable(a.config, format, stream, newest); err != nil {
+			return err
+		}
+		return a.segments.Recheck(newest)
+	}
+	err := check()
+	if errors.Is(err, os.ErrNotExist) && a.rebuildManifests(ctx, newest) {
+		err = check()
+	}
+	forgotten := a.marks.forgottenArchive(err == nil, newest.Last)
+	switch {
+	case !errors.Is(err, os.ErrNotExist) || newest.Last == 0:
+		return err
+	case forgotten == newest.Last:
+		return checkArchivable(a.config, format, stream, events.Archived{})
+	case forgotten > 0: // the entries before the new chain stay unreadable
+		return checkArchivable(a.config, format, stream, newest)
+	}
+	return fmt.Errorf("%w; only if it is lost for good, run: effectd ledger forget-mark archive", err)
+}
+
+// rebuildManifests reports whether it has rebuilt any manifest. The caller reports those that are
+// still missing.
+func (a *archiver) rebuildManifests(ctx context.Context, newest events.Archived) bool {
+	if a.config.Dir == "" || !a.ledger.IsLeader() {
+		return false
+	}
+	key, successors, err := a.signer(ctx)
+	if err != nil {
+		return false
+	}
+	rebuilt, _ := archive.RebuildManifests(a.config.Dir, newest, key, successors)
+	if rebuilt > 0 {
+		a.logger.Warn("rebuilt lost manifests of the archive from their segments", "manifests", rebuilt)
+	}
+	return rebuilt > 0
+}
+
+// forgottenArchive returns the last entry of the part of the archive that an operator has given up,
+// or 0. If the archive, which ends at entry `last`, is intact again, nothing is given up any more.
+func (g *markGuard) forgottenArchive(isIntact bool, last uint64) uint64 {
+	if forgotten := g.archiveForgotten.Load(); !isIntact || forgotten == 0 || forgotten != last {
+		return forgotten
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.remember(func(next *marks.Memory) { next.ArchiveForgotten = 0 })
+	return 0
+}
