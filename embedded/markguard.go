@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // A markGuard compares a node's log with its marks: at the start, before every backup, and when
@@ -267,8 +268,11 @@ func (g *markGuard) waitReason(c *comparison) error {
 // is the distrust that opening the store has caused, if any. The result `distrust` replaces it, and
 // `wait` is a reason not to write that can pass by itself.
 func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wait, fatal error) {
-	if g.store.log == nil || errors.Is(found, events.ErrNewer) {
+	if errors.Is(found, events.ErrNewer) {
 		return found, nil, nil
+	}
+	if g.store.log == nil {
+		return g.adviseIfStreamIsMissing(ctx, found), nil, nil
 	}
 	c, err := g.compare(ctx, true)
 	if c.isPartial {
@@ -292,6 +296,20 @@ func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wa
 		return found, nil, nil
 	}
 	return nil, g.waitReason(&c), nil
+}
+
+// adviseIfStreamIsMissing adds the command that restores from the backup to the distrust of a log
+// whose stream does not exist.
+func (g *markGuard) adviseIfStreamIsMissing(ctx context.Context, found error) error {
+	if _, err := g.js.Stream(ctx, wire.LogStream); !errors.Is(err, jetstream.ErrStreamNotFound) || g.dir.config.Backup == "" {
+		return found
+	}
+	backup, _ := readBackupMark(ctx, g.dir.config.Backup, g.dir.home.LedgerID())
+	if backup.Seq == 0 {
+		return found
+	}
+	return fmt.Errorf("%w; %s has recorded entry %d; if the store is lost, %s", found, backup, backup.Seq,
+		g.dir.adviseRecovery([]marks.Conflict{{Mark: backup, Ahead: true}}, backup))
 }
 
 // recoverAnchorCommand returns the command that replaces a lost anchor.
