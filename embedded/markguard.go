@@ -283,7 +283,7 @@ func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wa
 		return cmp.Or(found, err), nil, nil
 	case err != nil:
 		return nil, nil, fmt.Errorf("compare the log with its marks: %w", err)
-	case errors.Is(found, errStreamRecreated) && len(c.Conflicts) == 0:
+	case errors.Is(found, errStreamRecreated) && len(c.Conflicts) == 0 && g.peers != nil:
 		return fmt.Errorf("%w; if the log was restored, stop the node and run: %s", found, g.dir.recoverCommand()), nil, nil
 	case errors.Is(found, errStreamRecreated):
 		return fmt.Errorf("%w; %s", found, g.dir.adviseRecovery(c.Conflicts, c.backup)), nil, nil

@@ -171,6 +171,9 @@ func TestRestoreToCluster(t *testing.T) {
 			payload := func(n int) string { return fmt.Sprintf(`{"name":"n%d","text":"b"}`, n) }
 			prepare := func(n int) {
 				c.runCommand("prepare", "-t", "shop", "-o", "hush", "--run-id", "r", "--causal-id", strconv.Itoa(n), payload(n)).want(t, 0)
+				if n == 2 {
+					return // the backup's directory is away, and the node does not recreate it
+				}
 				eventually(t, "the backup has all payloads", func() bool {
 					text, _ := os.ReadFile(filepath.Join(backup, "payloads.jsonl"))
 					return bytes.Count(text, []byte("\n")) == n
