@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 	"github.com/effectd/effectd/projector/anchor"
@@ -101,7 +102,7 @@ func (n *offlineNode) resetAnchor(ctx context.Context, m anchor.Mark) error {
 	if err := errors.Join(os.RemoveAll(filepath.Join(dir, "anchor")), anchor.ForgetHead(vfs.Default, dir)); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	if err := anchor.Create(vfs.Default, dir, m); err != nil {

@@ -68,7 +68,7 @@ func prepareStoreDirs(h *home.Home, anchored events.Digest, without ...string) (
 
 // writeMarker writes the marker file of the new store.
 func (s *storeDirs) writeMarker(fingerprint events.Digest) error {
-	return os.WriteFile(filepath.Join(s.next, recoveryMarker), []byte(fingerprint), 0o600)
+	return atomicfile.Write(filepath.Join(s.next, recoveryMarker), []byte(fingerprint), 0o600)
 }
 
 func pathExists(path string) bool {

@@ -4,7 +4,6 @@ import (
 	"embed"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events/atomicfile"
 )
 
 // contracts contains the operation files that "init --example" can write.
@@ -69,7 +69,7 @@ func (n exampleName) write(dir string) (string, error) {
 	}
 	text, err := contracts.ReadFile("contracts/" + string(n) + ".yaml")
 	file := filepath.Join(dir, "operations", string(n)+".yaml")
-	if err := errors.Join(err, os.WriteFile(file, text, 0o600), os.MkdirAll(filepath.Join(dir, "secrets"), 0o700)); err != nil {
+	if err := errors.Join(err, atomicfile.Write(file, text, 0o600), atomicfile.MkdirAll(filepath.Join(dir, "secrets"), 0o700)); err != nil {
 		return "", fmt.Errorf("the ledger was created, but writing the example failed: %w", err)
 	}
 	return file, nil

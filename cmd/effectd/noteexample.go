@@ -2,10 +2,11 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/effectd/effectd/events/atomicfile"
 )
 
 // noteContract is the operation file for the default example, which publishes each note as a file
@@ -32,9 +33,9 @@ adapter:
 // the file's path.
 func writeNoteExample(dir string) (string, error) {
 	root, file := filepath.Join(dir, "notes"), filepath.Join(dir, "operations", "note.yaml")
-	err := os.Mkdir(root, 0o700)
+	err := atomicfile.MkdirAll(root, 0o700)
 	if err == nil {
-		err = os.WriteFile(file, []byte(strings.Replace(noteContract, "ROOT", strconv.Quote(root), 1)), 0o600)
+		err = atomicfile.Write(file, []byte(strings.Replace(noteContract, "ROOT", strconv.Quote(root), 1)), 0o600)
 	}
 	if err != nil {
 		return "", fmt.Errorf("the ledger was created, but writing the example failed: %w", err)

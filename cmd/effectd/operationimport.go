@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/importer"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 )
 
 // operationImportCmd writes operation files for the tools of an MCP server, or for the endpoints of
@@ -75,7 +76,7 @@ func (c *operationImportCmd) Run(e *env) error {
 		return clierr.Usage(err.Error()+"; nothing was written", "to see all available names, run the import into an empty "+
 			"directory without --only or --read-only")
 	}
-	if err := os.MkdirAll(c.Out, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(c.Out, 0o700); err != nil {
 		return err
 	}
 	report, failed := importReport{Imported: []importedFile{}, Skipped: []skippedItem{}}, false
@@ -170,19 +171,13 @@ func (c *operationImportCmd) loadCandidates(e *env) (all []*importer.Candidate, 
 // writeNewFile creates a file that contains text, and never overwrites an existing file. If the
 // file already exists with the same content, writeNewFile does nothing and returns nil.
 func writeNewFile(path string, text []byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if errors.Is(err, fs.ErrExist) {
-		if old, err := os.ReadFile(path); err != nil || !bytes.Equal(old, text) {
-			return fmt.Errorf("%s %w", path, errFileDiffers)
-		}
-		return nil
-	}
-	if err != nil {
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		return atomicfile.Write(path, text, 0o600)
+	} else if err != nil {
 		return err
 	}
-	_, err = f.Write(text)
-	if err = errors.Join(err, f.Close()); err != nil {
-		return errors.Join(err, os.Remove(path))
+	if old, err := os.ReadFile(path); err != nil || !bytes.Equal(old, text) {
+		return fmt.Errorf("%s %w", path, errFileDiffers)
 	}
 	return nil
 }

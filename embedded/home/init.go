@@ -47,7 +47,7 @@ func Init(dir string, o InitOptions, establish func(*Home) error) (*Home, error)
 	o.Tenant = cmp.Or(o.Tenant, DefaultTenant)
 	o.Settings = cmp.Or(o.Settings, ConfigTemplate)
 	h := newHome(dir, "")
-	if err := os.MkdirAll(dir, dirMode); err != nil {
+	if err := atomicfile.MkdirAll(dir, dirMode); err != nil {
 		return nil, fmt.Errorf("init: %w", err)
 	}
 	lock, err := Acquire(dir)

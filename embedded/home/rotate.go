@@ -95,7 +95,10 @@ func (h *Home) prepareKeyFile(u events.User, users []events.User) (string, error
 	if !unfinished {
 		return now, nil
 	}
-	return place, os.Rename(now, place)
+	if err := os.Rename(now, place); err != nil {
+		return "", err
+	}
+	return place, atomicfile.Sync(h.KeysDir())
 }
 
 // Finish completes the rotation and deletes the previous key.

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 )
 
 // ErrNoSecret is returned when a secret's file is empty.
@@ -121,7 +122,7 @@ func Token(file string) (string, error) {
 	token, err := ReadSecret(file)
 	if errors.Is(err, os.ErrNotExist) {
 		token = rand.Text()
-		return token, os.WriteFile(file, []byte(token+"\n"), secretMode)
+		return token, atomicfile.Write(file, []byte(token+"\n"), secretMode)
 	}
 	if token = strings.TrimSpace(token); errors.Is(err, ErrNoSecret) || err == nil && len(token) < minTokenLength {
 		return "", fmt.Errorf("%s: the token must be at least %d characters long; delete the file to generate a new token", file, minTokenLength)

@@ -40,6 +40,22 @@ func Replace(path string, mode os.FileMode, fill func(*os.File) error) error {
 	return Sync(filepath.Dir(path))
 }
 
+// MkdirAll is like [os.MkdirAll], but the directories that it creates survive a power failure.
+func MkdirAll(path string, mode os.FileMode) error {
+	path = filepath.Clean(path)
+	parent := filepath.Dir(path)
+	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) || parent == path {
+		return os.MkdirAll(path, mode)
+	}
+	if err := MkdirAll(parent, mode); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(path, mode); err != nil {
+		return err
+	}
+	return Sync(parent)
+}
+
 // Sync flushes a file or a directory to disk.
 func Sync(path string) error {
 	f, err := os.Open(path)

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"time"
 
@@ -51,6 +52,10 @@ func Start(c Config) (*Server, error) {
 		return nil, fmt.Errorf("listen for %s: %w", purpose, err)
 	}
 	s := &Server{mux: http.NewServeMux(), ended: make(chan struct{})}
+	// Version 0.3.0 and earlier could leave an empty file behind after a power failure.
+	if info, err := os.Stat(c.TokenFile); err == nil && info.Mode().IsRegular() && info.Size() == 0 {
+		_ = os.Remove(c.TokenFile) // if the file stays, Token reports it
+	}
 	s.token, err = home.Token(c.TokenFile)
 	if err != nil && s.token == "" {
 		return nil, errors.Join(fmt.Errorf("load metrics token: %w", err), l.Close())
