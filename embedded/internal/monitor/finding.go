@@ -123,6 +123,7 @@ func (v *View) ledgerFindings(r Reader) (all []Finding) {
 	for _, message := range v.State.DescribeUnenforcedRules() {
 		all = append(all, Problem{Check: "rules", Warning: true, Message: message}.toFinding())
 	}
+	all = append(all, v.blockedFindings()...)
 	for _, f := range v.failures(r) {
 		all = append(all, f.toFinding(r))
 	}
@@ -133,6 +134,25 @@ func (v *View) ledgerFindings(r Reader) (all []Finding) {
 	for _, p := range pauses {
 		all = append(all, Finding{Tenant: p.Tenant, Alert: "EffectdPaused", Warning: true, Dedicated: true, Listed: true,
 			Message: fmt.Sprintf("%s has been paused since %s: %s; to lift the pause, run effectd resume", p.Describe(), formatTime(p.Since.Time()), p.Reason)})
+	}
+	return all
+}
+
+// blockedFindings reports the operations that refuse new effects because part of the history is
+// missing. Before the gap is confirmed, the ledger as a whole is reported as not trusted instead.
+func (v *View) blockedFindings() (all []Finding) {
+	if gap := v.State.Head().Gap; gap == nil || !gap.Confirmed {
+		return nil
+	}
+	var reported events.OperationName
+	for _, o := range v.State.Operations() {
+		name := o.Contract.Name
+		if o.Retired || name == reported || v.State.Recognized(o.Contract) > v.Now {
+			continue
+		}
+		reported = name
+		all = append(all, Problem{Check: "blocked", Message: fmt.Sprintf("operation %s is blocked, because a new effect could duplicate "+
+			"one that is missing from the log; check what its service did, then run effectd ledger confirm-place --allow %s", name, name)}.toFinding())
 	}
 	return all
 }
