@@ -188,6 +188,12 @@ type PlaceOptions struct {
 	// history is missing and their services do not deduplicate requests.
 	Allow []events.OperationName
 	Show  bool // dry run: only report what a confirmation would do
+	// Rules specifies whether the log ([RulesFromLog]) or the configuration files ([RulesFromFiles])
+	// hold where they differ after a recovery. It does not apply to outdated files.
+	Rules string
+	// EachEntry calls its argument for each entry of the log. It is used to recognize outdated
+	// files. If it is nil, every file that differs requires Rules.
+	EachEntry func(func(*events.Stored)) error
 }
 
 // ConfirmedPlace is the result of [ConfirmPlace].
@@ -207,6 +213,8 @@ type ConfirmedPlace struct {
 	// HeadKey is the ledger's new public key for signed heads. The key is replaced because the
 	// previous one may have signed entries that are missing from this log.
 	HeadKey string `json:"head_key,omitzero"`
+	// Differences lists the configuration files that differ from a recovered log.
+	Differences []RuleDifference `json:"differences,omitzero"`
 }
 
 // ConfirmPlace confirms that this directory contains the copy of the ledger that should be used.
@@ -259,6 +267,11 @@ func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err e
 		renew = false
 	}
 	r = describeConfirmation(current, mismatch, confirmation, end)
+	if recorded.Lost != 0 || gap != nil && !gap.Confirmed && (current.Confirmed == nil || mismatch != "") {
+		if r.Differences, err = reviewRules(o, end); err != nil {
+			return r, err
+		}
+	}
 	if o.Show {
 		return r, nil
 	}

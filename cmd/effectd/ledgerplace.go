@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
@@ -24,6 +25,7 @@ type ledgerConfirmPlaceCmd struct {
 	target
 	Allow []string `placeholder:"OPERATION" help:"Accept new effects for this operation, even though they might duplicate effects that are missing from the log. You can repeat this flag."`
 	Show  bool     `help:"Show what would be confirmed, without confirming it."`
+	Rules string   `enum:",log,files" default:"" placeholder:"log|files" help:"After a recovery, choose whether the log or the configuration files hold where they differ. Files that match an earlier revision are never loaded."`
 }
 
 // confirmPlaceResult is the command's JSON output.
@@ -36,6 +38,7 @@ type confirmPlaceResult struct {
 	Tasks     []wire.TenantTask `json:"tasks"`
 
 	allowed []string // the operations passed to --allow
+	rules   string   // the value of --rules
 }
 
 // Run implements the command.
@@ -52,7 +55,10 @@ func (c *ledgerConfirmPlaceCmd) Run(e *env) error {
 	if damage != nil {
 		return e.reportDamage(damage)
 	}
-	o := embedded.PlaceOptions{Data: c.Data, External: c.NATS != "" || h.Elsewhere(), Show: c.Show}
+	o := embedded.PlaceOptions{Data: c.Data, External: c.NATS != "" || h.Elsewhere(), Show: c.Show, Rules: c.Rules}
+	o.EachEntry = func(use func(*events.Stored)) error {
+		return from.read(e, "compare", func(s *events.Stored) (bool, error) { use(s); return true, nil })
+	}
 	node, err := connect.Node(h)
 	if err == nil {
 		o.Config, o.External = node.Config, node.External
@@ -64,8 +70,12 @@ func (c *ledgerConfirmPlaceCmd) Run(e *env) error {
 	if refusal != nil {
 		return refusal
 	}
-	r := confirmPlaceResult{Confirmed: !c.Show, Position: shown.Position, Users: shown.Users, Policy: shown.Policy.Policy, Tasks: shown.Tasks, allowed: c.Allow}
-	if r.ConfirmedPlace, err = embedded.ConfirmPlace(o, now.State); err != nil {
+	r := confirmPlaceResult{Confirmed: !c.Show, Position: shown.Position, Users: shown.Users, Policy: shown.Policy.Policy, Tasks: shown.Tasks, allowed: c.Allow, rules: c.Rules}
+	r.ConfirmedPlace, err = embedded.ConfirmPlace(o, now.State)
+	if errors.Is(err, embedded.ErrRulesDiffer) {
+		return clierr.Hint(err, "nothing was confirmed; pass --rules log to keep the log's rules, or --rules files to load the files")
+	}
+	if err != nil {
 		return err
 	}
 	e.show(&r, func(p *page) { printConfirmPlaceResult(p, &r, now.Time.Time()) })
@@ -129,6 +139,7 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 	p.line("")
 	p.line("This is the ledger's state as of the last entry in the log. If you changed any users, tasks or policies after that entry, apply " +
 		"those changes again.")
+	printRuleDifferences(p, r)
 	if r.Reason != "" {
 		p.line("Confirmation is required because " + r.Reason + ".")
 	}
@@ -157,5 +168,24 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 	}
 	if r.Confirmed {
 		p.line("Confirmed: the ledger will run from this location. Do not run any other copy of this ledger.")
+	}
+}
+
+// printRuleDifferences shows the configuration files that differ from the log, and which side holds.
+func printRuleDifferences(p *page, r *confirmPlaceResult) {
+	for _, d := range r.Differences {
+		switch {
+		case d.Outdated:
+			p.line(d.File + " is outdated, so the log's rules hold. Loading it would have removed (-) and added (+):")
+		case r.rules == embedded.RulesFromLog:
+			p.line(d.File + " differs from the log, and the log's rules hold. Loading it would have removed (-) and added (+):")
+		case r.rules == embedded.RulesFromFiles:
+			p.line(d.File + " differs from the log, and the node loads it. That removes (-) and adds (+):")
+		default:
+			p.line(d.File + " differs from the log, so confirming requires --rules log or --rules files. Loading it would remove (-) and add (+):")
+		}
+		for line := range strings.SplitSeq(d.Change, "\n") {
+			p.line("  " + line)
+		}
 	}
 }

@@ -18,4 +18,6 @@
 //	S4  Loading the same files again changes nothing, so every step can be retried.
 //	S5  A queued token is submitted at most once, so a revoked token cannot be added again. A
 //	    queued revocation is resubmitted until it has been recorded in the log.
+//	S6  After history is lost, a file that matches an earlier revision is never loaded, and any
+//	    other file that differs from the log is loaded only if the owner chooses it (see [Review]).
 package rulesync
