@@ -14,6 +14,7 @@ type announcer struct {
 	connections *connections
 	state       func() *aggregate.State
 	hasWriter   func() bool
+	keyring     *keyringKeeper
 
 	// The console URLs are set before node.json is first written. Both are empty if the node does
 	// not serve the console.
@@ -32,6 +33,7 @@ func (a *announcer) writeNodeFile(last nodefile.Reload) error {
 		PID: os.Getpid(), LedgerID: string(d.home.LedgerID()), Config: d.opts.Config, Data: d.home.Dir(), Waits: d.needsConfirmation,
 		External: a.connections.isShared(), Standby: !a.hasWriter(),
 		Secrets: os.Getenv(home.CredentialsEnv), Passkeys: passkeysByUser(state), Tokens: state.Tokens(), APIURL: a.apiURL, Reload: last}
+	info.Restored, info.KeyWithheld = d.config.IsRestored(), a.keyring.withheldReason()
 	if info.External {
 		s := a.connections.settings
 		info.TLSCA, info.Creds, info.ClientCert, info.ClientKey, info.JSDomain = s.CA, s.Creds, s.Cert, s.Key, s.Domain

@@ -64,6 +64,9 @@ func (c *checkpointer) currentSigningKey(ctx context.Context) (key *checkpoint.K
 	if key, err = c.home.HeadKey(); err != nil {
 		return nil, nil, fmt.Errorf("%w; copy %s from the node where you ran effectd init", err, c.home.HeadKeyFile())
 	}
+	if c.isSignerWithheld.Load() {
+		return nil, nil, errSignerWithheld
+	}
 	if err := c.recordKeyChanges(ctx); err != nil {
 		return nil, nil, err
 	}

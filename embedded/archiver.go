@@ -215,6 +215,9 @@ func checkArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, n
 	case c.Dir == "":
 		return wire.NewError(wire.Unsupported, "no archive is configured on this node; set archive.dir in effectd.yaml, stop "+
 			"all nodes, and run effectd archive enable")
+	case c.IsWithheld():
+		return wire.NewError(wire.Unsupported, "this restored ledger does not write to the original's archive; once the original can no "+
+			"longer run, run effectd ledger confirm-place --take-backup")
 	case format < 3:
 		return aggregate.ArchiveUnsupported()
 	case !stream.Purgeable:

@@ -44,7 +44,9 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 
 	bounds, replicas := d.streamLimits(), n.connections.replicas(d.config)
 	denials := intake.NewDenials(ctx, n.js, intakeConfig(bounds, replicas), n.ledger.Instant, n.logger)
-	n.payloads = sealed.New(n.js, sealedStoreConfig(bounds, replicas), func() (*sealed.Key, error) { return loadPayloadKey(d.home) }, n.logger)
+	n.keyring = &keyringKeeper{dir: d, problems: &n.monitor.Problems, state: func() *aggregate.State { return n.store.projection.State() },
+		useNewKeys: func() { n.checkpoints.reloadKeys(); n.payloads.Renew() }}
+	n.payloads = sealed.New(n.js, sealedStoreConfig(bounds, replicas), n.keyring.loadPayloadKey, n.logger)
 	var distrust error
 	if n.store, distrust, err = openStore(ctx, d, n.connections, n.js, n.ledger, n.monitor); err != nil {
 		return nil, err
@@ -60,7 +62,7 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 	n.capacity = &capacityMonitor{home: d.home, config: d.config, noFeed: d.opts.NoFeed, logger: n.logger, server: n.connections.server,
 		ledger: n.ledger, log: log, projection: projection, health: &n.store.health, payloads: n.payloads, spool: results, problems: &n.monitor.Problems}
 	n.checkpoints = &checkpointer{home: d.home, config: d.config, logger: n.logger, incarnation: n.self.Incarnation,
-		ledger: n.ledger, log: log, projection: projection, mark: n.store.Mark, js: n.js}
+		ledger: n.ledger, log: log, projection: projection, mark: n.store.Mark, js: n.js, keyring: n.keyring}
 	n.checkpoints.open(d, replicas)
 	if distrust == nil {
 		n.capacity.growLog(ctx, int64(d.config.Limits.LogBytes))
@@ -76,7 +78,7 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 	}
 	n.incarnation = &incarnation{self: n.self, home: d.home, config: d.config, log: log, describe: n.connections.describeStore, ledger: n.ledger, marks: n.marks}
 	n.queue = &requestQueue{dir: d.home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
-	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter}
+	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter, keyring: n.keyring}
 	n.rules = n.newRuleSyncer()
 	if n.sending, err = n.newSender(results); err != nil {
 		return nil, err

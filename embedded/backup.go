@@ -43,6 +43,7 @@ const backupScrubInterval = 24 * time.Hour
 type backup struct {
 	dir      string
 	interval time.Duration
+	keyring  *keyringKeeper
 	logger   *slog.Logger
 	log      logReader
 	js       jetstream.JetStream
@@ -119,6 +120,7 @@ func (b *backup) write(ctx context.Context) error {
 			return err
 		}
 	}
+	b.keyring.update(ctx)
 	if err := b.saveRequests(ctx); err != nil {
 		return err
 	}

@@ -57,6 +57,7 @@ func (o *objectBackup) write(ctx context.Context) (err error) {
 	if head.Gap != nil {
 		generation = head.Gap.Since
 	}
+	o.backup.keyring.update(ctx)
 	return o.writer.Write(ctx, generation)
 }
 

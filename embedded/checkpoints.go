@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -54,14 +55,17 @@ type checkpointer struct {
 	ledger      *leadership.Authority
 	log         *eventlog.Stream
 	projection  *projector.Projection
+	keyring     *keyringKeeper
 	// records an entry in the anchor file
 	mark func(ctx context.Context, seq uint64, sha events.Digest) error
 	js   jetstream.JetStream
 
 	tree   *tree.Tree
 	signer *heads.Signer // if nil, offReason explains why
-	stream *heads.Stream
-	wanted chan struct{} // signaled when a caller is waiting for a head
+	// isSignerWithheld is set if the signer was opened with a key that is not in the keyring yet.
+	isSignerWithheld atomic.Bool
+	stream           *heads.Stream
+	wanted           chan struct{} // signaled when a caller is waiting for a head
 
 	mu          sync.Mutex
 	offReason   string              // why heads are not being signed
@@ -179,6 +183,9 @@ func (c *checkpointer) growTree(ctx context.Context) error {
 
 // signHead signs and publishes a head for the current tree, if one is due.
 func (c *checkpointer) signHead(ctx context.Context, wanted bool) error {
+	if c.isSignerWithheld.Load() {
+		return errSignerWithheld
+	}
 	if key := c.ledger.State().Head().HeadKey(); key != "" && key != c.signer.Verifier().String() {
 		return fmt.Errorf("the ledger's signing key was rotated; copy %s from the node where you rotated the key, and restart this node", c.home.HeadKeyFile())
 	}

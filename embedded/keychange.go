@@ -2,12 +2,15 @@ package embedded
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/checkpoint"
 )
+
+var errSignerWithheld = errors.New("the new signing key is not in the backup's keyring yet")
 
 // reloadKeys switches to the signing key that is currently on disk, and loads the key changes that
 // need to be recorded in the log.
@@ -19,6 +22,8 @@ func (c *checkpointer) reloadKeys() {
 	if err != nil {
 		c.logger.Error("cannot read the list of key changes, so the changes cannot be recorded in the log", "error", err)
 	}
+	withheld := c.keyring.withheldKeys()
+	changes = slices.DeleteFunc(changes, func(k events.KeyChanged) bool { return slices.Contains(withheld, k.PublicKey) })
 	c.mu.Lock()
 	// Skip signing key changes that do not have a rotation statement, because the `confirm-place`
 	// command records those.
@@ -31,7 +36,10 @@ func (c *checkpointer) reloadKeys() {
 		c.logger.Error("cannot read the signing key; continuing to sign heads with the previous key", "error", keyErr)
 		return
 	}
-	c.signer.Renew(key)
+	if !slices.Contains(withheld, key.Verifier.String()) {
+		c.signer.Renew(key)
+	}
+	c.isSignerWithheld.Store(slices.Contains(withheld, c.signer.Verifier().String()))
 }
 
 // recordKeyChanges records each pending key change in the log exactly once. It does nothing for a

@@ -49,7 +49,7 @@ type markGuard struct {
 func (n *Node) newMarkGuard() (g *markGuard, err error) {
 	d := n.dir
 	g = &markGuard{dir: d, store: n.store, js: n.js, problems: &n.monitor.Problems, compareNow: make(chan struct{}, 1), backUpNow: make(chan struct{}, 1),
-		archive: &archiveMarkReader{ledger: d.home.LedgerID(), home: d.home, dir: d.config.Archive.Dir}}
+		archive: &archiveMarkReader{ledger: d.home.LedgerID(), home: d.home, dir: d.config.Archive.Dir, isWithheld: d.config.IsArchiveWithheld()}}
 	if n.connections.isShared() {
 		g.peers = &marks.Peers{Conn: n.connections.ledger, Ledger: d.home.LedgerID()}
 	}

@@ -83,7 +83,9 @@ type archiveMarkReader struct {
 	ledger events.LedgerID
 	home   *home.Home // nil if there is no data directory yet
 	dir    string     // the configured directory, if any
-	dated  atomic.Pointer[marks.Mark]
+	// isWithheld is set if the archive is no mark, because the original of a restored ledger writes it.
+	isWithheld bool
+	dated      atomic.Pointer[marks.Mark]
 }
 
 // An archiveMark is the end of an archive.
@@ -98,6 +100,9 @@ type archiveMark struct {
 // that the archive as a whole is missing.
 func (r *archiveMarkReader) read(head aggregate.Head, minLast uint64) (archiveMark, error) {
 	dir := cmp.Or(r.dir, head.Archived.Dir)
+	if r.isWithheld {
+		dir = ""
+	}
 	end := archiveMark{Mark: marks.Mark{Kind: marks.Archive, Location: dir}}
 	if dir == "" {
 		return end, nil

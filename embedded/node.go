@@ -60,6 +60,7 @@ type Node struct {
 	checkpoints *checkpointer
 	feed        *feed.Feed
 	backup      *backup // nil if no backup is configured
+	keyring     *keyringKeeper
 	archiver    *archiver
 	queries     *projector.Queries
 	handlers    handlers
@@ -180,6 +181,8 @@ func (n *Node) startFollowers(ctx context.Context) {
 		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js, guard: n.marks, due: n.marks.backUpNow}
 		n.backup.objects = n.newObjectBackup(n.backup)
 		n.backup.markWritten()
+		n.backup.keyring = n.keyring
+		n.keyring.saveNewKeys(ctx, n.backup)
 		n.spawn(ctx, n.backup.run)
 	}
 }
@@ -281,12 +284,15 @@ func (n *Node) Reload(ctx context.Context) error {
 		if err := n.dir.requireConfirmation(); err != nil {
 			return err
 		}
+	}
+	if n.dir.needsConfirmation || n.dir.hasTakenBackup() {
 		n.restart()
 		return nil
 	}
 	if err := n.apiCert.load(n.dir.config.TLS); err != nil {
 		n.logger.Error("cannot reload the HTTP API certificate; keeping the previous certificate", "error", err)
 	}
+	n.keyring.saveNewKeys(ctx, n.backup)
 	n.checkpoints.reloadKeys()
 	n.payloads.Renew()
 	// Record the location confirmation again, because the owner may have allowed more operations

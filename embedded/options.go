@@ -30,6 +30,8 @@ type Options struct {
 	// NATS contains additional settings for connecting to the external server. NATS.CA overrides
 	// the `tls.ca` setting in effectd.yaml.
 	NATS natsconn.Settings
+	// RootKeys encrypt the keyring in the backup. Without them, the backup has no keyring.
+	RootKeys home.RootKeys
 	// Console and Metrics are HOST:PORT addresses that serve health checks and metrics. Console
 	// also serves the web console. An empty address disables that listener. If ConsoleAnyPort is
 	// set and the Console port is in use, another port is chosen.

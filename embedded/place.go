@@ -188,6 +188,8 @@ type PlaceOptions struct {
 	// history is missing and their services do not deduplicate requests.
 	Allow []events.OperationName
 	Show  bool // dry run: only report what a confirmation would do
+	// TakeBackup lets a ledger that [Restore] has restored write to the original's backup and archive.
+	TakeBackup bool
 	// Rules specifies whether the log ([RulesFromLog]) or the configuration files ([RulesFromFiles])
 	// hold where they differ after a recovery. It does not apply to outdated files.
 	Rules string
@@ -213,6 +215,8 @@ type ConfirmedPlace struct {
 	// HeadKey is the ledger's new public key for signed heads. The key is replaced because the
 	// previous one may have signed entries that are missing from this log.
 	HeadKey string `json:"head_key,omitzero"`
+	// BackupWithheld is true if a restored ledger still leaves the backup and archive to the original.
+	BackupWithheld bool `json:"backup_withheld,omitzero"`
 	// Differences lists the configuration files that differ from a recovered log.
 	Differences []RuleDifference `json:"differences,omitzero"`
 }
@@ -225,6 +229,23 @@ func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err e
 	if err != nil {
 		return r, err
 	}
+	restored, err := h.Restoration()
+	switch {
+	case err != nil:
+		return r, err
+	case restored != nil && !restored.Finished:
+		return r, fmt.Errorf("%s: the restore did not finish; run effectd recover --from again", h.Dir())
+	}
+	if r, err = confirmLocation(h, o, end); err != nil {
+		return r, err
+	}
+	if r.BackupWithheld = restored != nil && !o.TakeBackup; restored == nil || o.Show || !o.TakeBackup {
+		return r, nil
+	}
+	return r, h.TakeBackup()
+}
+
+func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err error) {
 	c, err := h.LoadConfig()
 	if err != nil {
 		return r, err
@@ -274,6 +295,9 @@ func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err e
 	}
 	if o.Show {
 		return r, nil
+	}
+	if err := h.UpdateRestoration(func(r *home.Restoration) { r.Confirmed = true }); err != nil {
+		return r, err
 	}
 	if renew {
 		if err := h.Renew(); err != nil {

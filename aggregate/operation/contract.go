@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -323,6 +324,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 	c.parsePacing(out, s)
 	c.parseReadOnly(out, s)
 	c.parseResponseRetention(out, s)
+	c.checkRootKeyNames(s.get("secrets"))
 	c.warnAboutUnusedSecrets(out, s.get("secrets"))
 	out.referenceUses, out.secretUses, out.warnings = l.referenceUses, c.secretUses, c.warnings
 	out.sampled = l.sampled
@@ -331,6 +333,19 @@ func (c *compiler) parseContract(root *node) *Contract {
 }
 
 var secretNamePattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
+
+// checkRootKeyNames keeps a new contract from sending the root key to a service. A registered
+// contract must still compile, but no node supplies such a secret.
+func (c *compiler) checkRootKeyNames(secrets *node) {
+	if secrets == nil || !c.proposed {
+		return
+	}
+	for _, name := range secrets.items {
+		if strings.HasPrefix(name.text, "EFFECTD_ROOT_KEY") {
+			c.errorf(name, "names that start with EFFECTD_ROOT_KEY are reserved for the root key, which no operation can use")
+		}
+	}
+}
 
 func selectSegmentEscaper(string) func(string) (string, error) { return escapeSegment }
 

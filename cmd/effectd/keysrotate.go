@@ -56,6 +56,10 @@ func (c *keysRotateCmd) Run(e *env) error {
 		if known = err == nil || node.Refused != ""; !known && !errors.Is(err, connect.ErrNotRunning) {
 			return clierr.Hint(err, "the key was rotated, and the node will use it after a restart")
 		}
+		if known && node.KeyWithheld != "" {
+			return clierr.Hint(fmt.Errorf("the key was rotated, but the node keeps using the previous key, because %s", node.KeyWithheld),
+				"the node switches as soon as it can update the keyring; see effectd ledger status")
+		}
 		if known && node.Standby && changed.Key == events.KeyOfHeads {
 			known, inUse = false, "NOT YET: this node is a standby, and the leader still signs with the previous key"
 			next = "stop the other nodes until this node becomes the leader. Then " + next

@@ -26,6 +26,8 @@ type ledgerConfirmPlaceCmd struct {
 	Allow []string `placeholder:"OPERATION" help:"Accept new effects for this operation, even though they might duplicate effects that are missing from the log. You can repeat this flag."`
 	Show  bool     `help:"Show what would be confirmed, without confirming it."`
 	Rules string   `enum:",log,files" default:"" placeholder:"log|files" help:"After a recovery, choose whether the log or the configuration files hold where they differ. Files that match an earlier revision are never loaded."`
+
+	TakeBackup bool `help:"After \"effectd recover --from\", let this ledger write to the original's backup and archive. The original must never run again."`
 }
 
 // confirmPlaceResult is the command's JSON output.
@@ -47,7 +49,7 @@ func (c *ledgerConfirmPlaceCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	from := logSourceFlags{target: c.target}
+	from := logSourceFlags{target: c.target, isOwner: true}
 	now, damage, err := from.loadStateFromFlag(e, "", "")
 	if err != nil {
 		return err
@@ -55,7 +57,7 @@ func (c *ledgerConfirmPlaceCmd) Run(e *env) error {
 	if damage != nil {
 		return e.reportDamage(damage)
 	}
-	o := embedded.PlaceOptions{Data: c.Data, External: c.NATS != "" || h.Elsewhere(), Show: c.Show, Rules: c.Rules}
+	o := embedded.PlaceOptions{Data: c.Data, External: c.NATS != "" || h.Elsewhere(), Show: c.Show, Rules: c.Rules, TakeBackup: c.TakeBackup}
 	o.EachEntry = func(use func(*events.Stored)) error {
 		return from.read(e, "compare", func(s *events.Stored) (bool, error) { use(s); return true, nil })
 	}
@@ -82,12 +84,12 @@ func (c *ledgerConfirmPlaceCmd) Run(e *env) error {
 	if c.Show {
 		return nil
 	}
-	return e.resumeWritesAndWait(h)
+	return e.resumeWritesAndWait(h, c.TakeBackup)
 }
 
 // resumeWritesAndWait signals the running node to resume writes, and blocks until writes are
 // enabled.
-func (e *env) resumeWritesAndWait(h *home.Home) error {
+func (e *env) resumeWritesAndWait(h *home.Home, takeBackup bool) error {
 	node, err := connect.Node(h)
 	if err == nil {
 		err = e.signalReload(h, node)
@@ -98,7 +100,7 @@ func (e *env) resumeWritesAndWait(h *home.Home) error {
 	ctx, cancel := context.WithTimeout(e.ctx, reloadTimeout)
 	defer cancel()
 	for {
-		if node, readErr := connect.Node(h); err == nil && readErr == nil && !node.Waits && (node.External || !h.Unsaid()) {
+		if node, readErr := connect.Node(h); err == nil && readErr == nil && !node.Waits && !(takeBackup && node.Restored) && (node.External || !h.Unsaid()) {
 			return nil
 		}
 		select {
@@ -165,6 +167,9 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 	}
 	if len(r.allowed) > 0 {
 		p.line("These operations accept new effects because you allowed them: " + strings.Join(r.allowed, ", ") + ".")
+	}
+	if r.BackupWithheld {
+		p.line("This ledger does not write to the original's backup or archive. Once the original can no longer run, repeat this command with --take-backup.")
 	}
 	if r.Confirmed {
 		p.line("Confirmed: the ledger will run from this location. Do not run any other copy of this ledger.")

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json" // The JetStream types are designed for encoding/json.
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -47,6 +48,11 @@ func (c *natsConfigCmd) Validate() error {
 // Run implements the command.
 func (c *natsConfigCmd) Run(e *env) error {
 	h, err := home.OpenBegun(c.Data)
+	if errors.Is(err, home.ErrNotLedger) {
+		if keys, keysErr := home.OpenKeys(c.Data); !errors.Is(keysErr, home.ErrNotLedger) {
+			h, err = keys, keysErr
+		}
+	}
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,8 @@ type recoverCmd struct {
 	Config       string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the data directory)."`
 	Anchor       string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: the one that the node used last)."`
 	Backup       string `placeholder:"DIR" type:"path" xor:"from" aliases:"from-backup" help:"Restore from a backup created by \"nats backup stream\"."`
-	Export       string `placeholder:"FILE" type:"path" xor:"from" aliases:"from-export" help:"Restore from a file written by \"effectd export\"."`
+	Export       string `placeholder:"FILE" type:"location" xor:"from" aliases:"from-export" help:"Restore from a file written by \"effectd export\", or from the directory or s3:// URL of a continuous backup."`
+	From         string `placeholder:"URL" type:"location" xor:"from" help:"Restore a whole ledger into an empty data directory, from the directory or s3:// URL of a continuous backup. Requires --accept-loss, and the root key in EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE."`
 	Mirror       string `placeholder:"URL" xor:"from" aliases:"from-nats" help:"Restore from a NATS server that has a copy of the log, such as a mirror. Requires --mirror-nkey."`
 	MirrorNKey   string `name:"mirror-nkey" placeholder:"FILE" type:"existingfile" aliases:"from-nkey" help:"File with the nkey seed for the --mirror server."`
 	MirrorStream string `placeholder:"NAME" default:"EFFECTS" aliases:"from-stream" help:"Stream on the --mirror server that contains the copy (default: ${default})."`
@@ -39,6 +40,9 @@ type recoverCmd struct {
 func (c *recoverCmd) Run(e *env) error {
 	bars := newProgress(e.err)
 	defer bars.close()
+	if c.From != "" {
+		return c.restore(e, bars)
+	}
 	done, err := c.recover(e, bars)
 	bars.close()
 	var bad *clierr.UsageError
@@ -113,6 +117,9 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 	if !c.hasRecoverySource() {
 		return embedded.Recover(e.ctx, embedded.RecoverOptions{Options: opts, From: "damaged store", AcceptLoss: true,
 			Entries: func(context.Context, func(events.Stored) error) error { return nil }})
+	}
+	if isBackupLocation(c.Export) {
+		return embedded.RecoverFromBackup(e.ctx, embedded.RecoverOptions{Options: opts, AcceptLoss: c.AcceptLoss}, c.Export)
 	}
 	copied, from, err := c.openSource(e)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
 )
 
 // nodeFlags specify a node's directories and NATS server.
@@ -66,6 +67,9 @@ func (c *serveCmd) Run(e *env) error {
 func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 	o, err := c.options(e, log, bars)
 	if err != nil {
+		return err
+	}
+	if o.RootKeys, err = home.ReadRootKeys(e.getenv); err != nil {
 		return err
 	}
 	o.Listen, o.API = c.Listen, c.API

@@ -17,12 +17,14 @@ type logSourceFlags struct {
 	Export string `placeholder:"FILE" type:"path" xor:"taken" help:"Read the log from a file written by \"effectd export\", instead of from a ledger."`
 
 	ArchiveDir string `placeholder:"DIR" type:"location" help:"Directory or s3:// URL to read archived entries from when using --nats or --backup (default: the directory recorded in the log)."`
+
+	isOwner bool // see [connect.Target.IsOwner]
 }
 
 // open opens the source. The caller must close the result.
 func (s *logSourceFlags) open(e *env) (*logsource.Entries, error) {
 	ledger := s.resolver()
-	ledger.Archive = s.ArchiveDir
+	ledger.Archive, ledger.IsOwner = s.ArchiveDir, s.isOwner
 	return logsource.Source{Ledger: ledger, Backup: s.Backup, Export: s.Export}.Open(e.ctx)
 }
 

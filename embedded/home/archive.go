@@ -18,6 +18,8 @@ type ArchiveConfig struct {
 	Dir string `yaml:"dir"`
 	// Keep is how long entries stay in the log's stream before they are archived (default 30 days).
 	Keep Retention `yaml:"keep"`
+
+	withheld bool // see [Config.IsArchiveWithheld]
 }
 
 func (c ArchiveConfig) validate() error {

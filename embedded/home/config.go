@@ -87,7 +87,8 @@ type Config struct {
 	// TLS configures encryption for client connections.
 	TLS TLSConfig `yaml:"tls"`
 
-	limited bool // whether the file sets at least one limit
+	limited  bool // whether the file sets at least one limit
+	restored bool // see [Config.IsRestored]
 }
 
 // LimitsConfig selects a limits profile and overrides its values (specification section 14).
@@ -128,6 +129,9 @@ func (h *Home) LoadConfig() (Config, error) {
 	// Make the path absolute, because it is recorded in the log for other processes to use.
 	if err == nil && c.Archive.Dir != "" && !objectstore.IsURL(c.Archive.Dir) {
 		c.Archive.Dir, err = filepath.Abs(c.Archive.Dir)
+	}
+	if err == nil {
+		err = h.withhold(&c)
 	}
 	return c, err
 }

@@ -16,6 +16,9 @@ import (
 
 const keySuffix = ".nk"
 
+// ErrNoKeyFile is returned when a user's seed is not in the data directory.
+var ErrNoKeyFile = errors.New("no key file")
+
 // LoadKey reads a user nkey from a seed file. The caller must wipe the key pair after use.
 func LoadKey(file string) (nkeys.KeyPair, error) {
 	return client.ReadKey(file)
@@ -46,7 +49,7 @@ func (h *Home) KeyFile(t events.Tenant, p events.Principal) (string, error) {
 		if file := h.findSeedFile(u); file != "" {
 			return file, nil
 		}
-		return "", fmt.Errorf("no key file in %s matches the public key of %s/%s", h.KeysDir(), t, p)
+		return "", fmt.Errorf("%w in %s matches the public key of %s/%s", ErrNoKeyFile, h.KeysDir(), t, p)
 	}
 	return "", fmt.Errorf("%s/%s: %w", t, p, ErrUnknownUser)
 }

@@ -99,6 +99,9 @@ func Credential(name string) (string, error) {
 // While a secret is being rotated, callers also look up its previous value, under the names
 // `NAME.previous` and `NAME_PREVIOUS`.
 func Secret(dir, name string) (string, error) {
+	if strings.HasPrefix(name, rootKeyEnv) {
+		return "", os.ErrNotExist
+	}
 	if secret, err := parseSecret([]byte(os.Getenv(name))); err == nil {
 		return secret, nil
 	}

@@ -39,6 +39,9 @@ type Info struct {
 	TLSCert  string `json:"tls_cert,omitzero"`    // the embedded server's certificate, as PEM
 	TLSName  string `json:"tls_name,omitzero"`    // host name in TLSCert
 	Secrets  string `json:"credentials,omitzero"` // the service manager's credentials directory
+	Restored bool   `json:"restored,omitzero"`    // awaiting `ledger confirm-place --take-backup`
+	// KeyWithheld explains why a rotated key is not in use yet.
+	KeyWithheld string `json:"key_withheld,omitzero"`
 	// Passkeys maps each user to their registered passkeys. Users without passkeys are omitted.
 	Passkeys map[events.Actor][]events.Passkey `json:"passkeys,omitempty"`
 	// Tokens lists the bearer tokens of all users.

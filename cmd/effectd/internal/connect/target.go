@@ -33,6 +33,9 @@ type Target struct {
 	// Archive is the directory of archived entries. By default, it is taken from the data
 	// directory's settings, or else from the log.
 	Archive string
+	// IsOwner allows reading the log of a running node without an auditor's key, as
+	// [embedded.OpenLogAsOwner] does. The log may then end before the node's anchor.
+	IsOwner bool
 }
 
 // splitUser splits [Target.As] into a tenant and a user name. If either part is omitted, it is
@@ -105,6 +108,10 @@ func (t Target) resolveLocalIdentity(role events.Role) (Identity, error) {
 		return Identity{}, err
 	}
 	file, err := h.KeyFile(u.Tenant, u.Principal)
+	if errors.Is(err, home.ErrNoKeyFile) {
+		return Identity{}, clierr.Hint(err, "copy the user's key there, or connect with --nats URL --nkey FILE; if the key is lost, replace it: "+
+			"effectd user rotate %s --tenant %s --data %s", u.Principal, u.Tenant, display.ShellWord(h.Dir()))
+	}
 	if err != nil {
 		return Identity{}, err
 	}
@@ -146,7 +153,40 @@ func (t Target) OpenLog(ctx context.Context) (eventlog.Log, func(), error) {
 	if errors.Is(err, ErrNotRunning) {
 		return embedded.OpenLog(ctx, embedded.Options{Data: t.Data, Logger: slog.New(slog.DiscardHandler)})
 	}
+	if errors.Is(err, home.ErrNoKeyFile) && t.As == "" {
+		return t.openLogWithoutKey(ctx, err)
+	}
 	return log, closeLog, err
+}
+
+// openLogWithoutKey opens the log of a data directory that has no auditor's key, as after a restore.
+// It returns noKey if that is not possible.
+func (t Target) openLogWithoutKey(ctx context.Context, noKey error) (eventlog.Log, func(), error) {
+	h, err := home.Open(t.Data, "")
+	if err != nil {
+		return nil, nil, err
+	}
+	o := embedded.Options{Data: t.Data, NATS: t.Settings, Logger: slog.New(slog.DiscardHandler)}
+	node, err := Node(h)
+	switch isRunning := err == nil && home.Unlocked(h.Dir()) != nil; {
+	case isRunning && node.External:
+		o.NATSURL, o.NATS = node.NATSURL, t.Settings.Or(node.Settings())
+	case isRunning && !t.IsOwner:
+		return nil, nil, noKey
+	case isRunning:
+	case !h.Elsewhere():
+		return embedded.OpenLog(ctx, o)
+	default:
+		restored, err := h.Restoration()
+		if err != nil || restored == nil || restored.Server == "" {
+			return nil, nil, cmp.Or(err, noKey)
+		}
+		o.NATSURL = restored.Server
+	}
+	if o.NKeyFile = o.NATS.Creds; o.NATSURL != "" && o.NKeyFile == "" {
+		o.NKeyFile = filepath.Join(h.KeysDir(), "ledger.nk")
+	}
+	return embedded.OpenLogAsOwner(ctx, o)
 }
 
 // OpenLiveLog is like [Target.OpenLog], but returns [ErrNotRunning] if no node is running.

@@ -57,7 +57,7 @@ func (s Source) Open(ctx context.Context) (*Entries, error) {
 		return nil, err
 	}
 	entries := FromLog(log, closeLog)
-	if s.Ledger.NATS == "" {
+	if _, isCopy := log.(embedded.LogSnapshot); s.Ledger.NATS == "" && !isCopy {
 		entries.checkSeen = func(ctx context.Context) error {
 			return embedded.CheckSeen(ctx, embedded.Options{Data: s.Ledger.Data}, log)
 		}

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/objectstore"
+)
+
+// isBackupLocation reports whether a path names a continuous backup instead of an export file.
+func isBackupLocation(path string) bool {
+	info, err := os.Stat(path)
+	return objectstore.IsURL(path) || err == nil && info.IsDir()
+}
+
+// restore implements --from.
+func (c *recoverCmd) restore(e *env, bars *progress) error {
+	if err := c.check(c.NATS); err != nil {
+		return err
+	}
+	if c.NATS == "" && c.NKey+c.Creds != "" {
+		return clierr.Usage("--nkey and --creds must be used together with --nats", "effectd recover --help")
+	}
+	if err := home.CheckRestorable(c.Data, c.NATS != ""); errors.Is(err, home.ErrExists) {
+		return clierr.Hint(err, "nothing was changed; specify an empty directory with --data, or recover that ledger from the backup with --export instead of --from")
+	}
+	if !c.AcceptLoss {
+		return clierr.Usage("--from requires --accept-loss, because the ledger may have sent effects after its last backup", "add --accept-loss")
+	}
+	rootKeys, err := home.ReadRootKeys(e.getenv)
+	if err != nil {
+		return err
+	}
+	log := slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: slog.LevelError}))
+	r, err := embedded.Restore(e.ctx, embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings(),
+		RootKeys: rootKeys, Logger: log, Progress: bars.updateBar}, c.From)
+	bars.close()
+	switch {
+	case errors.Is(err, embedded.ErrServer):
+		return clierr.Hint(err, "start the servers with the output of effectd nats-config --data %s, then run the same command again", shellQuote(c.Data))
+	case errors.Is(err, embedded.ErrReplicas):
+		return clierr.Hint(err, "use a cluster, or set \"replicas: 1\" in the restored effectd.yaml if one replica is enough; then run the same command again")
+	case errors.Is(err, embedded.ErrRestoreUnfinished):
+		return clierr.Hint(err, "fix the cause, then run the same command again")
+	case err != nil:
+		return err
+	}
+	e.show(r, func(p *page) { c.printRestored(p, &r) })
+	return nil
+}
+
+func (c *recoverCmd) printRestored(p *page, r *embedded.Restored) {
+	p.field("ledger", r.LedgerID)
+	p.field("last good", r.LastGood.String())
+	p.line("The ledger was restored. It may be missing effects that were sent after the last backup. The remaining steps are:")
+	number := 0
+	step := func(text string) { number++; p.line(strconv.Itoa(number) + ". " + text) }
+	data := " --data " + shellQuote(r.Data)
+	if len(r.Secrets) > 0 {
+		step("Put these secrets in " + filepath.Join(cmp.Or(c.Config, r.Data), "secrets") + " or in the node's environment, unless this is a drill: " + strings.Join(r.Secrets, ", "))
+	}
+	if len(r.Files) > 0 {
+		step("Restore these files, or remove them from effectd.yaml: " + strings.Join(r.Files, ", "))
+	}
+	if r.Archive != "" {
+		step("Mount the archive at " + r.Archive + ". The backup had all of its entries, so if it is lost, run: effectd ledger forget-mark archive" + data)
+	}
+	if len(r.Operators) > 0 {
+		tenant, name, _ := strings.Cut(string(r.Operators[0]), "/")
+		if events.Tenant(tenant) != home.DefaultTenant {
+			name += " --tenant " + tenant
+		}
+		step("Users' keys still work, but are not in the backup. If an operator's key is lost, create a new one: effectd user rotate " + name + data)
+		if c.NATS != "" {
+			step("If you created a key, reload the NATS servers with the output of: effectd nats-config" + data)
+		}
+	}
+	serve := "effectd serve" + data
+	if c.Config != "" {
+		serve += " --config " + shellQuote(c.Config)
+	}
+	if c.Anchor != "" {
+		serve += " --anchor " + shellQuote(c.Anchor)
+	}
+	if c.NATS != "" {
+		if c.Creds == "" {
+			c.NKey = r.NKeyFile
+		}
+		serve += c.formatFlags(c.NATS, c.NKey)
+	}
+	step("Start the node, with the root key in its environment: " + serve)
+	step("Review the ledger, and enable writes: effectd ledger confirm-place" + data)
+	p.line("This ledger does not write to the original's backup or archive. Once the original can no longer run, add --take-backup to confirm-place.")
+}

@@ -1,0 +1,326 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/embedded/payments"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const (
+	testRootKey  = "the first root key, of 32 characters or more"
+	otherRootKey = "the other root key, of 32 characters or more"
+)
+
+func withRootKey(key string) invocation {
+	return invocation{env: map[string]string{"EFFECTD_ROOT_KEY": key}}
+}
+
+func (i invocation) serve(t *testing.T, dir string, args ...string) *backgroundCmd {
+	t.Helper()
+	return i.start(t, serveArgs(dir, args)...).wantReady(t)
+}
+
+// A backedUpLedger is a running ledger with a task named "shop", a root key, a backup and an archive.
+type backedUpLedger struct {
+	dir, backup, archive string
+	service              *payments.Service
+	node                 *backgroundCmd
+}
+
+func startBackedUpLedger(t *testing.T, settings string) *backedUpLedger {
+	t.Helper()
+	l := &backedUpLedger{dir: newLedgerDir(t), backup: t.TempDir(), archive: t.TempDir()}
+	l.service = setUpChargeService(t, l.dir)
+	writeFileInDir(t, l.dir, "effectd.yaml", fmt.Sprintf("backup: %s\nbackup_every: 50ms\narchive: {dir: %s}\n%s", l.backup, l.archive, settings))
+	writeFileInDir(t, l.dir, "operations/hush.yaml", strings.ReplaceAll(secretNoteContract, "ROOT", t.TempDir()))
+	effectd(t, "archive", "enable", "--data", l.dir).want(t, 0)
+	l.node = withRootKey(testRootKey).serve(t, l.dir)
+	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000000", "--holder", "main/producer", "--data", l.dir).want(t, 0)
+	eventually(t, "the backup has a keyring", func() bool { return exists(filepath.Join(l.backup, "keyring.json")) })
+	return l
+}
+
+func readFilesBelow(t *testing.T, dirs ...string) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	for _, dir := range dirs {
+		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+			if err != nil || d.IsDir() {
+				return err
+			}
+			text, err := os.ReadFile(path)
+			files[path] = string(text)
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return files
+}
+
+// copyUserKey copies a key that its user kept on another machine.
+func copyUserKey(t *testing.T, from, to, name string) {
+	t.Helper()
+	key, err := os.ReadFile(filepath.Join(from, "keys", name+".nk"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeFileInDir(t, to, "keys/"+name+".nk", string(key))
+}
+
+func supplyChargeSecret(t *testing.T, dir string) {
+	t.Helper()
+	if err := os.Mkdir(filepath.Join(dir, "secrets"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	writeFileInDir(t, dir, "secrets/"+payments.Token, "secret\n")
+}
+
+func submitHushed(t *testing.T, dir, causal string) wire.Effect {
+	t.Helper()
+	return decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "hush", "--run-id", "r", "--causal-id", causal,
+		"--wait", "terminal", `{"name":"`+causal+`","text":"b"}`).want(t, 0))
+}
+
+// The backup and the root key are enough to restore an archived ledger whose keys were rotated. The
+// restored ledger leaves the backup and the archive alone until it takes them over.
+func TestRestoreFromBackupAlone(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	l := startBackedUpLedger(t, "")
+	paid, hushed := submitPayment(t, l.dir, "paid"), submitHushed(t, l.dir, "hushed")
+	effectd(t, "archive", "run", "--keep", "0s", "--data", l.dir).want(t, 0)
+	for _, key := range []string{"heads", "payloads"} {
+		effectd(t, "keys", "rotate", key, "--data", l.dir).want(t, 0)
+	}
+	later := submitHushed(t, l.dir, "later")
+	stopNode(t, l.node)
+	before := readFilesBelow(t, l.backup, l.archive)
+	for name, secret := range readFilesBelow(t, filepath.Join(l.dir, "keys")) {
+		for file, text := range before {
+			if strings.HasPrefix(secret, "S") && strings.Contains(text, secret[:50]) {
+				t.Errorf("%s contains %s, want no readable key in the backup", file, name)
+			}
+		}
+	}
+
+	dir := filepath.Join(t.TempDir(), "new")
+	restore := []string{"recover", "--data", dir, "--from", l.backup, "--accept-loss"}
+	withRootKey(testRootKey).run(t, restore...).want(t, 0).wantStdout(t, payments.Token, "user rotate operator", "confirm-place", "effectd serve", "--take-backup")
+	withRootKey(testRootKey).run(t, restore...).want(t, 1).wantStderr(t, "a ledger already exists")
+	if exists(filepath.Join(dir, "keys", "operator.nk")) || exists(filepath.Join(dir, "secrets")) {
+		t.Error("a user's key or a secret was restored, want neither in the backup")
+	}
+	effectd(t, "verify", "--data", dir).want(t, 0)
+	effectd(t, "user", "rotate", "operator", "--data", dir).want(t, 0)
+	node := withRootKey(testRootKey).serve(t, dir)
+	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0)
+	copyUserKey(t, l.dir, dir, "producer")
+	if again := submitPayment(t, dir, "paid"); !again.Repeat || again.EffectID != paid.EffectID {
+		t.Errorf("the repeat gave effect %s, want %s", again.EffectID, paid.EffectID)
+	}
+	for causal, want := range map[string]events.EffectID{"hushed": hushed.EffectID, "later": later.EffectID} {
+		if again := submitHushed(t, dir, causal); again.EffectID != want {
+			t.Errorf("the repeat of %s gave effect %s, want %s", causal, again.EffectID, want)
+		}
+	}
+	wantAliceCharged(t, l.service, 1)
+	effectd(t, "ledger", "confirm-place", "--data", dir, "--allow", "hush").want(t, 0)
+	supplyChargeSecret(t, dir)
+	submitPayment(t, dir, "new")
+	wantAliceCharged(t, l.service, 2)
+	effectd(t, "ledger", "status", "--data", dir).want(t, 0).wantStdout(t, "has no backup")
+	effectd(t, "archive", "run", "--keep", "0s", "--data", dir).wantStderr(t, "--take-backup")
+	stopNode(t, node)
+	if !maps.Equal(before, readFilesBelow(t, l.backup, l.archive)) {
+		t.Error("the restored ledger changed the backup or the archive, want no change before --take-backup")
+	}
+
+	node = withRootKey(testRootKey).serve(t, dir)
+	effectd(t, "ledger", "confirm-place", "--data", dir, "--take-backup").want(t, 0)
+	effectd(t, "archive", "run", "--keep", "0s", "--data", dir).want(t, 0)
+	if r := effectd(t, "ledger", "status", "--data", dir).want(t, 0); strings.Contains(r.out, "has no backup") {
+		t.Errorf("the status still warns, want no warning after --take-backup:\n%s", r.out)
+	}
+	stopNode(t, node)
+	second := filepath.Join(t.TempDir(), "second")
+	withRootKey(testRootKey).run(t, "recover", "--data", second, "--from", l.backup, "--accept-loss").want(t, 0)
+	effectd(t, "ledger", "confirm-place", "--data", second).want(t, 0)
+	copyUserKey(t, l.dir, second, "producer")
+	serve(t, second)
+	if again := submitPayment(t, second, "new"); !again.Repeat {
+		t.Error("a second restore does not know the effect, want it in the backup that was taken over")
+	}
+}
+
+// A drill and its original both keep working while the original backs up and archives.
+func TestDrillBesideRunningOriginal(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	l := startBackedUpLedger(t, "")
+	submitPayment(t, l.dir, "first")
+	effectd(t, "archive", "run", "--keep", "0s", "--data", l.dir).want(t, 0)
+	drill := filepath.Join(t.TempDir(), "drill")
+	withRootKey(testRootKey).run(t, "recover", "--data", drill, "--from", l.backup, "--accept-loss").want(t, 0)
+	effectd(t, "user", "rotate", "operator", "--data", drill).want(t, 0)
+	effectd(t, "ledger", "confirm-place", "--data", drill, "--allow", "hush").want(t, 0)
+	for round := range 2 {
+		node := withRootKey(testRootKey).serve(t, drill)
+		effectd(t, "task", "open", fmt.Sprint("drill", round), "--holder", "main/producer", "--data", drill).want(t, 0)
+		submitPayment(t, l.dir, fmt.Sprint("beside", round))
+		effectd(t, "archive", "run", "--keep", "0s", "--data", l.dir).want(t, 0)
+		effectd(t, "ledger", "status", "--data", l.dir).want(t, 0)
+		effectd(t, "ledger", "status", "--data", drill).want(t, 0)
+		stopNode(t, node)
+	}
+	wantAliceCharged(t, l.service, 3)
+}
+
+// A keyring that the root key does not decrypt is kept, and a new key is not used until it is stored.
+func TestKeyringIsNeverReplacedOrBypassed(t *testing.T) {
+	t.Parallel()
+	l := startBackedUpLedger(t, "")
+	stopNode(t, l.node)
+	read := func(name string) []byte {
+		t.Helper()
+		text, err := os.ReadFile(filepath.Join(l.backup, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return text
+	}
+	before := read("keyring.json")
+	withRootKey("short").run(t, serveArgs(l.dir, nil)...).want(t, 1).wantStderr(t, "at least 32 characters")
+	effectd(t, "keys", "rotate", "heads", "--data", l.dir).want(t, 0)
+	node := withRootKey(otherRootKey).serve(t, l.dir)
+	if r := effectd(t, "ledger", "status", "--data", l.dir); r.code == 0 || !strings.Contains(r.out, "keyring") {
+		t.Errorf("exit code %d, want a problem with the keyring:\n%s", r.code, r.out)
+	}
+	effectd(t, "keys", "rotate", "payloads", "--data", l.dir).want(t, 1).wantStderr(t, "keeps using the previous key")
+	hushed := submitHushed(t, l.dir, "hushed")
+	stopNode(t, node)
+	if !bytes.Equal(read("keyring.json"), before) || bytes.Contains(read("log.jsonl"), []byte("key-changed")) {
+		t.Fatal("the keyring was replaced or a new key was recorded, want neither with a wrong root key")
+	}
+	restore := func(i invocation, dir string) cmdResult {
+		t.Helper()
+		return i.run(t, "recover", "--data", dir, "--from", l.backup, "--accept-loss")
+	}
+	dir := t.TempDir()
+	restore(withRootKey(testRootKey), dir).want(t, 0)
+	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0)
+	copyUserKey(t, l.dir, dir, "producer")
+	serve(t, dir)
+	// Only the key that sealed a payload can recognize its repeat.
+	if again := submitHushed(t, dir, "hushed"); again.EffectID != hushed.EffectID {
+		t.Errorf("the repeat gave effect %s, want %s", again.EffectID, hushed.EffectID)
+	}
+
+	rotating := withRootKey(otherRootKey)
+	rotating.env["EFFECTD_ROOT_KEY_PREVIOUS"] = testRootKey
+	node = rotating.serve(t, l.dir)
+	eventually(t, "both new keys are in use", func() bool { return bytes.Count(read("log.jsonl"), []byte("key-changed")) >= 2 })
+	stopNode(t, node)
+	restore(withRootKey(testRootKey), t.TempDir()).want(t, 1).wantStderr(t, "root key")
+	restore(invocation{env: map[string]string{"EFFECTD_ROOT_KEY_FILE": writeTempFile(t, "root", otherRootKey+"\n")}}, t.TempDir()).want(t, 0)
+}
+
+func TestRestoreNamesCauseOfFailure(t *testing.T) {
+	t.Parallel()
+	l := startBackedUpLedger(t, "")
+	stopNode(t, l.node)
+	change := func(name string, f func(string) string) func(string) {
+		return func(backup string) { editFile(t, filepath.Join(backup, name), f) }
+	}
+	for _, c := range []struct {
+		key    string
+		change func(backup string)
+		want   string
+	}{
+		{otherRootKey, func(string) {}, "the root key is not the key that encrypted the keyring"},
+		{"", func(string) {}, "set EFFECTD_ROOT_KEY"},
+		{testRootKey, func(b string) { os.RemoveAll(b) }, "there is no backup"},
+		{testRootKey, func(b string) { os.Remove(filepath.Join(b, "keyring.json")) }, "has no keyring"},
+		{testRootKey, change("keyring.json", func(s string) string { return strings.Replace(s, `"sealed":"`, `"sealed":"AAAA`, 1) }), "the keyring is damaged"},
+		{testRootKey, change("log.jsonl", func(s string) string { return strings.Replace(s, `"operator"`, `"operatox"`, 1) }), "the backup is damaged"},
+	} {
+		backup, dir := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "new")
+		if err := os.CopyFS(backup, os.DirFS(l.backup)); err != nil {
+			t.Fatal(err)
+		}
+		c.change(backup)
+		r := withRootKey(c.key).run(t, "recover", "--data", dir, "--from", backup, "--accept-loss")
+		if r.code == 0 || !strings.Contains(r.err, c.want) || exists(dir) {
+			t.Errorf("exit code %d, directory created = %v, want a failure with %q that creates nothing:\n%s", r.code, exists(dir), c.want, r.err)
+		}
+	}
+}
+
+// A backup without a keyring, as earlier versions wrote it, restores with the keys alone.
+func TestRestoreWithSuppliedKeys(t *testing.T) {
+	t.Parallel()
+	l := startBackedUpLedger(t, "")
+	stopNode(t, l.node)
+	os.Remove(filepath.Join(l.backup, "keyring.json"))
+	dir := t.TempDir()
+	if err := os.Rename(filepath.Join(l.dir, "keys"), filepath.Join(dir, "keys")); err != nil {
+		t.Fatal(err)
+	}
+	effectd(t, "recover", "--data", dir, "--from", l.backup, "--accept-loss").want(t, 0)
+	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0)
+	supplyChargeSecret(t, dir)
+	serve(t, dir)
+	submitPayment(t, dir, "first")
+	wantAliceCharged(t, l.service, 1)
+}
+
+// New servers can be configured before the log is restored to them.
+func TestRestoreFromBackupToServer(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	l := startBackedUpLedger(t, singleReplicaConfig)
+	paid := submitPayment(t, l.dir, "paid")
+	effectd(t, "archive", "run", "--keep", "0s", "--data", l.dir).want(t, 0)
+	stopNode(t, l.node)
+	store := t.TempDir()
+	want := effectd(t, "nats-config", "--data", l.dir, "--store", store).want(t, 0).out
+	dir := filepath.Join(t.TempDir(), "new")
+	restore := []string{"recover", "--data", dir, "--from", l.backup, "--accept-loss"}
+	withRootKey(testRootKey).run(t, restore...).want(t, 0)
+	for _, from := range []string{dir, copyKeysAndConfig(t, l.dir)} {
+		if got := effectd(t, "nats-config", "--data", from, "--store", store).want(t, 0).out; got != want {
+			t.Errorf("nats-config in %s =\n%s\nwant\n%s", from, got, want)
+		}
+	}
+	_, url := startNATS(t, want)
+	withRootKey(testRootKey).run(t, append(restore, "--nats", url)...).want(t, 0).wantStdout(t, "--nkey")
+	effectd(t, "ledger", "confirm-place", "--data", dir, "--take-backup").want(t, 0)
+	withRootKey(testRootKey).serve(t, dir, "--nats", url, "--nkey", filepath.Join(dir, "keys", "ledger.nk"))
+	copyUserKey(t, l.dir, dir, "producer")
+	if again := submitPayment(t, dir, "paid"); again.EffectID != paid.EffectID {
+		t.Errorf("the repeat gave effect %s, want %s", again.EffectID, paid.EffectID)
+	}
+	effectd(t, "verify", "--data", dir).want(t, 0)
+	wantAliceCharged(t, l.service, 1)
+}
+
+func TestOperationCannotNameRootKey(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"EFFECTD_ROOT_KEY", "EFFECTD_ROOT_KEY_FILE", "EFFECTD_ROOT_KEY_PREVIOUS"} {
+		file := writeTempFile(t, "charge.yaml", strings.ReplaceAll(payments.Contract("http://127.0.0.1:1"), payments.Token, name))
+		if r := effectd(t, "operation", "check", file); r.code == 0 || !strings.Contains(r.out+r.err, "reserved for the root key") {
+			t.Errorf("%s: exit code %d, want a refusal:\n%s%s", name, r.code, r.out, r.err)
+		}
+	}
+}

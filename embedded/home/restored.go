@@ -1,0 +1,197 @@
+package home
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/checkpoint"
+)
+
+// A Restoration is the content of restored.json. The file exists from the start of a restore from a
+// backup until the owner hands the original's backup and archive over to this directory. The
+// original may still be running until then, so neither is written.
+type Restoration struct {
+	V        int             `json:"v"`
+	LedgerID events.LedgerID `json:"ledger_id"`
+	// Backups lists the locations under which the original's backup is known.
+	Backups []string `json:"backups"`
+	// Server is the URL of the external server to which the log was restored, if any.
+	Server string `json:"server,omitzero"`
+	// Finished is set once the log has been restored, and Confirmed once the ledger may write to it.
+	Finished  bool `json:"finished,omitzero"`
+	Confirmed bool `json:"confirmed,omitzero"`
+}
+
+func (h *Home) restorationFile() string { return filepath.Join(h.dir, "restored.json") }
+
+// Restoration reads restored.json. It returns nil if the file does not exist.
+func (h *Home) Restoration() (*Restoration, error) {
+	text, err := os.ReadFile(h.restorationFile())
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	r := &Restoration{}
+	if err == nil {
+		err = json.Unmarshal(text, r)
+	}
+	if err == nil && r.V != events.Format {
+		err = errors.New("unknown version")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", h.restorationFile(), err)
+	}
+	return r, nil
+}
+
+// UpdateRestoration changes restored.json, if it exists.
+func (h *Home) UpdateRestoration(change func(*Restoration)) error {
+	r, err := h.Restoration()
+	if err != nil || r == nil {
+		return err
+	}
+	change(r)
+	return h.writeRestoration(r)
+}
+
+func (h *Home) writeRestoration(r *Restoration) error {
+	text, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(h.restorationFile(), append(text, '\n'), fileMode)
+}
+
+// TakeBackup lets the ledger write to the backup and the archive that its settings name.
+func (h *Home) TakeBackup() error { return removeFile(h.restorationFile()) }
+
+// withhold removes the original's backup from the settings of a restored ledger, and marks its
+// archive as read-only.
+func (h *Home) withhold(c *Config) error {
+	r, err := h.Restoration()
+	if err != nil || r == nil {
+		return err
+	}
+	c.restored, c.Archive.withheld = true, c.Archive.Dir != ""
+	if slices.ContainsFunc(r.Backups, func(b string) bool { return isSameLocation(b, c.Backup) }) {
+		c.Backup = ""
+	}
+	return nil
+}
+
+func isSameLocation(a, b string) bool {
+	return strings.TrimRight(a, "/") == strings.TrimRight(b, "/") || isSameDir(a, b)
+}
+
+// IsRestored reports whether the ledger was restored from a backup that it has not taken over yet.
+// In that case Backup is empty, unless the settings name another location than the original's.
+func (c Config) IsRestored() bool { return c.restored }
+
+// IsArchiveWithheld reports whether the archive belongs to the original of a restored ledger. Such
+// an archive is only read, and its end says nothing about this ledger's log.
+func (c Config) IsArchiveWithheld() bool { return c.Archive.IsWithheld() }
+
+// IsWithheld is the same as [Config.IsArchiveWithheld].
+func (c ArchiveConfig) IsWithheld() bool { return c.withheld }
+
+// RestoreOptions configures [BeginRestore].
+type RestoreOptions struct {
+	Data, Config string
+	LedgerID     events.LedgerID
+	Backups      []string // see [Restoration.Backups]
+	External     bool     // the log will be on an external NATS server
+	Now          events.Instant
+}
+
+// CheckRestorable returns [ErrExists] if the directory contains a ledger that a restore must not
+// replace. A restore may be repeated if it did not finish. It may also be repeated to an external
+// server if it was made on the embedded one, and the ledger has never been allowed to write.
+func CheckRestorable(dir string, external bool) error {
+	h := newHome(dir, "")
+	r, err := h.Restoration()
+	switch {
+	case err != nil:
+		return err
+	case r != nil && !r.Confirmed && (!r.Finished || external && exists(h.NATSDir())):
+		return nil
+	}
+	for _, path := range []string{h.identityFile(), h.unfinishedInitFile(), h.NATSDir(), h.AnchorDir()} {
+		if exists(path) {
+			return fmt.Errorf("%s: a ledger %w", dir, ErrExists)
+		}
+	}
+	return nil
+}
+
+// BeginRestore creates the data directory of a ledger that is being restored from a backup. It
+// calls `fill` to write the keys and the configuration files. The caller must restore the log
+// afterwards, and then set [Restoration.Finished].
+func BeginRestore(o RestoreOptions, fill func(*Home) error) (*Home, error) {
+	h := newHome(o.Data, o.Config)
+	if err := errors.Join(atomicfile.MkdirAll(h.dir, dirMode), atomicfile.MkdirAll(h.OperationsDir(), dirMode)); err != nil {
+		return nil, err
+	}
+	lock, err := Acquire(h.dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = lock.Release() }()
+	if err := CheckRestorable(h.dir, o.External); err != nil {
+		return nil, err
+	}
+	r := &Restoration{V: events.Format, LedgerID: o.LedgerID, Backups: o.Backups}
+	switch before, err := h.Restoration(); {
+	case err != nil:
+		return nil, err
+	case before != nil && before.LedgerID != o.LedgerID:
+		return nil, fmt.Errorf("%s: a restore of another ledger %w", h.dir, ErrExists)
+	case before != nil:
+		r.Backups = append(before.Backups, o.Backups...)
+	}
+	h.identity = identity{V: events.Format, LedgerID: o.LedgerID, Created: o.Now, NodeID: newNodeID(), External: o.External}
+	if exists(h.identityFile()) {
+		if err := h.readIdentity(h.identityFile()); err != nil {
+			return nil, err
+		}
+		h.identity.External = o.External
+	}
+	for _, step := range []func() error{
+		func() error { return h.writeRestoration(r) },
+		func() error { return os.RemoveAll(h.NATSDir()) }, // it holds nothing but an earlier attempt
+		func() error { return makeDir(h.KeysDir()) },
+		func() error { return fill(h) },
+		func() error {
+			return errors.Join(makeDir(h.ProjectionDir()), makeDir(h.AnchorDir()), makeDir(h.SpoolDir()))
+		},
+		func() error { return h.writeIdentity(h.identityFile()) },
+	} {
+		if err := step(); err != nil {
+			return nil, err
+		}
+	}
+	return h, nil
+}
+
+// OpenKeys opens a directory that has only a lost ledger's keys and configuration files, which is
+// enough to configure a NATS server for that ledger.
+func OpenKeys(dir string) (*Home, error) {
+	h := newHome(dir, "")
+	text, err := ReadText(h.HeadKeyFile())
+	if err != nil || !exists(h.UsersFile()) {
+		return nil, fmt.Errorf("%s: %w", dir, ErrNotLedger)
+	}
+	defer clear(text)
+	key, err := checkpoint.ParseKey(string(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", h.HeadKeyFile(), err)
+	}
+	h.identity = identity{V: events.Format, LedgerID: key.Verifier.Ledger}
+	return h, nil
+}

@@ -1,0 +1,218 @@
+package embedded
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
+	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/embedded/internal/keyring"
+	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/objectstore"
+)
+
+const (
+	keyringProblem = "keyring"
+	// keyringTimeout limits how long a start or a reload waits for the keyring.
+	keyringTimeout = 5 * time.Second
+)
+
+// A keyringKeeper maintains the keyring in the node's backup. It withholds a new key from the node
+// until the keyring contains it, so that a restore can read everything that was encrypted. It does
+// nothing unless the node has a root key and a backup.
+type keyringKeeper struct {
+	dir      *dataDirectory
+	problems *monitor.Problems
+	state    func() *aggregate.State
+	// useNewKeys makes the node load its keys again, because fewer of them may be withheld.
+	useNewKeys func()
+
+	writing sync.Mutex
+	stored  atomic.Pointer[keyring.Keyring] // the keyring as last read or written, or nil
+	failure atomic.Pointer[error]           // why the last update failed, or nil
+}
+
+func (k *keyringKeeper) isEnabled() bool {
+	return k != nil && k.dir.opts.RootKeys.Current != "" && k.dir.config.Backup != ""
+}
+
+// update brings the keyring up to date, and creates it if necessary. Only the backup calls it, once
+// it has established that the location holds this ledger's backup.
+func (k *keyringKeeper) update(ctx context.Context) {
+	if k.isEnabled() {
+		k.report(ctx, k.save(ctx, true))
+	}
+}
+
+// saveNewKeys adds the node's keys to the keyring at a start or a reload. It leaves the creation of
+// a keyring to the backup, which it runs at once if a key is waiting.
+func (k *keyringKeeper) saveNewKeys(ctx context.Context, b *backup) {
+	if b == nil {
+		return
+	}
+	limited, cancel := context.WithTimeout(ctx, keyringTimeout)
+	defer cancel()
+	if !k.isEnabled() {
+		if _, _, err := k.read(limited); err == nil {
+			k.problems.Raise(monitor.Problem{Check: keyringProblem, Warning: true, Message: "the backup has a keyring, which this node " +
+				"cannot keep up to date; set EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE, and restart the node"})
+		}
+		return
+	}
+	switch err := k.save(limited, false); {
+	case !errors.Is(err, backupstore.ErrAbsent):
+		k.report(ctx, err)
+	case k.withheldReason() != "":
+		if err := b.update(limited); err != nil && k.withheldReason() != "" {
+			k.report(ctx, err)
+		}
+	}
+}
+
+func (k *keyringKeeper) read(ctx context.Context) (store backupstore.Store, stored []byte, err error) {
+	if store, err = backupstore.Open(k.dir.config.Backup); err == nil {
+		stored, err = store.Keyring(ctx)
+	}
+	return store, stored, err
+}
+
+// save merges the node's keys into the stored keyring. If `full` is set, it also stores the node's
+// settings, and creates a missing keyring. It never replaces a keyring that it cannot decrypt.
+func (k *keyringKeeper) save(ctx context.Context, full bool) error {
+	k.writing.Lock()
+	defer k.writing.Unlock()
+	h, root := k.dir.home, k.dir.opts.RootKeys
+	ring, changed := &keyring.Keyring{LedgerID: h.LedgerID()}, true
+	store, text, err := k.read(ctx)
+	switch {
+	case errors.Is(err, backupstore.ErrAbsent) && full:
+	case err != nil:
+		return err
+	default:
+		if ring, changed, err = keyring.Open(text, root.Current, root.Previous); err != nil {
+			return fmt.Errorf("%w; set EFFECTD_ROOT_KEY_PREVIOUS if you changed the root key, or move keyring.json out of the backup to begin a new keyring", err)
+		}
+		if ring.LedgerID != h.LedgerID() {
+			return fmt.Errorf("the keyring belongs to ledger %s", ring.LedgerID)
+		}
+	}
+	own, err := keyring.Collect(h, k.dir.opts.NKeyFile)
+	if err != nil {
+		return err
+	}
+	changed = ring.Add(own) || changed
+	if full && (ring.Settings == nil || h.HoldsFiles()) {
+		changed = k.addSettings(ring) || changed
+	}
+	if changed {
+		if text, err = ring.Seal(root.Current); err == nil {
+			err = store.WriteKeyring(ctx, text)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if before := k.stored.Swap(ring); before == nil || len(before.Keys) != len(ring.Keys) {
+		k.useNewKeys()
+	}
+	return nil
+}
+
+// addSettings puts effectd.yaml into the keyring, and reports whether that changed the keyring. It
+// skips an invalid file, with which a restored ledger could not start.
+func (k *keyringKeeper) addSettings(ring *keyring.Keyring) (changed bool) {
+	text, err := os.ReadFile(k.dir.home.ConfigFile())
+	s := &keyring.Settings{Text: text, Backup: absoluteLocation(k.dir.config.Backup)}
+	if err != nil || ring.Settings != nil && bytes.Equal(ring.Settings.Text, s.Text) && ring.Settings.Backup == s.Backup {
+		return false
+	}
+	if _, err := k.dir.home.LoadConfig(); err != nil {
+		return false
+	}
+	ring.Settings = s
+	return true
+}
+
+// absoluteLocation returns the location of a backup in a form that does not depend on the working
+// directory.
+func absoluteLocation(location string) string {
+	if abs, err := filepath.Abs(location); err == nil && !objectstore.IsURL(location) {
+		return abs
+	}
+	return location
+}
+
+func (k *keyringKeeper) report(ctx context.Context, err error) {
+	switch {
+	case err == nil:
+		k.failure.Store(nil)
+		k.problems.Clear(keyringProblem)
+	case !errors.Is(ctx.Err(), context.Canceled):
+		if k.failure.Swap(&err) == nil {
+			k.dir.opts.Logger.Error("cannot update the keyring", "backup", k.dir.config.Backup, "error", err)
+		}
+		k.problems.Raise(monitor.Problem{Check: keyringProblem, Message: "the keyring in " + k.dir.config.Backup +
+			" cannot be updated, so new keys are not used: " + err.Error()})
+	}
+}
+
+// withheldKeys returns the public keys that the node must not use yet. These are the keys that were
+// rotated in this directory, and that neither the log nor the keyring has.
+func (k *keyringKeeper) withheldKeys() (public []string) {
+	if !k.isEnabled() {
+		return nil
+	}
+	changes, _ := k.dir.home.KeyChanges() // an unreadable list is reported when the keyring is updated
+	logged, ring := k.state().Head().Keys, k.stored.Load()
+	for _, c := range changes {
+		isLogged := slices.ContainsFunc(logged, func(l events.KeyChanged) bool { return l.PublicKey == c.PublicKey })
+		// The key that replaces a signing key after a gap is announced by the confirmation itself.
+		isRotation := c.Key == events.KeyOfPayloads || c.Key == events.KeyOfHeads && c.Statement != ""
+		if isRotation && !isLogged && (ring == nil || !ring.Has(c.PublicKey)) {
+			public = append(public, c.PublicKey)
+		}
+	}
+	return public
+}
+
+// withheldReason explains why a new key is not in use, or returns "" if no key is withheld.
+func (k *keyringKeeper) withheldReason() string {
+	if len(k.withheldKeys()) == 0 {
+		return ""
+	}
+	reason := "the new key is not in the backup's keyring yet"
+	if err := k.failure.Load(); err != nil {
+		reason += ": " + (*err).Error()
+	}
+	return reason
+}
+
+// loadPayloadKey loads the payload keys. A withheld key is moved to the end, where it only decrypts.
+func (k *keyringKeeper) loadPayloadKey() (*sealed.Key, error) {
+	// Read the keys before the list of changes, which a rotation writes first.
+	text, err := k.dir.home.PayloadKey()
+	if err != nil {
+		return nil, err
+	}
+	defer clear(text)
+	withheld := k.withheldKeys()
+	if len(withheld) == 0 {
+		return sealed.ParseKey(text)
+	}
+	keys, err := keyring.ParsePayloadKeys(text)
+	if err != nil {
+		return nil, err
+	}
+	first := max(0, slices.IndexFunc(keys, func(key keyring.Key) bool { return !slices.Contains(withheld, key.Public) }))
+	return sealed.ParseKey(keyring.FormatPayloadKeys(slices.Concat(keys[first:], keys[:first])))
+}

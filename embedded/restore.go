@@ -1,0 +1,310 @@
+package embedded
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/embedded/internal/keyring"
+	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/eventlog"
+)
+
+// Restored describes a ledger that [Restore] has restored.
+type Restored struct {
+	Recovered
+	// NKeyFile is the key with which the ledger connects to the external server, if it uses one.
+	NKeyFile string `json:"nkey,omitzero"`
+	// Operators lists the operators whose keys are not in the data directory.
+	Operators []events.Actor `json:"operators,omitzero"`
+	// Secrets lists the operations' secrets that this process cannot find.
+	Secrets []string `json:"secrets,omitzero"`
+	// Files lists the files that effectd.yaml refers to and that do not exist.
+	Files []string `json:"files,omitzero"`
+	// Archive is the location of the archive, if entries were archived and it cannot be read.
+	Archive string `json:"archive,omitzero"`
+}
+
+// ErrRestoreUnfinished is returned when [Restore] fails after it has written the keys and the
+// configuration files. Calling Restore again resumes the work.
+var ErrRestoreUnfinished = errors.New("the keys and configuration files were restored, but the log was not")
+
+// Restore fills a data directory that has no ledger from the backup at a location. The keys and
+// effectd.yaml come from the backup's keyring, and the users, policy and operations from its log.
+// Files that the directory already has are kept, and if it has keys, no keyring is needed.
+//
+// Nothing proves that the backup is complete, so the ledger waits for [ConfirmPlace]. It does not
+// write to the original's backup or archive without [PlaceOptions.TakeBackup].
+func Restore(ctx context.Context, opts Options, location string) (r Restored, err error) {
+	if err := home.CheckRestorable(opts.Data, opts.NATSURL != ""); err != nil {
+		return r, err
+	}
+	opts = opts.withDefaults()
+	store, err := openExistingBackup(ctx, location)
+	if err != nil {
+		return r, err
+	}
+	ring, err := readKeyring(ctx, opts, store, location)
+	if err != nil {
+		return r, err
+	}
+	rules := loggedRules{contracts: map[OperationVersion]events.OperationRegistered{}}
+	if err := backupstore.Entries(ctx, store, rules.add); err != nil {
+		return r, fmt.Errorf("read the backup in %s: %w", location, err)
+	}
+	switch {
+	case rules.access.Revision == 0 || rules.policy.Revision == 0:
+		return r, fmt.Errorf("the backup in %s ends before the ledger's first users and policy", location)
+	case ring != nil && ring.LedgerID != rules.ledger:
+		return r, fmt.Errorf("the keyring in %s belongs to ledger %s, but the log belongs to ledger %s", location, ring.LedgerID, rules.ledger)
+	}
+	begin := home.RestoreOptions{Data: opts.Data, Config: opts.Config, LedgerID: rules.ledger, Backups: []string{absoluteLocation(location)}, External: opts.NATSURL != "", Now: now().Wall}
+	if ring != nil && ring.Settings != nil {
+		begin.Backups = append(begin.Backups, ring.Settings.Backup)
+	}
+	h, err := home.BeginRestore(begin, func(h *home.Home) error { return fillRestoredHome(h, ring, &rules) })
+	if err != nil {
+		return r, err
+	}
+	if opts.NATSURL != "" && opts.NKeyFile == "" {
+		if opts.NKeyFile, err = h.LedgerKeyFile(); err != nil {
+			return r, err
+		}
+	}
+	r.NKeyFile = opts.NKeyFile
+	if r.Recovered, err = RecoverFromBackup(ctx, RecoverOptions{Options: opts, AcceptLoss: true}, location); err != nil {
+		return r, fmt.Errorf("%w: %w", ErrRestoreUnfinished, err)
+	}
+	if err := h.UpdateRestoration(func(r *home.Restoration) { r.Finished, r.Server = true, opts.NATSURL }); err != nil {
+		return r, err
+	}
+	r.listMissing(h, &rules)
+	return r, nil
+}
+
+// RecoverFromBackup is like [Recover], with the backup at a location as the copy of the log.
+func RecoverFromBackup(ctx context.Context, o RecoverOptions, location string) (r Recovered, err error) {
+	store, err := openExistingBackup(ctx, location)
+	if err != nil {
+		return r, err
+	}
+	o.From, o.Beside = "export", location
+	o.Entries = func(ctx context.Context, use func(events.Stored) error) error {
+		return backupstore.Entries(ctx, store, use)
+	}
+	return Recover(ctx, o)
+}
+
+func openExistingBackup(ctx context.Context, location string) (backupstore.Store, error) {
+	store, err := backupstore.Open(location)
+	if err == nil {
+		_, err = store.End(ctx)
+	}
+	return store, err
+}
+
+// readKeyring returns the keyring of a backup. It returns nil if the keyring or the root key is
+// missing, and the owner has supplied the keys instead.
+func readKeyring(ctx context.Context, opts Options, store backupstore.Store, location string) (*keyring.Keyring, error) {
+	keys := filepath.Join(opts.Data, "keys")
+	supplied, _ := os.ReadDir(keys)
+	text, err := store.Keyring(ctx)
+	switch absent := errors.Is(err, backupstore.ErrAbsent); {
+	case len(supplied) > 0 && (absent || opts.RootKeys.Current == ""):
+		return nil, nil
+	case absent:
+		return nil, fmt.Errorf("the backup in %s has no keyring, which is written only if EFFECTD_ROOT_KEY is set; copy the ledger's keys to %s", location, keys)
+	case err != nil:
+		return nil, fmt.Errorf("read the keyring in %s: %w", location, err)
+	case opts.RootKeys.Current == "":
+		return nil, fmt.Errorf("the keyring in %s is encrypted with the root key; set EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE", location)
+	}
+	ring, _, err := keyring.Open(text, opts.RootKeys.Current, opts.RootKeys.Previous)
+	switch {
+	case errors.Is(err, keyring.ErrWrongKey):
+		return nil, fmt.Errorf("cannot decrypt the keyring in %s: %w; check EFFECTD_ROOT_KEY", location, err)
+	case err != nil:
+		return nil, fmt.Errorf("cannot decrypt the keyring in %s: %w; if you have a copy of the ledger's keys, put it in %s and unset the root key", location, err, keys)
+	}
+	return ring, nil
+}
+
+// loggedRules collects the newest rules in a log.
+type loggedRules struct {
+	ledger    events.LedgerID
+	access    events.AccessChanged
+	policy    events.PolicyChanged
+	contracts map[OperationVersion]events.OperationRegistered
+	retired   []home.Retired
+	keys      []events.KeyChanged
+	archive   string
+}
+
+func (l *loggedRules) add(s events.Stored) error {
+	l.ledger = cmp.Or(l.ledger, s.LedgerID)
+	for i := range s.Events {
+		switch ev := &s.Events[i]; d := ev.Data.(type) {
+		case events.AccessChanged:
+			l.access = d
+		case events.PolicyChanged:
+			l.policy = d
+		case events.OperationRegistered:
+			l.contracts[OperationVersion{ev.Operation, d.Version}] = d
+		case events.OperationRetired:
+			l.retired = append(l.retired, home.Retired{Operation: ev.Operation, Version: d.Version})
+		case events.Archived:
+			l.archive = d.Dir
+		case events.KeyChanged:
+			l.keys = append(l.keys, d)
+		default:
+		}
+	}
+	return nil
+}
+
+// fillRestoredHome writes the keys and the configuration files that a directory does not have.
+func fillRestoredHome(h *home.Home, ring *keyring.Keyring, rules *loggedRules) error {
+	if ring != nil {
+		if err := ring.Extract(h, rules.keys); err != nil {
+			return err
+		}
+	}
+	if _, err := h.HeadKey(); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	if err := rules.writeFiles(h); err != nil {
+		return err
+	}
+	// The original's settings may reach its backup by a relative path. A location that the owner has
+	// put in the file instead is the restored ledger's own.
+	c, err := h.LoadConfig()
+	if text, _ := os.ReadFile(h.ConfigFile()); err != nil || c.Backup == "" || ring != nil && ring.Settings != nil && !slices.Equal(text, ring.Settings.Text) {
+		return err
+	}
+	return h.UpdateRestoration(func(r *home.Restoration) { r.Backups = append(r.Backups, absoluteLocation(c.Backup)) })
+}
+
+func (l *loggedRules) writeFiles(h *home.Home) error {
+	var errs []error
+	var basis home.Basis
+	if !pathExists(h.UsersFile()) {
+		errs = append(errs, h.SetUsers(l.access.Users))
+		basis.Users = home.Revision{Number: l.access.Revision, SHA256: events.DigestOf(l.access.Users)}
+	}
+	if text := []byte(l.policy.Policy); !pathExists(h.PolicyFile()) {
+		errs = append(errs, h.SetPolicy(string(events.UnixLines(text))))
+		basis.Policy = home.Revision{Number: l.policy.Revision, SHA256: events.DigestBytes(events.SavedAnew(text))}
+	}
+	newest := map[events.OperationName]int64{}
+	for v := range l.contracts {
+		newest[v.Name] = max(newest[v.Name], v.Number)
+	}
+	for v, c := range l.contracts {
+		name := string(v.Name)
+		if v.Number < newest[v.Name] {
+			name += fmt.Sprintf("@%d", v.Number)
+		}
+		if !filepath.IsLocal(name) {
+			return fmt.Errorf("the log registers an operation with the invalid name %q", v.Name)
+		}
+		if file := filepath.Join(h.OperationsDir(), name+".yaml"); !pathExists(file) {
+			errs = append(errs, atomicfile.Write(file, []byte(c.Contract), 0o600))
+		}
+	}
+	for _, r := range l.retired {
+		_, err := h.Retire(r)
+		errs = append(errs, err)
+	}
+	return errors.Join(append(errs, h.Rebase(func(b *home.Basis) {
+		b.Config, b.Users, b.Policy = h.ConfigName(), cmp.Or(basis.Users, b.Users), cmp.Or(basis.Policy, b.Policy)
+	}))...)
+}
+
+// listMissing lists what the restored ledger needs and no backup contains. It skips invalid files,
+// which [ConfirmPlace] reports.
+func (r *Restored) listMissing(h *home.Home, rules *loggedRules) {
+	for _, u := range rules.access.Users {
+		if u.Role == events.RoleOperator && h.SeedFile(u) == "" {
+			r.Operators = append(r.Operators, events.ActorOf(u.Tenant, u.Principal))
+		}
+	}
+	contracts, _ := LoadKnownContracts(h, func(v OperationVersion) events.Digest { return rules.contracts[v].Digest })
+	secrets := map[string]bool{}
+	for _, c := range contracts {
+		for _, name := range c.Secrets {
+			if _, err := home.Secret(h.SecretsDir(), name); err != nil && !slices.Contains(rules.retired, home.Retired{Operation: c.Name, Version: c.Version}) {
+				secrets[name] = true
+			}
+		}
+	}
+	r.Secrets = slices.Sorted(maps.Keys(secrets))
+	c, _ := h.LoadConfig()
+	if dir := cmp.Or(c.Archive.Dir, rules.archive); rules.archive != "" {
+		if found, _ := archive.HasSegments(dir); !found {
+			r.Archive = dir
+		}
+	}
+	for _, file := range []string{c.TLS.Cert, c.TLS.Key, c.TLS.CA} {
+		if file != "" && !pathExists(file) && !slices.Contains(r.Files, file) {
+			r.Files = append(r.Files, file)
+		}
+	}
+}
+
+// restoredProblems returns a warning if a restored ledger has no backup.
+func restoredProblems(c home.Config) []monitor.Problem {
+	if !c.IsRestored() || c.Backup != "" {
+		return nil
+	}
+	return []monitor.Problem{{Check: "restored", Warning: true, Message: "this restored ledger has no backup, because it does not write " +
+		"to the original's; once the original can no longer run, run effectd ledger confirm-place --take-backup"}}
+}
+
+// hasTakenBackup reports whether the owner has handed the original's backup over to this restored
+// ledger since the directory was opened.
+func (d *dataDirectory) hasTakenBackup() bool {
+	r, err := d.home.Restoration()
+	return d.config.IsRestored() && err == nil && r == nil
+}
+
+// A LogSnapshot is a copy of a running node's log, so it may end before the node's anchor.
+type LogSnapshot struct{ eventlog.Log }
+
+// OpenLogAsOwner opens the log for reading without any user's key, which a restored data directory
+// does not have. It connects to the external server as the ledger, or reads a copy of the embedded
+// server's store. Unlike [OpenLog], it works while a node is running, and returns the copy as a
+// [LogSnapshot]. The caller must call `release`.
+func OpenLogAsOwner(ctx context.Context, opts Options) (log eventlog.Log, release func(), err error) {
+	opts = opts.withDefaults()
+	opts.Listen = "127.0.0.1:0"
+	d := &dataDirectory{opts: opts}
+	if d.home, err = home.Open(opts.Data, opts.Config); err != nil {
+		return nil, nil, err
+	}
+	if d.config, err = d.home.LoadConfig(); err != nil {
+		return nil, nil, err
+	}
+	release = func() {
+		for _, close := range slices.Backward(d.closers) {
+			_ = close(context.WithoutCancel(ctx))
+		}
+	}
+	if log, err = (&offlineNode{dir: d}).openLog(ctx); err != nil {
+		release()
+		return nil, nil, err
+	}
+	if opts.NATSURL == "" {
+		log = LogSnapshot{log}
+	}
+	return log, release, nil
+}
