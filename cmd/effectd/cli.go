@@ -66,7 +66,7 @@ type cli struct {
 	Join       joinCmd       `cmd:"" group:"node" help:"Create a data directory for a new node, so that it can join a ledger on an external NATS server."`
 	NATSConfig natsConfigCmd `cmd:"" name:"nats-config" group:"node" help:"Print the configuration for an external NATS server."`
 	Move       moveCmd       `cmd:"" group:"node" help:"Move a ledger to another directory or machine, and disable the original directory."`
-	Recover    recoverCmd    `cmd:"" group:"node" help:"Restore a damaged store from a copy of the log. The node must be stopped."`
+	Recover    recoverCmd    `cmd:"" group:"node" help:"Restore a damaged store from a copy of the log, or a whole ledger from a backup. The node must be stopped."`
 	Rebuild    rebuildCmd    `cmd:"" group:"node" help:"Rebuild the projection from the log. The node must be stopped."`
 	Archive    archiveCmd    `cmd:"" group:"node" help:"Move old entries from the log's stream to compressed, signed segments."`
 	Monitoring monitoringCmd `cmd:"" group:"node" help:"Write Prometheus alert rules and a Grafana dashboard."`

@@ -80,7 +80,8 @@ func TestFormat1LedgerRecoversWithLoss(t *testing.T) {
 		t.Fatalf("%+v", r)
 	}
 	effectd(t, "ledger", "confirm-place", "--data", fresh).want(t, 0)
-	if s := decodeJSON[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", fresh).want(t, 0)); s.Format != events.NewestLogFormat {
+	// Format 1 derived other idempotency keys, so every operation is blocked.
+	if s := decodeJSON[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", fresh).want(t, 1).wantStdout(t, "is blocked")); s.Format != events.NewestLogFormat {
 		t.Errorf("format %d", s.Format)
 	}
 	for _, x := range decodeJSON[wire.List[wire.Effect]](t, effectd(t, "list", "--json", "--data", fresh).want(t, 0)).Items {
