@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
@@ -48,20 +49,41 @@ func (o *objectBackup) write(ctx context.Context) (err error) {
 		return eventlog.Refusal(reason)
 	}
 	head := o.ledger.State().Head()
+	if head.Gap != nil && !head.Gap.Confirmed {
+		return errors.New("the generation of the log is not known until its gap has been confirmed")
+	}
 	if o.writer == nil {
 		if o.writer, err = backupstore.NewWriter(o.backup.dir, head.LedgerID, o, o.backup.logger); err != nil {
 			return err
 		}
 	}
-	var generation events.Instant
-	if head.Gap != nil {
-		generation = head.Gap.Since
+	err = o.writer.Write(ctx, head.Generation())
+	var foreign *backupstore.ForeignEntryError
+	if errors.As(err, &foreign) { // only the comparison decides whether the log is distrusted
+		end := foreign.End
+		o.backup.guard.foreign.Store(&marks.Mark{Kind: marks.Backup, Location: o.backup.dir, Seq: end.Seq, SHA256: end.SHA256, Time: end.Time})
+		if _, distrust := o.backup.guard.check(ctx, false); errors.Is(distrust, eventlog.ErrUntrusted) {
+			return distrust
+		}
 	}
 	o.backup.keyring.update(ctx)
-	return o.writer.Write(ctx, generation)
+	return err
 }
 
-func (o *objectBackup) Last(ctx context.Context) (uint64, error) { return o.log.Last(ctx) }
+// Last also anchors the last entry. Otherwise a crash could leave the backup ahead of the anchor,
+// from which recover concludes that the anchor was rolled back.
+func (o *objectBackup) Last(ctx context.Context) (uint64, error) {
+	last, err := o.log.Last(ctx)
+	if err != nil {
+		return 0, err
+	}
+	s, err := eventlog.Seen(ctx, o.log, last)
+	if err != nil {
+		return 0, err
+	}
+	_ = o.backup.guard.store.Mark(context.WithoutCancel(ctx), s.Seq, s.SHA256) // an unwritable anchor is reported separately
+	return last, nil
+}
 
 // Bodies avoids decoding the entries, unless they have been archived.
 func (o *objectBackup) Bodies(ctx context.Context, from uint64) (bodies [][]byte, err error) {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/s3test"
@@ -90,6 +91,20 @@ func TestArchivingToObjectsResumesAtEveryStep(t *testing.T) {
 	if reason := a.archiveStatus().Reason; !strings.Contains(reason, segments.URL+"/"+oldest+" is missing") {
 		t.Errorf("the archive's status has the reason %q, want the missing segment", reason)
 	}
+
+	// The backup does not depend on the archived entries that it already has.
+	for name := range segments.Objects("") {
+		if strings.HasSuffix(name, ".zst") {
+			segments.Set(name, nil)
+		}
+	}
+	before := readBackupLength(t, backup.URL)
+	a.restart()
+	a.sendCharges(1)
+	a.stop()
+	if got := readBackupLength(t, backup.URL); got <= before+2 {
+		t.Errorf("the backup has %d entries after another effect, want more than %d", got, before+2)
+	}
 }
 
 // While a store fails, the ledger keeps sending and purges nothing.
@@ -123,6 +138,50 @@ func TestFailingObjectStoreCausesNoDistrust(t *testing.T) {
 	a.stop()
 	if got, want := readBackupLength(t, backup.URL), len(a.exportLog()); got != want {
 		t.Fatalf("the backup has %d entries, want %d", got, want)
+	}
+}
+
+// A node that cannot reach a store at its start waits, and is trusted once the store is back.
+func TestUnreachableObjectStoreDelaysTheStart(t *testing.T) {
+	t.Parallel()
+	a, backup, segments := startLedgerWithBuckets(t)
+	a.archiveAll()
+	a.restart()
+	for _, bucket := range []*s3test.Bucket{backup, segments} {
+		a.stop()
+		bucket.Inject(func(string, string) s3test.Fault { return s3test.Fail })
+		a.start()
+		if reason := a.node.Ready().Reason; !strings.Contains(reason, bucket.URL+" cannot be read") {
+			t.Fatalf("the node does not write because %q, want that %s cannot be read", reason, bucket.URL)
+		}
+		bucket.Inject(nil)
+		receive(t, "the node stops waiting", a.node.Done())
+		_ = a.node.Stop(t.Context()) // it reports the request for a restart
+		a.node = nil
+		a.start()
+		a.sendCharges(1)
+	}
+}
+
+// Another copy of the ledger has written an entry that is not the newest one in the backup.
+func TestSecondWriterToObjectsCausesDistrust(t *testing.T) {
+	t.Parallel()
+	a, backup, _ := startLedgerWithBuckets(t)
+	a.restart()
+	name := slices.Min(slices.Collect(maps.Keys(backup.Objects("log/"))))
+	a.sendCharges(1)
+	a.restart()
+	fields := strings.Split(name, "_")
+	fields[3], fields[5] = fmt.Sprint(time.Now().UnixNano()), strings.Repeat("0", 64)+".jsonl.zst" // its time and digest
+	foreign := strings.Join(fields, "_")
+	backup.Set(foreign, []byte("another history"))
+	if _, err := a.tryArchive(); err == nil {
+		t.Fatal("archiving succeeded, want its update of the backup to fail")
+	}
+	backup.Set(foreign, nil)
+	a.restart()
+	if ready := a.node.Ready(); ready.Trusted || !strings.Contains(ready.Reason, "differs from the one recorded by the backup in "+backup.URL) {
+		t.Errorf("trusted = %v because %q, want distrust that names the backup", ready.Trusted, ready.Reason)
 	}
 }
 

@@ -35,6 +35,9 @@ type markGuard struct {
 	backUpNow  chan struct{}
 	// backup is the end of this node's backup when it was last read, or nil if there is none.
 	backup atomic.Pointer[marks.Mark]
+	// foreign is an entry that another writer has stored in the backup, or nil. It need not be the
+	// backup's end.
+	foreign atomic.Pointer[marks.Mark]
 	// archived is the end of the archive when it was last read, or nil if there is none.
 	archived atomic.Pointer[marks.Mark]
 	// These fields mirror the memory, so that a takeover or an archiving pass never waits for a
@@ -151,6 +154,9 @@ func (g *markGuard) readOwnMarks(ctx context.Context, head aggregate.Head, c *co
 	c.backup, c.backupErr = g.readBackup(ctx)
 	if c.backup.Seq == 0 && g.memory.Backup == d.config.Backup && !g.memory.BackupForgotten && head.Format >= 4 {
 		c.unread[marks.Backup] = d.newUnreadMarkError(c.backup, cmp.Or(c.backupErr, errors.New("it is missing or empty")))
+	}
+	if m := g.foreign.Load(); m != nil {
+		all = append(all, *m)
 	}
 	return append(all, c.backup)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/eventlog/beside"
+	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector/anchor"
 	"github.com/effectd/effectd/projector/feed"
@@ -124,8 +125,11 @@ func (r *archiveMarkReader) read(head aggregate.Head, minLast uint64) (archiveMa
 		if m.LedgerID != r.ledger || !isAuthentic && len(keys) > 0 {
 			continue
 		}
-		at, isIntact := r.date(dir, m)
-		if isAuthentic || isIntact {
+		at, damage := r.date(dir, m)
+		if errors.Is(damage, objectstore.ErrUnavailable) { // a guessed time could cause distrust
+			return end, damage
+		}
+		if isAuthentic || damage == nil {
 			end.Seq, end.SHA256, end.Time, end.isUnverified = m.Last, m.LastSHA256, at, !isAuthentic
 			break
 		}
@@ -150,17 +154,20 @@ func (r *archiveMarkReader) signingKeys(head aggregate.Head) (keys []checkpoint.
 
 // date returns the time of a segment's last entry. If the segment is damaged, it returns the time
 // at which the manifest was written, which is later.
-func (r *archiveMarkReader) date(dir string, m *archive.Manifest) (at events.Instant, isIntact bool) {
+func (r *archiveMarkReader) date(dir string, m *archive.Manifest) (at events.Instant, damage error) {
 	if known := r.dated.Load(); known != nil && known.SHA256 == m.LastSHA256 {
-		return known.Time, true
+		return known.Time, nil
 	}
 	bodies, err := archive.NewSegments(dir).Bodies(m.Event(dir), m.Last, 1)
+	if errors.Is(err, objectstore.ErrUnavailable) {
+		return 0, err
+	}
 	if err != nil || events.DigestBytes(bodies[0]) != m.LastSHA256 {
-		return cmp.Or(m.Written(dir), now().Wall), false
+		return cmp.Or(m.Written(dir), now().Wall), cmp.Or(err, archive.ErrAltered)
 	}
 	at = archive.HeaderOf(bodies[0]).Time
 	r.dated.Store(&marks.Mark{SHA256: m.LastSHA256, Time: at})
-	return at, true
+	return at, nil
 }
 
 // readStreamMarks returns the newest entries that the feed and the signed heads refer to. After an

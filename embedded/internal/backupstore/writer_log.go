@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/eventlog"
 )
 
 // A logCheck records how far a writer has checked a log object.
@@ -41,7 +42,9 @@ func (w *Writer) listOwnLog(ctx context.Context) ([]logObject, error) {
 	reached := uint64(math.MaxUint64) // the first entry of the newer objects
 	for i, o := range all {
 		if i < recentObjects || o.Seq >= reached || i+1 < len(all) && all[i+1].Seq >= o.first || o.LedgerID != w.ledger {
-			if err := w.checkIsOwn(ctx, o); err != nil {
+			if err := w.checkIsOwn(ctx, o); errors.Is(err, eventlog.ErrArchive) {
+				break // the remaining objects are archived too, and that must not stop the backup
+			} else if err != nil {
 				return nil, err
 			}
 		}
