@@ -57,6 +57,7 @@ func (o *objectBackup) write(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	o.backup.keyring.update(ctx) // a restore needs the keys of every entry in the backup
 	err = o.writer.Write(ctx, head.Generation())
 	var foreign *backupstore.ForeignEntryError
 	if errors.As(err, &foreign) { // only the comparison decides whether the log is distrusted
@@ -66,7 +67,6 @@ func (o *objectBackup) write(ctx context.Context) (err error) {
 			return distrust
 		}
 	}
-	o.backup.keyring.update(ctx)
 	return err
 }
 
