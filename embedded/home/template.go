@@ -48,8 +48,8 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # checkpoint_every interval if the log has grown.
 # checkpoint_events: 10000
 # checkpoint_every: 10s
-# A directory or s3://BUCKET/PREFIX for a continuous backup of the log, protected payloads and
-# queued requests. Put a directory on another disk, preferably on another machine.
+# A continuous backup of the log, protected payloads and queued requests. Use s3://BUCKET/PREFIX,
+# or a directory on another disk, preferably on another machine.
 # backup:                          # default: none
 # backup_every: 1m
 # Old entries are moved from the log's stream to this directory or s3:// URL. Every node must be
