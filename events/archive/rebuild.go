@@ -62,7 +62,9 @@ type rebuilder struct {
 // build returns the manifest of the segment with the given entries.
 func (r rebuilder) build(first, last uint64) (m *Manifest, err error) {
 	prefix := namePrefix(first) + "-" + namePrefix(last) + "."
-	i := slices.IndexFunc(r.names, func(name string) bool { return strings.HasPrefix(name, prefix) && strings.HasSuffix(name, segmentSuffix) })
+	i := slices.IndexFunc(r.names, func(name string) bool {
+		return strings.HasPrefix(name, prefix) && strings.HasSuffix(name, segmentSuffix)
+	})
 	if i < 0 {
 		return nil, os.ErrNotExist
 	}
