@@ -225,6 +225,7 @@ func (w *world) maintain() {
 	}
 	w.mustCommand(pick[aggregate.Command](w,
 		aggregate.ReadBarrier{},
+		aggregate.ForgetMark{Mark: events.MarkForgotten{Mark: "backup", Node: rehearsal.Node}},
 		aggregate.Sweep{Limit: 4, Recheck: true},
 		aggregate.EnterStandby{Node: "standby", Incarnation: incarnation(1000 + w.nextMoment()), Program: "worldsim"},
 		aggregate.ChangeKey{KeyChanged: events.KeyChanged{Key: events.KeyOfPayloads, Former: former, PublicKey: fmt.Sprint("key ", w.nextMoment())}},
