@@ -237,8 +237,8 @@ func (b *backup) readMessages(ctx context.Context, name string, from uint64) (al
 }
 
 // restoreAuxStreams restores the contents of the payload and request streams from the backup, if
-// those streams were missing. Payloads are published immediately, whereas requests are saved to a
-// file for the next leader to submit.
+// those streams were missing. A payload stream that was rolled back gets the later payloads. Payloads
+// are published immediately, whereas requests are saved to a file for the next leader to submit.
 func (rec *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStream) error {
 	if rec.backupDir == "" {
 		return nil
@@ -251,7 +251,7 @@ func (rec *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStre
 		wire.PayloadStream: func() (int, error) { return restorePayloads(ctx, store, js) },
 		wire.RequestStream: func() (int, error) { return rec.restoreRequests(ctx, store) },
 	} {
-		if !slices.Contains(rec.recreated, stream) {
+		if !slices.Contains(rec.recreated, stream) && stream != wire.PayloadStream {
 			continue
 		}
 		n, err := restore()
@@ -265,8 +265,20 @@ func (rec *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStre
 	return nil
 }
 
+// restorePayloads publishes the backup's payloads that are newer than anything in the stream. An
+// older payload that the stream lacks has been shredded.
 func restorePayloads(ctx context.Context, store backupstore.Store, js jetstream.JetStream) (n int, err error) {
+	stream, err := js.Stream(ctx, wire.PayloadStream)
+	if errors.Is(err, jetstream.ErrStreamNotFound) { // the ledger predates protected payloads
+		return 0, nil
+	} else if err != nil {
+		return 0, err
+	}
+	had := stream.CachedInfo().State
 	err = store.Payloads(ctx, func(m archive.Message) error {
+		if had.LastSeq > 0 && (m.Seq <= had.LastSeq || !m.Time.Time().After(had.LastTime)) {
+			return nil
+		}
 		_, err := js.PublishMsg(ctx, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
 		var refused *jetstream.APIError
 		if errors.As(err, &refused) && refused.ErrorCode == errCodeSubjectExists {

@@ -334,6 +334,9 @@ func (o *simOperator) confirm(n *deployedNode, allow ...events.OperationName) {
 	end := foldAndCheck(o, readAll(o, log))
 	release()
 	r, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: n.dir, External: o.server != nil, Allow: allow}, end)
+	if err != nil && strings.Contains(err.Error(), "run effectd recover first") {
+		return
+	}
 	must(o, err)
 	if r.HistoryMissing {
 		o.protectEverything()

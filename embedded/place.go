@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -261,6 +262,12 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 	}
 	if moved != nil && mismatch == "" && current.Confirmed == nil {
 		return r, fmt.Errorf("%s: %w", h.Dir(), moved)
+	}
+	// A damaged memory is reported when the node starts.
+	memory, _ := marks.LoadMemory(h.Dir())
+	if i := slices.IndexFunc(memory.Disputed, func(m marks.Mark) bool { return m.Time >= head.Generation() }); i >= 0 && !o.Show {
+		return r, fmt.Errorf("nothing was confirmed, because the log conflicts with %s; run effectd recover first, as effectd ledger status "+
+			"and effectd serve describe", memory.Disputed[i])
 	}
 	if waits := head.Gap != nil && !head.Gap.Confirmed; mismatch == "" && !waits && current.Confirmed == nil && len(o.Allow) == 0 {
 		return ConfirmedPlace{Place: current.String()}, nil

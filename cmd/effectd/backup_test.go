@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -92,5 +93,64 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	do("verify").want(t, 0)
 	if exists(filepath.Join(dir, "requests.restored")) {
 		t.Error("requests.restored still exists, so the next start would queue its requests again")
+	}
+}
+
+// After a rollback, the backup restores the payloads that were stored since, but none that was
+// shredded before. Until then, the ledger's location cannot be confirmed.
+func TestRecoveryAfterRollbackRestoresLaterPayloads(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	dir, kept, snapshot := newLedgerDir(t), t.TempDir(), filepath.Join(t.TempDir(), "snapshot")
+	for name, text := range map[string]string{
+		"effectd.yaml":         "backup: " + kept + "\nbackup_every: 50ms\n",
+		"operations/hush.yaml": strings.ReplaceAll(secretNoteContract, "ROOT", t.TempDir()),
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	submit := func(step string, payloads int) string {
+		t.Helper()
+		x := decodeJSON[wire.Effect](t, do("submit", "--json", "-t", "shop", "-o", "hush", "--run-id", "r", "--step", step, "--wait", "terminal",
+			`{"name":"`+step+`","text":"b"}`).want(t, 0))
+		for deadline := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
+			log, _ := os.ReadFile(filepath.Join(kept, "log.jsonl"))
+			stored, _ := os.ReadFile(filepath.Join(kept, "payloads.jsonl"))
+			if strings.Count(string(log), `"type":"settled"`) >= payloads && strings.Count(string(stored), "\n") >= payloads {
+				return string(x.EffectID)
+			}
+			if time.Now().After(deadline) {
+				t.Fatalf("the backup lacks step %s", step)
+			}
+		}
+	}
+	node := serve(t, dir)
+	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+	early := submit("early", 1)
+	do("payload", "shred", early, "--reason", "requested").want(t, 0)
+	stopNode(t, node)
+	if err := os.CopyFS(snapshot, os.DirFS(dir)); err != nil {
+		t.Fatal(err)
+	}
+	node = serve(t, dir)
+	late := submit("late", 2)
+	stopNode(t, node)
+	for _, name := range []string{"nats", "anchor", "projection", "tree"} {
+		if err := errors.Join(os.RemoveAll(filepath.Join(dir, name)), os.Rename(filepath.Join(snapshot, name), filepath.Join(dir, name))); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	stopNode(t, serve(t, dir))
+	do("ledger", "confirm-place").want(t, 1).wantStderr(t, "nothing was confirmed", "effectd recover")
+	do("recover", "--export", kept).want(t, 0)
+	do("ledger", "confirm-place").want(t, 0)
+	serve(t, dir)
+	for id, isGone := range map[string]bool{early: true, late: false} {
+		if x := decodeJSON[wire.Effect](t, do("payload", "shred", id, "--reason", "requested", "--json").want(t, 0)); x.Repeat != isGone {
+			t.Errorf("the payload of step %s is gone: %v, want %v", x.CausalID, x.Repeat, isGone)
+		}
 	}
 }

@@ -161,7 +161,7 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 	p.field("new store", string(r.Store))
 	p.field("damaged store", r.Damaged)
 	if r.Own > 0 {
-		p.line(fmt.Sprintf("Recovered the last %s from the damaged store, because the %s did not cover the end of the log.", formatCount(int64(r.Own), "entry", "entries"), r.From))
+		p.line(fmt.Sprintf("Recovered the last %s from the damaged store, because no other source had the end of the log.", formatCount(int64(r.Own), "entry", "entries")))
 	}
 	if len(r.Fresh) > 0 {
 		p.line("These streams were lost and have been recreated as empty streams: " + strings.Join(r.Fresh, ", ") + ". Resubmit any requests that were queued in them.")

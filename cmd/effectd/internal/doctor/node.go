@@ -216,6 +216,8 @@ func checkTrust(s *wire.Status) Diagnosis {
 			"backup or export"
 		if strings.Contains(s.Reason, "confirm-place") {
 			next = "make sure that no other copy of this ledger is in use, then run effectd ledger confirm-place"
+		} else if strings.Contains(s.Reason, "forget-mark") || strings.Contains(s.Reason, "effectd recover") {
+			next = "the node will not write or send anything until you have done this"
 		}
 		d := newFaultDiagnosis("ledger", "NOT TRUSTED: "+s.Reason, next)
 		d.Unavailable = true

@@ -172,5 +172,8 @@ func diagnoseLedgerProblem(trouble string) Diagnosis {
 	if problem, remedy, isAlarm := strings.Cut(trouble, "; to close the alarm, "); isAlarm {
 		return newFaultDiagnosis("ledger", problem, remedy)
 	}
+	if problem, remedy, ok := strings.Cut(trouble, "; check what its service did"); ok {
+		return newFaultDiagnosis("ledger", problem, "check what its service did"+remedy)
+	}
 	return newFaultDiagnosis("ledger", trouble, "the node recovers automatically once the cause is fixed; finished effects are not sent again")
 }
