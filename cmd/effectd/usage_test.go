@@ -93,7 +93,7 @@ func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 		"run get": "x", "run cancel": "x", "run finish": "x succeeded", "mcp": "--task x", "diff": "1", "payload shred": "x",
 		"task open": "x", "task get": "x", "task close": "x", "operation retire": "x 1", "policy test": "usage_test.go",
 		"user add": "x --role producer", "user rotate": "x", "user remove": "x", "user invite": "x", "user remove-passkey": "x x",
-		"keys rotate": "heads", "recover": "--export usage_test.go", "move": "--to x",
+		"keys rotate": "heads", "ledger forget-mark": "backup", "recover": "--export usage_test.go", "move": "--to x",
 		"task amend": "x --budget usd_cents=1", "pause": "--reason x", "user token": "x", "user remove-token": "x x",
 	}
 	for _, leaf := range parser.Model.Leaves(true) {
