@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
@@ -350,6 +351,8 @@ func (g *markGuard) beforeBackup(ctx context.Context) (isSuperseded bool, err er
 	defer g.mu.Unlock()
 	location := g.dir.config.Backup
 	switch {
+	case errors.Is(c.backupErr, backupstore.ErrDamaged) && !objectstore.IsURL(location) && g.store.ledger.Distrusted() == "":
+		// The writer reports the damage, with its remedy.
 	case c.backupErr != nil:
 		return false, fmt.Errorf("%s cannot be read: %w", c.backup, c.backupErr)
 	case c.backup.Seq > 0 || g.memory.Backup != location:

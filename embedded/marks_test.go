@@ -79,6 +79,34 @@ func TestBackupAheadOfLogIsDistrusted(t *testing.T) {
 	o.repair(true)
 }
 
+// A damaged line at the end of the backup neither hides a rollback nor stops a healthy ledger.
+func TestBackupWithDamagedEndIsStillAMark(t *testing.T) {
+	t.Parallel()
+	for name, isRolledBack := range map[string]bool{"rolled back": true, "healthy": false} {
+		t.Run(name, func(t *testing.T) {
+			o := newRollbackWorld(t, simLayout{})
+			n := o.nodes[0]
+			if isRolledBack {
+				o.rollBackStream()
+			}
+			file := filepath.Join(n.backup.dir, "log.jsonl")
+			text, err := os.ReadFile(file)
+			must(t, err)
+			must(t, os.WriteFile(file, append(text, "garbage\n"...), 0o600))
+			if isRolledBack {
+				o.wantDistrust(n, "the backup in "+n.backup.dir+" has recorded")
+				o.stopAll()
+				return
+			}
+			o.start(n)
+			if ready := n.node.Ready(); !ready.Trusted {
+				t.Errorf("the node does not write because %q, want it to be trusted", ready.Reason)
+			}
+			o.stopAll()
+		})
+	}
+}
+
 // After a loss has been accepted, the old backup is kept, and proves nothing any more.
 func TestBackupOfOlderGenerationIsSetAside(t *testing.T) {
 	o := newRollbackWorld(t, simLayout{})

@@ -70,7 +70,7 @@ func readBackupMark(ctx context.Context, location string, of events.LedgerID) (m
 	switch {
 	case errors.Is(err, backupstore.ErrAbsent):
 		return m, nil
-	case err != nil:
+	case err != nil && (last.Seq == 0 || !errors.Is(err, backupstore.ErrDamaged)): // an intact entry is still a mark
 		return m, err
 	case last.LedgerID != of:
 		return m, errors.New("it belongs to a different log; set \"backup\" to a location that no other ledger uses")

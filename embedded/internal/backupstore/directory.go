@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -46,6 +47,7 @@ func (d directory) statLog() (fs.FileInfo, error) {
 // maxTailBytes is more than the size of an entry and an incomplete line that follows it.
 const maxTailBytes = 32 << 20
 
+// End returns the last intact entry together with [ErrDamaged] if damaged lines follow it.
 func (d directory) End(context.Context) (End, error) {
 	info, err := d.statLog()
 	if err != nil {
@@ -61,18 +63,24 @@ func (d directory) End(context.Context) (End, error) {
 		if _, err := f.ReadAt(tail, info.Size()-int64(len(tail))); err != nil {
 			return End{}, unreachable(fmt.Errorf("read %s: %w", f.Name(), err))
 		}
-		end := bytes.LastIndexByte(tail, '\n') // an incomplete last line is still being written
-		begin := bytes.LastIndexByte(tail[:max(end, 0)], '\n') + 1
-		if begin == 0 && size < info.Size() {
-			continue
-		}
-		if end < 0 {
+		// The last part is an incomplete line that is still being written, if it is not empty.
+		lines, isWhole := bytes.Split(tail, []byte("\n")), size >= info.Size()
+		if lines = lines[:len(lines)-1]; len(lines) == 0 && isWhole {
 			return End{}, fmt.Errorf("%w in %s: %s has no complete entry", ErrAbsent, d, LogFile)
 		}
-		if h := archive.HeaderOf(tail[begin:end]); h.Seq > 0 {
-			return End{LedgerID: h.LedgerID, Seq: h.Seq, SHA256: events.DigestBytes(tail[begin:end]), Time: h.Time, Written: info.ModTime()}, nil
+		var damage error
+		for i, line := range slices.Backward(lines) {
+			if i == 0 && !isWhole {
+				break
+			}
+			if h := archive.HeaderOf(line); h.Seq > 0 {
+				return End{LedgerID: h.LedgerID, Seq: h.Seq, SHA256: events.DigestBytes(line), Time: h.Time, Written: info.ModTime()}, damage
+			}
+			damage = damaged(fmt.Errorf("the last line of %s is not an entry", f.Name()))
 		}
-		break
+		if isWhole {
+			break
+		}
 	}
 	return End{}, damaged(fmt.Errorf("the last line of %s is not an entry", f.Name()))
 }

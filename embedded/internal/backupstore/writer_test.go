@@ -447,7 +447,8 @@ func TestEndOfDirectory(t *testing.T) {
 		"incomplete entry": {both[:len(both)-9], 1, nil},
 		"no whole entry":   {first[:9], 0, ErrAbsent},
 		"empty":            {"", 0, ErrAbsent},
-		"other text":       {both + "text\n", 0, ErrDamaged},
+		"other text":       {both + "text\n", 2, ErrDamaged},
+		"only other text":  {"text\n", 0, ErrDamaged},
 	} {
 		dir := t.TempDir()
 		check(t, os.WriteFile(filepath.Join(dir, LogFile), []byte(c.text), 0o600))
