@@ -48,11 +48,6 @@ func (a *Audit) checkUnapplied(ev *events.Event, d events.EvidenceUnapplied) {
 	}
 }
 
-func (a *Audit) hasOpenWarning(id events.EffectID) bool {
-	w := a.warnings.get(string(id))
-	return w != nil && w.Open
-}
-
 // checkStep checks the envelope of an event whose effect may have been garbage-collected, in which
 // case e is nil. It reports whether the effect was ever prepared.
 func (a *Audit) checkStep(ev *events.Event, e *effectRecord) bool {

@@ -67,7 +67,6 @@ func (a *Audit) checkRetry(e *effectRecord) {
 	require(previous.Format >= 3 && previous.isRetryable() && !a.isReadOnly(previous), "the previous attempt did not end with a "+
 		"retryable outcome")
 	require(!previous.StepEnded, "the step was revoked or withdrawn")
-	require(!a.hasOpenWarning(previous.ID), "evidence about the previous attempt could not be applied, and has not been acknowledged")
 	require(!previous.Retried, "the previous attempt has already been retried")
 	require(!a.isStepContradicted(previous), "new evidence contradicts the recorded outcome of an earlier attempt of this step")
 	require(previous.Gaps == a.head.Gaps, "the step cannot be retried, because it began before a gap in the ledger's history")

@@ -63,7 +63,7 @@ func (a *Audit) checkSettlementEvidence(e *effectRecord, d events.Settled) {
 	if e.Stage == stageAdmitted || a.isInconclusiveRead(e, d) {
 		return
 	}
-	// A missing "retry" is no finding, because a custom adapter written for 0.2.0 does not report it.
+	// Accept a missing "retry", because a custom adapter written for 0.2.0 does not report it.
 	_, terms, _ := a.checkVerdict(e, verdict{&d.Evidence, d.Outcome, &d.Means, &d.ProviderRef})
 	if d.Outcome == events.OutcomeNoEffect {
 		return // see checkNoEffectCost
