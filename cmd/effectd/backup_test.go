@@ -115,16 +115,12 @@ func TestRecoveryAfterRollbackRestoresLaterPayloads(t *testing.T) {
 		t.Helper()
 		x := decodeJSON[wire.Effect](t, do("submit", "--json", "-t", "shop", "-o", "hush", "--run-id", "r", "--step", step, "--wait", "terminal",
 			`{"name":"`+step+`","text":"b"}`).want(t, 0))
-		for deadline := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
+		eventually(t, "the backup contains step "+step, func() bool {
 			log, _ := os.ReadFile(filepath.Join(kept, "log.jsonl"))
 			stored, _ := os.ReadFile(filepath.Join(kept, "payloads.jsonl"))
-			if strings.Count(string(log), `"type":"settled"`) >= payloads && strings.Count(string(stored), "\n") >= payloads {
-				return string(x.EffectID)
-			}
-			if time.Now().After(deadline) {
-				t.Fatalf("the backup lacks step %s", step)
-			}
-		}
+			return strings.Count(string(log), `"type":"settled"`) >= payloads && strings.Count(string(stored), "\n") >= payloads
+		})
+		return string(x.EffectID)
 	}
 	node := serve(t, dir)
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
