@@ -1,11 +1,13 @@
 package dispatcher
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -27,7 +29,7 @@ func NewMCP(http HTTP) MCP {
 	return MCP{http: http, pool: &mcpcall.Pool{Now: http.Now, Shutdown: ErrShutdown}}
 }
 
-// Close stops the servers that the adapter has started.
+// Close stops the servers that the adapter has started, and deletes its HTTP sessions.
 func (m MCP) Close() { m.pool.Close() }
 
 // Render implements [Adapter].
@@ -67,7 +69,9 @@ type toolCall struct {
 	input     operation.Input
 	server    mcpcall.Server
 	arguments events.Raw
-	tokens    []string // derived credentials that were sent to the server
+
+	mu     sync.Mutex
+	tokens []string // derived credentials that were sent to the server; guarded by mu
 
 	session *mcpcall.Session // opened by prepare; may be nil
 	tool    mcpcall.Tool
@@ -87,8 +91,8 @@ func (m MCP) newToolCall(contract *operation.Contract, in operation.Input) (*too
 		}
 		// Each combination of transport settings and secret values has a separate endpoint, so the
 		// endpoint's address is enough to identify that combination.
-		id := events.DigestBytes(fmt.Appendf(nil, "%q %q %p", e.URL, e.Header, r.endpoint))
-		c.server = mcpcall.Server{ID: string(id), Operation: string(contract.Name), Version: contract.Version}
+		credential := events.DigestBytes(fmt.Appendf(nil, "%q %p", e.Header, r.endpoint))
+		c.server = mcpcall.Server{ID: identifyHTTPServer(contract, in, e), Credential: string(credential), Operation: string(contract.Name), Version: contract.Version}
 		c.server.Post = func(ctx context.Context, call httpcall.Call, opts httpcall.Options) httpcall.Answer {
 			return c.post(ctx, *r, call, opts)
 		}
@@ -106,13 +110,33 @@ func (m MCP) newToolCall(contract *operation.Contract, in operation.Input) (*too
 	return c, nil
 }
 
+// identifyHTTPServer returns a string that identifies an HTTP server's settings. It does not depend
+// on the values of secrets, so that the pool deletes a session when they change.
+func identifyHTTPServer(contract *operation.Contract, in operation.Input, e *operation.Call) string {
+	var header [][2]string
+	in.Secret = MaskedSecret
+	if masked, err := contract.ToolCall(in); err == nil {
+		header = masked.Endpoint.Header
+	}
+	t := cmp.Or(e.Transport, &operation.Transport{})
+	return fmt.Sprintf("%q %q %q %q %q %d %#v", e.URL, header, t.TLS, t.Proxy, t.ProxyAuth, t.KeepAlive, t.Auth)
+}
+
 // post sends one message of the MCP session, using a fresh copy of the contract's HTTP request.
 func (c *toolCall) post(ctx context.Context, r httpRequest, call httpcall.Call, opts httpcall.Options) httpcall.Answer {
-	r.call.Header, r.call.Body = slices.Concat(r.call.Header, call.Header), call.Body
+	r.call.Method, r.call.Header, r.call.Body = call.Method, slices.Concat(r.call.Header, call.Header), call.Body
 	opts.RootCAs, opts.Client = r.adapter.RootCAs, r.endpoint.client
 	a, tokens := r.do(ctx, opts)
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.tokens = append(c.tokens, tokens...)
 	return a
+}
+
+func (c *toolCall) sentTokens() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.tokens)
 }
 
 // maxFailureLen is the maximum length of a failure message, in bytes. The limit is needed because a
@@ -127,12 +151,12 @@ func (c *toolCall) prepare(ctx context.Context, deadline time.Time) {
 		c.tool, c.failure = findTool(c.session.Tools, c.contract.MCP)
 		return
 	}
-	text := c.contract.Scrubber(c.input, c.tokens...).Text("cannot reach the MCP server: " + err.Error())
+	text := c.contract.Scrubber(c.input, c.sentTokens()...).Text("cannot reach the MCP server: " + err.Error())
 	c.failure = errors.New(strings.ToValidUTF8(text[:min(len(text), maxFailureLen)], ""))
 }
 
-// findTool returns the tool that the contract specifies. It fails if the tool is missing or its
-// schema differs from the pinned schema.
+// findTool returns the tool that the contract specifies. It fails if the tool is missing, if its
+// schema differs from the pinned schema, or if the server would refuse every call of it.
 func findTool(tools []mcpcall.Tool, want *operation.MCP) (found mcpcall.Tool, err error) {
 	err = fmt.Errorf("%sthe server does not list a tool named %s", operation.ToolChanged, want.Tool)
 	for _, t := range tools {
@@ -142,6 +166,9 @@ func findTool(tools []mcpcall.Tool, want *operation.MCP) (found mcpcall.Tool, er
 		if sum := t.SchemaSHA256(); want.SchemaSHA256 != "" && sum != want.SchemaSHA256 {
 			return t, fmt.Errorf("%sthe input schema of %s has the digest %s, which does not match schema_sha256; import the tool again",
 				operation.ToolChanged, want.Tool, sum)
+		}
+		if t.RequiresTask() {
+			return t, fmt.Errorf("the server runs %s only as an MCP task, which effectd does not support", want.Tool)
 		}
 		found, err = t, nil
 	}
@@ -174,12 +201,12 @@ func (c *toolCall) send(ctx context.Context, deadline time.Time) Exchange {
 		return unsentExchange(evidence)
 	case mcpcall.Answered:
 		x := completedExchange(evidence, int64(a.Status), a.Headers, a.Body)
-		x.Answer.Tokens = c.tokens
+		x.Answer.Tokens = c.sentTokens()
 		return x
 	}
 	x := unknownExchange(a.Reason, evidence)
 	if a.Body != nil {
-		x.Partial, x.isWhole = &operation.Response{Status: int64(a.Status), Headers: a.Headers, Body: a.Body, Tokens: c.tokens}, true
+		x.Partial, x.isWhole = &operation.Response{Status: int64(a.Status), Headers: a.Headers, Body: a.Body, Tokens: c.sentTokens()}, true
 	}
 	return x
 }

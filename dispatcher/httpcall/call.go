@@ -79,6 +79,9 @@ type Options struct {
 	// and may keep the body open. It is called with each chunk of the body, and reports whether the
 	// response is complete.
 	Until func(piece []byte) bool
+	// OnHeaders, if not nil, is called with the final response's status and headers before its body
+	// is read.
+	OnHeaders func(status int, headers map[string]string)
 }
 
 // Default size limits of a response.

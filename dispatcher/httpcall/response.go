@@ -74,6 +74,9 @@ func receive(conn io.Reader, method string, opts Options) (answer Answer, closes
 		return Answer{}, true, classifyReadError(in, err)
 	}
 	answer.Status = response.StatusCode
+	if opts.OnHeaders != nil {
+		opts.OnHeaders(answer.Status, flattenHeaders(response.Header))
+	}
 	in.left = math.MaxInt64
 	content := &untilReader{r: response.Body, until: opts.Until}
 	body, err := io.ReadAll(io.LimitReader(content, opts.MaxBody+1))

@@ -28,12 +28,15 @@
 //	P6  Sessions with the same settings share one server process. The process runs until it
 //	    fails, its secrets change, all of its operations have newer versions with different
 //	    settings, or the pool is closed. The pool waits for the last session to end before it
-//	    stops the process.
+//	    stops the process. A session on an HTTP server is shared and deleted in the same way.
 //	P7  A server does not inherit this process's environment and is not offered any client
-//	    capabilities. All of its requests except `ping` are rejected.
+//	    capabilities. All of its requests except `ping` are rejected. Every request gets a
+//	    reply, so that no tool waits for one.
 //	P8  Error details never include values from a call or its result. A server's standard error
 //	    is included only if the server exits before the handshake, and the caller must then
 //	    remove any secrets from it.
+//	P9  A call that is still running at its deadline is canceled. The cancellation proves
+//	    nothing, so the result is Lost.
 //
 // See docs/reference/adapters.md for the result of each kind of failure.
 package mcpcall

@@ -1,6 +1,7 @@
 package mcpcall
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"maps"
@@ -16,21 +17,31 @@ import (
 // post sends one message over the streamable HTTP transport. If the response stream ends early,
 // post does not try to resume it.
 func (s *Session) post(ctx context.Context, r request, body []byte, header [][2]string, deadline time.Time) Answer {
-	header = append(header, [2]string{"Content-Type", "application/json"}, [2]string{"Accept", "application/json, text/event-stream"})
-	if v := s.link.version; v != "" {
-		header = append(header, [2]string{"Mcp-Protocol-Version", v})
-	}
-	if id := s.link.sessionID; id != "" {
-		header = append(header, [2]string{"Mcp-Session-Id", id})
-	}
-	if s.link.version == statelessVersion {
+	peer := s.httpPeer()
+	if peer.version == statelessVersion {
 		header = append(header, [2]string{"Mcp-Method", r.Method})
 	}
-	opts := httpcall.Options{Deadline: deadline, Now: s.pool.Now, Shutdown: s.pool.Shutdown, MaxBody: maxMessageBytes}
+	opts := httpcall.Options{Deadline: deadline, MaxBody: maxMessageBytes}
 	if r.ID != 0 {
-		opts.Until = (&eventScanner{id: r.ID}).scan
+		replies := peer
+		opts.OnHeaders = func(_ int, headers map[string]string) {
+			// A server may ping before it has finished its response to `initialize`.
+			replies.sessionID = cmp.Or(replies.sessionID, headers["mcp-session-id"])
+		}
+		onRequest, stop := replies.answerRequests(ctx, deadline)
+		defer stop()
+		opts.Until = (&eventScanner{id: r.ID, onRequest: onRequest}).scan
 	}
-	got := s.server.Post(ctx, httpcall.Call{Method: "POST", Header: header, Body: body}, opts)
+	got := peer.do(ctx, httpcall.Call{Method: "POST", Header: header, Body: body}, opts)
+	// In the stateless version, closing the connection cancels the request.
+	if isInterrupted := got.Reason == events.ReasonTimeout || ctx.Err() != nil; got.Sent == Lost && isInterrupted &&
+		r.isCancelable() && peer.version != statelessVersion {
+		s.pool.retain(s.link) // the session is deleted only after the cancellation
+		go func() {
+			defer s.pool.release(s.link)
+			peer.sendFarewell(httpcall.Call{Method: "POST", Body: formatCancellation(r.ID)})
+		}()
+	}
 	if got.Sent != httpcall.Answered {
 		return Answer{Sent: got.Sent, Reason: got.Reason, Detail: got.Detail}
 	}

@@ -2,6 +2,7 @@ package mcpcall
 
 import (
 	"bytes"
+	"fmt"
 	"strconv"
 
 	"github.com/go-json-experiment/json"
@@ -53,6 +54,13 @@ type request struct {
 	Params  object `json:"params,omitzero"`
 }
 
+// isCancelable reports whether the protocol allows r to be canceled.
+func (r request) isCancelable() bool { return r.ID != 0 && r.Method != "initialize" }
+
+func formatCancellation(id int64) []byte {
+	return fmt.Appendf(nil, `{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":%d}}`, id)
+}
+
 // A message is any JSON-RPC message from a server.
 type message struct {
 	ID     jsontext.Value `json:"id"`
@@ -87,12 +95,27 @@ func (m *message) responseID() int64 {
 	return id
 }
 
+// isRequest reports whether the server waits for a reply to m.
+func (m *message) isRequest() bool {
+	return m != nil && m.Method != "" && (m.ID.Kind() == '"' || m.ID.Kind() == '0')
+}
+
+// formatReply returns the reply to a server's request (invariant P7).
+func (m *message) formatReply() []byte {
+	if m.Method == "ping" {
+		return fmt.Appendf(nil, `{"jsonrpc":"2.0","id":%s,"result":{}}`, []byte(m.ID))
+	}
+	return fmt.Appendf(nil, `{"jsonrpc":"2.0","id":%s,"error":{"code":-32601,"message":"Method not found"}}`, []byte(m.ID))
+}
+
 // toAnswer converts a JSON-RPC response to an [Answer]. Only a complete result is reported as
 // [Answered] (invariant P4).
 func (m *message) toAnswer() Answer {
 	var result struct {
-		IsError    bool   `json:"isError"`
-		ResultType string `json:"resultType"`
+		Task       jsontext.Value `json:"task"`
+		Content    jsontext.Value `json:"content"`
+		IsError    bool           `json:"isError"`
+		ResultType string         `json:"resultType"`
 	}
 	a := Answer{Body: m.raw, Reason: events.ReasonAdapterError}
 	switch {
@@ -101,7 +124,7 @@ func (m *message) toAnswer() Answer {
 		a.Detail = "the server responded with JSON-RPC error " + strconv.FormatInt(m.Error.Code, 10)
 	case m.Result.Kind() != '{' || decode(m.Result, &result) != nil:
 		a.Detail = "the server's result is malformed"
-	case result.ResultType != "" && result.ResultType != "complete":
+	case result.ResultType != "" && result.ResultType != "complete", result.Task.Kind() == '{' && result.Content == nil:
 		a.Detail = "the server's result is not final and requires follow-up requests, which effectd does not send"
 	case result.IsError:
 		return Answer{Sent: Answered, Status: 1, Body: m.Result}
@@ -113,11 +136,12 @@ func (m *message) toAnswer() Answer {
 
 // An eventScanner finds the response to one request in a stream of server-sent events.
 type eventScanner struct {
-	id       int64
-	line     []byte // the part of the current line that has been read so far
-	data     []byte // the data of the current event so far
-	afterCR  bool
-	response *message
+	id        int64          // 0 if no response is expected
+	onRequest func(*message) // receives the server's requests; may be nil
+	line      []byte         // the part of the current line that has been read so far
+	data      []byte         // the data of the current event so far
+	afterCR   bool
+	response  *message
 }
 
 // scan consumes the next piece of the stream, and reports whether the response has been found.
@@ -141,8 +165,10 @@ func (s *eventScanner) endLine() {
 	if value, ok := bytes.CutPrefix(s.line, []byte("data:")); ok {
 		s.data = append(append(s.data, value...), '\n')
 	} else if len(s.line) == 0 && s.data != nil {
-		if m := parseMessage(s.data); m.responseID() == s.id {
+		if m := parseMessage(s.data); s.id != 0 && m.responseID() == s.id {
 			s.response = m
+		} else if s.onRequest != nil && m.isRequest() {
+			s.onRequest(m)
 		}
 		s.data = nil
 	}

@@ -26,7 +26,8 @@ type Server struct {
 	Env     []string // NAME=value pairs, which may replace the default PATH and LANG
 
 	// Post sends one request to the server's URL, at most once. It fills in the address and
-	// credentials in `call`, and the client in `opts`.
+	// credentials in `call`, and the client in `opts`. It must be safe for concurrent use, and is
+	// also called after the session has been closed.
 	Post func(ctx context.Context, call httpcall.Call, opts httpcall.Options) httpcall.Answer
 }
 
@@ -64,8 +65,16 @@ type serverConn struct {
 	version    string
 	sessionID  string
 
-	users   int  // guarded by the pool's mutex
-	retired bool // guarded by the pool's mutex
+	// refusesListener is set if the server has no event stream of its own, and delaysListener if it
+	// does not confirm in time that the stream is open.
+	refusesListener, delaysListener atomic.Bool
+
+	// The pool's mutex guards the remaining fields.
+	users    int
+	retired  bool
+	stopped  bool
+	listener *listener // may be nil
+	latest   Server    // from the newest session, so it has the newest credentials
 }
 
 var errClosed = errors.New("the node is stopping")
@@ -108,6 +117,7 @@ func (p *Pool) open(ctx context.Context, server Server, deadline time.Time) (s *
 		s.Close()
 		return nil, isNew, err
 	}
+	s.listen(ctx)
 	return s, isNew, nil
 }
 
@@ -124,7 +134,7 @@ func (p *Pool) acquire(server Server) (s *Session, isNew bool) {
 	l := p.links[server.ID]
 	if l != nil && l.credential != server.Credential {
 		l.retired = true
-		l.stopIfUnused()
+		p.stopIfUnused(l)
 		l = nil
 	}
 	if isNew = l == nil; isNew {
@@ -134,6 +144,7 @@ func (p *Pool) acquire(server Server) (s *Session, isNew bool) {
 		l = &serverConn{credential: server.Credential, ready: make(chan struct{})}
 		p.links[server.ID] = l
 	}
+	l.latest = server
 	l.users++
 	p.processes.Add(1) // make Close wait, because the session might still start a process
 	return &Session{pool: p, server: server, link: l}, isNew
@@ -158,7 +169,7 @@ func (p *Pool) retireSuperseded(server Server) {
 	if l := p.links[previous.id]; known && l != nil {
 		delete(p.links, previous.id)
 		l.retired = true
-		l.stopIfUnused()
+		p.stopIfUnused(l)
 	}
 }
 
@@ -171,27 +182,51 @@ func (p *Pool) retire(id string, l *serverConn) {
 	}
 }
 
+// retain keeps a link in use until a further call of [Pool.release]. The caller must have an open
+// session on the link.
+func (p *Pool) retain(l *serverConn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	l.users++
+	p.processes.Add(1)
+}
+
 func (p *Pool) release(l *serverConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l.users--
-	l.stopIfUnused()
+	p.stopIfUnused(l)
 	p.processes.Done()
 }
 
-func (l *serverConn) stopIfUnused() {
-	if l.retired && l.users == 0 && l.process != nil {
+// stopIfUnused closes the event stream of a link that has no sessions. If the link is retired, it
+// also stops the server's process or deletes the HTTP session. The caller must hold p.mu.
+func (p *Pool) stopIfUnused(l *serverConn) {
+	if l.users > 0 || l.stopped {
+		return
+	}
+	if l.listener != nil {
+		l.listener.stop()
+		l.listener = nil
+	}
+	switch l.stopped = l.retired; {
+	case !l.retired:
+	case l.process != nil:
 		l.process.stop()
+	case l.sessionID != "":
+		peer := httpPeer{pool: p, post: l.latest.Post, version: l.version, sessionID: l.sessionID}
+		p.processes.Go(func() { peer.sendFarewell(httpcall.Call{Method: "DELETE"}) })
 	}
 }
 
-// Close waits until all sessions are closed, and stops the servers that the pool has started.
+// Close waits until all sessions are closed, stops the servers that the pool has started, and
+// deletes its sessions on HTTP servers.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	p.closed = true
 	for _, l := range p.links {
 		l.retired = true
-		l.stopIfUnused()
+		p.stopIfUnused(l)
 	}
 	p.mu.Unlock()
 	p.processes.Wait()

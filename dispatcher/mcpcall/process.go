@@ -58,7 +58,7 @@ func startProcess(pool *Pool, server Server) (*process, error) {
 		return nil, errors.Join(err, toServer.Close())
 	}
 	defer stdout.Close()
-	p := &process{pool: pool, stdin: toServer, stdout: fromServer, writing: make(chan struct{}, 1), notices: make(chan []byte, 64),
+	p := &process{pool: pool, stdin: toServer, stdout: fromServer, writing: make(chan struct{}, 1), notices: make(chan []byte, maxQueuedReplies),
 		exited: make(chan struct{}), ended: make(chan struct{}), waiting: map[int64]chan *message{}}
 	// Put the command's directory on PATH, because a launcher such as npx expects its interpreter
 	// there.
@@ -126,11 +126,8 @@ func (p *process) readLoop() {
 	lines.Buffer(nil, maxMessageBytes)
 	for lines.Scan() {
 		switch m := parseMessage(bytes.Clone(lines.Bytes())); {
-		case m == nil || len(m.ID) == 0:
-		case m.Method == "ping":
-			p.notify(`{"jsonrpc":"2.0","id":%s,"result":{}}`, string(m.ID))
-		case m.Method != "":
-			p.notify(`{"jsonrpc":"2.0","id":%s,"error":{"code":-32601,"message":"Method not found"}}`, string(m.ID))
+		case m.isRequest():
+			p.notify(m.formatReply())
 		default:
 			if waiter := p.takeWaiter(m.responseID()); waiter != nil {
 				waiter <- m
@@ -144,9 +141,9 @@ func (p *process) readLoop() {
 
 // notify queues a message for the server. The message is dropped if the server is not reading its
 // input.
-func (p *process) notify(format string, id any) {
+func (p *process) notify(notice []byte) {
 	select {
-	case p.notices <- fmt.Appendf(nil, format, id):
+	case p.notices <- notice:
 	default:
 	}
 }
@@ -200,8 +197,9 @@ func (p *process) write(ctx context.Context, body []byte, deadline time.Time) (i
 	return n, err
 }
 
-// exchange writes a message once and, unless id is zero, waits for the response.
-func (p *process) exchange(ctx context.Context, id int64, body []byte, deadline time.Time) Answer {
+// exchange writes a message once and, unless it is a notification, waits for the response.
+func (p *process) exchange(ctx context.Context, r request, body []byte, deadline time.Time) Answer {
+	id := r.ID
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	response := make(chan *message, 1)
@@ -231,7 +229,9 @@ func (p *process) exchange(ctx context.Context, id int64, body []byte, deadline 
 	case len(response) > 0:
 		return (<-response).toAnswer()
 	case !isClosed(p.ended):
-		p.notify(`{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":%d}}`, id)
+		if r.isCancelable() {
+			p.notify(formatCancellation(id))
+		}
 		return p.newInterruptedAnswer(ctx)
 	case errors.Is(p.readErr, bufio.ErrTooLong):
 		return newLostAnswer(events.ReasonAdapterError, fmt.Sprintf("a message from the server exceeds %d MiB", maxMessageBytes>>20))

@@ -102,6 +102,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 		"the server exits during the call": overStdio("exit"),
 		"a JSON-RPC error":                 overStdio("rpc-error"),
 		"the server requests more input":   overStdio("input-required"),
+		"the server returns a task":        overStdio("task"),
 		"the result is malformed":          overStdio("malformed"),
 		"a message exceeds 16 MiB":         overStdio("huge"),
 		"an HTTP error or a redirect": newHTTPTestCase(func(w http.ResponseWriter, r *http.Request, _ string) {

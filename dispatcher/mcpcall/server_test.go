@@ -55,6 +55,8 @@ func buildResponse(r receivedRequest) string {
 		member = `"error":{"code":-32020,"message":"header mismatch"}`
 	case r.Params.Name == "input-required":
 		member = `"result":{"resultType":"input_required","requestState":"again"}`
+	case r.Params.Name == "task":
+		member = `"result":{"task":{"taskId":"1","status":"working"}}`
 	case r.Params.Name == "malformed":
 		member = `"result":{"isError":"yes"}`
 	case r.Params.Name == "huge":

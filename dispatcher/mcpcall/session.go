@@ -33,6 +33,16 @@ type Tool struct {
 	Annotations struct {
 		ReadOnlyHint any `json:"readOnlyHint"`
 	} `json:"annotations"`
+	Execution jsontext.Value `json:"execution"`
+}
+
+// RequiresTask reports whether the server runs the tool only as an MCP task, which [Session.Call]
+// never requests.
+func (t Tool) RequiresTask() bool {
+	var execution struct {
+		TaskSupport string `json:"taskSupport"`
+	}
+	return decode(t.Execution, &execution) == nil && execution.TaskSupport == "required"
 }
 
 // SchemaSHA256 returns the SHA-256 digest of the tool's input schema, after canonicalizing the
@@ -91,7 +101,7 @@ func (s *Session) send(ctx context.Context, r request, header [][2]string, deadl
 	if s.server.Post != nil {
 		return s.post(ctx, r, body, header, deadline)
 	}
-	return s.link.process.exchange(ctx, r.ID, body, deadline)
+	return s.link.process.exchange(ctx, r, body, deadline)
 }
 
 // query sends a read-only request and decodes the result.
@@ -127,6 +137,9 @@ func (s *Session) handshake(ctx context.Context, deadline time.Time) error {
 	}
 	params := object{"protocolVersion": handshakeVersions[0], "capabilities": object{}, "clientInfo": clientInfo}
 	a, err := s.query(ctx, "initialize", params, &result, deadline)
+	if err == nil {
+		s.link.sessionID = a.Headers["mcp-session-id"] // deleted even if the handshake fails later
+	}
 	switch {
 	case err != nil && a.Reason == events.ReasonUnclassified && s.probeStatelessSupport(ctx, deadline):
 		return nil
@@ -135,7 +148,7 @@ func (s *Session) handshake(ctx context.Context, deadline time.Time) error {
 	case !slices.Contains(handshakeVersions, result.ProtocolVersion):
 		return fmt.Errorf("initialize: the server's protocol version %.20q is not supported", result.ProtocolVersion)
 	}
-	s.link.version, s.link.sessionID = result.ProtocolVersion, a.Headers["mcp-session-id"]
+	s.link.version = result.ProtocolVersion
 	if a := s.send(ctx, request{Method: "notifications/initialized"}, nil, deadline); a.Sent != Answered {
 		return errors.New("notifications/initialized: " + a.Detail)
 	}

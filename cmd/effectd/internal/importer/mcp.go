@@ -102,7 +102,11 @@ func (s Server) newDraft(c *Candidate, tool mcpcall.Tool, schemas *schemaConvert
 		// Reject undeclared fields, because approvers would not see them.
 		input["additionalProperties"] = false
 	}
-	return &draft{description: truncate(tool.Description, maxDescriptionBytes), input: input, resource: "tool/" + c.Name, secrets: s.Secrets,
+	var notes []string
+	if tool.RequiresTask() {
+		notes = append(notes, "the server runs this tool only as an MCP task, which effectd does not support, so its effects will end without being sent")
+	}
+	return &draft{notes: notes, description: truncate(tool.Description, maxDescriptionBytes), input: input, resource: "tool/" + c.Name, secrets: s.Secrets,
 		adapter:   append(s.buildAdapterSettings(), member{"tool", tool.Name}, member{"schema_sha256", string(tool.SchemaSHA256())}),
 		succeeded: "response.status == 0", returns: true}, nil
 }
