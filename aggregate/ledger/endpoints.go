@@ -106,6 +106,16 @@ func (e *Endpoints) do(ctx context.Context, c aggregate.Caller, cmd aggregate.Co
 	return o, nil
 }
 
+// currentState returns a state that includes whatever the caller has been told. Reads and waits are
+// answered from the projection, which can apply an entry before the writer has its acknowledgment.
+// If the writer cannot answer, its last state is the best that is known.
+func (e *Endpoints) currentState(ctx context.Context) *aggregate.State {
+	if o, err := e.ledger.Do(ctx, events.SystemActor, aggregate.ReadBarrier{}); err == nil && o.State != nil {
+		return o.State
+	}
+	return e.ledger.State()
+}
+
 func toWireError(err error) *wire.Error {
 	var e *wire.Error
 	if errors.As(err, &e) {

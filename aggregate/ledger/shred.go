@@ -12,7 +12,7 @@ import (
 // shred overwrites an effect's stored responses and, if the effect is terminal, its protected
 // payload. The log does not change and can still be verified.
 func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {
-	state := e.ledger.State().Reading()
+	state := e.currentState(ctx).Reading()
 	if u, ok := state.User(c.Actor()); !ok || u.Role != events.RoleOperator {
 		return nil, wire.NewError(wire.Forbidden, "only an operator can shred payloads")
 	}

@@ -29,10 +29,12 @@ func (e *Endpoints) amendTask(ctx context.Context, c aggregate.Caller, r wire.Ta
 		return nil, refusal
 	}
 	zone := r.Timezone
-	if t := e.ledger.State().Reading().Task(c.Tenant, r.TaskID); zone == "" && t != nil && t.Zone != nil {
+	if zone == "" {
 		// Default to the task's current time zone, because extending the task's expiry requires
 		// that zone's UTC offsets for the additional period.
-		zone = t.Zone.Name
+		if t := e.currentState(ctx).Reading().Task(c.Tenant, r.TaskID); t != nil && t.Zone != nil {
+			zone = t.Zone.Name
+		}
 	}
 	location, refusal := loadLocation(zone)
 	if refusal != nil {
