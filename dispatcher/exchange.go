@@ -23,6 +23,8 @@ type Exchange struct {
 	// If true, Partial holds a complete message that must not be classified by the contract's
 	// rules.
 	isWhole bool
+	// retryAfter is the delay that the service requested in Answer.
+	retryAfter time.Duration
 }
 
 // unsentExchange returns an exchange for a request that is known not to have been sent.
@@ -69,8 +71,9 @@ func (s exchangeShot) exchange(ctx context.Context, deadline time.Time) Exchange
 	}
 	verdict, matched := s.send.Contract.Classify(*x.Answer, s.send.input())
 	x.Result = Judge(verdict, matched, x.Result.Evidence, events.ReasonClassified)
+	x.retryAfter = verdict.RetryAfter(*x.Answer, x.Result.Evidence.At.Time())
 	if x.Result.Retry {
-		x.Result.RetryAfterMS = x.Answer.RetryAfter(x.Result.Evidence.At.Time()).Milliseconds()
+		x.Result.RetryAfterMS = x.retryAfter.Milliseconds()
 	}
 	return x
 }

@@ -38,7 +38,7 @@ type dispatchTask struct {
 	principal events.Principal
 	route     route
 	slots     int
-	paced     bool          // true if the operation version sets `rate` or `on_unreachable: wait`
+	paced     bool          // see [operation.Contract.HonorsRetryAfter]
 	interval  time.Duration // minimum time between sends; zero if there is no rate limit
 }
 

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/interpreter"
 
 	"github.com/effectd/effectd/events"
@@ -60,6 +61,8 @@ type Verdict struct {
 	Incomplete string
 	// NeedsPayload is true if a rule that may match reads a payload that has been shredded.
 	NeedsPayload bool
+
+	retryAfter ref.Val // the value of the rule's `retry_after`, or nil
 }
 
 func (r Response) isSuccess() bool { return r.Status >= 200 && r.Status < 300 }
@@ -174,9 +177,9 @@ func (r *rule) extract(v *scope, scrubber func(limit int) *Scrubber) (Verdict, b
 	out := Verdict{Rule: r.name, Outcome: r.outcome, Means: r.means, NotFound: r.notFound, Retry: r.retry}
 	named := extractedValues{}
 	if r.providerRef != nil {
-		ref, err := r.providerRef.eval(v)
+		value, err := r.providerRef.eval(v)
 		if err == nil {
-			out.ProviderRef, err = toProviderRef(ref, scrub)
+			out.ProviderRef, err = toProviderRef(value, scrub)
 		}
 		if err != nil {
 			return Verdict{Nameless: r.name, Lacks: "provider_ref does not evaluate to a valid provider reference"}, false
@@ -216,6 +219,9 @@ func (r *rule) extract(v *scope, scrubber func(limit int) *Scrubber) (Verdict, b
 	}
 	if r.result != nil && !v.Shredded {
 		out.Result, out.ResultError = r.evaluateResult(v, scrubber)
+	}
+	if r.retryAfter != nil {
+		out.retryAfter, _ = r.retryAfter.eval(v) // a delay that cannot be computed is no delay
 	}
 	return out, true
 }

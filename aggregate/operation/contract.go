@@ -113,6 +113,7 @@ type Contract struct {
 	warnings      []Doubt
 
 	guarantees []events.Guarantee
+	paced      bool // see [Contract.HonorsRetryAfter]
 	decimals   bool // the schema uses the type "number"; see [Contract.newScope]
 	contents   bool // the schema uses `format`, `contentEncoding` or `contentMediaType`
 	// If this contract is a copy of a cached contract, `original` points to the cached contract,

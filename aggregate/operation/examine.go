@@ -309,6 +309,9 @@ func (r *rule) expressionsByKey() map[string]*program {
 	if r.result != nil {
 		out["result"] = r.result
 	}
+	if r.retryAfter != nil {
+		out["retry_after"] = r.retryAfter
+	}
 	for _, t := range r.cost {
 		out["cost."+string(t.unit)] = t.program
 	}

@@ -133,13 +133,17 @@ func (l *exprCompiler) compile(source string, s varSet, results ...types.Kind) (
 		l.sampled = append(l.sampled, source)
 	}
 	result := checked.OutputType()
-	if p.convert = l.format >= 3; p.convert {
+	wantsTime := slices.Contains(results, types.TimestampKind)
+	if p.convert = l.format >= 3 && !wantsTime; p.convert {
 		result = plainType(result)
 		for _, t := range checked.NativeRep().TypeMap() {
 			p.convertDeep = p.convertDeep || plainType(t) != t
 		}
 	}
 	if kind := result.Kind(); kind != types.DynKind && !slices.Contains(results, kind) {
+		if wantsTime {
+			return nil, fmt.Errorf(`CEL: the result has type %s, but must be a duration or a timestamp, such as duration("30s")`, result)
+		}
 		return nil, fmt.Errorf("CEL: the result has type %s, which cannot be used here", checked.OutputType())
 	}
 	options := []cel.ProgramOption{cel.CostLimit(maxEvalCost), cel.MemoryLimit(maxEvalMemory),

@@ -2,9 +2,12 @@ package operation
 
 import (
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"cel.dev/cel-go/common/types"
 )
 
 // A Rate limits an operation to Count sends per period. The zero Rate means no limit.
@@ -55,10 +58,13 @@ func (c *compiler) parsePacing(out *Contract, s section) {
 		c.errorf(n, "\"wait\" requires the http or mcp adapter, because no other adapter connects to the service before the "+
 			"effect is claimed")
 	}
+	out.paced = out.Rate.Count > 0 || out.WaitsIfUnreachable ||
+		slices.ContainsFunc(out.allRules(), func(r rule) bool { return r.retryAfter != nil })
 }
 
-// HonorsRetryAfter reports whether a Retry-After header delays the operation's subsequent sends.
-func (c *Contract) HonorsRetryAfter() bool { return c.Rate.Count > 0 || c.WaitsIfUnreachable }
+// HonorsRetryAfter reports whether the operation is paced, so that a Retry-After header delays its
+// subsequent sends on all nodes.
+func (c *Contract) HonorsRetryAfter() bool { return c.paced }
 
 // MaxRetryAfter is the longest delay that a service can request with a Retry-After header.
 const MaxRetryAfter = 10 * time.Minute
@@ -82,6 +88,24 @@ func (r Response) RetryAfter(now time.Time) time.Duration {
 	if !ok {
 		return 0
 	}
+	return r.delayUntil(until, now)
+}
+
+// RetryAfter returns the longer of the delays that the rule's `retry_after` and the response's
+// Retry-After header request, capped at [MaxRetryAfter]. The verdict must be the one for r.
+func (v Verdict) RetryAfter(r Response, now time.Time) time.Duration {
+	var delay time.Duration
+	switch after := v.retryAfter.(type) {
+	case types.Duration:
+		delay = min(after.Duration, MaxRetryAfter)
+	case types.Timestamp:
+		delay = r.delayUntil(after.Time, now)
+	}
+	return max(delay, r.RetryAfter(now))
+}
+
+// delayUntil returns the capped delay until a time on the service's clock.
+func (r Response) delayUntil(until, now time.Time) time.Duration {
 	if date, ok := parseHTTPDate(r.Headers["date"]); ok {
 		now = date
 	}

@@ -23,6 +23,10 @@ func (c *compiler) parseReadOnly(out *Contract, s section) {
 	if out.Kind == KindFile {
 		c.errorf(n, "an operation that uses the file adapter cannot be read-only, because the adapter always writes a file")
 	}
+	// A registered contract keeps loading. POST is allowed, because many searches use it.
+	if c.proposed && out.send != nil && slices.Contains([]string{"PUT", "PATCH", "DELETE"}, out.send.method) {
+		c.errorf(n, "a %s request changes the service, so the operation cannot be read-only; remove \"read_only\"", out.send.method)
+	}
 	if slices.ContainsFunc(out.allRules(), func(r rule) bool { return r.retry }) {
 		c.warn(n, "\"retry: true\" has no effect, because a read-only effect cannot be retried", "remove the setting, and submit a new read instead")
 	}

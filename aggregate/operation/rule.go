@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"cel.dev/cel-go/common/types"
+
 	"github.com/effectd/effectd/events"
 )
 
@@ -17,6 +19,7 @@ type rule struct {
 	means       events.Means
 	notFound    bool
 	retry       bool
+	retryAfter  *program // nil if the rule does not set `retry_after`
 	result      *program // nil if the rule does not set `result`
 	providerRef *program // nil if the rule does not set `provider_ref`
 	cost        []costTerm
@@ -43,7 +46,7 @@ func (c *compiler) parseRules(n *node, l *exprCompiler, set ruleKind) []rule {
 
 func (c *compiler) parseRule(n *node, name string, l *exprCompiler, set ruleKind) rule {
 	keys := c.withFormat3Keys(c.withFormat2Keys([]string{"when", "outcome", "means", "provider_ref", "cost"}, "audit", "cleanup"), "retry", "result")
-	vars := ruleVars
+	keys, vars := c.withFormat4Keys(keys, "retry_after"), ruleVars
 	if set == ruleQuery {
 		keys, vars = append(keys, "not_found"), vars|queryVars
 	}
@@ -56,7 +59,7 @@ func (c *compiler) parseRule(n *node, name string, l *exprCompiler, set ruleKind
 		out.notFound = c.parseBoolValue(s.get("not_found"))
 	}
 	if out.notFound {
-		for _, key := range []string{"outcome", "means", "provider_ref", "cost", "audit", "cleanup", "retry", "result"} {
+		for _, key := range []string{"outcome", "means", "provider_ref", "cost", "audit", "cleanup", "retry", "retry_after", "result"} {
 			if extra := s.get(key); extra != nil {
 				c.errorf(extra, "a not_found rule does not determine an outcome, so it cannot set %q", key)
 			}
@@ -84,6 +87,10 @@ func (c *compiler) parseRule(n *node, name string, l *exprCompiler, set ruleKind
 	out.retry = c.parseBoolValue(s.get("retry"))
 	if out.retry && out.outcome != events.OutcomeNoEffect && out.outcome != "" {
 		c.errorf(s.get("retry"), "requires \"outcome: no_effect\", because only an effect that provably did not happen can be retried")
+	}
+	out.retryAfter = c.compileExpression(s.get("retry_after"), l, vars, types.DurationKind, types.TimestampKind)
+	if after := s.get("retry_after"); after != nil && !out.retry {
+		c.errorf(after, "this setting requires \"retry: true\"")
 	}
 	out.result = c.compileExpression(s.get("result"), l, vars, jsonKinds...)
 	c.parseRuleRequirements(&out, s, l, vars)
