@@ -54,4 +54,7 @@
 //	A17 Evidence that differs from earlier evidence is recorded, and the effect is not
 //	    collected until an operator has closed the contradiction. Only a completion or a
 //	    signed correction lowers a cost. (Since log format 4.)
+//	A18 An effect is prepared only if it meets its operation's conditions. Once an effect
+//	    that it relies on is contradicted or corrected, it is not prepared, permitted,
+//	    admitted, claimed or resubmitted. (Since log format 4.)
 package aggregate

@@ -44,6 +44,7 @@ type Effect struct {
 	KeyState             keyState             `json:"key_state,omitzero"`
 	StepEnded            *wire.StepEnded      `json:"step_ended,omitzero"`
 	HasUnapplied         bool                 `json:"has_unapplied,omitzero"` // see [Unapplied]
+	ReliesOn             []reliance           `json:"relies_on,omitempty"`
 
 	// PreparedIn is the log position of the effect's Prepared event. It is zero in log formats 1
 	// and 2.
@@ -276,7 +277,9 @@ type Causal struct {
 	Free      bool                 `json:"free,omitzero"`
 	// ReleasedKey is the business key that a collected effect had released after it was sent.
 	ReleasedKey string `json:"released_key,omitzero"`
-	changed     uint64
+	// Revised means that a collected effect had been contradicted or corrected.
+	Revised bool `json:"revised,omitzero"`
+	changed uint64
 }
 
 // causalRecord builds the [Causal] record for an effect that has not been collected.

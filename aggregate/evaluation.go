@@ -106,7 +106,8 @@ func (c Prepare) validate(contract *operation.Contract) *wire.Error {
 	return wire.FieldError(wire.InputSchemaViolation, "payload", err.Error())
 }
 
-// computeTerms computes the resource, the business key and the cost bound of a valid payload.
+// computeTerms checks the conditions for a valid payload, and computes its resource, business key
+// and cost bound.
 func (c Prepare) computeTerms(contract, keyed *operation.Contract, references events.References) *contractTerms {
 	if x := c.cachedEvaluation(contract); x != nil && x.terms != nil && x.keyed == keyed && equalReferences(x.references, references) {
 		return x.terms
@@ -114,6 +115,10 @@ func (c Prepare) computeTerms(contract, keyed *operation.Contract, references ev
 	payload := c.Payload
 	if len(references) > 0 {
 		payload = payload.WithReferences(references)
+	}
+	// The owner's message explains more than a missing value does, so the conditions come first.
+	if err := contract.CheckConditions(payload); err != nil {
+		return &contractTerms{refusal: wire.NewError(wire.ConditionUnmet, err.Error())}
 	}
 	if err := contract.CheckReferences(payload); err != nil {
 		return &contractTerms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", err.Error())}
@@ -135,7 +140,8 @@ func (c Prepare) computeTerms(contract, keyed *operation.Contract, references ev
 
 func equalReferences(a, b events.References) bool {
 	return maps.EqualFunc(a, b, func(x, y events.Reference) bool {
-		return x.EffectID == y.EffectID && x.ProviderRef == y.ProviderRef && bytes.Equal(x.Result, y.Result)
+		return x.EffectID == y.EffectID && x.ProviderRef == y.ProviderRef && bytes.Equal(x.Result, y.Result) &&
+			x.Operation == y.Operation && x.Resource == y.Resource && x.Outcome == y.Outcome && maps.Equal(x.Cost, y.Cost)
 	})
 }
 

@@ -150,7 +150,7 @@ func (s *State) updateRun(ev *events.Event, pos events.Position, p events.Princi
 
 func (s *State) applyPrepared(ev *events.Event, pos events.Position, d events.Prepared, size int) {
 	e := &Effect{ID: ev.EffectID, Tenant: ev.Tenant, Principal: d.Context.Principal, State: wire.StatePrepared, Prepared: &d,
-		CreatedAt: ev.Time, UpdatedAt: ev.Time, Position: pos}
+		ReliesOn: s.reliances(&d.Binding), CreatedAt: ev.Time, UpdatedAt: ev.Time, Position: pos}
 	if s.Format() >= 3 {
 		op := s.contract(&d.Binding)
 		e.PreparedIn, e.ExpectsResult = pos, op != nil && op.Contract.HasResult()
@@ -222,6 +222,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		e.Corrections, e.ContradictionsClosed = append(slices.Clone(e.Corrections), Correction{Corrected: d, At: ev.Time}), len(e.Contradicted)
 		s.spend(e.Tenant, e.TaskID(), d.Charged, d.Charged)
 		s.release(e.Tenant, e.TaskID(), d.Released)
+		s.noteRevision()
 	case events.Corroborated:
 		e.Corroborated = &d
 	case events.StepEnded:
@@ -233,6 +234,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 	case events.Contradicted:
 		e.Contradicted = append(slices.Clone(e.Contradicted), d)
 		s.spend(e.Tenant, e.TaskID(), d.Cost, d.Cost)
+		s.noteRevision()
 	case events.AdmissionRefused:
 		e.applyAdmissionRefused(d, ev.Time)
 	case events.Spooled:
@@ -375,6 +377,7 @@ func (s *State) collect(ids []events.EffectID) {
 		}
 		if s.Format() >= 4 {
 			c.Contradicted, c.Operation, c.Free = left.Disputed, e.Operation(), e.Settled != nil && e.failedWithoutCost()
+			c.Revised = e.isRevised()
 			if e.MayHaveBeenSent() && e.releasesKey() {
 				c.ReleasedKey = e.BusinessKey()
 			}

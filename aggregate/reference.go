@@ -1,6 +1,9 @@
 package aggregate
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -8,36 +11,108 @@ import (
 
 // resolveReferences resolves the effects that the payload refers to, and returns the values that
 // the contract reads from them. It fails if such an effect was collected or is not visible to the
-// caller. A retry reuses the values of the previous attempt.
+// caller, or if the contract relies on it and it was revised. A retry reuses the values of the
+// previous attempt.
 func (t *draft) resolveReferences(c Prepare, contract *operation.Contract) (events.References, *wire.Error) {
 	if c.previous != nil {
+		if t.s.reliesOnRevised(c.previous) {
+			return nil, RefusalError(events.ReasonConditionUnmet)
+		}
 		return c.previous.Prepared.Binding.References, nil
 	}
 	var all events.References
+	relies := contract.ReliesOnReferences()
 	for _, r := range contract.References(contract.Exposed(c.Payload)) {
 		named := t.s.Effect(r.Effect)
 		if !t.s.MaySee(c.Caller, named) {
 			return nil, wire.FieldError(wire.UnknownEffect, "payload/"+r.Field, "the value does not refer to one of your "+
 				"effects, or that effect has been garbage-collected")
 		}
-		if !contract.ReadsReferences() {
+		if relies && named.isRevised() {
+			return nil, wire.FieldError(wire.ConditionUnmet, "payload/"+r.Field, "the value refers to an effect that has been "+
+				"contradicted or corrected, so the operation cannot rely on it")
+		}
+		if !relies && !contract.ReadsReferences() {
 			continue
-		}
-		value := events.Reference{EffectID: named.ID}
-		readsProviderRef, readsResult := contract.ReadsReference(r.Field)
-		if readsProviderRef {
-			value.ProviderRef = named.ProviderRef()
-		}
-		if readsResult && named.Settled != nil {
-			// This is nil if the result is stored encrypted.
-			value.Result = named.resultEvidence().Result
 		}
 		if all == nil {
 			all = events.References{}
 		}
-		all[r.Field] = value
+		all[r.Field] = contract.BoundValues(r.Field, named.referenceValues())
 	}
 	return all, nil
+}
+
+// referenceValues returns every value that a contract can read from e.
+func (e *Effect) referenceValues() events.Reference {
+	r := events.Reference{EffectID: e.ID, Operation: e.Operation(), Resource: e.Prepared.Binding.Resource}
+	if e.Settled == nil {
+		return r
+	}
+	// The result is nil if it is stored encrypted.
+	r.ProviderRef, r.Result, r.Cost = e.ProviderRef(), e.resultEvidence().Result, events.Amounts{}
+	if !e.Accepted() {
+		r.Outcome = e.finalOutcome()
+	}
+	for unit := range e.Prepared.Binding.MaxCost {
+		r.Cost[unit] = 0
+	}
+	for unit, amount := range e.currentCost() {
+		if amount != 0 {
+			r.Cost[unit] = amount
+		}
+	}
+	return r
+}
+
+// isRevised reports whether the effect has been contradicted or corrected. That never ends.
+func (e *Effect) isRevised() bool { return len(e.Contradicted)+len(e.Corrections) > 0 }
+
+// A reliance identifies an effect whose values another effect relies on. The run and causal ID lead
+// to the [Causal] record, which outlives the effect.
+type reliance struct {
+	CausalID events.CausalID `json:"causal_id"`
+	EffectID events.EffectID `json:"effect_id"`
+	RunID    events.RunID    `json:"run_id"`
+}
+
+// reliances returns the effects that a newly prepared effect relies on. A retry inherits them,
+// because they may have been collected since the first attempt.
+func (s *State) reliances(b *events.Binding) (all []reliance) {
+	if op := s.contract(b); len(b.References) == 0 || op == nil || !op.Contract.ReliesOnReferences() {
+		return nil
+	}
+	if b.Retry != nil {
+		if previous := s.Effect(b.Retry.Previous); previous != nil {
+			return previous.ReliesOn
+		}
+	}
+	for _, field := range slices.Sorted(maps.Keys(b.References)) {
+		if named := s.Effect(b.References[field].EffectID); named != nil {
+			all = append(all, reliance{named.Prepared.Context.CausalID, named.ID, named.Prepared.Context.RunID})
+		}
+	}
+	return all
+}
+
+// reliesOnRevised reports whether e relies on an effect that has been contradicted or corrected.
+// Collecting that effect does not change the result.
+func (s *State) reliesOnRevised(e *Effect) bool {
+	return slices.ContainsFunc(e.ReliesOn, func(on reliance) bool {
+		if named := s.Effect(on.EffectID); named != nil {
+			return named.isRevised()
+		}
+		c := s.Causal(e.Tenant, on.RunID, on.CausalID)
+		return c != nil && c.Revised
+	})
+}
+
+// noteRevision makes the sweep recheck the open effects, if any of them can rely on an effect that
+// has just been revised.
+func (s *State) noteRevision() {
+	if slices.ContainsFunc(s.Operations(), func(o *Operation) bool { return o.Contract.ReliesOnReferences() }) {
+		s.head.Retractions++
+	}
 }
 
 // referencedViews returns views of the effects that the payload of e refers to.

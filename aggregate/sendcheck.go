@@ -139,8 +139,8 @@ func (s *State) lapseReason(e *Effect, at events.Instant) events.Reason {
 	return s.closeReason(e, at)
 }
 
-// closeReason returns the reason why the effect's task, operation or run no longer authorizes the
-// effect, or "" if all three still do. It ignores the effect's own expiry.
+// closeReason returns the reason why the effect's task, operation, run or references no longer
+// authorize the effect, or "" if they all still do. It ignores the effect's own expiry.
 func (s *State) closeReason(e *Effect, at events.Instant) events.Reason {
 	chain := s.taskWithAncestors(e.Tenant, e.TaskID())
 	if len(chain) == 0 || !chain[0].Holds(e.Actor()) || wasHolderRemovedAfter(chain, e.Actor(), e.PreparedIn) {
@@ -154,6 +154,9 @@ func (s *State) closeReason(e *Effect, at events.Instant) events.Reason {
 	}
 	if run := s.Run(e.Tenant, e.Prepared.Context.RunID); run != nil && run.Cancelled {
 		return events.ReasonRunCancelled
+	}
+	if s.reliesOnRevised(e) {
+		return events.ReasonConditionUnmet
 	}
 	return ""
 }

@@ -96,6 +96,14 @@ type Reference struct {
 	EffectID    EffectID `json:"effect_id"`
 	ProviderRef string   `json:"provider_ref,omitzero"`
 	Result      Raw      `json:"result,omitzero"`
+
+	// The remaining fields were added in log format 4.
+	Operation OperationName `json:"operation,omitzero"`
+	Resource  string        `json:"resource,omitzero"`
+	// Cost is the charged cost of a settled effect, and includes each unit of its maximum cost.
+	Cost Amounts `json:"cost,omitempty"`
+	// Outcome is the final outcome. It is absent while a job is only accepted.
+	Outcome Outcome `json:"outcome,omitzero"`
 }
 
 // OnPermit specifies what happens to an effect once its permit is issued.
@@ -238,6 +246,10 @@ const ReasonDuplicate Reason = "duplicate_effect"
 // ReasonKeyOutdated means that an unclaimed effect was terminated because its operation's business
 // key was declared or changed after the effect was prepared. Added in log format 4.
 const ReasonKeyOutdated Reason = "business_key_outdated"
+
+// ReasonConditionUnmet means that an unclaimed effect was terminated because it relies on an effect
+// that has been contradicted or corrected. Added in log format 4.
+const ReasonConditionUnmet Reason = "condition_unmet"
 
 // ReasonRunFinished is reported only to executors. It means that the effect's run has finished.
 const ReasonRunFinished Reason = "run_finished"

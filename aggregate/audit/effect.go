@@ -46,6 +46,9 @@ type effectRecord struct {
 	// TaskExpires is the expiry time that the task had when the effect was prepared.
 	TaskExpires events.Instant `json:"task_expires,omitzero"`
 
+	// ReliesOn lists the referenced effects whose contradiction or correction stops this effect.
+	ReliesOn []referencedEffect `json:"relies_on,omitempty"`
+
 	Approvals []approval `json:"approvals,omitempty"`
 
 	Admitted bool               `json:"admitted,omitzero"`
@@ -245,10 +248,12 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		e.Incomplete = true
 	case events.Contradicted:
 		a.checkContradicted(ev, e, d)
+		a.markRevised(e)
 	case events.Corroborated:
 		a.checkCorroborated(e, d)
 	case events.Corrected:
 		a.checkCorrected(ev, e, d)
+		a.markRevised(e)
 	case events.Retained:
 		a.checkRetained(e, d)
 	case events.StepEnded:
@@ -335,8 +340,8 @@ func (a *Audit) lapseReason(e *effectRecord) events.Reason {
 	return a.authorizationEndReason(e)
 }
 
-// authorizationEndReason returns the reason why the effect's task, operation or run no longer
-// authorizes the effect, or "" if all three still do. It ignores the effect's own expiry.
+// authorizationEndReason returns the reason why the effect's task, operation, run or references no
+// longer authorize the effect, or "" if they all still do. It ignores the effect's own expiry.
 func (a *Audit) authorizationEndReason(e *effectRecord) events.Reason {
 	b := &e.Prepared.Binding
 	_, tasks := a.books.taskWithAncestors(e.Tenant, b.TaskID)
@@ -356,6 +361,8 @@ func (a *Audit) authorizationEndReason(e *effectRecord) events.Reason {
 		return events.ReasonOperationRetired
 	case r != nil && r.Cancelled:
 		return events.ReasonRunCancelled
+	case a.reliesOnRevised(e):
+		return events.ReasonConditionUnmet
 	}
 	return ""
 }

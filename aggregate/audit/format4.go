@@ -31,6 +31,9 @@ func describeFormat4Feature(data events.Data) string {
 		what, used = "the event type "+string(d.Type()), true
 	case events.Prepared:
 		what, used = "a token in an effect's context", d.Context.Auth.TokenID != "" || d.Context.Auth.Source == events.AuthToken
+		if hasFormat4Values(d.Binding.References) {
+			return "a reference with an operation, a resource, a cost or an outcome"
+		}
 	case events.Permitted:
 		what, used = "an override that lists holders or approvers", isFormat4Lifts(d.Permit.Authorization.Lifts)
 	case events.Approved:

@@ -97,6 +97,7 @@ func TestFormat3EntryCannotUseFormat4(t *testing.T) {
 		"step ended":   events.StepEnded{},
 		"token":        events.Prepared{Context: events.Context{Auth: events.Auth{TokenID: "0123456789abcdef"}}},
 		"holders":      events.Permitted{Permit: events.Permit{Authorization: events.Authorization{Lifts: &events.Lifts{Holders: []events.EffectID{"x"}}}}},
+		"reference":    events.Prepared{Binding: events.Binding{References: events.References{"charge": {Outcome: events.OutcomeSucceeded}}}},
 		"outdated key": events.Refused{Reason: events.ReasonKeyOutdated},
 		"stated cost":  events.Settled{StatedCost: cents(0)},
 		"released":     events.Completed{Released: cents(1)},

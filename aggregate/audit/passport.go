@@ -134,6 +134,7 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 			a.head.Format = 1
 		}
 		a.checkBindingDigests(ev, &d, &s)
+		a.checkReferencedIDs(&d)
 		a.head.Format = events.NewestLogFormat // the log may have been upgraded since
 		return &effectRecord{ID: ev.EffectID, Tenant: ev.Tenant, Prepared: d, Since: ev.Time}
 	}

@@ -189,7 +189,7 @@ func (a *Audit) checkEndReason(ev *events.Event, e *effectRecord, reason events.
 		ok = ev.Actor == events.SystemActor && a.isKeyOutdated(e)
 	case events.ReasonUnsendable:
 		ok = ev.Actor == events.SystemActor && e.Admitted
-	case events.ReasonExpired, events.ReasonTaskClosed, events.ReasonOperationRetired, events.ReasonRunCancelled:
+	case events.ReasonExpired, events.ReasonTaskClosed, events.ReasonOperationRetired, events.ReasonRunCancelled, events.ReasonConditionUnmet:
 		ok = ev.Actor == events.SystemActor && a.lapseReason(e) == reason || reason == events.ReasonExpired && a.lapseReason(e) != ""
 	}
 	a.check(ruleTransitions, ok, ReasonUnfounded, "the effect ended with the reason "+string(reason)+", but the log does not support that reason")

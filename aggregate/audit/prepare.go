@@ -136,6 +136,7 @@ func (a *Audit) checkContract(e *effectRecord) {
 		e.fields = c.Exposed(payload)
 	}
 	a.checkReferences(e, c)
+	a.check(ruleContracts, !a.reliesOnRevised(e), ContractMismatch, "the effect relies on an effect that has been contradicted or corrected")
 	if !a.check(ruleContracts, protected == (e.Prepared.PayloadRef != "") && other == nil,
 		ContractMismatch, "the payload is not stored as the contract specifies") {
 		return
@@ -146,6 +147,7 @@ func (a *Audit) checkContract(e *effectRecord) {
 	if len(b.References) > 0 {
 		payload = payload.WithReferences(b.References)
 	}
+	a.check(ruleContracts, c.CheckConditions(payload) == nil, ContractMismatch, "the effect does not meet the contract's conditions")
 	a.checkBusinessKey(e, c, payload)
 	// The resource depends only on exposed fields, so it can be checked even if the payload is
 	// protected.

@@ -70,7 +70,7 @@ func (a *Audit) checkRetry(e *effectRecord) {
 	require(!previous.Retried, "the previous attempt has already been retried")
 	require(!a.isStepContradicted(previous), "new evidence contradicts the recorded outcome of an earlier attempt of this step")
 	require(previous.Gaps == a.head.Gaps, "the step cannot be retried, because it began before a gap in the ledger's history")
-	previous.Retried = true
+	previous.Retried, e.ReliesOn = true, previous.ReliesOn
 
 	before := &previous.Prepared
 	want := events.Retry{FirstEffectID: previous.ID, FirstCausalID: before.Context.CausalID, Number: 1}

@@ -17,6 +17,8 @@ type run struct {
 	// Contradicted is the set of steps in which an attempt was contradicted. Each step is
 	// identified by the effect ID of its first attempt.
 	Contradicted map[events.EffectID]bool `json:"contradicted,omitempty"`
+	// Revised is the set of effects that were contradicted or corrected.
+	Revised map[events.EffectID]bool `json:"revised,omitempty"`
 }
 
 func (r *run) isIdle() bool { return len(r.Open) == 0 }

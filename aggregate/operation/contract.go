@@ -105,6 +105,7 @@ type Contract struct {
 	cost          []costTerm         // sorted by unit
 	send          *request           // set only for the `http` adapter
 	file          *fileAdapterConfig // set only for the `file` adapter
+	conditions    []condition
 	outcomes      []rule
 	resubmitRules []rule
 	referenceUses []referenceUse
@@ -283,6 +284,7 @@ func (c *compiler) compile(source []byte) (*Contract, error) {
 func (c *compiler) parseContract(root *node) *Contract {
 	keys := c.withFormat2Keys([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
 		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")
+	keys = c.withFormat4Keys(keys, "conditions")
 	s := c.parseSection(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response", "webhook")...)
 	c.parseIntValue(s.get("format"), 1, 1, 1) // validate the file format version, which must be 1
 	out := &Contract{
@@ -314,6 +316,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 	l := &exprCompiler{secrets: out.Secrets, refs: out.refs, proposed: c.proposed, format: c.format}
 	out.resource = c.compileTargetTemplate(s.requireField("resource"), l, payloadVars, out.Exposes, selectSegmentEscaper)
 	out.Unique = c.parseUniqueSection(s.get("unique"), l, out.Exposes)
+	out.conditions = c.parseConditions(s.get("conditions"), l, out.Exposes)
 	c.parseCostSection(out, s.get("cost"), l)
 	c.parseRequirements(out, s)
 	c.parseAdapter(out, s, l)

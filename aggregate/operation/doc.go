@@ -46,4 +46,6 @@
 //	O15 Validating a payload takes a bounded number of steps. The number of steps depends
 //	    only on the schema and the payload, and so does the decision to reject a payload
 //	    as too complex.
+//	O16 A condition reads only exposed fields and the references in the binding, so the log
+//	    alone decides it. A condition that cannot be evaluated is unmet.
 package operation

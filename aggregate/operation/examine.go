@@ -64,6 +64,7 @@ func Examine(c *Contract) Examination {
 		x.checkResourceKeyAndCost(s)
 		x.checkRequests(s)
 	}
+	x.checkConditions(samples)
 	x.checkRules("outcomes", c.outcomes, samples)
 	x.checkAmbiguousStatuses(samples[0])
 	x.checkNotFoundAfterProxyRetry(samples[0])
@@ -372,14 +373,21 @@ func (x *examiner) sampleScope(s sample, a Response) *scope {
 	return x.newResponseScope(a, x.sampleInput(s))
 }
 
-// withSampleReferences returns p with a sample provider reference and a sample result for each
-// effect that p refers to. Each sample result contains all of the fields used by the contract's
-// expressions.
+// withSampleReferences returns p with sample values for each effect that p refers to. Each sample
+// result and cost contains all of the fields used by the contract's expressions.
 func (c *Contract) withSampleReferences(p Payload) Payload {
 	values := events.References{}
 	for _, r := range c.References(c.Exposed(p)) {
-		result := newReadSet(c.sampled...).sampleValue(int64(20), "references", r.Field, "result")
-		values[r.Field] = events.Reference{EffectID: r.Effect, ProviderRef: "ref-0", Result: events.CanonicalOf(result)}
+		reads := newReadSet(c.sampled...)
+		value := func(filler any, member string) any { return reads.sampleValue(filler, "references", r.Field, member) }
+		name, _ := value("earlier", "operation").(string)
+		units, _ := value(int64(20), "cost").(map[string]any)
+		cost := events.Amounts{"units": 20}
+		for unit := range units {
+			cost[events.Unit(unit)] = 20
+		}
+		values[r.Field] = events.Reference{EffectID: r.Effect, ProviderRef: "ref-0", Result: events.CanonicalOf(value(int64(20), "result")),
+			Operation: events.OperationName(name), Resource: "resource-0", Cost: cost, Outcome: events.OutcomeSucceeded}
 	}
 	return p.WithReferences(values)
 }

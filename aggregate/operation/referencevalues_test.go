@@ -50,7 +50,7 @@ func TestExpressionsCanReadReferencedEffects(t *testing.T) {
 			t.Errorf("without %s: %v", lacks, err)
 		}
 	}
-	assertCompileError(t, strings.Replace(refundContract, "result.amount", "cost.amount", 1), "9 cost.cents: a reference must have the form references.MEMBER")
+	assertCompileError(t, strings.Replace(refundContract, "result.amount", "price.amount", 1), "9 cost.cents: a reference must have the form references.MEMBER")
 	if _, got := examineSource(t, strings.Replace(refundContract, `.?currency.orValue("usd")`, ".currency", 1)); got != "" {
 		t.Errorf("operation check: %s", got)
 	}

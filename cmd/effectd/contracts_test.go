@@ -126,8 +126,9 @@ func TestContractsSurviveChaos(t *testing.T) {
 			server := httptest.NewServer(service)
 			defer server.Close()
 			text := regexp.MustCompile(`https://[a-z]+\.example`).ReplaceAllString(contractText(t, name), server.URL)
-			// Remove the reference to the original charge, because the temporary ledger does not
-			// contain a charge to refund.
+			// Remove the reference to the original charge and the conditions on it, because the
+			// temporary ledger does not contain a charge to refund.
+			text = regexp.MustCompile(`(?m)^conditions:\n(  .*\n)+`).ReplaceAllString(text, "")
 			text = strings.NewReplacer("required: [charge,", "required: [", "references.charge.provider_ref", `"ch_1"`).Replace(text)
 			dir := t.TempDir()
 			for _, secret := range []string{"PAYMENTS_KEY", "MAIL_KEY", "FACILITATOR_KEY", "STORAGE_KEY"} {

@@ -193,6 +193,8 @@ var adviceByCode = map[wire.Code]string{
 	wire.ExposureExceeded: "resolve the task's outstanding effects first: effectd list --state unknown",
 	wire.CostUnbounded: "the operation's cost expression does not evaluate to a valid amount for this payload; fix the " +
 		"expression or the payload",
+	wire.ConditionUnmet: "nothing was sent for this request; check the payload and the effects that it refers to (effectd get EFFECT); a " +
+		"corrected request can use the same --step",
 	wire.CapacityExhausted: "to find out which limit was reached, run effectd ledger status, then effectd ledger usage",
 	wire.QuotaExceeded:     "wait for some of this user's open effects to finish; to list them, run: effectd list",
 	wire.CommitUnknown:     "retry the same command with the same --run-id and --step; retrying never causes the effect to happen twice",
@@ -222,7 +224,7 @@ var adviceByCode = map[wire.Code]string{
 // rather than a fault in the request. The next step is then the ledger's advice for the effect.
 var effectStateCodes = map[wire.Code]bool{
 	wire.Expired: true, wire.TaskClosed: true, wire.Revoked: true, wire.RunCancelled: true, wire.RunFinished: true, wire.OperationRetired: true,
-	wire.DuplicateEffect: true, wire.TooLate: true,
+	wire.DuplicateEffect: true, wire.TooLate: true, wire.ConditionUnmet: true,
 }
 
 // adviceForRefusal returns the next step for a refusal. If the refusal includes an effect, the

@@ -40,6 +40,8 @@ func TestOperationRender(t *testing.T) {
 	if !strings.HasSuffix(request.Body, "payment_intent=pi_7") || request.Headers["Content-Type"] != "application/x-www-form-urlencoded" {
 		t.Errorf("%+v", request)
 	}
+	effectd(t, append(args, "--references", `{"payment":{"provider_ref":"pi_7","cost":{"usd_cents":4}}}`)...).want(t, 1).
+		wantStderr(t, "condition_unmet", "A refund cannot be larger than its payment.")
 	effectd(t, "operation", "render", file, "--payload", `{"amount":5}`).want(t, 1).wantStderr(t, "--payload", "payment")
 	effectd(t, "operation", "render", "contracts/s3-delete.yaml", "--payload", `{"key":"a"}`).want(t, 0).wantStdout(t, "If-Match: PRECONDITION")
 	effectd(t, "operation", "render", "contracts/s3-delete.yaml", "--payload", `{"key":"a/../b"}`).want(t, 1)

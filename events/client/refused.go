@@ -24,6 +24,8 @@ var adviceByCode = map[wire.Code]string{
 	wire.RecordTooLarge:       "reduce the size of the payload and retry the same step",
 	wire.CostUnbounded: "the operation's cost expression cannot be evaluated for this payload; correct the payload or the " +
 		"expression, then retry the same step",
+	wire.ConditionUnmet: "the request does not meet a condition that the operation's owner has set; if the payload is wrong, correct it and " +
+		"retry the same step. Do not perform the action in another way",
 
 	wire.PreconditionRequired:    "read the current state of the resource, pass it as the precondition, and retry the same step",
 	wire.PreconditionUnsupported: "the operation does not support preconditions; retry the same step without one",

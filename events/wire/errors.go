@@ -45,6 +45,7 @@ const (
 	ExposureExceeded          Code = "exposure_exceeded"
 	LimitExceeded             Code = "limit_exceeded"
 	CostUnbounded             Code = "cost_unbounded"
+	ConditionUnmet            Code = "condition_unmet"
 	ReconciliationUnsupported Code = "reconciliation_unsupported"
 	CapacityExhausted         Code = "capacity_exhausted"
 	QuotaExceeded             Code = "quota_exceeded"
@@ -81,7 +82,7 @@ var statusByCode = map[Code]int{
 	Expired: 410, TaskClosed: 410, Revoked: 410, RunCancelled: 410, OperationRetired: 410, IdempotencyWindowExpired: 410,
 	RecordTooLarge:       413,
 	PreconditionRequired: 428,
-	BudgetExceeded:       422, ExposureExceeded: 422, LimitExceeded: 422, CostUnbounded: 422, ReconciliationUnsupported: 422,
+	BudgetExceeded:       422, ExposureExceeded: 422, LimitExceeded: 422, CostUnbounded: 422, ConditionUnmet: 422, ReconciliationUnsupported: 422,
 	CapacityExhausted: 429, QuotaExceeded: 429,
 	Unsupported:   501,
 	CommitUnknown: 503, LedgerUnavailable: 503, LedgerUntrusted: 503, ClockUntrusted: 503, NotDispatching: 503, Paused: 503,

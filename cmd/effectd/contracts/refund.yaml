@@ -13,6 +13,12 @@ input:
     amount: {type: integer, minimum: 1, description: In cents.}
 resource: charge/${references.charge.provider_ref}
 exposes: [charge, amount]
+# These do not limit the sum of several refunds. If you rename card-payment, change its name here.
+conditions:
+  - when: references.charge.operation == "card-payment" && references.charge.outcome == "succeeded"
+    message: Only a successful payment can be refunded.
+  - when: payload.amount <= references.charge.cost.usd_cents
+    message: A refund cannot be larger than its payment.
 cost: {usd_cents: payload.amount}
 timeout: 30s
 adapter:

@@ -18,6 +18,12 @@ input:
     amount: {type: integer, minimum: 1, maximum: 99999999, description: In cents.}
 resource: payment/${references.payment.provider_ref}
 exposes: [payment, amount]
+# These do not limit the sum of several refunds. If you rename stripe-payment, change its name here.
+conditions:
+  - when: references.payment.operation == "stripe-payment" && references.payment.outcome == "succeeded"
+    message: Only a successful payment can be refunded.
+  - when: payload.amount <= references.payment.cost.usd_cents
+    message: A refund cannot be larger than its payment.
 cost: {usd_cents: payload.amount}
 timeout: 80s
 on_unreachable: wait

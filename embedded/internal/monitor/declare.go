@@ -34,6 +34,9 @@ func (m *Monitor) initCounters(s *aggregate.State) {
 			m.settled.WithLabelValues(name, string(events.OutcomeNoEffect), string(events.ReasonDuplicate))
 			m.settled.WithLabelValues(name, string(events.OutcomeNoEffect), string(events.ReasonKeyOutdated))
 		}
+		if o.Contract.ReliesOnReferences() {
+			m.settled.WithLabelValues(name, string(events.OutcomeNoEffect), string(events.ReasonConditionUnmet))
+		}
 		if o.Contract.Webhook != nil {
 			for _, result := range webhook.Results() {
 				m.webhooks.WithLabelValues(name, string(result))

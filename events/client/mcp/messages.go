@@ -228,6 +228,8 @@ func adviceForCode(c wire.Code) string {
 	switch c {
 	case wire.InputSchemaViolation, wire.InvalidPayload, wire.InvalidRequest, wire.CostUnbounded, wire.RecordTooLarge:
 		return "Correct the reported problem, and call the tool again with the same step."
+	case wire.ConditionUnmet:
+		return "The owner allows this action only under conditions, and you must not work around them with another tool. If the payload is wrong, correct it and call the tool again with the same step. Otherwise, tell your user."
 	case wire.BudgetExceeded:
 		return "Call the budget tool to see how much is left. Splitting the action into more steps or using another tool does not help, because all steps and tools share the same budget. " + adviceTellUser + " An operator can raise the budget with effectd task amend." + adviceRetrySameStepLater
 	case wire.LimitExceeded:

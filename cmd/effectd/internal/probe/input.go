@@ -27,6 +27,9 @@ func NewInput(c *operation.Contract, raw events.Raw, references events.Reference
 		return in, err
 	}
 	in.Payload = payload.WithReferences(references)
+	if err := c.CheckKnownConditions(in.Payload); err != nil {
+		return in, fmt.Errorf("a ledger would refuse this payload and these --references with condition_unmet: %w", err)
+	}
 	if c.CheckReferences(in.Payload) != nil {
 		// Do not return the error from CheckReferences. That error claims that the referenced
 		// effect does not have the value, which we cannot know without a ledger.
@@ -46,12 +49,12 @@ func formatReferencesExample(c *operation.Contract) string {
 	var fields []string
 	for _, field := range c.ReferenceFields() {
 		var members []string
-		providerRef, result := c.ReadsReference(field)
-		if providerRef {
-			members = append(members, `"provider_ref": "…"`)
-		}
-		if result {
-			members = append(members, `"result": …`)
+		for _, name := range c.RequiredValues(field) {
+			placeholder := `"…"`
+			if name == "result" || name == "cost" {
+				placeholder = "…"
+			}
+			members = append(members, fmt.Sprintf("%q: %s", name, placeholder))
 		}
 		if members != nil {
 			fields = append(fields, fmt.Sprintf("%q: {%s}", field, strings.Join(members, ", ")))

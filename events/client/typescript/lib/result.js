@@ -19,6 +19,8 @@ const next = {
   undecided: "retry the same step later. An earlier request for this step may still have taken effect",
   paused: "this request had no effect; retry the same step after an operator has lifted the pause",
   correct: "fix the problem described in the error message and retry the same step",
+  unmet:
+    "the request does not meet a condition that the operation's owner has set; if the payload is wrong, correct it and retry the same step. Do not perform the action in another way",
   look: "check the outcomes of this run's effects first, and use another run or step only for actions that have not been submitted before",
 };
 
@@ -76,6 +78,7 @@ export function refusedBy({ code, message, field, limit, retry_after_ms, effect 
   // After a binding mismatch, the effect and its advice belong to a different request.
   if (!effect || code === "binding_mismatch") {
     if (code === "paused") return refused(true, next.paused);
+    if (code === "condition_unmet") return refused(true, next.unmet);
     if (used.has(code)) return refused(false, next.look);
     return refused(true, beforeLookup.has(code) ? next.undecided : next.correct);
   }

@@ -66,6 +66,9 @@ NEXT: dict[str | None, str] = {
     "record_too_large": "reduce the size of the payload and retry the same step",
     "cost_unbounded": "the operation's cost expression cannot be evaluated for this payload; "
     "correct the payload or the expression and retry the same step",
+    "condition_unmet": "the request does not meet a condition that the operation's owner has set; "
+    "if the payload is wrong, correct it and retry the same step. Do not perform the action in "
+    "another way",
     "precondition_required": "read the current state of the resource, pass it as the "
     "precondition, and retry the same step",
     "precondition_unsupported": "the operation does not support preconditions; retry the same "

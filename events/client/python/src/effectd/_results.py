@@ -187,6 +187,10 @@ _REFUSALS = {
         "operation_retired",
         "the operation's business key was declared or changed after the effect was prepared",
     ),
+    "condition_unmet": (
+        "condition_unmet",
+        "an effect that the payload refers to has been contradicted or corrected",
+    ),
     "contradicted": (
         "revoked",
         "new evidence shows that an earlier attempt of the step may have taken effect",

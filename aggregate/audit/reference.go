@@ -1,0 +1,120 @@
+package audit
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+)
+
+// checkReferences checks a payload's references to other effects. The referenced effects must
+// belong to the same producer, and the binding must contain exactly the values that the contract
+// reads from them.
+//
+// A retry reuses the references of the previous attempt, so [Audit.checkRetry] checks it instead.
+func (a *Audit) checkReferences(e *effectRecord, c *contract) {
+	b := &e.Prepared.Binding
+	if b.Retry != nil {
+		return
+	}
+	want := events.References{}
+	for _, r := range c.References(e.exposedFields(c)) {
+		named := a.effects.get(string(r.Effect))
+		if !a.check(ruleContracts, named != nil && named.actor() == e.actor(), ContractMismatch, "payload."+r.Field+" does not refer to an effect of the same producer") {
+			continue
+		}
+		if c.ReadsReferences() || c.ReliesOnReferences() {
+			want[r.Field] = c.BoundValues(r.Field, named.referenceValues())
+		}
+		if c.ReliesOnReferences() {
+			e.ReliesOn = append(e.ReliesOn, referencedEffect{named.ID, named.Prepared.Context.RunID})
+		}
+	}
+	if len(want)+len(b.References) == 0 {
+		return
+	}
+	a.check(ruleContracts, events.DigestOf(want) == events.DigestOf(b.References), ContractMismatch, "the binding's references do "+
+		"not match the effects that the payload refers to")
+}
+
+// referenceValues returns every value that a contract can read from e at this point of the log.
+func (e *effectRecord) referenceValues() events.Reference {
+	b := &e.Prepared.Binding
+	r := events.Reference{EffectID: e.ID, Operation: b.Operation, Resource: b.Resource}
+	if e.Settled == nil {
+		return r
+	}
+	r.ProviderRef, r.Result = cmp.Or(e.Settled.ProviderRef, e.Corroborated), e.Settled.Evidence.Result
+	if d := e.Completed; d != nil {
+		r.ProviderRef = cmp.Or(r.ProviderRef, d.ProviderRef)
+		if len(d.Evidence.Result) > 0 {
+			r.Result = d.Evidence.Result
+		}
+	}
+	if outcome, _ := e.finalOutcome(); outcome != events.OutcomeUnknown {
+		r.Outcome = outcome
+	}
+	r.Cost = zeroAmounts(b.MaxCost)
+	for unit, amount := range e.Charged {
+		if unit != aggregate.UnitEffects && amount != 0 {
+			r.Cost[unit] = amount
+		}
+	}
+	return r
+}
+
+// A referencedEffect identifies an effect and its run, whose record outlives the effect's.
+type referencedEffect struct {
+	ID  events.EffectID `json:"id"`
+	Run events.RunID    `json:"run"`
+}
+
+// markRevised records that e was contradicted or corrected.
+func (a *Audit) markRevised(e *effectRecord) {
+	if r := a.lookupRun(e); r != nil {
+		if r.Revised == nil {
+			r.Revised = map[events.EffectID]bool{}
+		}
+		r.Revised[e.ID] = true
+	}
+}
+
+// reliesOnRevised reports whether e relies on an effect that was contradicted or corrected.
+func (a *Audit) reliesOnRevised(e *effectRecord) bool {
+	return slices.ContainsFunc(e.ReliesOn, func(on referencedEffect) bool {
+		r := a.runs.get(runKey(e.Tenant, on.Run))
+		return r != nil && r.Revised[on.ID]
+	})
+}
+
+// checkReferencedIDs checks that each of a binding's references is to the effect that the payload
+// names. It needs neither the contract nor the other effects, which a passport does not have.
+func (a *Audit) checkReferencedIDs(d *events.Prepared) {
+	if len(d.Binding.References) == 0 {
+		return
+	}
+	kept := d.Payload
+	if d.PayloadRef != "" {
+		kept = d.Exposed
+	}
+	var fields map[string]any
+	err := json.Unmarshal(kept, &fields)
+	for _, field := range slices.Sorted(maps.Keys(d.Binding.References)) {
+		a.check(ruleDigests, err == nil && fields[field] == string(d.Binding.References[field].EffectID), DigestMismatch,
+			"the binding has a reference to an effect that the payload does not name")
+	}
+}
+
+// hasFormat4Values reports whether any reference has a member that log format 4 added.
+func hasFormat4Values(all events.References) bool {
+	for _, r := range all {
+		if r.Operation != "" || r.Resource != "" || r.Outcome != "" || len(r.Cost) > 0 {
+			return true
+		}
+	}
+	return false
+}
