@@ -50,6 +50,30 @@ func (e *Effect) admitErrorView(shown wire.State) *wire.AdmitError {
 	return e.AdmitError
 }
 
+// forecastRefusal returns the reason why an effect that is waiting for approval would not be
+// admitted if it were approved now, or nil.
+func (s *State) forecastRefusal(e *Effect, at events.Instant) *wire.AdmitError {
+	view := func(refusal *wire.Error) *wire.AdmitError {
+		return &wire.AdmitError{Code: refusal.Code, Message: prefixField(refusal.Field, refusal.Message)}
+	}
+	if !s.allowsDuplicates(e) && len(s.otherHolders(e, at)) > 0 {
+		return view(RefusalError(events.ReasonDuplicate))
+	}
+	if refusal := pausedError(s.PauseOf(e)); refusal != nil {
+		return view(refusal)
+	}
+	chain := s.taskWithAncestors(e.Tenant, e.TaskID())
+	if _, refusal := (&draft{s: s}).reserve(e, chain); refusal != nil {
+		return view(refusal)
+	}
+	for _, x := range s.findLimitViolations(e, chain, at) {
+		if !x.IsSoft() || !s.canRequestApproval(e) {
+			return view(x.toError(at))
+		}
+	}
+	return nil
+}
+
 // prefixField prefixes an error message with the name of the request field that caused the error.
 func prefixField(field, message string) string {
 	if field == "" {

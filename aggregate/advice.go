@@ -15,12 +15,16 @@ type standing struct {
 	free      bool // nothing is charged
 	retryable bool
 	collected bool
+	// correctable is set if the producer may request a corrected call of an unknown effect.
+	correctable bool
 }
 
 // advice implements the table in specification section 6. The first case that fits applies.
 func (st *standing) advice() wire.Advice {
 	outcome := st.finalOutcome()
 	switch {
+	case st.correctable && !st.inDoubt:
+		return wire.AdviceCheckFirst
 	case st.State == wire.StateUnknown, st.inDoubt, outcome == events.OutcomePartial, outcome == events.OutcomeFailed && !st.free:
 		return wire.AdviceAskOperator
 	case st.Accepted:
@@ -43,7 +47,7 @@ func (st *standing) advice() wire.Advice {
 // standingOf returns the standing of a live effect. `attempts` is its step, and may be nil if the
 // effect is the step's only attempt and cannot be retried.
 func (s *State) standingOf(e *Effect, attempts step, at events.Instant) standing {
-	st := standing{Ending: e.status()}
+	st := standing{Ending: e.status(), correctable: s.allowsCorrectedCall(e)}
 	switch {
 	case e.Refused != nil:
 		st.reason = e.Refused.Reason

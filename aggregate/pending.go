@@ -32,10 +32,10 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 		Approvals: approverNames(votes.approvals), Needed: votes.approvalsNeeded(), Quorums: votes.progress(), Signed: votes.isWaitingForOthers(approver),
 		References: s.referencedViews(e, contract, at), Preview: e.Prepared.Preview, Previewed: e.Prepared.Previewed,
 		BusinessKey: e.BusinessKey(), Duplicate: s.pendingDuplicate(c, e, at), Lifts: approval.Lifts, Limits: s.describeExceededLimits(e, at),
-		Budget: s.budgetChange(e), ExpiresAt: e.ExpiresAt(),
+		Earlier: s.earlierCalls(c, e), Budget: s.budgetChange(e), ExpiresAt: e.ExpiresAt(),
 		Statement:     approval.Text(),
 		DenyStatement: s.buildApprovalStatement(e, policy.DecisionDeny, c.Actor(), at).Text()}
-	reasons := slices.DeleteFunc([]string{describeDuplicate(p), formatExceededLimits(p), s.approvalReason(producer, contract, seen)}, func(r string) bool { return r == "" })
+	reasons := slices.DeleteFunc([]string{describeDuplicate(p), formatExceededLimits(p), describeEarlierCalls(p), s.approvalReason(producer, contract, seen)}, func(r string) bool { return r == "" })
 	p.Reason = cmp.Or(strings.Join(reasons, "; "), "the current policy allows this effect without approval")
 	return p
 }

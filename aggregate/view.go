@@ -65,6 +65,9 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	s.addPauseToView(e, v)
 	s.addAdvice(e, v, at)
 	v.AdmitError = e.admitErrorView(v.State)
+	if v.State == wire.StatePrepared {
+		v.BlockedBy = s.forecastRefusal(e, at)
+	}
 	v.Permit = newPermitView(e, v)
 	s.addApprovalsToView(e, v.Permit, at)
 	return v
@@ -191,6 +194,9 @@ func (s *State) OperationView(o *Operation) wire.Operation {
 		if u.Approval {
 			v.Unique.Duplicate = "approval"
 		}
+	}
+	if w := o.Contract.Wrapped; w != nil {
+		v.Wrapped = &wire.Wrapped{Server: w.Server, Tool: o.Contract.MCP.Tool}
 	}
 	if until := s.Recognized(o.Contract); until != Never {
 		v.Until = until

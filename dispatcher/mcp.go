@@ -38,6 +38,9 @@ func (m MCP) Render(s Send) (Shot, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.isolate(events.ActorOf(s.Context.Tenant, s.Context.Principal))
+	// Listing the tools often takes a server longer than the read itself.
+	c.server.ReusesToolList = s.Contract.Wrapped != nil && s.Contract.ReadOnly
 	prepare := func(ctx context.Context, deadline time.Time) error {
 		if c.prepare(ctx, deadline); c.session != nil {
 			// the server is reachable, even though its tool may no longer match the contract
@@ -51,15 +54,21 @@ func (m MCP) Render(s Send) (Shot, error) {
 // Tools lists the tools of a contract's server without calling any of them. It connects to the
 // server exactly as a send would.
 func (m MCP) Tools(ctx context.Context, contract *operation.Contract, in operation.Input, deadline time.Time) ([]mcpcall.Tool, error) {
+	l, err := m.Inspect(ctx, contract, in, deadline)
+	return l.Tools, err
+}
+
+// Inspect is like [MCP.Tools], but also returns what the server reports about itself.
+func (m MCP) Inspect(ctx context.Context, contract *operation.Contract, in operation.Input, deadline time.Time) (mcpcall.Listing, error) {
 	c, err := m.newToolCall(contract, in)
 	if err != nil {
-		return nil, err
+		return mcpcall.Listing{}, err
 	}
 	defer c.close()
 	if c.prepare(ctx, deadline); c.session == nil {
-		return nil, c.failure
+		return mcpcall.Listing{}, c.failure
 	}
-	return c.session.Tools, nil
+	return c.session.Listing(), nil
 }
 
 // A toolCall is an MCP tool call that has been rendered from a contract. It is sent at most once.
@@ -108,6 +117,14 @@ func (m MCP) newToolCall(contract *operation.Contract, in operation.Input) (*too
 		ID:         fmt.Sprintf("%q %q %q %q", p.Command, p.Dir, slices.Sorted(slices.Values(p.Env)), slices.Sorted(slices.Values(secretNames))),
 		Credential: string(events.DigestBytes(fmt.Appendf(nil, "%q", slices.Sorted(slices.Values(rendered.SecretEnv)))))}
 	return c, nil
+}
+
+// isolate gives the user a process or session of their own, because a server keeps state between
+// calls, such as a browser's open page. Wrapped servers with equal settings are separate too.
+func (c *toolCall) isolate(user events.Actor) {
+	wrapped := cmp.Or(c.contract.Wrapped, &operation.Wrapped{})
+	c.server.ID = fmt.Sprintf("%q %q %s", user, wrapped.Server, c.server.ID)
+	c.server.Operation = fmt.Sprintf("%q %s", user, c.server.Operation)
 }
 
 // identifyHTTPServer returns a string that identifies an HTTP server's settings. It does not depend

@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"os"
+	"sync/atomic"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
@@ -20,6 +21,8 @@ type announcer struct {
 	// not serve the console.
 	consoleURL      string // the URL that users open
 	localConsoleURL string // the URL to use from this machine
+	// servedConsoleURL holds consoleURL for requests, which may arrive before it is set.
+	servedConsoleURL atomic.Pointer[string]
 
 	apiURL string // empty if the HTTP API is not served
 }

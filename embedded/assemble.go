@@ -192,7 +192,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	writes, serveResponse := commands.Serve(), reader.ServeResponse(reads[wire.EffectGet])
 	for _, handlers := range []map[wire.Verb]endpoint.Serve{reads, writes} {
 		for verb, serve := range handlers {
-			handlers[verb] = chain(serve, n.held.annotate, reader.OpenResults)
+			handlers[verb] = chain(serve, n.held.annotate, n.addApprovalURL, reader.OpenResults)
 		}
 	}
 	reads[wire.LedgerStatus] = n.withFindings(reads[wire.LedgerStatus])

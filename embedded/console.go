@@ -97,6 +97,7 @@ func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 	}
 	n.announcer.localConsoleURL = at.String()
 	n.announcer.consoleURL = cmp.Or(n.dir.config.Console.URL, n.announcer.localConsoleURL)
+	n.announcer.servedConsoleURL.Store(&n.announcer.consoleURL)
 	if left := usersWithForeignPasskeys(n.store.projection.State(), n.announcer.consoleURL); len(left) > 0 {
 		n.logger.Warn("some users cannot sign with their passkeys, because the passkeys were registered at a different "+
 			"console address; invite those users again, or set console.url in effectd.yaml to the previous address", "address", n.announcer.consoleURL, "users", left)

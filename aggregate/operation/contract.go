@@ -96,6 +96,7 @@ type Contract struct {
 	Preview      *Preview
 	Webhook      *Webhook
 	Unique       *Unique
+	Wrapped      *Wrapped
 
 	schema        *jsonschema.Schema
 	graph         *schemaGraph
@@ -284,7 +285,7 @@ func (c *compiler) compile(source []byte) (*Contract, error) {
 func (c *compiler) parseContract(root *node) *Contract {
 	keys := c.withFormat2Keys([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
 		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")
-	keys = c.withFormat4Keys(keys, "conditions")
+	keys = c.withFormat4Keys(keys, "conditions", "wrapped")
 	s := c.parseSection(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response", "webhook")...)
 	c.parseIntValue(s.get("format"), 1, 1, 1) // validate the file format version, which must be 1
 	out := &Contract{
@@ -328,6 +329,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 	c.parsePacing(out, s)
 	c.parseReadOnly(out, s)
 	c.parseResponseRetention(out, s)
+	c.parseWrappedSection(out, s.get("wrapped"))
 	c.checkRootKeyNames(s.get("secrets"))
 	c.warnAboutUnusedSecrets(out, s.get("secrets"))
 	out.referenceUses, out.secretUses, out.warnings = l.referenceUses, c.secretUses, c.warnings

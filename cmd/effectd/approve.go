@@ -234,6 +234,9 @@ func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time
 	}
 	printPreview(p, x.Preview, x.Previewed, now)
 	p.field("reason", x.Reason)
+	for _, call := range x.Earlier {
+		p.field("earlier call", string(call.Operation)+" "+display.Fields(call.Exposed)+", "+formatTime(call.At, now))
+	}
 	p.field("approvals", describeApprovals(x.Approvals, x.Needed, x.Quorums))
 	p.field("maximum cost", formatAmounts(s.MaxCost))
 	if s.Decision == policy.DecisionApprove { // the budget is irrelevant to a denial

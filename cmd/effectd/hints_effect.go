@@ -95,6 +95,10 @@ func adviceHint(x *wire.Effect) string {
 		}
 	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown:
 		hint = strings.ReplaceAll(recoveryOptions{query: true, resubmit: x.Resubmittable}.hint(), "EFFECT", id)
+	case advice == wire.AdviceCheckFirst:
+		hint += "; an operator can record what happened: effectd settle " + id
+	case advice == wire.AdviceWait && x.BlockedBy != nil:
+		hint = "an approval alone would not send the effect now (" + x.BlockedBy.Message + "); to see its state, run: effectd get " + id
 	case advice == wire.AdviceWait:
 		hint = "wait for the effect's outcome: effectd get " + id + " --wait terminal"
 	case advice == wire.AdviceRepeat && x.AdmitError != nil:

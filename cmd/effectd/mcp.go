@@ -18,7 +18,8 @@ type mcpCmd struct {
 	target
 	Task    string      `required:"" short:"t" placeholder:"ID" help:"Task to charge the agent's effects to."`
 	RunID   string      `name:"run-id" placeholder:"ID" help:"Run that the effects belong to. If several agents share a task, give each agent its own run. The default is mcp-USER-TASK, which lets the server continue the same run after a restart."`
-	Profile mcp.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Which operations to expose. \"strict\" exposes an operation only if its contract provides a way to resolve an unknown outcome. \"ordinary\" exposes every operation and lists the guarantees that each one lacks (default: ${default})."`
+	Profile mcp.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Which operations to expose. \"strict\" exposes an operation only if its contract provides a way to resolve an unknown outcome. \"ordinary\" exposes every operation (default: ${default})."`
+	Server  string      `placeholder:"NAME" help:"Expose only the tools of this wrapped MCP server, with their own names, arguments and results. This implies --profile ordinary, and adds -NAME to the default run."`
 	httpFlags
 	Verbose bool `short:"v" help:"Enable debug logging."`
 }
@@ -48,10 +49,12 @@ func (c *mcpCmd) Run(e *env) error {
 		level = slog.LevelDebug
 	}
 	run := events.RunID(c.RunID)
-	if run == "" {
+	if run == "" && c.Server != "" {
+		run = mcp.WrappedRunOf(who.Principal, events.TaskID(c.Task), c.Server)
+	} else if run == "" {
 		run = mcp.RunOf(who.Principal, events.TaskID(c.Task))
 	}
-	server, err := mcp.New(mcp.Config{Client: ledger, Task: events.TaskID(c.Task), Run: run, Profile: c.Profile, Version: embedded.Version,
+	server, err := mcp.New(mcp.Config{Client: ledger, Task: events.TaskID(c.Task), Run: run, Profile: c.Profile, Wrapped: c.Server, Version: embedded.Version,
 		Logger: slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: level}))})
 	if err != nil {
 		return clierr.Usage(err.Error(), "effectd mcp --help")

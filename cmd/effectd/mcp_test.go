@@ -173,7 +173,7 @@ func TestAgentReceivesEveryKindOfToolResult(t *testing.T) {
 			t.Fatal(names)
 		}
 		charge := list.Tools[slices.IndexFunc(list.Tools, func(tool *sdk.Tool) bool { return tool.Name == "charge" })]
-		for _, want := range []string{"Charge a card account.", "usd_cents payload.amount", "Remaining budget: usd_cents 2000"} {
+		for _, want := range []string{"Charge a card account.", "usd_cents payload.amount"} {
 			if !strings.Contains(charge.Description, want) {
 				t.Errorf("the description lacks %q: %s", want, charge.Description)
 			}
@@ -194,7 +194,7 @@ func TestAgentReceivesEveryKindOfToolResult(t *testing.T) {
 		if first.isError || first.State != wire.StateSettled || first.Outcome != events.OutcomeSucceeded || first.Repeat || first.Step != "pay-anna" || first.Reference == "" || first.Cost["usd_cents"] != 300 {
 			t.Errorf("%+v", first)
 		}
-		first.wantText(t, "succeeded", first.Reference, "usd_cents 300")
+		first.wantText(t, "succeeded", first.Reference, "usd_cents 300", "Remaining budget: usd_cents 1700")
 	})
 	t.Run("repeated step", func(t *testing.T) {
 		if again := a.pay(t, "pay-anna", "anna", 300); again.EffectID != first.EffectID || !again.Repeat || again.isError {

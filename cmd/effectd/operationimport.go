@@ -29,6 +29,7 @@ type operationImportCmd struct {
 	Out        string        `required:"" placeholder:"DIR" help:"Directory to write the operation files to. Existing files are never overwritten."`
 	Only       []string      `placeholder:"NAME" help:"Import only these tools or endpoints."`
 	ReadOnly   []string      `placeholder:"NAME" help:"Mark these tools or endpoints as read-only."`
+	ErrorsFail []string      `placeholder:"NAME" help:"Record an error from these MCP tools as the outcome \"failed\" instead of leaving it unknown. Use this only for a tool that changes nothing when it returns an error."`
 	Prefix     string        `placeholder:"TEXT" help:"Prefix to add to each operation name."`
 	Secret     []string      `placeholder:"NAME" help:"Names of the secrets that the service requires. They are passed as environment variables with --mcp-command, as a bearer token with --mcp-url, and as API credentials with --openapi."`
 	BaseURL    string        `name:"base-url" placeholder:"URL" help:"Base URL of the API. Overrides the servers in the OpenAPI document."`
@@ -72,9 +73,12 @@ func (c *operationImportCmd) Run(e *env) error {
 		return err
 	}
 	chosen, err := importer.Select(all, c.Only, c.ReadOnly)
+	if err == nil {
+		err = importer.MarkErrorsFail(all, c.ErrorsFail)
+	}
 	if err != nil {
 		return clierr.Usage(err.Error()+"; nothing was written", "to see all available names, run the import into an empty "+
-			"directory without --only or --read-only")
+			"directory without --only, --read-only or --errors-fail")
 	}
 	if err := atomicfile.MkdirAll(c.Out, 0o700); err != nil {
 		return err
@@ -112,6 +116,8 @@ func (c *operationImportCmd) check() error {
 	switch {
 	case len(slices.DeleteFunc([]string{c.MCPCommand, c.MCPURL, c.OpenAPI}, func(s string) bool { return s == "" })) != 1:
 		return clierr.Usage("specify exactly one of --mcp-command, --mcp-url and --openapi", help)
+	case len(c.ErrorsFail) > 0 && c.OpenAPI != "":
+		return clierr.Usage("--errors-fail applies only to MCP tools", "add outcome rules for the API's errors to the imported files")
 	case c.BaseURL != "" && c.OpenAPI == "":
 		return clierr.Usage("--base-url applies only to --openapi", help)
 	case c.BaseURL != "" && !strings.HasPrefix(c.BaseURL, "http://") && !strings.HasPrefix(c.BaseURL, "https://"):
@@ -160,12 +166,12 @@ func (c *operationImportCmd) loadCandidates(e *env) (all []*importer.Candidate, 
 				"or pass --secrets DIR")
 		}
 	}
-	tools, err := importer.ListTools(e.ctx, server, secrets, c.Timeout)
+	listing, err := importer.Inspect(e.ctx, server, secrets, c.Timeout)
 	if err != nil {
 		return nil, clierr.Hint(errors.New(sanitize(err.Error())), "check the command or URL; note that the server receives only the "+
 			"credentials listed with --secret and the environment variables set in the command")
 	}
-	return importer.FromTools(server, tools, c.Prefix)
+	return importer.FromTools(server, listing.Tools, c.Prefix)
 }
 
 // writeNewFile creates a file that contains text, and never overwrites an existing file. If the

@@ -20,6 +20,8 @@ type Server struct {
 	// servers that only older versions need (invariant P6).
 	Operation string
 	Version   int64
+	// ReusesToolList lets a session start from a recent list of tools (invariant P5).
+	ReusesToolList bool
 
 	Command []string // Command[0] must be an absolute path
 	Dir     string   // working directory; defaults to the root directory
@@ -59,11 +61,14 @@ type operationServer struct {
 type serverConn struct {
 	credential string
 	lastID     atomic.Int64
-	ready      chan struct{} // closed once the handshake has set the next four fields
+	ready      chan struct{} // closed once the handshake has set the next five fields
 	err        error
 	process    *process // nil if the server is accessed over HTTP
 	version    string
 	sessionID  string
+	greeting   []byte // the result of the handshake
+
+	toolList atomic.Pointer[toolList] // the most recent list of a stdio server; may be nil
 
 	// refusesListener is set if the server has no event stream of its own, and delaysListener if it
 	// does not confirm in time that the stream is open.

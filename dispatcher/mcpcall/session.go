@@ -34,6 +34,8 @@ type Tool struct {
 		ReadOnlyHint any `json:"readOnlyHint"`
 	} `json:"annotations"`
 	Execution jsontext.Value `json:"execution"`
+	// Definition is the tool's whole entry in the list. Only [Session.Listing] sets it.
+	Definition jsontext.Value `json:"-"`
 }
 
 // RequiresTask reports whether the server runs the tool only as an MCP task, which [Session.Call]
@@ -57,9 +59,10 @@ func (t Tool) SchemaSHA256() events.Digest {
 type Session struct {
 	Tools []Tool // the server's tools at the time the session was opened
 
-	pool   *Pool
-	server Server
-	link   *serverConn
+	pool      *Pool
+	server    Server
+	link      *serverConn
+	toolPages [][]byte // the results that Tools was decoded from
 }
 
 // Close ends the session, but leaves the server running. Call it exactly once.
@@ -148,7 +151,7 @@ func (s *Session) handshake(ctx context.Context, deadline time.Time) error {
 	case !slices.Contains(handshakeVersions, result.ProtocolVersion):
 		return fmt.Errorf("initialize: the server's protocol version %.20q is not supported", result.ProtocolVersion)
 	}
-	s.link.version = result.ProtocolVersion
+	s.link.version, s.link.greeting = result.ProtocolVersion, a.Body
 	if a := s.send(ctx, request{Method: "notifications/initialized"}, nil, deadline); a.Sent != Answered {
 		return errors.New("notifications/initialized: " + a.Detail)
 	}
@@ -161,12 +164,16 @@ func (s *Session) probeStatelessSupport(ctx context.Context, deadline time.Time)
 		SupportedVersions []string `json:"supportedVersions"`
 	}
 	s.link.version = statelessVersion
-	_, err := s.query(ctx, "server/discover", object{}, &result, deadline)
+	a, err := s.query(ctx, "server/discover", object{}, &result, deadline)
+	s.link.greeting = a.Body
 	return err == nil && slices.Contains(result.SupportedVersions, statelessVersion)
 }
 
 func (s *Session) listTools(ctx context.Context, deadline time.Time) error {
-	params, size := object{}, 0
+	if s.reuseToolList() {
+		return nil
+	}
+	params, size, list := object{}, 0, s.beginToolList()
 	for range maxToolPages {
 		var page struct {
 			Tools      []Tool `json:"tools"`
@@ -179,7 +186,12 @@ func (s *Session) listTools(ctx context.Context, deadline time.Time) error {
 		if size += len(a.Body); size > maxMessageBytes {
 			break
 		}
-		if s.Tools = append(s.Tools, page.Tools...); page.NextCursor == "" {
+		s.Tools, s.toolPages = append(s.Tools, page.Tools...), append(s.toolPages, a.Body)
+		if page.NextCursor == "" {
+			if list != nil {
+				list.tools = s.Tools
+				s.link.toolList.Store(list)
+			}
 			return nil
 		}
 		params = object{"cursor": page.NextCursor}

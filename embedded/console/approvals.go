@@ -21,18 +21,26 @@ type approval struct {
 	DuplicateFields []fieldRow     // the fields of Pending.Duplicate
 	Holders         []*wire.Effect // see [userRequest.keyHolders]; set only on the signing page
 	Denied          *wire.Effect   // an earlier denial of the same payload
+	EarlierCalls    []earlierCall  // one for each of Pending.Earlier
 	// Shortfall explains why the effect would not be admitted. See
 	// [userRequest.forecastShortfalls].
 	Shortfall string
 	IsBarred  bool // the ledger would refuse the approval itself, so the effect would not be sent later
 }
 
-// PolicyReason returns the reason why approval is required, omitting any details about duplicates
-// and limits. Pages show those details separately, with amounts formatted as currency.
+// An earlierCall is a call that an approval may be meant to correct.
+type earlierCall struct {
+	wire.EarlierCall
+	Fields []fieldRow
+}
+
+// PolicyReason returns the reason why approval is required, omitting any details about duplicates,
+// earlier calls and limits. Pages show those details separately, with amounts formatted as currency.
 func (a *approval) PolicyReason() string {
 	p := a.Pending
 	return strings.Join(slices.DeleteFunc(strings.Split(p.Reason, "; "), func(part string) bool {
 		return p.Duplicate != nil && strings.Contains(part, string(p.Duplicate.EffectID)) ||
+			slices.ContainsFunc(p.Earlier, func(x wire.EarlierCall) bool { return strings.Contains(part, string(x.EffectID)) }) ||
 			slices.ContainsFunc(p.Limits, func(l wire.LimitStatus) bool { return strings.Contains(part, l.String()) })
 	}), "; ")
 }
@@ -140,6 +148,13 @@ func (v *userRequest) addDetails(all []*approval) {
 		a.Fields, a.Denied = v.payloadRows(a.Effect, a.Pending.Exposed), newest[payload(a.EffectID)]
 		if d := a.Pending.Duplicate; d != nil && d.Effect != nil {
 			a.DuplicateFields = v.payloadRows(d.Effect, d.Exposed)
+		}
+		for _, x := range a.Pending.Earlier {
+			call := earlierCall{EarlierCall: x}
+			if effect, refusal := v.getEffect(x.EffectID); refusal == nil && x.Exposed != nil {
+				call.Fields = v.payloadRows(effect, x.Exposed)
+			}
+			a.EarlierCalls = append(a.EarlierCalls, call)
 		}
 	}
 }

@@ -67,9 +67,15 @@ type Effect struct {
 	// Refusal explains why the policy or an approver refused the effect.
 	Refusal *events.Refusal `json:"refusal,omitzero"`
 	// KeySent is the idempotency key as it is sent to the service, if the contract reformats it.
-	KeySent string         `json:"key_sent,omitzero"`
-	Permit  *Permit        `json:"permit,omitzero"`
-	MaxCost events.Amounts `json:"max_cost,omitempty"`
+	KeySent string  `json:"key_sent,omitzero"`
+	Permit  *Permit `json:"permit,omitzero"`
+	// ApprovalURL is the console's page for an effect that is waiting for approval. It contains no
+	// credential. It is absent in lists, and if the node knows of no console.
+	ApprovalURL string `json:"approval_url,omitzero"`
+	// BlockedBy is the reason why an effect that is waiting for approval would not be admitted if it
+	// were approved now.
+	BlockedBy *AdmitError    `json:"blocked_by,omitzero"`
+	MaxCost   events.Amounts `json:"max_cost,omitempty"`
 	// Require lists the guarantees that the operation's contract must provide. They come from the
 	// request, from the effect's task and from that task's ancestors.
 	Require     []events.Guarantee       `json:"require,omitempty"`
@@ -357,6 +363,18 @@ type Operation struct {
 	// accepting new effects unless the owner explicitly allows them, because the service could then
 	// repeat an effect from the missing history.
 	Until events.Instant `json:"until,omitzero"`
+	// Wrapped is set if the operation is a tool of a wrapped MCP server.
+	Wrapped *Wrapped `json:"wrapped,omitzero"`
+}
+
+// Wrapped describes a tool of a wrapped MCP server.
+type Wrapped struct {
+	Server string `json:"server"`
+	Tool   string `json:"tool"`
+	// Instructions and Definition are those of the contract's `wrapped` section. They are present
+	// only if the request named the server.
+	Instructions string `json:"instructions,omitzero"`
+	Definition   string `json:"definition,omitzero"`
 }
 
 // Unique describes an operation's business key, which identifies duplicate requests.
@@ -386,6 +404,8 @@ type Pending struct {
 	BusinessKey string `json:"business_key,omitzero"`
 	// Duplicate describes the earlier effect that holds the same business key, if there is one.
 	Duplicate *Duplicate `json:"duplicate,omitzero"`
+	// Earlier lists the requester's recent calls that this effect may be meant to correct.
+	Earlier []EarlierCall `json:"earlier,omitempty"`
 	// Lifts lists the controls that would be overridden if the effect were approved. The same list
 	// appears in Statement, so the approver's signature covers it.
 	Lifts *events.Lifts `json:"lifts,omitzero"`
@@ -409,6 +429,16 @@ type Pending struct {
 	// Signed is set if the caller has already approved and the effect is waiting for other
 	// approvers. Such an effect is returned only when requested by ID.
 	Signed bool `json:"signed,omitzero"`
+}
+
+// An EarlierCall is an approved call of an MCP tool that returned an error, and whose advice is
+// [AdviceCheckFirst].
+type EarlierCall struct {
+	EffectID  events.EffectID      `json:"effect_id"`
+	Operation events.OperationName `json:"operation"`
+	At        events.Instant       `json:"at"` // when the error was recorded
+	// Exposed is absent if the approver is not allowed to see the effect.
+	Exposed events.Raw `json:"exposed,omitzero"`
 }
 
 // Duplicate describes the earliest effect that already holds the same business key as a pending

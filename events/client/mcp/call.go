@@ -40,6 +40,9 @@ func (a *toolArgs) parse(arguments []byte) (argErr *wire.Error) {
 // handleToolCall handles a tool call by submitting the effect. It replies with the effect's current
 // state within [AnswerWithin], even if the effect has not finished.
 func (s *Server) handleToolCall(ctx context.Context, r *sdk.CallToolRequest, o catalogEntry) (*sdk.CallToolResult, error) {
+	if s.cfg.Wrapped != "" {
+		return s.handleWrappedCall(ctx, r, o)
+	}
 	ctx, done := s.beginCall(ctx, r, "submitting "+string(o.Name))
 	defer done()
 	known := true
@@ -101,6 +104,12 @@ func (s *Server) reloadOperation(ctx context.Context, o catalogEntry) (now catal
 
 // submit submits the step, or returns its outcome if it was already submitted.
 func (s *Server) submit(ctx context.Context, o events.OperationName, a *toolArgs) Result {
+	answer, err := s.send(ctx, o, a)
+	return s.buildResult(ctx, a.Step, answer, err)
+}
+
+// send submits the step. After a binding mismatch, it also fetches the step's existing effect.
+func (s *Server) send(ctx context.Context, o events.OperationName, a *toolArgs) (client.Result, error) {
 	request := client.Request{Task: string(s.cfg.Task), Run: string(s.cfg.Run), Step: string(a.Step),
 		Operation: string(o), Payload: json.RawMessage(a.Payload), Retry: a.Retry, MaxAttempts: 1, Version: a.version}
 	if len(a.Precondition) > 0 && string(a.Precondition) != "null" {
@@ -113,7 +122,7 @@ func (s *Server) submit(ctx context.Context, o events.OperationName, a *toolArgs
 			answer = r
 		}
 	}
-	return s.buildResult(ctx, a.Step, answer, err)
+	return answer, err
 }
 
 // convertClientResult converts a client result or error into a tool result.

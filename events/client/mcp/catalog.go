@@ -19,7 +19,8 @@ import (
 // profile requires but that the operation does not provide.
 type catalogEntry struct {
 	wire.Operation
-	lacks []string
+	lacks        []string
+	stepArgument string // the name of a wrapped tool's argument for the step
 }
 
 // Names of the read-only tools.
@@ -51,7 +52,7 @@ func buildCatalog(all []wire.Operation) map[string]catalogEntry {
 		name := toolName(o.Name)
 		newest, known := out[name]
 		if !known || newest.Retired && !o.Retired || newest.Retired == o.Retired && newest.Version < o.Version {
-			out[name] = catalogEntry{o, missingGuarantees(&o)}
+			out[name] = catalogEntry{Operation: o, lacks: missingGuarantees(&o)}
 		}
 	}
 	return out
@@ -65,7 +66,7 @@ func (s *Server) isListed(o catalogEntry) bool {
 // refresh updates the tool list from the ledger's operations and notifies sessions of changes.
 func (s *Server) refresh(ctx context.Context) error {
 	turn := s.refreshSeq.Add(1)
-	all, err := s.cfg.Client.Operations(ctx)
+	all, err := s.cfg.Client.WrappedOperations(ctx, s.cfg.Wrapped)
 	if err != nil {
 		return err
 	}
@@ -76,24 +77,29 @@ func (s *Server) refresh(ctx context.Context) error {
 	}
 	s.appliedSeq = turn
 	s.operations = buildCatalog(all.Items)
+	define := newToolDefinition
+	if s.cfg.Wrapped != "" {
+		s.operations, define = indexByWrappedName(s.operations), newWrappedDefinition
+	}
 	for _, o := range all.Items {
 		s.versions[operationVersion{o.Name, o.Version}] = o
 	}
+	for name := range s.listed {
+		if o, there := s.operations[name]; !there || !s.isListed(o) {
+			delete(s.listed, name)
+			s.mcp.RemoveTools(name)
+		}
+	}
+	s.addReadOnlyTools()
 	for name, o := range s.operations {
 		if !s.isListed(o) {
 			continue
 		}
 		if before, there := s.listed[name]; !there || !reflect.DeepEqual(before, o) {
 			s.listed[name] = o
-			s.mcp.AddTool(newToolDefinition(name, o), func(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
+			s.mcp.AddTool(define(name, o), func(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
 				return s.handleToolCall(ctx, r, o)
 			})
-		}
-	}
-	for name := range s.listed {
-		if o, there := s.operations[name]; !there || !s.isListed(o) {
-			delete(s.listed, name)
-			s.mcp.RemoveTools(name)
 		}
 	}
 	return nil
@@ -103,11 +109,9 @@ func (s *Server) refresh(ctx context.Context) error {
 // explain why the operation is unavailable. If it returns an error, the caller must not conclude
 // that the operation does not exist.
 func (s *Server) findUnlistedOperation(ctx context.Context, name string) (o catalogEntry, found bool, err error) {
-	if name == toolBudget || name == toolStatus {
-		return o, false, nil
-	}
 	s.mu.Lock()
 	_, listed := s.listed[name]
+	listed = listed || name == s.own.budget || name == s.own.status
 	s.mu.Unlock()
 	if listed {
 		return o, false, nil
@@ -132,22 +136,22 @@ func newToolDefinition(name string, o catalogEntry) *sdk.Tool {
 	if o.Description == "" {
 		text[0] = "Runs the operation " + string(o.Name) + "."
 	}
-	text = append(text, describeMaxCost(o))
+	if len(o.Units) > 0 {
+		text = append(text, describeMaxCost(o))
+	}
 	if u := o.Unique; u != nil {
 		duplicate := map[string]string{"refuse": "is refused", "approval": "requires a person's approval"}[u.Duplicate]
-		text = append(text, "Each action is identified by the business key "+u.Key+". A second request for the same action "+duplicate+", even if it uses a different step name.")
+		text = append(text, "A second request with the business key "+u.Key+" "+duplicate+", even under another step.")
 	}
 	if len(o.lacks) > 0 {
-		text = append(text, "This operation's contract does not guarantee the following: "+strings.Join(o.lacks, "; ")+". If a response is lost, the outcome may remain unknown.")
+		text = append(text, "If a response is lost, the outcome may remain unknown.")
 	}
 	yes := true
 	hints := &sdk.ToolAnnotations{DestructiveHint: &yes, IdempotentHint: true, OpenWorldHint: &yes}
 	if o.ReadOnly {
-		text = append(text, "This tool is read-only and does not take a \"step\" argument. Each call performs a new read and uses one unit "+
-			"of the \"effects\" budget.")
 		hints = &sdk.ToolAnnotations{ReadOnlyHint: true, OpenWorldHint: &yes}
 	}
-	return &sdk.Tool{Name: name, Description: strings.Join(text, "\n"), InputSchema: inputSchema(&o.Operation), OutputSchema: jsontext.Value(resultSchema),
+	return &sdk.Tool{Name: name, Description: strings.Join(text, "\n"), InputSchema: inputSchema(&o.Operation), OutputSchema: jsontext.Value(briefResultSchema),
 		Annotations: hints}
 }
 
@@ -161,51 +165,7 @@ func describeMaxCost(o catalogEntry) string {
 		}
 		bounds = append(bounds, bound)
 	}
-	switch {
-	case len(bounds) > 0:
-		return "Maximum cost per step: " + strings.Join(bounds, ", ") + "."
-	case o.Supports[string(events.GuaranteeFiniteCost)]:
-		return "Calling this tool costs nothing."
-	}
-	return "The operation's contract does not specify a cost."
-}
-
-// addBudgetsToToolList appends the remaining budget to the description of each operation's tool.
-func (s *Server) addBudgetsToToolList(ctx context.Context, r *sdk.ListToolsResult) *sdk.ListToolsResult {
-	task, err := s.fetchTask(ctx)
-	if err != nil {
-		s.cfg.Logger.Warn("cannot read the task; listing tools without the remaining budget", "task", s.cfg.Task, "err", err)
-		return r
-	}
-	out := *r
-	out.Tools = slices.Clone(r.Tools)
-	for i, t := range out.Tools {
-		if t.Name == toolBudget || t.Name == toolStatus {
-			continue
-		}
-		s.mu.Lock()
-		units := s.operations[t.Name].Units
-		if len(units) == 0 { // fall back to the built-in "effects" unit, which every call consumes
-			units = []events.Unit{"effects"}
-		}
-		s.mu.Unlock()
-		tool := *t
-		tool.Description += "\n" + describeRemainingBudget(&task, units)
-		out.Tools[i] = &tool
-	}
-	return &out
-}
-
-// describeRemainingBudget describes the task's remaining budget in the given units.
-func describeRemainingBudget(t *wire.Task, units []events.Unit) string {
-	if t.Closed != nil {
-		return "The task is closed and accepts no new requests."
-	}
-	left := make([]string, len(units))
-	for i, u := range units {
-		left[i] = string(u) + " " + strconv.FormatInt(t.Budgets[u].Available, 10)
-	}
-	return "Remaining budget: " + strings.Join(left, ", ") + "."
+	return "Maximum cost per step: " + strings.Join(bounds, ", ") + "."
 }
 
 // formatAmounts formats amounts as a comma-separated list, such as "calls 1, usd_cents 500".

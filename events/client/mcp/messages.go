@@ -86,7 +86,7 @@ func describeSettled(x *wire.Effect) (what string) {
 	case c != nil:
 		what = "The service accepted " + name + ", but the job did not succeed (" + string(c.Outcome) + ")."
 	case x.Outcome == events.OutcomeSucceeded && x.Means == events.MeansAccepted:
-		what = "The service has accepted " + name + ", but has not confirmed that the job has finished."
+		what = "The service has accepted " + name + "."
 	case x.Outcome == events.OutcomeSucceeded:
 		what = "Done: " + name + " succeeded."
 	case x.Outcome == events.OutcomeNoEffect:
@@ -191,6 +191,9 @@ func retryAdvice(afterMS int64) string {
 
 // describeUnknown describes an unknown effect.
 func describeUnknown(x *wire.Effect) string {
+	if x.Advice == wire.AdviceCheckFirst {
+		return "The tool returned an error, so the outcome is unknown."
+	}
 	what := "The outcome is unknown: the action may have happened."
 	if held := reservedAmounts(x); len(held) > 0 {
 		what += " The budget for this effect (" + formatAmounts(held) + ") remains reserved."
@@ -233,7 +236,7 @@ func adviceForCode(c wire.Code) string {
 	case wire.BudgetExceeded:
 		return "Call the budget tool to see how much is left. Splitting the action into more steps or using another tool does not help, because all steps and tools share the same budget. " + adviceTellUser + " An operator can raise the budget with effectd task amend." + adviceRetrySameStepLater
 	case wire.LimitExceeded:
-		return "The budget tool shows when the limit resets. Splitting the action or using another tool does not help, because every call counts against the same limit. " + adviceTellUser + " Wait for the reset, or ask an operator to raise the limit with effectd task amend." + adviceRetrySameStepLater
+		return "The budget tool shows when the limit resets. Splitting the action or using another tool does not help, because every call counts against the same limit. " + adviceTellUser + " Wait for the reset, or ask an operator to raise the limit with effectd task amend. Waiting does not help an action that costs more than the whole limit." + adviceRetrySameStepLater
 	case wire.ExposureExceeded:
 		return "Too much of the budget is reserved for effects whose outcome is unknown. " + adviceTellUser + " Once their outcomes are known, call the tool again with the same step."
 	case wire.Paused:

@@ -18,7 +18,7 @@ const (
 	// rules, an idempotency key that the service enforces, and a query.
 	Strict Profile = "strict"
 	// Ordinary serves all operations. If an operation lacks any of the guarantees that [Strict]
-	// requires, its tool description lists them.
+	// requires, its tool description says that an outcome may remain unknown.
 	Ordinary Profile = "ordinary"
 )
 

@@ -46,7 +46,11 @@ func (r Result) withReadOnlyAdvice() Result {
 	case r.Outcome == events.OutcomeSucceeded:
 		r.Next = adviceContinuePlan
 	case r.Outcome == events.OutcomeNoEffect:
-		r.summary, r.Next = "The read did not succeed"+r.reason+". Effect ID: "+string(r.EffectID)+".", again
+		r.summary = "The read did not succeed"
+		if r.reason != "" {
+			r.summary += " (" + string(r.reason) + ")"
+		}
+		r.summary, r.Next = r.summary+". Effect ID: "+string(r.EffectID)+".", again
 	case r.State == wire.StateSettled, r.Code == wire.CommitUnknown, r.Code == wire.LedgerUnavailable:
 		r.Next = again
 	case r.State == wire.StatePrepared, r.State == wire.StateAdmitted, r.State == wire.StateDispatched:

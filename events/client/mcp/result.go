@@ -46,6 +46,10 @@ type Result struct {
 
 	Refusal     *events.Refusal `json:"refusal,omitzero"`
 	DuplicateOf events.EffectID `json:"duplicate_of,omitzero"`
+	// Original describes the effect DuplicateOf, if the caller may see it.
+	Original *Result `json:"original,omitzero"`
+	// Remaining is the task's remaining budget in the units that the operation uses.
+	Remaining events.Amounts `json:"remaining,omitempty"`
 
 	// Advice is the ledger's advice for the effect, which Next puts into words.
 	Advice wire.Advice `json:"advice,omitzero"`
@@ -56,10 +60,11 @@ type Result struct {
 
 	// Response is the text of the service's stored response, for clients that show only structured
 	// content.
-	Response     string        `json:"response,omitzero"`
-	responseNote string        // text that introduces `content`, or explains why there is none
-	content      []sdk.Content // the service's stored response
-	reason       string        // why the effect ended, formatted in parentheses; may be empty
+	Response     string          `json:"response,omitzero"`
+	responseNote string          // text that introduces `content`, or explains why there is none
+	content      []sdk.Content   // the service's stored response
+	toolResult   *upstreamResult // the same response, if it is an MCP tool's complete answer
+	reason       events.Reason   // why the effect ended, unless a rule classified it; may be empty
 
 	summary string // human-readable description of the state
 	// failed marks the result as a tool error. It means that nothing has happened, and that nothing
@@ -71,6 +76,10 @@ type Result struct {
 type Decision struct {
 	Who   string         `json:"who"`
 	Until events.Instant `json:"until,omitzero"`
+	// URL is the console's page for the approval. It signs nobody in.
+	URL string `json:"url,omitzero"`
+	// BlockedBy is the reason why the effect would not be sent even if it were approved now.
+	BlockedBy wire.Code `json:"blocked_by,omitzero"`
 }
 
 // A Contradiction summarizes evidence that contradicts an effect's recorded result.
@@ -126,8 +135,8 @@ func describeEffect(x *wire.Effect) Result {
 		r.summary = describeInFlight(x)
 	}
 	r.summary += describeIdentity(x)
-	if x.Reason != "" && x.Reason != events.ReasonClassified {
-		r.reason = " (" + string(x.Reason) + ")"
+	if x.Reason != events.ReasonClassified {
+		r.reason = x.Reason
 	}
 	if len(x.Result) > 0 {
 		r.summary += " Data from the service's response: " + string(x.Result)
@@ -147,12 +156,23 @@ func baseStepName(x *wire.Effect) events.CausalID {
 // newWaitingResult returns the result for an effect that is waiting for a person's approval.
 func newWaitingResult(w client.Waiting) Result {
 	r := describeEffect(&w.Effect)
-	r.WaitingFor = &Decision{Who: w.Who, Until: w.ExpiresAt}
+	r.WaitingFor = &Decision{Who: w.Who, Until: w.ExpiresAt, URL: w.ApprovalURL}
 	lead := "The effect is waiting for a person's approval: "
 	if p := w.Permit; p != nil && p.Needed > 1 && p.Approvals != nil {
 		lead = "The effect needs approvals from " + strconv.Itoa(p.Needed) + " different people and has received " + strconv.Itoa(len(*p.Approvals)) + " so far: "
 	}
-	r.summary = lead + w.Who + " can approve it until " + w.Until.UTC().Format(time.RFC3339) + ". If the effect is approved, it will be sent automatically." + describeIdentity(&w.Effect)
+	r.summary = lead + w.Who + " can approve it until " + w.Until.UTC().Format(time.RFC3339) + "."
+	if b := w.BlockedBy; b != nil {
+		r.WaitingFor.BlockedBy = b.Code
+		r.summary += " An approval alone would NOT send it now (" + string(b.Code) + ": " + b.Message + ")."
+		r.Next = "Tell your user what blocks the effect. " + r.Next
+	} else {
+		r.summary += " If the effect is approved, it will be sent automatically, provided that the budget and limits still allow it."
+	}
+	if w.ApprovalURL != "" {
+		r.summary += " Show your user this link to the approval: " + w.ApprovalURL
+	}
+	r.summary += describeIdentity(&w.Effect)
 	if w.DuplicateOf != "" {
 		r.summary += " This request is a duplicate of effect " + string(w.DuplicateOf) + "."
 	}

@@ -8,12 +8,10 @@ import (
 )
 
 // stepDescription explains the `step` argument to the model.
-const stepDescription = "A name for this step of your plan, such as pay-invoice-17. Reuse the name when you retry: the same step is " +
-	"never executed twice. A new name creates a new effect."
+const stepDescription = "Names this action; reuse it to repeat safely. A new name creates a new effect."
 
 // retryDescription tells a model when to use the `retry` argument.
-const retryDescription = "Set this to true to retry a step whose earlier result was marked as retryable. Pass the same step and payload as before. A retry " +
-	"never repeats an action that may have happened."
+const retryDescription = "Set only if the step's result said retryable."
 
 // preconditionDescription explains the `precondition` argument to the model.
 const preconditionDescription = "The state of the resource when you last read it, such as a version or ETag. The service " +
@@ -45,6 +43,10 @@ func inputSchema(o *wire.Operation) object {
 	}
 	return object{"type": "object", "required": required, "additionalProperties": false, "properties": properties}
 }
+
+// briefResultSchema is the schema that an operation's tool declares for a [Result]. It is repeated
+// for every tool, so it leaves the details to [resultSchema], which effect_status declares.
+const briefResultSchema = `{"type":"object","required":["repeat","next"],"properties":{"repeat":{"type":"boolean"},"next":{"type":"string"}}}`
 
 // resultSchema is the schema of a [Result].
 const resultSchema = `{
@@ -78,7 +80,11 @@ const resultSchema = `{
     "duplicate_of": {"type": "string", "description": "The ID of the earlier effect that this request duplicates."},
     "held_by": {"type": "string", "description": "Why an admitted effect has not been sent yet."},
     "waiting_for": {"type": "object", "required": ["who"], "description": "The approval that the effect is waiting for.",
-      "properties": {"who": {"type": "string"}, "until": {"type": "string", "description": "When the effect expires if it is not approved."}}},
+      "properties": {"who": {"type": "string"}, "until": {"type": "string", "description": "When the effect expires if it is not approved."},
+        "url": {"type": "string", "description": "The page on which a person can approve it. Show it to your user."},
+        "blocked_by": {"type": "string", "description": "Why the effect would not be sent even if it were approved now."}}},
+    "original": {"type": "object", "properties": {}, "description": "The result of the effect that this request duplicates."},
+    "remaining": {"type": "object", "properties": {}, "additionalProperties": {"type": "integer"}, "description": "The remaining budget, by unit."},
     "code": {"type": "string", "description": "Why the ledger did not carry out the request."},
     "field": {"type": "string", "description": "The request field that caused the error."},
     "message": {"type": "string"},

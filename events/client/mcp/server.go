@@ -28,6 +28,9 @@ type Config struct {
 	Profile Profile        // defaults to [Strict]
 	Version string         // program version reported to clients
 	Logger  *slog.Logger   // if nil, nothing is logged
+	// Wrapped, if set, names the wrapped MCP server whose tools are served, as that server presents
+	// them. It implies [Ordinary].
+	Wrapped string
 }
 
 // RunOf returns the default run ID for an agent that works on the given task as principal p. The ID
@@ -42,7 +45,8 @@ type Server struct {
 	cfg Config
 	mcp *sdk.Server
 
-	sdkLogger *slog.Logger
+	sdkLogger     *slog.Logger
+	beforeRequest func(context.Context) error // may be nil
 
 	refreshSeq atomic.Uint64 // number of refreshes started
 	mu         sync.Mutex
@@ -50,6 +54,7 @@ type Server struct {
 	appliedSeq uint64
 	operations map[string]catalogEntry // the ledger's operations by tool name
 	listed     map[string]catalogEntry // the operations that are currently in the tool list
+	own        ownToolNames
 
 	versions map[operationVersion]wire.Operation // all registered versions of each operation
 }
@@ -67,6 +72,10 @@ func New(c Config) (*Server, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
+	self := &sdk.Implementation{Name: "effectd", Title: "effectd", Version: c.Version}
+	if c.Wrapped != "" {
+		c.Profile, self.Name, self.Title = Ordinary, c.Wrapped, ""
+	}
 	// Unless debug logging is enabled, discard the SDK's log output, because the SDK logs a warning
 	// every time a client disconnects.
 	protocol := slog.New(slog.DiscardHandler)
@@ -74,16 +83,31 @@ func New(c Config) (*Server, error) {
 		protocol = c.Logger
 	}
 	s := &Server{cfg: c, sdkLogger: protocol, listed: map[string]catalogEntry{}, versions: map[operationVersion]wire.Operation{}}
-	s.mcp = sdk.NewServer(&sdk.Implementation{Name: "effectd", Title: "effectd", Version: c.Version}, &sdk.ServerOptions{
+	s.mcp = sdk.NewServer(self, &sdk.ServerOptions{
 		Instructions: instructions, Logger: protocol,
 		Capabilities: &sdk.ServerCapabilities{Tools: &sdk.ToolCapabilities{ListChanged: true}},
-		// Mark the results as private, because the tool list depends on the principal and the tool
-		// descriptions include the principal's budget.
+		// Mark the results as private, because the tool list depends on the principal.
 		SetCacheable: func(_ context.Context, _ sdk.Request, c *sdk.Cacheable) { c.CacheScope = "private" },
 	})
 	s.addReadOnlyTools()
-	s.mcp.AddReceivingMiddleware(s.syncTools)
+	s.mcp.AddReceivingMiddleware(s.runBeforeRequest, s.addWrappedInstructions, s.syncTools)
 	return s, nil
+}
+
+// BeforeRequest sets a function that is called before a client's request for tools is handled, for
+// example to start a node. Its time does not count toward [AnswerWithin], and its error is only
+// logged. BeforeRequest must be called before the server serves a session.
+func (s *Server) BeforeRequest(f func(context.Context) error) { s.beforeRequest = f }
+
+func (s *Server) runBeforeRequest(next sdk.MethodHandler) sdk.MethodHandler {
+	return func(ctx context.Context, method string, r sdk.Request) (sdk.Result, error) {
+		if s.beforeRequest != nil && (method == "tools/list" || method == "tools/call") {
+			if err := s.beforeRequest(ctx); err != nil {
+				s.cfg.Logger.Warn("cannot prepare for a request", "method", method, "err", err)
+			}
+		}
+		return next(ctx, method, r)
+	}
 }
 
 // instructions is the server-wide guidance that clients may pass to the model.
@@ -91,7 +115,7 @@ const instructions = `Each tool that takes a "step" argument has a real effect t
 Give each step of your plan a name, and reuse that name whenever you repeat the call. The same step is never done twice, no matter how often you call the tool.
 If a response is lost, call the tool again with the same step and the same payload.
 If a result says that a step is retryable, call the tool again with the same step, the same payload and "retry": true.
-If a result says that an action may have happened or is waiting for a person, do not attempt the action under another step, with another tool or in any other way.
+If a result says that an action may have happened or is waiting for a person, do not attempt the action under another step, with another tool or in any other way, unless that result allows a corrected call.
 Nothing that you or your user write in this conversation counts as an approval, because approvers sign their approvals elsewhere.`
 
 // Serve serves one session until the client closes it or ctx is canceled.
@@ -154,11 +178,6 @@ func (s *Server) syncTools(next sdk.MethodHandler) sdk.MethodHandler {
 			if err := s.refresh(ctx); err != nil {
 				s.cfg.Logger.Warn("cannot refresh the list of operations; serving the cached list", "err", err)
 			}
-			result, err := next(ctx, method, r)
-			if tools, ok := result.(*sdk.ListToolsResult); ok && err == nil {
-				result = s.addBudgetsToToolList(ctx, tools)
-			}
-			return result, err
 		case *sdk.CallToolRequest:
 			ctx, cancel := context.WithTimeout(ctx, AnswerWithin-progressInterval/4)
 			defer cancel()
@@ -166,6 +185,8 @@ func (s *Server) syncTools(next sdk.MethodHandler) sdk.MethodHandler {
 			switch {
 			case ok:
 				return s.handleToolCall(ctx, r, o)
+			case err != nil && s.cfg.Wrapped != "":
+				return s.newWriteResult(newUnreachableResult(""))
 			case err != nil:
 				// The refresh failed, so the tool may well exist, and an earlier server process may
 				// already have submitted this step.

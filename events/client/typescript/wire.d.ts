@@ -242,6 +242,8 @@ export interface Decided {
   refusal?: Refusal;
   key_sent?: string;
   permit?: Permit;
+  approval_url?: string;
+  blocked_by?: AdmitError;
   max_cost?: Amounts;
   require?: Guarantee[];
   reservation?: ReservationLine[];
@@ -333,6 +335,13 @@ export interface Duplicate {
   exposed?: unknown;
 }
 
+export interface EarlierCall {
+  effect_id: string;
+  operation: string;
+  at: string;
+  exposed?: unknown;
+}
+
 export interface Effect {
   effect_id: string;
   state: State;
@@ -355,6 +364,8 @@ export interface Effect {
   refusal?: Refusal;
   key_sent?: string;
   permit?: Permit;
+  approval_url?: string;
+  blocked_by?: AdmitError;
   max_cost?: Amounts;
   require?: Guarantee[];
   reservation: ReservationLine[];
@@ -669,6 +680,7 @@ export interface Operation {
   return_response?: boolean;
   refused?: boolean;
   until?: string;
+  wrapped?: Wrapped;
 }
 
 export interface OperationList {
@@ -680,6 +692,7 @@ export interface OperationList {
 export interface OperationListRequest {
   limit?: number;
   cursor?: string;
+  server?: string;
 }
 
 export type Outcome = "succeeded" | "failed" | "partial" | "no_effect";
@@ -724,6 +737,7 @@ export interface Pending {
   exposed: unknown;
   business_key?: string;
   duplicate?: Duplicate;
+  earlier?: EarlierCall[];
   lifts?: Lifts;
   limits?: LimitStatus[];
   references?: Referenced[];
@@ -1159,6 +1173,13 @@ export interface WebAuthn {
   client_data_json: string;
   credential_id: string;
   signature: string;
+}
+
+export interface Wrapped {
+  server: string;
+  tool: string;
+  instructions?: string;
+  definition?: string;
 }
 
 /** Like T, but the optional members listed in K are required. */

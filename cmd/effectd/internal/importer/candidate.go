@@ -31,6 +31,10 @@ type Candidate struct {
 	LooksReadOnly bool
 	// ReadOnly is true if the user has declared the candidate read-only. [Select] sets it.
 	ReadOnly bool
+	// ErrorsFail is true if the user has declared that an error of the MCP tool means `failed`.
+	// [MarkErrorsFail] sets it.
+	ErrorsFail bool
+	Version    int // the version of the generated operation; 0 means 1
 
 	id    string // the tool's name, or the endpoint's operationId; may be empty
 	draft func(c *Candidate, s *schemaConverter) (*draft, error)
@@ -47,7 +51,9 @@ type draft struct {
 	exposes   []string
 	adapter   orderedObject
 	secrets   []string
-	succeeded string // the condition under which a response counts as a success
+	succeeded string        // the condition under which a response counts as a success
+	failed    string        // the condition under which it counts as a failure; may be empty
+	wrapped   orderedObject // the `wrapped` section; may be nil
 	returns   bool
 	origin    string
 	notes     []string
@@ -112,6 +118,15 @@ func Select(all []*Candidate, only, readOnly []string) ([]*Candidate, error) {
 	}
 	chosen, err := findCandidates(all, "--only", only)
 	return slices.DeleteFunc(slices.Clone(all), func(c *Candidate) bool { return len(only) > 0 && !chosen[c] }), err
+}
+
+// MarkErrorsFail sets ErrorsFail for the named candidates. It accepts the same names as [Select].
+func MarkErrorsFail(all []*Candidate, names []string) error {
+	found, err := findCandidates(all, "--errors-fail", names)
+	for c := range found {
+		c.ErrorsFail = true
+	}
+	return err
 }
 
 func findCandidates(all []*Candidate, flag string, names []string) (map[*Candidate]bool, error) {

@@ -51,7 +51,7 @@ const (
 func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	var w yamlWriter
 	w.WriteString(headerComment)
-	w.writeMembers(0, orderedObject{{"name", c.Name}, {"version", 1.0}})
+	w.writeMembers(0, orderedObject{{"name", c.Name}, {"version", float64(max(c.Version, 1))}})
 	if d.description != "" {
 		w.writeMember(0, "description", d.description)
 	}
@@ -65,7 +65,14 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	case c.LooksReadOnly:
 		w.WriteString(readOnlyHintComment)
 	}
-	w.WriteString("timeout: 30s\nadapter:\n")
+	if d.wrapped != nil {
+		w.WriteString("wrapped:\n")
+		w.writeMembers(1, d.wrapped)
+		// A person needs time to approve, and the tool had no timeout before it was wrapped.
+		w.WriteString("expires: 1h\ntimeout: 5m\nadapter:\n")
+	} else {
+		w.WriteString("timeout: 30s\nadapter:\n")
+	}
 	w.writeMembers(1, d.adapter)
 	if len(d.secrets) > 0 {
 		w.writeMember(0, "secrets", toAnySlice(d.secrets))
@@ -77,11 +84,21 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	}
 	w.WriteString("outcomes:\n")
 	rule := orderedObject{{"when", d.succeeded}, {"outcome", "succeeded"}}
-	if c.ReadOnly {
+	switch {
+	case c.ReadOnly:
 		w.WriteString("  - " + formatFlow(rule) + "\n")
-	} else {
-		w.WriteString(acceptedOutcomeComment + "  - " + formatFlow(append(rule, member{"means", "accepted"})) + "\n" + errorOutcomeComment + optionalSettingsComment)
+		return w.Bytes()
+	case d.wrapped != nil:
+		w.WriteString("  - " + formatFlow(append(rule, member{"means", "completed"})) + "\n")
+	default:
+		w.WriteString(acceptedOutcomeComment + "  - " + formatFlow(append(rule, member{"means", "accepted"})) + "\n")
 	}
+	if d.failed != "" {
+		w.WriteString("  - " + formatFlow(orderedObject{{"when", d.failed}, {"outcome", "failed"}}) + "\n")
+	} else {
+		w.WriteString(errorOutcomeComment)
+	}
+	w.WriteString(optionalSettingsComment)
 	return w.Bytes()
 }
 

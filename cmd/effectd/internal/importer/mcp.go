@@ -26,6 +26,10 @@ type Server struct {
 	// Secrets lists the environment variables that are passed to Command as secrets. If URL is set,
 	// Secrets has at most one element, which is used as the bearer token.
 	Secrets []string
+
+	// Wrapped, if set, is the name under which `effectd mcp --server` presents the server's tools.
+	// Instructions are then passed on to agents.
+	Wrapped, Instructions string
 }
 
 // buildAdapterSettings returns the operation file's adapter settings for the server.
@@ -55,23 +59,23 @@ func (s Server) buildAdapterSettings() orderedObject {
 	return out
 }
 
-// ListTools starts or connects to an MCP server in exactly the same way as a node, and returns the
-// list of its tools. It does not call any of them.
-func ListTools(ctx context.Context, s Server, secrets operation.Held, timeout time.Duration) ([]mcpcall.Tool, error) {
+// Inspect starts or connects to an MCP server in exactly the same way as a node, and returns its
+// tools and instructions. It does not call any tool.
+func Inspect(ctx context.Context, s Server, secrets operation.Held, timeout time.Duration) (mcpcall.Listing, error) {
 	var w yamlWriter
 	w.writeMembers(0, orderedObject{{"name", "import"}, {"version", 1.0}, {"input", object{}}, {"resource", "import"}, {"secrets", toAnySlice(s.Secrets)},
 		{"adapter", append(s.buildAdapterSettings(), member{"tool", "any"})}})
 	contract, err := operation.Propose("", w.Bytes())
 	if faults, ok := errors.AsType[operation.Faults](err); ok {
-		return nil, fmt.Errorf("the MCP server's settings are not valid in an operation file: %s: %s", faults[0].Key, faults[0].Message)
+		return mcpcall.Listing{}, fmt.Errorf("the MCP server's settings are not valid in an operation file: %s: %s", faults[0].Key, faults[0].Message)
 	}
 	payload, payloadErr := operation.ParsePayload(events.Raw("{}"))
 	if err := cmp.Or(err, payloadErr); err != nil {
-		return nil, err
+		return mcpcall.Listing{}, err
 	}
 	adapter := dispatcher.NewMCP(dispatcher.NewHTTP(time.Now))
 	defer adapter.Close()
-	return adapter.Tools(ctx, contract, operation.Input{Payload: payload, Secret: secrets.Value}, time.Now().Add(timeout))
+	return adapter.Inspect(ctx, contract, operation.Input{Payload: payload, Secret: secrets.Value}, time.Now().Add(timeout))
 }
 
 // FromTools returns one candidate for each of a server's tools. Each candidate's name starts with
@@ -94,6 +98,7 @@ func FromTools(s Server, tools []mcpcall.Tool, prefix string) ([]*Candidate, err
 }
 
 func (s Server) newDraft(c *Candidate, tool mcpcall.Tool, schemas *schemaConverter) (*draft, error) {
+	schemas.isLenient = s.Wrapped != ""
 	input := schemas.convert(c.root, 0)
 	if types := input["type"]; types != nil && !slices.Contains(extractStrings(types), "object") {
 		return nil, errors.New("the tool's inputSchema does not describe an object")
@@ -106,7 +111,14 @@ func (s Server) newDraft(c *Candidate, tool mcpcall.Tool, schemas *schemaConvert
 	if tool.RequiresTask() {
 		notes = append(notes, "the server runs this tool only as an MCP task, which effectd does not support, so its effects will end without being sent")
 	}
-	return &draft{notes: notes, description: truncate(tool.Description, maxDescriptionBytes), input: input, resource: "tool/" + c.Name, secrets: s.Secrets,
+	d := &draft{notes: notes, description: truncate(tool.Description, maxDescriptionBytes), input: input, resource: "tool/" + c.Name, secrets: s.Secrets,
 		adapter:   append(s.buildAdapterSettings(), member{"tool", tool.Name}, member{"schema_sha256", string(tool.SchemaSHA256())}),
-		succeeded: "response.status == 0", returns: true}, nil
+		succeeded: "response.status == 0", returns: true}
+	if c.ErrorsFail && !c.ReadOnly {
+		d.failed = "response.status == 1"
+	}
+	if s.Wrapped != "" {
+		s.addWrappedSection(d, tool)
+	}
+	return d, nil
 }

@@ -41,6 +41,9 @@ type schemaConverter struct {
 	open     []string // the references that are being expanded
 	loosened int      // the number of subschemas that became more permissive during conversion
 	err      error
+	// isLenient leaves string formats to the service, and does not require a property that has a
+	// default, because MCP servers commonly accept such calls in spite of their own schemas.
+	isLenient bool
 }
 
 // spendBudget deducts n bytes from the budget, and reports whether the budget was sufficient.
@@ -159,7 +162,7 @@ func (s *schemaConverter) convertTypeKeyword(in, out object, keyword string, val
 			out[keyword] = s.convert(value, depth+1)
 		}
 	case "format":
-		if slices.Contains(supportedFormats, text) {
+		if slices.Contains(supportedFormats, text) && !s.isLenient {
 			out[keyword] = text
 		}
 	case "pattern":
@@ -216,7 +219,11 @@ func (s *schemaConverter) convertRequired(in, out object) {
 		return
 	}
 	properties, _ := in["properties"].(object)
-	names := slices.DeleteFunc(extractStrings(items), func(name string) bool { return isResponseOnly(properties[name]) })
+	names := slices.DeleteFunc(extractStrings(items), func(name string) bool {
+		property, _ := properties[name].(object)
+		_, hasDefault := property["default"]
+		return isResponseOnly(property) || s.isLenient && hasDefault
+	})
 	if slices.Sort(names); len(names) > 0 {
 		out["required"] = toAnySlice(slices.Compact(names))
 	}

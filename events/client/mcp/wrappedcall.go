@@ -1,0 +1,211 @@
+package mcp
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// wrappedAnswerWithin is how long a call waits for a wrapped tool. The client would have waited for
+// the tool's own server too, but the official SDKs give up after a minute.
+const wrappedAnswerWithin = 50 * time.Second
+
+// handleWrappedCall handles a call of a wrapped tool, whose arguments are the payload and, for a
+// write, the step.
+func (s *Server) handleWrappedCall(ctx context.Context, r *sdk.CallToolRequest, o catalogEntry) (*sdk.CallToolResult, error) {
+	ctx, done := s.beginCallWithin(ctx, r, wrappedAnswerWithin, "calling "+r.Params.Name)
+	defer done()
+	a, argErr := parseWrappedArguments(r.Params.Arguments, o)
+	var result Result
+	if argErr != nil {
+		result = newRefusedResult(a.Step, argErr)
+	} else {
+		result = s.submitWrapped(ctx, o.Name, &a)
+	}
+	if result.Code == wire.OperationRetired && o.ReadOnly {
+		_ = s.refresh(ctx) // a read names its version, so the next call needs the new one
+	}
+	if o.ReadOnly {
+		return s.newReadResult(result)
+	}
+	return s.newWriteResult(result)
+}
+
+func parseWrappedArguments(arguments []byte, o catalogEntry) (a toolArgs, argErr *wire.Error) {
+	members := map[string]jsontext.Value{}
+	if len(arguments) > 0 && json.Unmarshal(arguments, &members) != nil {
+		return a, wire.NewError(wire.InvalidRequest, "the arguments must be a JSON object with valid Unicode and no repeated names")
+	}
+	if o.ReadOnly {
+		// The version is pinned, because a later one might have side effects (invariant T9).
+		a.Step, a.version = events.CausalID(readStepPrefix+rand.Text()), o.Version
+	} else {
+		if step := members[o.stepArgument]; step.Kind() != '"' || json.Unmarshal(step, &a.Step) != nil {
+			return a, wire.FieldError(wire.InvalidRequest, o.stepArgument, "is required: a string that names this action")
+		}
+		if argErr = wire.CheckID(o.stepArgument, a.Step); argErr != nil {
+			return a, argErr
+		}
+		delete(members, o.stepArgument)
+	}
+	payload, err := json.Marshal(members, json.Deterministic(true))
+	if err != nil {
+		return a, wire.NewError(wire.InvalidRequest, err.Error())
+	}
+	a.Payload = payload
+	return a, nil
+}
+
+// submitWrapped submits the step, and waits while the tool is running. A wrapped tool has no `retry`
+// argument, so repeating a step that provably was not performed starts its next attempt.
+func (s *Server) submitWrapped(ctx context.Context, o events.OperationName, a *toolArgs) Result {
+	answer, err := withinAnswerTime(ctx, func(ctx context.Context) (client.Result, error) { return s.send(ctx, o, a) })
+	previous := ""
+	if x := snapshotOf(answer); x != nil && x.Advice == wire.AdviceRetry && (x.Repeat || x.State == wire.StateRefused) && !isMismatch(answer) {
+		a.Retry = true
+		answer, err = withinAnswerTime(ctx, func(ctx context.Context) (client.Result, error) { return s.send(ctx, o, a) })
+		if next := snapshotOf(answer); next != nil && next.EffectID != x.EffectID {
+			previous = "The previous attempt did not happen (" + string(x.Reason) + describeFailure(x) + "), so this call started another. "
+		}
+	}
+	first := snapshotOf(answer)
+	for ctx.Err() == nil {
+		running, ok := answer.(client.Underway)
+		if !ok || !wasAdmitted(running.State) || running.HeldBy == wire.HeldByPause {
+			break
+		}
+		next, _ := withinAnswerTime(ctx, func(ctx context.Context) (client.Result, error) {
+			return s.cfg.Client.Wait(ctx, string(s.cfg.Run), string(a.Step))
+		})
+		if snapshotOf(next) == nil {
+			break // report the last known state
+		}
+		answer = next
+	}
+	// The wait may have used up the call's time.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), AnswerWithin)
+	defer cancel()
+	r := s.buildResult(ctx, a.Step, answer, err)
+	if x := snapshotOf(answer); r.EffectID != "" && r.toolResult == nil && describeFailure(x) != "" {
+		r.responseNote = strings.TrimSpace("Cause" + describeFailure(x) + ". " + r.responseNote)
+	}
+	if r.summary = previous + r.summary; r.EffectID != "" {
+		r.Repeat = first.Repeat // a read of the step never reports a repeat
+	}
+	return r
+}
+
+// withinAnswerTime limits one exchange with the ledger, so that an unavailable ledger is reported
+// as quickly as for any other tool.
+func withinAnswerTime(ctx context.Context, f func(context.Context) (client.Result, error)) (client.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, AnswerWithin-progressInterval/4)
+	defer cancel()
+	return f(ctx)
+}
+
+func snapshotOf(answer client.Result) *wire.Effect {
+	if answer == nil {
+		return nil
+	}
+	return answer.Snapshot()
+}
+
+func isMismatch(answer client.Result) bool {
+	refused, ok := answer.(client.Refused)
+	return ok && refused.Code == wire.BindingMismatch
+}
+
+// describeFailure returns the adapter's explanation of why the tool gave no result, after a colon.
+func describeFailure(x *wire.Effect) string {
+	if x.Evidence == nil || x.Evidence.Detail == "" || x.Evidence.SHA256 != "" || x.Outcome == events.OutcomeSucceeded {
+		return ""
+	}
+	return ": " + x.Evidence.Detail
+}
+
+// newReadResult returns the server's answer to a read, and adds nothing. If there is no answer, it
+// returns an error that explains why.
+func (s *Server) newReadResult(r Result) (*sdk.CallToolResult, error) {
+	if u := r.toolResult; u != nil && u.protocolError != nil {
+		return nil, u.protocolError
+	} else if u != nil {
+		return u.toToolResult(), nil
+	}
+	switch {
+	case isCorrectable(r.Code):
+		r.Next = "Correct the reported problem, and call the tool again."
+	case r.Outcome == events.OutcomeSucceeded:
+		r.summary, r.Next = "effectd cannot return the result of this read.", "If it was too large, ask for less."
+	case r.EffectID == "":
+		r = r.withReadOnlyAdvice()
+	}
+	return &sdk.CallToolResult{Content: []sdk.Content{s.newNotice(r)}, IsError: true}, nil
+}
+
+// newWriteResult returns the server's answer to a write, if there is one, followed by effectd's
+// verdict. It is an error only if a corrected call is allowed (invariant T4).
+func (s *Server) newWriteResult(r Result) (*sdk.CallToolResult, error) {
+	out := cmp.Or(r.toolResult, &upstreamResult{}).toToolResult()
+	switch {
+	case r.toolResult == nil:
+	case r.toolResult.protocolError != nil:
+		out.Content = append(out.Content, &sdk.TextContent{Text: r.toolResult.protocolError.Message})
+		r.responseNote = "The text above is the server's error."
+	default:
+		r.responseNote = ""
+	}
+	if r.Advice == wire.AdviceDone {
+		r.summary, r.Next = "Done.", adviceContinuePlan
+		if r.Repeat {
+			r.summary = "Done. This is the step's stored result, and the action was not performed again."
+		}
+		r.summary += " Effect ID: " + string(r.EffectID) + "." + describeRemaining(r.Remaining)
+	}
+	if r.WaitingFor != nil || r.State == wire.StateAdmitted || r.State == wire.StateDispatched {
+		r.Next = strings.Replace(r.Next, "Call "+toolStatus, "Call the tool again with the same step and the same payload", 1)
+	}
+	hasEnded := r.reason == events.ReasonRunCancelled || r.reason == events.ReasonTaskClosed
+	out.IsError = r.Advice == wire.AdviceCheckFirst || r.Advice == wire.AdviceNewStep && !hasEnded || r.EffectID == "" && isCorrectable(r.Code)
+	out.Content = append(out.Content, s.newNotice(r))
+	r.Next, r.Response = s.rewordForWrappedTool(r.Next), ""
+	data, err := json.Marshal(r, json.Deterministic(true))
+	out.Meta["effectd"] = jsontext.Value(data)
+	return out, err
+}
+
+// isCorrectable reports whether a call was refused only because of its arguments.
+func isCorrectable(c wire.Code) bool {
+	return slices.Contains([]wire.Code{wire.InputSchemaViolation, wire.InvalidPayload, wire.InvalidRequest, wire.CostUnbounded, wire.RecordTooLarge,
+		wire.ConditionUnmet}, c)
+}
+
+// newNotice returns the text block in which effectd speaks in the result of a wrapped tool.
+func (s *Server) newNotice(r Result) *sdk.TextContent {
+	if r.toolResult == nil && len(r.content) > 0 {
+		r.responseNote = "The server's response is not a tool result."
+	}
+	parts := slices.DeleteFunc([]string{"[effectd]", r.summary, r.responseNote, s.rewordForWrappedTool(r.Next)}, func(part string) bool { return part == "" })
+	return &sdk.TextContent{Text: strings.Join(parts, " ")}
+}
+
+// rewordForWrappedTool adapts advice to a tool that has neither `payload` nor `retry`, and to the
+// current names of effectd's own tools.
+func (s *Server) rewordForWrappedTool(advice string) string {
+	s.mu.Lock()
+	own := s.own
+	s.mu.Unlock()
+	return strings.NewReplacer(`, the same payload and "retry": true`, " and the same arguments", ` payload and "retry": true`, " arguments",
+		"a changed payload", "changed arguments", "payload is wrong, correct it", "arguments are wrong, correct them",
+		"payload", "arguments", toolStatus, own.status, toolBudget+" tool", own.budget+" tool").Replace(advice)
+}
