@@ -55,6 +55,12 @@ var actions = []action{
 	{(*world).idle, 2, slowJobs},
 }
 
+// refundActions are added to the runs that have refunds.
+var refundActions = []action{
+	{(*world).requestRefund, 70, everyTheme},
+	{(*world).correctRefundedPayment, 30, everyTheme},
+}
+
 // newActionPicker draws the weights of a run, and returns a function that picks the next action.
 func (w *world) newActionPicker() func() func(*world) {
 	var urn []action
@@ -67,6 +73,11 @@ func (w *world) newActionPicker() func() func(*world) {
 			factor = pick(w, 1, 3)
 		}
 		urn = append(urn, slices.Repeat([]action{a}, a.weight*factor)...)
+	}
+	if w.traits.hasRefunds {
+		for _, a := range refundActions {
+			urn = append(urn, slices.Repeat([]action{a}, a.weight)...)
+		}
 	}
 	return func() func(*world) { return pick(w, urn...).run }
 }

@@ -147,7 +147,7 @@ func (w *world) checkUnpaidInvoices() {
 	w.open(t, time.Hour, false)
 	var payments []*step
 	for _, inv := range w.invoices {
-		if !slices.ContainsFunc(w.steps, func(s *step) bool {
+		if !inv.isRefund() && !slices.ContainsFunc(w.steps, func(s *step) bool {
 			return s.invoice == inv && (s.taken() > 0 || slices.ContainsFunc(s.attempts, w.isCollected))
 		}) {
 			s := w.newStep(t.holders[0], t, inv)

@@ -40,6 +40,13 @@ var (
 	evidenceAfterShredding  = expect("evidence arrived for a shredded payload")
 	evidenceAfterCollection = expect("evidence arrived for a collected effect")
 	differenceAlarmed       = expect("an alarm showed a difference between the world and the books")
+
+	refundLeft          = expect("a refund left")
+	unpaidRefundRefused = expect("a refund of something other than a successful payment was refused")
+	largeRefundRefused  = expect("a refund above its payment was refused")
+	lateRefundRefused   = expect("a refund of a contradicted or corrected payment was refused")
+	refundRetryRefused  = expect("a retry was refused because the refund's payment had changed")
+	refundStopped       = expect("an unsent refund ended because its payment had changed")
 )
 
 func logged(t events.Type) situation { return situation("the log has the event " + string(t)) }
@@ -71,6 +78,7 @@ func expectedSituations() []situation {
 		refusedWith(wire.PermitApprove, wire.ApprovalInvalid),
 		refusedWith(wire.EffectReconcile, wire.DuplicateEffect),
 		refusedWith(wire.EffectReconcile, wire.PolicyDenied),
+		refusedWith(wire.EffectReconcile, wire.ConditionUnmet),
 	)
 }
 

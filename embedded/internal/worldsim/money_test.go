@@ -157,7 +157,7 @@ func (d *departure) isApprovedAbove(l limit) bool {
 func (w *world) checkAuthority(d *departure) {
 	e, s, p := d.effect, d.effect.step, w.rules.policy
 	isPaused := slices.ContainsFunc(w.rules.pauses, func(scope wire.PauseScope) bool {
-		return (scope.Principal == "" || scope.Principal == s.producer.name) &&
+		return (scope.Principal == "" || scope.Principal == s.producer.name) && (scope.Operation == "" || scope.Operation == s.request.Operation) &&
 			slices.ContainsFunc(s.task.chain(), func(t *task) bool { return scope.TaskID == "" || scope.TaskID == t.id })
 	})
 	for _, objection := range []struct {
@@ -169,7 +169,7 @@ func (w *world) checkAuthority(d *departure) {
 		{s.isStopped, "a person had stopped the step"},
 		{s.producer.isGone || !s.task.isHeldBy(s.producer), "its producer no longer held the task"},
 		{!w.isOpen(s.task), "its task had ended"},
-		{w.rules.versions[e.version-1].isRetired, "its version was retired"},
+		{!s.invoice.isRefund() && w.rules.versions[e.version-1].isRetired, "its version was retired"},
 		{isPaused, "it was paused"},
 		{p.blockedVendor == s.invoice.vendor, "the policy blocked its vendor"},
 		{p.above > 0 && s.invoice.amount > p.above && !p.approvers.isMetBy(d.signatures), "it lacked the approvers that the policy demands"},

@@ -169,7 +169,7 @@ func (w *world) deliver(f fact, attempt int) {
 	mac := hmac.New(sha256.New, []byte(webhookKey))
 	mac.Write(f.body)
 	n, name := w.node, fmt.Sprint("webhook", w.nextMoment())
-	r := must(http.NewRequestWithContext(context.WithValue(n.ctx, callerKey{}, name), http.MethodPost, webhook.Prefix+payOperation, bytes.NewReader(f.body)))
+	r := must(http.NewRequestWithContext(context.WithValue(n.ctx, callerKey{}, name), http.MethodPost, webhook.Prefix+string(f.charge.effect.step.request.Operation), bytes.NewReader(f.body)))
 	r.Header.Set("X-Signature", hex.EncodeToString(mac.Sum(nil)))
 	isAccepted := false
 	n.running.Go(func() {

@@ -35,6 +35,7 @@ func (w *world) found() {
 	w.hire("mark", events.RoleApprover, "marketing")
 	w.applyUsers()
 	w.addVersion()
+	w.addRefundOperation()
 	w.changePolicy()
 	w.openTask()
 }
@@ -60,6 +61,7 @@ func (w *world) upgrade() {
 	w.tell("the owner upgrades the log")
 	w.count(logUpgraded)
 	w.restartWith(func() { w.openLedger(w.node.ledger.State().Head().Fingerprint, true) })
+	w.addRefundOperation()
 	for _, t := range w.tasks {
 		for i := range t.limits {
 			t.limits[i].since = w.nextMoment()
@@ -210,7 +212,11 @@ func (w *world) recoverStore() {
 		w.mustCommand(aggregate.RecoverLedger{From: "store", Fingerprint: store, HistoryMissing: isCautious})
 		w.openLedger(store, false)
 		if isCautious {
-			w.mustCommand(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored", Allowed: []events.OperationName{payOperation}}})
+			allowed := []events.OperationName{payOperation}
+			if w.rules.allowsRefunds {
+				allowed = append(allowed, refundOperation)
+			}
+			w.mustCommand(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored", Allowed: allowed}})
 			w.mustCommand(aggregate.LoseTrack{Limit: len(w.effects) + 1})
 		}
 	})

@@ -24,13 +24,16 @@ func (w *world) payInvoice() {
 
 func (w *world) startStep(inv *invoice) {
 	p := w.anyone(events.RoleProducer)
+	if inv.isRefund() && !inv.payment.step.producer.isGone {
+		p = inv.payment.step.producer
+	}
 	t := pickRecent(w, w.tasks, func(t *task) bool { return w.isOpen(t) && t.isHeldBy(p) })
 	if t == nil {
 		w.openTask()
 		t = w.tasks[len(w.tasks)-1]
 	}
 	s := w.newStep(p, t, inv)
-	if w.chance(0.2) { // the producer has pinned a version
+	if !inv.isRefund() && w.chance(0.2) { // the producer has pinned a version
 		s.request.Version = 1 + w.random.Int64N(int64(len(w.rules.versions)))
 	}
 	w.tell("%s requests %v: %d for %s to %s in %s, version %d", p.name, s, inv.amount, inv.id, inv.vendor, t.id, s.request.Version)
@@ -43,8 +46,11 @@ func (w *world) startStep(inv *invoice) {
 
 func (w *world) newStep(p *person, t *task, inv *invoice) *step {
 	run := events.RunID(fmt.Sprint("run-", p.key.public[:8], "-", len(w.steps)/5))
-	s := &step{invoice: inv, producer: p, task: t, request: wire.PrepareRequest{TaskID: t.id, Operation: payOperation,
-		Payload:       events.CanonicalOf(map[string]any{"invoice": inv.id, "vendor": inv.vendor, "amount": inv.amount}),
+	name, payload := events.OperationName(payOperation), map[string]any{"invoice": inv.id, "vendor": inv.vendor, "amount": inv.amount}
+	if inv.isRefund() {
+		name, payload["payment"] = refundOperation, inv.payment.id
+	}
+	s := &step{invoice: inv, producer: p, task: t, request: wire.PrepareRequest{TaskID: t.id, Operation: name, Payload: events.CanonicalOf(payload),
 		SealedContext: rehearsal.Sealed(run, events.CausalID(fmt.Sprint("step-", len(w.steps)+1)))}}
 	w.steps = append(w.steps, s)
 	return s
@@ -54,6 +60,9 @@ func (w *world) newStep(p *person, t *task, inv *invoice) *step {
 func (w *world) submit(s *step, retry bool) *wire.Effect {
 	reply, refusal := w.request(s.producer, wire.EffectSubmit, wire.SubmitRequest{PrepareRequest: s.request, Wait: wire.WaitNone, Retry: retry})
 	if refusal != nil {
+		if refusal.Code == wire.ConditionUnmet {
+			w.checkRefusedRefund(s, refusal)
+		}
 		return refusal.Effect
 	}
 	return reply.(*wire.Effect)

@@ -14,6 +14,7 @@ import (
 type invoice struct {
 	id, vendor string
 	amount     int64
+	payment    *effect // set if the invoice is the refund of this effect
 }
 
 // A step is a producer's request to pay an invoice. All of its attempts share one idempotency key.
@@ -78,6 +79,7 @@ type effect struct {
 	terms    terms
 
 	isUnfinishedJob bool
+	isRevised       bool // contradicted or corrected
 	isKeyReleased   bool // by a correction, and not contradicted since
 	isProvenUnsent  bool // the ledger itself has concluded that the attempt had no effect
 	predatesUpgrade bool // admitted in the former log format
@@ -110,6 +112,9 @@ func (w *world) termsOf(e *effect) terms {
 		return terms{}
 	}
 	t := terms{unique: w.rules.uniquenessOf(e.version)}
+	if e.step.invoice.isRefund() {
+		t.unique = refundUniqueness
+	}
 	for _, task := range e.step.task.chain() {
 		t.limits = append(t.limits, task.limits...)
 	}
@@ -146,6 +151,9 @@ func (w *world) depart(e *effect, key events.IdempotencyKey, isResubmission bool
 		w.violate("X1", "%v has the key %s, want the step's key %s", d, key, e.step.key)
 	}
 	w.checkAuthority(d)
+	if e.step.invoice.isRefund() {
+		w.checkLeavingRefund(d)
+	}
 	return d
 }
 
@@ -169,15 +177,18 @@ func (w *world) observe(ev *events.Event) {
 	switch d := ev.Data.(type) {
 	case events.Admitted:
 		e.admitted, e.terms, e.predatesUpgrade = w.nextMoment(), w.termsOf(e), w.isInFormerFormat()
+	case events.Refused:
+		w.countIf(d.Reason == events.ReasonConditionUnmet, refundStopped)
 	case events.Settled:
+		w.countIf(d.Reason == events.ReasonConditionUnmet, refundStopped)
 		e.outcome, e.isUnfinishedJob = d.Outcome, d.Means == events.MeansAccepted
 		e.isProvenUnsent = d.Outcome == events.OutcomeNoEffect && d.Reason != events.ReasonOperatorEstablished
 		w.checkOutcome(e)
 	case events.Corrected:
 		e.step.corrected += d.Charged[cents] - d.Released[cents]
-		e.isKeyReleased = d.ReleaseKey
+		e.isKeyReleased, e.isRevised = d.ReleaseKey, true
 	case events.Contradicted:
-		e.isKeyReleased = false
+		e.isKeyReleased, e.isRevised = false, true
 	case events.Completed:
 		e.outcome, e.isUnfinishedJob = d.Outcome, false
 	}
@@ -202,6 +213,9 @@ func (w *world) addEffect(ev *events.Event, b *events.Binding) {
 	s := filter(w.steps, func(s *step) bool { return *s.request.CausalID == name })[0]
 	e := &effect{id: ev.EffectID, name: ev.CausalID, step: s, version: b.OperationVersion}
 	w.effects, w.byID[e.id], s.attempts = append(w.effects, e), e, append(s.attempts, e)
+	if s.invoice.isRefund() {
+		w.checkPreparedRefund(e)
+	}
 	if s.key == "" {
 		s.key = b.IdempotencyKey
 		w.site.firstEffects.Store(s.key, ev)

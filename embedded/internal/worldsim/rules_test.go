@@ -25,6 +25,8 @@ type rules struct {
 	versions []version // version n has the index n-1
 	policy   policyTerms
 	pauses   []wire.PauseScope
+
+	allowsRefunds bool
 }
 
 type version struct {

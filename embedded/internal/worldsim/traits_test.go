@@ -13,6 +13,8 @@ type traits struct {
 	jobTime  time.Duration // the usual limit on the duration of a job
 	reuse    float64       // the probability that a new step pays an invoice that was requested before
 
+	hasRefunds bool
+
 	// upgradeAfter is the number of actions in the former log format. It is zero in most runs.
 	upgradeAfter int
 }
@@ -63,4 +65,9 @@ func (w *world) randomTraits() traits {
 		t.taskLife, t.jobTime = time.Minute, 10*time.Minute
 	}
 	return t
+}
+
+// addRefunds adds refunds to a run, and makes it likely that some of them have to be retried.
+func (t *traits) addRefunds() {
+	t.hasRefunds, t.faults[rateLimit] = true, max(t.faults[rateLimit], 0.25)
 }

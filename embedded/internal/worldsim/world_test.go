@@ -19,6 +19,8 @@
 //	X6  A request leaves only while the people who must allow it still do.
 //	X7  While the service keeps its promises, a payment that was charged is never recorded as
 //	    having had no effect, and a producer is never advised to request it again.
+//	X8  A refund leaves only for a payment of at least its amount that the service made, and never
+//	    after that payment was contradicted or corrected. No other refund is refused by a condition.
 //
 // A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
 // The node's goroutines stop at a gate before every command and request, and the driver lets them
@@ -108,6 +110,9 @@ func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), entropy: rand.NewChaCha8(key), began: time.Now(),
 		byID: map[events.EffectID]*effect{}, result: result{counts: map[situation]int{}, commands: map[string]bool{}}}
 	w.traits = w.randomTraits()
+	if seed%3 == 0 {
+		w.traits.addRefunds()
+	}
 	return w
 }
 
