@@ -173,6 +173,15 @@ func (t *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
 		return
 	}
 	cost, _, _ := chargedCost(e, r)
+	// A failure proves no cost that it does not state. The maximum is then only an assumption, which
+	// gives way to an operator's correction of the same action.
+	if r.Outcome == events.OutcomeFailed && e.finalOutcome() != events.OutcomeNoEffect && !slices.Contains(d.Differs, events.DiffersInProviderRef) {
+		stated := t.s.statedCost(r)
+		maps.DeleteFunc(cost, func(u events.Unit, _ int64) bool {
+			_, isStated := stated[u]
+			return !isStated && e.isCorrectedIn(u)
+		})
+	}
 	switch {
 	case slices.Contains(d.Differs, events.DiffersInOutcome):
 		d.Cost, _ = costChange(e.totalSpent(), spentAmounts(r.Outcome, cost))

@@ -345,6 +345,51 @@ func TestCorrectionOfAbsurdCostKeepsOtherSpending(t *testing.T) {
 	}
 }
 
+func TestCorrectionOfAbsurdCostFreesTheLimit(t *testing.T) {
+	for _, others := range []int64{0, 700} {
+		s := newTaskFixture(t)
+		s.setLimits("t", events.TaskLimit{Unit: "usd_cents", Max: 1000, Window: "day"})
+		s.pay("t", others)
+		later := s.submit(rehearsal.Producer, "t", "a", 30)
+		id := s.claimAndReport(s.submit(rehearsal.Producer, "t", "a", 5), events.OutcomeSucceeded, usdCents(events.MaxAmount))
+		s.claimAndReport(later, events.OutcomeSucceeded, nil)
+		s.checkLimitUsage("t", events.MaxAmount, 0)
+		mustSucceed(t, s.Do(s.Correct(rehearsal.Operator, id, usdCents(5), false)))
+		s.checkLimitUsage("t", others+35, 0)
+		wantRefusal(t, s.submit(rehearsal.Producer, "t", "a", 1000-others-34), wire.LimitExceeded)
+		s.pay("t", 1000-others-35)
+	}
+}
+
+func TestFailureAfterACorrectionChargesOnlyWhatItStates(t *testing.T) {
+	const paid, failed = events.OutcomeSucceeded, events.OutcomeFailed
+	for name, c := range map[string]struct {
+		first, later events.Outcome
+		ref          string
+		stated, want int64
+	}{
+		"a return without a cost":      {paid, failed, "a", -1, 0},
+		"a return without a reference": {paid, failed, "", -1, 0},
+		"a return with a fee":          {paid, failed, "a", 15, 15},
+		"the failure of another job":   {paid, failed, "b", -1, 100},
+		"a failure after no effect":    {events.OutcomeNoEffect, failed, "a", -1, 100},
+		"a success after a failure":    {failed, paid, "a", -1, 100},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newRetryFixture(t)
+			id := w.submitAndClaim()
+			w.report(id, c.first, "a", -1)
+			w.mustDo(w.Correct(rehearsal.Operator, id, usdCents(0), false))
+			for range 2 { // the second delivery changes nothing
+				w.report(id, c.later, c.ref, c.stated)
+			}
+			if w.wantCharged(id, c.want); w.view(id).ContradictionsOpen != 1 {
+				t.Errorf("%d open contradictions, want 1", w.view(id).ContradictionsOpen)
+			}
+		})
+	}
+}
+
 func TestLateNoEffectAfterResubmissionKeepsTheKey(t *testing.T) {
 	w := newBillFixture(t)
 	id := w.lose(w.mustDo(w.newBillCommand(rehearsal.Producer, billHoldsKeyForever, 5)))

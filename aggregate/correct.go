@@ -3,6 +3,7 @@ package aggregate
 import (
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
@@ -95,6 +96,14 @@ func (c Correct) checkCost(e *Effect) *wire.Error {
 			"action can still happen; reconcile or settle the job first")
 	}
 	return nil
+}
+
+// isCorrectedIn reports whether a correction has set the effect's cost in the unit u.
+func (e *Effect) isCorrectedIn(u events.Unit) bool {
+	return slices.ContainsFunc(e.Corrections, func(c Correction) bool {
+		_, listed := c.Cost[u]
+		return listed
+	})
 }
 
 // correctionViews returns the API representation of the effect's corrections.

@@ -53,6 +53,22 @@ type counter struct {
 type bucket struct {
 	Until  events.Instant `json:"until"`
 	Amount int64          `json:"amount"`
+	// Exact means that Amount is the true sum although it has reached [events.MaxAmount]. Log formats
+	// before 4 cap the sum there instead.
+	Exact bool `json:"exact,omitzero"`
+}
+
+// isCapped reports whether the bucket's true sum is not known.
+func (b *bucket) isCapped() bool { return b.Amount >= events.MaxAmount && !b.Exact }
+
+// grow adds an amount. Since log format 4 the sum stays exact up to twice the maximum amount, so that
+// the correction of an absurd cost leaves the usage of the other effects.
+func (b *bucket) grow(amount int64, format int) {
+	isKnown := format >= 4 && !b.isCapped()
+	b.Amount += amount
+	if b.Exact = isKnown && events.MaxAmount <= b.Amount && b.Amount <= 2*events.MaxAmount; !b.Exact {
+		b.Amount = clampAmount(b.Amount)
+	}
 }
 
 // activeBuckets returns the buckets that are still within the limit's window at the given time.
@@ -90,7 +106,7 @@ func (c *counter) usageDropTime(amount int64, at events.Instant) events.Instant 
 
 // add adds a settled cost to the counter, and drops the buckets that are no longer within the
 // limit's window.
-func (c *counter) add(cost bucket, at events.Instant) {
+func (c *counter) add(cost bucket, at events.Instant, format int) {
 	c.Buckets = slices.Clone(c.activeBuckets(at))
 	if cost.Amount <= 0 || cost.Until <= at {
 		return
@@ -99,22 +115,23 @@ func (c *counter) add(cost bucket, at events.Instant) {
 	for i > 0 && c.Buckets[i-1].Until >= cost.Until {
 		i--
 	}
-	if i < len(c.Buckets) && c.Buckets[i].Until == cost.Until {
-		c.Buckets[i].Amount = clampAmount(c.Buckets[i].Amount + cost.Amount)
-		return
+	if i == len(c.Buckets) || c.Buckets[i].Until != cost.Until {
+		c.Buckets = slices.Insert(c.Buckets, i, bucket{Until: cost.Until})
 	}
-	c.Buckets = slices.Insert(c.Buckets, i, cost)
+	c.Buckets[i].grow(cost.Amount, format)
 }
 
 // subtract takes an amount out of the bucket that it was added to, if that bucket still counts. A
-// bucket that has reached the maximum amount is left alone, because its true sum is not known.
+// capped bucket is left alone.
 func (c *counter) subtract(cost bucket) {
 	i := slices.IndexFunc(c.Buckets, func(b bucket) bool { return b.Until == cost.Until })
-	if i < 0 || c.Buckets[i].Amount == events.MaxAmount {
+	if i < 0 || c.Buckets[i].isCapped() {
 		return
 	}
 	c.Buckets = slices.Clone(c.Buckets)
-	if c.Buckets[i].Amount -= cost.Amount; c.Buckets[i].Amount <= 0 {
+	b := &c.Buckets[i]
+	b.Amount -= cost.Amount
+	if b.Exact = b.Amount >= events.MaxAmount; b.Amount <= 0 {
 		c.Buckets = slices.Delete(c.Buckets, i, i+1)
 	}
 }

@@ -82,9 +82,9 @@ func (s *State) updateLimitCounters(old, e *Effect, data events.Data) {
 				}
 				counted := s.countedCost(old, e, task, l)
 				returned := min(released[l.Unit], counted.Amount)
-				c.add(bucket{counted.Until, spent}, e.UpdatedAt)
+				c.add(bucket{Until: counted.Until, Amount: spent}, e.UpdatedAt, s.Format())
 				if returned > 0 {
-					c.subtract(bucket{counted.Until, returned})
+					c.subtract(bucket{Until: counted.Until, Amount: returned})
 				}
 				// The number of effects is never released.
 				if counted.Amount = clampAmount(counted.Amount + spent - returned); s.Format() >= 4 && l.Unit != UnitEffects && spent+returned > 0 {

@@ -55,7 +55,12 @@ func (a *Audit) contradictedCost(e *effectRecord, d events.Contradicted, terms c
 	case len(d.Differs) > 0 && !slices.Contains(d.Differs, events.DiffersInOutcome):
 		return stated
 	}
-	total := overlay(e.Prepared.Binding.MaxCost, stated)
+	assumed := e.Prepared.Binding.MaxCost
+	// The failure of the action that an operator has corrected does not restore the maximum.
+	if was, _ := e.finalOutcome(); d.Outcome == events.OutcomeFailed && was != events.OutcomeNoEffect && !slices.Contains(d.Differs, events.DiffersInProviderRef) {
+		assumed = overlay(assumed, zeroAmounts(e.CorrectedCost))
+	}
+	total := overlay(assumed, stated)
 	total[aggregate.UnitEffects] = 1
 	return total
 }

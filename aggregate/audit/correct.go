@@ -29,6 +29,7 @@ func (a *Audit) checkCorrected(ev *events.Event, e *effectRecord, d events.Corre
 		a.check(ruleUnique, !e.isAccepted(), DuplicateBusinessKey, "the correction releases the business key of a job that has not finished")
 	}
 	a.changeCost(e, d.Charged, d.Released, excess(total, e.Charged), excess(e.Charged, total))
+	e.CorrectedCost = overlay(e.CorrectedCost, d.Cost)
 	e.Alarm, e.Raised = false, e.Raised || len(d.Charged) > 0
 }
 

@@ -79,7 +79,9 @@ type effectRecord struct {
 	// Alarm is true while the effect has an open contradiction.
 	Alarm       bool `json:"alarm,omitzero"`
 	Corrections int  `json:"corrections,omitzero"`
-	Raised      bool `json:"raised,omitzero"` // a correction has raised the cost
+	// CorrectedCost has the latest amount that a correction has set in each unit.
+	CorrectedCost events.Amounts `json:"corrected_cost,omitempty"`
+	Raised        bool           `json:"raised,omitzero"` // a correction has raised the cost
 	// OtherSuccess is true if the service has reported a success under another reference, and
 	// Unapplied if evidence could not be applied.
 	OtherSuccess bool `json:"other_success,omitzero"`

@@ -243,7 +243,7 @@ func (a *Audit) chargeLimits(e *effectRecord, cost events.Amounts) {
 		u := a.getOrCreateUsage(name)
 		e.Counted = append(e.Counted, countedCost{name, l.Terms.Unit, amount, until})
 		if i := slices.IndexFunc(u.Costs, func(c expiringAmount) bool { return c.Until == until }); i >= 0 {
-			u.Costs[i].Amount = min(u.Costs[i].Amount+amount, events.MaxAmount)
+			u.Costs[i].Amount = min(u.Costs[i].Amount+amount, 2*events.MaxAmount)
 		} else {
 			u.Costs = append(u.Costs, expiringAmount{amount, until})
 		}
