@@ -38,7 +38,7 @@ func (x Exec) Render(s Send) (Shot, error) {
 		call := call
 		call.Env = append(programEnv(s, deadline), secrets...)
 		exchange := x.run(ctx, call, deadline)
-		if r := exchange.Answer; r != nil && len(secrets) > 0 && len(r.Headers["stderr"]) == execcall.MaxStderr {
+		if r := exchange.Answer; r != nil && len(secrets) > 0 && r.StderrCut {
 			r.Headers["stderr"] = trimLeadingSecretFragment(r.Headers["stderr"], s.Contract.Hold(s.Secret))
 		}
 		return exchange
@@ -55,7 +55,9 @@ func (x Exec) run(ctx context.Context, call execcall.Call, deadline time.Time) E
 	case execcall.NotSent:
 		return unsentExchange(evidence)
 	case execcall.Answered:
-		return completedExchange(evidence, int64(a.Code), map[string]string{"stderr": string(a.Stderr)}, a.Stdout)
+		completed := completedExchange(evidence, int64(a.Code), map[string]string{"stderr": string(a.Stderr)}, a.Stdout)
+		completed.Answer.StderrCut = a.StderrCut
+		return completed
 	}
 	lost := unknownExchange(a.Reason, evidence)
 	if a.Partial != nil {

@@ -136,7 +136,7 @@ func (r *httpRequest) send(ctx context.Context, deadline time.Time) Exchange {
 		return unsentExchange(evidence)
 	case httpcall.Answered:
 		x := completedExchange(evidence, int64(a.Status), a.Headers, a.Body)
-		x.Answer.Tokens = tokens
+		x.Answer.Tokens, x.Answer.Unframed = tokens, a.Unframed
 		return x
 	}
 	x := unknownExchange(a.Reason, evidence)

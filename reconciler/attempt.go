@@ -3,6 +3,7 @@ package reconciler
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -114,7 +115,9 @@ func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Findin
 	evidence.Status, evidence.SHA256 = response.Status, events.DigestBytes(response.Body)
 	switch {
 	case !found.Matched && isQuery && isUnanswered(response.Status, verdict):
-		evidence.Detail = describeUnanswered(response.Status)
+		if evidence.Detail = describeUnanswered(response.Status); verdict.Aborted {
+			evidence.Detail = fmt.Sprintf("the query was answered with status %d, but %s", response.Status, verdict.NoMatch())
+		}
 		return r.newInconclusiveResult(evidence), false, true
 	case !found.Matched:
 		evidence.Detail = verdict.NoMatch()

@@ -45,7 +45,8 @@ func (c *Contract) HTTPSend(in Input) (Call, error) {
 	if err != nil {
 		return Call{}, fmt.Errorf("adapter.%w", err)
 	}
-	if name := c.KeyHeader(); name != "" {
+	// The header lets a proxy repeat a request without a body, so it is added only where it is needed.
+	if name := c.KeyHeader(); name != "" && (len(call.Body) > 0 || c.needsKeyHeader()) {
 		call.Header = append(call.Header, [2]string{name, string(c.KeySent(in.IdempotencyKey))})
 	}
 	state, err := c.renderPrecondition(in.Precondition)

@@ -1,14 +1,11 @@
 package operation
 
 import (
-	"errors"
 	"fmt"
 	"strings"
-	"unicode/utf8"
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
-	"cel.dev/cel-go/interpreter"
 
 	"github.com/effectd/effectd/events"
 )
@@ -21,6 +18,11 @@ type Response struct {
 	// Tokens lists the credentials, such as OAuth tokens, that were derived from secrets in order
 	// to send the request. Like secrets, they are scrubbed from the response.
 	Tokens []string
+	// Unframed is true if only the end of the connection marked the end of Body, which may therefore
+	// be incomplete.
+	Unframed bool
+	// StderrCut is true if Headers holds only the end of a program's standard error.
+	StderrCut bool
 }
 
 // A Verdict is the result of classifying a response, as determined by the first rule that matches
@@ -43,7 +45,7 @@ type Verdict struct {
 	// why the rule identified by Nameless did not match, such as an invalid `provider_ref`
 	Lacks string
 	// Garbled is true if the response had a success status, but its body was not the JSON or XML
-	// that the rules expect.
+	// that the rules expect. It is also true if the body was incomplete or not decoded.
 	Garbled bool
 	// Retry is true if the rule sets `retry: true`. In that case, the outcome is always
 	// `no_effect`.
@@ -61,6 +63,9 @@ type Verdict struct {
 	Incomplete string
 	// NeedsPayload is true if a rule that may match reads a payload that has been shredded.
 	NeedsPayload bool
+	// Aborted is true if a rule that may match could not read the response (invariant O17).
+	// Incomplete then describes the reason.
+	Aborted bool
 
 	retryAfter ref.Val // the value of the rule's `retry_after`, or nil
 }
@@ -115,14 +120,14 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 	scrubber := func(limit int) *Scrubber { return c.newScrubberWithLimit(limit, v.Input, v.response.Tokens) }
 	nameless, lacks := "", ""
 	for i := range rules {
+		v.abort = abort{}
 		verdict, ok := rules[i].evaluate(v, scrubber)
-		if verdict.NeedsPayload {
+		if v.abort.cause != "" {
 			// A later rule proves nothing, because this one might have matched first.
-			return Verdict{NeedsPayload: true, Incomplete: rules[i].name + " reads the payload, which has been shredded"}, false
+			return Verdict{Aborted: true, Garbled: v.abort.byBody, Incomplete: rules[i].name + " " + v.abort.cause + ", so the response proves nothing"}, false
 		}
-		if ok && verdict.claimsAbsence() && v.response.aborted != "" {
-			return Verdict{Incomplete: v.response.aborted + ".when exceeded the evaluation limits and was aborted, " +
-				"so the response does not prove that the effect is absent"}, false
+		if verdict.NeedsPayload {
+			return Verdict{NeedsPayload: true, Incomplete: rules[i].name + " reads the payload, which has been shredded"}, false
 		}
 		if ok && verdict.NotFound && (nameless != "" || v.response.garbled) {
 			// do not report "not found": the service may have a record that the rules could not
@@ -141,15 +146,13 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 
 // evaluate evaluates the rule against a response. It returns false if the rule does not match or
 // cannot be evaluated (invariant O6). The rule's `cost` and `result` expressions have no influence
-// on whether it matches, because an invalid cost or result must not change the outcome.
+// on whether it matches, because an invalid cost or result must not change the outcome. The result
+// is void if the evaluation has set v.abort.
 func (r *rule) evaluate(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool) {
 	v.missed = false
 	match, err := r.when.eval(v)
 	if err != nil && v.missed {
 		return Verdict{NeedsPayload: true}, false
-	}
-	if errors.As(err, new(interpreter.EvalCancelledError)) {
-		v.response.aborted = r.name
 	}
 	if err != nil && v.response.isSuccess() && r.when.readsPath("response", "xml") {
 		// An XML element parses to a different type depending on whether it occurs once or several
@@ -221,13 +224,19 @@ func (r *rule) extract(v *scope, scrubber func(limit int) *Scrubber) (Verdict, b
 		out.Result, out.ResultError = r.evaluateResult(v, scrubber)
 	}
 	if r.retryAfter != nil {
-		out.retryAfter, _ = r.retryAfter.eval(v) // a delay that cannot be computed is no delay
+		// A delay that cannot be computed is no delay, whatever the cause.
+		detached := *v
+		out.retryAfter, _ = r.retryAfter.eval(&detached)
 	}
 	return out, true
 }
 
 func (r *rule) evaluateResult(v *scope, scrubber func(limit int) *Scrubber) (result events.Raw, problem string) {
+	// The end of standard error is a useful result, although it cannot prove an outcome.
+	isCut := v.response.StderrCut
+	v.response.StderrCut = false
 	value, err := r.result.eval(v)
+	v.response.StderrCut = isCut
 	if err != nil {
 		return nil, r.name + ".result cannot be computed from the response"
 	}
@@ -243,59 +252,4 @@ func (r *rule) evaluateResult(v *scope, scrubber func(limit int) *Scrubber) (res
 		return nil, fmt.Sprintf("%s.result is larger than %d bytes", r.name, events.MaxResult)
 	}
 	return result, ""
-}
-
-// responseVars resolves the response.* variables. It parses the body on first use.
-type responseVars struct {
-	Response
-	json, xml parsedBody
-	// garbled is true if a rule tried to parse a successful response as JSON or XML, but the body
-	// was something else, such as a proxy's error page.
-	garbled bool
-	// aborted is the name of a rule whose condition could not be evaluated because it exceeded the
-	// cost or memory limit (invariant O9). It is empty if there is no such rule.
-	aborted string
-}
-
-type parsedBody struct {
-	done  bool
-	value any // nil if the body could not be parsed
-}
-
-func (r *responseVars) parseBodyOnce(body *parsedBody, parse func([]byte) (any, bool)) any {
-	if !body.done {
-		value, ok := parse(r.Body)
-		*body = parsedBody{true, value}
-		r.garbled = r.garbled || !ok && len(r.Body) > 0 && r.isSuccess()
-	}
-	return body.value
-}
-
-func (r *responseVars) resolve(name string) (any, bool) {
-	switch name {
-	case "response.status":
-		return r.Status, true
-	case "response.headers":
-		return filterValidHeaders(r.Headers), true
-	case "response.text":
-		return strings.ToValidUTF8(string(r.Body), "\uFFFD"), true
-	case "response.json":
-		return r.parseBodyOnce(&r.json, decodeLenient), true
-	case "response.xml":
-		return r.parseBodyOnce(&r.xml, parseXML), true
-	case "response.links":
-		return parseLinks(r.Headers["link"]), true
-	default:
-		return nil, false
-	}
-}
-
-func filterValidHeaders(headers map[string]string) map[string]string {
-	out := make(map[string]string, len(headers))
-	for name, value := range headers {
-		if utf8.ValidString(name) && utf8.ValidString(value) {
-			out[name] = value
-		}
-	}
-	return out
 }

@@ -30,14 +30,13 @@
 //	O8  Errors include the names of fields, units and secrets, but never their values.
 //	O9  A rule with a `provider_ref` matches only if the response contains the reference.
 //	    A response is never classified as "not found" if it satisfies the condition of
-//	    such a rule, if it is not the JSON that the rules expect, or if evaluating an
-//	    earlier rule exceeded the limits described in O7.
+//	    such a rule, or if it is not the JSON that the rules expect.
 //	O10 Values of schema type "number" behave the same in arithmetic whether or not they
 //	    have a fractional part.
 //	O11 A contract is interpreted by the rules of the log format in which it was
 //	    registered. Later versions of effectd never change its meaning.
 //	O12 Provider references, audit values and results are scrubbed before their size is
-//	    checked. A result that cannot be computed or is too large never changes the outcome.
+//	    checked. A result that is missing or too large never changes the outcome.
 //	O13 A query proves that an effect is absent only if it reached the last page and every
 //	    page proved its absence. Pages are never fetched from a different origin.
 //	O14 Credentials are sent only to the origin for which they were declared. A fingerprint
@@ -48,4 +47,6 @@
 //	    as too complex.
 //	O16 A condition reads only exposed fields and the references in the binding, so the log
 //	    alone decides it. A condition that cannot be evaluated is unmet.
+//	O17 No rule matches once a rule has exceeded the limits in O7, or has depended on a body
+//	    that is not provably complete or not decoded. The outcome is then unknown.
 package operation

@@ -45,21 +45,29 @@ type examiner struct {
 	precondition events.Raw
 }
 
-// Examine evaluates every expression of a proposed contract on sample inputs.
-func Examine(c *Contract) Examination {
+func newExaminer(c *Contract) (*examiner, []sample) {
 	x := &examiner{Contract: c, root: (&compiler{format: c.Format}).parse([]byte(c.Text))}
 	samples := c.generateSamples()
 	for i := range samples {
 		samples[i].Payload = c.withSampleReferences(samples[i].Payload)
 	}
+	if len(samples) > 0 {
+		x.precondition = x.choosePrecondition(samples[0])
+	}
+	return x, samples
+}
+
+// Examine evaluates every expression of a proposed contract on sample inputs.
+func Examine(c *Contract) Examination {
+	x, samples := newExaminer(c)
 	x.out.Payloads = len(samples)
 	if len(samples) == 0 {
+		x.checkRepeats(nil)
 		x.reportProblem("input", "cannot generate a payload that satisfies this schema, so no expression was tested", "add a valid payload to \"examples\" at the "+
 			"top level of the input schema", true)
 		x.out.Doubts = append(x.out.Doubts, c.warnings...)
 		return x.out
 	}
-	x.precondition = x.choosePrecondition(samples[0])
 	for _, s := range samples {
 		x.checkResourceKeyAndCost(s)
 		x.checkRequests(s)
@@ -67,7 +75,7 @@ func Examine(c *Contract) Examination {
 	x.checkConditions(samples)
 	x.checkRules("outcomes", c.outcomes, samples)
 	x.checkAmbiguousStatuses(samples[0])
-	x.checkNotFoundAfterProxyRetry(samples[0])
+	x.checkRepeats(samples)
 	if r := c.Reconcile; r != nil {
 		x.checkRules("reconcile.rules", r.rules, samples)
 		if x.find("reconcile.resubmit_rules") != nil {

@@ -28,8 +28,9 @@ func examineSource(t *testing.T, text string) (Examination, string) {
 // Examine reports no problems for a contract whose expressions work for every valid input.
 func TestExamineAcceptsValidContracts(t *testing.T) {
 	for name, text := range map[string]string{
-		"erase": strings.NewReplacer("{type: string}", "{type: string, minLength: 1}", "status == 404", "status == 400").Replace(eraseContract),
-		"pay":   strings.Replace(payContract("int(payload.amount * 100 + 0.999)"), "{type: object,", "{type: object, required: [amount],", 1),
+		"erase": strings.NewReplacer("{type: string}", "{type: string, minLength: 1}", "status == 404", "status == 400",
+			"idempotency: {", "idempotency: {retention: 24h, ").Replace(eraseContract),
+		"pay": strings.Replace(payContract("int(payload.amount * 100 + 0.999)"), "{type: object,", "{type: object, required: [amount],", 1),
 		"charge": strings.NewReplacer("account: {type: string}", "account: {type: string, pattern: '^acct_[0-9]{4}$'}",
 			"response.status == 200 && size(response.json.items) > 0", "'response.json.items[0].key == idempotency_key'").Replace(chargeContractSource(t)),
 		"file": "name: x\nversion: 1\ninput: {type: object, required: [page], properties: {page: {type: string, minLength: 1, maxLength: 200}}}\nresource: ${payload.page}\nexposes: [page]\nadapter: {kind: file, root: /srv, path: \"${payload.page}.html\", content: payload.page}\nprecondition: {from: precondition.sha256}\n",

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/interpreter"
 
 	"github.com/effectd/effectd/events"
 )
@@ -24,6 +26,20 @@ const (
 	// maximum length in bytes of the replacement in `replace` or the separator in `join`
 	maxRepeatedConstantLen = 64
 )
+
+// Limits for an expression that reads a response. The cost allows several passes over the densest
+// body of 1 MiB, and the memory limit covers the largest message of an MCP server.
+const (
+	maxResponseEvalCost   = 10_000_000
+	maxResponseEvalMemory = 32 << 20
+	maxResponseDepth      = 10_000 // the limit of the JSON decoder
+	// A loop's values are measured only at this interval, because measuring a growing list in every
+	// iteration takes quadratic time.
+	responseSampleInterval = 1 << 14
+)
+
+var responseSizeCalculator = types.NewSizeCalculator(types.SizeCalculatorMaxDepth(2*maxResponseDepth+maxNesting),
+	types.SizeCalculatorMaxTraversal(maxResponseEvalMemory))
 
 // deepSizeCalculator computes the size of a value, so that the memory limit can be enforced. It is
 // used in log format 3 and later. CEL's default calculator treats any value nested more than five
@@ -77,6 +93,10 @@ type exprCompiler struct {
 // A program is a compiled expression, with a summary of the variables that it uses.
 type program struct {
 	cel.Program
+	// large returns the same program with the limits for a response. It is nil if the expression
+	// cannot read a response. Program keeps the ordinary limits, on which the verification of old
+	// logs depends.
+	large            func() (cel.Program, error)
 	secrets          []string // names of the secrets that the expression uses
 	fields           []string // top-level payload fields that the expression uses
 	usesWholePayload bool     // uses `payload` without selecting a field
@@ -146,8 +166,7 @@ func (l *exprCompiler) compile(source string, s varSet, results ...types.Kind) (
 		}
 		return nil, fmt.Errorf("CEL: the result has type %s, which cannot be used here", checked.OutputType())
 	}
-	options := []cel.ProgramOption{cel.CostLimit(maxEvalCost), cel.MemoryLimit(maxEvalMemory),
-		cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(orderMapLiterals)}
+	options := programOptions(maxEvalCost, maxEvalMemory)
 	if l.format >= 3 {
 		options = append(options, cel.MemoryTracking(types.MemoryTrackerSizeCalculator(deepSizeCalculator)))
 	}
@@ -155,7 +174,30 @@ func (l *exprCompiler) compile(source string, s varSet, results ...types.Kind) (
 	if err != nil {
 		return nil, fmt.Errorf("CEL: %w", err)
 	}
+	if s&(varResponse|varRequest) != 0 {
+		p.large = sync.OnceValues(func() (cel.Program, error) { return l.compileLarge(source, s) })
+	}
 	return p, nil
+}
+
+func programOptions(cost uint64, memory uint32) []cel.ProgramOption {
+	return []cel.ProgramOption{cel.CostLimit(cost), cel.MemoryLimit(memory), cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(orderMapLiterals)}
+}
+
+// compileLarge compiles a valid expression again, with the limits for a response.
+func (l *exprCompiler) compileLarge(source string, s varSet) (cel.Program, error) {
+	_, checked, e, err := l.check(source, s)
+	if err != nil {
+		return nil, err
+	}
+	return e.Program(checked, append(programOptions(maxResponseEvalCost, maxResponseEvalMemory), cel.MemoryTracking(
+		types.MemoryTrackerSizeCalculator(responseSizeCalculator), types.MemoryTrackerSampleInterval(responseSampleInterval)))...)
+}
+
+// isOverLimit reports whether an evaluation failed because of a limit. CEL has no error type for
+// the size of a regular expression.
+func isOverLimit(err error) bool {
+	return errors.As(err, new(interpreter.EvalCancelledError)) || strings.HasPrefix(err.Error(), "regex program size")
 }
 
 // findFalseLineBreak describes the first character in a CEL comment that looks like a line break
@@ -204,10 +246,22 @@ func issuesToError(issues *cel.Issues) error {
 	return fmt.Errorf("CEL: %s", message)
 }
 
-// eval evaluates the program. It returns CEL error values as Go errors.
+// eval evaluates the program. It returns CEL error values as Go errors. It sets v.abort if it
+// fails because of a limit, or because it depends on a part of the response that has no value.
 func (p *program) eval(v *scope) (ref.Val, error) {
+	v.defect = ""
 	out, _, err := p.Eval(v)
+	if err != nil && p.large != nil && isOverLimit(err) {
+		if large, invalid := p.large(); invalid == nil {
+			out, _, err = large.Eval(v)
+		}
+	}
 	if err != nil {
+		if v.defect != "" {
+			v.abort = abort{cause: "reads " + v.defect, byBody: true}
+		} else if isOverLimit(err) {
+			v.abort = abort{cause: "exceeded the evaluation limits"}
+		}
 		return nil, err
 	}
 	if out == nil || types.IsUnknownOrError(out) {

@@ -86,7 +86,8 @@ const defaultKeyHeader = "Idempotency-Key"
 //
 // The key is sent even if the contract does not have an `idempotency` section, because the service
 // might still log the key or use it for deduplication. For such a contract, KeyHeader returns "" if
-// the contract sets the header itself or was registered in log format 1.
+// the contract sets the header itself or was registered in log format 1. [Contract.HTTPSend]
+// also omits the header from its requests without a body, unless a query or webhook uses the key.
 func (c *Contract) KeyHeader() string {
 	switch {
 	case c.Idempotency != nil:

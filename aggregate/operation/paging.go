@@ -44,7 +44,7 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 		f.Pages++
 		v := c.newResponseScope(response, in)
 		f.Verdict, f.Matched = c.match(c.Reconcile.rules, v)
-		if f.Matched && !f.Verdict.claimsAbsence() {
+		if f.Verdict.Aborted || f.Matched && !f.Verdict.claimsAbsence() {
 			return f, nil
 		}
 		// A 404 for a later page means that the cursor is invalid, not that the effect is absent.
@@ -102,8 +102,8 @@ func (c *Contract) wouldProveAbsenceIfLastPage(page Response, last *scope) bool 
 		case path[1] == "headers":
 			copyEntry(headers, last.response.Headers, path[2])
 		case path[1] == "json" || path[1] == "xml":
-			to, _ := v.response.resolve("response." + path[1])
-			from, _ := last.response.resolve("response." + path[1])
+			to, _, _ := v.response.resolve("response." + path[1])
+			from, _, _ := last.response.resolve("response." + path[1])
 			copyScalar(to, from, path[2:])
 		}
 	}

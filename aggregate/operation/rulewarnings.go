@@ -28,24 +28,6 @@ func (x *examiner) checkAmbiguousStatuses(s sample) {
 	}
 }
 
-// checkNotFoundAfterProxyRetry warns if a rule records `no_effect` for a 404 or 410 response to a
-// request with an idempotent HTTP method. A proxy can retry such a request, and the retry can
-// return that status even though the first attempt took effect. There is no warning if the rule
-// also checks the response body, because it is then assumed to interpret the status correctly.
-func (x *examiner) checkNotFoundAfterProxyRetry(s sample) {
-	if x.send == nil || !slices.Contains([]string{"GET", "PUT", "DELETE"}, x.send.method) {
-		return
-	}
-	for _, status := range []int64{404, 410} {
-		if rule := x.findNoEffectRule(status, s); rule != "" {
-			x.add(rule+".when", fmt.Sprintf("the rule records no_effect for status %d, but if a proxy retries the %s "+
-				"request, the service can return %[1]d even though the first request took effect", status, x.send.method),
-				"remove this status from the rule, so that the effect stays unknown until it is reconciled", true)
-			return
-		}
-	}
-}
-
 // findNoEffectRule returns the name of the rule that records `no_effect` based only on the given
 // status code. It returns "" if there is no such rule.
 func (x *examiner) findNoEffectRule(status int64, s sample) string {

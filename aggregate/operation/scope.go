@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -41,6 +42,15 @@ type scope struct {
 	// collected is set if nothing is known about the effect. missed is set once an expression has
 	// read a variable that is unavailable for that reason, or because the payload was shredded.
 	collected, missed bool
+	// defect is set once the current expression has read a part of the response that has no value.
+	defect string
+	abort  abort
+}
+
+// An abort is the reason why an expression failed although the response may contain its value.
+type abort struct {
+	cause  string // completes a sentence about a rule; empty if nothing was aborted
+	byBody bool   // the cause is the response, and not a limit
 }
 
 var _ cel.Activation = (*scope)(nil)
@@ -63,6 +73,7 @@ func (c *Contract) newScope(in Input) *scope {
 func (c *Contract) newResponseScope(r Response, in Input) *scope {
 	s := c.newScope(in)
 	s.response = &responseVars{Response: r}
+	s.response.wantsRange = r.Status == 206 && slices.ContainsFunc(c.requests(), func(q *request) bool { return q.hasHeader("Range") })
 	return s
 }
 
@@ -102,9 +113,11 @@ func (s *scope) ResolveName(name string) (any, bool) {
 		if member, ok := strings.CutPrefix(name, "request."); ok {
 			name = "response." + member
 		}
-		if v, ok := s.response.resolve(name); ok {
+		v, defect, ok := s.response.resolve(name)
+		if ok {
 			return v, true
 		}
+		s.defect = cmp.Or(s.defect, defect)
 	}
 	if secret, ok := strings.CutPrefix(name, "secret."); ok && s.Secret != nil {
 		return s.Secret(secret)

@@ -13,9 +13,11 @@ func (c *compiler) warn(n *node, message, next string) {
 
 // Warnings returns the warnings to show when the file is loaded, in source order. Warnings do not
 // prevent loading, and are also reported by [Examine].
-func (c *Contract) Warnings() []Fault {
+func (c *Contract) Warnings() []Fault { return c.toFaults(c.warnings) }
+
+func (c *Contract) toFaults(warnings []Doubt) []Fault {
 	report := compiler{file: c.File}
-	for _, w := range c.warnings {
+	for _, w := range warnings {
 		report.errorAt(w.Line, w.Column, w.Key, "%s; %s", w.Says, w.Next)
 	}
 	report.sortFaults()

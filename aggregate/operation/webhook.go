@@ -155,7 +155,7 @@ func (w *Webhook) MayMatch(r *WebhookRequest) bool {
 	return slices.ContainsFunc(w.rules, func(one rule) bool {
 		v := &scope{response: &r.vars, collected: true}
 		match, err := one.when.eval(v)
-		return match == types.True || err != nil && v.missed
+		return match == types.True || err != nil && v.missed || v.abort.cause != ""
 	})
 }
 

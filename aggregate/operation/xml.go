@@ -8,12 +8,6 @@ import (
 	"strings"
 )
 
-// These limits apply when a response body is parsed for the `response.xml` variable (invariant O7).
-const (
-	maxXMLDepth = 64
-	maxXMLNodes = 100_000 // elements and attributes
-)
-
 // An xmlElement is an element whose end tag has not been read yet.
 type xmlElement struct {
 	members map[string]any
@@ -53,7 +47,7 @@ func (e *xmlElement) value() any {
 // declared in a DTD are never expanded.
 //
 // parseXML returns false if body is not a single well-formed UTF-8 document, or if it exceeds
-// maxXMLDepth or maxXMLNodes.
+// maxResponseDepth.
 func parseXML(body []byte) (any, bool) {
 	decoder := xml.NewDecoder(bytes.NewReader(bytes.TrimPrefix(body, []byte("\uFEFF"))))
 	decoder.CharsetReader = func(charset string, r io.Reader) (io.Reader, error) {
@@ -64,7 +58,7 @@ func parseXML(body []byte) (any, bool) {
 	}
 	document := &xmlElement{}
 	open := []*xmlElement{document}
-	for nodes := 0; ; {
+	for {
 		token, err := decoder.Token()
 		if err != nil {
 			if !errors.Is(err, io.EOF) || document.members == nil || len(bytes.TrimSpace(document.text)) > 0 {
@@ -75,8 +69,7 @@ func parseXML(body []byte) (any, bool) {
 		current := open[len(open)-1]
 		switch token := token.(type) {
 		case xml.StartElement:
-			nodes += 1 + len(token.Attr)
-			if nodes > maxXMLNodes || len(open) > maxXMLDepth || document.members != nil {
+			if len(open) > maxResponseDepth || document.members != nil {
 				return nil, false
 			}
 			child := &xmlElement{}

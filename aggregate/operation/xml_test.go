@@ -13,9 +13,8 @@ func TestParseXML(t *testing.T) {
 		`<a xmlns="urn:a" xmlns:p="urn:p"><p:b id="1"> x </p:b><b><![CDATA[<y>]]></b><b/></a>`:                `{"a":{"b":[{"#text":"x","@id":"1"},"<y>",""]}}`,
 		`<?xml version="1.0" encoding="US-ASCII"?><a>1</a>`:                                                   `{"a":"1"}`,
 		"": "", "text": "", `{"a":1}`: "", "<a>": "", "<a></b>": "", "</a>": "", "<a/><a/>": "", "<a/>x": "", "<a>\xff</a>": "",
-		`<!DOCTYPE a [<!ENTITY e "text">]><a>&e;</a>`:                                "",
-		strings.Repeat("<a>", maxXMLDepth+1) + strings.Repeat("</a>", maxXMLDepth+1): "",
-		"<a>" + strings.Repeat("<b/>", maxXMLNodes) + "</a>":                         "",
+		`<!DOCTYPE a [<!ENTITY e "text">]><a>&e;</a>`:                                          "",
+		strings.Repeat("<a>", maxResponseDepth+1) + strings.Repeat("</a>", maxResponseDepth+1): "",
 	} {
 		value, ok := parseXML([]byte(document))
 		if ok != (want != "") || ok && string(events.CanonicalOf(value)) != want || !ok && value != nil {

@@ -42,6 +42,8 @@ type Answer struct {
 	Code   int    // exit code; set only if Sent is Answered
 	Stdout []byte // complete output; set only if Sent is Answered
 	Stderr []byte // the last MaxStderr bytes; set only if Sent is Answered
+	// StderrCut is true if the program wrote more than Stderr holds.
+	StderrCut bool
 	// Reason explains why Sent is NotSent or Lost. It is always `not_sent` for NotSent, and is
 	// empty for Answered.
 	Reason events.Reason

@@ -75,7 +75,7 @@ func newAnswerFromRun(ctx context.Context, e runResult, io pipes, opts Options) 
 		a.Partial = io.stdout.data
 		return a
 	}
-	return Answer{Sent: Answered, Code: e.status.ExitStatus(), Stdout: io.stdout.data, Stderr: io.stderr.data, Killed: e.killed}
+	return Answer{Sent: Answered, Code: e.status.ExitStatus(), Stdout: io.stdout.data, Stderr: io.stderr.data, StderrCut: io.stderr.cut, Killed: e.killed}
 }
 
 func newNotSentAnswer(err error) Answer {

@@ -21,10 +21,12 @@ func (h *headBuffer) Write(b []byte) (int, error) {
 type tailBuffer struct {
 	limit int
 	data  []byte
+	cut   bool // some bytes have been dropped
 }
 
 func (t *tailBuffer) Write(b []byte) (int, error) {
 	n := len(b)
+	t.cut = t.cut || len(t.data)+n > t.limit
 	t.data = append(t.data, b[max(0, n-t.limit):]...)
 	t.data = t.data[max(0, len(t.data)-t.limit):]
 	return n, nil

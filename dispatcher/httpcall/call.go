@@ -40,6 +40,9 @@ type Answer struct {
 	// joined with ", ". It is set only if Sent is Answered.
 	Headers map[string]string
 	Body    []byte // not decompressed; set only if Sent is Answered
+	// Unframed is true if only the end of the connection marked the end of Body. A connection that
+	// broke in the middle of such a body looks the same.
+	Unframed bool
 	// Reason explains why Sent is NotSent or Lost. It is always `not_sent` for NotSent, and is
 	// empty for Answered.
 	Reason events.Reason

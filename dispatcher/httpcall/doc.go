@@ -57,7 +57,7 @@
 //	any complete response, even 3xx, 4xx or 5xx  Answered            the contract interprets it
 //	complete response before the Write ends      Answered            the service has decided
 //
-// If a body is delimited only by the end of the connection, it is considered complete when the
-// connection closes cleanly (RFC 9112, section 8). This is the weakest evidence that the package
-// accepts.
+// If a body is delimited only by the end of the connection, the result is Answered when the
+// connection closes cleanly (RFC 9112, section 8). That does not prove that the body is complete, so
+// the answer has [Answer.Unframed] set.
 package httpcall

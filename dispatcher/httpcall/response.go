@@ -93,6 +93,7 @@ func receive(conn io.Reader, method string, opts Options) (answer Answer, closes
 		return answer, true, err
 	}
 	answer.Sent, answer.Headers, answer.Body = Answered, flattenHeaders(response.Header), body
+	answer.Unframed = response.ContentLength < 0 && len(response.TransferEncoding) == 0 && response.Body != http.NoBody && !content.stopped
 	return answer, response.Close || content.stopped, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -17,6 +18,8 @@ type requestSpec struct {
 	method string
 	key    string         // name of the idempotency key header
 	bound  events.Amounts // maximum cost of one effect
+	// omitsKey is true if the request has no body, and therefore lacks the key header.
+	omitsKey bool
 }
 
 // errUntestable is returned for a contract that uses features that a chaos run does not support.
@@ -62,7 +65,8 @@ func renderRequestSpec(c *operation.Contract, payload, precondition events.Raw) 
 			"proxy does not support", errUntestable)
 	}
 	at, err := url.Parse(call.URL)
-	return requestSpec{url: at, method: call.Method, key: c.KeyHeader(), bound: bound}, err
+	omitsKey := !slices.ContainsFunc(call.Header, func(h [2]string) bool { return h[0] == c.KeyHeader() })
+	return requestSpec{url: at, method: call.Method, key: c.KeyHeader(), omitsKey: omitsKey, bound: bound}, err
 }
 
 // routeThroughGateway rewrites a contract to send its requests to the gateway instead of the
@@ -70,6 +74,9 @@ func renderRequestSpec(c *operation.Contract, payload, precondition events.Raw) 
 func routeThroughGateway(text string, s requestSpec, payload, precondition events.Raw, gateway string) (string, error) {
 	origin := s.url.Scheme + "://" + s.url.Host
 	text = strings.ReplaceAll(text, origin, "http://"+gateway)
+	if s.omitsKey {
+		text = withKeyHeader(text)
+	}
 	c, err := operation.Compile("the contract rewritten for the gateway", []byte(text))
 	if err != nil {
 		return "", err
@@ -80,4 +87,13 @@ func routeThroughGateway(text string, s requestSpec, payload, precondition event
 			"to the fault-injection proxy", errUntestable, origin)
 	}
 	return text, err
+}
+
+// withKeyHeader makes a contract send its key even without a body, so that the gateway can count
+// the sends. The gateway removes the header again.
+func withKeyHeader(text string) string {
+	if flow, ok := strings.CutPrefix(strings.TrimSpace(text), "{"); ok {
+		return `{"idempotency": {}, ` + flow
+	}
+	return text + "\nidempotency: {}\n"
 }

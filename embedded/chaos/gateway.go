@@ -15,11 +15,12 @@ import (
 // is sent (invariant H2).
 type gateway struct {
 	*tcpServer
-	origin url.URL // scheme and host of the service
-	method string  // HTTP method that the contract uses to send an effect
-	key    string  // name of the idempotency key header
-	trap   *trap
-	http   *http.Client
+	origin   url.URL // scheme and host of the service
+	method   string  // HTTP method that the contract uses to send an effect
+	key      string  // name of the idempotency key header
+	omitsKey bool    // the service does not receive the key header
+	trap     *trap
+	http     *http.Client
 
 	mu       sync.Mutex
 	started  map[string]int // number of sends started, by idempotency key
@@ -34,7 +35,7 @@ const (
 )
 
 func openGateway(s requestSpec, t *trap) (*gateway, error) {
-	g := &gateway{origin: url.URL{Scheme: s.url.Scheme, Host: s.url.Host}, method: s.method, key: s.key, trap: t,
+	g := &gateway{origin: url.URL{Scheme: s.url.Scheme, Host: s.url.Host}, method: s.method, key: s.key, omitsKey: s.omitsKey, trap: t,
 		started: map[string]int{}, done: map[string]int{}}
 	g.http = &http.Client{Timeout: serviceTimeout, Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
@@ -122,6 +123,9 @@ func (g *gateway) handleQuery(node net.Conn, request *http.Request) {
 // forward sends a request to the service and returns the response in wire format.
 func (g *gateway) forward(request *http.Request, body []byte) ([]byte, error) {
 	out := request.Clone(request.Context())
+	if g.omitsKey {
+		out.Header.Del(g.key)
+	}
 	out.RequestURI, out.Host = "", g.origin.Host
 	out.URL.Scheme, out.URL.Host = g.origin.Scheme, g.origin.Host
 	out.Body, out.GetBody, out.ContentLength, out.TransferEncoding = io.NopCloser(bytes.NewReader(body)), nil, int64(len(body)), nil

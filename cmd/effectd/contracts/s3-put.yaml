@@ -13,7 +13,7 @@ input:
   additionalProperties: false
   properties:
     key: {type: string, minLength: 1, maxLength: 250, not: {pattern: "(^|/)\\.{0,2}(/|$)"}, description: 'No part is empty, "." or "..".'}
-    content: {type: string, description: The text to store.}
+    content: {type: string, minLength: 1, description: The text to store.} # A proxy may repeat an empty request.
   examples:
     - {key: reports/2026.txt, content: Revenue rose.}
 resource: object/${payload.key}

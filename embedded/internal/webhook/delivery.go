@@ -52,6 +52,9 @@ func (h *Handler) record(ctx context.Context, d *delivery) (Result, error) {
 	case verdict.NeedsPayload:
 		step := &e.Prepared.Context
 		return h.warn(ctx, d, c, aggregate.ReportUnapplied{Tenant: e.Tenant, RunID: step.RunID, CausalID: step.CausalID})
+	case verdict.Aborted:
+		h.cfg.Logger.Warn("ignoring a webhook that cannot be classified", "operation", d.name, "effect_id", e.ID, "error", verdict.NoMatch())
+		return Ignored, nil
 	case verdict.Rule == "":
 		return Ignored, nil
 	}

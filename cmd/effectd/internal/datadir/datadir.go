@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -71,7 +72,7 @@ func RegisteredIn(ctx context.Context, log eventlog.Log) (map[embedded.Operation
 // Warnings returns the contracts' warnings, each with its file name and line number.
 func Warnings(contracts []*operation.Contract) (warnings []string) {
 	for _, c := range contracts {
-		for _, w := range c.Warnings() {
+		for _, w := range slices.Concat(c.Warnings(), c.RepeatWarnings()) {
 			warnings = append(warnings, w.String())
 		}
 	}

@@ -246,3 +246,28 @@ func TestSplitWords(t *testing.T) {
 		}
 	}
 }
+
+// Proxies repeat a request without a body if it has one of these headers.
+func TestImportedRequestWithoutBodyOmitsOptionalKeyHeaders(t *testing.T) {
+	const body = `requestBody: {content: {application/json: {schema: {type: object}}}, required: true},`
+	for _, name := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
+		for _, tc := range []struct {
+			body, required string
+			want           int
+		}{{"", "false", 0}, {"", "true", 1}, {body, "false", 1}, {body, "true", 1}} {
+			all, err := FromOpenAPI(API{}, []byte("openapi: 3.0.0\nservers: [{url: 'https://shop.example'}]\n"+`paths: {/close: {post: {`+tc.body+
+				` parameters: [{in: header, name: `+name+`, required: `+tc.required+`, schema: {type: string}}]}}}`), "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			payload, err := operation.ParsePayload([]byte(`{"body":{}}`))
+			if err != nil {
+				t.Fatal(err)
+			}
+			call, err := compile(t, all[0]).HTTPSend(operation.Input{Payload: payload})
+			if got := strings.Count(fmt.Sprint(call.Header), "["+name); err != nil || got != tc.want {
+				t.Errorf("%s, %+v: headers %v, error %v; want the header %d times", name, tc, call.Header, err, tc.want)
+			}
+		}
+	}
+}

@@ -37,6 +37,9 @@ type requestBuilder struct {
 	params   []string // entries of the CEL map for adapter.params
 	inPath   []string
 	indexed  bool // whether form encoding includes list indexes, as in `a[0]=x`
+	// keyHeaders maps each declared idempotency header that lets a proxy repeat a request without a
+	// body to whether the service requires it.
+	keyHeaders map[string]bool
 }
 
 var (
@@ -63,6 +66,7 @@ func formatCELMapEntry(name string) string {
 func formatCELMap(entries []string) string { return "{" + strings.Join(entries, ", ") + "}" }
 
 func (r *requestBuilder) build(base string) (*draft, error) {
+	r.keyHeaders = map[string]bool{}
 	parameters, err := r.collectParameters()
 	if err != nil {
 		return nil, err
@@ -96,6 +100,7 @@ func (r *requestBuilder) build(base string) (*draft, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.addKeyHeaders(body != "none")
 	if body != "none" && encoding == "json" && mediaType != "application/json" {
 		r.headers = append(r.headers, member{"Content-Type", strings.ReplaceAll(mediaType, "${", "$${")})
 	}
@@ -113,6 +118,18 @@ func (r *requestBuilder) build(base string) (*draft, error) {
 	r.setAdapterFieldIf(!r.indexed && (isForm || len(r.params) > 0), "form_lists", "repeat")
 	r.setAdapterFieldIf(r.method != "GET" && body != "payload", "body", body)
 	return &r.draft, nil
+}
+
+// addKeyHeaders sends the idempotency key in the headers that the endpoint declares. A request
+// without a body gets only the required ones.
+func (r *requestBuilder) addKeyHeaders(hasBody bool) {
+	for _, name := range slices.Sorted(maps.Keys(r.keyHeaders)) {
+		isSentByAdapter := hasBody && strings.EqualFold(name, "Idempotency-Key")
+		isSet := slices.ContainsFunc(r.headers, func(h member) bool { return strings.EqualFold(h.name, name) })
+		if !isSentByAdapter && !isSet && (hasBody || r.keyHeaders[name]) {
+			r.headers = append(r.headers, member{name, "${idempotency_key}"})
+		}
+	}
 }
 
 func (r *requestBuilder) setAdapterFieldIf(condition bool, key string, value any) {
@@ -160,8 +177,9 @@ func (r *requestBuilder) addParameter(p object) error {
 		switch lower := strings.ToLower(name); {
 		case isSet || lower == "accept" || lower == "content-type" || lower == "authorization":
 			return nil // The OpenAPI specification says to ignore these header parameters.
-		case lower == "idempotency-key":
-			return nil // The adapter always sends this header.
+		case lower == "idempotency-key" || lower == "x-idempotency-key":
+			r.keyHeaders[name] = isRequired
+			return nil
 		case strings.HasSuffix(lower, "idempotency-key"):
 			r.headers = append(r.headers, member{name, "${idempotency_key}"})
 			return nil

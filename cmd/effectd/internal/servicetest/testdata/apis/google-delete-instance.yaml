@@ -27,7 +27,7 @@ adapter:
     scopes: ["https://www.googleapis.com/auth/compute"]
   body: none
 secrets: [PRIVATE_KEY]
-idempotency: {format: "${uuid4}"}
+idempotency: {format: "${uuid4}", retention: 1h}
 outcomes:
   - {when: response.status == 200, outcome: succeeded, means: accepted, provider_ref: response.json.name}
 reconcile:

@@ -1,0 +1,120 @@
+package operation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+)
+
+// This file describes the requests that a proxy repeats when its connection to the service breaks.
+// Go's transport, and therefore Caddy and Traefik, repeats a request without a body if its method
+// is GET or it has one of replayHeaders (see Request.isReplayable in net/http). nginx repeats GET,
+// PUT and DELETE if it has another upstream server.
+
+var replayHeaders = []string{"idempotency-key", "x-idempotency-key"}
+
+func isReplayHeader(name string) bool { return slices.Contains(replayHeaders, strings.ToLower(name)) }
+
+// needsKeyHeader reports whether the key header is sent even without a body. A query or webhook
+// that uses the key could not find an effect whose key the service never received.
+func (c *Contract) needsKeyHeader() bool {
+	if c.Idempotency != nil || c.Webhook != nil && (!c.Webhook.ByReference || readsKey(c.Webhook.rules)) {
+		return true
+	}
+	r := c.Reconcile
+	return r != nil && r.query != nil && (r.query.readsPath("idempotency_key") || r.query.next.readsPath("idempotency_key") || readsKey(r.rules))
+}
+
+func readsKey(rules []rule) bool {
+	return slices.ContainsFunc(rules, func(r rule) bool {
+		for _, p := range r.expressionsByKey() {
+			if p.readsPath("idempotency_key") {
+				return true
+			}
+		}
+		return r.when.readsPath("idempotency_key")
+	})
+}
+
+// hasPromise reports whether the section declares more than the key's header and format.
+func (i *Idempotency) hasPromise() bool {
+	return i != nil && (i.Scope != "" || i.Retention > 0 || i.Concurrent || i.MismatchHarmless())
+}
+
+// RepeatWarnings returns the warnings of [Examine] about a request that a proxy may repeat.
+func (c *Contract) RepeatWarnings() []Fault {
+	if s := c.send; s == nil || !isRepeatedByMethod(s.method) && s.encoding == encodingJSON && (s.body != nil || s.defaultBody) {
+		return nil // no sample is needed, because a JSON body is never empty
+	}
+	x, samples := newExaminer(c)
+	x.checkRepeats(samples)
+	return c.toFaults(x.out.Doubts)
+}
+
+func isRepeatedByMethod(method string) bool { return method != "POST" && method != "PATCH" }
+
+// checkRepeats warns if a proxy may repeat the request, and the service may then act twice or a
+// rule may mistake the response to the second request for the outcome of the first.
+func (x *examiner) checkRepeats(samples []sample) {
+	if x.send == nil || x.ReadOnly {
+		return
+	}
+	header, key := x.findReplayHeader(samples)
+	unpromised := header != "" && !x.Idempotency.hasPromise()
+	if unpromised {
+		x.add(key, "a request without a body has the header "+header+", so proxies such as Caddy and Traefik repeat it if "+
+			"their connection breaks, and the contract does not promise that the service then acts only once",
+			"declare the service's promise in \"idempotency\", send a body, or use a header with another name in idempotency.header", true)
+	}
+	var statuses []int64
+	outcomes := []events.Outcome{events.OutcomeNoEffect}
+	switch {
+	case unpromised || x.send.method == "GET" && !x.Idempotency.hasPromise():
+		statuses, outcomes = []int64{404, 410, 409, 412}, append(outcomes, events.OutcomeFailed)
+	case isRepeatedByMethod(x.send.method):
+		statuses = []int64{404, 410}
+	}
+	if header != "" && !unpromised {
+		statuses = append(statuses, 409) // the service's response while the first request is running
+	}
+	var s sample
+	if len(samples) > 0 {
+		s = samples[0]
+	}
+	// A rule that also checks the response's body is assumed to interpret the status correctly.
+	for _, status := range statuses {
+		if v, ok := x.Classify(Response{Status: status, Body: []byte("{}")}, x.sampleInput(s)); ok && slices.Contains(outcomes, v.Outcome) {
+			x.add(v.Rule+".when", fmt.Sprintf("the rule records %s for status %d, but if a proxy retries the %s "+
+				"request, the service can return %[2]d even though the first request took effect", v.Outcome, status, x.send.method),
+				"remove this status from the rule, so that the effect stays unknown until it is reconciled", true)
+			return
+		}
+	}
+}
+
+// findReplayHeader returns the header that makes a request without a body repeatable, and the
+// contract key that causes it. It returns "" if there is no such header, or no such request.
+func (x *examiner) findReplayHeader(samples []sample) (header, key string) {
+	isEmptyFor := func(s sample) bool {
+		body, err := x.send.renderBody(x.newScope(x.sampleInput(s)))
+		return err == nil && len(body) == 0
+	}
+	if (x.send.body != nil || x.send.defaultBody) && !slices.ContainsFunc(samples, isEmptyFor) {
+		return "", ""
+	}
+	for _, h := range x.send.headers {
+		if isReplayHeader(h.name) {
+			return h.name, "adapter.headers." + h.name
+		}
+	}
+	switch name := x.KeyHeader(); {
+	case !isReplayHeader(name) || !x.needsKeyHeader():
+		return "", ""
+	case x.Idempotency != nil:
+		return name, "idempotency"
+	default:
+		return name, "adapter.method"
+	}
+}
