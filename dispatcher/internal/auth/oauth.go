@@ -3,15 +3,20 @@ package auth
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/net/http/httpguts"
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
@@ -40,26 +45,67 @@ type OAuth struct {
 // defaultLifetime is the token lifetime to assume if the endpoint does not report one.
 const defaultLifetime = 5 * time.Minute
 
+// nonBearerTypes are the token types that are useless without a proof of possession, or that are not
+// access tokens: those in IANA's registry, and the MAC draft that RFC 6749 cites. Other unregistered
+// types are accepted, because services call their bearer tokens "BearerToken" or "bot", for example.
+var nonBearerTypes = []string{"DPoP", "PoP", "N_A", "mac"}
+
 // fetchToken requests a token and returns it with its lifetime.
 func (o OAuth) fetchToken(ctx context.Context, opts httpcall.Options) (string, time.Duration, error) {
 	endpoint := &tokenTransport{ctx: ctx, opts: opts}
+	if o.PrivateKey != "" && len(o.Scopes) > 0 {
+		// RFC 7523 makes the scope a parameter. Package jwt sends only the claim, which Google needs.
+		endpoint.extraForm = "&scope=" + url.QueryEscape(strings.Join(o.Scopes, " "))
+	}
 	client := &http.Client{Transport: endpoint, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	token, err := o.requestToken(context.WithValue(ctx, oauth2.HTTPClient, client))
-	if err != nil || token.AccessToken == "" || !httpguts.ValidHeaderFieldValue(token.AccessToken) {
+	o.requestToken(context.WithValue(ctx, oauth2.HTTPClient, client))
+	member := parseTokenResponse(endpoint.last)
+	token := member("access_token")
+	if token == "" || member("error") != "" || !httpguts.ValidHeaderFieldValue(token) {
 		return "", 0, endpoint.describeFailure()
 	}
-	lifetime := defaultLifetime
-	if seconds, err := strconv.ParseFloat(fmt.Sprint(token.Extra("expires_in")), 64); err == nil && seconds > 0 {
-		lifetime = time.Duration(min(seconds, 24*time.Hour.Seconds()) * float64(time.Second))
+	for _, name := range nonBearerTypes {
+		if strings.EqualFold(member("token_type"), name) {
+			return "", 0, fmt.Errorf("fetch the OAuth token: the token endpoint issued a %s token, but effectd supports only bearer tokens; "+
+				"change the client's settings at the provider", name)
+		}
 	}
-	return token.AccessToken, lifetime, nil
+	lifetime := defaultLifetime
+	if seconds, err := strconv.ParseFloat(member("expires_in"), 64); err == nil && !math.IsNaN(seconds) {
+		lifetime = time.Duration(min(max(seconds, 0), 24*time.Hour.Seconds()) * float64(time.Second))
+	}
+	return token, lifetime, nil
 }
 
-func (o OAuth) requestToken(ctx context.Context) (*oauth2.Token, error) {
+// parseTokenResponse returns a function that looks up a string or a number in a successful response,
+// which is JSON or a form. The oauth2 package's own parsers discard a valid token if another member,
+// such as `expires_in`, has an unexpected form.
+func parseTokenResponse(a httpcall.Answer) (member func(name string) string) {
+	if a.Sent != httpcall.Answered || a.Status/100 != 2 {
+		return url.Values{}.Get
+	}
+	var members map[string]any
+	if json.Unmarshal(a.Body, &members, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) != nil {
+		form, _ := url.ParseQuery(strings.TrimSpace(string(a.Body))) // a malformed parameter is left out
+		return form.Get
+	}
+	return func(name string) string {
+		if number, ok := members[name].(float64); ok {
+			return strconv.FormatFloat(number, 'f', -1, 64)
+		}
+		text, _ := members[name].(string)
+		return strings.TrimSpace(text)
+	}
+}
+
+// requestToken sends the token request through the [tokenTransport] in ctx, which records the result.
+func (o OAuth) requestToken(ctx context.Context) {
 	if o.PrivateKey != "" {
 		grant := jwt.Config{TokenURL: o.TokenURL, Scopes: o.Scopes, Email: o.Issuer, Subject: o.Subject, Audience: o.Audience,
-			PrivateKey: []byte(o.PrivateKey), PrivateKeyID: o.KeyID}
-		return grant.TokenSource(ctx).Token()
+			PrivateKey: []byte(o.PrivateKey), PrivateKeyID: o.KeyID,
+			PrivateClaims: map[string]any{"jti": rand.Text()}} // servers that prevent replays require this claim
+		_, _ = grant.TokenSource(ctx).Token()
+		return
 	}
 	grant := clientcredentials.Config{TokenURL: o.TokenURL, Scopes: o.Scopes, ClientID: o.ClientID, ClientSecret: o.ClientSecret,
 		AuthStyle: oauth2.AuthStyleInHeader, EndpointParams: url.Values{}}
@@ -69,17 +115,18 @@ func (o OAuth) requestToken(ctx context.Context) (*oauth2.Token, error) {
 	for _, param := range o.Params {
 		grant.EndpointParams.Add(param[0], param[1])
 	}
-	return grant.Token(ctx)
+	_, _ = grant.Token(ctx)
 }
 
 // A tokenTransport is an HTTP transport that sends the oauth2 package's requests through
 // [httpcall]. This ensures that token requests use the operation's proxy and certificates rather
 // than settings from the environment (invariant A1).
 type tokenTransport struct {
-	ctx    context.Context // stored here because package jwt does not propagate its context
-	opts   httpcall.Options
-	called bool
-	last   httpcall.Answer
+	ctx       context.Context // stored here because package jwt does not propagate its context
+	opts      httpcall.Options
+	extraForm string // appended to the request
+	called    bool
+	last      httpcall.Answer
 }
 
 // RoundTrip implements [http.RoundTripper].
@@ -88,19 +135,14 @@ func (e *tokenTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err = errors.Join(err, r.Body.Close()); err != nil {
 		return nil, err
 	}
-	call := httpcall.Call{Method: r.Method, URL: r.URL.String(), Body: body, Header: [][2]string{{"Accept", "application/json"}}}
+	call := httpcall.Call{Method: r.Method, URL: r.URL.String(), Body: append(body, e.extraForm...), Header: [][2]string{{"Accept", "application/json"}}}
 	for name := range r.Header {
 		call.Header = append(call.Header, [2]string{name, r.Header.Get(name)})
 	}
 	if e.called, e.last = true, httpcall.Do(e.ctx, call, e.opts); e.last.Sent != httpcall.Answered {
 		return nil, errors.New(e.last.Detail)
 	}
-	header := http.Header{"Content-Type": {e.last.Headers["content-type"]}}
-	if bytes.HasPrefix(bytes.TrimSpace(e.last.Body), []byte("{")) {
-		// oauth2 would parse a text/plain body as form data
-		header.Set("Content-Type", "application/json")
-	}
-	return &http.Response{StatusCode: e.last.Status, Header: header, Body: io.NopCloser(bytes.NewReader(e.last.Body)), Request: r}, nil
+	return &http.Response{StatusCode: e.last.Status, Body: http.NoBody, Request: r}, nil
 }
 
 // oauthErrorCodes are the error codes of RFC 6749, section 5.2.

@@ -111,10 +111,52 @@ func TestJWTBearerGrantObtainsToken(t *testing.T) {
 	s := newTokenServer(t, func(r *http.Request) bool {
 		assertion := r.FormValue("assertion")
 		claims, err := jws.Decode(assertion)
-		return err == nil && jws.Verify(assertion, &key.PublicKey) == nil && claims.Iss == "sa@example" && claims.Scope == "mail" &&
+		return err == nil && jws.Verify(assertion, &key.PublicKey) == nil && claims.Iss == "sa@example" && claims.Scope == "mail a+b" &&
+			r.PostFormValue("scope") == "mail a+b" &&
 			claims.Aud == "http://"+r.Host && r.FormValue("grant_type") == "urn:ietf:params:oauth:grant-type:jwt-bearer"
 	})
-	grant := OAuth{TokenURL: s.url, Issuer: "sa@example", Scopes: []string{"mail"},
+	grant := OAuth{TokenURL: s.url, Issuer: "sa@example", Scopes: []string{"mail", "a+b"},
 		PrivateKey: string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)}))}
 	wantToken(t, NewTokenSource(grant, nil), time.Now(), "token-1")
+}
+
+// Both grants read a response in the same way.
+func TestTokenResponseForms(t *testing.T) {
+	key, err := rsa.GenerateKey(rand.Reader, 1024)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keyPEM := string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)}))
+	with := func(members string) string { return `{"access_token":"abc",` + members + `}` }
+	for body, want := range map[string]string{
+		with(`"expires_in":3599`):                       "abc 59m59s",
+		with(`"expires_in":"3599"`):                     "abc 59m59s",
+		with(`"expires_in":3599.0`):                     "abc 59m59s",
+		with(`"expires_in":"3599.5"`):                   "abc 59m59.5s",
+		with(`"expires_in":3.6e3`):                      "abc 1h0m0s",
+		with(`"expires_in":1e30`):                       "abc 24h0m0s",
+		with(`"expires_in":0`):                          "abc 0s",
+		with(`"expires_in":null`):                       "abc 5m0s",
+		with(`"expires_in":"NaN"`):                      "abc 5m0s",
+		with(`"expiry":1,"id_token":"x","scope":["a"]`): "abc 5m0s",
+		with(`"token_type":"bEARER"`):                   "abc 5m0s",
+		with(`"token_type":"BearerToken"`):              "abc 5m0s",
+		with(`"token_type":"dpop"`):                     "a DPoP token",
+		with(`"token_type":"MAC"`):                      "a mac token",
+		with(`"token_type":"N_A"`):                      "a N_A token",
+		with(`"error":"invalid_scope"`):                 "(invalid_scope)",
+		"access_token=abc&expires_in=60\n":              "abc 1m0s",
+		"access_token=abc&token_type=DPoP":              "a DPoP token",
+		`{"access_token":"a\nb"}`:                       "did not return a usable access token",
+		"<html>":                                        "did not return a usable access token",
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) }))
+		for name, grant := range map[string]OAuth{"client credentials": {TokenURL: server.URL}, "JWT bearer": {TokenURL: server.URL, PrivateKey: keyPEM}} {
+			token, lifetime, err := grant.fetchToken(t.Context(), optionsWithFixedClock(time.Now()))
+			if got := fmt.Sprintf("%s %v %v", token, lifetime, err); !strings.Contains(got, want) {
+				t.Errorf("%s, response %s: got %q, want %q", name, body, got, want)
+			}
+		}
+		server.Close()
+	}
 }
