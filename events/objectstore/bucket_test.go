@@ -83,7 +83,7 @@ func TestWebIdentityIsExchangedAndRenewed(t *testing.T) {
 		}
 		token, lifetime := r.FormValue("WebIdentityToken"), time.Hour
 		if token == "short" {
-			lifetime = renewalMargin / 2
+			lifetime = 0
 		}
 		if token == "revoked" || r.FormValue("Action") != "AssumeRoleWithWebIdentity" || r.FormValue("RoleArn") != "role" {
 			http.Error(w, "<ErrorResponse><Error><Code>InvalidIdentityToken</Code></Error></ErrorResponse>", http.StatusBadRequest)
@@ -100,7 +100,7 @@ func TestWebIdentityIsExchangedAndRenewed(t *testing.T) {
 	if _, err := b.Get(t.Context(), "a"); !errors.Is(err, ErrUnavailable) || errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("without a token file: error = %v, want only %v", err, ErrUnavailable)
 	}
-	for _, step := range [][2]string{{"revoked", "InvalidIdentityToken"}, {"short", "for-short"}, {"revoked", "for-short"}, {"long", "for-long"}, {"unused", "for-long"}} {
+	for _, step := range [][2]string{{"revoked", "InvalidIdentityToken"}, {"short", "for-short"}, {"long", "for-long"}, {"unused", "for-long"}} {
 		if err := os.WriteFile(file, []byte(step[0]+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -1,9 +1,9 @@
 package objectstore
 
 import (
+	"bytes"
 	"cmp"
 	"context"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,9 +12,10 @@ import (
 	"regexp"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"github.com/effectd/effectd/events/webidentity"
 )
 
 // A config holds the settings from the environment (invariant O1).
@@ -89,62 +90,34 @@ func (c config) bucketURL(bucket string) url.URL {
 // A webIdentity exchanges a token in a file for temporary credentials.
 type webIdentity struct{ endpoint, tokenFile, role, session string }
 
-// sessions caches the temporary credentials of each [webIdentity], because a [Bucket] is often
-// opened for a single request.
-var sessions sync.Map
-
-// renewalMargin is how long before their expiry temporary credentials are replaced.
-const renewalMargin = 5 * time.Minute
+// roles holds a [webidentity.Role] for each [webIdentity], because a [Bucket] is often opened for a
+// single request.
+var roles sync.Map
 
 func (w webIdentity) credentials(ctx context.Context) (aws.Credentials, error) {
-	value, _ := sessions.Load(w)
-	cached, _ := value.(aws.Credentials)
-	if now().Add(renewalMargin).Before(cached.Expires) {
-		return cached, nil
+	role, _ := roles.LoadOrStore(w, webidentity.NewRole(w.role, w.session))
+	c, err := role.(*webidentity.Role).Credentials(ctx, webidentity.Exchange{Now: now, Token: w.readToken, Post: w.post})
+	if refusal, ok := errors.AsType[*webidentity.Refusal](err); ok && refusal.Message != "" {
+		err = fmt.Errorf("%w: %.300s", err, refusal.Message)
 	}
-	fresh, err := w.assumeRole(ctx)
-	switch {
-	case err == nil:
-		sessions.Store(w, fresh)
-		return fresh, nil
-	case now().Before(cached.Expires):
-		return cached, nil
-	}
-	return fresh, fmt.Errorf("exchange the token in AWS_WEB_IDENTITY_TOKEN_FILE for credentials: %w", err)
-}
-
-// assumeRole reads the token file again for each exchange, because another program renews it.
-func (w webIdentity) assumeRole(ctx context.Context) (c aws.Credentials, err error) {
-	token, err := os.ReadFile(w.tokenFile)
 	if err != nil {
-		return c, err
-	}
-	form := url.Values{"Action": {"AssumeRoleWithWebIdentity"}, "Version": {"2011-06-15"}, "RoleSessionName": {w.session}, "WebIdentityToken": {strings.TrimSpace(string(token))}}
-	if w.role != "" {
-		form.Set("RoleArn", w.role)
-	}
-	call, err := http.NewRequestWithContext(ctx, http.MethodPost, w.endpoint+"/", strings.NewReader(form.Encode()))
-	if err != nil {
-		return c, err
-	}
-	call.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	got, err := exchange(call)
-	if err != nil {
-		return c, err
-	}
-	var reply struct {
-		Error       refusal
-		Credentials struct {
-			AccessKeyID                   string `xml:"AccessKeyId"`
-			SecretAccessKey, SessionToken string
-			Expiration                    time.Time
-		} `xml:"AssumeRoleWithWebIdentityResult>Credentials"`
-	}
-	err = xml.Unmarshal(got.body, &reply)
-	issued := reply.Credentials
-	c = aws.Credentials{AccessKeyID: issued.AccessKeyID, SecretAccessKey: issued.SecretAccessKey, SessionToken: issued.SessionToken, Expires: issued.Expiration}
-	if err != nil || !c.HasKeys() {
-		return c, fmt.Errorf("%s issued no credentials (%s)", w.endpoint, reply.Error.describe(got.status))
+		return c, fmt.Errorf("exchange the token in AWS_WEB_IDENTITY_TOKEN_FILE for credentials at %s: %w", w.endpoint, err)
 	}
 	return c, nil
+}
+
+// readToken reads the token file again for each exchange, because another program renews it.
+func (w webIdentity) readToken() (string, error) {
+	token, err := os.ReadFile(w.tokenFile)
+	return string(token), err
+}
+
+func (w webIdentity) post(ctx context.Context, form []byte) (int, []byte, error) {
+	call, err := http.NewRequestWithContext(ctx, http.MethodPost, w.endpoint+"/", bytes.NewReader(form))
+	if err != nil {
+		return 0, nil, err
+	}
+	call.Header.Set("Content-Type", webidentity.ContentType)
+	got, err := exchange(call)
+	return got.status, got.body, err
 }
