@@ -27,7 +27,7 @@
 //	D8  Only the leader sends the effects of a paced operation, so the operation's rate limit and
 //	    any Retry-After delay apply across all nodes. While an effect waits, it stays admitted and
 //	    does not occupy a slot.
-//	D9  An effect is sent only with the secret values that were bound to its permit. Secrets and
+//	D9  An effect is sent only with the credential that was bound to its permit. Secrets and
 //	    tokens never leave this package in a result, a stored response or an error.
 //	D10 A paused effect stays admitted, does not occupy a slot and does not cause any I/O. It is
 //	    queued again when the pause is lifted.

@@ -8,14 +8,18 @@ import (
 	"crypto/x509"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/dispatcher/httpcall"
 	"github.com/effectd/effectd/dispatcher/internal/auth"
+	"github.com/effectd/effectd/events/webidentity"
 )
 
 // An endpoint combines a contract's transport settings with the values of their secrets. It owns
@@ -25,6 +29,7 @@ type endpoint struct {
 	auth    *operation.Auth   // nil without authentication
 	secrets operation.Held    // the secrets that the transport uses
 	tokens  *auth.TokenSource // nil without OAuth
+	role    *auth.RoleSource  // nil without a web identity
 }
 
 // maxEndpoints limits the number of cached endpoints and token sources, which accumulate as secrets
@@ -38,7 +43,8 @@ type endpointCache struct {
 	endpoints map[fingerprint]*endpoint
 	// Token sources are cached separately from endpoints. When a contract sets `keep_alive`, its
 	// sends and its queries use different endpoints, but they should still share one token.
-	tokens map[fingerprint]*auth.TokenSource
+	// This map holds the first endpoint that was created for each credential.
+	tokens map[fingerprint]*endpoint
 }
 
 // A fingerprint is a cache key that identifies a combination of transport settings and secret
@@ -61,6 +67,9 @@ func (c *endpointCache) get(call operation.Call, roots *x509.CertPool) (*endpoin
 		if !ok {
 			return nil, fmt.Errorf("%w: %s", operation.ErrSecretMissing, name)
 		}
+		if t.Auth != nil && name == t.Auth.WebIdentityToken {
+			continue // a role's credentials stay valid when the token is renewed
+		}
 		_, _ = fmt.Fprintf(hash, " %d:", len(value))
 		_, _ = io.WriteString(hash, value)
 	}
@@ -79,10 +88,11 @@ func (c *endpointCache) get(call operation.Call, roots *x509.CertPool) (*endpoin
 		return nil, err
 	}
 	if c.endpoints == nil || len(c.endpoints) >= maxEndpoints {
-		c.endpoints, c.tokens = map[fingerprint]*endpoint{}, map[fingerprint]*auth.TokenSource{}
+		c.endpoints, c.tokens = map[fingerprint]*endpoint{}, map[fingerprint]*endpoint{}
 	}
-	e.tokens = cmp.Or(c.tokens[credential], e.tokens)
-	c.endpoints[key], c.tokens[credential] = e, e.tokens
+	first := cmp.Or(c.tokens[credential], e)
+	e.tokens, e.role = first.tokens, first.role
+	c.endpoints[key], c.tokens[credential] = e, first
 	return e, nil
 }
 
@@ -108,18 +118,26 @@ func newEndpoint(serviceURL string, t *operation.Transport, secrets operation.He
 		client.Certificate = &pair
 	}
 	e := &endpoint{client: client, auth: t.Auth, secrets: secrets}
-	if a := t.Auth; a != nil && a.Kind == operation.AuthOAuth2 {
+	newTokenClient := func(tokenURL string) *httpcall.Client {
 		tokenClient := &httpcall.Client{RootCAs: client.RootCAs, Certificate: client.Certificate, Proxy: client.Proxy, ProxyAuth: client.ProxyAuth}
-		if t.TLS.CA != "" && urlOrigin(a.TokenURL) != urlOrigin(serviceURL) {
+		if t.TLS.CA != "" && urlOrigin(tokenURL) != urlOrigin(serviceURL) {
 			// Also trust the default roots for the token endpoint, because a service with a private
 			// CA often uses a public identity provider.
 			tokenClient.RootCAs = withCA(roots, ca)
 		}
+		return tokenClient
+	}
+	switch a := t.Auth; {
+	case a == nil:
+	case a.RoleARN != "":
+		sts := cmp.Or(a.STSURL, webidentity.AmazonURL(a.Region))
+		e.role = auth.NewRoleSource(a.RoleARN, sts, newTokenClient(sts))
+	case a.Kind == operation.AuthOAuth2:
 		e.tokens = auth.NewTokenSource(auth.OAuth{
 			TokenURL: a.TokenURL, Scopes: a.Scopes,
 			ClientID: e.resolveIdentity(a.ClientID), ClientSecret: secrets[a.ClientSecret], InBody: a.ClientAuth == operation.ClientAuthBody, Params: a.Params,
 			Issuer: e.resolveIdentity(a.Issuer), Subject: a.Subject, Audience: a.Audience, PrivateKey: secrets[a.Key], KeyID: a.KeyID,
-		}, tokenClient)
+		}, newTokenClient(a.TokenURL))
 	}
 	return e, nil
 }
@@ -151,10 +169,39 @@ func (e *endpoint) resolveIdentity(i operation.Identity) string {
 	return value
 }
 
+// A grant holds the short-lived credentials that were obtained for one request.
+type grant struct {
+	token string          // set with OAuth
+	role  aws.Credentials // set with a web identity
+}
+
+// obtainGrant returns cached credentials or fetches new ones, if the endpoint needs any. The
+// secrets are those of the request, because the endpoint's web identity token may be outdated.
+func (e *endpoint) obtainGrant(ctx context.Context, secrets operation.Held, opts httpcall.Options) (g grant, err error) {
+	switch {
+	case e.tokens != nil:
+		g.token, err = e.tokens.Token(ctx, opts)
+	case e.role != nil:
+		g.role, err = e.role.Obtain(ctx, secrets[e.auth.WebIdentityToken], opts)
+	}
+	return g, err
+}
+
+// dropIfRejected evicts a grant from the cache if the response shows that it may have expired or
+// been revoked.
+func (e *endpoint) dropIfRejected(g grant, a httpcall.Answer) {
+	switch {
+	case e.tokens != nil && a.Status == http.StatusUnauthorized:
+		e.tokens.Drop(g.token)
+	case e.role != nil && auth.IsRejectedByAWS(a):
+		e.role.Drop(g.role)
+	}
+}
+
 // authorize adds credentials to a call. It also returns the credential that it derived from the
 // secrets, such as an encoded user name and password, which the caller must scrub from the
-// response. The `token` argument is empty unless OAuth is used.
-func (e *endpoint) authorize(ctx context.Context, call httpcall.Call, token string, now time.Time) (authorized httpcall.Call, derived string, err error) {
+// response.
+func (e *endpoint) authorize(ctx context.Context, call httpcall.Call, g grant, now time.Time) (authorized httpcall.Call, derived string, err error) {
 	switch a := e.auth; {
 	case a == nil:
 		return call, "", nil
@@ -164,11 +211,14 @@ func (e *endpoint) authorize(ctx context.Context, call httpcall.Call, token stri
 	case a.Kind == operation.AuthSigV4:
 		signer := auth.SigV4{Service: a.Service, Region: a.Region,
 			AccessKeyID: e.secrets[a.AccessKeyID], SecretAccessKey: e.secrets[a.SecretAccessKey], SessionToken: e.secrets[a.SessionToken]}
+		if a.RoleARN != "" {
+			signer.AccessKeyID, signer.SecretAccessKey, signer.SessionToken = g.role.AccessKeyID, g.role.SecretAccessKey, g.role.SessionToken
+		}
 		return signer.Sign(ctx, call, now)
 	case a.Header != "":
-		return withHeader(call, a.Header, token), token, nil
+		return withHeader(call, a.Header, g.token), g.token, nil
 	default:
-		return withHeader(call, "Authorization", "Bearer "+token), token, nil
+		return withHeader(call, "Authorization", "Bearer "+g.token), g.token, nil
 	}
 }
 
@@ -178,6 +228,8 @@ func (e *endpoint) derivedSecrets(derived string) []string {
 	switch {
 	case e.tokens != nil:
 		return append(e.tokens.Recent(), derived)
+	case e.role != nil:
+		return append(e.role.Secrets(), derived)
 	case derived != "":
 		return []string{derived}
 	}

@@ -3,7 +3,6 @@ package dispatcher
 import (
 	"context"
 	"crypto/x509"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -58,7 +57,7 @@ func (h HTTP) Ask(ctx context.Context, call operation.Call, deadline time.Time) 
 }
 
 func (h HTTP) newRequest(call operation.Call) (*httpRequest, error) {
-	r := &httpRequest{adapter: h, call: httpcall.Call{Method: call.Method, URL: call.URL, Header: call.Header, Body: call.Body}}
+	r := &httpRequest{adapter: h, secrets: call.Secrets, call: httpcall.Call{Method: call.Method, URL: call.URL, Header: call.Header, Body: call.Body}}
 	err := r.call.Validate()
 	if err == nil {
 		r.endpoint, err = h.endpoints.get(call, h.RootCAs)
@@ -76,11 +75,12 @@ type httpRequest struct {
 	adapter       HTTP
 	endpoint      *endpoint
 	call          httpcall.Call
+	secrets       operation.Held
 	connectsAhead bool
 
 	conn     *httpcall.Conn // opened by prepare; may be nil
 	prepared bool
-	token    string
+	grant    grant
 	failure  error // the error from prepare
 }
 
@@ -88,13 +88,11 @@ func (r *httpRequest) callOptions(deadline time.Time) httpcall.Options {
 	return httpcall.Options{Deadline: deadline, Now: r.adapter.Now, RootCAs: r.adapter.RootCAs, Client: r.endpoint.client, Shutdown: ErrShutdown}
 }
 
-// prepare fetches the OAuth token. If the contract sets `on_unreachable: wait`, it also opens the
-// connection.
+// prepare fetches the OAuth token or the role's credentials. If the contract sets
+// `on_unreachable: wait`, it also opens the connection.
 func (r *httpRequest) prepare(ctx context.Context, deadline time.Time) error {
 	r.prepared = true
-	if tokens := r.endpoint.tokens; tokens != nil {
-		r.token, r.failure = tokens.Token(ctx, r.callOptions(deadline))
-	}
+	r.grant, r.failure = r.endpoint.obtainGrant(ctx, r.secrets, r.callOptions(deadline))
 	if r.failure == nil && r.connectsAhead {
 		r.conn, r.failure = httpcall.Connect(ctx, r.call.URL, r.callOptions(deadline))
 	}
@@ -115,14 +113,12 @@ func (r *httpRequest) do(ctx context.Context, opts httpcall.Options) (a httpcall
 	if r.failure != nil {
 		return httpcall.Answer{Sent: httpcall.NotSent, Detail: r.failure.Error()}, nil
 	}
-	call, derived, err := r.endpoint.authorize(ctx, r.call, r.token, r.adapter.Now())
+	call, derived, err := r.endpoint.authorize(ctx, r.call, r.grant, r.adapter.Now())
 	if err != nil {
 		return httpcall.Answer{Sent: httpcall.NotSent, Detail: err.Error()}, nil
 	}
 	a = r.conn.Do(ctx, withTraceParent(ctx, call), opts)
-	if a.Status == http.StatusUnauthorized && r.token != "" {
-		r.endpoint.tokens.Drop(r.token)
-	}
+	r.endpoint.dropIfRejected(r.grant, a)
 	return a, r.endpoint.derivedSecrets(derived)
 }
 

@@ -26,7 +26,9 @@ func MaskedCall(call operation.Call, now time.Time) (operation.Call, error) {
 	for _, name := range call.Transport.Secrets() {
 		e.secrets[name], _ = MaskedSecret(name)
 	}
-	request, derived, err := e.authorize(context.Background(), request, "[OAuth token]", now)
+	masked := grant{token: "[OAuth token]"}
+	masked.role.AccessKeyID, masked.role.SecretAccessKey, masked.role.SessionToken = "[temporary access key]", "[temporary secret]", "[session token]"
+	request, derived, err := e.authorize(context.Background(), request, masked, now)
 	for i, field := range request.Header {
 		switch {
 		case field[0] != "Authorization":

@@ -101,6 +101,9 @@ func (m MCP) newToolCall(contract *operation.Contract, in operation.Input) (*too
 		// Each combination of transport settings and secret values has a separate endpoint, so the
 		// endpoint's address is enough to identify that combination.
 		credential := events.DigestBytes(fmt.Appendf(nil, "%q %p", e.Header, r.endpoint))
+		if contract.CredentialIdentity != "" {
+			credential = "" // the session continues with a renewed token
+		}
 		c.server = mcpcall.Server{ID: identifyHTTPServer(contract, in, e), Credential: string(credential), Operation: string(contract.Name), Version: contract.Version}
 		c.server.Post = func(ctx context.Context, call httpcall.Call, opts httpcall.Options) httpcall.Answer {
 			return c.post(ctx, *r, call, opts)
@@ -136,7 +139,7 @@ func identifyHTTPServer(contract *operation.Contract, in operation.Input, e *ope
 		header = masked.Endpoint.Header
 	}
 	t := cmp.Or(e.Transport, &operation.Transport{})
-	return fmt.Sprintf("%q %q %q %q %q %d %#v", e.URL, header, t.TLS, t.Proxy, t.ProxyAuth, t.KeepAlive, t.Auth)
+	return fmt.Sprintf("%q %q %q %q %q %q %d %#v", contract.CredentialIdentity, e.URL, header, t.TLS, t.Proxy, t.ProxyAuth, t.KeepAlive, t.Auth)
 }
 
 // post sends one message of the MCP session, using a fresh copy of the contract's HTTP request.

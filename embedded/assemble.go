@@ -80,6 +80,7 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 	n.queue = &requestQueue{dir: d.home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
 	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter, keyring: n.keyring}
 	n.rules = n.newRuleSyncer()
+	n.secret = newSecretReader(d.opts.Config, d.config, func(name string) bool { return n.ledger.State().RenewsSecret(name) }, n.logger)
 	if n.sending, err = n.newSender(results); err != nil {
 		return nil, err
 	}
@@ -168,7 +169,7 @@ func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member
 func (n *Node) newRuleSyncer() *rulesync.Syncer {
 	d := n.dir
 	cfg := rulesync.Config{Home: d.home, Settings: d.config, Self: n.self, Ledger: n.ledger, Log: n.store.reader(), Queue: n.queue,
-		JetStream: n.js, Replicas: n.connections.replicas(d.config), Secret: newSecretReader(d.opts.Config, n.logger), Logger: n.logger,
+		JetStream: n.js, Replicas: n.connections.replicas(d.config), Secret: newSecretReader(d.opts.Config, d.config, isNeverRenewed, n.logger), Logger: n.logger,
 		ReloadTLS:        func() error { return n.connections.cert.load(d.config.TLS) },
 		ReopenWithLimits: n.incarnation.reopenWithLimits, GrowLog: n.capacity.growLog, Announce: n.announcer.writeNodeFile}
 	if !n.connections.isShared() {

@@ -52,6 +52,7 @@ type Node struct {
 	capacity    *capacityMonitor
 	rules       *rulesync.Syncer
 	announcer   *announcer
+	secret      func(name string) (string, bool) // reads the secrets of operations
 	sending     *sender
 	held        *holdReasonAnnotator
 	peers       *peerHealth // nil if the server is embedded

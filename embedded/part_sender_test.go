@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/dispatcher/spool"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -70,11 +71,11 @@ func TestSecretIsReadFromEnvironmentOrFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	var logged bytes.Buffer
-	if _, found := newSecretReader(dir, slog.New(slog.NewTextHandler(&logged, nil)))("WIDE"); found || !strings.Contains(logged.String(), "encoded as UTF-16") {
+	if _, found := newSecretReader(dir, home.Config{}, isNeverRenewed, slog.New(slog.NewTextHandler(&logged, nil)))("WIDE"); found || !strings.Contains(logged.String(), "encoded as UTF-16") {
 		t.Errorf("logged %q", logged.String())
 	}
 	for name, want := range map[string]string{"FILE": "from the file", "BOTH": "from the environment", "EMPTY": "", "MISSING": "", "../OUTSIDE": "", ".hidden": "", "": ""} {
-		if got, found := newSecretReader(dir, slog.New(slog.DiscardHandler))(name); got != want || found != (want != "") {
+		if got, found := newSecretReader(dir, home.Config{}, isNeverRenewed, slog.New(slog.DiscardHandler))(name); got != want || found != (want != "") {
 			t.Errorf("%q is %q, %v; want %q", name, got, found, want)
 		}
 	}

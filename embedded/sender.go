@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/renewal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wait"
@@ -50,7 +51,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 	if err != nil {
 		return nil, err
 	}
-	outside, secret := newServiceAdapters(d, n.connections), newSecretReader(d.opts.Config, n.logger)
+	outside, secret := newServiceAdapters(d, n.connections), n.secret
 	budget := d.opts.ShutdownBudget
 	if budget <= 0 {
 		budget = time.Duration(d.config.ShutdownBudget)
@@ -193,14 +194,19 @@ func (s serviceAdapters) Again(ctx context.Context, e *aggregate.Effect, p opera
 	return dispatcher.Again(ctx, a, e, p, c, secret, deadline)
 }
 
-// newSecretReader returns a function that reads a secret at send time (see [home.Secret]). Read
-// errors go to the node's logger, never to the ledger's log.
-func newSecretReader(config string, log *slog.Logger) func(name string) (string, bool) {
+// newSecretReader returns a function that reads a secret at send time (see [home.Config.Secret] and
+// [renewal.Reader]). Read errors go to the node's logger, never to the ledger's log.
+func newSecretReader(configDir string, config home.Config, isRenewed func(name string) bool, log *slog.Logger) func(name string) (string, bool) {
+	dir := filepath.Join(configDir, "secrets")
+	reader := &renewal.Reader{Source: func(name string) (string, error) { return config.Secret(dir, name) }, IsRenewed: isRenewed}
 	return func(name string) (string, bool) {
-		v, err := home.Secret(filepath.Join(config, "secrets"), name)
+		v, err := reader.Read(name)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			log.Warn("cannot read a secret; effects that need it will not be sent", "secret", name, "error", err)
 		}
 		return v, err == nil
 	}
 }
+
+// isNeverRenewed makes a secret reader return at once, without waiting for a renewal to finish.
+func isNeverRenewed(string) bool { return false }

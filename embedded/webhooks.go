@@ -15,7 +15,7 @@ import (
 func (n *Node) newWebhookHandler() http.Handler {
 	return webhook.New(webhook.Config{Ledger: n.ledger, Current: n.currentState, EffectOfKey: n.queries.KeyOwner, Collected: n.queries.Collected,
 		Payloads: n.payloads,
-		Secret:   newSecretReader(n.dir.opts.Config, n.logger), Now: time.Now, Observe: n.monitor.Webhook, Logger: n.logger})
+		Secret:   n.secret, Now: time.Now, Observe: n.monitor.Webhook, Logger: n.logger})
 }
 
 // currentState waits for the projection to catch up with the log, and then returns its state.

@@ -15,7 +15,7 @@
 //	R2  A response is conclusive only if it matches one of the contract's rules. A "not found"
 //	    response must also meet the conditions that the ledger's rules check.
 //	R3  An interrupted attempt ends as inconclusive.
-//	R4  A resubmission is sent only with the secrets that the effect was claimed with, and only
+//	R4  A resubmission is sent only with the credential that the effect was claimed with, and only
 //	    after the attempt's start has been recorded in the anchor. A resubmission can prove an
 //	    outcome only through the response that it receives.
 //	R5  Automatic attempts run only if the contract allows them, a few at a time, and

@@ -62,6 +62,11 @@ type Auth struct {
 	AccessKeyID     string // name of the secret that holds the access key ID
 	SecretAccessKey string // name of the secret that holds the secret access key
 	SessionToken    string // name of the secret that holds the session token (optional)
+
+	// With a web identity, these fields replace the three secrets above.
+	RoleARN          string
+	WebIdentityToken string // name of the secret that is exchanged for the role's credentials
+	STSURL           string // if empty, Amazon's STS in Region is used
 }
 
 // An Identity is a user name or client ID, given in the contract either as a literal or as the name
@@ -90,6 +95,11 @@ func (a *Auth) setsHeader(name string) bool {
 	return slices.ContainsFunc(names, func(set string) bool { return strings.EqualFold(set, name) })
 }
 
+// fetchesOverTLS reports whether this authentication method obtains credentials from an https URL.
+func (a *Auth) fetchesOverTLS() bool {
+	return strings.HasPrefix(cmp.Or(a.TokenURL, a.STSURL), "https:") || a.RoleARN != "" && a.STSURL == ""
+}
+
 func (c *compiler) parseAuth(n *node, l *exprCompiler) *Auth {
 	if n.isDisabled() {
 		return nil
@@ -105,15 +115,46 @@ func (c *compiler) parseAuth(n *node, l *exprCompiler) *Auth {
 	case AuthOAuth2:
 		c.parseOAuth(out, n, l)
 	case AuthSigV4:
-		s := c.parseSection(n, "kind", "service", "region", "access_key_id", "secret_access_key", "session_token")
-		out.Service, out.Region = c.parseAWSName(s.requireField("service")), c.parseAWSName(s.requireField("region"))
-		out.AccessKeyID = c.parseSecretName(s.requireField("access_key_id"), l, checkHeaderValue)
-		out.SecretAccessKey = c.parseSecretName(s.requireField("secret_access_key"), l, nil)
-		out.SessionToken = c.parseSecretName(s.get("session_token"), l, checkHeaderValue)
+		c.parseSigV4(out, n, l)
 	default:
 		return nil
 	}
 	return out
+}
+
+var roleARNPattern = regexp.MustCompile(`^arn:[\w-]+:iam:[\w-]*:[\w-]*:role/[!-~]+$`)
+
+func (c *compiler) parseSigV4(out *Auth, n *node, l *exprCompiler) {
+	accessKeys, webIdentityKeys := []string{"access_key_id", "secret_access_key", "session_token"}, []string{"role_arn", "web_identity_token", "sts_url"}
+	s := c.parseSection(n, c.withFormat4Keys(append([]string{"kind", "service", "region"}, accessKeys...), webIdentityKeys...)...)
+	out.Service, out.Region = c.parseAWSName(s.requireField("service")), c.parseAWSName(s.requireField("region"))
+	if !slices.ContainsFunc(webIdentityKeys, func(key string) bool { return s.get(key) != nil }) {
+		out.AccessKeyID = c.parseSecretName(s.requireField("access_key_id"), l, checkHeaderValue)
+		out.SecretAccessKey = c.parseSecretName(s.requireField("secret_access_key"), l, nil)
+		out.SessionToken = c.parseSecretName(s.get("session_token"), l, checkHeaderValue)
+		return
+	}
+	for _, key := range accessKeys {
+		if n := s.get(key); n != nil {
+			c.errorf(n, "cannot be combined with a web identity; set either access_key_id and secret_access_key, or role_arn and web_identity_token")
+		}
+	}
+	role := s.requireField("role_arn")
+	if out.RoleARN = c.parseLiteral(role); out.RoleARN != "" && !roleARNPattern.MatchString(out.RoleARN) {
+		c.errorf(role, "must be the literal ARN of a role, such as arn:aws:iam::123456789012:role/payments")
+	}
+	out.WebIdentityToken = c.parseSecretName(s.requireField("web_identity_token"), l, nil)
+	out.STSURL = c.parseLiteralURL(s.get("sts_url"))
+}
+
+func (c *compiler) parseLiteralURL(n *node) string {
+	url := c.parseLiteral(n)
+	if url != "" {
+		if message := findURLProblem(&template{parts: []templatePart{{literal: url}}}); message != "" {
+			c.errorf(n, "%s", message)
+		}
+	}
+	return url
 }
 
 func (c *compiler) parseBasicAuth(out *Auth, n *node, l *exprCompiler) {
@@ -157,12 +198,7 @@ func (c *compiler) parseOAuth(out *Auth, n *node, l *exprCompiler) {
 			out.Params = append(out.Params, [2]string{f.name, c.parseLiteral(f.value)})
 		}
 	}
-	tokenURL := c.requiredField(n, "token_url")
-	if out.TokenURL = c.parseLiteral(tokenURL); out.TokenURL != "" {
-		if message := findURLProblem(&template{parts: []templatePart{{literal: out.TokenURL}}}); message != "" {
-			c.errorf(tokenURL, "%s", message)
-		}
-	}
+	out.TokenURL = c.parseLiteralURL(c.requiredField(n, "token_url"))
 	if out.Grant == GrantJWTBearer {
 		out.Audience = cmp.Or(out.Audience, out.TokenURL)
 	}

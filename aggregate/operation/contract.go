@@ -88,6 +88,10 @@ type Contract struct {
 	// ReadOnly is true if the contract declares that the operation has no side effects.
 	ReadOnly bool
 
+	// CredentialIdentity names the account to which every value of the secrets belongs, by the
+	// owner's statement. If it is set, permits bind it instead of the values.
+	CredentialIdentity string
+
 	MCP          *MCP
 	Exec         *Exec
 	Precondition *Precondition
@@ -113,6 +117,8 @@ type Contract struct {
 	sampled       []string
 	secretUses    []secretUse
 	warnings      []Doubt
+
+	exchangesToken bool // a request exchanges a web identity token
 
 	guarantees []events.Guarantee
 	paced      bool // see [Contract.HonorsRetryAfter]
@@ -285,7 +291,7 @@ func (c *compiler) compile(source []byte) (*Contract, error) {
 func (c *compiler) parseContract(root *node) *Contract {
 	keys := c.withFormat2Keys([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
 		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")
-	keys = c.withFormat4Keys(keys, "conditions", "wrapped")
+	keys = c.withFormat4Keys(keys, "conditions", "wrapped", "credential_identity")
 	s := c.parseSection(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response", "webhook")...)
 	c.parseIntValue(s.get("format"), 1, 1, 1) // validate the file format version, which must be 1
 	out := &Contract{
@@ -330,6 +336,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 	c.parseReadOnly(out, s)
 	c.parseResponseRetention(out, s)
 	c.parseWrappedSection(out, s.get("wrapped"))
+	c.parseRenewal(out, s.get("credential_identity"))
 	c.checkRootKeyNames(s.get("secrets"))
 	c.warnAboutUnusedSecrets(out, s.get("secrets"))
 	out.referenceUses, out.secretUses, out.warnings = l.referenceUses, c.secretUses, c.warnings

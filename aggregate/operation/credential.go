@@ -60,7 +60,8 @@ func (c *Contract) AsksWithSecrets() bool {
 }
 
 // Fingerprint returns an HMAC of the secrets that are used to send an effect. It returns "" if no
-// secrets are used or if `key` is empty.
+// secrets are used or if `key` is empty. The HMAC covers [Contract.CredentialIdentity] instead of
+// the secrets' values, and a role instead of the web identity token that is exchanged for it.
 //
 // Anyone who has the key can use the fingerprint to check whether the secrets have changed, but
 // without the key, the fingerprint cannot be used to brute-force them. A missing secret and an
@@ -71,13 +72,23 @@ func (c *Contract) Fingerprint(key []byte, secret func(name string) (string, boo
 	}
 	values := map[string]any{}
 	for _, name := range c.sentSecrets() {
+		if !c.bindsValue(name) {
+			continue
+		}
 		values[name] = nil
 		if v, ok := secret(name); ok {
 			values[name] = v
 		}
 	}
+	bound := map[string]any{"v": int64(2), "secrets": values}
+	if c.CredentialIdentity != "" {
+		bound["identity"] = c.CredentialIdentity
+	}
+	if c.send != nil && c.send.exchangedSecret != "" {
+		bound["role"] = c.send.transport.Auth.RoleARN
+	}
 	mac := hmac.New(sha256.New, key)
-	mac.Write(events.CanonicalOf(map[string]any{"v": int64(2), "secrets": values}))
+	mac.Write(events.CanonicalOf(bound))
 	return events.Digest(hex.EncodeToString(mac.Sum(nil)))
 }
 
@@ -102,8 +113,31 @@ func (c *Contract) Credential(secret func(name string) (string, bool)) events.Di
 // sent in a request are the same values that were checked against the fingerprint.
 type Held map[string]string
 
-// Hold returns a snapshot of the declared secrets. It omits secrets that have no value.
+// Hold returns a snapshot of the declared secrets. It omits secrets that have no value, and
+// includes the former values of renewed secrets (see [FormerSecret]).
 func (c *Contract) Hold(secret func(name string) (string, bool)) Held {
+	out := c.readSecrets(secret)
+	if c.CredentialIdentity != "" && len(c.Secrets) > 1 {
+		// Secrets that belong together, such as a certificate and its key, may have been renewed
+		// between two reads.
+		for range maxRereads {
+			before := out
+			if out = c.readSecrets(secret); maps.Equal(out, before) {
+				break
+			}
+		}
+	}
+	for _, name := range c.Secrets {
+		for i, value := range c.formerValues(name, secret) {
+			out[FormerSecret(name, i)] = value
+		}
+	}
+	return out
+}
+
+const maxRereads = 3
+
+func (c *Contract) readSecrets(secret func(name string) (string, bool)) Held {
 	out := Held{}
 	for _, name := range c.Secrets {
 		if v, ok := secret(name); ok {

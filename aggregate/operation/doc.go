@@ -41,7 +41,8 @@
 //	    page proved its absence. Pages are never fetched from a different origin.
 //	O14 Credentials are sent only to the origin for which they were declared. A fingerprint
 //	    covers every secret that is used to send the effect, but not the tokens that are
-//	    derived from those secrets.
+//	    derived from those secrets. It covers a credential identity or a role in place of the
+//	    secrets that another program renews.
 //	O15 Validating a payload takes a bounded number of steps. The number of steps depends
 //	    only on the schema and the payload, and so does the decision to reject a payload
 //	    as too complex.

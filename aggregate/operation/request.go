@@ -27,6 +27,9 @@ type request struct {
 	next        *program
 	contentType string   // default Content-Type for the body, if the headers do not specify one
 	secrets     []string // names of the secrets that the request uses, sorted
+
+	// exchangedSecret names the web identity token, unless the request also sends that secret.
+	exchangedSecret string
 }
 
 type header struct {
@@ -101,6 +104,9 @@ func (c *compiler) parseRequest(out *request, s section, l *exprCompiler, vars v
 		out.contentType = defaultContentTypes[out.encoding]
 	}
 	out.transport = c.parseTransportSettings(s, out, c.send, l)
+	if t := out.transport; t != nil && t.Auth != nil && !slices.Contains(out.secrets, t.Auth.WebIdentityToken) {
+		out.exchangedSecret = t.Auth.WebIdentityToken
+	}
 	out.secrets = append(out.secrets, out.transport.Secrets()...)
 	slices.Sort(out.secrets)
 	out.secrets = slices.Compact(out.secrets)

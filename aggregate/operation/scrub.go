@@ -51,7 +51,11 @@ func (c *Contract) newScrubberWithLimit(limit int, in Input, tokens []string) *S
 	s := &Scrubber{limit: limit}
 	if in.Secret != nil {
 		for _, name := range c.Secrets {
+			values := c.formerValues(name, in.Secret)
 			if value, ok := in.Secret(name); ok {
+				values = append(values, value)
+			}
+			for _, value := range values {
 				s.AddNamed(name, value)
 				if _, password, ok := strings.Cut(value, ":"); ok && c.isProxyAuth(name) {
 					s.AddNamed(name, password)

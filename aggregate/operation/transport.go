@@ -33,7 +33,7 @@ func (t *Transport) Secrets() []string {
 	names := []string{t.TLS.CA, t.TLS.Cert, t.TLS.Key, t.ProxyAuth}
 	if a := t.Auth; a != nil {
 		names = append(names, a.User.Secret, a.Password, a.ClientID.Secret, a.ClientSecret, a.Issuer.Secret, a.Key,
-			a.AccessKeyID, a.SecretAccessKey, a.SessionToken)
+			a.AccessKeyID, a.SecretAccessKey, a.SessionToken, a.WebIdentityToken)
 	}
 	slices.Sort(names)
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
@@ -76,7 +76,7 @@ func (c *compiler) parseTransportSettings(s section, r, parent *request, l *expr
 	}
 	if n := s.get("tls"); n != nil {
 		out.TLS = c.parseTLSSettings(n, l)
-		secureToken := out.Auth != nil && strings.HasPrefix(out.Auth.TokenURL, "https:")
+		secureToken := out.Auth != nil && out.Auth.fetchesOverTLS()
 		if out.TLS != (TLS{}) && r.scheme == "http" && !secureToken {
 			c.errorf(n, "TLS settings have no effect on an http:// URL; use an https:// URL")
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/objectstore"
 )
 
 // ErrNoSecret is returned when a secret's file is empty.
@@ -105,6 +106,26 @@ func Secret(dir, name string) (string, error) {
 	if secret, err := parseSecret([]byte(os.Getenv(name))); err == nil {
 		return secret, nil
 	}
+	return readSecretFile(dir, name)
+}
+
+// Secret is like the function [Secret], but never returns the credentials that the environment
+// holds for a backup or an archive in object storage.
+func (c Config) Secret(dir, name string) (string, error) {
+	if c.ReservesVariable(name) {
+		return readSecretFile(dir, name)
+	}
+	return Secret(dir, name)
+}
+
+// ReservesVariable reports whether an environment variable holds credentials for the backup or the
+// archive, which no operation may use.
+func (c Config) ReservesVariable(name string) bool {
+	return (name == "AWS_ACCESS_KEY_ID" || name == "AWS_SECRET_ACCESS_KEY" || name == "AWS_SESSION_TOKEN") &&
+		(objectstore.IsURL(c.Backup) || objectstore.IsURL(c.Archive.Dir))
+}
+
+func readSecretFile(dir, name string) (string, error) {
 	if name == "" || strings.ContainsAny(name, `/\`) || strings.HasPrefix(name, ".") {
 		return "", os.ErrNotExist
 	}

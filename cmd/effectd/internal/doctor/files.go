@@ -247,16 +247,17 @@ func (doc *Doctor) checkPolicyFile(h *home.Home) []Diagnosis {
 // checkSecrets checks the secrets and keys that the contracts need.
 func (doc *Doctor) checkSecrets(h *home.Home, contracts []*operation.Contract) []Diagnosis {
 	var out []Diagnosis
+	cfg, _ := h.LoadConfig() // checkConfig reports an error
 	for _, contract := range contracts {
 		for _, name := range contract.Secrets {
 			consequence := "the operation's effects cannot be sent, and will be settled as no_effect (unsendable)"
 			if !slices.Contains(contract.OutgoingSecrets(), name) {
 				consequence = "the operation's webhooks are refused"
 			}
-			out = append(out, doc.checkSecret(h, contract.Name, name, consequence))
+			out = append(out, doc.checkSecret(h, cfg, contract.Name, name, consequence))
 		}
 		for _, f := range contract.CheckSecrets(func(name string) (string, bool) {
-			value, err := home.Secret(h.SecretsDir(), name)
+			value, err := cfg.Secret(h.SecretsDir(), name)
 			return value, err == nil
 		}) {
 			out = append(out, newFaultDiagnosis("secret", f.String(), "fix the secret; until then, the operation's effects cannot be sent"))
@@ -288,22 +289,27 @@ func checkPayloadKey(h *home.Home, op events.OperationName) Diagnosis {
 	return newOKDiagnosis("payloads", about+": readable only by the owner")
 }
 
-func (doc *Doctor) checkSecret(h *home.Home, op events.OperationName, name, consequence string) Diagnosis {
+func (doc *Doctor) checkSecret(h *home.Home, cfg home.Config, op events.OperationName, name, consequence string) Diagnosis {
 	about := fmt.Sprintf("%s of %s", name, op)
 	file := filepath.Join(h.SecretsDir(), name)
+	isInEnv := doc.Getenv(name) != "" && !cfg.ReservesVariable(name)
 	if open, err := isAccessibleToOthers(file); err == nil && open {
 		return newFaultDiagnosis("secret", about+": "+file+" is readable by other users", "chmod 600 "+file)
 	} else if err == nil {
-		if _, err := home.ReadSecret(file); err != nil && doc.Getenv(name) == "" {
+		if _, err := home.ReadSecret(file); err != nil && !isInEnv {
 			return newFaultDiagnosis("secret", about+": "+err.Error(), "write the secret to the file; until then, "+consequence)
 		}
 		return newOKDiagnosis("secret", about+": stored in a file")
 	}
-	if doc.Getenv(name) != "" {
+	if isInEnv {
 		return newOKDiagnosis("secret", about+": provided as an environment variable in the current environment")
 	}
 	if isSystemdCredential(h, name) {
 		return newOKDiagnosis("secret", about+": provided as a systemd credential")
+	}
+	if cfg.ReservesVariable(name) {
+		return newWarningDiagnosis("secret", about+" is missing, so "+consequence, "write the secret to "+file+"; the environment variable "+
+			"of that name is reserved for the backup and the archive")
 	}
 	return newWarningDiagnosis("secret", about+" is missing, so "+consequence, "write the secret to "+file+" (create the directory if necessary), or provide it as an environment variable or a systemd credential")
 }

@@ -31,13 +31,15 @@ func newS3Client(t *testing.T, address string) apiClient {
 	}}
 }
 
-// startMinIO starts MinIO with a private bucket named "private".
-func startMinIO(t *testing.T) apiClient {
+// startMinIO starts MinIO with a private bucket named "private". The settings are additional
+// environment variables.
+func startMinIO(t *testing.T, settings ...string) apiClient {
 	address := freeAddress()
 	cmd := newServerCommand(t.TempDir(), installedPath(t, "conda/bin/minio"), "server", "--address", address, "data")
 	cmd.Env = append(cmd.Env, "MINIO_ROOT_USER="+s3Secrets["S3_ACCESS_KEY_ID"], "MINIO_ROOT_PASSWORD="+s3Secrets["S3_SECRET_ACCESS_KEY"],
 		"MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off",
 		"MINIO_CI_CD=1") // Allow MinIO to run on a small, shared disk.
+	cmd.Env = append(cmd.Env, settings...)
 	store := newS3Client(t, address)
 	startServer(t, cmd, store.newHealthCheck("/"))
 	store.call(t, 200, "PUT", "/private", "")

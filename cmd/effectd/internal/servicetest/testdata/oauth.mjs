@@ -17,6 +17,8 @@ new Provider(`http://${address}`, {
     devInteractions: { enabled: false },
     introspection: { enabled: true },
     revocation: { enabled: true },
+    // A token that is requested for a resource is a JWT, as a web identity token must be.
+    resourceIndicators: { getResourceServerInfo: () => ({ scope: "", audience: "billing", accessTokenFormat: "jwt" }) },
   },
   ttl: { ClientCredentials: 3600 },
 }).listen(Number(port), host);
