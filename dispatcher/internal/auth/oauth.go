@@ -98,7 +98,7 @@ func parseTokenResponse(a httpcall.Answer) (member func(name string) string) {
 	}
 }
 
-// requestToken sends the token request through the [tokenTransport] in ctx, which records the result.
+// requestToken sends the request through the [tokenTransport] in ctx, which records the result.
 func (o OAuth) requestToken(ctx context.Context) {
 	if o.PrivateKey != "" {
 		grant := jwt.Config{TokenURL: o.TokenURL, Scopes: o.Scopes, Email: o.Issuer, Subject: o.Subject, Audience: o.Audience,
