@@ -54,7 +54,6 @@ type draft struct {
 	succeeded string        // the condition under which a response counts as a success
 	failed    string        // the condition under which it counts as a failure; may be empty
 	wrapped   orderedObject // the `wrapped` section; may be nil
-	returns   bool
 	origin    string
 	notes     []string
 }

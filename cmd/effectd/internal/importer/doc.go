@@ -19,4 +19,6 @@
 //	    that accepts any value, which leaves its validation to the service.
 //	I5  The same input always produces the same names and files, regardless of which
 //	    candidates are selected.
+//	I6  An endpoint's values are sent as its document declares, and two different payloads give
+//	    different requests. Where that cannot be ensured, the owner is told.
 package importer

@@ -17,9 +17,6 @@ const (
 #   read_only: true
 #   cost: {}
 `
-	returnResponseComment = `# To let the producer read the service's response, add:
-#   return_response: true
-`
 	acceptedOutcomeComment = `  # If this response proves that the work is finished, set "means" to "completed".
 `
 	errorOutcomeComment = `  # An error alone does not prove what happened, so the effect stays unknown. Add a rule with the
@@ -77,11 +74,7 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	if len(d.secrets) > 0 {
 		w.writeMember(0, "secrets", toAnySlice(d.secrets))
 	}
-	if d.returns || c.ReadOnly {
-		w.writeMember(0, "return_response", true)
-	} else {
-		w.WriteString(returnResponseComment)
-	}
+	w.writeMember(0, "return_response", true)
 	w.WriteString("outcomes:\n")
 	rule := orderedObject{{"when", d.succeeded}, {"outcome", "succeeded"}}
 	switch {

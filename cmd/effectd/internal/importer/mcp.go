@@ -113,7 +113,7 @@ func (s Server) newDraft(c *Candidate, tool mcpcall.Tool, schemas *schemaConvert
 	}
 	d := &draft{notes: notes, description: truncate(tool.Description, maxDescriptionBytes), input: input, resource: "tool/" + c.Name, secrets: s.Secrets,
 		adapter:   append(s.buildAdapterSettings(), member{"tool", tool.Name}, member{"schema_sha256", string(tool.SchemaSHA256())}),
-		succeeded: "response.status == 0", returns: true}
+		succeeded: "response.status == 0"}
 	if c.ErrorsFail && !c.ReadOnly {
 		d.failed = "response.status == 1"
 	}

@@ -171,9 +171,21 @@ func escapeLiteral(path string) string {
 // requirements. It picks the first supported alternative, preferring those that need only one
 // secret.
 func (r *requestBuilder) addSecurity(host string) (err error) {
-	alternatives, ok := r.op["security"].([]any)
-	if !ok {
+	components, _ := r.root["components"].(object)
+	defined, _ := components["securitySchemes"].(object)
+	alternatives, isDeclared := r.op["security"].([]any)
+	if !isDeclared {
 		alternatives, _ = r.root["security"].([]any)
+	}
+	if !isDeclared && len(alternatives) == 0 && len(r.Secrets) > 0 {
+		// The owner has credentials, although the document asks for none.
+		if len(defined) != 1 {
+			defined = object{"bearer": object{"type": "http", "scheme": "bearer"}}
+		}
+		for name := range defined {
+			alternatives = []any{object{name: nil}}
+			r.note(fmt.Sprintf("the document does not say how to authenticate here, so --secret is used for the scheme %.100q", name))
+		}
 	}
 	var best *credentials
 	for _, alternative := range alternatives[:min(len(alternatives), maxSecuritySchemes)] {
@@ -184,8 +196,6 @@ func (r *requestBuilder) addSecurity(host string) (err error) {
 		}
 		var failure error
 		for _, name := range slices.Sorted(maps.Keys(schemes)) {
-			components, _ := r.root["components"].(object)
-			defined, _ := components["securitySchemes"].(object)
 			// If the scheme is missing, [credentials.addScheme] reports the error.
 			scheme, _ := dereference(r.root, defined[name])
 			failure = cmp.Or(failure, c.addScheme(name, scheme))
@@ -194,11 +204,13 @@ func (r *requestBuilder) addSecurity(host string) (err error) {
 			best = c
 		}
 	}
-	if best == nil {
-		return err
+	if best != nil {
+		r.headers, r.auth, r.secrets, err = best.headers, best.auth, best.secrets, nil
 	}
-	r.headers, r.auth, r.secrets = best.headers, best.auth, best.secrets
-	return nil
+	if len(r.Secrets) > len(r.secrets) {
+		r.note("the document gives this endpoint no use for " + strings.Join(r.Secrets[len(r.secrets):], ", ") + ", which is therefore not sent")
+	}
+	return err
 }
 
 // credentials holds the adapter settings that satisfy one security requirement.

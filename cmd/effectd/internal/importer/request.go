@@ -86,17 +86,15 @@ func (r *requestBuilder) build(base string) (*draft, error) {
 	for _, p := range parameters {
 		if err := r.addParameter(p); err != nil && (p["required"] == true || p["in"] == "path") {
 			return nil, fmt.Errorf("the parameter %.100q %w", stringValue(p["name"]), err)
-		} else if err != nil && len(r.notes) == maxNotes {
-			r.notes = append(r.notes, "other optional parameters were also omitted")
-		} else if err != nil && len(r.notes) < maxNotes {
-			r.notes = append(r.notes, fmt.Sprintf("the optional parameter %.100q was omitted because it %v", stringValue(p["name"]), err))
+		} else if err != nil {
+			r.note(fmt.Sprintf("the optional parameter %.100q was omitted because it %v", stringValue(p["name"]), err))
 		}
 	}
 	path, err := r.buildPathTemplate()
 	if err != nil {
 		return nil, err
 	}
-	body, err := r.addBody(media)
+	body, err := r.addBody(media, encoding == "form")
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +136,15 @@ func (r *requestBuilder) setAdapterFieldIf(condition bool, key string, value any
 	}
 }
 
-func isDeepObject(p object) bool { return p["style"] == "deepObject" }
+// note adds a note for the owner, unless the draft already has it or has too many.
+func (r *requestBuilder) note(text string) {
+	if len(r.notes) == maxNotes {
+		text = "there are more notes than can be shown; compare the file with the document"
+	}
+	if len(r.notes) <= maxNotes && !slices.Contains(r.notes, text) {
+		r.notes = append(r.notes, text)
+	}
+}
 
 // collectParameters returns the parameters that are declared on the operation and on its path item.
 // Parameters that appear in the URL path come first.
@@ -193,12 +199,11 @@ func (r *requestBuilder) addParameter(p object) error {
 	case p["content"] != nil:
 		return errors.New("is defined with \"content\" instead of \"schema\"")
 	}
+	loosened := r.schemas.loosened
 	schema := r.schemas.convert(p["schema"], 1)
-	types := extractStrings(schema["type"])
-	isList, isObject := slices.Contains(types, "array"), slices.Contains(types, "object")
-	style := stringValue(p["style"])
-	isSimple := !isList && !isObject && (style == "" || style == "simple")
-	isForm := !isObject && (style == "" || style == "form")
+	// Only a deep object can have parts that the loosened schema no longer shows.
+	r.narrowText(r.schemas.loosened > loosened && isDeepObject(p), func(n *textNarrower) { n.narrow(schema) })
+	isSimple := !isStructured(schema) && (p["style"] == nil || p["style"] == "simple")
 	switch {
 	case p["in"] == "path" && isSimple:
 		if r.inPath = append(r.inPath, name); schema["type"] == "string" {
@@ -209,15 +214,20 @@ func (r *requestBuilder) addParameter(p object) error {
 			}
 		}
 	case p["in"] == "header" && isSimple && isRequired:
+		if schema["enum"] == nil && slices.Contains(possibleTypes(schema), "string") {
+			excludeStrings(schema, `^\s|\s$`) // HTTP drops the space around a header's value
+		}
 		r.headers = append(r.headers, member{name, "${" + formatCELSelector(name, false) + "}"})
 	case p["in"] == "header" && isSimple:
 		return errors.New("is a header, and operations do not support optional headers")
-	case p["in"] == "query" && isForm && isList && p["explode"] == false:
-		r.params = append(r.params, formatCELMapEntry(name)+`.optMap(items, items.map(item, string(item)).join(","))`)
-	case p["in"] == "query" && (isDeepObject(p) || isForm && !(isList && r.indexed)):
-		r.params = append(r.params, formatCELMapEntry(name))
+	case p["in"] == "query":
+		join, err := r.serializeField(name, schema, p)
+		if err != nil {
+			return err
+		}
+		r.params = append(r.params, formatCELMapEntry(name)+join)
 	default:
-		return errors.New("uses an unsupported location (\"in\") or serialization style")
+		return errUnsupportedStyle
 	}
 	if description := stringValue(p["description"]); description != "" && r.schemas.limit.described > 0 {
 		schema["description"] = truncate(description, maxDescriptionBytes/2)
@@ -235,14 +245,19 @@ func (r *requestBuilder) buildPathTemplate() (string, error) {
 		return "", errors.New("the endpoint's path contains a query string or a fragment")
 	}
 	var out strings.Builder
-	last := 0
+	last, previous := 0, ""
 	for _, at := range pathVariablePattern.FindAllStringIndex(r.path, -1) {
 		name := r.path[at[0]+1 : at[1]-1]
 		if !slices.Contains(r.inPath, name) {
 			return "", fmt.Errorf("the path parameter %.100q is not declared", name)
 		}
+		if between := r.path[last:at[0]]; previous != "" && !strings.Contains(between, "/") {
+			if err := r.separatePathParameters(previous, name, between); err != nil {
+				return "", err
+			}
+		}
 		out.WriteString(escapeLiteral(r.path[last:at[0]]) + "${" + formatCELSelector(name, false) + "}")
-		last = at[1]
+		last, previous = at[1], name
 	}
 	return out.String() + escapeLiteral(r.path[last:]), nil
 }
@@ -279,24 +294,39 @@ func (r *requestBuilder) selectMediaType() (encoding, mediaType string, media ob
 // addBody adds the payload fields for the request body, and returns the expression for
 // `adapter.body`. The body's properties become top-level payload fields, provided that all of them
 // can be exposed and none has the same name as a parameter.
-func (r *requestBuilder) addBody(media object) (string, error) {
+func (r *requestBuilder) addBody(media object, isForm bool) (string, error) {
 	if media == nil {
 		return "none", nil
 	}
+	loosened := r.schemas.loosened
 	schema := r.schemas.convert(media["schema"], 0)
 	members, _ := schema["properties"].(object)
-	var entries []string
 	isFlat := isPlainObjectSchema(schema) && len(r.fields)+len(members) <= maxExposedFields
+	for name := range members {
+		isFlat = isFlat && name != "" && r.fields[name] == nil
+	}
+	var joins map[string]string
+	if isForm {
+		styles, _ := media["encoding"].(object)
+		var err error
+		if joins, err = r.serializeForm(schema, styles, r.schemas.loosened > loosened, isFlat); err != nil {
+			return "", err
+		}
+	}
+	var entries []string
+	isJoined := false
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		entries, isFlat = append(entries, formatCELMapEntry(name)), isFlat && name != "" && r.fields[name] == nil
+		entries, isJoined = append(entries, formatCELMapEntry(name)+joins[name]), isJoined || joins[name] != ""
 	}
 	body := formatCELMap(entries)
 	switch {
 	case isFlat && len(members) == 0 && r.method == "DELETE":
 		return "none", nil
-	case isFlat && len(r.fields) == 0:
+	case isFlat && len(r.fields) == 0 && !isJoined:
 		body = "payload"
 	case isFlat && len(body) <= maxBodyExpressionLen:
+	case isJoined:
+		return "", errors.New("the form has too many fields to send its lists as the document declares")
 	case r.fields[bodyField] != nil:
 		return "", fmt.Errorf("cannot use the payload field %q for the request body, because a parameter already has that name", bodyField)
 	default:
