@@ -1,5 +1,6 @@
 """Arguments, failures of HTTP and retries, with a scripted ledger."""
 
+import asyncio
 import pickle
 import socket
 import ssl
@@ -261,3 +262,25 @@ def test_invalid_configuration(url, token):  # P5
     with pytest.raises(ValueError, match="EFFECTD_") as raised:
         effectd.Client(url, token)
     assert "secret" not in str(raised.value)
+
+
+def test_wait_ends_whenever_it_is_canceled():
+    """anyio absorbs a cancellation that arrives just as it has connected."""
+
+    async def serve(reader, writer):
+        await reader.read()
+        writer.close()
+
+    async def cancel_at_every_moment():
+        async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+            url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+            async with effectd.AsyncClient(url, TOKEN) as client:
+                for turns in range(40):
+                    wait = asyncio.ensure_future(client.wait(run="r", step="s", timeout=PATIENCE))
+                    for _ in range(turns):
+                        await asyncio.sleep(0)
+                    wait.cancel()
+                    await asyncio.wait([wait], timeout=PATIENCE / 8)
+                    assert wait.cancelled(), f"still waiting when canceled after {turns} turns"
+
+    asyncio.run(cancel_at_every_moment())

@@ -250,9 +250,30 @@ class AsyncClient:
                 result: T = end.value
                 return result
             if isinstance(action, Send):
-                reply = await self._send(action)
+                reply = await self._send_in_task(action)
             else:
                 await anyio.sleep(action)
+
+    async def _send_in_task(self, send: Send) -> Reply:
+        """Send from a task of its own, so that the caller's cancellation cannot get lost.
+
+        anyio absorbs an asyncio cancellation that coincides with one of its own, as happens when
+        it has just connected. A task group instead keeps canceling its task until it has ended.
+        """
+        replies: list[Reply] = []
+        errors: list[Exception] = []
+
+        async def run() -> None:
+            try:
+                replies.append(await self._send(send))
+            except Exception as error:
+                errors.append(error)  # raised below, because the group would wrap it
+
+        async with anyio.create_task_group() as group:
+            group.start_soon(run)
+        if errors:
+            raise errors[0]
+        return replies[0]
 
     async def _send(self, send: Send) -> Reply:
         with anyio.move_on_after(send.deadline.left()) as queued:
