@@ -149,7 +149,7 @@ func freeDiskSpace(dir string) int64 {
 	if err := unix.Statfs(dir, &disk); err != nil {
 		return math.MaxInt64
 	}
-	return int64(disk.Bavail) * disk.Bsize
+	return int64(disk.Bavail) * int64(disk.Bsize) //nolint:unconvert // Bsize has 32 bits on macOS
 }
 
 // isWritable reports whether a test write succeeds. A failed disk can report free space and still

@@ -18,7 +18,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// A Node is one "effectd serve" process. It does not outlive its parent.
+// A Node is one "effectd serve" process. On Linux, it does not outlive its parent.
 type Node struct {
 	Ready embedded.Ready // the message that the node printed when it became ready
 
@@ -35,7 +35,7 @@ func Serve(ctx context.Context, program string, stderr *os.File, args ...string)
 	if stderr != nil {
 		c.cmd.Stderr = stderr
 	}
-	c.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	c.cmd.SysProcAttr = processAttributes()
 	out, err := c.cmd.StdoutPipe()
 	if err != nil {
 		return nil, fmt.Errorf("start the node: %w", err)
@@ -84,6 +84,9 @@ func (n *Node) Resident() (int64, error) { return n.readMemoryStat("VmRSS:") }
 func (n *Node) Peak() (int64, error) { return n.readMemoryStat("VmHWM:") }
 
 func (n *Node) readMemoryStat(name string) (int64, error) {
+	if runtime.GOOS != "linux" {
+		return 0, errors.New("a node's memory usage can be measured only on Linux")
+	}
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid))
 	var kib int64
 	if err == nil {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -216,14 +215,10 @@ func (h *Home) writePlace(is Place) error {
 }
 
 // machineDigest returns a digest of the machine ID, because the ID itself is confidential. It
-// returns "" if the machine does not have an ID, as is the case in many containers.
+// returns "" if the machine does not have an ID.
 func machineDigest() events.Digest {
-	for _, file := range []string{"/etc/machine-id", "/var/lib/dbus/machine-id"} {
-		text, err := os.ReadFile(file)
-		id := strings.TrimSpace(string(text))
-		if err == nil && len(id) >= 32 {
-			return events.DigestBytes([]byte("effectd place " + id))
-		}
+	if id := machineID(); id != "" {
+		return events.DigestBytes([]byte("effectd place " + id))
 	}
 	return ""
 }

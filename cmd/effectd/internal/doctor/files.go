@@ -167,7 +167,7 @@ func checkDisk(h *home.Home, cfg home.Config) Diagnosis {
 	if err := unix.Statfs(h.Dir(), &s); err != nil {
 		return newFaultDiagnosis("disk", err.Error(), "")
 	}
-	free := int64(s.Bavail) * s.Bsize
+	free := int64(s.Bavail) * int64(s.Bsize) //nolint:unconvert // Bsize has 32 bits on macOS
 	message := display.Size(free) + " free"
 	switch reserve := int64(cfg.DiskReserve); {
 	case free < reserve:

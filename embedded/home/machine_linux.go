@@ -1,6 +1,11 @@
 package home
 
-import "golang.org/x/sys/unix"
+import (
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
 
 // birthTime returns a file's creation time in Unix nanoseconds, or 0 if the file system does not
 // record it. Copying a file never preserves this time.
@@ -10,4 +15,15 @@ func birthTime(path string) int64 {
 		return 0
 	}
 	return s.Btime.Sec*1e9 + int64(s.Btime.Nsec)
+}
+
+// machineID returns "" if the machine does not have an ID, as is the case in many containers.
+func machineID() string {
+	for _, file := range []string{"/etc/machine-id", "/var/lib/dbus/machine-id"} {
+		text, err := os.ReadFile(file)
+		if id := strings.TrimSpace(string(text)); err == nil && len(id) >= 32 {
+			return id
+		}
+	}
+	return ""
 }
