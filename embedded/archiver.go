@@ -260,6 +260,9 @@ func checkBucket(url string) error {
 // entries have been copied to the feed and the backup.
 func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest events.Archived, due, cutoff events.Instant) (*archive.Manifest, error) {
 	m, err := archive.ReadManifest(a.config.Dir, newest.Last+1)
+	if err == nil && objectstore.IsURL(a.config.Dir) && m.Generation() < head.Generation() {
+		m, err = nil, os.ErrNotExist // the older generation is kept, and this one has its own names
+	}
 	if err == nil {
 		err = a.checkUnrecordedSegment(ctx, m, newest)
 	}
@@ -351,6 +354,7 @@ func (a *archiver) writeSegment(ctx context.Context, head aggregate.Head, newest
 		return nil, fmt.Errorf("write to the archive directory: %w", err)
 	}
 	defer w.Close()
+	w.SetGeneration(head.Generation())
 	err = a.fillSegment(ctx, w, head.Seq, func(body []byte) bool { return !w.IsFull() && archive.HeaderOf(body).Time <= cutoff })
 	if err == nil {
 		err = a.checkLastEntry(ctx, w, head)
@@ -424,6 +428,7 @@ func (a *archiver) verifyOrRewriteSegments(ctx context.Context, newest events.Ar
 			return err
 		}
 		defer w.Close()
+		w.Replace(m)
 		if err = a.fillSegment(ctx, w, m.Last, func([]byte) bool { return true }); err == nil {
 			err = w.Store(ctx)
 		}

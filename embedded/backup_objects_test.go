@@ -14,7 +14,6 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/s3test"
-	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -204,25 +203,4 @@ func TestOnlyTheLeaderWritesToObjects(t *testing.T) {
 	}
 	entries := len(a.readWholeLog())
 	eventually(t, "the new leader writes the backup", func() bool { return readBackupLength(t, bucket.URL) >= entries })
-}
-
-// The newest manifest is found without listing the whole archive.
-func TestNewestManifestAmongManyObjects(t *testing.T) {
-	t.Parallel()
-	for _, segments := range []int{1, 499, 500, 501, 1000, 12_345} {
-		bucket, newest := s3test.New(t), ""
-		for i := range segments {
-			first := 1 + 7*i
-			newest = fmt.Sprintf("%012d.manifest.json", first)
-			bucket.Set(newest, []byte("{}"))
-			bucket.Set(fmt.Sprintf("%012d-%012d.0123456789ab.jsonl.zst", first, first+6), []byte{})
-		}
-		// The error identifies the manifest that was read.
-		if _, err := archive.Newest(bucket.URL); !errors.Is(err, archive.ErrAltered) || !strings.Contains(err.Error(), newest) {
-			t.Errorf("%d segments: error = %v, want one about %s", segments, err, newest)
-		}
-		if n := bucket.Requests(); n > 14 {
-			t.Errorf("%d segments: %d requests, want at most 14", segments, n)
-		}
-	}
 }

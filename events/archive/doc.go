@@ -31,11 +31,16 @@
 //	                                                           ▲ digest
 //	                                                        the log's newest archived event
 //
-// An archive is a directory or an s3://BUCKET/PREFIX URL. Segments have the following invariants:
+// An archive is a directory or an s3://BUCKET/PREFIX URL. In object storage, the names also contain
+// the log's generation, and the newest manifest sorts first:
+//
+//	FIRST-LAST.gGENERATION.DIGEST.jsonl.zst    mRANK.FIRST-LAST.gGENERATION.DIGEST.manifest.json
+//
+// Segments have the following invariants:
 //
 //	S1  A published segment never changes. Its file is synced to disk and read back before its
-//	    manifest is created. Only one writer can create the manifest for the segment that
-//	    starts at a given entry.
+//	    manifest is created. Only one writer can publish the segment that starts at a given
+//	    entry; in object storage, one in each generation.
 //	S2  A manifest commits to its segment and to all earlier manifests, so the newest manifest
 //	    authenticates the whole archive, either by its signature or by its digest in the log.
 //	S3  No entry is returned before its frame has been verified against an authenticated

@@ -13,24 +13,26 @@ func HasSegments(dir string) (bool, error) {
 	var names []string
 	var err error
 	if objectstore.IsURL(dir) {
-		names, err = listObjects(dir, "0", "", 16)
+		if names, err = listObjects(dir, "0", "", shortPage); err == nil && len(names) == 0 {
+			names, err = listObjects(dir, rankedPrefix, "", shortPage)
+		}
 	} else {
 		names, err = listNames(dir, "")
 	}
-	return len(parseFirstSeqs(names, manifestSuffix))+len(parseFirstSeqs(names, segmentSuffix)) > 0, err
+	return len(parseNames(names...)) > 0, err
 }
 
 // Written returns the time at which the manifest's file was written, or 0 if that is unknown.
 func (m *Manifest) Written(dir string) events.Instant {
 	if objectstore.IsURL(dir) {
 		if b, err := objectstore.Open(dir); err == nil {
-			if found, _ := b.List(context.Background(), namePrefix(m.First)+manifestSuffix, "", 1); len(found) > 0 {
+			if found, _ := b.List(context.Background(), m.file().name(), "", 1); len(found) > 0 {
 				return events.InstantOf(found[0].Modified)
 			}
 		}
 		return 0
 	}
-	info, err := os.Stat(manifestPath(dir, m.First))
+	info, err := os.Stat(m.path(dir))
 	if err != nil {
 		return 0
 	}

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"github.com/effectd/effectd/events/objectstore"
@@ -48,42 +47,6 @@ func listObjects(url, prefix, after string, limit int) (names []string, err erro
 		names = append(names, o.Name)
 	}
 	return names, err
-}
-
-// listingPage is the number of objects that one request can list.
-const listingPage = 1000
-
-// listNewestNames returns the names of the files of the newest segments, and reports whether there
-// may be older ones. In object storage it searches for the end of the listing, so that the number
-// of requests grows only with the logarithm of the archive's size.
-func listNewestNames(dir string) (names []string, hasOlder bool, err error) {
-	if !objectstore.IsURL(dir) {
-		names, err = listNames(dir, "")
-		return names, false, err
-	}
-	// A file's name begins with a number that is at least `low`, and none with `high` or more.
-	var low, high, from uint64
-	for {
-		if names, err = listObjects(dir, "0", namePrefix(from), listingPage); err != nil {
-			return nil, false, err
-		}
-		if len(names) == listingPage {
-			last := names[len(names)-1]
-			low, err = strconv.ParseUint(last[:min(len(last), len(namePrefix(0)))], 10, 64)
-			if err != nil || low <= from { // the prefix contains other files
-				names, err = listNames(dir, "")
-				return names, false, err
-			}
-		} else if len(names) > 0 || from <= low {
-			return names, from > 0, nil
-		} else {
-			high, from = from, low // the end is often on the next page
-			continue
-		}
-		if from = 2 * low; high > 0 {
-			from = (low + high) / 2
-		}
-	}
 }
 
 func removeFile(dir, name string) error {

@@ -4,10 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"math"
-	"slices"
-	"strconv"
-	"strings"
+	"os"
 
 	"github.com/go-json-experiment/json"
 
@@ -37,6 +34,7 @@ type Manifest struct {
 
 	sha256 events.Digest // digest of the manifest file
 	size   int64         // size of the manifest file
+	naming naming
 }
 
 // A Frame is one zstd frame of a segment. It contains whole entries, and can be verified and read
@@ -48,24 +46,29 @@ type Frame struct {
 }
 
 const (
-	manifestSuffix = ".manifest.json"
-	segmentSuffix  = ".jsonl.zst"
 	// manifestKind is the document kind used when signing a manifest.
 	manifestKind     = "archive manifest"
 	maxManifestBytes = 4 << 20
 )
 
-// namePrefix returns the file name prefix for the segment that begins at the given sequence number.
-func namePrefix(first uint64) string { return fmt.Sprintf("%012d", first) }
-
-func manifestPath(dir string, first uint64) string {
-	return pathOf(dir, namePrefix(first)+manifestSuffix)
+// file describes the manifest's own file.
+func (m *Manifest) file() archiveFile {
+	if !m.naming.hasGeneration {
+		return plainManifest(m.First)
+	}
+	return archiveFile{m.naming, true, m.First, m.Last, string(m.sha256[:digestChars])}
 }
+
+func (m *Manifest) path(dir string) string { return pathOf(dir, m.file().name()) }
+
+// Generation returns the generation of the log that wrote the segment to object storage. It is 0
+// for a segment that was written to a directory.
+func (m *Manifest) Generation() events.Instant { return m.naming.generation }
 
 // File returns the name of the segment file. The name includes a digest of the contents, so
 // concurrent writers cannot overwrite each other's segments with different data (invariant S1).
 func (m *Manifest) File() string {
-	return fmt.Sprintf("%s-%012d.%s%s", namePrefix(m.First), m.Last, events.DigestOf(m.Frames)[:12], segmentSuffix)
+	return archiveFile{m.naming, false, m.First, m.Last, string(events.DigestOf(m.Frames)[:digestChars])}.name()
 }
 
 // Bytes returns the size of the segment's file.
@@ -104,21 +107,43 @@ func (m *Manifest) IsSignedBy(keys ...checkpoint.Verifier) bool {
 
 // ReadManifest reads the manifest of the segment that begins at the given sequence number. It does
 // not verify that the manifest is authentic. The error matches [os.ErrNotExist] if the file is
-// missing.
+// missing. In object storage, it reads the newest generation that has such a manifest.
 func ReadManifest(dir string, first uint64) (*Manifest, error) {
-	path := manifestPath(dir, first)
-	text, err := readSmallFile(dir, namePrefix(first)+manifestSuffix, "manifest", maxManifestBytes)
+	if !objectstore.IsURL(dir) {
+		return readManifestFile(dir, plainManifest(first))
+	}
+	f, err := findRankedManifest(dir, first, "")
+	if err != nil {
+		return nil, err
+	}
+	return readManifestFile(dir, f)
+}
+
+func readManifestFile(dir string, f archiveFile) (*Manifest, error) {
+	path := pathOf(dir, f.name())
+	text, err := readSmallFile(dir, f.name(), "manifest", maxManifestBytes)
+	if errors.Is(err, os.ErrNotExist) && !f.hasGeneration && objectstore.IsURL(dir) {
+		return nil, missingFileError{"manifest", expectedManifestPath(dir, f.first)}
+	}
 	if err != nil {
 		return nil, err
 	}
 	if err := events.Newer(text, events.Format); err != nil {
 		return nil, fmt.Errorf("manifest %s: %w", path, err)
 	}
-	m := &Manifest{sha256: events.DigestBytes(text), size: int64(len(text))}
-	if json.Unmarshal(text, m) != nil || m.First != first || !m.isWellFormed() || string(text) != string(m.encode()) {
+	m := &Manifest{sha256: events.DigestBytes(text), size: int64(len(text)), naming: f.naming}
+	if json.Unmarshal(text, m) != nil || m.file() != f || !m.isWellFormed() || string(text) != string(m.encode()) {
 		return nil, newAlteredError("manifest", path)
 	}
 	return m, nil
+}
+
+// expectedManifestPath returns the path of a missing manifest, or a pattern in object storage.
+func expectedManifestPath(dir string, first uint64) string {
+	if objectstore.IsURL(dir) {
+		return pathOf(dir, "*."+namePrefix(first)+"-*"+manifestSuffix)
+	}
+	return pathOf(dir, plainManifest(first).name())
 }
 
 func (m *Manifest) encode() []byte { return append(events.CanonicalOf(m), '\n') }
@@ -137,21 +162,30 @@ func (m *Manifest) isWellFormed() bool {
 
 // readManifestWithDigest is like [ReadManifest], but requires the file to have the given digest.
 func readManifestWithDigest(dir string, first uint64, sha events.Digest) (*Manifest, error) {
-	m, err := ReadManifest(dir, first)
+	if !objectstore.IsURL(dir) { // the usual name needs no listing
+		if m, err := readManifestFile(dir, plainManifest(first)); err == nil && m.sha256 == sha {
+			return m, nil
+		}
+	}
+	f, err := findRankedManifest(dir, first, sha)
+	if err != nil {
+		return nil, err
+	}
+	m, err := readManifestFile(dir, f)
 	if err == nil && m.sha256 != sha {
-		return nil, newAlteredError("manifest", manifestPath(dir, first))
+		return nil, newAlteredError("manifest", m.path(dir))
 	}
 	return m, err
 }
 
-// Newest returns the manifest with the highest sequence number in a directory, or nil if there is
-// none. It does not verify that the manifest is authentic.
+// Newest returns the manifest with the highest sequence number in the archive's newest generation,
+// or nil if there is none. It does not verify that the manifest is authentic.
 func Newest(dir string) (*Manifest, error) {
-	for first, err := range newestFirstSeqs(dir, manifestSuffix) {
+	for f, err := range newestManifests(dir) {
 		if err != nil {
 			return nil, err
 		}
-		return ReadManifest(dir, first)
+		return readManifestFile(dir, f)
 	}
 	return nil, nil
 }
@@ -172,10 +206,10 @@ func NewestFirst(dir string) iter.Seq[*Manifest] {
 // its object store is unavailable.
 func Manifests(dir string) iter.Seq2[*Manifest, error] {
 	return func(yield func(*Manifest, error) bool) {
-		for first, err := range newestFirstSeqs(dir, manifestSuffix) {
+		for f, err := range newestManifests(dir) {
 			var m *Manifest
 			if err == nil {
-				if m, err = ReadManifest(dir, first); err != nil && !errors.Is(err, objectstore.ErrUnavailable) {
+				if m, err = readManifestFile(dir, f); err != nil && !errors.Is(err, objectstore.ErrUnavailable) {
 					continue
 				}
 			}
@@ -184,43 +218,6 @@ func Manifests(dir string) iter.Seq2[*Manifest, error] {
 			}
 		}
 	}
-}
-
-// newestFirstSeqs yields the starting sequence numbers of the files with the given suffix, in
-// descending order. It lists the older files only if the caller asks for them.
-func newestFirstSeqs(dir, suffix string) iter.Seq2[uint64, error] {
-	return func(yield func(uint64, error) bool) {
-		names, hasOlder, err := listNewestNames(dir)
-		for before := uint64(math.MaxUint64); err == nil; hasOlder = false {
-			for _, first := range parseFirstSeqs(names, suffix) {
-				if first < before && !yield(first, nil) {
-					return
-				}
-				before = min(before, first)
-			}
-			if !hasOlder {
-				return
-			}
-			names, err = listNames(dir, "")
-		}
-		yield(0, err)
-	}
-}
-
-// parseFirstSeqs returns the starting sequence numbers in the names with the given suffix, in
-// descending order.
-func parseFirstSeqs(names []string, suffix string) (firsts []uint64) {
-	for _, name := range names {
-		if name, ok := strings.CutSuffix(name, suffix); ok {
-			digits, _, _ := strings.Cut(name, "-")
-			if first, err := strconv.ParseUint(digits, 10, 53); err == nil && first > 0 && digits == namePrefix(first) {
-				firsts = append(firsts, first)
-			}
-		}
-	}
-	slices.Sort(firsts)
-	slices.Reverse(firsts)
-	return firsts
 }
 
 // ErrAltered indicates that a segment or manifest has been modified since it was written. Use

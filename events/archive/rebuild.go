@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/checkpoint"
@@ -19,11 +18,11 @@ import (
 // the log or the next manifest records, and it is written only if it does. That fails if the
 // manifest was signed with a former key.
 func RebuildManifests(dir string, newest events.Archived, key *checkpoint.Key, successors []string) (rebuilt int, err error) {
-	names, err := listNames(dir, "")
+	files, err := listFiles(dir)
 	if err != nil {
 		return 0, err
 	}
-	r := rebuilder{dir, names, key, successors}
+	r := rebuilder{dir, files, key, successors}
 	for ref, last := (trustedManifestRef{newest.First, newest.ManifestSHA256}), newest.Last; last > 0; {
 		m, err := readManifestWithDigest(dir, ref.first, ref.sha256)
 		if errors.Is(err, os.ErrNotExist) {
@@ -43,56 +42,56 @@ func RebuildManifests(dir string, newest events.Archived, key *checkpoint.Key, s
 
 func createManifest(dir string, m *Manifest) error {
 	if !objectstore.IsURL(dir) {
-		return createManifestFile(dir, m.First, m.encode())
+		return createManifestFile(dir, m)
 	}
 	b, err := objectstore.Open(dir)
 	if err != nil {
 		return err
 	}
-	return b.Create(context.Background(), namePrefix(m.First)+manifestSuffix, m.encode())
+	return b.Put(context.Background(), m.file().name(), m.encode())
 }
 
 type rebuilder struct {
 	dir        string
-	names      []string // of the archive's files
+	files      []archiveFile // newest first
 	key        *checkpoint.Key
 	successors []string
 }
 
 // build returns the manifest of the segment with the given entries.
 func (r rebuilder) build(first, last uint64) (m *Manifest, err error) {
-	prefix := namePrefix(first) + "-" + namePrefix(last) + "."
-	i := slices.IndexFunc(r.names, func(name string) bool {
-		return strings.HasPrefix(name, prefix) && strings.HasSuffix(name, segmentSuffix)
-	})
+	i := slices.IndexFunc(r.files, func(f archiveFile) bool { return !f.isManifest && f.first == first && f.last == last })
 	if i < 0 {
 		return nil, os.ErrNotExist
 	}
-	m = &Manifest{V: events.Format, LedgerID: r.key.Verifier.Ledger, First: first, Last: first - 1, Successors: r.successors}
-	if err := m.addFrames(r.dir, r.names[i]); err != nil {
+	m = &Manifest{V: events.Format, LedgerID: r.key.Verifier.Ledger, First: first, Last: first - 1, Successors: r.successors, naming: r.files[i].naming}
+	if err := m.addFrames(r.dir, r.files[i].name()); err != nil {
 		return nil, err
 	}
 	if first > 1 {
-		firsts := slices.Concat(parseFirstSeqs(r.names, segmentSuffix), parseFirstSeqs(r.names, manifestSuffix))
-		for _, before := range firsts {
-			if before < first {
-				m.PreviousFirst = max(m.PreviousFirst, before)
-			}
-		}
-		previous, err := ReadManifest(r.dir, m.PreviousFirst)
-		if errors.Is(err, os.ErrNotExist) && m.PreviousFirst > 0 {
-			previous, err = r.build(m.PreviousFirst, first-1)
-		}
+		previous, err := r.findOrBuild(first - 1)
 		if err != nil {
 			return nil, err
 		}
-		m.PreviousSHA256 = previous.sha256
+		m.PreviousFirst, m.PreviousSHA256 = previous.First, previous.sha256
 	}
 	if m.Signature, err = r.key.SignDocument(manifestKind, events.DigestOf(m)); err != nil {
 		return nil, err
 	}
 	m.sha256 = events.DigestBytes(m.encode())
 	return m, nil
+}
+
+// findOrBuild returns the manifest of the newest segment that ends at the given entry.
+func (r rebuilder) findOrBuild(last uint64) (*Manifest, error) {
+	i := slices.IndexFunc(r.files, func(f archiveFile) bool { return f.first <= last && (f.last == last || f.last == 0) })
+	if i < 0 {
+		return nil, os.ErrNotExist
+	}
+	if j := slices.IndexFunc(r.files, r.files[i].belongsTo); j >= 0 {
+		return readManifestFile(r.dir, r.files[j])
+	}
+	return r.build(r.files[i].first, last)
 }
 
 // addFrames adds the frames of a segment's file to the manifest.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -86,6 +87,7 @@ func NewSegment(dir string, ledger events.LedgerID, newest events.Archived) (*Se
 	}
 	var err error
 	if objectstore.IsURL(dir) {
+		w.manifest.naming.hasGeneration = true
 		w.bucket, err = objectstore.Open(dir)
 		return w, err
 	}
@@ -98,6 +100,16 @@ func NewSegment(dir string, ledger events.LedgerID, newest events.Archived) (*Se
 	w.file, err = createTempFile(dir, w.manifest.First)
 	return w, err
 }
+
+// SetGeneration sets the log's generation, which is part of the names in object storage.
+func (w *SegmentWriter) SetGeneration(g events.Instant) {
+	if w.manifest.naming.hasGeneration {
+		w.manifest.naming.generation = g
+	}
+}
+
+// Replace makes [SegmentWriter.Store] use the name of the damaged segment that m describes.
+func (w *SegmentWriter) Replace(m *Manifest) { w.manifest.naming = m.naming }
 
 const temporarySuffix = ".tmp"
 
@@ -192,29 +204,49 @@ func (w *SegmentWriter) Publish(key *checkpoint.Key, successors []string) (_ *Ma
 	if m.Signature, err = key.SignDocument(manifestKind, events.DigestOf(&m)); err != nil {
 		return nil, err
 	}
-	text := m.encode()
+	m.sha256 = events.DigestBytes(m.encode())
 	if w.bucket != nil {
-		err = w.bucket.Create(context.Background(), namePrefix(m.First)+manifestSuffix, text)
+		err = w.publishObject(&m)
 	} else {
-		err = createManifestFile(w.dir, m.First, text)
+		err = createManifestFile(w.dir, &m)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return readManifestWithDigest(w.dir, m.First, events.DigestBytes(text))
+	return readManifestWithDigest(w.dir, m.First, m.sha256)
 }
 
-func createManifestFile(dir string, first uint64, text []byte) error {
-	f, err := createTempFile(dir, first)
+// publishObject writes a manifest, and lists its generation before and after that to find a second
+// writer. It removes nothing, because the log may already have recorded either manifest.
+func (w *SegmentWriter) publishObject(m *Manifest) error {
+	own := m.file().name()
+	checkAlone := func() error {
+		names, err := listNames(w.dir, manifestRank(m.Generation(), m.First))
+		if i := slices.IndexFunc(names, func(name string) bool { return name != own }); err == nil && i >= 0 {
+			return fmt.Errorf("another writer has published %s: %w", pathOf(w.dir, names[i]), os.ErrExist)
+		}
+		return err
+	}
+	if err := checkAlone(); err != nil {
+		return err
+	}
+	if err := w.bucket.Put(context.Background(), own, m.encode()); err != nil {
+		return err
+	}
+	return checkAlone()
+}
+
+func createManifestFile(dir string, m *Manifest) error {
+	f, err := createTempFile(dir, m.First)
 	if err != nil {
 		return err
 	}
 	defer os.Remove(f.Name()) //nolint:errcheck // the next attempt removes it
-	_, err = f.Write(text)
+	_, err = f.Write(m.encode())
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	return linkIfAbsent(f.Name(), manifestPath(dir, first))
+	return linkIfAbsent(f.Name(), m.path(dir))
 }
 
 // linkIfAbsent links a file to a new name, and fails if that name already exists. On a file system
@@ -242,11 +274,17 @@ func (w *SegmentWriter) Close() {
 
 // RemoveAttempts removes the files left by other attempts to write a segment. Call it only after
 // the segment is recorded in the log, because only the log determines which attempt is
-// authoritative.
+// authoritative. It keeps other generations, and the segments of a second writer's manifest.
 func RemoveAttempts(dir string, m *Manifest) error {
+	if m.naming.hasGeneration {
+		if manifests, err := listNames(dir, manifestRank(m.Generation(), m.First)); err != nil || len(manifests) > 1 {
+			return err
+		}
+	}
 	own := m.File()
 	return removeUnpublishedFiles(dir, m.First, func(name string) bool {
-		return name != own && (strings.HasSuffix(name, temporarySuffix) || strings.HasSuffix(name, segmentSuffix))
+		f := parseNames(name)
+		return name != own && (strings.HasSuffix(name, temporarySuffix) || strings.HasSuffix(name, segmentSuffix) && (len(f) == 0 || f[0].naming == m.naming))
 	})
 }
 

@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 	"sort"
-	"strings"
 	"sync"
 
 	"github.com/effectd/effectd/events"
@@ -125,7 +124,7 @@ func (s *Segments) findManifest(newest events.Archived, seq uint64) (*Manifest, 
 		case err != nil:
 			return nil, err
 		case seq > m.Last:
-			return nil, newAlteredError("manifest", manifestPath(dir, m.First))
+			return nil, newAlteredError("manifest", m.path(dir))
 		case seq >= m.First:
 			return m, nil
 		}
@@ -146,7 +145,7 @@ func Walk(dir string, newest events.Archived, from uint64, visit func(*Manifest)
 	for next, last := (trustedManifestRef{newest.First, newest.ManifestSHA256}), newest.Last; last >= max(from, 1); {
 		m, err := readManifestWithDigest(dir, next.first, next.sha256)
 		if err == nil && m.Last != last {
-			err = newAlteredError("manifest", manifestPath(dir, m.First))
+			err = newAlteredError("manifest", m.path(dir))
 		}
 		if err == nil {
 			err = visit(m)
@@ -195,17 +194,29 @@ func measureObjects(url string, newest events.Archived) (segments, size int64, e
 	if err != nil {
 		return 0, 0, err
 	}
-	sizes := map[string]int64{} // by the part of the name before the first dot
-	var names []string
+	sizes := map[archiveFile]int64{}
+	starting, ending := map[uint64][]archiveFile{}, map[uint64][]archiveFile{} // manifests and segments
 	for _, o := range objects {
-		stem, _, _ := strings.Cut(o.Name, ".")
-		sizes[stem], names = o.Size, append(names, o.Name)
-	}
-	firsts, last := parseFirstSeqs(names, manifestSuffix), newest.Last
-	for _, first := range firsts {
-		if segmentSize, found := sizes[namePrefix(first)+"-"+namePrefix(last)]; found {
-			segments, size, last = segments+1, size+segmentSize+sizes[namePrefix(first)], first-1
+		for _, f := range parseNames(o.Name) {
+			if sizes[f] = o.Size; f.isManifest {
+				starting[f.first] = append(starting[f.first], f)
+			} else {
+				ending[f.last] = append(ending[f.last], f)
+			}
 		}
+	}
+	last := newest.Last
+	for last > 0 {
+		var segment, manifest archiveFile
+		for _, f := range ending[last] {
+			if i := slices.IndexFunc(starting[f.first], f.belongsTo); i >= 0 && f.first <= last && f.generation >= segment.generation {
+				segment, manifest = f, starting[f.first][i]
+			}
+		}
+		if segment.first == 0 {
+			break
+		}
+		segments, size, last = segments+1, size+sizes[segment]+sizes[manifest], segment.first-1
 	}
 	if last > 0 { // the manifests identify the missing object
 		err = Walk(url, newest, last, func(m *Manifest) error {
@@ -228,19 +239,19 @@ func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	names, err := listNames(dir, "")
-	stored := parseFirstSeqs(names, segmentSuffix)
+	files, err := listFiles(dir)
+	i := slices.IndexFunc(files, func(f archiveFile) bool { return !f.isManifest })
 	switch {
 	case err != nil:
 		return nil, err
-	case len(stored) > 0 && (m == nil || stored[0] > m.Last):
+	case i >= 0 && (m == nil || files[i].first > m.Last):
 		return nil, fmt.Errorf("manifest %s is missing; restore it from a copy of the archive. If archiving was interrupted, "+
-			"you can instead run effectd archive run", manifestPath(dir, stored[0]))
+			"you can instead run effectd archive run", expectedManifestPath(dir, files[i].first))
 	case m == nil:
 		return nil, fmt.Errorf("%s contains no segments", dir)
 	case !m.IsSignedBy(keys...):
 		return nil, fmt.Errorf("%w: manifest %s was altered or was signed with a different key; try the other keys listed by "+
-			"\"effectd keys\"", checkpoint.ErrInvalid, manifestPath(dir, m.First))
+			"\"effectd keys\"", checkpoint.ErrInvalid, m.path(dir))
 	}
 	return NewReader(m.Last, NewSegments(dir).newEntryIterator(m.Event(dir), m.Last), nil), nil
 }

@@ -96,23 +96,6 @@ func (b *Bucket) Put(ctx context.Context, name string, body []byte) error {
 	return err
 }
 
-// Create writes an object that must not exist with other contents. If it does, the error matches
-// [fs.ErrExist]. Because some stores ignore the condition of a write, Create also reads the object
-// before and after it writes.
-func (b *Bucket) Create(ctx context.Context, name string, body []byte) error {
-	stored, err := b.Get(ctx, name)
-	if errors.Is(err, fs.ErrNotExist) {
-		_, failed := b.do(ctx, request{action: "write", method: http.MethodPut, name: name, body: body, header: map[string]string{"If-None-Match": "*"}})
-		if stored, err = b.Get(ctx, name); err != nil && failed != nil {
-			return failed
-		}
-	}
-	if err == nil && !bytes.Equal(stored, body) {
-		return fmt.Errorf("write %s: %w", b.URL(name), fs.ErrExist)
-	}
-	return err
-}
-
 // Delete removes an object. A missing object is not an error.
 func (b *Bucket) Delete(ctx context.Context, name string) error {
 	if _, err := b.do(ctx, request{action: "delete", method: http.MethodDelete, name: name}); !errors.Is(err, fs.ErrNotExist) {

@@ -123,13 +123,13 @@ func TestWritesAreReadBack(t *testing.T) {
 	client.Transport = impatient
 
 	var mu sync.Mutex
-	stored := map[string]string{"taken": "theirs", "repeated": "ours"}
+	stored := map[string]string{}
 	b := openServedBy(t, func(w http.ResponseWriter, r *http.Request) {
 		name := strings.TrimPrefix(r.URL.Path, "/bucket/prefix/")
 		body, _ := io.ReadAll(r.Body)
 		mu.Lock()
 		old, found := stored[name]
-		if r.Method == http.MethodPut { // conditions are ignored
+		if r.Method == http.MethodPut {
 			if stored[name] = string(body); name == "overtaken" {
 				stored[name] = "theirs"
 			}
@@ -140,22 +140,19 @@ func TestWritesAreReadBack(t *testing.T) {
 			fmt.Fprint(w, old)
 		case r.Method != http.MethodPut:
 			http.Error(w, "<Error><Code>NoSuchKey</Code></Error>", http.StatusNotFound)
-		case name == "conflict":
+		case name == "conflict", name == "overtaken":
 			w.WriteHeader(http.StatusPreconditionFailed)
 		case name == "silent":
 			<-r.Context().Done()
 		}
 	})
-	for name, want := range map[string]error{"new": nil, "repeated": nil, "conflict": nil, "taken": fs.ErrExist, "overtaken": fs.ErrExist} {
-		if err := b.Create(t.Context(), name, []byte("ours")); !errors.Is(err, want) {
-			t.Errorf("create %s: error = %v, want %v", name, err, want)
+	for name, succeeds := range map[string]bool{"new": true, "conflict": true, "overtaken": false} {
+		if err := b.Put(t.Context(), name, []byte("ours")); (err == nil) != succeeds {
+			t.Errorf("write %s: error = %v, want success = %v", name, err, succeeds)
 		}
 	}
 	if err := b.Put(t.Context(), "silent", []byte("ours")); err != nil {
 		t.Errorf("a write that took effect and then timed out: error = %v, want nil", err)
-	}
-	if got, err := b.Get(t.Context(), "taken"); string(got) != "theirs" {
-		t.Errorf("the other writer's object = %q, %v, want it unchanged", got, err)
 	}
 }
 
