@@ -44,8 +44,7 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 
 	bounds, replicas := d.streamLimits(), n.connections.replicas(d.config)
 	denials := intake.NewDenials(ctx, n.js, intakeConfig(bounds, replicas), n.ledger.Instant, n.logger)
-	n.keyring = &keyringKeeper{dir: d, problems: &n.monitor.Problems, state: func() *aggregate.State { return n.store.projection.State() },
-		useNewKeys: func() { n.checkpoints.reloadKeys(); n.payloads.Renew() }}
+	n.keyring = n.newKeyringKeeper()
 	n.payloads = sealed.New(n.js, sealedStoreConfig(bounds, replicas), n.keyring.loadPayloadKey, n.logger)
 	var distrust error
 	if n.store, distrust, err = openStore(ctx, d, n.connections, n.js, n.ledger, n.monitor); err != nil {

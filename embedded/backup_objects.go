@@ -43,6 +43,7 @@ func (o *objectBackup) isWriter() bool { return o.ledger.IsLeader() || o.ledAtSt
 
 func (o *objectBackup) write(ctx context.Context) (err error) {
 	if !o.isWriter() {
+		o.backup.keyring.update(ctx) // only reads which keys the leader has stored
 		return nil
 	}
 	if reason := o.ledger.Distrusted(); reason != "" {
@@ -124,7 +125,7 @@ func (o *objectBackup) Queue(ctx context.Context) ([]archive.Message, error) {
 	return o.backup.readMessages(ctx, wire.RequestStream, 1)
 }
 
-func (o *objectBackup) PayloadSubjects(ctx context.Context) (map[string]bool, error) {
+func (o *objectBackup) PayloadState(ctx context.Context) (*backupstore.StreamState, error) {
 	stream, err := o.backup.js.Stream(ctx, wire.PayloadStream)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return nil, nil
@@ -132,15 +133,23 @@ func (o *objectBackup) PayloadSubjects(ctx context.Context) (map[string]bool, er
 	if err != nil {
 		return nil, err
 	}
+	info := stream.CachedInfo()
+	return &backupstore.StreamState{Created: events.InstantOf(info.Created), Count: info.State.Msgs, Last: info.State.LastSeq}, nil
+}
+
+func (o *objectBackup) PayloadSubjects(ctx context.Context, use func(subject string)) error {
+	stream, err := o.backup.js.Stream(ctx, wire.PayloadStream)
+	if err != nil {
+		return err
+	}
 	info, err := stream.Info(ctx, jetstream.WithSubjectFilter(wire.PayloadPrefix+">"))
 	if err != nil {
-		return nil, err
+		return err
 	}
-	subjects := make(map[string]bool, len(info.State.Subjects))
 	for subject := range info.State.Subjects {
-		subjects[subject] = true
+		use(subject)
 	}
-	return subjects, nil
+	return nil
 }
 
 func (o *objectBackup) Payloads(ctx context.Context, from uint64) ([]archive.Message, error) {
@@ -155,21 +164,4 @@ func (o *objectBackup) Unfinished(subjects map[string]bool) (map[string]bool, er
 		}
 	})
 	return unfinished, state.Unread()
-}
-
-// OpenBackup opens the log of the backup in a directory or at an s3:// URL. It first reads the
-// backup's payloads and queued requests, and returns an error if they are damaged. The caller must
-// close the reader.
-func OpenBackup(ctx context.Context, location string) (log *archive.Reader, err error) {
-	store, err := backupstore.Open(location)
-	if err == nil {
-		ignore := func(archive.Message) error { return nil }
-		if err = store.Payloads(ctx, ignore); err == nil {
-			err = store.Requests(ctx, ignore)
-		}
-	}
-	if err == nil {
-		log, err = store.Log(ctx)
-	}
-	return log, err
 }

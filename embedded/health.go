@@ -86,7 +86,7 @@ func (c *checkpointer) hasUnusedKey() bool {
 // problems returns the node's current problems. To avoid duplicates, it leaves out failed appends
 // and refused requests if v already contains a problem that explains them.
 func (n *Node) problems(v *monitor.View) []monitor.Problem {
-	all := append(n.monitor.Current(), restoredProblems(n.dir.config)...)
+	all := append(n.monitor.Current(), n.dir.restoredProblems()...)
 	if err := n.store.projection.Fault(); err != nil {
 		all = append(all, monitor.Problem{Check: "projection",
 			Message: "the projection is being repaired from the log; until the repair is complete, effect histories are " +

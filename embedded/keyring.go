@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/keyring"
 	"github.com/effectd/effectd/embedded/internal/monitor"
@@ -37,13 +38,38 @@ type keyringKeeper struct {
 	// useNewKeys makes the node load its keys again, because fewer of them may be withheld.
 	useNewKeys func()
 
+	// mayWrite is false on a standby whose backup is in object storage.
+	mayWrite func() bool
+
 	writing sync.Mutex
-	stored  atomic.Pointer[keyring.Keyring] // the keyring as last read or written, or nil
-	failure atomic.Pointer[error]           // why the last update failed, or nil
+	stored  atomic.Pointer[[]string] // see [keyring.ReadStored]
+	failure atomic.Pointer[error]    // why the last update failed, or nil
+}
+
+func (n *Node) newKeyringKeeper() *keyringKeeper {
+	k := &keyringKeeper{dir: n.dir, problems: &n.monitor.Problems, state: func() *aggregate.State { return n.store.projection.State() },
+		useNewKeys: func() { n.checkpoints.reloadKeys(); n.payloads.Renew() },
+		mayWrite:   func() bool { return n.backup != nil && (n.backup.objects == nil || n.backup.objects.isWriter()) }}
+	stored := keyring.ReadStored(n.dir.home)
+	if k.stored.Store(&stored); !k.isEnabled() {
+		k.remember(nil)
+	}
+	return k
 }
 
 func (k *keyringKeeper) isEnabled() bool {
 	return k != nil && k.dir.opts.RootKeys.Current != "" && k.dir.config.Backup != ""
+}
+
+// remember records the public keys that the keyring has, and reports whether they have changed.
+func (k *keyringKeeper) remember(public []string) (changed bool) {
+	if slices.Equal(*k.stored.Swap(&public), public) {
+		return false
+	}
+	if err := keyring.WriteStored(k.dir.home, public); err != nil {
+		k.dir.opts.Logger.Error("cannot record which keys the keyring has", "error", err)
+	}
+	return true
 }
 
 // update brings the keyring up to date, and creates it if necessary. Only the backup calls it, once
@@ -54,8 +80,8 @@ func (k *keyringKeeper) update(ctx context.Context) {
 	}
 }
 
-// saveNewKeys adds the node's keys to the keyring at a start or a reload. It leaves the creation of
-// a keyring to the backup, which it runs at once if a key is waiting.
+// saveNewKeys adds the node's keys to the keyring at a start, a takeover or a reload. It leaves the
+// creation of a keyring to the backup, and waits for that if a key is withheld.
 func (k *keyringKeeper) saveNewKeys(ctx context.Context, b *backup) {
 	if b == nil {
 		return
@@ -72,7 +98,9 @@ func (k *keyringKeeper) saveNewKeys(ctx context.Context, b *backup) {
 	switch err := k.save(limited, false); {
 	case !errors.Is(err, backupstore.ErrAbsent):
 		k.report(ctx, err)
-	case k.withheldReason() != "":
+	case k.withheldReason() == "":
+		notifyOnce(b.guard.backUpNow)
+	default:
 		if err := b.update(limited); err != nil && k.withheldReason() != "" {
 			k.report(ctx, err)
 		}
@@ -87,14 +115,18 @@ func (k *keyringKeeper) read(ctx context.Context) (store backupstore.Store, stor
 }
 
 // save merges the node's keys into the stored keyring. If `full` is set, it also stores the node's
-// settings, and creates a missing keyring. It never replaces a keyring that it cannot decrypt.
+// settings, and creates a missing keyring. It never replaces a keyring that it cannot decrypt. A
+// node that may not write only reads the keyring.
 func (k *keyringKeeper) save(ctx context.Context, full bool) error {
 	k.writing.Lock()
 	defer k.writing.Unlock()
 	h, root := k.dir.home, k.dir.opts.RootKeys
 	ring, changed := &keyring.Keyring{LedgerID: h.LedgerID()}, true
 	store, text, err := k.read(ctx)
+	mayWrite := k.mayWrite()
 	switch {
+	case errors.Is(err, backupstore.ErrAbsent) && !mayWrite:
+		return nil
 	case errors.Is(err, backupstore.ErrAbsent) && full:
 	case err != nil:
 		return err
@@ -106,15 +138,17 @@ func (k *keyringKeeper) save(ctx context.Context, full bool) error {
 			return fmt.Errorf("the keyring belongs to ledger %s", ring.LedgerID)
 		}
 	}
-	own, err := keyring.Collect(h, k.dir.opts.NKeyFile)
-	if err != nil {
-		return err
+	if mayWrite {
+		own, err := keyring.Collect(h, k.dir.opts.NKeyFile)
+		if err != nil {
+			return err
+		}
+		changed = ring.Add(own) || changed
+		if full && (ring.Settings == nil || h.HoldsFiles()) {
+			changed = k.addSettings(ring) || changed
+		}
 	}
-	changed = ring.Add(own) || changed
-	if full && (ring.Settings == nil || h.HoldsFiles()) {
-		changed = k.addSettings(ring) || changed
-	}
-	if changed {
+	if changed && mayWrite {
 		if text, err = ring.Seal(root.Current); err == nil {
 			err = store.WriteKeyring(ctx, text)
 		}
@@ -122,7 +156,7 @@ func (k *keyringKeeper) save(ctx context.Context, full bool) error {
 			return err
 		}
 	}
-	if before := k.stored.Swap(ring); before == nil || len(before.Keys) != len(ring.Keys) {
+	if k.remember(ring.PublicKeys()) {
 		k.useNewKeys()
 	}
 	return nil
@@ -166,20 +200,31 @@ func (k *keyringKeeper) report(ctx context.Context, err error) {
 	}
 }
 
-// withheldKeys returns the public keys that the node must not use yet. These are the keys that were
-// rotated in this directory, and that neither the log nor the keyring has.
+// withheldKeys returns the public keys that the node must not use yet, because the keyring lacks
+// them. A key that the log announces is in use already, except for the signing key that replaces
+// another after a gap, which the confirmation itself announces. The ledger's first keys are not
+// withheld before there is a keyring, because the backup is empty until then.
 func (k *keyringKeeper) withheldKeys() (public []string) {
 	if !k.isEnabled() {
 		return nil
 	}
-	changes, _ := k.dir.home.KeyChanges() // an unreadable list is reported when the keyring is updated
-	logged, ring := k.state().Head().Keys, k.stored.Load()
-	for _, c := range changes {
-		isLogged := slices.ContainsFunc(logged, func(l events.KeyChanged) bool { return l.PublicKey == c.PublicKey })
-		// The key that replaces a signing key after a gap is announced by the confirmation itself.
-		isRotation := c.Key == events.KeyOfPayloads || c.Key == events.KeyOfHeads && c.Statement != ""
-		if isRotation && !isLogged && (ring == nil || !ring.Has(c.PublicKey)) {
-			public = append(public, c.PublicKey)
+	own, _ := keyring.Collect(k.dir.home, k.dir.opts.NKeyFile) // an unreadable file is reported when the keyring is updated
+	stored, logged := *k.stored.Load(), k.state().Head().Keys
+	isNew := func(key string) bool {
+		return !slices.Contains(stored, key) && !slices.ContainsFunc(logged, func(l events.KeyChanged) bool { return l.PublicKey == key })
+	}
+	for _, kind := range []events.LedgerKey{events.KeyOfHeads, events.KeyOfPayloads, events.KeyOfLedger} {
+		keys := own.NewestFirst(kind)
+		if len(keys) == 0 || slices.Contains(stored, keys[0].Public) {
+			continue // a key that was replaced before it was stored has never been used
+		}
+		for _, c := range own.Changes {
+			if c.Key == kind && (isNew(c.PublicKey) || kind == events.KeyOfHeads && c.Statement == "" && c.PublicKey == keys[0].Public) {
+				public = append(public, c.PublicKey)
+			}
+		}
+		if len(stored) > 0 && isNew(keys[0].Public) { // it may have been copied from another node
+			public = append(public, keys[0].Public)
 		}
 	}
 	return public
@@ -193,8 +238,17 @@ func (k *keyringKeeper) withheldReason() string {
 	reason := "the new key is not in the backup's keyring yet"
 	if err := k.failure.Load(); err != nil {
 		reason += ": " + (*err).Error()
+	} else if !k.mayWrite() {
+		reason += ", which only the leader writes"
 	}
 	return reason
+}
+
+// KeyringLacks reports whether the node of a data directory maintains a keyring, and has not stored
+// the key with the given public key in it.
+func KeyringLacks(h *home.Home, public string) bool {
+	stored := keyring.ReadStored(h)
+	return len(stored) > 0 && !slices.Contains(stored, public)
 }
 
 // loadPayloadKey loads the payload keys. A withheld key is moved to the end, where it only decrypts.

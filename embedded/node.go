@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -182,6 +183,7 @@ func (n *Node) startFollowers(ctx context.Context) {
 		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js, guard: n.marks, due: n.marks.backUpNow}
 		n.backup.objects = n.newObjectBackup(n.backup)
 		n.backup.markWritten()
+		_ = os.Remove(needsBackupFile(n.dir.home)) // it causes no warning while there is a backup
 		n.backup.keyring = n.keyring
 		n.keyring.saveNewKeys(ctx, n.backup)
 		n.spawn(ctx, n.backup.run)
@@ -227,6 +229,9 @@ func (n *Node) leaderTasks() []func(context.Context) {
 	}
 	if n.archiver.config.Dir != "" || n.store.isPurgeable {
 		tasks = append(tasks, n.archiver.run)
+	}
+	if n.backup != nil && n.backup.objects != nil && n.keyring.isEnabled() {
+		tasks = append(tasks, func(ctx context.Context) { n.keyring.saveNewKeys(ctx, n.backup) })
 	}
 	if n.notifier != nil {
 		tasks = append(tasks, n.notifier.Effects)

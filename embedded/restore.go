@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/objectstore"
 )
 
 // Restored describes a ledger that [Restore] has restored.
@@ -27,10 +28,18 @@ type Restored struct {
 	NKeyFile string `json:"nkey,omitzero"`
 	// Operators lists the operators whose keys are not in the data directory.
 	Operators []events.Actor `json:"operators,omitzero"`
+	// Producers is like Operators.
+	Producers []events.Actor `json:"producers,omitzero"`
 	// Secrets lists the operations' secrets that this process cannot find.
 	Secrets []string `json:"secrets,omitzero"`
 	// Files lists the files that effectd.yaml refers to and that do not exist.
 	Files []string `json:"files,omitzero"`
+	// Directories lists the missing directories to which file operations write.
+	Directories []string `json:"directories,omitzero"`
+	// Settings is the effectd.yaml that was created because the original's was not available.
+	Settings string `json:"settings,omitzero"`
+	// Damage describes objects that are known to be missing from the backup.
+	Damage string `json:"damage,omitzero"`
 	// Archive is the location of the archive, if entries were archived and it cannot be read.
 	Archive string `json:"archive,omitzero"`
 }
@@ -46,33 +55,8 @@ var ErrRestoreUnfinished = errors.New("the keys and configuration files were res
 // Nothing proves that the backup is complete, so the ledger waits for [ConfirmPlace]. It does not
 // write to the original's backup or archive without [PlaceOptions.TakeBackup].
 func Restore(ctx context.Context, opts Options, location string) (r Restored, err error) {
-	if err := home.CheckRestorable(opts.Data, opts.NATSURL != ""); err != nil {
-		return r, err
-	}
 	opts = opts.withDefaults()
-	store, err := openExistingBackup(ctx, location)
-	if err != nil {
-		return r, err
-	}
-	ring, err := readKeyring(ctx, opts, store, location)
-	if err != nil {
-		return r, err
-	}
-	rules := loggedRules{contracts: map[OperationVersion]events.OperationRegistered{}}
-	if err := backupstore.Entries(ctx, store, rules.add); err != nil {
-		return r, fmt.Errorf("read the backup in %s: %w", location, err)
-	}
-	switch {
-	case rules.access.Revision == 0 || rules.policy.Revision == 0:
-		return r, fmt.Errorf("the backup in %s ends before the ledger's first users and policy", location)
-	case ring != nil && ring.LedgerID != rules.ledger:
-		return r, fmt.Errorf("the keyring in %s belongs to ledger %s, but the log belongs to ledger %s", location, ring.LedgerID, rules.ledger)
-	}
-	begin := home.RestoreOptions{Data: opts.Data, Config: opts.Config, LedgerID: rules.ledger, Backups: []string{absoluteLocation(location)}, External: opts.NATSURL != "", Now: now().Wall}
-	if ring != nil && ring.Settings != nil {
-		begin.Backups = append(begin.Backups, ring.Settings.Backup)
-	}
-	h, err := home.BeginRestore(begin, func(h *home.Home) error { return fillRestoredHome(h, ring, &rules) })
+	h, rules, err := r.restoreFiles(ctx, opts, location, opts.NATSURL != "")
 	if err != nil {
 		return r, err
 	}
@@ -88,8 +72,64 @@ func Restore(ctx context.Context, opts Options, location string) (r Restored, er
 	if err := h.UpdateRestoration(func(r *home.Restoration) { r.Finished, r.Server = true, opts.NATSURL }); err != nil {
 		return r, err
 	}
-	r.listMissing(h, &rules)
+	r.listMissing(h, rules)
 	return r, nil
+}
+
+// RestoreFiles is the first half of [Restore]. It writes the keys and the configuration files, from
+// which external servers can be configured before Restore copies the log to them.
+func RestoreFiles(ctx context.Context, opts Options, location string) error {
+	if h, err := home.Open(opts.Data, opts.Config); err == nil && home.CheckRestorable(h.Dir(), true) == nil {
+		if end, err := readBackupMark(ctx, location, h.LedgerID()); err == nil && end.Seq > 0 {
+			return nil // a restore of the same ledger has written them
+		}
+	}
+	_, _, err := new(Restored).restoreFiles(ctx, opts.withDefaults(), location, true)
+	return err
+}
+
+func (r *Restored) restoreFiles(ctx context.Context, opts Options, location string, isExternal bool) (*home.Home, *loggedRules, error) {
+	if err := home.CheckRestorable(opts.Data, isExternal); err != nil {
+		return nil, nil, err
+	}
+	store, err := openExistingBackup(ctx, location)
+	if err != nil {
+		return nil, nil, err
+	}
+	ring, err := readKeyring(ctx, opts, store, location)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := store.CheckComplete(ctx); errors.Is(err, backupstore.ErrDamaged) { // the rest is still worth restoring
+		r.Damage = err.Error()
+	}
+	rules := &loggedRules{contracts: map[OperationVersion]events.OperationRegistered{}}
+	if err := backupstore.Entries(ctx, store, rules.add); err != nil {
+		return nil, nil, fmt.Errorf("read the backup in %s: %w", location, err)
+	}
+	switch {
+	case rules.access.Revision == 0 || rules.policy.Revision == 0:
+		return nil, nil, fmt.Errorf("the backup in %s ends before the ledger's first users and policy", location)
+	case ring != nil && ring.LedgerID != rules.ledger:
+		return nil, nil, fmt.Errorf("the keyring in %s belongs to ledger %s, but the log belongs to ledger %s", location, ring.LedgerID, rules.ledger)
+	}
+	begin := home.RestoreOptions{Data: opts.Data, Config: opts.Config, LedgerID: rules.ledger, Backups: []string{absoluteLocation(location)}, External: isExternal, Now: now().Wall}
+	if ring != nil && ring.Settings != nil {
+		begin.Backups = append(begin.Backups, ring.Settings.Backup)
+	}
+	h, err := home.BeginRestore(begin, func(h *home.Home) error {
+		if err := fillRestoredHome(h, ring, rules); err != nil {
+			return err
+		}
+		if !pathExists(h.ConfigFile()) {
+			r.Settings = h.ConfigFile()
+			if err := atomicfile.Write(h.ConfigFile(), rules.minimalSettings(absoluteLocation(location)), 0o600); err != nil {
+				return err
+			}
+		}
+		return atomicfile.Write(needsBackupFile(h), nil, 0o600)
+	})
+	return h, rules, err
 }
 
 // RecoverFromBackup is like [Recover], with the backup at a location as the copy of the log.
@@ -132,7 +172,7 @@ func readKeyring(ctx context.Context, opts Options, store backupstore.Store, loc
 	ring, _, err := keyring.Open(text, opts.RootKeys.Current, opts.RootKeys.Previous)
 	switch {
 	case errors.Is(err, keyring.ErrWrongKey):
-		return nil, fmt.Errorf("cannot decrypt the keyring in %s: %w; check EFFECTD_ROOT_KEY", location, err)
+		return nil, fmt.Errorf("cannot decrypt the keyring in %s: %w; check %s", location, err, opts.RootKeys.Source())
 	case err != nil:
 		return nil, fmt.Errorf("cannot decrypt the keyring in %s: %w; if you have a copy of the ledger's keys, put it in %s and unset the root key", location, err, keys)
 	}
@@ -194,6 +234,16 @@ func fillRestoredHome(h *home.Home, ring *keyring.Keyring, rules *loggedRules) e
 	return h.UpdateRestoration(func(r *home.Restoration) { r.Backups = append(r.Backups, absoluteLocation(c.Backup)) })
 }
 
+// minimalSettings returns an effectd.yaml with the only settings that a backup without a keyring
+// reveals, so that the restored ledger can take over the backup and the archive.
+func (l *loggedRules) minimalSettings(backup string) []byte {
+	text := fmt.Appendf(nil, "backup: %q\n", backup)
+	if filepath.IsAbs(l.archive) || objectstore.IsURL(l.archive) {
+		text = fmt.Appendf(text, "archive: {dir: %q}\n", l.archive)
+	}
+	return text
+}
+
 func (l *loggedRules) writeFiles(h *home.Home) error {
 	var errs []error
 	var basis home.Basis
@@ -234,20 +284,30 @@ func (l *loggedRules) writeFiles(h *home.Home) error {
 // which [ConfirmPlace] reports.
 func (r *Restored) listMissing(h *home.Home, rules *loggedRules) {
 	for _, u := range rules.access.Users {
-		if u.Role == events.RoleOperator && h.SeedFile(u) == "" {
-			r.Operators = append(r.Operators, events.ActorOf(u.Tenant, u.Principal))
+		switch actor := events.ActorOf(u.Tenant, u.Principal); {
+		case h.SeedFile(u) != "":
+		case u.Role == events.RoleOperator:
+			r.Operators = append(r.Operators, actor)
+		case u.Role == events.RoleProducer:
+			r.Producers = append(r.Producers, actor)
 		}
 	}
 	contracts, _ := LoadKnownContracts(h, func(v OperationVersion) events.Digest { return rules.contracts[v].Digest })
-	secrets := map[string]bool{}
+	secrets, roots := map[string]bool{}, map[string]bool{}
 	for _, c := range contracts {
+		if slices.Contains(rules.retired, home.Retired{Operation: c.Name, Version: c.Version}) {
+			continue
+		}
 		for _, name := range c.Secrets {
-			if _, err := home.Secret(h.SecretsDir(), name); err != nil && !slices.Contains(rules.retired, home.Retired{Operation: c.Name, Version: c.Version}) {
+			if _, err := home.Secret(h.SecretsDir(), name); err != nil {
 				secrets[name] = true
 			}
 		}
+		if root := c.FileRoot(); root != "" && !pathExists(root) {
+			roots[root] = true
+		}
 	}
-	r.Secrets = slices.Sorted(maps.Keys(secrets))
+	r.Secrets, r.Directories = slices.Sorted(maps.Keys(secrets)), slices.Sorted(maps.Keys(roots))
 	c, _ := h.LoadConfig()
 	if dir := cmp.Or(c.Archive.Dir, rules.archive); rules.archive != "" {
 		if found, _ := archive.HasSegments(dir); !found {
@@ -261,13 +321,23 @@ func (r *Restored) listMissing(h *home.Home, rules *loggedRules) {
 	}
 }
 
+// needsBackupFile returns the file that exists from a restore until the node starts with a backup.
+func needsBackupFile(h *home.Home) string { return filepath.Join(h.Dir(), "needs-backup") }
+
 // restoredProblems returns a warning if a restored ledger has no backup.
-func restoredProblems(c home.Config) []monitor.Problem {
-	if !c.IsRestored() || c.Backup != "" {
+func (d *dataDirectory) restoredProblems() []monitor.Problem {
+	var reason string
+	switch {
+	case d.config.Backup != "":
+		return nil
+	case d.config.IsRestored():
+		reason = "it does not write to the original's; once the original can no longer run, run effectd ledger confirm-place --take-backup"
+	case pathExists(needsBackupFile(d.home)):
+		reason = fmt.Sprintf("its settings name none; set \"backup\" in %s and restart the node, or delete %s to run without one", d.home.ConfigFile(), needsBackupFile(d.home))
+	default:
 		return nil
 	}
-	return []monitor.Problem{{Check: "restored", Warning: true, Message: "this restored ledger has no backup, because it does not write " +
-		"to the original's; once the original can no longer run, run effectd ledger confirm-place --take-backup"}}
+	return []monitor.Problem{{Check: "restored", Warning: true, Message: "this restored ledger has no backup, because " + reason}}
 }
 
 // hasTakenBackup reports whether the owner has handed the original's backup over to this restored

@@ -18,6 +18,14 @@ type Write struct {
 	Expected events.Digest // SHA-256 of the file to replace; if empty, the file must not exist
 }
 
+// FileRoot returns the directory below which the file adapter writes, or "" for any other adapter.
+func (c *Contract) FileRoot() string {
+	if c.file == nil {
+		return ""
+	}
+	return c.file.root
+}
+
 // FileWrite builds the [Write] for an effect that uses the file adapter. Rendering errors wrap
 // [ErrUnsendable].
 func (c *Contract) FileWrite(in Input) (Write, error) {

@@ -57,8 +57,11 @@ func (c *keysRotateCmd) Run(e *env) error {
 			return clierr.Hint(err, "the key was rotated, and the node will use it after a restart")
 		}
 		if known && node.KeyWithheld != "" {
-			return clierr.Hint(fmt.Errorf("the key was rotated, but the node keeps using the previous key, because %s", node.KeyWithheld),
-				"the node switches as soon as it can update the keyring; see effectd ledger status")
+			hint := "the node switches as soon as it can update the keyring; see effectd ledger status"
+			if node.Standby {
+				hint = "the node switches once it can update the keyring, which in object storage requires that it is the leader; see effectd ledger status"
+			}
+			return clierr.Hint(fmt.Errorf("the key was rotated, but the node keeps using the previous key, because %s", node.KeyWithheld), "%s", hint)
 		}
 		if known && node.Standby && changed.Key == events.KeyOfHeads {
 			known, inUse = false, "NOT YET: this node is a standby, and the leader still signs with the previous key"
@@ -109,6 +112,12 @@ func (c *keysRotateCmd) rotateLedgerKey(e *env, h *home.Home) (changed events.Ke
 			return changed, "", err
 		}
 	}
+	// The embedded server does not need the key, so its node can store the key at the next start.
+	if isStored := e.storeInKeyring(h, h.NextLedgerKeyFile(file)); !isStored && c.Finish && !isEmbedded {
+		return changed, "", clierr.Hint(errors.New("the new key is not in the backup's keyring yet"), "nothing was changed; run this "+
+			"command while the node is running and effectd ledger status shows no problem with the keyring; with a backup in object "+
+			"storage, the node must be the leader")
+	}
 	if c.Finish || isEmbedded {
 		changed, err = h.FinishLedgerKey(file)
 		next = "restart the node"
@@ -122,6 +131,17 @@ func (c *keysRotateCmd) rotateLedgerKey(e *env, h *home.Home) (changed events.Ke
 	changed.Former, err = home.PublicKeyOf(file)
 	return changed, "reload the NATS servers with the configuration printed by effectd nats-config, so that they accept both the old and the new key; then run " +
 		"effectd keys rotate ledger --finish", err
+}
+
+// storeInKeyring makes the running node add the ledger key in a file to its keyring. It returns false
+// if the node maintains a keyring that still lacks the key.
+func (e *env) storeInKeyring(h *home.Home, file string) bool {
+	public, err := home.PublicKeyOf(file)
+	if err != nil || !embedded.KeyringLacks(h, public) {
+		return true // finishing the rotation reports an unreadable file
+	}
+	_, _ = e.reloadNode(h, func(nodefile.Info) bool { return true }) // only the keyring's content matters
+	return !embedded.KeyringLacks(h, public)
 }
 
 // checkServerAcceptsKey returns an error if the NATS server rejects the new key, since the node

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
@@ -19,6 +20,7 @@ import (
 type natsConfigCmd struct {
 	dataDirFlag
 	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed (default: keys/ledger.nk in the data directory, generated if missing)."`
+	From   string `placeholder:"URL" type:"location" help:"First restore the keys and configuration files into an empty data directory, from the directory or s3:// URL of a continuous backup. Once the servers are running, restore the log with \"effectd recover --from URL --nats\"."`
 	Store  string `placeholder:"DIR" help:"Directory in which the NATS server stores its streams. If omitted, the server uses the system's temporary directory."`
 	Stream bool   `help:"Print the configuration of the log stream instead of the server configuration. You can use this output to create the stream yourself; otherwise, \"effectd init\" creates it."`
 
@@ -47,6 +49,11 @@ func (c *natsConfigCmd) Validate() error {
 
 // Run implements the command.
 func (c *natsConfigCmd) Run(e *env) error {
+	if c.From != "" {
+		if err := c.restoreFiles(e); err != nil {
+			return err
+		}
+	}
 	h, err := home.OpenBegun(c.Data)
 	if errors.Is(err, home.ErrNotLedger) {
 		if keys, keysErr := home.OpenKeys(c.Data); !errors.Is(keysErr, home.ErrNotLedger) {
@@ -71,6 +78,17 @@ func (c *natsConfigCmd) Run(e *env) error {
 	}
 	e.printf("%s", strings.TrimSuffix(text, "\n"))
 	return nil
+}
+
+func (c *natsConfigCmd) restoreFiles(e *env) error {
+	rootKeys, err := home.ReadRootKeys(e.getenv)
+	if err == nil {
+		err = embedded.RestoreFiles(e.ctx, embedded.Options{Data: c.Data, RootKeys: rootKeys}, c.From)
+	}
+	if errors.Is(err, home.ErrExists) {
+		return clierr.Hint(err, "nothing was changed; specify an empty directory with --data, or omit --from to configure the servers for that ledger")
+	}
+	return err
 }
 
 // buildServerConfig returns the NATS server configuration for accounts, users and permissions.

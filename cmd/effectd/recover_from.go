@@ -61,6 +61,9 @@ func (c *recoverCmd) restore(e *env, bars *progress) error {
 func (c *recoverCmd) printRestored(p *page, r *embedded.Restored) {
 	p.field("ledger", r.LedgerID)
 	p.field("last good", r.LastGood.String())
+	if r.Damage != "" {
+		p.line("Warning: " + r.Damage + ". Everything else was restored.")
+	}
 	p.line("The ledger was restored. It may be missing effects that were sent after the last backup. The remaining steps are:")
 	number := 0
 	step := func(text string) { number++; p.line(strconv.Itoa(number) + ". " + text) }
@@ -71,18 +74,30 @@ func (c *recoverCmd) printRestored(p *page, r *embedded.Restored) {
 	if len(r.Files) > 0 {
 		step("Restore these files, or remove them from effectd.yaml: " + strings.Join(r.Files, ", "))
 	}
+	if len(r.Directories) > 0 {
+		step("Mount or create these directories, to which file operations write, unless this is a drill: " + strings.Join(r.Directories, ", "))
+	}
+	if r.Settings != "" {
+		step("Restore your settings in " + r.Settings + ". The backup did not have that file, so it names only the backup and any archive.")
+	}
 	if r.Archive != "" {
 		step("Mount the archive at " + r.Archive + ". The backup had all of its entries, so if it is lost, run: effectd ledger forget-mark archive" + data)
 	}
-	if len(r.Operators) > 0 {
-		tenant, name, _ := strings.Cut(string(r.Operators[0]), "/")
+	rotate := func(user events.Actor) string {
+		tenant, name, _ := strings.Cut(string(user), "/")
 		if events.Tenant(tenant) != home.DefaultTenant {
 			name += " --tenant " + tenant
 		}
-		step("Users' keys still work, but are not in the backup. If an operator's key is lost, create a new one: effectd user rotate " + name + data)
-		if c.NATS != "" {
-			step("If you created a key, reload the NATS servers with the output of: effectd nats-config" + data)
-		}
+		return "effectd user rotate " + name + data
+	}
+	if len(r.Operators) > 0 {
+		step("Users' keys still work, but are not in the backup. If an operator's key is lost, create a new one: " + rotate(r.Operators[0]))
+	}
+	if len(r.Producers) > 0 {
+		step("If a producer's key is lost, create a new one, with which its repeated requests are still recognized: " + rotate(r.Producers[0]))
+	}
+	if len(r.Operators)+len(r.Producers) > 0 && c.NATS != "" {
+		step("If you created a key, reload the NATS servers with the output of: effectd nats-config" + data)
 	}
 	serve := "effectd serve" + data
 	if c.Config != "" {
@@ -99,5 +114,6 @@ func (c *recoverCmd) printRestored(p *page, r *embedded.Restored) {
 	}
 	step("Start the node, with the root key in its environment: " + serve)
 	step("Review the ledger, and enable writes: effectd ledger confirm-place" + data)
+	step("confirm-place lists the operations that refuse new effects. Check each one's service for effects after the backup, and then add --allow NAME.")
 	p.line("This ledger does not write to the original's backup or archive. Once the original can no longer run, add --take-backup to confirm-place.")
 }

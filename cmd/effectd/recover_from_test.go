@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -33,16 +34,17 @@ func (i invocation) serve(t *testing.T, dir string, args ...string) *backgroundC
 // A backedUpLedger is a running ledger with a task named "shop", a root key, a backup and an archive.
 type backedUpLedger struct {
 	dir, backup, archive string
+	notes                string // the directory of the operation "hush"
 	service              *payments.Service
 	node                 *backgroundCmd
 }
 
 func startBackedUpLedger(t *testing.T, settings string) *backedUpLedger {
 	t.Helper()
-	l := &backedUpLedger{dir: newLedgerDir(t), backup: t.TempDir(), archive: t.TempDir()}
+	l := &backedUpLedger{dir: newLedgerDir(t), backup: t.TempDir(), archive: t.TempDir(), notes: t.TempDir()}
 	l.service = setUpChargeService(t, l.dir)
 	writeFileInDir(t, l.dir, "effectd.yaml", fmt.Sprintf("backup: %s\nbackup_every: 50ms\narchive: {dir: %s}\n%s", l.backup, l.archive, settings))
-	writeFileInDir(t, l.dir, "operations/hush.yaml", strings.ReplaceAll(secretNoteContract, "ROOT", t.TempDir()))
+	writeFileInDir(t, l.dir, "operations/hush.yaml", strings.ReplaceAll(secretNoteContract, "ROOT", l.notes))
 	effectd(t, "archive", "enable", "--data", l.dir).want(t, 0)
 	l.node = withRootKey(testRootKey).serve(t, l.dir)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000000", "--holder", "main/producer", "--data", l.dir).want(t, 0)
@@ -117,7 +119,7 @@ func TestRestoreFromBackupAlone(t *testing.T) {
 
 	dir := filepath.Join(t.TempDir(), "new")
 	restore := []string{"recover", "--data", dir, "--from", l.backup, "--accept-loss"}
-	withRootKey(testRootKey).run(t, restore...).want(t, 0).wantStdout(t, payments.Token, "user rotate operator", "confirm-place", "effectd serve", "--take-backup")
+	withRootKey(testRootKey).run(t, restore...).want(t, 0).wantStdout(t, payments.Token, "user rotate operator", "user rotate producer", "--allow", "confirm-place", "effectd serve", "--take-backup")
 	withRootKey(testRootKey).run(t, restore...).want(t, 1).wantStderr(t, "a ledger already exists")
 	if exists(filepath.Join(dir, "keys", "operator.nk")) || exists(filepath.Join(dir, "secrets")) {
 		t.Error("a user's key or a secret was restored, want neither in the backup")
@@ -244,26 +246,97 @@ func TestRestoreNamesCauseOfFailure(t *testing.T) {
 		return func(backup string) { editFile(t, filepath.Join(backup, name), f) }
 	}
 	for _, c := range []struct {
-		key    string
-		change func(backup string)
-		want   string
+		key        string
+		change     func(backup string)
+		want       string
+		verifyCode int
 	}{
-		{otherRootKey, func(string) {}, "the root key is not the key that encrypted the keyring"},
-		{"", func(string) {}, "set EFFECTD_ROOT_KEY"},
-		{testRootKey, func(b string) { os.RemoveAll(b) }, "there is no backup"},
-		{testRootKey, func(b string) { os.Remove(filepath.Join(b, "keyring.json")) }, "has no keyring"},
-		{testRootKey, change("keyring.json", func(s string) string { return strings.Replace(s, `"sealed":"`, `"sealed":"AAAA`, 1) }), "the keyring is damaged"},
-		{testRootKey, change("log.jsonl", func(s string) string { return strings.Replace(s, `"operator"`, `"operatox"`, 1) }), "the backup is damaged"},
+		{otherRootKey, func(string) {}, "the root key is not the key that encrypted the keyring", 1},
+		{"", func(string) {}, "set EFFECTD_ROOT_KEY", 0},
+		{testRootKey, func(b string) { os.RemoveAll(b) }, "there is no backup", 1},
+		{testRootKey, func(b string) { os.Remove(filepath.Join(b, "keyring.json")) }, "has no keyring", 0},
+		{testRootKey, change("keyring.json", func(s string) string { return strings.Replace(s, `"sealed":"`, `"sealed":"AAAA`, 1) }), "the keyring is damaged", 1},
+		{testRootKey, change("log.jsonl", func(s string) string { return strings.Replace(s, `"operator"`, `"operatox"`, 1) }), "the backup is damaged", 1},
 	} {
 		backup, dir := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "new")
 		if err := os.CopyFS(backup, os.DirFS(l.backup)); err != nil {
 			t.Fatal(err)
 		}
 		c.change(backup)
+		if r := withRootKey(c.key).run(t, "verify", "--from", backup); !strings.Contains(r.out+r.err, c.want) && r.code == 0 || r.code != c.verifyCode {
+			t.Errorf("verify: exit code %d, want %d and %q:\n%s%s", r.code, c.verifyCode, c.want, r.out, r.err)
+		}
 		r := withRootKey(c.key).run(t, "recover", "--data", dir, "--from", backup, "--accept-loss")
 		if r.code == 0 || !strings.Contains(r.err, c.want) || exists(dir) {
 			t.Errorf("exit code %d, directory created = %v, want a failure with %q that creates nothing:\n%s", r.code, exists(dir), c.want, r.err)
 		}
+	}
+	wrongFile := invocation{env: map[string]string{"EFFECTD_ROOT_KEY_FILE": writeTempFile(t, "root", otherRootKey)}}
+	wrongFile.run(t, "recover", "--data", t.TempDir(), "--from", l.backup, "--accept-loss").want(t, 1).wantStderr(t, "check EFFECTD_ROOT_KEY_FILE")
+}
+
+// The log and the archive show what a backup directory should contain.
+func TestVerifyFindsWhatABackupLacks(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	l := startBackedUpLedger(t, "")
+	early := readFile(t, filepath.Join(l.backup, "keyring.json"))
+	effectd(t, "keys", "rotate", "payloads", "--data", l.dir).want(t, 0)
+	effectd(t, "prepare", "--data", l.dir, "-t", "shop", "-o", "hush", "--run-id", "r", "--causal-id", "open", `{"name":"a","text":"b"}`).want(t, 0)
+	effectd(t, "archive", "run", "--keep", "0s", "--data", l.dir).want(t, 0)
+	eventually(t, "the backup has the new key", func() bool { return strings.Contains(readFile(t, filepath.Join(l.backup, "log.jsonl")), "key-changed") })
+	stopNode(t, l.node)
+	older := filepath.Join(t.TempDir(), "older")
+	if err := os.CopyFS(older, os.DirFS(l.backup)); err != nil {
+		t.Fatal(err)
+	}
+	verify := func(backup string) cmdResult { return withRootKey(testRootKey).run(t, "verify", "--from", backup) }
+	verify(older).want(t, 0).wantStdout(t, "The backup ends at entry", "The root key decrypts the keyring")
+	node := withRootKey(testRootKey).serve(t, l.dir)
+	effectd(t, "archive", "run", "--keep", "0s", "--data", l.dir).want(t, 0)
+	stopNode(t, node)
+	verify(older).want(t, 0).wantStdout(t, "is outdated or has lost its newest entries")
+	writeFileInDir(t, older, "keyring.json", early)
+	verify(older).want(t, 1).wantStderr(t, "lacks the payload key")
+	os.Remove(filepath.Join(l.backup, "payloads.jsonl"))
+	verify(l.backup).want(t, 1).wantStderr(t, "the payload of the unfinished effect")
+}
+
+// The backups of released versions restore with their keys, and their directories keep working.
+func TestRestoreFromReleasedVersions(t *testing.T) {
+	t.Parallel()
+	for fixture, request := range map[string][]string{
+		"format2.tgz": {"-o", "sealed", "--causal-id", "sealed", `{"account":"acct-1","amount":700}`},
+		"format3.tgz": {"-o", "pay", "--causal-id", "paid", `{"invoice":"paid","amount":700}`},
+	} {
+		t.Run(fixture, func(t *testing.T) {
+			t.Parallel()
+			dir := unpackFixture(t, fixture)
+			backup, fresh := filepath.Join(dir, "backup"), filepath.Join(dir, "new")
+			do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", fresh)...) }
+			if err := errors.Join(os.Mkdir(fresh, 0o700), os.Rename(filepath.Join(dir, "ledger", "keys"), filepath.Join(fresh, "keys"))); err != nil {
+				t.Fatal(err)
+			}
+			if exists(filepath.Join(dir, "archive")) {
+				writeFileInDir(t, fresh, "effectd.yaml", "backup: ../backup\narchive: {dir: ../archive}\n")
+			}
+			do("recover", "--from", backup, "--accept-loss").want(t, 0)
+			do("ledger", "confirm-place", "--take-backup").want(t, 0)
+			node := serve(t, fresh)
+			do(append([]string{"submit", "-t", "office", "--run-id", "monday"}, request...)...).want(t, 0).wantStdout(t, "succeeded", "repeat")
+			if usage := decodeJSON[wire.UsageReply](t, do("ledger", "usage", "--json").want(t, 0)); usage.Payloads.Count != 1 {
+				t.Errorf("%d sealed payloads were restored, want 1", usage.Payloads.Count)
+			}
+			if exists(filepath.Join(dir, "archive")) {
+				do("archive", "run", "--keep", "0s").want(t, 0)
+			}
+			stopNode(t, node)
+			do("verify").want(t, 0)
+			effectd(t, "verify", "--from", backup).want(t, 0)
+			if !strings.Contains(readFile(t, filepath.Join(backup, "log.jsonl")), `"confirmed":`) {
+				t.Error("the backup lacks the confirmation, want the restored ledger to have taken it over")
+			}
+		})
 	}
 }
 
@@ -277,10 +350,13 @@ func TestRestoreWithSuppliedKeys(t *testing.T) {
 	if err := os.Rename(filepath.Join(l.dir, "keys"), filepath.Join(dir, "keys")); err != nil {
 		t.Fatal(err)
 	}
-	effectd(t, "recover", "--data", dir, "--from", l.backup, "--accept-loss").want(t, 0)
-	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0)
+	os.Remove(l.notes)
+	writeFileInDir(t, dir, "effectd.yaml", "# no backup\n")
+	effectd(t, "recover", "--data", dir, "--from", l.backup, "--accept-loss").want(t, 0).wantStdout(t, "create these directories", l.notes)
+	effectd(t, "ledger", "confirm-place", "--data", dir, "--take-backup").want(t, 0)
 	supplyChargeSecret(t, dir)
 	serve(t, dir)
+	effectd(t, "ledger", "status", "--data", dir).wantStdout(t, "has no backup, because its settings name none")
 	submitPayment(t, dir, "first")
 	wantAliceCharged(t, l.service, 1)
 }
@@ -303,16 +379,35 @@ func TestRestoreFromBackupToServer(t *testing.T) {
 			t.Errorf("nats-config in %s =\n%s\nwant\n%s", from, got, want)
 		}
 	}
+	direct := filepath.Join(t.TempDir(), "direct")
+	for range 2 {
+		if got := withRootKey(testRootKey).run(t, "nats-config", "--data", direct, "--store", store, "--from", l.backup).want(t, 0).out; got != want {
+			t.Errorf("nats-config --from =\n%s\nwant\n%s", got, want)
+		}
+	}
+	withRootKey(testRootKey).run(t, "nats-config", "--data", l.dir, "--from", l.backup).want(t, 1).wantStderr(t, "a ledger already exists")
 	_, url := startNATS(t, want)
 	withRootKey(testRootKey).run(t, append(restore, "--nats", url)...).want(t, 0).wantStdout(t, "--nkey")
 	effectd(t, "ledger", "confirm-place", "--data", dir, "--take-backup").want(t, 0)
-	withRootKey(testRootKey).serve(t, dir, "--nats", url, "--nkey", filepath.Join(dir, "keys", "ledger.nk"))
+	node := withRootKey(testRootKey).serve(t, dir, "--nats", url, "--nkey", filepath.Join(dir, "keys", "ledger.nk"))
 	copyUserKey(t, l.dir, dir, "producer")
 	if again := submitPayment(t, dir, "paid"); again.EffectID != paid.EffectID {
 		t.Errorf("the repeat gave effect %s, want %s", again.EffectID, paid.EffectID)
 	}
 	effectd(t, "verify", "--data", dir).want(t, 0)
 	wantAliceCharged(t, l.service, 1)
+
+	// A node connects with its ledger key before it can write the keyring, so the key is stored earlier.
+	stopNode(t, node)
+	effectd(t, "keys", "rotate", "ledger", "--data", dir).want(t, 0)
+	effectd(t, "keys", "rotate", "ledger", "--finish", "--data", dir).want(t, 1).wantStderr(t, "not in the backup's keyring yet")
+	stopNode(t, withRootKey(testRootKey).serve(t, dir, "--nats", url, "--nkey", filepath.Join(dir, "keys", "ledger.nk")))
+	effectd(t, "keys", "rotate", "ledger", "--finish", "--data", dir).want(t, 0)
+	again := filepath.Join(t.TempDir(), "again")
+	withRootKey(testRootKey).run(t, "nats-config", "--data", again, "--from", l.backup).want(t, 0)
+	if readFile(t, filepath.Join(again, "keys", "ledger.nk.next")) != readFile(t, filepath.Join(dir, "keys", "ledger.nk")) {
+		t.Error("the restored next key is not the key that the node now uses")
+	}
 }
 
 func TestOperationCannotNameRootKey(t *testing.T) {

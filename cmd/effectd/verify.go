@@ -3,7 +3,9 @@ package main
 import (
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
@@ -31,6 +33,8 @@ type verifyCmd struct {
 	Anchor   string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor file, which is used to detect a truncated log (default: inside the data directory)."`
 	Verified string `placeholder:"DIR" type:"path" help:"Save progress in this directory, so that the next run checks only new entries."`
 	FromHead string `placeholder:"FILE|latest" help:"Like --head, but check only the entries added since you last verified this ledger. Progress is saved in the --verified directory (default: your cache directory)."`
+
+	backup *embedded.BackupReport // set once the backup that --from names has been checked
 }
 
 // Run implements the command.
@@ -58,7 +62,10 @@ func (c *verifyCmd) Run(e *env) error {
 		}
 		report.First = &audit.Finding{Code: code, Position: events.Position{Seq: distrust.Seq}, Message: distrust.Reason}
 	}
-	e.show(report, func(p *page) { printAuditReport(p, &report) })
+	e.show(struct {
+		audit.Report
+		Backup *embedded.BackupReport `json:"backup,omitzero"`
+	}{report, c.backup}, func(p *page) { printAuditReport(p, &report); printBackupReport(p, c.backup) })
 	if report.First != nil && report.Before > 0 {
 		_, _ = fmt.Fprintf(e.err, "The log was compared with the state saved in %s by an earlier run, so the counts above include "+
 			"that run. To check an older export or a different ledger from scratch, use --head FILE without --verified.\n", c.Verified)
@@ -106,6 +113,17 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 	defer bars.close()
 	if entries.Log != nil && c.NATS == "" {
 		o.Anchor = &embedded.Options{Data: c.Data, Anchor: c.Anchor}
+	}
+	if c.From != "" {
+		rootKeys, err := home.ReadRootKeys(e.getenv)
+		if err != nil {
+			return audit.New().Report(), err
+		}
+		o.CheckEnd = func(end *aggregate.State) error {
+			r, err := embedded.CheckBackup(e.ctx, c.From, rootKeys, end)
+			c.backup = &r
+			return err
+		}
 	}
 	o.Progress = func(done, total uint64) { bars.updateBar("verify", done, total) }
 	return verify.Log(e.ctx, entries, o)
@@ -172,6 +190,25 @@ func printAuditReport(p *page, r *audit.Report) {
 		return
 	}
 	p.line("Every rule holds.")
+}
+
+// printBackupReport prints how far a backup reaches and whether a restore can use its keyring.
+func printBackupReport(p *page, r *embedded.BackupReport) {
+	if r == nil {
+		return
+	}
+	p.line(fmt.Sprintf("The backup ends at entry %d, of %s.", r.Seq, r.Time.Time().UTC().Format(time.RFC3339)))
+	if r.Archived > 0 {
+		p.line(fmt.Sprintf("The ledger's archive reaches entry %d, so this backup is outdated or has lost its newest entries.", r.Archived))
+	}
+	switch r.Keyring {
+	case "verified":
+		p.line("The root key decrypts the keyring.")
+	case "absent":
+		p.line("The backup has no keyring, so a restore also needs the ledger's keys.")
+	default:
+		p.line("The keyring was not decrypted. To check it, set EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE.")
+	}
 }
 
 func describeRuleResult(r audit.Rule) string {

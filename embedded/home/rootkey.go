@@ -23,6 +23,16 @@ type RootKeys struct {
 	Current string
 	// Previous only decrypts. It is set while the root key is being rotated.
 	Previous string
+	// File is the file from which Current was read, if any.
+	File string
+}
+
+// Source names the variable that specifies the current root key.
+func (k RootKeys) Source() string {
+	if k.File != "" {
+		return rootKeyFileEnv + " (" + k.File + ")"
+	}
+	return rootKeyEnv
 }
 
 // ReadRootKeys reads the root keys from the environment.
@@ -37,7 +47,7 @@ func ReadRootKeys(getenv func(name string) string) (k RootKeys, err error) {
 		if err != nil {
 			return RootKeys{}, fmt.Errorf("read the root key from %s: %w", rootKeyFileEnv, err)
 		}
-		k.Current, source = strings.TrimSpace(key), file
+		k.Current, k.File, source = strings.TrimSpace(key), file, file
 	}
 	switch {
 	case k.Current == "" && k.Previous != "":

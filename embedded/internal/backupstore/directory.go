@@ -133,6 +133,8 @@ func (d directory) readMessages(name string, use func(archive.Message) error) er
 	return unreachable(err)
 }
 
+func (d directory) CheckComplete(context.Context) error { return nil }
+
 func (d directory) Keyring(context.Context) ([]byte, error) {
 	keyring, err := os.ReadFile(d.path(keyringName))
 	if errors.Is(err, fs.ErrNotExist) {

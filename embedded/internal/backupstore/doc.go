@@ -5,6 +5,7 @@
 //	s3://…      log/RANK_GENERATION_FIRST-LAST_TIME_LEDGER_DIGEST.jsonl.zst
 //	            payloads/GENERATION/FIRST-LAST_DIGEST.jsonl
 //	            requests/GENERATION/REVISION_DIGEST.jsonl
+//	            index/GENERATION/REVISION_DIGEST.jsonl
 //	            keyring.json
 //
 // The objects have the following invariants:
@@ -21,4 +22,6 @@
 //	    that overlap, so a writer can be killed at any point.
 //	B6  A writer lists the log's objects before and after it writes, and stops if one of them ends
 //	    in an entry that its own log does not have.
+//	B7  The index names only entries and payload objects that have been written. An object leaves
+//	    the index before it is deleted. A restore does not depend on the index.
 package backupstore

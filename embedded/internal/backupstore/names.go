@@ -20,7 +20,10 @@ const (
 	maxSeq        uint64         = 1e14 - 1
 )
 
-const logPrefix = "log/"
+const (
+	logPrefix   = "log/"
+	indexPrefix = "index/"
+)
 
 func logPrefixOf(generation events.Instant) string {
 	return fmt.Sprintf("%s%019d", logPrefix, maxGeneration-generation)
@@ -31,6 +34,10 @@ func payloadPrefixOf(generation events.Instant) string {
 }
 func requestPrefixOf(generation events.Instant) string {
 	return fmt.Sprintf("requests/%d/", generation)
+}
+
+func indexPrefixOf(generation events.Instant) string {
+	return fmt.Sprintf("%s%d/", indexPrefix, generation)
 }
 
 // A logObject holds consecutive entries as zstd frames. The digest of its last entry determines all
@@ -88,4 +95,4 @@ func splitCovered(all []logObject) (needed, covered []logObject) {
 // messageSuffix returns the end of the name of an object of messages.
 func messageSuffix(body []byte) string { return "_" + string(events.DigestBytes(body)) + ".jsonl" }
 
-var messageNamePattern = regexp.MustCompile(`^(payloads/\d+/\d+-|requests/\d+/)\d+_[0-9a-f]{64}\.jsonl$`)
+var messageNamePattern = regexp.MustCompile(`^(payloads/\d+/\d+-|(requests|index)/\d+/)\d+_[0-9a-f]{64}\.jsonl$`)

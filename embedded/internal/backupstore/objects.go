@@ -191,13 +191,19 @@ func (s objects) listMessages(ctx context.Context, prefix string) ([]objectstore
 	return slices.DeleteFunc(listed, func(o objectstore.Object) bool { return !messageNamePattern.MatchString(o.Name) }), unreachable(err)
 }
 
-func (s objects) readMessages(ctx context.Context, name string, use func(archive.Message) error) error {
+// getChecked reads an object whose name ends in the digest of its contents.
+func (s objects) getChecked(ctx context.Context, name string) ([]byte, error) {
 	body, err := s.get(ctx, name)
+	if err == nil && !strings.HasSuffix(name, messageSuffix(body)) {
+		return nil, s.alteredError(name)
+	}
+	return body, err
+}
+
+func (s objects) readMessages(ctx context.Context, name string, use func(archive.Message) error) error {
+	body, err := s.getChecked(ctx, name)
 	if err != nil {
 		return err
-	}
-	if !strings.HasSuffix(name, messageSuffix(body)) {
-		return s.alteredError(name)
 	}
 	for line := range bytes.Lines(body) {
 		var m archive.Message

@@ -35,6 +35,9 @@ type Store interface {
 	Payloads(ctx context.Context, use func(archive.Message) error) error
 	// Requests calls `use` for each queued request, in order.
 	Requests(ctx context.Context, use func(archive.Message) error) error
+	// CheckComplete returns [ErrDamaged] if objects that the last update left behind are missing. A
+	// directory has no such record.
+	CheckComplete(ctx context.Context) error
 	// Keyring returns the encrypted keyring.
 	Keyring(ctx context.Context) ([]byte, error)
 	// WriteKeyring replaces the encrypted keyring atomically and durably.

@@ -30,12 +30,20 @@ type Source interface {
 	// Queue returns all queued requests.
 	Queue(ctx context.Context) ([]archive.Message, error)
 
-	// PayloadSubjects returns the subjects of all payloads, or nil if there is no payload stream.
-	PayloadSubjects(ctx context.Context) (map[string]bool, error)
+	// PayloadState describes the payload stream. It returns nil if there is none.
+	PayloadState(ctx context.Context) (*StreamState, error)
+	// PayloadSubjects calls `use` with the subject of each payload.
+	PayloadSubjects(ctx context.Context, use func(subject string)) error
 	// Payloads returns the next payloads from a stream sequence number on, or none at the end.
 	Payloads(ctx context.Context, from uint64) ([]archive.Message, error)
 	// Unfinished returns those of the given subjects that an unfinished effect refers to.
 	Unfinished(subjects map[string]bool) (map[string]bool, error)
+}
+
+// A StreamState summarizes a stream.
+type StreamState struct {
+	Created     events.Instant
+	Count, Last uint64
 }
 
 // A ForeignEntryError reports that the backup has an entry of this ledger that is not in the
@@ -66,7 +74,14 @@ type Writer struct {
 	payloads   map[string]payloadIndex // by name
 	// nextPayload is the stream sequence number at which new payloads are expected, or 0.
 	nextPayload uint64
-	queue       struct{ version, name, etag string } // of the queue that was last written
+	// synced is the payload stream at the last update, if the backup then had exactly its payloads.
+	synced *StreamState
+	// hasUnknownChanges is set if a listing shows changes to the payloads that this writer did not make.
+	hasUnknownChanges bool
+	updates           int
+
+	queue, index revision // as last written
+	queueVersion string
 }
 
 // NewWriter returns a writer for an s3:// URL. It does not contact the store.
@@ -98,7 +113,7 @@ func (w *Writer) Write(ctx context.Context, generation events.Instant) error {
 	if err != nil {
 		return err
 	}
-	live, payloads, err := w.copyPayloads(ctx)
+	payloads, err := w.copyPayloads(ctx)
 	if err != nil {
 		return err
 	}
@@ -113,7 +128,7 @@ func (w *Writer) Write(ctx context.Context, generation events.Instant) error {
 	if err := w.writeQueue(ctx, queue); err != nil {
 		return err
 	}
-	if err := w.compactPayloads(ctx, live, payloads); err != nil {
+	if err := w.compactPayloads(ctx, payloads, last); err != nil {
 		return err
 	}
 	if log, err = w.compactLog(ctx, log); err != nil {
@@ -202,8 +217,8 @@ func (w *Writer) readQueue(ctx context.Context) (_ *queueUpdate, err error) {
 	if u.version, err = w.source.QueueVersion(ctx); err != nil {
 		return nil, err
 	}
-	isOwn := len(u.listed) == 1 && u.listed[0].Name == w.queue.name && u.listed[0].ETag == w.queue.etag
-	if isOwn && u.version == w.queue.version {
+	isOwn := w.queue.isAlone(u.listed)
+	if isOwn && u.version == w.queueVersion {
 		return u, nil
 	}
 	waiting, err := w.source.Queue(ctx)
@@ -212,38 +227,50 @@ func (w *Writer) readQueue(ctx context.Context) (_ *queueUpdate, err error) {
 			u.body, err = appendMessage(u.body, m)
 		}
 	}
-	u.changed = !isOwn || !strings.HasSuffix(w.queue.name, messageSuffix(u.body))
+	u.changed = !isOwn || !w.queue.contains(u.body)
 	return u, err
 }
 
-// writeQueue stores a changed queue under the next revision, and deletes the earlier revisions.
-func (w *Writer) writeQueue(ctx context.Context, u *queueUpdate) error {
-	if !u.changed {
-		return nil
+func (w *Writer) writeQueue(ctx context.Context, u *queueUpdate) (err error) {
+	if u.changed {
+		w.queue, err = w.writeRevision(ctx, requestPrefixOf(w.generation), u.listed, u.body)
+		u.changed, w.queueVersion = false, u.version
 	}
-	prefix := requestPrefixOf(w.generation)
-	var revision uint64
-	if len(u.listed) > 0 {
-		digits, _, _ := strings.Cut(u.listed[len(u.listed)-1].Name[len(prefix):], "_")
-		revision, _ = strconv.ParseUint(digits, 10, 64) // the listing has only well-formed names
+	return err
+}
+
+// A revision identifies one version of an object that is replaced as a whole.
+type revision struct{ name, etag string }
+
+func (r revision) isAlone(listed []objectstore.Object) bool {
+	return len(listed) == 1 && listed[0].Name == r.name && listed[0].ETag == r.etag
+}
+
+func (r revision) contains(body []byte) bool { return strings.HasSuffix(r.name, messageSuffix(body)) }
+
+// writeRevision stores a body under the revision that follows the listed ones, and deletes those.
+func (w *Writer) writeRevision(ctx context.Context, prefix string, listed []objectstore.Object, body []byte) (revision, error) {
+	var number uint64
+	if len(listed) > 0 {
+		digits, _, _ := strings.Cut(listed[len(listed)-1].Name[len(prefix):], "_")
+		number, _ = strconv.ParseUint(digits, 10, 64) // the listing has only well-formed names
 	}
-	name := fmt.Sprintf("%s%014d%s", prefix, revision+1, messageSuffix(u.body))
-	if err := w.put(ctx, name, u.body); err != nil {
-		return err
+	name := fmt.Sprintf("%s%014d%s", prefix, number+1, messageSuffix(body))
+	if err := w.put(ctx, name, body); err != nil {
+		return revision{}, err
 	}
 	listed, err := w.store.listMessages(ctx, prefix)
 	if err != nil {
-		return err
+		return revision{}, err
 	}
 	i := slices.IndexFunc(listed, func(o objectstore.Object) bool { return o.Name == name })
 	if i < 0 {
-		return w.unlistedError(name)
+		return revision{}, w.unlistedError(name)
 	}
-	u.changed, w.queue.version, w.queue.name, w.queue.etag = false, u.version, name, listed[i].ETag
 	for _, old := range listed[:i] {
 		if err := w.delete(ctx, old.Name); err != nil {
-			return err
+			return revision{}, err
 		}
 	}
-	return nil
+	return revision{name, listed[i].ETag}, nil
 }

@@ -1,27 +1,38 @@
 package backupstore
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/objectstore"
 )
 
+// A subjectKey stands for a payload's subject, in a fraction of the memory.
+type subjectKey [16]byte
+
+func keyOf(subject string) subjectKey {
+	sum := sha256.Sum256([]byte(subject))
+	return subjectKey(sum[:len(subjectKey{})])
+}
+
 // A payloadIndex describes the version of a payload object that has the given ETag, or the next
 // version that is listed if the ETag is empty.
 type payloadIndex struct {
 	etag      string
-	subjects  []string
+	subjects  []subjectKey
 	last      uint64 // the highest stream sequence number
 	isDamaged bool
 }
 
 func (p *payloadIndex) add(m archive.Message) {
-	p.subjects, p.last = append(p.subjects, m.Subject), max(p.last, m.Seq)
+	p.subjects, p.last = append(p.subjects, keyOf(m.Subject)), max(p.last, m.Seq)
 }
 
 // listPayloads lists the generation's payload objects, and reads those that are new to the writer.
@@ -35,7 +46,7 @@ func (w *Writer) listPayloads(ctx context.Context, written ...string) ([]objects
 	for _, o := range listed {
 		index, known := w.payloads[o.Name]
 		if !known || index.etag != "" && index.etag != o.ETag {
-			index = payloadIndex{}
+			index, w.hasUnknownChanges = payloadIndex{}, true
 			err := w.store.readMessages(ctx, o.Name, func(m archive.Message) error { index.add(m); return nil })
 			if errors.Is(err, ErrDamaged) {
 				w.logger.Warn("rewriting a damaged backup object", "object", w.store.bucket.URL(o.Name))
@@ -47,6 +58,7 @@ func (w *Writer) listPayloads(ctx context.Context, written ...string) ([]objects
 		index.etag = o.ETag
 		indexes[o.Name] = index
 	}
+	w.hasUnknownChanges = w.hasUnknownChanges || len(indexes) != len(w.payloads)
 	w.payloads = indexes
 	for _, name := range written {
 		if _, found := indexes[name]; !found {
@@ -85,141 +97,232 @@ func (w *Writer) putPayloads(ctx context.Context, b *payloadBatch, written []str
 	return append(written, name), nil
 }
 
-// copyPayloads writes the payloads that no object has. It compares subjects, because a restore
-// renumbers the stream. It returns the stream's subjects and a new listing.
-func (w *Writer) copyPayloads(ctx context.Context) (live map[string]bool, listed []objectstore.Object, err error) {
-	if live, err = w.source.PayloadSubjects(ctx); live == nil || err != nil {
-		return nil, nil, err
+// A payloadUpdate is the state of the payloads during one update.
+type payloadUpdate struct {
+	// stream is nil if there is no stream, or if the backup cannot be made to match it.
+	stream *StreamState
+	listed []objectstore.Object
+	// gone has the stored payloads that the stream did not have.
+	gone map[subjectKey]bool
+}
+
+// updatesPerComparison is how often the subjects are compared although the counts match.
+const updatesPerComparison = 64
+
+// copyPayloads writes the payloads that no object has. Listing the stream's subjects takes time and
+// memory, so it is skipped if the stream has only grown since the last update.
+func (w *Writer) copyPayloads(ctx context.Context) (u *payloadUpdate, err error) {
+	u, before := &payloadUpdate{}, w.synced
+	w.synced, w.hasUnknownChanges = nil, false
+	if u.stream, err = w.source.PayloadState(ctx); err != nil {
+		return nil, err
 	}
-	if listed, err = w.listPayloads(ctx); err != nil {
-		return nil, nil, err
+	if u.listed, err = w.listPayloads(ctx); err != nil || u.stream == nil {
+		return u, err
 	}
-	missing, stored := maps.Clone(live), uint64(0)
+	if w.updates++; before != nil && !w.hasUnknownChanges && before.Created == u.stream.Created && before.Last <= u.stream.Last && w.updates%updatesPerComparison != 0 {
+		count, next := before.Count, w.nextPayload
+		if _, err := w.copyRange(ctx, u, before.Last+1, u.stream.Last, func(m archive.Message) (wanted, more bool) { count++; return m.Seq >= next, true }); err != nil {
+			return nil, err
+		}
+		if count == u.stream.Count {
+			w.nextPayload = max(next, u.stream.Last+1)
+			return u, nil
+		}
+	}
+	w.hasUnknownChanges = false
+	return u, w.compareSubjects(ctx, u)
+}
+
+// compareSubjects copies the missing payloads, and finds those that are gone. It does not rely on
+// sequence numbers, because a restore renumbers the stream.
+func (w *Writer) compareSubjects(ctx context.Context, u *payloadUpdate) error {
+	missing := make(map[subjectKey]bool, u.stream.Count)
+	if err := w.source.PayloadSubjects(ctx, func(subject string) { missing[keyOf(subject)] = true }); err != nil {
+		return err
+	}
+	var stored uint64
+	u.gone = map[subjectKey]bool{}
 	for _, index := range w.payloads {
-		for _, subject := range index.subjects {
-			delete(missing, subject)
+		for _, key := range index.subjects {
+			if _, isLive := missing[key]; isLive {
+				missing[key] = false
+			} else {
+				u.gone[key] = true
+			}
 		}
 		stored = max(stored, index.last)
 	}
-	if w.nextPayload == 0 {
-		w.nextPayload = stored + 1
-	}
-	var batch payloadBatch
-	var written []string
-	next := w.nextPayload
-	for _, from := range slices.Compact([]uint64{next, 1}) {
-		for len(missing) > 0 {
-			messages, err := w.source.Payloads(ctx, from)
-			if err != nil {
-				return nil, nil, err
-			}
-			if len(messages) == 0 {
-				break
-			}
-			for _, m := range messages {
-				if from = m.Seq + 1; !missing[m.Subject] {
-					continue
-				}
-				delete(missing, m.Subject)
-				if next, err = from, batch.add(m); err == nil && int64(len(batch.body)) >= w.fullBytes {
-					written, err = w.putPayloads(ctx, &batch, written)
-				}
-				if err != nil {
-					return nil, nil, err
-				}
-			}
+	maps.DeleteFunc(missing, func(_ subjectKey, isMissing bool) bool { return !isMissing })
+	newest := u.stream.Last
+	for _, from := range slices.Compact([]uint64{cmp.Or(w.nextPayload, stored+1), 1}) {
+		if len(missing) == 0 {
+			break
 		}
-	}
-	if written, err = w.putPayloads(ctx, &batch, written); err != nil || len(written) == 0 {
-		return live, listed, err
-	}
-	w.nextPayload = next
-	listed, err = w.listPayloads(ctx, written...)
-	return live, listed, err
-}
-
-// compactPayloads removes the payloads that have left the stream, and merges small objects. An
-// unfinished effect's payload cannot have been shredded, so the stream has lost it, and it is kept.
-func (w *Writer) compactPayloads(ctx context.Context, live map[string]bool, listed []objectstore.Object) error {
-	gone := map[string]bool{}
-	for _, o := range listed {
-		for _, subject := range w.payloads[o.Name].subjects {
-			if !live[subject] {
-				gone[subject] = true
-			}
-		}
-	}
-	if len(gone) > 0 {
-		// Another writer may have stored payloads that are newer than the first list of subjects.
-		current, err := w.source.PayloadSubjects(ctx)
-		if current == nil || err != nil {
-			return err
-		}
-		lost, err := w.source.Unfinished(gone)
+		copied, err := w.copyRange(ctx, u, from, math.MaxUint64, func(m archive.Message) (wanted, more bool) {
+			key := keyOf(m.Subject)
+			wanted = missing[key]
+			delete(missing, key)
+			return wanted, len(missing) > 0
+		})
 		if err != nil {
 			return err
 		}
-		maps.DeleteFunc(gone, func(subject string, _ bool) bool { return current[subject] || lost[subject] })
+		newest = max(newest, copied)
 	}
-	for {
-		var begin, end int
-		if begin = slices.IndexFunc(listed, func(o objectstore.Object) bool {
-			index := w.payloads[o.Name]
-			return index.isDamaged || len(gone) > 0 && slices.ContainsFunc(index.subjects, func(s string) bool { return gone[s] })
-		}); begin >= 0 {
-			end = begin + 1
-		} else {
-			sizes := make([]int64, len(listed))
-			for i, o := range listed {
-				sizes[i] = o.Size
+	if w.nextPayload = newest + 1; len(missing) > 0 {
+		u.stream = nil
+	}
+	return nil
+}
+
+// copyRange writes the payloads in a range of sequence numbers that `choose` wants, until `choose`
+// wants no more. It returns the sequence number of the last one.
+func (w *Writer) copyRange(ctx context.Context, u *payloadUpdate, from, to uint64, choose func(archive.Message) (wanted, more bool)) (last uint64, err error) {
+	var batch payloadBatch
+	var written []string
+	for more := true; more && from <= to; {
+		messages, err := w.source.Payloads(ctx, from)
+		if err != nil {
+			return 0, err
+		}
+		more = len(messages) > 0
+		for _, m := range messages {
+			if from = m.Seq + 1; m.Seq > to || !more {
+				break
 			}
-			if begin, end = w.nextMerge(sizes); begin == end {
-				return nil
+			var wanted bool
+			if wanted, more = choose(m); !wanted {
+				continue
+			}
+			if last, err = m.Seq, batch.add(m); err == nil && int64(len(batch.body)) >= w.fullBytes {
+				written, err = w.putPayloads(ctx, &batch, written)
+			}
+			if err != nil {
+				return 0, err
 			}
 		}
-		var err error
-		if listed, err = w.replacePayloads(ctx, listed[begin:end], gone); err != nil {
+	}
+	if written, err = w.putPayloads(ctx, &batch, written); err == nil && len(written) > 0 {
+		u.listed, err = w.listPayloads(ctx, written...)
+	}
+	return last, err
+}
+
+func (w *Writer) hasAny(o objectstore.Object, keys map[subjectKey]bool) bool {
+	return len(keys) > 0 && slices.ContainsFunc(w.payloads[o.Name].subjects, func(key subjectKey) bool { return keys[key] })
+}
+
+// keepNeeded removes the payloads that must stay from u.gone. An unfinished effect's payload cannot
+// have been shredded, so the stream has lost it.
+func (w *Writer) keepNeeded(ctx context.Context, u *payloadUpdate) error {
+	if len(u.gone) == 0 {
+		return nil
+	}
+	// Another writer may have stored payloads that are newer than the first list of subjects.
+	if err := w.source.PayloadSubjects(ctx, func(subject string) { delete(u.gone, keyOf(subject)) }); err != nil {
+		return err
+	}
+	for _, o := range u.listed {
+		if !w.hasAny(o, u.gone) {
+			continue
+		}
+		subjects := map[string]bool{}
+		if err := w.readPayloads(ctx, o, func(m archive.Message) error {
+			if u.gone[keyOf(m.Subject)] {
+				subjects[m.Subject] = true
+			}
+			return nil
+		}); err != nil {
+			return err
+		}
+		lost, err := w.source.Unfinished(subjects)
+		if err != nil {
+			return err
+		}
+		for subject := range lost {
+			delete(u.gone, keyOf(subject))
+			u.stream = nil
+		}
+	}
+	return nil
+}
+
+func (w *Writer) readPayloads(ctx context.Context, o objectstore.Object, use func(archive.Message) error) error {
+	err := w.store.readMessages(ctx, o.Name, use)
+	if err != nil {
+		delete(w.payloads, o.Name) // the next listing reads it again
+	}
+	return err
+}
+
+// compactPayloads removes the payloads that have left the stream, merges small objects, and updates
+// the index. The backup's log has reached entry `last`.
+func (w *Writer) compactPayloads(ctx context.Context, u *payloadUpdate, last uint64) error {
+	if err := w.keepNeeded(ctx, u); err != nil {
+		return err
+	}
+	for {
+		begin := slices.IndexFunc(u.listed, func(o objectstore.Object) bool { return w.payloads[o.Name].isDamaged || w.hasAny(o, u.gone) })
+		end := begin + 1
+		if begin < 0 {
+			sizes := make([]int64, len(u.listed))
+			for i, o := range u.listed {
+				sizes[i] = o.Size
+			}
+			begin, end = w.nextMerge(sizes)
+		}
+		if begin == end {
+			break
+		}
+		if err := w.replacePayloads(ctx, u, u.listed[begin:end], last); err != nil {
 			return err
 		}
 	}
+	if !w.hasUnknownChanges {
+		w.synced = u.stream
+	}
+	return w.writeIndex(ctx, last, u.listed)
 }
 
 // replacePayloads replaces objects with one that has their payloads, except for those that are gone
-// (invariant B5). It returns a new listing.
-func (w *Writer) replacePayloads(ctx context.Context, old []objectstore.Object, gone map[string]bool) ([]objectstore.Object, error) {
+// (invariants B5 and B7).
+func (w *Writer) replacePayloads(ctx context.Context, u *payloadUpdate, old []objectstore.Object, last uint64) error {
 	var batch payloadBatch
 	added := map[string]bool{}
 	for _, o := range old {
 		if w.payloads[o.Name].isDamaged { // its payloads have been copied from the stream again
 			continue
 		}
-		if err := w.store.readMessages(ctx, o.Name, func(m archive.Message) error {
-			if gone[m.Subject] || added[m.Subject] {
+		if err := w.readPayloads(ctx, o, func(m archive.Message) error {
+			if u.gone[keyOf(m.Subject)] || added[m.Subject] {
 				return nil
 			}
 			added[m.Subject] = true
 			return batch.add(m)
 		}); err != nil {
-			delete(w.payloads, o.Name) // the next listing reads it again
-			return nil, err
+			return err
 		}
 	}
 	written, err := w.putPayloads(ctx, &batch, nil)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	listed, err := w.listPayloads(ctx, written...)
-	if err != nil {
-		return nil, err
+	old = slices.DeleteFunc(slices.Clone(old), func(o objectstore.Object) bool { return slices.Contains(written, o.Name) })
+	if u.listed, err = w.listPayloads(ctx, written...); err != nil {
+		return err
+	}
+	u.listed = slices.DeleteFunc(u.listed, func(l objectstore.Object) bool {
+		return slices.ContainsFunc(old, func(o objectstore.Object) bool { return o.Name == l.Name })
+	})
+	if err := w.writeIndex(ctx, last, u.listed); err != nil {
+		return err
 	}
 	for _, o := range old {
-		if slices.Contains(written, o.Name) {
-			continue
-		}
 		if err := w.delete(ctx, o.Name); err != nil {
-			return nil, err
+			return err
 		}
-		listed = slices.DeleteFunc(listed, func(l objectstore.Object) bool { return l.Name == o.Name })
+		delete(w.payloads, o.Name)
 	}
-	return listed, nil
+	return nil
 }

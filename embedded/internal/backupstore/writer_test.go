@@ -34,10 +34,12 @@ type model struct {
 	queue      []archive.Message
 	unfinished map[string]bool
 	seq        uint64
+
+	subjectListings int
 }
 
 func (m *model) clone() *model {
-	return &model{m.id, slices.Clone(m.log), slices.Clone(m.payloads), slices.Clone(m.queue), maps.Clone(m.unfinished), m.seq}
+	return &model{m.id, slices.Clone(m.log), slices.Clone(m.payloads), slices.Clone(m.queue), maps.Clone(m.unfinished), m.seq, 0}
 }
 
 // grow adds an entry and a payload, and replaces the queue.
@@ -66,8 +68,16 @@ func (m *model) Digest(_ context.Context, seq uint64) (events.Digest, error) {
 func (m *model) QueueVersion(context.Context) (string, error)        { return fmt.Sprint(m.seq), nil }
 func (m *model) Queue(context.Context) ([]archive.Message, error)    { return m.queue, nil }
 func (m *model) Unfinished(map[string]bool) (map[string]bool, error) { return m.unfinished, nil }
-func (m *model) PayloadSubjects(context.Context) (map[string]bool, error) {
-	return subjectsOf(m.payloads), nil
+func (m *model) PayloadState(context.Context) (*StreamState, error) {
+	return &StreamState{Count: uint64(len(m.payloads)), Last: m.seq}, nil
+}
+
+func (m *model) PayloadSubjects(_ context.Context, use func(string)) error {
+	m.subjectListings++
+	for _, p := range m.payloads {
+		use(p.Subject)
+	}
+	return nil
 }
 
 func (m *model) Payloads(_ context.Context, from uint64) ([]archive.Message, error) {
@@ -131,7 +141,7 @@ func readBack(ctx context.Context, location string) (*model, error) {
 		}
 		m.log = append(m.log, body)
 	}
-	return m, errors.Join(s.Payloads(ctx, func(p archive.Message) error { m.payloads = append(m.payloads, p); return nil }),
+	return m, errors.Join(s.CheckComplete(ctx), s.Payloads(ctx, func(p archive.Message) error { m.payloads = append(m.payloads, p); return nil }),
 		s.Requests(ctx, func(r archive.Message) error { m.queue = append(m.queue, r); return nil }))
 }
 
@@ -222,8 +232,8 @@ func TestInterruptedUpdateLosesNothing(t *testing.T) {
 					break
 				}
 			}
-			if c.generation == 0 && len(deletes) != 3 {
-				t.Errorf("the update deleted objects of %v, want the log, the payloads and the requests", deletes)
+			if c.generation == 0 && len(deletes) != 4 {
+				t.Errorf("the update deleted objects of %v, want the log, the payloads, the requests and the index", deletes)
 			}
 		})
 	}
@@ -330,7 +340,7 @@ func (s beforeBodies) Bodies(ctx context.Context, from uint64) ([][]byte, error)
 
 func TestDamagedObjectIsNamedAndRepaired(t *testing.T) {
 	t.Parallel()
-	for _, prefix := range []string{"log/", "payloads/", "requests/"} {
+	for _, prefix := range []string{"log/", "payloads/", "requests/", indexPrefix} {
 		for kind, damage := range map[string]func([]byte) []byte{
 			"flipped":   func(body []byte) []byte { body[len(body)/2] ^= 1; return body },
 			"truncated": func(body []byte) []byte { return body[:len(body)-5] },
@@ -343,7 +353,7 @@ func TestDamagedObjectIsNamedAndRepaired(t *testing.T) {
 			b.Set(name, damage(all[name]))
 			_, err := readBack(t.Context(), b.URL)
 			switch {
-			case kind == "deleted" && prefix == "payloads/": // only the log shows which payloads should exist
+			case kind == "deleted" && prefix == indexPrefix: // a restore does not need it
 			case kind == "deleted" && (!errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "is missing")),
 				kind != "deleted" && (!errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), name+" was altered")):
 				t.Errorf("%s was %s: error = %v, want one that names the damage", name, kind, err)
@@ -351,6 +361,41 @@ func TestDamagedObjectIsNamedAndRepaired(t *testing.T) {
 			check(t, w.Write(t.Context(), 0))
 			wantBackup(t, b, m)
 		}
+	}
+}
+
+func TestLossOfTheNewestObjectsIsFound(t *testing.T) {
+	t.Parallel()
+	b, m, w := newBackup(t, 3)
+	for _, c := range []struct {
+		generation events.Instant
+		want       string
+	}{{0, "entries 3 to 3 are missing"}, {gapTime, "the log objects of the newest generation"}} {
+		check(t, w.Write(t.Context(), c.generation))
+		b.Set(slices.Min(slices.Collect(maps.Keys(b.Objects(logPrefix)))), nil)
+		if _, err := readBack(t.Context(), b.URL); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("error = %v, want %q", err, c.want)
+		}
+		check(t, w.Write(t.Context(), c.generation))
+		wantBackup(t, b, m)
+	}
+}
+
+func TestSubjectsAreListedOnlyAfterARemoval(t *testing.T) {
+	t.Parallel()
+	b, m, w := newBackup(t, 10)
+	if m.subjectListings != 1 {
+		t.Errorf("the subjects were listed %d times while the stream only grew, want 1", m.subjectListings)
+	}
+	m.grow("the count does not change")
+	m.payloads = slices.Delete(m.payloads, 4, 5)
+	check(t, w.Write(t.Context(), 0))
+	wantBackup(t, b, m)
+	m.grow("later")
+	m.subjectListings = 0
+	check(t, w.Write(t.Context(), 0))
+	if wantBackup(t, b, m); m.subjectListings != 0 {
+		t.Errorf("the subjects were listed %d times in the next update, want 0", m.subjectListings)
 	}
 }
 

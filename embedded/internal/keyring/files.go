@@ -19,17 +19,19 @@ import (
 
 // Collect returns a keyring with the keys that a data directory has, and no settings. The ledger
 // key is read from ledgerKeyFile, or from the data directory if that is empty. Only these named
-// files are read (invariant K2).
+// files are read (invariant K2). After an error, the keyring has the keys that could be read.
 func Collect(h *home.Home, ledgerKeyFile string) (k *Keyring, err error) {
 	k = &Keyring{LedgerID: h.LedgerID()}
 	if ledgerKeyFile == "" {
 		if ledgerKeyFile, err = h.LedgerKeyFile(); err != nil {
-			return nil, err
+			return k, err
 		}
 	}
+	next := h.NextLedgerKeyFile(ledgerKeyFile)
 	err = errors.Join(
-		k.addFile(events.KeyOfLedger, ledgerKeyFile, func() (string, error) { return home.PublicKeyOf(ledgerKeyFile) }),
-		k.addFile(events.KeyOfHeads, h.HeadKeyFile(), func() (string, error) {
+		k.addFile(Key{Kind: events.KeyOfLedger}, ledgerKeyFile, func() (string, error) { return home.PublicKeyOf(ledgerKeyFile) }),
+		k.addFile(Key{Kind: events.KeyOfLedger, IsNext: true}, next, func() (string, error) { return home.PublicKeyOf(next) }),
+		k.addFile(Key{Kind: events.KeyOfHeads}, h.HeadKeyFile(), func() (string, error) {
 			key, err := h.HeadKey()
 			if err != nil {
 				return "", err
@@ -37,14 +39,13 @@ func Collect(h *home.Home, ledgerKeyFile string) (k *Keyring, err error) {
 			return key.Verifier.String(), nil
 		}),
 		k.addPayloadKeys(h))
-	if err == nil {
-		k.Changes, err = h.KeyChanges()
-	}
-	return k, err
+	changes, unreadable := h.KeyChanges()
+	k.Changes = changes
+	return k, errors.Join(err, unreadable)
 }
 
 // addFile adds the key in a file, if the file exists.
-func (k *Keyring) addFile(kind events.LedgerKey, file string, readPublic func() (string, error)) error {
+func (k *Keyring) addFile(key Key, file string, readPublic func() (string, error)) error {
 	secret, err := home.ReadText(file)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -59,7 +60,8 @@ func (k *Keyring) addFile(kind events.LedgerKey, file string, readPublic func() 
 	if again, err := home.ReadText(file); err != nil || !bytes.Equal(again, secret) {
 		return errors.Join(err, fmt.Errorf("%s changed while it was read", file))
 	}
-	k.Keys = append(k.Keys, Key{Kind: kind, Public: public, Secret: string(secret)})
+	key.Public, key.Secret = public, string(secret)
+	k.Keys = append(k.Keys, key)
 	return nil
 }
 
@@ -123,7 +125,16 @@ func (k *Keyring) Extract(h *home.Home, logged []events.KeyChanged) error {
 		}
 		files[filepath.Join(h.KeysDir(), "changes.json")] = append(text, '\n')
 	}
-	for kind, file := range map[events.LedgerKey]string{events.KeyOfHeads: h.HeadKeyFile(), events.KeyOfLedger: filepath.Join(h.KeysDir(), "ledger.nk")} {
+	ledgerKeyFile := filepath.Join(h.KeysDir(), "ledger.nk")
+	for _, key := range k.Keys {
+		// The servers may already have been configured for an unfinished rotation.
+		if next := h.NextLedgerKeyFile(ledgerKeyFile); key.IsNext {
+			files[next] = []byte(key.Secret)
+		} else if key.Kind == events.KeyOfLedger {
+			delete(files, next)
+		}
+	}
+	for kind, file := range map[events.LedgerKey]string{events.KeyOfHeads: h.HeadKeyFile(), events.KeyOfLedger: ledgerKeyFile} {
 		if keys := k.NewestFirst(kind); len(keys) > 0 {
 			files[file] = []byte(keys[0].Secret)
 		}

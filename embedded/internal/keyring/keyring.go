@@ -44,6 +44,8 @@ type Key struct {
 	Kind   events.LedgerKey `json:"kind"`
 	Public string           `json:"public"`
 	Secret string           `json:"secret"` // in the format of the key's file
+	// IsNext is set for a ledger key whose rotation has not been finished.
+	IsNext bool `json:"next,omitzero"`
 }
 
 // Settings is a node's effectd.yaml.
@@ -58,11 +60,22 @@ func (k *Keyring) Has(public string) bool {
 	return slices.ContainsFunc(k.Keys, func(key Key) bool { return key.Public == public })
 }
 
+// PublicKeys returns the public keys of all keys.
+func (k *Keyring) PublicKeys() (public []string) {
+	for _, key := range k.Keys {
+		public = append(public, key.Public)
+	}
+	return public
+}
+
 // Add adds the keys and key changes that only `other` has, and reports whether there were any.
 func (k *Keyring) Add(other *Keyring) (added bool) {
 	for _, key := range other.Keys {
-		if !k.Has(key.Public) {
+		switch i := slices.IndexFunc(k.Keys, func(had Key) bool { return had.Public == key.Public }); {
+		case i < 0:
 			k.Keys, added = append(k.Keys, key), true
+		case k.Keys[i].IsNext && !key.IsNext:
+			k.Keys[i], added = key, true
 		}
 	}
 	for _, change := range other.Changes {
@@ -79,7 +92,7 @@ func (k *Keyring) NewestFirst(kind events.LedgerKey) []Key {
 	var current, replaced []Key
 	for _, key := range slices.Backward(k.Keys) {
 		switch {
-		case key.Kind != kind:
+		case key.Kind != kind, key.IsNext:
 		case slices.ContainsFunc(k.Changes, func(c events.KeyChanged) bool { return c.Former == key.Public }):
 			replaced = append(replaced, key)
 		default:
@@ -87,6 +100,12 @@ func (k *Keyring) NewestFirst(kind events.LedgerKey) []Key {
 		}
 	}
 	return append(current, replaced...)
+}
+
+// Check returns [ErrDamaged] if a stored keyring has been altered. It needs no root key.
+func Check(stored []byte) error {
+	_, err := parseEnvelope(stored)
+	return err
 }
 
 const format = 1
@@ -138,21 +157,29 @@ func (k *Keyring) Seal(rootKey string) ([]byte, error) {
 // Open decrypts a stored keyring with the root key, or else with the previous root key, unless that
 // is empty. The `byPrevious` result is true if the keyring should be sealed again.
 func Open(stored []byte, rootKey, previous string) (k *Keyring, byPrevious bool, err error) {
-	var e envelope
-	if err := json.Unmarshal(stored, &e); err != nil {
-		return nil, false, fmt.Errorf("%w: %w", ErrDamaged, err)
-	}
-	if e.V > format {
-		return nil, false, fmt.Errorf("the keyring has format %d, which requires a later version of effectd", e.V)
-	}
-	if e.V != format || e.SHA256 != e.checksum() {
-		return nil, false, fmt.Errorf("%w: its checksum does not match", ErrDamaged)
+	e, err := parseEnvelope(stored)
+	if err != nil {
+		return nil, false, err
 	}
 	if k, err = e.open(rootKey); errors.Is(err, ErrWrongKey) && previous != "" {
 		k, err = e.open(previous)
 		return k, err == nil, err
 	}
 	return k, false, err
+}
+
+func parseEnvelope(stored []byte) (*envelope, error) {
+	e := &envelope{}
+	if err := json.Unmarshal(stored, e); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	if e.V > format {
+		return nil, fmt.Errorf("the keyring has format %d, which requires a later version of effectd", e.V)
+	}
+	if e.V != format || e.SHA256 != e.checksum() {
+		return nil, fmt.Errorf("%w: its checksum does not match", ErrDamaged)
+	}
+	return e, nil
 }
 
 func (e *envelope) open(rootKey string) (*Keyring, error) {

@@ -28,6 +28,8 @@ type Options struct {
 	Anchor   *embedded.Options // locates the anchor to check the log against
 	Resume   *ResumeDir        // saves progress, so that only new entries are checked
 	Progress func(done, total uint64)
+	// CheckEnd makes further checks with the state at the end of a whole log that has no violation.
+	CheckEnd func(*aggregate.State) error
 }
 
 // An auditRun holds the state of a single audit of a log or file.
@@ -51,6 +53,9 @@ func Log(ctx context.Context, entries *logsource.Entries, o Options) (r audit.Re
 	} else {
 		err = s.auditLog(ctx, a)
 		r = a.Report()
+	}
+	if o.CheckEnd != nil && err == nil && r.First == nil && r.Begins == 0 {
+		err = o.CheckEnd(a.State())
 	}
 	if s.Resume != nil {
 		return r, errors.Join(err, s.Resume.finishAudit(a, scratch, err == nil && r.First == nil && r.Begins == 0))

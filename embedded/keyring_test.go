@@ -1,0 +1,177 @@
+package embedded_test
+
+import (
+	"bytes"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/keyring"
+	"github.com/effectd/effectd/embedded/internal/s3test"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+var testRootKeys = home.RootKeys{Current: "a root key that has more than 32 characters"}
+
+// readKeyring returns an empty keyring if the bucket has none.
+func readKeyring(t *testing.T, b *s3test.Bucket) *keyring.Keyring {
+	t.Helper()
+	stored := b.Objects("keyring.json")["keyring.json"]
+	if stored == nil {
+		return &keyring.Keyring{}
+	}
+	ring, _, err := keyring.Open(stored, testRootKeys.Current, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ring
+}
+
+func refuseKeyringWrites(method, name string) s3test.Fault {
+	if method == http.MethodPut && name == "keyring.json" {
+		return s3test.Full
+	}
+	return s3test.None
+}
+
+// startLedgerWithKeyring returns once the backup, which is otherwise updated only by a shutdown, has
+// been written for the first time. It also returns the names of the objects in the order of writing.
+func startLedgerWithKeyring(t *testing.T) (r *fixture, bucket *s3test.Bucket, written []string) {
+	t.Helper()
+	r, bucket = newFixture(t, newService(t)), s3test.New(t)
+	r.writeFile("effectd.yaml", "backup: "+bucket.URL+"\nbackup_every: 24h\n")
+	r.opts.RootKeys = testRootKeys
+	var mu sync.Mutex
+	var names []string
+	bucket.Inject(func(method, name string) s3test.Fault {
+		mu.Lock()
+		defer mu.Unlock()
+		if method == http.MethodPut {
+			names = append(names, name)
+		}
+		return s3test.None
+	})
+	r.start()
+	eventually(t, "the first backup is written", func() bool { return len(bucket.Objects("index/")) > 0 })
+	mu.Lock()
+	defer mu.Unlock()
+	return r, bucket, slices.Clone(names)
+}
+
+func (r *fixture) hasLoggedKey(public string) bool {
+	r.Helper()
+	entries, err := r.attachLog().Read(r.Context(), 1, 0)
+	if err != nil {
+		r.Fatal(err)
+	}
+	return slices.ContainsFunc(entries, func(s events.Stored) bool { return bytes.Contains(s.Body, []byte(public)) })
+}
+
+func TestNewKeysAreStoredBeforeTheyAreUsed(t *testing.T) {
+	t.Parallel()
+	r, bucket, written := startLedgerWithKeyring(t)
+	if written[0] != "keyring.json" {
+		t.Errorf("objects were written in the order %v, want the keyring first", written)
+	}
+	h := r.openHome()
+	ledgerKey, err := h.LedgerKeyFile()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var changes []events.KeyChanged
+	rotateLedger := func() (events.KeyChanged, error) {
+		if err := h.RotateLedgerKey(ledgerKey); err != nil {
+			return events.KeyChanged{}, err
+		}
+		return h.FinishLedgerKey(ledgerKey)
+	}
+	// The keyring never sees the first of two rotations.
+	for _, rotate := range []func() (events.KeyChanged, error){h.RotateHeads, h.RotateHeads, h.RotatePayloads, rotateLedger} {
+		c, err := rotate()
+		if err != nil {
+			t.Fatal(err)
+		}
+		changes = append(changes, c)
+	}
+	bucket.Inject(refuseKeyringWrites)
+	r.restart()
+	r.awaitProblem("new keys are not used")
+	eventually(t, "the node declines to sign", func() bool { return strings.Contains(r.status().Heads.Reason, "not in the backup's keyring") })
+	for _, c := range changes {
+		if r.hasLoggedKey(c.PublicKey) {
+			t.Errorf("the log has the new %s key, want it withheld until the keyring has it", c.Key)
+		}
+	}
+	bucket.Inject(nil)
+	r.reload()
+	for i, c := range changes {
+		eventually(t, "the log has the new "+string(c.Key)+" key", func() bool { return r.hasLoggedKey(c.PublicKey) })
+		if i > 0 && !readKeyring(t, bucket).Has(c.PublicKey) {
+			t.Errorf("the keyring lacks the new %s key", c.Key)
+		}
+	}
+}
+
+func TestKeyAfterGapSignsOnlyOnceItIsStored(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	r, bucket, _ := startLedgerWithKeyring(t)
+	r.stop()
+	if _, err := embedded.RecoverFromBackup(t.Context(), embedded.RecoverOptions{Options: r.opts, AcceptLoss: true}, bucket.URL); err != nil {
+		t.Fatal(err)
+	}
+	confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: r.dir}, foldAndCheck(t, r.readStoredLog()))
+	if err != nil || confirmed.HeadKey == "" {
+		t.Fatalf("confirmation = %+v, %v, want a new signing key", confirmed, err)
+	}
+	bucket.Inject(refuseKeyringWrites)
+	r.start()
+	eventually(t, "the node declines to sign", func() bool { return strings.Contains(r.status().Heads.Reason, "not in the backup's keyring") })
+	if heads := r.status().Heads; heads.Size > 0 && heads.Signing {
+		t.Errorf("heads = %+v, want none that the new key has signed", heads)
+	}
+	bucket.Inject(nil)
+	r.reload()
+	eventually(t, "the new key signs", func() bool { heads := r.status().Heads; return heads.Signing && heads.Key == confirmed.HeadKey })
+	if !readKeyring(t, bucket).Has(confirmed.HeadKey) {
+		t.Error("the keyring lacks the key that signs")
+	}
+}
+
+func TestStandbyLeavesTheKeyringToTheLeader(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	bucket := s3test.New(t)
+	_, leader, standby := startLeaderAndStandby(t, newService(t))
+	standby.stop()
+	leader.stop()
+	for _, r := range []*fixture{leader, standby} {
+		r.writeFile("effectd.yaml", "replicas: 1\nbackup: "+bucket.URL+"\nbackup_every: 24h\n")
+		r.opts.RootKeys = testRootKeys
+	}
+	leader.start()
+	eventually(t, "the leader writes a keyring", func() bool { return len(readKeyring(t, bucket).Keys) > 0 })
+	key, err := os.ReadFile(leader.openHome().PayloadKeyFile())
+	if err != nil {
+		t.Fatal(err)
+	}
+	standby.writeFile("keys/payload.xk", string(key))
+	change, err := standby.openHome().RotatePayloads()
+	if err != nil {
+		t.Fatal(err)
+	}
+	standby.start()
+	if readKeyring(t, bucket).Has(change.PublicKey) || !embedded.KeyringLacks(standby.openHome(), change.PublicKey) {
+		t.Fatal("the keyring has the standby's key, want only the leader to write")
+	}
+	if err := standby.node.TakeOver(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the new leader stores its key", func() bool { return readKeyring(t, bucket).Has(change.PublicKey) })
+}
