@@ -13,7 +13,9 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/go-json-experiment/json"
 
@@ -75,6 +77,8 @@ type testNode struct {
 	dir   string
 	env   []string // additional environment variables of every command
 	steps atomic.Int32
+	// timeout limits each command, if it is longer than waitTimeout.
+	timeout time.Duration
 }
 
 // newNode creates a ledger with the given secrets and operation files. When the test ends, it
@@ -110,13 +114,14 @@ func startNode(t *testing.T, secrets map[string]string, contracts ...string) *te
 }
 
 // serve starts the node, and returns a function that kills it.
-func (n *testNode) serve() (kill func()) {
+func (n *testNode) serve(flags ...string) (kill func()) {
 	t := n.t
 	t.Helper()
 	ready := filepath.Join(t.TempDir(), "ready")
 	stdout := must(os.Create(ready))(t)
 	defer stdout.Close()
 	cmd := newServerCommand(n.dir, must(buildProgram())(t), "serve", "--data", n.dir, "--listen", "127.0.0.1:0", "--console", "off")
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Env, cmd.Stdout = append(cmd.Env, n.env...), stdout
 	return startServer(t, cmd, func() bool { return bytes.Contains(must(os.ReadFile(ready))(t), []byte("\n")) })
 }
@@ -143,13 +148,14 @@ func (n *testNode) wantNotStored(value string) {
 type commandResult struct {
 	code           int
 	stdout, stderr string
+	peakMemory     int64
 }
 
 // run runs an effectd command on the node's data directory.
 func (n *testNode) run(args ...string) commandResult {
 	n.t.Helper()
 	program := must(buildProgram())(n.t)
-	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), max(waitTimeout, n.timeout))
 	defer cancel()
 	var stdout, stderr strings.Builder
 	cmd := exec.CommandContext(ctx, program, args...)
@@ -157,7 +163,7 @@ func (n *testNode) run(args ...string) commandResult {
 	if err := cmd.Run(); ctx.Err() != nil || err != nil && !errors.As(err, new(*exec.ExitError)) {
 		n.t.Fatalf("effectd %v: %v\n%s", args, err, &stderr)
 	}
-	return commandResult{cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()}
+	return commandResult{cmd.ProcessState.ExitCode(), stdout.String(), stderr.String(), cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss << 10}
 }
 
 func (n *testNode) mustRun(args ...string) string {

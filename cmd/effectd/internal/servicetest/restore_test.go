@@ -15,8 +15,18 @@ import (
 func TestRestoreFromMinIO(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
+	checkRestore(t, startMinIO(t))
+}
+
+func TestRestoreFromSeaweedFS(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	checkRestore(t, startSeaweedFS(t))
+}
+
+func checkRestore(t *testing.T, store apiClient) {
 	const backup = "s3://private/backup"
-	store, service := startMinIO(t), newRelay(t, &cardService{}, nil)
+	service := newRelay(t, &cardService{}, nil)
 	original := newNode(t, map[string]string{"PAYMENTS_KEY": cardServiceAPIKey},
 		editContract(t, readBundledContract(t, "card-payment"), cardServiceURL, service.url)+"\npayload: protected\n")
 	credentials := []string{"AWS_EC2_METADATA_DISABLED=true", "AWS_ENDPOINT_URL=" + store.base,
