@@ -1,8 +1,10 @@
 package aggregate
 
 import (
+	"iter"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -25,12 +27,34 @@ type AutoAttempt struct {
 func (c AutoAttempt) decide(t *draft) *wire.Error {
 	e := t.s.Effect(c.EffectID)
 	t.d.EffectID = c.EffectID
-	if due := t.s.nextAutoAttemptTime(e); due == 0 || due > t.in.At {
+	if !t.s.IsAutoDue(e, t.in.At) {
 		t.d.Repeat = true
 		return nil
 	}
-	t.emitAttemptStart(e, events.SystemActor, events.MethodQuery, c.Dispatcher, t.in.At.Add(DefaultAttemptDeadline))
+	t.emitAttemptStart(e, events.SystemActor, events.MethodQuery, c.Dispatcher, t.in.At.Add(AutoDeadline(t.s.contract(&e.Prepared.Binding).Contract)))
 	return nil
+}
+
+// AutoDeadline returns the time limit of an automatic query. Each page of a paged query may have to
+// wait for the operation's rate, and for a send that takes the turn before it.
+func AutoDeadline(c *operation.Contract) time.Duration {
+	if !c.Reconcile.IsPaged() {
+		return DefaultAttemptDeadline
+	}
+	return min(DefaultAttemptDeadline+2*operation.MaxPages*c.Rate.Interval(), MaxAttemptDeadline)
+}
+
+// IsAutoDue reports whether an automatic attempt for the effect may start at the given time.
+func (s *State) IsAutoDue(e *Effect, at events.Instant) bool {
+	due := s.nextAutoAttemptTime(e)
+	return due != 0 && due <= at
+}
+
+// DueAuto yields the effects for which [State.IsAutoDue] is true, the longest overdue first.
+func (s *State) DueAuto(at events.Instant) iter.Seq[events.EffectID] {
+	return func(yield func(events.EffectID) bool) {
+		s.auto.Scan(func(key string, id events.EffectID) bool { return decodeIndexKeyTime(key) <= at && yield(id) })
+	}
 }
 
 // NextAuto returns the effect whose automatic reconciliation attempt is due next, and the due time.

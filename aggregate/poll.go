@@ -8,10 +8,12 @@ import (
 
 // Polling is the schedule on which the ledger polls an accepted job whose contract sets
 // reconcile.auto_for. An effect with a polling schedule stays in memory and is not collected.
+//
+// Most polls are not logged, so Next is only the earliest time at which another one may be.
 type Polling struct {
 	Next  events.Instant `json:"next"`
 	Until events.Instant `json:"until"`
-	Polls int            `json:"polls,omitzero"` // number of polls started so far
+	Polls int            `json:"polls,omitzero"` // number of polls logged so far
 }
 
 // maxPollDelay is the longest time between two polls.
@@ -43,6 +45,13 @@ func (p *Polling) advance(at events.Instant) *Polling {
 		return nil
 	}
 	return &Polling{Next: min(at.Add(PollDelay(p.Polls+1)), p.Until), Until: p.Until, Polls: p.Polls + 1}
+}
+
+// After returns the time of the poll that follows one at the given time, for a job that is polled
+// for the given total time. The delay follows from the job's age, so it needs no count of polls.
+func (p *Polling) After(at events.Instant, total time.Duration) events.Instant {
+	age := total - p.Until.Sub(at)
+	return min(at.Add(min(age+PollDelay(0), maxPollDelay)), p.Until)
 }
 
 // isPoll reports whether the attempt is an automatic query for the result of an accepted job.

@@ -31,4 +31,6 @@
 //	    tokens never leave this package in a result, a stored response or an error.
 //	D10 A paused effect stays admitted, does not occupy a slot and does not cause any I/O. It is
 //	    queued again when the pause is lifted.
+//	D11 Queries, polls and resubmissions share their operation's rate with its sends. While both
+//	    are waiting, they take turns.
 package dispatcher

@@ -83,7 +83,7 @@ func (d *Dispatcher) waitForSendRateLimit(ctx context.Context, t dispatchTask, d
 // backoff.
 func (d *Dispatcher) applyBackoff(t dispatchTask, ready renderedSend, x Exchange) {
 	if response := cmp.Or(x.Answer, x.Partial); t.paced && response != nil {
-		d.scheduler.delaySends(t, max(x.retryAfter, response.RetryAfter(d.cfg.Now())))
+		d.scheduler.delaySends(t.operation, max(x.retryAfter, response.RetryAfter(d.cfg.Now())))
 	}
 	if x.Result.Reason == events.ReasonNotSent && ready.contract.WaitsIfUnreachable {
 		d.markUnreachable(t, ready, x.Result.Evidence.Detail)

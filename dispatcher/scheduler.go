@@ -68,6 +68,10 @@ type operationQueue struct {
 	rate       rateLimiter
 	retryAfter time.Time   // paced effects are not sent before this time
 	timer      *time.Timer // calls [scheduler.assignFreeSlots] when a delay expires
+	wakeup     time.Time   // when the timer fires
+	turns      []*turn     // waiting queries and resubmissions
+	// turnWasLast makes effects and turns alternate, so that neither can starve the other.
+	turnWasLast bool
 }
 
 // interval returns the minimum time between sends of rate-limited effects. It uses the newest
@@ -107,11 +111,7 @@ func (sch *scheduler) add(t dispatchTask) {
 	if sch.known[t.id] != nil {
 		return
 	}
-	l := sch.queues[t.operation]
-	if l == nil {
-		l = &operationQueue{}
-		sch.queues[t.operation] = l
-	}
+	l := sch.queueOf(t.operation)
 	i := slices.IndexFunc(l.lanes, func(n *lane) bool { return n.route == t.route })
 	if i < 0 {
 		i, l.lanes = len(l.lanes), append(l.lanes, &lane{route: t.route, interval: t.interval})
@@ -121,6 +121,23 @@ func (sch *scheduler) add(t dispatchTask) {
 	sch.known[t.id] = e
 	e.lane.waiting.push(e)
 	sch.assignFreeSlots(l)
+}
+
+// queueOf returns an operation's queue. The caller must hold sch.mu.
+func (sch *scheduler) queueOf(name events.OperationName) *operationQueue {
+	if sch.queues[name] == nil {
+		sch.queues[name] = &operationQueue{}
+	}
+	return sch.queues[name]
+}
+
+// updateQueue applies change to an operation's queue, and then assigns any free slots.
+func (sch *scheduler) updateQueue(name events.OperationName, change func(*operationQueue)) {
+	sch.mu.Lock()
+	defer sch.mu.Unlock()
+	q := sch.queueOf(name)
+	change(q)
+	sch.assignFreeSlots(q)
 }
 
 // done frees an effect's slot and removes the effect from the scheduler. It is called when this
@@ -180,10 +197,11 @@ func (sch *scheduler) markReachable(t dispatchTask) {
 	})
 }
 
-// delaySends prevents all paced effects of t's operation from being sent for at least the given
-// delay. The task t must be running.
-func (sch *scheduler) delaySends(t dispatchTask, delay time.Duration) {
-	sch.update(t, func(e *taskEntry) { e.queue.retryAfter = maxTime(e.queue.retryAfter, sch.now().Add(delay)) })
+// delaySends prevents all paced effects of an operation from being sent for at least the given delay.
+func (sch *scheduler) delaySends(name events.OperationName, delay time.Duration) {
+	if delay > 0 {
+		sch.updateQueue(name, func(q *operationQueue) { q.retryAfter = maxTime(q.retryAfter, sch.now().Add(delay)) })
+	}
 }
 
 // isDelayed reports whether a running effect is blocked by [scheduler.delaySends].
@@ -212,13 +230,19 @@ func (sch *scheduler) update(t dispatchTask, change func(*taskEntry)) {
 	sch.assignFreeSlots(e.queue)
 }
 
-// assignFreeSlots assigns free slots to waiting effects. The caller must hold sch.mu.
+// assignFreeSlots assigns free slots to waiting effects, and grants waiting turns. The caller must
+// hold sch.mu.
 func (sch *scheduler) assignFreeSlots(l *operationQueue) {
 	for !sch.stopped {
 		e := sch.next(l)
-		if e == nil || l.running >= e.slots {
+		canStart := e != nil && l.running < e.slots
+		if (!canStart || !l.turnWasLast) && sch.grantTurn(l) {
+			continue
+		}
+		if !canStart {
 			return
 		}
+		l.turnWasLast = false
 		e.lane.waiting.pop()
 		l.lanes = append(slices.DeleteFunc(l.lanes, func(n *lane) bool { return n == e.lane }), e.lane)
 		if e.interval > 0 {
@@ -259,12 +283,18 @@ func (sch *scheduler) next(l *operationQueue) *taskEntry {
 		}
 	}
 	if !wake.IsZero() {
-		sch.scheduleWakeup(l, wake.Sub(now))
+		sch.scheduleWakeup(l, now, wake)
 	}
 	return nil
 }
 
-func (sch *scheduler) scheduleWakeup(l *operationQueue, d time.Duration) {
+// scheduleWakeup makes the timer fire at the given time, unless it is going to fire earlier.
+func (sch *scheduler) scheduleWakeup(l *operationQueue, now, at time.Time) {
+	if !l.wakeup.IsZero() && l.wakeup.Before(at) {
+		return
+	}
+	l.wakeup = at
+	d := at.Sub(now)
 	if l.timer != nil {
 		l.timer.Reset(d)
 		return
@@ -272,6 +302,7 @@ func (sch *scheduler) scheduleWakeup(l *operationQueue, d time.Duration) {
 	l.timer = time.AfterFunc(d, func() {
 		sch.mu.Lock()
 		defer sch.mu.Unlock()
+		l.wakeup = time.Time{}
 		sch.assignFreeSlots(l)
 	})
 }
@@ -285,5 +316,9 @@ func (sch *scheduler) stop() {
 		if l.timer != nil {
 			l.timer.Stop()
 		}
+		for _, t := range l.turns {
+			t.result <- errStopped
+		}
+		l.turns = nil
 	}
 }

@@ -66,7 +66,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 	s.reconciler = reconciler.New(reconciler.Config{
 		Self: n.self, Now: time.Now, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
 		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
-		Asker: outside, Tracer: d.opts.tracer(),
+		Asker: outside, Pacer: s.effects, Logger: n.logger, Tracer: d.opts.tracer(),
 	}, n.ledger, n.store)
 	return s, nil
 }

@@ -20,12 +20,13 @@ type runningAttempt struct {
 	input    operation.Input
 	seal     func(events.Raw) string // may be nil
 	deadline time.Time
+	hasTurn  bool // the next request has already waited for its turn
 }
 
 // performAttempt queries the service or resubmits the request, and then classifies the response.
 // The result is inconclusive unless one of the contract's rules proves an outcome. If the service
 // does not answer, the attempt does not count toward the attempt limit (see invariant R8).
-func (r *Reconciler) performAttempt(ctx context.Context, e *aggregate.Effect, a *aggregate.Attempt) (result aggregate.Result, notFound, unanswered bool) {
+func (r *Reconciler) performAttempt(ctx context.Context, e *aggregate.Effect, a *aggregate.Attempt, hasTurn bool) (result aggregate.Result, notFound, unanswered bool) {
 	evidence, isQuery := events.Evidence{Source: string(a.Method)}, a.Method == events.MethodQuery
 	c := r.boundContract(e)
 	if c == nil {
@@ -33,7 +34,7 @@ func (r *Reconciler) performAttempt(ctx context.Context, e *aggregate.Effect, a 
 		return r.newInconclusiveResult(evidence), false, true
 	}
 	now, _ := r.ledger.Now()
-	q := &runningAttempt{effect: e, contract: c, secrets: r.resolveSecrets(e, c), deadline: r.cfg.Now().Add(a.Deadline.Sub(now))}
+	q := &runningAttempt{effect: e, contract: c, secrets: r.resolveSecrets(e, c), deadline: r.cfg.Now().Add(a.Deadline.Sub(now)), hasTurn: hasTurn}
 	var found operation.Finding
 	err := r.loadInput(ctx, q)
 	if err == nil && isQuery {
@@ -41,6 +42,7 @@ func (r *Reconciler) performAttempt(ctx context.Context, e *aggregate.Effect, a 
 	} else if err == nil {
 		found, err = r.resubmit(ctx, q)
 	}
+	r.cfg.Pacer.Delay(c, found.Verdict.RetryAfter(found.Response, r.cfg.Now()))
 	if err != nil {
 		evidence.Detail = err.Error()
 		result, unanswered = r.newInconclusiveResult(evidence), isQuery || errors.As(err, new(aggregate.NotSent))
@@ -79,6 +81,10 @@ func (r *Reconciler) query(ctx context.Context, q *runningAttempt) (operation.Fi
 	rendered := false
 	found, err := q.contract.RunQuery(q.input, func(call operation.Call) (operation.Response, error) {
 		rendered = true
+		if err := r.awaitTurn(ctx, q); err != nil {
+			return operation.Response{}, err
+		}
+		r.cfg.Pacer.AwaitSend(ctx, q.contract)
 		if err := r.checkAuthority(q.effect); err != nil {
 			return operation.Response{}, err
 		}
@@ -90,16 +96,30 @@ func (r *Reconciler) query(ctx context.Context, q *runningAttempt) (operation.Fi
 	return found, err
 }
 
+// awaitTurn waits until the operation's rate allows the attempt's next request (invariant R11).
+func (r *Reconciler) awaitTurn(ctx context.Context, q *runningAttempt) error {
+	if q.hasTurn {
+		q.hasTurn = false
+	} else if err := r.cfg.Pacer.AwaitTurn(ctx, q.contract, q.deadline); err != nil {
+		return aggregate.NotSent("nothing was sent: " + err.Error())
+	}
+	return nil
+}
+
 // resubmit resends the original request with the same idempotency key (invariant R4).
 func (r *Reconciler) resubmit(ctx context.Context, q *runningAttempt) (found operation.Finding, err error) {
 	e, c := q.effect, q.contract
 	if r.credentialFingerprint(e, c, q.secrets.Value) != e.Claim.CredentialSHA256 {
 		return found, aggregate.NotSent("the operation's secrets have changed since the effect was claimed, so nothing was sent")
 	}
+	if err := r.awaitTurn(ctx, q); err != nil {
+		return found, err
+	}
 	head := r.ledger.State().Head()
 	if err := r.anchor.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
 		return found, aggregate.NotSent("the anchor could not be written, so nothing was sent")
 	}
+	r.cfg.Pacer.AwaitSend(ctx, c)
 	if err := r.checkAuthority(e); err != nil {
 		return found, err
 	}
@@ -158,6 +178,12 @@ func (r *Reconciler) checkAuthority(e *aggregate.Effect) error {
 	state := r.ledger.State().Reading()
 	at, _ := r.ledger.Now()
 	now := state.Effect(e.ID)
+	if e.Running() == nil { // a poll that is not logged
+		if !now.Accepted() {
+			return aggregate.NotSent("the job has already been completed, so nothing was sent")
+		}
+		return nil
+	}
 	if now == nil || now.Running() == nil || now.Running().AttemptID != e.Running().AttemptID {
 		return aggregate.NotSent("the reconciliation attempt has already ended, so nothing was sent")
 	}

@@ -1,7 +1,9 @@
 package reconciler
 
 import (
+	"cmp"
 	"context"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -26,6 +28,9 @@ type Config struct {
 	// ledger share the same key.
 	CredentialKey []byte
 	Asker         serviceClient
+	// Pacer makes queries and resubmissions share their operation's rate with its sends. If Pacer is
+	// nil, they do not wait.
+	Pacer pacer
 	// Payload returns an effect's payload. If Payload is nil, the reconciler can use only payloads
 	// that are stored in the log.
 	Payload func(context.Context, *aggregate.Effect) (operation.Payload, error)
@@ -41,7 +46,24 @@ type Config struct {
 	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool)
 	// Tracer creates spans for attempts. If nil, tracing is disabled.
 	Tracer trace.Tracer
+	Logger *slog.Logger // may be nil
 }
+
+// pacer is the subset of the dispatcher that enforces an operation's rate.
+type pacer interface {
+	// AwaitTurn waits until another request is allowed. A zero deadline means that there is none.
+	AwaitTurn(ctx context.Context, c *operation.Contract, deadline time.Time) error
+	// AwaitSend is called once after each turn, immediately before the request is sent.
+	AwaitSend(ctx context.Context, c *operation.Contract)
+	// Delay holds back later requests for as long as the service has asked.
+	Delay(c *operation.Contract, delay time.Duration)
+}
+
+type unpaced struct{}
+
+func (unpaced) AwaitTurn(context.Context, *operation.Contract, time.Time) error { return nil }
+func (unpaced) AwaitSend(context.Context, *operation.Contract)                  {}
+func (unpaced) Delay(*operation.Contract, time.Duration)                        {}
 
 // serviceClient sends requests to a service. If no complete response arrives, its methods return an
 // error along with any partial response.
@@ -82,6 +104,10 @@ func New(cfg Config, l ledgerClient, m anchorWriter) *Reconciler {
 	if cfg.Tracer == nil {
 		cfg.Tracer = noop.Tracer{}
 	}
+	if cfg.Pacer == nil {
+		cfg.Pacer = unpaced{}
+	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	return &Reconciler{cfg: cfg, ledger: l, anchor: m}
 }
 
@@ -154,14 +180,17 @@ func (r *Reconciler) boundContract(e *aggregate.Effect) *operation.Contract {
 // Attempt runs a reconciliation attempt and returns the updated effect. The start of the attempt
 // must already have been recorded in the log.
 func (r *Reconciler) Attempt(ctx context.Context, id events.EffectID, attempt events.AttemptID) (*wire.Effect, error) {
+	return r.attempt(ctx, id, attempt, false)
+}
+
+// attempt implements [Reconciler.Attempt]. If hasTurn is set, the caller has already waited for the
+// turn of the attempt's first request.
+func (r *Reconciler) attempt(ctx context.Context, id events.EffectID, attempt events.AttemptID, hasTurn bool) (*wire.Effect, error) {
 	e := r.ledger.State().Effect(id)
 	end := aggregate.EndAttempt{EffectID: id, AttemptID: attempt}
 	if e != nil {
 		if a := e.Running(); a != nil && a.AttemptID == attempt && a.Dispatcher == r.cfg.Self {
-			traced, span := ledger.StartSpan(ctx, r.cfg.Tracer, "reconcile", e, r.cfg.Now(), trace.WithSpanKind(trace.SpanKindClient))
-			end.Result, end.NotFound, end.Unanswered = r.performAttempt(traced, e, a)
-			ledger.Concludes(span, end.Result.Outcome, end.Result.Reason)
-			span.End()
+			end = r.runTraced(ctx, e, a, hasTurn)
 		}
 	}
 	// Record the end of the attempt even if the request was canceled.
@@ -179,6 +208,16 @@ func (r *Reconciler) Attempt(ctx context.Context, id events.EffectID, attempt ev
 	v := o.State.View(now, o.At)
 	addEvidence(v, &end)
 	return v, nil
+}
+
+// runTraced performs an attempt in a span, and returns the command that ends the attempt.
+func (r *Reconciler) runTraced(ctx context.Context, e *aggregate.Effect, a *aggregate.Attempt, hasTurn bool) aggregate.EndAttempt {
+	ctx, span := ledger.StartSpan(ctx, r.cfg.Tracer, "reconcile", e, r.cfg.Now(), trace.WithSpanKind(trace.SpanKindClient))
+	defer span.End()
+	end := aggregate.EndAttempt{EffectID: e.ID, AttemptID: a.AttemptID}
+	end.Result, end.NotFound, end.Unanswered = r.performAttempt(ctx, e, a, hasTurn)
+	ledger.Concludes(span, end.Result.Outcome, end.Result.Reason)
+	return end
 }
 
 // addEvidence adds the evidence from an inconclusive attempt to the reply, in case the ledger's

@@ -392,7 +392,7 @@ func TestAutomaticAttemptRunsWhenDue(t *testing.T) {
 	b.respondWith(200, `{"id":"1"}`)
 	_, at := b.ledger.State().NextAuto()
 	b.elapsed.Store(int64(at.Sub(b.start)) - 1)
-	if id := b.nextDueEffect(); id != "" {
+	if e, _ := b.effectIfDue(b.effect); e != nil {
 		t.Fatal("the attempt is due too early")
 	}
 	ctx, stop := context.WithCancel(t.Context())

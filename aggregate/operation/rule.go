@@ -129,6 +129,9 @@ type Reconcile struct {
 	rules []rule
 }
 
+// IsPaged reports whether the query can read several pages.
+func (r *Reconcile) IsPaged() bool { return r.query != nil && r.query.next != nil }
+
 // maxSettlingWindow is the upper limit for `settling_window`, which is the time that a service can
 // take to make an effect visible to queries.
 const maxSettlingWindow = 7 * 24 * time.Hour

@@ -1,0 +1,137 @@
+package dispatcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
+)
+
+// A turn is the place of a query or resubmission in its operation's queue. It uses the operation's
+// rate, but no send slot.
+type turn struct {
+	interval time.Duration // minimum time between sends for the request's operation version
+	isUrgent bool
+	// result receives nil when the turn is granted, or an error when the scheduler stops.
+	result chan error
+}
+
+var errStopped = errors.New("the node is no longer sending requests")
+
+// AwaitTurn waits until the pacing of c's operation allows another query or resubmission, which
+// then counts toward its rate (invariant D11). Call [Dispatcher.AwaitSend] just before the request.
+//
+// A request with a deadline precedes those without one, and fails if its turn would come later.
+func (d *Dispatcher) AwaitTurn(ctx context.Context, c *operation.Contract, deadline time.Time) error {
+	if !c.HonorsRetryAfter() {
+		return nil
+	}
+	t := &turn{interval: sendInterval(c.Rate), isUrgent: !deadline.IsZero(), result: make(chan error, 1)}
+	var expired <-chan time.Time
+	if t.isUrgent {
+		timer := time.NewTimer(deadline.Sub(d.cfg.Now()))
+		defer timer.Stop()
+		expired = timer.C
+	}
+	if err := d.scheduler.addTurn(c.Name, t, deadline); err != nil {
+		return err
+	}
+	defer d.scheduler.removeTurn(c.Name, t)
+	select {
+	case err := <-t.result:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-expired:
+		return errors.New("the operation's pacing allowed no request before the attempt's deadline; reconcile again with a longer deadline")
+	}
+}
+
+// AwaitSend keeps a request that was held up after its turn from leaving together with another one.
+func (d *Dispatcher) AwaitSend(ctx context.Context, c *operation.Contract) {
+	if c.Rate.Count == 0 {
+		return
+	}
+	for _, stage := range []rateLimitStage{stageClaim, stageSend} {
+		var delay time.Duration
+		d.scheduler.updateQueue(c.Name, func(q *operationQueue) {
+			delay = q.rate.reserve(stage, d.cfg.Now(), q.turnInterval(sendInterval(c.Rate)))
+		})
+		if delay > 0 {
+			wait.For(ctx, delay)
+		}
+	}
+}
+
+// Delay holds back the requests of c's operation for as long as the response to a query or
+// resubmission has asked. It does nothing unless the operation is paced.
+func (d *Dispatcher) Delay(c *operation.Contract, delay time.Duration) {
+	if c.HonorsRetryAfter() {
+		d.scheduler.delaySends(c.Name, delay)
+	}
+}
+
+func (sch *scheduler) addTurn(name events.OperationName, t *turn, deadline time.Time) (err error) {
+	sch.updateQueue(name, func(q *operationQueue) {
+		i := len(q.turns)
+		for t.isUrgent && i > 0 && !q.turns[i-1].isUrgent {
+			i--
+		}
+		switch at := q.turnTime(t); {
+		case sch.stopped:
+			err = errStopped
+		case t.isUrgent && at.After(deadline):
+			err = fmt.Errorf("the operation's pacing allows no request before %s, which is after the attempt's deadline; "+
+				"reconcile again then, or with a longer deadline", at.UTC().Format(time.RFC3339))
+		default:
+			q.turns = slices.Insert(q.turns, i, t)
+		}
+	})
+	return err
+}
+
+func (sch *scheduler) removeTurn(name events.OperationName, t *turn) {
+	sch.updateQueue(name, func(q *operationQueue) {
+		q.turns = slices.DeleteFunc(q.turns, func(other *turn) bool { return other == t })
+	})
+}
+
+// turnInterval returns the interval for a request whose own operation version has the given one.
+func (q *operationQueue) turnInterval(own time.Duration) time.Duration {
+	if shared := q.interval(); own > 0 && shared > 0 {
+		return shared
+	}
+	return own
+}
+
+// turnTime returns the earliest time at which t can be granted.
+func (q *operationQueue) turnTime(t *turn) time.Time {
+	if t.interval == 0 {
+		return q.retryAfter
+	}
+	return maxTime(q.retryAfter, q.rate.next(stageStart, q.turnInterval(t.interval)))
+}
+
+// grantTurn grants the first waiting turn if its time has come, and otherwise sets the timer. The
+// caller must hold sch.mu.
+func (sch *scheduler) grantTurn(q *operationQueue) bool {
+	if len(q.turns) == 0 {
+		return false
+	}
+	t, now := q.turns[0], sch.now()
+	if at := q.turnTime(t); at.After(now) {
+		sch.scheduleWakeup(q, now, at)
+		return false
+	}
+	if t.interval > 0 {
+		q.rate.reserve(stageStart, now, q.turnInterval(t.interval))
+	}
+	q.turns, q.turnWasLast = slices.Delete(q.turns, 0, 1), true
+	t.result <- nil
+	return true
+}

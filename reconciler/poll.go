@@ -1,0 +1,49 @@
+package reconciler
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+)
+
+// A pollState is the part of a job's polling that is not logged.
+type pollState struct {
+	next       events.Instant
+	unanswered bool // the service did not answer the latest poll
+}
+
+// pollUnlogged makes a poll between a job's first and last, and logs it only if it is conclusive
+// (invariant R10). It returns false if such a result could not be logged.
+func (a *autoRunner) pollUnlogged(ctx context.Context, e *aggregate.Effect, now events.Instant) bool {
+	c := a.boundContract(e) // not nil, because the contract has set the schedule
+	query := events.ReconcileStarted{Method: events.MethodQuery, Deadline: now.Add(aggregate.AutoDeadline(c))}
+	end := a.runTraced(ctx, e, &aggregate.Attempt{ReconcileStarted: query}, true)
+	if end.Result.Outcome != events.OutcomeUnknown && end.Result.Means != events.MeansAccepted && !a.logPoll(context.WithoutCancel(ctx), end) {
+		return false // the poll is still due
+	}
+	isNeeded := ctx.Err() == nil && a.ledger.State().Effect(e.ID).Accepted()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if end.Unanswered && !a.polls[e.ID].unanswered && isNeeded {
+		a.cfg.Logger.Warn("cannot poll an accepted job; will retry", "effect_id", e.ID, "error", end.Result.Evidence.Detail)
+	}
+	a.polls[e.ID] = pollState{next: e.Polling.After(now, c.Reconcile.AutoFor), unanswered: end.Unanswered}
+	return true
+}
+
+// logPoll logs a poll that has already been made, and reports whether it succeeded.
+//
+// If the job has been completed in the meantime, no attempt starts. The ledger then compares the
+// result with the completion, as it does with any late result.
+func (r *Reconciler) logPoll(ctx context.Context, end aggregate.EndAttempt) bool {
+	o, err := r.ledger.Do(ctx, events.SystemActor, aggregate.AutoAttempt{EffectID: end.EffectID, Dispatcher: r.cfg.Self})
+	if err != nil || o.Refusal != nil {
+		return false
+	}
+	if end.AttemptID = o.AttemptID; o.AttemptID == "" && o.State.Effect(end.EffectID).Accepted() {
+		return false // an operator's attempt is running
+	}
+	_, err = r.ledger.Do(ctx, events.SystemActor, end)
+	return err == nil
+}

@@ -1,0 +1,174 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+)
+
+const polledContract = `name: asked
+version: 1
+input: {type: object}
+resource: things
+adapter: {kind: http, method: POST, url: "http://127.0.0.1:8099/jobs"}
+reconcile:
+  query: {url: "http://127.0.0.1:8099/jobs?key=${idempotency_key}"}
+  rules:
+    - {when: response.status == 202, outcome: succeeded, means: accepted}
+    - {when: response.status == 200, outcome: succeeded}
+    - {when: response.status == 410, outcome: failed}
+  auto_for: 100s
+`
+
+// A polledJob is an accepted job whose service answers each poll with the result of `status`.
+type polledJob struct {
+	*fixture
+	polls  []int // the job's age at each poll, in seconds
+	status func(age int) int64
+}
+
+func newPolledJob(t *testing.T, status func(age int) int64) *polledJob {
+	j := &polledJob{fixture: newFixtureWithContract(t, polledContract, events.MethodQuery), status: status}
+	j.respondWith(202, "")
+	j.runAttempt(t)
+	j.respond = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
+		age := int(time.Duration(j.elapsed.Load()) / time.Second)
+		j.polls = append(j.polls, age)
+		return operation.Response{Status: j.status(age)}, nil
+	}
+	return j
+}
+
+// lead runs the automatic attempts of one leader for the given number of seconds.
+func (j *polledJob) lead(t *testing.T, seconds int) {
+	ctx, stop := context.WithCancel(t.Context())
+	go j.Run(ctx, time.Second)
+	for range seconds {
+		j.elapsed.Add(int64(time.Second))
+		time.Sleep(time.Second)
+		synctest.Wait()
+	}
+	stop()
+	synctest.Wait()
+}
+
+// wantLogged checks the results of the polls in the job's record.
+func (j *polledJob) wantLogged(t *testing.T, want ...events.AttemptResult) *aggregate.Effect {
+	t.Helper()
+	e := j.ledger.State().Effect(j.effect)
+	var got []events.AttemptResult
+	for _, a := range e.Attempts {
+		if a.AuthorizedBy == events.SystemActor {
+			got = append(got, a.Result)
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("logged polls = %v, want %v", got, want)
+	}
+	return e
+}
+
+// The schedule continues after a restart, although the log has none of it (invariant R10).
+func TestOnlyFirstAndLastPollAreLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newPolledJob(t, func(age int) int64 { return []int64{202, 503}[age%2] })
+		j.lead(t, 19)
+		j.lead(t, 200)
+		if want := []int{1, 3, 7, 15, 20, 41, 83, 100}; !slices.Equal(j.polls, want) {
+			t.Errorf("polled after %v seconds, want %v", j.polls, want)
+		}
+		if e := j.wantLogged(t, events.AttemptInconclusive, events.AttemptInconclusive); e.Polling != nil {
+			t.Errorf("polling = %+v, want it to have ended", e.Polling)
+		}
+	})
+}
+
+func TestConclusivePollIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newPolledJob(t, func(age int) int64 { return map[bool]int64{true: 202, false: 410}[age < 10] })
+		j.lead(t, 200)
+		e := j.wantLogged(t, events.AttemptInconclusive, events.AttemptConclusive)
+		if e.Completion == nil || e.Completion.Outcome != events.OutcomeFailed || !slices.Equal(j.polls, []int{1, 3, 7, 15}) {
+			t.Errorf("completion %+v after polls at %v, want failed after the poll at 15", e.Completion, j.polls)
+		}
+	})
+}
+
+// An operator's attempt starts while a poll that is not logged waits for its response.
+func TestUnloggedPollOverlapsOperator(t *testing.T) {
+	for _, completes := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			var j *polledJob
+			j = newPolledJob(t, func(age int) int64 {
+				if age == 1 {
+					return 202
+				}
+				j.startAttempt(t, events.MethodQuery)
+				if completes {
+					end := aggregate.EndAttempt{EffectID: j.effect, AttemptID: j.attempt, Result: aggregate.Result{Outcome: events.OutcomeSucceeded,
+						Means: events.MeansCompleted, Reason: events.ReasonReconciled, Evidence: events.Evidence{Source: "query", Rule: "reconcile.rules[1]"}}}
+					if _, err := j.ledger.Do(t.Context(), rehearsal.Operator.Actor(), end); err != nil {
+						t.Error(err)
+					}
+				}
+				return 410
+			})
+			j.lead(t, 4)
+			e := j.wantLogged(t, events.AttemptInconclusive)
+			if isContradicted := e.OpenContradictions() == 1; isContradicted != completes || e.Accepted() == completes {
+				t.Errorf("the operator completes the job: %t; got %d contradictions, completion %+v", completes, e.OpenContradictions(), e.Completion)
+			}
+		})
+	}
+}
+
+// A recordingPacer records its calls, and refuses the turns that have a deadline.
+type recordingPacer struct{ calls []string }
+
+func (p *recordingPacer) AwaitTurn(_ context.Context, _ *operation.Contract, deadline time.Time) error {
+	if !deadline.IsZero() {
+		return errors.New("too late")
+	}
+	p.calls = append(p.calls, "turn")
+	return nil
+}
+
+func (p *recordingPacer) AwaitSend(context.Context, *operation.Contract) {
+	p.calls = append(p.calls, "send")
+}
+
+func (p *recordingPacer) Delay(_ *operation.Contract, delay time.Duration) {
+	p.calls = append(p.calls, delay.String())
+}
+
+func TestEachPollTakesOneTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j, p := newPolledJob(t, nil), &recordingPacer{}
+		j.cfg.Pacer, j.respond = p, func(context.Context, operation.Call, time.Time) (operation.Response, error) {
+			return operation.Response{Status: 429, Headers: map[string]string{"retry-after": "9"}}, nil
+		}
+		j.lead(t, 4)
+		if want := []string{"turn", "send", "9s", "turn", "send", "9s"}; !slices.Equal(p.calls, want) {
+			t.Errorf("calls = %v, want %v", p.calls, want)
+		}
+	})
+}
+
+func TestAttemptWithoutTurnSendsNothing(t *testing.T) {
+	for _, method := range []events.Method{events.MethodQuery, events.MethodResubmitSameKey} {
+		b := newFixture(t, method)
+		b.cfg.Pacer = &recordingPacer{}
+		b.runAttempt(t)
+		if a := b.ledger.State().Effect(b.effect).Attempts[0]; !a.Unanswered || b.queries+b.sends > 0 {
+			t.Errorf("%s: unanswered %t after %d requests, want true after none", method, a.Unanswered, b.queries+b.sends)
+		}
+	}
+}
