@@ -209,7 +209,7 @@ func TestRestoreIntoNewCluster(t *testing.T) {
 
 func TestDrillBesideOriginalInObjectStorage(t *testing.T) {
 	tiertest.Soak(t)
-	for name, start := range map[string]func(*testing.T) apiClient{"MinIO": startMinIO, "SeaweedFS": startSeaweedFS} {
+	for name, start := range map[string]func(*testing.T) apiClient{"MinIO": func(t *testing.T) apiClient { return startMinIO(t) }, "SeaweedFS": startSeaweedFS} {
 		t.Run(name, func(t *testing.T) {
 			l := startPaidLedger(t, start(t))
 			l.payAndArchive(500)
