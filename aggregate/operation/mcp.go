@@ -2,6 +2,7 @@ package operation
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"path"
 	"slices"
@@ -34,6 +35,9 @@ type MCP struct {
 	Env          []string // environment variables as NAME=value pairs, used verbatim
 	SecretsInEnv bool     // the server receives the declared secrets as environment variables
 
+	// secretVariables maps a secret to its environment variable, if their names differ.
+	secretVariables map[string]string
+
 	endpoint  *request // nil for a stdio server
 	arguments *program // if nil, the payload is passed as the arguments
 }
@@ -60,7 +64,7 @@ func (c *compiler) parseMCPAdapter(n *node, top section, l *exprCompiler) *MCP {
 		c.parseRequest(out.endpoint, s, l, 0, nil, taken)
 		c.send = out.endpoint
 	default:
-		c.parseStdioServer(out, c.parseSection(n, append(keys, "command", "dir", "env", "secrets_in")...), top, l)
+		c.parseStdioServer(out, c.parseSection(n, c.withFormat4Keys(append(keys, "command", "dir", "env", "secrets_in"), "secret_env")...), top, l)
 	}
 	out.Tool = c.parseStringValue(c.requiredField(n, "tool"))
 	out.SchemaSHA256 = events.Digest(c.parseStringValue(n.get("schema_sha256")))
@@ -118,9 +122,28 @@ func (c *compiler) parseStdioServer(out *MCP, s, top section, l *exprCompiler) {
 		}
 		out.Env = append(out.Env, f.name+"="+literal(f.value))
 	}
+	c.parseSecretVariables(out, s, l.secrets)
 	if n := top.get("reconcile").get("not_found_is_conclusive"); n != nil && n.value == true {
 		c.errorf(n, "this setting is not allowed with adapter.command, because the MCP server keeps running and may process "+
 			"a tool call after the call's deadline")
+	}
+}
+
+// parseSecretVariables parses secret_env, which lets two servers receive different secrets in
+// variables of the same name.
+func (c *compiler) parseSecretVariables(out *MCP, s section, secrets []string) {
+	out.secretVariables = map[string]string{}
+	for _, f := range c.parseMapFields(s.get("secret_env"), maxListItems) {
+		secret := c.parseStringValue(f.value)
+		switch {
+		case !out.SecretsInEnv:
+			c.errorf(f.value, "requires \"secrets_in: env\"")
+		case !secretNamePattern.MatchString(f.name) || slices.Contains(secrets, f.name) || s.get("env").get(f.name) != nil:
+			c.errorf(f.value, "the key must be a valid environment variable name, and must not match a secret or a key of \"env\"")
+		case !slices.Contains(secrets, secret) || out.secretVariables[secret] != "":
+			c.errorf(f.value, "must name a secret that is listed in \"secrets\", and that no other variable uses")
+		}
+		out.secretVariables[secret] = f.name
 	}
 }
 
@@ -164,6 +187,10 @@ func (c *Contract) ToolCall(in Input) (ToolCall, error) {
 	}
 	if m.SecretsInEnv {
 		out.SecretEnv, err = buildSecretEnv(c.Secrets, in.Secret)
+	}
+	for i, pair := range out.SecretEnv {
+		secret, value, _ := strings.Cut(pair, "=")
+		out.SecretEnv[i] = cmp.Or(m.secretVariables[secret], secret) + "=" + value
 	}
 	return out, err
 }

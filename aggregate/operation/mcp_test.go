@@ -38,6 +38,25 @@ func TestToolCallRendersArgumentsAndSecrets(t *testing.T) {
 	}
 }
 
+func TestSecretEnvRenamesSecrets(t *testing.T) {
+	source := func(settings string) string {
+		return mcpContractSource("command: [/bin/server], "+settings, "secrets: [A, B]\n")
+	}
+	call, err := mustPropose(t, source("secrets_in: env, secret_env: {API_KEY: B}")).ToolCall(newInputWithPayload(t, `{}`))
+	if want := []string{"A=value-of-A", "API_KEY=value-of-B"}; err != nil || !slices.Equal(call.SecretEnv, want) {
+		t.Errorf("environment = %q, %v; want %q", call.SecretEnv, err, want)
+	}
+	for settings, want := range map[string]string{
+		"secret_env: {KEY: A}":                                 "KEY: requires",
+		"secrets_in: env, secret_env: {KEY: C}":                "KEY: must name a secret",
+		"secrets_in: env, secret_env: {KEY: A, OTHER: A}":      "OTHER: must name a secret",
+		"secrets_in: env, secret_env: {B: A}":                  "B: the key must be",
+		"secrets_in: env, secret_env: {KEY: A}, env: {KEY: x}": "KEY: the key must be",
+	} {
+		assertCompileError(t, source(settings), "6 adapter.secret_env."+want)
+	}
+}
+
 func TestInvalidMCPAdapterIsRejected(t *testing.T) {
 	const stdio = "command: [/bin/server]"
 	for text, want := range map[string]string{

@@ -17,8 +17,11 @@ type cli struct {
 	JSON bool `name:"json" help:"Print JSON objects, one per line, instead of tables."`
 
 	Demo   demoCmd   `cmd:"" group:"start" help:"Run a short demo of effectd's guarantees against a local payment service."`
+	Wrap   wrapCmd   `cmd:"" group:"start" help:"Put effectd between an agent and its MCP servers, so that writes need approval."`
+	Unwrap unwrapCmd `cmd:"" group:"start" help:"Restore the MCP servers that wrap has replaced in a client's configuration."`
 	Init   initCmd   `cmd:"" group:"start" help:"Create a ledger in a data directory, or on an external NATS server."`
 	Serve  serveCmd  `cmd:"" group:"start" help:"Run a node for the ledger in a data directory."`
+	Stop   stopCmd   `cmd:"" group:"start" help:"Stop the node that wrap or a wrapped server has started in the background."`
 	Doctor doctorCmd `cmd:"" group:"start" help:"Check a data directory and its node, and suggest fixes."`
 
 	Submit   submitCmd   `cmd:"" group:"effects" help:"Request an effect: prepare it, admit it, and send it at most once."`

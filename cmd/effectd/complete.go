@@ -143,7 +143,7 @@ func flagSuggestions(at *kong.Node, given map[string]bool) (all []suggestion) {
 // valueSuggestions returns the known values of a flag or an argument.
 func valueSuggestions(v *kong.Value) (all []suggestion) {
 	if v.Enum == "" {
-		if v.Tag.Type == "" && !strings.Contains(cmp.Or(v.Tag.PlaceHolder, v.Name), "FILE") {
+		if v.Tag.Type == "" && v.Tag.PlaceHolder != "DIR" && !strings.Contains(cmp.Or(v.Tag.PlaceHolder, v.Name), "FILE") {
 			return nil
 		}
 		return []suggestion{fileSuggestion}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
@@ -38,7 +40,7 @@ func (f *nodeFlags) options(e *env, log *slog.Logger, p *progress) (embedded.Opt
 type serveCmd struct {
 	nodeFlags
 	Listen  string `default:"127.0.0.1:4222" env:"EFFECTD_LISTEN" placeholder:"HOST:PORT" help:"Address of the embedded NATS server. Port 0 picks a free port (default: ${default})."`
-	Console string `placeholder:"HOST:PORT|off" help:"Address of the web console, the HTTP API, /livez, /readyz and /metrics (default: 127.0.0.1:8222, or a free port if 8222 is in use)."`
+	Console string `placeholder:"HOST:PORT|off" help:"Address of the web console, the HTTP API, /livez, /readyz and /metrics (default: 127.0.0.1:8222 or the address that effectd wrap has recorded, or a free port if that is in use)."`
 	API     string `name:"api" placeholder:"HOST:PORT" help:"Additional address that serves only the HTTP API, webhooks, /livez and /readyz. A non-loopback address requires \"tls\" or \"api.url\" in effectd.yaml."`
 	Metrics string `placeholder:"HOST:PORT" help:"Additional address for /livez, /readyz and /metrics. Remote clients need the token in keys/metrics.token to read /metrics."`
 	Verbose bool   `short:"v" help:"Enable debug logging."`
@@ -79,7 +81,7 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 	}
 	switch o.Metrics = c.Metrics; c.Console {
 	case "":
-		o.Console, o.ConsoleAnyPort = "127.0.0.1:8222", true
+		o.Console, o.ConsoleAnyPort = cmp.Or(background.ConsoleAddress(c.Data), "127.0.0.1:8222"), true
 	case "off":
 	default:
 		o.Console = c.Console

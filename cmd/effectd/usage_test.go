@@ -98,8 +98,8 @@ func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 	}
 	for _, leaf := range parser.Model.Leaves(true) {
 		name := strings.TrimPrefix(leaf.FullPath(), "effectd ")
-		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "data" }) || slices.Contains([]string{"init", "join", "demo", "witness", "operation check", "operation render", "operation probe", "operation import"}, name) {
-			continue // these commands either do not need a ledger or fail earlier on a missing key
+		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "data" }) || slices.Contains([]string{"init", "join", "demo", "witness", "operation check", "operation render", "operation probe", "operation import", "wrap", "unwrap"}, name) {
+			continue // these commands either do not need a ledger or fail earlier on a missing file
 		}
 		args := append(strings.Fields(name+" "+arguments[name]), "--data", dir, "--json")
 		r := effectd(t, args...).want(t, 1)

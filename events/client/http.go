@@ -43,8 +43,8 @@ const (
 // has an Idempotency-Key header. This transport therefore never sets that header. It also does not
 // follow redirects, and uses only HTTP/1.1.
 type httpTransport struct {
-	base      string // base URL to which the API verb is appended
-	subjects  string // prefix of this user's NATS API subjects
+	locate    func() (string, error) // returns the node's `api_url`
+	subjects  string                 // prefix of this user's NATS API subjects
 	token     string
 	tokenFile string
 	pool      *http.Transport
@@ -76,7 +76,9 @@ func newHTTPAPIClient(cfg Config) (*Client, error) {
 	if user := events.ActorOf(tenant, name); cfg.User != "" && cfg.User != string(name) && cfg.User != string(user) {
 		return nil, fmt.Errorf("the token belongs to user %s, but the configured user is %s", user, cfg.User)
 	}
-	t.base = strings.TrimSuffix(strings.TrimRight(cfg.APIURL, "/"), "/v1") + wire.HTTPPrefix
+	if t.locate = cfg.CurrentAPIURL; t.locate == nil {
+		t.locate = func() (string, error) { return cfg.APIURL, nil }
+	}
 	t.subjects = wire.APISubject(tenant, name, "")
 	t.pool = &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext,
 		TLSClientConfig: cfg.TLS.Clone(), TLSHandshakeTimeout: connectTimeout, Protocols: new(http.Protocols),
@@ -125,12 +127,17 @@ func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) 
 	case len(m.Data) > wire.MaxHTTPBody:
 		return nil, newTooLargeError(wire.MaxHTTPBody)
 	}
+	base, err := t.locate()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
+	}
+	base = strings.TrimSuffix(strings.TrimRight(base, "/"), "/v1") + wire.HTTPPrefix
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.closed, cancel)()
 	var connected atomic.Bool // until this is true, no part of the request can have been sent
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, t.base+verb, bytes.NewReader(m.Data))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, base+verb, bytes.NewReader(m.Data))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}

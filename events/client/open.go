@@ -49,6 +49,9 @@ type Config struct {
 	// APIURL is a node's `api_url`. If it is set, the client uses the HTTP API instead of NATS, and
 	// acts as the user who owns the token.
 	APIURL string
+	// CurrentAPIURL, if set, replaces APIURL before each request, to follow a node whose address can
+	// change. If it fails, the request is not sent, and its error matches [ErrUnreachable].
+	CurrentAPIURL func() (string, error)
 	// Token is a bearer token created by `effectd user token`. Alternatively, TokenFile is the path
 	// of a file that contains the token. The file is read for each request, so you can replace the
 	// token at any time.

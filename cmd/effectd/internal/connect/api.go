@@ -1,16 +1,19 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -22,6 +25,9 @@ type API struct {
 	Token     string // used if TokenFile is empty
 	// FromEnvironment is set if the environment specifies both the URL and the token.
 	FromEnvironment bool
+	// Data is the directory of the node that serves URL. If it is set, clients follow that node to
+	// its new address after a restart.
+	Data string
 }
 
 // IsRemote reports whether the target identifies the ledger by a URL instead of by its data
@@ -64,8 +70,21 @@ func (i Identity) dialAPI() (*client.Client, error) {
 	if cfg.TokenFile == "" {
 		cfg.Token = i.API.Token
 	}
+	if i.API.Data != "" {
+		cfg.CurrentAPIURL = func() (string, error) {
+			// Another program may have taken the port of a killed node, and must not get the token.
+			node, err := nodefile.Read(i.API.Data)
+			if err != nil || errors.Is(syscall.Kill(node.PID, 0), syscall.ESRCH) {
+				return "", ErrNotRunning
+			}
+			return LocalAPIURL(node), nil
+		}
+	}
 	return client.Open(context.Background(), cfg) // Open does not connect yet
 }
+
+// LocalAPIURL returns the address of a node's HTTP API on this machine, or "" if it has none.
+func LocalAPIURL(node nodefile.Info) string { return cmp.Or(node.LocalURL, node.APIURL) }
 
 // explainAPIError adds a suitable hint to an error from the HTTP API, in cases where the default
 // hint would only make sense for a local node.

@@ -14,7 +14,8 @@ import (
 var envAssignmentPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*=`)
 
 // ParseCommand parses the command line of an MCP server, resolving it against the current
-// directory. The returned Server can be started regardless of PATH or the working directory.
+// directory. The returned Server keeps that directory and HOME, because any argument may be a
+// relative path, and many programs read their settings from the home directory.
 func ParseCommand(line string) (Server, error) {
 	words, err := splitWords(line)
 	if err != nil {
@@ -31,18 +32,9 @@ func ParseCommand(line string) (Server, error) {
 	if s.Command[0], err = filepath.Abs(s.Command[0]); err != nil {
 		return Server{}, err
 	}
-	if slices.ContainsFunc(words, isRelativePath) {
-		s.Dir, err = os.Getwd()
-	}
+	s.Home = os.Getenv("HOME")
+	s.Dir, err = os.Getwd()
 	return s, err
-}
-
-// isRelativePath reports whether an argument, or the value after its "=", looks like a relative
-// path.
-func isRelativePath(word string) bool {
-	word = word[strings.IndexByte(word, '=')+1:]
-	_, err := os.Stat(word)
-	return !filepath.IsAbs(word) && (err == nil || strings.HasPrefix(word, "./") || strings.HasPrefix(word, "../"))
 }
 
 // splitWords splits a command line using POSIX shell quoting rules. It performs no expansion, and

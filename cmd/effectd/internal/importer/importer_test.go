@@ -271,3 +271,16 @@ func TestImportedRequestWithoutBodyOmitsOptionalKeyHeaders(t *testing.T) {
 		}
 	}
 }
+
+func TestCommandKeepsDirectoryAndHome(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	t.Setenv("HOME", "/home/anna")
+	for line, home := range map[string]string{"/bin/sh --db-path shop.db": "/home/anna", "HOME=/srv /bin/sh": "/srv"} {
+		s, err := ParseCommand(line)
+		got, want := formatFlow(s.buildAdapterSettings()), "dir: "+quote(dir)+", env: {HOME: "+quote(home)+"}"
+		if err != nil || !strings.Contains(got, want) {
+			t.Errorf("%s: adapter = %s, %v; want it to contain %s", line, got, err, want)
+		}
+	}
+}

@@ -22,9 +22,15 @@ type Server struct {
 	Command []string
 	Dir     string
 	Env     []string // NAME=value pairs
+	Home    string   // the value of HOME, unless Env or Secrets has one
 	URL     string
-	// Secrets lists the environment variables that are passed to Command as secrets. If URL is set,
-	// Secrets has at most one element, which is used as the bearer token.
+	// Headers maps each header that is sent to URL to a template for its value. If it is nil, the
+	// only header is the bearer token.
+	Headers map[string]string
+	// SecretEnv maps environment variables to the secrets that they receive, if their names differ.
+	SecretEnv map[string]string
+	// Secrets lists the environment variables that are passed to Command as secrets. If URL is set
+	// without Headers, Secrets has at most one element, which is used as the bearer token.
 	Secrets []string
 
 	// Wrapped, if set, is the name under which `effectd mcp --server` presents the server's tools.
@@ -36,7 +42,9 @@ type Server struct {
 func (s Server) buildAdapterSettings() orderedObject {
 	out := orderedObject{{"kind", operation.KindMCP}}
 	if s.URL != "" {
-		if out = append(out, member{"url", s.URL}); len(s.Secrets) > 0 {
+		if out = append(out, member{"url", s.URL}); len(s.Headers) > 0 {
+			out = append(out, member{"headers", toObject(s.Headers)})
+		} else if len(s.Secrets) > 0 {
 			out = append(out, member{"headers", orderedObject{{"Authorization", "Bearer ${secret." + s.Secrets[0] + "}"}}})
 		}
 		return out
@@ -46,6 +54,9 @@ func (s Server) buildAdapterSettings() orderedObject {
 		out = append(out, member{"dir", s.Dir})
 	}
 	env := object{}
+	if s.Home != "" && !slices.Contains(s.Secrets, "HOME") {
+		env["HOME"] = s.Home
+	}
 	for _, pair := range s.Env {
 		name, value, _ := strings.Cut(pair, "=")
 		env[name] = value
@@ -55,6 +66,17 @@ func (s Server) buildAdapterSettings() orderedObject {
 	}
 	if len(s.Secrets) > 0 {
 		out = append(out, member{"secrets_in", "env"})
+	}
+	if len(s.SecretEnv) > 0 {
+		out = append(out, member{"secret_env", toObject(s.SecretEnv)})
+	}
+	return out
+}
+
+func toObject(values map[string]string) object {
+	out := object{}
+	for name, value := range values {
+		out[name] = value
 	}
 	return out
 }

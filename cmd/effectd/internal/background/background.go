@@ -1,0 +1,183 @@
+// Package background starts and stops a node that outlives the command which needs it.
+//
+// The package maintains the following invariants:
+//
+//	B1  Callers take turns, by a lock on start.lock, so any number of them start one node. The lock
+//	    also keeps their tests of the node's own lock from failing the node's start.
+//	B2  A process counts as the node only while it holds the directory's lock. A PID alone proves
+//	    nothing, because a killed node leaves its files behind.
+//	B3  The console keeps its port, because a passkey works only at the address where it was
+//	    registered.
+package background
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/wait"
+)
+
+const (
+	logName      = "node.log"
+	maxLogBytes  = 8 << 20 // a longer log is renamed at the next start
+	pollInterval = 10 * time.Millisecond
+	timeout      = 2 * time.Minute // for a start or a stop, including the wait for other callers
+)
+
+// A Node is the node of a data directory.
+type Node struct {
+	Home *home.Home
+	Warn func(format string, args ...any)
+}
+
+// CheckStartable returns an error if the ledger's node needs flags that Start does not know.
+func CheckStartable(h *home.Home) error {
+	b, err := h.Basis()
+	if err == nil && (h.Elsewhere() || !h.HoldsFiles() || b.Config != "") {
+		return fmt.Errorf("the node of %s needs --nats or --config, so it cannot be started in the background", h.Dir())
+	}
+	return err
+}
+
+// Start returns the running node's information, and first starts the node if none is running.
+func (n Node) Start(ctx context.Context) (info nodefile.Info, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	unlock, err := Lock(ctx, filepath.Join(n.Home.Dir(), "start.lock"))
+	if err != nil {
+		return info, err
+	}
+	defer unlock()
+	for attempt := 1; ; attempt++ {
+		info, isRunning, err := n.find(ctx)
+		if isRunning || err != nil {
+			return info, err
+		}
+		// Another command may have held the directory's lock for a moment.
+		if info, err = n.launch(ctx); err == nil || attempt == 5 || !strings.Contains(err.Error(), home.ErrLocked.Error()) {
+			return info, err
+		}
+	}
+}
+
+// find waits until the directory is unused, or its node is ready (invariant B2).
+func (n Node) find(ctx context.Context) (info nodefile.Info, isRunning bool, err error) {
+	for {
+		busy := home.Unlocked(n.Home.Dir())
+		if !errors.Is(busy, home.ErrLocked) {
+			return nodefile.Info{}, false, busy
+		}
+		holder, _ := os.ReadFile(filepath.Join(n.Home.Dir(), "lock")) // on error, no PID matches
+		if info, err = nodefile.Read(n.Home.Dir()); err == nil && strings.TrimSpace(string(holder)) == strconv.Itoa(info.PID) {
+			return info, true, nil
+		}
+		if !wait.For(ctx, pollInterval) {
+			return info, false, fmt.Errorf("wait for the node: %w", errors.Join(busy, ctx.Err()))
+		}
+	}
+}
+
+// launch starts `effectd serve` in a session of its own, and waits until it is ready.
+func (n Node) launch(ctx context.Context) (info nodefile.Info, err error) {
+	program, err := os.Executable()
+	dir, dirErr := filepath.Abs(n.Home.Dir())
+	if err := errors.Join(err, dirErr, CheckStartable(n.Home)); err != nil {
+		return info, err
+	}
+	// The file of a killed node could have the PID that the new node gets.
+	if err := os.Remove(filepath.Join(dir, nodefile.Name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return info, err
+	}
+	log, offset, err := openLog(filepath.Join(dir, logName))
+	if err != nil {
+		return info, err
+	}
+	defer log.Close()
+	// After an upgrade has replaced the program, Linux marks the old path.
+	cmd := exec.Command(strings.TrimSuffix(program, " (deleted)"), "serve", "--data", dir, "--listen", "127.0.0.1:0")
+	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = "/", log, log, &syscall.SysProcAttr{Setsid: true}
+	if err := cmd.Start(); err != nil {
+		return info, fmt.Errorf("start the node: %w", err)
+	}
+	exited := make(chan error, 1)
+	go func() { exited <- cmd.Wait() }()
+	for {
+		if info, err = nodefile.Read(dir); err == nil && info.PID == cmd.Process.Pid {
+			return info, n.KeepConsole(info)
+		}
+		select {
+		case <-exited:
+			text, _ := os.ReadFile(log.Name()) // without it, the error still names the file
+			text = bytes.TrimSpace(text[min(len(text), max(offset, len(text)-1000)):])
+			return info, fmt.Errorf("the node did not start (%s); %s ends with:\n%s", cmd.ProcessState, log.Name(), text)
+		case <-ctx.Done():
+			return info, fmt.Errorf("the node is still starting; see %s: %w", log.Name(), ctx.Err())
+		case <-time.After(pollInterval):
+		}
+	}
+}
+
+func openLog(path string) (log *os.File, size int, err error) {
+	if info, err := os.Stat(path); err == nil && (info.Size() < maxLogBytes || os.Rename(path, path+".1") != nil) {
+		size = int(info.Size())
+	}
+	log, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	return log, size, err
+}
+
+// Stop asks the node to shut down, and waits until it has released the directory. It reports
+// whether a node was running.
+func (n Node) Stop(ctx context.Context) (wasRunning bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	unlock, err := Lock(ctx, filepath.Join(n.Home.Dir(), "start.lock"))
+	if err != nil {
+		return false, err
+	}
+	defer unlock()
+	info, isRunning, err := n.find(ctx)
+	switch {
+	case !isRunning:
+		return false, err
+	case info.PID <= 1:
+		return true, errors.New("the node runs in a container; stop the container instead")
+	}
+	if err := syscall.Kill(info.PID, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
+		return true, fmt.Errorf("stop process %d: %w", info.PID, err)
+	}
+	for errors.Is(home.Unlocked(n.Home.Dir()), home.ErrLocked) {
+		if !wait.For(ctx, pollInterval) {
+			return true, fmt.Errorf("process %d was asked to stop, but a node is still running: %w", info.PID, ctx.Err())
+		}
+	}
+	return true, nil
+}
+
+// Lock waits for an exclusive lock on a file, which it creates if necessary.
+func Lock(ctx context.Context, path string) (unlock func(), err error) {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+		if err == nil {
+			// Closing is not enough, because a forked child shares the file until it calls exec.
+			return func() { _, _ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN), f.Close() }, nil
+		}
+		if !errors.Is(err, syscall.EWOULDBLOCK) || !wait.For(ctx, pollInterval) {
+			return nil, fmt.Errorf("lock %s: %w", path, errors.Join(err, ctx.Err(), f.Close()))
+		}
+	}
+}

@@ -1,0 +1,230 @@
+// Package clientconfig reads and edits the files in which MCP clients list their servers, as Claude
+// Code, Claude Desktop, Cursor and VS Code define them.
+//
+// The package maintains the following invariants:
+//
+//	F1  [File.Replace] changes only the bytes of the given entries. Putting their old texts back
+//	    gives the original file.
+//	F2  [Entry.Launch] never guesses. If it cannot tell what the client would start, it returns an
+//	    error, which contains no value from the file.
+package clientconfig
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/tailscale/hujson"
+
+	"github.com/effectd/effectd/events/atomicfile"
+)
+
+// A File is a client's configuration file.
+type File struct {
+	Path    string // absolute
+	Text    []byte
+	Entries []*Entry // in the order of the file
+}
+
+// An Entry configures one server.
+type Entry struct {
+	Name string
+	// Project is the project whose section contains the entry, in a file with several projects.
+	Project string
+
+	file        *File
+	section     string // "mcpServers" or "servers"
+	text        []byte
+	start       int            // offset of text in the file
+	object      *hujson.Object // nil if the entry is not an object
+	isDuplicate bool
+}
+
+const byteOrderMark = "\ufeff"
+
+// Read reads and parses a file.
+func Read(path string) (*File, error) {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return nil, err
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	return Parse(path, text)
+}
+
+// Parse parses the text of the file at path. It allows comments, trailing commas and a byte-order
+// mark.
+func Parse(path string, text []byte) (*File, error) {
+	if bytes.IndexByte(text, 0) >= 0 {
+		return nil, fmt.Errorf("%s is not UTF-8 text; if it is UTF-16, save it as UTF-8", path)
+	}
+	// Spaces keep the offsets, and the final line break ends a comment on the last line.
+	source := append(bytes.Clone(text), '\n')
+	if bytes.HasPrefix(source, []byte(byteOrderMark)) {
+		copy(source, "   ")
+	}
+	root, err := hujson.Parse(source)
+	if err != nil {
+		// An invalid literal is quoted in the error, and may be a credential.
+		cause, _, _ := strings.Cut(strings.TrimPrefix(err.Error(), "hujson: "), "invalid literal:")
+		if strings.HasSuffix(cause, ": ") {
+			cause += "invalid value"
+		}
+		return nil, fmt.Errorf("%s is not valid JSON: %s", path, cause)
+	}
+	f := &File{Path: path, Text: text}
+	f.addSections(root, "")
+	for _, m := range membersOf(root) {
+		switch nameOf(m) {
+		case "mcp": // VS Code's settings.json
+			f.addSections(m.Value, "")
+		case "projects": // Claude Code's .claude.json
+			for _, project := range membersOf(m.Value) {
+				f.addSections(project.Value, nameOf(project))
+			}
+		}
+	}
+	if len(f.Entries) == 0 {
+		return nil, fmt.Errorf("%s does not list any server under \"mcpServers\" or \"servers\"", path)
+	}
+	slices.SortFunc(f.Entries, func(a, b *Entry) int { return a.start - b.start })
+	return f, nil
+}
+
+func (f *File) addSections(parent hujson.Value, project string) {
+	for _, section := range membersOf(parent) {
+		if name := nameOf(section); name != "mcpServers" && name != "servers" {
+			continue
+		}
+		for _, m := range membersOf(section.Value) {
+			e := &Entry{Name: nameOf(m), Project: project, file: f, section: nameOf(section), start: m.Value.StartOffset,
+				text: f.Text[m.Value.StartOffset:m.Value.EndOffset]}
+			e.object, _ = m.Value.Value.(*hujson.Object)
+			for _, other := range f.Entries {
+				if other.Name == e.Name && other.Project == e.Project {
+					other.isDuplicate, e.isDuplicate = true, true
+				}
+			}
+			f.Entries = append(f.Entries, e)
+		}
+	}
+}
+
+func membersOf(v hujson.Value) []hujson.ObjectMember {
+	if o, ok := v.Value.(*hujson.Object); ok {
+		return o.Members
+	}
+	return nil
+}
+
+func nameOf(m hujson.ObjectMember) string { return m.Name.Value.(hujson.Literal).String() }
+
+// Text returns the entry's value as the file has it.
+func (e *Entry) Text() string { return string(e.text) }
+
+// Replace returns the file's text, with new values for the given entries (invariant F1).
+func (f *File) Replace(texts map[*Entry]string) []byte {
+	var out []byte
+	done := 0
+	for _, e := range f.Entries {
+		if text, ok := texts[e]; ok {
+			out = append(append(out, f.Text[done:e.start]...), text...)
+			done = e.start + len(e.text)
+		}
+	}
+	return append(out, f.Text[done:]...)
+}
+
+// Write replaces the file atomically, and keeps its permissions and any symbolic link to it. It
+// fails if the file has changed since it was read, because clients write to it too.
+func (f *File) Write(text []byte) error {
+	path, err := filepath.EvalSymlinks(f.Path)
+	if err != nil {
+		return err
+	}
+	current, err := os.ReadFile(path)
+	info, statErr := os.Stat(path)
+	switch {
+	case err != nil || statErr != nil:
+		return errors.Join(err, statErr)
+	case bytes.Equal(current, text):
+		return nil
+	case !bytes.Equal(current, f.Text):
+		return fmt.Errorf("another program has just changed %s; run the command again", f.Path)
+	}
+	return atomicfile.Replace(path, 0o600, func(out *os.File) error {
+		_, err := out.Write(text)
+		return errors.Join(err, out.Chmod(info.Mode().Perm()))
+	})
+}
+
+// launchMembers are the members of an entry that describe how to reach the original server.
+var launchMembers = []string{"command", "args", "cwd", "env", "envFile", "dev", "url", "headers"}
+
+// WithCommand returns the text of an entry that runs the given command instead. It keeps the
+// client's own settings, such as a timeout, and follows the entry's layout. It drops comments, which
+// may contain credentials.
+func (e *Entry) WithCommand(command []string) string {
+	quoted := make([]string, len(command))
+	for i, word := range command {
+		quoted[i] = string(hujson.String(word))
+	}
+	var members []string
+	if e.member("type") != nil {
+		members = append(members, `"type": "stdio"`)
+	}
+	members = append(members, `"command": `+quoted[0], `"args": [`+strings.Join(quoted[1:], ", ")+"]")
+	for _, m := range e.object.Members {
+		if name := nameOf(m); name != "type" && !slices.Contains(launchMembers, name) {
+			members = append(members, string(hujson.String(name))+": "+string(compact(m.Value)))
+		}
+	}
+	inner, outer := lastLineBreak(e.object.Members[0].Name.BeforeExtra), lastLineBreak(e.object.AfterExtra)
+	if inner == "" {
+		return "{" + strings.Join(members, ", ") + "}"
+	}
+	return "{" + inner + strings.Join(members, ","+inner) + outer + "}"
+}
+
+// lastLineBreak returns the last line break in extra, with the indentation that follows it.
+func lastLineBreak(extra hujson.Extra) string {
+	at := bytes.LastIndexByte(extra, '\n')
+	if at < 0 {
+		return ""
+	}
+	end := len(extra) - len(bytes.TrimLeft(extra[at+1:], " \t"))
+	if at > 0 && extra[at-1] == '\r' {
+		at--
+	}
+	return string(extra[at:end])
+}
+
+// member returns one of the entry's members as standard JSON, or nil if it is absent or null. Like
+// the clients, it takes the last member of that name.
+func (e *Entry) member(name string) []byte {
+	if e.object == nil {
+		return nil
+	}
+	for _, m := range slices.Backward(e.object.Members) {
+		if nameOf(m) == name {
+			if m.Value.Value.Kind() == 'n' {
+				return nil
+			}
+			return compact(m.Value)
+		}
+	}
+	return nil
+}
+
+func compact(v hujson.Value) []byte {
+	v = v.Clone()
+	v.Minimize()
+	return v.Pack()
+}

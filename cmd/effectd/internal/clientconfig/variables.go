@@ -1,0 +1,94 @@
+package clientconfig
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+// An expander replaces the variables in one entry's strings, as the entry's client would.
+type expander struct {
+	getenv    func(string) string
+	workspace string // empty if the entry applies to every project
+	isLiteral bool   // Claude Desktop has no variables
+	isVSCode  bool
+	used      map[string]string // the environment variables that have been substituted
+	err       error             // the first error
+}
+
+func (e *Entry) newExpander(getenv func(string) string) *expander {
+	dir, name := filepath.Dir(e.file.Path), filepath.Base(e.file.Path)
+	x := &expander{getenv: getenv, used: map[string]string{}, isLiteral: name == "claude_desktop_config.json", isVSCode: e.section == "servers"}
+	switch folder := filepath.Base(dir); {
+	case e.Project != "":
+		x.workspace = e.Project
+	case x.isLiteral, name == ".claude.json", dir == filepath.Join(getenv("HOME"), ".cursor"):
+	case x.isVSCode && (folder == "User" || strings.HasSuffix(filepath.Dir(dir), "/User/profiles")):
+	case folder == ".vscode" || folder == ".cursor":
+		x.workspace = filepath.Dir(dir)
+	default:
+		x.workspace = dir
+	}
+	return x
+}
+
+var (
+	variablePattern = regexp.MustCompile(`\$\{[^}]*\}`)
+	// envPattern matches ${env:NAME} of VS Code and Cursor, and ${NAME} and ${NAME:-default} of
+	// Claude Code.
+	envPattern = regexp.MustCompile(`^(env:)?([A-Za-z_]\w*)(:-[^{]*)?$`)
+)
+
+func (x *expander) expand(text string) string {
+	if x.isLiteral {
+		return text
+	}
+	return variablePattern.ReplaceAllStringFunc(text, func(variable string) string {
+		value, err := x.lookUp(variable[2 : len(variable)-1])
+		x.err = cmp.Or(x.err, err)
+		return value
+	})
+}
+
+// expandPath is like expand, but also replaces a leading "~" with the home directory.
+func (x *expander) expandPath(text string) string {
+	if text == "~" || strings.HasPrefix(text, "~/") {
+		return x.getenv("HOME") + x.expand(text[1:])
+	}
+	return x.expand(text)
+}
+
+func (x *expander) lookUp(name string) (string, error) {
+	m := envPattern.FindStringSubmatch(name)
+	switch {
+	case name == "/" || name == "pathSeparator":
+		return "/", nil
+	case name == "userHome":
+		return x.getenv("HOME"), nil
+	case name == "workspaceFolder", name == "workspaceRoot", name == "workspaceFolderBasename", m != nil && m[2] == "CLAUDE_PROJECT_DIR":
+		if x.workspace == "" {
+			return "", errors.New("it refers to the project's folder, but this file applies to every project; move the server to a project's file")
+		}
+		if name == "workspaceFolderBasename" {
+			return filepath.Base(x.workspace), nil
+		}
+		return x.workspace, nil
+	case strings.HasPrefix(name, "input:"):
+		return "", fmt.Errorf("only the client knows the value of ${%s}; use ${env:NAME} instead, and set that variable for this command", name)
+	case m == nil || x.isVSCode && m[1] == "":
+		kind, _, hasRest := strings.Cut(name, ":") // the rest may be a credential
+		if hasRest {
+			kind += ":…"
+		}
+		return "", fmt.Errorf("effectd cannot resolve the variable ${%s}", kind)
+	}
+	value := x.getenv(m[2])
+	if value == "" && m[3] == "" {
+		return "", fmt.Errorf("it uses the environment variable %s, which is not set for this command", m[2])
+	}
+	x.used[m[2]] = cmp.Or(value, strings.TrimPrefix(m[3], ":-"))
+	return x.used[m[2]], nil
+}

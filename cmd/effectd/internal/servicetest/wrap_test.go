@@ -1,0 +1,288 @@
+package servicetest
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+const officialServers = "mcp/node_modules/@modelcontextprotocol/server-"
+
+// A wrappedProject is a project with an MCP configuration, whose owner has a home directory of their
+// own. Its node is in the default place.
+type wrappedProject struct {
+	*testNode
+	project, file string
+}
+
+func newWrappedProject(t *testing.T, configuration string) *wrappedProject {
+	homeDir := t.TempDir()
+	p := &wrappedProject{project: filepath.Join(homeDir, "shop"), testNode: &testNode{t: t, dir: filepath.Join(homeDir, ".local/state/effectd")}}
+	p.env = []string{"HOME=" + homeDir, "PATH=" + os.Getenv("PATH"), "EFFECTD_DATA="}
+	check(t, os.MkdirAll(p.project+"/files", 0o700))
+	p.file = writeFile(t, p.project, ".mcp.json", configuration)
+	t.Cleanup(func() { p.run("stop") })
+	return p
+}
+
+type serverEntry struct {
+	Command string            `json:"command"`
+	Args    []string          `json:"args"`
+	Env     map[string]string `json:"env,omitempty"`
+	Cwd     string            `json:"cwd,omitzero"`
+}
+
+func (p *wrappedProject) read(path string) string { return string(must(os.ReadFile(path))(p.t)) }
+
+func (p *wrappedProject) entries() map[string]serverEntry {
+	var file struct {
+		Servers map[string]serverEntry `json:"mcpServers"`
+	}
+	check(p.t, json.Unmarshal([]byte(p.read(p.file)), &file))
+	return file.Servers
+}
+
+// killNode kills the node, and waits until it has gone.
+func (p *wrappedProject) killNode() {
+	check(p.t, syscall.Kill(must(nodefile.Read(p.dir))(p.t).PID, syscall.SIGKILL))
+	eventually(p.t, "the node to exit", func() bool { return home.Unlocked(p.dir) == nil })
+}
+
+// A clientSession is the official client's session with one entry.
+type clientSession struct {
+	p     *wrappedProject
+	in    io.Writer
+	out   *bufio.Reader
+	tools string // the result of tools/list
+}
+
+func (p *wrappedProject) connect(e serverEntry) *clientSession {
+	t := p.t
+	e.Cwd = cmp.Or(e.Cwd, p.project)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*waitTimeout)
+	cmd := exec.CommandContext(ctx, "node", "testdata/mcp-entry.mjs", installedPath(t, "mcp/node_modules"), string(must(json.Marshal(e))(t)))
+	cmd.Env, cmd.Stderr, cmd.WaitDelay = p.env, t.Output(), time.Second
+	in := must(cmd.StdinPipe())(t)
+	s := &clientSession{p: p, in: in, out: bufio.NewReader(must(cmd.StdoutPipe())(t))}
+	check(t, cmd.Start())
+	t.Cleanup(func() { in.Close(); cmd.Wait(); cancel() })
+	s.tools = must(s.out.ReadString('\n'))(t)
+	return s
+}
+
+type wrappedResult struct {
+	Content    []any `json:"content"`
+	Structured any   `json:"structuredContent"`
+	IsError    bool  `json:"isError"`
+	Meta       struct {
+		Effectd struct {
+			EffectID string `json:"effect_id"`
+			State    string `json:"state"`
+		} `json:"effectd"`
+	} `json:"_meta"`
+}
+
+func (s *clientSession) call(tool, arguments string) (r wrappedResult) {
+	t := s.p.t
+	t.Helper()
+	fmt.Fprintf(s.in, "{\"name\":%q,\"arguments\":%s}\n", tool, arguments)
+	check(t, json.Unmarshal(must(s.out.ReadBytes('\n'))(t), &r))
+	return r
+}
+
+// write requests a write, approves it, and returns its result without effectd's own parts.
+func (s *clientSession) write(tool, step, arguments string) wrappedResult {
+	p := s.p
+	p.t.Helper()
+	arguments = fmt.Sprintf(`{"step":%q,%s`, step, arguments[1:])
+	waiting := s.call(tool, arguments)
+	if waiting.Meta.Effectd.State != "prepared" {
+		p.t.Fatalf("%s before the approval = %+v, want a prepared effect", tool, waiting)
+	}
+	p.mustRun("approve", waiting.Meta.Effectd.EffectID, "--yes", "--data", p.dir)
+	p.mustRun("get", waiting.Meta.Effectd.EffectID, "--wait", "terminal", "--timeout", "3m", "--data", p.dir)
+	r := s.call(tool, arguments)
+	return wrappedResult{Content: r.Content[:len(r.Content)-1], Structured: r.Structured, IsError: r.IsError}
+}
+
+func wantSameResult(t *testing.T, tool string, wrapped, direct wrappedResult) {
+	t.Helper()
+	if !reflect.DeepEqual(wrapped, direct) || len(direct.Content) == 0 {
+		t.Errorf("%s through effectd = %.500v, want the server's own %.500v", tool, wrapped, direct)
+	}
+}
+
+// wantSimilarTools checks the names and sizes of a wrapped server's tools against the original ones.
+func wantSimilarTools(t *testing.T, wrapped, direct *clientSession) {
+	t.Helper()
+	measure := func(s *clientSession) (names []string, essential, whole float64) {
+		var list struct {
+			Tools []map[string]jsontext.Value `json:"tools"`
+		}
+		check(t, json.Unmarshal([]byte(s.tools), &list))
+		for _, tool := range list.Tools {
+			if name := string(tool["name"]); name != `"budget"` && name != `"effect_status"` {
+				names = append(names, name)
+				essential += float64(len(name) + len(tool["description"]) + len(tool["inputSchema"]))
+				whole += float64(len(must(json.Marshal(tool))(t)))
+			}
+		}
+		return slices.Sorted(slices.Values(names)), essential, whole
+	}
+	names, essential, whole := measure(wrapped)
+	wantNames, directEssential, directWhole := measure(direct)
+	t.Logf("%d tools: names, descriptions and input schemas grow %.2f times, and the list %.2f times", len(names), essential/directEssential, whole/directWhole)
+	if !slices.Equal(names, wantNames) || essential > 1.3*directEssential || whole > 1.5*directWhole {
+		t.Errorf("tools = %s, want %s, and a growth of at most 1.3 and 1.5 times", names, wantNames)
+	}
+}
+
+func TestWrapOfficialServers(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	const secret = "hunter2-of-everything"
+	original := fmt.Sprintf(`{
+	"mcpServers": {
+		"files": {"command": "node", "args": [%q, "files"]},
+		"memory": {"command": "node", "args": [%q], "env": {"MEMORY_FILE_PATH": "${HOME}/memory.jsonl"}},
+		"everything": {"command": "node", "args": [%q], "env": {"API_KEY": %q, "NODE_ENV": "test"}},
+		"leaky": {"command": "node", "args": ["server.js", "--token", "hunter3"]}
+	}
+}`, installedPath(t, officialServers+"filesystem/dist/index.js"), installedPath(t, officialServers+"memory/dist/index.js"),
+		installedPath(t, officialServers+"everything/dist/index.js"), secret)
+	p := newWrappedProject(t, original)
+	writeFile(t, p.project, "files/note.txt", "buy milk")
+	before := p.entries()
+	report := p.mustRun("wrap", p.file, "--trust-hints", "--write", "--timeout", "3m")
+	for _, want := range []string{"leaky was left as it was: its argument 3", "everything: its resources and prompts", "can bypass", "/invitations/"} {
+		if !strings.Contains(report, want) {
+			t.Errorf("the report does not contain %q:\n%s", want, report)
+		}
+	}
+	wrapped, after, console := p.read(p.file), p.entries(), must(nodefile.Read(p.dir))(t).Console
+	invitation := must(http.Get(regexp.MustCompile(`http\S+/invitations/\S+`).FindString(report)))(t)
+	if invitation.Body.Close(); invitation.StatusCode != http.StatusOK {
+		t.Errorf("the invitation's status = %d, want 200", invitation.StatusCode)
+	}
+	p.mustRun("stop")
+
+	// Ten entries that start at once start one node.
+	var clients sync.WaitGroup
+	for range 10 {
+		clients.Go(func() {
+			if out, err := exec.Command(after["files"].Command, after["files"].Args...).CombinedOutput(); err != nil {
+				t.Errorf("the entry failed: %v\n%s", err, out)
+			}
+		})
+	}
+	clients.Wait()
+	if log := p.read(p.dir + "/node.log"); strings.Count(log, "effectd serves ledger") != 2 || strings.Contains(log, home.ErrLocked.Error()) {
+		t.Errorf("want one start by wrap and one by the entries, got:\n%s", log)
+	}
+	p.killNode()
+
+	before["memory"].Env["MEMORY_FILE_PATH"] = p.project + "/direct.jsonl"
+	sessions, direct := map[string]*clientSession{}, map[string]*clientSession{}
+	for _, name := range []string{"files", "memory", "everything"} {
+		sessions[name], direct[name] = p.connect(after[name]), p.connect(before[name])
+	}
+	const anna, plan = `{"entities":[{"name":"Anna","entityType":"person","observations":[]}]}`, `{"path":"plan.txt","content":"hello"}`
+	wantSameResult(t, "create_entities", sessions["memory"].write("create_entities", "first", anna), direct["memory"].call("create_entities", anna))
+	written := sessions["files"].write("write_file", "first", plan)
+	if got := p.read(p.project + "/files/plan.txt"); got != "hello" {
+		t.Errorf("plan.txt = %q, want hello", got)
+	}
+	wantSameResult(t, "write_file", written, direct["files"].call("write_file", plan))
+	for _, read := range [][3]string{{"files", "read_text_file", `{"path":"note.txt"}`}, {"files", "read_text_file", `{"path":"missing"}`},
+		{"memory", "read_graph", `{}`}, {"everything", "get-tiny-image", `{}`}, {"everything", "get-structured-content", `{"location":"Chicago"}`}} {
+		wantSameResult(t, read[1], sessions[read[0]].call(read[1], read[2]), direct[read[0]].call(read[1], read[2]))
+	}
+	env := fmt.Sprint(sessions["everything"].call("get-env", `{}`).Content)
+	for _, want := range []string{`"API_KEY": "[secret `, `"NODE_ENV": "test"`, `"HOME": "` + filepath.Dir(p.project)} {
+		if !strings.Contains(env, want) {
+			t.Errorf("the server's environment = %s, want it to contain %s", env, want)
+		}
+	}
+
+	// A running entry starts the node again, even if the console's address has been taken.
+	check(t, os.Remove(p.project+"/files/plan.txt"))
+	p.killNode()
+	if got := must(nodefile.Read(p.dir))(t).Console; got != console {
+		t.Errorf("the console after two restarts = %s, want %s, where the passkeys work", got, console)
+	}
+	eventually(t, "the console's port to be free", func() bool {
+		l, err := net.Listen("tcp", strings.Replace(console, "http://localhost", "127.0.0.1", 1))
+		if err == nil {
+			t.Cleanup(func() { l.Close() })
+		}
+		return err == nil
+	})
+	repeat := sessions["files"].call("write_file", `{"step":"first",`+plan[1:])
+	if _, err := os.Stat(p.project + "/files/plan.txt"); err == nil || !reflect.DeepEqual(repeat.Structured, written.Structured) {
+		t.Errorf("a repeated step = %+v, want the stored result and no second write", repeat)
+	}
+
+	if again := p.mustRun("wrap", p.file, "--only", "memory", "--timeout", "3m"); again != wrapped {
+		t.Errorf("wrapping again prints %s, want the same configuration", again)
+	}
+	if log := p.mustRun("export", "--data", p.dir); strings.Contains(log+wrapped, secret) || strings.Contains(log, "hunter3") || !strings.Contains(log, "API_KEY") {
+		t.Error("want the secret's name in the log, but no credential in the log or the configuration")
+	}
+	p.wantNotStored(secret)
+	p.mustRun("verify", "--data", p.dir)
+	if p.mustRun("unwrap", p.file); p.read(p.file) != original {
+		t.Errorf("the unwrapped file = %s, want %s", p.read(p.file), original)
+	}
+}
+
+func TestWrapPlaywright(t *testing.T) {
+	tiertest.Soak(t)
+	browser, err := exec.LookPath("chromium")
+	if err != nil {
+		t.Skip("chromium is not installed: run .ci/tools")
+	}
+	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		io.WriteString(w, "<html><title>Shop</title><h1>Milk</h1>")
+	}))
+	defer site.Close()
+	p := newWrappedProject(t, fmt.Sprintf(`{"mcpServers": {"browser": {"command": "node", "args": [%q, "--headless", "--isolated", "--no-sandbox", "--executable-path", %q]}}}`,
+		installedPath(t, "playwright/node_modules/@playwright/mcp/cli.js"), browser))
+	direct := p.connect(p.entries()["browser"])
+	p.mustRun("wrap", p.file, "--trust-hints", "--write")
+	p.mustRun("stop")
+	wrapped := p.connect(p.entries()["browser"])
+	wantSimilarTools(t, wrapped, direct)
+	navigate := fmt.Sprintf(`{"url":%q}`, site.URL)
+	if a, b := wrapped.write("browser_navigate", "open", navigate), direct.call("browser_navigate", navigate); a.IsError || b.IsError {
+		t.Fatalf("browser_navigate = %v, and directly %v; want no error", a, b)
+	}
+	const title = `{"function":"() => document.title"}`
+	wantSameResult(t, "browser_evaluate", wrapped.write("browser_evaluate", "title", title), direct.call("browser_evaluate", title))
+	wantSameResult(t, "browser_snapshot", wrapped.call("browser_snapshot", `{}`), direct.call("browser_snapshot", `{}`))
+	// The text names a file after the current time, so only the images are compared.
+	a, b := wrapped.call("browser_take_screenshot", `{}`), direct.call("browser_take_screenshot", `{}`)
+	wantSameResult(t, "browser_take_screenshot", wrappedResult{Content: a.Content[1:]}, wrappedResult{Content: b.Content[1:]})
+}

@@ -1,0 +1,151 @@
+package wrap
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
+)
+
+// credentialWord matches the word that ends a credential's name, as in apiKey or --auth-token.
+const credentialWord = `(?:(?i:token|secret|passw(?:or)?d|passphrase|api_?key|access_?key|authorization|credentials?|cookie|signature)|` +
+	`(?:^|[^A-Za-z])(?i:key|auth|pass|pwd?|pat|pin|sig|bearer)|[a-z](?:Key|Auth|Pass))`
+
+var (
+	credentialName   = regexp.MustCompile(credentialWord + `(?:$|[^A-Za-z])`)
+	flagPattern      = regexp.MustCompile(`^-\S*$`)
+	credentialSuffix = regexp.MustCompile(credentialWord + `$`)
+	// credentialPair matches NAME=value, a header and a member of a JSON object.
+	credentialPair = regexp.MustCompile(`([\w.-]+)(?:\\?["']?\s*[:=]\s*)\\?["']?([^\s"'&,;]+)`)
+	bearerToken    = regexp.MustCompile(`(?i)\b(?:bearer|basic)\s+[\w.~+/=-]{6}`)
+	urlPattern     = regexp.MustCompile(`[A-Za-z][A-Za-z0-9+.-]*://[^\s"']+`)
+	// userInfo also matches the connection strings of database drivers, which have no scheme.
+	userInfo    = regexp.MustCompile(`://[^/\s:@]*:[^\s@]+@|https?://[^/\s@]+@|^\w+:[^/\s@]+@\w`)
+	knownPrefix = regexp.MustCompile(`(?:^|[^\w-])(?:sk-|[sr]k_(?:live|test)_|gh[pousr]_|github_pat_|glpat-|xox[abpr]-|AKIA|AIza|eyJ|ntn_|sbp_|hf_|tvly-)[\w-]{12}|PRIVATE KEY-----`)
+	uuidPattern = regexp.MustCompile(`(?i)[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+	longWord    = regexp.MustCompile(`[A-Za-z0-9]{20,}`)
+	pinnedBy    = regexp.MustCompile(`@sha256:[0-9a-f]{64}|[@#][0-9a-f]{40}\b`)
+
+	plainName = regexp.MustCompile(`^(?:PATH|HOME|USER|LOGNAME|SHELL|TERM|TMPDIR|DISPLAY|TZ|LANG|LC_[A-Z]+|DEBUG|CI|NO_COLOR|FORCE_COLOR|` +
+		`PYTHON(?:PATH|UNBUFFERED|IOENCODING)|(?:NODE|APP|RAILS)_ENV|NODE_PATH|(?:\w+_)?(?:LOG_?LEVEL|REGION|PORT|TIMEOUT(?:_MS)?)|RUST_LOG|` +
+		`(?i:user-agent|accept-language))$`)
+	plainValue = regexp.MustCompile(`^(?i:true|false|yes|no|on|off|none|\d{1,3}|localhost|127\.0\.0\.1)$`)
+	plainURL   = regexp.MustCompile(`^https?://[A-Za-z0-9.-]+(?::\d+)?(?:/(?:api|v\d))*/?$`)
+)
+
+// isObviouslyPlain reports whether an environment variable or a header cannot be a credential.
+// Anything doubtful is a secret.
+func isObviouslyPlain(name, value string) bool {
+	switch {
+	case strings.TrimSpace(value) == "" || name == "PATH":
+		return true
+	case credentialName.MatchString(name) || containsCredential(value):
+		return false
+	}
+	return plainName.MatchString(name) || plainValue.MatchString(value) || plainURL.MatchString(value) || isPath(value)
+}
+
+// isPath reports whether a value names a file, or a new file in a directory other than the root.
+func isPath(value string) bool {
+	if strings.HasPrefix(value, "./") || strings.HasPrefix(value, "../") {
+		return true
+	}
+	_, err := os.Stat(value)
+	_, dirErr := os.Stat(filepath.Dir(value))
+	return filepath.IsAbs(value) && (err == nil || dirErr == nil && filepath.Dir(value) != "/")
+}
+
+// canBeCredential reports whether the value that follows a credential's name can be the credential
+// itself, as opposed to a switch, a file or a shell variable.
+func canBeCredential(value string) bool {
+	return value != "" && !plainValue.MatchString(value) && !isPath(value) && value[0] != '$'
+}
+
+// containsCredential reports whether text contains something that looks like a credential.
+func containsCredential(text string) bool {
+	if bearerToken.MatchString(text) || userInfo.MatchString(text) || knownPrefix.MatchString(text) {
+		return true
+	}
+	// Pairs can be nested, as in --env=TOKEN=abc, so each search resumes at the previous value.
+	for rest := text; ; {
+		m := credentialPair.FindStringSubmatchIndex(rest)
+		if m == nil {
+			break
+		}
+		if credentialSuffix.MatchString(rest[m[2]:m[3]]) && canBeCredential(rest[m[4]:m[5]]) {
+			return true
+		}
+		rest = rest[m[4]:]
+	}
+	text = pinnedBy.ReplaceAllString(text, "")
+	if slices.ContainsFunc(urlPattern.FindAllString(text, -1), hasRandomPart) {
+		return true
+	}
+	words := strings.FieldsFunc(urlPattern.ReplaceAllString(text, " "), func(r rune) bool { return strings.ContainsRune(" \t\n\"'=,:", r) })
+	for i, word := range words {
+		if isRandom(word) && !strings.HasPrefix(word, "/") && !isPath(word) || i > 0 && followsCredentialFlag(words[i-1], word) {
+			return true
+		}
+	}
+	return false
+}
+
+func followsCredentialFlag(flag, value string) bool {
+	return flagPattern.MatchString(flag) && credentialSuffix.MatchString(flag) && !strings.HasPrefix(flag, "--no-") &&
+		!strings.HasPrefix(value, "-") && canBeCredential(value)
+}
+
+// hasRandomPart reports whether a URL seems to grant access to anybody who knows it.
+func hasRandomPart(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil {
+		return isRandom(text)
+	}
+	rest := u.Path + "?" + u.RawQuery + "#" + u.Fragment
+	return u.Scheme != "file" && u.Scheme != "sqlite" && (isRandom(rest) || uuidPattern.MatchString(rest))
+}
+
+func isRandom(text string) bool {
+	return slices.ContainsFunc(longWord.FindAllString(text, -1), func(word string) bool {
+		return strings.ContainsAny(word, "0123456789") && strings.Trim(word, "0123456789") != ""
+	})
+}
+
+// findSecret returns the name of a secret whose value occurs in text, or "". It ignores short
+// values and ordinary words, such as a user named "postgres", which occur by chance.
+func findSecret(text string, secrets map[string]string) string {
+	for _, name := range slices.Sorted(maps.Keys(secrets)) {
+		value := secrets[name]
+		isWord := len(value) < 12 && strings.Trim(value, "abcdefghijklmnopqrstuvwxyz") == ""
+		if len(value) >= 6 && !isWord && strings.Contains(text, value) {
+			return name
+		}
+	}
+	return ""
+}
+
+// checkPublic returns an error if the command line or the URL seems to contain a credential
+// (invariant W1). The error names the place, but not the value.
+func checkPublic(l *clientconfig.Launch) error {
+	for _, name := range slices.Sorted(maps.Keys(l.Substituted)) {
+		if credentialName.MatchString(name) && canBeCredential(l.Substituted[name]) {
+			return fmt.Errorf("the variable %s seems to be a credential", name)
+		}
+	}
+	if containsCredential(l.URL) {
+		return errors.New("its URL seems to contain a credential")
+	}
+	for i := 1; i < len(l.Command); i++ {
+		if arg := l.Command[i]; !isPath(arg) && containsCredential(arg) || followsCredentialFlag(l.Command[i-1], arg) {
+			return fmt.Errorf("its argument %d seems to contain a credential", i)
+		}
+	}
+	return nil
+}

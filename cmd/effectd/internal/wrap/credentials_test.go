@@ -1,0 +1,64 @@
+package wrap
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
+)
+
+func TestCredentialsInArgumentsAreFound(t *testing.T) {
+	random := "a1B2c3D4e5F6g7H8i9J0k1L2"
+	for args, want := range map[string]bool{
+		"--token|hunter2":                       true,
+		"--api-key=hunter2":                     true,
+		"--apiKey|hunter2":                      true,
+		"--db-password|hunter2":                 true,
+		"-e|GITHUB_TOKEN=hunter2":               true,
+		"--env=DB_PASS=hunter2":                 true,
+		"--header|Authorization: Bearer hunter": true,
+		"--header|X-Api-Key: hunter2":           true,
+		`--config|{"githubPat":1,"apiKey":"x"}`: true,
+		"-c|server --secret hunter2":            true,
+		"postgresql://me:hunter2@db/shop":       true,
+		"me:hunter2@tcp(db)/shop":               true,
+		"Server=db;Pwd=hunter2":                 true,
+		"https://hunter2@git.example/r":         true,
+		"https://h/mcp?x=1&access_token=abc":    true,
+		"https://h/s/" + random + "/mcp":        true,
+		"sk-" + "ant-api03-aaaa-bbbb":           true,
+		random:                                  true,
+
+		"-y|@modelcontextprotocol/server-filesystem@2026.8.31|.": false,
+		"/tmp/Test" + random + "/gone/dir":                       false,
+		"-c|echo $$ >> /tmp/Test" + random + "/pids; exec x":     false,
+		"run|-i|-e|GITHUB_TOKEN|ghcr.io/github/server":           false,
+		"image@sha256:" + strings.Repeat("a1", 32):               false,
+		"--max-tokens|4096|--token-file|token.txt":               false,
+		"--key|./key.pem|--auth|none|--no-auth|shop":             false,
+		"--monkey|banana|--bypass|x|--author=me":                 false,
+		"postgresql://me@db/shop|git@host:repo.git":              false,
+		"mcp-remote|https://h/mcp?read_only=true":                false,
+	} {
+		err := checkPublic(&clientconfig.Launch{Command: strings.Split("/bin/server|"+args, "|")})
+		if (err != nil) != want || err != nil && strings.Contains(err.Error(), "hunter") {
+			t.Errorf("%s: error = %v; want one: %t, and never with the value", args, err, want)
+		}
+	}
+	if checkPublic(&clientconfig.Launch{Command: []string{"/bin/server", "plain"}, Substituted: map[string]string{"SHOP_TOKEN": "plain"}}) == nil {
+		t.Error("an argument that comes from SHOP_TOKEN was accepted")
+	}
+}
+
+func TestOnlyObviousValuesArePlain(t *testing.T) {
+	for pair, want := range map[string]bool{
+		"NODE_ENV=production": true, "LOG_LEVEL=debug": true, "HEADLESS=true": true, "EMPTY_TOKEN=": true, "DB_PORT=5432": true,
+		"MEMORY_FILE_PATH=" + t.TempDir() + "/new.jsonl": true, "API_URL=https://api.example/v1": true,
+		"SETTING=hunter2": false, "PIN=123": false, "CODE=123456": false, "API_KEY=/tmp": false, "X=/aGVsbG8": false, "X=/aGVs/bG8": false,
+		"HOOK=https://hooks.example/T0/abc": false, "DEBUG=token=hunter2": false, "DATABASE_URL=postgres://me:pw@db": false,
+	} {
+		if name, value, _ := strings.Cut(pair, "="); isObviouslyPlain(name, value) != want {
+			t.Errorf("%s: plain = %t, want %t", pair, !want, want)
+		}
+	}
+}

@@ -1,0 +1,15 @@
+// Package wrap turns the servers of an MCP client's configuration into a ledger's operations,
+// secrets and policies, and into entries that reach those servers through the ledger.
+//
+//	file ── Restore ──▶ original entries ── Plan.Inspect ──▶ tools ── Plan.Choose ── Plan.Install
+//
+// The package maintains the following invariants:
+//
+//	W1  Operation files enter the log, so they never contain a value that is treated as a secret,
+//	    or an argument or URL that looks like a credential. Such a server is left as it was.
+//	W2  A tool is a read only because the owner said so. At no moment does the policy allow a write
+//	    without approval, even if the command is interrupted.
+//	W3  An operation file or a policy that the owner has edited is never overwritten.
+//	W4  An entry's original text is on disk, in a [Record], before the entry is replaced.
+//	W5  One server's failure does not affect the others.
+package wrap

@@ -1,0 +1,45 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/background"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// findLedger returns the identity to connect with. With --start, it starts the data directory's node
+// unless one is running, and also returns a function that does so again.
+func (c *mcpCmd) findLedger(e *env) (who connect.Identity, restart func(context.Context) error, err error) {
+	if !c.Start {
+		who, err = c.identity(events.RoleProducer)
+		return who, nil, err
+	}
+	if c.NATS != "" || e.givenList("api-url", nil) != nil {
+		return who, nil, clierr.Usage("--start starts a local node, so it cannot be used with --nats or --api-url", "specify the ledger with --data DIR")
+	}
+	h, err := home.Open(c.Data, "")
+	if err != nil {
+		return who, nil, err
+	}
+	node := background.Node{Home: h, Warn: e.note}
+	info, err := node.Start(e.ctx)
+	if err != nil {
+		return who, nil, err
+	}
+	t := c.resolver()
+	if t.API = (connect.API{}); c.APITokenFile != "" {
+		t.API = connect.API{URL: connect.LocalAPIURL(info), TokenFile: c.APITokenFile, Data: h.Dir()}
+		if t.API.URL == "" {
+			return who, nil, clierr.Hint(errors.New("the running node does not serve the HTTP API"), "restart the node without --console off")
+		}
+	}
+	who, err = t.Identity(events.RoleProducer)
+	return who, func(ctx context.Context) error {
+		_, err := node.Start(ctx)
+		return err
+	}, err
+}

@@ -1,0 +1,38 @@
+package main
+
+import (
+	"github.com/effectd/effectd/cmd/effectd/internal/background"
+	"github.com/effectd/effectd/embedded/home"
+)
+
+// stopCmd stops the node of a data directory.
+type stopCmd struct {
+	Data string `group:"where" env:"EFFECTD_DATA" placeholder:"DIR" help:"Data directory (default: effectd in $$XDG_STATE_HOME or ~/.local/state)."`
+}
+
+// Run implements the command. It succeeds if no node is running.
+func (c *stopCmd) Run(e *env) error {
+	dir, err := (&stateDirFlag{c.Data}).dir(e, nil)
+	if err != nil {
+		return err
+	}
+	h, err := home.Open(dir, "")
+	if err != nil {
+		return err
+	}
+	wasRunning, err := background.Node{Home: h}.Stop(e.ctx)
+	if err != nil {
+		return err
+	}
+	e.show(struct {
+		Data    string `json:"data"`
+		Stopped bool   `json:"stopped"`
+	}{dir, wasRunning}, func(p *page) {
+		if wasRunning {
+			p.line("Stopped the node of " + dir + ". The next call of a wrapped tool starts it again.")
+		} else {
+			p.line("No node is running in " + dir + ".")
+		}
+	})
+	return nil
+}

@@ -1,0 +1,266 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// stateDirFlag holds the --data flag of the commands whose ledger is in the user's state directory.
+// The flag is not of type "path", because kong would turn its empty default into the current directory.
+type stateDirFlag struct {
+	Data string `group:"where" env:"EFFECTD_DATA" placeholder:"DIR" help:"Data directory (default: the one that the wrapped entries use, or effectd in $$XDG_STATE_HOME or ~/.local/state)."`
+}
+
+// dir returns the absolute path of the data directory. The file may be nil.
+func (f *stateDirFlag) dir(e *env, file *clientconfig.File) (string, error) {
+	dir := f.Data
+	if dir == "" && file != nil {
+		dir = wrap.DataDir(file)
+	}
+	switch state := e.getenv("XDG_STATE_HOME"); {
+	case strings.HasPrefix(dir, "~/"):
+		return filepath.Abs(filepath.Join(e.getenv("HOME"), dir[2:]))
+	case dir != "":
+		return filepath.Abs(e.resolvePath(dir))
+	case filepath.IsAbs(state):
+		return filepath.Join(state, "effectd"), nil
+	case e.getenv("HOME") != "":
+		return filepath.Abs(filepath.Join(e.getenv("HOME"), ".local", "state", "effectd"))
+	}
+	return "", clierr.Usage("there is no default data directory, because HOME is not set", clierr.SpecifyDirectory)
+}
+
+// wrapCmd puts a ledger between an MCP client and its servers.
+type wrapCmd struct {
+	stateDirFlag
+	File       string        `arg:"" type:"path" help:"The MCP client's configuration, such as .mcp.json, .cursor/mcp.json or .vscode/mcp.json."`
+	Only       []string      `placeholder:"SERVER" help:"Wrap only these servers."`
+	ReadOnly   []string      `placeholder:"TOOL" help:"Tools that change nothing, and so need no approval, as TOOL or SERVER/TOOL. Replaces the reads of an earlier run."`
+	TrustHints bool          `help:"Treat every tool that its server describes as read-only as a read."`
+	ErrorsFail []string      `placeholder:"TOOL" help:"Tools whose errors prove that the call failed, as TOOL or SERVER/TOOL."`
+	Plain      []string      `placeholder:"NAME" help:"Environment variables and headers that are not credentials, and may enter the log. SERVER/args and SERVER/url state the same about a server's arguments or URL."`
+	Write      bool          `help:"Replace the file, instead of printing the new configuration."`
+	Timeout    time.Duration `default:"1m" help:"Timeout for listing one server's tools (default: ${default})."`
+}
+
+// A wrapReport is the command's JSON output.
+type wrapReport struct {
+	File          string        `json:"file"`
+	Written       bool          `json:"written"`
+	Servers       []wrap.Report `json:"servers"`
+	Configuration string        `json:"configuration,omitzero"` // the new text, unless it was written
+	Data          string        `json:"data,omitzero"`
+	User          events.Actor  `json:"user,omitzero"`
+	Task          events.TaskID `json:"task,omitzero"`
+	Original      string        `json:"original,omitzero"` // the copy of the original file
+	Invitation    string        `json:"invitation,omitzero"`
+	Warnings      []string      `json:"warnings,omitempty"`
+}
+
+const shellWarning = "an agent that has a shell under your account can bypass effectd: it can read the ledger's keys and secrets, " +
+	"or start the servers itself"
+
+// Run implements the command. The exit code is 1 if no server was imported, or if a server that is
+// listed in --only was left as it was.
+func (c *wrapCmd) Run(e *env) error {
+	file, err := clientconfig.Read(c.File)
+	if err != nil {
+		return err
+	}
+	dir, err := c.dir(e, file)
+	if err != nil {
+		return err
+	}
+	l := &agentLedger{e: e, dir: dir}
+	existing, err := l.open()
+	if err != nil {
+		return err
+	}
+	plan, err := c.plan(e, file, existing)
+	if err != nil {
+		return err
+	}
+	report := wrapReport{File: file.Path}
+	if !plan.IsEmpty() {
+		if err := c.install(l, plan, file, &report); err != nil {
+			return err
+		}
+	}
+	report.Servers = plan.Reports(dir, e.getenv("HOME"))
+	e.printWrapReport(&report)
+	if plan.IsEmpty() || len(c.Only) > 0 && slices.ContainsFunc(report.Servers, func(s wrap.Report) bool { return s.Reason != "" }) {
+		return exitRefused
+	}
+	return nil
+}
+
+func (c *wrapCmd) plan(e *env, file *clientconfig.File, existing wrap.Ledger) (*wrap.Plan, error) {
+	plan, err := wrap.NewPlan(file, existing, c.Only)
+	if err != nil {
+		return nil, clierr.Usage(err.Error(), "use the names that the file gives its servers")
+	}
+	plan.Inspect(e.ctx, e.getenv, e.givenList("plain", c.Plain), c.Timeout)
+	choices := wrap.Choices{ReadOnly: e.givenList("read-only", c.ReadOnly), ErrorsFail: e.givenList("errors-fail", c.ErrorsFail), TrustHints: c.TrustHints}
+	if isTerminal(e.in) && !e.json {
+		answers := bufio.NewReader(e.in)
+		choices.Ask = func(server string, tools []string) bool { return e.askAboutHints(answers, server, tools) }
+	}
+	if err := plan.Choose(choices); err != nil {
+		return nil, clierr.Usage(err.Error()+"; nothing was changed", "name a tool as its server does, or as SERVER/TOOL")
+	}
+	return plan, e.ctx.Err()
+}
+
+// givenList returns the value of a list flag. It is nil only if the flag was not given.
+func (e *env) givenList(name string, list []string) []string {
+	if slices.ContainsFunc(e.command.Flags, func(f *kong.Flag) bool { return f.Name == name && f.Set }) {
+		return append([]string{}, list...)
+	}
+	return nil
+}
+
+func (e *env) askAboutHints(answers *bufio.Reader, server string, tools []string) bool {
+	if e.ctx.Err() != nil {
+		return false
+	}
+	_, _ = fmt.Fprintf(e.err, "The server %s describes these tools as read-only, which effectd cannot check:\n  %s\nAllow them without approval? [y/N] ",
+		sanitize(server), sanitize(strings.Join(tools, ", ")))
+	line := make(chan string, 1)
+	go func() {
+		answer, _ := answers.ReadString('\n') // the end of the input means no
+		line <- strings.ToLower(strings.TrimSpace(answer))
+	}()
+	select {
+	case answer := <-line:
+		return answer == "y" || answer == "yes"
+	case <-e.ctx.Done():
+		return false
+	}
+}
+
+func (c *wrapCmd) install(l *agentLedger, plan *wrap.Plan, file *clientconfig.File, report *wrapReport) error {
+	program, err := findOwnProgram()
+	if err != nil {
+		return err
+	}
+	if err := l.create(); err != nil {
+		return err
+	}
+	// The user gets its token only after the policies that restrict it are in force.
+	if report.Warnings, err = plan.Install(l.home, l.applyFiles); err != nil {
+		return err
+	}
+	if err := l.equipAgent(plan.Record); err != nil {
+		return err
+	}
+	if report.Invitation, err = l.inviteApprover(); err != nil {
+		return err
+	}
+	report.Data, report.User, report.Task = l.dir, events.ActorOf(home.DefaultTenant, plan.Record.User), plan.Record.Task
+	report.Original, report.Written = plan.Record.OriginalFile(l.home), c.Write
+	if strings.Contains(program, "/go-build") {
+		report.Warnings = append(report.Warnings, "the entries run a temporary program that go run has built; install effectd, and run this command again")
+	}
+	report.Warnings = append(report.Warnings, shellWarning)
+	text := plan.Configuration(l.home, program)
+	if c.Write {
+		return file.Write(text)
+	}
+	report.Configuration = string(text)
+	return nil
+}
+
+// findOwnProgram returns this program's absolute path, because desktop clients have a short PATH. It
+// prefers the name on PATH, which a package manager keeps across upgrades.
+func findOwnProgram() (string, error) {
+	program, err := os.Executable()
+	if err != nil {
+		return "", err
+	}
+	onPath, pathErr := exec.LookPath("effectd")
+	own, ownErr := os.Stat(program)
+	other, otherErr := os.Stat(onPath)
+	if cmp.Or(pathErr, ownErr, otherErr) == nil && os.SameFile(own, other) {
+		program = onPath
+	}
+	return program, nil
+}
+
+// printWrapReport prints the report. Without --write, standard output has only the configuration.
+func (e *env) printWrapReport(r *wrapReport) {
+	if e.json {
+		e.printJSON(r)
+		return
+	}
+	p := newPage(e.out)
+	if !r.Written {
+		_, _ = e.out.Write([]byte(r.Configuration)) // recorded by the errorRecordingWriter
+		p = newPage(e.err)
+	}
+	if r.Data != "" {
+		p.row("SERVER", "READS", "WRITES", "CHANGED", "SECRETS")
+	}
+	for _, s := range r.Servers {
+		if s.Reason == "" {
+			p.row(s.Name, formatNumber(int64(len(s.Reads))), formatNumber(int64(len(s.Writes))), formatNumber(int64(s.Changed)), strings.Join(s.Secrets, ", "))
+		}
+	}
+	p.line("")
+	for _, s := range r.Servers {
+		printServerNotes(p, s)
+	}
+	if r.Data == "" {
+		p.line("No server was imported, so nothing was changed.")
+		return
+	}
+	for _, w := range r.Warnings {
+		p.line("warning: " + w)
+	}
+	p.line("")
+	p.field("ledger", r.Data)
+	p.field("user", string(r.User))
+	p.field("task", string(r.Task))
+	p.field("original", r.Original)
+	p.line("")
+	if r.Written {
+		p.line("Updated " + r.File + ". Restart your MCP client. To undo this, run: effectd unwrap " + shellQuote(r.File))
+	} else {
+		p.line(r.File + " was not changed. To replace it, run this command again with --write.")
+	}
+	if r.Invitation != "" {
+		p.line("Every write needs your approval. To register a passkey for that, open this link within an hour:")
+		p.line("  " + r.Invitation)
+	}
+	p.line("To see the waiting writes in a terminal, run: effectd pending --data " + shellQuote(r.Data))
+	p.line("A node is running in the background. To stop it, run: effectd stop --data " + shellQuote(r.Data))
+}
+
+func printServerNotes(p *page, s wrap.Report) {
+	switch {
+	case s.Reason != "" && s.Wrapped:
+		p.line(s.Name + " is still wrapped, but was not imported again: " + s.Reason)
+	case s.Reason != "":
+		p.line(s.Name + " was left as it was: " + s.Reason)
+	case len(s.Suggested) > 0:
+		p.line(s.Name + " describes these tools as read-only, but they need approval until you pass --trust-hints or list them in --read-only: " +
+			strings.Join(s.Suggested, ","))
+	}
+	for _, w := range s.Warnings {
+		p.line("warning: " + s.Name + ": " + w)
+	}
+}

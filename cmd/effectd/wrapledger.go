@@ -1,0 +1,254 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/background"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// The agent's task is meant to outlast ordinary use. Its owner can amend it.
+const (
+	agentTaskCalls = 1_000_000
+	agentTaskLife  = 365 * 24 * time.Hour
+	// agentTaskRenewal is the remaining life below which `effectd wrap` extends the task.
+	agentTaskRenewal = 30 * 24 * time.Hour
+)
+
+// An agentLedger is the ledger that `effectd wrap` sets up.
+type agentLedger struct {
+	e    *env
+	dir  string
+	home *home.Home // nil until the ledger exists and its node is running
+}
+
+// open starts the node of an existing ledger, and returns the ledger's contents. It keeps other runs
+// of `effectd wrap` waiting until this one ends.
+func (l *agentLedger) open() (existing wrap.Ledger, err error) {
+	h, err := home.Open(l.dir, "")
+	if errors.Is(err, home.ErrNotLedger) || errors.Is(err, home.ErrUnfinished) {
+		return existing, nil
+	}
+	if err != nil {
+		return existing, err
+	}
+	if err := background.CheckStartable(h); err != nil {
+		return existing, clierr.Hint(err, "use another --data directory, or import the servers with effectd operation import")
+	}
+	unlock, err := background.Lock(l.e.ctx, filepath.Join(l.dir, "wrap.lock"))
+	if err != nil {
+		return existing, err
+	}
+	l.e.cleanups = append(l.e.cleanups, func() error { unlock(); return nil })
+	node := background.Node{Home: h, Warn: l.e.note}
+	info, err := node.Start(l.e.ctx)
+	if err != nil {
+		return existing, err
+	}
+	if info.LocalURL == "" {
+		return existing, clierr.Hint(errors.New("the running node has no console, which approvals need"), "restart the node without --console off")
+	}
+	if text, err := home.ReadPolicy(h.PolicyFile()); err != nil || events.DigestBytes(text) != info.PolicySHA256 {
+		return existing, clierr.Hint(errors.Join(err, fmt.Errorf("%s differs from the policy in force, and this command would apply it", h.PolicyFile())),
+			"apply the file with effectd policy apply --data %s, or undo your changes", shellQuote(l.dir))
+	}
+	l.home = h
+	if existing.Records, err = wrap.Records(h); err != nil {
+		return existing, err
+	}
+	if existing.Users, err = h.Users(); err != nil {
+		return existing, err
+	}
+	return existing, errors.Join(node.KeepConsole(info), l.asOperator(func(ctx context.Context, c *client.Client) error {
+		all, err := c.Operations(ctx)
+		existing.Operations = all.Items
+		return err
+	}))
+}
+
+// create creates and opens the ledger, unless it is open.
+func (l *agentLedger) create() error {
+	if l.home != nil {
+		return nil
+	}
+	if err := atomicfile.MkdirAll(l.dir, 0o700); err != nil {
+		return err
+	}
+	if _, err := embedded.Init(l.e.ctx, embedded.InitOptions{Data: l.dir, Profile: home.ProfileService}); err != nil {
+		return err
+	}
+	// Tools take whole files as arguments, so allow the largest records.
+	settings := filepath.Join(l.dir, "effectd.yaml")
+	text, err := os.ReadFile(settings)
+	if err == nil {
+		err = atomicfile.Write(settings, bytes.Replace(text, []byte("\nlimits:\n"), []byte("\nlimits:\n  record_bytes: 256KiB\n"), 1), 0o600)
+	}
+	if err := errors.Join(err, background.ChooseConsole(l.dir)); err != nil {
+		return err
+	}
+	existing, err := l.open()
+	if err == nil && len(existing.Records) > 0 {
+		return errors.New("another effectd wrap has just changed the ledger; run this command again")
+	}
+	return err
+}
+
+// asOperator calls f as the first of the default tenant's operators whose key is in the directory.
+func (l *agentLedger) asOperator(f func(context.Context, *client.Client) error) error {
+	users, err := l.home.Users()
+	if err != nil {
+		return err
+	}
+	t := target{dataDirFlag: dataDirFlag{l.dir}}
+	for _, u := range slices.Backward(users) {
+		if _, err := l.home.KeyFile(u.Tenant, u.Principal); err == nil && u.Tenant == home.DefaultTenant && u.Role == events.RoleOperator {
+			t.As = string(events.ActorOf(u.Tenant, u.Principal))
+		}
+	}
+	return t.call(l.e, events.RoleOperator, f)
+}
+
+// run runs another command without printing anything, and decodes its JSON output into result.
+func (l *agentLedger) run(command interface{ Run(*env) error }, result any) error {
+	var out bytes.Buffer
+	quiet := *l.e
+	quiet.json, quiet.out, quiet.err = true, &out, io.Discard
+	if err := command.Run(&quiet); err != nil || result == nil {
+		return err
+	}
+	return json.Unmarshal(out.Bytes(), result)
+}
+
+func (l *agentLedger) applyFiles() error {
+	return l.run(&policyApplyCmd{policyFileFlags: policyFileFlags{dataDirFlag: dataDirFlag{l.dir}}}, nil)
+}
+
+func (l *agentLedger) addUser(name string, role events.Role) error {
+	return l.run(&userAddCmd{dataDirFlag: dataDirFlag{l.dir}, Name: name, Role: string(role), Tenant: string(home.DefaultTenant)}, nil)
+}
+
+// equipAgent gives the agent whichever of its user, token and task it lacks.
+func (l *agentLedger) equipAgent(r *wrap.Record) error {
+	_, err := lookupUser(l.home, home.DefaultTenant, r.User)
+	isNew := errors.Is(err, home.ErrUnknownUser)
+	if isNew {
+		err = l.addUser(string(r.User), events.RoleProducer)
+	}
+	if err != nil {
+		return err
+	}
+	if err := l.issueToken(r); err != nil {
+		return err
+	}
+	return l.asOperator(func(ctx context.Context, c *client.Client) error {
+		if r.Task != "" && !isNew {
+			if isUsable, err := l.renewTask(ctx, c, r); isUsable || err != nil {
+				return err
+			}
+		}
+		return l.openTask(ctx, c, r)
+	})
+}
+
+func (l *agentLedger) issueToken(r *wrap.Record) error {
+	node, err := connect.Node(l.home)
+	if err != nil {
+		return err
+	}
+	old, _ := home.ReadSecret(r.TokenFile(l.home)) // a token that cannot be read is replaced
+	if slices.ContainsFunc(node.Tokens, func(t events.Token) bool { return t.SHA256 == events.DigestBytes([]byte(old)) }) {
+		return nil
+	}
+	var issued struct {
+		Token string `json:"token"`
+	}
+	owner := tokenOwnerArgs{dataDirFlag: dataDirFlag{l.dir}, Name: string(r.User), Tenant: string(home.DefaultTenant)}
+	if err := l.run(&userTokenCmd{tokenOwnerArgs: owner}, &issued); err != nil {
+		return err
+	}
+	return atomicfile.Write(r.TokenFile(l.home), []byte(issued.Token+"\n"), 0o600)
+}
+
+// renewTask reports whether the agent can still use its task, and extends the task if it ends soon.
+// A new task has new runs, in which the ledger would not recognize a repeated step.
+func (l *agentLedger) renewTask(ctx context.Context, c *client.Client, r *wrap.Record) (isUsable bool, err error) {
+	t, err := c.TaskGet(ctx, wire.TaskGetRequest{TaskID: r.Task})
+	if err != nil {
+		return false, err
+	}
+	left := t.ExpiresAt.Time().Sub(l.e.now())
+	if t.Closed != nil || left <= 0 || !slices.Contains(t.Holders, events.ActorOf(home.DefaultTenant, r.User)) {
+		return false, nil
+	}
+	if left < agentTaskRenewal {
+		_, err = c.TaskAmend(ctx, wire.TaskAmendRequest{TaskID: r.Task, ExpiresAt: l.e.now().Add(agentTaskLife).UTC().Format(time.RFC3339)})
+	}
+	return true, err
+}
+
+func (l *agentLedger) openTask(ctx context.Context, c *client.Client, r *wrap.Record) error {
+	for n := 1; ; n++ {
+		// The expiry is absolute, so that the request never counts as a repeat of an earlier task's.
+		r.Task = events.TaskID(strings.TrimSuffix(string(r.User)+"."+strconv.Itoa(n), ".1"))
+		_, err := c.TaskOpen(ctx, wire.TaskOpenRequest{TaskID: r.Task, Budgets: events.Amounts{operation.EffectsUnit: agentTaskCalls},
+			Holders: []events.Actor{events.ActorOf(home.DefaultTenant, r.User)}, ExpiresAt: l.e.now().Add(agentTaskLife).UTC().Format(time.RFC3339Nano)})
+		if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.TaskExists {
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("open the task %s: %w", r.Task, err)
+		}
+		return r.Save(l.home)
+	}
+}
+
+// inviteApprover returns an invitation for the approver, unless some approver has a passkey.
+func (l *agentLedger) inviteApprover() (link string, err error) {
+	users, err := l.home.Users()
+	node, nodeErr := connect.Node(l.home)
+	if err := errors.Join(err, nodeErr); err != nil {
+		return "", err
+	}
+	name := ""
+	for _, u := range users {
+		switch {
+		case u.Tenant != home.DefaultTenant || u.Role != events.RoleApprover:
+		case len(node.Passkeys[events.ActorOf(u.Tenant, u.Principal)]) > 0:
+			return "", nil
+		case name == "" || u.Principal == "approver":
+			name = string(u.Principal)
+		}
+	}
+	if name == "" {
+		name = "approver"
+		if err := l.addUser(name, events.RoleApprover); err != nil {
+			return "", err
+		}
+	}
+	var invitation struct {
+		URL string `json:"url"`
+	}
+	err = l.run(&userInviteCmd{dataDirFlag: dataDirFlag{l.dir}, Name: name, Tenant: string(home.DefaultTenant)}, &invitation)
+	return invitation.URL, err
+}
