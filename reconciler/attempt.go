@@ -67,6 +67,10 @@ func (r *Reconciler) loadInput(ctx context.Context, q *runningAttempt) error {
 	}
 	q.input = operation.Input{Shredded: shredded, Payload: payload.WithReferences(b.References), Precondition: b.Precondition, Resource: b.Resource,
 		EffectID: e.FirstID(), IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: e.SentAt().Time(), Secret: q.secrets.Value}
+	// A response that was cut, or that the rules could not read, might have matched one of them.
+	if u := e.Unknown; u != nil && u.Evidence != nil && u.Evidence.Detail == (operation.Verdict{}).NoMatch() {
+		q.input.SentStatus = u.Evidence.Status
+	}
 	if !shredded && q.contract.Payload == operation.PayloadProtected && q.contract.HasResult() && r.cfg.ResultSealer != nil {
 		if q.seal, err = r.cfg.ResultSealer(ctx, e); err != nil {
 			return aggregate.NotSent(err.Error())

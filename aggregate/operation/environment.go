@@ -85,6 +85,7 @@ func cachedEnv(s varSet, format int) *cel.Env {
 	declare(varBinding, "effect_id", cel.StringType)
 	declare(varBinding, "idempotency_key", cel.StringType)
 	declare(varProviderRef, "provider_ref", cel.StringType)
+	declare(varSentStatus, "sent_status", cel.IntType)
 	declare(varResponse, "response.status", cel.IntType)
 	declare(varResponse, "response.headers", cel.MapType(cel.StringType, cel.StringType))
 	declare(varResponse, "response.json", cel.DynType)

@@ -63,6 +63,7 @@ const (
 	// varRequest provides a webhook's `request.headers`, `request.json` and `request.text`. It is
 	// available in log format 3 and later.
 	varRequest
+	varSentStatus // `sent_status` (log format 4 and later)
 )
 
 // The variables that are available in each part of a contract.

@@ -175,6 +175,10 @@ func (r *readSet) recordHints(call ast.CallExpr) {
 			note(args[0], "x1")
 			note(args[1], "x1")
 		}
+	case "duration": // as in duration(seconds + "s")
+		for _, part := range args[0].AsCall().Args() {
+			note(part, "20")
+		}
 	case "contains", "startsWith", "endsWith":
 		for _, value := range r.constantValue(args[0]) {
 			note(call.Target(), value)

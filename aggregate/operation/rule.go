@@ -49,6 +49,9 @@ func (c *compiler) parseRule(n *node, name string, l *exprCompiler, set ruleKind
 	keys, vars := c.withFormat4Keys(keys, "retry_after"), ruleVars
 	if set == ruleQuery {
 		keys, vars = append(keys, "not_found"), vars|queryVars
+		if c.format >= 4 {
+			vars |= varSentStatus
+		}
 	}
 	if set == ruleWebhook {
 		keys, vars = append(keys, "final"), contentVars|queryVars|varRequest

@@ -25,6 +25,9 @@ type Input struct {
 	// SentAt is the time at which the effect was claimed. Queries can read it as `sent_at`. If
 	// SentAt is zero, any expression that reads `sent_at` fails.
 	SentAt time.Time
+	// SentStatus is the status of the response to the send, if the rules read that response and none
+	// of them matched. Otherwise it is 0. Query rules can read it as `sent_status`.
+	SentStatus int64
 	// Shredded is set if the payload no longer exists. Only rules that do not read it can then match.
 	Shredded bool
 }
@@ -95,6 +98,8 @@ func (s *scope) ResolveName(name string) (any, bool) {
 		return s.Payload.references, s.Payload.references != nil
 	case "sent_at":
 		return s.SentAt.UTC(), !s.SentAt.IsZero()
+	case "sent_status":
+		return s.SentStatus, true
 	case "resource":
 		return s.Resource, true
 	case "effect_id":

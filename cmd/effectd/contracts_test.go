@@ -104,6 +104,72 @@ func TestContractsClassifyDocumentedResponses(t *testing.T) {
 	}
 }
 
+// Every rule that concludes no_effect or failed cites one of the sources at the top of its file, in
+// the comment above the rule or on its own lines. So does a not_found rule if it is conclusive.
+func TestContractsCiteSourcesForRefusals(t *testing.T) {
+	t.Parallel()
+	citation := regexp.MustCompile(`\[([a-z]+)[] ]`)
+	for _, name := range contractNames() {
+		text := contractText(t, name)
+		conclusions := `outcome: "?(no_effect|failed)`
+		if strings.Contains(text, "not_found_is_conclusive: true") {
+			conclusions += `|not_found: true`
+		}
+		conclusion := regexp.MustCompile(conclusions)
+		cited, inComment, rules := false, false, 0
+		for i, line := range strings.Split(text, "\n") {
+			code, comment, _ := strings.Cut(strings.TrimSpace(line), "# ")
+			isComment := code == "" || code == "#"
+			if !inComment && (isComment || strings.HasPrefix(code, "- ")) {
+				cited = false // the next rule begins
+			}
+			inComment = isComment
+			for _, source := range citation.FindAllStringSubmatch(comment, -1) {
+				if cited = true; !strings.Contains(text, "\n# ["+source[1]+"] ") {
+					t.Errorf("%s.yaml:%d: [%s] is not among the file's sources", name, i+1, source[1])
+				}
+			}
+			if conclusion.MatchString(code) {
+				if rules++; !cited {
+					t.Errorf("%s.yaml:%d: the rule cites nothing, want the source that proves its outcome", name, i+1)
+				}
+			}
+		}
+		if rules == 0 {
+			t.Errorf("%s.yaml: found no rule that concludes no_effect or failed, want at least one", name)
+		}
+		if strings.Contains(text, "[assumed]") && !strings.HasPrefix(text, "# A template") {
+			t.Errorf("%s.yaml assumes an outcome, which only a template may do", name)
+		}
+	}
+}
+
+// `doctor` names an operation that has the rules of an outdated example, even if the user has
+// renamed it, until that version is retired. The fixture is the example from version 0.3.0.
+func TestDoctorReportsOutdatedExamples(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	effectd(t, "init", "--data", dir).want(t, 0)
+	operations := filepath.Join(dir, "operations")
+	for _, name := range contractNames() {
+		writeFileInDir(t, operations, name+".yaml", contractText(t, name))
+	}
+	old, err := os.ReadFile("testdata/delete-object-0.3.0.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeFileInDir(t, operations, "purge.yaml", strings.Replace(string(old), "name: delete-object", "name: purge", 1))
+	const warning = "has rules from an outdated"
+	out := effectd(t, "doctor", "--data", dir).out
+	if strings.Count(out, warning) != 1 || !containsInOrder(out, "purge version 1", "delete-object", "operation retire", "purge 1") {
+		t.Errorf("doctor printed %s\nwant one warning, about purge", out)
+	}
+	writeFileInDir(t, dir, "retired.yaml", "retired: [{operation: purge, version: 1}]\n")
+	if out := effectd(t, "doctor", "--data", dir).out; strings.Contains(out, warning) {
+		t.Errorf("doctor printed %s\nwant no warning about a retired version", out)
+	}
+}
+
 // Each bundled contract passes the chaos test, which injects a fault at every stage of an effect,
 // provided that the service offers the guarantees that the contract declares. In the system test
 // tier, only "card-payment" is tested.

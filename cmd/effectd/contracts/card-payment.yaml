@@ -1,5 +1,8 @@
 # A template for a card payment service that supports idempotency keys. It is not based on a real
 # service, so test its guarantees with "effectd operation probe". For Stripe, start from stripe-payment.
+#
+# Sources:
+# [assumed] None. Confirm each rule with this mark in your service's documentation, or remove the rule.
 name: card-payment
 version: 1
 description: Charge a customer's card.
@@ -29,9 +32,10 @@ outcomes:
     means: completed
     provider_ref: response.json.id
     cost: {usd_cents: response.json.amount}
-  - {when: response.status == 402, outcome: failed, cost: {usd_cents: "0"}}
-  - {when: response.status == 429, outcome: no_effect, retry: true}
-  # An idempotency error means that an earlier request used the same key and may have charged the card.
+  - {when: response.status == 402, outcome: failed, cost: {usd_cents: "0"}} # The card was declined. [assumed]
+  - {when: response.status == 429, outcome: no_effect, retry: true} # The service throttles before it acts. [assumed]
+  # The service validates a request before it acts. [assumed] An idempotency error means that an
+  # earlier request used the same key and may have charged the card.
   - when: response.status in [400, 401, 403, 404] && !response.text.lowerAscii().contains("idempoten")
     outcome: no_effect
 reconcile:
@@ -50,8 +54,12 @@ reconcile:
         usd_cents: >-
           response.json.data.filter(c, c.?metadata.orValue(null) != null
           && c.metadata.?effect.orValue("") == idempotency_key && c.status == "succeeded")[0].amount
+    # A failed charge never succeeds later. [assumed]
     - when: response.status == 200 && response.json.data.exists(c, c.metadata.effect == idempotency_key && c.status == "failed")
       outcome: failed
+      provider_ref: >-
+        response.json.data.filter(c, c.?metadata.orValue(null) != null
+        && c.metadata.?effect.orValue("") == idempotency_key && c.status == "failed")[0].id
       cost: {usd_cents: "0"}
     - when: response.status == 200 && !response.text.contains(idempotency_key) && has(response.json.data)
       not_found: true

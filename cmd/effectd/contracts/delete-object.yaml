@@ -1,6 +1,9 @@
 # A template for deleting a stored object, provided that it has not changed since the producer read
 # it. The template is not based on a real service, so test its guarantees with "effectd operation
 # probe". For Amazon S3, start from s3-delete.
+#
+# Sources:
+# [assumed] None. Confirm each rule with this mark in your service's documentation, or remove the rule.
 name: delete-object
 version: 1
 description: Delete a stored object.
@@ -24,10 +27,18 @@ secrets: [STORAGE_KEY]
 precondition: {header: If-Match, from: precondition.etag, required: true}
 outcomes:
   - {when: response.status == 204, outcome: succeeded, means: completed}
-  - {when: response.status == 429, outcome: no_effect, retry: true}
-  # 404 is omitted because a proxy that retries the request would get a 404 after its first attempt deleted
-  # the object. If your store is behind such a proxy and returns 412 for a missing object, remove 412 too.
-  - {when: "response.status in [400, 401, 403, 412]", outcome: no_effect}
+  # A proxy can repeat a DELETE, and a refusal of the repeat proves nothing. The next two rules therefore
+  # apply only if the store responds directly. Replace "your-store" with the Server header that it sends.
+  #
+  # The store throttles before it acts. [assumed]
+  - when: response.status == 429 && response.headers.?server.orValue("your-store") == "your-store" && !has(response.headers.via)
+    outcome: no_effect
+    retry: true
+  # The ETag does not match. [assumed]
+  - when: response.status == 412 && response.headers.?server.orValue("your-store") == "your-store" && !has(response.headers.via)
+    outcome: no_effect
+  # The store validates a request before it acts. [assumed] 404 is omitted because any repeat would return it.
+  - {when: "response.status in [400, 401, 403]", outcome: no_effect}
 reconcile:
   query:
     method: HEAD

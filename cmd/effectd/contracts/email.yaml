@@ -1,5 +1,8 @@
 # A template for a mail service that supports idempotency keys. It is not based on a real service,
 # so test its guarantees with "effectd operation probe". For Resend, start from resend-email.
+#
+# Sources:
+# [assumed] None. Confirm each rule with this mark in your service's documentation, or remove the rule.
 name: email
 version: 1
 description: Send an e-mail.
@@ -27,8 +30,9 @@ secrets: [MAIL_KEY]
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
 outcomes:
   - {when: response.status == 200, outcome: succeeded, means: accepted, provider_ref: response.json.id}
-  - {when: response.status == 429, outcome: no_effect, retry: true}
-  # An idempotency error means that an earlier request used the same key and may have sent the message.
+  - {when: response.status == 429, outcome: no_effect, retry: true} # The service throttles before it acts. [assumed]
+  # The service validates a request before it acts. [assumed] An idempotency error means that an
+  # earlier request used the same key and may have sent the message.
   - when: response.status in [400, 401, 403, 404, 422] && !response.text.lowerAscii().contains("idempoten")
     outcome: no_effect
 reconcile: {resubmit_same_key: true}

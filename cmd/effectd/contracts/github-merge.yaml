@@ -3,7 +3,8 @@
 #
 # Sources:
 # [merge]  https://docs.github.com/rest/pulls/pulls#merge-a-pull-request
-# [client] https://github.com/google/go-github: pulls.go, git_commits.go, and github.go for rate limits
+# [errors] https://github.com/github/docs at 57528e22, troubleshooting-the-rest-api.md
+# [client] https://github.com/google/go-github: pulls.go and git_commits.go
 name: github-merge
 version: 1
 description: Merge a pull request on GitHub.
@@ -38,15 +39,25 @@ outcomes:
     outcome: succeeded
     means: completed
     provider_ref: response.json.sha
-  # The request hit a primary or secondary rate limit. [client]
+  # A proxy can repeat a PUT, and a refusal of the repeat proves nothing. These two rules therefore
+  # accept a refusal only if no proxy has named itself in the Server or Via header.
+  #
+  # The request exceeded a primary or secondary rate limit. [errors "Rate limit errors"]
   - when: >-
-      response.status == 429
-      || response.status == 403 && (response.headers[?"x-ratelimit-remaining"].orValue("") == "0" || "retry-after" in response.headers)
+      response.headers.?server.orValue("github.com") in ["github.com", "GitHub.com"] && !has(response.headers.via)
+      && (response.status == 429 || response.status == 403 && (response.headers[?"x-ratelimit-remaining"].orValue("") == "0"
+      || "retry-after" in response.headers || response.text.contains("secondary rate limit")))
     outcome: no_effect
     retry: true
-  # 409 means that the head does not match, and 405 that the merge cannot be performed. [merge] If your
-  # server is behind a proxy that retries PUT requests, remove 405, because a repeated merge also returns it.
-  - when: response.status in [401, 403, 404, 405, 409, 422] && !response.json.message.lowerAscii().contains("already")
+    retry_after: >-
+      "retry-after" in response.headers ? dyn(duration(response.headers["retry-after"] + "s"))
+      : response.headers[?"x-ratelimit-remaining"].orValue("") == "0" && "x-ratelimit-reset" in response.headers
+      ? dyn(timestamp(int(response.headers["x-ratelimit-reset"]))) : dyn(duration("1m"))
+  # 405 means that the merge cannot be performed, and 409 that the head does not match. [merge] The
+  # other statuses reject the credentials or the request. [errors]
+  - when: >-
+      response.headers.?server.orValue("github.com") in ["github.com", "GitHub.com"] && !has(response.headers.via)
+      && response.status in [400, 401, 403, 404, 405, 409, 422] && !response.json.message.lowerAscii().contains("already")
     outcome: no_effect
     result: '{"message": response.json.message}'
 reconcile:

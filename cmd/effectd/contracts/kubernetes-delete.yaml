@@ -2,13 +2,18 @@
 # "…"}', optionally with "resource_version". Replace the server address in both URLs. To delete
 # another kind of object, also replace "api/v1" and "pods".
 #
-# Call the API server directly, because a proxy that retries requests can get Conflict after its
-# first attempt succeeded. Put the cluster's CA certificate in KUBE_CA. To use a client certificate,
-# remove both Authorization headers and set tls: {ca: KUBE_CA, cert: KUBE_CERT, key: KUBE_KEY}.
+# Put the cluster's CA certificate in KUBE_CA. To use a client certificate, remove both Authorization
+# headers and set tls: {ca: KUBE_CA, cert: KUBE_CERT, key: KUBE_KEY}.
+#
+# A proxy can repeat a DELETE, and a refusal of the repeat proves nothing. The API server sends neither
+# a Server nor a Via header, so the rules accept a refusal only if both are absent.
 #
 # Sources:
-# [types]  https://github.com/kubernetes/apimachinery, pkg/apis/meta/v1/types.go
-# [server] kube-apiserver --help, version 1.34
+# [types]   https://github.com/kubernetes/apimachinery, pkg/apis/meta/v1/types.go
+# [server]  kube-apiserver --help, version 1.34
+# [store]   k8s.io/apiserver v0.34.3, pkg/registry/generic/registry/store.go
+# [rest]    The same module, pkg/registry/rest/delete.go
+# [filters] The same module, pkg/endpoints/filters and pkg/server/filters
 name: kubernetes-delete
 version: 1
 description: Delete a Kubernetes pod.
@@ -47,29 +52,50 @@ outcomes:
     outcome: succeeded
     means: accepted
     provider_ref: precondition.uid
-  - {when: response.status == 429, outcome: no_effect, retry: true} # This status is always safe to retry. [types]
-  # Conflict means that a precondition was not met. [types] NotFound is omitted because any repeated
-  # request would return it. Add it if you are sure that requests do not pass through a proxy.
+  # The server throttles a request before it reaches the store. [filters tooManyRequests]
   - when: >-
-      response.json.kind == "Status" && response.json.status == "Failure"
-      && response.json.reason in ["Conflict", "Unauthorized", "Forbidden", "BadRequest", "Invalid"]
+      response.status == 429 && !response.text.contains("admission webhook")
+      && !has(response.headers.server) && !has(response.headers.via)
     outcome: no_effect
-    result: '{"reason": response.json.reason, "message": response.json.?message.orValue("")}'
+    retry: true
+  # The server marks the pod [store 1175], and then checks the preconditions and runs admission again
+  # [store 1207]. Only the message shows that an error came earlier: from authentication or authorization
+  # [filters Unauthorized, WithAuthorization], or from the first check of the preconditions [rest 86, 89].
+  # NotFound is omitted because any repeated request would return it.
+  - when: >-
+      !has(response.headers.server) && !has(response.headers.via) && response.json.kind == "Status"
+      && (response.status == 401 && response.json.message == "Unauthorized"
+      || response.status == 403 && response.json.message.matches('^[^ ]+ "[^"]*" is forbidden: User ".*" cannot delete resource ')
+      || response.status == 409 && response.json.message.matches(
+      '^Operation cannot be fulfilled on [^ ]+ "[^"]*": the (UID|ResourceVersion) in the precondition '))
+    outcome: no_effect
+    result: '{"reason": response.json.reason, "message": response.json.message}'
 reconcile:
   query:
     url: https://kubernetes.default.svc/api/v1/namespaces/${payload.namespace}/pods/${payload.name}
     headers: {Authorization: "Bearer ${secret.KUBE_TOKEN}"}
   rules:
-    # The deletion that the server accepted has finished. This rule requires a provider_ref: if
-    # there is none, the response was lost, and another client may have deleted the object.
+    # The pod is gone, and either the server accepted the deletion, or the request passed the first check
+    # and then found that the pod had been replaced. [store 1207] If the response was lost, a missing pod
+    # proves nothing, because another client may have deleted it.
     - when: >-
-        provider_ref != "" && (response.status == 200 && response.json.metadata.uid != provider_ref
+        (provider_ref != "" || sent_status == 409 && !has(precondition.resource_version)
+        && !has(response.headers.server) && !has(response.headers.via))
+        && (response.status == 200 && response.json.metadata.uid != precondition.uid
         || response.status == 404 && response.json.reason == "NotFound" && response.json.details.name == payload.name)
       outcome: succeeded
       means: completed
-    - when: response.status == 200 && response.json.metadata.uid == provider_ref
+    # The deletion is in progress. A pod that was marked during the request, and that waits for neither a
+    # grace period nor a finalizer, remains only if admission refused the second check. [store 1116, 1207]
+    - when: >-
+        response.status == 200 && (response.json.metadata.uid == provider_ref
+        || response.json.metadata.uid == precondition.uid && sent_status >= 400
+        && response.json.metadata.deletionGracePeriodSeconds == 0 && !has(response.json.metadata.finalizers)
+        && timestamp(response.json.metadata.deletionTimestamp) > sent_at - duration("1s")
+        && timestamp(response.json.metadata.deletionTimestamp) < sent_at + duration("70s"))
       outcome: succeeded
       means: accepted
+      provider_ref: precondition.uid
     # A uid never changes, and a deletionTimestamp is never removed. [types]
     - when: response.status == 200 && response.json.metadata.uid == precondition.uid && !has(response.json.metadata.deletionTimestamp)
       not_found: true

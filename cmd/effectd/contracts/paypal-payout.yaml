@@ -2,8 +2,12 @@
 # api-m.paypal.com. The cost does not include PayPal's fee.
 #
 # Sources:
-# [api]    https://github.com/paypal/paypal-rest-api-specifications, openapi/payments_payouts_batch_v1.json
-# [limits] https://developer.paypal.com/api/rate-limiting
+# [api]     https://github.com/paypal/paypal-rest-api-specifications, openapi/payments_payouts_batch_v1.json 1.9
+# [http]    https://developer.paypal.com/api/rest/responses
+# [batches] https://developer.paypal.com/api/payments.payouts-batch/v1/definitions/batch_enum
+# [items]   https://docs.paypal.ai/growth/payouts/manage-payouts/track-payout-item-status
+# [errors]  https://docs.paypal.ai/growth/payouts/manage-payouts/reports-transaction-logs
+# [expiry]  https://developer.paypal.com/payouts/use-payouts/handle-unclaimed-payouts
 name: paypal-payout
 version: 1
 description: Send money to a PayPal account.
@@ -38,12 +42,13 @@ secrets: [PAYPAL_CLIENT_SECRET]
 # PayPal pays at most once per sender_batch_id within 30 days, and rejects any reuse of the ID. [api]
 idempotency: {header: PayPal-Request-Id, format: "${uuid4}", scope: account, retention: 720h, concurrent: true, mismatch: rejected}
 outcomes:
-  # When PayPal responds, it has only checked the syntax of the request. [api]
-  - when: response.status == 201 && response.json.batch_header.batch_status in ["PENDING", "PROCESSING", "SUCCESS"]
+  # When PayPal responds, it has only checked the syntax of the request. [api] It answers a repeat with 200. [http]
+  - when: response.status in [200, 201] && response.json.batch_header.batch_status in ["PENDING", "PROCESSING", "SUCCESS"]
     outcome: succeeded
     means: accepted
     provider_ref: response.json.batch_header.payout_batch_id
-  - when: response.status == 201 && response.json.batch_header.batch_status in ["DENIED", "CANCELED"]
+  # The batch was not processed. [batches]
+  - when: response.status in [200, 201] && response.json.batch_header.batch_status in ["DENIED", "CANCELED"]
     outcome: failed
     provider_ref: response.json.batch_header.payout_batch_id
     cost: {usd_cents: "0"}
@@ -55,8 +60,8 @@ outcomes:
     outcome: succeeded
     means: accepted
     provider_ref: response.text.split("/v1/payments/payouts/")[1].split('"')[0]
-  - {when: response.status == 429, outcome: no_effect, retry: true} # PayPal rejected the request. [limits]
-  # The request is invalid or unauthorized. [api] An error that may indicate a duplicate proves nothing.
+  - {when: response.status == 429, outcome: no_effect, retry: true} # PayPal blocked the request. [errors]
+  # The request is invalid or unauthorized. [api] [http] An error that may indicate a duplicate proves nothing.
   - when: >-
       response.status in [400, 401, 403, 422] && has(response.json.name)
       && !response.text.lowerAscii().matches("sender_batch_id|duplicate|already|/v1/payments/payouts/")
@@ -73,15 +78,23 @@ reconcile:
       outcome: succeeded
       means: completed
       provider_ref: response.json.batch_header.payout_batch_id
+    # PayPal did not deduct the money, or has returned it. [batches] [items]
     - when: >-
         response.status == 200 && response.json.batch_header.sender_batch_header.sender_batch_id == idempotency_key
         && (response.json.batch_header.batch_status in ["DENIED", "CANCELED"]
-        || response.json.items[0].transaction_status in ["FAILED", "RETURNED", "REFUNDED", "REVERSED"])
+        || response.json.items[0].transaction_status in ["FAILED", "DENIED", "RETURNED", "REFUNDED", "REVERSED"])
       outcome: failed
       cost: {usd_cents: "0"}
+    # PayPal blocked the payout. [items] The sources do not say where the money is, so the cost stays
+    # charged. Run "effectd correct" when it is back in your account.
+    - when: >-
+        response.status == 200 && response.json.batch_header.sender_batch_header.sender_batch_id == idempotency_key
+        && response.json.items[0].transaction_status == "BLOCKED"
+      outcome: failed
+      result: '{"transaction_status": "BLOCKED"}'
     - when: response.status == 200 && response.json.batch_header.sender_batch_header.sender_batch_id == idempotency_key
       outcome: succeeded
       means: accepted
       provider_ref: response.json.batch_header.payout_batch_id
   resubmit_same_key: true # A request with the same sender_batch_id is safe to repeat. [api]
-  auto_for: 720h
+  auto_for: 1080h # PayPal returns an unclaimed payout after 30 days, so poll for 45. [expiry]

@@ -1,5 +1,8 @@
 # A template for refunding a charge made with card-payment on this ledger. It is not based on a real
 # service, so test its guarantees with "effectd operation probe". For Stripe, start from stripe-refund.
+#
+# Sources:
+# [assumed] None. Confirm each rule with this mark in your service's documentation, or remove the rule.
 name: refund
 version: 1
 description: Give a customer money back.
@@ -37,9 +40,14 @@ outcomes:
     outcome: succeeded
     means: accepted
     provider_ref: response.json.id
-  - {when: 'response.status == 200 && response.json.status == "failed"', outcome: failed, cost: {usd_cents: "0"}}
-  - {when: response.status == 429, outcome: no_effect, retry: true}
-  # An idempotency error means that an earlier request used the same key and may have refunded the charge.
+  # A failed refund never succeeds later. [assumed]
+  - when: response.status == 200 && response.json.status == "failed"
+    outcome: failed
+    provider_ref: response.json.id
+    cost: {usd_cents: "0"}
+  - {when: response.status == 429, outcome: no_effect, retry: true} # The service throttles before it acts. [assumed]
+  # The service validates a request before it acts. [assumed] An idempotency error means that an
+  # earlier request used the same key and may have refunded the charge.
   - when: response.status in [400, 401, 403, 404] && !response.text.lowerAscii().contains("idempoten")
     outcome: no_effect
 reconcile:
@@ -56,8 +64,12 @@ reconcile:
       provider_ref: >-
         response.json.data.filter(r, r.?metadata.orValue(null) != null
         && r.metadata.?effect.orValue("") == idempotency_key && r.status in ["succeeded", "pending"])[0].id
+    # A failed refund never succeeds later. [assumed]
     - when: response.status == 200 && response.json.data.exists(r, r.metadata.effect == idempotency_key && r.status == "failed")
       outcome: failed
+      provider_ref: >-
+        response.json.data.filter(r, r.?metadata.orValue(null) != null
+        && r.metadata.?effect.orValue("") == idempotency_key && r.status == "failed")[0].id
       cost: {usd_cents: "0"}
     - when: response.status == 200 && !response.text.contains(idempotency_key) && has(response.json.data)
       not_found: true

@@ -2,11 +2,12 @@
 # The reconciliation query requires an API key with full access.
 #
 # Sources:
-# [api]         https://github.com/resend/resend-openapi, resend.json
+# [api]         https://github.com/resend/resend-openapi, version 1.5.0
 # [idempotency] https://resend.com/docs/dashboard/emails/idempotency-keys
-# [errors]      https://github.com/resend/resend-skills, skills/resend/references/sending/best-practices.md
+# [errors]      https://github.com/resend/resend-skills at 044372f, skills/resend/references/sending/best-practices.md
 # [guide]       The same repository, skills/resend/SKILL.md
-# [sdk]         https://github.com/resend/resend-node, the webhook types and webhooks.verify
+# [events]      The same repository, skills/resend/references/webhooks.md
+# [sdk]         https://github.com/resend/resend-node, the error codes, the webhook types and webhooks.verify
 name: resend-email
 version: 1
 description: Send an email through Resend.
@@ -38,8 +39,9 @@ secrets: [RESEND_KEY, RESEND_WEBHOOK_SECRET]
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
 outcomes:
   - {when: response.status == 200, outcome: succeeded, means: accepted, provider_ref: response.json.id} # [api]
-  - {when: response.status == 429, outcome: no_effect, retry: true} # [errors]
-  - {when: "response.status in [400, 401, 403, 422]", outcome: no_effect} # [errors]
+  - {when: response.status == 429, outcome: no_effect, retry: true} # The request is safe to retry. [errors 135, 172]
+  # Resend rejected the parameters, the API key, the domain or the URL. [errors 128-134] [sdk]
+  - {when: "response.status in [400, 401, 403, 404, 405, 422]", outcome: no_effect}
 reconcile:
   # An email can only be looked up by its Resend ID. [api] If the response was lost, use resubmit_same_key.
   query:
@@ -52,6 +54,7 @@ reconcile:
         && response.json.last_event in ["delivered", "opened", "clicked", "complained"]
       outcome: succeeded
       means: completed
+    # Resend has stopped trying to deliver the email. [events] [guide 262]
     - when: >-
         response.status == 200 && response.json.id == provider_ref
         && response.json.last_event in ["bounced", "failed", "canceled", "suppressed"]
@@ -69,6 +72,7 @@ webhook:
   provider_ref: request.json.data.email_id
   rules:
     - {when: 'request.json.type == "email.delivered"', outcome: succeeded, means: completed}
+    # Resend has stopped trying to deliver the email. [events] [guide 262]
     - when: request.json.type in ["email.bounced", "email.failed", "email.suppressed"]
       outcome: failed
       final: true

@@ -7,7 +7,9 @@
 #
 # Sources:
 # [deletes] https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-deletes.html
-# [guide]   Amazon S3 User Guide (https://github.com/awsdocs/amazon-s3-userguide): RESTAuthentication
+# [guide]   Amazon S3 User Guide (https://github.com/awsdocs/amazon-s3-userguide): DeleteMarker, RESTAuthentication
+# [sdk]     github.com/aws/aws-sdk-go-v2/service/s3 v1.119.2: DeleteObjectInput.IfMatch, and the error codes in types.Error
+# [minio]   https://github.com/minio/minio at RELEASE.2025-01-20T14-49-07Z, cmd/object-handlers.go and handler-api.go
 name: s3-delete
 version: 1
 description: Delete an object from S3.
@@ -34,14 +36,26 @@ secrets: [S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY]
 precondition: {header: If-Match, from: precondition.etag, required: true} # [deletes]
 outcomes:
   - {when: response.status == 204, outcome: succeeded, means: completed} # [deletes]
-  # The ETag does not match. [deletes] A proxy that retries the request can get 412 or 404 after its first
-  # attempt deleted the object, so this rule applies only if the response comes directly from the store.
-  - when: response.status == 412 && response.headers.server in ["AmazonS3", "MinIO"]
+  # A proxy can repeat a DELETE, and a refusal of the repeat proves nothing. The next two rules therefore
+  # apply only if the store responds directly. nginx replaces the Server header.
+  #
+  # The ETag does not match. [deletes] [sdk]
+  - when: response.status == 412 && response.headers.server in ["AmazonS3", "MinIO"] && !has(response.headers.via)
     outcome: no_effect
-  # The store reports these errors before it deletes anything, and repeating a request cannot cause them.
+  # The credentials have expired [sdk], or the store throttled the request [minio maxClients].
   - when: >-
-      response.status in [400, 403, 404] && response.xml.Error.Code in ["AccessDenied", "InvalidAccessKeyId",
-      "SignatureDoesNotMatch", "RequestTimeTooSkewed", "AuthorizationHeaderMalformed", "NoSuchBucket"]
+      response.status in [400, 429] && response.xml.Error.Code in ["ExpiredToken", "TokenRefreshRequired", "TooManyRequests"]
+      && response.headers.server in ["AmazonS3", "MinIO"] && !has(response.headers.via)
+    outcome: no_effect
+    retry: true
+    result: '{"code": response.xml.Error.Code}'
+  # These errors reject the credentials or the address [sdk], which the store checks before it deletes
+  # [minio 2537, 2626]. Repeating a request cannot cause them.
+  - when: >-
+      response.status in [301, 307, 400, 403, 404] && response.xml.Error.Code in ["AccessDenied", "AllAccessDisabled",
+      "InvalidAccessKeyId", "InvalidSecurity", "InvalidToken", "SignatureDoesNotMatch", "RequestTimeTooSkewed",
+      "AuthorizationHeaderMalformed", "NotSignedUp", "NoSuchBucket", "InvalidBucketName", "KeyTooLongError",
+      "PermanentRedirect", "TemporaryRedirect"]
     outcome: no_effect
     result: '{"code": response.xml.Error.Code}'
 reconcile:
@@ -52,6 +66,7 @@ reconcile:
   # proves nothing either, because the same bytes may have been stored again. For a versioned bucket,
   # add "version_id" to the precondition. If that version is still current, nothing was deleted.
   rules:
+    # A deletion would have made a delete marker the current version. [guide DeleteMarker]
     - when: >-
         response.status == 200 && precondition.?version_id.orValue("null") != "null"
         && response.headers["x-amz-version-id"] == precondition.version_id

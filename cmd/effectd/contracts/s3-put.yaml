@@ -4,6 +4,8 @@
 # Sources:
 # [writes] https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html
 # [guide]  Amazon S3 User Guide (https://github.com/awsdocs/amazon-s3-userguide): UsingMetadata, RESTAuthentication
+# [sdk]    github.com/aws/aws-sdk-go-v2/service/s3 v1.119.2: PutObjectInput.IfNoneMatch, and the error codes in types.Error
+# [minio]  https://github.com/minio/minio at RELEASE.2025-01-20T14-49-07Z, cmd/object-handlers.go and handler-api.go
 name: s3-put
 version: 1
 description: Store a new object in S3.
@@ -38,14 +40,28 @@ outcomes:
     outcome: succeeded
     means: completed
     provider_ref: response.headers.etag
-  # The key already exists. [writes] A proxy that retries the request also gets 412 if its first attempt created
-  # the object, so this rule applies only if the store responds directly. nginx replaces the Server header.
-  - when: response.status == 412 && response.headers.server in ["AmazonS3", "MinIO"]
+  # A proxy can repeat a PUT, and a refusal of the repeat proves nothing. The next two rules therefore apply
+  # only if the store responds directly. nginx replaces the Server header.
+  #
+  # The key already exists. [writes] [minio 1982]
+  - when: response.status == 412 && response.headers.server in ["AmazonS3", "MinIO"] && !has(response.headers.via)
     outcome: no_effect
-  # The store reports these errors before it writes anything, and repeating a request cannot cause them.
+  # The credentials have expired, or the upload lost against another write and should be retried [sdk], or the
+  # bucket is full [minio 1884], or the store throttled the request [minio maxClients].
   - when: >-
-      response.status in [400, 403, 404] && response.xml.Error.Code in ["AccessDenied", "InvalidAccessKeyId",
-      "SignatureDoesNotMatch", "RequestTimeTooSkewed", "AuthorizationHeaderMalformed", "NoSuchBucket"]
+      response.status in [400, 409, 429] && response.xml.Error.Code in ["ExpiredToken", "TokenRefreshRequired",
+      "ConditionalRequestConflict", "XMinioAdminBucketQuotaExceeded", "TooManyRequests"]
+      && response.headers.server in ["AmazonS3", "MinIO"] && !has(response.headers.via)
+    outcome: no_effect
+    retry: true
+    result: '{"code": response.xml.Error.Code}'
+  # These errors reject the credentials or the address [sdk], which the store checks before it writes
+  # [minio 1813-1869, 2066]. Repeating a request cannot cause them.
+  - when: >-
+      response.status in [301, 307, 400, 403, 404] && response.xml.Error.Code in ["AccessDenied", "AllAccessDisabled",
+      "InvalidAccessKeyId", "InvalidSecurity", "InvalidToken", "SignatureDoesNotMatch", "RequestTimeTooSkewed",
+      "AuthorizationHeaderMalformed", "NotSignedUp", "NoSuchBucket", "InvalidBucketName", "KeyTooLongError",
+      "PermanentRedirect", "TemporaryRedirect", "EntityTooLarge"]
     outcome: no_effect
     result: '{"code": response.xml.Error.Code}'
 reconcile:

@@ -4,6 +4,8 @@
 # [api]         Stripe's OpenAPI document, version 2026-08-26.dahlia, /v1/payment_intents
 # [idempotency] https://docs.stripe.com/api/idempotent_requests
 # [errors]      https://docs.stripe.com/error-low-level
+# [statuses]    https://docs.stripe.com/api/errors
+# [limits]      https://docs.stripe.com/rate-limits
 name: stripe-payment
 version: 1
 description: Charge a customer's saved card through Stripe.
@@ -48,22 +50,34 @@ outcomes:
     outcome: succeeded
     means: accepted
     provider_ref: response.json.id
+  # A PaymentIntent has one of these statuses after its payment has failed. [api /confirm]
   - when: response.status == 200 && response.json.status in ["requires_payment_method", "canceled"]
     outcome: failed
     provider_ref: response.json.id
     cost: {usd_cents: "0"}
-  # The card was declined. [api] [errors]
-  - when: response.status == 402 && response.json.error.type == "card_error"
+  # The card was declined. [statuses card_error] The PaymentIntent remains, so that you can cancel it, or let
+  # the customer finish it after authentication_required. Its webhook then contradicts this outcome.
+  - when: >-
+      response.status == 402 && response.json.error.type == "card_error"
+      && !response.json.error.payment_intent.?status.orValue("").matches("succeeded|processing|requires_capture")
+    outcome: failed
+    provider_ref: response.json.error.payment_intent.id
+    cost: {usd_cents: "0"}
+    result: '{"code": response.json.error.?code.orValue(null), "decline_code": response.json.error.?decline_code.orValue(null)}'
+  # The card was declined, and the error names no PaymentIntent. [statuses card_error]
+  - when: response.status == 402 && response.json.error.type == "card_error" && !has(response.json.error.payment_intent)
     outcome: failed
     cost: {usd_cents: "0"}
     result: '{"code": response.json.error.?code.orValue(null), "decline_code": response.json.error.?decline_code.orValue(null)}'
   # Stripe applies rate limits before it checks idempotency, so a retry with the same key can succeed. [errors]
+  # It does not process a request that timed out on a lock either. [limits "Object lock timeouts"]
   - when: response.status == 429 && has(response.json.error.type) && !has(response.json.error.payment_intent)
     outcome: no_effect
     retry: true
-  # The request is invalid. idempotency_error is excluded because an earlier request used that key. [errors]
+  # The request failed without creating a PaymentIntent. [statuses] idempotency_error is excluded
+  # because an earlier request used that key. [errors]
   - when: >-
-      response.status in [400, 401, 403, 404] && response.json.error.type == "invalid_request_error"
+      response.status in [400, 401, 402, 403, 404] && response.json.error.type == "invalid_request_error"
       && !has(response.json.error.payment_intent)
     outcome: no_effect
 reconcile:
@@ -111,6 +125,7 @@ webhook:
       means: completed
       provider_ref: request.json.data.object.id
       cost: {usd_cents: request.json.data.object.amount_received}
+    # A canceled PaymentIntent makes no more charges. [api /cancel]
     - when: request.json.type == "payment_intent.canceled"
       outcome: failed
       final: true

@@ -5,6 +5,8 @@
 # [api]         Stripe's OpenAPI document, version 2026-08-26.dahlia, /v1/refunds
 # [idempotency] https://docs.stripe.com/api/idempotent_requests
 # [errors]      https://docs.stripe.com/error-low-level
+# [statuses]    https://docs.stripe.com/api/errors
+# [limits]      https://docs.stripe.com/rate-limits
 # [refunds]     https://docs.stripe.com/refunds
 name: stripe-refund
 version: 1
@@ -46,16 +48,19 @@ outcomes:
     outcome: succeeded
     means: accepted
     provider_ref: response.json.id
+  # Stripe has put the amount back into your balance. [api failure_balance_transaction] [refunds]
   - when: response.status == 200 && response.json.status in ["failed", "canceled"]
     outcome: failed
     provider_ref: response.json.id
     cost: {usd_cents: "0"}
   # Stripe applies rate limits before it checks idempotency, so a retry with the same key can succeed. [errors]
+  # It does not process a request that timed out on a lock either. [limits "Object lock timeouts"]
   - when: response.status == 429 && has(response.json.error.type)
     outcome: no_effect
     retry: true
-  # The request is invalid. idempotency_error is excluded because an earlier request used that key. [errors]
-  - when: response.status in [400, 401, 403, 404] && response.json.error.type == "invalid_request_error"
+  # The request failed, for example because too little is left to refund. [api] [statuses]
+  # idempotency_error is excluded because an earlier request used that key. [errors]
+  - when: response.status in [400, 401, 402, 403, 404] && response.json.error.type == "invalid_request_error"
     outcome: no_effect
 reconcile:
   # Refunds cannot be searched by metadata, so the query lists the payment's refunds. [api]
@@ -73,10 +78,12 @@ reconcile:
       outcome: succeeded
       means: accepted
       provider_ref: response.json.data.filter(r, r.metadata != null && r.metadata.?effect.orValue("") == idempotency_key)[0].id
+    # Stripe has put the amount back into your balance. [api failure_balance_transaction] [refunds]
     - when: >-
         response.status == 200 && response.json.data.exists(r, r.metadata.effect == idempotency_key
         && r.status in ["failed", "canceled"])
       outcome: failed
+      provider_ref: response.json.data.filter(r, r.metadata != null && r.metadata.?effect.orValue("") == idempotency_key)[0].id
       cost: {usd_cents: "0"}
     - when: response.status == 200 && response.json.data.all(r, r.metadata == null || r.metadata.?effect.orValue("") != idempotency_key)
       not_found: true
@@ -84,7 +91,7 @@ reconcile:
   not_found_is_conclusive: false
   resubmit_same_key: true # Stripe replays its first response, even if it was a 500. [idempotency]
   auto: true
-  auto_for: 720h # Keep polling, because a refund can fail long after it was accepted.
+  auto_for: 1080h # A refund can fail up to 30 days after it was posted, so poll for 45. [refunds]
 # Optional: add an endpoint for /hooks/stripe-refund in Stripe, and put its signing secret into
 # secrets/STRIPE_REFUND_WEBHOOK_SECRET.
 webhook:
@@ -95,6 +102,7 @@ webhook:
       outcome: succeeded
       means: accepted
       provider_ref: request.json.data.object.id
+    # Stripe has put the amount back into your balance. [api failure_balance_transaction] [refunds]
     - when: request.json.data.object.object == "refund" && request.json.data.object.status in ["failed", "canceled"]
       outcome: failed
       final: true

@@ -3,8 +3,8 @@
 # is lost, only an operator can settle the effect.
 #
 # Sources:
-# [api]   https://github.com/twilio/twilio-oai, spec/json/twilio_api_v2010.json
-# [20429] https://www.twilio.com/docs/api/errors/20429
+# [api]    https://github.com/twilio/twilio-oai at d50069b, spec/json/twilio_api_v2010.json
+# [errors] https://www.twilio.com/docs/api/errors
 name: twilio-sms
 version: 1
 description: Send a text message.
@@ -36,14 +36,15 @@ outcomes:
     outcome: succeeded
     means: accepted
     provider_ref: response.json.sid
+  # Twilio could not send or deliver the message. [api message_enum_status]
   - when: response.status == 201 && response.json.status in ["failed", "undelivered"]
     outcome: failed
     provider_ref: response.json.sid
-  # A request that gets 429 was not processed and is safe to retry. [20429]
+  # A request that gets 429 was not processed and is safe to retry. [errors 20429]
   - when: response.status == 429
     outcome: no_effect
     retry: true
-  # This rule assumes that a client error with a Twilio error code creates no message. The sources do not confirm this.
+  # Twilio could not complete the request, because it is invalid or not authorized. [errors 400, 403, 20404]
   - when: response.status in [400, 401, 403, 404] && has(response.json.code)
     outcome: no_effect
     result: '{"code": response.json.code}'
@@ -55,6 +56,7 @@ reconcile:
     - when: response.status == 200 && response.json.sid == provider_ref && response.json.status in ["delivered", "read"]
       outcome: succeeded
       means: completed
+    # Twilio could not send or deliver the message, or it was canceled. [api message_enum_status]
     - when: response.status == 200 && response.json.sid == provider_ref && response.json.status in ["failed", "undelivered", "canceled"]
       outcome: failed
       result: '{"code": response.json.?error_code.orValue(null)}'

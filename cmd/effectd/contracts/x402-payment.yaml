@@ -4,9 +4,10 @@
 # The core protocol supports neither queries nor idempotency keys, so only an operator can settle an
 # unknown effect. To do so, look up the authorization's nonce on the blockchain.
 #
-# Sources, in https://github.com/coinbase/x402:
-# [spec]        specs/x402-specification-v2.md
-# [facilitator] typescript/packages/mechanisms/evm/src/exact/facilitator/eip3009.ts
+# Sources:
+# [spec]    https://github.com/coinbase/x402 at dd927a26, specs/x402-specification-v2.md
+# [example] The same repository, examples/typescript/facilitator/basic/index.ts
+# [evm]     The npm package @x402/evm 2.29.0, src/exact/facilitator
 name: x402-payment
 version: 1
 description: Pay for a resource with a signed authorization.
@@ -43,21 +44,47 @@ outcomes:
     outcome: succeeded
     means: completed
     provider_ref: response.json.transaction
-  # If a failed payment has a transaction hash, it was broadcast. A payment without a hash may also
-  # have been broadcast, because the facilitator drops the hash if waiting for the receipt fails.
-  # [facilitator] Therefore, only verification errors prove no_effect. [spec 9]
+  # The facilitator returns these errors only from verification, which precedes the broadcast.
+  # [evm verifyEIP3009, verifyPermit2] The last eight are the specification's names. [spec 6.1.2, 9]
+  #
+  # Do not add invalid_exact_evm_signature, _insufficient_balance, _nonce_already_used,
+  # _payload_authorization_valid_before or _valid_after, or invalid_permit2_signature. The facilitator also
+  # derives them from a failed broadcast, without a hash. [evm parseEip3009TransferError, mapSettleError]
   - when: >-
       response.status in [200, 400] && response.json.success == false && response.json.?transaction.orValue("") == ""
-      && response.json.errorReason in ["insufficient_funds", "invalid_network", "invalid_payload",
-      "invalid_payment_requirements", "invalid_scheme", "unsupported_scheme", "invalid_x402_version",
-      "invalid_exact_evm_payload_signature", "invalid_exact_evm_payload_recipient_mismatch",
-      "invalid_exact_evm_payload_authorization_valid_after", "invalid_exact_evm_payload_authorization_valid_before",
-      "invalid_exact_evm_payload_authorization_value_mismatch"]
+      && response.json.errorReason in ["invalid_payload", "unsupported_payload_type", "asset_not_deployed_contract",
+      "invalid_exact_evm_scheme", "invalid_exact_evm_network_mismatch", "invalid_exact_evm_recipient_mismatch",
+      "invalid_exact_evm_missing_eip712_domain", "invalid_exact_evm_non_canonical_signature",
+      "invalid_exact_evm_failed_to_verify_signature", "invalid_exact_evm_failed_to_parse_signature",
+      "invalid_exact_evm_authorization_value", "invalid_exact_evm_payload_authorization_value_mismatch",
+      "invalid_exact_evm_token_name_mismatch", "invalid_exact_evm_token_version_mismatch",
+      "invalid_exact_evm_eip3009_not_supported", "invalid_exact_evm_transaction_simulation_failed",
+      "eip6492_factory_not_allowed", "invalid_permit2_spender", "invalid_permit2_recipient_mismatch",
+      "permit2_deadline_expired", "permit2_not_yet_valid", "permit2_amount_mismatch", "permit2_token_mismatch",
+      "permit2_allowance_required", "permit2_simulation_failed", "permit2_insufficient_balance", "permit2_proxy_not_deployed",
+      "insufficient_funds", "invalid_network", "invalid_payment_requirements", "invalid_scheme", "unsupported_scheme",
+      "invalid_x402_version", "invalid_exact_evm_payload_signature", "invalid_exact_evm_payload_recipient_mismatch"]
     outcome: no_effect
     result: '{"errorReason": response.json.errorReason}'
-  # These rules assume that authentication and rate limiting happen before settlement. The sources do not confirm this.
+  # Verification also rejects an invalid gas sponsorship. [evm verifyPermit2]
+  - when: >-
+      response.status in [200, 400] && response.json.success == false && response.json.?transaction.orValue("") == ""
+      && response.json.errorReason in ["invalid_eip2612_extension_format", "eip2612_from_mismatch", "eip2612_asset_mismatch",
+      "eip2612_spender_not_permit2", "eip2612_deadline_expired", "invalid_erc20_approval_extension_format",
+      "erc20_approval_from_mismatch", "erc20_approval_asset_mismatch", "erc20_approval_spender_not_permit2",
+      "erc20_approval_tx_wrong_target", "erc20_approval_tx_wrong_selector", "erc20_approval_tx_wrong_spender",
+      "erc20_approval_tx_invalid_calldata", "erc20_approval_tx_signer_mismatch", "erc20_approval_tx_invalid_signature",
+      "erc20_approval_tx_parse_failed"]
+    outcome: no_effect
+    result: '{"errorReason": response.json.errorReason}'
+  # The facilitator could not deploy the payer's wallet, and returned before the transfer. [evm settleEIP3009]
+  - when: response.status in [200, 400] && response.json.errorReason == "smart_wallet_deployment_failed"
+    outcome: failed
+    cost: {usd_millionths: "0"}
+  # A facilitator answers with 200, 400 or 500, so 429 comes from a gateway in front of it. [example]
   - when: response.status == 429 && !response.text.matches("transaction|errorReason")
     outcome: no_effect
     retry: true
+  # So do 401 and 403. [example]
   - when: response.status in [401, 403] && !response.text.matches("transaction|errorReason")
     outcome: no_effect

@@ -76,6 +76,7 @@ func (doc *Doctor) Examine(ctx context.Context) []Diagnosis {
 	all = append(all, checkAuditors(h, contracts)...)
 	all = append(all, doc.checkSecrets(h, contracts)...)
 	all = append(all, checkPrograms(contracts)...)
+	all = append(all, checkOutdatedExamples(h, contracts)...)
 	running := doc.checkNode(ctx, h, contracts)
 	// A running node reports low disk space itself, so drop the duplicate diagnosis.
 	if slices.ContainsFunc(running, func(d Diagnosis) bool { return d.Check == "node" && d.Verdict == OK }) {

@@ -60,21 +60,25 @@ func TestBundledQueriesIgnoreUnrelatedRecords(t *testing.T) {
 	}
 	merged := newPageResponse(200, `{"merged": true, "merge_commit_sha": "abc1", "head": {"sha": "6dcb09b"}}`)
 	gone := newPageResponse(404, `{"kind": "Status", "reason": "NotFound", "details": {"name": "web-0"}}`)
+	marked := func(at, more string) operation.Response {
+		return newPageResponse(200, `{"metadata": {"uid": "u1", "deletionGracePeriodSeconds": 0, "deletionTimestamp": "`+at+`"`+more+`}}`)
+	}
 	type pages = []operation.Response
 
 	for i, c := range []struct {
 		contract, ref string
+		sentStatus    int64
 		pages         pages
 		want          string
 		lastURL       string // if set, the expected suffix of the last page's URL
 	}{
 		{contract: "card-payment", pages: pages{list(false, others, untagged)}, want: "not found"},
 		{contract: "card-payment", pages: pages{list(false, others, untagged, own("succeeded"))}, want: "completed own map[usd_cents:5000]"},
-		{contract: "card-payment", pages: pages{list(false, others, own("failed"))}, want: "failed map[usd_cents:0]"},
+		{contract: "card-payment", pages: pages{list(false, others, own("failed"))}, want: "failed own map[usd_cents:0]"},
 		{contract: "card-payment", pages: pages{list(false, others, own("processing"))}, want: "nothing"},
 		{contract: "refund", pages: pages{list(false, others, untagged)}, want: "not found"},
 		{contract: "refund", pages: pages{list(false, others, untagged, own("succeeded"))}, want: "accepted own"},
-		{contract: "refund", pages: pages{list(false, others, own("failed"))}, want: "failed map[usd_cents:0]"},
+		{contract: "refund", pages: pages{list(false, others, own("failed"))}, want: "failed own map[usd_cents:0]"},
 		{contract: "delete-object", pages: pages{newPageResponse(200, "", "etag", `"e1"`)}, want: "not found"},
 		{contract: "delete-object", pages: pages{newPageResponse(404, "")}, want: "nothing"},
 
@@ -87,11 +91,13 @@ func TestBundledQueriesIgnoreUnrelatedRecords(t *testing.T) {
 		{contract: "stripe-refund", pages: pages{list(false, others)}, want: "not found"},
 		{contract: "stripe-refund", pages: pages{list(true, others), list(false, own("succeeded"))},
 			want: "accepted own", lastURL: "payment_intent=pi_1&limit=100&starting_after=manual"},
-		{contract: "stripe-refund", pages: pages{list(false, others, own("failed"))}, want: "failed map[usd_cents:0]"},
+		{contract: "stripe-refund", pages: pages{list(false, others, own("failed"))}, want: "failed own map[usd_cents:0]"},
 
 		{contract: "paypal-payout", ref: "B1", pages: pages{payout("{uuid4}", "SUCCESS", "SUCCESS")}, want: "completed B1"},
 		{contract: "paypal-payout", ref: "B1", pages: pages{payout("{uuid4}", "SUCCESS", "UNCLAIMED")}, want: "accepted B1"},
 		{contract: "paypal-payout", ref: "B1", pages: pages{payout("{uuid4}", "SUCCESS", "FAILED")}, want: "failed map[usd_cents:0]"},
+		{contract: "paypal-payout", ref: "B1", pages: pages{payout("{uuid4}", "SUCCESS", "RETURNED")}, want: "failed map[usd_cents:0]"},
+		{contract: "paypal-payout", ref: "B1", pages: pages{payout("{uuid4}", "SUCCESS", "BLOCKED")}, want: "failed"},
 		{contract: "paypal-payout", ref: "B1", pages: pages{payout("other", "SUCCESS", "SUCCESS")}, want: "nothing"},
 		{contract: "twilio-sms", ref: "SM1", pages: pages{newPageResponse(200, `{"sid": "SM1", "status": "sent"}`)}, want: "accepted", lastURL: "/Messages/SM1.json"},
 		{contract: "twilio-sms", ref: "SM1", pages: pages{newPageResponse(200, `{"sid": "SM1", "status": "delivered"}`)}, want: "completed"},
@@ -118,13 +124,21 @@ func TestBundledQueriesIgnoreUnrelatedRecords(t *testing.T) {
 		{contract: "kubernetes-delete", pages: pages{newPageResponse(200, `{"metadata": {"uid": "u1", "deletionTimestamp": "2026-01-01T00:00:00Z"}}`)}, want: "nothing"},
 		{contract: "kubernetes-delete", pages: pages{newPageResponse(200, `{"metadata": {"uid": "u2"}}`)}, want: "nothing"},
 		{contract: "kubernetes-delete", pages: pages{gone}, want: "nothing"},
+		{contract: "kubernetes-delete", sentStatus: 422, pages: pages{gone}, want: "nothing"},
+		// The sample precondition has a resource version, so the conflict may have preceded the deletion.
+		{contract: "kubernetes-delete", sentStatus: 409, pages: pages{gone}, want: "nothing"},
+		{contract: "kubernetes-delete", sentStatus: 422, pages: pages{marked("2026-01-01T00:00:00Z", "")}, want: "accepted u1"},
+		{contract: "kubernetes-delete", pages: pages{marked("2026-01-01T00:00:00Z", "")}, want: "nothing"},
+		{contract: "kubernetes-delete", sentStatus: 422, pages: pages{marked("2025-12-31T23:59:59Z", "")}, want: "nothing"},
+		{contract: "kubernetes-delete", sentStatus: 422, pages: pages{marked("2026-01-01T00:02:00Z", "")}, want: "nothing"},
+		{contract: "kubernetes-delete", sentStatus: 422, pages: pages{marked("2026-01-01T00:00:00Z", `, "finalizers": ["a"]`)}, want: "nothing"},
 		{contract: "kubernetes-delete", ref: "u1", pages: pages{gone}, want: "completed"},
 		{contract: "kubernetes-delete", ref: "u1", pages: pages{newPageResponse(200, `{"metadata": {"uid": "u2"}}`)}, want: "completed"},
 		{contract: "kubernetes-delete", ref: "u1", pages: pages{newPageResponse(404, "404 page not found")}, want: "nothing"},
 	} {
 		t.Run(fmt.Sprint(c.contract, "/", i), func(t *testing.T) {
 			contract, in := loadSampleContract(t, c.contract)
-			in.ProviderRef = c.ref
+			in.ProviderRef, in.SentStatus = c.ref, c.sentStatus
 			var last operation.Call
 			f := must(contract.RunQuery(in, func(call operation.Call) (next operation.Response, _ error) {
 				if len(c.pages) == 0 {

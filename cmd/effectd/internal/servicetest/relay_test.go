@@ -1,6 +1,7 @@
 package servicetest
 
 import (
+	"cmp"
 	"crypto/tls"
 	"io"
 	"log"
@@ -100,7 +101,8 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	if request.Method == http.MethodGet || request.Method == http.MethodHead {
 		r.reads++
 	} else {
-		r.writes[request.Header.Get("Idempotency-Key")+request.Header.Get("PayPal-Request-Id")]++
+		// A request without a body may have no key, and is then counted by its path.
+		r.writes[cmp.Or(request.Header.Get("Idempotency-Key"), request.Header.Get("PayPal-Request-Id"), request.URL.Path)]++
 		fault, r.next = r.next, noLoss
 	}
 	onLoss := r.onLoss

@@ -2,11 +2,15 @@ package servicetest
 
 import (
 	"fmt"
+	"net/http"
 	"os"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/events/tiertest"
 )
@@ -46,6 +50,42 @@ func TestStripeContractsAgainstStripeMock(t *testing.T) {
 			t.Errorf("%s: want status 200 and the not_found rule: %s", operation, e.text)
 		}
 	}
+}
+
+// A lost response is reconciled even if the payment is the last of the customer's 1,000. The list
+// repeats the complete PaymentIntent from Stripe's fixtures, indented as Stripe sends it.
+func TestStripePaymentIsFoundInLongList(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	mock := apiClient{base: startStripe(t).url}
+	fixture := mock.call(t, 200, "GET", "/v1/payment_intents/pi_1", "", "Authorization", "Bearer sk_test_123")
+	var key atomic.Value
+	stripe := newRelay(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			key.Store(r.FormValue("metadata[effect]"))
+			return
+		}
+		after, _ := strconv.Atoi(strings.TrimPrefix(r.FormValue("starting_after"), "pi_"))
+		page := make([]map[string]any, 100)
+		for i := range page {
+			if err := json.Unmarshal(fixture.body, &page[i]); err != nil {
+				t.Error(err)
+			}
+			p, number := page[i], after+i+1
+			p["id"], p["status"], p["amount_received"] = fmt.Sprint("pi_", number), "succeeded", 500
+			if number == 1000 {
+				p["metadata"] = map[string]any{"effect": key.Load()}
+			} else if number%2 == 0 {
+				p["metadata"] = map[string]any{"effect": fmt.Sprint("ek_", number)}
+			}
+		}
+		json.MarshalWrite(w, map[string]any{"object": "list", "has_more": after < 900, "data": page}, jsontext.WithIndent("  "))
+	}), nil)
+	n := startNode(t, map[string]string{"STRIPE_KEY": "sk_test_4eC39HqLyjWD"},
+		editContract(t, disableAutoReconcile(readBundledContract(t, "stripe-payment")), "https://api.stripe.com", stripe.url))
+	stripe.injectFault(loseResponse)
+	lost := n.submit("stripe-payment", `{"customer":"cus_123","payment_method":"pm_card_visa","amount":500}`).wantResponseLost()
+	n.reconcile(lost).wantSummary("completed").wantRef("pi_1000")
 }
 
 // Stripe's entire OpenAPI document can be imported, and stripe-mock accepts the requests that the

@@ -1,0 +1,61 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/embedded/home"
+)
+
+// outdatedExamples lists the faulty rules that released example contracts contained. Users rename
+// and edit the examples, so a contract matches if its text contains all of the fragments, with
+// white space reduced to single spaces.
+var outdatedExamples = []struct {
+	name      string
+	fragments []string
+	fault     string
+}{
+	{"kubernetes-delete", []string{`reason in ["Conflict", "Unauthorized", "Forbidden", "BadRequest", "Invalid"] outcome: no_effect`},
+		"can record no_effect for a pod that it deleted"},
+	{"x402-settle", []string{`errorReason in ["insufficient_funds", "invalid_network",`, `"invalid_exact_evm_payload_authorization_valid_before",`},
+		"can record no_effect for a payment that was broadcast"},
+	{"github-merge", []string{`when: response.status in [401, 403, 404, 405, 409, 422] && !response.json.message`},
+		"ignores GitHub's rate limit reset, and can record no_effect for a merge that a proxy repeated"},
+	{"s3-put", []string{"If-None-Match", `response.status == 412 && response.headers.server in ["AmazonS3", "MinIO"] outcome: no_effect`},
+		"can record no_effect for an upload that a proxy repeated"},
+	{"s3-delete", []string{"method: DELETE", `response.status == 412 && response.headers.server in ["AmazonS3", "MinIO"] outcome: no_effect`},
+		"can record no_effect for a deletion that a proxy repeated"},
+	{"delete-object", []string{"method: DELETE", `{when: "response.status in [400, 401, 403, 412]", outcome: no_effect}`},
+		"can record no_effect for a deletion that a proxy repeated"},
+	{"delete-object", []string{"method: DELETE", `{when: "response.status in [400, 401, 403, 404, 412, 429]", outcome: no_effect}`},
+		"can record no_effect for a deletion that a proxy repeated"},
+	{"stripe-payment", []string{"/v1/payment_intents", `when: response.status == 402 && response.json.error.type == "card_error" outcome: failed cost:`},
+		"does not record the PaymentIntent of a declined payment"},
+	{"paypal-payout", []string{`["FAILED", "RETURNED", "REFUNDED", "REVERSED"]`, "auto_for: 720h"},
+		"stops polling before an unclaimed payout is returned"},
+}
+
+// checkOutdatedExamples warns about unretired operation versions that contain the rules of an
+// outdated example.
+func checkOutdatedExamples(h *home.Home, contracts []*operation.Contract) (found []Diagnosis) {
+	retired, _ := h.Retired() // checkVersions reports any error
+	for _, c := range contracts {
+		if slices.Contains(retired, home.Retired{Operation: c.Name, Version: c.Version}) {
+			continue
+		}
+		text := strings.Join(strings.Fields(c.Text), " ")
+		for _, old := range outdatedExamples {
+			if slices.ContainsFunc(old.fragments, func(f string) bool { return !strings.Contains(text, f) }) {
+				continue
+			}
+			found = append(found, newWarningDiagnosis("operations",
+				fmt.Sprintf("%s version %d has rules from an outdated %s example, which %s", c.Name, c.Version, old.name, old.fault),
+				// The hint omits "effectd" before init, so that this ledger's --data is not added to it.
+				fmt.Sprintf(`run "init --example %s" in a scratch directory, apply its rules as a new version, and then run: effectd operation retire %s %d`,
+					old.name, c.Name, c.Version)))
+		}
+	}
+	return found
+}

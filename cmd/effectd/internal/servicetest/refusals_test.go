@@ -1,0 +1,82 @@
+package servicetest
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+)
+
+// A proxy can repeat a PUT or a DELETE that has taken effect. A refusal that the first request can
+// have caused therefore proves no_effect only if it comes directly from the service.
+func TestRefusalsThroughProxyProveNothing(t *testing.T) {
+	t.Parallel()
+	const conflict = `{"kind": "Status", "reason": "Conflict", "message": "Operation cannot be fulfilled on Pod \"web-0\": the %s in the precondition (1) does not match"}`
+	for _, c := range []struct {
+		contract, server string
+		status           int64
+		body             string
+	}{
+		{"kubernetes-delete", "", 409, fmt.Sprintf(conflict, "UID")},
+		{"kubernetes-delete", "", 409, fmt.Sprintf(conflict, "ResourceVersion")},
+		{"kubernetes-delete", "", 429, "Too many requests, please try again later."},
+		{"github-merge", "github.com", 405, `{"message": "Pull Request is not mergeable"}`},
+		{"github-merge", "GitHub.com", 409, `{"message": "Head branch was modified."}`},
+		{"github-merge", "github.com", 403, `{"message": "You have exceeded a secondary rate limit."}`},
+		{"s3-put", "AmazonS3", 412, ""},
+		{"s3-put", "AmazonS3", 409, "<Error><Code>ConditionalRequestConflict</Code></Error>"},
+		{"s3-delete", "AmazonS3", 412, ""},
+		{"s3-delete", "MinIO", 429, "<Error><Code>TooManyRequests</Code></Error>"},
+		{"delete-object", "", 412, ""},
+		{"delete-object", "", 429, ""},
+	} {
+		contract, in := loadSampleContract(t, c.contract)
+		var direct []string
+		if c.server != "" {
+			direct = []string{"server", c.server}
+		}
+		if v, _ := contract.Classify(newPageResponse(c.status, c.body, direct...), in); v.Outcome != events.OutcomeNoEffect {
+			t.Errorf("%s: %d %s proves %q, want no_effect", c.contract, c.status, c.body, v.Outcome)
+		}
+		for _, headers := range [][]string{{"server", "nginx"}, append(direct, "via", "1.1 Caddy")} {
+			if v, ok := contract.Classify(newPageResponse(c.status, c.body, headers...), in); ok {
+				t.Errorf("%s: %d %s with %v proves %q, want nothing", c.contract, c.status, c.body, headers, v.Outcome)
+			}
+		}
+	}
+}
+
+func TestRateLimitsDelayLaterSends(t *testing.T) {
+	t.Parallel()
+	now := time.Unix(1_800_000_000, 0)
+	for _, c := range []struct {
+		contract string
+		response operation.Response
+		want     time.Duration
+	}{
+		{"github-merge", newPageResponse(403, "{}", "retry-after", "30", "x-ratelimit-remaining", "7", "x-ratelimit-reset", "1800000500"), 30 * time.Second},
+		{"github-merge", newPageResponse(403, "{}", "x-ratelimit-remaining", "0", "x-ratelimit-reset", "1800000090"), 90 * time.Second},
+		{"github-merge", newPageResponse(429, "{}", "x-ratelimit-remaining", "0", "x-ratelimit-reset", "1800000090"), 90 * time.Second},
+		{"github-merge", newPageResponse(403, `{"message": "You have exceeded a secondary rate limit."}`), time.Minute},
+		{"x402-settle", newPageResponse(429, "", "retry-after", "5"), 5 * time.Second},
+	} {
+		contract, in := loadSampleContract(t, c.contract)
+		v, _ := contract.Classify(c.response, in)
+		if got := v.RetryAfter(c.response, now); !v.Retry || got != c.want {
+			t.Errorf("%s: %d %v: retry = %t after %v, want true after %v", c.contract, c.response.Status, c.response.Headers, v.Retry, got, c.want)
+		}
+	}
+}
+
+// The PaymentIntent of a declined payment is recorded, so that it can be finished or canceled.
+func TestStripeDeclineRecordsPaymentIntent(t *testing.T) {
+	t.Parallel()
+	contract, in := loadSampleContract(t, "stripe-payment")
+	v, _ := contract.Classify(newPageResponse(402, `{"error": {"type": "card_error", "code": "authentication_required",
+		"payment_intent": {"id": "pi_7", "status": "requires_payment_method"}}}`), in)
+	if v.Outcome != events.OutcomeFailed || v.ProviderRef != "pi_7" {
+		t.Errorf("outcome = %q with reference %q, want failed with pi_7", v.Outcome, v.ProviderRef)
+	}
+}
