@@ -52,12 +52,9 @@ func TestConsoleSignsInUserWithKeyFile(t *testing.T) {
 	effectd(t, "console", "--data", other).want(t, 1).wantStderr(t, "console is disabled", "--console 127.0.0.1:8222")
 }
 
-// checkDownloadedProof downloads an effect's proof from the console, and checks that `effectd
-// verify` accepts the proof.
-func checkDownloadedProof(t *testing.T, dir, link string) {
+// followSignInLink returns a client that is signed in to the console, and the console's address.
+func followSignInLink(t *testing.T, link string) (*http.Client, string) {
 	t.Helper()
-	effectd(t, "task", "open", "press", "-b", "notes=3", "--holder", "main/producer", "--data", dir).want(t, 0)
-	x := decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "-t", "press", "-o", "note", "--run-id", "r", "--causal-id", "1", "--wait", "terminal", "--data", dir, `{"name":"a","text":"b"}`).want(t, 0))
 	at, _, _ := strings.Cut(link, "/sign-in/")
 	jar, err := cookiejar.New(nil)
 	if err != nil {
@@ -74,6 +71,16 @@ func checkDownloadedProof(t *testing.T, dir, link string) {
 		t.Fatal(err)
 	}
 	defer signed.Body.Close()
+	return browser, at
+}
+
+// checkDownloadedProof downloads an effect's proof from the console, and checks that `effectd
+// verify` accepts the proof.
+func checkDownloadedProof(t *testing.T, dir, link string) {
+	t.Helper()
+	effectd(t, "task", "open", "press", "-b", "notes=3", "--holder", "main/producer", "--data", dir).want(t, 0)
+	x := decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "-t", "press", "-o", "note", "--run-id", "r", "--causal-id", "1", "--wait", "terminal", "--data", dir, `{"name":"a","text":"b"}`).want(t, 0))
+	browser, at := followSignInLink(t, link)
 	answer, err := browser.Get(at + "/effects/" + string(x.EffectID) + "/proof")
 	if err != nil {
 		t.Fatal(err)

@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -234,6 +236,15 @@ func TestWrappedServerKeepsItsToolsAndResults(t *testing.T) {
 	t.Run("errors", func(t *testing.T) {
 		first := approved(t, "writeNote", `{"step":"bad","text":"error"}`).want(t, wire.AdviceCheckFirst, true, "no such note", "may have changed something")
 		corrected := a.callWrapped(t, "writeNote", `{"step":"corrected","text":"better"}`)
+		link := regexp.MustCompile(`http\S+/sign-in/\S+`).FindString(effectd(t, "console", "--as", "approver", "--data", dir).want(t, 0).out)
+		browser, at := followSignInLink(t, link)
+		page, err := browser.Get(at + "/approvals/sign?effect=" + string(corrected.effect.EffectID))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer page.Body.Close()
+		html, _ := io.ReadAll(page.Body)
+		toolResult{text: string(html)}.wantText(t, string(first.effect.EffectID), "earlier call of notes_write_note", "Its fields", "</html>")
 		shown := effectd(t, "approve", string(corrected.effect.EffectID), "--yes", "--data", dir).want(t, 0)
 		toolResult{text: shown.out + shown.err}.wantText(t, string(first.effect.EffectID), "earlier call", "error")
 

@@ -58,6 +58,8 @@ func TestImportMCPURL(t *testing.T) {
 	}
 	importWith().want(t, 1)
 	importWith("--secret", "ISSUES_TOKEN", "--only", "misspelled").want(t, 2)
+	importWith("--secret", "ISSUES_TOKEN", "--errors-fail", "misspelled").want(t, 2)
+	importWith("--secret", "ISSUES_TOKEN", "--errors-fail", "createIssue", "--prefix", "atomic_").want(t, 0)
 	for range 2 {
 		report := decodeJSON[importReport](t, importWith("--secret", "ISSUES_TOKEN").want(t, 0))
 		if len(report.Imported) != 1 || report.Imported[0].ReadOnly || !report.Imported[0].LooksReadOnly {
@@ -86,6 +88,11 @@ func TestImportMCPURL(t *testing.T) {
 	}
 	if status := do("ledger", "status", "--json").out; !strings.Contains(status, "input schema of createIssue") {
 		t.Error(status)
+	}
+	setTool("title")
+	failed := do("submit", "--json", "-t", "work", "-o", "atomic_create_issue", "--run-id", "r", "--step", "atomic", "--wait", "terminal", `{"title":"fail"}`)
+	if e := decodeJSON[wire.Effect](t, failed); e.Outcome != events.OutcomeFailed || e.Advice != wire.AdviceNewStep {
+		t.Errorf("with --errors-fail: outcome, advice = %q, %q, want failed, new_step", e.Outcome, e.Advice)
 	}
 	do("verify").want(t, 0)
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
@@ -36,6 +37,38 @@ func TestConcurrentCallsShareOneServer(t *testing.T) {
 	calls.Wait()
 	if starts, lists, sent := f.countJournalLines("start"), f.countJournalLines("tools/list"), f.countJournalLines("tools/call"); starts != 1 || lists != 40 || sent != 20 {
 		t.Errorf("%d starts, %d pages of tools, %d calls", starts, lists, sent)
+	}
+}
+
+// A tool list is reused only on request, and only while it is recent and unchanged (invariant P5).
+func TestToolListIsReusedWhileValid(t *testing.T) {
+	f := newFixture(t)
+	start := time.Now()
+	var elapsed atomic.Int64
+	f.Now = func() time.Time { return start.Add(time.Duration(elapsed.Load())) }
+	for i, step := range []struct {
+		tool   string
+		reuses bool
+		after  time.Duration
+		lists  int
+	}{
+		{"any", true, 0, 1},
+		{"any", true, maxToolListAge, 1},
+		{"any", true, 1, 2},
+		{"any", false, 0, 3},
+		{"change-tools", true, 0, 3},
+		{"any", true, 0, 4},
+		{"exit", true, 0, 4},
+		{"any", true, 0, 5},
+	} {
+		elapsed.Add(int64(step.after))
+		f.server.ReusesToolList = step.reuses
+		if a := f.call(step.tool); (a.Sent == Answered) != (step.tool != "exit") {
+			t.Fatalf("call %d = %+v, want an answer from a running server", i, a)
+		}
+		if got := f.countJournalLines("tools/list") / 2; got != step.lists { // each list has two pages
+			t.Fatalf("after call %d, the tools were listed %d times, want %d", i, got, step.lists)
+		}
 	}
 }
 

@@ -53,20 +53,28 @@ func (s mcpSession) toolListSizes(t *testing.T) (core, whole float64) {
 	return core, whole
 }
 
-// Each server has only one read, so its tool list is nearly as large as it can become.
+// Each server has at most one read, so its tool list is nearly as large as it can become.
 func TestWrappedOfficialServersLookUnchanged(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	files := t.TempDir()
 	writeFile(t, files, "image.png", strings.Repeat("\x89PNG\x00", 94_000))
-	servers := []struct{ name, argument, read, readArguments, write, writeArguments string }{
+	type server struct{ name, argument, read, readArguments, write, writeArguments string }
+	servers := []server{
 		{"filesystem", files, "read_media_file", fmt.Sprintf(`"path":"%s/image.png"`, files), "write_file", fmt.Sprintf(`"path":"%s/a","content":"é"`, files)},
 		{"memory", "stdio", "search_nodes", `"query":"nothing has this name"`, "open_nodes", `"names":[]`},
 		{"everything", "stdio", "get-tiny-image", "", "get-structured-content", `"location":"Chicago"`},
 	}
+	if tiertest.Pick(false, false, true) {
+		servers = append(servers, server{name: "playwright", argument: "--headless"}) // its calls would need a browser
+	}
 	n, commands := startNode(t, nil), map[string][]string{}
 	for _, s := range servers {
-		commands[s.name] = []string{must(exec.LookPath("node"))(t), installedPath(t, "mcp/node_modules/@modelcontextprotocol/server-"+s.name+"/dist/index.js"), s.argument}
+		script := "mcp/node_modules/@modelcontextprotocol/server-" + s.name + "/dist/index.js"
+		if s.name == "playwright" {
+			script = "playwright/node_modules/@playwright/mcp/cli.js"
+		}
+		commands[s.name] = []string{must(exec.LookPath("node"))(t), installedPath(t, script), s.argument}
 		source := importer.Server{Command: commands[s.name], Wrapped: s.name}
 		listing := must(importer.Inspect(t.Context(), source, nil, waitTimeout))(t)
 		source.Instructions = listing.Instructions
@@ -78,6 +86,9 @@ func TestWrappedOfficialServersLookUnchanged(t *testing.T) {
 	n.mustRun("policy", "apply")
 	for _, s := range servers {
 		calls := func(step string) string {
+			if s.read == "" {
+				return "[]"
+			}
 			return fmt.Sprintf(`[{"name":%q,"arguments":{%s}},{"name":%q,"arguments":{%s}}]`, s.read, s.readArguments, s.write, step+s.writeArguments)
 		}
 		want := runMCPSession(t, calls(""), commands[s.name]...)
@@ -91,6 +102,9 @@ func TestWrappedOfficialServersLookUnchanged(t *testing.T) {
 		}
 		if !strings.HasPrefix(got.Instructions, want.Instructions) {
 			t.Errorf("%s: instructions = %q, want the server's first", s.name, got.Instructions)
+		}
+		if s.read == "" {
+			continue
 		}
 		write := &got.Results[1]
 		write.Content = slices.Delete(write.Content, len(write.Content)-1, len(write.Content)) // effectd's block
