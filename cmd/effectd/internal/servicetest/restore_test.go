@@ -39,7 +39,11 @@ func checkRestore(t *testing.T, store apiClient) {
 	original.mustRun("archive", "enable")
 	kill := original.serve()
 	original.mustRun("task", "open", "work", "--holder", "main/producer", "--expires", "1h", "--budget", "usd_cents=1000000")
-	original.mustRun("keys", "rotate", "payloads")
+	// If the store is slow, the command stops waiting, and the node switches once the key is stored.
+	if r := original.run("keys", "rotate", "payloads"); r.code != 0 && !strings.Contains(r.stderr, "the key was rotated") {
+		t.Fatalf("keys rotate: exit code %d, want a rotation\n%s", r.code, r.stderr)
+	}
+	original.mustRun("watch", "--from", "1", "--type", "key-changed", "--count", "1")
 	paid := original.submitStep("paid", "card-payment", cardPayload, "--wait", "terminal").wantSummary("completed")
 	original.mustRun("archive", "run", "--keep", "0s") // waits for the backup
 	kill()
