@@ -29,6 +29,9 @@ var (
 type Store interface {
 	// End describes the last entry of the newest generation, in constant time.
 	End(ctx context.Context) (End, error)
+	// Digest returns the digest of an entry of the newest generation, or "" if the backup ends before
+	// that entry. It does not read the whole log.
+	Digest(ctx context.Context, seq uint64) (events.Digest, error)
 	// Log opens the log of the newest generation. The caller must close the reader.
 	Log(ctx context.Context) (*archive.Reader, error)
 	// Payloads calls `use` for each sealed payload. A payload may occur more than once.

@@ -508,3 +508,24 @@ func TestEndOfDirectory(t *testing.T) {
 		}
 	}
 }
+
+func TestDigestFindsEachEntry(t *testing.T) {
+	t.Parallel()
+	b, m, w := newBackup(t, 5)
+	for _, size := range []int{100 << 10, 1, 9000, 1} {
+		m.grow(strings.Repeat("x", size))
+	}
+	check(t, w.Write(t.Context(), 0))
+	dir, lines := t.TempDir(), slices.Insert(slices.Clone(m.log), 3, []byte("other text"))
+	check(t, os.WriteFile(filepath.Join(dir, LogFile), append(bytes.Join(lines, []byte("\n")), "\nincomplete"...), 0o600))
+	for _, location := range []string{dir, b.URL} {
+		store, err := Open(location)
+		check(t, err)
+		for seq := uint64(1); seq <= uint64(len(m.log))+1; seq++ {
+			want, _ := m.Digest(t.Context(), seq)
+			if got, err := store.Digest(t.Context(), seq); got != want || err != nil {
+				t.Errorf("digest of entry %d in %s = %q, %v, want %q", seq, location, got, err, want)
+			}
+		}
+	}
+}
