@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -24,8 +25,8 @@ var ErrArchive = errors.New("cannot read the archive")
 type Archive interface {
 	// Bodies returns the stored bytes of consecutive entries, starting at sequence number `from`.
 	// It returns at least one entry and at most `limit`. The caller ensures that `from` does not
-	// exceed newest.Last. The implementation must verify the entries against `newest`, which is the
-	// most recent `archived` event.
+	// exceed newest.Last. The implementation must verify the entries against `newest`, which is an
+	// `archived` event of the log, normally the most recent one.
 	Bodies(newest events.Archived, from uint64, limit int) ([][]byte, error)
 }
 
@@ -68,6 +69,7 @@ type purgedPrefix struct {
 type prefixCache struct {
 	known    atomic.Pointer[purgedPrefix] // nil until a purge has been observed
 	scanning sync.Mutex
+	covering atomic.Pointer[events.Archived] // the last result of findCoveringEvent
 }
 
 func (c *prefixCache) load() purgedPrefix {
@@ -221,7 +223,7 @@ func (s *Stream) readFromStreamOrArchive(ctx context.Context, from uint64, limit
 		var err error
 		switch {
 		case from < p.first:
-			return s.readArchived(p, from, limit, everything)
+			return s.readArchived(ctx, p, from, limit, everything)
 		case from == p.first && from > 1:
 			out, err = s.readFromStreamStart(ctx, p, limit, everything)
 		default:
@@ -290,11 +292,18 @@ func (s *Stream) fetchFirstFromReplicas(ctx context.Context, first uint64) (foun
 }
 
 // readArchived reads entries that have been purged from the stream.
-func (s *Stream) readArchived(p purgedPrefix, from uint64, limit int, everything bool) ([]events.Stored, error) {
+func (s *Stream) readArchived(ctx context.Context, p purgedPrefix, from uint64, limit int, everything bool) ([]events.Stored, error) {
 	if s.cfg.Archive == nil {
 		return nil, ArchiveError(fmt.Errorf("entry %d is archived in %s, but no archive is configured for this reader", from, p.newest.Dir))
 	}
 	bodies, err := s.cfg.Archive.Bodies(p.newest, from, limit)
+	// A restore keeps the entries of missing segments in the stream. The segments before them must
+	// stay readable, although the chain of manifests from the newest one is broken.
+	if errors.Is(err, fs.ErrNotExist) && p.newest.Last >= p.first {
+		if covering := s.findCoveringEvent(ctx, p); covering.Last+1 >= p.first {
+			bodies, err = s.cfg.Archive.Bodies(covering, from, limit)
+		}
+	}
 	if err != nil {
 		return nil, ArchiveError(err)
 	}
@@ -307,6 +316,27 @@ func (s *Stream) readArchived(p purgedPrefix, from uint64, limit int, everything
 		return out, nil
 	}
 	return nil, err
+}
+
+// findCoveringEvent returns the oldest `archived` event that covers the purged entries, or the zero
+// value if the stream cannot be read.
+func (s *Stream) findCoveringEvent(ctx context.Context, p purgedPrefix) events.Archived {
+	if known := s.prefix.covering.Load(); known != nil && known.Last+1 >= p.first {
+		return *known
+	}
+	for next := p.first; ; {
+		msgs, err := s.readConsecutive(ctx, next, maxScanWindow)
+		if err != nil || len(msgs) == 0 {
+			return events.Archived{}
+		}
+		for _, m := range msgs {
+			if found, ok := ArchivedIn(m.body); ok && found.Last+1 >= p.first {
+				s.prefix.covering.Store(&found)
+				return found
+			}
+		}
+		next += uint64(len(msgs))
+	}
 }
 
 // checkArchivedSlot is like [Stream.checkSlot], but for an entry whose predecessor is not in the
