@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/effectd/effectd/events"
@@ -15,6 +16,8 @@ type RecoverLedger struct {
 	// HistoryMissing reports that entries after the end of the log were lost, or may have been
 	// written by another copy of the ledger.
 	HistoryMissing bool
+	// Since is the time at which the missing history began, if that is before the end of the log.
+	Since events.Instant
 }
 
 // decide records the fingerprint of the new store, which pins the ledger to that store.
@@ -25,7 +28,7 @@ func (c RecoverLedger) decide(t *draft) *wire.Error {
 	}
 	recovered := events.LedgerRecovered{From: c.From, LastGood: h.Last, OldFingerprint: h.Fingerprint, NewFingerprint: c.Fingerprint}
 	if c.HistoryMissing && t.s.Format() >= 2 {
-		recovered.HistoryMissing, recovered.Since = true, h.Time
+		recovered.HistoryMissing, recovered.Since = true, min(cmp.Or(c.Since, h.Time), h.Time)
 	}
 	t.emit(systemSubject, recovered)
 	return nil

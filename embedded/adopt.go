@@ -61,7 +61,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if f.anchorErr != nil && !o.AcceptLoss && !isLive {
 		return r, incompleteError{f.anchorErr}
 	}
-	if o.Entries = n.extendSourceWithArchive(o.Entries); o.Entries != nil {
+	if o.Entries = f.extendSourceWithArchive(o.Entries); o.Entries != nil {
 		last, err := f.checkCopy(ctx, o)
 		if errors.Is(err, ErrIncomplete) && !errors.Is(err, ErrOutdatedAnchor) && hasAnchoredEntry(ctx, js, n, anchored) {
 			return r, ErrAlreadyRestored
@@ -93,7 +93,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if err != nil {
 		return r, err
 	}
-	if err := f.requireLossConfirmation(); err != nil {
+	if err := f.requireLossConfirmation(end); err != nil {
 		return r, err
 	}
 	if err := n.finishRecovery(ctx, end); err != nil {
@@ -104,7 +104,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 			return r, err
 		}
 	}
-	r = f.result(end)
+	r = f.result(ctx, end)
 	if gap := f.audit.State().Head().Gap; len(awaited) > 0 {
 		r.Awaits = strings.Join(awaited, ", ")
 	} else if gap != nil && !gap.Confirmed {
@@ -197,7 +197,7 @@ func (rec *recovery) checkServerLog(ctx context.Context, js jetstream.JetStream,
 	}
 	last, sha := rec.last, rec.sha256
 	if err == nil && rec.acceptLoss {
-		err = rec.node.readArchiveAfter(ctx, last, sha, func(s events.Stored) error { return rec.add(ctx, s) })
+		err = rec.readArchiveAfter(ctx, last, sha, func(s events.Stored) error { return rec.add(ctx, s) })
 	}
 	if err == nil {
 		err = rec.validate(ctx)
@@ -211,7 +211,7 @@ func (rec *recovery) checkServerLog(ctx context.Context, js jetstream.JetStream,
 	if _, err := rec.noteRestore(ctx, js, rec.log, func(*marks.Restore) {}); err != nil {
 		return err
 	}
-	err = rec.node.readArchiveAfter(ctx, last, sha, func(s events.Stored) error { return rec.appendRestoredEntry(ctx, rec.log, s) })
+	err = rec.readArchiveAfter(ctx, last, sha, func(s events.Stored) error { return rec.appendRestoredEntry(ctx, rec.log, s) })
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrPartlyRestored, err)
 	}

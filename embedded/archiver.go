@@ -174,7 +174,7 @@ func (a *archiver) runPass(ctx context.Context, due, cutoff events.Instant) erro
 	if status.FirstSeq <= head.Archived.Last {
 		err := a.awaitFeedAndBackup(ctx, head)
 		if err == nil {
-			err = a.verifyOrRewriteSegments(ctx, head.Archived, status.FirstSeq)
+			err = a.verifyBeforePurge(ctx, head.Archived, status.FirstSeq)
 		}
 		if err == nil {
 			err = a.purge(ctx, head.Archived.Last)

@@ -19,6 +19,10 @@ func (a *archiver) checkOrRepair(ctx context.Context, format int, stream eventlo
 		if err := checkArchivable(a.config, format, stream, newest); err != nil {
 			return err
 		}
+		// A restore leaves archived entries in the stream if their files are missing.
+		if err := archive.Walk(a.config.Dir, newest, stream.FirstSeq, func(*archive.Manifest) error { return nil }); err != nil {
+			return err
+		}
 		return a.segments.Recheck(newest)
 	}
 	err := check()
@@ -34,7 +38,25 @@ func (a *archiver) checkOrRepair(ctx context.Context, format int, stream eventlo
 	case forgotten > 0: // the entries before the new chain stay unreadable
 		return checkArchivable(a.config, format, stream, newest)
 	}
-	return fmt.Errorf("%w; only if it is lost for good, run: effectd ledger forget-mark archive", err)
+	return adviseIfLost(err)
+}
+
+// adviseIfLost adds the remedy to an error about a missing file of the archive.
+func adviseIfLost(err error) error {
+	if errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("%w; only if it is lost for good, run: effectd ledger forget-mark archive", err)
+	}
+	return err
+}
+
+// verifyBeforePurge verifies the recorded segments whose entries are still in the stream, except
+// for those that an operator has given up.
+func (a *archiver) verifyBeforePurge(ctx context.Context, newest events.Archived, first uint64) error {
+	err := a.verifyOrRewriteSegments(ctx, newest, first)
+	if forgotten := a.marks.archiveForgotten.Load(); errors.Is(err, os.ErrNotExist) && forgotten >= first {
+		err = a.verifyOrRewriteSegments(ctx, newest, forgotten+1)
+	}
+	return adviseIfLost(err)
 }
 
 // rebuildManifests reports whether it has rebuilt any manifest. The caller reports those that are
@@ -47,7 +69,19 @@ func (a *archiver) rebuildManifests(ctx context.Context, newest events.Archived)
 	if err != nil {
 		return false
 	}
-	rebuilt, _ := archive.RebuildManifests(a.config.Dir, newest, key, successors)
+	rebuilt, err := archive.RebuildManifests(a.config.Dir, newest, key, successors)
+	// A manifest has the recorded digest only with the key and the statements that it had.
+	keys := append(a.home.FormerHeadKeys(), key)
+	for before := -1; errors.Is(err, os.ErrNotExist) && rebuilt > before; {
+		before = rebuilt
+		for _, key := range keys {
+			for n := 0; n <= len(successors) && err != nil; n++ {
+				var more int
+				more, err = archive.RebuildManifests(a.config.Dir, newest, key, successors[:n])
+				rebuilt += more
+			}
+		}
+	}
 	if rebuilt > 0 {
 		a.logger.Warn("rebuilt lost manifests of the archive from their segments", "manifests", rebuilt)
 	}

@@ -46,6 +46,9 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 	denials := intake.NewDenials(ctx, n.js, intakeConfig(bounds, replicas), n.ledger.Instant, n.logger)
 	n.keyring = n.newKeyringKeeper()
 	n.payloads = sealed.New(n.js, sealedStoreConfig(bounds, replicas), n.keyring.loadPayloadKey, n.logger)
+	if err := n.replaceLostAnchor(ctx); err != nil {
+		return nil, err
+	}
 	var distrust error
 	if n.store, distrust, err = openStore(ctx, d, n.connections, n.js, n.ledger, n.monitor); err != nil {
 		return nil, err

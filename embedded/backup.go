@@ -237,8 +237,8 @@ func (b *backup) readMessages(ctx context.Context, name string, from uint64) (al
 }
 
 // restoreAuxStreams restores the contents of the payload and request streams from the backup, if
-// those streams were missing. A payload stream that was rolled back gets the later payloads. Payloads
-// are published immediately, whereas requests are saved to a file for the next leader to submit.
+// those streams were missing. A stream that was rolled back gets the later messages. Payloads are
+// published immediately, whereas requests are saved to a file for the next leader to submit.
 func (rec *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStream) error {
 	if rec.backupDir == "" {
 		return nil
@@ -249,11 +249,8 @@ func (rec *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStre
 	}
 	for stream, restore := range map[string]func() (int, error){
 		wire.PayloadStream: func() (int, error) { return restorePayloads(ctx, store, js) },
-		wire.RequestStream: func() (int, error) { return rec.restoreRequests(ctx, store) },
+		wire.RequestStream: func() (int, error) { return rec.restoreRequests(ctx, store, js) },
 	} {
-		if !slices.Contains(rec.recreated, stream) && stream != wire.PayloadStream {
-			continue
-		}
 		n, err := restore()
 		if err != nil {
 			return fmt.Errorf("recover %s: %w", stream, err)
@@ -291,9 +288,20 @@ func restorePayloads(ctx context.Context, store backupstore.Store, js jetstream.
 	return n, err
 }
 
-func (rec *recovery) restoreRequests(ctx context.Context, store backupstore.Store) (int, error) {
+// restoreRequests saves the backup's requests, except for those that the stream has already had.
+func (rec *recovery) restoreRequests(ctx context.Context, store backupstore.Store, js jetstream.JetStream) (int, error) {
+	stream, err := js.Stream(ctx, wire.RequestStream)
+	if err != nil {
+		return 0, err
+	}
+	had, isNew := stream.CachedInfo(), slices.Contains(rec.recreated, wire.RequestStream)
 	var waiting []archive.Message
-	err := store.Requests(ctx, func(m archive.Message) error { waiting = append(waiting, m); return nil })
+	err = store.Requests(ctx, func(m archive.Message) error {
+		if at := m.Time.Time(); isNew || at.After(had.Created) && at.After(had.State.LastTime) && m.Seq > had.State.LastSeq {
+			waiting = append(waiting, m)
+		}
+		return nil
+	})
 	if err != nil || len(waiting) == 0 {
 		return 0, err
 	}

@@ -36,7 +36,7 @@ func (b *backup) awaitNextWrite(ctx context.Context) bool {
 func (b *backup) writeGuarded(ctx context.Context) error {
 	isSuperseded, err := b.guard.beforeBackup(ctx)
 	if err == nil && isSuperseded && !objectstore.IsURL(b.dir) {
-		err = b.setAside()
+		err = b.guard.replaceBackup(b.setAside)
 	}
 	if err == nil {
 		err = b.write(ctx)

@@ -19,3 +19,11 @@ func CountDuringAssembly(ctx context.Context, opts Options, count func() int) (i
 	_, err = assembleNode(ctx, d)
 	return count(), errors.Join(err, d.release(ctx))
 }
+
+// BackUp updates the node's backup, if it has one.
+func (n *Node) BackUp(ctx context.Context) error {
+	if n.backup == nil {
+		return nil
+	}
+	return n.backup.update(ctx)
+}

@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
 )
 
@@ -30,15 +32,30 @@ func newConflictError(log string, conflicts []marks.Conflict) error {
 	return newDistrustError(first, strings.Join(reasons, "; "))
 }
 
-// adviseRecovery returns the next step for a log that conflicts with marks. The backup is this
-// node's own, and is empty if it has none.
-func (d *dataDirectory) adviseRecovery(conflicts []marks.Conflict, backup marks.Mark) string {
+// adviseRecovery returns the next step for a log that conflicts with marks. The log is nil if its
+// stream is missing. The backup is this node's own, and is empty if it has none. `others` lists
+// further marks with which recover will compare the backup.
+func (d *dataDirectory) adviseRecovery(ctx context.Context, log eventlog.Log, conflicts []marks.Conflict, backup marks.Mark, others ...marks.Mark) string {
 	var reached uint64
 	var differs, isBackupAhead bool
 	for _, c := range conflicts {
 		if c.Ahead || c.Differs {
-			reached, differs = max(reached, c.Seq), differs || c.Differs
+			reached, differs, others = max(reached, c.Seq), differs || c.Differs, append(others, c.Mark)
 			isBackupAhead = isBackupAhead || backup.Seq > 0 && c.Kind == marks.Backup && c.SHA256 == backup.SHA256
+		}
+	}
+	isMissing := func(m marks.Mark) bool {
+		if m.Seq == 0 || m.SHA256 == backup.SHA256 {
+			return false
+		}
+		sha, err := readBackupDigest(ctx, backup.Location, m.Seq)
+		return err == nil && sha != m.SHA256
+	}
+	// A log that is shorter than the backup may have diverged from it too.
+	if isBackupAhead && !differs && log != nil {
+		if last, err := log.Last(ctx); err == nil && last > 0 {
+			end, err := eventlog.Seen(ctx, log, last)
+			differs = err == nil && isMissing(marks.Mark{Seq: end.Seq, SHA256: end.SHA256})
 		}
 	}
 	isShared := d.opts.NATSURL != ""
@@ -58,7 +75,7 @@ func (d *dataDirectory) adviseRecovery(conflicts []marks.Conflict, backup marks.
 	if objectstore.IsURL(backup.Location) {
 		flags[1] = backup.Location
 	}
-	if differs || backup.Seq < reached {
+	if differs || slices.ContainsFunc(others, isMissing) {
 		flags = append(flags, "--accept-loss")
 	}
 	return stop + ", and restore the log from the backup by running: " + d.recoverCommand(flags...)

@@ -32,6 +32,8 @@ type markGuard struct {
 	problems *monitor.Problems
 	archive  *archiveMarkReader
 
+	withheldBackup ownershipCheck
+
 	compareNow chan struct{}
 	backUpNow  chan struct{}
 	// backup is the end of this node's backup when it was last read, or nil if there is none.
@@ -53,7 +55,7 @@ type markGuard struct {
 func (n *Node) newMarkGuard() (g *markGuard, err error) {
 	d := n.dir
 	g = &markGuard{dir: d, store: n.store, js: n.js, problems: &n.monitor.Problems, compareNow: make(chan struct{}, 1), backUpNow: make(chan struct{}, 1),
-		archive: &archiveMarkReader{ledger: d.home.LedgerID(), home: d.home, dir: d.config.Archive.Dir, isWithheld: d.config.IsArchiveWithheld()}}
+		archive: d.newArchiveMarkReader(), withheldBackup: ownershipCheck{entry: d.config.RestoredEntry()}}
 	if n.connections.isShared() {
 		g.peers = &marks.Peers{Conn: n.connections.ledger, Ledger: d.home.LedgerID()}
 	}
@@ -150,11 +152,12 @@ func (g *markGuard) readOwnMarks(ctx context.Context, head aggregate.Head, c *co
 	all := append(d.readFormerMarks(ctx, g.memory), g.store.anchorMark())
 	c.unread = map[marks.Kind]error{}
 	if d.config.Backup == "" {
-		return all
+		c.backup = d.readWithheldBackup(ctx, &g.withheldBackup)
+		return append(all, c.backup)
 	}
 	c.backup, c.backupErr = g.readBackup(ctx)
-	if c.backup.Seq == 0 && g.memory.Backup == d.config.Backup && !g.memory.BackupForgotten && head.Format >= 4 {
-		c.unread[marks.Backup] = d.newUnreadMarkError(c.backup, cmp.Or(c.backupErr, errors.New("it is missing or empty")))
+	if c.backup.Seq == 0 && g.memory.RequiresBackup(d.config.Backup, head) {
+		c.unread[marks.Backup] = d.newUnreadMarkError(c.backup, c.backupErr)
 	}
 	if m := g.foreign.Load(); m != nil {
 		all = append(all, *m)
@@ -176,11 +179,10 @@ func (g *markGuard) readBackup(ctx context.Context) (marks.Mark, error) {
 func (g *markGuard) readArchive(ctx context.Context, history marks.Stream, stream eventlog.Status, c *comparison) (marks.Mark, error) {
 	head := history.Known
 	end, err := g.archive.read(head, stream.FirstSeq)
-	isUsed := g.memory.ArchiveRead || head.Archived.Last >= head.Format4From.Seq && head.Archived.Last > g.memory.ArchiveForgotten
 	switch {
-	case err != nil && isUsed && head.Format >= 4:
+	case err != nil && g.memory.RequiresArchive(head):
 		c.unread[marks.Archive] = g.dir.newUnreadMarkError(end.Mark, err)
-	case err == nil && end.Location != "" && stream.Purgeable && !g.memory.ArchiveRead && head.Format >= 4:
+	case err == nil && end.Location != "" && g.archive.withheld == nil && stream.Purgeable && !g.memory.ArchiveRead && head.Format >= 4:
 		g.remember(func(next *marks.Memory) { next.ArchiveRead = true })
 	}
 	if !end.isUnverified {
@@ -197,7 +199,7 @@ func (g *markGuard) readArchive(ctx context.Context, history marks.Stream, strea
 
 func (d *dataDirectory) newUnreadMarkError(m marks.Mark, cause error) error {
 	return fmt.Errorf("%s cannot be read, so a rollback of the log could go unnoticed: %w; make it available again; "+
-		"only if it is lost for good, run: effectd ledger forget-mark %s --data %s", m, cause, m.Kind, shellWord(d.home.Dir()))
+		"only if it is lost for good, run: effectd ledger forget-mark %s --data %s", m, cmp.Or(cause, errors.New("it is missing or empty")), m.Kind, shellWord(d.home.Dir()))
 }
 
 // remember changes the memory. If it cannot be saved, the next comparison repeats the change.
@@ -251,11 +253,19 @@ func publishConflicts(ctx context.Context, js jetstream.JetStream, peers marks.P
 }
 
 // distrustOf returns the distrust that a comparison causes, with the next step, or nil.
-func (g *markGuard) distrustOf(c *comparison) error {
+func (g *markGuard) distrustOf(ctx context.Context, c *comparison) error {
 	if len(c.Conflicts) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w; %s", newConflictError("log", c.Conflicts), g.dir.adviseRecovery(c.Conflicts, c.backup))
+	return fmt.Errorf("%w; %s", newConflictError("log", c.Conflicts), g.adviseRecovery(ctx, c.Conflicts, c.backup))
+}
+
+func (g *markGuard) adviseRecovery(ctx context.Context, conflicts []marks.Conflict, backup marks.Mark) string {
+	own := []marks.Mark{g.store.anchorMark(), projectionMark(g.store.projection.State().Head())}
+	if g.store.log == nil {
+		return g.dir.adviseRecovery(ctx, nil, conflicts, backup, own...)
+	}
+	return g.dir.adviseRecovery(ctx, g.store.log, conflicts, backup, own...)
 }
 
 // waitReason returns why a node that has just started must wait although no mark conflicts with the
@@ -293,9 +303,9 @@ func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wa
 	case errors.Is(found, errStreamRecreated) && len(c.Conflicts) == 0 && g.peers != nil:
 		return fmt.Errorf("%w; if the log was restored, stop the node and run: %s", found, g.dir.recoverCommand()), nil, nil
 	case errors.Is(found, errStreamRecreated):
-		return fmt.Errorf("%w; %s", found, g.dir.adviseRecovery(c.Conflicts, c.backup)), nil, nil
+		return fmt.Errorf("%w; %s", found, g.adviseRecovery(ctx, c.Conflicts, c.backup)), nil, nil
 	case len(c.Conflicts) > 0:
-		return g.distrustOf(&c), nil, nil
+		return g.distrustOf(ctx, &c), nil, nil
 	case g.store.anchor == nil && found != nil:
 		return fmt.Errorf("%w; if its disk is not mounted, mount it at %s; never put an older anchor there; if the anchor is lost, stop the node and run: %s",
 			found, g.dir.opts.anchorDir(g.dir.home), g.recoverAnchorCommand(&c)), nil, nil
@@ -308,15 +318,15 @@ func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wa
 // adviseIfStreamIsMissing adds the command that restores from the backup to the distrust of a log
 // whose stream does not exist.
 func (g *markGuard) adviseIfStreamIsMissing(ctx context.Context, found error) error {
-	if _, err := g.js.Stream(ctx, wire.LogStream); !errors.Is(err, jetstream.ErrStreamNotFound) || g.dir.config.Backup == "" {
+	if _, err := g.js.Stream(ctx, wire.LogStream); !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return found
 	}
-	backup, _ := readBackupMark(ctx, g.dir.config.Backup, g.dir.home.LedgerID())
+	backup := g.dir.readOwnBackup(ctx)
 	if backup.Seq == 0 {
 		return found
 	}
 	return fmt.Errorf("%w; %s has recorded entry %d; if the store is lost, %s", found, backup, backup.Seq,
-		g.dir.adviseRecovery([]marks.Conflict{{Mark: backup, Ahead: true}}, backup))
+		g.adviseRecovery(ctx, []marks.Conflict{{Mark: backup, Ahead: true}}, backup))
 }
 
 // recoverAnchorCommand returns the command that replaces a lost anchor.
@@ -334,7 +344,7 @@ func (g *markGuard) check(ctx context.Context, everything bool) (comparison, err
 	if err != nil {
 		return c, err
 	}
-	if err = g.distrustOf(&c); err != nil {
+	if err = g.distrustOf(ctx, &c); err != nil {
 		g.store.ledger.Distrust(err.Error())
 	}
 	return c, err
@@ -365,6 +375,17 @@ func (g *markGuard) beforeBackup(ctx context.Context) (isSuperseded bool, err er
 		return false, c.unread[marks.Backup]
 	}
 	return c.Supersedes(marks.Backup, location), nil
+}
+
+// replaceBackup calls a function that removes a backup of an older generation. No backup is required
+// until the new one has an entry, so that an interruption does not make the next start wait.
+func (g *markGuard) replaceBackup(remove func() error) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if err := g.saveMemory(func(next *marks.Memory) { next.BackupForgotten = true }); err != nil {
+		return err
+	}
+	return remove()
 }
 
 // afterBackup advances the anchor to the end of the backup, because recover concludes from a backup

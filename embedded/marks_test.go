@@ -220,17 +220,24 @@ func TestRestoreWaitsForEveryNode(t *testing.T) {
 	o.sendNew()
 }
 
-// A lost anchor is replaced without a gap while another node leads.
+// A lost anchor is replaced without a gap while another node leads. Only an anchor on its own disk,
+// which may be unmounted, needs the operator.
 func TestLeaderVouchesForLostAnchor(t *testing.T) {
 	tiertest.System(t)
-	o := newRollbackWorld(t, simLayout{isExternal: true})
-	leader, standby := o.nodes[0], o.nodes[1]
-	must(t, os.RemoveAll(filepath.Join(standby.dir, "anchor")))
-	o.start(leader)
-	reason := o.wantDistrust(standby, "never put an older anchor")
-	o.stop(standby)
-	o.follow(standby, reason)
-	if o.start(standby); !standby.node.Ready().Trusted || o.hadGap {
+	o := newRollbackWorld(t, simLayout{isExternal: true, hasAnchorDisk: true})
+	apart, inside := o.nodes[0], o.nodes[1]
+	must(t, os.RemoveAll(filepath.Join(inside.dir, "anchor")))
+	o.wantDistrust(inside, "never put an older anchor")
+	o.stop(inside)
+	o.start(apart)
+	o.start(inside)
+	o.stop(apart)
+	o.sendNew()
+	apart.anchor.lose(t)
+	reason := o.wantDistrust(apart, "never put an older anchor")
+	o.stop(apart)
+	o.follow(apart, reason)
+	if o.start(apart); !apart.node.Ready().Trusted || o.hadGap {
 		o.failf("want the standby to be trusted without a gap")
 	}
 }

@@ -1,11 +1,14 @@
 package embedded
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -54,6 +57,16 @@ func (d *dataDirectory) readFormerMarks(ctx context.Context, memory marks.Memory
 	return all
 }
 
+// readOwnBackup returns the end of the backup that this ledger has written. The mark is empty if
+// there is none, or if it cannot be read.
+func (d *dataDirectory) readOwnBackup(ctx context.Context) marks.Mark {
+	if d.config.Backup == "" {
+		return d.readWithheldBackup(ctx, &ownershipCheck{entry: d.config.RestoredEntry()})
+	}
+	m, _ := readBackupMark(ctx, d.config.Backup, d.home.LedgerID())
+	return m
+}
+
 // backupMarkTimeout is how long an object store may take before its backup counts as unreadable.
 const backupMarkTimeout = 10 * time.Second
 
@@ -79,31 +92,106 @@ func readBackupMark(ctx context.Context, location string, of events.LedgerID) (m
 	return m, nil
 }
 
+// readBackupDigest returns the digest of an entry in a backup, or "" if the backup ends before it.
+func readBackupDigest(ctx context.Context, location string, seq uint64) (events.Digest, error) {
+	store, err := backupstore.Open(location)
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, backupMarkTimeout)
+	defer cancel()
+	return store.Digest(ctx, seq)
+}
+
+// An ownershipCheck tells whether the backup or the archive that a restored ledger leaves to its
+// original was written by the restored ledger itself. That is the case if the directory took them
+// over, and was then rolled back.
+type ownershipCheck struct {
+	entry     home.RestoredEntry
+	isForeign atomic.Bool // the original's history has another entry there, which does not change
+}
+
+// isOwn reports whether a copy of a log, which ends at entry `last`, has the restored ledger's entry.
+func (o *ownershipCheck) isOwn(last uint64, digest func(seq uint64) (events.Digest, error)) bool {
+	if o.entry.Seq == 0 || last < o.entry.Seq || o.isForeign.Load() {
+		return false
+	}
+	sha, err := digest(o.entry.Seq)
+	o.isForeign.Store(err == nil && sha != "" && sha != o.entry.SHA256)
+	return sha == o.entry.SHA256
+}
+
+// readWithheldBackup returns the end of a withheld backup if this ledger wrote it, and otherwise an
+// empty mark. A drill does not depend on the original's backup, so an error is not reported.
+func (d *dataDirectory) readWithheldBackup(ctx context.Context, owner *ownershipCheck) marks.Mark {
+	if location := d.config.WithheldBackup(); location != "" && !owner.isForeign.Load() {
+		m, _ := readBackupMark(ctx, location, d.home.LedgerID())
+		if owner.isOwn(m.Seq, func(seq uint64) (events.Digest, error) { return readBackupDigest(ctx, location, seq) }) {
+			return m
+		}
+	}
+	return marks.Mark{}
+}
+
 // An archiveMarkReader reads the end of a ledger's archive.
 type archiveMarkReader struct {
 	ledger events.LedgerID
 	home   *home.Home // nil if there is no data directory yet
 	dir    string     // the configured directory, if any
-	// isWithheld is set if the archive is no mark, because the original of a restored ledger writes it.
-	isWithheld bool
-	dated      atomic.Pointer[marks.Mark]
+	// withheld is nil unless the original of a restored ledger may be writing the archive.
+	withheld *ownershipCheck
+	dated    atomic.Pointer[marks.Mark]
+	// searched maps the digest of a manifest to the result of isSignedAfterGap.
+	searched sync.Map
+}
+
+func (d *dataDirectory) newArchiveMarkReader() *archiveMarkReader {
+	r := &archiveMarkReader{ledger: d.home.LedgerID(), home: d.home, dir: d.config.Archive.Dir}
+	if d.config.IsArchiveWithheld() {
+		r.withheld = &ownershipCheck{entry: d.config.RestoredEntry()}
+	}
+	return r
 }
 
 // An archiveMark is the end of an archive.
 type archiveMark struct {
 	marks.Mark
+	manifest *archive.Manifest // nil if the mark is empty
 	// isUnverified is set if this node has no key with which to check the manifest's signature.
 	isUnverified bool
 }
 
-// read returns the archive's newest intact manifest as a mark, so that a damaged manifest cannot
+// digest returns the digest of an archived entry.
+func (a archiveMark) digest(seq uint64) (events.Digest, error) {
+	if seq > a.Seq {
+		return "", nil
+	}
+	bodies, err := archive.NewSegments(a.Location).Bodies(a.manifest.Event(a.Location), seq, 1)
+	if err != nil {
+		return "", err
+	}
+	return events.DigestBytes(bodies[0]), nil
+}
+
+// read is like readEnd, but the mark is also empty if the archive belongs to the original of a
+// restored ledger.
+func (r *archiveMarkReader) read(head aggregate.Head, minLast uint64) (archiveMark, error) {
+	if r.withheld == nil {
+		return r.readEnd(head, minLast)
+	}
+	if !r.withheld.isForeign.Load() {
+		if end, _ := r.readEnd(head, minLast); r.withheld.isOwn(end.Seq, end.digest) {
+			return end, nil
+		}
+	}
+	return archiveMark{Mark: marks.Mark{Kind: marks.Archive}}, nil
+}
+
+// readEnd returns the archive's newest intact manifest as a mark, so that a damaged manifest cannot
 // hide a rollback. The mark is empty if that manifest ends before entry minLast. An error means
 // that the archive as a whole is missing.
-func (r *archiveMarkReader) read(head aggregate.Head, minLast uint64) (archiveMark, error) {
+func (r *archiveMarkReader) readEnd(head aggregate.Head, minLast uint64) (archiveMark, error) {
 	dir := cmp.Or(r.dir, head.Archived.Dir)
-	if r.isWithheld {
-		dir = ""
-	}
 	end := archiveMark{Mark: marks.Mark{Kind: marks.Archive, Location: dir}}
 	if dir == "" {
 		return end, nil
@@ -121,20 +209,71 @@ func (r *archiveMarkReader) read(head aggregate.Head, minLast uint64) (archiveMa
 		if m.Last < minLast {
 			break
 		}
-		isAuthentic := m.Event(dir).ManifestSHA256 == head.Archived.ManifestSHA256 || m.IsSignedBy(keys...)
-		if m.LedgerID != r.ledger || !isAuthentic && len(keys) > 0 {
+		if m.LedgerID != r.ledger {
 			continue
+		}
+		isAuthentic := m.Event(dir).ManifestSHA256 == head.Archived.ManifestSHA256 || m.IsSignedBy(keys...)
+		if !isAuthentic && len(keys) > 0 {
+			if isAuthentic, err = r.isSignedAfterGap(dir, m, head.Archived.Last+1); err != nil {
+				return end, err
+			} else if !isAuthentic {
+				continue
+			}
 		}
 		at, damage := r.date(dir, m)
 		if errors.Is(damage, objectstore.ErrUnavailable) { // a guessed time could cause distrust
 			return end, damage
 		}
 		if isAuthentic || damage == nil {
-			end.Seq, end.SHA256, end.Time, end.isUnverified = m.Last, m.LastSHA256, at, !isAuthentic
+			end.Seq, end.SHA256, end.Time, end.manifest, end.isUnverified = m.Last, m.LastSHA256, at, m, !isAuthentic
 			break
 		}
 	}
 	return end, nil
+}
+
+// isSignedAfterGap reports whether the archived entries, starting at `from`, confirm a gap with the
+// key that signed a manifest. No earlier key endorses such a key, so a directory that was rolled back
+// to before the confirmation does not know it.
+func (r *archiveMarkReader) isSignedAfterGap(dir string, m *archive.Manifest, from uint64) (bool, error) {
+	newest, segments := m.Event(dir), archive.NewSegments(dir)
+	if known, ok := r.searched.Load(newest.ManifestSHA256); ok {
+		isSigned, _ := known.(bool)
+		return isSigned, nil
+	}
+	for from <= m.Last {
+		bodies, err := segments.Bodies(newest, from, math.MaxInt)
+		if errors.Is(err, objectstore.ErrUnavailable) {
+			return false, err
+		} else if err != nil {
+			return false, nil // the file may be restored, so the result is not kept
+		}
+		if slices.ContainsFunc(bodies, func(body []byte) bool {
+			keys := confirmedKeys(body)
+			return len(keys) > 0 && m.IsSignedBy(keys...)
+		}) {
+			break
+		}
+		from += uint64(len(bodies))
+	}
+	r.searched.Store(newest.ManifestSHA256, from <= m.Last)
+	return from <= m.Last, nil
+}
+
+// confirmedKeys returns the signing keys that an encoded entry introduces by confirming a gap.
+func confirmedKeys(body []byte) (keys []checkpoint.Verifier) {
+	if !bytes.Contains(body, []byte(events.TypeLedgerRecovered)) {
+		return nil
+	}
+	s, _ := events.Open(body)
+	for i := range s.Events {
+		if d, ok := s.Events[i].Data.(events.LedgerRecovered); ok && d.Confirmed != nil {
+			if key, err := checkpoint.ParseVerifier(d.Confirmed.HeadKey); err == nil {
+				keys = append(keys, key)
+			}
+		}
+	}
+	return keys
 }
 
 // signingKeys returns the keys that the directory or the log knows to have signed for the ledger.

@@ -25,8 +25,9 @@ var mistakeSeeds = flag.Int("mistakes", 0, "how many seeds TestOperatorsMistakes
 // Operators roll back, lose and unmount each part of a deployment separately, start stale nodes and
 // copies, and then do what the messages tell them. Producers keep repeating their requests, and the
 // service does not deduplicate. A request is never sent again while a reachable mark has evidence of
-// it, unless the operation was allowed after a gap; a ledger to which nothing harmful happened is
-// trusted; and the messages lead back to a working ledger (invariant M14).
+// it, unless the operation was allowed after a gap; a gap begins before such a send; a recovery keeps
+// an intact store's entries; a ledger to which nothing harmful happened is trusted; and the messages
+// lead back to a working ledger (invariant M14).
 func TestOperatorsMistakes(t *testing.T) {
 	tiertest.System(t)
 	first, seeds, seen := tiertest.Seed(t), tiertest.Pick(0, 6, 300), &situations{count: map[string]int{}}
@@ -38,10 +39,16 @@ func TestOperatorsMistakes(t *testing.T) {
 			t.Run(fmt.Sprint(first+i), func(t *testing.T) {
 				t.Parallel()
 				rng := rand.New(rand.NewPCG(first+i, 0))
-				layout := simLayout{isExternal: rng.IntN(2) == 0, hasAnchorDisk: rng.IntN(2) == 0, hasArchive: rng.IntN(4) == 0}
+				layout := simLayout{isExternal: rng.IntN(2) == 0, hasAnchorDisk: rng.IntN(2) == 0, hasArchive: rng.IntN(2) == 0}
 				o := &simOperator{simWorld: newSimWorld(t, rng, seen, layout)}
+				if !layout.isExternal && rng.IntN(2) == 0 {
+					o.replaceByRestore()
+				}
 				for range 2 {
 					o.work()
+					if o.isWithheld && o.chance(2) {
+						o.takeBackup()
+					}
 					o.work()
 					o.repair(o.makeMistakes())
 				}
@@ -50,7 +57,8 @@ func TestOperatorsMistakes(t *testing.T) {
 	})
 	t.Log(seen.count)
 	for _, situation := range []string{"roll back", "copy back", "lose", "lose a node", "unmount", "omit --anchor", "join", "join is refused",
-		"recover", "accept the loss", "confirm-place", "forget-mark", "mount", "nothing harmful", "undetectable rollback"} {
+		"recover", "accept the loss", "confirm-place", "forget-mark", "mount", "nothing harmful", "undetectable rollback",
+		"restore", "take the backup", "roll back the archive", "lost send in a gap"} {
 		if seeds >= 300 && seen.count[situation] == 0 {
 			t.Errorf("the situation %q never occurred, want every situation at least once", situation)
 		}
@@ -63,6 +71,9 @@ type simOperator struct {
 	lostAnchors  []*disk // of the nodes that were lost
 	isStreamLost bool
 	hadGap       bool
+	isWithheld   bool // the ledger was restored, and the operator has not run --take-backup
+	// known lists the sends of which the node that recorded the current gap had evidence.
+	known map[string]bool
 	// confirmer is the node on which a gap was confirmed, while its operation is not allowed yet.
 	confirmer *deployedNode
 }
@@ -97,12 +108,36 @@ func (o *simOperator) work() {
 	o.stopAll()
 	o.whileServerIsDown(func() {
 		for _, d := range o.disks() {
-			d.snapshot(o)
+			d.snapshot(o, o.requested)
+		}
+		if o.archive != nil {
+			o.archive.snapshot(o, o.requested)
 		}
 	})
 }
 
-// disks returns the disks that can be rolled back.
+// replaceByRestore restores a new node from the backup. The original may keep working for a while,
+// and is then lost.
+func (o *simOperator) replaceByRestore() {
+	o.work()
+	n := o.restoreNode(o.nodes[0])
+	if o.chance(2) {
+		o.work()
+	}
+	o.nodes, o.stream, o.isWithheld = []*deployedNode{n}, n.data, true
+	o.protectEverything()
+	o.repair(true)
+}
+
+func (o *simOperator) takeBackup() {
+	n := o.nodes[0]
+	o.note("take the backup")
+	_, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: n.dir, TakeBackup: true}, foldAndCheck(o, o.readLog(n)))
+	must(o, err)
+	o.isWithheld = false
+}
+
+// disks returns the disks that can be rolled back on their own.
 func (o *simOperator) disks() []*disk {
 	all := []*disk{o.stream}
 	for _, n := range o.nodes {
@@ -119,6 +154,20 @@ func (o *simOperator) rollBack(d *disk, asCopy bool) {
 	i := o.rng.IntN(max(1, len(d.snapshots)-1))
 	o.note(map[bool]string{false: "roll back", true: "copy back"}[asCopy], d.name, " to snapshot ", i)
 	d.restore(o, d.snapshots[i], asCopy)
+	if d == o.stream && o.archive != nil && o.chance(2) {
+		o.rollBackArchive(d.snapshots[i].at)
+	}
+}
+
+// rollBackArchive goes no further back than the stream, whose purged entries would be lost for good.
+func (o *simOperator) rollBackArchive(earliest int) {
+	later := slices.DeleteFunc(slices.Clone(o.archive.snapshots), func(s diskSnapshot) bool { return s.at < earliest })
+	s := later[o.rng.IntN(len(later))]
+	o.note("roll back the archive", "to request ", s.at)
+	o.archive.restore(o, s, false)
+	for _, d := range []*disk{o.archive, o.stream} {
+		d.snapshots = slices.DeleteFunc(d.snapshots, func(other diskSnapshot) bool { return other.at > s.at })
+	}
 }
 
 // makeMistakes damages the stopped deployment, and reports whether a node may distrust the result.
@@ -191,7 +240,7 @@ func (o *simOperator) mountAll() {
 func (o *simOperator) repair(isHarmful bool) {
 	if !isHarmful {
 		o.note("nothing harmful")
-	} else if o.server != nil && !o.isStreamLost && o.chance(3) {
+	} else if !o.isStreamLost && o.chance(3) {
 		o.runRecover(o.anyNode(), []string{"--accept-loss"}) // the operator knows of the rollback
 	}
 	for attempt := range 12 {
@@ -227,9 +276,12 @@ func (o *simOperator) repair(isHarmful bool) {
 			// The operator has checked the service, so the producers stop repeating their requests.
 			o.confirm(o.confirmer, "charge")
 			o.start(o.confirmer)
-			o.confirmer, o.requests, o.protected = nil, nil, nil
+			o.confirmer, o.requests, o.protected, o.known = nil, nil, nil, nil
 		default:
-			o.protected, o.isStreamLost = nil, false
+			o.protected, o.isStreamLost, o.stream.sends = nil, false, map[string]bool{}
+			for _, r := range o.requests { // each has just been recognized
+				o.stream.sends[r] = true
+			}
 			return
 		}
 	}
@@ -288,6 +340,10 @@ func (o *simOperator) runRecover(n *deployedNode, flags []string) embedded.Recov
 	}
 	var r embedded.Recovered
 	var err error
+	var stored []events.Stored
+	if i < 0 && o.server == nil {
+		stored = o.readLog(n)
+	}
 	if opts.Entries == nil && opts.AcceptLoss {
 		r, err = embedded.AdoptWithLoss(o.Context(), n.opts)
 	} else {
@@ -304,7 +360,12 @@ func (o *simOperator) runRecover(n *deployedNode, flags []string) embedded.Recov
 	case err != nil:
 		o.failf("recover fails, want it to succeed or to name the next step: %v", err)
 	case r.Unconfirmed:
-		o.protectEverything()
+		if o.protectEverything(); o.known == nil {
+			o.known = o.evidence(n)
+		}
+		if last := len(stored) - 1; last >= 0 && (r.LastGood.Seq < stored[last].Seq || o.readLog(n)[last].SHA256 != stored[last].SHA256) {
+			o.failf("recover has dropped entry %d, want it to keep the intact store's entries", stored[last].Seq)
+		}
 	case o.isStreamLost && !o.hadGap: // the log lists the first two nodes
 		for _, d := range o.lostAnchors {
 			o.protected = union(o.protected, d.sends)
@@ -329,11 +390,8 @@ func (o *simOperator) protectEverything() {
 // confirm runs confirm-place on a stopped node.
 func (o *simOperator) confirm(n *deployedNode, allow ...events.OperationName) {
 	o.note("confirm-place", n.data.name, allow)
-	log, release, err := embedded.OpenLog(o.Context(), n.opts)
-	must(o, err)
-	end := foldAndCheck(o, readAll(o, log))
-	release()
-	r, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: n.dir, External: o.server != nil, Allow: allow}, end)
+	log := o.readLog(n)
+	r, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: n.dir, External: o.server != nil, Allow: allow}, foldAndCheck(o, log))
 	if err != nil && strings.Contains(err.Error(), "run effectd recover first") {
 		return
 	}
@@ -341,6 +399,24 @@ func (o *simOperator) confirm(n *deployedNode, allow ...events.OperationName) {
 	if r.HistoryMissing {
 		o.protectEverything()
 		o.confirmer = n
+		o.checkGapStart(log, r.Since)
+	}
+}
+
+// checkGapStart fails if a known send is missing from the log and precedes the gap. A service could
+// forget that send's idempotency key before the ledger stops relying on it.
+func (o *simOperator) checkGapStart(log []events.Stored, since events.Instant) {
+	for _, r := range o.requests {
+		if !o.known[r] || hasRequest(log, r) {
+			continue
+		}
+		o.note("lost send in a gap", r)
+		o.mu.Lock()
+		sent := o.sentAt[r]
+		o.mu.Unlock()
+		if sent.Before(since.Time()) {
+			o.failf("the gap begins at %s, want it to begin before the lost send of %s at %s", since.Time(), r, sent)
+		}
 	}
 }
 

@@ -31,6 +31,7 @@ type disk struct {
 // A diskSnapshot imitates a block-level snapshot. It keeps a hard link to each file, so that
 // restoring it brings back the same inodes and creation times.
 type diskSnapshot struct {
+	at    int // the number of requests so far
 	links string
 	files map[string][]byte // nil for a directory
 	sends map[string]bool
@@ -43,8 +44,8 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func (d *disk) snapshot(t testing.TB) {
-	s := diskSnapshot{links: t.TempDir(), files: map[string][]byte{}, sends: maps.Clone(d.sends)}
+func (d *disk) snapshot(t testing.TB, at int) {
+	s := diskSnapshot{at: at, links: t.TempDir(), files: map[string][]byte{}, sends: maps.Clone(d.sends)}
 	must(t, fs.WalkDir(os.DirFS(d.dir), ".", func(name string, e fs.DirEntry, err error) error {
 		if s.files[name] = nil; err != nil || e.IsDir() {
 			return errors.Join(err, os.MkdirAll(filepath.Join(s.links, name), 0o700))
@@ -106,6 +107,8 @@ type simWorld struct {
 
 	mu    sync.Mutex
 	sends map[string]int
+	// sentAt is the time of each request's first send.
+	sentAt map[string]time.Time
 }
 
 // situations counts how often each interesting situation occurred, across seeds.
@@ -136,14 +139,16 @@ func (w *simWorld) newDisk(name string) *disk {
 type simLayout struct{ isExternal, hasAnchorDisk, hasArchive bool }
 
 func newSimWorld(t *testing.T, rng *rand.Rand, seen *situations, layout simLayout) *simWorld {
-	w := &simWorld{T: t, rng: rng, seen: seen, sends: map[string]int{}}
+	w := &simWorld{T: t, rng: rng, seen: seen, sends: map[string]int{}, sentAt: map[string]time.Time{}}
 	w.story = append(w.story, fmt.Sprintf("%+v", layout))
 	s := newService(t)
 	s.setHandler(func(rw http.ResponseWriter, r *http.Request) {
 		_, account, _ := strings.Cut(r.Header.Get("Test-Body"), `"account":"a-`)
 		account, _, _ = strings.Cut(account, `"`)
 		w.mu.Lock()
-		w.sends[account]++
+		if w.sends[account]++; w.sends[account] == 1 {
+			w.sentAt[account] = time.Now()
+		}
 		w.mu.Unlock()
 		s.respondOK(rw, r)
 	})
@@ -186,6 +191,7 @@ func newSimWorld(t *testing.T, rng *rand.Rand, seen *situations, layout simLayou
 func (w *simWorld) addNode(r *fixture, isExternal, hasAnchorDisk bool) *deployedNode {
 	name := fmt.Sprint("node ", w.requested, "/", len(w.nodes))
 	n := &deployedNode{fixture: r, data: &disk{name: name, dir: r.dir}, backup: w.newDisk("backup of " + name)}
+	must(w, os.Mkdir(n.backup.dir, 0o700))
 	settings := "backup: " + n.backup.dir + "\n"
 	if isExternal {
 		settings += "replicas: 1\n"
@@ -199,6 +205,33 @@ func (w *simWorld) addNode(r *fixture, isExternal, hasAnchorDisk bool) *deployed
 	}
 	w.nodes = append(w.nodes, n)
 	return n
+}
+
+// restoreNode returns a stopped node that is restored from another node's backup, keys and settings.
+func (w *simWorld) restoreNode(original *deployedNode) *deployedNode {
+	w.note("restore")
+	r := &fixture{TB: w.T, dir: filepath.Join(w.TempDir(), "data")}
+	r.opts = embedded.Options{Data: r.dir, Listen: "127.0.0.1:0", Logger: newTestLogger()}
+	must(w, os.CopyFS(filepath.Join(r.dir, "keys"), os.DirFS(filepath.Join(original.dir, "keys"))))
+	settings, err := os.ReadFile(filepath.Join(original.dir, "effectd.yaml"))
+	must(w, err)
+	r.writeFile("effectd.yaml", string(settings))
+	_, err = embedded.Restore(w.Context(), r.opts, original.backup.dir)
+	must(w, err)
+	data := &disk{name: "restored node", dir: r.dir, sends: maps.Clone(original.backup.sends)}
+	return &deployedNode{fixture: r, data: data, anchor: data, backup: original.backup}
+}
+
+// readLog returns the log of a stopped node.
+func (w *simWorld) readLog(n *deployedNode) []events.Stored {
+	log, release, err := embedded.OpenLog(w.Context(), n.opts)
+	must(w, err)
+	defer release()
+	return readAll(w, log)
+}
+
+func hasRequest(log []events.Stored, request string) bool {
+	return slices.ContainsFunc(log, func(s events.Stored) bool { return strings.Contains(string(s.Body), `"a-`+request+`"`) })
 }
 
 // join adds and starts a node.
@@ -239,6 +272,9 @@ func (w *simWorld) stop(n *deployedNode) {
 	}
 	n.closeClients()
 	isTrusted := n.node.Ready().Trusted
+	if isTrusted {
+		_ = n.node.BackUp(context.Background()) // the last backup of a stop can time out on a busy machine
+	}
 	if err := n.node.Stop(context.Background()); err != nil && !errors.Is(err, embedded.ErrConfirmed) {
 		w.Errorf("stop %s: %v", n.data.name, err)
 	}
@@ -330,8 +366,8 @@ func (w *simWorld) sendNew() {
 	w.requests, w.stream.sends = append(w.requests, request), union(w.stream.sends, map[string]bool{request: true})
 }
 
-// evidence returns the requests whose send the running nodes can know of.
-func (w *simWorld) evidence() map[string]bool {
+// evidence returns the requests whose send the running nodes and a stopped one can know of.
+func (w *simWorld) evidence(stopped *deployedNode) map[string]bool {
 	var all []map[string]bool
 	add := func(d *disk) {
 		if d != nil && !slices.Contains(w.unmounted, d) {
@@ -339,7 +375,7 @@ func (w *simWorld) evidence() map[string]bool {
 		}
 	}
 	for _, n := range w.nodes {
-		if n.node != nil {
+		if n.node != nil || n == stopped {
 			add(n.anchor)
 			add(n.backup)
 			add(w.archive)
@@ -351,8 +387,8 @@ func (w *simWorld) evidence() map[string]bool {
 // repeatRequests repeats every request, and fails if one is sent again although there is evidence of
 // its first send. A request that was sent again undetectably is not repeated any more.
 func (w *simWorld) repeatRequests() {
-	evidence := w.evidence()
-	if w.protected == nil && slices.ContainsFunc(w.requests, func(r string) bool { return evidence[r] && !w.stream.sends[r] }) {
+	evidence := w.evidence(nil)
+	if w.server != nil && w.protected == nil && slices.ContainsFunc(w.requests, func(r string) bool { return evidence[r] && !w.stream.sends[r] }) {
 		// The news of a conflict takes a moment to reach a node that started earlier.
 		for began := time.Now(); w.trustedNode() != nil && time.Since(began) < 20*time.Second; {
 			time.Sleep(5 * time.Millisecond)

@@ -10,7 +10,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
@@ -212,4 +214,32 @@ func CheckAnchor(ctx context.Context, opts Options, log eventlog.Log) error {
 	}
 	_, err = checkAnchor(ctx, log, mark)
 	return err
+}
+
+// CheckMarks compares a log with the backup and the archive of a data directory, and with the marks
+// that have conflicted with it before. It returns a conflict as a *eventlog.Distrust that includes
+// the next step. It skips marks that it cannot read, and works whether or not a node is running.
+func CheckMarks(ctx context.Context, opts Options, log eventlog.Log) (err error) {
+	d := &dataDirectory{opts: opts.withDefaults()}
+	if d.home, err = home.Open(opts.Data, opts.Config); err != nil {
+		return err
+	}
+	// A node does not start with invalid files, and reports them.
+	d.config, _ = d.home.LoadConfig()
+	memory, _ := marks.LoadMemory(d.home.Dir())
+	backup := d.readOwnBackup(ctx)
+	all := slices.Concat(d.readFormerMarks(ctx, memory), memory.Disputed, []marks.Mark{backup})
+	if end, _ := d.newArchiveMarkReader().read(aggregate.Head{}, 1); !end.isUnverified {
+		all = append(all, end.Mark)
+	}
+	r, err := requireMarks(ctx, marks.Stream{Log: log}, all...)
+	var conflict *eventlog.Distrust
+	if len(r.Conflicts) == 0 || !errors.As(err, &conflict) {
+		return err
+	}
+	if d.home.Elsewhere() {
+		return newDistrustError(conflict.Seq, conflict.Reason+"; stop every node, and run effectd recover with --nats")
+	}
+	own, _ := anchor.Read(vfs.Default, d.opts.anchorDir(d.home))
+	return newDistrustError(conflict.Seq, conflict.Reason+"; "+d.adviseRecovery(ctx, log, r.Conflicts, backup, anchorMark(own)))
 }

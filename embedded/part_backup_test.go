@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -100,5 +102,21 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 	})))
 	if !slices.Contains(subjects, fmt.Sprintf("%smain.p%d", wire.PayloadPrefix, sealed)) {
 		t.Errorf("the payload that was sealed after a restore is not in %v", subjects)
+	}
+}
+
+// A backup is a problem once it has missed its interval, and not before.
+func TestLateBackupIsAProblem(t *testing.T) {
+	t.Parallel()
+	n, _ := startLeader(t, initLedgerDir(t))
+	b := &backup{dir: "elsewhere", interval: time.Hour}
+	for age, want := range map[time.Duration]bool{90 * time.Minute: false, 3 * time.Hour: true} {
+		written := time.Now().Add(-age)
+		b.written.Store(&written)
+		node := &Node{dir: n.dir, monitor: n.monitor, store: n.store, ledger: n.ledger, backup: b}
+		problems := node.problems(&monitor.View{State: n.ledger.State()})
+		if got := slices.ContainsFunc(problems, func(p monitor.Problem) bool { return !p.Warning && strings.Contains(p.Message, "elsewhere is late") }); got != want {
+			t.Errorf("problems after %s = %+v, want a late backup: %v", age, problems, want)
+		}
 	}
 }

@@ -284,6 +284,8 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 	confirmation.Allowed = append(confirmation.Allowed, o.Allow...)
 	gap, renew := head.Gap, true
 	switch whole := moved.Ends(head.Seq, head.SHA256); {
+	case recorded.Lost != 0 && gap != nil && !gap.Confirmed:
+		confirmation.HistoryMissing, confirmation.Since = true, min(recorded.Lost, gap.From)
 	case recorded.Lost != 0:
 		confirmation.HistoryMissing, confirmation.Since = true, recorded.Lost
 	case gap != nil && !gap.Confirmed:

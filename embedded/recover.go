@@ -56,6 +56,9 @@ type Recovered struct {
 	// Awaits names the nodes, separated by commas, whose anchors have not been compared with the log
 	// yet. No node writes until each of them has run recover, or the owner has accepted the loss.
 	Awaits string `json:"awaits,omitzero"`
+	// Unread describes the required marks with which the log could not be compared, and what to do.
+	// The node waits for them.
+	Unread string `json:"unread,omitzero"`
 }
 
 // Recover rebuilds the log of a stopped node in a new store. It reads the entries from a copy of
@@ -89,11 +92,11 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, fmt.Errorf("recover: %w", err)
 	}
 	rec.backupDir = o.Beside
-	end, err := rec.run(ctx, n.extendSourceWithArchive(o.Entries))
+	end, err := rec.run(ctx, o.Entries)
 	if err != nil {
 		return r, errors.Join(err, rec.dirs.abandon())
 	}
-	if err := rec.requireLossConfirmation(); err != nil {
+	if err := rec.requireLossConfirmation(end); err != nil {
 		return r, errors.Join(err, rec.dirs.abandon())
 	}
 	if err := rec.dirs.swap(); err != nil {
@@ -103,7 +106,7 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, err
 	}
 	err = rec.dirs.finish()
-	r = rec.result(end)
+	r = rec.result(ctx, end)
 	r.Damaged = rec.dirs.archived
 	return r, err
 }
@@ -150,6 +153,7 @@ type recovery struct {
 	acceptLoss     bool           // allow previously seen entries to be missing
 	historyMissing bool           // the log may be missing part of the ledger's history
 	time           events.Instant // time of the source's last entry
+	gapStart       events.Instant // time at which the missing history began
 	keepsAll       bool           // stop purging archived entries from the new stream
 	// migrated is the status of the source stream when an undamaged log is being migrated. It is
 	// nil when a damaged log is being recovered.
@@ -186,7 +190,7 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 	if err := source(ctx, func(s events.Stored) error { return rec.add(ctx, s) }); err != nil {
 		return m, fmt.Errorf("recover from %s: %w", rec.from, err)
 	}
-	if err := rec.salvage(ctx); err != nil {
+	if err := rec.extend(ctx); err != nil {
 		return m, err
 	}
 	if err := rec.validate(ctx); err != nil {
@@ -252,24 +256,43 @@ func (rec *recovery) add(ctx context.Context, s events.Stored) error {
 	return nil
 }
 
-// salvage appends the entries from the damaged store that come after the end of the recovery
-// source. It stops at the first damaged entry, and leaves it to [recovery.validate] to decide
-// whether the resulting log is complete.
-func (rec *recovery) salvage(ctx context.Context) error {
+// extend appends the entries that come after the end of the recovery source. The damaged store
+// takes precedence, because the archive may continue with another history. It is left to
+// [recovery.validate] to decide whether the resulting log is complete.
+func (rec *recovery) extend(ctx context.Context) error {
 	if rec.migrated != nil {
 		return nil
 	}
+	log, damage := rec.openDamagedStore(ctx)
+	if damage != nil {
+		rec.node.dir.opts.Logger.Warn("cannot salvage any entries from the damaged store", "error", damage)
+	} else if err := rec.salvage(ctx, log); err != nil {
+		return err
+	}
+	last := rec.last
+	err := rec.readArchiveAfter(ctx, last, rec.sha256, func(s events.Stored) error { return rec.add(ctx, s) })
+	if err != nil || damage != nil || rec.last == last {
+		return err
+	}
+	rec.salvaged = 0
+	return rec.salvage(ctx, log)
+}
+
+func (rec *recovery) openDamagedStore(ctx context.Context) (*eventlog.Stream, error) {
 	n := rec.node
 	conns, err := n.connectToCopy(ctx, rec.dirs.damagedDir())
 	if err != nil {
-		n.dir.opts.Logger.Warn("cannot salvage any entries from the damaged store", "error", err)
-		return ctx.Err()
+		return nil, err
 	}
 	js, err := conns.jetStream()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	log, err := eventlog.Salvage(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID()}, rec.node.dir.config))
+	return eventlog.Salvage(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID()}, n.dir.config))
+}
+
+// salvage appends the next entries from the damaged store, up to its first damaged entry.
+func (rec *recovery) salvage(ctx context.Context, log *eventlog.Stream) (err error) {
 	for err == nil {
 		var entries []events.Stored
 		entries, err = log.Read(ctx, rec.last+1, 0)
@@ -280,7 +303,9 @@ func (rec *recovery) salvage(ctx context.Context) error {
 			if err := rec.add(ctx, s); err != nil {
 				return err
 			}
-			rec.salvaged++
+			if s.Seq >= log.First() {
+				rec.salvaged++
+			}
 		}
 		if len(entries) == 0 {
 			break
@@ -292,7 +317,7 @@ func (rec *recovery) salvage(ctx context.Context) error {
 		return fmt.Errorf("recover: read the damaged store: %w", err)
 	}
 	if err != nil {
-		n.dir.opts.Logger.Warn("cannot salvage more entries from the damaged store", "error", err)
+		rec.node.dir.opts.Logger.Warn("cannot salvage more entries from the damaged store", "error", err)
 	}
 	return ctx.Err()
 }
@@ -328,14 +353,24 @@ func (rec *recovery) recordRecovery(ctx context.Context) (m anchor.Mark, err err
 		return m, err
 	}
 	state, fingerprint := rec.audit.State(), status.Fingerprint(id)
-	if state.Head().Fingerprint != fingerprint || rec.historyMissing && state.Format() >= 2 {
+	if rec.historyMissing {
+		rec.gapStart = rec.findGapStart(ctx)
+	}
+	writer := events.Incarnation(newID())
+	if commands := rec.listCommands(fingerprint, writer); len(commands) > 0 {
 		// A gap supersedes only the marks that are older than it, whatever this machine's clock says.
-		ahead := max(0, (rec.newestConflict() + 1).Sub(now().Wall))
+		newest := rec.newestConflict()
+		if rec.historyMissing {
+			newest = max(newest, rec.time)
+		}
+		ahead := max(0, (newest + 1).Sub(now().Wall))
 		read := func() ledger.Reading { r := now(); r.Wall = r.Wall.Add(ahead); return r }
-		l := ledger.New(ledger.Config{Writer: events.Incarnation(newID()), Read: read, Entropy: rand.Reader}, rec.log, state)
+		l := ledger.New(ledger.Config{Writer: writer, Read: read, Entropy: rand.Reader}, rec.log, state)
 		defer runWriter(context.WithoutCancel(ctx), l)()
-		if err := leadership.AsError(l.Do(ctx, events.SystemActor, aggregate.RecoverLedger{From: rec.from, Fingerprint: fingerprint, HistoryMissing: rec.historyMissing})); err != nil {
-			return m, fmt.Errorf("recover: %w", err)
+		for _, c := range commands {
+			if err := leadership.AsError(l.Do(ctx, events.SystemActor, c)); err != nil {
+				return m, fmt.Errorf("recover: %w", err)
+			}
 		}
 		state = l.State()
 	}
@@ -343,6 +378,24 @@ func (rec *recovery) recordRecovery(ctx context.Context) (m anchor.Mark, err err
 	return anchor.Mark{LedgerID: id, Fingerprint: fingerprint, Seq: head.Seq, SHA256: head.SHA256, Time: head.Time}, nil
 }
 
-func (rec *recovery) result(m anchor.Mark) Recovered {
-	return Recovered{LedgerID: string(m.LedgerID), Data: rec.node.dir.home.Dir(), From: rec.from, LastGood: rec.lastGood, Own: rec.salvaged, Fresh: rec.recreated, Store: m.Fingerprint, Unconfirmed: rec.historyMissing}
+// listCommands returns the commands that record the recovery to a store.
+//
+// Format 1 cannot record a gap, without which other nodes would not wait, and the marks that were
+// given up would still conflict. The log is therefore upgraded now instead of at the confirmation.
+func (rec *recovery) listCommands(store events.Digest, writer events.Incarnation) (all []aggregate.Command) {
+	state, d := rec.audit.State(), rec.node.dir
+	head, recovered := state.Head(), aggregate.RecoverLedger{From: rec.from, Fingerprint: store, HistoryMissing: rec.historyMissing, Since: rec.gapStart}
+	if head.Fingerprint != store || rec.historyMissing && state.Format() >= 2 {
+		all = append(all, recovered)
+	}
+	if rec.historyMissing && state.Format() < 2 {
+		all = append(all, aggregate.OpenLedger{LedgerID: head.LedgerID, Writer: writer, Node: d.Name(), Program: Program, Limits: head.Limits,
+			Fingerprint: store, Upgrade: true}, recovered)
+	}
+	return all
+}
+
+func (rec *recovery) result(ctx context.Context, m anchor.Mark) Recovered {
+	return Recovered{LedgerID: string(m.LedgerID), Data: rec.node.dir.home.Dir(), From: rec.from, LastGood: rec.lastGood, Own: rec.salvaged, Fresh: rec.recreated, Store: m.Fingerprint, Unconfirmed: rec.historyMissing,
+		Unread: rec.describeUnreadMarks(ctx)}
 }

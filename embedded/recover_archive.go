@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -14,11 +15,30 @@ import (
 // entry.
 type entrySource = func(ctx context.Context, use func(events.Stored) error) error
 
+// readArchiveMark returns the archive's mark, and determines which archived entries may extend the
+// log. The archive can continue with another history than the ledger's: that of the original of a
+// restored ledger, or one whose loss was accepted. `head` is that of the projection.
+func (rec *recovery) readArchiveMark(head aggregate.Head) marks.Mark {
+	r, restored := rec.node.dir.newArchiveMarkReader(), rec.node.dir.config.RestoredEntry()
+	rec.archive, _ = r.readEnd(head, 1)
+	switch end := rec.archive; {
+	case end.isUnverified:
+	case restored.Seq > 0 && !r.withheld.isOwn(end.Seq, end.digest):
+		rec.archiveLimit = min(end.Seq, restored.Seq-1)
+		return marks.Mark{}
+	case end.Time < head.Generation():
+		rec.archiveLimit = min(end.Seq, head.Archived.Last)
+	default:
+		rec.archiveLimit = end.Seq
+	}
+	return rec.archive.Mark
+}
+
 // extendSourceWithArchive returns a source that yields the entries of a copy of the log, followed
 // by any later entries in the archive. If the archive is unreadable or diverges from the copy, the
 // source stops at that point without an error, and [recovery.validate] decides whether the result
 // is complete.
-func (n *offlineNode) extendSourceWithArchive(source entrySource) entrySource {
+func (rec *recovery) extendSourceWithArchive(source entrySource) entrySource {
 	if source == nil {
 		return nil
 	}
@@ -27,37 +47,23 @@ func (n *offlineNode) extendSourceWithArchive(source entrySource) entrySource {
 		if err := source(ctx, func(s events.Stored) error { last, sha = s.Seq, s.SHA256; return use(s) }); err != nil {
 			return err
 		}
-		return n.readArchiveAfter(ctx, last, sha, use)
+		return rec.readArchiveAfter(ctx, last, sha, use)
 	}
 }
 
 // readArchiveAfter calls `use` for each archived entry after the entry with the given sequence
 // number and digest. It stops without an error at an entry that is unreadable or that breaks the
 // hash chain.
-func (n *offlineNode) readArchiveAfter(ctx context.Context, last uint64, sha events.Digest, use func(events.Stored) error) error {
-	dir := n.dir.config.Archive.Dir
-	if dir == "" {
-		return nil
-	}
-	keys, _ := n.dir.home.HeadKeys()
-	var m *archive.Manifest
-	for newest := range archive.NewestFirst(dir) {
-		if newest.Last <= last || newest.LedgerID == n.dir.home.LedgerID() && newest.IsSignedBy(keys...) {
-			m = newest
-			break
-		}
-	}
-	if m == nil {
-		return nil
-	}
-	for segments := archive.NewSegments(dir); last < m.Last && ctx.Err() == nil; last++ {
+func (rec *recovery) readArchiveAfter(ctx context.Context, last uint64, sha events.Digest, use func(events.Stored) error) error {
+	dir := rec.archive.Location
+	for segments := archive.NewSegments(dir); last < rec.archiveLimit && ctx.Err() == nil; last++ {
 		var s events.Stored
-		bodies, err := segments.Bodies(m.Event(dir), last+1, 1)
+		bodies, err := segments.Bodies(rec.archive.manifest.Event(dir), last+1, 1)
 		if err == nil {
 			s, err = events.Open(bodies[0])
 		}
 		if err != nil || s.Prev != sha {
-			n.dir.opts.Logger.Warn("cannot extend the recovered log from the archive: the next entry is unreadable or "+
+			rec.node.dir.opts.Logger.Warn("cannot extend the recovered log from the archive: the next entry is unreadable or "+
 				"breaks the hash chain", "entry", last+1, "error", err)
 			break
 		}

@@ -38,7 +38,7 @@ func restoreHome(ctx context.Context, o RecoverOptions) error {
 		return errors.Join(err, fmt.Errorf("%s is not a ledger's data directory, and the copy of the log does not contain "+
 			"any entries to recover", o.Data))
 	}
-	return home.Restore(o.Data, of, now().Wall)
+	return home.RestoreWithConfig(o.Data, o.Config, of, now().Wall)
 }
 
 // staleStreams returns the names of the streams that must be rebuilt if log entries were lost.
@@ -69,13 +69,20 @@ func (rec *recovery) hasRecordedLoss(isLive bool) bool {
 
 // requireLossConfirmation marks the data directory so that the node does not write to the ledger
 // until the owner confirms the loss. It also deletes the data that was derived from the lost part
-// of the log.
-func (rec *recovery) requireLossConfirmation() error {
+// of the log. The argument is the end of the recovered log.
+func (rec *recovery) requireLossConfirmation(end anchor.Mark) error {
 	h := rec.node.dir.home
 	if rec.historyMissing {
-		if err := h.Lose(rec.node.dir.config, rec.time); err != nil {
+		if err := h.Lose(rec.node.dir.config, rec.gapStart); err != nil {
 			return err
 		}
+	}
+	if err := h.UpdateRestoration(func(r *home.Restoration) {
+		if !rec.hasRestoredEntry {
+			r.Entry = home.RestoredEntry{Seq: end.Seq, SHA256: end.SHA256}
+		}
+	}); err != nil {
+		return err
 	}
 	if !rec.acceptLoss && !rec.compared.Supersedes(marks.Anchor, "") && !rec.compared.Supersedes(marks.Projection, "") {
 		return nil

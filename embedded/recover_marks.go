@@ -32,6 +32,12 @@ type evidence struct {
 	disputed []marks.Mark
 	digests  map[uint64]events.Digest // of the entries at which there is a mark
 	compared marks.Result             // set by [recovery.validate]
+	memory   marks.Memory
+	// archive is the end of the archive, whose entries up to archiveLimit may extend the log.
+	archive      archiveMark
+	archiveLimit uint64
+	// hasRestoredEntry is set if the log contains [home.Config.RestoredEntry].
+	hasRestoredEntry bool
 	// claimed lists the effects that this node claimed after the entry in its anchor.
 	claimed map[events.EffectID]bool
 	// isAnchorRolledBack is set if the node has done something that its anchor would have recorded.
@@ -39,6 +45,7 @@ type evidence struct {
 	// gapAt is the time of the entry that first recorded the newest gap, or of the last entry that
 	// opened the ledger before it, because the node that confirms a gap opens the ledger first.
 	gapAt, openedAt events.Instant
+	firstTime       events.Instant // of the log's first entry
 }
 
 // addDisputed adds marks that have conflicted with the log. A recovery is the check that they were
@@ -66,13 +73,8 @@ func (rec *recovery) readOwnMarks(ctx context.Context) error {
 		}
 		_ = p.Close()
 	}
-	rec.marks = append(d.readFormerMarks(ctx, memory), rec.anchor, projectionMark(head))
-	if d.config.Backup != "" {
-		backup, _ := readBackupMark(ctx, d.config.Backup, d.home.LedgerID())
-		rec.marks = append(rec.marks, backup)
-	}
-	archived, _ := (&archiveMarkReader{ledger: d.home.LedgerID(), home: d.home, dir: d.config.Archive.Dir}).read(head, 1)
-	rec.marks = append(rec.marks, archived.Mark)
+	rec.memory = memory
+	rec.marks = append(d.readFormerMarks(ctx, memory), rec.anchor, projectionMark(head), d.readOwnBackup(ctx), rec.readArchiveMark(head))
 	rec.addDisputed(memory.Disputed)
 	return nil
 }
@@ -110,7 +112,9 @@ func (rec *recovery) readServerMarks(ctx context.Context, js jetstream.JetStream
 func (rec *recovery) observe(s *events.Stored) {
 	if s.Seq == 1 {
 		rec.digests, rec.claimed, rec.gapAt = map[uint64]events.Digest{}, map[events.EffectID]bool{}, 0
+		rec.firstTime = s.Time
 	}
+	rec.hasRestoredEntry = rec.hasRestoredEntry || s.SHA256 == rec.node.dir.config.RestoredEntry().SHA256
 	if slices.ContainsFunc(rec.marks, func(m marks.Mark) bool { return m.Seq == s.Seq }) {
 		rec.digests[s.Seq] = s.SHA256
 	}
@@ -193,6 +197,11 @@ func (rec *recovery) concludeAlone() error {
 	}
 	var r marks.Restore
 	rec.contribute(&r)
+	// An embedded store has one node. If the log names another, this directory was rolled back to
+	// before confirm-place renamed it, or it is a copy.
+	if head := rec.audit.State().Head(); head.Store.Kind == events.StoreEmbedded && len(awaitedNodes(head, rec.gapAt, r.Anchors)) > 0 {
+		r.Gap = true
+	}
 	if awaited := rec.conclude(&r); len(awaited) > 0 && !r.Gap {
 		return incompleteError{fmt.Errorf("the %s cannot be compared with the anchors of the ledger's other nodes: %s", rec.from, strings.Join(awaited, ", "))}
 	}
@@ -206,6 +215,26 @@ func (rec *recovery) newestConflict() (at events.Instant) {
 		at = max(at, c.Time)
 	}
 	return at
+}
+
+// describeUnreadMarks explains which required marks the node will wait for, or returns "".
+func (rec *recovery) describeUnreadMarks(ctx context.Context) string {
+	d, head := rec.node.dir, rec.audit.State().Head()
+	var unread []string
+	add := func(m marks.Mark, cause error) {
+		if !slices.Contains(d.forgetRequests(), m.Kind) {
+			unread = append(unread, d.newUnreadMarkError(m, cause).Error())
+		}
+	}
+	if rec.memory.RequiresBackup(d.config.Backup, head) {
+		if m, err := readBackupMark(ctx, d.config.Backup, d.home.LedgerID()); m.Seq == 0 {
+			add(m, err)
+		}
+	}
+	if end, err := d.newArchiveMarkReader().read(head, 1); err != nil && rec.memory.RequiresArchive(head) {
+		add(end.Mark, err)
+	}
+	return strings.Join(unread, "; ")
 }
 
 // forgetDisputes records that the recovery has checked the marks that this node distrusted the log

@@ -170,6 +170,9 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 	if by.NATS != "" {
 		next += by.formatFlags(by.NATS, by.NKey)
 	}
+	if r.Unread != "" {
+		p.line("The log has not been compared with every mark, so the node will wait: " + r.Unread)
+	}
 	if r.Awaits != "" {
 		p.line("No node will write until the log has been compared with the anchors of these nodes: " + r.Awaits + ". On each of them, run: effectd recover" + by.formatFlags(by.NATS, by.NKey))
 		p.line("If one of them is lost for good, run this instead: effectd recover --data " + shellQuote(r.Data) + by.formatFlags(by.NATS, by.NKey) + " --accept-loss")
@@ -183,6 +186,10 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 	if r.Unconfirmed {
 		p.line("The log may be missing effects that were already sent. Review the ledger, then enable writes: effectd ledger confirm-place --data " + shellQuote(r.Data))
 		p.line("Then start the node: " + next)
+		return
+	}
+	if r.Unread != "" {
+		p.line("Then start the node, which makes the comparison: " + next)
 		return
 	}
 	p.line("The ledger is complete. Start the node: " + next)

@@ -89,6 +89,9 @@ type Config struct {
 
 	limited  bool // whether the file sets at least one limit
 	restored bool // see [Config.IsRestored]
+
+	withheldBackup string
+	restoredEntry  RestoredEntry
 }
 
 // LimitsConfig selects a limits profile and overrides its values (specification section 14).

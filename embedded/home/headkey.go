@@ -117,5 +117,18 @@ func (h *Home) FormerHeadKey(renewed string) error {
 	return atomicfile.Sync(h.KeysDir())
 }
 
+// FormerHeadKeys returns the keys that [Home.RenewHeadKey] has archived, as far as they can be read.
+func (h *Home) FormerHeadKeys() (keys []*checkpoint.Key) {
+	files, _ := filepath.Glob(h.HeadKeyFile() + ".until-*")
+	for _, file := range files {
+		text, _ := ReadText(file)
+		if key, err := checkpoint.ParseKey(string(text)); err == nil {
+			keys = append(keys, key)
+		}
+		clear(text)
+	}
+	return keys
+}
+
 // Joined reports whether this node joined a ledger that was created elsewhere.
 func (h *Home) Joined() bool { return h.identity.Joined }

@@ -5,12 +5,19 @@ import (
 	"fmt"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/objectstore"
 )
 
 // Restore recreates the data directory of a lost ledger in dir, which must already contain the
 // ledger's keys and configuration files. The caller must restore the log afterwards.
 func Restore(dir string, of events.LedgerID, at events.Instant) error {
-	h := &Home{dir: dir, config: dir}
+	return RestoreWithConfig(dir, "", of, at)
+}
+
+// RestoreWithConfig is like [Restore], with the settings in a configuration directory. The ledger
+// does not write to the backup or the archive that they name until [Home.TakeBackup].
+func RestoreWithConfig(dir, config string, of events.LedgerID, at events.Instant) error {
+	h := newHome(dir, config)
 	for _, path := range []string{h.KeysDir(), h.UsersFile(), h.PolicyFile()} {
 		if !exists(path) {
 			return fmt.Errorf("%s is missing; restore the keys, users.yaml and policy.cedar first", path)
@@ -22,6 +29,19 @@ func Restore(dir string, of events.LedgerID, at events.Instant) error {
 		errs = append(errs, makeDir(path))
 	}
 	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	c, err := h.LoadConfig()
+	if err == nil && !c.restored && (c.Backup != "" || c.Archive.Dir != "") {
+		r := &Restoration{V: events.Format, LedgerID: of, Finished: true}
+		if objectstore.IsURL(c.Backup) {
+			r.Backups = []string{c.Backup}
+		} else if c.Backup != "" {
+			r.Backups = []string{absolutePath(c.Backup)}
+		}
+		err = h.writeRestoration(r)
+	}
+	if err != nil {
 		return err
 	}
 	return h.writeIdentity(h.identityFile())

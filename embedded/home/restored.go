@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/checkpoint"
+	"github.com/effectd/effectd/events/objectstore"
 )
 
 // A Restoration is the content of restored.json. The file exists from the start of a restore from a
@@ -23,11 +24,20 @@ type Restoration struct {
 	LedgerID events.LedgerID `json:"ledger_id"`
 	// Backups lists the locations under which the original's backup is known.
 	Backups []string `json:"backups"`
+	// Entry is the entry that recorded the restore. The original does not have it.
+	Entry RestoredEntry `json:"entry,omitzero"`
 	// Server is the URL of the external server to which the log was restored, if any.
 	Server string `json:"server,omitzero"`
 	// Finished is set once the log has been restored, and Confirmed once the ledger may write to it.
 	Finished  bool `json:"finished,omitzero"`
 	Confirmed bool `json:"confirmed,omitzero"`
+}
+
+// A RestoredEntry identifies an entry that only a restored ledger has. A backup or an archive that
+// contains the entry was written by that ledger, and not by its original.
+type RestoredEntry struct {
+	Seq    uint64        `json:"seq"`
+	SHA256 events.Digest `json:"sha256"`
 }
 
 func (h *Home) restorationFile() string { return filepath.Join(h.dir, "restored.json") }
@@ -79,23 +89,38 @@ func (h *Home) withhold(c *Config) error {
 	if err != nil || r == nil {
 		return err
 	}
-	c.restored, c.Archive.withheld = true, c.Archive.Dir != ""
+	c.restored, c.Archive.withheld = true, true
+	c.restoredEntry = r.Entry
 	if slices.ContainsFunc(r.Backups, func(b string) bool { return isSameLocation(b, c.Backup) }) {
-		c.Backup = ""
+		c.withheldBackup, c.Backup = c.Backup, ""
 	}
 	return nil
 }
 
 func isSameLocation(a, b string) bool {
-	return strings.TrimRight(a, "/") == strings.TrimRight(b, "/") || isSameDir(a, b)
+	return strings.TrimRight(a, "/") == strings.TrimRight(b, "/") || isSameDir(a, b) || b != "" && !objectstore.IsURL(b) && a == absolutePath(b)
+}
+
+// absolutePath returns its argument if the working directory is unknown.
+func absolutePath(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		return abs
+	}
+	return path
 }
 
 // IsRestored reports whether the ledger was restored from a backup that it has not taken over yet.
 // In that case Backup is empty, unless the settings name another location than the original's.
 func (c Config) IsRestored() bool { return c.restored }
 
+// WithheldBackup returns the configured backup if it was removed from Backup, and otherwise "".
+func (c Config) WithheldBackup() string { return c.withheldBackup }
+
+// RestoredEntry returns [Restoration.Entry], which is zero until the log has been restored.
+func (c Config) RestoredEntry() RestoredEntry { return c.restoredEntry }
+
 // IsArchiveWithheld reports whether the archive belongs to the original of a restored ledger. Such
-// an archive is only read, and its end says nothing about this ledger's log.
+// an archive is only read, and is no mark unless it contains [Config.RestoredEntry].
 func (c Config) IsArchiveWithheld() bool { return c.Archive.IsWithheld() }
 
 // IsWithheld is the same as [Config.IsArchiveWithheld].

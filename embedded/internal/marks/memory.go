@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
 )
@@ -20,8 +21,8 @@ type Memory struct {
 	Disputed []Mark `json:"disputed,omitempty"`
 	// Backup is the backup that this node has written most recently.
 	Backup string `json:"backup,omitzero"`
-	// BackupForgotten is set from the time at which an operator gave up that backup until the node
-	// writes a backup again.
+	// BackupForgotten is set from the time at which an operator gave up that backup, or the node set
+	// it aside, until the node writes a backup again.
 	BackupForgotten bool `json:"backup_forgotten,omitzero"`
 	// ArchiveRead is set once this node has read the archive of a log in format 4.
 	ArchiveRead bool `json:"archive_read,omitzero"`
@@ -30,6 +31,16 @@ type Memory struct {
 	ArchiveForgotten uint64 `json:"archive_forgotten,omitzero"`
 	// Unlogged lists the marks that have been given up, until the log records them.
 	Unlogged []events.MarkForgotten `json:"unlogged,omitempty"`
+}
+
+// RequiresBackup reports whether a node must be able to read its configured backup at the start.
+func (m Memory) RequiresBackup(location string, head aggregate.Head) bool {
+	return head.Format >= 4 && location != "" && m.Backup == location && !m.BackupForgotten
+}
+
+// RequiresArchive reports whether a node must be able to read the archive at the start.
+func (m Memory) RequiresArchive(head aggregate.Head) bool {
+	return head.Format >= 4 && (m.ArchiveRead || head.Archived.Last >= head.Format4From.Seq && head.Archived.Last > m.ArchiveForgotten)
 }
 
 func memoryFile(dir string) string { return filepath.Join(dir, "marks.json") }

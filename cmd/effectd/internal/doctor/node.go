@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -118,14 +119,20 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 		serve += " --nats URL --nkey FILE"
 	}
 	found := []Diagnosis{newWarningDiagnosis("node", message, serve)}
-	if len(contracts) == 0 || h.Elsewhere() {
+	if h.Elsewhere() {
 		return found
 	}
-	registered, err := doc.readRegisteredVersions(ctx)
-	if errors.Is(err, events.ErrNewer) {
+	registered, conflict, err := doc.readStoppedLog(ctx)
+	switch {
+	case errors.Is(err, events.ErrNewer):
 		return append(found, newFaultDiagnosis("log", err.Error(), clierr.StartNewer))
-	}
-	if err != nil {
+	case errors.Is(conflict, eventlog.ErrUntrusted):
+		d := newFaultDiagnosis("ledger", "NOT TRUSTED: "+conflict.Error(), "the node will not write or send anything until you have done this")
+		d.Unavailable = true
+		return append(found, d)
+	case len(contracts) == 0:
+		return found
+	case err != nil:
 		return append(found, newWarningDiagnosis("versions", "could not compare the operation versions with the log: "+err.Error(), "effectd verify"))
 	}
 	return append(found, checkVersions(h, contracts, registered))
@@ -160,15 +167,19 @@ func checkMoved(h *home.Home) (bool, Diagnosis) {
 	return false, Diagnosis{}
 }
 
-// readRegisteredVersions reads the registered operation versions from a stopped node's log. It does
-// not use the projection, which may be incomplete if the node was killed.
-func (doc *Doctor) readRegisteredVersions(ctx context.Context) (map[embedded.OperationVersion]events.Digest, error) {
-	log, closeLog, err := embedded.OpenLog(ctx, embedded.Options{Data: doc.Data, Config: doc.Config, Logger: slog.New(slog.DiscardHandler)})
+// readStoppedLog reads the registered operation versions from a stopped node's log, and compares the
+// log with its marks. It does not use the projection, which may be incomplete if the node was killed.
+func (doc *Doctor) readStoppedLog(ctx context.Context) (registered map[embedded.OperationVersion]events.Digest, conflict, err error) {
+	opts := embedded.Options{Data: doc.Data, Config: doc.Config, Logger: slog.New(slog.DiscardHandler)}
+	log, closeLog, err := embedded.OpenLog(ctx, opts)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer closeLog()
-	return datadir.RegisteredIn(ctx, log)
+	if registered, err = datadir.RegisteredIn(ctx, log); err != nil {
+		return nil, nil, err
+	}
+	return registered, embedded.CheckMarks(ctx, opts, log), nil
 }
 
 // checkVersions looks for two mistakes that would prevent `serve` from starting: editing an

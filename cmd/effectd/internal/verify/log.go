@@ -77,7 +77,10 @@ func (ar *auditRun) auditLog(ctx context.Context, a *audit.Audit) error {
 	if err != nil || ar.Anchor == nil {
 		return err
 	}
-	return embedded.CheckAnchor(ctx, *ar.Anchor, ar.Log)
+	if err := embedded.CheckAnchor(ctx, *ar.Anchor, ar.Log); err != nil {
+		return err
+	}
+	return embedded.CheckMarks(ctx, *ar.Anchor, ar.Log)
 }
 
 // startOrResumeAudit resumes the saved audit if there is one, and otherwise starts a new audit.

@@ -1,0 +1,60 @@
+package embedded
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/projector/anchor"
+)
+
+// replaceLostAnchor gives a node that has lost its anchor a copy of the anchor of a running node
+// that trusts the log. The start then checks the log against it as usual.
+//
+// An anchor outside of the data directory is not replaced, because its disk may only be unmounted.
+func (n *Node) replaceLostAnchor(ctx context.Context) error {
+	d := n.dir
+	dir := d.opts.anchorDir(d.home)
+	if !n.connections.isShared() || d.mismatch != "" || dir != filepath.Join(d.home.Dir(), "anchor") || pathExists(filepath.Join(dir, "anchor")) {
+		return nil
+	}
+	found, ok := n.copyPeersAnchor(ctx)
+	if !ok {
+		return nil // the start reports the missing anchor
+	}
+	err := atomicfile.MkdirAll(dir, 0o700)
+	if err == nil {
+		err = anchor.Create(vfs.Default, dir, found)
+	}
+	if err == nil {
+		err = d.home.Anchored(d.config)
+	}
+	if err != nil {
+		return fmt.Errorf("replace the lost anchor: %w", err)
+	}
+	n.logger.Warn("replaced the lost anchor with that of a running node", "entry", found.Seq)
+	return nil
+}
+
+// copyPeersAnchor returns the anchor of a running node that trusts the log, if there is one.
+func (n *Node) copyPeersAnchor(ctx context.Context) (_ anchor.Mark, ok bool) {
+	id := n.dir.home.LedgerID()
+	peers, _ := marks.Peers{Conn: n.connections.ledger, Ledger: id}.Ask(ctx)
+	all, _ := marksOfPeers(slices.DeleteFunc(peers, func(p marks.Peer) bool { return !p.Trusted }))
+	i := slices.IndexFunc(all, func(m marks.Mark) bool { return m.Kind == marks.Anchor && m.Seq > 0 })
+	if i < 0 {
+		return anchor.Mark{}, false
+	}
+	log, err := eventlog.Attach(ctx, n.js, withArchive(eventlog.Config{LedgerID: id}, n.dir.config))
+	if err != nil {
+		return anchor.Mark{}, false
+	}
+	status, err := log.Status(ctx)
+	return anchor.Mark{LedgerID: id, Fingerprint: status.Fingerprint(id), Seq: all[i].Seq, SHA256: all[i].SHA256, Time: all[i].Time}, err == nil
+}
