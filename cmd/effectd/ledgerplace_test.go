@@ -460,3 +460,35 @@ func TestServeReportsCopiedDirectory(t *testing.T) {
 		t.Error(node.first)
 	}
 }
+
+// A stopped node's checks see a backup that is ahead of the log. If that backup is away instead,
+// recover does not call the ledger complete, and the node waits until forget-mark.
+func TestCommandsReportTheBackupsMark(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	dir, _ := newShopLedger(t)
+	backup, export := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "log.jsonl")
+	writeFileInDir(t, dir, "effectd.yaml", "backup: "+backup+"\n")
+	stopNode(t, serve(t, dir))
+	effectd(t, "export", "--data", dir, "--out", export).want(t, 0)
+	rollBack := snapshotDirs(t, []string{dir})[0]
+	node := serve(t, dir)
+	submitPayment(t, dir, "lost")
+	stopNode(t, node)
+	rollBack()
+	for _, command := range []string{"verify", "doctor"} {
+		effectd(t, command, "--data", dir).want(t, 4).wantStdout(t, "the backup in "+backup, "--export")
+	}
+
+	if err := os.RemoveAll(backup); err != nil {
+		t.Fatal(err)
+	}
+	if r := effectd(t, "recover", "--data", dir, "--export", export).want(t, 0).wantStdout(t, "forget-mark backup"); strings.Contains(r.out, "is complete") {
+		t.Errorf("recover prints %q, want no claim that the ledger is complete", r.out)
+	}
+	invocation{}.start(t, serveArgs(dir, nil)...)
+	effectd(t, "ledger", "status", "--data", dir).want(t, 4)
+	effectd(t, "ledger", "forget-mark", "anchor", "--data", dir).want(t, 2)
+	effectd(t, "ledger", "forget-mark", "backup", "--data", dir).want(t, 0).wantStdout(t, "no longer waits")
+	submitPayment(t, dir, "next")
+}
