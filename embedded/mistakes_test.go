@@ -278,6 +278,7 @@ func (o *simOperator) repair(isHarmful bool) {
 			o.start(o.confirmer)
 			o.confirmer, o.requests, o.protected, o.known = nil, nil, nil, nil
 		default:
+			o.forgetLostBackups()
 			o.protected, o.isStreamLost, o.stream.sends = nil, false, map[string]bool{}
 			for _, r := range o.requests { // each has just been recognized
 				o.stream.sends[r] = true
@@ -286,6 +287,16 @@ func (o *simOperator) repair(isHarmful bool) {
 		}
 	}
 	o.failf("the messages did not lead back to a working ledger")
+}
+
+// forgetLostBackups acts on the problem of a node that only started because another node was running.
+func (o *simOperator) forgetLostBackups() {
+	for _, n := range o.nodes {
+		if _, err := os.Stat(filepath.Join(n.backup.dir, "log.jsonl")); err != nil {
+			_, err = embedded.ForgetMark(n.dir, "backup")
+			must(o, err)
+		}
+	}
 }
 
 func (o *simOperator) findUntrusted() (*deployedNode, string) {
