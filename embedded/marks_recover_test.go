@@ -328,3 +328,15 @@ func TestRestoreWithRolledBackArchive(t *testing.T) {
 		t.Errorf("want the log to have each of %v", o.requests)
 	}
 }
+
+// A loss that a joined node has accepted needs only one confirmation, on any node.
+func TestJoinedNodeFollowsAnotherNodesConfirmation(t *testing.T) {
+	tiertest.System(t)
+	o := newScriptedWorld(t, simLayout{isExternal: true})
+	first, joined := o.nodes[0], o.nodes[1]
+	o.runRecover(joined, []string{"--accept-loss"})
+	o.wantDistrust(joined, "confirm-place")
+	o.confirm(first)
+	o.start(first)
+	o.awaitRestart(joined)
+}

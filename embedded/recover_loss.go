@@ -72,7 +72,9 @@ func (rec *recovery) hasRecordedLoss(isLive bool) bool {
 // of the log. The argument is the end of the recovered log.
 func (rec *recovery) requireLossConfirmation(end anchor.Mark) error {
 	h := rec.node.dir.home
-	if rec.historyMissing {
+	// A joined node has no user's key with which to confirm. It waits for the gap in the shared log
+	// instead, which any node can confirm.
+	if rec.historyMissing && (!h.Joined() || h.Unsaid()) {
 		if err := h.Lose(rec.node.dir.config, rec.gapStart); err != nil {
 			return err
 		}
