@@ -417,6 +417,10 @@ func (o *simOperator) confirm(n *deployedNode, allow ...events.OperationName) {
 // checkGapStart fails if a known send is missing from the log and precedes the gap. A service could
 // forget that send's idempotency key before the ledger stops relying on it.
 func (o *simOperator) checkGapStart(log []events.Stored, since events.Instant) {
+	// An earlier gap still applies until the operation is allowed.
+	for g := foldAndCheck(o, log).Head().Gap; g != nil && len(g.Allowed) == 0; g = g.Before {
+		since = min(since, g.From)
+	}
 	for _, r := range o.requests {
 		if !o.known[r] || hasRequest(log, r) {
 			continue
