@@ -51,6 +51,9 @@ func (c *compiler) parseConditions(n *node, l *exprCompiler, exposes []string) (
 
 func joinLines(text string) string { return strings.Join(strings.Fields(text), " ") }
 
+// HasConditions reports whether the contract has a `conditions` section.
+func (c *Contract) HasConditions() bool { return len(c.conditions) > 0 }
+
 // CheckConditions returns the message of the first condition that is false or cannot be evaluated,
 // as an error. It reads only the exposed fields and the references of p.
 func (c *Contract) CheckConditions(p Payload) error {

@@ -37,7 +37,7 @@ func VersionOf(c *operation.Contract) Version {
 // Versions returns the registered operation versions, for use with [KeyWarnings].
 //
 // It normally queries the running node. If no node is running, it reads the log instead, but only
-// if one of the contracts has a business key and might have an earlier version.
+// if one of the contracts has a business key or conditions, and might have an earlier version.
 //
 // Versions returns an error only if the archive is unreadable. Otherwise, it omits any version that
 // it cannot read.
@@ -48,7 +48,7 @@ func Versions(ctx context.Context, data string, contracts []*operation.Contract)
 	}
 	target := connect.Target{Data: data}
 	listed, err := listOperations(ctx, target)
-	if errors.Is(err, connect.ErrNotRunning) && slices.ContainsFunc(contracts, func(c *operation.Contract) bool { return c.Unique != nil }) {
+	if errors.Is(err, connect.ErrNotRunning) && slices.ContainsFunc(contracts, func(c *operation.Contract) bool { return c.Unique != nil || c.HasConditions() }) {
 		logged, err := readVersionsFromLog(ctx, target)
 		if errors.Is(err, eventlog.ErrArchive) {
 			return logged, fmt.Errorf("could not compare business keys with all registered versions: %w", err)
@@ -106,9 +106,9 @@ func readVersionsFromLog(ctx context.Context, target connect.Target) (all []Vers
 }
 
 // KeyWarnings compares c's business key with the keys of the operation's earlier versions in
-// `others`. It warns if the key was added, changed or removed, and includes [UnusableVersions].
+// `others`. It warns if the key was added, changed or removed, and includes [VersionsToRetire].
 func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
-	this, warnings := VersionOf(c), UnusableVersions(c, others)
+	this, warnings := VersionOf(c), VersionsToRetire(c, others)
 	warn := func(says, next string) { warnings = append(warnings, newKeyWarning(c, says, next)) }
 	var previous Version
 	for _, v := range others {
@@ -137,21 +137,26 @@ func (v Version) isSupersededBy(other Version) bool {
 	return other.Name == v.Name && other.Number > v.Number && other.Active
 }
 
-// UnusableVersions returns a warning for each earlier active version in `others` that does not
-// expose the fields of c's business key. The ledger refuses every request for such a version while
-// c is the newest one.
-func UnusableVersions(c *operation.Contract, others []Version) (warnings []operation.Doubt) {
+// VersionsToRetire returns a warning for each earlier active version in `others` that avoids c's
+// conditions, or that does not expose the fields of c's business key. The ledger refuses every
+// request for the second kind while c is the newest version.
+func VersionsToRetire(c *operation.Contract, others []Version) (warnings []operation.Doubt) {
 	if slices.ContainsFunc(others, VersionOf(c).isSupersededBy) {
 		return nil
 	}
 	for _, v := range others {
-		if v.Name != c.Name || v.Number >= c.Version || !v.Active || v.Exposes == nil {
+		if v.Name != c.Name || v.Number >= c.Version || !v.Active {
 			continue
 		}
-		if field := c.KeyFieldHiddenBy(&operation.Contract{Exposes: v.Exposes}); field != "" {
+		retire := fmt.Sprintf("move its producers to version %d, and retire it: effectd operation retire %s %d", c.Version, v.Name, v.Number)
+		if c.HasConditions() {
+			warnings = append(warnings, operation.Doubt{Line: 1, Column: 1, Key: "conditions", Next: retire, Warning: true,
+				Says: fmt.Sprintf("version %d is not retired, and these conditions do not apply to a request that names it", v.Number)})
+		}
+		if field := c.KeyFieldHiddenBy(&operation.Contract{Exposes: v.Exposes}); field != "" && v.Exposes != nil {
 			warnings = append(warnings, newKeyWarning(c,
 				fmt.Sprintf("this key also applies to version %d, which does not expose payload.%s, so every request for that version is refused", v.Number, field),
-				fmt.Sprintf("move its producers to version %d, and retire it: effectd operation retire %s %d", c.Version, v.Name, v.Number)))
+				retire))
 		}
 	}
 	return warnings

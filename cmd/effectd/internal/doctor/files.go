@@ -204,8 +204,8 @@ func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operat
 	return contracts, all
 }
 
-// checkBusinessKeys warns about operation versions that cannot be used, because they do not expose
-// the fields of a later version's business key.
+// checkBusinessKeys warns about operation versions that do not expose the fields of a later
+// version's business key, or that avoid its conditions.
 func (doc *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contracts []*operation.Contract) (found []Diagnosis) {
 	retired, _ := h.Retired() // checkVersions reports any error
 	versions, err := datadir.Versions(ctx, doc.Data, contracts)
@@ -216,8 +216,8 @@ func (doc *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contract
 		return slices.ContainsFunc(retired, func(r home.Retired) bool { return r.Operation == v.Name && r.Version == v.Number })
 	})
 	for _, contract := range contracts {
-		for _, w := range datadir.UnusableVersions(contract, versions) {
-			if d := newWarningDiagnosis("unique", string(contract.Name)+": "+w.Says, w.Next); !slices.Contains(found, d) {
+		for _, w := range datadir.VersionsToRetire(contract, versions) {
+			if d := newWarningDiagnosis(strings.TrimSuffix(w.Key, ".key"), string(contract.Name)+": "+w.Says, w.Next); !slices.Contains(found, d) {
 				found = append(found, d)
 			}
 		}
