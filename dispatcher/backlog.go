@@ -65,7 +65,7 @@ func (sch *scheduler) waitReason(id events.EffectID) (wire.Held, bool) {
 	held, now := wire.Held{Operation: e.operation, Effects: 1}, sch.now()
 	var until time.Time
 	switch {
-	case now.Before(e.queue.retryAfter):
+	case e.paced && now.Before(e.queue.retryAfter):
 		held.HeldBy, until = wire.HeldByRetryAfter, e.queue.retryAfter
 	case e.lane.backoff > 0:
 		held.HeldBy, held.Detail, until = wire.HeldByUnreachable, e.lane.cause, e.lane.until

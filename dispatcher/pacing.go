@@ -54,7 +54,7 @@ func (d *Dispatcher) prepare(t dispatchTask, ready renderedSend) bool {
 		}
 	}
 	if !t.paced {
-		return d.intake.Err() == nil && !d.scheduler.isDelayed(t)
+		return d.intake.Err() == nil
 	}
 	d.scheduler.markReachable(t)
 	if delay := d.scheduler.reserve(t, stageClaim); delay > 0 {
@@ -79,10 +79,10 @@ func (d *Dispatcher) waitForSendRateLimit(ctx context.Context, t dispatchTask, d
 	}
 }
 
-// applyBackoff delays subsequent sends of the operation if the result of this send calls for a
+// applyBackoff delays subsequent sends of a paced operation if the result of this send calls for a
 // backoff.
 func (d *Dispatcher) applyBackoff(t dispatchTask, ready renderedSend, x Exchange) {
-	if response := cmp.Or(x.Answer, x.Partial); response != nil {
+	if response := cmp.Or(x.Answer, x.Partial); t.paced && response != nil {
 		d.scheduler.delaySends(t.operation, max(x.retryAfter, response.RetryAfter(d.cfg.Now())))
 	}
 	if x.Result.Reason == events.ReasonNotSent && ready.contract.WaitsIfUnreachable {

@@ -189,7 +189,7 @@ func TestExpiredEffectsDoNotCountAgainstRate(t *testing.T) {
 	})
 }
 
-func TestRetryAfterDelaysLaterEffects(t *testing.T) {
+func TestRetryAfterDelaysPacedEffects(t *testing.T) {
 	for _, tc := range []struct {
 		settings, header string
 		delay            time.Duration
@@ -197,7 +197,7 @@ func TestRetryAfterDelaysLaterEffects(t *testing.T) {
 		{"on_unreachable: wait", "30", 30 * time.Second},
 		{"rate: 1000/s", "30", 30 * time.Second},
 		{"on_unreachable: wait", "86400", 10 * time.Minute},
-		{"", "30", 30 * time.Second},
+		{"", "30", 0},
 	} {
 		runWithPacedHarness(t, tc.settings+"\nconcurrency: 1", func(t *testing.T, p *pacedHarness) {
 			p.respond = func(n int) operation.Response {

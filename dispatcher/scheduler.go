@@ -66,7 +66,7 @@ type operationQueue struct {
 	lanes      []*lane // in round-robin order
 	running    int
 	rate       rateLimiter
-	retryAfter time.Time   // effects are not sent before this time
+	retryAfter time.Time   // paced effects are not sent before this time
 	timer      *time.Timer // calls [scheduler.assignFreeSlots] when a delay expires
 	wakeup     time.Time   // when the timer fires
 	turns      []*turn     // waiting queries and resubmissions
@@ -197,7 +197,7 @@ func (sch *scheduler) markReachable(t dispatchTask) {
 	})
 }
 
-// delaySends prevents all effects of an operation from being sent for at least the given delay.
+// delaySends prevents all paced effects of an operation from being sent for at least the given delay.
 func (sch *scheduler) delaySends(name events.OperationName, delay time.Duration) {
 	if delay > 0 {
 		sch.updateQueue(name, func(q *operationQueue) { q.retryAfter = maxTime(q.retryAfter, sch.now().Add(delay)) })
@@ -265,7 +265,7 @@ func (sch *scheduler) next(l *operationQueue) *taskEntry {
 			continue
 		}
 		e := n.waiting.peek()
-		if !e.paced && l.retryAfter.IsZero() {
+		if !e.paced {
 			return e
 		}
 		if now.IsZero() {

@@ -23,7 +23,7 @@ func (s *fakePaymentService) rejectFirstRequests(n int64) {
 			s.respondOK(w, r)
 			return
 		}
-		w.Header().Set("Retry-After", "0.007")
+		w.Header().Set("Retry-After", "7")
 		w.WriteHeader(http.StatusTooManyRequests)
 	})
 }
@@ -49,7 +49,7 @@ func TestRetriesReuseFirstIdempotencyKey(t *testing.T) {
 	r := startFixture(t, s, retryOn429...)
 	first := r.submit("r", "c")
 	wantSettled(t, first, events.OutcomeNoEffect)
-	if !first.Retryable || first.RetryAfterMS != 7 {
+	if !first.Retryable || first.RetryAfterMS != 7000 {
 		t.Fatal(formatEffect(first))
 	}
 	if repeat := r.submit("r", "c"); repeat.EffectID != first.EffectID || !repeat.Repeat {
