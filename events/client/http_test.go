@@ -137,3 +137,19 @@ func TestHTTPTokenFileIsReread(t *testing.T) {
 		}
 	}
 }
+
+func TestHTTPRequestFollowsCurrentAPIURL(t *testing.T) {
+	moved := httptest.NewServer(respondJSON(http.StatusOK, `{"task_id":"moved"}`))
+	defer moved.Close()
+	var stopped error
+	c, _ := openMockAPI(t, Config{Token: testToken, CurrentAPIURL: func() (string, error) { return moved.URL, stopped }}, func(http.ResponseWriter, *http.Request) {
+		t.Error("a request went to the old address")
+	})
+	if task, err := c.TaskGet(t.Context(), wire.TaskGetRequest{TaskID: "moved"}); err != nil || task.TaskID != "moved" {
+		t.Errorf("task = %q, %v; want the reply from the new address", task.TaskID, err)
+	}
+	stopped = errors.New("no node")
+	if _, err := c.TaskGet(t.Context(), wire.TaskGetRequest{TaskID: "moved"}); !errors.Is(err, ErrUnreachable) {
+		t.Errorf("error without a node = %v, want %v", err, ErrUnreachable)
+	}
+}
