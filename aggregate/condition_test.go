@@ -191,3 +191,12 @@ func TestRevisionEndsUnsentEffects(t *testing.T) {
 func TestConditionsNeedLogFormat4(t *testing.T) {
 	wantRefusal(t, rehearsal.NewInFormat(3).Do(aggregate.RegisterOperation{Contract: rehearsal.Refund()}), wire.Unsupported)
 }
+
+// A payment by another route must not rely on an attempt whose retry can still pay.
+func TestRetryableAttemptHasNoFinalOutcome(t *testing.T) {
+	w := newRefundFixture(t)
+	attempt := w.mustDo(w.Abandon(w.mustDo(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", "first"))))
+	fallback := strings.NewReplacer("name: refund", "name: fallback", `== "succeeded"`, `== "no_effect"`).Replace(rehearsal.Refund().Text)
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(fallback)})
+	w.wantUnmet(rehearsal.Submit(rehearsal.Producer, "fallback", `{"amount":0,"charge":"`+string(attempt)+`"}`, "run", "second"), rehearsal.RefundUnpaid)
+}

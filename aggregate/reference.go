@@ -50,7 +50,11 @@ func (e *Effect) referenceValues() events.Reference {
 		return r
 	}
 	// The result is nil if it is stored encrypted.
-	r.ProviderRef, r.Result, r.Cost = e.ProviderRef(), e.resultEvidence().Result, events.Amounts{}
+	r.ProviderRef, r.Result = e.ProviderRef(), e.resultEvidence().Result
+	if e.isSettledAsRetryable() {
+		return r // another attempt can still perform the action, so neither outcome nor cost is final
+	}
+	r.Cost = events.Amounts{}
 	if !e.Accepted() {
 		r.Outcome = e.finalOutcome()
 	}

@@ -75,6 +75,13 @@ func (s *State) hasRetryableOutcome(e *Effect, at events.Instant) bool {
 		return e.Refused.Reason == events.ReasonExpired && e.Permit != nil
 	case e.State == wire.StatePermitted:
 		return s.lapseReason(e, at) == events.ReasonExpired
+	}
+	return e.isSettledAsRetryable()
+}
+
+// isSettledAsRetryable reports whether e's settlement leaves its step open for another attempt.
+func (e *Effect) isSettledAsRetryable() bool {
+	switch {
 	case e.Settled == nil || e.Settled.Outcome != events.OutcomeNoEffect:
 		return false
 	case e.Settled.AttemptID == "" && e.wasResubmitted():

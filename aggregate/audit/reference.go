@@ -55,6 +55,9 @@ func (e *effectRecord) referenceValues() events.Reference {
 			r.Result = d.Evidence.Result
 		}
 	}
+	if e.isRetryable() {
+		return r
+	}
 	if outcome, _ := e.finalOutcome(); outcome != events.OutcomeUnknown {
 		r.Outcome = outcome
 	}
