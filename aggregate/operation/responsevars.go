@@ -137,7 +137,7 @@ func (r *responseVars) isCutJSON() bool {
 }
 
 // encodedPrefixes are the first bytes of gzip, zstd and zlib streams, and of UTF-16 text.
-var encodedPrefixes = []string{"\x1f\x8b", "\x28\xb5\x2f\xfd", "\x78\x01", "\x78\x9c", "\x78\xda", "\xff\xfe", "\xfe\xff"}
+var encodedPrefixes = []string{"\x1f\x8b", "\x28\xb5\x2f\xfd", "\x78\x01", "\x78\x5e", "\x78\x9c", "\x78\xda", "\xff\xfe", "\xfe\xff"}
 
 // findTransferDefect returns the reason why no variable can be derived from the body, or "".
 func (r *responseVars) findTransferDefect() string {
@@ -148,9 +148,11 @@ func (r *responseVars) findTransferDefect() string {
 	}
 	charset := r.charset()
 	switch {
+	case r.Status == 200 && len(bytes.TrimSpace(r.Body)) == 0 && r.Headers["content-length"] == "" && strings.Contains(r.Headers["content-type"], "json"):
+		return "a body that is empty although its type is JSON, so a proxy may have received only the headers"
 	case r.Status == 206 && !r.wantsRange:
 		return "a body that is incomplete, because its status is 206"
-	case strings.HasPrefix(charset, "utf-16"), strings.HasPrefix(charset, "utf-32"),
+	case strings.HasPrefix(charset, "utf-16"), strings.HasPrefix(charset, "utf-32"), bytes.IndexByte(r.Body[:min(len(r.Body), 2)], 0) >= 0,
 		slices.ContainsFunc(encodedPrefixes, func(p string) bool { return bytes.HasPrefix(r.Body, []byte(p)) }):
 		return "a body that is compressed, or is not encoded as UTF-8"
 	}
