@@ -126,8 +126,10 @@ func DataDir(f *clientconfig.File) string {
 func findOriginal(records []*Record, e *clientconfig.Entry) *serverRecord {
 	key, data := parseCommand(e)
 	for _, r := range records {
+		// A new ledger in the same directory can give the same key to another project's server.
+		isOwn := slices.ContainsFunc(e.Command(), func(word string) bool { return filepath.Base(word) == "wrap-"+string(r.User)+".token" })
 		for _, s := range r.Servers {
-			if s.Key == key && slices.Contains(s.Dirs, data) {
+			if isOwn && s.Key == key && slices.Contains(s.Dirs, data) {
 				return s
 			}
 		}
