@@ -88,7 +88,7 @@ func serveBytes(t *testing.T) (url string, responses chan<- []byte) {
 // A response of any size is classified. Once it has been cut, compressed or padded, its outcome is
 // the same or unknown (invariant O17). The last rule matches whenever the first one is skipped.
 func TestDamagedResponseNeverChangesTheOutcome(t *testing.T) {
-	random := rand.New(rand.NewPCG(uint64(tiertest.Seed(t)), 0))
+	random := rand.New(rand.NewPCG(tiertest.Seed(t), 0))
 	url, responses := serveBytes(t)
 	for _, shape := range bodyShapes {
 		c, err := operation.Propose("batch.yaml", fmt.Appendf(nil, `{name: batch, version: 1, input: {type: object}, resource: batch,

@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -64,7 +65,7 @@ func TestQueryWaitsForRequestedDelay(t *testing.T) {
 		}
 		d.Delay(c, time.Minute)
 		time.AfterFunc(time.Second, func() { stop() })
-		if err := p.query(t.Context(), d, time.Time{}); err != errStopped {
+		if err := p.query(t.Context(), d, time.Time{}); !errors.Is(err, errStopped) {
 			t.Errorf("error = %v, want %v", err, errStopped)
 		}
 	})

@@ -246,7 +246,7 @@ func (r *archiveMarkReader) isSignedAfterGap(dir string, m *archive.Manifest, fr
 		if errors.Is(err, objectstore.ErrUnavailable) {
 			return false, err
 		} else if err != nil {
-			return false, nil // the file may be restored, so the result is not kept
+			return false, nil //nolint:nilerr // the file may be restored, so the result is not kept
 		}
 		if slices.ContainsFunc(bodies, func(body []byte) bool {
 			keys := confirmedKeys(body)

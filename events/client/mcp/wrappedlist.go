@@ -40,7 +40,7 @@ func indexByWrappedName(catalog map[string]catalogEntry) map[string]catalogEntry
 		if other, taken := out[o.Wrapped.Tool]; taken && (o.Retired || !other.Retired) {
 			continue
 		}
-		o.stepArgument = findFreeName("step", func(name string) bool { return declaresArgument(jsontext.Value(o.Input), name) })
+		o.stepArgument = findFreeName("step", func(name string) bool { return declaresArgument(o.Input, name) })
 		out[o.Wrapped.Tool] = o
 	}
 	return out
