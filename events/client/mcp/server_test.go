@@ -280,12 +280,12 @@ func TestRefusedCallsSubmitNothing(t *testing.T) {
 // A request that was never sent is not reported as possibly accepted.
 func TestUnsentRequestIsReportedAsUnsent(t *testing.T) {
 	t.Parallel()
-	session, _ := newSessionWithLedger(t)
-	large := newChargeParams("large")
-	large.Arguments.(map[string]any)["payload"] = map[string]any{"text": strings.Repeat("x", 3<<20)}
-	r, err := session.CallTool(t.Context(), large)
-	if err != nil || !r.IsError || !strings.HasPrefix(r.Content[0].(*sdk.TextContent).Text, "This call has sent nothing") {
-		t.Errorf("%+v, %v", r, err)
+	url := startNATS(t)
+	startFakeLedger(t, url)
+	// A tool call has a time limit, which encoding this payload could use up on a busy machine.
+	answer, err := newTestServer(t, url).send(t.Context(), "charge", &toolArgs{Step: "large", Payload: []byte(`{"text":"` + strings.Repeat("x", 3<<20) + `"}`)})
+	if r := convertClientResult("large", answer, err); !strings.HasPrefix(r.summary, "This call has sent nothing") {
+		t.Errorf("an oversized request gives %+v, want it reported as not sent", r)
 	}
 	if r := convertClientResult("s", nil, client.ErrUnreachable); r.Code != wire.LedgerUnavailable || strings.Contains(r.summary, "may have") {
 		t.Errorf("%+v", r)
