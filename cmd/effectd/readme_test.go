@@ -324,15 +324,20 @@ func TestReadmeBeginsWithCommandsThatCIRuns(t *testing.T) {
 	}
 }
 
-// The client documentation shows the same program that the tests run.
-func TestClientsPageShowsTestedProgram(t *testing.T) {
+// The guides show the same programs that the tests run.
+func TestGuidesShowTestedPrograms(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../docs/payroll/main.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !slices.Contains(extractCodeBlocks(readDocPage(t, "clients.md"), "go"), string(text)) {
-		t.Error("docs/guides/clients.md shows another program than docs/payroll is")
+	for page, programs := range map[string][]string{
+		"clients.md": {"payroll/main.go"},
+		"engines.md": {"engines/payment/payment.go", "engines/dbos/workflow.go", "engines/river/worker.go"},
+	} {
+		text := readDocPage(t, page)
+		shown := append(extractCodeBlocks(text, "go"), extractCodeBlocks(text, "js")...)
+		for _, program := range programs {
+			if !slices.Contains(shown, readFile(t, "../../docs/"+program)) {
+				t.Errorf("%s does not show the current docs/%s", page, program)
+			}
+		}
 	}
 }
 

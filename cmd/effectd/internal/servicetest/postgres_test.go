@@ -1,0 +1,71 @@
+package servicetest
+
+import (
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// A postgres is a PostgreSQL server that trusts every connection on the loopback interface.
+type postgres struct {
+	t       *testing.T
+	dir     string
+	address string
+}
+
+func startPostgres(t *testing.T) *postgres {
+	t.Helper()
+	installation := installedPath(t, "postgresql")
+	// PostgreSQL refuses to run as root. Another user may be unable to reach the checkout, and cannot
+	// enter t.TempDir, so the server runs from a copy in a directory that it owns.
+	p := &postgres{t: t, dir: must(os.MkdirTemp("", "effectd-postgres-"))(t), address: freeAddress()}
+	t.Cleanup(func() { os.RemoveAll(p.dir) })
+	p.run(exec.Command("cp", "-R", installation+"/.", p.dir))
+	if os.Geteuid() == 0 {
+		p.run(exec.Command("chown", "-hR", "65534:65534", p.dir))
+	}
+	host, port, _ := net.SplitHostPort(p.address)
+	p.run(p.command("initdb", "-D", "data", "-U", "postgres", "-A", "trust", "--no-sync"))
+	startServer(t, p.command("postgres", "-D", "data", "-h", host, "-p", port, "-k", "", "-F"), func() bool {
+		return p.command("pg_isready", "-h", host, "-p", port, "-U", "postgres").Run() == nil
+	})
+	// A server that is killed leaves its shared memory behind.
+	t.Cleanup(func() { p.run(p.command("pg_ctl", "stop", "-D", "data", "-m", "immediate")) })
+	return p
+}
+
+func (p *postgres) command(program string, args ...string) *exec.Cmd {
+	cmd := newServerCommand(p.dir, filepath.Join(p.dir, "bin", program), args...)
+	cmd.Env = append(cmd.Env, "TZ=GMT") // the only zone that needs no file of the original installation
+	if os.Geteuid() == 0 {
+		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: 65534, Gid: 65534}
+	}
+	return cmd
+}
+
+func (p *postgres) run(cmd *exec.Cmd) string {
+	p.t.Helper()
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		p.t.Fatalf("%v: %v\n%s", cmd.Args, err, out)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// createDatabase creates an empty database, and returns its URL.
+func (p *postgres) createDatabase(name string) string {
+	p.t.Helper()
+	server := "postgres://postgres@" + p.address + "/"
+	p.query(server+"postgres", "create database "+name)
+	return server + name
+}
+
+// query returns one line for each row, with "|" between the columns.
+func (p *postgres) query(url, statement string) string {
+	p.t.Helper()
+	return p.run(p.command("psql", "-qAt", "-c", statement, url))
+}
