@@ -12,7 +12,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -234,7 +233,7 @@ func (rs *requestServer) serveLocalContext(ctx context.Context, r endpoint.Reque
 	if !known {
 		return nil, wire.NotInTable()
 	}
-	if !slices.Contains(natsserver.Verbs(u.Role), r.Verb) {
+	if !r.Verb.Spec().Allows(u.Role) {
 		return nil, wire.NewError(wire.Forbidden, "the "+string(u.Role)+" role is not allowed to call "+string(r.Verb))
 	}
 	return rs.callHandler(ctx, rs.byVerb[r.Verb], r)

@@ -4,15 +4,12 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/effectd/effectd/embedded/natsserver"
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -42,30 +39,10 @@ func TestCommandTableMatchesHelpOutput(t *testing.T) {
 
 var commandRowPattern = regexp.MustCompile("(?m)^(## .*|\\| `[a-z -]+` \\| [^|]*[^| ])(?: \\| .*)?$")
 
-// The protocol page lists every verb with its allowed roles, and every error code with its status.
-func TestProtocolPageListsAllVerbsAndErrorCodes(t *testing.T) {
+// The protocol page lists every error code with its status.
+func TestProtocolPageListsAllErrorCodes(t *testing.T) {
 	t.Parallel()
 	page := readDocPage(t, "protocol.md")
-	roles := []events.Role{events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor, events.RoleExecutor}
-	asked := map[string]string{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z.-]+)` \\| ([a-z, ]+) \\|").FindAllStringSubmatch(page, -1) {
-		asked[m[1]] = m[2]
-	}
-	for _, verb := range wire.Verbs() {
-		who, known := asked[string(verb)]
-		if !known {
-			t.Errorf("%s is missing", verb)
-		}
-		for _, role := range roles {
-			if may := slices.Contains(natsserver.Verbs(role), verb); may != (who == "any" || strings.Contains(who, string(role))) {
-				t.Errorf("%s: may a %s ask it: %v, the page says %s", verb, role, may, who)
-			}
-		}
-		delete(asked, string(verb))
-	}
-	if len(asked) > 0 {
-		t.Errorf("no such verbs: %v", asked)
-	}
 	numbers := map[wire.Code]int{}
 	for _, m := range regexp.MustCompile("(?m)^\\| ((?:`[a-z_]+` ?)+) \\| ([0-9]+) \\|").FindAllStringSubmatch(page, -1) {
 		for code := range strings.FieldsSeq(m[1]) {

@@ -2,14 +2,12 @@ package console
 
 import (
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
@@ -84,7 +82,7 @@ func (v *userRequest) hasValidToken() bool {
 
 // canUseVerb reports whether the user's role is allowed to use verb.
 func (v *userRequest) canUseVerb(verb wire.Verb) bool {
-	return slices.Contains(natsserver.Verbs(v.user.Role), verb)
+	return verb.Spec().Allows(v.user.Role)
 }
 
 // redirect sends the browser to path.

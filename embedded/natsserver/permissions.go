@@ -40,6 +40,16 @@ type Permissions struct {
 	Subscribe []string
 }
 
+// Verbs returns the verbs that a role may call, or nil for an unknown role.
+func Verbs(role events.Role) (allowed []wire.Verb) {
+	for _, v := range wire.Verbs() {
+		if v.Spec().Allows(role) {
+			allowed = append(allowed, v)
+		}
+	}
+	return allowed
+}
+
 // PermissionsOf returns a user's NATS permissions (see specification sections 6 and 12). A user
 // with an unknown role does not have any permissions.
 func PermissionsOf(u events.User) Permissions {

@@ -123,7 +123,7 @@ func (d *document) addAPI() {
 			d.addMessage(r, nil)
 		}
 		d.addChannel(name, wire.APISubject("{tenant}", "{principal}", v), "Requests for "+name+".", "request."+name)
-		d.addOperation(name, "receive", verbSummaries[v], d.addReplyChannel(name, append(replies, "reply.error")...))
+		d.addOperation(name, "receive", v.Spec().Summary, d.addReplyChannel(name, append(replies, "reply.error")...))
 	}
 }
 

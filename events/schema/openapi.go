@@ -27,7 +27,7 @@ func OpenAPI(version string) events.Raw {
 		group, _, _ := strings.Cut(string(v), ".")
 		paths[wire.HTTPPrefix+string(v)] = object{"post": object{
 			"operationId": strings.NewReplacer(".", "_", "-", "_").Replace(string(v)),
-			"summary":     verbSummaries[v],
+			"summary":     v.Spec().Summary,
 			"tags":        []string{group},
 			"requestBody": object{"required": true, "content": content("request." + string(v))},
 			"responses":   object{"200": object{"description": "The reply.", "content": content(RepliesOf(v)...)}, "4XX": refusal, "5XX": refusal},

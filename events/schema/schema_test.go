@@ -2,6 +2,7 @@ package schema
 
 import (
 	"bytes"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -53,9 +54,13 @@ func TestAllSchemasCompile(t *testing.T) {
 	for name := range all {
 		compileSchema(t, name)
 	}
+	replyTypes := maps.Clone(otherReplyTypes)
 	for _, v := range wire.Verbs() {
-		if all["request."+string(v)] == nil {
-			t.Errorf("no schema for the request of %s", v)
+		for _, r := range v.Spec().Replies {
+			if other, taken := replyTypes[r.Name]; taken && other != r.Type {
+				t.Errorf("reply.%s is both %v and %v, want one type for each name", r.Name, other, r.Type)
+			}
+			replyTypes[r.Name] = r.Type
 		}
 	}
 	if want := len(wire.Verbs()) + len(events.Types()) + len(replyTypes) + 4; len(all) != want {

@@ -18,14 +18,16 @@ func TypeScript() string {
 	d := declarations{texts: map[string]string{}, of: map[string]reflect.Type{}}
 	var verbs strings.Builder
 	for _, v := range wire.Verbs() {
-		request, reply := d.resolveTypeName(requestTypes[v]), d.resolveTypeName(replyTypes[replyNameByVerb[v]])
-		if several := batchReplyNameByVerb[v]; several != "" {
-			reply += " | " + d.resolveTypeName(replyTypes[several])
+		spec := v.Spec()
+		request := d.resolveTypeName(spec.Request)
+		if len(spec.Required) > 0 {
+			request = fmt.Sprintf("With<%s, %s>", request, literalUnion(spec.Required))
 		}
-		if more := requiredFieldsByVerb[v]; len(more) > 0 {
-			request = fmt.Sprintf("With<%s, %s>", request, literalUnion(more))
+		var replies []string
+		for _, r := range spec.Replies {
+			replies = append(replies, d.resolveTypeName(r.Type))
 		}
-		fmt.Fprintf(&verbs, "  %q: { request: %s; reply: %s };\n", v, request, reply)
+		fmt.Fprintf(&verbs, "  %q: { request: %s; reply: %s };\n", v, request, strings.Join(replies, " | "))
 	}
 	for _, t := range []reflect.Type{reflect.TypeFor[wire.ErrorReply](), reflect.TypeFor[wire.ExecRequest](), reflect.TypeFor[wire.ExecReply](),
 		reflect.TypeFor[wire.AuthorityRequest](), reflect.TypeFor[wire.Authority]()} {

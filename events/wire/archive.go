@@ -2,14 +2,6 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// API verbs for managing the log archive (specification section 16).
-const (
-	// ArchiveRun moves old entries from the stream to the archive. It requires log format 3.
-	ArchiveRun Verb = "archive.run"
-	// ArchiveStatus returns the status of the archive.
-	ArchiveStatus Verb = "archive.status"
-)
-
 // ArchiveRunRequest asks the ledger to archive entries immediately.
 type ArchiveRunRequest struct {
 	// KeepMS is the minimum age of the entries to archive. It defaults to the archive.keep setting.

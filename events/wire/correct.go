@@ -2,9 +2,6 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// EffectCorrect corrects the cost of a settled effect.
-const EffectCorrect Verb = "effect.correct"
-
 // A CorrectRequest carries an operator's signed correction. The statement contains the correction's
 // number, which is one more than the number of the effect's earlier corrections.
 type CorrectRequest struct {

@@ -6,12 +6,6 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The verbs that an operator uses to pause and resume sending. They require log format 3.
-const (
-	LedgerPause  Verb = "ledger.pause"
-	LedgerResume Verb = "ledger.resume"
-)
-
 // A PauseScope selects effects within one tenant. At most one field may be set. The zero value
 // selects all of the tenant's effects.
 type PauseScope struct {

@@ -7,9 +7,6 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// LedgerReport returns spending totals for the caller's tenant.
-const LedgerReport Verb = "ledger.report"
-
 // A Dimension is an attribute by which a report groups effects.
 type Dimension string
 

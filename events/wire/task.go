@@ -8,9 +8,6 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// TaskAmend changes the terms of an open task.
-const TaskAmend Verb = "task.amend"
-
 // AnyApprover is the value of a limit's `approvers` with which an amendment removes the group.
 const AnyApprover = "*"
 
