@@ -10,23 +10,24 @@ import (
 	"testing"
 )
 
+// nobody is the user and group of PostgreSQL, which refuses to run as root. The user must be able
+// to read bin/services.
+const nobody = 65534
+
 // A postgres is a PostgreSQL server that trusts every connection on the loopback interface.
 type postgres struct {
-	t       *testing.T
-	dir     string
-	address string
+	t        *testing.T
+	bin, dir string
+	address  string
 }
 
 func startPostgres(t *testing.T) *postgres {
 	t.Helper()
-	installation := installedPath(t, "postgresql")
-	// PostgreSQL refuses to run as root. Another user may be unable to reach the checkout, and cannot
-	// enter t.TempDir, so the server runs from a copy in a directory that it owns.
-	p := &postgres{t: t, dir: must(os.MkdirTemp("", "effectd-postgres-"))(t), address: freeAddress()}
+	p := &postgres{t: t, bin: installedPath(t, "postgresql/bin"), address: freeAddress()}
+	p.dir = must(os.MkdirTemp("", "effectd-postgres-"))(t) // another user cannot enter t.TempDir
 	t.Cleanup(func() { os.RemoveAll(p.dir) })
-	p.run(exec.Command("cp", "-R", installation+"/.", p.dir))
 	if os.Geteuid() == 0 {
-		p.run(exec.Command("chown", "-hR", "65534:65534", p.dir))
+		check(t, os.Chown(p.dir, nobody, nobody))
 	}
 	host, port, _ := net.SplitHostPort(p.address)
 	p.run(p.command("initdb", "-D", "data", "-U", "postgres", "-A", "trust", "--no-sync"))
@@ -39,10 +40,9 @@ func startPostgres(t *testing.T) *postgres {
 }
 
 func (p *postgres) command(program string, args ...string) *exec.Cmd {
-	cmd := newServerCommand(p.dir, filepath.Join(p.dir, "bin", program), args...)
-	cmd.Env = append(cmd.Env, "TZ=GMT") // the only zone that needs no file of the original installation
+	cmd := newServerCommand(p.dir, filepath.Join(p.bin, program), args...)
 	if os.Geteuid() == 0 {
-		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: 65534, Gid: 65534}
+		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: nobody, Gid: nobody}
 	}
 	return cmd
 }
