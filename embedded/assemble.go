@@ -109,7 +109,7 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 	// Commands normally wait for a takeover to finish. A node that has just stepped down is not
 	// about to take over, so it refuses commands immediately instead.
 	taken := func() bool { return n.ledger.HasTakenOver() || !n.ledger.HasWriter() }
-	n.requests = &requestServer{ledger: n.ledger, hasTakenOver: taken, traces: traces, tracer: d.opts.tracer(),
+	n.requests = &requestServer{ledger: n.ledger, hasTakenOver: taken, currentState: n.currentState, traces: traces, tracer: d.opts.tracer(),
 		denials: denials.Noting, replied: newReplyObserver(n.monitor), log: n.logger}
 	n.queries = projector.NewQueries(projection, n.store.reader(), sharedStanding{n})
 	n.archiver = n.newArchiver()

@@ -28,6 +28,8 @@ type requestServer struct {
 		Distrusted() string
 	}
 	hasTakenOver func() bool // reports whether this node has completed its takeover
+	// currentState returns the state at the end of the log, which the ledger's state can lag behind.
+	currentState func(context.Context) (*aggregate.State, error)
 	traces       *feed.Traces
 	tracer       trace.Tracer
 	// denials is the middleware that records refused requests for which no log entry is written.
@@ -252,7 +254,7 @@ func (rs *requestServer) callHandler(ctx context.Context, serve endpoint.Serve, 
 
 // serveAuthority handles a request in which an executor checks whether the effect that it is
 // running is still authorized.
-func (rs *requestServer) serveAuthority(_ context.Context, r endpoint.Request) (any, *wire.Error) {
+func (rs *requestServer) serveAuthority(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	tenant, operation, ok := wire.AskedOf(r.Subject)
 	if !ok {
 		return nil, wire.NoSuchEffect()
@@ -261,8 +263,15 @@ func (rs *requestServer) serveAuthority(_ context.Context, r endpoint.Request) (
 	if refusal != nil {
 		return nil, refusal
 	}
+	// Other readers of the log can be an entry ahead of the writer. For example, a standby can read
+	// its claim, and send the effect, before the writer has received the acknowledgment.
+	state, err := rs.currentState(ctx)
+	if err != nil {
+		return nil, wire.NewError(wire.LedgerUnavailable, "this node cannot check the claim because it cannot read the latest log "+
+			"entries; retry the request")
+	}
 	at, _ := rs.ledger.Now()
-	return rs.ledger.State().Authority(tenant, operation, asked, at)
+	return state.Authority(tenant, operation, asked, at)
 }
 
 // stop refuses new requests, cancels long polls, and blocks until every pending request has been

@@ -99,3 +99,31 @@ func TestMiddlewareOrder(t *testing.T) {
 		t.Errorf("noted: %v", noted)
 	}
 }
+
+// An executor can receive an effect from another node before the leader's state has the claim.
+func TestAuthoritySeesUnacknowledgedClaim(t *testing.T) {
+	w := rehearsal.New()
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "pay")).EffectID
+	before := w.State
+	w.State = before.Branch()
+	if d := w.Do(w.Claim(id)); !d.Claimed || before.Effect(id).Claim != nil {
+		t.Fatalf("got %+v, want a claim that the earlier state lacks", d)
+	}
+	var unreadable error
+	rs := &requestServer{ledger: &fakeLedger{state: before, at: w.At},
+		currentState: func(context.Context) (*aggregate.State, error) { return w.State, unreadable }}
+	ask := func(nonce string) (any, *wire.Error) {
+		return rs.serveAuthority(t.Context(), endpoint.Request{Subject: wire.AuthoritySubject(rehearsal.Producer.Tenant, "charge"),
+			Body: events.CanonicalOf(wire.AuthorityRequest{EffectID: id, Claim: nonce})})
+	}
+	if reply, refusal := ask(rehearsal.Nonce(id)); refusal != nil || !reply.(*wire.Authority).Stands {
+		t.Errorf("got %+v, %v, want the authority to stand", reply, refusal)
+	}
+	if _, refusal := ask("another nonce"); refusal == nil || refusal.Code != wire.UnknownEffect {
+		t.Errorf("with another nonce: got %v, want unknown_effect", refusal)
+	}
+	unreadable = context.DeadlineExceeded
+	if _, refusal := ask(rehearsal.Nonce(id)); refusal == nil || refusal.Code != wire.LedgerUnavailable {
+		t.Errorf("without the end of the log: got %v, want ledger_unavailable", refusal)
+	}
+}
