@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -105,18 +106,22 @@ func TestGracefulShutdownUnderLoad(t *testing.T) {
 	effectd(t, "doctor", "--data", dir).wantStdout(t, payments.Token+" of charge: provided as a systemd credential")
 
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
-	charge := func(n int, more ...string) cmdResult {
-		return effectd(t, append([]string{"submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", fmt.Sprint(n), "--data", dir, `{"account":"a","amount":1}`}, more...)...)
+	submit := func(n int) []string {
+		return []string{"submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", fmt.Sprint(n), "--data", dir, `{"account":"a","amount":1}`}
 	}
+	charge := func(n int, more ...string) cmdResult { return effectd(t, append(submit(n), more...)...) }
 	const sent, late = 5, 10
 	keys := map[string]int{}
 	for n := range sent {
 		charge(n).want(t, 0)
 		keys[<-service.keys]++
 	}
+	// Any result is acceptable. A request that arrives as the node exits gets no reply.
 	var asking sync.WaitGroup
+	ctx, giveUp := context.WithCancel(t.Context())
+	defer giveUp()
 	for n := range late {
-		asking.Go(func() { charge(sent + n) }) // any result is acceptable
+		asking.Go(func() { invocation{}.execute(ctx, strings.NewReader(""), io.Discard, io.Discard, submit(sent+n)) })
 	}
 	stopped := make(chan int, 1)
 	go func() { stopped <- node.signalAndWait(t, syscall.SIGTERM) }()
@@ -126,6 +131,7 @@ func TestGracefulShutdownUnderLoad(t *testing.T) {
 	if code := <-stopped; code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
+	giveUp()
 	asking.Wait()
 
 	startChildProcess(t, serving())
