@@ -120,6 +120,13 @@ func (s *State) differences(e *Effect, r Result) (all []events.Difference) {
 	return all
 }
 
+// ReportsOtherJob reports whether r shows an accepted job under another provider reference than e's,
+// which the log does not have yet. A poll is compared in nothing else, because the cost of a running
+// job can change.
+func (s *State) ReportsOtherJob(e *Effect, r Result) bool {
+	return e.Accepted() && r.Means == events.MeansAccepted && !s.isReadOnly(e) && slices.Contains(s.differences(e, r), events.DiffersInProviderRef)
+}
+
 // namedTestimony returns what a contradiction from before log format 4 states. Such an event has its
 // values only in its evidence.
 func namedTestimony(c events.Contradicted, e *Effect) testimony {

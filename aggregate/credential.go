@@ -14,24 +14,34 @@ import (
 type Credential struct {
 	By     events.Digest // digest of the contract that lists the secrets
 	SHA256 events.Digest // empty if this node has no fingerprint key
+	// QuerySHA256 covers the secrets that only the query uses. It does not affect the send.
+	QuerySHA256 events.Digest
 }
 
 // requestCredential reports whether the permit needs a credential that the command did not supply,
 // and if so sets [Decision.Credential]. Permits in log format 1 never need one.
 func (t *draft) requestCredential(given Credential, contract *operation.Contract) bool {
-	if t.s.Format() < 2 || !contract.ShowsSecrets() || given.By == contract.Digest {
+	isNeeded := t.s.Format() >= 2 && contract.ShowsSecrets() || t.s.Format() >= 4 && contract.HasQuerySecrets()
+	if !isNeeded || given.By == contract.Digest {
 		return false
 	}
 	t.d.Credential = contract
 	return true
 }
 
-// boundCredential returns the credential fingerprint to record in a permit, or "" if there is none.
-func (t *draft) boundCredential(given Credential, contract *operation.Contract) events.Digest {
-	if t.s.Format() < 2 || given.By != contract.Digest {
-		return ""
+// boundCredential returns the fingerprints to record in a permit. Those that the contract or the
+// log format does not have are empty.
+func (t *draft) boundCredential(given Credential, contract *operation.Contract) (bound Credential) {
+	if given.By != contract.Digest {
+		return bound
 	}
-	return given.SHA256
+	if t.s.Format() >= 2 && contract.ShowsSecrets() {
+		bound.SHA256 = given.SHA256
+	}
+	if t.s.Format() >= 4 && contract.HasQuerySecrets() {
+		bound.QuerySHA256 = given.QuerySHA256
+	}
+	return bound
 }
 
 // hasDifferentCredential reports whether the claim's credential differs from the credential

@@ -38,8 +38,9 @@ func (t *draft) buildPermit(e *Effect, chain []*Task, secrets Credential, a even
 	if i := contract.Idempotency; i != nil && i.Retention > 0 {
 		expires = min(expires, t.in.At.Add(i.Retention))
 	}
-	return &events.Permit{V: events.Format, ID: events.PermitID(t.nextID()), EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, CredentialSHA256: t.boundCredential(secrets, contract),
-		Authorization: a, MaxCost: e.Prepared.Binding.MaxCost, ExpiresAt: expires}
+	bound := t.boundCredential(secrets, contract)
+	return &events.Permit{V: events.Format, ID: events.PermitID(t.nextID()), EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest,
+		CredentialSHA256: bound.SHA256, QueryCredentialSHA256: bound.QuerySHA256, Authorization: a, MaxCost: e.Prepared.Binding.MaxCost, ExpiresAt: expires}
 }
 
 // policyContext returns the policy's view of an effect, which includes only exposed payload fields.

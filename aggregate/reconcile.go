@@ -140,9 +140,12 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 	// The service's result is stored with the settlement or completion, not with the attempt.
 	evidence.Result, evidence.ResultSealed = nil, ""
 	if result.Outcome == events.OutcomeUnknown || settled && !result.isFinal() {
-		t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
+		e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
 			Unanswered: c.Unanswered && t.s.Format() >= 2})
 		t.d.Repeat = false
+		if t.s.ReportsOtherJob(e, result) {
+			t.recordContradiction(e, actor, result)
+		}
 		return nil
 	}
 	e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptConclusive, Evidence: &evidence})

@@ -32,6 +32,7 @@ var bodyShapes = []bodyShape{
 	{"json", `response.json.items.exists(i, i.state == "failed")`, `{"items":[{"state":"ok"}`, `,{"id":"it_123456","state":%q}`, `]}`, true},
 	{"json as text", `response.text.contains("failed")`, `[0`, `,%q`, `]`, true},
 	{"xml", `xml.children(response.xml.r, "i").exists(i, i == "failed")`, `<r>`, `<i>%s</i><p>0123456789</p>`, `</r>`, true},
+	{"xml as text", `response.text.contains("failed")`, `<?xml version="1.0"?><r>`, `<r><i>%s</i></r>`, `</r>`, true},
 	{"text", `response.text.contains("failed")`, "items\n", "%s\n", "end\n", false},
 }
 
@@ -130,6 +131,7 @@ func TestDamagedResponseNeverChangesTheOutcome(t *testing.T) {
 				check("padded", frame(head, []byte(pad+string(body)+pad)), !isProvable)
 				check("padded beyond the limit", frame(head, append(bytes.Repeat([]byte(" "), httpcall.DefaultMaxBody), body...)), true)
 				check("padded with zeros", frame(head, append(body[:len(body):len(body)], 0, 0)), true)
+				check("after a stray byte", frame(head, append([]byte{"\v\x00\xa0x,"[random.IntN(5)]}, body...)), true)
 				check("without a body", intact[:bytes.Index(intact, []byte("\r\n\r\n"))+4], true)
 				check("cut near its end", intact[:len(intact)-1-random.IntN(30)], true)
 				check("cut", intact[:random.IntN(len(intact))], true)

@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +16,7 @@ import (
 // A turn is the place of a query or resubmission in its operation's queue. It uses the operation's
 // rate, but no send slot.
 type turn struct {
-	interval time.Duration // minimum time between sends for the request's operation version
+	interval time.Duration // minimum time between requests; see [Dispatcher.turnPacing]
 	isUrgent bool
 	// result receives nil when the turn is granted, or an error when the scheduler stops.
 	result chan error
@@ -23,15 +24,26 @@ type turn struct {
 
 var errStopped = errors.New("the node is no longer sending requests")
 
+// turnPacing returns the pacing for the queries and resubmissions of c. The operation's newest
+// version takes precedence, because a job can be polled for months after its version was replaced.
+func (d *Dispatcher) turnPacing(c *operation.Contract) (interval time.Duration, isPaced bool) {
+	newest := c
+	if o := d.ledger.State().Operation(c.Name, 0); o != nil {
+		newest = o.Contract
+	}
+	return cmp.Or(sendInterval(newest.Rate), sendInterval(c.Rate)), newest.HonorsRetryAfter() || c.HonorsRetryAfter()
+}
+
 // AwaitTurn waits until the pacing of c's operation allows another query or resubmission, which
 // then counts toward its rate (invariant D11). Call [Dispatcher.AwaitSend] just before the request.
 //
 // A request with a deadline precedes those without one, and fails if its turn would come later.
 func (d *Dispatcher) AwaitTurn(ctx context.Context, c *operation.Contract, deadline time.Time) error {
-	if !c.HonorsRetryAfter() {
+	interval, isPaced := d.turnPacing(c)
+	if !isPaced {
 		return nil
 	}
-	t := &turn{interval: sendInterval(c.Rate), isUrgent: !deadline.IsZero(), result: make(chan error, 1)}
+	t := &turn{interval: interval, isUrgent: !deadline.IsZero(), result: make(chan error, 1)}
 	var expired <-chan time.Time
 	if t.isUrgent {
 		timer := time.NewTimer(deadline.Sub(d.cfg.Now()))
@@ -54,13 +66,14 @@ func (d *Dispatcher) AwaitTurn(ctx context.Context, c *operation.Contract, deadl
 
 // AwaitSend keeps a request that was held up after its turn from leaving together with another one.
 func (d *Dispatcher) AwaitSend(ctx context.Context, c *operation.Contract) {
-	if c.Rate.Count == 0 {
+	interval, _ := d.turnPacing(c)
+	if interval == 0 {
 		return
 	}
 	for _, stage := range []rateLimitStage{stageClaim, stageSend} {
 		var delay time.Duration
 		d.scheduler.updateQueue(c.Name, func(q *operationQueue) {
-			delay = q.rate.reserve(stage, d.cfg.Now(), q.turnInterval(sendInterval(c.Rate)))
+			delay = q.rate.reserve(stage, d.cfg.Now(), q.turnInterval(interval))
 		})
 		if delay > 0 {
 			wait.For(ctx, delay)
@@ -71,7 +84,7 @@ func (d *Dispatcher) AwaitSend(ctx context.Context, c *operation.Contract) {
 // Delay holds back the requests of c's operation for as long as the response to a query or
 // resubmission has asked. It does nothing unless the operation is paced.
 func (d *Dispatcher) Delay(c *operation.Contract, delay time.Duration) {
-	if c.HonorsRetryAfter() {
+	if _, isPaced := d.turnPacing(c); isPaced {
 		d.scheduler.delaySends(c.Name, delay)
 	}
 }
@@ -101,7 +114,7 @@ func (sch *scheduler) removeTurn(name events.OperationName, t *turn) {
 	})
 }
 
-// turnInterval returns the interval for a request whose own operation version has the given one.
+// turnInterval returns the interval for a request whose own pacing has the given one.
 func (q *operationQueue) turnInterval(own time.Duration) time.Duration {
 	if shared := q.interval(); own > 0 && shared > 0 {
 		return shared

@@ -13,7 +13,11 @@ import (
 
 // query waits for a turn like the reconciler, and then records a request.
 func (p *pacedHarness) query(ctx context.Context, d *Dispatcher, deadline time.Time) error {
-	c := d.ledger.State().Operation("note", 2).Contract
+	return p.queryVersion(ctx, d, 2, deadline)
+}
+
+func (p *pacedHarness) queryVersion(ctx context.Context, d *Dispatcher, version int64, deadline time.Time) error {
+	c := d.ledger.State().Operation("note", version).Contract
 	if err := d.AwaitTurn(ctx, c, deadline); err != nil {
 		return err
 	}
@@ -49,6 +53,22 @@ func TestQueriesShareTheRateWithSends(t *testing.T) {
 		}
 		requests, _ := p.sleepAndGetRequests(time.Minute)
 		assertRequestSpacing(t, requests, 51, (time.Second+rateMargin)/2)
+	})
+}
+
+func TestQueriesOfOlderVersionUseNewestRate(t *testing.T) {
+	runWithPacedHarness(t, "rate: 1/s", func(t *testing.T, p *pacedHarness) {
+		d, _ := p.startDispatcher()
+		d.Delay(d.ledger.State().Operation("note", 1).Contract, time.Minute)
+		for range 5 {
+			if err := p.queryVersion(t.Context(), d, 1, time.Time{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		requests, _ := p.sleepAndGetRequests(time.Second)
+		if assertRequestSpacing(t, requests, 5, time.Second+rateMargin); requests[0] != time.Minute {
+			t.Errorf("first query after %s, want the requested delay of a minute", requests[0])
+		}
 	})
 }
 

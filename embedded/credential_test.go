@@ -1,6 +1,9 @@
 package embedded_test
 
 import (
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -58,4 +61,49 @@ func TestEffectIsNotSentIfSecretChangesAfterPermit(t *testing.T) {
 			t.Errorf("entry %d lets a reader confirm a guess of the secret", e.Seq)
 		}
 	}
+}
+
+// "Not found" proves nothing if the query's own secret was replaced at any time after the permit,
+// because the new value might belong to a different account.
+func TestAbsenceRequiresTheQuerySecretOfThePermit(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	s.setHandler(dropConnection)
+	books := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `{"items":[]}`) }))
+	t.Cleanup(books.Close)
+	r := newFixture(t, s, `query: {method: GET, url: "URL`, `not_found_is_conclusive: true
+  settling_window: 0s
+  query: {headers: {Authorization: "Bearer ${secret.READ_KEY}"}, url: "`+books.URL, "adapter: {", "secrets: [READ_KEY]\nadapter: {")
+	r.writeFile("secrets/READ_KEY", "first")
+	r.start()
+	r.openTask("shop", 1000)
+	p := r.userClient("producer")
+	sentBefore := r.submit("r", "before")
+	sentAfter, err := p.Prepare(t.Context(), newChargeRequest("r", "after", 5))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.writeFile("secrets/READ_KEY", "second")
+	if _, err := p.Admit(t.Context(), wire.AdmitRequest{EffectID: sentAfter.EffectID, BindingDigest: sentAfter.BindingDigest, SealedContext: newSealedContext("r", "after")}); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the effect is unknown", func() bool { return r.getEffect(sentAfter.EffectID).State == wire.StateUnknown })
+	reconcile := func(id events.EffectID) wire.Effect {
+		e, err := r.userClient("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: id})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return e
+	}
+	ids := []events.EffectID{sentBefore.EffectID, sentAfter.EffectID}
+	for _, id := range ids {
+		if e := reconcile(id); e.State != wire.StateUnknown || !strings.Contains(e.Attempts[0].Evidence.Detail, "secrets have changed") {
+			t.Fatalf("effect = %s, want unknown because the secrets have changed", formatEffect(e))
+		}
+	}
+	r.writeFile("secrets/READ_KEY.previous", "first")
+	for _, id := range ids {
+		wantSettled(t, reconcile(id), events.OutcomeNoEffect)
+	}
+	mustAudit(t, readAll(t, r.attachLog()))
 }

@@ -43,7 +43,11 @@ func newWebhookFixture(t *testing.T, s *fakePaymentService, subject string, edit
 // body.
 func (r *fixture) deliverWebhook(secret, kind, about string, status int, want string) {
 	r.Helper()
-	body := fmt.Sprintf(`{"type":%q,"about":%q,"id":"ch_hook"}`, kind, about)
+	r.deliverBody(secret, fmt.Sprintf(`{"type":%q,"about":%q,"id":"ch_hook"}`, kind, about), status, want)
+}
+
+func (r *fixture) deliverBody(secret, body string, status int, want string) {
+	r.Helper()
 	signer, err := standardwebhooks.NewWebhook(secret)
 	if err != nil {
 		r.Fatal(err)
@@ -59,7 +63,7 @@ func (r *fixture) deliverWebhook(secret, kind, about string, status int, want st
 	}
 	defer response.Body.Close()
 	if text, _ := io.ReadAll(response.Body); response.StatusCode != status || !strings.Contains(string(text), want) {
-		r.Fatalf("webhook %s: %d %s, want %d %s", kind, response.StatusCode, text, status, want)
+		r.Fatalf("webhook %q: %d %s, want %d %s", body, response.StatusCode, text, status, want)
 	}
 }
 
@@ -80,6 +84,8 @@ func TestWebhookSettlesUnknownEffect(t *testing.T) {
 	r.deliverWebhook(webhookSecret, "paid", key+"0", 200, "unmatched")
 	r.deliverWebhook(webhookSecret, "paid", string(unsent.IdempotencyKey), 200, "unmatched")
 	r.deliverWebhook(webhookSecret, "created", key, 200, "ignored")
+	r.deliverBody(webhookSecret, "\x1f\x8b\x08\x00", 400, "compressed")
+	r.deliverBody(webhookSecret, `{"type":"paid","about":"`+key, 400, "incomplete")
 	if status, _ := post(t, r.node.Ready().APIURL+"/hooks/charge", "", strings.Repeat(" ", 1<<20+1)); status != wire.RecordTooLarge.Status() {
 		t.Errorf("an oversized webhook got %d", status)
 	}

@@ -202,9 +202,12 @@ type Permit struct {
 	ID               PermitID `json:"id"`
 	MaxCost          Amounts  `json:"max_cost"`
 	PublicKey        string   `json:"public_key,omitzero"`
-	Signature        string   `json:"signature,omitzero"` // base64-encoded
-	Statement        string   `json:"statement,omitzero"` // the canonical text that was signed
-	V                int      `json:"v"`
+	// QueryCredentialSHA256 is a keyed digest of the secrets that only the query uses. It was added
+	// in log format 4.
+	QueryCredentialSHA256 Digest `json:"query_credential_sha256,omitzero"`
+	Signature             string `json:"signature,omitzero"` // base64-encoded
+	Statement             string `json:"statement,omitzero"` // the canonical text that was signed
+	V                     int    `json:"v"`
 	// passkey signature, used instead of Signature
 	WebAuthn *WebAuthn `json:"webauthn,omitzero"`
 }

@@ -218,6 +218,9 @@ var sampleDataWithNewerFields = map[string]Data{
 	"permitted.credential": Permitted{Permit: Permit{
 		V: Format, ID: samplePermitID, EffectID: sampleEffectID, BindingDigest: DigestOf(sampleBinding), CredentialSHA256: digestString("credential"),
 		Authorization: sampleAuthorization, MaxCost: sampleBinding.MaxCost, ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z")}},
+	"permitted.query": Permitted{Permit: Permit{
+		V: Format, ID: samplePermitID, EffectID: sampleEffectID, BindingDigest: DigestOf(sampleBinding), QueryCredentialSHA256: digestString("query"),
+		Authorization: sampleAuthorization, MaxCost: sampleBinding.MaxCost, ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z")}},
 	"task-opened.require": TaskOpened{Budgets: Amounts{"effects": 7}, Holders: []Actor{"main/producer"}, ExpiresAt: mustParseInstant("2026-04-01T00:00:00Z"),
 		Require: []Guarantee{GuaranteeConclusiveAbsence, GuaranteeQuery}},
 	"prepared.require": Prepared{

@@ -137,6 +137,10 @@ func (r *Reconciler) resubmit(ctx context.Context, q *runningAttempt) (found ope
 func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Finding, evidence events.Evidence, isQuery bool) (result aggregate.Result, notFound, unanswered bool) {
 	response, verdict := found.Response, found.Verdict
 	evidence.Status, evidence.SHA256 = response.Status, events.DigestBytes(response.Body)
+	var accountDoubt string
+	if isQuery && restsOnAbsence(found) {
+		accountDoubt = r.findAccountDoubt(q.effect, q.contract, q.secrets)
+	}
 	switch {
 	case !found.Matched && isQuery && isUnanswered(response.Status, verdict):
 		if evidence.Detail = describeUnanswered(response.Status); verdict.Aborted {
@@ -146,10 +150,8 @@ func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Findin
 	case !found.Matched:
 		evidence.Detail = verdict.NoMatch()
 		return r.newInconclusiveResult(evidence), false, false
-	case isQuery && (verdict.NotFound || verdict.Outcome == events.OutcomeNoEffect) && !r.usesSameAccount(q.effect, q.contract, q.secrets):
-		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect. However, the operation's secrets have changed since the "+
-			"original request, so the query may have searched a different account. Restore the original secrets and "+
-			"reconcile again, or settle the effect with evidence"
+	case accountDoubt != "":
+		evidence.Rule, evidence.Detail = verdict.Rule, accountDoubt
 		return r.newInconclusiveResult(evidence), false, true
 	case verdict.NotFound:
 		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect"

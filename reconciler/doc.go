@@ -29,7 +29,9 @@
 //	    attempt that may have resubmitted the request always counts.
 //	R9  A query reads at most 20 pages, all from the same origin as the query's URL, and never
 //	    concludes "not found" while there are unread pages.
-//	R10 Of the polls of an accepted job, only the first, the last and a conclusive one are logged.
-//	    The others change nothing. A conclusive one is logged once its response has arrived.
+//	R10 Of the polls of an accepted job, only the first, the last and those with a result or a
+//	    contradiction are logged, the latter once they are answered. The others change nothing.
 //	R11 Every query, page and resubmission waits for its operation's rate, and counts toward it.
+//	R12 The absence of an effect proves something only if the log shows that the query used the
+//	    secrets that were configured when the effect was permitted.
 package reconciler

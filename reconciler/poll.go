@@ -14,12 +14,13 @@ type pollState struct {
 }
 
 // pollUnlogged makes a poll between a job's first and last, and logs it only if it is conclusive
-// (invariant R10). It returns false if such a result could not be logged.
+// or names another job (invariant R10). It returns false if such a result could not be logged.
 func (a *autoRunner) pollUnlogged(ctx context.Context, e *aggregate.Effect, now events.Instant) bool {
 	c := a.boundContract(e) // not nil, because the contract has set the schedule
 	query := events.ReconcileStarted{Method: events.MethodQuery, Deadline: now.Add(aggregate.AutoDeadline(c))}
 	end := a.runTraced(ctx, e, &aggregate.Attempt{ReconcileStarted: query}, true)
-	if end.Result.Outcome != events.OutcomeUnknown && end.Result.Means != events.MeansAccepted && !a.logPoll(context.WithoutCancel(ctx), end) {
+	isFinal := end.Result.Outcome != events.OutcomeUnknown && end.Result.Means != events.MeansAccepted
+	if (isFinal || a.ledger.State().ReportsOtherJob(e, end.Result)) && !a.logPoll(context.WithoutCancel(ctx), end) {
 		return false // the poll is still due
 	}
 	isNeeded := ctx.Err() == nil && a.ledger.State().Effect(e.ID).Accepted()

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
@@ -98,6 +100,30 @@ func TestConclusivePollIsLogged(t *testing.T) {
 		e := j.wantLogged(t, events.AttemptInconclusive, events.AttemptConclusive)
 		if e.Completion == nil || e.Completion.Outcome != events.OutcomeFailed || !slices.Equal(j.polls, []int{1, 3, 7, 15}) {
 			t.Errorf("completion %+v after polls at %v, want failed after the poll at 15", e.Completion, j.polls)
+		}
+	})
+}
+
+func TestPollThatNamesAnotherJobIsAContradiction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		contract := strings.Replace(polledContract, "means: accepted", "means: accepted, provider_ref: response.text", 1)
+		j := &polledJob{fixture: newFixtureWithContract(t, contract, events.MethodQuery)}
+		j.respondWith(202, "j1")
+		j.runAttempt(t)
+		j.lead(t, 4)
+		j.respondWith(202, "j2")
+		j.lead(t, 40)
+		e := j.wantLogged(t, events.AttemptInconclusive, events.AttemptInconclusive)
+		if len(e.Contradicted) != 1 || e.Contradicted[0].ProviderRef != "j2" || !e.Accepted() {
+			t.Errorf("contradictions = %+v, want one for j2 on a job that is still accepted", e.Contradicted)
+		}
+		entries, err := j.log.Read(t.Context(), 1, 100)
+		check := audit.New()
+		for _, entry := range entries {
+			check.Entry(entry)
+		}
+		if first := check.Report().First; err != nil || first != nil {
+			t.Errorf("audit: error %v, finding %+v; want neither", err, first)
 		}
 	})
 }

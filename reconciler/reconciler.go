@@ -117,6 +117,11 @@ func (r *Reconciler) Fingerprint(c *operation.Contract) events.Digest {
 	return c.Fingerprint(r.cfg.CredentialKey, r.cfg.Secret)
 }
 
+// QueryFingerprint is like [Reconciler.Fingerprint], for the secrets that only the query uses.
+func (r *Reconciler) QueryFingerprint(c *operation.Contract) events.Digest {
+	return c.QueryFingerprint(r.cfg.CredentialKey, r.cfg.Secret)
+}
+
 // Credential returns the fingerprint of the secrets that would be used if the given effect were
 // resubmitted right now.
 func (r *Reconciler) Credential(id events.EffectID) events.Digest {
@@ -139,7 +144,11 @@ func (r *Reconciler) resolveSecrets(e *aggregate.Effect, c *operation.Contract) 
 	} else if e.Permit != nil {
 		bound = e.Permit.CredentialSHA256
 	}
-	held, _ := c.HoldBound(r.cfg.CredentialKey, bound, r.cfg.Secret, r.ledger.State().DeclaresSecret)
+	declared := r.ledger.State().DeclaresSecret
+	held, _ := c.HoldBound(r.cfg.CredentialKey, bound, r.cfg.Secret, declared)
+	if e.Permit != nil {
+		held = c.HoldQuery(held, r.cfg.CredentialKey, e.Permit.QueryCredentialSHA256, r.cfg.Secret, declared)
+	}
 	return held
 }
 
@@ -151,20 +160,6 @@ func (r *Reconciler) credentialFingerprint(e *aggregate.Effect, c *operation.Con
 		return first
 	}
 	return c.Fingerprint(r.cfg.CredentialKey, secret)
-}
-
-// usesSameAccount reports whether a query would use the same secrets that the effect was sent with,
-// or that its permit was issued for. This matters because other secrets could belong to a different
-// account, which would have no record of the effect.
-func (r *Reconciler) usesSameAccount(e *aggregate.Effect, c *operation.Contract, held operation.Held) bool {
-	switch {
-	case !c.AsksWithSecrets():
-		return true
-	case e.Claim != nil:
-		return r.credentialFingerprint(e, c, held.Value) == e.Claim.CredentialSHA256
-	default: // not claimed here, but another copy of the ledger may have sent the effect
-		return e.Permit == nil || e.Permit.CredentialSHA256 == "" || e.Permit.CredentialSHA256 == c.Fingerprint(r.cfg.CredentialKey, held.Value)
-	}
 }
 
 // boundContract returns the contract that an effect is bound to, or nil if the contract is not in

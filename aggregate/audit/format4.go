@@ -36,6 +36,9 @@ func describeFormat4Feature(data events.Data) string {
 		}
 	case events.Permitted:
 		what, used = "an override that lists holders or approvers", isFormat4Lifts(d.Permit.Authorization.Lifts)
+		if d.Permit.QueryCredentialSHA256 != "" {
+			return "a permit that records the secrets of a query"
+		}
 	case events.Approved:
 		signed, _ := policy.ParseStatement(d.Statement) // the signature check reports an invalid statement
 		what, used = "an override that lists holders or approvers", isFormat4Lifts(signed.Lifts)

@@ -27,6 +27,8 @@ func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permi
 	c := a.rules.lookupContract(&e.Prepared.Binding)
 	a.check(ruleAuthority, p.CredentialSHA256 == "" || a.head.Format >= 2 && c != nil && c.ShowsSecrets(), Unauthorized, "the permit is tied to a credential, which "+
 		"requires log format 2 and a registered operation that sends a secret")
+	a.check(ruleAuthority, p.QueryCredentialSHA256 == "" || c != nil && c.HasQuerySecrets(), Unauthorized, "the permit records the secrets "+
+		"of a query, but the operation's query has no secrets of its own")
 	a.checkPermitExpiry(e, &p)
 	a.checkPermitOverrides(&p)
 	if len(auth.Lifts.OrZero().Limits) > 0 {

@@ -21,6 +21,8 @@ type reconciler interface {
 	// Fingerprint returns a fingerprint of the secrets that are currently configured for sending
 	// the contract's effects.
 	Fingerprint(c *operation.Contract) events.Digest
+	// QueryFingerprint is like Fingerprint, for the secrets that only the contract's query uses.
+	QueryFingerprint(c *operation.Contract) events.Digest
 	// Credential returns the fingerprint of the secrets that a resubmission would use.
 	Credential(id events.EffectID) events.Digest
 }
@@ -280,10 +282,10 @@ func (e *Endpoints) submitPrepare(ctx context.Context, cmd *aggregate.Prepare) (
 
 // credentialFingerprint returns the credential fingerprint to record in a permit for the contract.
 func (e *Endpoints) credentialFingerprint(c *operation.Contract) aggregate.Credential {
-	if !c.ShowsSecrets() {
+	if !c.ShowsSecrets() && !c.HasQuerySecrets() {
 		return aggregate.Credential{}
 	}
-	return aggregate.Credential{By: c.Digest, SHA256: e.attempts.Fingerprint(c)}
+	return aggregate.Credential{By: c.Digest, SHA256: e.attempts.Fingerprint(c), QuerySHA256: e.attempts.QueryFingerprint(c)}
 }
 
 // Protects reports whether requests for an operation may contain protected payloads. If o is empty,

@@ -68,6 +68,8 @@ type Verdict struct {
 	Aborted bool
 
 	retryAfter ref.Val // the value of the rule's `retry_after`, or nil
+	// delaysIfForbidden is true if the Retry-After header of a 403 response counts too.
+	delaysIfForbidden bool
 }
 
 func (r Response) isSuccess() bool { return r.Status >= 200 && r.Status < 300 }
@@ -117,6 +119,12 @@ func (c *Contract) ClassifyQuery(r Response, in Input) (Verdict, bool) {
 
 // match returns the verdict of the first rule that matches the response in v.
 func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
+	verdict, ok := c.applyRules(rules, v)
+	verdict.delaysIfForbidden = c.hasRetryAfter && v.response.Status == 403
+	return verdict, ok
+}
+
+func (c *Contract) applyRules(rules []rule, v *scope) (Verdict, bool) {
 	scrubber := func(limit int) *Scrubber { return c.newScrubberWithLimit(limit, v.Input, v.response.Tokens) }
 	nameless, lacks := "", ""
 	for i := range rules {
@@ -128,6 +136,9 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 		}
 		if verdict.NeedsPayload {
 			return Verdict{NeedsPayload: true, Incomplete: rules[i].name + " reads the payload, which has been shredded"}, false
+		}
+		if ok && rules[i].inconclusive {
+			return Verdict{Incomplete: "according to " + rules[i].name + ", the response proves nothing"}, false
 		}
 		if ok && verdict.NotFound && (nameless != "" || v.response.garbled) {
 			// do not report "not found": the service may have a record that the rules could not

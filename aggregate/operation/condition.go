@@ -55,7 +55,7 @@ func joinLines(text string) string { return strings.Join(strings.Fields(text), "
 func (c *Contract) HasConditions() bool { return len(c.conditions) > 0 }
 
 // CheckConditions returns the message of the first condition that is false or cannot be evaluated,
-// as an error. It reads only the exposed fields and the references of p.
+// as an error. In the second case, it adds the cause. It reads only the exposed fields and the references of p.
 func (c *Contract) CheckConditions(p Payload) error {
 	return c.firstUnmet(p, func(holds bool, _ error) bool { return !holds })
 }
@@ -72,8 +72,13 @@ func (c *Contract) firstUnmet(p Payload, isUnmet func(holds bool, err error) boo
 	}
 	v := c.newConditionScope(p)
 	for _, k := range c.conditions {
-		if isUnmet(k.eval(v)) {
+		holds, err := k.eval(v)
+		switch {
+		case !isUnmet(holds, err):
+		case err == nil || err.Error() == "no such key: outcome": // an effect that is not finished
 			return errors.New(k.message)
+		default:
+			return fmt.Errorf("%s (%s cannot be evaluated: %.200s)", k.message, k.key, err)
 		}
 	}
 	return nil
@@ -114,6 +119,24 @@ func (x *examiner) checkConditions(samples []sample) {
 		for _, s := range samples {
 			if _, err := k.eval(x.newConditionScope(s.Payload)); err != nil {
 				x.reportProblem(k.key+".when", "cannot be evaluated "+s.describe()+", so such a request is refused", s.hint(), true)
+			}
+		}
+	}
+	for _, field := range x.refs {
+		x.checkOutcomeIsTested(field)
+	}
+}
+
+// checkOutcomeIsTested warns if a condition reads a cost or a result that may not be final.
+func (x *examiner) checkOutcomeIsTested(field string) {
+	if slices.ContainsFunc(x.conditions, func(k condition) bool { return k.when.readsPath("references", field, "outcome") }) {
+		return
+	}
+	for _, k := range x.conditions {
+		for _, member := range []string{"cost", "result"} {
+			if k.when.readsPath("references", field, member) {
+				x.reportProblem(k.key+".when", fmt.Sprintf("reads references.%s.%s, but no condition tests the outcome, so the effect may have "+
+					"failed or may still be running", field, member), fmt.Sprintf(`add references.%s.outcome == "succeeded"`, field), true)
 			}
 		}
 	}

@@ -42,7 +42,7 @@ func TestConditions(t *testing.T) {
 	}{
 		"the whole payment": {events.Reference{Operation: "pay", Outcome: events.OutcomeSucceeded, Cost: events.Amounts{"cents": 70}}, "<nil>", "<nil>"},
 		"one cent more":     {events.Reference{Operation: "pay", Outcome: events.OutcomeSucceeded, Cost: events.Amounts{"cents": 69}}, tooLarge, tooLarge},
-		"another unit":      {events.Reference{Operation: "pay", Outcome: events.OutcomeSucceeded, Cost: events.Amounts{"yen": 70}}, tooLarge, "<nil>"},
+		"another unit":      {events.Reference{Operation: "pay", Outcome: events.OutcomeSucceeded, Cost: events.Amounts{"yen": 70}}, tooLarge + " (conditions[1] cannot be evaluated: no such key: cents)", "<nil>"},
 		"declined":          {events.Reference{Operation: "pay", Outcome: events.OutcomeFailed, Cost: events.Amounts{"cents": 0}}, unpaid, unpaid},
 		"no outcome yet":    {events.Reference{Operation: "pay", Cost: events.Amounts{"cents": 70}}, unpaid, "<nil>"},
 		"another operation": {events.Reference{Operation: "refund", Outcome: events.OutcomeSucceeded, Cost: events.Amounts{"cents": 70}}, unpaid, unpaid},
@@ -87,6 +87,8 @@ func TestInvalidConditions(t *testing.T) {
 		"  - {when: 'true', mesage: No.}":           "12 conditions[0].mesage: unknown key",
 		"  - {when: 'true', message: [a]}":          "12 conditions[0].message: must be a string",
 		"  - when: payload.amount <":                "12 conditions[0].when: CEL: ",
+		"  - when: ${payload.amount > 1}":           "12 conditions[0].when: CEL: Syntax error: token recognition error at: '$'; write the expression without",
+		"  - when: payload.amount = 1":              "12 conditions[0].when: CEL: Syntax error: token recognition error at: '= '; use ==",
 		"  - when: 1 + 1":                           "12 conditions[0].when: CEL: the result has type int",
 		"  - when: payload.note == 'a'":             `12 conditions[0].when: payload.note is used here, so it must be listed in "exposes"`,
 		"  - when: size(payload) > 1":               "12 conditions[0].when: cannot use the whole payload",
@@ -108,12 +110,39 @@ func TestInvalidConditions(t *testing.T) {
 func TestExamineConditions(t *testing.T) {
 	required := strings.Replace(conditionalContract, "required: [amount]", "required: [amount, payment]", 1)
 	for text, want := range map[string]string{
+		required + `  - when: references.payment.cost.cents > 1`:       "12 conditions[0].when: reads references.payment.cost, but no condition tests the outcome, so the effect may have failed or may still be running",
 		required + refundConditions:                                    "",
 		required + `  - when: references.payment.outcome == "success"`: `12 conditions[0].when: references.payment.outcome is never "success"`,
 		required + `  - when: references.payment.cost > 1`:             "12 conditions[0].when: cannot be evaluated for every payload, so such a request is refused",
 	} {
 		if _, got := examineSource(t, text); got != want {
 			t.Errorf("operation check reports %q, want %q", got, want)
+		}
+	}
+}
+
+func TestExamineReferences(t *testing.T) {
+	const pay = `{name: pay, version: 1, input: {type: object}, resource: a, cost: {cents: "1"},
+  adapter: {kind: http, method: POST, url: "https://api.example/"}, outcomes: [{when: true, outcome: succeeded, result: '%s'}]}`
+	const isPayment = `references.payment.operation == "pay" && `
+	for _, tc := range []struct {
+		when, result string
+		isAll        bool
+		want         string
+	}{
+		{isPayment + "references.payment.cost.cents > references.payment.cost.effects", "1", true, ""},
+		{isPayment + "references.payment.cost.usd > 1", "1", false, `the cost of pay never has "usd"`},
+		{isPayment + "references.payment.result.account == 1", `{"account": 1}`, true, ""},
+		{isPayment + "references.payment.result.acount == 1", `{"account": 1}`, true, `the result of pay never has "acount"`},
+		{isPayment + "references.payment.result.acount == 1", "response.json", true, ""},
+		{`references.payment.operation == "payment"`, "1", true, `requires the operation "payment"`},
+		{`references.payment.operation == "payment"`, "1", false, ""},
+		{`references.payment.operation in ["pay", "wire"] && references.payment.cost.yen > 1`, "1", true, ""},
+	} {
+		c := mustPropose(t, conditionalContract+"  - when: "+tc.when)
+		got := ExamineReferences(c, []*Contract{mustPropose(t, fmt.Sprintf(pay, tc.result))}, tc.isAll)
+		if tc.want == "" && len(got) > 0 || tc.want != "" && (len(got) != 1 || got[0].Line != 12 || !strings.Contains(got[0].Says, tc.want)) {
+			t.Errorf("%s with the result %s: warnings %+v, want %q", tc.when, tc.result, got, tc.want)
 		}
 	}
 }

@@ -120,10 +120,11 @@ type Contract struct {
 
 	exchangesToken bool // a request exchanges a web identity token
 
-	guarantees []events.Guarantee
-	paced      bool // see [Contract.HonorsRetryAfter]
-	decimals   bool // the schema uses the type "number"; see [Contract.newScope]
-	contents   bool // the schema uses `format`, `contentEncoding` or `contentMediaType`
+	guarantees    []events.Guarantee
+	paced         bool // see [Contract.HonorsRetryAfter]
+	hasRetryAfter bool // a rule sets `retry_after`
+	decimals      bool // the schema uses the type "number"; see [Contract.newScope]
+	contents      bool // the schema uses `format`, `contentEncoding` or `contentMediaType`
 	// If this contract is a copy of a cached contract, `original` points to the cached contract,
 	// with which it shares its compiled parts. Otherwise it is nil.
 	original *Contract

@@ -59,6 +59,39 @@ func (c *Contract) AsksWithSecrets() bool {
 	return c.Reconcile != nil && c.Reconcile.query != nil && len(c.Reconcile.query.secrets) > 0
 }
 
+// AsksWithSentSecrets reports whether the query's account depends on the value of a secret that
+// [Contract.Fingerprint] covers.
+func (c *Contract) AsksWithSentSecrets() bool {
+	return c.AsksWithSecrets() && slices.ContainsFunc(c.Reconcile.query.secrets, c.bindsValue)
+}
+
+// HasQuerySecrets reports whether the query's account depends on the value of a secret that
+// [Contract.Fingerprint] does not cover.
+func (c *Contract) HasQuerySecrets() bool { return len(c.querySecrets()) > 0 }
+
+// querySecrets returns the names of those secrets. An identity or a role fixes the account, whatever
+// the values are.
+func (c *Contract) querySecrets() (names []string) {
+	if !c.AsksWithSecrets() || c.CredentialIdentity != "" {
+		return nil
+	}
+	for _, name := range c.Reconcile.query.secrets {
+		if !c.bindsValue(name) && name != c.Reconcile.query.exchangedSecret {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// QueryFingerprint is like [Contract.Fingerprint], for the secrets that only the query uses.
+func (c *Contract) QueryFingerprint(key []byte, secret func(name string) (string, bool)) events.Digest {
+	names := c.querySecrets()
+	if len(names) == 0 || len(key) == 0 {
+		return ""
+	}
+	return computeMAC(key, map[string]any{"v": int64(2), "query_secrets": lookupValues(names, secret)})
+}
+
 // Fingerprint returns an HMAC of the secrets that are used to send an effect. It returns "" if no
 // secrets are used or if `key` is empty. The HMAC covers [Contract.CredentialIdentity] instead of
 // the secrets' values, and a role instead of the web identity token that is exchanged for it.
@@ -70,23 +103,30 @@ func (c *Contract) Fingerprint(key []byte, secret func(name string) (string, boo
 	if !c.ShowsSecrets() || len(key) == 0 {
 		return ""
 	}
-	values := map[string]any{}
-	for _, name := range c.sentSecrets() {
-		if !c.bindsValue(name) {
-			continue
-		}
-		values[name] = nil
-		if v, ok := secret(name); ok {
-			values[name] = v
-		}
-	}
-	bound := map[string]any{"v": int64(2), "secrets": values}
+	names := slices.DeleteFunc(slices.Clone(c.sentSecrets()), func(name string) bool { return !c.bindsValue(name) })
+	bound := map[string]any{"v": int64(2), "secrets": lookupValues(names, secret)}
 	if c.CredentialIdentity != "" {
 		bound["identity"] = c.CredentialIdentity
 	}
 	if c.send != nil && c.send.exchangedSecret != "" {
 		bound["role"] = c.send.transport.Auth.RoleARN
 	}
+	return computeMAC(key, bound)
+}
+
+// lookupValues maps each name to its secret's value, or to nil if the secret is missing.
+func lookupValues(names []string, secret func(name string) (string, bool)) map[string]any {
+	values := map[string]any{}
+	for _, name := range names {
+		values[name] = nil
+		if v, ok := secret(name); ok {
+			values[name] = v
+		}
+	}
+	return values
+}
+
+func computeMAC(key []byte, bound map[string]any) events.Digest {
 	mac := hmac.New(sha256.New, key)
 	mac.Write(events.CanonicalOf(bound))
 	return events.Digest(hex.EncodeToString(mac.Sum(nil)))

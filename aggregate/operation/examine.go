@@ -45,9 +45,13 @@ type examiner struct {
 	precondition events.Raw
 }
 
+// newBareExaminer returns an examiner that can find keys and report problems, but has no samples.
+func newBareExaminer(c *Contract) *examiner {
+	return &examiner{Contract: c, root: (&compiler{format: c.Format}).parse([]byte(c.Text))}
+}
+
 func newExaminer(c *Contract) (*examiner, []sample) {
-	x := &examiner{Contract: c, root: (&compiler{format: c.Format}).parse([]byte(c.Text))}
-	samples := c.generateSamples()
+	x, samples := newBareExaminer(c), c.generateSamples()
 	for i := range samples {
 		samples[i].Payload = c.withSampleReferences(samples[i].Payload)
 	}
@@ -306,6 +310,7 @@ func (x *examiner) checkRules(key string, rules []rule, samples []sample) {
 		for name, p := range r.expressionsByKey() {
 			x.checkExpression(r.name+"."+name, p, matching, samples)
 		}
+		x.checkRetryAfter(r, matching, samples[0])
 	}
 }
 

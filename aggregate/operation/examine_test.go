@@ -29,7 +29,7 @@ func examineSource(t *testing.T, text string) (Examination, string) {
 func TestExamineAcceptsValidContracts(t *testing.T) {
 	for name, text := range map[string]string{
 		"erase": strings.NewReplacer("{type: string}", "{type: string, minLength: 1}", "status == 404", "status == 400",
-			"idempotency: {", "idempotency: {retention: 24h, ").Replace(eraseContract),
+			"idempotency: {", "idempotency: {concurrent: true, ").Replace(eraseContract),
 		"pay": strings.Replace(payContract("int(payload.amount * 100 + 0.999)"), "{type: object,", "{type: object, required: [amount],", 1),
 		"charge": strings.NewReplacer("account: {type: string}", "account: {type: string, pattern: '^acct_[0-9]{4}$'}",
 			"response.status == 200 && size(response.json.items) > 0", "'response.json.items[0].key == idempotency_key'").Replace(chargeContractSource(t)),

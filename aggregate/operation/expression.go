@@ -241,6 +241,11 @@ func issuesToError(issues *cel.Issues) error {
 	if is := events.Lookalike(message); is != "" {
 		message += "; " + is
 	}
+	if _, token, ok := strings.Cut(message, "token recognition error at: '"); ok && strings.HasPrefix(token, "$") {
+		message += "; write the expression without ${…}"
+	} else if ok && strings.HasPrefix(token, "=") {
+		message += "; use == to compare values"
+	}
 	if column := first.Location.Column(); column >= 0 {
 		return fmt.Errorf("CEL: %s (character %d)", message, column+1)
 	}

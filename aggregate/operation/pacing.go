@@ -58,8 +58,8 @@ func (c *compiler) parsePacing(out *Contract, s section) {
 		c.errorf(n, "\"wait\" requires the http or mcp adapter, because no other adapter connects to the service before the "+
 			"effect is claimed")
 	}
-	out.paced = out.Rate.Count > 0 || out.WaitsIfUnreachable ||
-		slices.ContainsFunc(out.allRules(), func(r rule) bool { return r.retryAfter != nil })
+	out.hasRetryAfter = slices.ContainsFunc(out.allRules(), func(r rule) bool { return r.retryAfter != nil })
+	out.paced = out.Rate.Count > 0 || out.WaitsIfUnreachable || out.hasRetryAfter
 }
 
 // HonorsRetryAfter reports whether the operation is paced, so that a Retry-After header delays its
@@ -76,10 +76,14 @@ const MaxRetryAfter = 10 * time.Minute
 // A date is interpreted relative to the response's Date header, if present, because the service's
 // clock may differ from the local clock.
 func (r Response) RetryAfter(now time.Time) time.Duration {
-	value := strings.TrimSpace(r.Headers["retry-after"])
 	if r.Status != 429 && r.Status != 503 {
 		return 0
 	}
+	return r.parseRetryAfter(now)
+}
+
+func (r Response) parseRetryAfter(now time.Time) time.Duration {
+	value := strings.TrimSpace(r.Headers["retry-after"])
 	if delaySecondsPattern.MatchString(value) {
 		seconds, _ := strconv.ParseFloat(value, 64) // +Inf if it is out of range
 		return time.Duration(min(seconds, MaxRetryAfter.Seconds()) * float64(time.Second))
@@ -93,6 +97,9 @@ func (r Response) RetryAfter(now time.Time) time.Duration {
 
 // RetryAfter returns the longer of the delays that the rule's `retry_after` and the response's
 // Retry-After header request, capped at [MaxRetryAfter]. The verdict must be the one for r.
+//
+// If the contract uses `retry_after`, the header also counts in a 403 response, even if no rule
+// matches it, because such services throttle with that status.
 func (v Verdict) RetryAfter(r Response, now time.Time) time.Duration {
 	var delay time.Duration
 	switch after := v.retryAfter.(type) {
@@ -100,6 +107,9 @@ func (v Verdict) RetryAfter(r Response, now time.Time) time.Duration {
 		delay = min(after.Duration, MaxRetryAfter)
 	case types.Timestamp:
 		delay = r.delayUntil(after.Time, now)
+	}
+	if v.delaysIfForbidden {
+		return max(delay, r.parseRetryAfter(now))
 	}
 	return max(delay, r.RetryAfter(now))
 }

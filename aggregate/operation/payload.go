@@ -143,11 +143,3 @@ func decodeLenient(body []byte) (any, bool) {
 	}
 	return v, true
 }
-
-// endsInsideJSON reports whether body is valid JSON as far as it goes, but ends within a value.
-func endsInsideJSON(body []byte) bool {
-	body = bytes.TrimPrefix(body, []byte("\uFEFF"))
-	dec := jsontext.NewDecoder(bytes.NewBuffer(body), jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true))
-	_, err := dec.ReadValue()
-	return errors.Is(err, io.ErrUnexpectedEOF)
-}

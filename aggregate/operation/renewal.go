@@ -16,7 +16,7 @@ func (c *compiler) parseRenewal(out *Contract, n *node) {
 	case !credentialIdentityPattern.MatchString(out.CredentialIdentity):
 		c.errorf(n, "must be a literal name for the account, such as payments-prod, with at most 128 letters, digits and characters from ._:/@+=-")
 	case len(out.Secrets) == 0:
-		c.errorf(n, "describes the operation's secrets, but \"secrets\" lists none; remove this key")
+		c.errorf(n, "describes the operation's secrets, but \"secrets\" lists none; list their names in \"secrets\", or remove this key if the operation has none")
 	}
 }
 

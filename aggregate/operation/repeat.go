@@ -2,6 +2,8 @@ package operation
 
 import (
 	"fmt"
+	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -38,10 +40,9 @@ func readsKey(rules []rule) bool {
 	})
 }
 
-// hasPromise reports whether the section declares more than the key's header and format.
-func (i *Idempotency) hasPromise() bool {
-	return i != nil && (i.Scope != "" || i.Retention > 0 || i.Concurrent || i.MismatchHarmless())
-}
+// hasPromise reports whether the service acts only once on a proxy's repeat, which can arrive while
+// the first request is still running.
+func (i *Idempotency) hasPromise() bool { return i != nil && i.Concurrent }
 
 // RepeatWarnings returns the warnings of [Examine] about a request that a proxy may repeat.
 func (c *Contract) RepeatWarnings() []Fault {
@@ -66,14 +67,14 @@ func (x *examiner) checkRepeats(samples []sample) {
 	if unpromised {
 		x.add(key, "a request without a body has the header "+header+", so proxies such as Caddy and Traefik repeat it if "+
 			"their connection breaks, and the contract does not promise that the service then acts only once",
-			"declare the service's promise in \"idempotency\", send a body, or use a header with another name in idempotency.header", true)
+			"set idempotency.concurrent if the service promises that, send a body, or use a header with another name in idempotency.header", true)
 	}
 	var statuses []int64
 	outcomes := []events.Outcome{events.OutcomeNoEffect}
-	switch {
-	case unpromised || x.send.method == "GET" && !x.Idempotency.hasPromise():
+	switch byMethod := isRepeatedByMethod(x.send.method); {
+	case !x.Idempotency.hasPromise() && (byMethod || header != ""):
 		statuses, outcomes = []int64{404, 410, 409, 412}, append(outcomes, events.OutcomeFailed)
-	case isRepeatedByMethod(x.send.method):
+	case byMethod:
 		statuses = []int64{404, 410}
 	}
 	if header != "" && !unpromised {
@@ -83,15 +84,45 @@ func (x *examiner) checkRepeats(samples []sample) {
 	if len(samples) > 0 {
 		s = samples[0]
 	}
-	// A rule that also checks the response's body is assumed to interpret the status correctly.
-	for _, status := range statuses {
-		if v, ok := x.Classify(Response{Status: status, Body: []byte("{}")}, x.sampleInput(s)); ok && slices.Contains(outcomes, v.Outcome) {
-			x.add(v.Rule+".when", fmt.Sprintf("the rule records %s for status %d, but if a proxy retries the %s "+
-				"request, the service can return %[2]d even though the first request took effect", v.Outcome, status, x.send.method),
+	// Only nginx repeats a PUT or DELETE by its method, and a rule can recognize its Server header.
+	isNamed := header == "" && x.send.method != "GET"
+	for _, r := range x.outcomes {
+		if len(statuses) == 0 || !slices.Contains(outcomes, r.outcome) {
+			continue
+		}
+		if status := x.findRepeatStatus(r, statuses, isNamed, s); status != 0 {
+			x.add(r.name+".when", fmt.Sprintf("the rule records %s for status %d, but if a proxy retries the %s "+
+				"request, the service can return %[2]d even though the first request took effect", r.outcome, status, x.send.method),
 				"remove this status from the rule, so that the effect stays unknown until it is reconciled", true)
-			return
 		}
 	}
+}
+
+// alreadyDonePattern matches the error codes with which services refuse a request that they have
+// already performed. A rule that requires another code is assumed to interpret the status correctly.
+var alreadyDonePattern = regexp.MustCompile(`(?i)not.?found|no.?such.?(key|object|entity|resource|file)|missing|gone|deleted|already|exist|precondition|mismatch`)
+
+// findRepeatStatus returns the first of the statuses for which r matches a likely response to a
+// repeat, or 0. If isNamed is set, the proxy has named itself in the response.
+func (x *examiner) findRepeatStatus(r rule, statuses []int64, isNamed bool, s sample) int64 {
+	responses := []Response{{Body: []byte("{}")}}
+	if at := x.find(r.name); at != nil {
+		responses = append(responses, slices.DeleteFunc(x.buildSampleResponses(at, s), func(a Response) bool {
+			return a.Status != 200 || !alreadyDonePattern.Match(a.Body) // each body occurs with every status
+		})...)
+	}
+	for _, status := range statuses {
+		for _, a := range responses {
+			headers := map[string]string{}
+			if maps.Copy(headers, a.Headers); isNamed {
+				headers["server"] = "nginx"
+			}
+			if v, ok := x.Classify(Response{Status: status, Headers: headers, Body: a.Body}, x.sampleInput(s)); ok && v.Rule == r.name {
+				return status
+			}
+		}
+	}
+	return 0
 }
 
 // findReplayHeader returns the header that makes a request without a body repeatable, and the

@@ -33,6 +33,8 @@ func TestKeyHeaderOnRequestWithoutBody(t *testing.T) {
 		{"encoding: raw\nbody: \"''\"", query("${idempotency_key}", "true"), true, []string{"adapter.method"}},
 		{"body: none", query("x", "response.text == idempotency_key") + refusal, true, []string{"adapter.method", "outcomes[0].when"}},
 		{"body: none", hook + "key: request.json.id}", true, []string{"adapter.method"}},
+		{"body: none", "idempotency: {retention: 24h}", true, []string{"idempotency"}},
+		{"body: none", "idempotency: {scope: account, retention: 24h, mismatch: rejected}", true, []string{"idempotency"}},
 		{"body: none", "idempotency: {header: X-Idempotency-Key}", true, []string{"idempotency"}},
 		{"body: none\nheaders: {x-idempotency-key: '${effect_id}'}", "", true, []string{"adapter.headers.x-idempotency-key"}},
 		{"body: none", promise + "outcomes: [{when: response.status == 409, outcome: no_effect}]", true, []string{"outcomes[0].when"}},

@@ -3,7 +3,6 @@ package operation
 import (
 	"bytes"
 	"mime"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -52,29 +51,19 @@ func (r *responseVars) resolve(name string) (value any, defect string, ok bool) 
 	case "response.text":
 		body = r.parseText()
 	case "response.json":
-		body = r.parseDocument(&r.json, decodeLenient, startsLikeJSON.Match, "JSON")
+		body = r.parseDocument(&r.json, decodeLenient, resemblesJSON, "JSON")
 	case "response.xml":
-		body = r.parseDocument(&r.xml, parseXML, startsLikeXML, "XML")
+		body = r.parseDocument(&r.xml, parseXML, resemblesXML, "XML")
 	default:
 		return nil, "", false
 	}
 	return body.value, body.defect, body.defect == ""
 }
 
-var (
-	startsLikeJSON = regexp.MustCompile(`^\x{FEFF}?[\s\x00]*(\{|\[\s*([-0-9"\[\]{tfn]|$))`)
-	markupStart    = regexp.MustCompile(`(?i)^\x{FEFF}?[\s\x00]*<(!doctype html|html|head|body)?`)
-)
-
-func startsLikeXML(body []byte) bool {
-	m := markupStart.FindSubmatch(body)
-	return m != nil && m[1] == nil
-}
-
 // parseDocument parses the body as JSON or XML. A body of another type, such as an error page, is
-// null. A body that starts like a document but is malformed has a defect, because a proxy can give
-// a valid length to a body that it has received only in part.
-func (r *responseVars) parseDocument(body *parsedBody, parse func([]byte) (any, bool), startsLike func([]byte) bool, kind string) *parsedBody {
+// null. A body that resembles a document but is malformed has a defect, because a proxy can give a
+// valid length to a body that it has received only in part.
+func (r *responseVars) parseDocument(body *parsedBody, parse func([]byte) (any, bool), resembles func([]byte) bool, kind string) *parsedBody {
 	if body.done {
 		return body
 	}
@@ -85,7 +74,7 @@ func (r *responseVars) parseDocument(body *parsedBody, parse func([]byte) (any, 
 	switch {
 	case r.Unframed && !isContainer(value) && !r.isWholeDocument():
 		body.defect = defectUnframed
-	case !ok && startsLike(r.Body):
+	case !ok && resembles(r.Body):
 		body.defect = "a body that is incomplete or malformed " + kind
 	default:
 		body.value = value
@@ -103,10 +92,14 @@ func (r *responseVars) parseText() *parsedBody {
 	case r.text.defect != "":
 	case r.Unframed && !r.isWholeDocument():
 		r.text.defect = defectUnframed
-	case r.isCutJSON():
+	case isCutJSON(r.Body):
 		r.text.defect = "a body that is incomplete JSON"
+	case isCutMarkup(r.Body):
+		r.text.defect = "a body that is incomplete XML or HTML"
 	case !utf8.Valid(r.Body) && !slices.Contains([]string{"", "utf-8", "utf8"}, r.charset()):
 		r.text.defect = "a body that is not encoded as UTF-8"
+	case endsInsideRune(r.Body):
+		r.text.defect = "a body that ends inside a character"
 	default:
 		r.text.value = strings.ToValidUTF8(string(r.Body), "\uFFFD")
 	}
@@ -131,11 +124,6 @@ func isContainer(value any) bool {
 	return false
 }
 
-// isCutJSON reports whether the body is the beginning of a JSON object or array.
-func (r *responseVars) isCutJSON() bool {
-	return startsLikeJSON.Match(r.Body) && endsInsideJSON(r.Body)
-}
-
 // encodedPrefixes are the first bytes of gzip, zstd and zlib streams, and of UTF-16 text.
 var encodedPrefixes = []string{"\x1f\x8b", "\x28\xb5\x2f\xfd", "\x78\x01", "\x78\x5e", "\x78\x9c", "\x78\xda", "\xff\xfe", "\xfe\xff"}
 
@@ -148,8 +136,8 @@ func (r *responseVars) findTransferDefect() string {
 	}
 	charset := r.charset()
 	switch {
-	case r.Status == 200 && len(bytes.TrimSpace(r.Body)) == 0 && r.Headers["content-length"] == "" && strings.Contains(r.Headers["content-type"], "json"):
-		return "a body that is empty although its type is JSON, so a proxy may have received only the headers"
+	case r.lacksDocument():
+		return "a body that is empty although its type is JSON or XML, so a proxy may have received only the headers"
 	case r.Status == 206 && !r.wantsRange:
 		return "a body that is incomplete, because its status is 206"
 	case strings.HasPrefix(charset, "utf-16"), strings.HasPrefix(charset, "utf-32"), bytes.IndexByte(r.Body[:min(len(r.Body), 2)], 0) >= 0,
@@ -157,6 +145,13 @@ func (r *responseVars) findTransferDefect() string {
 		return "a body that is compressed, or is not encoded as UTF-8"
 	}
 	return ""
+}
+
+// lacksDocument reports whether the headers announce a document of which nothing has arrived.
+func (r *responseVars) lacksDocument() bool {
+	kind := strings.ToLower(r.Headers["content-type"])
+	return (strings.Contains(kind, "json") || strings.Contains(kind, "xml")) && len(trimInvisible(r.Body)) == 0 &&
+		r.Headers["content-length"] != "0" && r.Status != 204 && r.Status != 304
 }
 
 func (r *responseVars) charset() string {

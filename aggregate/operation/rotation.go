@@ -25,12 +25,28 @@ const maxRotatingSecrets = 10
 // reports whether another contract declares a secret with a given name.
 func (c *Contract) HoldBound(key []byte, bound events.Digest, secret func(name string) (string, bool), declared func(name string) bool) (Held, bool) {
 	matches := func(h Held) bool { return c.Fingerprint(key, h.Value) == bound || c.Credential(h.Value) == bound }
-	current := c.Hold(secret)
-	if bound == "" || matches(current) {
+	if bound == "" {
+		return c.Hold(secret), true
+	}
+	return c.tryPreviousValues(c.Hold(secret), c.Secrets, matches, secret, declared)
+}
+
+// HoldQuery is like [Contract.HoldBound], for a [Contract.QueryFingerprint]. It returns the secrets
+// in `held`, with previous values for those that only the query uses if the fingerprint requires
+// them.
+func (c *Contract) HoldQuery(held Held, key []byte, bound events.Digest, secret func(name string) (string, bool), declared func(name string) bool) Held {
+	matches := func(h Held) bool { return bound == "" || c.QueryFingerprint(key, h.Value) == bound }
+	held, _ = c.tryPreviousValues(held, c.querySecrets(), matches, secret, declared)
+	return held
+}
+
+// tryPreviousValues searches for a match among the current and previous values of the named secrets.
+func (c *Contract) tryPreviousValues(current Held, names []string, matches func(Held) bool, secret func(name string) (string, bool), declared func(name string) bool) (Held, bool) {
+	if matches(current) {
 		return current, true
 	}
 	var rotating [][2]string // name and previous value of each secret that is being rotated
-	for _, name := range c.Secrets {
+	for _, name := range names {
 		value, ok := secret(name + ".previous")
 		if env := name + "_PREVIOUS"; !ok && !slices.Contains(c.Secrets, env) && (declared == nil || !declared(env)) {
 			value, ok = secret(env)

@@ -13,18 +13,20 @@ import (
 
 // A rule derives an outcome from a response.
 type rule struct {
-	name        string // key in the contract, such as "outcomes[0]"
-	when        *program
-	outcome     events.Outcome // empty if notFound is set
-	means       events.Means
-	notFound    bool
-	retry       bool
-	retryAfter  *program // nil if the rule does not set `retry_after`
-	result      *program // nil if the rule does not set `result`
-	providerRef *program // nil if the rule does not set `provider_ref`
-	cost        []costTerm
-	audit       []requirement
-	cleanup     []requirement
+	name     string // key in the contract, such as "outcomes[0]"
+	when     *program
+	outcome  events.Outcome // empty if notFound is set
+	means    events.Means
+	notFound bool
+	// inconclusive is true if a response that matches proves nothing. The outcome is then empty.
+	inconclusive bool
+	retry        bool
+	retryAfter   *program // nil if the rule does not set `retry_after`
+	result       *program // nil if the rule does not set `result`
+	providerRef  *program // nil if the rule does not set `provider_ref`
+	cost         []costTerm
+	audit        []requirement
+	cleanup      []requirement
 }
 
 // A ruleKind identifies the kind of a rule: an outcome rule, a query rule or a webhook rule.
@@ -56,15 +58,25 @@ func (c *compiler) parseRule(n *node, name string, l *exprCompiler, set ruleKind
 	if set == ruleWebhook {
 		keys, vars = append(keys, "final"), contentVars|queryVars|varRequest
 	}
+	if set == ruleOutcome {
+		keys = c.withFormat4Keys(keys, "inconclusive")
+	}
 	s := c.parseSection(n, keys...)
 	out := rule{name: name, when: c.compileExpression(s.requireField("when"), l, vars, boolKinds...)}
 	if set == ruleQuery {
 		out.notFound = c.parseBoolValue(s.get("not_found"))
 	}
-	if out.notFound {
+	if set == ruleOutcome && c.format >= 4 {
+		out.inconclusive = c.parseBoolValue(s.get("inconclusive"))
+	}
+	if out.notFound || out.inconclusive {
+		kind := "a not_found"
+		if out.inconclusive {
+			kind = "an inconclusive"
+		}
 		for _, key := range []string{"outcome", "means", "provider_ref", "cost", "audit", "cleanup", "retry", "retry_after", "result"} {
 			if extra := s.get(key); extra != nil {
-				c.errorf(extra, "a not_found rule does not determine an outcome, so it cannot set %q", key)
+				c.errorf(extra, "%s rule does not determine an outcome, so it cannot set %q", kind, key)
 			}
 		}
 		return out

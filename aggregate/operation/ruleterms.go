@@ -40,7 +40,7 @@ type RuleTerms struct {
 func (c *Contract) RuleTerms(r LoggedResponse) (RuleTerms, bool) {
 	rules := c.rulesForSource(r.Source)
 	i := slices.IndexFunc(rules, func(x rule) bool { return x.name == r.Rule })
-	if i < 0 {
+	if i < 0 || rules[i].inconclusive {
 		return RuleTerms{}, false
 	}
 	named, v := &rules[i], &loggedScope{contract: c, logged: r}

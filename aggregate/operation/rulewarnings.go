@@ -40,6 +40,22 @@ func (x *examiner) findNoEffectRule(status int64, s sample) string {
 	return ""
 }
 
+// checkRetryAfter warns if a rule's `retry_after` gives only values that are not delays. The type
+// checker cannot tell, because a member of a response has no static type.
+func (x *examiner) checkRetryAfter(r *rule, responses []Response, s sample) {
+	if r.retryAfter == nil {
+		return
+	}
+	isDelay := func(a Response) bool {
+		v, err := r.retryAfter.eval(x.sampleScope(s, a))
+		return err == nil && (v.Type() == types.DurationType || v.Type() == types.TimestampType)
+	}
+	if !slices.ContainsFunc(responses, isDelay) {
+		x.reportProblem(r.name+".retry_after", "the value is not a duration or a timestamp, so it delays nothing",
+			`convert it, as in duration(string(response.json.wait) + "s")`, true)
+	}
+}
+
 // checkListRule warns if a query rule could match a list item that belongs to a different effect.
 // This can happen if the service ignores the query's filter and returns unrelated items.
 func (x *examiner) checkListRule(r *rule) {

@@ -51,7 +51,11 @@ func TestWarnAboutNoEffectOn404ForIdempotentMethods(t *testing.T) {
 		{"DELETE", "when: response.status == 404, outcome: no_effect", warning},
 		{"PUT", "when: 'response.status in [400, 404]', outcome: no_effect", warning},
 		{"POST", "when: response.status == 404, outcome: no_effect", ""},
-		{"DELETE", "when: response.status == 404, outcome: failed", ""},
+		{"DELETE", "when: response.status == 404, outcome: failed", "9 outcomes[0].when: the rule records failed for status 404"},
+		{"DELETE", "when: response.status == 412, outcome: no_effect", strings.Replace(warning, "404", "412", 1)},
+		{"DELETE", `when: 'response.status == 404 && response.json.code == "not_found"', outcome: no_effect`, warning},
+		{"DELETE", `when: 'response.status == 404 && response.xml.Error.Code == "NoSuchKey"', outcome: no_effect`, warning},
+		{"DELETE", `when: 'response.status == 412 && response.headers.server == "store"', outcome: no_effect`, ""},
 		{"DELETE", `when: 'response.status == 404 && response.xml.Error.Code == "NoSuchBucket"', outcome: no_effect`, ""},
 	} {
 		assertExamineWarning(t, strings.Replace(postContract("", "outcomes: [{"+tc.rule+"}]"), "POST", tc.method, 1), tc.want)
@@ -103,4 +107,25 @@ func TestSampleResponsesHaveTheExpectedTypes(t *testing.T) {
 	assertExamineWarning(t, postContract("", strings.Replace(reconcileQueryYAML, "{url", "{next: 'string(response.status / 0)', url", 1)), "10 reconcile.query.next: cannot be evaluated")
 	// An expression that parses but is otherwise invalid must not cause a panic.
 	newReadSet("contains()", "a.encode()", "children(a)", "a.orValue()").sampleValue("x", "a")
+}
+
+func TestWarnAboutRetryAfterThatIsNoDelay(t *testing.T) {
+	for after, want := range map[string]string{
+		"response.json.wait":                         "9 outcomes[0].retry_after: the value is not a duration",
+		`duration(string(response.json.wait) + "s")`: "",
+	} {
+		assertExamineWarning(t, postContract("", "outcomes: [{when: response.status == 429, outcome: no_effect, retry: true, retry_after: "+quoteYAML(after)+"}]"), want)
+	}
+}
+
+func TestInconclusiveRuleEndsClassification(t *testing.T) {
+	const rules = "outcomes: [{when: response.status == 409, inconclusive: true}, {when: true, outcome: succeeded}]"
+	c := mustPropose(t, postContract("", rules))
+	if v, ok := c.Classify(Response{Status: 409}, Input{}); ok || v.NoMatch() != "according to outcomes[0], the response proves nothing" {
+		t.Errorf("verdict = %+v, want none because of outcomes[0]", v)
+	}
+	if _, ok := c.RuleTerms(LoggedResponse{Rule: "outcomes[0]", Status: 409}); ok || c.MinFormat() != 4 {
+		t.Errorf("the rule can be evidence: %t, and needs format %d; want false and 4", ok, c.MinFormat())
+	}
+	assertCompileError(t, postContract("", strings.Replace(rules, "true}", "true, outcome: failed}", 1)), "9 outcomes[0].outcome: an inconclusive rule")
 }

@@ -139,6 +139,15 @@ func (w *Webhook) Subject(r *WebhookRequest) string {
 	return subject
 }
 
+// CheckSubject returns an error if the request has no subject because its body cannot be read.
+func (w *Webhook) CheckSubject(r *WebhookRequest) error {
+	v := &scope{response: &r.vars}
+	if _, err := w.subject.eval(v); err != nil && v.abort.cause != "" {
+		return errors.New("the expression that identifies the effect " + v.abort.cause)
+	}
+	return nil
+}
+
 // ClassifyWebhook applies the webhook rules to a request. It returns false if no rule matches. The
 // caller must have verified the signature.
 func (c *Contract) ClassifyWebhook(r *WebhookRequest, in Input) (Verdict, bool) {

@@ -121,7 +121,7 @@ func (w *World) Batch(commands ...aggregate.Command) []aggregate.Decision {
 	for _, c := range commands {
 		d := branch.Decide(c, w.nextInput(len(entry.Events)))
 		if d.Credential != nil {
-			d = branch.Decide(WithCredential(c, aggregate.Credential{By: d.Credential.Digest, SHA256: credentialFingerprint}), w.nextInput(len(entry.Events)))
+			d = branch.Decide(WithCredential(c, aggregate.Credential{By: d.Credential.Digest, SHA256: credentialFingerprint, QuerySHA256: credentialFingerprint}), w.nextInput(len(entry.Events)))
 		}
 		entry.Events = append(entry.Events, d.Events...)
 		encoded = append(encoded, d.Encoded...)

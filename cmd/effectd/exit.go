@@ -193,7 +193,7 @@ var adviceByCode = map[wire.Code]string{
 	wire.ExposureExceeded: "resolve the task's outstanding effects first: effectd list --state unknown",
 	wire.CostUnbounded: "the operation's cost expression does not evaluate to a valid amount for this payload; fix the " +
 		"expression or the payload",
-	wire.ConditionUnmet: "nothing was sent for this request; check the payload and the effects that it refers to (effectd get EFFECT); a " +
+	wire.ConditionUnmet: "nothing was sent for this request; check the payload, and look up each effect ID in it with effectd get; a " +
 		"corrected request can use the same --step",
 	wire.CapacityExhausted: "to find out which limit was reached, run effectd ledger status, then effectd ledger usage",
 	wire.QuotaExceeded:     "wait for some of this user's open effects to finish; to list them, run: effectd list",

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -80,7 +83,7 @@ func (c *operationCheckCmd) Run(e *env) error {
 			return err
 		}
 		k := checkOperationFile(file, source, c.newLookupFunc(file))
-		for _, d := range keyWarnings[file] {
+		for _, d := range slices.Concat(keyWarnings[file], c.checkReferences(file, source)) {
 			k.Found = append(k.Found, finding{d.Line, d.Column, d.Key, d.Says, d.Next, d.Warning})
 		}
 		bad = bad || !k.Good
@@ -99,6 +102,31 @@ func (c *operationCheckCmd) Run(e *env) error {
 		return exitRefused
 	}
 	return nil
+}
+
+// checkReferences compares a file's conditions with the operations that they name. It looks for
+// those on the command line, beside the file, and in the data directory.
+func (c *operationCheckCmd) checkReferences(file string, source []byte) []operation.Doubt {
+	contract, err := operation.Propose(file, source)
+	if err != nil || !contract.HasConditions() {
+		return nil
+	}
+	dir := filepath.Join(cmp.Or(c.Data, defaultDataDir), "operations")
+	if parent, err := filepath.Abs(filepath.Dir(file)); err == nil && c.Data == "" && filepath.Base(parent) == "operations" {
+		dir = parent
+	}
+	// These cannot fail, because the patterns are valid.
+	installed, _ := filepath.Glob(filepath.Join(dir, "*.y*ml"))
+	neighbors, _ := filepath.Glob(filepath.Join(filepath.Dir(file), "*.y*ml"))
+	var others []*operation.Contract
+	for _, name := range slices.Concat(c.Files, neighbors, installed) {
+		if text, err := os.ReadFile(name); err == nil {
+			if other, err := operation.Propose(name, text); err == nil {
+				others = append(others, other)
+			}
+		}
+	}
+	return operation.ExamineReferences(contract, others, len(installed) > 0)
 }
 
 // checkOperationFile validates one operation file, including any certificates and keys in the
@@ -121,7 +149,11 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 		if supports[string(g)] {
 			out.Promises = append(out.Promises, guaranteeReport{g, guaranteeDescriptions[g][0]})
 		} else {
-			out.Lacks = append(out.Lacks, guaranteeReport{g, guaranteeDescriptions[g][1]})
+			says := guaranteeDescriptions[g][1]
+			if c.ReadOnly && (g == events.GuaranteeQuery || g == events.GuaranteeConclusiveAbsence) {
+				says = "not needed, because a read never has an unknown outcome"
+			}
+			out.Lacks = append(out.Lacks, guaranteeReport{g, says})
 		}
 	}
 	x := operation.Examine(c)

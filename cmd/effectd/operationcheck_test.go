@@ -46,3 +46,19 @@ func TestOperationCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestOperationCheckReadsReferencedOperations(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	const rest = `version: 1, resource: a, cost: {}, adapter: {kind: http, method: POST, url: "https://api.example/"}`
+	writeFileInDir(t, dir, "lookup.yaml", `{name: lookup, `+rest+`, input: {type: object}, read_only: true,
+  outcomes: [{when: true, outcome: succeeded, result: '{"account": response.json.id}'}]}`)
+	writeFileInDir(t, dir, "pay.yaml", `{name: pay, `+rest+`, exposes: [l], input: {type: object, required: [l], properties: {l: {type: string, format: effect-ref}}},
+  conditions: [{when: 'references.l.operation == "lookup" && references.l.outcome == "succeeded" && references.l.result.acount == 1'}]}`)
+	if r := effectd(t, "operation", "check", filepath.Join(dir, "pay.yaml")).want(t, 0); !containsInOrder(r.out, "pay.yaml:2:", `never has "acount"`, "use one of account") {
+		t.Errorf("output = %s, want a warning about the member acount", r.out)
+	}
+	if r := effectd(t, "operation", "check", filepath.Join(dir, "lookup.yaml")).want(t, 0); strings.Contains(r.out, "resolved manually") {
+		t.Errorf("output = %s, want no advice about unknown outcomes for a read", r.out)
+	}
+}

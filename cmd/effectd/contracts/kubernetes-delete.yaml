@@ -70,6 +70,12 @@ outcomes:
       '^Operation cannot be fulfilled on [^ ]+ "[^"]*": the (UID|ResourceVersion) in the precondition '))
     outcome: no_effect
     result: '{"reason": response.json.reason, "message": response.json.message}'
+  # Admission can also refuse with 409, before the pod is marked. The query must not take that for the
+  # conflict of the second check. [store 1207]
+  - when: >-
+      response.status == 409 && (response.text.contains("admission webhook")
+      || !response.text.contains("Precondition failed: UID in precondition"))
+    inconclusive: true
 reconcile:
   query:
     url: https://kubernetes.default.svc/api/v1/namespaces/${payload.namespace}/pods/${payload.name}

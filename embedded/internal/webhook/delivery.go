@@ -43,7 +43,11 @@ func (h *Handler) record(ctx context.Context, d *delivery) (Result, error) {
 		return "", err
 	}
 	if e == nil {
-		return h.recordForCollected(ctx, d)
+		result, err := h.recordForCollected(ctx, d)
+		if err == nil && result == Unmatched {
+			err = d.checkSubject()
+		}
+		return result, err
 	}
 	result, verdict, err := h.classify(ctx, d, e, c)
 	switch {
@@ -53,8 +57,7 @@ func (h *Handler) record(ctx context.Context, d *delivery) (Result, error) {
 		step := &e.Prepared.Context
 		return h.warn(ctx, d, c, aggregate.ReportUnapplied{Tenant: e.Tenant, RunID: step.RunID, CausalID: step.CausalID})
 	case verdict.Aborted:
-		h.cfg.Logger.Warn("ignoring a webhook that cannot be classified", "operation", d.name, "effect_id", e.ID, "error", verdict.NoMatch())
-		return Ignored, nil
+		return "", fmt.Errorf("%w: %s", errUnreadable, verdict.NoMatch())
 	case verdict.Rule == "":
 		return Ignored, nil
 	}
@@ -70,6 +73,20 @@ func (h *Handler) record(ctx context.Context, d *delivery) (Result, error) {
 		return Ignored, nil
 	}
 	return Recorded, nil
+}
+
+// errUnreadable means that a webhook may contain a result that the contract cannot read.
+var errUnreadable = errors.New("the webhook cannot be classified")
+
+// checkSubject returns [errUnreadable] if the delivery may refer to an effect that cannot be
+// identified.
+func (d *delivery) checkSubject() error {
+	for _, c := range d.verified {
+		if err := c.Webhook.CheckSubject(d.request); err != nil {
+			return fmt.Errorf("%w: %w", errUnreadable, err)
+		}
+	}
+	return nil
 }
 
 // awaitEffect returns the effect that a delivery refers to, along with the effect's contract. It

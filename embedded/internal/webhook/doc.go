@@ -10,7 +10,7 @@
 //	    have been sent. The secret and the rules come from that effect's contract version.
 //	K3  The response is 2xx only if the result is in the log, or if there is nothing to record. If
 //	    the handler cannot be sure, it responds with 503, so that the service redelivers the
-//	    webhook.
+//	    webhook. A request that the contract cannot read gets 400.
 //	K4  The handler concludes that an effect does not exist only after its state has caught up. The
 //	    state must include every entry that was in the log when the request arrived, and the results
 //	    of all sends that were in flight at that time.

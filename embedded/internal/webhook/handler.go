@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -160,6 +161,10 @@ func (h *Handler) receive(ctx context.Context, versions []*operation.Contract, h
 	}
 	d.request = operation.NewWebhookRequest(headers, body)
 	result, err := h.record(ctx, d)
+	if errors.Is(err, errUnreadable) {
+		h.cfg.Logger.Warn("rejecting a webhook", "operation", d.name, "error", err)
+		return "", wire.NewError(wire.InvalidRequest, err.Error())
+	}
 	if err != nil {
 		return "", wire.NewError(wire.LedgerUnavailable, "the result may not have been recorded, so deliver the webhook again: "+err.Error())
 	}

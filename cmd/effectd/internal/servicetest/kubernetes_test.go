@@ -128,14 +128,15 @@ func TestPodDeletionErrorsAgainstKubernetes(t *testing.T) {
 		if err := json.UnmarshalRead(r.Body, &review, json.MatchCaseInsensitiveNames(true)); err != nil {
 			t.Error(err)
 		}
+		isBusy := review.Request.OldObject.Metadata.Name == "busy"
 		if old := review.Request.OldObject.Metadata; old.DeletionTimestamp != "" && !review.Request.DryRun {
 			// Any update removes a pod that is marked and has nothing to wait for.
 			cluster.sendRequest("PATCH", pods+"/"+old.Name, `{"metadata": {"labels": {"case": "gone"}}}`, "Content-Type", "application/merge-patch+json")
 			cluster.sendRequest("POST", pods, newPod(old.Name, "replacement"))
 		}
 		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprintf(w, `{"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": {"uid": %q, "allowed": %t}}`,
-			review.Request.UID, !review.Request.DryRun)
+		fmt.Fprintf(w, `{"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": {"uid": %q, "allowed": %t, "status": {"code": 409}}}`,
+			review.Request.UID, !review.Request.DryRun && !isBusy)
 	}))
 	webhook.TLS = certificates.serverConfig()
 	webhook.StartTLS()
@@ -187,6 +188,13 @@ func TestPodDeletionErrorsAgainstKubernetes(t *testing.T) {
 		t.Errorf("the recreated pod is %+v, want another UID", p)
 	}
 	remove("kubernetes-delete", "recreated", 409).wantSummary("no_effect")
+
+	// Admission refuses with 409, and another client then deletes the pod.
+	uids["busy"] = create("busy", "recreated")
+	busy := remove("kubernetes-delete", "busy", 409).wantSummary("unknown")
+	cluster.call(t, 200, "PATCH", pods+"/busy", `{"metadata": {"labels": {"case": "idle"}}}`, "Content-Type", "application/merge-patch+json")
+	cluster.call(t, 200, "DELETE", pods+"/busy", "")
+	n.reconcile(busy).wantSummary("unknown")
 
 	n.reconcile(remove("kubernetes-delete", "terminating", 422).wantSummary("unknown")).wantSummary("accepted")
 	if p := get("terminating"); p.Metadata.DeletionTimestamp == "" {

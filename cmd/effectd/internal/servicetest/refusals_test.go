@@ -70,6 +70,36 @@ func TestRateLimitsDelayLaterSends(t *testing.T) {
 	}
 }
 
+// GitHub's delay counts in both of its forms, and also if a proxy keeps the refusal from being proof.
+func TestGitHubDelayDoesNotDependOnTheRule(t *testing.T) {
+	t.Parallel()
+	now := time.Unix(1_800_000_000, 0)
+	contract, in := loadSampleContract(t, "github-merge")
+	for _, headers := range [][]string{{"retry-after", "30", "via", "1.1 Caddy"}, {"retry-after", "Fri, 15 Jan 2027 08:00:30 GMT"}} {
+		response := newPageResponse(403, "{}", headers...)
+		if v, _ := contract.Classify(response, in); v.RetryAfter(response, now) != 30*time.Second {
+			t.Errorf("%v: delay = %v, want 30s", headers, v.RetryAfter(response, now))
+		}
+	}
+}
+
+// The query takes an unexplained 409 for the conflict of the second check, so every other 409 must
+// be marked as inconclusive.
+func TestKubernetesConflictFromAdmissionIsInconclusive(t *testing.T) {
+	t.Parallel()
+	contract, in := loadSampleContract(t, "kubernetes-delete")
+	for message, isLeftToQuery := range map[string]bool{
+		`Operation cannot be fulfilled on pods \"a\": StorageError: Precondition failed: UID in precondition: u1`: true,
+		`admission webhook \"b\" denied the request: Precondition failed: UID in precondition`:                    false,
+		`pods \"a\" is forbidden: busy`: false,
+	} {
+		v, ok := contract.Classify(newPageResponse(409, `{"kind": "Status", "message": "`+message+`"}`), in)
+		if got := v.NoMatch() == (operation.Verdict{}).NoMatch(); ok || got != isLeftToQuery {
+			t.Errorf("%s: verdict %+v, want none, and a status for the query: %t", message, v, isLeftToQuery)
+		}
+	}
+}
+
 // The PaymentIntent of a declined payment is recorded, so that it can be finished or canceled.
 func TestStripeDeclineRecordsPaymentIntent(t *testing.T) {
 	t.Parallel()

@@ -27,7 +27,8 @@ adapter:
     scopes: ["https://www.googleapis.com/auth/compute"]
   body: none
 secrets: [PRIVATE_KEY]
-idempotency: {format: "${uuid4}", retention: 1h}
+# Google reads the key from the URL. Under its default name, the header would let a proxy repeat the request.
+idempotency: {header: Request-Id, format: "${uuid4}", retention: 1h}
 outcomes:
   - {when: response.status == 200, outcome: succeeded, means: accepted, provider_ref: response.json.name}
 reconcile:
