@@ -109,6 +109,12 @@ func TestHTTPMatchesNATS(t *testing.T) {
 		for _, verb := range wire.Verbs() {
 			url := r.node.Ready().APIURL + wire.HTTPPrefix + string(verb)
 			valid, _ := json.Marshal(requests[verb])
+			if verb == wire.LogRead {
+				if status, body := post(t, url, token, string(valid)); status != 404 || !strings.Contains(body, "only on NATS") {
+					t.Errorf("%s calls %s by HTTP: %d %s, want 404 and a pointer to NATS", role, verb, status, body)
+				}
+				continue
+			}
 			if !slices.Contains(natsserver.Verbs(role), verb) {
 				_, err := client.Call[any, any](t.Context(), r.userClient(string(role)), verb, requests[verb])
 				if status, body := post(t, url, token, string(valid)); !errors.Is(err, client.ErrDenied) || status != 403 || !strings.Contains(body, `"forbidden"`) {

@@ -200,6 +200,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	}
 	reads[wire.LedgerStatus] = n.withFindings(reads[wire.LedgerStatus])
 	reads[wire.EffectResponse] = serveResponse
+	reads[wire.LogRead] = n.newLogServer().serve
 	return handlers{reads: reads, proofs: proofs, commands: writes, upgrade: n.incarnation.upgrade}
 }
 

@@ -238,6 +238,9 @@ func (rs *requestServer) serveLocalContext(ctx context.Context, r endpoint.Reque
 	if !r.Verb.Spec().Allows(u.Role) {
 		return nil, wire.NewError(wire.Forbidden, "the "+string(u.Role)+" role is not allowed to call "+string(r.Verb))
 	}
+	if r.Verb.Spec().ExposesLog {
+		return nil, wire.NewError(wire.Forbidden, string(r.Verb)+" is available only on NATS")
+	}
 	return rs.callHandler(ctx, rs.byVerb[r.Verb], r)
 }
 

@@ -44,7 +44,7 @@ func (r *fixture) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]an
 		wire.PermitDeny:        r.newSignedDecision("approver", waits.EffectID, p.DenyStatement),
 		wire.RunCancel:         wire.RunRequest{RunID: "r"}, wire.RunGet: wire.RunRequest{RunID: "r"},
 		wire.LedgerPause: wire.PauseRequest{Reason: "test"}, wire.LedgerResume: wire.PauseRequest{}, wire.LedgerReport: wire.ReportRequest{},
-		wire.ArchiveRun: wire.ArchiveRunRequest{}, wire.ArchiveStatus: wire.EmptyRequest{},
+		wire.ArchiveRun: wire.ArchiveRunRequest{}, wire.ArchiveStatus: wire.EmptyRequest{}, wire.LogRead: wire.LogReadRequest{From: 1},
 		wire.RunFinish:     wire.RunRequest{RunID: "r", Outcome: events.RunOutcomeCancelled},
 		wire.OperationList: wire.EmptyRequest{}, wire.LedgerStatus: wire.EmptyRequest{}, wire.LedgerConfirm: wire.EmptyRequest{}, wire.LedgerUpgrade: wire.EmptyRequest{},
 		wire.DenialsRead: wire.DenialListRequest{}, wire.PayloadShred: named, wire.LedgerUsage: wire.EmptyRequest{},

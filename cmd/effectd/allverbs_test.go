@@ -128,6 +128,7 @@ var verbRequests = map[wire.Verb]func(*verbRound) (user string, request any){
 	},
 	wire.ArchiveRun:    func(*verbRound) (string, any) { return "operator", wire.ArchiveRunRequest{KeepMS: new(int64(0))} },
 	wire.ArchiveStatus: emptyOperatorRequest,
+	wire.LogRead:       func(*verbRound) (string, any) { return "auditor", wire.LogReadRequest{From: 1} },
 	wire.OperationList: emptyOperatorRequest,
 	wire.DenialsRead:   emptyOperatorRequest,
 	wire.LedgerStatus:  emptyOperatorRequest,

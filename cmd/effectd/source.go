@@ -16,7 +16,7 @@ type logSourceFlags struct {
 	Backup string `placeholder:"DIR" type:"path" xor:"taken" help:"Read the log from a backup created by \"nats backup stream\", instead of from a ledger."`
 	Export string `placeholder:"FILE" type:"path" xor:"taken" help:"Read the log from a file written by \"effectd export\", instead of from a ledger."`
 
-	ArchiveDir string `placeholder:"DIR" type:"location" help:"Directory or s3:// URL to read archived entries from when using --nats or --backup (default: the directory recorded in the log)."`
+	ArchiveDir string `placeholder:"DIR" type:"location" help:"Directory or s3:// URL to read archived entries from when using --nats or --backup (default: the directory recorded in the log, or else the ledger's nodes)."`
 
 	isOwner bool // see [connect.Target.IsOwner]
 }
@@ -25,6 +25,7 @@ type logSourceFlags struct {
 func (s *logSourceFlags) open(e *env) (*logsource.Entries, error) {
 	ledger := s.resolver()
 	ledger.Archive, ledger.IsOwner = s.ArchiveDir, s.isOwner
+	ledger.OnFallback = func(cause error) { e.note("Reading archived entries through the ledger, because %v", cause) }
 	return logsource.Source{Ledger: ledger, Backup: s.Backup, Export: s.Export}.Open(e.ctx)
 }
 

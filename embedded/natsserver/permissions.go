@@ -62,7 +62,9 @@ func PermissionsOf(u events.User) Permissions {
 		Subscribe: []string{wire.Inbox(u.Tenant, u.Principal) + ".>"},
 	}
 	for _, v := range allowed {
-		p.Publish = append(p.Publish, wire.APISubject(u.Tenant, u.Principal, v))
+		if u.ReadsLog() || !v.Spec().ExposesLog {
+			p.Publish = append(p.Publish, wire.APISubject(u.Tenant, u.Principal, v))
+		}
 	}
 	switch u.Role {
 	case events.RoleProducer:

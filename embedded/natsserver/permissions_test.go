@@ -23,7 +23,7 @@ var roleMatrix = map[wire.Verb]string{
 	wire.EffectPrepare: "P", wire.EffectAdmit: "P", wire.EffectSubmit: "P", wire.EffectWithdraw: "P",
 	wire.EffectGet: "POAU", wire.EffectList: "POAU", wire.EffectHistory: "POAU", wire.LedgerConfirm: "O", wire.LedgerUpgrade: "O",
 	wire.LedgerPause: "O", wire.LedgerResume: "O", wire.LedgerReport: "OU",
-	wire.ArchiveRun: "O", wire.ArchiveStatus: "OU",
+	wire.ArchiveRun: "O", wire.ArchiveStatus: "OU", wire.LogRead: "U",
 	wire.PermitPending: "A", wire.PermitApprove: "A", wire.PermitDeny: "A", wire.PermitRevoke: "O",
 	wire.EffectReconcile: "O", wire.EffectSettle: "O", wire.EffectCorrect: "O", wire.EffectAcknowledge: "O", wire.PayloadShred: "O", wire.LedgerUsage: "OU",
 	wire.EffectResponse: "PO", wire.RunCancel: "P", wire.RunFinish: "P", wire.RunGet: "POU",
@@ -424,6 +424,7 @@ func TestAuditorWithoutLogAccessReadsOnlyHeads(t *testing.T) {
 					c.assertForbidden(t, subject, func() error { return c.Publish(subject, nil) })
 				}
 			}
+			c.assertForbidden(t, "log.read", func() error { return c.Publish("effects.api.main.blind.log.read", nil) })
 			for _, subject := range []string{"effects.event.>", "effects.event.main.charge.prepared", wire.LogSubject, ">"} {
 				c.assertForbidden(t, subject, func() error { _, err := c.SubscribeSync(subject); return err })
 			}

@@ -24,6 +24,9 @@ func OpenAPI(version string) events.Raw {
 	}
 	refusal := ref("components", "responses", "refusal")
 	for _, v := range wire.Verbs() {
+		if v.Spec().ExposesLog {
+			continue
+		}
 		group, _, _ := strings.Cut(string(v), ".")
 		paths[wire.HTTPPrefix+string(v)] = object{"post": object{
 			"operationId": strings.NewReplacer(".", "_", "-", "_").Replace(string(v)),

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -56,10 +57,11 @@ func TestOpenAPIIsComplete(t *testing.T) {
 	if err := json.Unmarshal(AsyncAPI("1.0.0"), &async); err != nil {
 		t.Fatal(err)
 	}
-	if len(open.Paths) != len(wire.Verbs()) {
-		t.Errorf("%d paths for %d verbs", len(open.Paths), len(wire.Verbs()))
+	verbs := slices.DeleteFunc(wire.Verbs(), func(v wire.Verb) bool { return v == wire.LogRead })
+	if len(open.Paths) != len(verbs) {
+		t.Errorf("%d paths for %d verbs", len(open.Paths), len(verbs))
 	}
-	for _, v := range wire.Verbs() {
+	for _, v := range verbs {
 		if open.Paths["/v1/"+string(v)]["post"] == nil {
 			t.Errorf("%s has no path", v)
 		}

@@ -35,6 +35,7 @@ const (
 	LedgerStatus      Verb = "ledger.status"
 	LedgerUpgrade     Verb = "ledger.upgrade"
 	LedgerUsage       Verb = "ledger.usage"
+	LogRead           Verb = "log.read"
 	OperationList     Verb = "operation.list"
 	PayloadShred      Verb = "payload.shred"
 	PermitApprove     Verb = "permit.approve"
@@ -136,6 +137,8 @@ var verbTable = []VerbSpec{
 		"Show the status of the archive. If archiving has stalled, the status includes the reason."),
 	define[CorrectRequest, Effect](EffectCorrect, "effect", byOperator,
 		"Correct the cost of a settled effect with a signed statement, and optionally release its business key."),
+	define[LogReadRequest, LogPage](LogRead, "log.read", byAuditor,
+		"Read entries exactly as they are stored, including archived ones.").exposingLog(),
 }
 
 // A VerbSpec describes a verb's request, its replies and the roles that may call it.
@@ -148,6 +151,9 @@ type VerbSpec struct {
 	Required []string
 	// Replies lists the success replies. A second one answers a batch.
 	Replies []ReplySpec
+	// ExposesLog marks a verb that returns the entries of all tenants. Only users with access to the
+	// log may call it, and only on NATS.
+	ExposesLog bool
 
 	roles roleSet
 }
@@ -184,6 +190,11 @@ func (s VerbSpec) requiring(members ...string) VerbSpec {
 
 func (s VerbSpec) batched() VerbSpec {
 	s.Replies = append(s.Replies, ReplySpec{"permit.decisions", reflect.TypeFor[Decisions]()})
+	return s
+}
+
+func (s VerbSpec) exposingLog() VerbSpec {
+	s.ExposesLog = true
 	return s
 }
 

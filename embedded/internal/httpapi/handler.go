@@ -45,6 +45,9 @@ func Handler(node Node) http.Handler {
 		case !slices.Contains(verbs, verb):
 			refusal = wire.NewError(wire.UnknownVerb, "the path must be /v1/ followed by a verb, such as /v1/effect.submit; "+
 				"to list the verbs, run effectd schema --openapi")
+		case verb.Spec().ExposesLog:
+			refusal = wire.NewError(wire.UnknownVerb, string(verb)+" is available only on NATS; connect with the key of an "+
+				"auditor who has access to the log")
 		case r.Method != http.MethodPost:
 			w.Header().Set("Allow", http.MethodPost)
 			refusal = wire.NewError(wire.MethodNotAllowed, "this API accepts only POST requests")

@@ -92,6 +92,16 @@ export interface Client {
   amendTask(request: Verbs["task.amend"]["request"], options?: Options): Promise<Verbs["task.amend"]["reply"]>;
 
   /**
+   * Iterates over the log's entries, including archived ones, from entry number `from` (the first is
+   * 1) to the current end. It requires an auditor with access to the log. The entries are parsed, and
+   * their hashes are not verified. The timeout applies to each page. After an error, continue from
+   * the last entry's `seq` plus one.
+   *
+   * @throws {Refusal} with `ledger_unavailable` if the node that replied cannot read an entry
+   */
+  readLog(from: number, options?: Options): AsyncGenerator<LogEntry, void, undefined>;
+
+  /**
    * Runs an executor for an operation that uses the `nats` adapter. The return value of `work` is
    * the effect's result. To report that the job definitely did not succeed, `work` should throw
    * {@link NothingDone} or {@link Declined}. If it throws any other error, the outcome is unknown.
@@ -103,6 +113,17 @@ export interface Client {
 
   /** The underlying NATS connection. */
   readonly nats: NatsConnection;
+}
+
+/** An entry of the log. `effectd schema entry` prints its full schema. */
+export interface LogEntry {
+  seq: number;
+  /** The SHA-256 hash of the previous entry's canonical JSON. */
+  prev: string;
+  ledger_id: string;
+  time: string;
+  v: number;
+  events: Record<string, unknown>[];
 }
 
 /** Identifies an effect. All requests with the same run and step refer to the same effect. */

@@ -642,6 +642,15 @@ export interface ListRequest {
   min_position?: string;
 }
 
+export interface LogPage {
+  items: unknown[];
+}
+
+export interface LogReadRequest {
+  from: number;
+  limit?: number;
+}
+
 export interface MarkStatus {
   name: string;
   node?: string;
@@ -1225,4 +1234,5 @@ export interface Verbs {
   "archive.run": { request: ArchiveRunRequest; reply: Archive };
   "archive.status": { request: EmptyRequest; reply: Archive };
   "effect.correct": { request: CorrectRequest; reply: Effect };
+  "log.read": { request: LogReadRequest; reply: LogPage };
 }

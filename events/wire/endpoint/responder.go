@@ -37,7 +37,22 @@ func EncodeReply(buffer []byte, reply any) ([]byte, error) {
 	if e, is := reply.(*wire.Effect); is && e != nil {
 		return effectCodec().Append(buffer[:0], e)
 	}
+	if page, is := reply.(*wire.LogPage); is && page != nil {
+		return appendLogPage(buffer[:0], page), nil
+	}
 	return json.Marshal(reply, marshalOptions)
+}
+
+// appendLogPage copies each entry byte for byte, whereas the JSON library would reformat it.
+func appendLogPage(out []byte, page *wire.LogPage) []byte {
+	out = append(out, `{"items":[`...)
+	for i, entry := range page.Items {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		out = append(out, entry...)
+	}
+	return append(out, "]}"...)
 }
 
 // EncodeRefusal marshals the body of a refusal.

@@ -105,6 +105,10 @@ const pollInterval = 200 * time.Millisecond
 
 // OpenLog opens the named mirror stream, or the log itself if stream is empty.
 func (i Identity) OpenLog(ctx context.Context, stream string) (eventlog.Log, func(), error) {
+	return i.openLog(ctx, stream, func(*client.Client) eventlog.Archive { return archive.NewSegments(i.Archive) })
+}
+
+func (i Identity) openLog(ctx context.Context, stream string, newArchive func(*client.Client) eventlog.Archive) (eventlog.Log, func(), error) {
 	if i.API.URL != "" {
 		return nil, nil, clierr.Usage("this command reads the log, which is not available through the HTTP API", "connect through the data directory (--data "+
 			"DIR) or through NATS (--nats URL --nkey FILE)")
@@ -120,14 +124,16 @@ func (i Identity) OpenLog(ctx context.Context, stream string) (eventlog.Log, fun
 	}
 	attaching, refuse := context.WithCancelCause(ctx)
 	defer refuse(nil)
-	c.Conn().SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
+	cancelDeniedCalls := c.Conn().ErrorHandler()
+	c.Conn().SetErrorHandler(func(nc *nats.Conn, sub *nats.Subscription, err error) {
+		cancelDeniedCalls(nc, sub, err)
 		// Report the permission error here. Otherwise, the request would just time out with no
 		// explanation.
 		if errors.Is(err, nats.ErrPermissionViolation) {
 			refuse(client.ErrDenied)
 		}
 	})
-	log, err := eventlog.Attach(attaching, js, eventlog.Config{Poll: pollInterval, Copy: stream, Archive: archive.NewSegments(i.Archive)})
+	log, err := eventlog.Attach(attaching, js, eventlog.Config{Poll: pollInterval, Copy: stream, Archive: newArchive(c)})
 	if err != nil {
 		c.Close()
 		if errors.Is(context.Cause(attaching), client.ErrDenied) {
@@ -136,5 +142,5 @@ func (i Identity) OpenLog(ctx context.Context, stream string) (eventlog.Log, fun
 		}
 		return nil, nil, fmt.Errorf("open the log as %s: %w", events.ActorOf(i.Tenant, i.Principal), err)
 	}
-	return log, c.Close, nil
+	return &chainedLog{Stream: log}, c.Close, nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/natsconn"
@@ -33,6 +34,9 @@ type Target struct {
 	// Archive is the directory of archived entries. By default, it is taken from the data
 	// directory's settings, or else from the log.
 	Archive string
+	// OnFallback, if set, is called when archived entries are read through the ledger although
+	// their files were expected to be readable.
+	OnFallback func(cause error)
 	// IsOwner allows reading the log of a running node without an auditor's key, as
 	// [embedded.OpenLogAsOwner] does. The log may then end before the node's anchor.
 	IsOwner bool
@@ -198,7 +202,9 @@ func (t Target) OpenLiveLog(ctx context.Context) (eventlog.Log, func(), error) {
 	if who.Archive = t.Archive; who.Archive == "" && who.Dir != "" {
 		who.Archive = ArchiveDir(who.Dir, "")
 	}
-	return who.OpenLog(ctx, "")
+	return who.openLog(ctx, "", func(c *client.Client) eventlog.Archive {
+		return &fallbackArchive{ctx: ctx, files: archive.NewSegments(who.Archive), isChosen: who.Archive != "", readPage: c.LogRead, onFallback: t.OnFallback}
+	})
 }
 
 // ArchiveDir returns the archive directory configured in a ledger's settings. It returns "" if none

@@ -91,6 +91,19 @@ export class Client {
   }
 
   /**
+   * @param {number} from
+   * @param {import("../index.js").Options} [options]
+   */
+  async *readLog(from, options) {
+    for (;;) {
+      const { items } = await this.call("log.read", { from, limit: 500 }, options);
+      if (items.length === 0) return;
+      yield* /** @type {import("../index.js").LogEntry[]} */ (items);
+      from += items.length;
+    }
+  }
+
+  /**
    * @template P
    * @param {string} operation
    * @param {(job: import("../index.js").Job<P>) => unknown} work

@@ -36,6 +36,16 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     assert.equal((await users.producer.step({ run: "r", step: "once" })).outcome, "succeeded");
   });
 
+  test("lets only an auditor read the log", async () => {
+    users.auditor = await open({ data, user: "auditor" });
+    const { effect } = await users.producer.do(charge("logged", 1));
+    const entries = [];
+    for await (const entry of users.auditor.readLog(1)) entries.push(entry);
+    assert.deepEqual(entries.map((entry) => entry.seq), entries.map((_, i) => i + 1));
+    assert.ok(entries.some((entry) => entry.events.some((event) => event.type === "settled" && event.effect_id === effect.effect_id)));
+    await assert.rejects(users.producer.readLog(1).next(), Denied);
+  });
+
   test("reports whether a refused step can be retried", async () => {
     await users.producer.do(charge("mismatch", 1));
     const mismatch = await users.producer.do(charge("mismatch", 2));
