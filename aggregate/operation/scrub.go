@@ -219,16 +219,15 @@ func isBase64Char(c byte) bool { return isWordChar(c) || c == '+' || c == '/' ||
 
 // Text returns text with each secret replaced by a placeholder. Scrub text before truncating it,
 // because a short fragment of a secret is not recognized.
-func (s *Scrubber) Text(text string) string {
+func (s *Scrubber) Text(text string) string { return replaceMatches(text, s.findDisjoint(text)) }
+
+// findDisjoint returns the secrets in text, in order and with overlapping matches merged.
+func (s *Scrubber) findDisjoint(text string) (merged []match) {
 	if len(s.needles) == 0 {
-		return text
+		return nil
 	}
 	matches := s.find(text, maxEncodingLayers)
-	if len(matches) == 0 {
-		return text
-	}
 	slices.SortStableFunc(matches, func(a, b match) int { return cmp.Or(a.start-b.start, b.end-a.end) })
-	var out strings.Builder
 	done := 0
 	for _, m := range matches {
 		// Long secrets are matched in pieces, so a match can start or end in the middle of a UTF-8
@@ -240,10 +239,24 @@ func (s *Scrubber) Text(text string) string {
 			m.end++
 		}
 		if m.start >= done {
-			out.WriteString(text[done:m.start])
-			out.WriteString(m.placeholder)
+			merged = append(merged, m)
 		}
 		done = max(done, m.end)
+		merged[len(merged)-1].end = done
+	}
+	return merged
+}
+
+func replaceMatches(text string, disjoint []match) string {
+	if len(disjoint) == 0 {
+		return text
+	}
+	var out strings.Builder
+	done := 0
+	for _, m := range disjoint {
+		out.WriteString(text[done:m.start])
+		out.WriteString(m.placeholder)
+		done = m.end
 	}
 	out.WriteString(text[done:])
 	return out.String()
@@ -288,9 +301,10 @@ func (s *Scrubber) scrubValue(v any) any {
 	return v
 }
 
-// Response returns a scrubbed copy of r without its cookie and authentication headers.
+// Response returns a scrubbed copy of r without its cookie and authentication headers. A body that
+// is valid JSON stays valid.
 func (s *Scrubber) Response(r Response) Response {
-	out := Response{Status: r.Status, Headers: map[string]string{}, Body: []byte(s.Text(string(r.Body)))}
+	out := Response{Status: r.Status, Headers: map[string]string{}, Body: s.scrubBody(r.Body)}
 	for name, value := range r.Headers {
 		if !isCredentialHeader(name) {
 			out.Headers[s.Text(name)] = s.Text(value)

@@ -217,3 +217,31 @@ func FuzzScrub(f *testing.F) {
 		}
 	})
 }
+
+func TestScrubbedBodyStaysValidJSON(t *testing.T) {
+	for _, c := range [][3]string{
+		{"1000", `{"rows": 21000, "text": "21000 rows"}`, `{"rows": "2[secret]", "text": "2[secret] rows"}`},
+		{"test", `["a\test", 1.0, 12345678901234567890]`, `["a[secret]", 1.0, 12345678901234567890]`},
+		{"de00", `["\ud83d\ude00!",1]`, `["[secret]!",1]`},
+		{"true", `{"a":true,"b":"true"}`, `{"a":true,"b":"[secret]"}`},
+		{`{"id":"abc","key":17}`, `{"echo":{"id":"abc","key":17}}`, `{"echo":{"[secret]":"[secret]","[secret] 2":"[secret]"}}`},
+		{"1000", `rows: 21000`, `rows: 2[secret]`},
+	} {
+		var s Scrubber
+		s.Add(c[0])
+		if got := s.Response(Response{Body: []byte(c[1])}).Body; string(got) != c[2] {
+			t.Errorf("%s without %s = %s, want %s", c[1], c[0], got, c[2])
+		}
+	}
+	// Every part of this body is tried as the secret.
+	const body = ` {"a\\":[-1.5e10, null,"\u00e9\n\ud83d\ude00é\""], "abcd": {"abce":"dGVzdA=="}} `
+	for start := range len(body) {
+		for end := start + minSecretLen; end <= len(body); end++ {
+			var s Scrubber
+			s.Add(body[start:end])
+			if got := events.Raw(s.Response(Response{Body: []byte(body)}).Body); !got.IsValid() {
+				t.Errorf("the body without %q = %s, want valid JSON", body[start:end], got)
+			}
+		}
+	}
+}
