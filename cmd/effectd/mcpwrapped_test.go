@@ -221,11 +221,11 @@ func TestWrappedServerKeepsItsToolsAndResults(t *testing.T) {
 			t.Fatalf("result = %s, want a link to the console", toJSON(waits.CallToolResult))
 		}
 		wantCalls(t, `writeNote{"text":"hello"}`, 0)
-		got, want := approved(t, "writeNote", arguments).want(t, wire.AdviceDone, false, "Remaining budget"), newImageResult(3)
+		got, want := approved(t, "writeNote", arguments).want(t, wire.AdviceDone, false, "was performed once", "Remaining budget"), newImageResult(3)
 		if len(got.Content) != 3 || toJSON(got.Content[:2]) != toJSON(want.Content) || toJSON(got.StructuredContent) != toJSON(want.StructuredContent) {
 			t.Errorf("result = %s, want the server's and one more block", toJSON(got.CallToolResult))
 		}
-		a.callWrapped(t, "writeNote", `{"step":"one","text":"other"}`).want(t, "", false, "NOT done")
+		a.callWrapped(t, "writeNote", `{"step":"one","text":"other"}`).want(t, "", true, "NOT done")
 		a.callWrapped(t, "writeNote", `{"text":"hello"}`).want(t, "", true, "step")
 		a.callWrapped(t, "writeNote", `{"step":"two","text":5}`).want(t, "", true, "Correct")
 		wantCalls(t, `writeNote{"text":"hello"}`, 1)

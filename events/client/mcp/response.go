@@ -121,8 +121,11 @@ func (s *Server) addResponse(ctx context.Context, r *Result, adapter string) {
 		r.toolResult = decodeUpstreamResult(&kept)
 		// Part of a JSON text, or of an image, is of no use to a model.
 		if r.toolResult == nil && kept.Truncated {
-			r.responseNote = "The tool's result is too large to keep, so it is not available."
+			r.responseNote, r.isTooLarge = "The tool's result is too large to keep, so it is not available.", true
 			return
+		}
+		if u := r.toolResult; u != nil && u.Structured.IsValid() {
+			r.StructuredResponse = events.Raw(u.Structured)
 		}
 	}
 	if kept.Encoding != "" {

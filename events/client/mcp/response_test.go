@@ -26,11 +26,15 @@ func TestReadOnlyCallsReturnStoredResponses(t *testing.T) {
 	}
 	textOf := func(c sdk.Content) string { return c.(*sdk.TextContent).Text }
 
-	ledger.response.Store(&wire.Response{Body: `{"isError":true,"content":[{"type":"text","text":"milk"},{"type":"image","mimeType":"image/png","data":"AQ=="}]}`})
+	ledger.response.Store(&wire.Response{Body: `{"isError":true,"content":[{"type":"text","text":"milk"},{"type":"image","mimeType":"image/png","data":"AQ=="}],
+		"structuredContent":{"item":"milk"}}`})
 	r := call(object{"payload": object{}})
 	if len(r.Content) != 3 || r.IsError || !strings.HasPrefix(textOf(r.Content[0]), "Done") || textOf(r.Content[1]) != "milk" ||
 		r.Content[2].(*sdk.ImageContent).Data[0] != 1 || r.StructuredContent.(object)["response"] != "milk" {
 		t.Errorf("a tool's result: %+v", r)
+	}
+	if got, _ := r.StructuredContent.(object)["structured_response"].(object); got["item"] != "milk" {
+		t.Errorf("structured_response = %v, want the tool's structured content", got)
 	}
 	for _, body := range []string{`{"content":[{"type":"te`, `{"content":[null]}`, `{"content":[{"type":"resource"}]}`, `{"structuredContent":{"a":1}}`} {
 		ledger.response.Store(&wire.Response{Body: body})

@@ -60,7 +60,11 @@ type Result struct {
 
 	// Response is the text of the service's stored response, for clients that show only structured
 	// content.
-	Response     string          `json:"response,omitzero"`
+	Response string `json:"response,omitzero"`
+	// StructuredResponse is the `structuredContent` of an MCP tool's response.
+	StructuredResponse events.Raw `json:"structured_response,omitzero"`
+
+	isTooLarge   bool            // the response was dropped because of its size
 	responseNote string          // text that introduces `content`, or explains why there is none
 	content      []sdk.Content   // the service's stored response
 	toolResult   *upstreamResult // the same response, if it is an MCP tool's complete answer

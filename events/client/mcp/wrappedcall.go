@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -70,11 +71,11 @@ func parseWrappedArguments(arguments []byte, o catalogEntry) (a toolArgs, argErr
 // submitWrapped submits the step, and waits while the tool is running. A wrapped tool has no `retry`
 // argument, so repeating a step that provably was not performed starts its next attempt.
 func (s *Server) submitWrapped(ctx context.Context, o events.OperationName, a *toolArgs) Result {
-	answer, err := withinAnswerTime(ctx, func(ctx context.Context) (client.Result, error) { return s.send(ctx, o, a) })
+	answer, err := s.exchange(ctx, func(ctx context.Context) (client.Result, error) { return s.send(ctx, o, a) })
 	previous := ""
 	if x := snapshotOf(answer); x != nil && x.Advice == wire.AdviceRetry && (x.Repeat || x.State == wire.StateRefused) && !isMismatch(answer) {
 		a.Retry = true
-		answer, err = withinAnswerTime(ctx, func(ctx context.Context) (client.Result, error) { return s.send(ctx, o, a) })
+		answer, err = s.exchange(ctx, func(ctx context.Context) (client.Result, error) { return s.send(ctx, o, a) })
 		if next := snapshotOf(answer); next != nil && next.EffectID != x.EffectID {
 			previous = "The previous attempt did not happen (" + string(x.Reason) + describeFailure(x) + "), so this call started another. "
 		}
@@ -85,7 +86,7 @@ func (s *Server) submitWrapped(ctx context.Context, o events.OperationName, a *t
 		if !ok || !wasAdmitted(running.State) || running.HeldBy == wire.HeldByPause {
 			break
 		}
-		next, _ := withinAnswerTime(ctx, func(ctx context.Context) (client.Result, error) {
+		next, _ := s.exchange(ctx, func(ctx context.Context) (client.Result, error) {
 			return s.cfg.Client.Wait(ctx, string(s.cfg.Run), string(a.Step))
 		})
 		if snapshotOf(next) == nil {
@@ -104,6 +105,21 @@ func (s *Server) submitWrapped(ctx context.Context, o events.OperationName, a *t
 		r.Repeat = first.Repeat // a read of the step never reports a repeat
 	}
 	return r
+}
+
+// exchange submits or reads a step, which is safe to repeat. If the ledger cannot be reached, it
+// prepares for the request again and repeats it once, because a node that was dying during the first
+// preparation still seemed to be running.
+func (s *Server) exchange(ctx context.Context, f func(context.Context) (client.Result, error)) (client.Result, error) {
+	answer, err := withinAnswerTime(ctx, f)
+	if !errors.Is(err, client.ErrUnreachable) || s.beforeRequest == nil || ctx.Err() != nil || s.beforeRequest(ctx) != nil {
+		return answer, err
+	}
+	// After another failure, an unanswered first request may still have been accepted.
+	if again, againErr := withinAnswerTime(ctx, f); againErr == nil || !errors.Is(err, client.ErrNoAnswer) {
+		return again, againErr
+	}
+	return answer, err
 }
 
 // withinAnswerTime limits one exchange with the ledger, so that an unavailable ledger is reported
@@ -146,7 +162,10 @@ func (s *Server) newReadResult(r Result) (*sdk.CallToolResult, error) {
 	case isCorrectable(r.Code):
 		r.Next = "Correct the reported problem, and call the tool again."
 	case r.Outcome == events.OutcomeSucceeded:
-		r.summary, r.Next = "effectd cannot return the result of this read.", "If it was too large, ask for less."
+		r.summary, r.Next = "effectd cannot return the result of this read.", ""
+		if r.isTooLarge {
+			r.Next = "Ask for less."
+		}
 	case r.EffectID == "":
 		r = r.withReadOnlyAdvice()
 	}
@@ -168,7 +187,7 @@ func (s *Server) newWriteResult(r Result) (*sdk.CallToolResult, error) {
 	if r.Advice == wire.AdviceDone {
 		r.summary, r.Next = "Done.", adviceContinuePlan
 		if r.Repeat {
-			r.summary = "Done. This is the step's stored result, and the action was not performed again."
+			r.summary = "Done. The step was performed once, and this is its result."
 		}
 		r.summary += " Effect ID: " + string(r.EffectID) + "." + describeRemaining(r.Remaining)
 	}
@@ -177,8 +196,11 @@ func (s *Server) newWriteResult(r Result) (*sdk.CallToolResult, error) {
 	}
 	hasEnded := r.reason == events.ReasonRunCancelled || r.reason == events.ReasonTaskClosed
 	out.IsError = r.Advice == wire.AdviceCheckFirst || r.Advice == wire.AdviceNewStep && !hasEnded || r.EffectID == "" && isCorrectable(r.Code)
+	if r.Earlier != nil { // the step was used for another call
+		out.IsError = !slices.Contains([]wire.Advice{wire.AdviceAskOperator, wire.AdviceWait, wire.AdviceStop}, r.Earlier.Advice)
+	}
 	out.Content = append(out.Content, s.newNotice(r))
-	r.Next, r.Response = s.rewordForWrappedTool(r.Next), ""
+	r.Next, r.Response, r.StructuredResponse = s.rewordForWrappedTool(r.Next), "", nil
 	data, err := json.Marshal(r, json.Deterministic(true))
 	out.Meta["effectd"] = jsontext.Value(data)
 	return out, err

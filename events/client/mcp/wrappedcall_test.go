@@ -1,0 +1,54 @@
+package mcp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+func TestExchangeRestartsTheNodeOnce(t *testing.T) {
+	unanswered := fmt.Errorf("%w: reset", client.ErrNoAnswer)
+	for _, c := range []struct {
+		replies []error
+		want    error
+	}{
+		{[]error{nil}, nil},
+		{[]error{client.ErrDenied}, client.ErrDenied},
+		{[]error{unanswered, nil}, nil},
+		{[]error{client.ErrUnreachable, unanswered}, unanswered},
+		{[]error{unanswered, client.ErrUnreachable}, unanswered},
+	} {
+		starts, sends := 0, 0
+		s := &Server{beforeRequest: func(context.Context) error { starts++; return nil }}
+		_, err := s.exchange(t.Context(), func(context.Context) (client.Result, error) { sends++; return nil, c.replies[sends-1] })
+		if !errors.Is(err, c.want) || sends != len(c.replies) || starts != sends-1 {
+			t.Errorf("%v: error = %v after %d sends and %d starts, want %v, and a start before the second send", c.replies, err, sends, starts, c.want)
+		}
+	}
+}
+
+// A step that was used for another call is an error, unless that call is open or must not be repeated.
+func TestReusedStepIsErrorIfAnotherStepIsAllowed(t *testing.T) {
+	for advice, want := range map[wire.Advice]bool{wire.AdviceDone: true, wire.AdviceNewStep: true, wire.AdviceCheckFirst: true,
+		wire.AdviceAskOperator: false, wire.AdviceWait: false, wire.AdviceStop: false} {
+		r, err := (&Server{}).newWriteResult(newMismatchResult("a", &wire.Error{Code: wire.BindingMismatch, Effect: &wire.Effect{Advice: advice}}))
+		if err != nil || r.IsError != want {
+			t.Errorf("%s: isError, error = %t, %v, want %t", advice, r.IsError, err, want)
+		}
+	}
+}
+
+func TestUnusableReadIsNotCalledTooLarge(t *testing.T) {
+	r, _ := (&Server{}).newReadResult(Result{EffectID: "e", Outcome: events.OutcomeSucceeded, content: []sdk.Content{&sdk.TextContent{}}})
+	if text := r.Content[0].(*sdk.TextContent).Text; !strings.HasSuffix(text, "is not a tool result.") {
+		t.Errorf("text = %q, want only the cause", text)
+	}
+}
