@@ -314,3 +314,22 @@ func TestApproveFromNotificationInBrowser(t *testing.T) {
 		t.Error(x.State, x.Outcome)
 	}
 }
+
+func TestApprovalOfFreeEffectNamesNoAmount(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t, func(f *fixture) {
+		f.policy += `forbid (principal, action == Action::"commit", resource == Operation::"free");`
+		f.writeFile("operations/free.yaml", strings.NewReplacer("name: note", "name: free", `{notes: "1"}`, "{}", "ROOT", t.TempDir()).Replace(noteContract))
+	})
+	x, err := w.submit("shop", "free", "1", map[string]any{"text": "milk"}, wire.WaitNone)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := w.newPasskeyApprover("approver")
+	pages := a.getSigningPage(x) + a.mustGetPage("/approvals")
+	for _, want := range []string{"<h1>Approve 1 effect?</h1>", ">Approve</button>", `"total">1 effect awaits your approval`} {
+		if !strings.Contains(pages, want) {
+			t.Errorf("want %q in the pages:\n%s", want, pages)
+		}
+	}
+}
