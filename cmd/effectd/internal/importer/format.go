@@ -95,6 +95,8 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	return w.Bytes()
 }
 
+const unexposedFieldsNote = `the input schema allows fields that are not listed in "exposes", so approvers will not see those fields`
+
 // selectExposedFields returns the input's top-level fields, which are exposed so that approvers see
 // the whole request. If there are too many fields, required fields take priority and a note is
 // added to the draft.
@@ -106,8 +108,7 @@ func (d *draft) selectExposedFields() (names []string) {
 		}
 	}
 	if len(names) < len(properties) || d.input["additionalProperties"] != false && (len(names) > 0 || len(d.input) > 2) {
-		d.notes = append(d.notes, "the input schema allows fields that are not listed in \"exposes\", so approvers will not "+
-			"see those fields")
+		d.notes = append(d.notes, unexposedFieldsNote)
 	}
 	return names
 }

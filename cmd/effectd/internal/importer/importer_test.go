@@ -284,3 +284,21 @@ func TestCommandKeepsDirectoryAndHome(t *testing.T) {
 		}
 	}
 }
+
+// Approvers see only declared arguments, so a write either refuses others or has a note.
+func TestUndeclaredArgumentsAreRefusedOrNoted(t *testing.T) {
+	for members, wantRefused := range map[string]bool{
+		`,"properties":{}`: true, `,"properties":{},"description":"d"`: true, `,"additionalProperties":false`: true,
+		``: false, `,"description":"d"`: false, `,"properties":{},"additionalProperties":true`: false, `,"properties":{},"patternProperties":{"a":{}}`: false,
+	} {
+		c := newToolCandidates(mcpcall.Tool{Name: "t", InputSchema: jsontext.Value(`{"type":"object"` + members + `}`)})[0]
+		file, err := c.File()
+		if err != nil {
+			t.Fatal(err)
+		}
+		isRefused := strings.Contains(string(compile(t, c).Input), `"additionalProperties":false`)
+		if notes := strings.Count(strings.Join(file.Notes, ""), unexposedFieldsNote); isRefused != wantRefused || (notes == 1) == wantRefused {
+			t.Errorf("%s: refused = %t, notes = %q, want refused = %t, and otherwise one note", members, isRefused, file.Notes, wantRefused)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -125,11 +126,16 @@ func (s Server) newDraft(c *Candidate, tool mcpcall.Tool, schemas *schemaConvert
 	if types := input["type"]; types != nil && !slices.Contains(extractStrings(types), "object") {
 		return nil, errors.New("the tool's inputSchema does not describe an object")
 	}
-	if input["type"] = "object"; isPlainObjectSchema(input) {
-		// Reject undeclared fields, because approvers would not see them.
-		input["additionalProperties"] = false
-	}
+	input["type"] = "object"
 	var notes []string
+	// Reject undeclared fields, because approvers would not see them. Some clients pass a dummy
+	// argument to a tool that has none, which is harmless for a read.
+	switch {
+	case isPlainObjectSchema(input), !c.ReadOnly && schemas.loosened == 0 && declaresNoArguments(input):
+		input["additionalProperties"] = false
+	case !c.ReadOnly && len(input) <= 2 && input["additionalProperties"] != false: // selectExposedFields notes the other cases
+		notes = append(notes, unexposedFieldsNote)
+	}
 	if tool.RequiresTask() {
 		notes = append(notes, "the server runs this tool only as an MCP task, which effectd does not support, so its effects will end without being sent")
 	}
@@ -143,4 +149,12 @@ func (s Server) newDraft(c *Candidate, tool mcpcall.Tool, schemas *schemaConvert
 		s.addWrappedSection(d, tool)
 	}
 	return d, nil
+}
+
+// declaresNoArguments reports whether a schema has an empty list of properties, and does not mention
+// any others. A schema without that list describes a tool that takes any arguments.
+func declaresNoArguments(input object) bool {
+	closed := maps.Clone(input)
+	closed["additionalProperties"] = false
+	return input["properties"] != nil && input["additionalProperties"] == nil && isPlainObjectSchema(closed)
 }
