@@ -121,7 +121,11 @@ func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 	// Suggest `effectd init` only if the user did not specify a directory. If they did, the path is
 	// probably mistyped, and creating a new ledger there would hide the mistake.
 	if next == clierr.SpecifyDirectory && !e.hasDataFlag() {
-		next += "; to create a new ledger, run: effectd init"
+		if dir := e.findStateLedger(); dir != "" {
+			next = "to use the ledger of effectd wrap, pass --data " + shellQuote(dir) + "; for another ledger, " + next
+		} else {
+			next += "; to create a new ledger, run: effectd init"
+		}
 	}
 	e.printError(detailed, !errors.As(err, new(*wire.Error)), n.expand(next))
 }

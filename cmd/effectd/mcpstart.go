@@ -3,10 +3,12 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 )
@@ -14,6 +16,9 @@ import (
 // findLedger returns the identity to connect with. With --start, it starts the data directory's node
 // unless one is running, and also returns a function that does so again.
 func (c *mcpCmd) findLedger(e *env) (who connect.Identity, restart func(context.Context) error, err error) {
+	if !c.Start && c.Entry != "" {
+		return who, nil, clierr.Usage("--entry requires --start", "effectd mcp --help")
+	}
 	if !c.Start {
 		who, err = c.identity(events.RoleProducer)
 		return who, nil, err
@@ -23,6 +28,9 @@ func (c *mcpCmd) findLedger(e *env) (who connect.Identity, restart func(context.
 	}
 	h, err := home.Open(c.Data, "")
 	if err != nil {
+		return who, nil, err
+	}
+	if err := c.checkEntry(h); err != nil {
 		return who, nil, err
 	}
 	node := background.Node{Home: h, Warn: e.note}
@@ -42,4 +50,18 @@ func (c *mcpCmd) findLedger(e *env) (who connect.Identity, restart func(context.
 		_, err := node.Start(ctx)
 		return err
 	}, err
+}
+
+// checkEntry refuses an entry of an earlier ledger in the same directory, whose names may now belong
+// to another project's user and server.
+func (c *mcpCmd) checkEntry(h *home.Home) error {
+	if c.Entry == "" {
+		return nil
+	}
+	records, err := wrap.ReadRecords(h)
+	if err == nil && !records.Has(c.Entry) {
+		return clierr.Hint(fmt.Errorf("this entry was wrapped with another ledger than the one in %s", h.Dir()),
+			"put that ledger back, or replace the entry with the server's own settings and run effectd wrap again")
+	}
+	return err
 }

@@ -28,10 +28,13 @@ func (c *stopCmd) Run(e *env) error {
 		Data    string `json:"data"`
 		Stopped bool   `json:"stopped"`
 	}{dir, wasRunning}, func(p *page) {
-		if wasRunning {
-			p.line("Stopped the node of " + dir + ". The next call of a wrapped tool starts it again.")
-		} else {
+		switch {
+		case !wasRunning:
 			p.line("No node is running in " + dir + ".")
+		case len(findWrappedFiles(h)) > 0:
+			p.line("Stopped the node of " + dir + ". The next call of a wrapped tool starts it again.")
+		default:
+			p.line("Stopped the node of " + dir + ".")
 		}
 	})
 	return nil

@@ -17,7 +17,7 @@ type unwrapCmd struct {
 	File string `arg:"" type:"path" help:"The MCP client's configuration."`
 }
 
-// Run implements the command. It needs no node, and does not change the ledger.
+// Run implements the command. It needs no node, and does not change the log.
 func (c *unwrapCmd) Run(e *env) error {
 	file, err := clientconfig.Read(c.File)
 	if err != nil {
@@ -34,26 +34,46 @@ func (c *unwrapCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	records, err := wrap.Records(h)
+	unlock, err := lockWrapRecords(e, dir)
 	if err != nil {
 		return err
 	}
-	text, restored, foreign := wrap.Restore(file, records)
-	if err := file.Write(text); err != nil {
+	defer unlock()
+	u, err := wrap.Unwrap(h, file)
+	if err != nil {
 		return err
 	}
-	if len(restored) > 0 {
+	if len(u.Restored) > 0 {
 		e.show(struct {
-			File     string   `json:"file"`
-			Restored []string `json:"restored"`
-		}{file.Path, restored}, func(p *page) {
-			p.line("Restored " + strings.Join(restored, ", ") + " in " + file.Path + ". Restart your MCP client.")
-			p.line("The ledger keeps its log and the servers' secrets. To stop its node, run: effectd stop --data " + shellQuote(dir))
-		})
+			File string `json:"file"`
+			wrap.Unwrapped
+		}{file.Path, u}, func(p *page) { printUnwrapped(p, h, file.Path, u) })
 	}
-	if len(foreign) > 0 {
-		return clierr.Hint(fmt.Errorf("the ledger in %s does not have the original of %s", dir, sanitize(strings.Join(foreign, ", "))),
-			"pass --data with the directory that the entry names")
+	if len(u.Foreign) > 0 {
+		return clierr.Hint(fmt.Errorf("the ledger in %s does not have the original of %s", dir, sanitize(strings.Join(u.Foreign, ", "))),
+			"pass --data with the directory of the ledger that wrapped it; if that ledger was deleted, write the server's settings again")
 	}
 	return nil
+}
+
+func printUnwrapped(p *page, h *home.Home, path string, u wrap.Unwrapped) {
+	p.line("Restored " + strings.Join(u.Restored, ", ") + " in " + path + ". Restart your MCP client.")
+	if len(u.Merged) > 0 {
+		p.line("Kept your edits of " + strings.Join(u.Merged, ", ") + ".")
+	}
+	for _, w := range u.Warnings {
+		p.line("warning: " + w)
+	}
+	p.line("The ledger keeps its log, its waiting calls and the servers' secrets. To stop its node, run: effectd stop --data " + shellQuote(h.Dir()))
+	if others := findWrappedFiles(h); len(others) > 0 {
+		p.line("The ledger is still used by " + strings.Join(others, ", ") + ".")
+	} else {
+		p.line("If nothing else uses the ledger and you do not need its log, you can then delete " + h.Dir() + ".")
+	}
+}
+
+// findWrappedFiles returns the files that are known to use the ledger, for use in messages.
+func findWrappedFiles(h *home.Home) []string {
+	records, _ := wrap.ReadRecords(h) // empty on error
+	return records.FilesInUse()
 }

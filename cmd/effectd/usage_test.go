@@ -188,3 +188,12 @@ func TestRestrictToCommand(t *testing.T) {
 		}
 	}
 }
+
+func TestMissingLedgerHintNamesTheLedgerOfWrap(t *testing.T) {
+	t.Parallel()
+	state := t.TempDir()
+	here := invocation{dir: t.TempDir(), env: map[string]string{"XDG_STATE_HOME": state}}
+	here.run(t, "pending").want(t, 1).wantStderr(t, "effectd init")
+	here.run(t, "init", "--data", filepath.Join(state, "effectd")).want(t, 0)
+	here.run(t, "pending").want(t, 1).wantStderr(t, "the ledger of effectd wrap, pass --data "+filepath.Join(state, "effectd"))
+}

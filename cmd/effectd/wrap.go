@@ -45,6 +45,18 @@ func (f *stateDirFlag) dir(e *env, file *clientconfig.File) (string, error) {
 	return "", clierr.Usage("there is no default data directory, because HOME is not set", clierr.SpecifyDirectory)
 }
 
+// findStateLedger returns the default data directory of `effectd wrap`, or "" if it has no ledger.
+func (e *env) findStateLedger() string {
+	dir, err := (&stateDirFlag{}).dir(e, nil)
+	if err == nil {
+		_, err = home.Open(dir, "")
+	}
+	if err != nil {
+		return ""
+	}
+	return dir
+}
+
 // wrapCmd puts a ledger between an MCP client and its servers.
 type wrapCmd struct {
 	stateDirFlag
@@ -54,22 +66,23 @@ type wrapCmd struct {
 	TrustHints bool          `help:"Treat every tool that its server describes as read-only as a read."`
 	ErrorsFail []string      `placeholder:"TOOL" help:"Tools whose errors prove that the call failed, as TOOL or SERVER/TOOL."`
 	Plain      []string      `placeholder:"NAME" help:"Environment variables and headers that are not credentials, and may enter the log. SERVER/args and SERVER/url state the same about a server's arguments or URL."`
-	Write      bool          `help:"Replace the file, instead of printing the new configuration."`
+	Write      bool          `help:"Replace the file, instead of printing the new configuration, and import changed tools even if that cancels waiting calls."`
 	Timeout    time.Duration `default:"1m" help:"Timeout for listing one server's tools (default: ${default})."`
 }
 
 // A wrapReport is the command's JSON output.
 type wrapReport struct {
-	File          string        `json:"file"`
-	Written       bool          `json:"written"`
-	Servers       []wrap.Report `json:"servers"`
-	Configuration string        `json:"configuration,omitzero"` // the new text, unless it was written
-	Data          string        `json:"data,omitzero"`
-	User          events.Actor  `json:"user,omitzero"`
-	Task          events.TaskID `json:"task,omitzero"`
-	Original      string        `json:"original,omitzero"` // the copy of the original file
-	Invitation    string        `json:"invitation,omitzero"`
-	Warnings      []string      `json:"warnings,omitempty"`
+	File          string         `json:"file"`
+	Written       bool           `json:"written"`
+	Servers       []wrap.Report  `json:"servers"`
+	Configuration string         `json:"configuration,omitzero"` // the new text, unless it was written
+	Data          string         `json:"data,omitzero"`
+	User          events.Actor   `json:"user,omitzero"`
+	Task          events.TaskID  `json:"task,omitzero"`
+	Original      string         `json:"original,omitzero"` // the copy of the original file
+	Invitation    string         `json:"invitation,omitzero"`
+	Canceled      []canceledCall `json:"canceled,omitempty"`
+	Warnings      []string       `json:"warnings,omitempty"`
 }
 
 const shellWarning = "an agent that has a shell under your account can bypass effectd: it can read the ledger's keys and secrets, " +
@@ -95,10 +108,20 @@ func (c *wrapCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
+	waiting, err := l.listWaiting()
+	if err == nil && len(waiting) > 0 && !c.Write {
+		err = plan.SpareWaitingCalls(l.home, countByOperation(waiting))
+	}
+	if err != nil {
+		return err
+	}
 	report := wrapReport{File: file.Path}
 	if !plan.IsEmpty() {
-		if err := c.install(l, plan, file, &report); err != nil {
+		if err := c.install(l, plan, &report); err != nil {
 			return err
+		}
+		if report.Canceled, err = l.findCanceled(waiting); err != nil {
+			report.Warnings = append(report.Warnings, "cannot tell whether waiting calls were canceled: "+err.Error())
 		}
 	}
 	report.Servers = plan.Reports(dir, e.getenv("HOME"))
@@ -153,7 +176,7 @@ func (e *env) askAboutHints(answers *bufio.Reader, server string, tools []string
 	}
 }
 
-func (c *wrapCmd) install(l *agentLedger, plan *wrap.Plan, file *clientconfig.File, report *wrapReport) error {
+func (c *wrapCmd) install(l *agentLedger, plan *wrap.Plan, report *wrapReport) error {
 	program, err := findOwnProgram()
 	if err != nil {
 		return err
@@ -165,24 +188,29 @@ func (c *wrapCmd) install(l *agentLedger, plan *wrap.Plan, file *clientconfig.Fi
 	if report.Warnings, err = plan.Install(l.home, l.applyFiles); err != nil {
 		return err
 	}
+	task := plan.Record.Task
 	if err := l.equipAgent(plan.Record); err != nil {
 		return err
+	}
+	if task != "" && task != plan.Record.Task {
+		report.Warnings = append(report.Warnings, "the agent can no longer use the task "+string(task)+", so a step from that task counts as a new call")
 	}
 	if report.Invitation, err = l.inviteApprover(); err != nil {
 		return err
 	}
 	report.Data, report.User, report.Task = l.dir, events.ActorOf(home.DefaultTenant, plan.Record.User), plan.Record.Task
-	report.Original, report.Written = plan.Record.OriginalFile(l.home), c.Write
+	report.Original, report.Written = plan.OriginalFile(l.home), c.Write
 	if strings.Contains(program, "/go-build") {
 		report.Warnings = append(report.Warnings, "the entries run a temporary program that go run has built; install effectd, and run this command again")
 	}
 	report.Warnings = append(report.Warnings, shellWarning)
-	text := plan.Configuration(l.home, program)
-	if c.Write {
-		return file.Write(text)
+	if !c.Write {
+		report.Configuration = string(plan.Configuration(l.home, program))
+		return nil
 	}
-	report.Configuration = string(text)
-	return nil
+	warnings, err := plan.Write(l.home, program)
+	report.Warnings = append(report.Warnings, warnings...)
+	return err
 }
 
 // findOwnProgram returns this program's absolute path, because desktop clients have a short PATH. It
@@ -228,6 +256,9 @@ func (e *env) printWrapReport(r *wrapReport) {
 		p.line("No server was imported, so nothing was changed.")
 		return
 	}
+	for _, x := range r.Canceled {
+		p.line("Canceled the waiting call " + string(x.EffectID) + " of " + string(x.Operation) + " (step " + string(x.Step) + "), because its tool has changed.")
+	}
 	for _, w := range r.Warnings {
 		p.line("warning: " + w)
 	}
@@ -240,7 +271,8 @@ func (e *env) printWrapReport(r *wrapReport) {
 	if r.Written {
 		p.line("Updated " + r.File + ". Restart your MCP client. To undo this, run: effectd unwrap " + shellQuote(r.File))
 	} else {
-		p.line(r.File + " was not changed. To replace it, run this command again with --write.")
+		p.line("The ledger now has these servers' tools, secrets and policies, but " + r.File + " was not changed.")
+		p.line("To replace the file, run this command again with --write.")
 	}
 	if r.Invitation != "" {
 		p.line("Every write needs your approval. To register a passkey for that, open this link within an hour:")

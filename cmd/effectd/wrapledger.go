@@ -56,7 +56,7 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 	if err := background.CheckStartable(h); err != nil {
 		return existing, clierr.Hint(err, "use another --data directory, or import the servers with effectd operation import")
 	}
-	unlock, err := background.Lock(l.e.ctx, filepath.Join(l.dir, "wrap.lock"))
+	unlock, err := lockWrapRecords(l.e, l.dir)
 	if err != nil {
 		return existing, err
 	}
@@ -74,7 +74,7 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 			"apply the file with effectd policy apply --data %s, or undo your changes", shellQuote(l.dir))
 	}
 	l.home = h
-	if existing.Records, err = wrap.Records(h); err != nil {
+	if existing.Records, err = wrap.ReadRecords(h); err != nil {
 		return existing, err
 	}
 	if existing.Users, err = h.Users(); err != nil {
@@ -85,6 +85,10 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 		existing.Operations = all.Items
 		return err
 	}))
+}
+
+func lockWrapRecords(e *env, dir string) (unlock func(), err error) {
+	return background.Lock(e.ctx, filepath.Join(dir, "wrap.lock"))
 }
 
 // create creates and opens the ledger, unless it is open.
@@ -108,7 +112,7 @@ func (l *agentLedger) create() error {
 		return err
 	}
 	existing, err := l.open()
-	if err == nil && len(existing.Records) > 0 {
+	if err == nil && !existing.Records.IsEmpty() {
 		return errors.New("another effectd wrap has just changed the ledger; run this command again")
 	}
 	return err

@@ -1,6 +1,7 @@
 package clientconfig
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -138,5 +139,20 @@ func TestLaunchDoesNotGuess(t *testing.T) {
 	global := mustParse(t, getenv("HOME")+"/.cursor/mcp.json", `{"mcpServers": {"s": {"command": "server", "args": ["${workspaceFolder}"]}}}`)
 	if _, err := global.Entries[0].Launch(getenv); err == nil || !strings.Contains(err.Error(), "every project") {
 		t.Errorf("the project's folder in a global file: error = %v, want a refusal", err)
+	}
+}
+
+func TestEditsAreMergedIntoTheOriginal(t *testing.T) {
+	const original = "{\n\t\"command\": \"x\", // mine\n\t\"env\": {\"A\": \"1\"},\n\t\"trust\": {\"b\": 1, \"a\": 2}\n}"
+	for members, want := range map[string][2]string{
+		`"type": "stdio", "env": {}, "trust": {"a":2,"b":1}`: {original, "{[] []}"},
+		`"trust": 3, "disabled": true`:                       {strings.Replace(original, `{"b": 1, "a": 2}`, "3,\n\t\"disabled\": true", 1), "{[trust disabled] []}"},
+		`"env": {"A": "2", "B": "3"}, "cwd": "a//b"`:         {"{\n\t\"command\": \"x\", // mine\n\t\"env\": {\"A\": \"2\", \"B\": \"3\"}\n}", "{[env trust] [cwd]}"},
+		`"trust": {"a":2,"b":1} /* why */`:                   {original, "{[] [comments]}"},
+	} {
+		e := mustParse(t, "/p/mcp.json", `{"servers": {"a": {"command": "effectd", `+members+`}}}`).Entries[0]
+		if text, edits := e.MergeInto(original); text != want[0] || fmt.Sprint(edits) != want[1] {
+			t.Errorf("%s: text, edits = %q, %v, want %q", members, text, edits, want)
+		}
 	}
 }

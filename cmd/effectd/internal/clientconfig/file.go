@@ -212,13 +212,8 @@ func (e *Entry) member(name string) []byte {
 	if e.object == nil {
 		return nil
 	}
-	for _, m := range slices.Backward(e.object.Members) {
-		if nameOf(m) == name {
-			if m.Value.Value.Kind() == 'n' {
-				return nil
-			}
-			return compact(m.Value)
-		}
+	if v := findMember(e.object, name); v != nil && v.Value.Kind() != 'n' {
+		return compact(*v)
 	}
 	return nil
 }

@@ -40,6 +40,11 @@ func (e *Entry) Command() []string {
 	return append([]string{program}, args...)
 }
 
+// Address returns the entry's command line and URL as they are written, for comparisons.
+func (e *Entry) Address() []byte {
+	return slices.Concat(e.member("command"), e.member("args"), e.member("url"))
+}
+
 func (e *Entry) decode(name string, into any) error {
 	if text := e.member(name); text != nil && json.Unmarshal(text, into, jsontext.AllowDuplicateNames(true)) != nil {
 		return fmt.Errorf("its %q does not have the documented type", name)

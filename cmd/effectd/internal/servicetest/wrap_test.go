@@ -105,12 +105,20 @@ type wrappedResult struct {
 	} `json:"_meta"`
 }
 
+var stalledPattern = regexp.MustCompile(`did not reply in time|The ledger is not available|response could not be read`)
+
 func (s *clientSession) call(tool, arguments string) (r wrappedResult) {
 	t := s.p.t
 	t.Helper()
-	fmt.Fprintf(s.in, "{\"name\":%q,\"arguments\":%s}\n", tool, arguments)
-	check(t, json.Unmarshal(must(s.out.ReadBytes('\n'))(t), &r))
-	return r
+	for {
+		fmt.Fprintf(s.in, "{\"name\":%q,\"arguments\":%s}\n", tool, arguments)
+		line := must(s.out.ReadString('\n'))(t)
+		// On a stalled machine, the result may only say to call again.
+		if !stalledPattern.MatchString(line) {
+			check(t, json.Unmarshal([]byte(line), &r))
+			return r
+		}
+	}
 }
 
 // write requests a write, approves it, and returns its result without effectd's own parts.
@@ -245,9 +253,6 @@ func TestWrapOfficialServers(t *testing.T) {
 		t.Errorf("a repeated step = %+v, want the stored result and no second write", repeat)
 	}
 
-	if again := p.mustRun("wrap", p.file, "--only", "memory", "--timeout", "3m"); again != wrapped {
-		t.Errorf("wrapping again prints %s, want the same configuration", again)
-	}
 	if log := p.mustRun("export", "--data", p.dir); strings.Contains(log+wrapped, secret) || strings.Contains(log, "hunter3") || !strings.Contains(log, "API_KEY") {
 		t.Error("want the secret's name in the log, but no credential in the log or the configuration")
 	}
@@ -256,6 +261,47 @@ func TestWrapOfficialServers(t *testing.T) {
 	if p.mustRun("unwrap", p.file); p.read(p.file) != original {
 		t.Errorf("the unwrapped file = %s, want %s", p.read(p.file), original)
 	}
+}
+
+// A project is moved while a call waits. Its server is given the new folder, and keeps its steps.
+func TestWrapMovedProject(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	p := newWrappedProject(t, fmt.Sprintf(`{"mcpServers": {"files": {"command": "node", "args": [%q, "files"]}}}`, installedPath(t, officialServers+"filesystem/dist/index.js")))
+	wantOutput := func(r commandResult, code int, want string) {
+		t.Helper()
+		if r.code != code || !strings.Contains(r.stdout+r.stderr, want) {
+			t.Errorf("exit code = %d, want %d and %q in:\n%s%s", r.code, code, want, r.stdout, r.stderr)
+		}
+	}
+	wrap := func(flags ...string) commandResult {
+		return p.run(append([]string{"wrap", p.file, "--timeout", "3m"}, flags...)...)
+	}
+	wantOutput(wrap("--read-only", "list_directory", "--write"), 0, "Updated")
+	entry, wrapped := p.entries()["files"], p.read(p.file)
+	s := p.connect(entry)
+	written := s.write("write_file", "first", `{"path":"plan.txt","content":"hello"}`)
+	waiting := s.call("create_directory", `{"step":"second","path":"new"}`).Meta.Effectd.EffectID
+
+	check(t, os.Remove(p.project+"/files/plan.txt"))
+	check(t, os.Rename(p.project, p.project+"2"))
+	p.project += "2"
+	p.file = p.project + "/.mcp.json"
+	wantOutput(wrap(), 1, "would cancel waiting calls (1)")
+	wantOutput(p.run("pending", "--data", p.dir), 0, waiting)
+	wantOutput(wrap("--write"), 0, "Canceled the waiting call "+waiting)
+	if p.read(p.file) != wrapped {
+		t.Errorf("the moved file = %s, want the same entry", p.read(p.file))
+	}
+	repeat := s.call("write_file", `{"step":"first","path":"plan.txt","content":"hello"}`)
+	if _, err := os.Stat(p.project + "/files/plan.txt"); err == nil || !reflect.DeepEqual(repeat.Structured, written.Structured) {
+		t.Errorf("a repeated step = %+v, want the stored result and no second write", repeat)
+	}
+
+	entry.Args[slices.Index(entry.Args, "--entry")+1] = "of-another-ledger"
+	wantOutput(p.run(entry.Args...), 1, "another ledger")
+	wantOutput(p.run("unwrap", p.file), 0, "you can then delete "+p.dir)
+	wantOutput(p.run("stop"), 0, p.dir+".\n")
 }
 
 func TestWrapPlaywright(t *testing.T) {

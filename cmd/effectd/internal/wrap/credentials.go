@@ -37,7 +37,12 @@ var (
 		`PYTHON(?:PATH|UNBUFFERED|IOENCODING)|(?:NODE|APP|RAILS)_ENV|NODE_PATH|(?:\w+_)?(?:LOG_?LEVEL|REGION|PORT|TIMEOUT(?:_MS)?)|RUST_LOG|` +
 		`(?i:user-agent|accept-language))$`)
 	plainValue = regexp.MustCompile(`^(?i:true|false|yes|no|on|off|none|\d{1,3}|localhost|127\.0\.0\.1)$`)
-	plainURL   = regexp.MustCompile(`^https?://[A-Za-z0-9.-]+(?::\d+)?(?:/(?:api|v\d))*/?$`)
+	// commonValue matches settings that are also weak passwords, so they depend on weakCredentialName.
+	commonValue = regexp.MustCompile(`^(?i:\d{1,5}|\d{1,3}(?:\.\d{1,3}){1,3}|\d{1,5}(?:ms|s|m|h|d|[kmg]i?b)|test(?:ing)?|dev(?:elopment)?|prod(?:uction)?|` +
+		`staging|sandbox|local|default|auto|main|master|public|postgres|mysql|sqlite|redis|root|admin|user|debug|info|warn(?:ing)?|error|` +
+		`json|text|utf-?8|stdio|https?|enabled?|disabled?|null|read-?only)$`)
+	weakCredentialName = regexp.MustCompile(`(?i)pass|pw|key|code|pin|otp|cv[vc]|secret|token|auth|cred`)
+	plainURL           = regexp.MustCompile(`^https?://[A-Za-z0-9.-]+(?::\d+)?(?:/(?:api|v\d))*/?$`)
 )
 
 // isObviouslyPlain reports whether an environment variable or a header cannot be a credential.
@@ -49,7 +54,8 @@ func isObviouslyPlain(name, value string) bool {
 	case credentialName.MatchString(name) || containsCredential(value):
 		return false
 	}
-	return plainName.MatchString(name) || plainValue.MatchString(value) || plainURL.MatchString(value) || isPath(value)
+	return plainName.MatchString(name) || plainValue.MatchString(value) || plainURL.MatchString(value) || isPath(value) ||
+		commonValue.MatchString(value) && !weakCredentialName.MatchString(name)
 }
 
 // isPath reports whether a value names a file, or a new file in a directory other than the root.
@@ -118,13 +124,21 @@ func isRandom(text string) bool {
 	})
 }
 
+// minScrubbedBytes is the length of the shortest secret that is removed from results.
+const minScrubbedBytes = 4
+
+// canOccurByChance reports whether a secret is removed from results, although it is a short value
+// or an ordinary word.
+func canOccurByChance(value string) bool {
+	isWord := len(value) < 12 && strings.Trim(value, "abcdefghijklmnopqrstuvwxyz") == ""
+	return len(value) >= minScrubbedBytes && (len(value) < 6 || isWord)
+}
+
 // findSecret returns the name of a secret whose value occurs in text, or "". It ignores short
 // values and ordinary words, such as a user named "postgres", which occur by chance.
 func findSecret(text string, secrets map[string]string) string {
 	for _, name := range slices.Sorted(maps.Keys(secrets)) {
-		value := secrets[name]
-		isWord := len(value) < 12 && strings.Trim(value, "abcdefghijklmnopqrstuvwxyz") == ""
-		if len(value) >= 6 && !isWord && strings.Contains(text, value) {
+		if value := secrets[name]; len(value) >= minScrubbedBytes && !canOccurByChance(value) && strings.Contains(text, value) {
 			return name
 		}
 	}

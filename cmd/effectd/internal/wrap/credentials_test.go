@@ -54,6 +54,7 @@ func TestOnlyObviousValuesArePlain(t *testing.T) {
 	for pair, want := range map[string]bool{
 		"NODE_ENV=production": true, "LOG_LEVEL=debug": true, "HEADLESS=true": true, "EMPTY_TOKEN=": true, "DB_PORT=5432": true,
 		"MEMORY_FILE_PATH=" + t.TempDir() + "/new.jsonl": true, "API_URL=https://api.example/v1": true,
+		"N=1000": true, "DB=test": true, "PGUSER=postgres": true, "PGPASSWORD=postgres": false, "PGPASS=postgres": false, "DOOR_CODE=1000": false,
 		"SETTING=hunter2": false, "PIN=123": false, "CODE=123456": false, "API_KEY=/tmp": false, "X=/aGVsbG8": false, "X=/aGVs/bG8": false,
 		"HOOK=https://hooks.example/T0/abc": false, "DEBUG=token=hunter2": false, "DATABASE_URL=postgres://me:pw@db": false,
 	} {

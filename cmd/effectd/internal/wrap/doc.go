@@ -1,7 +1,7 @@
 // Package wrap turns the servers of an MCP client's configuration into a ledger's operations,
 // secrets and policies, and into entries that reach those servers through the ledger.
 //
-//	file ── Restore ──▶ original entries ── Plan.Inspect ──▶ tools ── Plan.Choose ── Plan.Install
+//	file ── NewPlan ──▶ original entries ── Plan.Inspect ──▶ tools ── Plan.Choose ── Plan.Install
 //
 // The package maintains the following invariants:
 //
@@ -12,4 +12,7 @@
 //	W3  An operation file or a policy that the owner has edited is never overwritten.
 //	W4  An entry's original text is on disk, in a [Record], before the entry is replaced.
 //	W5  One server's failure does not affect the others.
+//	W6  A wrapped entry names its original by a random ID, so it never gets another project's. It
+//	    keeps its user and its run when it is moved, copied, or unwrapped and wrapped again.
+//	W7  An edit inside a wrapped entry is carried over, or else reported and kept in a copy.
 package wrap

@@ -67,20 +67,44 @@ func (s *Server) writeFiles(h *home.Home, j *journal, registered []wire.Operatio
 			return err
 		}
 	}
-	for _, c := range s.candidates {
-		if err := s.writeOperation(h, j, c, registered); err != nil {
-			return err
+	changes, err := s.planOperations(h, registered)
+	for _, c := range changes {
+		if err == nil && c.path != "" {
+			err = j.write(c.path, c.text)
 		}
+		if err == nil && c.retires != "" {
+			err = s.retire(h, j, c.retires, registered)
+		}
+		if c.warning != "" {
+			s.warnings = append(s.warnings, c.warning)
+		}
+	}
+	return err
+}
+
+// An operationChange writes a file, retires an operation's registered versions, or does both. The
+// zero value does nothing.
+type operationChange struct {
+	path             string
+	text             []byte
+	retires, warning string
+}
+
+func (s *Server) planOperations(h *home.Home, registered []wire.Operation) (changes []operationChange, err error) {
+	for _, c := range s.candidates {
+		change, err := s.planOperation(h, c, registered)
+		if err != nil {
+			return nil, err
+		}
+		changes = append(changes, change)
 	}
 	// The file of a tool that has gone stays, because the owner's policies may name its operation.
 	for _, old := range s.known.Tools {
 		if !slices.ContainsFunc(s.tools, func(t toolRecord) bool { return t.Operation == old.Operation }) {
-			if err := s.retire(h, j, old.Operation, registered); err != nil {
-				return err
-			}
+			changes = append(changes, operationChange{retires: old.Operation})
 		}
 	}
-	return nil
+	return changes, nil
 }
 
 func operationFile(h *home.Home, name string) string {
@@ -95,12 +119,12 @@ var markPattern = regexp.MustCompile(`^# Written by effectd wrap as version (\d+
 
 func checksum(text []byte) string { return string(events.DigestBytes(text)[:16]) }
 
-// writeOperation writes a new version of a tool's operation, unless the tool is unchanged.
-func (s *Server) writeOperation(h *home.Home, j *journal, c *importer.Candidate, registered []wire.Operation) error {
+// planOperation returns a new version of a tool's operation, unless the tool is unchanged.
+func (s *Server) planOperation(h *home.Home, c *importer.Candidate, registered []wire.Operation) (none operationChange, err error) {
 	path := operationFile(h, c.Name)
 	old, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
+		return none, err
 	}
 	isEdited := err == nil
 	if m := markPattern.FindSubmatch(old); m != nil {
@@ -108,7 +132,7 @@ func (s *Server) writeOperation(h *home.Home, j *journal, c *importer.Candidate,
 		c.Version, _ = strconv.Atoi(string(m[1])) // a wrong version only makes the checksums differ
 		if _, isKnown := s.knownTool(c.Source); isKnown {
 			if file, err := c.File(); err == nil && checksum(file.Text) == string(m[2]) {
-				return nil
+				return none, nil
 			}
 		}
 	}
@@ -120,18 +144,14 @@ func (s *Server) writeOperation(h *home.Home, j *journal, c *importer.Candidate,
 	}
 	file, err := c.File()
 	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+		return none, fmt.Errorf("%s: %w", path, err)
 	}
 	text := append(fmt.Appendf(nil, markFormat, c.Version, checksum(file.Text)), file.Text...)
 	if isEdited {
-		s.warnings = append(s.warnings, fmt.Sprintf("%s has changed, but you have edited %s; copy your edits to %[2]s.new, rename that file, "+
-			"and run effectd policy apply", c.Source, path))
-		return j.write(path+".new", text)
+		return operationChange{path: path + ".new", text: text, warning: fmt.Sprintf("%s has changed, but you have edited %s; copy your edits to "+
+			"%[2]s.new, rename that file, and run effectd policy apply", c.Source, path)}, nil
 	}
-	if err := j.write(path, text); err != nil {
-		return err
-	}
-	return s.retire(h, j, c.Name, registered)
+	return operationChange{path: path, text: text, retires: c.Name}, nil
 }
 
 // retire retires the registered versions of an operation.

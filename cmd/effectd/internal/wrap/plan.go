@@ -1,11 +1,10 @@
 package wrap
 
 import (
-	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -22,7 +21,7 @@ import (
 
 // A Ledger describes what a ledger already contains. The zero value describes a new one.
 type Ledger struct {
-	Records    []*Record
+	Records    Records
 	Users      []events.User
 	Operations []wire.Operation // every registered version
 }
@@ -33,7 +32,8 @@ type Plan struct {
 	Servers []*Server // the selected servers
 
 	file, original *clientconfig.File
-	entries        map[*clientconfig.Entry]*serverRecord // the entries that use the ledger
+	path           string                         // the file's path, without symbolic links
+	entries        map[*clientconfig.Entry]origin // the entries that use the record's user
 	ledger         Ledger
 }
 
@@ -44,60 +44,26 @@ func NewPlan(f *clientconfig.File, l Ledger, only []string) (*Plan, error) {
 			return nil, fmt.Errorf("--only: %s has no server named %q", f.Path, name)
 		}
 	}
-	text, _, _ := Restore(f, l.Records)
-	original, err := clientconfig.Parse(f.Path, text)
+	original, err := clientconfig.Parse(f.Path, l.Records.restoreAll(f))
 	if err != nil {
 		return nil, err
 	}
-	p := &Plan{file: f, original: original, ledger: l, entries: map[*clientconfig.Entry]*serverRecord{}}
-	p.Record = p.findRecord()
-	claimed := map[*serverRecord]bool{}
-	for _, e := range f.Entries {
-		if known := findOriginal(l.Records, e); slices.Contains(p.Record.Servers, known) && !claimed[known] {
-			p.entries[e], claimed[known] = known, true
-		}
-	}
+	p := &Plan{file: f, original: original, path: resolveLinks(f.Path), ledger: l, entries: map[*clientconfig.Entry]origin{}}
+	var all []*Server
 	for i, e := range f.Entries {
-		if len(only) > 0 && !slices.Contains(only, e.Name) {
-			continue
+		all = append(all, &Server{Name: e.Name, entry: e, original: original.Entries[i], place: placeOf(f, e)})
+	}
+	p.findOrigins(all)
+	p.assignRecords(all)
+	for _, s := range all {
+		if s.origin.record == p.Record && parseCommand(s.entry).id != "" {
+			p.entries[s.entry] = s.origin
 		}
-		s := &Server{Name: e.Name, entry: e, original: original.Entries[i], known: p.entries[e]}
-		for _, known := range p.Record.Servers {
-			if s.known == nil && !claimed[known] && known.Name == e.Name && known.Project == e.Project {
-				s.known, claimed[known] = known, true
-			}
+		if len(only) == 0 || slices.Contains(only, s.Name) {
+			p.Servers = append(p.Servers, s)
 		}
-		if s.known == nil {
-			s.known = &serverRecord{Key: uniqueName(cmp.Or(slug(e.Name), "server"), p.isKeyTaken)}
-		}
-		p.Servers = append(p.Servers, s)
 	}
 	return p, nil
-}
-
-// findRecord returns the file's record, or a new one whose user is named after the project.
-func (p *Plan) findRecord() *Record {
-	path, err := filepath.EvalSymlinks(p.file.Path)
-	if err != nil {
-		path = p.file.Path
-	}
-	if i := slices.IndexFunc(p.ledger.Records, func(r *Record) bool { return r.File == path }); i >= 0 {
-		return p.ledger.Records[i]
-	}
-	dir := filepath.Dir(p.file.Path)
-	if strings.HasPrefix(filepath.Base(dir), ".") {
-		dir = filepath.Dir(dir)
-	}
-	user := uniqueName(strings.TrimSuffix("agent-"+slug(filepath.Base(dir)), "-"), func(name string) bool {
-		return slices.ContainsFunc(p.ledger.Users, func(u events.User) bool { return string(u.Principal) == name }) ||
-			slices.ContainsFunc(p.ledger.Records, func(r *Record) bool { return string(r.User) == name })
-	})
-	return &Record{File: path, User: events.Principal(user)}
-}
-
-func (p *Plan) isKeyTaken(key string) bool {
-	return slices.ContainsFunc(p.Servers, func(s *Server) bool { return s.known.Key == key }) ||
-		slices.ContainsFunc(p.ledger.Operations, func(o wire.Operation) bool { return strings.HasPrefix(string(o.Name), key+"_") })
 }
 
 var nonAlphanumeric = regexp.MustCompile(`[^a-z0-9]+`)
@@ -121,9 +87,11 @@ func uniqueName(base string, isTaken func(string) bool) string {
 func (p *Plan) Inspect(ctx context.Context, getenv func(string) string, plain []string, timeout time.Duration) {
 	var all errgroup.Group
 	all.SetLimit(4)
-	for _, s := range p.Servers {
-		if s.plain = s.known.Plain; plain != nil {
+	for _, s := range p.wrapped() {
+		if s.plain = slices.Clone(s.earlier.Plain); plain != nil {
 			s.plain = s.ownNames(plain)
+		} else if checksum(s.original.Address()) != s.earlier.Address { // invariant W1
+			s.plain = slices.DeleteFunc(s.plain, func(name string) bool { return name == "args" || name == "url" })
 		}
 		all.Go(func() error {
 			s.Left = s.inspect(ctx, getenv, timeout)
@@ -165,6 +133,25 @@ func (p *Plan) wrapped() []*Server {
 // IsEmpty reports whether none of the selected servers can be wrapped.
 func (p *Plan) IsEmpty() bool { return len(p.wrapped()) == 0 }
 
+// SpareWaitingCalls leaves every server as it was whose import would cancel calls. It is given the
+// number of calls that are waiting for each operation.
+func (p *Plan) SpareWaitingCalls(h *home.Home, waiting map[events.OperationName]int) error {
+	for _, s := range p.wrapped() {
+		changes, err := s.planOperations(h, p.ledger.Operations)
+		if err != nil {
+			return err
+		}
+		n := 0
+		for _, c := range changes {
+			n += waiting[events.OperationName(c.retires)]
+		}
+		if n > 0 {
+			s.Left = fmt.Errorf("its tools have changed, and importing them would cancel waiting calls (%d); approve or deny those first, or pass --write", n)
+		}
+	}
+	return nil
+}
+
 // Install writes the secrets, operation files and policies, and calls `apply` to load them. If that
 // fails, it puts the old files back, so that the node can still start. Otherwise it saves the record
 // and the original configuration. It returns warnings about the policy.
@@ -177,30 +164,75 @@ func (p *Plan) Install(h *home.Home, apply func() error) (warnings []string, err
 		return nil, errors.Join(err, j.undo())
 	}
 	for _, s := range p.wrapped() {
-		s.known.Name, s.known.Project, s.known.Entry = s.Name, s.entry.Project, []byte(s.original.Text())
-		s.known.Plain, s.known.Tools = s.plain, s.tools
-		if p.entries[s.entry] = s.known; !slices.Contains(p.Record.Servers, s.known) {
-			p.Record.Servers = append(p.Record.Servers, s.known)
-		}
+		p.remember(s)
 	}
-	for _, known := range p.entries {
-		if !slices.Contains(known.Dirs, h.Dir()) {
-			known.Dirs = append(known.Dirs, h.Dir())
-		}
+	if isMissing(p.Record.File) {
+		p.Record.File = p.path
 	}
-	if err := j.write(p.Record.OriginalFile(h), p.original.Text); err != nil {
+	if err := errors.Join(j.write(p.OriginalFile(h), p.original.Text), p.ledger.Records.savePlaces(h)); err != nil {
 		return nil, err
 	}
 	return warnings, p.Record.Save(h)
 }
 
+// remember adds an imported server to the records.
+func (p *Plan) remember(s *Server) {
+	known := s.known
+	o := known.findOriginal(s.original.Text())
+	if o == nil {
+		o = &original{ID: strings.ToLower(rand.Text()[:16]), Text: []byte(s.original.Text())}
+		known.Originals = append(known.Originals, o)
+	}
+	if p.ledger.Records.find(p.ledger.Records.findLastID(known.Place)).server == known {
+		p.ledger.Records.setLastID(known.Place, "")
+	}
+	p.ledger.Records.setLastID(s.place, o.ID)
+	known.Place, known.Address, known.Plain, known.Tools = s.place, checksum(s.original.Address()), s.plain, s.tools
+	if p.entries[s.entry] = (origin{p.Record, known, o}); !slices.Contains(p.Record.Servers, known) {
+		p.Record.Servers = append(p.Record.Servers, known)
+	}
+}
+
+// OriginalFile returns the path of the copy of the original configuration.
+func (p *Plan) OriginalFile(h *home.Home) string {
+	if p.Record.File != p.path {
+		return p.Record.path(h, "."+checksum([]byte(p.path))+".original")
+	}
+	return p.Record.path(h, ".original")
+}
+
 // Configuration returns the file's new text, whose entries run the given effectd program.
 func (p *Plan) Configuration(h *home.Home, program string) []byte {
+	return p.file.Replace(p.rewriteEntries(h, program))
+}
+
+func (p *Plan) rewriteEntries(h *home.Home, program string) map[*clientconfig.Entry]string {
 	texts := map[*clientconfig.Entry]string{}
-	for e, known := range p.entries {
-		if command := p.Record.command(program, h, known); !slices.Equal(e.Command(), command) {
+	for e, o := range p.entries {
+		if command := o.command(program, h.Dir(), p.Record.TokenFile(h)); !slices.Equal(e.Command(), command) {
 			texts[e] = e.WithCommand(command)
 		}
 	}
-	return p.file.Replace(texts)
+	return texts
+}
+
+// Write replaces the file with [Plan.Configuration]. It returns warnings about lost edits.
+func (p *Plan) Write(h *home.Home, program string) (warnings []string, err error) {
+	texts := p.rewriteEntries(h, program)
+	var lost []string
+	for _, e := range p.file.Entries {
+		o := p.ledger.Records.find(parseCommand(e).id)
+		if o.original == nil || texts[e] == "" {
+			continue
+		}
+		text, edits := o.restore(e)
+		if slices.Contains(edits.Merged, "env") && text != string(p.entries[e].original.Text) { // the entry was not imported
+			edits.Unmerged = append(edits.Unmerged, "env")
+		}
+		lost = append(lost, qualify(e, edits.Unmerged)...)
+	}
+	if warnings, err = saveEdits(h, p.file, lost); err != nil {
+		return nil, err
+	}
+	return warnings, p.file.Write(p.file.Replace(texts))
 }

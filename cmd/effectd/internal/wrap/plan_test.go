@@ -20,6 +20,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -33,10 +34,13 @@ type project struct {
 	tools      atomic.Value // the server's tools, as JSON
 	registered []wire.Operation
 	applyErr   error
+	plain      []string                     // the value of --plain
+	waiting    map[events.OperationName]int // the calls to spare
+	warnings   []string                     // from replacing the file
 }
 
 func tool(name, description string, isReadOnly bool) string {
-	return fmt.Sprintf(`{"name":%q,"description":%q,"inputSchema":{"type":"object"},"annotations":{"readOnlyHint":%t}}`, name, description, isReadOnly)
+	return fmt.Sprintf(`{"name":%q,"description":%q,"inputSchema":{"type":"object","properties":{}},"annotations":{"readOnlyHint":%t}}`, name, description, isReadOnly)
 }
 
 func (p *project) setTools(tools ...string) { p.tools.Store(strings.Join(tools, ",")) }
@@ -66,10 +70,14 @@ func newProject(t *testing.T) *project {
 	t.Cleanup(server.Close)
 	p.check(os.Mkdir(filepath.Dir(p.file), 0o700))
 	p.check(os.WriteFile(p.file, fmt.Appendf(nil, `{"mcpServers": {"My Shop": {"url": %q, "headers": {"Authorization": "Bearer %s"}}}}`, server.URL, testToken), 0o600))
-	var err error
-	p.home, err = home.Init(t.TempDir(), home.InitOptions{Policy: policy.Default, Now: time.Now()}, func(*home.Home) error { return nil })
-	p.check(err)
+	p.createLedger(t.TempDir())
 	return p
+}
+
+func (p *project) createLedger(dir string) {
+	var err error
+	p.home, err = home.Init(dir, home.InitOptions{Policy: policy.Default, Now: time.Now()}, func(*home.Home) error { return nil })
+	p.check(err)
 }
 
 // apply validates and registers the files, as a node would.
@@ -97,16 +105,14 @@ func (p *project) apply() error {
 }
 
 func (p *project) wrap(c Choices) (Report, error) {
-	f, err := clientconfig.Read(p.file)
+	records, err := ReadRecords(p.home)
 	p.check(err)
-	records, err := Records(p.home)
+	plan, err := NewPlan(p.parse(), Ledger{Records: records, Operations: slices.Clone(p.registered)}, nil)
 	p.check(err)
-	plan, err := NewPlan(f, Ledger{Records: records, Operations: slices.Clone(p.registered)}, nil)
-	p.check(err)
-	plan.Inspect(p.t.Context(), func(string) string { return "" }, nil, time.Minute)
-	if err = plan.Choose(c); err == nil && !plan.IsEmpty() {
+	plan.Inspect(p.t.Context(), func(string) string { return "" }, p.plain, time.Minute)
+	if err = errors.Join(plan.Choose(c), plan.SpareWaitingCalls(p.home, p.waiting)); err == nil && !plan.IsEmpty() {
 		if _, err = plan.Install(p.home, p.apply); err == nil {
-			err = f.Write(plan.Configuration(p.home, "/bin/effectd"))
+			p.warnings, err = plan.Write(p.home, "/bin/effectd")
 		}
 	}
 	return plan.Reports(p.home.Dir(), "")[0], err
@@ -132,6 +138,18 @@ func (p *project) want(c Choices, active, reads string) Report {
 		p.t.Fatalf("operations = %q and reads = %q, want %q and %q; report: %+v", a, b, active, reads, r)
 	}
 	return r
+}
+
+func (p *project) parse() *clientconfig.File {
+	f, err := clientconfig.Read(p.file)
+	p.check(err)
+	return f
+}
+
+func (p *project) unwrap() Unwrapped {
+	u, err := Unwrap(p.home, p.parse())
+	p.check(err)
+	return u
 }
 
 func (p *project) read(path string) string {
@@ -162,11 +180,8 @@ func TestWrappingAgainImportsChanges(t *testing.T) {
 	p.want(Choices{Ask: func(_ string, tools []string) bool { return slices.Equal(tools, []string{"more"}) }}, "more1 put2", "more")
 	p.want(Choices{ReadOnly: []string{"My Shop/put"}}, "more2 put3", "put")
 
-	f, err := clientconfig.Read(p.file)
-	records, recordsErr := Records(p.home)
-	p.check(errors.Join(err, recordsErr))
-	if text, _, _ := Restore(f, records); string(text) != original || p.read(records[0].OriginalFile(p.home)) != original {
-		t.Errorf("restored text = %s, want %s, also in the copy", text, original)
+	if p.unwrap(); p.read(p.file) != original || p.read(p.home.SecretsDir()+"/wrap-agent-shop.original") != original {
+		t.Errorf("restored text = %s, want %s, also in the copy", p.read(p.file), original)
 	}
 	if !strings.HasPrefix(p.read(p.home.PolicyFile()), policy.Default) {
 		t.Error("the existing policies were changed")
@@ -223,5 +238,140 @@ func TestProjectsWithTheSameNamesStayApart(t *testing.T) {
 	second.want(Choices{}, "get1 my-shop-2_get1 my-shop-2_put1 put1", "get")
 	if text := second.read(second.file); !strings.Contains(text, "wrap-agent-shop-2.token") {
 		t.Errorf("configuration = %s, want the token of a second user", text)
+	}
+}
+
+// steps returns the flags that determine whether the ledger recognizes the entry's steps.
+func (p *project) steps() string {
+	words := p.parse().Entries[0].Command()
+	return words[slices.Index(words, "--run-id")+1] + " " + words[len(words)-1]
+}
+
+// copy continues with a copy of the file in another folder, and returns the old path.
+func (p *project) copy() (old string) {
+	text := p.read(p.file)
+	old, p.file = p.file, filepath.Join(p.t.TempDir(), ".mcp.json")
+	p.check(os.WriteFile(p.file, []byte(text), 0o600))
+	return old
+}
+
+func TestEntryKeepsItsSteps(t *testing.T) {
+	move := func(p *project) { p.check(os.Remove(p.copy())) }
+	rename := func(p *project) { p.edit(p.file, "My Shop", "Store") }
+	for name, c := range map[string]struct {
+		change              func(*project)
+		key                 string
+		forgetsItsReadTools bool
+	}{
+		"moved":                 {move, "my-shop", false},
+		"renamed":               {rename, "my-shop", false},
+		"copied":                {func(p *project) { p.copy() }, "my-shop-2", false},
+		"unwrapped":             {func(p *project) { p.unwrap() }, "my-shop", false},
+		"unwrapped and edited":  {func(p *project) { p.unwrap(); p.edit(p.file, `"url"`, `"timeout": 5, "url"`) }, "my-shop", false},
+		"moved and unwrapped":   {func(p *project) { move(p); p.unwrap() }, "my-shop", false},
+		"copied and unwrapped":  {func(p *project) { p.copy(); p.unwrap() }, "my-shop-2", false},
+		"renamed and unwrapped": {func(p *project) { rename(p); p.unwrap() }, "my-shop", false},
+		"unwrapped and moved":   {func(p *project) { p.unwrap(); move(p) }, "my-shop-2", true},
+		"unwrapped and renamed": {func(p *project) { p.unwrap(); rename(p) }, "store", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newProject(t)
+			p.want(Choices{ReadOnly: []string{"get"}}, "get1 put1", "get")
+			before := p.steps()
+			c.change(p)
+			for range 2 {
+				r, err := p.wrap(Choices{})
+				p.check(err)
+				if key := p.parse().Entries[0].Command()[3]; p.steps() != before || key != c.key || (len(r.Reads) == 0) != c.forgetsItsReadTools {
+					t.Fatalf("steps, key, reads = %q, %q, %q, want %q, %q, and no reads: %t", p.steps(), key, r.Reads, before, c.key, c.forgetsItsReadTools)
+				}
+			}
+			if slices.ContainsFunc(p.registered, func(o wire.Operation) bool { return o.Retired }) {
+				t.Errorf("operations = %+v, want none retired", p.registered)
+			}
+		})
+	}
+}
+
+func TestUnwrapNeverRestoresAnotherProject(t *testing.T) {
+	first, second := newProject(t), newProject(t)
+	original := first.read(first.file)
+	first.want(Choices{}, "get1 put1", "")
+	wrapped := first.read(first.file)
+
+	// Another project takes the place of the first, which has moved.
+	second.home, second.registered = first.home, first.registered
+	place := first.copy()
+	first.check(os.WriteFile(place, []byte(second.read(second.file)), 0o600))
+	place, second.file = second.file, place
+	second.want(Choices{}, "get2 put2", "")
+	if first.unwrap(); first.read(first.file) != original {
+		t.Errorf("the unwrapped file = %s, want %s", first.read(first.file), original)
+	}
+
+	// A new ledger in the same directory gives the same names to another project.
+	first.check(errors.Join(os.RemoveAll(first.home.Dir()), os.WriteFile(first.file, []byte(wrapped), 0o600)))
+	second.createLedger(first.home.Dir())
+	second.file, second.registered = place, nil
+	second.want(Choices{}, "get1 put1", "")
+	if u := first.unwrap(); first.steps() != second.steps() || len(u.Foreign) != 1 || first.read(first.file) != wrapped {
+		t.Errorf("unwrap = %+v, and gave %s; want the entry left, although its names are in use", u, first.read(first.file))
+	}
+}
+
+func TestEditsOfWrappedEntryAreNotLost(t *testing.T) {
+	for name, rewrite := range map[string]func(*project) []string{
+		"unwrap": func(p *project) []string { return p.unwrap().Warnings },
+		"wrap":   func(p *project) []string { p.want(Choices{}, "get1 put1", ""); p.unwrap(); return p.warnings },
+	} {
+		p := newProject(t)
+		original := p.read(p.file)
+		p.want(Choices{}, "get1 put1", "")
+		edited := p.edit(p.file, `"]}`, `", "-v"], "timeout": 5, "env": {"KEY": "renewed"} /* note */}`)
+		warnings := strings.Join(rewrite(p), "")
+		if want := strings.Replace(original, "}}}}", `}, "timeout": 5}}}`, 1); p.read(p.file) != want {
+			t.Errorf("%s: the file = %s, want %s", name, p.read(p.file), want)
+		}
+		if lost, path, _ := strings.Cut(warnings, " is in "); !strings.Contains(lost, "My Shop/env, My Shop/comments, My Shop/args") || p.read(path) != edited {
+			t.Errorf("%s: warnings = %q, want the other edits, and the path of a copy that has them", name, warnings)
+		}
+	}
+}
+
+func TestWaitingCallsAreSpared(t *testing.T) {
+	p := newProject(t)
+	p.want(Choices{}, "get1 put1", "")
+	p.waiting = map[events.OperationName]int{"my-shop_put": 1}
+	p.want(Choices{TrustHints: true}, "get2 put1", "get")
+	for _, tools := range [][]string{{tool("get", "Reads.", true)}, {tool("get", "Reads more.", true), tool("put", "Writes more.", false)}} {
+		p.setTools(tools...)
+		if r := p.want(Choices{}, "get2 put1", "get"); !r.Wrapped || !strings.Contains(r.Reason, "would cancel") {
+			t.Errorf("report = %+v, want the server left because of the waiting call", r)
+		}
+	}
+}
+
+func TestPlainURLDoesNotCoverAnotherURL(t *testing.T) {
+	p := newProject(t)
+	p.edit(p.file, `", "headers"`, `/?key=name", "headers"`)
+	p.plain = []string{"url"}
+	p.want(Choices{}, "get1 put1", "")
+	p.plain = nil
+	if r := p.want(Choices{}, "get1 put1", ""); r.Reason != "" {
+		t.Errorf("the same URL was refused: %s", r.Reason)
+	}
+	p.unwrap()
+	p.edit(p.file, "key=name", "key=hunter2")
+	if r := p.want(Choices{}, "get1 put1", ""); !strings.Contains(r.Reason, "credential") {
+		t.Errorf("report = %+v, want the server left because of its new URL", r)
+	}
+}
+
+func TestShortSecretIsReported(t *testing.T) {
+	p := newProject(t)
+	p.edit(p.file, `"headers": {`, `"headers": {"X-Team": "blue", "X-Rows": "1000", `)
+	if r := p.want(Choices{}, "get1 put1", ""); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "--plain X-Team") {
+		t.Errorf("warnings = %q, want one about X-Team", r.Warnings)
 	}
 }

@@ -16,8 +16,20 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// A Record describes what has been wrapped from one configuration file. It is kept among the
-// ledger's secrets, because the original entries contain credentials.
+// Records holds all of a ledger's records. They are kept among its secrets, because the original
+// entries contain credentials. The zero value is empty.
+type Records struct {
+	all    []*Record
+	places []lastEntry
+}
+
+// A lastEntry gives the ID that the entry in some place had when it was last wrapped or unwrapped.
+type lastEntry struct {
+	Place place  `json:"place"`
+	ID    string `json:"id"`
+}
+
+// A Record describes what has been wrapped from one configuration file, and from its copies.
 type Record struct {
 	File    string           `json:"file"`
 	User    events.Principal `json:"user"`
@@ -28,13 +40,33 @@ type Record struct {
 type serverRecord struct {
 	// Key identifies the server in the ledger. Its operations are named KEY_TOOL, and a key has no
 	// underscore, so the operations of two servers never have the same name.
-	Key     string       `json:"key"`
-	Name    string       `json:"name"`
-	Project string       `json:"project,omitzero"`
-	Entry   []byte       `json:"entry"` // the original text
-	Dirs    []string     `json:"dirs"`  // the paths by which new entries have named this ledger
-	Plain   []string     `json:"plain,omitempty"`
-	Tools   []toolRecord `json:"tools"`
+	Key       string       `json:"key"`
+	Run       string       `json:"run"` // Key, or the Run of the server that this one is a copy of
+	Place     place        `json:"place"`
+	Originals []*original  `json:"originals"` // every version, because a copy can name an old one
+	Address   string       `json:"address"`   // the checksum of the command line or URL
+	Plain     []string     `json:"plain,omitempty"`
+	Tools     []toolRecord `json:"tools"`
+}
+
+// An original is the text of an entry before it was wrapped.
+type original struct {
+	ID   string `json:"id"`
+	Text []byte `json:"text"`
+}
+
+func (s *serverRecord) findOriginal(text string) *original {
+	if i := slices.IndexFunc(s.Originals, func(o *original) bool { return string(o.Text) == text }); i >= 0 {
+		return s.Originals[i]
+	}
+	return nil
+}
+
+// An origin is an original, with the records that contain it. The zero value means none.
+type origin struct {
+	record   *Record
+	server   *serverRecord
+	original *original
 }
 
 type toolRecord struct {
@@ -53,50 +85,106 @@ func (r *Record) path(h *home.Home, extension string) string {
 // TokenFile returns the path of the agent's token.
 func (r *Record) TokenFile(h *home.Home) string { return r.path(h, ".token") }
 
-// OriginalFile returns the path of the copy of the original configuration.
-func (r *Record) OriginalFile(h *home.Home) string { return r.path(h, ".original") }
-
 // Save writes the record.
-func (r *Record) Save(h *home.Home) error {
-	text, err := json.Marshal(r, jsontext.Multiline(true))
+func (r *Record) Save(h *home.Home) error { return writeJSON(r.path(h, ".json"), r) }
+
+func writeJSON(path string, v any) error {
+	text, err := json.Marshal(v, jsontext.Multiline(true))
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(r.path(h, ".json"), append(text, '\n'), 0o600)
+	return atomicfile.Write(path, append(text, '\n'), 0o600)
 }
 
-// Records returns all of a ledger's records.
-func Records(h *home.Home) (all []*Record, err error) {
+const placesName = "wrap.places.json"
+
+// ReadRecords returns all of a ledger's records.
+func ReadRecords(h *home.Home) (r Records, err error) {
 	files, err := os.ReadDir(h.SecretsDir())
 	if err != nil && !os.IsNotExist(err) {
-		return nil, err
+		return r, err
 	}
 	for _, f := range files {
-		if !strings.HasPrefix(f.Name(), "wrap-") || filepath.Ext(f.Name()) != ".json" {
+		var into any = &r.places
+		if strings.HasPrefix(f.Name(), "wrap-") && filepath.Ext(f.Name()) == ".json" {
+			r.all = append(r.all, &Record{})
+			into = r.all[len(r.all)-1]
+		} else if f.Name() != placesName {
 			continue
 		}
-		path, r := filepath.Join(h.SecretsDir(), f.Name()), &Record{}
+		path := filepath.Join(h.SecretsDir(), f.Name())
 		text, err := os.ReadFile(path)
 		if err == nil {
-			err = json.Unmarshal(text, r)
+			err = json.Unmarshal(text, into)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", path, err)
+			return Records{}, fmt.Errorf("read %s: %w", path, err)
 		}
-		all = append(all, r)
 	}
-	return all, nil
+	return r, nil
 }
 
-// command returns the command line of a server's new entry.
-func (r *Record) command(program string, h *home.Home, s *serverRecord) []string {
-	return []string{program, "mcp", "--server", s.Key, "--task", string(r.Task), "--run-id", string(r.Task) + "." + s.Key,
-		"--start", "--data", h.Dir(), "--api-token-file", r.TokenFile(h)}
+// IsEmpty reports whether nothing was ever wrapped with the ledger.
+func (r Records) IsEmpty() bool { return len(r.all) == 0 }
+
+// Has reports whether the ledger has the original of the entry with this ID.
+func (r Records) Has(id string) bool { return r.find(id).original != nil }
+
+func (r Records) find(id string) origin {
+	for _, record := range r.all {
+		for _, s := range record.Servers {
+			if i := slices.IndexFunc(s.Originals, func(o *original) bool { return o.ID == id }); i >= 0 {
+				return origin{record, s, s.Originals[i]}
+			}
+		}
+	}
+	return origin{}
 }
 
-// parseCommand returns the server's key and the data directory, or empty strings if the entry has
-// not been wrapped.
-func parseCommand(e *clientconfig.Entry) (key, data string) {
+func (r Records) findLastID(at place) string {
+	if i := slices.IndexFunc(r.places, func(e lastEntry) bool { return e.Place == at }); i >= 0 {
+		return r.places[i].ID
+	}
+	return ""
+}
+
+// setLastID records the ID of a place's entry. An empty ID removes the place.
+func (r *Records) setLastID(at place, id string) {
+	r.places = slices.DeleteFunc(r.places, func(e lastEntry) bool { return e.Place == at })
+	if id != "" {
+		r.places = append(r.places, lastEntry{at, id})
+	}
+}
+
+func (r Records) savePlaces(h *home.Home) error {
+	return writeJSON(filepath.Join(h.SecretsDir(), placesName), r.places)
+}
+
+// FilesInUse returns the files that still have one of the ledger's entries. It cannot find a file
+// that was moved or copied after it was last wrapped.
+func (r Records) FilesInUse() []string {
+	var paths []string
+	for _, e := range r.places {
+		paths = append(paths, e.Place.File)
+	}
+	slices.Sort(paths)
+	return slices.DeleteFunc(slices.Compact(paths), func(path string) bool {
+		f, err := clientconfig.Read(path)
+		return err != nil || !slices.ContainsFunc(f.Entries, func(e *clientconfig.Entry) bool { return r.Has(parseCommand(e).id) })
+	})
+}
+
+// command returns the command line of a wrapped entry.
+func (o origin) command(program, data, tokenFile string) []string {
+	task := string(o.record.Task)
+	return []string{program, "mcp", "--server", o.server.Key, "--entry", o.original.ID, "--task", task, "--run-id", task + "." + o.server.Run,
+		"--start", "--data", data, "--api-token-file", tokenFile}
+}
+
+// A wrappedCommand holds flags of a wrapped entry. They are empty if the entry is not wrapped.
+type wrappedCommand struct{ id, data string }
+
+func parseCommand(e *clientconfig.Entry) wrappedCommand {
 	words := e.Command()
 	valueOf := func(flag string) string {
 		if i := slices.Index(words, flag); i >= 0 && i+1 < len(words) {
@@ -104,49 +192,19 @@ func parseCommand(e *clientconfig.Entry) (key, data string) {
 		}
 		return ""
 	}
-	key, data = valueOf("--server"), valueOf("--data")
-	if key == "" || data == "" || words[1] != "mcp" || !slices.Contains(words, "--start") {
-		return "", ""
+	c := wrappedCommand{id: valueOf("--entry"), data: valueOf("--data")}
+	if c.id == "" || c.data == "" || words[1] != "mcp" {
+		return wrappedCommand{}
 	}
-	return key, data
+	return c
 }
 
 // DataDir returns the data directory of the file's first wrapped entry, or "" if it has none.
 func DataDir(f *clientconfig.File) string {
 	for _, e := range f.Entries {
-		if _, data := parseCommand(e); data != "" {
-			return data
+		if c := parseCommand(e); c.data != "" {
+			return c.data
 		}
 	}
 	return ""
-}
-
-// findOriginal returns the record of a wrapped entry, or nil. It searches the records of all files,
-// because a project can be moved or copied.
-func findOriginal(records []*Record, e *clientconfig.Entry) *serverRecord {
-	key, data := parseCommand(e)
-	for _, r := range records {
-		// A new ledger in the same directory can give the same key to another project's server.
-		isOwn := slices.ContainsFunc(e.Command(), func(word string) bool { return filepath.Base(word) == "wrap-"+string(r.User)+".token" })
-		for _, s := range r.Servers {
-			if isOwn && s.Key == key && slices.Contains(s.Dirs, data) {
-				return s
-			}
-		}
-	}
-	return nil
-}
-
-// Restore returns the file's text with the original of every wrapped entry. It also returns the
-// names of those entries, and of the wrapped entries whose original is not among the records.
-func Restore(f *clientconfig.File, records []*Record) (text []byte, restored, foreign []string) {
-	originals := map[*clientconfig.Entry]string{}
-	for _, e := range f.Entries {
-		if s := findOriginal(records, e); s != nil {
-			originals[e], restored = string(s.Entry), append(restored, e.Name)
-		} else if key, _ := parseCommand(e); key != "" {
-			foreign = append(foreign, e.Name)
-		}
-	}
-	return f.Replace(originals), restored, foreign
 }

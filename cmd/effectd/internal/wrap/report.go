@@ -25,7 +25,7 @@ type Report struct {
 // Reports returns a report for each selected server, given the ledger's and the user's directories.
 func (p *Plan) Reports(data, homeDir string) (all []Report) {
 	for _, s := range p.Servers {
-		r := Report{Name: s.Name, Wrapped: p.entries[s.entry] != nil}
+		r := Report{Name: s.Name, Wrapped: p.entries[s.entry].original != nil || p.ledger.Records.Has(parseCommand(s.entry).id)}
 		if s.Left != nil {
 			r.Reason = strings.ToValidUTF8(s.Left.Error(), "\uFFFD")
 			all = append(all, r)

@@ -23,7 +23,11 @@ type Server struct {
 	Left error // why the entry is left as it was, or nil
 
 	entry, original *clientconfig.Entry
-	known           *serverRecord // what an earlier run recorded; only the key is set for a new server
+	place           place
+	origin          origin        // where the entry comes from, if it has been wrapped before
+	isGuessed       bool          // only the entry's text matches the origin
+	known           *serverRecord // the server's record; only the key and the run are set for a new one
+	earlier         *serverRecord // has the owner's choices: `known`, or the server that was copied
 	plain           []string
 
 	launch     *clientconfig.Launch
@@ -40,7 +44,7 @@ type Server struct {
 var inheritedVariables = []string{"HOME", "PATH", "USER", "LOGNAME", "SHELL", "DISPLAY"}
 
 func (s *Server) inspect(ctx context.Context, getenv func(string) string, timeout time.Duration) (err error) {
-	if key, data := parseCommand(s.original); key != "" {
+	if data := parseCommand(s.original).data; data != "" {
 		return fmt.Errorf("it was wrapped with the ledger in %s, and this ledger does not have its original", data)
 	}
 	if words := s.original.Command(); len(words) > 1 && filepath.Base(words[0]) == "effectd" && words[1] == "mcp" {
@@ -117,6 +121,12 @@ func (s *Server) separateSecrets(getenv func(string) string) importer.Server {
 			target.Headers[name] = scheme + "${secret." + s.addSecret(name, value[len(scheme):]) + "}"
 		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(s.values)) {
+		if canOccurByChance(s.values[name]) {
+			s.warnings = append(s.warnings, fmt.Sprintf("the value of %s is so short that results may contain it by chance, and the agent then sees "+
+				"a placeholder; if it is not a credential, pass --plain %[1]s", name))
+		}
+	}
 	target.Secrets = slices.Sorted(maps.Keys(s.secrets))
 	return target
 }
@@ -151,11 +161,11 @@ func (s *Server) hasTool(name string) bool {
 }
 
 func (s *Server) knownTool(name string) (toolRecord, bool) {
-	i := slices.IndexFunc(s.known.Tools, func(t toolRecord) bool { return t.Name == name })
+	i := slices.IndexFunc(s.earlier.Tools, func(t toolRecord) bool { return t.Name == name })
 	if i < 0 {
 		return toolRecord{Name: name}, false
 	}
-	return s.known.Tools[i], true
+	return s.earlier.Tools[i], true
 }
 
 // choose decides which tools are reads (invariant W2).
@@ -211,7 +221,7 @@ func (s *Server) generate() error {
 	case len(candidates) == 0:
 		return errors.New("it has no tools")
 	case len(s.candidates) == 0:
-		return errors.New("none of its tools can be imported: " + strings.TrimPrefix(s.warnings[0], "the agent will not see "))
+		return errors.New("none of its tools can be imported: " + strings.TrimPrefix(s.warnings[len(s.warnings)-1], "the agent will not see "))
 	}
 	return nil
 }
