@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"crypto/hkdf"
 	"crypto/hmac"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 
 	"github.com/nats-io/nkeys"
+	"golang.org/x/crypto/nacl/box"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
@@ -16,7 +18,7 @@ import (
 
 // Key encrypts and decrypts a ledger's payloads, and computes payload digests.
 type Key struct {
-	pair   nkeys.KeyPair
+	shared [32]byte // the key that the pair shares with itself, which is costly to derive
 	public string
 	salt   []byte
 	former *Key // the previous key, or nil
@@ -58,11 +60,20 @@ func parseSeed(seed []byte) (*Key, error) {
 	if k.salt, err = hkdf.Key(sha256.New, raw, nil, "effectd payload digest", sha256.Size); err != nil {
 		return nil, err
 	}
-	if k.pair, err = nkeys.FromCurveSeed(seed); err != nil {
+	pair, err := nkeys.FromCurveSeed(seed)
+	if err != nil {
 		return nil, err
 	}
-	k.public, err = k.pair.PublicKey()
-	return k, err
+	defer pair.Wipe()
+	if k.public, err = pair.PublicKey(); err != nil {
+		return nil, err
+	}
+	public, err := nkeys.Decode(nkeys.PrefixByteCurve, []byte(k.public))
+	if err != nil {
+		return nil, err
+	}
+	box.Precompute(&k.shared, (*[32]byte)(public), (*[32]byte)(raw))
+	return k, nil
 }
 
 // Public returns the public key.
@@ -83,15 +94,29 @@ func (k *Key) digest(c aggregate.Caller, run events.RunID, causal events.CausalI
 	return events.Digest(hex.EncodeToString(mac.Sum(nil)))
 }
 
-func (k *Key) seal(payload events.Raw) ([]byte, error) { return k.pair.Seal(payload, k.public) }
+const nonceLen = 24
+
+// seal gives the same format as [nkeys.KeyPair.Seal] with the key's own public key as the recipient.
+func (k *Key) seal(payload events.Raw) ([]byte, error) {
+	var nonce [nonceLen]byte
+	if _, err := rand.Read(nonce[:]); err != nil {
+		return nil, err
+	}
+	return box.SealAfterPrecomputation(append([]byte(nkeys.XKeyVersionV1), nonce[:]...), payload, &nonce, &k.shared), nil
+}
 
 // open decrypts data that was sealed with the current key or a previous key.
-func (k *Key) open(sealed []byte) (payload events.Raw, err error) {
-	err = errInvalidSeed
-	for ; k != nil && err != nil; k = k.former {
-		payload, err = k.pair.Open(sealed, k.public)
+func (k *Key) open(sealed []byte) (events.Raw, error) {
+	rest, hasVersion := bytes.CutPrefix(sealed, []byte(nkeys.XKeyVersionV1))
+	if !hasVersion || len(rest) <= nonceLen {
+		return nil, nkeys.ErrInvalidEncrypted
 	}
-	return payload, err
+	for ; k != nil; k = k.former {
+		if payload, ok := box.OpenAfterPrecomputation(nil, rest[nonceLen:], (*[nonceLen]byte)(rest), &k.shared); ok {
+			return payload, nil
+		}
+	}
+	return nil, nkeys.ErrCouldNotDecrypt
 }
 
 // hasPublicKey reports whether the given public key belongs to the current key or a previous key.
