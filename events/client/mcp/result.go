@@ -199,7 +199,7 @@ func newUnreachableResult(step events.CausalID) Result {
 // would mistake it for the outcome of this call (invariant T7).
 func newMismatchResult(step events.CausalID, e *wire.Error) Result {
 	r := Result{Step: step, Code: e.Code, Field: e.Field, Message: e.Message}
-	r.summary = "This call was NOT done, and nothing was sent. An earlier call already used the step " + strconv.Quote(string(step)) + " with different arguments or under a different task."
+	r.summary = "This call was NOT done, and nothing was sent. An earlier call already used the step " + strconv.Quote(string(step)) + " with a different tool, arguments or task."
 	r.Next = "Call effect_status for this step before you take any further action on it."
 	if x := e.Effect; x != nil {
 		earlier := describeEffect(x)
