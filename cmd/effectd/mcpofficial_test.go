@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -71,17 +72,23 @@ func TestOfficialMCPClientsCanCallTools(t *testing.T) {
 	}
 	const inspector = "@modelcontextprotocol/inspector/clients/launcher/build/index.js"
 	url := startMCPHTTPServer(t, dir, "--open-loopback")
-	for _, era := range []string{"legacy", "modern"} {
-		http := []string{"--cli", "--transport", "http", "--server-url", url, "--protocol-era", era}
-		if out := runOfficialMCPScript(t, inspector, append(http, "--method", "tools/list", "--strict")...); !strings.Contains(out, `"name": "charge"`) {
-			t.Errorf("%s: %s", era, out)
+	http, stdio := []string{"--transport", "http", "--server-url", url}, server
+	inspect := func(via []string, era string, args ...string) string {
+		return runOfficialMCPScript(t, inspector, slices.Concat([]string{"--cli"}, via, []string{"--protocol-era", era}, args)...)
+	}
+	// The Inspector is slow to start, so only the soak tier combines every transport with every era.
+	eras := []string{"legacy", "modern"}
+	for range tiertest.Pick(1, 1, 2) {
+		if out := inspect(http, eras[1], "--method", "tools/list", "--strict"); !strings.Contains(out, `"name": "charge"`) {
+			t.Errorf("tools in the %s era = %s, want charge", eras[1], out)
 		}
-		call := []string{"--protocol-era", era, "--method", "tools/call", "--tool-name", "charge", "--tool-arg", "step=pay-anna", "--tool-arg", `payload={"account":"anna","amount":100}`}
-		for way, out := range map[string]string{"http": runOfficialMCPScript(t, inspector, append(http, call...)...), "stdio": runOfficialMCPScript(t, inspector, append(append([]string{"--cli"}, server...), call...)...)} {
+		for i, via := range [][]string{stdio, http} {
+			out := inspect(via, eras[i], "--method", "tools/call", "--tool-name", "charge", "--tool-arg", "step=pay-anna", "--tool-arg", `payload={"account":"anna","amount":100}`)
 			if !strings.Contains(out, `"repeat": true`) {
-				t.Errorf("%s by %s: %s", era, way, out)
+				t.Errorf("result from %s in the %s era = %s, want a repeat", via, eras[i], out)
 			}
 		}
+		slices.Reverse(eras)
 	}
 	wantCharged(t, service, "anna", 1)
 }

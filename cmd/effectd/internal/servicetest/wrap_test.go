@@ -76,7 +76,7 @@ type clientSession struct {
 	p     *wrappedProject
 	in    io.Writer
 	out   *bufio.Reader
-	tools string // the result of tools/list
+	tools string // the result of tools/list, with the instructions
 }
 
 func (p *wrappedProject) connect(e serverEntry) *clientSession {
@@ -143,14 +143,18 @@ func wantSameResult(t *testing.T, tool string, wrapped, direct wrappedResult) {
 	}
 }
 
-// wantSimilarTools checks the names and sizes of a wrapped server's tools against the original ones.
+// wantSimilarTools checks a wrapped server's instructions, and the names and sizes of its tools,
+// against the original ones.
 func wantSimilarTools(t *testing.T, wrapped, direct *clientSession) {
 	t.Helper()
+	var instructions []string
 	measure := func(s *clientSession) (names []string, essential, whole float64) {
 		var list struct {
-			Tools []map[string]jsontext.Value `json:"tools"`
+			Instructions string                      `json:"instructions"`
+			Tools        []map[string]jsontext.Value `json:"tools"`
 		}
 		check(t, json.Unmarshal([]byte(s.tools), &list))
+		instructions = append(instructions, list.Instructions)
 		for _, tool := range list.Tools {
 			if name := string(tool["name"]); name != `"budget"` && name != `"effect_status"` {
 				names = append(names, name)
@@ -162,6 +166,9 @@ func wantSimilarTools(t *testing.T, wrapped, direct *clientSession) {
 	}
 	names, essential, whole := measure(wrapped)
 	wantNames, directEssential, directWhole := measure(direct)
+	if !strings.HasPrefix(instructions[0], instructions[1]) {
+		t.Errorf("instructions = %q, want the server's first", instructions[0])
+	}
 	t.Logf("%d tools: names, descriptions and input schemas grow %.2f times, and the list %.2f times", len(names), essential/directEssential, whole/directWhole)
 	if !slices.Equal(names, wantNames) || essential > 1.3*directEssential || whole > 1.5*directWhole {
 		t.Errorf("tools = %s, want %s, and a growth of at most 1.3 and 1.5 times", names, wantNames)
@@ -183,8 +190,10 @@ func TestWrapOfficialServers(t *testing.T) {
 		installedPath(t, officialServers+"everything/dist/index.js"), secret)
 	p := newWrappedProject(t, original)
 	writeFile(t, p.project, "files/note.txt", "buy milk")
+	writeFile(t, p.project, "files/image.png", strings.Repeat("\x89PNG\x00", 94_000))
 	before := p.entries()
-	report := p.mustRun("wrap", p.file, "--trust-hints", "--write", "--timeout", "3m")
+	// Few tools are reads, so the tool lists are nearly as large as they can become.
+	report := p.mustRun("wrap", p.file, "--read-only", "read_text_file,read_media_file,read_graph,get-tiny-image,get-structured-content,get-env", "--write", "--timeout", "3m")
 	for _, want := range []string{"leaky was left as it was: its argument 3", "everything: its resources and prompts", "can bypass", "/invitations/"} {
 		if !strings.Contains(report, want) {
 			t.Errorf("the report does not contain %q:\n%s", want, report)
@@ -216,6 +225,7 @@ func TestWrapOfficialServers(t *testing.T) {
 	sessions, direct := map[string]*clientSession{}, map[string]*clientSession{}
 	for _, name := range []string{"files", "memory", "everything"} {
 		sessions[name], direct[name] = p.connect(after[name]), p.connect(before[name])
+		wantSimilarTools(t, sessions[name], direct[name])
 	}
 	const anna, plan = `{"entities":[{"name":"Anna","entityType":"person","observations":[]}]}`, `{"path":"plan.txt","content":"hello"}`
 	wantSameResult(t, "create_entities", sessions["memory"].write("create_entities", "first", anna), direct["memory"].call("create_entities", anna))
@@ -225,7 +235,8 @@ func TestWrapOfficialServers(t *testing.T) {
 	}
 	wantSameResult(t, "write_file", written, direct["files"].call("write_file", plan))
 	for _, read := range [][3]string{{"files", "read_text_file", `{"path":"note.txt"}`}, {"files", "read_text_file", `{"path":"missing"}`},
-		{"memory", "read_graph", `{}`}, {"everything", "get-tiny-image", `{}`}, {"everything", "get-structured-content", `{"location":"Chicago"}`}} {
+		{"files", "read_media_file", `{"path":"image.png"}`}, {"memory", "read_graph", `{}`}, {"everything", "get-tiny-image", `{}`},
+		{"everything", "get-structured-content", `{"location":"Chicago"}`}} {
 		wantSameResult(t, read[1], sessions[read[0]].call(read[1], read[2]), direct[read[0]].call(read[1], read[2]))
 	}
 	env := fmt.Sprint(sessions["everything"].call("get-env", `{}`).Content)
