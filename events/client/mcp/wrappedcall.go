@@ -115,11 +115,11 @@ func (s *Server) exchange(ctx context.Context, f func(context.Context) (client.R
 	if !errors.Is(err, client.ErrUnreachable) || s.beforeRequest == nil || ctx.Err() != nil || s.beforeRequest(ctx) != nil {
 		return answer, err
 	}
-	// After another failure, an unanswered first request may still have been accepted.
-	if again, againErr := withinAnswerTime(ctx, f); againErr == nil || !errors.Is(err, client.ErrNoAnswer) {
-		return again, againErr
+	again, againErr := withinAnswerTime(ctx, f)
+	if againErr != nil && errors.Is(err, client.ErrNoAnswer) {
+		return answer, err // the first request may still have been accepted
 	}
-	return answer, err
+	return again, againErr
 }
 
 // withinAnswerTime limits one exchange with the ledger, so that an unavailable ledger is reported
