@@ -52,8 +52,8 @@ func (c *mcpCmd) findLedger(e *env) (who connect.Identity, restart func(context.
 	}, err
 }
 
-// checkEntry refuses an entry of an earlier ledger in the same directory, whose names may now belong
-// to another project's user and server.
+// checkEntry refuses an entry of an earlier ledger in the same directory, whose names may now
+// belong to another project's user and server.
 func (c *mcpCmd) checkEntry(h *home.Home) error {
 	if c.Entry == "" {
 		return nil

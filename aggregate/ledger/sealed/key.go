@@ -96,7 +96,7 @@ func (k *Key) digest(c aggregate.Caller, run events.RunID, causal events.CausalI
 
 const nonceLen = 24
 
-// seal gives the same format as [nkeys.KeyPair.Seal] with the key's own public key as the recipient.
+// seal gives the same format as [nkeys.KeyPair.Seal], with the key itself as the recipient.
 func (k *Key) seal(payload events.Raw) ([]byte, error) {
 	var nonce [nonceLen]byte
 	if _, err := rand.Read(nonce[:]); err != nil {

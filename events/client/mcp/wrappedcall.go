@@ -108,8 +108,8 @@ func (s *Server) submitWrapped(ctx context.Context, o events.OperationName, a *t
 }
 
 // exchange submits or reads a step, which is safe to repeat. If the ledger cannot be reached, it
-// prepares for the request again and repeats it once, because a node that was dying during the first
-// preparation still seemed to be running.
+// prepares for the request again and repeats it once, because a node that was dying during the
+// first preparation still seemed to be running.
 func (s *Server) exchange(ctx context.Context, f func(context.Context) (client.Result, error)) (client.Result, error) {
 	answer, err := withinAnswerTime(ctx, f)
 	if !errors.Is(err, client.ErrUnreachable) || s.beforeRequest == nil || ctx.Err() != nil || s.beforeRequest(ctx) != nil {

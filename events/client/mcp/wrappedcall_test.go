@@ -35,7 +35,7 @@ func TestExchangeRestartsTheNodeOnce(t *testing.T) {
 	}
 }
 
-// A step that was used for another call is an error, unless that call is open or must not be repeated.
+// A reused step is an error, unless the earlier call is open or must not be repeated.
 func TestReusedStepIsErrorIfAnotherStepIsAllowed(t *testing.T) {
 	for advice, want := range map[wire.Advice]bool{wire.AdviceDone: true, wire.AdviceNewStep: true, wire.AdviceCheckFirst: true,
 		wire.AdviceAskOperator: false, wire.AdviceWait: false, wire.AdviceStop: false} {

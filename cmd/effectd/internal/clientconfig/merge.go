@@ -77,7 +77,7 @@ func findMember(o *hujson.Object, name string) *hujson.Value {
 	return nil
 }
 
-// setMember replaces, adds or, if the text is nil, removes a member. It follows the object's layout.
+// setMember replaces, adds or, if the text is nil, removes a member. It keeps the layout.
 func setMember(o *hujson.Object, name string, text []byte) {
 	value, _ := hujson.Parse(text) // the text comes from a parsed file
 	switch old := findMember(o, name); {

@@ -151,8 +151,8 @@ func (s Server) newDraft(c *Candidate, tool mcpcall.Tool, schemas *schemaConvert
 	return d, nil
 }
 
-// declaresNoArguments reports whether a schema has an empty list of properties, and does not mention
-// any others. A schema without that list describes a tool that takes any arguments.
+// declaresNoArguments reports whether a schema has an empty list of properties, and mentions no
+// others. A schema without that list describes a tool that takes any arguments.
 func declaresNoArguments(input object) bool {
 	closed := maps.Clone(input)
 	closed["additionalProperties"] = false
