@@ -46,14 +46,9 @@ func (n *testNode) callToolTwice(profile, tool, arguments string) (first, second
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	var out []byte
-	var err error
-	// On a stalled machine, a result may only say to call again.
-	for again := true; again; again = err == nil && stalledPattern.Match(out) {
-		out, err = exec.CommandContext(ctx, "node", "../../testdata/mcp-client.mjs", installedPath(t, "mcp/node_modules"),
-			fmt.Sprintf(`{"name":%q,"arguments":%s}`, tool, arguments),
-			must(buildProgram())(t), "mcp", "--data", n.dir, "--task", "work", "--run-id", "run", "--profile", profile).CombinedOutput()
-	}
+	out, err := exec.CommandContext(ctx, "node", "../../testdata/mcp-client.mjs", installedPath(t, "mcp/node_modules"),
+		fmt.Sprintf(`{"name":%q,"arguments":%s}`, tool, arguments),
+		must(buildProgram())(t), "mcp", "--data", n.dir, "--task", "work", "--run-id", "run", "--profile", profile).CombinedOutput()
 	lines := strings.Split(string(out), "\n")
 	if err != nil || len(lines) < 3 || json.Unmarshal([]byte(lines[1]), &first) != nil || json.Unmarshal([]byte(lines[2]), &second) != nil {
 		t.Fatalf("%s: %v\n%s", tool, err, out)

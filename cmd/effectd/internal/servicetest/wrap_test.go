@@ -105,20 +105,12 @@ type wrappedResult struct {
 	} `json:"_meta"`
 }
 
-var stalledPattern = regexp.MustCompile(`did not reply in time|The ledger is not available|response could not be read`)
-
 func (s *clientSession) call(tool, arguments string) (r wrappedResult) {
 	t := s.p.t
 	t.Helper()
-	for {
-		fmt.Fprintf(s.in, "{\"name\":%q,\"arguments\":%s}\n", tool, arguments)
-		line := must(s.out.ReadString('\n'))(t)
-		// On a stalled machine, the result may only say to call again.
-		if !stalledPattern.MatchString(line) {
-			check(t, json.Unmarshal([]byte(line), &r))
-			return r
-		}
-	}
+	fmt.Fprintf(s.in, "{\"name\":%q,\"arguments\":%s}\n", tool, arguments)
+	check(t, json.Unmarshal(must(s.out.ReadBytes('\n'))(t), &r))
+	return r
 }
 
 // write requests a write, approves it, and returns its result without effectd's own parts.
