@@ -51,9 +51,9 @@ func (s *State) isOwnerSince(name events.Actor, got events.Position) bool {
 	return s.isSameUser(name, func(t Tenure) bool { return got.Less(t.Until) })
 }
 
-// isRequester reports whether the user who currently has the name is the same user who made a
+// IsRequester reports whether the user who currently has the name is the same user who made a
 // request under that name at the given time.
-func (s *State) isRequester(name events.Actor, at events.Instant) bool {
+func (s *State) IsRequester(name events.Actor, at events.Instant) bool {
 	return s.isSameUser(name, func(t Tenure) bool { return at <= t.At })
 }
 

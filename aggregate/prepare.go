@@ -19,7 +19,7 @@ func (c Prepare) decide(t *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	if c.Queued != 0 && !t.s.isRequester(c.Actor(), c.Queued) {
+	if c.Queued != 0 && !t.s.IsRequester(c.Actor(), c.Queued) {
 		return wire.NewError(wire.Forbidden, "the request was queued by a different user who previously had this name")
 	}
 	if c.Retry && t.s.Format() < 3 {

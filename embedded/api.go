@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// tokenCheckInterval is how often a waiting request checks that its token is still valid.
+// tokenCheckInterval is how often the tokens of waiting requests are checked.
 const tokenCheckInterval = 100 * time.Millisecond
 
 // apiNode adapts a [Node] to the HTTP API.
@@ -89,9 +89,7 @@ func (a apiNode) serveAsTokenUser(ctx context.Context, token events.Digest, r en
 	r.TokenID = events.TokenID(token)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// Start watching the token only after one interval has passed. Most requests finish sooner than
-	// that, so they never need the extra goroutine.
-	defer time.AfterFunc(tokenCheckInterval, func() { a.cancelWhenTokenInvalid(ctx, token, cancel) }).Stop()
+	defer a.node.tokens.add(token, cancel, a.isTokenValid)()
 	reply, refusal := serve(ctx, r)
 	_, invalid := a.lookupTokenUser(token)
 	switch {
@@ -104,17 +102,7 @@ func (a apiNode) serveAsTokenUser(ctx context.Context, token events.Digest, r en
 		"the request may have taken effect, so send the same request again with a valid token")
 }
 
-func (a apiNode) cancelWhenTokenInvalid(ctx context.Context, token events.Digest, cancel context.CancelFunc) {
-	tick := time.NewTicker(tokenCheckInterval)
-	defer tick.Stop()
-	for {
-		if _, invalid := a.lookupTokenUser(token); invalid != nil {
-			cancel()
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-	}
+func (a apiNode) isTokenValid(token events.Digest) bool {
+	_, invalid := a.lookupTokenUser(token)
+	return invalid == nil
 }

@@ -63,6 +63,8 @@ func (h *holdReasonAnnotator) annotate(next endpoint.Serve) endpoint.Serve {
 			reply = h.withReason(ctx, v)
 		case *wire.List[*wire.Effect]:
 			h.addReasons(ctx, v.Items)
+		case *wire.Changes:
+			h.addReasons(ctx, v.Items)
 		}
 		if refusal != nil && refusal.Effect != nil { // for example, after a wait has timed out
 			copied := *refusal

@@ -68,6 +68,7 @@ type Node struct {
 	handlers    handlers
 	notifier    *notify.Notifier // nil if no notifications are configured
 	web         []*web.Server
+	tokens      tokenWatch
 	apiCert     *serverCert // nil unless the API uses TLS and the NATS server is external
 
 	stopLeading context.CancelFunc // stops the leader's tasks
@@ -193,6 +194,7 @@ func (n *Node) startFollowers(ctx context.Context) {
 // serve starts serving requests.
 func (n *Node) serve(ctx context.Context) error {
 	n.spawn(ctx, n.queue.denials.Run)
+	n.spawn(ctx, n.queue.intake.IndexDenials)
 	if err := n.serveMarks(ctx); err != nil {
 		return err
 	}

@@ -46,7 +46,14 @@ type requestServer struct {
 
 	mu sync.Mutex
 	// number of unanswered requests per caller, including long polls
-	inFlight map[endpoint.Caller]int64
+	inFlight map[inFlightKey]int64
+}
+
+// An inFlightKey identifies requests that share a limit. Requests for changes are counted
+// separately, because they are usually waiting, and must not keep a producer from submitting.
+type inFlightKey struct {
+	endpoint.Caller
+	isChanges bool
 }
 
 // handlers contains the handler for each verb, grouped by the middleware that the handler requires.
@@ -106,15 +113,16 @@ func (rs *requestServer) observe(next endpoint.Serve) endpoint.Serve {
 // exhaust shared resources (specification section 12).
 func (rs *requestServer) limitInFlight(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		if !rs.acquire(r.Caller) {
+		who := inFlightKey{r.Caller, r.Verb == wire.EffectChanges}
+		if !rs.acquire(who) {
 			return nil, wire.NewError(wire.QuotaExceeded, "this user has reached the limit on concurrent requests")
 		}
-		defer rs.release(r.Caller)
+		defer rs.release(who)
 		return next(ctx, r)
 	}
 }
 
-func (rs *requestServer) acquire(who endpoint.Caller) bool {
+func (rs *requestServer) acquire(who inFlightKey) bool {
 	limit := rs.ledger.State().Head().Limits.RequestsInFlight // 0 means unlimited
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -122,13 +130,13 @@ func (rs *requestServer) acquire(who endpoint.Caller) bool {
 		return false
 	}
 	if rs.inFlight == nil {
-		rs.inFlight = map[endpoint.Caller]int64{}
+		rs.inFlight = map[inFlightKey]int64{}
 	}
 	rs.inFlight[who]++
 	return true
 }
 
-func (rs *requestServer) release(who endpoint.Caller) {
+func (rs *requestServer) release(who inFlightKey) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if rs.inFlight[who]--; rs.inFlight[who] == 0 {

@@ -32,6 +32,7 @@ func (r *fixture) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]an
 		wire.EffectAdmit:    wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: newSealedContext("r", "held")},
 		wire.EffectGet:      wire.GetRequest{EffectID: held.EffectID},
 		wire.EffectResponse: wire.ResponseRequest{EffectID: lost.EffectID},
+		wire.EffectChanges:  wire.ChangesRequest{TimeoutMS: 1},
 		wire.EffectList:     wire.ListRequest{},
 		wire.EffectHistory:  wire.HistoryRequest{EffectID: held.EffectID},
 		wire.EffectWithdraw: named, wire.PermitRevoke: named,

@@ -42,6 +42,7 @@ func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
 		return false, ErrClosed
 	default:
 	}
+	known := len(p.backlog.changes)
 	followed, err := p.applyEntries(entries)
 	if len(followed) == 0 {
 		return false, err
@@ -51,8 +52,11 @@ func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
 		// from the writer have already been through eviction.
 		p.base.Evict(v, 2*p.opts.Resident)
 	}
+	changes := p.backlog.changes[known:]
+	p.recent.add(followed, changes)
 	p.state.Store(p.base.Branch())
 	p.waiters.wake(followed)
+	p.recent.wake(changes)
 	if p.backlog.shouldStore() {
 		signal(p.backlogDue)
 	}
@@ -67,6 +71,7 @@ func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, err
 		last, unread := computeCollectedRecords(p.base, &entries[i])
 		touched, err := p.applyNext(&entries[i])
 		charged := appendChargedEffects(append(p.backlog.charged, last...), p.base, touched)
+		changes := appendChanges(p.backlog.changes, p.base, &entries[i])
 		if unread = cmp.Or(unread, p.base.Unread()); unread != nil {
 			// A stored record could not be read, so undo everything that this call has applied. The
 			// records that these entries touched will be written again later.
@@ -77,7 +82,7 @@ func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, err
 			return entries[:i], err
 		}
 		p.backlog.add(&entries[i], p.trace, touched)
-		p.backlog.charged = charged
+		p.backlog.charged, p.backlog.changes = charged, changes
 	}
 	return entries, nil
 }

@@ -43,6 +43,7 @@ type backlog struct {
 	// charged lists the effect records that have changed and may have spending to report, in log
 	// order.
 	charged []*aggregate.Effect
+	changes []ownedChange // in log order
 	events  int
 	// total size of the entry bodies; the decoded entries take several times more memory
 	bytes int

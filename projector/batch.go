@@ -16,7 +16,10 @@ func (p *Projection) moveBacklogToBatch() (*aggregate.State, error) {
 	if p.gathered == 0 {
 		p.batch.Reset()
 		p.changed, p.fresh, p.positions = map[aggregate.Key]struct{}{}, map[events.EffectID]struct{}{}, positionsByEffect{}
-		p.charges = map[events.EffectID]charge{}
+		p.charges, p.lastChanges = map[events.EffectID]charge{}, map[events.EffectID]ownedChange{}
+	}
+	for _, c := range pending.changes {
+		p.lastChanges[c.effect] = c
 	}
 	for _, e := range latestRecordByEffect(pending.charged) {
 		p.charges[e.ID] = newCharge(e)
@@ -51,7 +54,8 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 	b, changed := p.batch, p.changed
 	tables := b.Len() >= p.window/ingestThresholdDivisor
 	from, to := p.stored.Reading(), state.Reading()
-	err = errors.Join(p.positions.store(b), p.updateIndexes(b, from, to), p.writeCharges(db, b), p.views.dicts.maybeAddDictionary(b, to, changed))
+	err = errors.Join(p.positions.store(b), p.updateIndexes(b, from, to), p.writeCharges(db, b), p.writeChanges(db, b, from),
+		p.views.dicts.maybeAddDictionary(b, to, changed))
 	if err == nil && !tables {
 		err = p.writeRecords(b, to, changed)
 	}
@@ -62,7 +66,7 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 	}
 	p.unflushed += p.gathered
 	p.unviewed += p.gathered
-	p.gathered, p.changed, p.positions, p.charges = 0, nil, nil, nil
+	p.gathered, p.changed, p.positions, p.charges, p.lastChanges = 0, nil, nil, nil, nil
 	flush := tables || p.unflushed >= maxUnflushedEvents
 	if flush {
 		p.unflushed = 0
@@ -127,7 +131,8 @@ func writeEntries(b *pebble.Batch, pending *backlog, named positionsByEffect) er
 				return err
 			}
 		}
-		if err := b.Set(traceKey(e.Seq), pending.traces[i][:], nil); err != nil {
+		digest := shorten(e.SHA256)
+		if err := b.Set(traceKey(e.Seq), append(pending.traces[i][:], digest[:]...), nil); err != nil {
 			return err
 		}
 	}

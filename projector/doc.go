@@ -36,7 +36,8 @@
 //	P7  An effect, task or run that the caller is not allowed to see is indistinguishable from
 //	    one that does not exist.
 //	P8  A caller that is waiting for an effect is woken only by entries that refer to that
-//	    effect. Waiting for a live effect does not read or write any rows.
+//	    effect. Waiting for a live effect does not read or write any rows. A producer that is
+//	    waiting for changes is woken only by entries that refer to its own effects.
 //	P9  The backlog is bounded. It is discarded if the store has failed.
 //	P10 A trace of the resulting state is stored for every entry. If two folds of a log diverge,
 //	    their traces match before the first diverging entry and differ from there on.
@@ -45,6 +46,11 @@
 //	    Each daily or hourly sum equals the total of the charges in that day or hour. A report
 //	    reads only these rows and the state, and it reads individual charges only for partial
 //	    hours, or if the policy has to be evaluated for each effect.
+//	P12 Every effect, including a collected one, has one row at the position of its last change.
+//	    A row only moves forward, so a producer that reads its rows in order sees every effect
+//	    again after its last change. A page is marked incomplete if, and only if, it contains a
+//	    collected effect, the log has recorded a gap since the cursor was made, or the log no
+//	    longer contains the entry from which the cursor was made.
 //
 // Entries are not synced individually, and Pebble's write-ahead log is disabled. A crash loses the
 // backlog and any unflushed data, which are then replayed from the log.
@@ -68,12 +74,13 @@
 //	B effect                              → tenant, run_id, causal_id (the inverse of N)
 //	I intent_sha256                       → effect
 //	K idempotency_key                     → effect
-//	D sequence (big-endian)               → trace after the entry (aggregate.Trace)
+//	D sequence (big-endian)               → trace after the entry (aggregate.Trace), start of its digest
+//	W tenant, principal, sequence, index  → effect whose last change is at that position
 //	E tenant, time, effect                → group, spending (the effect's charge)
 //	Q tenant, day, group                  → spending; a group is an operation, task, principal and version
 //	R tenant, hour, group                 → spending
 //	Z number                              → compression dictionary for records
 //
-// The rows in tables P, N, B, I, K, D, E, Q and R are kept for as long as the log is, even after
+// The rows in tables P, N, B, I, K, D, W, E, Q and R are kept for as long as the log is, even after
 // their effects have been collected.
 package projector

@@ -13,7 +13,7 @@ import (
 
 // Format versions of the key space and row encoding. A store with a different version is rebuilt.
 const (
-	storeFormatVersion = "9"
+	storeFormatVersion = "10"
 	// for a [Scratch] store, which contains only records and their indexes
 	scratchFormatVersion = "7"
 )
@@ -27,6 +27,7 @@ const (
 	tableTask           byte = 'T'
 	tableContradicted   byte = 'G'
 	tablePosition       byte = 'P'
+	tableChange         byte = 'W'
 	tableName           byte = 'N'
 	tableNameByEffect   byte = 'B'
 	tableIntent         byte = 'I'
@@ -164,7 +165,7 @@ var tableNames = map[byte]string{
 	tableFormat: "format", tableByCreation: "effects by creation", tableState: "effects by state", tableOperation: "effects by operation",
 	tableTask: "effects by task", tablePosition: "positions of effects", tableName: "effects by run and causal id",
 	tableNameByEffect: "names of effects", tableIntent: "effects by intent", tableIdempotency: "effects by idempotency key", tableTrace: "traces",
-	tableContradicted: "contradicted effects", tableCharge: "spending by effect", tableDailySpending: "spending by day", tableHourlySpending: "spending by hour",
+	tableChange: "effects by last change", tableContradicted: "contradicted effects", tableCharge: "spending by effect", tableDailySpending: "spending by day", tableHourlySpending: "spending by hour",
 	byte(aggregate.KindHead): "head", byte(aggregate.KindRules): "law", byte(aggregate.KindTask): "task", byte(aggregate.KindRun): "run",
 	byte(aggregate.KindCausal): "collected effect", byte(aggregate.KindEffect): "effect", byte(aggregate.KindTotal): "sums by operation",
 	byte(aggregate.KindTally): "sums by run", byte(aggregate.KindOpen): "open effects", byte(aggregate.KindHorizon): "effects by horizon",
@@ -188,6 +189,12 @@ func newRowDifference(key []byte, how string) RowDifference {
 				id = string(g.operation) + " " + string(g.task) + " " + string(g.principal)
 			}
 			d.ID = tenant + " " + events.Instant(decodeSequence(rest[:8])).String() + " " + id
+		}
+	case tableChange:
+		tenant, rest, _ := cutName(rest)
+		principal, rest, _ := cutName(rest)
+		if at, err := parsePositionKey(rest); err == nil {
+			d.ID = tenant + " " + principal + " " + at.String()
 		}
 	case tablePosition:
 		id, at, err := cutName(rest)

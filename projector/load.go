@@ -106,7 +106,7 @@ func checkConsistency(db pebble.Reader, s *aggregate.State) error {
 	if want := int64(s.EffectCount()) * int64(len(listTables)); rows != want {
 		return fmt.Errorf("the effect list indexes have %d rows, expected %d", rows, want)
 	}
-	return errors.Join(checkSecondaryRows(db, s), checkSums(db))
+	return errors.Join(checkSecondaryRows(db, s), checkSums(db), checkChangeRows(db, s))
 }
 
 // checkSecondaryRows verifies that the secondary index rows match the records.
@@ -137,15 +137,21 @@ func checkSecondaryRows(db pebble.Reader, s *aggregate.State) error {
 }
 
 // readTrace reads the trace that was stored for the entry with sequence number seq.
-func readTrace(db pebble.Reader, seq uint64) (t aggregate.Trace, err error) {
+func readTrace(db pebble.Reader, seq uint64) (aggregate.Trace, error) {
+	t, _, err := readEntryRow(db, seq)
+	return t, err
+}
+
+// readEntryRow reads the trace and the digest of the entry with sequence number seq.
+func readEntryRow(db pebble.Reader, seq uint64) (t aggregate.Trace, d shortDigest, err error) {
 	value, err := get(db, traceKey(seq))
-	if err == nil && len(value) != len(t) {
+	if err == nil && len(value) != len(t)+len(d) {
 		err = errors.New("malformed")
 	}
 	if err != nil {
-		return t, fmt.Errorf("read the trace of entry %d: %w", seq, err)
+		return t, d, fmt.Errorf("read the trace of entry %d: %w", seq, err)
 	}
-	return aggregate.Trace(value), nil
+	return aggregate.Trace(value), shortDigest(value[len(t):]), nil
 }
 
 // scan calls f, in key order, for every row whose key has the prefix. The key is passed with the

@@ -72,6 +72,7 @@ type Projection struct {
 	// the newest view from which evicted records are read; nil at first
 	latest  atomic.Pointer[view]
 	waiters waiters
+	recent  *recentChanges
 	// set once the log is found to be untrusted, which stops further entries from being applied
 	stopped atomic.Bool
 
@@ -83,9 +84,10 @@ type Projection struct {
 	fresh    map[events.EffectID]struct{} // effects created by the batch's events
 	// charges contains the latest charge of each effect that has changed in the pending batch.
 	charges     map[events.EffectID]charge
-	positions   positionsByEffect // positions of the batch's events, by effect
-	window      int               // defaults to catchUpWindow; smaller in tests
-	reopenDelay time.Duration     // defaults to minReopenDelay; shorter in tests
+	lastChanges map[events.EffectID]ownedChange // the last change of each effect in the batch
+	positions   positionsByEffect               // positions of the batch's events, by effect
+	window      int                             // defaults to catchUpWindow; smaller in tests
+	reopenDelay time.Duration                   // defaults to minReopenDelay; shorter in tests
 	// number of events that have been stored but not yet flushed to disk
 	unflushed int
 	unviewed  int // number of events stored since the latest view was published
@@ -113,7 +115,7 @@ func Open(dir string, opts Options) (*Projection, error) {
 		return nil, fmt.Errorf("open projection: %w", errors.Join(err, v.close(), f.close(db)))
 	}
 	p := &Projection{dir: dir, opts: opts, window: catchUpWindow, reopenDelay: minReopenDelay, db: db, views: v, monitor: f, base: state, trace: trace, stored: state.Branch(), backlogDue: make(chan struct{}, 1), done: make(chan struct{}),
-		batch: db.NewBatch(pebble.WithInitialSizeBytes(initialBatchBytes), pebble.WithMaxRetainedSizeBytes(2*storeThresholdBytes))}
+		recent: newRecentChanges(state.Head()), batch: db.NewBatch(pebble.WithInitialSizeBytes(initialBatchBytes), pebble.WithMaxRetainedSizeBytes(2*storeThresholdBytes))}
 	p.state.Store(p.stored)
 	return p, nil
 }

@@ -55,6 +55,7 @@ func (q *Queries) Serve() map[wire.Verb]endpoint.Serve {
 	return map[wire.Verb]endpoint.Serve{
 		wire.EffectGet:     q.failOnReadError(endpoint.Decoded(q.get)),
 		wire.EffectList:    q.failOnReadError(endpoint.Decoded(q.list)),
+		wire.EffectChanges: q.failOnReadError(endpoint.Decoded(q.changes)),
 		wire.EffectHistory: q.failOnReadError(endpoint.Decoded(q.history)),
 		wire.PermitPending: q.failOnReadError(endpoint.Decoded(q.listPending)),
 		wire.TaskGet:       q.failOnReadError(endpoint.Decoded(q.getTask)),

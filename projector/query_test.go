@@ -232,7 +232,7 @@ func checkCallerReadsOwnWrites(t *testing.T) {
 	id := w.createAdmittedEffect()
 	q := NewQueries(p, w.log, fakeNode(len(w.entries)))
 	reads := map[wire.Verb]string{wire.EffectGet: formatEffectIDRequest(id), wire.EffectHistory: formatEffectIDRequest(id), wire.EffectList: "{}", wire.PermitPending: "{}", wire.TaskGet: `{"task_id":"root"}`,
-		wire.TaskList: "{}", wire.RunGet: `{"run_id":"r1"}`, wire.OperationList: "{}", wire.LedgerStatus: "{}", wire.LedgerReport: "{}"}
+		wire.TaskList: "{}", wire.RunGet: `{"run_id":"r1"}`, wire.OperationList: "{}", wire.LedgerStatus: "{}", wire.LedgerReport: "{}", wire.EffectChanges: "{}"}
 	answered := make(chan wire.Verb, len(reads))
 	for verb := range q.Serve() {
 		who := producer
@@ -254,6 +254,7 @@ func checkCallerReadsOwnWrites(t *testing.T) {
 		t.Errorf("%s replied before the write was applied", <-answered)
 	}
 	mustApply(t, p, w.entries[len(w.entries)-1])
+	time.Sleep(changeDelay)
 	if synctest.Wait(); len(answered) != len(reads) {
 		t.Errorf("%d of %d reads are answered", len(answered), len(reads))
 	}

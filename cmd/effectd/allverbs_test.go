@@ -71,7 +71,11 @@ var verbRequests = map[wire.Verb]func(*verbRound) (user string, request any){
 	wire.EffectWithdraw: func(r *verbRound) (string, any) {
 		return "producer", wire.EffectReasonRequest{EffectID: r.prepare("").EffectID}
 	},
-	wire.EffectGet:  func(r *verbRound) (string, any) { return "producer", wire.GetRequest{EffectID: r.submit("").EffectID} },
+	wire.EffectGet: func(r *verbRound) (string, any) { return "producer", wire.GetRequest{EffectID: r.submit("").EffectID} },
+	wire.EffectChanges: func(r *verbRound) (string, any) {
+		r.prepare("")
+		return "producer", wire.ChangesRequest{}
+	},
 	wire.EffectList: func(*verbRound) (string, any) { return "operator", wire.ListRequest{} },
 	wire.EffectHistory: func(r *verbRound) (string, any) {
 		return "auditor", wire.HistoryRequest{EffectID: r.submit("").EffectID}

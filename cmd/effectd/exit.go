@@ -284,6 +284,9 @@ func adviceForError(err error, refusal *wire.Error) string {
 	if errors.As(err, &h) {
 		return h.Next
 	}
+	if refusal.Request != nil {
+		return adviceForRequest(refusal.Request)
+	}
 	if errors.Is(err, home.ErrNotLedger) {
 		// The error from `serve` already suggests running `effectd init`, because the ledger may
 		// not have been created yet.

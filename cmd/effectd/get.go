@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/effectd/effectd/events"
@@ -28,9 +29,27 @@ func (c *getCmd) Run(e *env) error {
 		r := c.buildGetRequest()
 		r.Wait, r.TimeoutMS, r.MinPosition = c.Wait, waitTimeoutMillis(c.Wait, c.Timeout), c.MinPosition
 		x, err := l.Get(ctx, r)
+		var refusal *wire.Error
+		if c.Wait != wire.WaitNone && errors.As(err, &refusal) && refusal.Request != nil && refusal.Request.State == wire.RequestQueued {
+			e.reportError(err)
+			return exitUnknown // as for any other wait that times out
+		}
 		// Without --wait, a successful read exits with 0 unless the outcome is unknown.
 		return e.showEffect(&x, err, c.Wait != wire.WaitNone || x.State == wire.StateUnknown)
 	})
+}
+
+// adviceForRequest returns the next step for a published request that has not created an effect.
+func adviceForRequest(r *wire.RequestStatus) string {
+	if r.State == wire.RequestQueued {
+		return "the request may still take effect; to wait for it, repeat this command with --wait terminal; if it stays queued, " +
+			"check effectd ledger status"
+	}
+	if r.Code == wire.UnknownRun || r.Code == wire.RunCancelled || r.Code == wire.RunFinished {
+		return "this request had no effect, and its run accepts no requests from this user; use another run only for an action that " +
+			"has not been submitted before"
+	}
+	return "this request had no effect; remove the cause of the denial, and publish the request again with the same run and step"
 }
 
 // runAsOf shows the effect as of an earlier log position or time.

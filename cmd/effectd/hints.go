@@ -91,7 +91,7 @@ func (p placeholders) addMissingObjectName(refusal *wire.Error) *wire.Error {
 		return refusal
 	}
 	name := p[placeholderByField[refusal.Field]]
-	if name == "" {
+	if name == "" || refusal.Request != nil {
 		return refusal
 	}
 	switch refusal.Code {

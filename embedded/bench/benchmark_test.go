@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -223,8 +224,8 @@ type roundResult struct {
 	behind         uint64
 }
 
-// runRound measures one ledger after a warm-up.
-func runRound(b *testing.B, inFlight int, without embedded.Options, settings string) (out roundResult) {
+// runRound measures one ledger after a warm-up. Each of the tasks runs until the round ends.
+func runRound(b *testing.B, inFlight int, without embedded.Options, settings string, tasks ...func(context.Context, *ledgerPipeline)) (out roundResult) {
 	r, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), &ledgerPipeline{service: &stubAdapter{sent: func(events.EffectID) {}}, without: without, settings: settings})
 	if err != nil {
 		b.Fatal(err)
@@ -234,6 +235,13 @@ func runRound(b *testing.B, inFlight int, without embedded.Options, settings str
 			b.Error(err)
 		}
 	}()
+	ctx, cancel := context.WithCancel(b.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	for _, task := range tasks {
+		running.Go(func() { task(ctx, r) })
+	}
 	settleEffects(b, r, inFlight, "warm-up", max(inFlight, 100))
 	waitForFeed(b, r, !without.NoFeed)
 	runtime.GC() // collect earlier garbage so that it does not affect this round

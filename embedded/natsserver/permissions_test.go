@@ -21,7 +21,7 @@ var allVerbs = wire.Verbs()
 var roleMatrix = map[wire.Verb]string{
 	wire.TaskOpen: "PO", wire.TaskAmend: "PO", wire.TaskCloseVerb: "PO", wire.TaskGet: "POU", wire.TaskList: "POU",
 	wire.EffectPrepare: "P", wire.EffectAdmit: "P", wire.EffectSubmit: "P", wire.EffectWithdraw: "P",
-	wire.EffectGet: "POAU", wire.EffectList: "POAU", wire.EffectHistory: "POAU", wire.LedgerConfirm: "O", wire.LedgerUpgrade: "O",
+	wire.EffectGet: "POAU", wire.EffectList: "POAU", wire.EffectChanges: "P", wire.EffectHistory: "POAU", wire.LedgerConfirm: "O", wire.LedgerUpgrade: "O",
 	wire.LedgerPause: "O", wire.LedgerResume: "O", wire.LedgerReport: "OU",
 	wire.ArchiveRun: "O", wire.ArchiveStatus: "OU", wire.LogRead: "U",
 	wire.PermitPending: "A", wire.PermitApprove: "A", wire.PermitDeny: "A", wire.PermitRevoke: "O",

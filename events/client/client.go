@@ -204,12 +204,18 @@ func parseReply[Reply any](verb string, m *nats.Msg) (Reply, error) {
 	return reply, nil
 }
 
-var effectCodec = sync.OnceValue(events.NewCodec[wire.Effect])
+var (
+	effectCodec  = sync.OnceValue(events.NewCodec[wire.Effect])
+	changesCodec = sync.OnceValue(events.NewCodec[wire.Changes])
+)
 
 // decodeReply unmarshals a reply. Effects, the most common replies, use a faster codec.
 func decodeReply(body []byte, reply any) error {
 	if e, is := reply.(*wire.Effect); is {
 		return effectCodec().Read(body, e)
+	}
+	if page, is := reply.(*wire.Changes); is {
+		return changesCodec().Read(body, page)
 	}
 	return json.Unmarshal(body, reply)
 }
@@ -272,6 +278,8 @@ func defaultTimeout(req any) time.Duration {
 	case wire.SubmitRequest:
 		ms = r.TimeoutMS
 	case wire.GetRequest:
+		ms = r.TimeoutMS
+	case wire.ChangesRequest:
 		ms = r.TimeoutMS
 	case wire.ReconcileRequest:
 		ms = r.DeadlineMS

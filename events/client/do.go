@@ -43,7 +43,8 @@ func (c *Client) Do(ctx context.Context, r Request) (Result, error) {
 }
 
 // Step returns the current state of a step's latest attempt. If the step was never submitted, or
-// belongs to another user, the result is [Refused] with the code "unknown_effect".
+// belongs to another user, the result is [Refused] with the code "unknown_effect". A request from
+// [Client.Queue] is [Underway] while it is queued, and has [Refused.Request] set if it was denied.
 func (c *Client) Step(ctx context.Context, run, step string) (Result, error) {
 	q := stepCall{client: c, verb: wire.EffectGet, run: run, step: step, once: true, body: func(int64) any {
 		return &wire.GetRequest{RunID: events.RunID(run), CausalID: events.CausalID(step)}
@@ -52,7 +53,7 @@ func (c *Client) Step(ctx context.Context, run, step string) (Result, error) {
 }
 
 // Wait blocks until a submitted step is terminal or unknown, or until ctx is done. Unlike
-// [Client.Do], it keeps waiting while the step needs approval.
+// [Client.Do], it keeps waiting while the step needs approval or its request is queued.
 func (c *Client) Wait(ctx context.Context, run, step string) (Result, error) {
 	q := stepCall{client: c, verb: wire.EffectGet, run: run, step: step, awaitApproval: true, body: func(timeoutMS int64) any {
 		return &wire.GetRequest{RunID: events.RunID(run), CausalID: events.CausalID(step), Wait: wire.WaitTerminal, TimeoutMS: timeoutMS}

@@ -16,8 +16,8 @@ import (
 var ErrNoIntake = fmt.Errorf("%w: the ledger has no request queue", ErrUnreachable)
 
 // Queue publishes a request to the ledger's request queue, and returns as soon as the request has
-// been stored. It ignores the request's wait time. The ledger processes the request later, so use
-// the run ID and causal ID to look up the resulting effect or denial.
+// been stored. It ignores the request's wait time. The ledger processes the request later, so learn
+// the result from [Client.Wait] or [Client.Changes].
 //
 // If Queue returns [ErrNoAnswer], call it again with the same request. This is safe, because
 // repeating a request cannot create a second effect.

@@ -85,7 +85,12 @@ var stepConsumedCodes = map[wire.Code]bool{wire.BindingMismatch: true, wire.Unkn
 // newRefusedResult converts the ledger's refusal into a result that includes advice on what to do
 // next.
 func newRefusedResult(e *wire.Error) Refused {
-	r := Refused{Code: e.Code, Field: e.Field, Message: e.Message, Next: adviceByCode[e.Code], Again: !stepConsumedCodes[e.Code], Effect: e.Effect}
+	cause := e.Code
+	if e.Request != nil {
+		cause = e.Request.Code
+	}
+	r := Refused{Code: e.Code, Field: e.Field, Message: e.Message, Next: adviceByCode[cause], Again: !stepConsumedCodes[cause], Effect: e.Effect,
+		Request: e.Request}
 	r.Limit, r.RetryAfter = e.Limit, time.Duration(e.RetryAfterMS)*time.Millisecond
 	if r.Next == "" {
 		r.Next = "follow the advice in the error message, and keep using the same step"

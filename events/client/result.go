@@ -58,6 +58,9 @@ type (
 
 	// Underway means that the context was done while the effect was still in progress. To keep
 	// waiting, call [Client.Wait], or call [Client.Do] again. Neither call duplicates the effect.
+	//
+	// For a request from [Client.Queue] that has not been decided yet, State is "queued", and there
+	// is no effect ID.
 	Underway struct{ wire.Effect }
 
 	// Refused means that the ledger rejected the request, so this call had no effect. If an earlier
@@ -82,8 +85,14 @@ type (
 		// waiting alone would not be enough.
 		Limit      *wire.LimitStatus
 		RetryAfter time.Duration
+		// Request is the denial of the request that [Client.Queue] published for the step. Code is
+		// then "unknown_effect", and Next and Again follow from the denial's code.
+		Request *wire.RequestStatus
 	}
 )
+
+// stateQueued is the state of an [Underway] result whose request has not created an effect yet.
+const stateQueued = wire.State(wire.RequestQueued)
 
 func (Settled) isResult()  {}
 func (Waiting) isResult()  {}
@@ -101,7 +110,12 @@ func (r Waiting) Snapshot() *wire.Effect { return &r.Effect }
 func (r Unknown) Snapshot() *wire.Effect { return &r.Effect }
 
 // Snapshot implements [Result].
-func (r Underway) Snapshot() *wire.Effect { return &r.Effect }
+func (r Underway) Snapshot() *wire.Effect {
+	if r.State == stateQueued {
+		return nil
+	}
+	return &r.Effect
+}
 
 // Snapshot implements [Result].
 func (r Refused) Snapshot() *wire.Effect { return r.Effect }

@@ -11,6 +11,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -225,6 +226,9 @@ func (sc *stepCall) handleRefusal(e *wire.Error) Result {
 			return sc.handleEffect(e.Effect)
 		}
 		return nil
+	}
+	if e.Request != nil && e.Request.State == wire.RequestQueued {
+		return sc.handleEffect(&wire.Effect{State: stateQueued, Advice: wire.AdviceWait, RunID: events.RunID(sc.run), CausalID: events.CausalID(sc.step)})
 	}
 	switch {
 	case e.Code == wire.CommitUnknown, e.Code == wire.TokenInvalidated:

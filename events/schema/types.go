@@ -41,6 +41,7 @@ var customSchemas = map[reflect.Type]object{
 	reflect.TypeFor[events.Difference]():     enumSchema(events.DiffersInOutcome, events.DiffersInProviderRef, events.DiffersInCost),
 	reflect.TypeFor[events.UnappliedCause](): enumSchema(events.UnappliedCollected, events.UnappliedShredded),
 	reflect.TypeFor[wire.Advice]():           enumSchema(wire.AllAdvice()...),
+	reflect.TypeFor[wire.RequestState]():     enumSchema(wire.RequestQueued, wire.RequestDenied),
 	reflect.TypeFor[wire.State]():            enumSchema(wire.States()...),
 	reflect.TypeFor[wire.PermitState](): enumSchema(wire.PermitPendingState, wire.PermitIssued, wire.PermitConsumed,
 		wire.PermitRevoked, wire.PermitExpired, wire.PermitRefused),

@@ -35,3 +35,31 @@ type Intake struct {
 	Waiting        uint64 `json:"waiting"`
 	DenialsDropped uint64 `json:"denials_dropped"` // denials dropped since the node started
 }
+
+// RequestState is the state of a published request that has not created an effect.
+type RequestState string
+
+// These are the states of a published request.
+const (
+	RequestQueued RequestState = "queued"
+	RequestDenied RequestState = "denied"
+)
+
+// RequestStatus describes a published request that has not created an effect. Code, Field and
+// Message are those of its [Denial].
+type RequestStatus struct {
+	State   RequestState `json:"state"`
+	Code    Code         `json:"code,omitzero"`
+	Field   string       `json:"field,omitzero"`
+	Message string       `json:"message,omitzero"`
+}
+
+// Refusal returns the [UnknownEffect] error that reports the status.
+func (s *RequestStatus) Refusal() *Error {
+	refusal := NoSuchEffect()
+	refusal.Request, refusal.Message = s, "no such effect yet; the request is in the queue"
+	if s.State == RequestDenied {
+		refusal.Message = "no such effect; the request was denied: " + FieldError(s.Code, s.Field, s.Message).Error()
+	}
+	return refusal
+}

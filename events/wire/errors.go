@@ -119,6 +119,9 @@ type Error struct {
 	// limit would allow the effect, or zero if waiting alone is not enough.
 	Limit        *LimitStatus `json:"limit,omitzero"`
 	RetryAfterMS int64        `json:"retry_after_ms,omitzero"`
+	// Request is set on an [UnknownEffect] error if the caller has published a request for the step
+	// that is still queued or was denied. Its absence proves nothing.
+	Request *RequestStatus `json:"request,omitzero"`
 }
 
 func (e *Error) Error() string {

@@ -18,6 +18,7 @@ const (
 	DenialsRead       Verb = "denial.list"
 	EffectAcknowledge Verb = "effect.acknowledge"
 	EffectAdmit       Verb = "effect.admit"
+	EffectChanges     Verb = "effect.changes"
 	EffectCorrect     Verb = "effect.correct"
 	EffectGet         Verb = "effect.get"
 	EffectHistory     Verb = "effect.history"
@@ -79,6 +80,8 @@ var verbTable = []VerbSpec{
 		"Show an effect."),
 	define[ListRequest, List[Effect]](EffectList, "effect.list", byProducer|byApprover|byOperator|byAuditor,
 		"List effects, newest first."),
+	define[ChangesRequest, Changes](EffectChanges, "effect.changes", byProducer,
+		"List your own effects that have changed after a cursor, or wait for the next change."),
 	define[EffectReasonRequest, Effect](EffectWithdraw, "effect", byProducer,
 		"Withdraw your own effect before it is sent."),
 	define[PendingRequest, PendingList](PermitPending, "permit.pending", byApprover,

@@ -12,6 +12,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
@@ -77,10 +78,7 @@ func (d *Denials) Noting(serve endpoint.Serve) endpoint.Serve {
 		reply, refusal := serve(ctx, r)
 		if refusal != nil && shouldRecord(refusal) {
 			denial := d.newDenial(aggregate.Caller{Tenant: r.Caller.Tenant, Principal: r.Caller.Principal}, r.Verb, refusal)
-			var ids requestIDs
-			// if the request is malformed, the denial is recorded without IDs
-			_ = json.Unmarshal(r.Body, &ids)
-			ids.copyTo(&denial)
+			denial.RunID, denial.CausalID = parseStep(r.Body)
 			select {
 			case d.queue <- denial:
 			default:
@@ -88,22 +86,6 @@ func (d *Denials) Noting(serve endpoint.Serve) endpoint.Serve {
 			}
 		}
 		return reply, refusal
-	}
-}
-
-// requestIDs holds the optional run ID and causal ID of a request.
-type requestIDs struct {
-	RunID    *events.RunID    `json:"run_id"`
-	CausalID *events.CausalID `json:"causal_id"`
-}
-
-// copyTo copies the run ID and the causal ID into d, skipping any that are missing or invalid.
-func (a requestIDs) copyTo(d *wire.Denial) {
-	if a.RunID != nil && wire.CheckID("run_id", *a.RunID) == nil {
-		d.RunID = *a.RunID
-	}
-	if a.CausalID != nil && wire.CheckID("causal_id", *a.CausalID) == nil {
-		d.CausalID = *a.CausalID
 	}
 }
 
@@ -131,7 +113,7 @@ func (d *Denials) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case n := <-d.queue:
-			if err := d.put(ctx, n); err != nil {
+			if err := d.put(ctx, n, 0); err != nil {
 				d.dropped.Add(1)
 			}
 		}
@@ -143,8 +125,13 @@ func (d *Denials) Run(ctx context.Context) {
 	}
 }
 
-// put stores a denial and blocks until the write is durable.
-func (d *Denials) put(ctx context.Context, n wire.Denial) error {
+// headerQueued is the header of a denial that gives the time at which its request was queued, in
+// nanoseconds. The time shows which user made the request, if the name has been reassigned.
+const headerQueued = "Effectd-Queued"
+
+// put stores a denial and blocks until the write is durable. For the denial of a queued request,
+// `queued` is the time at which the request was queued.
+func (d *Denials) put(ctx context.Context, n wire.Denial, queued events.Instant) error {
 	if off := d.Off(); off != "" {
 		return errors.New(off)
 	}
@@ -154,13 +141,15 @@ func (d *Denials) put(ctx context.Context, n wire.Denial) error {
 	if err != nil {
 		return fmt.Errorf("denial: %w", err)
 	}
-	var opts []jetstream.PublishOpt
-	// deduplicate, because a queued request can be redelivered before it is removed
+	m := &nats.Msg{Subject: wire.DeniedSubject(n.Tenant, n.Code), Data: body}
+	// Deduplicate, because a queued request can be redelivered before it is removed. The ID includes
+	// the time, because a restored queue uses the same sequence numbers again.
 	if n.RequestSeq != 0 {
-		opts = append(opts, jetstream.WithMsgID("request-"+strconv.FormatUint(n.RequestSeq, 10)))
+		at := strconv.FormatInt(int64(queued), 10)
+		m.Header = nats.Header{headerQueued: {at}, jetstream.MsgIDHeader: {strconv.FormatUint(n.RequestSeq, 10) + "-" + at}}
 	}
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
-	_, err = d.js.Publish(ctx, wire.DeniedSubject(n.Tenant, n.Code), body, opts...)
+	_, err = d.js.PublishMsg(ctx, m)
 	return err
 }

@@ -23,6 +23,9 @@
 //	    has been decided.
 //	I9  An idle principal uses no resources. Any number of principals can have waiting
 //	    requests, because the queue does not use JetStream consumers.
+//	I10 A step is reported as denied only if none of its requests is in the queue. A node
+//	    reads each request and each denial once to index it, so a query needs only a fixed
+//	    number of further reads.
 //
 // Requests are delivered at least once. Redelivery is safe because a redelivered request refers to
 // the same effect as the original.

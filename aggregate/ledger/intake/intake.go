@@ -35,6 +35,8 @@ type Intake struct {
 	stream  *beside.Availability
 
 	calls chan struct{} // semaphore for the workers' JetStream API calls
+
+	indexes *indexes
 }
 
 // maxConcurrentCalls limits the concurrent API calls of all workers, because the server's API queue
@@ -44,8 +46,9 @@ const maxConcurrentCalls = 32
 // New returns an Intake that processes a ledger's request queue. If the queue's stream does not
 // exist or is misconfigured, processing is disabled, and [Intake.Off] reports why.
 func New(ctx context.Context, js jetstream.JetStream, c Config, l ledger, d *Denials, log *slog.Logger) *Intake {
+	reader := &streamReader{js: js, calls: make(chan struct{}, maxConcurrentCalls)}
 	return &Intake{js: js, ledger: l, denials: d, log: log, calls: make(chan struct{}, maxConcurrentCalls),
-		stream: beside.Attach(ctx, js, c.RequestStream(), log)}
+		stream: beside.Attach(ctx, js, c.RequestStream(), log), indexes: &indexes{reader: reader, denials: newDenialIndex(reader)}}
 }
 
 // Off returns the reason why queue processing is disabled, or "" if it is enabled.

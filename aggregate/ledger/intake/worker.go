@@ -117,7 +117,7 @@ func (w *worker) decide(ctx context.Context, header nats.Header, body []byte, at
 			return request.Operation, nil
 		}
 		if !isTransient(refusal.Code) {
-			err := w.denials.put(ctx, w.newRequestDenial(refusal, request, seq))
+			err := w.denials.put(ctx, w.newRequestDenial(refusal, body, seq), at)
 			if err == nil {
 				return "", nil
 			}
@@ -163,10 +163,10 @@ func (w *worker) remove(ctx context.Context, seq uint64, o events.OperationName)
 }
 
 // newRequestDenial builds the denial record for a refused request, omitting any invalid IDs.
-func (w *worker) newRequestDenial(refusal *wire.Error, r wire.SubmitRequest, seq uint64) wire.Denial {
+func (w *worker) newRequestDenial(refusal *wire.Error, body []byte, seq uint64) wire.Denial {
 	d := w.denials.newDenial(w.caller, wire.EffectSubmit, refusal)
 	d.RequestSeq = seq
-	requestIDs{RunID: r.RunID, CausalID: r.CausalID}.copyTo(&d)
+	d.RunID, d.CausalID = parseStep(body)
 	return d
 }
 

@@ -130,11 +130,15 @@ func convertClientResult(step events.CausalID, answer client.Result, err error) 
 	var refusal *wire.Error
 	switch r := answer.(type) {
 	case client.Settled, client.Unknown, client.Underway:
+		if r.Snapshot() == nil {
+			return newQueuedResult(step)
+		}
 		return describeEffect(r.Snapshot())
 	case client.Waiting:
 		return newWaitingResult(r)
 	case client.Refused:
-		return newRefusedResult(step, &wire.Error{Code: r.Code, Field: r.Field, Message: r.Message, Limit: r.Limit, RetryAfterMS: r.RetryAfter.Milliseconds(), Effect: r.Effect})
+		return newRefusedResult(step, &wire.Error{Code: r.Code, Field: r.Field, Message: r.Message, Limit: r.Limit, RetryAfterMS: r.RetryAfter.Milliseconds(), Effect: r.Effect,
+			Request: r.Request})
 	}
 	switch {
 	case errors.Is(err, client.ErrInvalid) && errors.As(err, &refusal):

@@ -84,7 +84,7 @@ func (s *Server) handleStatusTool(ctx context.Context, r *sdk.CallToolRequest) (
 	}
 	result := s.buildResult(ctx, a.Step, current, nil)
 	// looking up an effect that was refused is not a tool error
-	result.failed = current.Snapshot() == nil
+	result.failed = current.Snapshot() == nil && result.Advice != wire.AdviceWait
 	if s.cfg.Wrapped != "" {
 		result.Next = s.rewordForWrappedTool(result.Next)
 	}

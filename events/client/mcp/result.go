@@ -192,6 +192,13 @@ func newUnreachableResult(step events.CausalID) Result {
 	return r
 }
 
+// newQueuedResult returns the result for a step whose request another program has published to the
+// queue under the same user and run.
+func newQueuedResult(step events.CausalID) Result {
+	return Result{Step: step, Advice: wire.AdviceWait, summary: "The request for this step is in the ledger's queue, and may still be sent.",
+		Next: "Check the step again later. Do not request the action under another step."}
+}
+
 // newMismatchResult returns the result for a call whose step name was already used for a different
 // request. The earlier request's effect, e.Effect, is nil if it could not be read.
 //
@@ -224,6 +231,9 @@ func newUnansweredResult(step events.CausalID) Result {
 func newRefusedResult(step events.CausalID, e *wire.Error) Result {
 	if e.Code == wire.BindingMismatch {
 		return newMismatchResult(step, e)
+	}
+	if denial := e.Request; denial != nil && denial.State == wire.RequestDenied {
+		e = wire.FieldError(denial.Code, denial.Field, denial.Message)
 	}
 	r := Result{Step: step}
 	if e.Effect != nil {

@@ -1,8 +1,8 @@
 /// <reference lib="esnext.disposable" />
 import type { NatsConnection, NodeConnectionOptions } from "@nats-io/transport-node";
-import type { Advice, Amounts, Authority, Code, Effect, Error as WireError, ExecRequest, Guarantee, Means, Outcome, Verbs } from "./wire.js";
+import type { Advice, Amounts, Authority, Changes, Code, Effect, Error as WireError, ExecRequest, Guarantee, Means, Outcome, Verbs } from "./wire.js";
 
-export type { Advice, Amounts, Authority, Code, Effect, ExecRequest, Guarantee, Means, Outcome, Verbs } from "./wire.js";
+export type { Advice, Amounts, Authority, Changes, Code, Effect, ExecRequest, Guarantee, Means, Outcome, Verbs } from "./wire.js";
 /** All wire types. */
 export type * as wire from "./wire.js";
 
@@ -53,6 +53,13 @@ export interface Options {
   tracestate?: string;
 }
 
+export interface ChangesOptions {
+  /** The `cursor` of the last page that was handled (default: the beginning). */
+  after?: string;
+  /** Ends the iteration. */
+  signal?: AbortSignal;
+}
+
 /** One user's connection to a ledger. Close it when you are done. */
 export interface Client {
   /**
@@ -68,12 +75,26 @@ export interface Client {
 
   /**
    * Returns the current state of a step. If the step was never submitted, the result is a refusal
-   * with the code `unknown_effect`.
+   * with the code `unknown_effect`. A request that was published to the queue is `underway` until it
+   * is decided, and a refusal with `request` if it was denied.
    */
   step(step: Step, options?: Options): Promise<Result>;
 
   /** Waits for the outcome of a submitted step. Unlike `do`, it keeps waiting if the step needs approval. */
   wait(step: Step, options?: Options): Promise<Result>;
+
+  /**
+   * Follows the producer's own effects. Yields each page of changed effects, and then waits for the
+   * next. It retries for as long as the ledger is unavailable.
+   *
+   * Store a page's `cursor` once you have handled its items, and pass it as `after` following a
+   * restart. No final state is then missed, unless a page is `incomplete`.
+   *
+   * @throws {Refusal} if the ledger refuses the cursor
+   * @throws {Denied} if the user is not a producer
+   * @throws {Unreachable} if the connection is closed
+   */
+  changes(options?: ChangesOptions): AsyncGenerator<Changes, void, void>;
 
   /**
    * Sends a request for any verb, without retries.
@@ -236,10 +257,15 @@ export interface Refused {
   limit?: WireError["limit"];
   /** How long to wait before the exceeded limit would allow the effect. Set only if `code` is `limit_exceeded` and waiting alone is enough. */
   retryAfterMs?: number;
+  /** The denial of the request that was published for the step. `code` is then `unknown_effect`. */
+  request?: WireError["request"];
   effect?: Effect;
 }
 
-/** The call timed out while the effect was in progress. Retry with the same IDs. */
+/**
+ * The call timed out while the effect was in progress. Retry with the same IDs. For a request that
+ * is still in the queue, `effect` is only `{ state: "queued", advice: "wait" }`.
+ */
 export interface Underway extends Advised {
   kind: "underway";
   effect: Effect;
@@ -289,6 +315,8 @@ export class Refusal extends Error {
   readonly code: Code | (string & {});
   readonly field?: string;
   readonly effect?: Effect;
+  /** The status of a published request that has not created an effect. */
+  readonly request?: WireError["request"];
 }
 
 /** Thrown by an executor when it is certain that the job had no effect. */

@@ -131,6 +131,19 @@ export interface BudgetChange {
   after: number;
 }
 
+export interface Changes {
+  items: Effect[];
+  cursor: string;
+  incomplete?: boolean;
+  position: string;
+}
+
+export interface ChangesRequest {
+  after?: string;
+  limit?: number;
+  timeout_ms?: number;
+}
+
 export interface Cleanup {
   by: string;
   killed?: number;
@@ -433,6 +446,7 @@ export interface Error {
   effect?: Effect;
   limit?: LimitStatus;
   retry_after_ms?: number;
+  request?: RequestStatus;
 }
 
 export interface ErrorReply {
@@ -902,6 +916,15 @@ export interface ReportRow {
   unknown: number;
 }
 
+export type RequestState = "queued" | "denied";
+
+export interface RequestStatus {
+  state: RequestState;
+  code?: Code;
+  field?: string;
+  message?: string;
+}
+
 export interface ReservationLine {
   amount: number;
   task_id: string;
@@ -1205,6 +1228,7 @@ export interface Verbs {
   "effect.submit": { request: With<SubmitRequest, "causal_id" | "run_id">; reply: Effect };
   "effect.get": { request: GetRequest; reply: Effect };
   "effect.list": { request: ListRequest; reply: EffectList };
+  "effect.changes": { request: ChangesRequest; reply: Changes };
   "effect.withdraw": { request: EffectReasonRequest; reply: Effect };
   "permit.pending": { request: PendingRequest; reply: PendingList };
   "permit.approve": { request: ApprovalRequest; reply: Effect | Decisions };

@@ -25,7 +25,10 @@ type responder struct {
 
 var marshalOptions = json.JoinOptions(json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
 
-var effectCodec = sync.OnceValue(events.NewCodec[wire.Effect])
+var (
+	effectCodec  = sync.OnceValue(events.NewCodec[wire.Effect])
+	changesCodec = sync.OnceValue(events.NewCodec[wire.Changes])
+)
 
 // replyBufferPool pools reply buffers. A buffer can be reused once the connection has copied its
 // contents.
@@ -39,6 +42,9 @@ func EncodeReply(buffer []byte, reply any) ([]byte, error) {
 	}
 	if page, is := reply.(*wire.LogPage); is && page != nil {
 		return appendLogPage(buffer[:0], page), nil
+	}
+	if page, is := reply.(*wire.Changes); is && page != nil {
+		return changesCodec().Append(buffer[:0], page)
 	}
 	return json.Marshal(reply, marshalOptions)
 }

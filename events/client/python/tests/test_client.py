@@ -284,3 +284,44 @@ def test_wait_ends_whenever_it_is_canceled():
                     assert wait.cancelled(), f"still waiting when canceled after {turns} turns"
 
     asyncio.run(cancel_at_every_moment())
+
+
+def take_pages(client, flavor, after, count):
+    if flavor == "sync":
+        pages = client.changes(after)
+        return [next(pages) for _ in range(count)]
+    pages = client.client.changes(after)
+    try:
+        return [client.loop.run_until_complete(anext(pages)) for _ in range(count)]
+    finally:
+        client.loop.run_until_complete(pages.aclose())
+
+
+def test_changes_are_retried_with_the_last_cursor(ledger, flavor):
+    script = (
+        {"reply": {"items": [], "cursor": "b"}},
+        error("ledger_unavailable", 503),
+        {"silence": True},
+        error("quota_exceeded", 429),
+        {"reply": {"items": [effect()], "cursor": "c"}},
+        {"reply": {"items": [], "cursor": "d", "incomplete": True}},
+        error("invalid_request", 400, field="after"),
+    )
+    with ledger.client(*script) as client:
+        assert take_pages(client, flavor, "a", 2) == [
+            effectd.Changes(items=[effect()], cursor="c", incomplete=False),
+            effectd.Changes(items=[], cursor="d", incomplete=True),
+        ]
+        with pytest.raises(effectd.Refusal, match="invalid_request: after"):
+            take_pages(client, flavor, "x", 1)
+    assert [request.body["after"] for request in ledger.requests] == list("abbbbcx")
+
+
+def test_queued_request_is_underway_until_it_is_denied(ledger):
+    queued = error("unknown_effect", 404, request={"state": "queued"})
+    denial = {"state": "denied", "code": "run_finished", "message": "why"}
+    script = (queued, queued, error("unknown_effect", 404, request=denial))
+    with ledger.client(*script) as client:
+        assert str(client.step(run="r", step="s")) == "underway: queued"
+        denied = client.wait(run="r", step="s")
+    assert (denied.code, denied.request, denied.again) == ("unknown_effect", denial, False)

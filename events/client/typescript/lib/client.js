@@ -1,3 +1,4 @@
+import { followChanges } from "./changes.js";
 import { NoAnswer, Refusal, Unreachable } from "./errors.js";
 import { encode } from "./json.js";
 import { StepCall } from "./stepcall.js";
@@ -43,6 +44,11 @@ export class Client {
    */
   async wait(step, options) {
     return this.#repeat("effect.get", encodeStep(step), options, "wait");
+  }
+
+  /** @param {import("../index.js").ChangesOptions} [options] */
+  changes(options) {
+    return followChanges(this.#connection, this.#subject("effect.changes"), options);
   }
 
   /**

@@ -36,11 +36,12 @@ export class Refusal extends Error {
   name = "Refusal";
 
   /** @param {import("../wire.js").Error} error */
-  constructor({ code, message, field, effect }) {
+  constructor({ code, message, field, effect, request }) {
     super(field ? `${code}: ${field}: ${message}` : `${code}: ${message}`);
     this.code = code;
     this.field = field;
     this.effect = effect;
+    this.request = request;
   }
 }
 

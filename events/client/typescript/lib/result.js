@@ -71,16 +71,17 @@ export function resultOf(effect) {
  * @param {import("../wire.js").Error} error
  * @returns {import("../index.js").Refused}
  */
-export function refusedBy({ code, message, field, limit, retry_after_ms, effect }) {
+export function refusedBy({ code, message, field, limit, retry_after_ms, effect, request }) {
   const exceeded = { ...(limit && { limit }), ...(retry_after_ms && { retryAfterMs: retry_after_ms }) };
   /** @param {boolean} again @param {string} next */
-  const refused = (again, next) => /** @type {const} */ ({ kind: "refused", code, message, field, again, next, ...exceeded, effect });
+  const refused = (again, next) => /** @type {const} */ ({ kind: "refused", code, message, field, again, next, ...exceeded, ...(request && { request }), effect });
   // After a binding mismatch, the effect and its advice belong to a different request.
   if (!effect || code === "binding_mismatch") {
-    if (code === "paused") return refused(true, next.paused);
-    if (code === "condition_unmet") return refused(true, next.unmet);
-    if (used.has(code)) return refused(false, next.look);
-    return refused(true, beforeLookup.has(code) ? next.undecided : next.correct);
+    const cause = request?.code ?? code;
+    if (cause === "paused") return refused(true, next.paused);
+    if (cause === "condition_unmet") return refused(true, next.unmet);
+    if (used.has(cause)) return refused(false, next.look);
+    return refused(true, beforeLookup.has(cause) ? next.undecided : next.correct);
   }
   const { advice, next: words } = advise(effect);
   const unadmitted = (advice === "wait" || advice === "repeat") && (effect.state === "prepared" || effect.state === "permitted");

@@ -151,6 +151,10 @@ export class StepCall {
   #handleRefusal(refusal) {
     const { code, message, effect } = refusal;
     if (code === "wait_timeout" && effect) return this.#handleEffect(effect);
+    if (refusal.request?.state === "queued") {
+      // There is no effect yet, so the result has only the members that every caller reads.
+      return this.#handleEffect(/** @type {any} */ ({ state: "queued", advice: "wait" }));
+    }
     const unproven = !this.#submits || this.#served;
     const undecided = code === "commit_unknown" || code === "wait_timeout" || code === "ledger_unavailable";
     if (!undecided && !(unproven && beforeLookup.has(code))) return refusedBy(refusal);

@@ -58,6 +58,35 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     await assert.rejects(users.producer.call("run.finish", { run_id: "none", outcome: "succeeded" }), (error) => error instanceof Refusal && error.code === "unknown_run");
   });
 
+  test("follows published requests", async () => {
+    const publish = (causal_id, task_id) =>
+      users.producer.nats.request("effects.requests.main.producer", JSON.stringify({ task_id, run_id: "published", causal_id, operation: "charge", payload: { account: "bob", amount: 1 } }), { timeout: 60_000 });
+    const followUntil = async (step, after) => {
+      const seen = new Set();
+      for await (const page of users.producer.changes({ after })) {
+        for (const effect of page.items) seen.add(effect.causal_id);
+        if (page.items.some((effect) => effect.causal_id === step && effect.state === "settled")) return { seen, cursor: page.cursor };
+      }
+    };
+    await publish("first", "shop");
+    const { cursor } = await followUntil("first");
+    await users.operator.call("ledger.pause", { reason: "test" });
+    await publish("second", "shop");
+    await publish("denied", "none");
+    const queued = await users.producer.step({ run: "published", step: "denied" });
+    await users.operator.call("ledger.resume", {});
+    assert.deepEqual([queued.kind, queued.effect.state, queued.advice], ["underway", "queued", "wait"]);
+    const denied = await users.producer.wait({ run: "published", step: "denied" });
+    assert.deepEqual([denied.kind, denied.code, denied.request.code], ["refused", "unknown_effect", "unknown_task"]);
+    assert.deepEqual([...(await followUntil("second", cursor)).seen], ["second"]);
+
+    await assert.rejects(users.producer.changes({ after: "1.0" }).next(), { code: "invalid_request", field: "after" });
+    const stop = new AbortController();
+    const ended = users.producer.changes({ after: cursor, signal: stop.signal }).next();
+    stop.abort();
+    assert.ok((await ended).done);
+  });
+
   test("names the limit that an oversized request exceeds", async () => {
     const sized = (bytes) => ({ ...charge("oversized", 1), payload: { account: "a".repeat(bytes), amount: 1 } });
     const refused = await users.producer.do(sized(1 << 20));

@@ -21,12 +21,13 @@ from ._advice import Advice
 from ._client import AsyncClient, Client
 from ._errors import Denied, EffectdError, InvalidRequest, NoAnswer, Refusal, Unreachable
 from ._request import Amendment, Options
-from ._results import Outcome, Refused, Result, Settled, Underway, Unknown, Waiting
+from ._results import Changes, Outcome, Refused, Result, Settled, Underway, Unknown, Waiting
 
 __all__ = [
     "Advice",
     "Amendment",
     "AsyncClient",
+    "Changes",
     "Client",
     "Denied",
     "EffectdError",

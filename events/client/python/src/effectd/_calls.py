@@ -15,7 +15,7 @@ from ._deadline import MARGIN, Deadline
 from ._errors import Denied, EffectdError, InvalidRequest, NoAnswer, Refusal, Unreachable
 from ._http import Misconfigured, Reply, Send, check_verb
 from ._request import check_size, to_body
-from ._results import Refused, Result, Underway, Waiting, refused, result_of
+from ._results import Changes, Refused, Result, Underway, Waiting, refused, result_of
 
 T = TypeVar("T")
 Call: TypeAlias = Generator[Send | float, Any, T]
@@ -70,6 +70,29 @@ def step(ids: dict[str, Any], deadline: Deadline) -> Call[Result]:
 def wait(ids: dict[str, Any], deadline: Deadline) -> Call[Result]:
     """Wait for the outcome of a step. If the step needs approval, keep waiting."""
     return _StepCall("effect.get", {**ids, "wait": "terminal"}, deadline, await_approval=True).run()
+
+
+def changes(after: str | None) -> Call[Changes]:
+    """Wait for the next page that has items or is incomplete, retrying while that can help."""
+    pause = MIN_BACKOFF
+    while True:
+        body = {"limit": 500, **({"after": after} if after else {})}
+        reply: Reply = yield Send("effect.changes", body, Deadline(None), MAX_WAIT)
+        match reply:
+            case {"items": list(items), "cursor": str(cursor)}:
+                incomplete = bool(reply.get("incomplete"))
+                if items or incomplete:
+                    return Changes(items=items, cursor=cursor, incomplete=incomplete)
+                after, pause = cursor, MIN_BACKOFF
+                continue
+            case dict():
+                raise Misconfigured("the response is not a page of changes; check the URL")
+            case Refusal(code="quota_exceeded"):
+                pass
+            case Refusal() | Denied() | Misconfigured():
+                raise reply
+        yield pause * random.uniform(0.5, 1.5)
+        pause = min(2 * pause, MAX_BACKOFF)
 
 
 def call(verb: str, body: Mapping[str, object] | None, deadline: Deadline) -> Call[dict[str, Any]]:
@@ -149,6 +172,9 @@ class _StepCall:
             case Refusal(code="wait_timeout"):
                 self.maybe_processed = True
                 return self._handle_effect(reply.effect) if reply.effect else None
+            case Refusal(request={"state": "queued"}):
+                self.known = Underway(effect={"state": "queued", "advice": "wait"})
+                return self.known if self.once else None
             case Refusal() if not (self.maybe_processed and reply.code in BEFORE_LOOKUP):
                 return refused(reply.error)
             case Denied() | Misconfigured():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import anyio
@@ -15,7 +15,7 @@ from ._deadline import Deadline
 from ._errors import Unreachable
 from ._http import FAILURES, MAX_IN_FLIGHT, Endpoint, Misconfigured, Reply, Send
 from ._request import Amendment, Options, amend_body, step_body, submit_body
-from ._results import Result
+from ._results import Changes, Result
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -88,6 +88,8 @@ class Client:
         """Return the current state of a step's latest attempt.
 
         If this user never submitted the step, the result is Refused with the code "unknown_effect".
+        A request that was published to the queue is Underway until it is decided, and Refused with
+        `request` set if it was denied.
         """
         return self._run(_calls.step(step_body(run, step), Deadline(timeout)))
 
@@ -98,6 +100,20 @@ class Client:
         it returns the last known state, which is either Waiting or Underway.
         """
         return self._run(_calls.wait(step_body(run, step), Deadline(timeout)))
+
+    def changes(self, after: str | None = None) -> Iterator[Changes]:
+        """Follow this producer's effects: yield each page of changes, and wait for the next.
+
+        Store a page's `cursor` once you have handled its items, and pass it as `after` following a
+        restart. No final state is then missed, unless a page is `incomplete`.
+
+        Requests are retried for as long as the ledger is unavailable. An invalid cursor raises
+        Refusal, and a rejected token raises Denied.
+        """
+        while True:
+            page = self._run(_calls.changes(after))
+            after = page.cursor
+            yield page
 
     def call(
         self,
@@ -208,6 +224,13 @@ class AsyncClient:
     async def wait(self, *, run: str, step: str, timeout: float | None = DEFAULT_TIMEOUT) -> Result:
         """Wait for the outcome of a step, even if it needs approval. See `Client.wait`."""
         return await self._run(_calls.wait(step_body(run, step), Deadline(timeout)))
+
+    async def changes(self, after: str | None = None) -> AsyncIterator[Changes]:
+        """Follow this producer's effects. See `Client.changes`."""
+        while True:
+            page = await self._run(_calls.changes(after))
+            after = page.cursor
+            yield page
 
     async def call(
         self,

@@ -42,7 +42,7 @@ class Refusal(EffectdError):
     """The ledger replied to a single request with an error. `error` holds the full error object.
 
     If the code is "wait_timeout", the effect is still in progress and `effect` holds its current
-    state.
+    state. If it is "unknown_effect", `request` may hold the status of a published request.
     """
 
     def __init__(self, error: dict[str, Any]) -> None:
@@ -52,6 +52,7 @@ class Refusal(EffectdError):
         self.message: str = error.get("message", "")
         self.field: str | None = error.get("field")
         self.effect: dict[str, Any] | None = error.get("effect")
+        self.request: dict[str, Any] | None = error.get("request")
 
     def __str__(self) -> str:
         return ": ".join(filter(None, (self.code, self.field, self.message)))

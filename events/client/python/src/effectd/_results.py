@@ -135,7 +135,10 @@ class Unknown(_Advised):
 
 @dataclass(frozen=True, kw_only=True)
 class Underway(_Advised):
-    """The effect is still in progress. To keep waiting, call `wait`, or call `do` again."""
+    """The effect is still in progress. To keep waiting, call `wait`, or call `do` again.
+
+    For a request that is still in the queue, `effect` has only the state "queued" and the advice.
+    """
 
     effect: dict[str, Any] = dataclasses.field(repr=False)
 
@@ -167,11 +170,28 @@ class Refused:
     advice: Advice | None = None
     """The ledger's advice for the effect. None if this request has no effect."""
 
+    @property
+    def request(self) -> dict[str, Any] | None:
+        """The denial of the request that was published for the step, if there is one."""
+        return self.error.get("request")
+
     def __str__(self) -> str:
         return ": ".join(filter(None, ("refused", self.code, self.field, self.message)))
 
 
 Result: TypeAlias = Settled | Waiting | Unknown | Refused | Underway
+
+
+@dataclass(frozen=True, kw_only=True)
+class Changes:
+    """A page of the producer's effects, in the order of their last change."""
+
+    items: list[dict[str, Any]]
+    cursor: str
+    """Continues after this page. Store it only after the items have been handled."""
+    incomplete: bool
+    """Whether a final state may be missing or abridged, as after a restore or a collection."""
+
 
 # Maps the reason why an effect was refused to an error code and message.
 _REFUSALS = {
@@ -242,7 +262,8 @@ def result_of(effect: dict[str, Any]) -> Result:
 
 def refused(error: dict[str, Any]) -> Refused:
     """Convert an error from the ledger into a result that includes advice on what to do next."""
-    advice, again, words = advise(error["code"], error.get("effect"))
+    cause = error.get("request", {}).get("code", error["code"])
+    advice, again, words = advise(cause, error.get("effect"))
     return Refused(
         code=error["code"],
         field=error.get("field"),

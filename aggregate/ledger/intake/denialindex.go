@@ -1,0 +1,138 @@
+package intake
+
+import (
+	"context"
+	"maps"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog/beside"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const (
+	// denialIndexInterval is how often new denials are indexed if no query does it first.
+	denialIndexInterval = 2 * time.Second
+	// minPrunedDenials is the smallest index that is worth pruning.
+	minPrunedDenials = 1024
+)
+
+// A denialIndex maps each step to the newest denial of a queued request for it.
+type denialIndex struct {
+	tail tail
+
+	mu       sync.Mutex
+	newest   map[stepKey]indexedDenial
+	subjects map[string]*uint64 // for each subject, a sequence number below which it has no denial
+	pruneAt  int
+}
+
+type indexedDenial struct {
+	seq    uint64
+	oldest *uint64 // the value in `subjects`
+}
+
+func newDenialIndex(r *streamReader) *denialIndex {
+	x := &denialIndex{newest: map[stepKey]indexedDenial{}, subjects: map[string]*uint64{}, pruneAt: minPrunedDenials}
+	x.tail = tail{streamReader: r, stream: wire.DenialStream, subject: wire.DeniedPrefix + "*.*", isBatched: true, add: x.add, turn: make(chan struct{}, 1)}
+	return x
+}
+
+// parseQueuedDenial returns nil unless body is the denial of a queued request that names its step.
+func parseQueuedDenial(body []byte) (*wire.Denial, stepKey) {
+	var d wire.Denial
+	if json.Unmarshal(body, &d) != nil || d.RequestSeq == 0 || d.RunID == "" || d.CausalID == "" {
+		return nil, stepKey{}
+	}
+	return &d, newStepKey(aggregate.Caller{Tenant: d.Tenant, Principal: d.Principal}, d.RunID, d.CausalID)
+}
+
+func (x *denialIndex) add(m *jetstream.RawStreamMsg) {
+	d, key := parseQueuedDenial(m.Data)
+	if d == nil {
+		return
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.subjects[m.Subject] == nil {
+		x.subjects[m.Subject] = new(uint64)
+	}
+	x.newest[key] = indexedDenial{m.Sequence, x.subjects[m.Subject]}
+}
+
+// find returns the newest denial that matches a query, or nil if it is not retained.
+func (x *denialIndex) find(ctx context.Context, q Query) (*wire.Denial, error) {
+	if err := x.tail.catchUp(ctx); err != nil {
+		return nil, err
+	}
+	x.mu.Lock()
+	indexed, known := x.newest[q.key()]
+	x.mu.Unlock()
+	if !known {
+		return nil, nil
+	}
+	m, err := x.tail.get(ctx, wire.DenialStream, beside.Request{Seq: indexed.seq})
+	if m == nil {
+		return nil, err
+	}
+	d, key := parseQueuedDenial(m.Data)
+	if d == nil || key != q.key() { // the stream has been replaced
+		return nil, nil
+	}
+	queued := d.Time // versions before 0.4.0 did not set the header
+	if at, err := strconv.ParseInt(m.Header.Get(headerQueued), 10, 64); err == nil {
+		queued = events.Instant(at)
+	}
+	if !q.IsOwn(queued) {
+		return nil, nil
+	}
+	return d, nil
+}
+
+// prune forgets the denials that the stream has dropped, once the index has doubled in size. Both
+// of the stream's limits drop the oldest denials of a subject first.
+func (x *denialIndex) prune(ctx context.Context) error {
+	x.mu.Lock()
+	subjects, isDue := maps.Clone(x.subjects), len(x.newest) >= x.pruneAt
+	x.mu.Unlock()
+	if !isDue {
+		return nil
+	}
+	for subject, oldest := range subjects {
+		seq := x.tail.last.Load() + 1
+		m, err := x.tail.get(ctx, wire.DenialStream, beside.Request{Seq: 1, NextFor: subject})
+		if err != nil {
+			return err
+		}
+		if m != nil {
+			seq = m.Sequence
+		}
+		*oldest = seq // only prune uses the value
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	maps.DeleteFunc(x.newest, func(_ stepKey, d indexedDenial) bool { return d.seq < *d.oldest })
+	x.pruneAt = max(minPrunedDenials, 2*len(x.newest))
+	return nil
+}
+
+// IndexDenials indexes the denials in the background until ctx is canceled, so that [Intake.Find]
+// has few left to read. Every node runs it once.
+func (i *Intake) IndexDenials(ctx context.Context) {
+	for x := i.indexes.denials; ; {
+		// Errors are ignored, because the next round continues where this one stopped.
+		if i.Off() == "" && x.tail.catchUp(ctx) == nil {
+			_ = x.prune(ctx)
+		}
+		if !wait.For(ctx, denialIndexInterval) {
+			return
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package intake
+
+import (
+	"context"
+	"crypto/sha256"
+	"sync"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A Query selects the requests that one producer has published for one step.
+type Query struct {
+	aggregate.Caller
+	RunID    events.RunID
+	CausalID events.CausalID
+	// IsOwn reports whether a request that was queued at the given time is the caller's, and not
+	// that of an earlier user with the same name.
+	IsOwn func(queued events.Instant) bool
+}
+
+// A stepKey identifies a producer's step in an index.
+type stepKey [16]byte
+
+func newStepKey(c aggregate.Caller, run events.RunID, step events.CausalID) stepKey {
+	// IDs contain no control characters.
+	sum := sha256.Sum256([]byte(string(c.Actor()) + "\x00" + string(run) + "\x00" + string(step)))
+	return stepKey(sum[:])
+}
+
+func (q Query) key() stepKey { return newStepKey(q.Caller, q.RunID, q.CausalID) }
+
+// parseStep returns a request's run ID and causal ID, even if the rest of the request is invalid.
+// An ID that is missing or invalid is empty.
+func parseStep(body []byte) (run events.RunID, step events.CausalID) {
+	var ids struct {
+		RunID    any `json:"run_id"`
+		CausalID any `json:"causal_id"`
+	}
+	// After a syntax error, the members that precede it are kept.
+	_ = json.Unmarshal(body, &ids, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	valid := func(v any) string {
+		if id, _ := v.(string); wire.CheckID("id", id) == nil {
+			return id
+		}
+		return ""
+	}
+	return events.RunID(valid(ids.RunID)), events.CausalID(valid(ids.CausalID))
+}
+
+// indexes contains a node's indexes of the two streams by step. They are only in memory, and are
+// brought up to date before each use, so any node can answer (invariant I10).
+type indexes struct {
+	reader  *streamReader
+	denials *denialIndex
+	queues  sync.Map // aggregate.Caller → *queueIndex, for the producers that have asked
+}
+
+func (x *indexes) queueOf(c aggregate.Caller) *queueIndex {
+	q, known := x.queues.Load(c)
+	if !known {
+		q, _ = x.queues.LoadOrStore(c, newQueueIndex(x.reader, c))
+	}
+	return q.(*queueIndex)
+}
+
+// Find returns the status of a step's request, or nil if none is queued and no denial is retained.
+// A queued request takes precedence over a denial.
+//
+// Unless the result is queued, another request for the step may have been accepted. That decision
+// is in the log by the time Find returns (invariant I1), so the caller must read the log afterwards.
+func (i *Intake) Find(ctx context.Context, q Query) (*wire.RequestStatus, error) {
+	if i.Off() != "" {
+		return nil, nil
+	}
+	queue, queued := i.indexes.queueOf(q.Caller), &wire.RequestStatus{State: wire.RequestQueued}
+	if err := queue.refresh(ctx); err != nil {
+		return nil, err
+	}
+	if queue.first(q) != nil {
+		return queued, nil
+	}
+	d, err := i.indexes.denials.find(ctx, q)
+	if d == nil {
+		return nil, err
+	}
+	// The denial may be that of a request which has just arrived. It is not final until that request
+	// has left the queue, because the next leader would decide the request again.
+	if err := queue.refresh(ctx); err != nil {
+		return nil, err
+	}
+	if queue.first(q) != nil {
+		return queued, nil
+	}
+	return &wire.RequestStatus{State: wire.RequestDenied, Code: d.Code, Field: d.Field, Message: d.Message}, nil
+}
+
+// AwaitDecision blocks until the oldest request that [Intake.Find] found queued for a step has left
+// the queue, or until ctx is done.
+func (i *Intake) AwaitDecision(ctx context.Context, q Query) {
+	queue := i.indexes.queueOf(q.Caller)
+	if r := queue.first(q); r != nil {
+		queue.awaitRemoval(ctx, r)
+	}
+}

@@ -1,0 +1,121 @@
+package intake
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/events/eventlog/beside"
+)
+
+// A streamReader reads messages for the indexes. It has its own limit on concurrent calls, so that
+// queries cannot delay the workers.
+type streamReader struct {
+	js    jetstream.JetStream
+	calls chan struct{}
+}
+
+// get reads a message from the stream's leader. It returns nil if there is no such message.
+func (r *streamReader) get(ctx context.Context, stream string, request beside.Request) (*jetstream.RawStreamMsg, error) {
+	select {
+	case r.calls <- struct{}{}:
+		defer func() { <-r.calls }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
+	defer cancel()
+	m, err := beside.AtLeader(ctx, r.js, stream, request)
+	if errors.Is(err, jetstream.ErrMsgNotFound) {
+		return nil, nil
+	}
+	return m, err
+}
+
+const (
+	batchMessages = 256
+	batchTimeout  = time.Second
+)
+
+// getBatch reads consecutive messages with one direct get, and returns those that arrive. The reply
+// may come from a lagging replica, so a short result proves nothing.
+func (r *streamReader) getBatch(ctx context.Context, stream string, from uint64) (batch []*jetstream.RawStreamMsg) {
+	conn := r.js.Conn()
+	sub, err := conn.SubscribeSync(conn.NewInbox())
+	if err != nil {
+		return nil
+	}
+	defer sub.Unsubscribe() //nolint:errcheck // fails only on a closed connection
+	ctx, cancel := context.WithTimeout(ctx, batchTimeout)
+	defer cancel()
+	request := fmt.Appendf(nil, `{"seq":%d,"batch":%d}`, from, batchMessages)
+	if conn.PublishRequest(beside.APIPrefix(r.js.Options())+"DIRECT.GET."+stream, sub.Subject, request) != nil {
+		return nil
+	}
+	for last := from - 1; ; {
+		m, err := sub.NextMsgWithContext(ctx)
+		if err != nil {
+			return batch
+		}
+		// The batch ends with a status message, which has no sequence number. Each message names its
+		// predecessor in the batch, which reveals a message that was lost on the way.
+		seq, _ := strconv.ParseUint(m.Header.Get(jetstream.SequenceHeader), 10, 64)
+		previous, _ := strconv.ParseUint(m.Header.Get(jetstream.LastSequenceHeader), 10, 64)
+		if seq <= last || previous != last && (previous != 0 || len(batch) > 0) {
+			return batch
+		}
+		batch = append(batch, &jetstream.RawStreamMsg{Subject: m.Header.Get(jetstream.SubjectHeader), Sequence: seq, Data: m.Data})
+		last = seq
+	}
+}
+
+// A tail passes each message on a subject to an index once, in order.
+type tail struct {
+	*streamReader
+	stream, subject string
+	// isBatched is set if the subject covers the whole stream, which allows direct gets, and the index
+	// needs neither headers nor timestamps.
+	isBatched bool
+	add       func(*jetstream.RawStreamMsg)
+
+	turn chan struct{} // held while messages are added
+	last atomic.Uint64 // sequence number of the last message that was added
+}
+
+// catchUp returns once every message that was stored before the call, and is still there, has been
+// added. If there is no new message, it costs one read, and callers do not wait for each other.
+func (t *tail) catchUp(ctx context.Context) error {
+	next := func() (*jetstream.RawStreamMsg, error) {
+		return t.get(ctx, t.stream, beside.Request{Seq: t.last.Load() + 1, NextFor: t.subject})
+	}
+	m, err := next()
+	if m == nil {
+		return err
+	}
+	select {
+	case t.turn <- struct{}{}:
+		defer func() { <-t.turn }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	for isBatched := t.isBatched; m != nil; m, err = next() {
+		if m.Sequence <= t.last.Load() { // another caller has added it
+			continue
+		}
+		batch := []*jetstream.RawStreamMsg{m}
+		if isBatched {
+			batch = append(batch, t.getBatch(ctx, t.stream, m.Sequence+1)...)
+			isBatched = len(batch) > 1
+		}
+		for _, m := range batch {
+			t.add(m)
+			t.last.Store(m.Sequence)
+		}
+	}
+	return err
+}

@@ -1,0 +1,29 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+func TestGetExplainsPublishedRequest(t *testing.T) {
+	t.Parallel()
+	dir := newLedgerDir(t)
+	serve(t, dir)
+	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }
+	get := func(args ...string) cmdResult {
+		return do(append([]string{"get", "--as", "producer", "--run-id", "r", "--step", "s"}, args...)...)
+	}
+	do("task", "open", "bills", "-b", "usd_cents=100", "--holder", "producer").want(t, 0)
+	do("pause", "--reason", "test").want(t, 0)
+	do("submit", "--queue", "-t", "bills", "-o", "misspelled", "--run-id", "r", "--step", "s", "{}").want(t, 0)
+	get().want(t, 1).wantStderr(t, "the request is in the queue", "--wait terminal")
+	if got := decodeJSON[wire.ErrorReply](t, get("--json", "--wait", "terminal", "--timeout", "10ms").want(t, 3)).Error.Request; got == nil || got.State != wire.RequestQueued {
+		t.Errorf("request = %+v, want it to be queued", got)
+	}
+	do("resume").want(t, 0)
+	get("--wait", "terminal", "--timeout", waitTimeout.String()).want(t, 1).wantStderr(t, "the request was denied: unknown_operation", "with the same run and step")
+	if r := connectAgent(t, dir, "--run-id", "r").call(t, "effect_status", map[string]any{"step": "s"}); !r.isError || r.Code != wire.UnknownOperation {
+		t.Errorf("the tool returned the code %q, error = %v; want the error unknown_operation", r.Code, r.isError)
+	}
+}

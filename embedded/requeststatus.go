@@ -1,0 +1,81 @@
+package embedded
+
+import (
+	"context"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/intake"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+)
+
+// requestStatusTimeout limits how long one search of the queue and the denials may take.
+const requestStatusTimeout = 10 * time.Second
+
+// addRequestStatus wraps the handler of `effect.get`. If a producer's step has no effect, it adds
+// the status of the request that the producer published, and waits while that request is queued.
+func (n *Node) addRequestStatus(get endpoint.Serve) endpoint.Serve {
+	isUnknown := func(refusal *wire.Error) bool { return refusal != nil && refusal.Code == wire.UnknownEffect }
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		began := time.Now()
+		reply, refusal := get(ctx, r)
+		if !isUnknown(refusal) {
+			return reply, refusal
+		}
+		caller := aggregate.Caller(r.Caller)
+		request, _ := wire.Decode[wire.GetRequest](r.Body) // the handler has accepted it
+		if user, _ := n.newestState().User(caller.Actor()); user.Role != events.RoleProducer || request.RunID == "" {
+			return nil, refusal
+		}
+		query := intake.Query{Caller: caller, RunID: request.RunID, CausalID: request.CausalID,
+			IsOwn: func(queued events.Instant) bool { return n.newestState().IsRequester(caller.Actor(), queued) }}
+		waits := request.Wait != "" && request.Wait != wire.WaitNone
+		waiting, cancel := context.WithDeadline(ctx, began.Add(wire.WaitFor(request.TimeoutMS)))
+		defer cancel()
+		for {
+			status, err := n.findRequest(ctx, query)
+			isQueued := status != nil && status.State == wire.RequestQueued
+			switch {
+			// Reads keep working on an untrusted ledger, and on a single node whose streams have failed.
+			case err != nil && (n.ledger.Distrusted() != "" || !waits && !n.connections.isShared()):
+				return nil, refusal
+			case err != nil:
+				return nil, wire.NewError(wire.LedgerUnavailable, "this node has no effect for the step, and cannot check the request queue; "+
+					"retry the same request")
+			case isQueued && (!waits || waiting.Err() != nil):
+				return nil, status.Refusal()
+			case isQueued:
+				n.queue.intake.AwaitDecision(waiting, query)
+			}
+			switch reply, refusal = get(waiting, r); {
+			case !isUnknown(refusal), status == nil:
+				return reply, refusal
+			case !isQueued:
+				return nil, status.Refusal()
+			}
+		}
+	}
+}
+
+// findRequest returns the status of a published request. Unless the request is queued, it then
+// waits for the projection to reach the end of the log, where a later request may have been
+// accepted.
+func (n *Node) findRequest(ctx context.Context, q intake.Query) (*wire.RequestStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestStatusTimeout)
+	defer cancel()
+	if n.store.log == nil {
+		return nil, eventlog.ErrUnavailable
+	}
+	status, err := n.queue.intake.Find(ctx, q)
+	if err != nil || status != nil && status.State == wire.RequestQueued {
+		return status, err
+	}
+	last, err := n.store.log.Last(ctx)
+	if err == nil {
+		err = n.store.projection.AwaitPosition(ctx, events.Position{Seq: last})
+	}
+	return status, err
+}

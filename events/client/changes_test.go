@@ -1,0 +1,78 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+func TestChangesRetriesWithLastCursor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		script := []string{`{"items":[],"cursor":"b"}`, `{"error":{"code":"ledger_unavailable"}}`, "", `{"error":{"code":"quota_exceeded"}}`,
+			`{"items":[{"effect_id":"E"}],"cursor":"c"}`, `{"items":[],"cursor":"d","incomplete":true}`, `{"error":{"code":"forbidden"}}`}
+		var sent, yielded []string
+		c := newFakeClient(time.Minute, func(m *nats.Msg) []*nats.Msg {
+			var r wire.ChangesRequest
+			if err := json.Unmarshal(m.Data, &r); err != nil {
+				t.Error(err)
+			}
+			if sent = append(sent, r.After); script[len(sent)-1] == "" {
+				return nil // the reply is lost
+			}
+			return newReplyMessages(script[len(sent)-1])
+		})
+		for page, err := range c.Changes(t.Context(), "a") {
+			var refusal *wire.Error
+			if errors.As(err, &refusal) {
+				page.Cursor = string(refusal.Code)
+			}
+			yielded = append(yielded, page.Cursor)
+		}
+		if want := strings.Fields("a b b b b c d"); !slices.Equal(sent, want) {
+			t.Errorf("sent the cursors %q, want %q", sent, want)
+		}
+		if want := strings.Fields("c d forbidden"); !slices.Equal(yielded, want) {
+			t.Errorf("yielded %q, want %q", yielded, want)
+		}
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var last error
+		for _, last = range newFakeClient(time.Hour, nil).Changes(ctx, "") {
+		}
+		if !errors.Is(last, context.DeadlineExceeded) {
+			t.Errorf("ended with %v, want the context's error", last)
+		}
+	})
+}
+
+// A queued request may still take effect, so Wait never reports it as refused.
+func TestWaitContinuesWhileRequestIsQueued(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		deniedAt := time.Now().Add(time.Minute)
+		c := newFakeClient(0, func(*nats.Msg) []*nats.Msg {
+			if time.Now().Before(deniedAt) {
+				return newReplyMessages(`{"error":{"code":"unknown_effect","request":{"state":"queued"}}}`)
+			}
+			return newReplyMessages(`{"error":{"code":"unknown_effect","request":{"state":"denied","code":"run_finished"}}}`)
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if result, err := c.Wait(ctx, "r", "s"); err != nil || result.String() != "underway: queued" {
+			t.Errorf("at the timeout: %v, %v, want underway", result, err)
+		}
+		result, err := c.Wait(t.Context(), "r", "s")
+		if r, _ := result.(Refused); err != nil || r.Code != wire.UnknownEffect || r.Request.Code != wire.RunFinished || r.Again {
+			t.Errorf("after the denial: %+v, %v, want a refusal that uses up the run", result, err)
+		}
+	})
+}

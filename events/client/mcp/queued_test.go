@@ -1,0 +1,15 @@
+package mcp
+
+import (
+	"testing"
+
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+func TestQueuedRequestIsNotReportedAsUnsent(t *testing.T) {
+	r := convertClientResult("s", client.Underway{Effect: wire.Effect{State: wire.State(wire.RequestQueued)}}, nil)
+	if r.Advice != wire.AdviceWait || r.failed || r.State != "" {
+		t.Errorf("result = %+v, want the advice to wait, without an error or an effect's state", r)
+	}
+}

@@ -1,0 +1,69 @@
+package projector
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/hex"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A shortDigest is the beginning of an entry's digest. It tells apart two histories of one ledger,
+// but is too short to resist a forgery.
+type shortDigest [4]byte
+
+func shorten(d events.Digest) (short shortDigest) {
+	// The error can be ignored, because the log reader has verified the digest.
+	_, _ = hex.Decode(short[:], []byte(d[:min(len(d), 2*len(short))]))
+	return short
+}
+
+// A changeCursor records how far a producer has followed its changes. It refers only to the log, so
+// it means the same on every node and after every rebuild.
+type changeCursor struct {
+	through events.Position // the changes up to this position have been returned
+	// seq and digest identify the last entry of the state from which they were returned.
+	seq    uint64
+	digest shortDigest
+}
+
+// changeCursorLabel is part of a cursor's checksum. A new encoding needs a new label, and must
+// still accept the cursors that producers have stored.
+const changeCursorLabel = "effect.changes/1"
+
+// encode returns the cursor as text. Its checksum binds it to a ledger and a producer, to detect
+// mistakes. It is no secret, because no cursor gives access to another producer's effects.
+func (c changeCursor) encode(ledger events.LedgerID, producer aggregate.Caller) string {
+	b := binary.AppendUvarint(bytes.Clone(c.digest[:]), c.seq)
+	b = binary.AppendUvarint(binary.AppendUvarint(b, c.through.Seq), uint64(c.through.Index))
+	sum := sha256.Sum256(append(makeKey(0, changeCursorLabel, string(ledger), string(producer.Actor())), b...))
+	// The letter keeps a command line from reading the cursor as a flag.
+	return "c" + base64.RawURLEncoding.EncodeToString(append(b, sum[:8]...))
+}
+
+// parseChangeCursor returns the zero cursor for an empty text. It refuses a malformed cursor and a
+// foreign one with the same error.
+func parseChangeCursor(text string, ledger events.LedgerID, producer aggregate.Caller) (c changeCursor, _ *wire.Error) {
+	if text == "" {
+		return c, nil
+	}
+	b, _ := base64.RawURLEncoding.DecodeString(text[1:]) // the comparison below detects every error
+	b = b[copy(c.digest[:], b):]
+	next := func() uint64 {
+		n, size := binary.Uvarint(b)
+		b = b[max(size, 0):]
+		return n
+	}
+	c.seq = next()
+	c.through.Seq = next()
+	c.through.Index = int(next())
+	if c.through.Seq > c.seq || c.through.Index < 0 || c.encode(ledger, producer) != text {
+		return changeCursor{}, wire.FieldError(wire.InvalidRequest, "after", "is not a cursor that this ledger gave to this user; pass the "+
+			"cursor of the previous page unchanged, or omit it to start from the beginning")
+	}
+	return c, nil
+}
