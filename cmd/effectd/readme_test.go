@@ -328,8 +328,9 @@ func TestReadmeBeginsWithCommandsThatCIRuns(t *testing.T) {
 func TestGuidesShowTestedPrograms(t *testing.T) {
 	t.Parallel()
 	for page, programs := range map[string][]string{
-		"clients.md": {"payroll/main.go"},
-		"engines.md": {"engines/payment/payment.go", "engines/dbos/workflow.go", "engines/river/worker.go"},
+		"clients.md":    {"payroll/main.go"},
+		"engines.md":    {"engines/payment/payment.go", "engines/dbos/workflow.go", "engines/river/worker.go"},
+		"plain-nats.md": {"nats/follow/main.go", "nats/follow.mjs", "nats/feed/main.go", "nats/feed.mjs"},
 	} {
 		text := readDocPage(t, page)
 		shown := append(extractCodeBlocks(text, "go"), extractCodeBlocks(text, "js")...)
