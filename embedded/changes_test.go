@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
@@ -189,6 +190,8 @@ func fateOf(e *wire.Effect) string {
 	switch {
 	case e.AdmitError != nil:
 		return string(e.AdmitError.Code)
+	case e.State == wire.StateRefused:
+		return string(e.Reason)
 	case e.State == wire.StatePrepared:
 		return "approval"
 	case e.State == wire.StateSettled, e.State == wire.StateUnknown:
@@ -201,8 +204,10 @@ func fateOf(e *wire.Effect) string {
 func (b *fateBook) follow(t *testing.T, c *client.Client, more, all int) {
 	t.Helper()
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+	stalled := time.AfterFunc(waitTimeout, cancel)
+	defer stalled.Stop()
 	want := min(all, len(b.fates)+more)
 	if len(b.fates) >= want {
 		return
@@ -211,6 +216,7 @@ func (b *fateBook) follow(t *testing.T, c *client.Client, more, all int) {
 		if err != nil || page.Incomplete {
 			t.Fatalf("after %d of %d fates: %v, incomplete %v; want a complete page", len(b.fates), want, err, page.Incomplete)
 		}
+		stalled.Reset(waitTimeout)
 		for _, e := range page.Items {
 			if n, err := strconv.Atoi(string(e.CausalID)); err == nil && e.RunID == "bulk" && fateOf(e) != "" {
 				b.fates[n] = fateOf(e)
@@ -295,7 +301,9 @@ func TestProducerLearnsFateOfEveryPublishedRequest(t *testing.T) {
 			get := wire.GetRequest{RunID: "bulk", CausalID: events.CausalID(fmt.Sprint(n)), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}
 			book.fates[n] = string(requestStatus(t, producer, get).Code)
 		}
-		if _, want := build(n); book.fates[n] != want {
+		_, want := build(n)
+		mayExpire := want == "approval" || want == string(wire.BudgetExceeded) // if the test takes minutes
+		if book.fates[n] != want && !(mayExpire && book.fates[n] == string(events.ReasonExpired)) {
 			t.Fatalf("request %d: fate = %q, want %q", n, book.fates[n], want)
 		}
 	}

@@ -16,7 +16,8 @@ func TestGetExplainsPublishedRequest(t *testing.T) {
 	}
 	do("task", "open", "bills", "-b", "usd_cents=100", "--holder", "producer").want(t, 0)
 	do("pause", "--reason", "test").want(t, 0)
-	do("submit", "--queue", "-t", "bills", "-o", "misspelled", "--run-id", "r", "--step", "s", "{}").want(t, 0)
+	do("submit", "--queue", "-t", "bills", "-o", "misspelled", "--run-id", "r", "--step", "s", "{}").want(t, 0).
+		wantStderr(t, "--as main/producer --run-id r --step s --wait terminal")
 	get().want(t, 1).wantStderr(t, "the request is in the queue", "--wait terminal")
 	if got := decodeJSON[wire.ErrorReply](t, get("--json", "--wait", "terminal", "--timeout", "10ms").want(t, 3)).Error.Request; got == nil || got.State != wire.RequestQueued {
 		t.Errorf("request = %+v, want it to be queued", got)

@@ -213,7 +213,9 @@ func (c *submitCmd) enqueue(ctx context.Context, e *env, l *client.Client, r wir
 	}
 	e.show(q, func(p *page) { p.field("queued", "request "+strconv.FormatUint(q.Seq, 10)+" in stream "+q.Stream) })
 	if !e.json {
-		e.note("to check the result, run effectd get --run-id %s --step %s; to see whether the request was denied, run effectd denials", *r.RunID, *r.CausalID)
+		// Only the producer is told whether its request is still queued or was denied.
+		e.note("to wait for the result, run effectd get --as %s --run-id %s --step %s --wait terminal", e.producer,
+			shellQuote(string(*r.RunID)), shellQuote(string(*r.CausalID)))
 	}
 	return nil
 }
