@@ -165,8 +165,8 @@ const Never events.Instant = math.MaxInt64
 //
 // If the service does not guarantee deduplication, Recognized returns the start of the gap. It does
 // the same if the operation uses business keys, because the keys that were acquired during the gap
-// are lost. If there is no gap, or the owner has explicitly allowed the operation, it returns
-// [Never].
+// are lost. It returns [Never] if there is no gap, if the owner has explicitly allowed the
+// operation, or, from log format 4, if this version of the operation is read-only.
 func (s *State) Recognized(c *operation.Contract) events.Instant {
 	return s.deduplicatedUntil(s.head.Gap, c, Never)
 }
@@ -186,6 +186,9 @@ func (s *State) WouldRecognize(c *operation.Contract, since events.Instant, allo
 // The exemption applies only to requests that were made after the owner's confirmation. An earlier
 // request was already in the queue, so another copy of the ledger may have processed it.
 func (s *State) deduplicatedUntil(g *Gap, c *operation.Contract, requested events.Instant) events.Instant {
+	if g != nil && c.ReadOnly && s.Format() >= 4 && s.keyContract(c).Unique == nil {
+		return Never // a repeated read is harmless
+	}
 	until := Never
 	for ; g != nil && (requested < g.Since || !slices.Contains(g.Allowed, c.Name)); g = g.Before {
 		known := g.From

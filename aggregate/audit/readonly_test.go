@@ -1,6 +1,7 @@
 package audit_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 const readOnlyContractYAML = `name: look
@@ -105,6 +107,49 @@ func TestAuditDetectsForgedReadOnlyEffects(t *testing.T) {
 		c.forge(l, d)
 		if f := runAudit(d.rebuildHashChain()).First; f == nil || f.Code != c.code {
 			t.Errorf("%s: %+v, want %s", name, f, c.code)
+		}
+	}
+}
+
+// A gap in the history blocks every version of an operation that writes, whether it is older or
+// newer than a read-only one. Before log format 4, it blocks reads too.
+func TestGapDoesNotBlockReads(t *testing.T) {
+	for _, format := range []int{3, 4} {
+		w := rehearsal.NewInFormat(format)
+		must := func(c aggregate.Command) {
+			t.Helper()
+			if d := w.Do(c); d.Refusal != nil {
+				t.Fatal(d.Refusal)
+			}
+		}
+		register := func(replacements ...string) {
+			t.Helper()
+			must(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.NewReplacer(replacements...).Replace(readOnlyContractYAML))})
+		}
+		wantBlocked := func(version int64, step events.CausalID, want bool) {
+			t.Helper()
+			submit := rehearsal.Submit(rehearsal.Producer, "look", `{}`, "run", step)
+			submit.Request.Version = version
+			refusal := w.Do(submit).Refusal
+			if (refusal != nil) != want || want && refusal.Code != wire.Unsupported {
+				t.Errorf("format %d, step %s: refusal = %v, want blocked = %v", format, step, refusal, want)
+			}
+		}
+		register("read_only: true\n", "")
+		register("version: 1", "version: 2")
+		must(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
+		must(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere"}, HistoryMissing: true, Since: w.State.Head().Time})
+		wantBlocked(0, "read", format < 4)
+		wantBlocked(1, "older-write", true)
+		register("version: 1", "version: 3", "read_only: true\n", "")
+		wantBlocked(0, "newer-write", true)
+		wantBlocked(2, "older-read", format < 4)
+		a := audit.New()
+		for _, s := range w.Entries {
+			a.Entry(s)
+		}
+		if first := a.Report().First; first != nil {
+			t.Errorf("format %d: the audit found %+v, want no finding", format, first)
 		}
 	}
 }
