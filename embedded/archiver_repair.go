@@ -44,7 +44,7 @@ func (a *archiver) checkOrRepair(ctx context.Context, format int, stream eventlo
 // adviseIfLost adds the remedy to an error about a missing file of the archive.
 func adviseIfLost(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("%w; only if it is lost for good, run: effectd ledger forget-mark archive", err)
+		return fmt.Errorf("%w; only if it is permanently lost, run: effectd ledger forget-mark archive", err)
 	}
 	return err
 }

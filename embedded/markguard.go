@@ -199,7 +199,7 @@ func (g *markGuard) readArchive(ctx context.Context, history marks.Stream, strea
 
 func (d *dataDirectory) newUnreadMarkError(m marks.Mark, cause error) error {
 	return fmt.Errorf("%s cannot be read, so a rollback of the log could go unnoticed: %w; make it available again; "+
-		"only if it is lost for good, run: effectd ledger forget-mark %s --data %s", m, cmp.Or(cause, errors.New("it is missing or empty")), m.Kind, shellWord(d.home.Dir()))
+		"only if it is permanently lost, run: effectd ledger forget-mark %s --data %s", m, cmp.Or(cause, errors.New("it is missing or empty")), m.Kind, shellWord(d.home.Dir()))
 }
 
 // remember changes the memory. If it cannot be saved, the next comparison repeats the change.
@@ -273,7 +273,7 @@ func (g *markGuard) adviseRecovery(ctx context.Context, conflicts []marks.Confli
 func (g *markGuard) waitReason(c *comparison) error {
 	if c.restore != nil {
 		return fmt.Errorf("the log is being restored, and has not been compared with the anchor of every node; stop the nodes, and "+
-			"run recover on each of them, adding --accept-loss only if a node is lost for good: %s", g.dir.recoverCommand())
+			"run recover on each of them, adding --accept-loss only if a node is permanently lost: %s", g.dir.recoverCommand())
 	}
 	if c.hasTrustedPeer {
 		return nil

@@ -159,7 +159,7 @@ func (o *simOperator) rollBack(d *disk, asCopy bool) {
 	}
 }
 
-// rollBackArchive goes no further back than the stream, whose purged entries would be lost for good.
+// rollBackArchive goes no further back than the stream, whose purged entries would be permanently lost.
 func (o *simOperator) rollBackArchive(earliest int) {
 	later := slices.DeleteFunc(slices.Clone(o.archive.snapshots), func(s diskSnapshot) bool { return s.at < earliest })
 	s := later[o.rng.IntN(len(later))]

@@ -59,6 +59,9 @@ type Recovered struct {
 	// Unread describes the required marks with which the log could not be compared, and what to do.
 	// The node waits for them.
 	Unread string `json:"unread,omitzero"`
+	// BackupWithheld is true if the ledger does not write to the original's backup and archive until
+	// [PlaceOptions.TakeBackup].
+	BackupWithheld bool `json:"backup_withheld,omitzero"`
 }
 
 // Recover rebuilds the log of a stopped node in a new store. It reads the entries from a copy of
@@ -397,5 +400,5 @@ func (rec *recovery) listCommands(store events.Digest, writer events.Incarnation
 
 func (rec *recovery) result(ctx context.Context, m anchor.Mark) Recovered {
 	return Recovered{LedgerID: string(m.LedgerID), Data: rec.node.dir.home.Dir(), From: rec.from, LastGood: rec.lastGood, Own: rec.salvaged, Fresh: rec.recreated, Store: m.Fingerprint, Unconfirmed: rec.historyMissing,
-		Unread: rec.describeUnreadMarks(ctx)}
+		Unread: rec.describeUnreadMarks(ctx), BackupWithheld: rec.node.dir.config.IsRestored()}
 }

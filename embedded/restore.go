@@ -28,8 +28,10 @@ type Restored struct {
 	NKeyFile string `json:"nkey,omitzero"`
 	// Operators lists the operators whose keys are not in the data directory.
 	Operators []events.Actor `json:"operators,omitzero"`
-	// Producers is like Operators.
+	// Producers, Approvers and Auditors are like Operators.
 	Producers []events.Actor `json:"producers,omitzero"`
+	Approvers []events.Actor `json:"approvers,omitzero"`
+	Auditors  []events.Actor `json:"auditors,omitzero"`
 	// Secrets lists the operations' secrets that this process cannot find.
 	Secrets []string `json:"secrets,omitzero"`
 	// Files lists the files that effectd.yaml refers to and that do not exist.
@@ -290,6 +292,10 @@ func (r *Restored) listMissing(h *home.Home, rules *loggedRules) {
 			r.Operators = append(r.Operators, actor)
 		case u.Role == events.RoleProducer:
 			r.Producers = append(r.Producers, actor)
+		case u.Role == events.RoleApprover:
+			r.Approvers = append(r.Approvers, actor)
+		case u.Role == events.RoleAuditor:
+			r.Auditors = append(r.Auditors, actor)
 		}
 	}
 	contracts, _ := LoadKnownContracts(h, func(v OperationVersion) events.Digest { return rules.contracts[v].Digest })

@@ -144,7 +144,7 @@ func TestTablesMatchGoldenFiles(t *testing.T) {
 		"tree":       func(p *page) { printTaskTree(p, tasks, goldenNow) },
 		"status":     func(p *page) { printStatus(p, status) },
 		"denials":    func(p *page) { printDenials(p, denials) },
-		"operations": func(p *page) { printOperations(p, operations) },
+		"operations": func(p *page) { printOperations(p, operations, time.Time{}) },
 		"run": func(p *page) {
 			printRun(p, &wire.Run{RunID: "run-7", Principal: "producer", Cancelled: true, Outcome: events.RunOutcomeCancelled, Effects: status.Effects})
 		},
@@ -170,7 +170,7 @@ func TestEmptyListPrintsMessage(t *testing.T) {
 		"no effects": func(p *page) { printEffectTable(p, nil, goldenNow) },
 		"no tasks":   func(p *page) { printTaskTree(p, nil, goldenNow) },
 		"no effects are waiting for your approval": func(p *page) { printPending(p, nil, goldenNow) },
-		"no operations": func(p *page) { printOperations(p, nil) },
+		"no operations": func(p *page) { printOperations(p, nil, time.Time{}) },
 		"no denials":    func(p *page) { printDenials(p, nil) },
 	} {
 		var b bytes.Buffer

@@ -345,8 +345,9 @@ func TestExportRecoversFromTotalLoss(t *testing.T) {
 	stopNode(t, node)
 
 	fresh := copyKeysAndConfig(t, dir)
+	writeFileInDir(t, fresh, "effectd.yaml", "backup: backup\n")
 	effectd(t, "recover", "--data", fresh, "--export", export).want(t, 1).wantStderr(t, "--accept-loss")
-	effectd(t, "recover", "--data", fresh, "--export", export, "--accept-loss").want(t, 0).wantStdout(t, "confirm-place")
+	effectd(t, "recover", "--data", fresh, "--export", export, "--accept-loss").want(t, 0).wantStdout(t, "confirm-place --data "+fresh+" --take-backup")
 	node = serve(t, fresh)
 	if r := parseReadyLine(t, node); r.Trusted {
 		t.Fatalf("%+v", r)

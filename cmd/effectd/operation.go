@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
@@ -36,12 +37,12 @@ func (c *operationListCmd) Run(e *env) error {
 		if err != nil {
 			return err
 		}
-		e.show(list, func(p *page) { printOperations(p, list.Items) })
+		e.show(list, func(p *page) { printOperations(p, list.Items, e.now()) })
 		return nil
 	})
 }
 
-func printOperations(p *page, items []wire.Operation) {
+func printOperations(p *page, items []wire.Operation, now time.Time) {
 	if len(items) == 0 {
 		p.line("no operations")
 		return
@@ -67,7 +68,11 @@ func printOperations(p *page, items []wire.Operation) {
 			p.line(string(o.Name) + " v" + formatNumber(o.Version) + " " + describeUnique(o.Unique))
 		}
 		if !o.Until.IsZero() && !o.Retired {
-			p.line(p.addConnectionFlags(string(o.Name) + " v" + formatNumber(o.Version) + " accepts new effects only until " + formatClockTime(o.Until) + ". Part of the ledger's history has been lost, so after that time a new effect could duplicate one that is missing from the log. To accept that risk, run: effectd ledger confirm-place --allow " + string(o.Name)))
+			state := " is blocked. Part of the ledger's history has been lost, so"
+			if o.Until.Time().After(now) {
+				state = " accepts new effects only until " + formatClockTime(o.Until) + ". Part of the ledger's history has been lost, so after that time"
+			}
+			p.line(p.addConnectionFlags(string(o.Name) + " v" + formatNumber(o.Version) + state + " a new effect could duplicate one that is missing from the log. To accept that risk, run: effectd ledger confirm-place --allow " + string(o.Name)))
 		}
 	}
 }

@@ -175,16 +175,21 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 	}
 	if r.Awaits != "" {
 		p.line("No node will write until the log has been compared with the anchors of these nodes: " + r.Awaits + ". On each of them, run: effectd recover" + by.formatFlags(by.NATS, by.NKey))
-		p.line("If one of them is lost for good, run this instead: effectd recover --data " + shellQuote(r.Data) + by.formatFlags(by.NATS, by.NKey) + " --accept-loss")
+		p.line("If one of them is permanently lost, run this instead: effectd recover --data " + shellQuote(r.Data) + by.formatFlags(by.NATS, by.NKey) + " --accept-loss")
 		return
+	}
+	confirm := "effectd ledger confirm-place --data " + shellQuote(r.Data)
+	if r.Unconfirmed && r.BackupWithheld {
+		p.line(takeBackupWarning)
+		confirm += " --take-backup"
 	}
 	if r.Unconfirmed && by.NATS != "" {
 		p.line("The log may be missing effects that were already sent. First, start a node (it will be read-only): " + next)
-		p.line("Review the ledger, then enable writes: effectd ledger confirm-place --data " + shellQuote(r.Data))
+		p.line("Review the ledger, then enable writes: " + confirm)
 		return
 	}
 	if r.Unconfirmed {
-		p.line("The log may be missing effects that were already sent. Review the ledger, then enable writes: effectd ledger confirm-place --data " + shellQuote(r.Data))
+		p.line("The log may be missing effects that were already sent. Review the ledger, then enable writes: " + confirm)
 		p.line("Then start the node: " + next)
 		return
 	}

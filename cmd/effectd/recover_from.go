@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -58,24 +59,28 @@ func (c *recoverCmd) restore(e *env, bars *progress) error {
 	return nil
 }
 
+const takeBackupWarning = "With --take-backup, this ledger takes over the original's backup and archive, so the original must never run again. Leave that flag out in a drill."
+
 func (c *recoverCmd) printRestored(p *page, r *embedded.Restored) {
 	p.field("ledger", r.LedgerID)
 	p.field("last good", r.LastGood.String())
 	if r.Damage != "" {
 		p.line("Warning: " + r.Damage + ". Everything else was restored.")
 	}
-	p.line("The ledger was restored. It may be missing effects that were sent after the last backup. The remaining steps are:")
+	data := " --data " + shellQuote(r.Data)
+	p.line("The ledger was restored. It may be missing effects that were sent after the last backup.")
+	p.line("If this is a drill, skip the steps below, and review the ledger: effectd ledger confirm-place" + data + " --show")
+	p.line("To replace the original, make sure that it cannot start again. The remaining steps are:")
 	number := 0
 	step := func(text string) { number++; p.line(strconv.Itoa(number) + ". " + text) }
-	data := " --data " + shellQuote(r.Data)
 	if len(r.Secrets) > 0 {
-		step("Put these secrets in " + filepath.Join(cmp.Or(c.Config, r.Data), "secrets") + " or in the node's environment, unless this is a drill: " + strings.Join(r.Secrets, ", "))
+		step("Put these secrets in " + filepath.Join(cmp.Or(c.Config, r.Data), "secrets") + " or in the node's environment: " + strings.Join(r.Secrets, ", "))
 	}
 	if len(r.Files) > 0 {
 		step("Restore these files, or remove them from effectd.yaml: " + strings.Join(r.Files, ", "))
 	}
 	if len(r.Directories) > 0 {
-		step("Mount or create these directories, to which file operations write, unless this is a drill: " + strings.Join(r.Directories, ", "))
+		step("Mount or create these directories, to which file operations write: " + strings.Join(r.Directories, ", "))
 	}
 	if r.Settings != "" {
 		step("Restore your settings in " + r.Settings + ". The backup did not have that file, so it names only the backup and any archive.")
@@ -90,14 +95,16 @@ func (c *recoverCmd) printRestored(p *page, r *embedded.Restored) {
 		}
 		return "effectd user rotate " + name + data
 	}
-	if len(r.Operators) > 0 {
-		step("Users' keys still work, but are not in the backup. If an operator's key is lost, create a new one: " + rotate(r.Operators[0]))
+	keyless := slices.DeleteFunc([][]events.Actor{r.Operators, r.Producers, r.Approvers, r.Auditors}, func(users []events.Actor) bool { return len(users) == 0 })
+	if len(keyless) > 0 {
+		step("Users' keys still work, but are not in the backup. Copy those that you use on this machine to " + filepath.Join(r.Data, "keys") +
+			". If a key is lost, replace it; a producer's repeated requests are still recognized. For example:")
 	}
-	if len(r.Producers) > 0 {
-		step("If a producer's key is lost, create a new one, with which its repeated requests are still recognized: " + rotate(r.Producers[0]))
+	for _, users := range keyless {
+		p.line("   " + rotate(users[0]))
 	}
-	if len(r.Operators)+len(r.Producers) > 0 && c.NATS != "" {
-		step("If you created a key, reload the NATS servers with the output of: effectd nats-config" + data)
+	if len(keyless) > 0 && c.NATS != "" {
+		step("If you replaced a key, reload the NATS servers with the output of: effectd nats-config" + data)
 	}
 	serve := "effectd serve" + data
 	if c.Config != "" {
@@ -112,8 +119,8 @@ func (c *recoverCmd) printRestored(p *page, r *embedded.Restored) {
 		}
 		serve += c.formatFlags(c.NATS, c.NKey)
 	}
+	step("Review the ledger, and enable writes: effectd ledger confirm-place" + data + " --take-backup")
 	step("Start the node, with the root key in its environment: " + serve)
-	step("Review the ledger, and enable writes: effectd ledger confirm-place" + data)
-	step("confirm-place lists the operations that refuse new effects. Check each one's service for effects after the backup, and then add --allow NAME.")
-	p.line("This ledger does not write to the original's backup or archive. Once the original can no longer run, add --take-backup to confirm-place.")
+	step("confirm-place lists the operations that refuse new effects. Check each one's service for effects after the backup, and then repeat confirm-place with --allow NAME.")
+	p.line(takeBackupWarning)
 }

@@ -108,6 +108,11 @@ func TestBlockedOperationIsProblem(t *testing.T) {
 			t.Errorf("%v: exit code %d, want a problem that names the operation:\n%s", command, r.code, r.out)
 		}
 	}
+	for _, command := range [][]string{{"operation", "list"}, {"doctor"}} {
+		if r := effectd(t, append(command, "--data", dir)...); !strings.Contains(r.out, " is blocked") || strings.Contains(r.out, "note v1 accepts new effects") {
+			t.Errorf("%v: want the operation to be reported only as blocked:\n%s", command, r.out)
+		}
+	}
 	effectd(t, "ledger", "confirm-place", "--data", dir, "--allow", "note").want(t, 0)
 	eventually(t, "a status without problems", func() bool { return effectd(t, "ledger", "status", "--data", dir).code == 0 })
 }

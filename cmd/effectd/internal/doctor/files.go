@@ -160,6 +160,30 @@ func checkUsers(h *home.Home) Diagnosis {
 	return newOKDiagnosis("users", words.Count(len(all), "user", "users"))
 }
 
+// checkUserKeys reports the roles in which commands cannot act, because the directory has the key of
+// none of their users. Users may keep their keys elsewhere, so that is a warning only during a
+// restore.
+func (doc *Doctor) checkUserKeys(h *home.Home, cfg home.Config) (found []Diagnosis) {
+	all, _ := h.Users() // checkUsers reports the error
+	all = slices.DeleteFunc(all, func(u events.User) bool {
+		return u.Tenant != home.DefaultTenant || u.PublicKey == "" || u.Expired(events.InstantOf(doc.Now()))
+	})
+	for _, role := range []events.Role{events.RoleOperator, events.RoleProducer, events.RoleApprover, events.RoleAuditor} {
+		first := slices.IndexFunc(all, func(u events.User) bool { return u.Role == role })
+		if first < 0 || slices.ContainsFunc(all, func(u events.User) bool { return u.Role == role && h.SeedFile(u) != "" }) {
+			continue
+		}
+		name := string(all[first].Principal)
+		d := newWarningDiagnosis("keys", "no "+string(role)+"'s key is in "+h.KeysDir()+", so commands in that role need --nats and --nkey",
+			"to run them here, copy the key of "+name+" there; if it is lost, run: effectd user rotate "+name+" --data "+display.ShellWord(h.Dir()))
+		if !cfg.IsRestored() {
+			d.Verdict = OK
+		}
+		found = append(found, d)
+	}
+	return found
+}
+
 // checkDisk checks that the free disk space is above the configured reserve. A node stops accepting
 // new effects when free space falls below that amount.
 func checkDisk(h *home.Home, cfg home.Config) Diagnosis {

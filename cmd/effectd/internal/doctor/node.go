@@ -74,14 +74,14 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 		registered[embedded.OperationVersion{Name: o.Name, Number: o.Version}] = o.Digest
 	}
 	found = append(found, doc.checkSoftLimits(ctx, h, tenants, list.Items, s.Time)...)
-	return append(found, append(checkHistoryGap(list.Items), checkVersions(h, contracts, registered))...)
+	return append(found, append(checkHistoryGap(list.Items, s.Time), checkVersions(h, contracts, registered))...)
 }
 
 // checkHistoryGap warns about operations that will stop accepting new effects because part of the
-// ledger's history is missing.
-func checkHistoryGap(all []wire.Operation) (found []Diagnosis) {
+// ledger's history is missing. The node itself reports those that have already stopped.
+func checkHistoryGap(all []wire.Operation, now events.Instant) (found []Diagnosis) {
 	for _, o := range all {
-		if !o.Until.IsZero() && !o.Retired {
+		if o.Until > now && !o.Retired {
 			found = append(found, newWarningDiagnosis("history", string(o.Name)+" v"+words.Number(o.Version)+" accepts new effects only until "+display.Time(o.Until)+". Some earlier effects may be missing from the log, and after that time the service might perform them a second time if they are resubmitted", "to accept the risk of duplicates, run: effectd ledger confirm-place --allow "+string(o.Name)))
 		}
 	}
