@@ -28,6 +28,12 @@ const (
 	// and collected within one window, its record and list index rows are never written. The
 	// drawback is that the window is held in memory and can be lost in a crash.
 	catchUpWindow = 8 << 20
+	// catchUpEffects ends a window early once it has changed this many effects that are still
+	// retained. Their records take far more memory than their rows, and cannot be evicted until they
+	// are stored. The limit does not apply while the ledger retains at most `fewEffects`, as it always
+	// does with the local profile.
+	catchUpEffects = aggregate.Resident
+	fewEffects     = 10_000
 	// A batch that contains at least `catchUpWindow/ingestThresholdDivisor` bytes is ingested into
 	// Pebble as sstables instead of being committed normally.
 	ingestThresholdDivisor = 8
@@ -95,17 +101,28 @@ func (p *Projection) drainBacklog() {
 }
 
 // spillBacklog empties the backlog by writing it to the store. During catch-up, the backlog is
-// moved into the pending batch instead, and the batch is not written until it has grown to p.window
-// bytes.
+// moved into the pending batch instead, and the batch is not written until its window is full.
 func (p *Projection) spillBacklog(db *pebble.DB) error {
 	p.storing.Lock()
 	defer p.storing.Unlock()
 	if p.catchingUp.Load() {
-		if _, err := p.moveBacklogToBatch(); err != nil || p.batch.Len() < p.window {
+		if _, err := p.moveBacklogToBatch(); err != nil || !p.isWindowFull() {
 			return err
 		}
 	}
 	return p.storeLocked(db)
+}
+
+// isWindowFull reports whether the pending batch must be written during catch-up. The caller must
+// hold p.storing.
+func (p *Projection) isWindowFull() bool {
+	effects := 0
+	for k := range p.changed {
+		if k.Kind == aggregate.KindEffect {
+			effects++
+		}
+	}
+	return p.batch.Len() >= p.window || effects >= p.windowEffects && p.State().EffectCount() > p.fewEffects
 }
 
 // store writes all pending changes to db, so that the rows match the published state. If the write

@@ -14,7 +14,8 @@
 //
 // When the projection is catching up with a long log, it accumulates the rows of many backlogs and
 // then ingests them into Pebble as sstables. Most effects are both created and collected within one
-// such window, so only their permanent rows are ever written.
+// such window, so only their permanent rows are ever written. If many effects are retained, the
+// windows are shorter, so that their records can be evicted.
 //
 // The package maintains these invariants:
 //

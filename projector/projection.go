@@ -83,11 +83,13 @@ type Projection struct {
 	changed  map[aggregate.Key]struct{}   // records changed by the batch's events
 	fresh    map[events.EffectID]struct{} // effects created by the batch's events
 	// charges contains the latest charge of each effect that has changed in the pending batch.
-	charges     map[events.EffectID]charge
-	lastChanges map[events.EffectID]ownedChange // the last change of each effect in the batch
-	positions   positionsByEffect               // positions of the batch's events, by effect
-	window      int                             // defaults to catchUpWindow; smaller in tests
-	reopenDelay time.Duration                   // defaults to minReopenDelay; shorter in tests
+	charges       map[events.EffectID]charge
+	lastChanges   map[events.EffectID]ownedChange // the last change of each effect in the batch
+	positions     positionsByEffect               // positions of the batch's events, by effect
+	window        int                             // defaults to catchUpWindow; smaller in tests
+	windowEffects int                             // defaults to catchUpEffects; smaller in tests
+	fewEffects    int                             // defaults to fewEffects; smaller in tests
+	reopenDelay   time.Duration                   // defaults to minReopenDelay; shorter in tests
 	// number of events that have been stored but not yet flushed to disk
 	unflushed int
 	unviewed  int // number of events stored since the latest view was published
@@ -114,7 +116,7 @@ func Open(dir string, opts Options) (*Projection, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open projection: %w", errors.Join(err, v.close(), f.close(db)))
 	}
-	p := &Projection{dir: dir, opts: opts, window: catchUpWindow, reopenDelay: minReopenDelay, db: db, views: v, monitor: f, base: state, trace: trace, stored: state.Branch(), backlogDue: make(chan struct{}, 1), done: make(chan struct{}),
+	p := &Projection{dir: dir, opts: opts, window: catchUpWindow, windowEffects: catchUpEffects, fewEffects: fewEffects, reopenDelay: minReopenDelay, db: db, views: v, monitor: f, base: state, trace: trace, stored: state.Branch(), backlogDue: make(chan struct{}, 1), done: make(chan struct{}),
 		recent: newRecentChanges(state.Head()), batch: db.NewBatch(pebble.WithInitialSizeBytes(initialBatchBytes), pebble.WithMaxRetainedSizeBytes(2*storeThresholdBytes))}
 	p.state.Store(p.stored)
 	return p, nil

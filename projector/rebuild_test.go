@@ -334,3 +334,24 @@ func measurePeakHeap(f func()) uint64 {
 	<-done
 	return peak.Load()
 }
+
+// A catch-up stores the effects of a ledger that retains many long before their rows fill a window,
+// because their records cannot be evicted until then.
+func TestCatchUpStoresRetainedEffectsEarly(t *testing.T) {
+	w := newSimulatedLedger(t)
+	w.appendAdmissionEntries(4, 10)
+	p := newTestProjection(t)
+	p.catchingUp.Store(true)
+	p.windowEffects = 20
+	for _, c := range []struct {
+		entries, fewEffects int
+		wantStored          bool
+	}{{len(w.entries) - 3, 0, false}, {2, 30, false}, {1, 30, true}} {
+		p.fewEffects = c.fewEffects
+		mustApply(t, p, w.entries[p.State().Seq():][:c.entries]...)
+		p.drainBacklog()
+		if stored := p.stored.Seq() > 0; stored != c.wantStored {
+			t.Errorf("with %d effects, stored = %v, want %v", p.State().EffectCount(), stored, c.wantStored)
+		}
+	}
+}

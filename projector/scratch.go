@@ -35,8 +35,8 @@ type Scratch struct {
 	// storing receives the result of the background write. It is nil if no write is running.
 	storing        chan error
 	next           *aggregate.State
-	writeThreshold int // defaults to scratchRecords; smaller in tests
-	resident       int // defaults to aggregate.Resident; smaller in tests
+	writeThreshold int // defaults to scratchRecords
+	resident       int // defaults to aggregate.Resident
 }
 
 // Directory is a temporary directory.
@@ -50,6 +50,10 @@ type Directory interface {
 func NewScratch(in func() (Directory, error)) *Scratch {
 	return &Scratch{newDir: in, monitor: newStoreMonitor(Options{}.withDefaults()), views: newViews(), stored: aggregate.New(), dirty: map[aggregate.Key]struct{}{}, writeThreshold: scratchRecords, resident: aggregate.Resident}
 }
+
+// LimitRecords sets how many changed records trigger a write, and how many finished records stay in
+// memory. It must be called before [Scratch.Relieve].
+func (s *Scratch) LimitRecords(n int) { s.writeThreshold, s.resident = n, n }
 
 // scratchRecords is the number of changed records that triggers a background write. If twice that
 // many records change while a write is in progress, the replay blocks until the write finishes.
