@@ -291,7 +291,9 @@ func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wa
 	if g.store.log == nil {
 		return g.adviseIfStreamIsMissing(ctx, found), nil, nil
 	}
+	began := time.Now()
 	c, err := g.compare(ctx, true)
+	g.dir.opts.Logger.Debug("compared the log with its marks", "took", time.Since(began))
 	if c.isPartial {
 		notifyOnce(g.compareNow)
 	}

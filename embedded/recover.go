@@ -19,6 +19,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector"
 	"github.com/effectd/effectd/projector/anchor"
 )
 
@@ -121,10 +122,9 @@ func (n *offlineNode) newRecovery(ctx context.Context, from string, acceptLoss b
 	if err != nil {
 		return nil, anchor.Mark{}, err
 	}
-	f := &recovery{node: n, from: from, audit: audit.New(), sha256: events.ZeroDigest, acceptLoss: acceptLoss, historyMissing: acceptLoss || mismatch != ""}
-	scratch := home.ScratchStore()
+	a, scratch := newRecoveryAudit()
+	f := &recovery{node: n, from: from, audit: a, sha256: events.ZeroDigest, acceptLoss: acceptLoss, historyMissing: acceptLoss || mismatch != ""}
 	n.dir.onRelease(func(context.Context) error { return scratch.Close() })
-	f.audit.Keep(scratch, aggregate.Resident)
 	var mark anchor.Mark
 	n.anchor, mark, err = n.dir.openAnchor()
 	if n.anchor != nil {
@@ -136,6 +136,16 @@ func (n *offlineNode) newRecovery(ctx context.Context, from string, acceptLoss b
 		return nil, mark, incompleteError{err}
 	}
 	return f, mark, f.readOwnMarks(ctx)
+}
+
+// newRecoveryAudit returns an audit that needs no more memory than a node, and its scratch store,
+// which the caller must close.
+func newRecoveryAudit() (*audit.Audit, *projector.Scratch) {
+	const resident = aggregate.Resident / 4
+	a, scratch := audit.New(), home.ScratchStore()
+	scratch.LimitRecords(resident)
+	a.Keep(scratch, resident)
+	return a, scratch
 }
 
 // A recovery holds the state needed to rebuild the log in a new store, or to verify a store that
@@ -190,6 +200,7 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 	if err := rec.createAuxStreams(ctx, js, 1); err != nil {
 		return m, err
 	}
+	server.BoundCaches()
 	if err := source(ctx, func(s events.Stored) error { return rec.add(ctx, s) }); err != nil {
 		return m, fmt.Errorf("recover from %s: %w", rec.from, err)
 	}

@@ -8,9 +8,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/audit"
-	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
@@ -50,10 +47,10 @@ func (e incompleteError) Unwrap() []error { return []error{e.error, ErrIncomplet
 // checkCopy audits a copy of the log without writing anything, and returns the sequence number of
 // its last entry.
 func (rec *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint64, err error) {
-	trial, scratch := *rec, home.ScratchStore()
+	a, scratch := newRecoveryAudit()
 	defer func() { err = errors.Join(err, scratch.Close()) }()
-	trial.audit = audit.New()
-	trial.audit.Keep(scratch, aggregate.Resident)
+	trial := *rec
+	trial.audit = a
 	if err := o.Entries(ctx, func(s events.Stored) error { return trial.add(ctx, s) }); err != nil {
 		return 0, err
 	}

@@ -33,7 +33,9 @@ func (s *logSourceFlags) loadStates(e *env, points ...replay.Point) ([]replay.Mo
 }
 
 func (s *logSourceFlags) foldLog(e *env, fold *replay.Fold) ([]replay.Moment, *eventlog.Distrust, error) {
-	raiseMemoryLimitForReplay()
+	if !s.isOwner { // a restore must fit on a machine that is sized for the node
+		raiseMemoryLimitForReplay()
+	}
 	var scratchErr error
 	scratch := home.ScratchStore()
 	fold.Relieve = func(state *aggregate.State) error {

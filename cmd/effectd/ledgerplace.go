@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded"
@@ -68,11 +68,12 @@ func (c *ledgerConfirmPlaceCmd) Run(e *env) error {
 	for _, name := range c.Allow {
 		o.Allow = append(o.Allow, events.OperationName(name))
 	}
-	shown, refusal := now.Show(replay.Part{})
-	if refusal != nil {
-		return refusal
-	}
-	r := confirmPlaceResult{Confirmed: !c.Show, Position: shown.Position, Users: shown.Users, Policy: shown.Policy.Policy, Tasks: shown.Tasks, allowed: c.Allow, rules: c.Rules}
+	r := confirmPlaceResult{Confirmed: !c.Show, Position: now.State.Head().Last, Users: now.State.Users(), allowed: c.Allow, rules: c.Rules}
+	r.Policy, _, _ = now.State.Policy()
+	now.State.EachTask(func(t *aggregate.Task) bool {
+		r.Tasks = append(r.Tasks, wire.TenantTask{Tenant: t.Tenant, Task: *now.State.TaskViewAt(t, now.Time, aggregate.LimitScope{})})
+		return true
+	})
 	r.ConfirmedPlace, err = embedded.ConfirmPlace(o, now.State)
 	if errors.Is(err, embedded.ErrRulesDiffer) {
 		return clierr.Hint(err, "nothing was confirmed; pass --rules log to keep the log's rules, or --rules files to load the files")

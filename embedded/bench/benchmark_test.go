@@ -151,8 +151,9 @@ func BenchmarkMetrics(b *testing.B) { compareWithDefaults(b, embedded.Options{No
 
 // BenchmarkBackup is like BenchmarkFeed, but compares a ledger that has a backup in object storage
 // with one that has no backup. The backup is updated every 250 ms, so that it keeps up even in a
-// short round; choose a -benchtime at which a round takes several seconds. The store is a server in
-// this process, unless EFFECTD_BENCH_BACKUP is set to an s3:// URL and the AWS_* variables are set.
+// short round. Each of the 42 rounds settles b.N effects, so -benchtime 5000x takes a few minutes. The
+// store is a server in this process, unless EFFECTD_BENCH_BACKUP is set to an s3:// URL and the
+// AWS_* variables are set.
 func BenchmarkBackup(b *testing.B) {
 	compareRounds(b, func(b *testing.B, inFlight int, withBackup bool) roundResult {
 		if !withBackup {

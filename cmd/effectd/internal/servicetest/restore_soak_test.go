@@ -152,17 +152,35 @@ func TestRestoreOfLargeLedgerFromMinIO(t *testing.T) {
 	} {
 		began := time.Now()
 		r := n.run(command...)
-		if t.Logf("%v took %v and %d MiB", command, time.Since(began), r.peakMemory>>20); r.code != 0 {
+		if t.Logf("%v took %v", command, time.Since(began)); r.code != 0 {
 			t.Fatalf("effectd %v: exit code %d, want 0\n%s%s", command, r.code, r.stdout, r.stderr)
 		}
+		n.wantSmallPeak(strings.Join(command[:2], " "), r.peakMemory)
 	}
 	began := time.Now()
-	n.serve()
+	kill := n.serve()
 	t.Logf("the start took %v", time.Since(began))
 	l.wantWorking(n, 7)
 	n.mustRun("archive", "run", "--keep", "0s") // waits for the backup's new generation
 	n.mustRun("verify", "--from", backupURL)
 	n.wantSmallPeak("the restored node", n.readPeakMemory())
+	kill()
+	t.Log(n.measureComparison())
+}
+
+// measureComparison starts the node, and returns the line of its log that reports how long the
+// comparison with the marks took.
+func (n *testNode) measureComparison() (line string) {
+	file := filepath.Join(n.t.TempDir(), "log")
+	cmd := newServerCommand(n.dir, "sh", "-c", `exec "$0" serve --verbose --data . --listen 127.0.0.1:0 --console off 2>"$1"`, must(buildProgram())(n.t), file)
+	cmd.Env = append(cmd.Env, n.env...)
+	pattern := regexp.MustCompile(`"compared the log with its marks".*\n`)
+	startServer(n.t, cmd, func() bool {
+		text, _ := os.ReadFile(file) // the shell may not have created it yet
+		line = string(pattern.Find(text))
+		return line != ""
+	})
+	return line
 }
 
 // startCluster starts three servers with the given output of nats-config, which has the store

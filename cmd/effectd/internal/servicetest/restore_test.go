@@ -61,6 +61,9 @@ func checkRestore(t *testing.T, store apiClient) {
 	n.mustRun("recover", "--from", backup, "--accept-loss")
 	n.mustRun("user", "rotate", "operator")
 	n.mustRun("ledger", "confirm-place", "--allow", "card-payment")
+	earlier := &testNode{t: t, dir: filepath.Join(t.TempDir(), "earlier"), env: n.env}
+	check(t, os.CopyFS(earlier.dir, os.DirFS(n.dir)))
+	earlier.mustRun("verify") // the original's backup is no mark of the restored ledger
 	n.serve()
 	writeFile(t, n.dir, "keys/producer.nk", string(producerKey))
 	if again := n.submitStep("paid", "card-payment", cardPayload); again.EffectID != paid.EffectID {
@@ -76,6 +79,10 @@ func checkRestore(t *testing.T, store apiClient) {
 	n.mustRun("ledger", "confirm-place", "--take-backup")
 	n.mustRun("task", "open", "later", "--holder", "main/producer")
 	n.mustRun("archive", "run", "--keep", "0s")
+	// The backup is still withheld from the earlier copy, but now has that ledger's own entries.
+	if r := earlier.run("verify"); r.code != 4 || !strings.Contains(r.stdout+r.stderr, "backup in "+backup) {
+		t.Errorf("verify of the earlier copy: exit code %d, want 4 and the backup's mark\n%s%s", r.code, r.stdout, r.stderr)
+	}
 	second := &testNode{t: t, dir: filepath.Join(t.TempDir(), "second"), env: n.env}
 	second.mustRun("recover", "--from", backup, "--accept-loss")
 	if shown := second.mustRun("ledger", "confirm-place", "--show"); !strings.Contains(shown, "later") {
