@@ -124,7 +124,7 @@ func (n *offlineNode) connectToCopy(ctx context.Context, store string) (*connect
 		return nil, err
 	}
 	n.dir.onRelease(func(context.Context) error { return copied.Remove() })
-	if err := os.CopyFS(copied.Dir(), feedHidingFS{os.DirFS(store)}); err != nil {
+	if err := copyLiveStore(copied.Dir(), feedHidingFS{os.DirFS(store)}); err != nil {
 		return nil, fmt.Errorf("copy the store: %w", err)
 	}
 	private := n.dir.config
@@ -134,6 +134,21 @@ func (n *offlineNode) connectToCopy(ctx context.Context, store string) (*connect
 		n.dir.onRelease(conns.close)
 	}
 	return conns, err
+}
+
+// copyLiveStore copies a store to a directory. A running server renames and removes files, so the
+// copy starts over if a listed file is gone.
+func copyLiveStore(dir string, store fs.FS) error {
+	const maxAttempts = 10
+	for attempt := 1; ; attempt++ {
+		err := os.CopyFS(dir, store)
+		if !errors.Is(err, fs.ErrNotExist) || attempt == maxAttempts {
+			return err
+		}
+		if err := os.RemoveAll(dir); err != nil {
+			return err
+		}
+	}
 }
 
 // feedHidingFS is a view of a store directory that hides the feed stream. The feed can be larger
