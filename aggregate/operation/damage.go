@@ -102,7 +102,7 @@ func isCutJSON(body []byte) bool {
 
 // isCutMarkup reports whether a body starts like XML or HTML, and does not close its outermost
 // element. It tolerates the syntax errors that are common in HTML.
-func isCutMarkup(body []byte) bool {
+func isCutMarkup(body []byte, isXML bool) bool {
 	text := trimInvisible(body)
 	if !markupStart.Match(text) {
 		return false
@@ -115,7 +115,7 @@ func isCutMarkup(body []byte) bool {
 		token, err := dec.RawToken()
 		switch token := token.(type) {
 		case xml.StartElement:
-			if depth == 0 && !slices.Contains(xml.HTMLAutoClose, token.Name.Local) {
+			if depth == 0 && (isXML || !slices.Contains(xml.HTMLAutoClose, token.Name.Local)) {
 				root = token.Name.Local
 			}
 			if strings.EqualFold(token.Name.Local, root) {

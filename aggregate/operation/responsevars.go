@@ -94,7 +94,7 @@ func (r *responseVars) parseText() *parsedBody {
 		r.text.defect = defectUnframed
 	case isCutJSON(r.Body):
 		r.text.defect = "a body that is incomplete JSON"
-	case isCutMarkup(r.Body):
+	case isCutMarkup(r.Body, r.hasType("xml")):
 		r.text.defect = "a body that is incomplete XML or HTML"
 	case !utf8.Valid(r.Body) && !slices.Contains([]string{"", "utf-8", "utf8"}, r.charset()):
 		r.text.defect = "a body that is not encoded as UTF-8"
@@ -143,15 +143,27 @@ func (r *responseVars) findTransferDefect() string {
 	case strings.HasPrefix(charset, "utf-16"), strings.HasPrefix(charset, "utf-32"), bytes.IndexByte(r.Body[:min(len(r.Body), 2)], 0) >= 0,
 		slices.ContainsFunc(encodedPrefixes, func(p string) bool { return bytes.HasPrefix(r.Body, []byte(p)) }):
 		return "a body that is compressed, or is not encoded as UTF-8"
+	case r.announcesDocument() && !utf8.Valid(r.Body) && !r.isWholeDocument():
+		return "a body that is neither text nor a document although its type is JSON or XML"
 	}
 	return ""
 }
 
+func (r *responseVars) hasType(kind string) bool {
+	mediaType, _, _ := strings.Cut(r.Headers["content-type"], ";")
+	return strings.Contains(strings.ToLower(mediaType), kind)
+}
+
+func (r *responseVars) announcesDocument() bool { return r.hasType("json") || r.hasType("xml") }
+
+// scriptGuards are prefixes with which services keep browsers from running JSON as a script.
+var scriptGuards = []string{")]}',", "while(1);", "for (;;);", "for(;;);"}
+
 // lacksDocument reports whether the headers announce a document of which nothing has arrived.
 func (r *responseVars) lacksDocument() bool {
-	kind := strings.ToLower(r.Headers["content-type"])
-	return (strings.Contains(kind, "json") || strings.Contains(kind, "xml")) && len(trimInvisible(r.Body)) == 0 &&
-		r.Headers["content-length"] != "0" && r.Status != 204 && r.Status != 304
+	text := bytes.TrimSpace(trimInvisible(r.Body))
+	return r.announcesDocument() && r.Headers["content-length"] != "0" && r.Status != 204 && r.Status != 304 &&
+		slices.ContainsFunc(scriptGuards, func(guard string) bool { return bytes.HasPrefix([]byte(guard), text) })
 }
 
 func (r *responseVars) charset() string {

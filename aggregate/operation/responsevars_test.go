@@ -1,6 +1,8 @@
 package operation
 
 import (
+	"bytes"
+	"compress/flate"
 	"strings"
 	"testing"
 )
@@ -89,6 +91,24 @@ func TestEmptyBodyWithDocumentType(t *testing.T) {
 		r := responseVars{Response: Response{Status: tc.status, Headers: map[string]string{"content-type": tc.kind, "content-length": tc.length}}}
 		if _, _, ok := r.resolve("response.text"); ok != tc.want {
 			t.Errorf("%+v: has a text = %t, want %t", tc, ok, tc.want)
+		}
+	}
+}
+
+func TestBodyThatContradictsItsType(t *testing.T) {
+	var deflated bytes.Buffer
+	w, _ := flate.NewWriter(&deflated, flate.BestCompression)
+	_, _ = w.Write([]byte(`{"data":[{"memo":"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa","key":"k"}]}`))
+	_ = w.Close()
+	for _, tc := range []struct {
+		kind, body string
+		want       bool
+	}{{"application/json", deflated.String(), false}, {"application/json", "BZh91AY&SY\x9a\xe3", false}, {"application/json", ")]}", false},
+		{"application/json", ")]}'\n", false}, {"text/xml", "<link><a>1</a>", false}, {"text/html", "<link><a>1</a>", true},
+		{"application/json", "OK", true}, {"application/json", "{\"name\":\"Andr\xe9\"}", true}} {
+		r := responseVars{Response: Response{Status: 200, Headers: map[string]string{"content-type": tc.kind}, Body: []byte(tc.body)}}
+		if _, _, ok := r.resolve("response.text"); ok != tc.want {
+			t.Errorf("%q of the type %s: has a text = %t, want %t", tc.body, tc.kind, ok, tc.want)
 		}
 	}
 }
