@@ -33,6 +33,7 @@ type endpoint struct {
 	API
 	method, path   string
 	root, item, op object
+	routes         routeIndex // of the whole document
 }
 
 var httpMethods = strings.Fields("get put post delete patch head options trace query")
@@ -54,6 +55,7 @@ func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
 	}
 	var all []*Candidate
 	paths, _ := root["paths"].(object)
+	routes := routeIndex{}
 	for _, path := range slices.Sorted(maps.Keys(paths)) {
 		if strings.HasPrefix(path, "x-") {
 			continue
@@ -65,7 +67,8 @@ func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
 		for _, method := range httpMethods {
 			if item[method] != nil {
 				op, _ := item[method].(object)
-				e := endpoint{API: api, method: strings.ToUpper(method), path: path, root: root, item: item, op: op}
+				e := endpoint{API: api, method: strings.ToUpper(method), path: path, root: root, item: item, op: op, routes: routes}
+				routes.add(e.method, truncate(path, maxPathBytes))
 				all = append(all, &Candidate{Source: e.method + " " + truncate(path, maxPathBytes), id: truncate(stringValue(op["operationId"]), maxPathBytes),
 					LooksReadOnly: method == "get", root: root, draft: e.newDraft})
 			}
@@ -104,7 +107,7 @@ func (e endpoint) newDraft(_ *Candidate, schemas *schemaConverter) (*draft, erro
 		return nil, errors.New("the endpoint's definition is not an object")
 	case !slices.Contains([]string{"GET", "PUT", "POST", "DELETE", "PATCH"}, e.method):
 		return nil, fmt.Errorf("the http adapter does not support the %s method", e.method)
-	case !strings.HasPrefix(e.path, "/") || len(e.path) > maxPathBytes:
+	case !strings.HasPrefix(e.path, "/") || len(e.path) > maxPathBytes || strings.Count(e.path, "/") >= maxPathSegments:
 		return nil, errors.New("the endpoint's path is too long or does not start with \"/\"")
 	}
 	base, err := e.baseURL()

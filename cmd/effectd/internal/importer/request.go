@@ -94,6 +94,10 @@ func (r *requestBuilder) build(base string) (*draft, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := r.excludeOtherEndpoints(); err != nil {
+		return nil, err
+	}
+	excludeBracketedMembers(r.fields)
 	body, err := r.addBody(media, encoding == "form")
 	if err != nil {
 		return nil, err

@@ -78,6 +78,7 @@ func (r *requestBuilder) serializeForm(schema, styles object, wasLoosened, isFla
 	if schema["additionalProperties"] != false && !strings.ContainsAny(strings.Join(slices.Collect(maps.Keys(members)), ""), "[]") {
 		mergeSchemas(schema, object{"propertyNames": object{"pattern": `^[^\[\]]+$`}})
 	}
+	excludeBracketedMembers(members)
 	joins := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		member := members[name].(object)
@@ -103,6 +104,18 @@ func (r *requestBuilder) serializeForm(schema, styles object, wasLoosened, isFla
 		}
 	}
 	return joins, nil
+}
+
+// excludeBracketedMembers refuses the member k of a field m if there is also a field named m[k],
+// because both are sent alike.
+func excludeBracketedMembers(fields object) {
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		outer, rest, hasBracket := strings.Cut(name, "[")
+		inner, _, _ := strings.Cut(rest, "]")
+		if schema, ok := fields[outer].(object); ok && hasBracket && slices.Contains(possibleTypes(schema), "object") {
+			mergeSchemas(schema, object{"not": object{"type": "object", "required": []any{inner}}})
+		}
+	}
 }
 
 // separatePathParameters keeps two parameters in one path segment apart, where `between` is the

@@ -54,7 +54,7 @@ func TestDifferentPayloadsGiveDifferentRequests(t *testing.T) {
 		`[1];["1"];[["a"]];{};{"k":null};{"k":[]};{"k":1};{"k":"1"};{"0":"a"}`, ";")
 	schemas := []string{"{}", "{type: string, nullable: true}", "{type: [string, integer]}", "{oneOf: [{type: number}, {type: boolean}, {type: string}]}",
 		"{enum: [1, '1', null]}", textList, "{type: array}", "{anyOf: [" + textList + ", {type: 'null'}]}", "{anyOf: [" + textList + ", {type: string}]}",
-		"{type: array, items: {type: [string, integer, 'null']}}", "{type: object}", "{type: object, properties: {k: {type: [integer, 'null']}}}"}
+		"{type: array, items: {type: [string, integer, 'null']}}", "{type: object}", "{type: [array, object]}", "{type: object, properties: {k: {type: [integer, 'null']}}}"}
 	styles := []string{"explode: true", "explode: false", "style: spaceDelimited", "style: pipeDelimited", "style: deepObject"}
 	accepted := 0
 	for _, schema := range schemas {
@@ -87,7 +87,10 @@ func TestDifferentPayloadsGiveDifferentRequests(t *testing.T) {
 
 func TestDeclaredSerializationIsObeyedOrReported(t *testing.T) {
 	pair := "{parameters: [{name: a, in: path, schema: {type: string}}, {name: b, in: path, schema: {type: string}}]}"
+	bracketed := "{parameters: [{name: m, in: query, style: deepObject, schema: {type: object}}, {name: 'm[k]', in: query, schema: {type: string}}]}"
 	for _, tc := range []struct{ path, definition, payload, request, report string }{
+		{"/x", bracketed, `{"m":{"k":"a"}}`, "", ""},
+		{"/x", bracketed, `{"m":{"j":"a"}}`, "/x?m[j]=a", ""},
 		{"/x", queryParameter("explode: false, schema: " + textList), `{"v":["tmp","prod"]}`, "/x?v=tmp%2Cprod", "joined"},
 		{"/x", queryParameter("explode: false, schema: " + textList), `{"v":["tmp,prod"]}`, "", "cannot contain"},
 		{"/x", queryParameter("style: pipeDelimited, schema: " + textList), `{"v":["a","b,c"]}`, "/x?v=a%7Cb%2Cc", "joined"},
@@ -112,6 +115,24 @@ func TestDeclaredSerializationIsObeyedOrReported(t *testing.T) {
 		}
 		if !strings.Contains(report, tc.report) || tc.report == "" && report != "" {
 			t.Errorf("%s: the owner is told %q, want %q", tc.definition, report, tc.report)
+		}
+	}
+}
+
+func TestPathParameterCannotSelectAnotherEndpoint(t *testing.T) {
+	const post = "{post: {parameters: [{name: id, in: path, schema: {type: string}}]}}"
+	all, err := FromOpenAPI(API{}, []byte("openapi: 3.1.0\nservers: [{url: 'https://a.example'}]\npaths: {'/j/{id}': "+post+", '/j/{id}:purge': "+post+
+		", /j/all: {post: {}}, '/j/old:purge': {post: {}}, /j/search: {get: {}}, /j/long/er: {post: {}}, '/k/{id}/a': "+post+", /k/x/a: {post: {}}, /k/y/b: {post: {}}}"), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, tc := range []struct{ path, id, request string }{
+		{"/j/{id}", "5", "/j/5"}, {"/j/{id}", "all", ""}, {"/j/{id}", "5:purge", ""}, {"/j/{id}", "search", "/j/search"}, {"/j/{id}", "long", "/j/long"},
+		{"/j/{id}:purge", "all", "/j/all:purge"}, {"/j/{id}:purge", "old", ""}, {"/k/{id}/a", "x", ""}, {"/k/{id}/a", "y", "/k/y/a"},
+	} {
+		candidate := all[slices.IndexFunc(all, func(c *Candidate) bool { return c.Source == "POST "+tc.path })]
+		if got := renderRequest(t, compile(t, candidate), fmt.Sprintf(`{"id":%q}`, tc.id)); got != tc.request {
+			t.Errorf("%s with %q is sent as %q, want %q", tc.path, tc.id, got, tc.request)
 		}
 	}
 }

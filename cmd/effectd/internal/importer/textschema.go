@@ -86,7 +86,11 @@ func (n *textNarrower) narrow(schema object) {
 	if slices.Contains(types, "string") {
 		excludeLookalikes(schema, types)
 	}
-	for _, part := range structuralParts(schema) {
+	parts := structuralParts(schema)
+	if slices.Contains(types, "array") && slices.Contains(types, "object") {
+		mergeSchemas(schema, object{"propertyNames": object{"pattern": "[^0-9]"}}) // a number would be sent like an index
+	}
+	for _, part := range parts {
 		own := possibleTypes(part)
 		if slices.Contains(own, "array") {
 			n.narrowList(part)
