@@ -182,6 +182,7 @@ func (n *Node) newRuleSyncer() *rulesync.Syncer {
 
 func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	reads := n.queries.Serve()
+	reads[wire.EffectChanges] = n.markIncompleteIfUntrusted(reads[wire.EffectChanges])
 	reads[wire.DenialsRead] = n.withProjectionCatchUp(n.queue.listDenials)
 	reads[wire.LedgerReport] = withCurrencies(reads[wire.LedgerReport], n.dir.config.DisplayUnits())
 	reads[wire.LedgerUsage] = n.withProjectionCatchUp(n.capacity.serveUsage)
@@ -223,6 +224,18 @@ func (n *Node) withProjectionCatchUp(read endpoint.Serve) endpoint.Serve {
 			return nil, refusal
 		}
 		return read(ctx, r)
+	}
+}
+
+// markIncompleteIfUntrusted wraps the handler of `effect.changes`. An untrusted log may have lost
+// changes that it has no record of.
+func (n *Node) markIncompleteIfUntrusted(changes endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		reply, refusal := changes(ctx, r)
+		if page, ok := reply.(*wire.Changes); ok && n.ledger.Distrusted() != "" {
+			page.Incomplete = true
+		}
+		return reply, refusal
 	}
 }
 

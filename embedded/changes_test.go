@@ -308,3 +308,12 @@ func TestProducerLearnsFateOfEveryPublishedRequest(t *testing.T) {
 		}
 	}
 }
+
+func TestChangesOfUntrustedLedgerAreIncomplete(t *testing.T) {
+	t.Parallel()
+	a := startArchivingLedger(t, "")
+	page := readChanges(t, a.userClient("producer"), "")
+	wantChangedSteps(t, page, false, "0")
+	a.node.Distrust("distrusted by the test")
+	wantChangedSteps(t, readChanges(t, a.userClient("producer"), page.Cursor), true)
+}

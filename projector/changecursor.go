@@ -3,6 +3,7 @@ package projector
 import (
 	"bytes"
 	"crypto/sha256"
+	"crypto/subtle"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
@@ -22,11 +23,19 @@ func shorten(d events.Digest) (short shortDigest) {
 	return short
 }
 
+// forUser makes a digest differ for a later user with the same name, who has another history.
+func (d shortDigest) forUser(s *aggregate.State, c aggregate.Caller) shortDigest {
+	user, _ := s.User(c.Actor())
+	sum := sha256.Sum256([]byte(user.Identity()))
+	subtle.XORBytes(d[:], d[:], sum[:len(d)])
+	return d
+}
+
 // A changeCursor records how far a producer has followed its changes. It refers only to the log, so
 // it means the same on every node and after every rebuild.
 type changeCursor struct {
 	through events.Position // the changes up to this position have been returned
-	// seq and digest identify the last entry of the state from which they were returned.
+	// seq and digest identify the last entry of the state from which they were returned, and the user.
 	seq    uint64
 	digest shortDigest
 }

@@ -37,7 +37,7 @@ func (q *Queries) changes(ctx context.Context, c aggregate.Caller, r wire.Change
 	if refusal != nil {
 		return nil, refusal
 	}
-	isLost, refusal := q.isHistoryLost(ctx, cursor)
+	isLost, refusal := q.isHistoryLost(ctx, c, cursor)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -101,9 +101,9 @@ func (q *Queries) requireEntry(ctx context.Context, seq uint64) *wire.Error {
 	return wire.NewError(wire.LedgerUnavailable, "this node has not caught up with the log yet; retry the same request")
 }
 
-// isHistoryLost reports whether the log no longer contains the entry from which a cursor was made.
-// If the node is merely behind, it waits for that entry.
-func (q *Queries) isHistoryLost(ctx context.Context, c changeCursor) (bool, *wire.Error) {
+// isHistoryLost reports whether the log no longer contains the entry from which a cursor was made,
+// or the user for whom it was made. If the node is merely behind, it waits for that entry.
+func (q *Queries) isHistoryLost(ctx context.Context, producer aggregate.Caller, c changeCursor) (bool, *wire.Error) {
 	if c.seq == 0 {
 		return false, nil
 	}
@@ -128,7 +128,7 @@ func (q *Queries) isHistoryLost(ctx context.Context, c changeCursor) (bool, *wir
 	if err != nil {
 		return false, newUnavailableError(err)
 	}
-	return digest != c.digest, nil
+	return digest.forUser(q.projection.State(), producer) != c.digest, nil
 }
 
 // endsBefore reports whether the log is known to end before an entry.
@@ -158,7 +158,7 @@ func (p *Projection) renderChanges(c aggregate.Caller, from changeCursor, list c
 	s := list.state.Reading()
 	head, now := s.Head(), p.now(s)
 	page := &wire.Changes{Items: []*wire.Effect{}, Position: head.Last, Incomplete: head.Gap != nil && head.Gap.Position.Seq > from.seq}
-	next := changeCursor{through: from.through, seq: head.Seq, digest: shorten(head.SHA256)}
+	next := changeCursor{through: from.through, seq: head.Seq, digest: shorten(head.SHA256).forUser(s, c)}
 	collected := map[events.EffectID]bool{}
 	var size int64
 	for _, change := range list.changes {

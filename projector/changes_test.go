@@ -140,6 +140,7 @@ func TestChangesIncludeLateEvidenceAndCollectedEffects(t *testing.T) {
 	users := []events.User{{Tenant: "main", Principal: producer.Principal, PublicKey: "Unext", Role: events.RoleProducer}}
 	w.mustExecute(aggregate.ChangeAccess{Users: users})
 	wantChanges(t, follow(""), false)
+	wantChanges(t, follow(page.Cursor), true)
 }
 
 func TestMalformedOrForeignCursorIsRefused(t *testing.T) {
