@@ -79,8 +79,8 @@ def changes(after: str | None) -> Call[Changes]:
         body = {"limit": 500, **({"after": after} if after else {})}
         reply: Reply = yield Send("effect.changes", body, Deadline(None), MAX_WAIT)
         match reply:
-            case {"items": list(items), "cursor": str(cursor)}:
-                incomplete = bool(reply.get("incomplete"))
+            case {"items": list(items), "cursor": str(cursor), **rest}:
+                incomplete = bool(rest.get("incomplete"))
                 if items or incomplete:
                     return Changes(items=items, cursor=cursor, incomplete=incomplete)
                 after, pause = cursor, MIN_BACKOFF
