@@ -130,6 +130,9 @@ func (rec *recovery) restoreOnServer(ctx context.Context, js jetstream.JetStream
 	if head.Fingerprint == store && !isBegun && (isLive || !rec.isDisputed()) && (!rec.acceptLoss || rec.hasRecordedLoss(isLive)) {
 		rec.historyMissing = false // the log needs nothing, and only this node's files change
 		if err = rec.createAuxStreams(ctx, js, replicas); err == nil {
+			err = rec.recoverQueue(ctx, js, true)
+		}
+		if err == nil {
 			end, err = rec.recordRecovery(ctx)
 		}
 		return end, nil, err
@@ -154,6 +157,15 @@ func (rec *recovery) restoreOnServer(ctx context.Context, js jetstream.JetStream
 	}
 	if err := rec.createAuxStreams(ctx, js, replicas); err != nil {
 		return end, nil, err
+	}
+	rec.isStoreBehind = restore.Refilled
+	if err := rec.recoverQueue(ctx, js, false); err != nil {
+		return end, nil, err
+	}
+	if restore.Refilled { // the other nodes may not have the backup that shows which requests to keep
+		if _, err := rec.noteRestore(ctx, js, rec.log, func(r *marks.Restore) { r.Refilled = false }); err != nil {
+			return end, nil, fmt.Errorf("recover: %w", err)
+		}
 	}
 	if awaited = rec.conclude(restore); len(awaited) > 0 {
 		// The anchor keeps its position, because it proves nothing about later entries.
@@ -186,6 +198,8 @@ func (rec *recovery) noteRestore(ctx context.Context, js jetstream.JetStream, lo
 	return r, err
 }
 
+func markRefilled(r *marks.Restore) { r.Refilled = true }
+
 // checkServerLog audits the log that is on the server, and checks that it is complete. If the owner
 // has accepted a loss, it then appends any later entries that the archive has. Otherwise new
 // entries would be written at sequence numbers that the archive already uses.
@@ -208,7 +222,7 @@ func (rec *recovery) checkServerLog(ctx context.Context, js jetstream.JetStream,
 	if isLive {
 		return ErrLeaderRunning
 	}
-	if _, err := rec.noteRestore(ctx, js, rec.log, func(*marks.Restore) {}); err != nil {
+	if _, err := rec.noteRestore(ctx, js, rec.log, markRefilled); err != nil {
 		return err
 	}
 	err = rec.readArchiveAfter(ctx, last, sha, func(s events.Stored) error { return rec.appendRestoredEntry(ctx, rec.log, s) })

@@ -102,6 +102,7 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 	}
 	commands := ledger.NewEndpoints(n.ledger, projection, n.sending.reconciler, n.payloads, n.self)
 	n.queue.intake = intake.New(ctx, n.js, intakeConfig(bounds, replicas), commands, denials, n.logger)
+	n.queue.indexRestoredRequests()
 	if off := n.queue.intake.Off(); off != "" {
 		n.logger.Warn("the request queue is disabled", "reason", off)
 	}

@@ -175,7 +175,7 @@ func (b *backup) appendPayloads(ctx context.Context) error {
 		b.payloadStamp = newFileStamp(file)
 	}
 	for newest := events.InstantOf(time.Now()); ; {
-		fresh, err := b.readMessages(ctx, wire.PayloadStream, b.payloadSeq+1)
+		fresh, err := readStreamMessages(ctx, b.js, wire.PayloadStream, b.payloadSeq+1)
 		if err != nil || len(fresh) == 0 {
 			return err
 		}
@@ -202,7 +202,7 @@ func (b *backup) saveRequests(ctx context.Context) error {
 	if now.LastSeq == b.queueLastSeq && now.Msgs == b.queueLength && b.requestStamp.matches(file) {
 		return nil
 	}
-	waiting, err := b.readMessages(ctx, wire.RequestStream, 1)
+	waiting, err := readStreamMessages(ctx, b.js, wire.RequestStream, 1)
 	if err == nil {
 		err = archive.ReplaceMessages(file, waiting)
 	}
@@ -216,10 +216,10 @@ func (b *backup) saveRequests(ctx context.Context) error {
 // the backup in one batch.
 const maxBatchBytes = 16 << 20
 
-// readMessages returns a batch of a stream's messages, starting at the given sequence number. The
-// request stream is always read in full.
-func (b *backup) readMessages(ctx context.Context, name string, from uint64) (all []archive.Message, err error) {
-	stream, err := b.js.Stream(ctx, name)
+// readStreamMessages returns a batch of a stream's messages, starting at the given sequence number.
+// The request stream is always read in full.
+func readStreamMessages(ctx context.Context, js jetstream.JetStream, name string, from uint64) (all []archive.Message, err error) {
+	stream, err := js.Stream(ctx, name)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return nil, nil // the ledger predates this stream
 	}
@@ -236,10 +236,9 @@ func (b *backup) readMessages(ctx context.Context, name string, from uint64) (al
 	return all, err
 }
 
-// restoreAuxStreams restores the contents of the payload and request streams from the backup, if
-// those streams were missing. A stream that was rolled back gets the later messages. Payloads are
-// published immediately, whereas requests are saved to a file for the next leader to submit.
-func (rec *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStream) error {
+// restorePayloadStream restores the payloads from the backup, if their stream was missing or has
+// been rolled back.
+func (rec *recovery) restorePayloadStream(ctx context.Context, js jetstream.JetStream) error {
 	if rec.backupDir == "" {
 		return nil
 	}
@@ -247,17 +246,12 @@ func (rec *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStre
 	if err != nil {
 		return err
 	}
-	for stream, restore := range map[string]func() (int, error){
-		wire.PayloadStream: func() (int, error) { return restorePayloads(ctx, store, js) },
-		wire.RequestStream: func() (int, error) { return rec.restoreRequests(ctx, store, js) },
-	} {
-		n, err := restore()
-		if err != nil {
-			return fmt.Errorf("recover %s: %w", stream, err)
-		}
-		if n > 0 { // the stream is no longer empty
-			rec.recreated = slices.DeleteFunc(rec.recreated, func(s string) bool { return s == stream })
-		}
+	n, err := restorePayloads(ctx, store, js)
+	if err != nil {
+		return fmt.Errorf("recover %s: %w", wire.PayloadStream, err)
+	}
+	if n > 0 { // the stream is no longer empty
+		rec.recreated = slices.DeleteFunc(rec.recreated, func(s string) bool { return s == wire.PayloadStream })
 	}
 	return nil
 }
@@ -288,49 +282,5 @@ func restorePayloads(ctx context.Context, store backupstore.Store, js jetstream.
 	return n, err
 }
 
-// restoreRequests saves the backup's requests, except for those that the stream has already had.
-func (rec *recovery) restoreRequests(ctx context.Context, store backupstore.Store, js jetstream.JetStream) (int, error) {
-	stream, err := js.Stream(ctx, wire.RequestStream)
-	if err != nil {
-		return 0, err
-	}
-	had, isNew := stream.CachedInfo(), slices.Contains(rec.recreated, wire.RequestStream)
-	var waiting []archive.Message
-	err = store.Requests(ctx, func(m archive.Message) error {
-		if at := m.Time.Time(); isNew || at.After(had.Created) && at.After(had.State.LastTime) && m.Seq > had.State.LastSeq {
-			waiting = append(waiting, m)
-		}
-		return nil
-	})
-	if err != nil || len(waiting) == 0 {
-		return 0, err
-	}
-	return len(waiting), archive.ReplaceMessages(restoredRequestsFile(rec.node.dir.home.Dir()), waiting)
-}
-
 // errCodeSubjectExists is the server's error code for a subject that already has a message.
 const errCodeSubjectExists = 10077
-
-// restoredRequestsFile returns the path of the file in which restored requests are stored until a
-// node becomes the leader and submits them.
-func restoredRequestsFile(dir string) string { return filepath.Join(dir, "requests.restored") }
-
-// submitRestoredRequests submits the requests that were restored from a backup, ahead of any
-// requests in the queue. Each request keeps its original timestamp. The ledger may already have
-// accepted one of these requests after the backup was taken, in which case it is up to the external
-// service to detect the duplicate.
-func (q *requestQueue) submitRestoredRequests(ctx context.Context) {
-	file := restoredRequestsFile(q.dir)
-	if _, err := archive.ReadMessages(file, func(m archive.Message) error {
-		return q.intake.Restore(ctx, m.Subject, m.Header, m.Data, m.Time, m.Seq)
-	}); err != nil {
-		if ctx.Err() == nil {
-			q.logger.Error("cannot process the requests restored from the backup", "file", file, "error", err)
-		}
-		return
-	}
-	if err := os.Remove(file); err != nil && !errors.Is(err, os.ErrNotExist) {
-		q.logger.Error("cannot remove the file of restored requests; the requests will be processed again at the next "+
-			"startup, which is harmless", "file", file, "error", err)
-	}
-}

@@ -122,7 +122,7 @@ func (o *objectBackup) QueueVersion(ctx context.Context) (string, error) {
 }
 
 func (o *objectBackup) Queue(ctx context.Context) ([]archive.Message, error) {
-	return o.backup.readMessages(ctx, wire.RequestStream, 1)
+	return readStreamMessages(ctx, o.backup.js, wire.RequestStream, 1)
 }
 
 func (o *objectBackup) PayloadState(ctx context.Context) (*backupstore.StreamState, error) {
@@ -153,7 +153,7 @@ func (o *objectBackup) PayloadSubjects(ctx context.Context, use func(subject str
 }
 
 func (o *objectBackup) Payloads(ctx context.Context, from uint64) ([]archive.Message, error) {
-	return o.backup.readMessages(ctx, wire.PayloadStream, from)
+	return readStreamMessages(ctx, o.backup.js, wire.PayloadStream, from)
 }
 
 func (o *objectBackup) Unfinished(subjects map[string]bool) (map[string]bool, error) {

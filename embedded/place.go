@@ -207,6 +207,8 @@ type ConfirmedPlace struct {
 	Since          events.Instant `json:"since,omitzero"`
 	// Unknown is the number of effects that become unknown because they may have been sent.
 	Unknown int `json:"unknown"`
+	// RestoredRequests is the number of requests from a backup's queue that will be decided again.
+	RestoredRequests int `json:"restored_requests,omitzero"`
 	// Refused lists the operations that refuse new effects until they are explicitly allowed.
 	Refused []events.OperationName `json:"refused,omitzero"`
 	// Until maps each operation that is not in Refused to the time when it will start refusing new
@@ -297,6 +299,7 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 		renew = false
 	}
 	r = describeConfirmation(current, mismatch, confirmation, end)
+	r.RestoredRequests = countRestoredRequests(h.Dir())
 	if recorded.Lost != 0 || gap != nil && !gap.Confirmed && (current.Confirmed == nil || mismatch != "") {
 		if r.Differences, err = reviewRules(o, end); err != nil {
 			return r, err

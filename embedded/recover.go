@@ -51,6 +51,9 @@ type Recovered struct {
 	// Fresh lists the auxiliary streams that were missing and were recreated empty.
 	Fresh []string      `json:"fresh,omitzero"`
 	Store events.Digest `json:"store_fingerprint"` // fingerprint of the new store
+	// DeniedRequests is the number of requests that will not be processed, because they were only in
+	// a copy of the queue that is older than the log. Each has a denial.
+	DeniedRequests int `json:"denied_requests,omitzero"`
 	// Unconfirmed is true if the owner must confirm that the ledger continues without the missing
 	// history.
 	Unconfirmed bool `json:"unconfirmed,omitzero"`
@@ -154,6 +157,7 @@ type recovery struct {
 	node *offlineNode
 	from string
 	evidence
+	queueEvidence
 	dirs           *storeDirs // nil if the log has already been restored and only needs to be verified
 	audit          *audit.Audit
 	log            *eventlog.Stream
@@ -213,6 +217,9 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 	if err := rec.concludeAlone(); err != nil {
 		return m, err
 	}
+	if err := rec.recoverQueue(ctx, js, rec.migrated != nil); err != nil {
+		return m, err
+	}
 	if m, err = rec.recordRecovery(ctx); err != nil {
 		return m, err
 	}
@@ -242,7 +249,7 @@ func (rec *recovery) createAuxStreams(ctx context.Context, js jetstream.JetStrea
 		}
 	}
 	slices.Sort(rec.recreated)
-	return rec.restoreAuxStreams(ctx, js)
+	return rec.restorePayloadStream(ctx, js)
 }
 
 func discardResult[T any](_ T, err error) error { return err }
@@ -265,6 +272,9 @@ func (rec *recovery) add(ctx context.Context, s events.Stored) error {
 			return err
 		}
 	}
+	if _, isRecovery := s.Events[0].Data.(events.LedgerRecovered); !isRecovery {
+		rec.servedSeq, rec.servedAt = s.Seq, s.Time
+	}
 	rec.time = s.Time
 	rec.last, rec.sha256, rec.lastGood = s.Seq, s.SHA256, events.Position{Seq: s.Seq, Index: len(s.Events) - 1}
 	return nil
@@ -277,7 +287,8 @@ func (rec *recovery) extend(ctx context.Context) error {
 	if rec.migrated != nil {
 		return nil
 	}
-	log, damage := rec.openDamagedStore(ctx)
+	log, storeEnd, damage := rec.openDamagedStore(ctx)
+	defer func() { rec.isStoreBehind = storeEnd < rec.servedSeq }()
 	if damage != nil {
 		rec.node.dir.opts.Logger.Warn("cannot salvage any entries from the damaged store", "error", damage)
 	} else if err := rec.salvage(ctx, log); err != nil {
@@ -292,17 +303,20 @@ func (rec *recovery) extend(ctx context.Context) error {
 	return rec.salvage(ctx, log)
 }
 
-func (rec *recovery) openDamagedStore(ctx context.Context) (*eventlog.Stream, error) {
+// openDamagedStore returns the damaged store's log. Even if that fails, it returns the last entry
+// that the store is known to have had.
+func (rec *recovery) openDamagedStore(ctx context.Context) (log *eventlog.Stream, end uint64, err error) {
 	n := rec.node
 	conns, err := n.connectToCopy(ctx, rec.dirs.damagedDir())
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	js, err := conns.jetStream()
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	return eventlog.Salvage(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID()}, n.dir.config))
+	log, err = eventlog.Salvage(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID()}, n.dir.config))
+	return log, readStoreEnd(ctx, js, n.dir.home.LedgerID()), err
 }
 
 // salvage appends the next entries from the damaged store, up to its first damaged entry.
@@ -410,6 +424,6 @@ func (rec *recovery) listCommands(store events.Digest, writer events.Incarnation
 }
 
 func (rec *recovery) result(ctx context.Context, m anchor.Mark) Recovered {
-	return Recovered{LedgerID: string(m.LedgerID), Data: rec.node.dir.home.Dir(), From: rec.from, LastGood: rec.lastGood, Own: rec.salvaged, Fresh: rec.recreated, Store: m.Fingerprint, Unconfirmed: rec.historyMissing,
+	return Recovered{LedgerID: string(m.LedgerID), Data: rec.node.dir.home.Dir(), From: rec.from, LastGood: rec.lastGood, Own: rec.salvaged, Fresh: rec.recreated, DeniedRequests: rec.deniedRequests, Store: m.Fingerprint, Unconfirmed: rec.historyMissing,
 		Unread: rec.describeUnreadMarks(ctx), BackupWithheld: rec.node.dir.config.IsRestored()}
 }

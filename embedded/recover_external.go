@@ -8,7 +8,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
@@ -96,7 +95,7 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 		case s.Seq > stored:
 			// No node may write to a log that is only partly refilled.
 			if s.Seq == stored+1 && rec.from != migrationSource {
-				if _, err := rec.noteRestore(ctx, js, log, func(*marks.Restore) {}); err != nil {
+				if _, err := rec.noteRestore(ctx, js, log, markRefilled); err != nil {
 					return err
 				}
 			}

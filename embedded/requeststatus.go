@@ -69,13 +69,31 @@ func (n *Node) findRequest(ctx context.Context, q intake.Query) (*wire.RequestSt
 	if n.store.log == nil {
 		return nil, eventlog.ErrUnavailable
 	}
-	status, err := n.queue.intake.Find(ctx, q)
-	if err != nil || status != nil && status.State == wire.RequestQueued {
-		return status, err
+	isQueued, d, err := n.queue.intake.Find(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	if isQueued {
+		return &wire.RequestStatus{State: wire.RequestQueued}, nil
 	}
 	last, err := n.store.log.Last(ctx)
 	if err == nil {
 		err = n.store.projection.AwaitPosition(ctx, events.Position{Seq: last})
 	}
-	return status, err
+	if err != nil || d == nil {
+		return nil, err
+	}
+	status := &wire.RequestStatus{State: wire.RequestDenied, Code: d.Code, Field: d.Field, Message: d.Message}
+	// After a binding mismatch, the step has an effect that the caller cannot see.
+	if d.Code == wire.BindingMismatch || n.queue.isInDoubt(d) {
+		status.Advice = wire.AdviceAskOperator
+	}
+	return status, nil
+}
+
+// isInDoubt reports whether the step of a denied request may have taken effect in history that the
+// log lacks. The denial's code does not matter: the cause may have been removed in that history.
+func (q *requestQueue) isInDoubt(d *wire.Denial) bool {
+	gap := q.projection.State().Head().Gap
+	return q.ledger.Distrusted() != "" || gap != nil && (!gap.Confirmed || min(d.QueuedAt, d.Time) < gap.Since)
 }

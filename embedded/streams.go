@@ -96,6 +96,11 @@ func (q *requestQueue) listDenials(ctx context.Context, r endpoint.Request) (any
 		q.logger.Warn("cannot read denials", "error", err)
 		return nil, wire.NewError(wire.LedgerUnavailable, "the list of denials is temporarily unavailable")
 	}
+	for i := range page.Items {
+		if d := &page.Items[i]; d.RequestSeq != 0 && q.isInDoubt(d) {
+			d.Advice = wire.AdviceAskOperator
+		}
+	}
 	page.Position = q.projection.State().Head().Last
 	return page, nil
 }

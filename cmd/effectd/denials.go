@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"strconv"
+	"strings"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -39,8 +40,11 @@ func printDenials(p *page, denials []wire.Denial) {
 	for i := range denials {
 		d := &denials[i]
 		message := d.Message
-		if d.Field != "" {
+		if !strings.HasPrefix(message, d.Field) {
 			message = d.Field + ": " + message
+		}
+		if d.Advice != "" {
+			message = "(may have taken effect; check the service's records) " + message
 		}
 		p.row(formatClockTime(d.Time), string(d.Principal), string(d.Verb), string(d.Code), formatDeniedRequestLabel(d), message)
 	}

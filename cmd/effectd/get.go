@@ -45,11 +45,15 @@ func adviceForRequest(r *wire.RequestStatus) string {
 		return "the request may still take effect; to wait for it, repeat this command with --wait terminal; if it stays queued, " +
 			"check effectd ledger status"
 	}
+	if r.Advice != "" {
+		return r.Advice.Meaning()
+	}
 	if r.Code == wire.UnknownRun || r.Code == wire.RunCancelled || r.Code == wire.RunFinished {
 		return "this request had no effect, and its run accepts no requests from this user; use another run only for an action that " +
 			"has not been submitted before"
 	}
-	return "this request had no effect; remove the cause of the denial, and publish the request again with the same run and step"
+	return "this request had no effect; remove the cause of the denial, and publish the request again with the same run and step, " +
+		"never a new step"
 }
 
 // runAsOf shows the effect as of an earlier log position or time.

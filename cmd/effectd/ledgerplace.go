@@ -149,6 +149,12 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 	if r.HistoryMissing {
 		p.line("The log has no record of effects after " + formatClockTime(r.Since) + ". Check each service for effects that happened after that time, and do not submit those effects again.")
 		p.line(formatCount(r.Unknown, "effect was", "effects were") + " open and may have been sent. When you confirm the location, open effects are marked as unknown, and this ledger will never send them.")
+		queued := "Any requests in the queue"
+		if r.RestoredRequests > 0 {
+			queued = formatCount(r.RestoredRequests, "request", "requests") + " from the backup, and any in the queue,"
+		}
+		p.line(queued + " will be decided again. A request that was denied in the missing period may then be sent, which is a duplicate " +
+			"if its producer has since used another step for the same action.")
 		p.line("All other data in the missing entries is also lost, including unique keys, limit usage, pauses, task amendments and " +
 			"token revocations. As a result, the ledger may accept effects that a limit or a unique key would otherwise have blocked. " +
 			"Reapply any pauses, amendments and revocations that you still need.")

@@ -174,6 +174,8 @@ func TestPlainNATSProducerFollowsOutcomes(t *testing.T) {
 		awaitStored(p, want)
 		p.kill()
 
+		l.effectd("submit", "--queue", "-t", "none", "-o", "note", "--run-id", "notes", "--step", "denied", "{}")
+		eventually(t, "the request is denied", func() bool { return strings.Contains(l.effectd("denials"), "notes/denied") })
 		l.whileStopped("cp -a effectd-data backup")
 		steps := []string{"paid", "front", "..", "over"}
 		p = l.start(follow, steps...)
@@ -191,13 +193,13 @@ func TestPlainNATSProducerFollowsOutcomes(t *testing.T) {
 			t.Errorf("output after the restart = %q, want the new outcomes only", out)
 		}
 
-		// After a restore, a request without a trace may have been carried out.
+		// After a restore, a request may have been carried out, even if it has no trace or a denial.
 		l.whileStopped("rm -r effectd-data; mv backup effectd-data")
 		editFile(t, filepath.Join(l.dir, "state.json"), func(text string) string {
-			return strings.Replace(text, `"status":{`, `"status":{"unseen":"queued",`, 1)
+			return strings.Replace(text, `"status":{`, `"status":{"unseen":"queued","denied":"queued",`, 1)
 		})
 		p = l.start(follow)
-		want["unseen"] = "ask_operator"
+		want["unseen"], want["denied"] = "ask_operator", "ask_operator"
 		awaitStored(p, want)
 		p.kill()
 

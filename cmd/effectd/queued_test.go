@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/effectd/effectd/events/wire"
@@ -27,4 +28,30 @@ func TestGetExplainsPublishedRequest(t *testing.T) {
 	if r := connectAgent(t, dir, "--run-id", "r").call(t, "effect_status", map[string]any{"step": "s"}); !r.isError || r.Code != wire.UnknownOperation {
 		t.Errorf("the tool returned the code %q, error = %v; want the error unknown_operation", r.Code, r.isError)
 	}
+}
+
+// A user who has taken over a name cannot see the effect that has used up a step.
+func TestGetDoesNotCallAnotherUsersStepUnsent(t *testing.T) {
+	t.Parallel()
+	dir := newLedgerDir(t)
+	setUpChargeService(t, dir)
+	serve(t, dir)
+	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }
+	submit := func(task, step, payload string, flags ...string) {
+		do(append([]string{"submit", "-t", task, "-o", "charge", "--run-id", task, "--step", step, payload}, flags...)...).want(t, 0)
+	}
+	get := func(step string) cmdResult {
+		return do("get", "--as", "producer", "--run-id", "bills", "--step", step, "--wait", "terminal", "--timeout", waitTimeout.String()).want(t, 1)
+	}
+	do("task", "open", "bills", "-b", "usd_cents=100", "--holder", "producer").want(t, 0)
+	submit("bills", "invalid", "{}", "--queue")
+	if text := get("invalid").err + do("denials").out; strings.Count(text, "payload: missing") != 2 || strings.Contains(text, "payload: payload") {
+		t.Errorf("get and denials printed %q, want each to name the field once", text)
+	}
+	const payload = `{"account":"alice","amount":5}`
+	submit("bills", "paid", payload, "--wait", "terminal")
+	do("user", "remove", "producer").want(t, 0)
+	do("user", "add", "producer", "--role", "producer").want(t, 0)
+	submit("bills", "paid", payload, "--queue")
+	get("paid").wantStderr(t, "the step may have taken effect", "binding_mismatch", "ask an operator")
 }

@@ -166,6 +166,10 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 	if len(r.Fresh) > 0 {
 		p.line("These streams were lost and have been recreated as empty streams: " + strings.Join(r.Fresh, ", ") + ". Resubmit any requests that were queued in them.")
 	}
+	if r.DeniedRequests > 0 {
+		p.line("Denied " + formatCount(r.DeniedRequests, "queued request", "queued requests") + " that may already have been decided, because the copy of the " +
+			"queue was older than the log (see effectd denials). If an action is still needed, publish its request again with the same run and step.")
+	}
 	next := "effectd serve --data " + shellQuote(r.Data)
 	if by.NATS != "" {
 		next += by.formatFlags(by.NATS, by.NKey)

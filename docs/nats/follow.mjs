@@ -47,6 +47,7 @@ async function lookUp(step, incomplete) {
   if (statuses.get(step) !== "queued") return; // keep a result that the ledger no longer has
   if (!error.request && incomplete) return record(step, "ask_operator"); // the ledger may have lost its effect
   if (!error.request) return publish(step); // nothing is proven, and a second copy is harmless
+  if (error.request.advice) return record(step, error.request.advice); // it may have happened in spite of the denial
   if (error.request.state === "denied") record(step, `denied: ${error.request.code}`);
 }
 

@@ -76,3 +76,14 @@ func TestWaitContinuesWhileRequestIsQueued(t *testing.T) {
 		}
 	})
 }
+
+func TestDenialNeverInvitesNewStep(t *testing.T) {
+	denial := &wire.RequestStatus{State: wire.RequestDenied, Code: wire.TaskClosed}
+	if r := newRefusedResult(denial.Refusal()); !r.Again || !strings.Contains(r.Next, "Never use a new step") {
+		t.Errorf("result = %#v, want the advice to keep the step", r)
+	}
+	denial.Advice = wire.AdviceAskOperator
+	if r := newRefusedResult(denial.Refusal()); r.Again || r.Advice != wire.AdviceAskOperator || r.Next != r.Advice.Meaning() {
+		t.Errorf("result = %#v, want the advice to ask an operator", r)
+	}
+}

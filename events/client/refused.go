@@ -95,6 +95,13 @@ func newRefusedResult(e *wire.Error) Refused {
 	if r.Next == "" {
 		r.Next = "follow the advice in the error message, and keep using the same step"
 	}
+	switch {
+	case e.Request == nil:
+	case e.Request.Advice != "":
+		r.Advice, r.Again, r.Next = wire.AdviceAskOperator, false, wire.AdviceAskOperator.Meaning()
+	case r.Again:
+		r.Next += ". Never use a new step for this action"
+	}
 	// After a binding mismatch, the effect and its advice belong to a different request.
 	if e.Effect == nil || e.Code == wire.BindingMismatch {
 		return r

@@ -74,7 +74,8 @@ type (
 		Field   string
 		Message string
 		Next    string // human-readable advice on what to do next
-		// Advice is the ledger's advice for the effect. It is empty if this request has no effect.
+		// Advice is the ledger's advice for the effect. It is empty if this request has no effect,
+		// unless Request has advice.
 		Advice wire.Advice
 		// Again reports whether the run and step can be reused, either to retry later or for a
 		// corrected request. If it is false, Next explains what to check first.
@@ -86,7 +87,8 @@ type (
 		Limit      *wire.LimitStatus
 		RetryAfter time.Duration
 		// Request is the denial of the request that [Client.Queue] published for the step. Code is
-		// then "unknown_effect", and Next and Again follow from the denial's code.
+		// then "unknown_effect", and Next and Again follow from the denial's code. If the denial
+		// has advice, the step may have taken effect, and Advice is [wire.AdviceAskOperator].
 		Request *wire.RequestStatus
 	}
 )

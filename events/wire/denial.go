@@ -1,6 +1,10 @@
 package wire
 
-import "github.com/effectd/effectd/events"
+import (
+	"strings"
+
+	"github.com/effectd/effectd/events"
+)
 
 // A Denial is a message in the EFFECT_DENIALS stream. It records a request that was denied without
 // any event being written to the log. A Denial may contain field names, but never contains values
@@ -20,6 +24,11 @@ type Denial struct {
 	RequestSeq uint64          `json:"request_seq,omitzero"`
 	RunID      events.RunID    `json:"run_id,omitzero"`
 	CausalID   events.CausalID `json:"causal_id,omitzero"`
+	// QueuedAt is the time at which the request was queued. Versions before 0.4.0 did not set it.
+	QueuedAt events.Instant `json:"queued_at,omitzero"`
+	// Advice is [AdviceAskOperator] if a queued request may have taken effect in history that the
+	// log lacks. It is set by `denial.list`, and is never stored.
+	Advice Advice `json:"advice,omitzero"`
 }
 
 // Queued identifies a request that is stored in the intake queue and has not been decided yet.
@@ -52,14 +61,24 @@ type RequestStatus struct {
 	Code    Code         `json:"code,omitzero"`
 	Field   string       `json:"field,omitzero"`
 	Message string       `json:"message,omitzero"`
+	// Advice is [AdviceAskOperator] if the step may have taken effect in spite of the denial.
+	Advice Advice `json:"advice,omitzero"`
 }
 
 // Refusal returns the [UnknownEffect] error that reports the status.
 func (s *RequestStatus) Refusal() *Error {
 	refusal := NoSuchEffect()
 	refusal.Request, refusal.Message = s, "no such effect yet; the request is in the queue"
-	if s.State == RequestDenied {
-		refusal.Message = "no such effect; the request was denied: " + FieldError(s.Code, s.Field, s.Message).Error()
+	if s.State != RequestDenied {
+		return refusal
+	}
+	cause := FieldError(s.Code, s.Field, s.Message)
+	if strings.HasPrefix(s.Message, s.Field) {
+		cause.Field = ""
+	}
+	refusal.Message = "no such effect; the request was denied: " + cause.Error()
+	if s.Advice != "" {
+		refusal.Message = "the step may have taken effect, although no effect was found and the request was denied: " + cause.Error()
 	}
 	return refusal
 }

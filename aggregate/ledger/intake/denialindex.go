@@ -3,7 +3,6 @@ package intake
 import (
 	"context"
 	"maps"
-	"strconv"
 	"sync"
 	"time"
 
@@ -67,13 +66,13 @@ func (x *denialIndex) add(m *jetstream.RawStreamMsg) {
 	x.newest[key] = indexedDenial{m.Sequence, x.subjects[m.Subject]}
 }
 
-// find returns the newest denial that matches a query, or nil if it is not retained.
-func (x *denialIndex) find(ctx context.Context, q Query) (*wire.Denial, error) {
+// find returns a step's newest denial, or nil if it is not retained.
+func (x *denialIndex) find(ctx context.Context, step stepKey) (*wire.Denial, error) {
 	if err := x.tail.catchUp(ctx); err != nil {
 		return nil, err
 	}
 	x.mu.Lock()
-	indexed, known := x.newest[q.key()]
+	indexed, known := x.newest[step]
 	x.mu.Unlock()
 	if !known {
 		return nil, nil
@@ -83,17 +82,18 @@ func (x *denialIndex) find(ctx context.Context, q Query) (*wire.Denial, error) {
 		return nil, err
 	}
 	d, key := parseQueuedDenial(m.Data)
-	if d == nil || key != q.key() { // the stream has been replaced
-		return nil, nil
-	}
-	queued := d.Time // versions before 0.4.0 did not set the header
-	if at, err := strconv.ParseInt(m.Header.Get(headerQueued), 10, 64); err == nil {
-		queued = events.Instant(at)
-	}
-	if !q.IsOwn(queued) {
+	if key != step { // the stream has been replaced
 		return nil, nil
 	}
 	return d, nil
+}
+
+// isDecided reports whether a request, or a later one for the same step, has been denied. The
+// sequence number of a restored request must be passed as 0, because it is from another stream.
+func (x *denialIndex) isDecided(ctx context.Context, c aggregate.Caller, body []byte, at events.Instant, seq uint64) (bool, error) {
+	run, step := parseStep(body)
+	d, err := x.find(ctx, newStepKey(c, run, step))
+	return d != nil && d.QueuedAt >= at && d.RequestSeq >= seq, err
 }
 
 // prune forgets the denials that the stream has dropped, once the index has doubled in size. Both

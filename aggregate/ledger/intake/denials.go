@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -77,7 +76,7 @@ func (d *Denials) Noting(serve endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := serve(ctx, r)
 		if refusal != nil && shouldRecord(refusal) {
-			denial := d.newDenial(aggregate.Caller{Tenant: r.Caller.Tenant, Principal: r.Caller.Principal}, r.Verb, refusal)
+			denial := newDenial(d.now(), aggregate.Caller{Tenant: r.Caller.Tenant, Principal: r.Caller.Principal}, r.Verb, refusal)
 			denial.RunID, denial.CausalID = parseStep(r.Body)
 			select {
 			case d.queue <- denial:
@@ -95,8 +94,8 @@ func isRefusalLogged(refusal *wire.Error) bool {
 	return refusal.Effect != nil && refusal.Effect.State == wire.StateRefused
 }
 
-func (d *Denials) newDenial(c aggregate.Caller, verb wire.Verb, refusal *wire.Error) wire.Denial {
-	out := wire.Denial{V: events.Format, Time: d.now(), Tenant: c.Tenant, Principal: c.Principal, Verb: verb,
+func newDenial(now events.Instant, c aggregate.Caller, verb wire.Verb, refusal *wire.Error) wire.Denial {
+	out := wire.Denial{V: events.Format, Time: now, Tenant: c.Tenant, Principal: c.Principal, Verb: verb,
 		Code: refusal.Code, Field: refusal.Field, Message: refusal.Message}
 	if refusal.Effect != nil {
 		out.EffectID = refusal.Effect.EffectID
@@ -113,7 +112,7 @@ func (d *Denials) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case n := <-d.queue:
-			if err := d.put(ctx, n, 0); err != nil {
+			if err := d.put(ctx, n); err != nil {
 				d.dropped.Add(1)
 			}
 		}
@@ -125,16 +124,15 @@ func (d *Denials) Run(ctx context.Context) {
 	}
 }
 
-// headerQueued is the header of a denial that gives the time at which its request was queued, in
-// nanoseconds. The time shows which user made the request, if the name has been reassigned.
-const headerQueued = "Effectd-Queued"
-
-// put stores a denial and blocks until the write is durable. For the denial of a queued request,
-// `queued` is the time at which the request was queued.
-func (d *Denials) put(ctx context.Context, n wire.Denial, queued events.Instant) error {
+// put stores a denial and blocks until the write is durable.
+func (d *Denials) put(ctx context.Context, n wire.Denial) error {
 	if off := d.Off(); off != "" {
 		return errors.New(off)
 	}
+	return storeDenial(ctx, d.js, n)
+}
+
+func storeDenial(ctx context.Context, js jetstream.JetStream, n wire.Denial) error {
 	// Allow invalid UTF-8 from the request, because a denial that cannot be encoded would
 	// permanently block the principal's queue.
 	body, err := json.Marshal(n, jsontext.AllowInvalidUTF8(true))
@@ -145,11 +143,10 @@ func (d *Denials) put(ctx context.Context, n wire.Denial, queued events.Instant)
 	// Deduplicate, because a queued request can be redelivered before it is removed. The ID includes
 	// the time, because a restored queue uses the same sequence numbers again.
 	if n.RequestSeq != 0 {
-		at := strconv.FormatInt(int64(queued), 10)
-		m.Header = nats.Header{headerQueued: {at}, jetstream.MsgIDHeader: {strconv.FormatUint(n.RequestSeq, 10) + "-" + at}}
+		m.Header = nats.Header{jetstream.MsgIDHeader: {fmt.Sprintf("%d-%d", n.RequestSeq, int64(n.QueuedAt))}}
 	}
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
-	_, err = d.js.PublishMsg(ctx, m)
+	_, err = js.PublishMsg(ctx, m)
 	return err
 }

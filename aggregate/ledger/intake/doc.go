@@ -26,6 +26,8 @@
 //	I10 A step is reported as denied only if none of its requests is in the queue. A node
 //	    reads each request and each denial once to index it, so a query needs only a fixed
 //	    number of further reads.
+//	I11 A request whose denial is retained is never decided again, even if a crash or a
+//	    restore has left it in the queue. Otherwise a denied request could take effect.
 //
 // Requests are delivered at least once. Redelivery is safe because a redelivered request refers to
 // the same effect as the original.

@@ -1,6 +1,7 @@
 package intake
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -55,9 +57,10 @@ func parseStep(body []byte) (run events.RunID, step events.CausalID) {
 // indexes contains a node's indexes of the two streams by step. They are only in memory, and are
 // brought up to date before each use, so any node can answer (invariant I10).
 type indexes struct {
-	reader  *streamReader
-	denials *denialIndex
-	queues  sync.Map // aggregate.Caller → *queueIndex, for the producers that have asked
+	reader   *streamReader
+	denials  *denialIndex
+	queues   sync.Map // aggregate.Caller → *queueIndex, for the producers that have asked
+	restored sync.Map // stepKey → when its newest restored request was queued
 }
 
 func (x *indexes) queueOf(c aggregate.Caller) *queueIndex {
@@ -68,42 +71,49 @@ func (x *indexes) queueOf(c aggregate.Caller) *queueIndex {
 	return q.(*queueIndex)
 }
 
-// Find returns the status of a step's request, or nil if none is queued and no denial is retained.
-// A queued request takes precedence over a denial.
+// Find reports whether a step has a queued request. If it has none, Find returns the step's newest
+// denial, or nil if that is not retained.
 //
-// Unless the result is queued, another request for the step may have been accepted. That decision
+// Unless a request is queued, another request for the step may have been accepted. That decision
 // is in the log by the time Find returns (invariant I1), so the caller must read the log afterwards.
-func (i *Intake) Find(ctx context.Context, q Query) (*wire.RequestStatus, error) {
+func (i *Intake) Find(ctx context.Context, q Query) (isQueued bool, d *wire.Denial, err error) {
 	if i.Off() != "" {
-		return nil, nil
+		return false, nil, nil
 	}
-	queue, queued := i.indexes.queueOf(q.Caller), &wire.RequestStatus{State: wire.RequestQueued}
+	queue := i.indexes.queueOf(q.Caller)
 	if err := queue.refresh(ctx); err != nil {
-		return nil, err
+		return false, nil, err
 	}
 	if queue.first(q) != nil {
-		return queued, nil
+		return true, nil, nil
 	}
-	d, err := i.indexes.denials.find(ctx, q)
-	if d == nil {
-		return nil, err
+	restoredAt, isRestored := i.indexes.findRestored(q)
+	if d, err = i.indexes.denials.find(ctx, q.key()); err != nil {
+		return false, nil, err
 	}
-	// The denial may be that of a request which has just arrived. It is not final until that request
-	// has left the queue, because the next leader would decide the request again.
+	if isRestored && (d == nil || d.QueuedAt < restoredAt) {
+		return true, nil, nil
+	}
+	if d == nil || !q.IsOwn(cmp.Or(d.QueuedAt, d.Time)) {
+		return false, nil, nil
+	}
+	// The denial may be that of a request which has just arrived, and another one may follow it.
 	if err := queue.refresh(ctx); err != nil {
-		return nil, err
+		return false, nil, err
 	}
 	if queue.first(q) != nil {
-		return queued, nil
+		return true, nil, nil
 	}
-	return &wire.RequestStatus{State: wire.RequestDenied, Code: d.Code, Field: d.Field, Message: d.Message}, nil
+	return false, d, nil
 }
 
 // AwaitDecision blocks until the oldest request that [Intake.Find] found queued for a step has left
-// the queue, or until ctx is done.
+// the queue, or until ctx is done. For a restored request, it only blocks for a short time.
 func (i *Intake) AwaitDecision(ctx context.Context, q Query) {
 	queue := i.indexes.queueOf(q.Caller)
 	if r := queue.first(q); r != nil {
 		queue.awaitRemoval(ctx, r)
+	} else if _, isRestored := i.indexes.findRestored(q); isRestored {
+		wait.For(ctx, maxPollInterval)
 	}
 }

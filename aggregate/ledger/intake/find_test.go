@@ -26,9 +26,11 @@ func newQuery(c aggregate.Caller, step events.CausalID) Query {
 func wantStatus(t *testing.T, i *Intake, q Query, want wire.RequestStatus) {
 	t.Helper()
 	var got wire.RequestStatus
-	status, err := i.Find(t.Context(), q)
-	if status != nil {
-		got = *status
+	isQueued, d, err := i.Find(t.Context(), q)
+	if isQueued {
+		got.State = wire.RequestQueued
+	} else if d != nil {
+		got = wire.RequestStatus{State: wire.RequestDenied, Code: d.Code, Message: d.Message}
 	}
 	if err != nil || got != want {
 		t.Fatalf("status of %s = %+v, %v, want %+v", q.CausalID, got, err, want)
@@ -37,9 +39,9 @@ func wantStatus(t *testing.T, i *Intake, q Query, want wire.RequestStatus) {
 
 func deny(t *testing.T, i *Intake, step events.CausalID, seq uint64, code wire.Code) wire.RequestStatus {
 	t.Helper()
-	d := i.denials.newDenial(asker, wire.EffectSubmit, wire.NewError(code, "why"))
-	d.RunID, d.CausalID, d.RequestSeq = "r", step, seq
-	if err := i.denials.put(t.Context(), d, 5); err != nil {
+	d := newDenial(1, asker, wire.EffectSubmit, wire.NewError(code, "why"))
+	d.RunID, d.CausalID, d.RequestSeq, d.QueuedAt = "r", step, seq, 5
+	if err := i.denials.put(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
 	return wire.RequestStatus{State: wire.RequestDenied, Code: code, Message: "why"}
@@ -76,7 +78,7 @@ func TestFindFollowsRequestThroughQueue(t *testing.T) {
 	enqueue(t, js, asker, "a")
 	wantOnlyOwnerToSee(queued)
 	first := deny(t, i, "a", 1, wire.UnknownTask)
-	wantOnlyOwnerToSee(queued) // the next leader may still accept the request
+	wantOnlyOwnerToSee(queued)
 	removeRequest(t, js, 1)
 	wantOnlyOwnerToSee(first)
 	enqueue(t, js, asker, "a")

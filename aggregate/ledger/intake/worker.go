@@ -60,12 +60,16 @@ func (w *worker) processNext(ctx, removal context.Context) (found bool, err erro
 	if err != nil {
 		return false, err
 	}
-	op, err := w.decide(ctx, m.Header, m.Data, events.InstantOf(m.Time), m.Sequence)
+	var op events.OperationName
+	at := events.InstantOf(m.Time)
+	isDecided, err := w.indexes.denials.isDecided(ctx, w.caller, m.Data, at, m.Sequence) // invariant I11
+	if err == nil && !isDecided {
+		op, err = w.decide(ctx, m.Header, m.Data, at, m.Sequence)
+	}
 	if err != nil {
 		return true, err
 	}
-	// If the removal fails, retry only the removal. If the request were submitted again, the ledger
-	// might accept it even though it has already been denied.
+	// If the removal fails, retry only the removal.
 	for n := 0; ; n++ {
 		err := w.callAPI(removal, func(ctx context.Context) error { return w.remove(ctx, m.Sequence, op) })
 		if err == nil || w.isRequestRemoved(ctx, m.Sequence) {
@@ -117,7 +121,7 @@ func (w *worker) decide(ctx context.Context, header nats.Header, body []byte, at
 			return request.Operation, nil
 		}
 		if !isTransient(refusal.Code) {
-			err := w.denials.put(ctx, w.newRequestDenial(refusal, body, seq), at)
+			err := w.denials.put(ctx, newRequestDenial(w.denials.now(), w.caller, refusal, body, at, seq))
 			if err == nil {
 				return "", nil
 			}
@@ -137,17 +141,6 @@ func (w *worker) decide(ctx context.Context, header nats.Header, body []byte, at
 	}
 }
 
-// Restore processes a request that was saved outside the queue, in the same way as a request that
-// is read from the queue.
-func (i *Intake) Restore(ctx context.Context, subject string, header nats.Header, body []byte, at events.Instant, seq uint64) error {
-	c, ok := callerFromSubject(subject)
-	if !ok {
-		return nil // the subject does not identify a principal, so skip the request
-	}
-	_, err := (&worker{Intake: i, caller: c}).decide(ctx, header, body, at, seq)
-	return err
-}
-
 // remove deletes a request from the queue. If the request may contain a protected payload, remove
 // also overwrites it, because a deleted message otherwise remains in the stream's file for some
 // time (invariant I8).
@@ -163,9 +156,9 @@ func (w *worker) remove(ctx context.Context, seq uint64, o events.OperationName)
 }
 
 // newRequestDenial builds the denial record for a refused request, omitting any invalid IDs.
-func (w *worker) newRequestDenial(refusal *wire.Error, body []byte, seq uint64) wire.Denial {
-	d := w.denials.newDenial(w.caller, wire.EffectSubmit, refusal)
-	d.RequestSeq = seq
+func newRequestDenial(now events.Instant, c aggregate.Caller, refusal *wire.Error, body []byte, at events.Instant, seq uint64) wire.Denial {
+	d := newDenial(now, c, wire.EffectSubmit, refusal)
+	d.RequestSeq, d.QueuedAt = seq, at
 	d.RunID, d.CausalID = parseStep(body)
 	return d
 }

@@ -30,7 +30,7 @@ type reply struct {
 	Incomplete bool
 	Error      *struct {
 		Code, Message string
-		Request       struct{ State, Code string }
+		Request       struct{ State, Code, Advice string }
 	}
 }
 
@@ -92,6 +92,8 @@ func lookUp(nc *nats.Conn, step string, incomplete bool) {
 	case r.Error == nil:
 		record(step, r.Advice)
 	case state.Status[step] != "queued": // keep a result that the ledger no longer has
+	case r.Error.Request.Advice != "": // it may have happened in spite of the denial
+		record(step, r.Error.Request.Advice)
 	case r.Error.Request.State == "denied":
 		record(step, "denied: "+r.Error.Request.Code)
 	case r.Error.Request.State == "" && incomplete: // the ledger may have lost its effect

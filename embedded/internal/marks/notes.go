@@ -30,6 +30,9 @@ type Restore struct {
 	Reached uint64 `json:"reached,omitzero"`
 	// Gap is set if a node has found that the log cannot be proven complete.
 	Gap bool `json:"gap,omitzero"`
+	// Refilled is set from when entries are appended to the stream until the queue, which is then
+	// older than the log, has been checked.
+	Refilled bool `json:"refilled,omitzero"`
 }
 
 // Anchored returns the position of the newest anchor that has been compared.

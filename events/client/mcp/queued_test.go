@@ -13,3 +13,11 @@ func TestQueuedRequestIsNotReportedAsUnsent(t *testing.T) {
 		t.Errorf("result = %+v, want the advice to wait, without an error or an effect's state", r)
 	}
 }
+
+func TestDoubtfulDenialIsNotReportedAsUnsent(t *testing.T) {
+	denial := &wire.RequestStatus{State: wire.RequestDenied, Code: wire.UnknownTask, Advice: wire.AdviceAskOperator}
+	r := convertClientResult("s", client.Refused{Code: wire.UnknownEffect, Request: denial}, nil)
+	if r.Advice != wire.AdviceAskOperator || r.failed || r.Code != "" {
+		t.Errorf("result = %+v, want the advice to ask an operator, without an error", r)
+	}
+}

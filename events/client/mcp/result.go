@@ -232,7 +232,12 @@ func newRefusedResult(step events.CausalID, e *wire.Error) Result {
 	if e.Code == wire.BindingMismatch {
 		return newMismatchResult(step, e)
 	}
-	if denial := e.Request; denial != nil && denial.State == wire.RequestDenied {
+	denial := e.Request // a queued request is never reported as refused
+	if denial != nil && denial.Advice != "" {
+		return Result{Step: step, Advice: wire.AdviceAskOperator, Message: e.Message, summary: "The action may have happened, but its outcome is not available.",
+			Next: "Do not request the action again, under any step or in any other way. Tell your user that an operator must check the service's records."}
+	}
+	if denial != nil {
 		e = wire.FieldError(denial.Code, denial.Field, denial.Message)
 	}
 	r := Result{Step: step}
@@ -253,6 +258,9 @@ func newRefusedResult(step events.CausalID, e *wire.Error) Result {
 		r.summary = "This call has sent nothing. " + string(e.Code) + ": " + why + "."
 		if r.Advice == "" || r.Advice == wire.AdviceRepeat || r.Advice == wire.AdviceWait {
 			r.Next = adviceForCode(e.Code)
+		}
+		if denial != nil {
+			r.Next += " Do not request the action under another step."
 		}
 		if e.RetryAfterMS > 0 {
 			r.RetryAfterMS = e.RetryAfterMS

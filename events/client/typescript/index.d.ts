@@ -249,7 +249,7 @@ export interface Refused {
   field?: string;
   /** Whether the run and step can be reused, either to retry later or for a corrected request. */
   again: boolean;
-  /** The ledger's advice for the effect. Absent if this request has no effect. */
+  /** The ledger's advice for the effect. Absent if this request has no effect, unless `request` has advice. */
   advice?: Advice;
   /** Human-readable advice on what to do next. */
   next: string;
@@ -257,7 +257,7 @@ export interface Refused {
   limit?: WireError["limit"];
   /** How long to wait before the exceeded limit would allow the effect. Set only if `code` is `limit_exceeded` and waiting alone is enough. */
   retryAfterMs?: number;
-  /** The denial of the request that was published for the step. `code` is then `unknown_effect`. */
+  /** The denial of the request that was published for the step. `code` is then `unknown_effect`. If it has `advice`, the step may have taken effect. */
   request?: WireError["request"];
   effect?: Effect;
 }

@@ -321,6 +321,8 @@ export interface Denial {
   request_seq?: number;
   run_id?: string;
   causal_id?: string;
+  queued_at?: string;
+  advice?: Advice;
 }
 
 export interface DenialList {
@@ -923,6 +925,7 @@ export interface RequestStatus {
   code?: Code;
   field?: string;
   message?: string;
+  advice?: Advice;
 }
 
 export interface ReservationLine {

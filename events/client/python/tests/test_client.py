@@ -325,3 +325,13 @@ def test_queued_request_is_underway_until_it_is_denied(ledger):
         assert str(client.step(run="r", step="s")) == "underway: queued"
         denied = client.wait(run="r", step="s")
     assert (denied.code, denied.request, denied.again) == ("unknown_effect", denial, False)
+
+
+def test_denial_never_invites_a_new_step(ledger):
+    denial = {"state": "denied", "code": "task_closed", "message": "why"}
+    denials = (denial, {**denial, "advice": "ask_operator"})
+    with ledger.client(*(error("unknown_effect", 404, request=d) for d in denials)) as client:
+        plain, doubtful = client.step(run="r", step="s"), client.step(run="r", step="s")
+    assert plain.again
+    assert "Never use a new step" in plain.next
+    assert (doubtful.advice, doubtful.again) == ("ask_operator", False)

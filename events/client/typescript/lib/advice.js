@@ -6,7 +6,7 @@
 const sameStep = "do not submit the action under another step";
 
 /** @type {Record<Advice, string>} */
-const meanings = {
+export const meanings = {
   check_first: "the action may have happened, so check what happened first; a corrected request needs a new step and a new approval",
   ask_operator: `the action may have happened, or partly happened; ${sameStep} or perform it in any other way, and ask an operator to check the service's records`,
   accepted: `the service has accepted the job, which can still fail; ${sameStep}`,

@@ -1,4 +1,4 @@
-import { advise, chargedOf } from "./advice.js";
+import { advise, chargedOf, meanings } from "./advice.js";
 
 /** @typedef {import("../index.js").Result} Result */
 
@@ -73,8 +73,12 @@ export function resultOf(effect) {
  */
 export function refusedBy({ code, message, field, limit, retry_after_ms, effect, request }) {
   const exceeded = { ...(limit && { limit }), ...(retry_after_ms && { retryAfterMs: retry_after_ms }) };
-  /** @param {boolean} again @param {string} next */
-  const refused = (again, next) => /** @type {const} */ ({ kind: "refused", code, message, field, again, next, ...exceeded, ...(request && { request }), effect });
+  /** @param {boolean} again @param {string} words */
+  const refused = (again, words) => {
+    const next = request && again ? `${words}. Never use a new step for this action` : words;
+    return /** @type {const} */ ({ kind: "refused", code, message, field, again, next, ...exceeded, ...(request && { request }), effect });
+  };
+  if (request?.advice) return { ...refused(false, meanings.ask_operator), advice: "ask_operator" };
   // After a binding mismatch, the effect and its advice belong to a different request.
   if (!effect || code === "binding_mismatch") {
     const cause = request?.code ?? code;

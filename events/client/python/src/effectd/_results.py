@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import Any, Literal, TypeAlias
 
-from ._advice import Advice, advice_of, advise, charged_of, next_of
+from ._advice import MEANINGS, Advice, advice_of, advise, charged_of, next_of
 
 Outcome: TypeAlias = Literal["succeeded", "failed", "partial", "no_effect"]
 
@@ -168,11 +168,14 @@ class Refused:
     error: dict[str, Any] = dataclasses.field(repr=False)
     """The complete error object that the ledger returned."""
     advice: Advice | None = None
-    """The ledger's advice for the effect. None if this request has no effect."""
+    """The ledger's advice for the effect. None if there is none, and `request` has no advice."""
 
     @property
     def request(self) -> dict[str, Any] | None:
-        """The denial of the request that was published for the step, if there is one."""
+        """The denial of the request that was published for the step, if there is one.
+
+        If it has "advice", the step may have taken effect.
+        """
         return self.error.get("request")
 
     def __str__(self) -> str:
@@ -262,8 +265,12 @@ def result_of(effect: dict[str, Any]) -> Result:
 
 def refused(error: dict[str, Any]) -> Refused:
     """Convert an error from the ledger into a result that includes advice on what to do next."""
-    cause = error.get("request", {}).get("code", error["code"])
-    advice, again, words = advise(cause, error.get("effect"))
+    denial = error.get("request", {})
+    advice, again, words = advise(denial.get("code", error["code"]), error.get("effect"))
+    if "advice" in denial:
+        advice, again, words = "ask_operator", False, MEANINGS["ask_operator"]
+    elif denial and again:
+        words += ". Never use a new step for this action"
     return Refused(
         code=error["code"],
         field=error.get("field"),
