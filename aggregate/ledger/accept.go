@@ -19,8 +19,16 @@ func (e *Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.Submi
 	}
 	cmd, refusal := e.buildPrepareCommand(ctx, c, r, true)
 	cmd.Queued = since
-	if refusal == nil {
-		_, refusal = e.submitPrepare(ctx, &cmd)
+	if refusal != nil {
+		return refusal
 	}
-	return refusal
+	o, refusal := e.submitPrepare(ctx, &cmd)
+	if refusal != nil || !o.Frozen {
+		return refusal
+	}
+	// The caller cannot read this effect, so without a denial its request would leave no trace.
+	if x := o.State.Effect(o.EffectID); x != nil && !o.State.Owned(x) {
+		return wire.FieldError(wire.BindingMismatch, "causal_id", "this step has already been used by an earlier user with the same name")
+	}
+	return nil
 }

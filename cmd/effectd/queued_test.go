@@ -37,21 +37,23 @@ func TestGetDoesNotCallAnotherUsersStepUnsent(t *testing.T) {
 	setUpChargeService(t, dir)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }
-	submit := func(task, step, payload string, flags ...string) {
-		do(append([]string{"submit", "-t", task, "-o", "charge", "--run-id", task, "--step", step, payload}, flags...)...).want(t, 0)
+	submit := func(step, payload string, flags ...string) {
+		do(append([]string{"submit", "-t", "bills", "-o", "charge", "--run-id", "bills", "--step", step, payload}, flags...)...).want(t, 0)
 	}
 	get := func(step string) cmdResult {
 		return do("get", "--as", "producer", "--run-id", "bills", "--step", step, "--wait", "terminal", "--timeout", waitTimeout.String()).want(t, 1)
 	}
 	do("task", "open", "bills", "-b", "usd_cents=100", "--holder", "producer").want(t, 0)
-	submit("bills", "invalid", "{}", "--queue")
+	submit("invalid", "{}", "--queue")
 	if text := get("invalid").err + do("denials").out; strings.Count(text, "payload: missing") != 2 || strings.Contains(text, "payload: payload") {
 		t.Errorf("get and denials printed %q, want each to name the field once", text)
 	}
 	const payload = `{"account":"alice","amount":5}`
-	submit("bills", "paid", payload, "--wait", "terminal")
+	submit("paid", payload, "--wait", "terminal")
 	do("user", "remove", "producer").want(t, 0)
 	do("user", "add", "producer", "--role", "producer").want(t, 0)
-	submit("bills", "paid", payload, "--queue")
-	get("paid").wantStderr(t, "the step may have taken effect", "binding_mismatch", "ask an operator")
+	for _, again := range []string{payload, `{"account":"alice","amount":6}`} {
+		submit("paid", again, "--queue")
+		get("paid").wantStderr(t, "the step may have taken effect", "binding_mismatch", "ask an operator")
+	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// AddRestored makes [Intake.Find] report a request that was saved outside the queue as queued, until
-// it is denied or [Intake.ClearRestored] is called. Requests must be added in order.
+// AddRestored makes [Intake.Find] report a request that was saved outside the queue as queued,
+// until it is denied or [Intake.ClearRestored] is called. Requests must be added in order.
 func (i *Intake) AddRestored(m archive.Message) {
 	if c, ok := callerFromSubject(m.Subject); ok {
 		run, step := parseStep(m.Data)
