@@ -78,7 +78,7 @@ func (c *Contract) firstUnmet(p Payload, isUnmet func(holds bool, err error) boo
 		case err == nil || err.Error() == "no such key: outcome": // an effect that is not finished
 			return errors.New(k.message)
 		default:
-			return fmt.Errorf("%s (%s cannot be evaluated: %.200s)", k.message, k.key, err)
+			return fmt.Errorf("%s (%s cannot be evaluated: %.200s)", k.message, k.key, err.Error())
 		}
 	}
 	return nil

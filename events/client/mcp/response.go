@@ -125,7 +125,7 @@ func (s *Server) addResponse(ctx context.Context, r *Result, adapter string) {
 			return
 		}
 		if u := r.toolResult; u != nil && u.Structured.IsValid() {
-			r.StructuredResponse = events.Raw(u.Structured)
+			r.StructuredResponse = u.Structured
 		}
 	}
 	if kept.Encoding != "" {
