@@ -60,14 +60,15 @@ func (e *env) findStateLedger() string {
 // wrapCmd puts a ledger between an MCP client and its servers.
 type wrapCmd struct {
 	stateDirFlag
-	File       string        `arg:"" type:"path" help:"The MCP client's configuration, such as .mcp.json, .cursor/mcp.json or .vscode/mcp.json."`
-	Only       []string      `placeholder:"SERVER" help:"Wrap only these servers."`
-	ReadOnly   []string      `placeholder:"TOOL" help:"Tools that change nothing, and so need no approval, as TOOL or SERVER/TOOL. Replaces the reads of an earlier run."`
-	TrustHints bool          `help:"Treat every tool that its server describes as read-only as a read."`
-	ErrorsFail []string      `placeholder:"TOOL" help:"Tools whose errors prove that the call failed, as TOOL or SERVER/TOOL."`
-	Plain      []string      `placeholder:"NAME" help:"Environment variables and headers that are not credentials, and may enter the log. SERVER/args and SERVER/url state the same about a server's arguments or URL."`
-	Write      bool          `help:"Replace the file, instead of printing the new configuration, and import changed tools even if that cancels waiting calls."`
-	Timeout    time.Duration `default:"1m" help:"Timeout for listing one server's tools (default: ${default})."`
+	File          string        `arg:"" type:"path" help:"The MCP client's configuration, such as .mcp.json, .cursor/mcp.json or .vscode/mcp.json."`
+	Only          []string      `placeholder:"SERVER" help:"Wrap only these servers."`
+	ReadOnly      []string      `placeholder:"TOOL" help:"Tools that change nothing, and so need no approval, as TOOL or SERVER/TOOL. Replaces the reads of an earlier run."`
+	TrustHints    bool          `help:"Treat every tool that its server describes as read-only as a read."`
+	ErrorsFail    []string      `placeholder:"TOOL" help:"Tools whose errors prove that the call failed, as TOOL or SERVER/TOOL."`
+	Plain         []string      `placeholder:"NAME" help:"Environment variables and headers that are not credentials, and may enter the log. SERVER/args and SERVER/url state the same about a server's arguments or URL."`
+	NewOperations []string      `placeholder:"SERVER" help:"Import these servers even if they get new operations, to which your edits and policies for an earlier server do not apply."`
+	Write         bool          `help:"Replace the file, instead of printing the new configuration, and import changed tools even if that cancels waiting calls."`
+	Timeout       time.Duration `default:"1m" help:"Timeout for listing one server's tools (default: ${default})."`
 }
 
 // A wrapReport is the command's JSON output.
@@ -104,7 +105,7 @@ func (c *wrapCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	plan, err := c.plan(e, file, existing)
+	plan, err := c.plan(e, file, l.home, existing)
 	if err != nil {
 		return err
 	}
@@ -132,10 +133,13 @@ func (c *wrapCmd) Run(e *env) error {
 	return nil
 }
 
-func (c *wrapCmd) plan(e *env, file *clientconfig.File, existing wrap.Ledger) (*wrap.Plan, error) {
-	plan, err := wrap.NewPlan(file, existing, c.Only)
+func (c *wrapCmd) plan(e *env, file *clientconfig.File, h *home.Home, existing wrap.Ledger) (*wrap.Plan, error) {
+	plan, err := wrap.NewPlan(file, existing, c.Only, e.getenv)
 	if err != nil {
 		return nil, clierr.Usage(err.Error(), "use the names that the file gives its servers")
+	}
+	if err := plan.CheckCarryOver(h, c.NewOperations); err != nil {
+		return nil, err
 	}
 	plan.Inspect(e.ctx, e.getenv, e.givenList("plain", c.Plain), c.Timeout)
 	choices := wrap.Choices{ReadOnly: e.givenList("read-only", c.ReadOnly), ErrorsFail: e.givenList("errors-fail", c.ErrorsFail), TrustHints: c.TrustHints}

@@ -82,8 +82,13 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 	}
 	return existing, errors.Join(node.KeepConsole(info), l.asOperator(func(ctx context.Context, c *client.Client) error {
 		all, err := c.Operations(ctx)
-		existing.Operations = all.Items
-		return err
+		if existing.Operations = all.Items; err != nil {
+			return err
+		}
+		if err := wrap.CheckApplied(h, all.Items); err != nil {
+			return clierr.Hint(err, "apply the files with effectd policy apply --data %s, or undo your changes", shellQuote(l.dir))
+		}
+		return nil
 	}))
 }
 

@@ -40,9 +40,12 @@ func (e *Entry) Command() []string {
 	return append([]string{program}, args...)
 }
 
-// Address returns the entry's command line and URL as they are written, for comparisons.
-func (e *Entry) Address() []byte {
-	return slices.Concat(e.member("command"), e.member("args"), e.member("url"))
+// Address returns the entry's URL, working directory and command line, with their variables
+// unreplaced. It does not depend on the file's layout or location.
+func (e *Entry) Address() []string {
+	var url, dir string
+	_, _ = e.decode("url", &url), e.decode("cwd", &dir) // Launch reports the errors
+	return append([]string{url, dir}, e.Command()...)
 }
 
 func (e *Entry) decode(name string, into any) error {

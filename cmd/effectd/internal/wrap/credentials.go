@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
 )
 
@@ -27,11 +28,17 @@ var (
 	bearerToken    = regexp.MustCompile(`(?i)\b(?:bearer|basic)\s+[\w.~+/=-]{6}`)
 	urlPattern     = regexp.MustCompile(`[A-Za-z][A-Za-z0-9+.-]*://[^\s"']+`)
 	// userInfo also matches the connection strings of database drivers, which have no scheme.
-	userInfo    = regexp.MustCompile(`://[^/\s:@]*:[^\s@]+@|https?://[^/\s@]+@|^\w+:[^/\s@]+@\w`)
-	knownPrefix = regexp.MustCompile(`(?:^|[^\w-])(?:sk-|[sr]k_(?:live|test)_|gh[pousr]_|github_pat_|glpat-|xox[abpr]-|AKIA|AIza|eyJ|ntn_|sbp_|hf_|tvly-)[\w-]{12}|PRIVATE KEY-----`)
-	uuidPattern = regexp.MustCompile(`(?i)[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
-	longWord    = regexp.MustCompile(`[A-Za-z0-9]{20,}`)
-	pinnedBy    = regexp.MustCompile(`@sha256:[0-9a-f]{64}|[@#][0-9a-f]{40}\b`)
+	userInfo = regexp.MustCompile(`://[^/\s:@]*:[^\s@]+@|https?://[^/\s@]+@|^\w+:[^/\s@]+@\w|(?:^|[=:])\w+/[^/\s@]+@/*[\w.-]+:\d`)
+	// userFlag matches the user and password that curl takes, but not the IDs that docker takes.
+	userFlag = regexp.MustCompile(`(?:^|\s)(?:-[uU]\s*|--(?:proxy-)?user(?:name)?[\s=]+|--login[\s=]+)["']?[^\s:]+:\d*[^\s\d/"']`)
+	// passwordFlag matches -p with a capital letter, which a port or a package's name does not have.
+	passwordFlag      = regexp.MustCompile(`(?:^|\s)-p\s+[^\s/A-Z]*[A-Z][^\s/]*(?:\s|$)`)
+	codeParameter     = regexp.MustCompile(`(?i)[?&](?:code|otp|jwt|session(?:_?id)?)=[^&\s]`)
+	variableReference = regexp.MustCompile(`\$\w+|\$\{\w+\}`)
+	knownPrefix       = regexp.MustCompile(`(?:^|[^\w-])(?:sk-|[sr]k_(?:live|test)_|gh[pousr]_|github_pat_|glpat-|xox[abpr]-|AKIA|AIza|eyJ|ntn_|sbp_|hf_|tvly-)[\w-]{12}|PRIVATE KEY-----`)
+	uuidPattern       = regexp.MustCompile(`(?i)[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+	longWord          = regexp.MustCompile(`[A-Za-z0-9]{20,}`)
+	pinnedBy          = regexp.MustCompile(`@sha256:[0-9a-f]{64}|[@#][0-9a-f]{40}\b`)
 
 	plainName = regexp.MustCompile(`^(?:PATH|HOME|USER|LOGNAME|SHELL|TERM|TMPDIR|DISPLAY|TZ|LANG|LC_[A-Z]+|DEBUG|CI|NO_COLOR|FORCE_COLOR|` +
 		`PYTHON(?:PATH|UNBUFFERED|IOENCODING)|(?:NODE|APP|RAILS)_ENV|NODE_PATH|(?:\w+_)?(?:LOG_?LEVEL|REGION|PORT|TIMEOUT(?:_MS)?)|RUST_LOG|` +
@@ -69,14 +76,14 @@ func isPath(value string) bool {
 }
 
 // canBeCredential reports whether the value that follows a credential's name can be the credential
-// itself, as opposed to a switch, a file or a shell variable.
+// itself, as opposed to a switch or a file.
 func canBeCredential(value string) bool {
-	return value != "" && !plainValue.MatchString(value) && !isPath(value) && value[0] != '$'
+	return value != "" && !plainValue.MatchString(value) && !isPath(value)
 }
 
 // containsCredential reports whether text contains something that looks like a credential.
 func containsCredential(text string) bool {
-	if bearerToken.MatchString(text) || userInfo.MatchString(text) || knownPrefix.MatchString(text) {
+	if bearerToken.MatchString(text) || userInfo.MatchString(text) || knownPrefix.MatchString(text) || codeParameter.MatchString(text) {
 		return true
 	}
 	// Pairs can be nested, as in --env=TOKEN=abc, so each search resumes at the previous value.
@@ -134,11 +141,19 @@ func canOccurByChance(value string) bool {
 	return len(value) >= minScrubbedBytes && (len(value) < 6 || isWord)
 }
 
-// findSecret returns the name of a secret whose value occurs in text, or "". It ignores short
-// values and ordinary words, such as a user named "postgres", which occur by chance.
+// findSecret returns the name of a secret whose value occurs in text, or "". A value that can occur
+// by chance counts only as a whole word, and one that is too short to be scrubbed does not count.
 func findSecret(text string, secrets map[string]string) string {
 	for _, name := range slices.Sorted(maps.Keys(secrets)) {
-		if value := secrets[name]; len(value) >= minScrubbedBytes && !canOccurByChance(value) && strings.Contains(text, value) {
+		value := secrets[name]
+		if canOccurByChance(value) {
+			if regexp.MustCompile(`(?:^|[^A-Za-z0-9]|\\[nrt])` + regexp.QuoteMeta(strings.ToValidUTF8(value, "")) + `(?:$|[^A-Za-z0-9])`).MatchString(text) {
+				return name
+			}
+			continue
+		}
+		var scrubber operation.Scrubber // it also finds a value that has been escaped
+		if scrubber.Add(value, strings.ReplaceAll(value, "'", "''")); scrubber.Text(text) != text {
 			return name
 		}
 	}
@@ -149,17 +164,27 @@ func findSecret(text string, secrets map[string]string) string {
 // (invariant W1). The error names the place, but not the value.
 func checkPublic(l *clientconfig.Launch) error {
 	for _, name := range slices.Sorted(maps.Keys(l.Substituted)) {
-		if credentialName.MatchString(name) && canBeCredential(l.Substituted[name]) {
+		if (credentialName.MatchString(name) || weakCredentialName.MatchString(name)) && canBeCredential(l.Substituted[name]) {
 			return fmt.Errorf("the variable %s seems to be a credential", name)
 		}
 	}
 	if containsCredential(l.URL) {
 		return errors.New("its URL seems to contain a credential")
 	}
-	for i := 1; i < len(l.Command); i++ {
-		if arg := l.Command[i]; !isPath(arg) && containsCredential(arg) || followsCredentialFlag(l.Command[i-1], arg) {
+	previous := ""
+	for i, arg := range l.Command {
+		// A shell or the server can replace a reference only if the entry sets that variable.
+		arg = variableReference.ReplaceAllStringFunc(arg, func(reference string) string {
+			if _, isSet := l.Env[strings.Trim(reference, "${}")]; isSet {
+				return "0"
+			}
+			return reference
+		})
+		pair := previous + " " + arg
+		if i > 0 && (!isPath(arg) && containsCredential(arg) || followsCredentialFlag(previous, arg) || userFlag.MatchString(pair) || passwordFlag.MatchString(pair)) {
 			return fmt.Errorf("its argument %d seems to contain a credential", i)
 		}
+		previous = arg
 	}
 	return nil
 }

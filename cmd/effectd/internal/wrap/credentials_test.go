@@ -10,43 +10,54 @@ import (
 func TestCredentialsInArgumentsAreFound(t *testing.T) {
 	random := "a1B2c3D4e5F6g7H8i9J0k1L2"
 	for args, want := range map[string]bool{
-		"--token|hunter2":                       true,
-		"--api-key=hunter2":                     true,
-		"--apiKey|hunter2":                      true,
-		"--db-password|hunter2":                 true,
-		"-e|GITHUB_TOKEN=hunter2":               true,
-		"--env=DB_PASS=hunter2":                 true,
-		"--header|Authorization: Bearer hunter": true,
-		"--header|X-Api-Key: hunter2":           true,
-		`--config|{"githubPat":1,"apiKey":"x"}`: true,
-		"-c|server --secret hunter2":            true,
-		"postgresql://me:hunter2@db/shop":       true,
-		"me:hunter2@tcp(db)/shop":               true,
-		"Server=db;Pwd=hunter2":                 true,
-		"https://hunter2@git.example/r":         true,
-		"https://h/mcp?x=1&access_token=abc":    true,
-		"https://h/s/" + random + "/mcp":        true,
-		"sk-" + "ant-api03-aaaa-bbbb":           true,
-		random:                                  true,
+		"--token|hunter2":                                   true,
+		"--api-key=hunter2":                                 true,
+		"--apiKey|hunter2":                                  true,
+		"--db-password|hunter2":                             true,
+		"-e|GITHUB_TOKEN=hunter2":                           true,
+		"--env=DB_PASS=hunter2":                             true,
+		"--header|Authorization: Bearer hunter":             true,
+		"--header|X-Api-Key: hunter2":                       true,
+		`--config|{"githubPat":1,"apiKey":"x"}`:             true,
+		"-c|server --secret hunter2":                        true,
+		"postgresql://me:hunter2@db/shop":                   true,
+		"me:hunter2@tcp(db)/shop":                           true,
+		"Server=db;Pwd=hunter2":                             true,
+		"https://hunter2@git.example/r":                     true,
+		"https://h/mcp?x=1&access_token=abc":                true,
+		"https://h/s/" + random + "/mcp":                    true,
+		"sk-" + "ant-api03-aaaa-bbbb":                       true,
+		"--password|$ecretPw1":                              true,
+		"-c|server --token $UNSET":                          true,
+		"-u|admin:hunter2":                                  true,
+		"--user=admin:2hunter":                              true,
+		"-p|Hunter2":                                        true,
+		"--connection-string|user/hunter2@localhost:1521/x": true,
+		"https://h/mcp?code=hunter2":                        true,
+		random:                                              true,
 
-		"-y|@modelcontextprotocol/server-filesystem@2026.8.31|.": false,
-		"/tmp/Test" + random + "/gone/dir":                       false,
-		"-c|echo $$ >> /tmp/Test" + random + "/pids; exec x":     false,
-		"run|-i|-e|GITHUB_TOKEN|ghcr.io/github/server":           false,
-		"image@sha256:" + strings.Repeat("a1", 32):               false,
-		"--max-tokens|4096|--token-file|token.txt":               false,
-		"--key|./key.pem|--auth|none|--no-auth|shop":             false,
-		"--monkey|banana|--bypass|x|--author=me":                 false,
-		"postgresql://me@db/shop|git@host:repo.git":              false,
-		"mcp-remote|https://h/mcp?read_only=true":                false,
+		"-y|@modelcontextprotocol/server-filesystem@2026.8.31|.":        false,
+		"/tmp/Test" + random + "/gone/dir":                              false,
+		"-c|echo $$ >> /tmp/Test" + random + "/pids; exec x":            false,
+		"run|-i|-e|GITHUB_TOKEN|ghcr.io/github/server":                  false,
+		"image@sha256:" + strings.Repeat("a1", 32):                      false,
+		"--max-tokens|4096|--token-file|token.txt":                      false,
+		"--key|./key.pem|--auth|none|--no-auth|shop":                    false,
+		"-c|server --token $TOKEN|--header|Authorization:${TOKEN}":      false,
+		"run|-u|1000:1000|-p|8080:80|-p|@scope/server@1.2|-u|https://h": false,
+		"--monkey|banana|--bypass|x|--author=me":                        false,
+		"postgresql://me@db/shop|git@host:repo.git":                     false,
+		"mcp-remote|https://h/mcp?read_only=true":                       false,
 	} {
-		err := checkPublic(&clientconfig.Launch{Command: strings.Split("/bin/server|"+args, "|")})
+		err := checkPublic(&clientconfig.Launch{Command: strings.Split("/bin/server|"+args, "|"), Env: map[string]string{"TOKEN": "hunter2"}})
 		if (err != nil) != want || err != nil && strings.Contains(err.Error(), "hunter") {
 			t.Errorf("%s: error = %v; want one: %t, and never with the value", args, err, want)
 		}
 	}
-	if checkPublic(&clientconfig.Launch{Command: []string{"/bin/server", "plain"}, Substituted: map[string]string{"SHOP_TOKEN": "plain"}}) == nil {
-		t.Error("an argument that comes from SHOP_TOKEN was accepted")
+	for _, name := range []string{"SHOP_TOKEN", "PGPASS"} {
+		if checkPublic(&clientconfig.Launch{Command: []string{"/bin/server", "plain"}, Substituted: map[string]string{name: "plain"}}) == nil {
+			t.Errorf("an argument that comes from %s was accepted", name)
+		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/importer"
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
@@ -42,6 +43,25 @@ func (j *journal) undo() (err error) {
 		err = errors.Join(err, undo())
 	}
 	return err
+}
+
+// CheckApplied returns an error if an operation file is not registered, because [Plan.Install]
+// would register it.
+func CheckApplied(h *home.Home, registered []wire.Operation) error {
+	digests := map[embedded.OperationVersion]events.Digest{}
+	for _, o := range registered {
+		digests[embedded.OperationVersion{Name: o.Name, Number: o.Version}] = o.Digest
+	}
+	contracts, err := embedded.LoadKnownContracts(h, func(v embedded.OperationVersion) events.Digest { return digests[v] })
+	if err != nil {
+		return err
+	}
+	for _, c := range contracts {
+		if digests[embedded.OperationVersion{Name: c.Name, Number: c.Version}] != c.Digest {
+			return fmt.Errorf("the file of %s in %s is not in force, and this command would apply it", c.Name, h.OperationsDir())
+		}
+	}
+	return nil
 }
 
 func (p *Plan) writeFiles(h *home.Home, j *journal) (warnings []string, err error) {
@@ -119,6 +139,12 @@ var markPattern = regexp.MustCompile(`^# Written by effectd wrap as version (\d+
 
 func checksum(text []byte) string { return string(events.DigestBytes(text)[:16]) }
 
+// isGenerated reports whether an operation file is as this package wrote it.
+func isGenerated(text []byte) bool {
+	m := markPattern.FindSubmatch(text)
+	return m != nil && checksum(text[len(m[0]):]) == string(m[2])
+}
+
 // planOperation returns a new version of a tool's operation, unless the tool is unchanged.
 func (s *Server) planOperation(h *home.Home, c *importer.Candidate, registered []wire.Operation) (none operationChange, err error) {
 	path := operationFile(h, c.Name)
@@ -126,9 +152,8 @@ func (s *Server) planOperation(h *home.Home, c *importer.Candidate, registered [
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return none, err
 	}
-	isEdited := err == nil
+	isEdited := err == nil && !isGenerated(old)
 	if m := markPattern.FindSubmatch(old); m != nil {
-		isEdited = checksum(old[len(m[0]):]) != string(m[2])
 		c.Version, _ = strconv.Atoi(string(m[1])) // a wrong version only makes the checksums differ
 		if _, isKnown := s.knownTool(c.Source); isKnown {
 			if file, err := c.File(); err == nil && checksum(file.Text) == string(m[2]) {

@@ -21,6 +21,9 @@ type place struct {
 	Name    string `json:"name"`
 }
 
+// isBeside reports whether two places differ at most in the entry's name.
+func (p place) isBeside(other place) bool { return p.File == other.File && p.Project == other.Project }
+
 func resolveLinks(path string) string {
 	resolved, _ := filepath.EvalSymlinks(path) // empty on error
 	return cmp.Or(resolved, path)
@@ -35,57 +38,71 @@ func isMissing(path string) bool {
 	return errors.Is(err, os.ErrNotExist)
 }
 
-// isVacant reports whether the place's entry no longer exists. It reads only the plan's own file.
-func (p *Plan) isVacant(at place) bool {
-	if at.File != p.path {
-		return isMissing(at.File)
+// identify sets the checksums by which the server is compared with earlier ones. They stay empty
+// if the entry cannot be launched, and then it is not imported.
+func (s *Server) identify(getenv func(string) string) {
+	if s.launch, s.launchErr = s.original.Launch(getenv); s.launchErr == nil {
+		s.address = checksum(fmt.Appendf(nil, "%q %q", s.original.Address(), s.launch.Substituted))
+		s.settings = checksum(fmt.Appendf(nil, "%q %q", s.launch.Env, s.launch.Headers))
 	}
-	return !slices.ContainsFunc(p.file.Entries, func(e *clientconfig.Entry) bool { return e.Name == at.Name && e.Project == at.Project })
 }
 
-// findOrigins sets each server's origin, and the plan's record (invariant W6).
+// findOrigins sets each server's origin (invariant W6). For an entry without an ID, it is a server
+// with the same address, whose ID was last seen in one of the following ways.
 func (p *Plan) findOrigins(all []*Server) {
 	records := p.ledger.Records
 	for _, s := range all {
-		id := parseCommand(s.entry).id
-		s.origin = records.find(cmp.Or(id, records.findLastID(s.place)))
-		if p.Record == nil && s.origin.server != nil && s.origin.server.Place.File == p.path {
-			p.Record = s.origin.record
-		}
+		s.origin = records.find(parseCommand(s.entry).id)
 	}
-	for _, r := range records.all {
-		if p.Record == nil && r.File == p.path && !slices.ContainsFunc(all, func(s *Server) bool { return s.origin.record != nil }) {
-			p.Record = r
-		}
+	isFree := func(s *Server, seen sighting) bool {
+		known := records.find(seen.ID).server
+		return known != nil && known.Address == s.address && !slices.ContainsFunc(all, func(other *Server) bool { return other.origin.server == known })
 	}
-	for _, s := range all {
-		p.Record = cmp.Or(p.Record, s.origin.record)
-	}
-	for _, s := range all {
-		if s.origin.server == nil {
-			s.origin, s.isGuessed = p.guessOrigin(s, all), true
-			p.Record = cmp.Or(p.Record, s.origin.record)
-		}
-	}
-	if p.Record == nil {
-		p.Record = p.newRecord()
-	}
-}
-
-// guessOrigin looks for an abandoned server that had the same text, because an entry that was
-// unwrapped and then moved or renamed has nothing else in common with its record.
-func (p *Plan) guessOrigin(s *Server, all []*Server) origin {
-	for _, r := range p.ledger.Records.all {
-		for _, known := range r.Servers {
-			at := known.Place
-			isInUse := slices.ContainsFunc(r.Servers, func(other *serverRecord) bool { return other.Run == known.Run && !p.isVacant(other.Place) }) ||
-				slices.ContainsFunc(all, func(other *Server) bool { return other.origin.server == known })
-			if o := known.findOriginal(s.original.Text()); o != nil && !isInUse && cmp.Or(p.Record, r) == r && (at.Name == s.Name || at.File == p.path) {
-				return origin{r, known, o}
+	hasSettings := func(s *Server, seen sighting) bool { return records.find(seen.ID).original.Settings == s.settings }
+	for _, matches := range []func(*Server, sighting) bool{
+		// In this file, with the same settings. The name decides only between equal servers.
+		func(s *Server, seen sighting) bool { return hasSettings(s, seen) && seen.Place == s.place },
+		func(s *Server, seen sighting) bool { return hasSettings(s, seen) && seen.Place.isBeside(s.place) },
+		// Unwrapped in this place, as the only candidate. Its key may have been renewed since.
+		func(s *Server, seen sighting) bool {
+			return seen.Unwrapped && seen.Place == s.place &&
+				!slices.ContainsFunc(records.sightings, func(other sighting) bool { return other != seen && other.Place.isBeside(s.place) && isFree(s, other) })
+		},
+		// Unwrapped in a file that has gone. This proves nothing, so it gives only the steps.
+		func(s *Server, seen sighting) bool {
+			return hasSettings(s, seen) && seen.Unwrapped && isMissing(seen.Place.File)
+		},
+	} {
+		for _, s := range all {
+			for _, seen := range slices.Backward(records.sightings) {
+				if s.origin.server == nil && isFree(s, seen) && matches(s, seen) {
+					s.origin, s.seen = records.find(seen.ID), seen
+				}
 			}
 		}
 	}
-	return origin{}
+}
+
+// hasProvenOrigin reports whether the origin's ID is, or has been, in the server's own file.
+func (s *Server) hasProvenOrigin() bool {
+	return s.origin.server != nil && (s.seen.ID == "" || s.seen.Place.isBeside(s.place))
+}
+
+// findRecord returns the record whose user the file's entries get.
+func (p *Plan) findRecord(all []*Server) *Record {
+	for _, decides := range []func(*Server) bool{
+		func(s *Server) bool { return s.origin.server.Place.File == p.path },
+		(*Server).hasProvenOrigin,
+		func(*Server) bool { return true },
+	} {
+		if i := slices.IndexFunc(all, func(s *Server) bool { return s.origin.server != nil && decides(s) }); i >= 0 {
+			return all[i].origin.record
+		}
+	}
+	if i := slices.IndexFunc(p.ledger.Records.all, func(r *Record) bool { return r.File == p.path }); i >= 0 {
+		return p.ledger.Records.all[i]
+	}
+	return p.newRecord()
 }
 
 // newRecord returns a record whose user is named after the project.
@@ -105,50 +122,56 @@ func (p *Plan) newRecord() *Record {
 // copy needs other operations, because they name its directory, but it shares the run.
 func (p *Plan) assignRecords(all []*Server) {
 	claim := func(s *Server, known *serverRecord) {
-		if s.known == nil && !slices.ContainsFunc(all, func(other *Server) bool { return other.known == known }) {
+		if s.known == nil && known.Address == s.address && slices.Contains(p.Record.Servers, known) &&
+			!slices.ContainsFunc(all, func(other *Server) bool { return other.known == known }) {
 			s.known, s.earlier = known, known
 		}
 	}
 	for _, s := range all {
-		if s.origin.record == p.Record && s.origin.server.Place == s.place {
+		if s.origin.server != nil && s.origin.server.Place == s.place {
 			claim(s, s.origin.server)
 		}
 	}
 	for _, s := range all {
 		from := s.origin.server
-		switch {
-		case from == nil:
-			continue
-		case s.origin.record != p.Record && parseCommand(s.entry).id != "":
+		if from != nil && s.origin.record != p.Record && s.seen.ID == "" {
 			s.Left = fmt.Errorf("it was copied from %s, which has another user; run effectd wrap on that file instead", from.Place.File)
-			continue
-		case s.origin.record != p.Record:
-			s.warnings = append(s.warnings, "it had another user in "+from.Place.File+", so a step from before counts as a new call")
-			continue
-		case !s.isGuessed && p.isVacant(from.Place):
+		}
+		if s.hasProvenOrigin() && (from.Place.isBeside(s.place) || (s.seen.ID == "" || s.seen.Unwrapped) && p.hasLeft(from)) {
 			claim(s, from)
 		}
+		// After a run without --write, the entry still has the ID of the server that it came from.
 		for _, known := range p.Record.Servers {
-			if known.Place == s.place && known.Run == from.Run {
+			if o := known.findOriginal(s.original.Text()); from != nil && known.Place == s.place && o != nil && o.Settings == s.settings &&
+				(known.Run == from.Run || from.Address != s.address) {
 				claim(s, known)
-			}
-		}
-		if s.known == nil {
-			s.known = &serverRecord{Key: p.newKey(s, all), Run: from.Run}
-			s.warnings = append(s.warnings, fmt.Sprintf("it shares its steps with the server %s of %s, so that none of them is performed again",
-				from.Place.Name, from.Place.File))
-			if !s.isGuessed { // invariant W2
-				s.earlier = from
 			}
 		}
 	}
 	for _, s := range all {
-		if s.known == nil {
-			key := p.newKey(s, all)
-			s.known = &serverRecord{Key: key, Run: key}
+		if s.known != nil {
+			continue
 		}
-		s.earlier = cmp.Or(s.earlier, s.known)
+		key := p.newKey(s, all)
+		s.known = &serverRecord{Key: key, Run: key, Address: s.address}
+		s.earlier = s.known
+		if from := s.origin.server; s.origin.record == p.Record && from.Address == s.address {
+			if s.known.Run = from.Run; s.hasProvenOrigin() {
+				s.earlier = from
+			}
+		}
 	}
+}
+
+// hasLeft reports whether the file in which a server was last wrapped no longer has its ID.
+func (p *Plan) hasLeft(known *serverRecord) bool {
+	f, err := clientconfig.Read(known.Place.File)
+	if err != nil {
+		return isMissing(known.Place.File)
+	}
+	return !slices.ContainsFunc(f.Entries, func(e *clientconfig.Entry) bool {
+		return e.Project == known.Place.Project && p.ledger.Records.find(parseCommand(e).id).server == known
+	})
 }
 
 func (p *Plan) newKey(s *Server, all []*Server) string {

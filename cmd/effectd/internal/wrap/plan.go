@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -38,7 +39,7 @@ type Plan struct {
 }
 
 // NewPlan selects the servers that are named in `only`, or all servers if it is empty.
-func NewPlan(f *clientconfig.File, l Ledger, only []string) (*Plan, error) {
+func NewPlan(f *clientconfig.File, l Ledger, only []string, getenv func(string) string) (*Plan, error) {
 	for _, name := range only {
 		if !slices.ContainsFunc(f.Entries, func(e *clientconfig.Entry) bool { return e.Name == name }) {
 			return nil, fmt.Errorf("--only: %s has no server named %q", f.Path, name)
@@ -52,8 +53,10 @@ func NewPlan(f *clientconfig.File, l Ledger, only []string) (*Plan, error) {
 	var all []*Server
 	for i, e := range f.Entries {
 		all = append(all, &Server{Name: e.Name, entry: e, original: original.Entries[i], place: placeOf(f, e)})
+		all[i].identify(getenv)
 	}
 	p.findOrigins(all)
+	p.Record = p.findRecord(all)
 	p.assignRecords(all)
 	for _, s := range all {
 		if s.origin.record == p.Record && parseCommand(s.entry).id != "" {
@@ -90,8 +93,6 @@ func (p *Plan) Inspect(ctx context.Context, getenv func(string) string, plain []
 	for _, s := range p.wrapped() {
 		if s.plain = slices.Clone(s.earlier.Plain); plain != nil {
 			s.plain = s.ownNames(plain)
-		} else if checksum(s.original.Address()) != s.earlier.Address { // invariant W1
-			s.plain = slices.DeleteFunc(s.plain, func(name string) bool { return name == "args" || name == "url" })
 		}
 		all.Go(func() error {
 			s.Left = s.inspect(ctx, getenv, timeout)
@@ -120,9 +121,23 @@ func (p *Plan) Choose(c Choices) error {
 	}
 	for _, s := range p.wrapped() {
 		s.choose(c)
-		s.Left = s.generate()
+		s.Left = s.generate(p.listSecrets(s))
 	}
 	return nil
+}
+
+// listSecrets returns a server's secrets, and the credentials of the file's other servers, by the
+// names that --plain takes.
+func (p *Plan) listSecrets(s *Server) map[string]string {
+	secrets := maps.Clone(s.values)
+	for _, other := range p.Servers {
+		for name, value := range other.values {
+			if other != s && credentialName.MatchString(name) && !canOccurByChance(value) && secrets[name] != value {
+				secrets[other.Name+"/"+name] = value
+			}
+		}
+	}
+	return secrets
 }
 
 // wrapped returns the selected servers that can be wrapped.
@@ -183,14 +198,13 @@ func (p *Plan) remember(s *Server) {
 		o = &original{ID: strings.ToLower(rand.Text()[:16]), Text: []byte(s.original.Text())}
 		known.Originals = append(known.Originals, o)
 	}
-	if p.ledger.Records.find(p.ledger.Records.findLastID(known.Place)).server == known {
-		p.ledger.Records.setLastID(known.Place, "")
-	}
-	p.ledger.Records.setLastID(s.place, o.ID)
-	known.Place, known.Address, known.Plain, known.Tools = s.place, checksum(s.original.Address()), s.plain, s.tools
+	o.Settings, known.Place, known.Plain, known.Tools = s.settings, s.place, s.plain, s.tools
 	if p.entries[s.entry] = (origin{p.Record, known, o}); !slices.Contains(p.Record.Servers, known) {
 		p.Record.Servers = append(p.Record.Servers, known)
 	}
+	records := &p.ledger.Records
+	records.sightings = slices.DeleteFunc(records.sightings, func(seen sighting) bool { return seen == s.seen })
+	records.addSighting(sighting{Place: s.place, ID: o.ID})
 }
 
 // OriginalFile returns the path of the copy of the original configuration.

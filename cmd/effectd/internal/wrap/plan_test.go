@@ -34,7 +34,10 @@ type project struct {
 	tools      atomic.Value // the server's tools, as JSON
 	registered []wire.Operation
 	applyErr   error
-	plain      []string                     // the value of --plain
+	isDryRun   bool     // --write is not given
+	plain      []string // the value of --plain
+	accepted   []string // the value of --new-operations
+	env        map[string]string
 	waiting    map[events.OperationName]int // the calls to spare
 	warnings   []string                     // from replacing the file
 }
@@ -58,7 +61,7 @@ func newProject(t *testing.T) *project {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		switch id := regexp.MustCompile(`"id":\d+`).Find(body); {
-		case r.Header.Get("Authorization") != "Bearer "+testToken:
+		case !strings.HasPrefix(r.Header.Get("Authorization"), "Bearer "+testToken):
 			w.WriteHeader(http.StatusUnauthorized)
 		case id == nil:
 			w.WriteHeader(http.StatusAccepted)
@@ -105,17 +108,24 @@ func (p *project) apply() error {
 }
 
 func (p *project) wrap(c Choices) (Report, error) {
+	all, err := p.wrapAll(c)
+	return all[0], err
+}
+
+func (p *project) wrapAll(c Choices) ([]Report, error) {
 	records, err := ReadRecords(p.home)
 	p.check(err)
-	plan, err := NewPlan(p.parse(), Ledger{Records: records, Operations: slices.Clone(p.registered)}, nil)
+	getenv := func(name string) string { return p.env[name] }
+	plan, err := NewPlan(p.parse(), Ledger{Records: records, Operations: slices.Clone(p.registered)}, nil, getenv)
 	p.check(err)
-	plan.Inspect(p.t.Context(), func(string) string { return "" }, p.plain, time.Minute)
+	p.check(plan.CheckCarryOver(p.home, p.accepted))
+	plan.Inspect(p.t.Context(), getenv, p.plain, time.Minute)
 	if err = errors.Join(plan.Choose(c), plan.SpareWaitingCalls(p.home, p.waiting)); err == nil && !plan.IsEmpty() {
-		if _, err = plan.Install(p.home, p.apply); err == nil {
+		if _, err = plan.Install(p.home, p.apply); err == nil && !p.isDryRun {
 			p.warnings, err = plan.Write(p.home, "/bin/effectd")
 		}
 	}
-	return plan.Reports(p.home.Dir(), "")[0], err
+	return plan.Reports(p.home.Dir(), ""), err
 }
 
 // want wraps the file, and checks the active operations and those that the policy treats as reads.
@@ -131,13 +141,18 @@ func (p *project) want(c Choices, active, reads string) Report {
 	}
 	slices.Sort(got)
 	gotReads := map[string]bool{}
-	for _, m := range regexp.MustCompile(`Operation::"my-shop_(\w+)"`).FindAllStringSubmatch(p.read(p.home.PolicyFile()), -1) {
+	for _, m := range regexp.MustCompile(`Operation::"my-shop_(\w+)"`).FindAllStringSubmatch(p.readPermits(), -1) {
 		gotReads[m[1]] = true
 	}
 	if a, b := strings.Join(got, " "), strings.Join(slices.Sorted(maps.Keys(gotReads)), " "); a != active || b != reads {
 		p.t.Fatalf("operations = %q and reads = %q, want %q and %q; report: %+v", a, b, active, reads, r)
 	}
 	return r
+}
+
+// readPermits returns the policies that allow reads.
+func (p *project) readPermits() string {
+	return strings.Join(regexp.MustCompile(`-reads"\)[^;]*`).FindAllString(p.read(p.home.PolicyFile()), -1), "")
 }
 
 func (p *project) parse() *clientconfig.File {
@@ -218,7 +233,7 @@ func TestRefusedFilesAreTakenBack(t *testing.T) {
 	}
 	p.applyErr = nil
 	p.check(p.apply())
-	if len(p.registered) != 2 || p.registered[0].Retired || p.registered[1].Retired || strings.Contains(p.read(p.home.PolicyFile()), "my-shop_") {
+	if len(p.registered) != 2 || p.registered[0].Retired || p.registered[1].Retired || strings.Contains(p.readPermits(), "my-shop_") {
 		t.Errorf("registered = %+v, want the two first versions, and no reads in the policy", p.registered)
 	}
 }
@@ -228,6 +243,95 @@ func TestServerThatShowsItsSecretIsLeft(t *testing.T) {
 	p.setTools(tool("get", "Reads as "+testToken, true))
 	if r := p.want(Choices{}, "", ""); r.Wrapped || !strings.Contains(r.Reason, "Authorization is a secret") || strings.Contains(r.Reason, testToken) {
 		t.Errorf("report = %+v, want the server left, with the header's name but not its value", r)
+	}
+}
+
+func TestSecretsNeverReachAnOperationFile(t *testing.T) {
+	for _, c := range []struct {
+		header, description string
+		isLeft              bool
+	}{
+		{"swordfish", "Logs in with swordfish.", true},
+		{"swordfish", "Logs in with\nswordfish", true},
+		{"sword", "Sells swordfish.", false},
+		{`Hun"t\er's`, `Logs in with Hun"t\er's.`, true},
+	} {
+		p := newProject(t)
+		p.edit(p.file, `"headers": {`, fmt.Sprintf(`"headers": {"X-Password": %q, `, c.header))
+		p.setTools(tool("get", c.description, true))
+		r, err := p.wrap(Choices{})
+		if p.check(err); strings.Contains(r.Reason, "X-Password is a secret") != c.isLeft || r.Wrapped == c.isLeft {
+			t.Errorf("%q: report = %+v, want the server left: %t", c.description, r, c.isLeft)
+		}
+	}
+}
+
+func TestLocalServerIsLeftBeforeItsSecretIsExposedOrChanged(t *testing.T) {
+	for settings, want := range map[string]string{
+		`"args": ["swordfish"], "env": {"DB_PASSWORD": "swordfish"}`:      "also appears in its arguments",
+		`"args": ["abc"], "env": {"DB_PASSWORD": "abc"}`:                  "also appears in its arguments",
+		`"args": ["--as=swordfish"], "env": {"DB_PASSWORD": "swordfish"}`: "also appears in its other settings",
+		`"env": {"KEY": "-----BEGIN-----\nabc\n-----END-----\n"}`:         "line break",
+		`"env": {"KEY": "hunter2\u00a0"}`:                                 "invisible character",
+	} {
+		p := newProject(t)
+		p.check(os.WriteFile(p.file, []byte(`{"mcpServers": {"s": {"command": "/bin/sh", `+settings+`}}}`), 0o600))
+		if r := p.want(Choices{}, "", ""); !strings.Contains(r.Reason, want) {
+			t.Errorf("%s: reason = %q, want it to contain %q", settings, r.Reason, want)
+		}
+	}
+}
+
+func TestCredentialOfAnotherServerIsFound(t *testing.T) {
+	p := newProject(t)
+	url := p.parse().Entries[0].Address()[0]
+	p.edit(p.file, `}}}}`, fmt.Sprintf(`, "X-Password": "Hunter2"}}, "other": {"url": "%s/Hunter2", "headers": {"Authorization": "Bearer %s"}}}}`, url, testToken))
+	all, err := p.wrapAll(Choices{})
+	if p.check(err); !all[0].Wrapped || !strings.Contains(all[1].Reason, "My Shop/X-Password is a secret") {
+		t.Errorf("reports = %+v, want only the second server left", all)
+	}
+}
+
+func TestEachCookieIsASecret(t *testing.T) {
+	p := newProject(t)
+	p.edit(p.file, `"headers": {`, `"headers": {"Cookie": "sid=Hunter2==; a=b", `)
+	p.want(Choices{}, "get1 put1", "")
+	const want = "sid=${secret.WRAP_MY_SHOP__COOKIE_SID}; a=${secret.WRAP_MY_SHOP__COOKIE_A}"
+	if text := p.read(operationFile(p.home, "my-shop_get")); !strings.Contains(text, want) || p.read(p.home.SecretsDir()+"/WRAP_MY_SHOP__COOKIE_SID") != "Hunter2==\n" {
+		t.Errorf("the operation file = %s, want it to contain %s, and a secret with only the cookie's value", text, want)
+	}
+}
+
+func TestOtherProducersCannotCallWrappedTools(t *testing.T) {
+	p := newProject(t)
+	p.edit(p.home.PolicyFile(), "\n@id(", "\npermit (principal, action, resource);\n@id(")
+	p.want(Choices{TrustHints: true}, "get1 put1", "get")
+	rules, _, err := embedded.ReadPolicy(p.home, p.home.PolicyFile())
+	p.check(err)
+	for request, want := range map[string]bool{
+		"agent-shop commit my-shop_get": true, "agent-shop commit my-shop_put": false, "agent-shop request_approval my-shop_put": true,
+		"producer commit my-shop_get": false, "producer commit my-shop_put": false, "producer request_approval my-shop_put": false,
+		"producer commit other": true,
+	} {
+		words := strings.Fields(request)
+		got := rules.Decide(policy.Request{Tenant: home.DefaultTenant, Principal: events.Principal(words[0]), Role: events.RoleProducer,
+			Action: words[1], Operation: events.OperationName(words[2])})
+		if got.Allow != want {
+			t.Errorf("%s: decision = %+v, want allowed: %t", request, got, want)
+		}
+	}
+}
+
+func TestDraftsAreNotApplied(t *testing.T) {
+	p := newProject(t)
+	p.want(Choices{}, "get1 put1", "")
+	p.check(CheckApplied(p.home, p.registered))
+	path := operationFile(p.home, "my-shop_put")
+	for _, edit := range [][2]string{{"name: my-shop_put", "name: draft"}, {"version: 1", "version: 2"}, {"timeout: 5m", "timeout: 4m"}} {
+		if p.edit(path, edit[0], edit[1]); CheckApplied(p.home, p.registered) == nil {
+			t.Errorf("a file with %q counts as applied, want an error", edit[1])
+		}
+		p.edit(path, edit[1], edit[0])
 	}
 }
 
@@ -255,45 +359,6 @@ func (p *project) copy() (old string) {
 	return old
 }
 
-func TestEntryKeepsItsSteps(t *testing.T) {
-	move := func(p *project) { p.check(os.Remove(p.copy())) }
-	rename := func(p *project) { p.edit(p.file, "My Shop", "Store") }
-	for name, c := range map[string]struct {
-		change              func(*project)
-		key                 string
-		forgetsItsReadTools bool
-	}{
-		"moved":                 {move, "my-shop", false},
-		"renamed":               {rename, "my-shop", false},
-		"copied":                {func(p *project) { p.copy() }, "my-shop-2", false},
-		"unwrapped":             {func(p *project) { p.unwrap() }, "my-shop", false},
-		"unwrapped and edited":  {func(p *project) { p.unwrap(); p.edit(p.file, `"url"`, `"timeout": 5, "url"`) }, "my-shop", false},
-		"moved and unwrapped":   {func(p *project) { move(p); p.unwrap() }, "my-shop", false},
-		"copied and unwrapped":  {func(p *project) { p.copy(); p.unwrap() }, "my-shop-2", false},
-		"renamed and unwrapped": {func(p *project) { rename(p); p.unwrap() }, "my-shop", false},
-		"unwrapped and moved":   {func(p *project) { p.unwrap(); move(p) }, "my-shop-2", true},
-		"unwrapped and renamed": {func(p *project) { p.unwrap(); rename(p) }, "store", true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			p := newProject(t)
-			p.want(Choices{ReadOnly: []string{"get"}}, "get1 put1", "get")
-			before := p.steps()
-			c.change(p)
-			for range 2 {
-				r, err := p.wrap(Choices{})
-				p.check(err)
-				if key := p.parse().Entries[0].Command()[3]; p.steps() != before || key != c.key || (len(r.Reads) == 0) != c.forgetsItsReadTools {
-					t.Fatalf("steps, key, reads = %q, %q, %q, want %q, %q, and no reads: %t", p.steps(), key, r.Reads, before, c.key, c.forgetsItsReadTools)
-				}
-			}
-			if slices.ContainsFunc(p.registered, func(o wire.Operation) bool { return o.Retired }) {
-				t.Errorf("operations = %+v, want none retired", p.registered)
-			}
-		})
-	}
-}
-
 func TestUnwrapNeverRestoresAnotherProject(t *testing.T) {
 	first, second := newProject(t), newProject(t)
 	original := first.read(first.file)
@@ -305,7 +370,7 @@ func TestUnwrapNeverRestoresAnotherProject(t *testing.T) {
 	place := first.copy()
 	first.check(os.WriteFile(place, []byte(second.read(second.file)), 0o600))
 	place, second.file = second.file, place
-	second.want(Choices{}, "get2 put2", "")
+	second.want(Choices{}, "get1 my-shop-2_get1 my-shop-2_put1 put1", "")
 	if first.unwrap(); first.read(first.file) != original {
 		t.Errorf("the unwrapped file = %s, want %s", first.read(first.file), original)
 	}

@@ -11,49 +11,107 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// policyFormat takes the user, its full name, and the condition that an operation is a read.
+// policyFormat takes the user, its full name, and the condition that an operation is a read. The
+// reason is on the permit, so that it is not given for a call that another policy forbids.
 const policyFormat = `@id("%[1]s-reads")
 permit (principal == Principal::"%[2]s", action == Action::"commit", resource is Operation)
 when { %[3]s };
 
 @id("%[1]s-requests-approval")
+@reason("a person reviews every write")
 permit (principal == Principal::"%[2]s", action == Action::"request_approval", resource is Operation);
 
 @id("%[1]s-writes-need-approval")
-@reason("a person reviews every write")
 forbid (principal == Principal::"%[2]s", action == Action::"commit", resource is Operation)
 unless { %[3]s };
 `
 
+// ownerFormat takes the user, its full name, a number, and the condition that an operation is one
+// of the user's (invariant W9).
+const ownerFormat = `@id("%[1]s-only-%[3]d")
+@reason("this tool was wrapped for %[2]s")
+forbid (principal, action in [Action::"commit", Action::"request_approval", Action::"preview"], resource is Operation)
+when { %[4]s }
+unless { principal == Principal::"%[2]s" };
+`
+
+// operationsPerPolicy keeps a policy below its size limit.
+const operationsPerPolicy = 400
+
 func quoteOperation(name string) string { return `Operation::"` + name + `"` }
 
-// formatPolicies returns a user's policies, between two comments by which they can be found again.
-func formatPolicies(user events.Principal, reads []string) string {
-	isRead := "false"
-	if len(reads) > 0 {
-		isRead = "resource in ["
-		for _, name := range reads {
-			isRead += "\n    " + quoteOperation(name) + ","
-		}
-		isRead = strings.TrimSuffix(isRead, ",") + "\n]"
+// formatIsOneOf returns the condition that the resource is one of the operations.
+func formatIsOneOf(operations []string) string {
+	if len(operations) == 0 {
+		return "false"
 	}
-	body := fmt.Sprintf(policyFormat, user, events.ActorOf(home.DefaultTenant, user), isRead)
-	return fmt.Sprintf("// Written by effectd wrap for %s, checksum %s. It does not overwrite your edits.\n%s// End of the policies for %[1]s.\n",
-		user, checksum([]byte(body)), body)
+	condition := "resource in ["
+	for _, name := range operations {
+		condition += "\n    " + quoteOperation(name) + ","
+	}
+	return strings.TrimSuffix(condition, ",") + "\n]"
+}
+
+// blockPattern matches policies between the two comments by which they can be found again. It
+// captures their subject, their checksum and their text.
+var blockPattern = regexp.MustCompile(`(?s)// Written by effectd wrap for ([^,\n]+), checksum (\w+)\.[^\n]*\n(.*?)// End of the policies for [^\n]*\n?`)
+
+func isGeneratedBlock(m []string) bool {
+	return checksum([]byte(strings.ReplaceAll(m[3], "\r\n", "\n"))) == m[2]
+}
+
+// updateBlock returns the policy text with a block that has the given body. If the owner has edited
+// the block, it keeps the text, and also returns the part that has the owner's version. A policy
+// with the given ID shows that the owner has removed only the comments.
+func updateBlock(text, subject, id, body string) (updated, edited string) {
+	block := fmt.Sprintf("// Written by effectd wrap for %s, checksum %s. It does not overwrite your edits.\n%s// End of the policies for %[1]s.\n",
+		subject, checksum([]byte(body)), body)
+	for _, m := range blockPattern.FindAllStringSubmatch(text, -1) {
+		if m[1] == subject && isGeneratedBlock(m) {
+			return strings.Replace(text, m[0], block, 1), ""
+		} else if m[1] == subject {
+			return text, m[0]
+		}
+	}
+	if strings.Contains(text, `@id("`+id+`")`) {
+		return text, removeGeneratedBlocks(text)
+	}
+	return text + "\n" + block, ""
+}
+
+// removeGeneratedBlocks returns the part of a policy text that the owner has written or edited.
+func removeGeneratedBlocks(text string) string {
+	for _, m := range blockPattern.FindAllStringSubmatch(text, -1) {
+		if isGeneratedBlock(m) {
+			text = strings.Replace(text, m[0], "", 1)
+		}
+	}
+	return text
+}
+
+// reserveOperations returns the policy text with policies that forbid the user's operations to
+// everybody else.
+func reserveOperations(text string, user events.Principal, operations []string) (updated string, warnings []string) {
+	var policies []string
+	for some := range slices.Chunk(operations, operationsPerPolicy) {
+		policies = append(policies, fmt.Sprintf(ownerFormat, user, events.ActorOf(home.DefaultTenant, user), len(policies)+1, formatIsOneOf(some)))
+	}
+	subject := "the tools of " + string(user)
+	updated, own := updateBlock(text, subject, string(user)+"-only-1", strings.Join(policies, "\n"))
+	missing := slices.DeleteFunc(slices.Clone(operations), func(name string) bool { return own == "" || strings.Contains(own, quoteOperation(name)) })
+	if len(missing) > 0 {
+		warnings = []string{fmt.Sprintf("you have edited the policies for %s, so they do not keep other producers from calling %s", subject, strings.Join(missing, ", "))}
+	}
+	return updated, warnings
 }
 
 // updatePolicy returns the policy text with up-to-date policies for the user. If the owner has edited
 // them, it keeps the text, and fails if they still name one of the former reads (invariants W2, W3).
 func updatePolicy(text string, user events.Principal, reads, formerReads []string) (updated string, warnings []string, err error) {
-	pattern := regexp.MustCompile(fmt.Sprintf(`(?s)// Written by effectd wrap for %s, checksum (\w+)\.[^\n]*\n(.*?)// End of the policies for %[1]s\.\r?\n?`, user))
-	own := text
-	switch m := pattern.FindStringSubmatch(text); {
-	case m != nil && checksum([]byte(strings.ReplaceAll(m[2], "\r\n", "\n"))) == m[1]:
-		return strings.Replace(text, m[0], formatPolicies(user, reads), 1), nil, nil
-	case m != nil:
-		own = m[2]
-	case !strings.Contains(text, fmt.Sprintf(`@id("%s-requests-approval")`, user)):
-		return text + "\n" + formatPolicies(user, reads), nil, nil
+	body := fmt.Sprintf(policyFormat, user, events.ActorOf(home.DefaultTenant, user), formatIsOneOf(reads))
+	updated, own := updateBlock(text, string(user), string(user)+"-requests-approval", body)
+	if own == "" {
+		return updated, nil, nil
 	}
 	for _, name := range formerReads {
 		if !slices.Contains(reads, name) && strings.Contains(own, quoteOperation(name)) {
@@ -71,7 +129,7 @@ func updatePolicy(text string, user events.Principal, reads, formerReads []strin
 
 func (p *Plan) writePolicy(h *home.Home, j *journal) (warnings []string, err error) {
 	tools := map[*serverRecord][]toolRecord{}
-	var reads, formerReads []string
+	var all, reads, formerReads []string
 	for _, known := range p.Record.Servers {
 		tools[known], formerReads = known.Tools, append(formerReads, listReads(h, known.Tools)...)
 	}
@@ -80,7 +138,13 @@ func (p *Plan) writePolicy(h *home.Home, j *journal) (warnings []string, err err
 	}
 	for _, list := range tools {
 		reads = append(reads, listReads(h, list)...)
+		for _, t := range list {
+			if !isMissing(operationFile(h, t.Operation)) {
+				all = append(all, t.Operation)
+			}
+		}
 	}
+	slices.Sort(all)
 	slices.Sort(reads)
 	text, err := home.ReadPolicy(h.PolicyFile())
 	if err != nil {
@@ -90,7 +154,8 @@ func (p *Plan) writePolicy(h *home.Home, j *journal) (warnings []string, err err
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", h.PolicyFile(), err)
 	}
-	return warnings, j.write(h.PolicyFile(), []byte(updated))
+	updated, others := reserveOperations(updated, p.Record.User, all)
+	return append(warnings, others...), j.write(h.PolicyFile(), []byte(updated))
 }
 
 // listReads returns the operations of the reads whose files exist.

@@ -19,14 +19,15 @@ import (
 // Records holds all of a ledger's records. They are kept among its secrets, because the original
 // entries contain credentials. The zero value is empty.
 type Records struct {
-	all    []*Record
-	places []lastEntry
+	all       []*Record
+	sightings []sighting // oldest first
 }
 
-// A lastEntry gives the ID that the entry in some place had when it was last wrapped or unwrapped.
-type lastEntry struct {
-	Place place  `json:"place"`
-	ID    string `json:"id"`
+// A sighting records that an entry in some place was given an ID, or was unwrapped and lost it.
+type sighting struct {
+	Place     place  `json:"place"`
+	ID        string `json:"id"`
+	Unwrapped bool   `json:"unwrapped,omitzero"`
 }
 
 // A Record describes what has been wrapped from one configuration file, and from its copies.
@@ -44,15 +45,16 @@ type serverRecord struct {
 	Run       string       `json:"run"` // Key, or the Run of the server that this one is a copy of
 	Place     place        `json:"place"`
 	Originals []*original  `json:"originals"` // every version, because a copy can name an old one
-	Address   string       `json:"address"`   // the checksum of the command line or URL
+	Address   string       `json:"address"`   // see [Server.identify]; it never changes
 	Plain     []string     `json:"plain,omitempty"`
 	Tools     []toolRecord `json:"tools"`
 }
 
 // An original is the text of an entry before it was wrapped.
 type original struct {
-	ID   string `json:"id"`
-	Text []byte `json:"text"`
+	ID       string `json:"id"`
+	Text     []byte `json:"text"`
+	Settings string `json:"settings"` // the checksum of its variables and headers
 }
 
 func (s *serverRecord) findOriginal(text string) *original {
@@ -105,7 +107,7 @@ func ReadRecords(h *home.Home) (r Records, err error) {
 		return r, err
 	}
 	for _, f := range files {
-		var into any = &r.places
+		var into any = &r.sightings
 		if strings.HasPrefix(f.Name(), "wrap-") && filepath.Ext(f.Name()) == ".json" {
 			r.all = append(r.all, &Record{})
 			into = r.all[len(r.all)-1]
@@ -141,30 +143,22 @@ func (r Records) find(id string) origin {
 	return origin{}
 }
 
-func (r Records) findLastID(at place) string {
-	if i := slices.IndexFunc(r.places, func(e lastEntry) bool { return e.Place == at }); i >= 0 {
-		return r.places[i].ID
-	}
-	return ""
-}
-
-// setLastID records the ID of a place's entry. An empty ID removes the place.
-func (r *Records) setLastID(at place, id string) {
-	r.places = slices.DeleteFunc(r.places, func(e lastEntry) bool { return e.Place == at })
-	if id != "" {
-		r.places = append(r.places, lastEntry{at, id})
-	}
+// addSighting adds a sighting, which replaces the earlier ones of its server in the same file.
+func (r *Records) addSighting(seen sighting) {
+	r.sightings = append(slices.DeleteFunc(r.sightings, func(old sighting) bool {
+		return old.Place.isBeside(seen.Place) && r.find(old.ID).server == r.find(seen.ID).server
+	}), seen)
 }
 
 func (r Records) savePlaces(h *home.Home) error {
-	return writeJSON(filepath.Join(h.SecretsDir(), placesName), r.places)
+	return writeJSON(filepath.Join(h.SecretsDir(), placesName), r.sightings)
 }
 
 // FilesInUse returns the files that still have one of the ledger's entries. It cannot find a file
 // that was moved or copied after it was last wrapped.
 func (r Records) FilesInUse() []string {
 	var paths []string
-	for _, e := range r.places {
+	for _, e := range r.sightings {
 		paths = append(paths, e.Place.File)
 	}
 	slices.Sort(paths)

@@ -50,7 +50,7 @@ func Unwrap(h *home.Home, f *clientconfig.File) (u Unwrapped, err error) {
 			_, edits := o.restore(e)
 			u.Restored, u.Merged = append(u.Restored, e.Name), append(u.Merged, qualify(e, edits.Merged)...)
 			unmerged = append(unmerged, qualify(e, edits.Unmerged)...)
-			records.setLastID(placeOf(f, e), c.id)
+			records.addSighting(sighting{Place: placeOf(f, e), ID: c.id, Unwrapped: true})
 		} else if c.data != "" {
 			u.Foreign = append(u.Foreign, e.Name)
 		}

@@ -22,15 +22,17 @@ type Server struct {
 	Name string
 	Left error // why the entry is left as it was, or nil
 
-	entry, original *clientconfig.Entry
-	place           place
-	origin          origin        // where the entry comes from, if it has been wrapped before
-	isGuessed       bool          // only the entry's text matches the origin
-	known           *serverRecord // the server's record; only the key and the run are set for a new one
-	earlier         *serverRecord // has the owner's choices: `known`, or the server that was copied
-	plain           []string
+	entry, original   *clientconfig.Entry
+	place             place
+	origin            origin        // where the entry comes from, if it has been wrapped before
+	seen              sighting      // the sighting that gave the origin, if the entry has no ID
+	address, settings string        // see [Server.identify]
+	known             *serverRecord // the server's record; only the key and the run are set for a new one
+	earlier           *serverRecord // has the owner's choices: `known`, or the server that was copied
+	plain             []string
 
 	launch     *clientconfig.Launch
+	launchErr  error
 	secrets    operation.Held    // by the secret's name
 	values     map[string]string // the same values, by the variable's or header's name
 	candidates []*importer.Candidate
@@ -43,20 +45,27 @@ type Server struct {
 // inheritedVariables are passed on from this command's environment, as a client would pass its own.
 var inheritedVariables = []string{"HOME", "PATH", "USER", "LOGNAME", "SHELL", "DISPLAY"}
 
-func (s *Server) inspect(ctx context.Context, getenv func(string) string, timeout time.Duration) (err error) {
+func (s *Server) inspect(ctx context.Context, getenv func(string) string, timeout time.Duration) error {
 	if data := parseCommand(s.original).data; data != "" {
 		return fmt.Errorf("it was wrapped with the ledger in %s, and this ledger does not have its original", data)
 	}
 	if words := s.original.Command(); len(words) > 1 && filepath.Base(words[0]) == "effectd" && words[1] == "mcp" {
 		return errors.New("it already runs effectd")
 	}
-	if s.launch, err = s.original.Launch(getenv); err != nil {
-		return err
+	if s.launchErr != nil {
+		return s.launchErr
 	}
 	if err := s.checkPublic(); err != nil {
 		return err
 	}
 	target := s.separateSecrets(getenv)
+	for _, name := range slices.Sorted(maps.Keys(s.values)) {
+		if value := s.values[name]; strippedEdge.MatchString(value) {
+			return fmt.Errorf("the value of %s begins or ends with a line break or an invisible character, which a secret cannot keep; remove that character", name)
+		} else if slices.Contains(target.Command, value) {
+			return newSecretError(name, "its arguments")
+		}
+	}
 	public := slices.Concat(target.Command, target.Env, []string{target.Dir, target.URL})
 	if name := findSecret(strings.Join(public, "\n"), s.values); name != "" {
 		return newSecretError(name, "its other settings")
@@ -117,6 +126,14 @@ func (s *Server) separateSecrets(getenv func(string) string) importer.Server {
 		case strings.EqualFold(name, "Accept") || strings.EqualFold(name, "Content-Type"): // the adapter sets them
 		case isPlain(name, value) && !strings.Contains(value, "${"):
 			target.Headers[name] = value
+		case strings.EqualFold(name, "Cookie") && hasDistinctCookies(value):
+			target.Headers[name] = cookiePair.ReplaceAllStringFunc(value, func(pair string) string {
+				cookie, content, _ := strings.Cut(pair, "=")
+				if slices.Contains(s.plain, name+"."+cookie) {
+					return pair
+				}
+				return cookie + "=${secret." + s.addSecret(name+"."+cookie, content) + "}"
+			})
 		default:
 			target.Headers[name] = scheme + "${secret." + s.addSecret(name, value[len(scheme):]) + "}"
 		}
@@ -134,7 +151,22 @@ func (s *Server) separateSecrets(getenv func(string) string) importer.Server {
 var (
 	authScheme       = regexp.MustCompile(`^(?i:bearer|basic|token) +`)
 	nonWordCharacter = regexp.MustCompile(`\W`)
+	cookiePair       = regexp.MustCompile(`[\w.-]+=[^;\s]+`)
+	cookieList       = regexp.MustCompile(`^(?:[\w.-]{1,32}=[^;\s=][^;\s]*(?:; *|$))+$`)
+	// strippedEdge matches the characters that the node removes when it reads a secret's file.
+	strippedEdge = regexp.MustCompile(`^\s*(?:[\n\x{85}\p{Cf}]|[^\P{Z} ])|(?:[\n\x{85}\p{Cf}]|[^\P{Z} ])\s*$|\r$`)
 )
+
+// hasDistinctCookies reports whether each cookie in a header can be a secret of its own, which is
+// then recognized if a server echoes only that cookie.
+func hasDistinctCookies(header string) bool {
+	names, pairs := map[string]bool{}, cookiePair.FindAllString(header, -1)
+	for _, pair := range pairs {
+		name, _, _ := strings.Cut(pair, "=")
+		names[name] = true
+	}
+	return cookieList.MatchString(header) && len(names) == len(pairs) && len(pairs) <= 8
+}
 
 // addSecret returns the name of a new secret. The name includes the server's key, because two
 // servers can use the same variable, and because the node's environment would override a secret
@@ -200,7 +232,7 @@ func (s *Server) choose(c Choices) {
 
 // generate checks that the operation files can be generated, and drops the tools for which they
 // cannot.
-func (s *Server) generate() error {
+func (s *Server) generate(secrets map[string]string) error {
 	candidates, tools := s.candidates, s.tools
 	s.candidates, s.tools = nil, nil
 	for i, c := range candidates {
@@ -209,8 +241,8 @@ func (s *Server) generate() error {
 			s.warnings = append(s.warnings, fmt.Sprintf("the agent will not see the tool %s: %v", c.Source, err))
 			continue
 		}
-		if name := findSecret(string(file.Text), s.values); name != "" {
-			return newSecretError(name, "the server's description of itself or its tools")
+		if name := findSecret(string(file.Text), secrets); name != "" {
+			return newSecretError(name, "the operation file of "+c.Source)
 		}
 		for _, note := range file.Notes {
 			s.warnings = append(s.warnings, c.Source+": "+note)
