@@ -165,8 +165,8 @@ const Never events.Instant = math.MaxInt64
 //
 // If the service does not guarantee deduplication, Recognized returns the start of the gap. It does
 // the same if the operation uses business keys, because the keys that were acquired during the gap
-// are lost. It returns [Never] if there is no gap, if the owner has explicitly allowed the
-// operation, or, from log format 4, if this version of the operation is read-only.
+// are lost. There is no cutoff, and the result is [Never], for a ledger without a gap and for an
+// operation that the owner has allowed. From log format 4, a read-only version has none either.
 func (s *State) Recognized(c *operation.Contract) events.Instant {
 	return s.deduplicatedUntil(s.head.Gap, c, Never)
 }

@@ -45,7 +45,7 @@ type changeCursor struct {
 const changeCursorLabel = "effect.changes/1"
 
 // encode returns the cursor as text. Its checksum binds it to a ledger and a producer, to detect
-// mistakes. It is no secret, because no cursor gives access to another producer's effects.
+// mistakes. The checksum has no key, because a cursor grants no access.
 func (c changeCursor) encode(ledger events.LedgerID, producer aggregate.Caller) string {
 	b := binary.AppendUvarint(bytes.Clone(c.digest[:]), c.seq)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, c.through.Seq), uint64(c.through.Index))

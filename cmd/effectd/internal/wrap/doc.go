@@ -13,7 +13,7 @@
 //	W4  An entry's original text is on disk, in a [Record], before the entry is replaced.
 //	W5  One server's failure does not affect the others.
 //	W6  A wrapped entry names its original by a random ID, so it never gets another project's. The
-//	    operations, secrets and permissions of a server belong to one command line or URL for good.
+//	    operations, secrets and permissions of a server never pass to another command line or URL.
 //	    An entry without an ID continues them only in a file where that ID has been.
 //	W7  An edit inside a wrapped entry is carried over, or else reported and kept in a copy.
 //	W8  If an entry gets new operations although it resembles an earlier server, the owner is told
