@@ -79,6 +79,7 @@ func TestNewKeysAreStoredBeforeTheyAreUsed(t *testing.T) {
 	if written[0] != "keyring.json" {
 		t.Errorf("objects were written in the order %v, want the keyring first", written)
 	}
+	r.stop() // a second update of the backup may be due, which would store the new keys
 	h := r.openHome()
 	ledgerKey, err := h.LedgerKeyFile()
 	if err != nil {
@@ -100,7 +101,7 @@ func TestNewKeysAreStoredBeforeTheyAreUsed(t *testing.T) {
 		changes = append(changes, c)
 	}
 	bucket.Inject(refuseKeyringWrites)
-	r.restart()
+	r.start()
 	r.awaitProblem("new keys are not used")
 	eventually(t, "the node declines to sign", func() bool { return strings.Contains(r.status().Heads.Reason, "not in the backup's keyring") })
 	for _, c := range changes {
