@@ -198,7 +198,10 @@ func (s serviceAdapters) Again(ctx context.Context, e *aggregate.Effect, p opera
 // [renewal.Reader]). Read errors go to the node's logger, never to the ledger's log.
 func newSecretReader(configDir string, config home.Config, isRenewed func(name string) bool, log *slog.Logger) func(name string) (string, bool) {
 	dir := filepath.Join(configDir, "secrets")
-	reader := &renewal.Reader{Source: func(name string) (string, error) { return config.Secret(dir, name) }, IsRenewed: isRenewed}
+	reader := &renewal.Reader{
+		Source:    func(name string) (string, error) { return config.Secret(dir, name) },
+		IsRenewed: isRenewed, Sizes: renewal.FileSizes(dir),
+	}
 	return func(name string) (string, bool) {
 		v, err := reader.Read(name)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -11,6 +11,9 @@
 package renewal
 
 import (
+	"cmp"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -33,9 +36,25 @@ type Reader struct {
 	// IsRenewed reports whether an operation lets another program renew the secret. Other secrets
 	// are never waited for.
 	IsRenewed func(name string) bool
+	// Sizes has the sizes of the secrets' files at the start (see [FileSizes]). The first value that
+	// is read has no predecessor, so it is compared with these.
+	Sizes map[string]int
 
 	histories sync.Map // *history by name
 	former    sync.Map // value by the name that [operation.FormerSecret] returns
+}
+
+// FileSizes returns the sizes of the files in a directory, following links. It omits those that it
+// cannot inspect, because reading the secret reports the error.
+func FileSizes(dir string) map[string]int {
+	sizes := map[string]int{}
+	entries, _ := os.ReadDir(dir)
+	for _, entry := range entries {
+		if info, err := os.Stat(filepath.Join(dir, entry.Name())); err == nil {
+			sizes[entry.Name()] = int(info.Size())
+		}
+	}
+	return sizes
 }
 
 type history struct {
@@ -63,7 +82,7 @@ func (r *Reader) Read(name string) (string, error) {
 	value, err := r.Source(name)
 	isUnchanged := err == nil && value == h.last || err != nil && h.isMissing
 	if !isUnchanged && r.IsRenewed(name) {
-		value, err = r.awaitComplete(name, value, h.last)
+		value, err = r.awaitComplete(name, value, cmp.Or(len(h.last), r.Sizes[name]))
 	}
 	if h.isMissing = err != nil; err == nil && value != h.last {
 		r.remember(name, h, value)
@@ -72,14 +91,14 @@ func (r *Reader) Read(name string) (string, error) {
 }
 
 // awaitComplete reads a changed secret until it appears to be complete (invariant N2). A value that
-// is much shorter than the last one is probably half written.
-func (r *Reader) awaitComplete(name, value, last string) (_ string, err error) {
+// is much shorter than usual is probably half written.
+func (r *Reader) awaitComplete(name, value string, usualLen int) (_ string, err error) {
 	for range gracePeriod / pollInterval {
 		time.Sleep(pollInterval)
 		before := value
 		value, err = r.Source(name)
 		isGrowing := len(value) > len(before) && strings.HasPrefix(value, before)
-		if err == nil && !isGrowing && len(value) >= len(last)*3/4 {
+		if err == nil && !isGrowing && len(value) >= usualLen*3/4 {
 			break
 		}
 	}

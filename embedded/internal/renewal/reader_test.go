@@ -63,6 +63,23 @@ func TestReaderWaitsForCompleteValue(t *testing.T) {
 	}
 }
 
+func TestFirstReadWaitsForCompleteValue(t *testing.T) {
+	const old, renewed = "old-0123456789ab\n", "new-0123456789ab"
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/TOKEN", []byte(old), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		r, set := newReader()
+		r.Sizes = FileSizes(dir)
+		set(renewed[:8])
+		defer time.AfterFunc(time.Second, func() { set(renewed) }).Stop()
+		if got, err := r.Read("TOKEN"); got != renewed {
+			t.Errorf("read %q, %v, want %q", got, err, renewed)
+		}
+	})
+}
+
 func TestOtherSecretsAreNotWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, set := newReader()
