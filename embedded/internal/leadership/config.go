@@ -165,6 +165,9 @@ type Timers struct {
 	// AnswerTimeout is how long a command waits for the log to respond. The default of 4 s ensures
 	// that the caller gets a reply before a standard NATS client would time out.
 	AnswerTimeout time.Duration
+	// AppendTimeout is how long the leader's appends may fail before it asks the standbys to take
+	// over (default 5 s).
+	AppendTimeout time.Duration
 	// ProbeInterval is how often a standby probes the leader (default 300 ms).
 	ProbeInterval time.Duration
 	// PollInterval is how often a node polls the log and the roster (default 100 ms). The node
@@ -185,6 +188,7 @@ func (t Timers) withDefaults() Timers {
 	t.HandOverTimeout = cmp.Or(t.HandOverTimeout, min(t.scale(3*time.Second), maxHandOverTimeout))
 	t.DrainTimeout = cmp.Or(t.DrainTimeout, min(t.scale(time.Second), maxHandOverTimeout))
 	t.AnswerTimeout = cmp.Or(t.AnswerTimeout, t.scale(wire.DefaultWait-time.Second))
+	t.AppendTimeout = cmp.Or(t.AppendTimeout, t.scale(5*time.Second))
 	t.ProbeInterval = cmp.Or(t.ProbeInterval, 300*time.Millisecond)
 	t.PollInterval = cmp.Or(t.PollInterval, 100*time.Millisecond)
 	return t

@@ -25,10 +25,15 @@
 //	L2  A node starts replying to probes before its ledger-opened event is in the log, and keeps
 //	    replying until it is no longer the leader.
 //	L3  A standby takes over on its own initiative only if the leader has missed several probes in
-//	    a row, and the standby was able to reach the log before the last of those probes.
+//	    a row, and the standby was able to reach the log before the last of those probes, or as
+//	    described in L7.
 //	L4  A takeover as described in L3, or a takeover at startup, can replace only the leader that
 //	    failed to reply.
 //	L5  With the default timers, every request gets a reply within 5 seconds, provided that only one
 //	    node fails at a time and another node is serving requests.
 //	L6  Once a node distrusts the log, it does so permanently, even if its role changes.
+//	L7  A leader whose appends keep failing says so in its probe replies, and a standby then takes
+//	    over. A takeover is itself an append, so it succeeds only on a node that can append.
+//	L8  A node that was replaced as in L7 and leads again does not ask to be replaced again until
+//	    it has appended an entry or ten minutes have passed.
 package leadership

@@ -21,9 +21,10 @@ var ErrTwin = errors.New("another process is running with this node's identity, 
 
 // A Member switches one node between leader and standby.
 type Member struct {
-	cfg    Config
-	ledger *Authority
-	roster *roster.Roster
+	cfg     Config
+	ledger  *Authority
+	roster  *roster.Roster
+	appends appendWatch
 
 	// These fields belong to the goroutine that calls Start, Run or Stop.
 	stopDeciding  func()         // stops the writer or, on a standby, stops following the log
@@ -51,6 +52,7 @@ func New(ctx context.Context, cfg Config, authority *Authority, distrust error) 
 	cfg = cfg.withDefaults()
 	m := &Member{cfg: cfg, ledger: authority, takeOvers: make(chan *wire.HandOver), handingOver: make(chan struct{}, 1)}
 	m.roster = roster.New(cfg.Self.Incarnation, cfg.Timers.LeaderTimeout, cfg.Clock.Now, m.handleStall)
+	m.appends.now, m.appends.timeout = cfg.Clock.Now, cfg.Timers.AppendTimeout
 	m.recordLeaderContact()
 	state := cfg.Projection.State().Branch()
 	if distrust == nil && m.isShared() && m.findLeader(ctx) {
@@ -145,7 +147,7 @@ func (m *Member) newWriter(state *aggregate.State) *fencedLog {
 	if m.isShared() {
 		cfg.AnswerTimeout = m.cfg.Timers.AnswerTimeout
 	}
-	log := &fencedLog{Log: m.cfg.Log, self: m.cfg.Self.Incarnation}
+	log := &fencedLog{Log: m.cfg.Log, self: m.cfg.Self.Incarnation, isLeader: m.ledger.IsLeader, appends: &m.appends}
 	log.writer = ledger.New(cfg, log, state)
 	return log
 }

@@ -68,6 +68,9 @@ type link struct {
 	// These fields are guarded by net.mu. The server does not notice a pause or a partition, so the
 	// affected process's subscriptions remain active.
 	paused, partitioned, closed bool
+	// dropsAppends loses every append while reads and messages still flow. dropsCommands loses only
+	// the appends that are not takeovers, and rejectsAppends fails them at once.
+	dropsAppends, dropsCommands, rejectsAppends bool
 }
 
 // waitWhilePaused blocks while the process is paused.
@@ -220,7 +223,16 @@ func (l *link) Append(ctx context.Context, entry events.Stored) error {
 	if err := l.simulateNetworkHop(ctx); err != nil {
 		return fmt.Errorf("%w: %w", eventlog.ErrUnavailable, err)
 	}
-	err := l.net.log.Append(ctx, entry)
+	_, isTakeOver := entry.Events[0].Data.(events.LedgerOpened)
+	isRejected := false
+	err := l.net.await(ctx, func() bool { // The real log retries until ctx is canceled.
+		isRejected = l.rejectsAppends || l.closed && (l.dropsAppends || l.dropsCommands)
+		return isRejected || !l.dropsAppends && (!l.dropsCommands || isTakeOver)
+	})
+	if err != nil || isRejected {
+		return eventlog.ErrUnavailable
+	}
+	err = l.net.log.Append(ctx, entry)
 	if l.simulateNetworkHop(ctx) != nil {
 		return errors.New("the acknowledgement was lost")
 	}

@@ -25,6 +25,9 @@ const (
 	phaseStarting = "starting"
 	phaseServing  = "serving"
 
+	// blockedHeader is present if the leader cannot append (invariant L7).
+	blockedHeader = "Effectd-Blocked"
+
 	// probeBody is the body of a probe, and signals that the sender understands the phase header.
 	// Earlier versions of effectd send an empty body instead. The leader has to be able to
 	// recognize them, because they assign commands to any leader that replies, even if it is not
@@ -34,8 +37,9 @@ const (
 
 // probeReply is the leader's reply to a probe.
 type probeReply struct {
-	leader wire.AliveReply
-	phase  string
+	leader    wire.AliveReply
+	phase     string
+	isBlocked bool
 }
 
 func (r probeReply) isDuplicateNode(self Identity) bool {
@@ -56,7 +60,7 @@ func probe(ctx context.Context, peers Peers, id events.LedgerID, timers Timers, 
 			continue
 		}
 		if leader, refusal := wire.Decode[wire.AliveReply](msg.Data); refusal == nil {
-			return probeReply{leader, msg.Header.Get(phaseHeader)}, true
+			return probeReply{leader, msg.Header.Get(phaseHeader), msg.Header.Get(blockedHeader) != ""}, true
 		}
 	}
 	return probeReply{}, false
@@ -73,14 +77,17 @@ func HasLeader(ctx context.Context, peers Peers, self Identity, timers Timers) (
 }
 
 // findLeader reports whether another node is the leader. It retries probes that time out.
-func (m *Member) findLeader(ctx context.Context) bool { return m.probeLeader(ctx, maxMissedProbes) }
+func (m *Member) findLeader(ctx context.Context) bool {
+	_, found := m.probeLeader(ctx, maxMissedProbes)
+	return found
+}
 
 // probeLeader probes the leader up to the given number of times and reports whether it replied. If
 // it did, the member's state is updated from the reply.
-func (m *Member) probeLeader(ctx context.Context, attempts int) bool {
+func (m *Member) probeLeader(ctx context.Context, attempts int) (probeReply, bool) {
 	reply, found := probe(ctx, m.cfg.Peers, m.cfg.Self.LedgerID, m.cfg.Timers, attempts)
 	if !found {
-		return false
+		return reply, false
 	}
 	if reply.isDuplicateNode(m.cfg.Self) {
 		m.twin.Store(true)
@@ -93,7 +100,7 @@ func (m *Member) probeLeader(ctx context.Context, attempts int) bool {
 	default:
 		m.roster.Alive(reply.leader.Incarnation)
 	}
-	return true
+	return reply, true
 }
 
 // startAnsweringProbes starts replying to probes (invariant L2). The subscription does not use a
@@ -110,8 +117,12 @@ func (m *Member) startAnsweringProbes() error {
 			phase = phaseServing
 		}
 		if hasInbox(request) && m.isTrusted() && (phase == phaseServing || len(request.Data) > 0) {
+			header := nats.Header{phaseHeader: {phase}}
+			if m.ledger.IsLeader() && m.appends.isBlocked() {
+				header.Set(blockedHeader, "true")
+			}
 			// Ignore the error, because a standby that does not get a reply sends another probe.
-			_ = m.cfg.Peers.PublishMsg(&nats.Msg{Subject: request.Reply, Header: nats.Header{phaseHeader: {phase}}, Data: body})
+			_ = m.cfg.Peers.PublishMsg(&nats.Msg{Subject: request.Reply, Header: header, Data: body})
 		}
 	})
 	if err != nil {

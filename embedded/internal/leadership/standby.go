@@ -3,6 +3,7 @@ package leadership
 import (
 	"context"
 	"hash/crc32"
+	"slices"
 	"sync"
 	"time"
 
@@ -10,8 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// waitForTakeOver monitors the leader until it stops responding (invariant L3) or this node is
-// asked to take over. It returns false if ctx is canceled or the log becomes untrusted before then.
+// waitForTakeOver monitors the leader until it stops responding (invariant L3), it cannot append
+// (invariant L7), or this node is asked to take over. It returns false if ctx is canceled or the log
+// becomes untrusted before then.
 func (m *Member) waitForTakeOver(ctx context.Context) (takeOverReason, bool) {
 	var entering sync.WaitGroup
 	defer entering.Wait()
@@ -25,6 +27,7 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOverReason, bool) {
 	jitter := time.Duration(crc32.ChecksumIEEE([]byte(m.cfg.Self.Incarnation)) % 256)
 	patience := timers.LeaderTimeout - timers.LeaderTimeout*jitter/1024
 	leader, heard, missed := laterLeader(m.leader(), m.newestLeader), clock.Now(), 0
+	blocked := 0 // the number of probes that found the leader blocked while the log was reachable
 	tick := time.NewTicker(timers.ProbeInterval)
 	defer tick.Stop()
 	for m.isTrusted() {
@@ -41,9 +44,30 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOverReason, bool) {
 		}
 		// Missed probes do not prove that the leader is down if this node itself has lost its
 		// connection.
-		conclusive := missed+1 >= maxMissedProbes && m.canReachLog(ctx)
-		replied := m.probeLeader(ctx, 1)
-		if current := laterLeader(leader, m.leader()); replied || current != leader {
+		// Nor does a blocked leader prove anything while the log is down for every node.
+		isLogUp := (missed+1 >= maxMissedProbes || blocked > 0) && m.canReachLog(ctx)
+		conclusive := missed+1 >= maxMissedProbes && isLogUp
+		reply, replied := m.probeLeader(ctx, 1)
+		current := laterLeader(leader, m.leader())
+		switch {
+		case current != leader:
+			blocked = 0
+		case !replied:
+		case reply.leader.Incarnation != leader.Incarnation:
+			// A blocked node may be unable to read that it has been replaced. Its replies must not
+			// hide the failure of its successor.
+			replied = !reply.isBlocked || slices.Contains(m.roster.Successors(), leader.Incarnation)
+		case !reply.isBlocked:
+			blocked = 0
+		case !isLogUp:
+			blocked = 1
+		default:
+			if blocked++; blocked > maxMissedProbes {
+				m.cfg.Logger.Warn("the leader cannot append to the log; trying to take over", "leader", leader.Incarnation)
+				return takeOverReason{silent: &leader}, ctx.Err() == nil
+			}
+		}
+		if replied || current != leader {
 			leader, heard, missed = current, clock.Now(), 0
 		} else if missed++; conclusive && (clock.Now().Sub(heard) > patience || m.roster.HasLeft(leader.Incarnation)) {
 			return takeOverReason{silent: &leader}, ctx.Err() == nil

@@ -21,7 +21,7 @@ var errTakeOverPreempted = errors.New("another node became the leader first")
 // takeOverReason describes why a standby is trying to become the leader. The zero value means that
 // an operator requested the takeover.
 type takeOverReason struct {
-	silent   *aggregate.Life // the leader that stopped replying
+	silent   *aggregate.Life // the leader that stopped replying, or that cannot append
 	handOver *wire.HandOver  // the leader's handover request, if any
 }
 
@@ -34,6 +34,9 @@ type fencedLog struct {
 	self   events.Incarnation
 	// the leader being replaced; if nil, all appends are allowed
 	replaces atomic.Pointer[aggregate.Life]
+
+	isLeader func() bool
+	appends  *appendWatch
 }
 
 // hasUnexpectedLeader reports whether the writer has read a ledger-opened event from an unexpected
@@ -51,7 +54,13 @@ func (l *fencedLog) Append(ctx context.Context, entry events.Stored) error {
 	if l.hasUnexpectedLeader() {
 		return fmt.Errorf("%w: %w", eventlog.ErrUnavailable, errTakeOverPreempted)
 	}
-	return l.Log.Append(ctx, entry)
+	if !l.isLeader() { // A takeover is no evidence that the leader makes progress (invariant L8).
+		return l.Log.Append(ctx, entry)
+	}
+	l.appends.begin()
+	err := l.Log.Append(ctx, entry)
+	l.appends.end(err)
+	return err
 }
 
 // openLedger brings a running writer up to date with the log and records this node as the leader.
@@ -154,6 +163,7 @@ func (m *Member) becomeLeader(ctx context.Context, t takeOverReason) {
 		m.newestLeader = log.writer.State().Head().Writer()
 		return
 	}
+	m.appends.beginTerm()
 	m.ledger.useWriter(log.writer)
 	m.stopDeciding()
 	m.stopDeciding = stopWriter
