@@ -66,11 +66,16 @@ type (
 		// Replaces is the policy revision that Text is based on. The command is refused if the
 		// current revision is different. Zero disables the check.
 		Replaces int64
+		// ConfigRevision is the revision of the configuration directory that Text comes from. The
+		// command is refused if that revision or a higher one has been applied (see [ApplyConfig]).
+		// Zero disables the check.
+		ConfigRevision int64
 	}
 	// ChangeAccess replaces the user list. It is a no-op if the list is unchanged.
 	ChangeAccess struct {
-		Users    []events.User
-		Replaces int64 // see [ChangePolicy.Replaces]
+		Users          []events.User
+		Replaces       int64 // see [ChangePolicy.Replaces]
+		ConfigRevision int64 // see [ChangePolicy.ConfigRevision]
 	}
 	// ChangeKey records the rotation of one of the ledger's own keys.
 	ChangeKey struct{ events.KeyChanged }
@@ -98,8 +103,9 @@ type (
 	LoseTrack struct{ Limit int }
 	// ChangeLimits replaces the ledger's limits. It is a no-op if the limits are unchanged.
 	ChangeLimits struct {
-		Limits   events.Limits
-		Replaces int64 // see [ChangePolicy.Replaces]
+		Limits         events.Limits
+		Replaces       int64 // see [ChangePolicy.Replaces]
+		ConfigRevision int64 // see [ChangePolicy.ConfigRevision]
 	}
 	// Sweep processes the timeouts that are due at the current ledger time: it records expired
 	// effects, lost dispatchers and interrupted attempts. If Recheck is set, it also ends effects

@@ -56,6 +56,8 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		s.head.Nodes[d.Node] = Life{Incarnation: d.Writer, Since: ev.Time, Standby: d.Standby}
 	case events.LimitsChanged:
 		s.head.Limits, s.head.LimitsRevision = d.Limits, d.Revision
+	case events.ConfigApplied:
+		s.head.ConfigRevision = d.Revision
 	case events.KeyChanged:
 		s.head.Keys = append(slices.Clip(s.head.Keys), d)
 	case events.Archived:

@@ -49,7 +49,7 @@ func (c ChangeLimits) decide(t *draft) *wire.Error {
 	case t.s.Format() < 2:
 		return wire.NewError(wire.Unsupported, "changing the ledger's limits requires log format 2; run effectd ledger upgrade")
 	}
-	if refusal := checkRevision(h.LimitsRevision, c.Replaces, "limits"); refusal != nil {
+	if refusal := cmp.Or(t.s.checkConfigRevision(c.ConfigRevision), checkRevision(h.LimitsRevision, c.Replaces, "limits")); refusal != nil {
 		return refusal
 	}
 	t.emit(systemSubject, events.LimitsChanged{Limits: c.Limits, Revision: h.LimitsRevision + 1})
@@ -145,7 +145,7 @@ func (c ChangePolicy) decide(t *draft) *wire.Error {
 	if refusal := t.s.checkQuorums(parsed); refusal != nil {
 		return refusal
 	}
-	if refusal := checkRevision(t.s.rules.revision, c.Replaces, "policy"); refusal != nil {
+	if refusal := cmp.Or(t.s.checkConfigRevision(c.ConfigRevision), checkRevision(t.s.rules.revision, c.Replaces, "policy")); refusal != nil {
 		return refusal
 	}
 	return t.emitRuleChange(systemSubject, "policy", events.PolicyChanged{Revision: t.s.rules.revision + 1, PolicySHA256: digest, Policy: c.Text})
@@ -196,7 +196,7 @@ func (c ChangeAccess) decide(t *draft) *wire.Error {
 	if refusal := t.s.checkIdentities(users); refusal != nil {
 		return refusal
 	}
-	if refusal := checkRevision(t.s.rules.access.Revision, c.Replaces, "users"); refusal != nil {
+	if refusal := cmp.Or(t.s.checkConfigRevision(c.ConfigRevision), checkRevision(t.s.rules.access.Revision, c.Replaces, "users")); refusal != nil {
 		return refusal
 	}
 	return t.emitRuleChange(systemSubject, "users", events.AccessChanged{Revision: t.s.rules.access.Revision + 1, Users: users})

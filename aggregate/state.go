@@ -83,6 +83,8 @@ type Head struct {
 	Limits events.Limits       `json:"limits"`
 	// LimitsRevision is the revision of the limits, starting at 1. It is 0 in log format 1.
 	LimitsRevision int64 `json:"limits_revision,omitzero"`
+	// ConfigRevision is the last revision of the configuration directory that was applied, or 0.
+	ConfigRevision int64 `json:"config_revision,omitzero"`
 	// Nodes maps each node to its most recent incarnation in the log. A node runs only one process
 	// at a time, so if a claim belongs to an earlier incarnation, that process is known to have
 	// exited.

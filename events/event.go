@@ -63,6 +63,7 @@ const (
 	TypeEvidenceUnapplied Type = "evidence-unapplied" // added in log format 4
 	TypeRetained          Type = "retained"           // added in log format 4
 	TypeMarkForgotten     Type = "mark-forgotten"     // added in log format 4
+	TypeConfigApplied     Type = "config-applied"     // added in log format 4
 	TypeStepEnded         Type = "step-ended"         // added in log format 4
 )
 

@@ -146,6 +146,7 @@ var sampleDataAfterFormat1 = []Data{
 	Retained{Until: mustParseInstant("2026-04-13T09:26:53Z")},
 	StepEnded{By: "main/operator", Detail: "paid by hand", Reason: ReasonRevoked},
 	MarkForgotten{Location: "/mnt/backup", Mark: "backup", Node: "node-1"},
+	ConfigApplied{Revision: 7},
 }
 
 var (

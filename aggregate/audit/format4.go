@@ -27,7 +27,7 @@ func (a *Audit) checkOlderFormat(ev *events.Event) {
 func describeFormat4Feature(data events.Data) string {
 	what, used := "", false
 	switch d := data.(type) {
-	case events.Corrected, events.Corroborated, events.EvidenceUnapplied, events.Retained, events.StepEnded, events.MarkForgotten:
+	case events.Corrected, events.Corroborated, events.EvidenceUnapplied, events.Retained, events.StepEnded, events.MarkForgotten, events.ConfigApplied:
 		what, used = "the event type "+string(d.Type()), true
 	case events.Prepared:
 		what, used = "a token in an effect's context", d.Context.Auth.TokenID != "" || d.Context.Auth.Source == events.AuthToken

@@ -93,6 +93,7 @@ func TestFormat3EntryCannotUseFormat4(t *testing.T) {
 		"corrected":    events.Corrected{Cost: cents(0)},
 		"corroborated": events.Corroborated{},
 		"unapplied":    events.EvidenceUnapplied{},
+		"config":       events.ConfigApplied{Revision: 1},
 		"retained":     events.Retained{},
 		"step ended":   events.StepEnded{},
 		"token":        events.Prepared{Context: events.Context{Auth: events.Auth{TokenID: "0123456789abcdef"}}},

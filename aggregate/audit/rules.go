@@ -15,6 +15,7 @@ type rules struct {
 	format         int // the log format, which affects policy evaluation
 	limits         events.Limits
 	limitsRevision int64 // revision of the limits
+	configRevision int64 // last applied revision of the configuration directory
 	users          map[events.Actor]events.User
 	// generations lists, in order, the users who have had each principal name. It is used in log
 	// format 2 and later.
@@ -63,6 +64,10 @@ func (a *Audit) applyRuleChange(ev *events.Event) {
 		a.check(ruleChanges, d.Revision == a.rules.limitsRevision+1, RevisionGap, fmt.Sprintf("revision %d of the ledger's limits is out "+
 			"of sequence: the previous revision is %d", d.Revision, a.rules.limitsRevision))
 		a.rules.limits, a.rules.limitsRevision = d.Limits, d.Revision
+	case events.ConfigApplied:
+		a.check(ruleChanges, d.Revision > a.rules.configRevision, RevisionGap, fmt.Sprintf("revision %d of the configuration is not "+
+			"higher than the previous revision, which is %d", d.Revision, a.rules.configRevision))
+		a.rules.configRevision = d.Revision
 	case events.KeyChanged:
 		a.check(ruleLedger, a.head.Format >= 2, UnknownVersion, "this event type is not allowed in log format 1")
 		if d.Key == events.KeyOfHeads {

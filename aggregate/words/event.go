@@ -91,6 +91,8 @@ func describeLedgerEvent(ev *events.Event) string {
 		return string(ev.Operation) + " v" + Number(d.Version)
 	case events.LimitsChanged:
 		return "revision " + Number(d.Revision)
+	case events.ConfigApplied:
+		return "revision " + Number(d.Revision)
 	case events.KeyChanged:
 		return joinNonEmpty("for "+string(d.Key), d.PublicKey)
 	case events.PolicyChanged:

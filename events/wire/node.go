@@ -216,6 +216,19 @@ type ProposeRequest struct {
 	Token    *TokenChange         `json:"token,omitzero"`
 	Version  int64                `json:"version,omitzero"` // the version to retire
 	Replaces int64                `json:"replaces,omitzero"`
+	// ConfigRevision is the revision of the configuration directory that the user list, policy or
+	// limits come from, or zero. It requires log format 4, as does Config.
+	ConfigRevision int64         `json:"config_revision,omitzero"`
+	Config         *ConfigChange `json:"config,omitzero"`
+}
+
+// A ConfigChange proposes to record a revision of the configuration directory as applied. The other
+// fields are the revisions in the log that match its files, or zero if it has no such file.
+type ConfigChange struct {
+	Revision int64 `json:"revision"`
+	Users    int64 `json:"users,omitzero"`
+	Policy   int64 `json:"policy,omitzero"`
+	Limits   int64 `json:"limits,omitzero"`
 }
 
 func (r *ProposeRequest) check() *Error {
@@ -223,14 +236,14 @@ func (r *ProposeRequest) check() *Error {
 		return FieldError(InvalidRequest, "v", "this version of effectd does not support the request's version")
 	}
 	parts := 0
-	for _, named := range []bool{len(r.Users) > 0, r.Policy != "", r.Contract != "", r.Retire != "", r.Limits != nil, r.Passkey != nil, r.Token != nil} {
+	for _, named := range []bool{len(r.Users) > 0, r.Policy != "", r.Contract != "", r.Retire != "", r.Limits != nil, r.Passkey != nil, r.Token != nil, r.Config != nil} {
 		if named {
 			parts++
 		}
 	}
 	if parts != 1 {
 		return NewError(InvalidRequest, "exactly one of \"users\", \"policy\", \"contract\", \"retire\", \"limits\", "+
-			"\"passkey\" and \"token\" must be set")
+			"\"passkey\", \"token\" and \"config\" must be set")
 	}
 	return CheckID("ledger_id", r.LedgerID)
 }

@@ -47,13 +47,15 @@ func encodeProposal(l events.LedgerID, c aggregate.Command) (wire.ProposeRequest
 	r := wire.ProposeRequest{V: events.Format, LedgerID: l}
 	switch c := c.(type) {
 	case aggregate.ChangeAccess:
-		r.Users, r.Replaces = c.Users, c.Replaces
+		r.Users, r.Replaces, r.ConfigRevision = c.Users, c.Replaces, c.ConfigRevision
 	case aggregate.ChangePolicy:
-		r.Policy, r.Replaces = c.Text, c.Replaces
+		r.Policy, r.Replaces, r.ConfigRevision = c.Text, c.Replaces, c.ConfigRevision
 	case aggregate.RegisterOperation:
 		r.Contract = c.Contract.Text
 	case aggregate.ChangeLimits:
-		r.Limits, r.Replaces = &c.Limits, c.Replaces
+		r.Limits, r.Replaces, r.ConfigRevision = &c.Limits, c.Replaces, c.ConfigRevision
+	case aggregate.ApplyConfig:
+		r.Config = (*wire.ConfigChange)(&c)
 	case aggregate.AddPasskey:
 		r.Passkey = &wire.PasskeyChange{User: c.User, UserID: c.UserID, Add: &c.Passkey}
 	case aggregate.RemovePasskey:
@@ -73,11 +75,13 @@ func encodeProposal(l events.LedgerID, c aggregate.Command) (wire.ProposeRequest
 func commandFromProposal(r wire.ProposeRequest) (aggregate.Command, *wire.Error) {
 	switch {
 	case len(r.Users) > 0:
-		return aggregate.ChangeAccess{Users: r.Users, Replaces: r.Replaces}, nil
+		return aggregate.ChangeAccess{Users: r.Users, Replaces: r.Replaces, ConfigRevision: r.ConfigRevision}, nil
 	case r.Policy != "":
-		return aggregate.ChangePolicy{Text: r.Policy, Replaces: r.Replaces}, nil
+		return aggregate.ChangePolicy{Text: r.Policy, Replaces: r.Replaces, ConfigRevision: r.ConfigRevision}, nil
 	case r.Limits != nil:
-		return aggregate.ChangeLimits{Limits: *r.Limits, Replaces: r.Replaces}, nil
+		return aggregate.ChangeLimits{Limits: *r.Limits, Replaces: r.Replaces, ConfigRevision: r.ConfigRevision}, nil
+	case r.Config != nil:
+		return aggregate.ApplyConfig(*r.Config), nil
 	case r.Passkey != nil && r.Passkey.Add != nil:
 		return aggregate.AddPasskey{User: r.Passkey.User, UserID: r.Passkey.UserID, Passkey: *r.Passkey.Add}, nil
 	case r.Passkey != nil:

@@ -15,9 +15,10 @@ import (
 func TestProposalsSurviveRoundTrip(t *testing.T) {
 	phone := rehearsal.NewDevice("phone", "https://ledger.example.org").Passkey()
 	for _, c := range []aggregate.Command{
-		aggregate.ChangeAccess{Users: rehearsal.Users(), Replaces: 7},
-		aggregate.ChangePolicy{Text: rehearsal.Policy, Replaces: 7},
-		aggregate.ChangeLimits{Limits: rehearsal.Limits, Replaces: 7},
+		aggregate.ChangeAccess{Users: rehearsal.Users(), Replaces: 7, ConfigRevision: 9},
+		aggregate.ChangePolicy{Text: rehearsal.Policy, Replaces: 7, ConfigRevision: 9},
+		aggregate.ChangeLimits{Limits: rehearsal.Limits, Replaces: 7, ConfigRevision: 9},
+		aggregate.ApplyConfig{Revision: 9, Users: 1, Policy: 2, Limits: 3},
 		aggregate.RetireOperation{Name: "charge", Version: 2},
 		aggregate.AddPasskey{User: "main/approver", UserID: "U", Passkey: phone},
 		aggregate.RemovePasskey{User: "main/approver", ID: phone.ID},

@@ -225,6 +225,9 @@ func (w *world) recoverStore() {
 // maintain does one of the chores that should never affect a payment.
 func (w *world) maintain() {
 	head := w.node.ledger.State().Head()
+	if head.Format >= 4 {
+		w.mustCommand(aggregate.ApplyConfig{Revision: head.ConfigRevision + 1})
+	}
 	former := "key 0"
 	if len(head.Keys) > 0 {
 		former = head.Keys[len(head.Keys)-1].PublicKey
