@@ -37,6 +37,7 @@ func (a *announcer) writeNodeFile(last nodefile.Reload) error {
 		External: a.connections.isShared(), Standby: !a.hasWriter(),
 		Secrets: os.Getenv(home.CredentialsEnv), Passkeys: passkeysByUser(state), Tokens: state.Tokens(), APIURL: a.apiURL, Reload: last}
 	info.Restored, info.KeyWithheld = d.config.IsRestored(), a.keyring.withheldReason()
+	info.TakesRequests, info.Watch = true, d.opts.Watch
 	if info.External {
 		s := a.connections.settings
 		info.TLSCA, info.Creds, info.ClientCert, info.ClientKey, info.JSDomain = s.CA, s.Creds, s.Cert, s.Key, s.Domain

@@ -90,10 +90,11 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 		subject: wire.NodeSubject(d.home.LedgerID(), verbHeldEffects), logger: n.logger}
 	if n.connections.isShared() {
 		n.peers = &peerHealth{conn: n.connections.ledger, subject: wire.NodeSubject(d.home.LedgerID(), verbHealth),
-			self: n.self.Incarnation, own: n.buildReport, reports: map[events.Incarnation]nodeReport{}}
+			self: n.self.Incarnation, own: n.buildReport, now: n.ledger.Instant, sightings: loadSightings(d.home.Dir()),
+			reports: map[events.Incarnation]nodeReport{}}
 	}
 	n.member = n.newMember(ctx, distrust)
-	if err = n.rules.AuthorizeUnchanged(); err != nil {
+	if err = errors.Join(d.home.RememberConfigDir(), n.rules.AuthorizeUnchanged()); err != nil {
 		return nil, err
 	}
 	traces := &feed.Traces{Asked: n.effectTraceparent}
@@ -174,7 +175,8 @@ func (n *Node) newRuleSyncer() *rulesync.Syncer {
 	cfg := rulesync.Config{Home: d.home, Settings: d.config, Self: n.self, Ledger: n.ledger, Log: n.store.reader(), Queue: n.queue,
 		JetStream: n.js, Replicas: n.connections.replicas(d.config), Secret: newSecretReader(d.opts.Config, d.config, isNeverRenewed, n.logger), Logger: n.logger,
 		ReloadTLS:        func() error { return n.connections.cert.load(d.config.TLS) },
-		ReopenWithLimits: n.incarnation.reopenWithLimits, GrowLog: n.capacity.growLog, Announce: n.announcer.writeNodeFile}
+		ReopenWithLimits: n.incarnation.reopenWithLimits, GrowLog: n.capacity.growLog, Announce: n.announcer.writeNodeFile,
+		ReportProblem: n.reportConfigProblem, Watch: d.opts.Watch, KeepRules: d.opts.KeepRules}
 	if !n.connections.isShared() {
 		cfg.Server = n.connections.server
 	}

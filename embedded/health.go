@@ -52,6 +52,9 @@ func (n *Node) watchHealth(ctx context.Context) {
 		}
 		if n.peers != nil {
 			n.peers.publish(n.buildReportFromView(&v))
+			if err := n.peers.sightings.save(); err != nil {
+				n.logger.Warn("cannot record when the other nodes were last seen", "error", err)
+			}
 		}
 	}
 }
@@ -153,5 +156,16 @@ func (n *Node) handOverIfUnhealthy(ctx context.Context) {
 				break
 			}
 		}
+	}
+}
+
+// reportConfigProblem raises the problem of the configuration files, or clears it if message is
+// empty.
+func (n *Node) reportConfigProblem(message string) {
+	const check = "configuration"
+	if message == "" {
+		n.monitor.Clear(check)
+	} else {
+		n.monitor.Raise(monitor.Problem{Check: check, Message: message})
 	}
 }

@@ -153,6 +153,9 @@ func (n *Node) beginServing(ctx context.Context) error {
 	if err := n.serve(ctx); err != nil {
 		return err
 	}
+	if n.ledger.Distrusted() == "" {
+		n.spawn(ctx, n.rules.Run)
+	}
 	if n.ledger.Distrusted() == "" && !n.ledger.HasWriter() {
 		loaded := make(chan struct{})
 		n.group.Go(func() error { defer close(loaded); n.rules.LoadOnStandby(ctx); return nil })
@@ -288,29 +291,59 @@ func (n *Node) Err() error { return n.err }
 // If any file is invalid, nothing is loaded. If the ledger accepts only some of the changes, the
 // next reload loads the rest.
 func (n *Node) Reload(ctx context.Context) error {
-	if n.dir.needsConfirmation {
-		if err := n.dir.requireConfirmation(); err != nil {
-			return err
-		}
-	}
-	if n.dir.needsConfirmation || n.dir.hasTakenBackup() {
-		n.restart()
-		return nil
+	if restarts, err := n.restartIfConfirmed(); restarts || err != nil {
+		return err
 	}
 	if err := n.apiCert.load(n.dir.config.TLS); err != nil {
 		n.logger.Error("cannot reload the HTTP API certificate; keeping the previous certificate", "error", err)
 	}
+	if err := n.refresh(ctx); err != nil {
+		return err
+	}
+	return n.rules.Reload(ctx)
+}
+
+// ApplyRequests applies what commands have queued in the data directory: new keys, tokens, lost
+// passkeys, a confirmed location, and each [home.Request]. Unlike [Node.Reload], it loads no other
+// edits of the configuration files.
+func (n *Node) ApplyRequests(ctx context.Context) error {
+	restarts, err := n.restartIfConfirmed()
+	if restarts {
+		return nil
+	}
+	return n.rules.ApplyRequests(ctx, func() error {
+		if err != nil {
+			return err
+		}
+		return n.refresh(ctx)
+	})
+}
+
+// restartIfConfirmed restarts the node if the owner has given the confirmation that it was waiting
+// for. It returns an error if the node must go on waiting.
+func (n *Node) restartIfConfirmed() (restarts bool, err error) {
+	if n.dir.needsConfirmation {
+		if err := n.dir.requireConfirmation(); err != nil {
+			return false, err
+		}
+	}
+	if restarts = n.dir.needsConfirmation || n.dir.hasTakenBackup(); restarts {
+		n.restart()
+	}
+	return restarts, nil
+}
+
+// refresh switches to the keys and the location confirmation that are on disk.
+func (n *Node) refresh(ctx context.Context) error {
 	n.keyring.saveNewKeys(ctx, n.backup)
 	n.checkpoints.reloadKeys()
 	n.payloads.Renew()
 	// Record the location confirmation again, because the owner may have allowed more operations
 	// since it was last recorded.
 	if l := n.ledger.Writer(); l != nil && n.ledger.HasTakenOver() {
-		if err := n.incarnation.recordConfirmation(ctx, l); err != nil {
-			return err
-		}
+		return n.incarnation.recordConfirmation(ctx, l)
 	}
-	return n.rules.Reload(ctx)
+	return nil
 }
 
 // TakeOver makes this node the leader. It asks the leader to hand over, and takes over anyway if

@@ -19,7 +19,13 @@ type Options struct {
 	// Config is the directory that contains operations/, policy.cedar, secrets/ and the user list.
 	// It defaults to Data.
 	Config string
-	Anchor string // the anchor's directory; defaults to the last one used, or to one inside Data
+	// Watch makes the node apply the files in Config whenever "revision" in effectd.yaml is higher
+	// than the last revision that was applied, and at no other time.
+	Watch bool
+	// KeepRules makes the node start with the rules in the log, without loading the files. It is
+	// meant for a restart that the owner did not ask for.
+	KeepRules bool
+	Anchor    string // the anchor's directory; defaults to the last one used, or to one inside Data
 	// Listen is the HOST:PORT address of the embedded server. The default is 127.0.0.1:4222. Port 0
 	// selects a free port.
 	Listen  string

@@ -42,6 +42,8 @@ type nodeReport struct {
 	Troubles     []string           `json:"troubles,omitempty"`
 	Warnings     []string           `json:"warnings,omitempty"`
 	Marks        []marks.Mark       `json:"marks,omitempty"`
+	// Seen contains the time at which each node was last seen running.
+	Seen map[string]events.Instant `json:"seen,omitempty"`
 
 	received time.Time
 }
@@ -49,10 +51,12 @@ type nodeReport struct {
 // peerHealth exchanges reports with the other nodes, so that the ledger's status does not depend on
 // which node replies.
 type peerHealth struct {
-	conn    *nats.Conn
-	subject string
-	self    events.Incarnation
-	own     func() nodeReport
+	conn      *nats.Conn
+	subject   string
+	self      events.Incarnation
+	own       func() nodeReport
+	now       func() events.Instant
+	sightings *sightings
 
 	mu      sync.Mutex
 	reports map[events.Incarnation]nodeReport
@@ -86,6 +90,7 @@ func (p *peerHealth) listen() error {
 }
 
 func (p *peerHealth) publish(r nodeReport) {
+	r.Seen = p.sightings.all()
 	// The error can be ignored, because the next report will replace this one.
 	_ = p.conn.Publish(p.subject, events.CanonicalOf(r))
 }
@@ -98,6 +103,11 @@ func (p *peerHealth) record(data []byte) (isNew bool) {
 		return false
 	}
 	r.received = time.Now()
+	now := p.now()
+	p.sightings.add(r.Node, now, now)
+	for node, at := range r.Seen {
+		p.sightings.add(node, min(at, now), now)
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_, known := p.reports[r.Incarnation]

@@ -115,8 +115,9 @@ type ServerReport struct {
 	Contents bool
 }
 
-// maxFullCheckBytes is the log size up to which [CheckServers] always reads every entry.
-const maxFullCheckBytes = 256 << 20
+// maxFullCheckBytes is the log size up to which [CheckServers] always reads every entry. It is
+// small, because that downloads the log once from each server, and the nodes do it regularly anyway.
+const maxFullCheckBytes = 256 << 10
 
 // CheckServers checks the external servers in o.NATSURL, whether or not a node is running. It reads
 // the entries of a large log only if `contents` is true.

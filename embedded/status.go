@@ -154,15 +154,16 @@ func (n *Node) withFindings(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// nodeStatuses returns the status of every node that reports its health or is recorded in the log.
+// nodeStatuses returns the status of every node that reports its health, or that is recorded in the
+// log and has not been gone for a week.
 func (n *Node) nodeStatuses() (all []wire.NodeStatus) {
 	reports := append(n.peers.knownReports(), n.buildReport())
 	slices.SortFunc(reports, compareReports)
 	for _, r := range reports {
 		all = append(all, wire.NodeStatus{Node: r.Node, Reporting: true, Program: r.Program, Leader: r.Leader, Ready: r.Ready})
 	}
-	for name := range n.store.projection.State().Head().Nodes {
-		if !slices.ContainsFunc(reports, func(r nodeReport) bool { return r.Node == name }) {
+	for name, life := range n.store.projection.State().Head().Nodes {
+		if !slices.ContainsFunc(reports, func(r nodeReport) bool { return r.Node == name }) && !n.peers.sightings.isGone(name, life, n.ledger.Instant()) {
 			all = append(all, wire.NodeStatus{Node: name})
 		}
 	}

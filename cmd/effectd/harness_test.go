@@ -75,22 +75,22 @@ func (p testProcess) cacheDir() (string, error) {
 }
 
 func (testProcess) reloadRequests(data string) (<-chan os.Signal, func()) {
-	requests := make(chan os.Signal, 1)
+	requests := make(chan os.Signal, signalBuffer)
 	// don't overwrite: a second node will fail to lock the directory
 	inProcessNodes.LoadOrStore(data, requests)
 	return requests, func() { inProcessNodes.CompareAndDelete(data, requests) }
 }
 
-func (testProcess) requestReload(node nodefile.Info) error {
+func (testProcess) signalNode(node nodefile.Info, sig syscall.Signal) error {
 	if node.PID != os.Getpid() {
-		return osProcess{}.requestReload(node)
+		return osProcess{}.signalNode(node, sig)
 	}
 	requests, ok := inProcessNodes.Load(node.Data)
 	if !ok {
 		return fmt.Errorf("no in-process node serves %s", node.Data)
 	}
 	select {
-	case requests.(chan os.Signal) <- syscall.SIGHUP:
+	case requests.(chan os.Signal) <- sig:
 	default: // a reload is already pending, so drop this one, as the OS does with signals
 	}
 	return nil

@@ -12,7 +12,6 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/natsconn"
-	"github.com/effectd/effectd/events/nodefile"
 )
 
 // keysRotateCmd replaces one of the ledger's own keys.
@@ -52,8 +51,8 @@ func (c *keysRotateCmd) Run(e *env) error {
 		inUse = "once this node becomes the leader; until then the leader signs with the previous key"
 	}
 	if changed.PublicKey != "" && changed.Key != events.KeyOfLedger {
-		node, err := e.reloadNode(h, func(nodefile.Info) bool { return true })
-		if known = err == nil || node.Refused != ""; !known && !errors.Is(err, connect.ErrNotRunning) {
+		node, err := e.requestChange(h, home.Request{})
+		if known = err == nil || node.Refused != "" && !node.Waits; !known && !errors.Is(err, connect.ErrNotRunning) {
 			return clierr.Hint(err, "the key was rotated, and the node will use it after a restart")
 		}
 		if known && node.KeyWithheld != "" {
@@ -140,7 +139,7 @@ func (e *env) storeInKeyring(h *home.Home, file string) bool {
 	if err != nil || !embedded.KeyringLacks(h, public) {
 		return true // finishing the rotation reports an unreadable file
 	}
-	_, _ = e.reloadNode(h, func(nodefile.Info) bool { return true }) // only the keyring's content matters
+	_, _ = e.requestChange(h, home.Request{}) // only the keyring's content matters
 	return !embedded.KeyringLacks(h, public)
 }
 

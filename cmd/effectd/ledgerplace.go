@@ -93,7 +93,7 @@ func (c *ledgerConfirmPlaceCmd) Run(e *env) error {
 func (e *env) resumeWritesAndWait(h *home.Home, takeBackup bool) error {
 	node, err := connect.Node(h)
 	if err == nil {
-		err = e.signalReload(h, node)
+		err = e.signalRequests(h, node)
 	}
 	if errors.Is(err, connect.ErrNotRunning) {
 		return nil
@@ -111,7 +111,7 @@ func (e *env) resumeWritesAndWait(h *home.Home, takeBackup bool) error {
 		}
 		if err != nil { // The node was still starting up, so try to signal it again.
 			if node, err = connect.Node(h); err == nil {
-				err = e.signalReload(h, node)
+				err = e.signalRequests(h, node)
 			}
 		}
 	}

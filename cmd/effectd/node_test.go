@@ -119,7 +119,7 @@ func TestReloadRegistersNewOperations(t *testing.T) {
 	}
 	var announced nodefile.Info
 	readJSON(t, filepath.Join(dir, "node.json"), &announced)
-	if err := (testProcess{}).requestReload(announced); err != nil {
+	if err := (testProcess{}).signalNode(announced, reloadSignal); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the operation is loaded", func() bool { return known() > 0 })

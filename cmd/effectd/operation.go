@@ -13,7 +13,6 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
-	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -140,17 +139,12 @@ func (c *operationRetireCmd) Run(e *env) error {
 	return nil
 }
 
-// applyRetirement tells the running node to reload the list of retired versions. If no node is
+// applyRetirement tells the running node to retire the version. If no node is
 // running, applyRetirement returns false. In that case it also checks that the version is defined
 // by an operation file, because retiring an undefined version would make the node fail at its next
 // startup.
 func (c *operationRetireCmd) applyRetirement(e *env, h *home.Home, retired home.Retired) (known bool, err error) {
-	all, err := h.Retired()
-	if err != nil {
-		return false, err
-	}
-	digest := events.DigestOf(all)
-	_, err = e.reloadNode(h, func(r nodefile.Info) bool { return r.RetiredSHA256 == digest })
+	_, err = e.requestChange(h, home.Request{Retire: []home.Retired{retired}})
 	if !errors.Is(err, connect.ErrNotRunning) {
 		return err == nil, err
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/nodefile"
 )
 
 // userInviteCmd creates an invitation link with which a user can register a passkey.
@@ -116,9 +115,7 @@ func (c *userRemovePasskeyCmd) Run(e *env) error {
 	if err := h.LosePasskey(home.LostPasskey{User: who, ID: found[0].ID}); err != nil {
 		return err
 	}
-	if _, err = e.reloadNode(h, func(r nodefile.Info) bool {
-		return !slices.ContainsFunc(r.Passkeys[who], func(p events.Passkey) bool { return p.ID == found[0].ID })
-	}); err != nil {
+	if _, err = e.requestChange(h, home.Request{}); err != nil {
 		return clierr.Hint(err, "the passkey will be removed at the next successful reload; fix the error, then run effectd policy apply")
 	}
 	e.show(struct {

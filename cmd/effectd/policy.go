@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -230,7 +231,10 @@ func (c *policyApplyCmd) Run(e *env) error {
 	node, err := e.reloadNode(h, func(r nodefile.Info) bool { return r.PolicySHA256 == digest })
 	known := err == nil
 	if errors.Is(err, connect.ErrNotRunning) {
-		_, _, err = c.read(e, h, h.PolicyFile())
+		node = nodefile.Info{} // a killed node may have left the result of its last reload
+		if _, _, err = c.read(e, h, h.PolicyFile()); err == nil {
+			node.Warnings, err = datadir.CheckNewVersions(e.ctx, h, contracts)
+		}
 	}
 	if err != nil {
 		return err
@@ -244,6 +248,11 @@ func (c *policyApplyCmd) Run(e *env) error {
 		}
 	}
 	warnings := datadir.Warnings(contracts)
+	for _, w := range node.Warnings {
+		if !slices.Contains(warnings, w) {
+			warnings = append(warnings, w)
+		}
+	}
 	if parseErr == nil {
 		warnings = append(warnings, datadir.AnnotationWarnings(h, h.PolicyFile(), parsed, e.now())...)
 	}
@@ -261,7 +270,9 @@ func (c *policyApplyCmd) Run(e *env) error {
 		// Later lists the settings in effectd.yaml that have changed but will not take effect until
 		// the node is restarted.
 		Later []string `json:"later,omitempty"`
-	}{digest, node.PolicyRevision, known && node.PolicyRevision != before.PolicyRevision, known, node.AlsoChanged, node.Later}, func(p *page) {
+		// Loaded describes every change that the node recorded in the log.
+		Loaded []string `json:"loaded,omitempty"`
+	}{digest, node.PolicyRevision, known && node.PolicyRevision != before.PolicyRevision, known, node.AlsoChanged, node.Later, node.Loaded}, func(p *page) {
 		p.field("policy", h.PolicyFile())
 		p.field("sha256", string(digest))
 		switch {
@@ -273,6 +284,7 @@ func (c *policyApplyCmd) Run(e *env) error {
 			p.field("revision", formatNumber(node.PolicyRevision)+", now applies to all unsent effects")
 		}
 		p.field("also changed", strings.Join(node.AlsoChanged, ", "))
+		printLoaded(p, node.Loaded)
 		if known && len(node.Later) > 0 {
 			p.field("needs restart", datadir.DescribePending(h, node))
 		}

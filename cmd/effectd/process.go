@@ -25,11 +25,11 @@ type process interface {
 	// cacheDir returns the user's cache directory.
 	cacheDir() (string, error)
 
-	// reloadRequests returns a channel that receives a value whenever the node in the given data
-	// directory is asked to reload its files. Call stop to stop receiving these requests.
+	// reloadRequests returns a channel that receives the signals reloadSignal and requestSignal for
+	// the node in the given data directory. Call stop to stop receiving them.
 	reloadRequests(data string) (requests <-chan os.Signal, stop func())
-	// requestReload asks a running node to reload its files. It does not wait for the reload.
-	requestReload(node nodefile.Info) error
+	// signalNode sends one of those signals to a running node. It does not wait for the result.
+	signalNode(node nodefile.Info, sig syscall.Signal) error
 	// exitOnNextSignal makes the next SIGINT or SIGTERM kill the process.
 	exitOnNextSignal()
 	// notify sends a status update, such as "READY=1", to the service manager if there is one. See
@@ -50,8 +50,8 @@ func (osProcess) setGCPercent(percent int)  { debug.SetGCPercent(percent) }
 func (osProcess) freeMemory()               { debug.FreeOSMemory() }
 
 func (osProcess) reloadRequests(string) (<-chan os.Signal, func()) {
-	requests := make(chan os.Signal, 1)
-	signal.Notify(requests, syscall.SIGHUP)
+	requests := make(chan os.Signal, signalBuffer)
+	signal.Notify(requests, reloadSignal, requestSignal)
 	// The node must keep running even if the process that reads its output exits. We catch SIGPIPE
 	// instead of ignoring it, because child processes would otherwise inherit that setting and
 	// ignore the signal too.
@@ -63,8 +63,8 @@ func (osProcess) reloadRequests(string) (<-chan os.Signal, func()) {
 	}
 }
 
-func (osProcess) requestReload(node nodefile.Info) error {
-	return syscall.Kill(node.PID, syscall.SIGHUP)
+func (osProcess) signalNode(node nodefile.Info, sig syscall.Signal) error {
+	return syscall.Kill(node.PID, sig)
 }
 
 func (osProcess) notify(state string) error {

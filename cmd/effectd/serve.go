@@ -43,6 +43,7 @@ type serveCmd struct {
 	Console string `placeholder:"HOST:PORT|off" help:"Address of the web console, the HTTP API, /livez, /readyz and /metrics (default: 127.0.0.1:8222 or the address that effectd wrap has recorded, or a free port if that is in use)."`
 	API     string `name:"api" placeholder:"HOST:PORT" help:"Additional address that serves only the HTTP API, webhooks, /livez and /readyz. A non-loopback address requires \"tls\" or \"api.url\" in effectd.yaml."`
 	Metrics string `placeholder:"HOST:PORT" help:"Additional address for /livez, /readyz and /metrics. Remote clients need the token in keys/metrics.token to read /metrics."`
+	Watch   bool   `help:"Apply the files in the configuration directory whenever \"revision\" in effectd.yaml is higher than the last revision that was applied."`
 	Verbose bool   `short:"v" help:"Enable debug logging."`
 
 	LogFormat logFormat `enum:"text,json" default:"text" env:"EFFECTD_LOG_FORMAT" placeholder:"text|json" help:"Format of the log messages written to standard error (default: ${default})."`
@@ -74,7 +75,7 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 	if o.RootKeys, err = home.ReadRootKeys(e.getenv); err != nil {
 		return err
 	}
-	o.Listen, o.API = c.Listen, c.API
+	o.Listen, o.API, o.Watch = c.Listen, c.API, c.Watch
 	if provider := e.newTracerProvider(log); provider != nil {
 		o.Traces = provider
 		defer flushTraces(provider, log)
@@ -121,6 +122,7 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 			e.printReady(node.Ready())
 		}
 		manager.notifyReady(node)
+		o.KeepRules = node.Ready().Trusted // It has loaded its files, so a restart must not load drafts.
 		// Return unused memory to the OS, because startup needs several times more memory than
 		// normal operation.
 		go e.freeMemory()
@@ -137,12 +139,8 @@ func (e *env) superviseNode(node *embedded.Node, reloads <-chan os.Signal, manag
 	ctx, log := e.ctx, manager.log
 	for {
 		select {
-		case <-reloads:
-			if err := node.Reload(ctx); err != nil {
-				log.Error("reload failed; keeping the previous configuration", "err", err)
-			} else {
-				log.Info("reloaded")
-			}
+		case first := <-reloads:
+			handleSignals(ctx, node, log, first, reloads)
 		case <-node.Done():
 			if err := node.Stop(context.WithoutCancel(ctx)); err != nil {
 				return fmt.Errorf("the node stopped unexpectedly: %w", err)

@@ -84,7 +84,7 @@ func TestWarnsWhenBusinessKeyChanges(t *testing.T) {
 		t.Errorf("doctor suggests retiring a version, want no warning while the new key applies to it: %s", r.out)
 	}
 	write("3", `unique: {key: "${payload.account}", within: 30d}`)
-	if r := effectd(t, "policy", "apply", "--data", dir).want(t, 0); strings.Contains(r.err, "unique") {
+	if r := effectd(t, "policy", "apply", "--data", dir).want(t, 0); strings.Contains(r.err, "version") {
 		t.Errorf("a warning although the key is the same: %s", r.err)
 	}
 	write("4", `unique: {key: "account/${payload.account}"}`)

@@ -6,11 +6,11 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/natsconn"
+	"github.com/effectd/effectd/events/nodefile"
 )
 
 // userCmd groups the subcommands that manage users.
@@ -35,6 +35,8 @@ type userAddCmd struct {
 	Group      []string `placeholder:"NAME" help:"Add the user to this group. A policy can use @approvers to require approval from a group. Repeat the flag to specify multiple groups."`
 	Expires    string   `placeholder:"TIME|720h" help:"When the user and their key expire, as a time or a duration (default: never)."`
 	NoLog      bool     `help:"Prevent an auditor from reading the log and the feed. The auditor is limited to signed heads, proofs and effect histories, and cannot see payloads."`
+
+	isAlone bool // load only this user, because another command is adding it
 }
 
 // Run implements the command.
@@ -53,8 +55,8 @@ func (c *userAddCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	node, known, err := e.reloadUsers(h)
-	if err != nil && isUserListOutdated(h) {
+	node, known, err := e.applyUser(h, events.ActorOf(u.Tenant, u.Principal), !c.isAlone)
+	if err != nil && isUserListOutdated(h, node) {
 		return newRollbackError(err, h.RemoveUser(u.Tenant, u.Principal))
 	}
 	// Older log formats cannot record these settings, so remove the user again if the node refused
@@ -72,14 +74,16 @@ func (c *userAddCmd) Run(e *env) error {
 	}
 	e.show(struct {
 		events.User
-		KeyFile string `json:"key_file"`
-		Known   bool   `json:"known"`
-	}{u, file, known}, func(p *page) {
+		KeyFile string   `json:"key_file"`
+		Known   bool     `json:"known"`
+		Loaded  []string `json:"loaded,omitempty"`
+	}{u, file, known, node.Loaded}, func(p *page) {
 		p.field("user", string(events.ActorOf(u.Tenant, u.Principal)))
 		p.field("role", string(u.Role))
 		p.field("groups", strings.Join(u.Groups, ", "))
 		p.field("key", file)
 		p.field("status", describeUserStatus(known))
+		printLoaded(p, node.Loaded)
 	})
 	return nil
 }
@@ -118,10 +122,9 @@ func checkUserCanConnect(h *home.Home, u events.User) error {
 
 // isUserListOutdated reports whether the running node rejected the user list because the log has a
 // newer revision.
-func isUserListOutdated(h *home.Home) bool {
-	node, err := connect.Node(h)
-	b, basisErr := h.Basis()
-	return err == nil && basisErr == nil && node.Refused != "" && b.Users.Number < node.UsersRevision
+func isUserListOutdated(h *home.Home, node nodefile.Info) bool {
+	b, err := h.Basis()
+	return err == nil && node.Refused != "" && b.Users.Number < node.UsersRevision
 }
 
 func newRollbackError(refused, undone error) error {
@@ -152,8 +155,8 @@ func (c *userRemoveCmd) Run(e *env) error {
 	case err != nil:
 		return err
 	}
-	node, known, err := e.reloadUsers(h)
-	if err != nil && isUserListOutdated(h) {
+	node, known, err := e.applyUser(h, who, true)
+	if err != nil && isUserListOutdated(h, node) {
 		return newRollbackError(err, h.PutBack(removed))
 	}
 	if deleted := h.DeleteKey(removed); err == nil {
@@ -173,10 +176,12 @@ func (c *userRemoveCmd) Run(e *env) error {
 	e.show(struct {
 		Removed events.Actor `json:"removed"`
 		Known   bool         `json:"known"`
-	}{who, known}, func(p *page) {
+		Loaded  []string     `json:"loaded,omitempty"`
+	}{who, known, node.Loaded}, func(p *page) {
 		p.field("removed", string(who))
 		p.field("status", map[bool]string{true: "the running node rejects the user's key, and will not send any unsent effects " +
 			"that the user requested or approved", false: "takes effect when the node next starts"}[known])
+		printLoaded(p, node.Loaded)
 	})
 	return nil
 }

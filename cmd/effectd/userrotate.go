@@ -39,9 +39,9 @@ func (c *userRotateCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	node, known, err := e.reloadUsers(h)
+	node, known, err := e.applyUser(h, events.ActorOf(r.User.Tenant, r.User.Principal), false)
 	switch {
-	case err != nil && isUserListOutdated(h):
+	case err != nil && isUserListOutdated(h, node):
 		return newRollbackError(err, r.Undo())
 	case err != nil && node.Refused != "":
 		return clierr.Hint(errors.Join(err, r.Undo()), "the user's key is unchanged; fix the error, then retry")

@@ -100,8 +100,8 @@ func (o *tokenOwnerArgs) formatArgs() string {
 }
 
 // awaitTokenChange asks the running node to load a queued token change, and waits for the result.
-// It returns an error if the node refuses the change. Errors in other configuration files do not
-// prevent the change from being applied. The `known` result is false if no node is running.
+// It returns an error if the node refuses the change. The `known` result is false if no node is
+// running.
 func (e *env) awaitTokenChange(h *home.Home, id string, remove bool) (known bool, err error) {
 	// Read the node's status first, so that we can ignore the results of reloads that earlier
 	// commands triggered.
@@ -114,12 +114,7 @@ func (e *env) awaitTokenChange(h *home.Home, id string, remove bool) (known bool
 		}
 		return nil
 	}
-	// The node may be in the middle of a reload that started before the change was queued, so a
-	// second reload may be needed.
-	node, err := e.reloadNode(h, func(n nodefile.Info) bool { return result(n) != nil || n.Refused != "" })
-	if result(node) == nil && node.Refused != "" {
-		node, err = e.reloadNode(h, func(nodefile.Info) bool { return true })
-	}
+	node, err := e.requestChange(h, home.Request{})
 	switch r := result(node); {
 	case r != nil && r.Refusal != nil:
 		return true, r.Refusal

@@ -69,7 +69,11 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 	if info.LocalURL == "" {
 		return existing, clierr.Hint(errors.New("the running node has no console, which approvals need"), "restart the node without --console off")
 	}
-	if text, err := home.ReadPolicy(h.PolicyFile()); err != nil || events.DigestBytes(text) != info.PolicySHA256 {
+	basis, err := h.Basis()
+	if err != nil {
+		return existing, err
+	}
+	if text, err := home.ReadPolicy(h.PolicyFile()); err != nil || events.DigestBytes(events.SavedAnew(text)) != basis.Policy.SHA256 {
 		return existing, clierr.Hint(errors.Join(err, fmt.Errorf("%s differs from the policy in force, and this command would apply it", h.PolicyFile())),
 			"apply the file with effectd policy apply --data %s, or undo your changes", shellQuote(l.dir))
 	}
@@ -149,12 +153,20 @@ func (l *agentLedger) run(command interface{ Run(*env) error }, result any) erro
 	return json.Unmarshal(out.Bytes(), result)
 }
 
-func (l *agentLedger) applyFiles() error {
-	return l.run(&policyApplyCmd{policyFileFlags: policyFileFlags{dataDirFlag: dataDirFlag{l.dir}}}, nil)
+// applyFiles loads the policy, and the files and retirements of the wrapped tools' operations.
+func (l *agentLedger) applyFiles(operations []events.OperationName) error {
+	text, err := home.ReadPolicy(l.home.PolicyFile())
+	retired, retiredErr := l.home.Retired()
+	if err := errors.Join(err, retiredErr); err != nil {
+		return err
+	}
+	retired = slices.DeleteFunc(retired, func(r home.Retired) bool { return !slices.Contains(operations, r.Operation) })
+	_, err = l.e.requestChange(l.home, home.Request{Policy: events.DigestBytes(text), Operations: operations, Retire: retired})
+	return err
 }
 
 func (l *agentLedger) addUser(name string, role events.Role) error {
-	return l.run(&userAddCmd{dataDirFlag: dataDirFlag{l.dir}, Name: name, Role: string(role), Tenant: string(home.DefaultTenant)}, nil)
+	return l.run(&userAddCmd{dataDirFlag: dataDirFlag{l.dir}, Name: name, Role: string(role), Tenant: string(home.DefaultTenant), isAlone: true}, nil)
 }
 
 // equipAgent gives the agent whichever of its user, token and task it lacks.

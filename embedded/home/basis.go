@@ -38,6 +38,11 @@ type Basis struct {
 	LostPasskeys []LostPasskey `json:"lost_passkeys,omitempty"`
 	// Tokens lists the bearer token changes that have not been recorded in the log yet.
 	Tokens []wire.TokenChange `json:"tokens,omitempty"`
+	// Requests lists the changes that commands are waiting for.
+	Requests []Request `json:"requests,omitempty"`
+	// SharedUsers is the absolute path of users.yaml in the configuration directory that the node
+	// last started with. Commands that are given only the data directory find the file through it.
+	SharedUsers string `json:"shared_users,omitzero"`
 	// Inherited contains the digests of files that were written for an earlier version of effectd
 	// and contain ambiguous values. It is nil until [Home.Inherit] has checked the directory.
 	Inherited *[]events.Digest `json:"inherited,omitzero"`

@@ -19,6 +19,9 @@ type Config struct {
 	// Format is the file's format version (default 1). Unknown keys are ignored if the file
 	// declares a newer format than this version supports.
 	Format int `yaml:"format"`
+	// Revision numbers the content of the configuration directory. A node that watches the directory
+	// applies its files only if Revision is higher than the last one that was applied.
+	Revision int64 `yaml:"revision"`
 	// Node is this node's name in the log (default: the host name).
 	Node string `yaml:"node"`
 	// Limits are the ledger's resource limits. Like the policy, they take effect only after they
@@ -232,6 +235,7 @@ func (c Config) Validate() error {
 	if err := c.Console.validate(); err != nil {
 		errs = append(errs, err)
 	}
+	checkRange("revision", c.Revision, 1, events.MaxAmount)
 	checkRange("checkpoint_events", c.CheckpointEvents, 1, events.MaxAmount)
 	checkRange("replicas", int64(c.Replicas), 1, 5)
 	if (c.TLS.Cert == "") != (c.TLS.Key == "") {

@@ -1,6 +1,7 @@
 package home
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -27,6 +28,8 @@ type Home struct {
 	config    string
 	identity  identity
 	anchorDir string // empty if the anchor is inside the data directory
+
+	hasConfigDir bool // the caller specified the configuration directory
 }
 
 // identity is the content of ledger.json.
@@ -103,10 +106,7 @@ func (h *Home) readIdentity(file string) error {
 }
 
 func newHome(dir, configDir string) *Home {
-	if configDir == "" {
-		configDir = dir
-	}
-	return &Home{dir: dir, config: configDir}
+	return &Home{dir: dir, config: cmp.Or(configDir, dir), hasConfigDir: configDir != ""}
 }
 
 // LedgerID returns the ledger's ID.
@@ -149,7 +149,6 @@ func (h *Home) ProjectionDir() string { return filepath.Join(h.dir, "projection"
 func (h *Home) anchorFile() string    { return filepath.Join(h.defaultAnchorDir(), "anchor") }
 func (h *Home) TreeDir() string       { return filepath.Join(h.dir, "tree") }
 func (h *Home) SpoolDir() string      { return filepath.Join(h.dir, "spool") }
-func (h *Home) UsersFile() string     { return filepath.Join(h.dir, "users.yaml") }
 
 // Paths in the configuration directory.
 func (h *Home) ConfigDir() string     { return h.config }

@@ -118,7 +118,7 @@ func newNodeID() string {
 // initPaths returns the paths that init writes. It omits operations/, where the owner may already
 // have put contracts.
 func (h *Home) initPaths() []string {
-	return []string{h.KeysDir(), h.NATSDir(), h.ProjectionDir(), h.AnchorDir(), h.SpoolDir(), h.UsersFile(), h.PolicyFile(), h.ConfigFile()}
+	return []string{h.KeysDir(), h.NATSDir(), h.ProjectionDir(), h.AnchorDir(), h.SpoolDir(), h.ownUsersFile(), h.PolicyFile(), h.ConfigFile()}
 }
 
 // initSteps returns the initialization steps in order. Each step is durable and idempotent, because

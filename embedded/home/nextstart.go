@@ -4,7 +4,7 @@ import "reflect"
 
 // settingsLoadedIntoLog are the settings that take effect when they are loaded into the log, not at
 // startup.
-var settingsLoadedIntoLog = map[string]bool{"limits": true, "permit_ttl": true}
+var settingsLoadedIntoLog = map[string]bool{"limits": true, "permit_ttl": true, "revision": true}
 
 // FromNextStart compares the running configuration with the one in the file, and returns the
 // changed keys that take effect only after a restart.

@@ -34,7 +34,7 @@ func (h *Home) Rotate(t events.Tenant, p events.Principal, publicKey string) (*R
 // RotateUntil is like [Home.Rotate], but the previous key stays valid until the given time. If that
 // time is zero, the previous key is rejected immediately.
 func (h *Home) RotateUntil(t events.Tenant, p events.Principal, publicKey string, until events.Instant) (*Rotation, error) {
-	unlock, err := h.lockKeys()
+	unlock, err := h.lockUsers()
 	if err != nil {
 		return nil, err
 	}

@@ -24,6 +24,8 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # increasing log_bytes requires a restart. All other changes also require a restart.
 # The format version of this file. If it is newer than effectd supports, unknown keys are ignored.
 # format: 1
+# With effectd serve --watch, the files are applied whenever you raise this number.
+# revision: 0
 # This node's name in the log; effectd appends a unique ID to it. Default: the host name.
 # node: node
 # A name for this directory's location. Set it in containers, where the machine ID and the path can

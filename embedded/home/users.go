@@ -141,7 +141,7 @@ func (h *Home) AddUser(n NewUser) (u events.User, keyFile string, err error) {
 	if n.NoLog {
 		u.Log = new(bool)
 	}
-	unlock, err := h.lockKeys()
+	unlock, err := h.lockUsers()
 	if err != nil {
 		return u, "", err
 	}
@@ -187,7 +187,7 @@ func (h *Home) RemoveUser(t events.Tenant, p events.Principal) error {
 
 // TakeOut is the first half of [Home.RemoveUser]. It removes the user but keeps the seed.
 func (h *Home) TakeOut(t events.Tenant, p events.Principal) (removed events.User, err error) {
-	unlock, err := h.lockKeys()
+	unlock, err := h.lockUsers()
 	if err != nil {
 		return removed, err
 	}
@@ -209,7 +209,7 @@ func (h *Home) TakeOut(t events.Tenant, p events.Principal) (removed events.User
 
 // PutBack undoes [Home.TakeOut].
 func (h *Home) PutBack(u events.User) error {
-	unlock, err := h.lockKeys()
+	unlock, err := h.lockUsers()
 	if err != nil {
 		return err
 	}
@@ -227,7 +227,7 @@ func (h *Home) PutBack(u events.User) error {
 
 // SetUsers replaces the user list and saves the previous list as users.yaml.before.
 func (h *Home) SetUsers(users []events.User) error {
-	unlock, err := h.lockKeys()
+	unlock, err := h.lockUsers()
 	if err != nil {
 		return err
 	}

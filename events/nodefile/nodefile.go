@@ -40,6 +40,10 @@ type Info struct {
 	TLSName  string `json:"tls_name,omitzero"`    // host name in TLSCert
 	Secrets  string `json:"credentials,omitzero"` // the service manager's credentials directory
 	Restored bool   `json:"restored,omitzero"`    // awaiting `ledger confirm-place --take-backup`
+	// TakesRequests is true if SIGUSR1 makes the node apply queued requests without a reload.
+	TakesRequests bool `json:"takes_requests,omitzero"`
+	// Watch is true if the node applies its configuration directory by revision.
+	Watch bool `json:"watch,omitzero"`
 	// KeyWithheld explains why a rotated key is not in use yet.
 	KeyWithheld string `json:"key_withheld,omitzero"`
 	// Passkeys maps each user to their registered passkeys. Users without passkeys are omitted.
@@ -76,10 +80,22 @@ type Reload struct {
 	// AlsoChanged contains "limits" if the reload recorded new limits in the log, and "users" if it
 	// recorded a new user list.
 	AlsoChanged []string `json:"also_changed,omitempty"`
+	// Loaded describes each change that the reload recorded in the log.
+	Loaded []string `json:"loaded,omitempty"`
+	// Warnings lists possible mistakes in the operation versions that the reload registered.
+	Warnings []string `json:"warnings,omitempty"`
+	// RequestResults lists the results of the most recent requests, oldest first.
+	RequestResults []RequestResult `json:"request_results,omitempty"`
 	// IgnoredQuorums explains why the policy's @approvals and @approvers annotations are not enforced.
 	IgnoredQuorums string `json:"ignored_quorums,omitzero"`
 	// TokenResults lists the results of the most recent token changes, oldest first.
 	TokenResults []TokenResult `json:"token_results,omitempty"`
+}
+
+// A RequestResult is the result of a command's request to change one thing without a reload.
+type RequestResult struct {
+	ID      string `json:"id"`
+	Refused string `json:"refused,omitzero"` // empty if the request was applied
 }
 
 // A TokenResult is the result of adding or revoking a token.

@@ -44,7 +44,7 @@ func (s *Syncer) AuthorizeUnchanged() error {
 		return nil
 	}
 	users, err := s.cfg.Home.Users()
-	if err != nil {
+	if err != nil && !s.cfg.Watch { // a watching node starts with the users in the log
 		return err
 	}
 	basis, err := s.cfg.Home.Basis()

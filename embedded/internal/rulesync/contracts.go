@@ -24,6 +24,10 @@ func LoadContracts(h *home.Home, registered Registry) ([]*operation.Contract, er
 	if err != nil {
 		return nil, err
 	}
+	return loadContractFiles(files, registered)
+}
+
+func loadContractFiles(files []string, registered Registry) ([]*operation.Contract, error) {
 	contracts, errs := make([]*operation.Contract, len(files)), make([]error, len(files))
 	var reading errgroup.Group
 	reading.SetLimit(runtime.GOMAXPROCS(0))
@@ -71,6 +75,10 @@ func LoadRetired(h *home.Home, contracts []*operation.Contract, registered Regis
 	if err != nil {
 		return nil, err
 	}
+	return all, checkRetired(h, all, contracts, registered)
+}
+
+func checkRetired(h *home.Home, all []home.Retired, contracts []*operation.Contract, registered Registry) error {
 	var errs []error
 	for _, r := range all {
 		proposed := func(c *operation.Contract) bool { return c.Name == r.Operation && c.Version == r.Version }
@@ -78,7 +86,7 @@ func LoadRetired(h *home.Home, contracts []*operation.Contract, registered Regis
 			errs = append(errs, fmt.Errorf("%s: operation %s version %d is not registered", h.RetiredFile(), r.Operation, r.Version))
 		}
 	}
-	return all, errors.Join(errs...)
+	return errors.Join(errs...)
 }
 
 // CheckVersions returns an error if two contracts have the same name and version but different

@@ -20,4 +20,8 @@
 //	    queued revocation is resubmitted until it has been recorded in the log.
 //	S6  After history is lost, a file that matches an earlier revision is never loaded, and any
 //	    other file that differs from the log is loaded only if the owner chooses it (see [Review]).
+//	S7  A request loads only the parts of the files that it names (see [home.Request]).
+//	S8  A node that watches its configuration directory changes the rules only with files whose
+//	    revision is higher than the last one that was applied. For those files, this replaces S3
+//	    and S6.
 package rulesync

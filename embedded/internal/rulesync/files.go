@@ -3,8 +3,11 @@ package rulesync
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/embedded/home"
@@ -13,6 +16,8 @@ import (
 
 // A proposal holds the parsed configuration files, which take effect only when loaded into the log.
 type proposal struct {
+	selection
+	revision  int64 // the revision in effectd.yaml; zero unless the selection is by revision
 	users     []events.User
 	contracts []*operation.Contract
 	retired   []home.Retired
@@ -21,8 +26,21 @@ type proposal struct {
 	hasLimits bool // effectd.yaml sets at least one limit
 }
 
-// readFiles parses and validates all configuration files, and reports every error that it finds.
-func (s *Syncer) readFiles() (p proposal, err error) {
+// A selection specifies which of the configuration files a load reads.
+type selection struct {
+	withUsers, withPolicy, withLimits, withOperations bool
+	// only restricts a load to the user, the operations and the retirements that it names.
+	only home.Request
+	// byRevision replaces the base revisions of the files with the revision in effectd.yaml.
+	byRevision bool
+	// atStart is true if the node may fail to start because of an error.
+	atStart bool
+}
+
+// readFiles parses and validates the selected configuration files, and reports every error that it
+// finds.
+func (s *Syncer) readFiles(sel selection) (p proposal, err error) {
+	p.selection = sel
 	var errs []error
 	add := func(err error) {
 		if err != nil {
@@ -37,12 +55,15 @@ func (s *Syncer) readFiles() (p proposal, err error) {
 	for _, warning := range tolerated {
 		s.cfg.Logger.Warn("a configuration file contains an ambiguous value, which keeps its previous meaning until the file is edited", "warning", warning)
 	}
-	p.users, err = s.cfg.Home.Users()
-	if err == nil {
-		err = s.checkOperatorRemains(p.users)
+	if sel.withUsers {
+		p.users, err = s.cfg.Home.Users()
+		if err == nil {
+			err = s.checkOperatorRemains(p.users)
+		}
+		add(err)
+		s.result.UsersSHA256 = events.DigestOf(p.users)
 	}
-	add(err)
-	p.contracts, err = LoadContracts(s.cfg.Home, s.registeredDigest)
+	p.contracts, err = s.readContracts(sel)
 	known := s.policyOperations(p.contracts)
 	if err != nil {
 		known = nil // We cannot tell which operations the policy is allowed to refer to.
@@ -51,18 +72,69 @@ func (s *Syncer) readFiles() (p proposal, err error) {
 	}
 	add(err)
 	add(s.checkContracts(p.contracts))
-	p.retired, err = LoadRetired(s.cfg.Home, p.contracts, s.registeredDigest)
-	add(err)
-	p.policy, err = loadPolicy(s.cfg.Home.PolicyFile(), known)
-	add(err)
-	settings, err := s.cfg.Home.LoadConfig()
-	add(err)
-	p.limits, p.hasLimits = settings.LedgerLimits(), settings.NamesLimits()
-	if err == nil {
-		s.result.Later = s.cfg.Settings.FromNextStart(settings)
+	add(s.checkExpressions(p.contracts, sel.atStart))
+	if sel.withOperations {
+		p.retired, err = LoadRetired(s.cfg.Home, p.contracts, s.registeredDigest)
+		s.result.RetiredSHA256 = events.DigestOf(p.retired)
+	} else {
+		p.retired, err = sel.only.Retire, checkRetired(s.cfg.Home, sel.only.Retire, p.contracts, s.registeredDigest)
 	}
-	s.result.UsersSHA256, s.result.PolicySHA256, s.result.RetiredSHA256 = events.DigestOf(p.users), events.DigestBytes(p.policy), events.DigestOf(p.retired)
+	add(err)
+	if sel.withPolicy {
+		p.policy, err = loadPolicy(s.cfg.Home.PolicyFile(), known)
+		add(err)
+		s.result.PolicySHA256 = events.DigestBytes(p.policy)
+		if sel.only.Policy != "" && sel.only.Policy != s.result.PolicySHA256 {
+			add(fmt.Errorf("%s has changed since the command read it; run the command again", s.cfg.Home.PolicyFile()))
+		}
+	}
+	if sel.withLimits {
+		settings, err := s.cfg.Home.LoadConfig()
+		add(err)
+		p.limits, p.hasLimits = settings.LedgerLimits(), settings.NamesLimits()
+		if err == nil {
+			s.result.Later = s.cfg.Settings.FromNextStart(settings)
+		}
+		if sel.byRevision { // Without a base revision, a file that sets no limits proposes none.
+			p.revision, p.withLimits = settings.Revision, p.hasLimits
+		}
+	}
 	return p, errors.Join(errs...)
+}
+
+// readContracts compiles the selected operation files.
+func (s *Syncer) readContracts(sel selection) ([]*operation.Contract, error) {
+	if sel.withOperations {
+		return LoadContracts(s.cfg.Home, s.registeredDigest)
+	}
+	var files []string
+	for _, name := range sel.only.Operations {
+		file := filepath.Join(s.cfg.Home.OperationsDir(), filepath.Base(string(name))+".yaml")
+		if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
+			files = append(files, file)
+		}
+	}
+	return loadContractFiles(files, s.registeredDigest)
+}
+
+// checkExpressions rejects new operation versions with an expression that can never be evaluated.
+// At a start, it only logs a warning for an operation's first version, which cannot displace one
+// that works.
+func (s *Syncer) checkExpressions(contracts []*operation.Contract, atStart bool) error {
+	var errs []error
+	for _, c := range contracts {
+		if s.registeredDigest(c.Name, c.Version) != "" {
+			continue
+		}
+		switch faults := c.Unevaluable(); {
+		case len(faults) == 0:
+		case atStart && !slices.ContainsFunc(s.cfg.Ledger.State().Operations(), func(o *aggregate.Operation) bool { return o.Contract.Name == c.Name }):
+			s.cfg.Logger.Warn("possible mistake in an operation file", "warning", faults.Error())
+		default:
+			errs = append(errs, faults)
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // checkContracts logs the contracts' warnings and validates their certificates and keys. If a

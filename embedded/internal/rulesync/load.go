@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -13,37 +14,59 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// load validates all configuration files (invariant S1), and then loads them into the log
+// load validates the selected configuration files (invariant S1), and then loads them into the log
 // (invariant S2). The caller must hold s.mu.
-func (s *Syncer) load(ctx context.Context) error {
-	s.result.AlsoChanged = nil
-	if !s.cfg.Ledger.HasWriter() { // a standby may not have the leader's latest rules yet
-		if err := s.cfg.Ledger.DoSystem(ctx, aggregate.ReadBarrier{}); err != nil {
-			return err
-		}
+func (s *Syncer) load(ctx context.Context, sel selection) error {
+	if err := s.catchUp(ctx); err != nil {
+		return err
 	}
-	p, err := s.readFiles()
+	p, err := s.readFiles(sel)
 	if err != nil {
 		return err
 	}
-	if err := s.cfg.ReloadTLS(); err != nil {
-		return err
+	if sel.withLimits { // effectd.yaml names the certificate
+		if err := s.cfg.ReloadTLS(); err != nil {
+			return err
+		}
 	}
 	files, err := s.compareFilesWithLog(ctx, p)
 	if err != nil {
 		return err
 	}
+	return s.loadProposal(ctx, p, files)
+}
+
+// catchUp waits until a standby has the leader's latest rules.
+func (s *Syncer) catchUp(ctx context.Context) error {
+	if s.cfg.Ledger.HasWriter() {
+		return nil
+	}
+	return s.cfg.Ledger.DoSystem(ctx, aggregate.ReadBarrier{})
+}
+
+// loadProposal submits the changes in validated files, and adds them to s.changes.
+func (s *Syncer) loadProposal(ctx context.Context, p proposal, files sources) error {
 	users, policy := files.users, files.policy
 	if err := errors.Join(users.checkBase(), policy.checkBase(), files.limits.checkBase()); err != nil {
 		return err
 	}
-	if err := s.checkAnnotations(p.policy, policy); err != nil {
-		return err
+	if p.withPolicy {
+		if err := s.checkAnnotations(p.policy, policy); err != nil {
+			return err
+		}
 	}
 	for _, older := range []source{users, policy, files.limits} {
 		if older.isBehind() {
 			s.cfg.Logger.Warn("this file is out of date, so effectd is using the newer revision from the log; to update the file: "+older.fetch, "file", older.file,
 				"revision", older.revision, "file_revision", older.base.Number)
+		}
+	}
+	logged := s.cfg.Ledger.State().Users()
+	if users.isChanged() && p.only.User != "" {
+		whole := users.table
+		users.table = withOneUserFrom(logged, whole, p.only.User)
+		if events.DigestOf(users.table) != events.DigestOf(whole) {
+			files.users.digest = "" // the file still has edits, so it matches no revision
 		}
 	}
 	if users.isChanged() {
@@ -52,7 +75,7 @@ func (s *Syncer) load(ctx context.Context) error {
 		}
 	}
 	if files.limits.isChanged() {
-		if err := s.loadLimits(ctx, p.limits, files.limits); err != nil {
+		if err := s.loadLimits(ctx, p, files.limits); err != nil {
 			return fmt.Errorf("%s: %w", files.limits.file, err)
 		}
 	}
@@ -61,17 +84,20 @@ func (s *Syncer) load(ctx context.Context) error {
 			s.cfg.Logger.Warn("this name has been reassigned to a new user, who does not inherit the previous user's tasks, "+
 				"runs or effects; if you meant to replace an existing user's key, use effectd user rotate", "user", name)
 		}
-		if err := s.submit(ctx, aggregate.ChangeAccess{Users: users.table, Replaces: users.revision}); err != nil {
+		if err := s.submit(ctx, aggregate.ChangeAccess{Users: users.table, Replaces: users.revision, ConfigRevision: p.revision}); err != nil {
 			return fmt.Errorf("%s: %w", users.file, err)
 		}
-		s.result.AlsoChanged = append(s.result.AlsoChanged, "users")
+		s.changes.kinds = append(s.changes.kinds, "users")
+		s.changes.loaded = append(s.changes.loaded, describeUserChanges(logged, users.table)...)
 	}
 	// Enforcing ignored annotations can stop payments, for example until the approvers have been
 	// given their groups, so neither a start nor another command's reload does it.
 	if policy.isChanged() || files.reapply && !policy.isBehind() && s.cfg.Ledger.State().CanEnforceQuorums() {
-		if err := s.submit(ctx, aggregate.ChangePolicy{Text: string(p.policy), Replaces: policy.revision}); err != nil {
+		if err := s.submit(ctx, aggregate.ChangePolicy{Text: string(p.policy), Replaces: policy.revision, ConfigRevision: p.revision}); err != nil {
 			return fmt.Errorf("%s: %w", policy.file, err)
 		}
+		_, _, revision := s.cfg.Ledger.State().Policy()
+		s.changes.add("policy revision %d", revision)
 	}
 	if err := s.saveBaseRevisions(files); err != nil {
 		return err
@@ -93,10 +119,11 @@ func (s *Syncer) load(ctx context.Context) error {
 
 // loadLimits applies the limits in effectd.yaml. If the log uses format 1, only the leader can
 // change the limits.
-func (s *Syncer) loadLimits(ctx context.Context, limits events.Limits, file source) error {
+func (s *Syncer) loadLimits(ctx context.Context, p proposal, file source) error {
+	limits := p.limits
 	switch {
 	case s.cfg.Ledger.State().Format() >= 2:
-		if err := s.submit(ctx, aggregate.ChangeLimits{Limits: limits, Replaces: file.revision}); err != nil {
+		if err := s.submit(ctx, aggregate.ChangeLimits{Limits: limits, Replaces: file.revision, ConfigRevision: p.revision}); err != nil {
 			return err
 		}
 	case s.cfg.Ledger.HasWriter():
@@ -108,7 +135,8 @@ func (s *Syncer) loadLimits(ctx context.Context, limits events.Limits, file sour
 			"then run effectd policy apply", "file", file.file)
 		return nil
 	}
-	s.result.AlsoChanged = append(s.result.AlsoChanged, "limits")
+	s.changes.kinds = append(s.changes.kinds, "limits")
+	s.changes.add("limits revision %d", max(s.cfg.Ledger.State().Head().LimitsRevision, 1))
 	s.cfg.GrowLog(ctx, limits.LogBytes)
 	return nil
 }
@@ -117,18 +145,32 @@ func (s *Syncer) loadLimits(ctx context.Context, limits events.Limits, file sour
 // old operation file cannot revert a later change, so there is no need to check whether it is
 // outdated.
 func (s *Syncer) loadOperations(ctx context.Context, p proposal) error {
-	if err := s.register(ctx, p.contracts); err != nil {
+	contracts, retired := s.pendingOperations(p)
+	if err := s.register(ctx, contracts); err != nil {
 		return err
 	}
-	for _, r := range p.retired {
-		if known := s.cfg.Ledger.State().Operation(r.Operation, r.Version); known != nil && known.Retired {
-			continue
-		}
+	for _, c := range contracts {
+		s.changes.add("operation %s version %d", c.Name, c.Version)
+	}
+	s.changes.contracts = append(s.changes.contracts, contracts...)
+	for _, r := range retired {
 		if err := s.submit(ctx, aggregate.RetireOperation{Name: r.Operation, Version: r.Version}); err != nil {
 			return fmt.Errorf("retire operation %s version %d: %w", r.Operation, r.Version, err)
 		}
+		s.changes.add("retirement of operation %s version %d", r.Operation, r.Version)
 	}
 	return nil
+}
+
+// pendingOperations returns the proposed registrations and retirements that the log does not have.
+func (s *Syncer) pendingOperations(p proposal) ([]*operation.Contract, []home.Retired) {
+	contracts := slices.DeleteFunc(slices.Clone(p.contracts), func(c *operation.Contract) bool {
+		return s.registeredDigest(c.Name, c.Version) == c.Digest
+	})
+	return contracts, slices.DeleteFunc(slices.Clone(p.retired), func(r home.Retired) bool {
+		known := s.cfg.Ledger.State().Operation(r.Operation, r.Version)
+		return known != nil && known.Retired
+	})
 }
 
 // maxConcurrentRegistrations is the maximum number of operations that are registered concurrently.
@@ -136,14 +178,11 @@ func (s *Syncer) loadOperations(ctx context.Context, p proposal) error {
 // longer to process as the rules grow.
 const maxConcurrentRegistrations = 256
 
-// register registers the contracts that are not in the log yet, in no particular order.
+// register registers contracts in no particular order.
 func (s *Syncer) register(ctx context.Context, contracts []*operation.Contract) error {
 	var all errgroup.Group
 	all.SetLimit(maxConcurrentRegistrations)
 	for _, c := range contracts {
-		if s.registeredDigest(c.Name, c.Version) == c.Digest {
-			continue
-		}
 		all.Go(func() error {
 			if err := s.submit(ctx, aggregate.RegisterOperation{Contract: c}); err != nil {
 				return fmt.Errorf("operation %s version %d: %w", c.Name, c.Version, err)
@@ -160,19 +199,25 @@ func (s *Syncer) register(ctx context.Context, contracts []*operation.Contract) 
 func (s *Syncer) saveBaseRevisions(files sources) error {
 	state := s.cfg.Ledger.State()
 	_, _, revision := state.Policy()
-	b := home.Basis{V: events.Format, Config: s.cfg.Home.ConfigName(), Users: files.users.base, Policy: files.policy.base, Limits: files.limits.base}
-	if !files.users.isBehind() {
-		b.Users = home.Revision{Number: state.AccessRevision(), SHA256: files.users.digest}
-	}
-	if !files.policy.isBehind() {
-		b.Policy = home.Revision{Number: revision, SHA256: files.policy.digest}
-	}
-	if head := state.Head(); events.DigestOf(head.Limits) == files.limits.digest {
-		b.Limits = home.Revision{Number: head.LimitsRevision, SHA256: files.limits.digest}
-	}
-	return s.cfg.Home.Rebase(func(kept *home.Basis) {
-		b.Rotated, b.LostPasskeys = pendingRotations(kept.Rotated, state.Users()), kept.LostPasskeys
-		b.Inherited, b.Tokens, b.Reapply = kept.Inherited, kept.Tokens, kept.Reapply && !files.reapply
-		*kept = b
+	return s.cfg.Home.Rebase(func(b *home.Basis) {
+		b.Rotated, b.Reapply = pendingRotations(b.Rotated, state.Users()), b.Reapply && !files.reapply
+		if !files.users.skipped {
+			b.Users = files.users.baseAfterLoad(state.AccessRevision())
+		}
+		if files.policy.skipped {
+			return
+		}
+		b.Config, b.Policy, b.Limits = s.cfg.Home.ConfigName(), files.policy.baseAfterLoad(revision), files.limits.base
+		if head := state.Head(); events.DigestOf(head.Limits) == files.limits.digest {
+			b.Limits = home.Revision{Number: head.LimitsRevision, SHA256: files.limits.digest}
+		}
 	})
+}
+
+// baseAfterLoad returns the file's base once the log has reached the given revision.
+func (s source) baseAfterLoad(revision int64) home.Revision {
+	if s.isBehind() {
+		return s.base
+	}
+	return home.Revision{Number: revision, SHA256: s.digest}
 }

@@ -42,7 +42,7 @@ type Difference struct {
 // the earlier revisions, but only if a file differs. It changes nothing.
 func ReviewFiles(h *home.Home, state *aggregate.State, eachEntry func(func(*events.Stored)) error) (*Review, error) {
 	r := &Review{home: h, state: state}
-	if !h.HoldsFiles() {
+	if !h.HoldsRules() {
 		return r, nil
 	}
 	r.comparePolicy()
@@ -79,7 +79,7 @@ func ReviewFiles(h *home.Home, state *aggregate.State, eachEntry func(func(*even
 // Resolve makes the log's rules hold against the outdated files. The other files that differ are
 // loaded at the next start if useFiles is true, and are treated as outdated if it is false.
 func (r *Review) Resolve(useFiles bool) error {
-	if !r.home.HoldsFiles() {
+	if !r.home.HoldsRules() {
 		return nil
 	}
 	err := r.home.Rebase(func(b *home.Basis) {
@@ -127,6 +127,9 @@ func (r *Review) add(v versioned, d *Difference) {
 }
 
 func (r *Review) compareUsers() error {
+	if !r.home.HoldsFiles() {
+		return nil
+	}
 	basis, err := r.home.Basis()
 	if err != nil {
 		return err

@@ -27,6 +27,7 @@ type source struct {
 	fetch    string        // instructions for updating the file from the log
 	table    []events.User // the users and their identities; set only for the users file
 	copied   bool          // the file is outside the most recently loaded directory
+	skipped  bool          // the load does not read the file
 }
 
 // sources holds the configuration files that are versioned in the log. Loading one of these files
@@ -36,13 +37,18 @@ type sources struct {
 	reapply               bool // see [home.Basis.Reapply]
 }
 
+// selected returns the files that the load reads.
+func (s *sources) selected() []*source {
+	return slices.DeleteFunc([]*source{&s.users, &s.policy, &s.limits}, func(f *source) bool { return f.skipped })
+}
+
 // isChanged reports whether the file proposes a change.
-func (s source) isChanged() bool { return s.digest != s.logged && !s.isBehind() }
+func (s source) isChanged() bool { return !s.skipped && s.digest != s.logged && !s.isBehind() }
 
 // isBehind reports whether the log has a newer revision than the file, and the file has not changed
 // since it was loaded. Such a file does not propose any change.
 func (s source) isBehind() bool {
-	return s.digest != s.logged && s.digest == s.base.SHA256 && s.base.Number < s.revision
+	return !s.skipped && s.digest != s.logged && s.digest == s.base.SHA256 && s.base.Number < s.revision
 }
 
 // checkBase returns [ErrOutdated] if loading the file would undo a revision that the file's author
@@ -70,7 +76,7 @@ func (s *Syncer) compareFilesWithLog(ctx context.Context, p proposal) (files sou
 	if err != nil {
 		return files, err
 	}
-	files.reapply = basis.Reapply
+	files.reapply = basis.Reapply && p.withPolicy && p.only.ID == ""
 	const fetch = "effectd policy fetch"
 	files.users = source{file: s.cfg.Home.UsersFile(), digest: events.DigestOf(p.users), logged: events.DigestOf(state.Users()), revision: state.AccessRevision(), base: basis.Users,
 		table: identifyUsers(p.users, state, basis.Rotated),
@@ -93,10 +99,17 @@ func (s *Syncer) compareFilesWithLog(ctx context.Context, p proposal) (files sou
 		files.policy.base, files.limits.base = home.Revision{}, home.Revision{}
 		files.policy.copied, files.limits.copied = true, true
 	}
+	files.users.skipped, files.policy.skipped, files.limits.skipped = !p.withUsers, !p.withPolicy, !p.withLimits
+	if p.byRevision {
+		for _, f := range files.selected() {
+			f.base = home.Revision{Number: f.revision}
+		}
+		return files, nil
+	}
 	if err := s.findBaseRevisions(ctx, &files); err != nil {
 		return files, err
 	}
-	if files.limits.base == (home.Revision{}) && !p.hasLimits { // The file sets no limits.
+	if p.withLimits && files.limits.base == (home.Revision{}) && !p.hasLimits { // The file sets no limits.
 		files.limits.base.SHA256 = files.limits.digest
 	}
 	return files, nil
@@ -114,7 +127,7 @@ func policyDigest(policy string) events.Digest {
 // treated as an edit of the current revision.
 func (s *Syncer) findBaseRevisions(ctx context.Context, of *sources) error {
 	var open []*source
-	for _, f := range []*source{&of.users, &of.policy, &of.limits} {
+	for _, f := range of.selected() {
 		switch {
 		case f.base != home.Revision{} || f.revision == 0 || f.digest == f.logged:
 		case !s.isLogShared() && !f.copied:

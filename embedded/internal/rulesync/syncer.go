@@ -42,7 +42,14 @@ type Config struct {
 	GrowLog func(ctx context.Context, bytes int64)
 	// Announce publishes the result of the last load. It is never called concurrently.
 	Announce func(nodefile.Reload) error
-	Logger   *slog.Logger
+	// ReportProblem sets the problem of the configuration files in the status. An empty message
+	// clears it.
+	ReportProblem func(message string)
+	// Watch makes the revision in effectd.yaml decide whether the files are loaded (invariant S8).
+	Watch bool
+	// KeepRules makes a start load no files.
+	KeepRules bool
+	Logger    *slog.Logger
 }
 
 // Ledger submits commands to the leader, which may be this node.
@@ -77,8 +84,9 @@ type Server interface {
 type Syncer struct {
 	cfg Config
 
-	mu     sync.Mutex      // held while loading files or authorizing users
-	result nodefile.Reload // the result of the last load
+	mu      sync.Mutex      // held while loading files or authorizing users
+	result  nodefile.Reload // the result of the last load
+	changes changes         // what the current load has recorded so far
 }
 
 // New returns a Syncer. It does not load any files.
@@ -88,21 +96,41 @@ func (s *Syncer) isLogShared() bool { return s.cfg.Server == nil }
 
 // Reload loads the configuration files while the node is running, and announces the result.
 func (s *Syncer) Reload(ctx context.Context) error {
-	if !s.cfg.Home.HoldsFiles() {
+	if !s.cfg.Home.HoldsRules() {
 		return fmt.Errorf("%s: this node has no configuration files; reload the configuration on the node that has them", s.cfg.Home.Dir())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.changes = changes{}
 	err := s.checkWritable()
 	if err == nil {
-		err = errors.Join(s.revokeTokens(ctx), s.removeLostPasskeys(ctx), s.load(ctx), s.addTokens(ctx))
+		err = errors.Join(s.revokeTokens(ctx), s.removeLostPasskeys(ctx), s.loadAll(ctx, false), s.addTokens(ctx))
 	}
+	s.result.Loaded, s.result.AlsoChanged, s.result.Warnings = s.changes.loaded, s.changes.kinds, s.changes.warnings()
 	s.result.Reloads++
 	s.result.Refused = ""
 	if err != nil {
 		s.result.Refused = err.Error()
 	}
+	s.reportProblems()
 	return errors.Join(err, s.cfg.Announce(s.result))
+}
+
+// loadAll loads every configuration file that this node has. The caller must hold s.mu.
+func (s *Syncer) loadAll(ctx context.Context, atStart bool) error {
+	h := s.cfg.Home
+	if atStart && s.cfg.KeepRules {
+		return s.authorize(ctx)
+	}
+	if !s.cfg.Watch {
+		return s.load(ctx, selection{withUsers: h.HoldsFiles(), withPolicy: true, withLimits: true, withOperations: true, atStart: atStart})
+	}
+	err := s.loadRevision(ctx)
+	// A user list in the data directory is not part of the revision.
+	if h.HoldsFiles() && !h.HasUsersInConfig() && s.hasPolicy() {
+		err = errors.Join(err, s.load(ctx, selection{withUsers: true}))
+	}
+	return err
 }
 
 // checkWritable returns an error if the ledger cannot accept any changes at the moment, no matter
@@ -120,19 +148,22 @@ func (s *Syncer) checkWritable() error {
 
 // LoadAtStart loads the configuration files at startup, if this node has any. It does not return an
 // error if the files are outdated, use a newer format or list too many users. In those cases, the
-// node runs with the rules that are already in the log.
+// node runs with the rules that are already in the log. So does a node that watches invalid files.
 func (s *Syncer) LoadAtStart(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.cfg.Home.HoldsFiles() {
+	defer s.reportProblems()
+	if !s.cfg.Home.HoldsRules() {
 		return nil
 	}
 	if err := errors.Join(s.revokeTokens(ctx), s.removeLostPasskeys(ctx)); err != nil {
 		return err
 	}
-	err := s.load(ctx)
+	s.changes = changes{}
+	err := s.loadAll(ctx, true)
 	unloadable := errors.Is(err, home.ErrTableTooLong) || errors.Is(err, events.ErrNewer)
-	if errors.Is(err, ErrOutdated) || unloadable && s.cfg.Ledger.State().AccessRevision() > 0 {
+	isWatched := s.cfg.Watch && err != nil && s.hasPolicy() && !isUndecided(err) && !errors.Is(err, errNoConsumers)
+	if errors.Is(err, ErrOutdated) || (unloadable || isWatched) && s.cfg.Ledger.State().AccessRevision() > 0 {
 		s.recordRefusal(err)
 		err = s.authorize(ctx)
 	}
@@ -191,6 +222,7 @@ func (s *Syncer) announceInitialLoad(err error) {
 	if err != nil {
 		s.recordRefusal(err)
 	}
+	s.reportProblems()
 	if err := s.cfg.Announce(s.result); err != nil {
 		s.cfg.Logger.Warn("cannot write the configuration load status to node.json", "error", err)
 	}

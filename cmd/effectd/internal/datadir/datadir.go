@@ -45,8 +45,35 @@ func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error)
 	return contracts, err
 }
 
-// readRegisteredVersions opens the log of a data directory and calls [RegisteredIn] on it.
+// CheckNewVersions examines the contracts that are not registered yet, as a reload does. It returns
+// an error for expressions that can never be evaluated, and warnings for the other findings.
+func CheckNewVersions(ctx context.Context, h *home.Home, contracts []*operation.Contract) (warnings []string, err error) {
+	known, _ := readRegisteredVersions(ctx, h) // if the log cannot be read, every version is examined
+	var errs []error
+	for _, c := range contracts {
+		if known[embedded.OperationVersion{Name: c.Name, Number: c.Version}] != "" {
+			continue
+		}
+		if faults := c.Unevaluable(); len(faults) > 0 {
+			errs = append(errs, faults)
+		}
+		for _, f := range c.Findings() {
+			warnings = append(warnings, f.String())
+		}
+	}
+	return warnings, errors.Join(errs...)
+}
+
+// readRegisteredVersions asks the running node for the registered versions. If that fails, it reads
+// them from the log.
 func readRegisteredVersions(ctx context.Context, h *home.Home) (map[embedded.OperationVersion]events.Digest, error) {
+	if listed, err := listOperations(ctx, connect.Target{Data: h.Dir()}); err == nil {
+		found := map[embedded.OperationVersion]events.Digest{}
+		for _, o := range listed {
+			found[embedded.OperationVersion{Name: o.Name, Number: o.Version}] = o.Digest
+		}
+		return found, nil
+	}
 	log, closeLog, err := connect.Target{Data: h.Dir()}.OpenLog(ctx)
 	if err != nil {
 		return nil, err

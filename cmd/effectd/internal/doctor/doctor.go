@@ -65,7 +65,8 @@ func (doc *Doctor) Examine(ctx context.Context) []Diagnosis {
 	}
 	all := []Diagnosis{d}
 	cfg, d := checkConfig(h)
-	if !h.HoldsFiles() {
+	// A node that shares a configuration directory has the user list, but usually no user's key.
+	if tenants := doc.listTenants(h); !h.HoldsFiles() || h.HasUsersInConfig() && len(tenants) > 0 && tenants[0].operator == "" {
 		return slices.Concat(append(all, d, doc.checkStore(h)), doc.checkJoinedNode(ctx, h, cfg), doc.checkServers(ctx, h))
 	}
 	all = append(all, d, checkKeys(h), checkUsers(h), doc.checkStore(h), checkDisk(h, cfg))

@@ -16,7 +16,11 @@ import (
 // does not contain the users, the policy or the operations, so the doctor does not have a user key
 // with which to query the ledger.
 func (doc *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.Config) []Diagnosis {
-	found := append([]Diagnosis{newOKDiagnosis("law", filesOnOtherNodeMessage), checkHeadKey(h)}, checkTLS(h, cfg.TLS, doc.Now())...)
+	files := filesOnOtherNodeMessage
+	if h.HoldsRules() {
+		files = "the rules in " + h.ConfigDir() + " are checked only by the running node, because this directory has no operator's key"
+	}
+	found := append([]Diagnosis{newOKDiagnosis("law", files), checkHeadKey(h)}, checkTLS(h, cfg.TLS, doc.Now())...)
 	node, err := connect.Node(h)
 	if err != nil || home.Unlocked(h.Dir()) == nil {
 		return append(append(found, checkDisk(h, cfg)), doc.checkStopped(ctx, h, nil, "not running")...)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,6 +53,7 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 		return []Diagnosis{newUnresponsiveDiagnosis(err)}
 	}
 	answered := newOKDiagnosis("node", "replied on "+who.URL+" in "+words.Duration(doc.Now().Sub(began)))
+	s = preferOwnStatus(ctx, h, s, l.Status)
 	found := []Diagnosis{answered, checkClock(s.Time, doc.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted), checkHeads(&s), checkFeed(&s.Feed)}
 	found = append(found, checkLoadedConfig(h, &s))
 	if len(s.Nodes) > 1 {
@@ -75,6 +77,30 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	}
 	found = append(found, doc.checkSoftLimits(ctx, h, tenants, list.Items, s.Time)...)
 	return append(found, append(checkHistoryGap(list.Items, s.Time), checkVersions(h, contracts, registered))...)
+}
+
+// maxStatusRequests makes it very unlikely that one of a few nodes is never chosen to reply.
+const maxStatusRequests = 60
+
+// preferOwnStatus returns the status as the directory's own node reports it. Any node may reply to
+// a status request, so it asks again while s comes from another one. If its own node does not reply,
+// it names the other node in the parts that describe that node.
+func preferOwnStatus(ctx context.Context, h *home.Home, s wire.Status, ask func(context.Context) (wire.Status, error)) wire.Status {
+	id := h.Node(home.Config{}) // the part of the name that does not depend on the settings
+	isServing := func(n wire.NodeStatus) bool { return strings.HasSuffix(n.Node, id) && (n.Ready || n.Leader) }
+	for i := 0; i < maxStatusRequests && !strings.HasSuffix(s.Node, id) && slices.ContainsFunc(s.Nodes, isServing); i++ {
+		next, err := ask(ctx)
+		if err != nil {
+			break
+		}
+		s = next
+	}
+	if !strings.HasSuffix(s.Node, id) {
+		for _, reason := range []*string{&s.Heads.Reason, &s.Intake.Reason, &s.Feed.Reason} {
+			*reason = strings.ReplaceAll(*reason, "this node", "node "+s.Node)
+		}
+	}
+	return s
 }
 
 // checkHistoryGap warns about operations that will stop accepting new effects because part of the

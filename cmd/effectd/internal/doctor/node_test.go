@@ -1,10 +1,14 @@
 package doctor
 
 import (
+	"context"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -40,5 +44,32 @@ func TestFailingSendsSuggestRetry(t *testing.T) {
 	d := diagnoseLedgerProblem("charge: why; " + words.AfterFailingSends)
 	if d.Verdict != Fault || d.Says != "charge: why" || !strings.Contains(d.Do, "submit --retry") || strings.Contains(d.Do, "automatically") {
 		t.Errorf("%+v", d)
+	}
+}
+
+// The diagnosis never presents another node's role as this node's.
+func TestStatusDescribesOwnNode(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "ledger.json"), []byte(`{"v":1,"ledger_id":"L","node_id":"0a"}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	h, err := home.Open(dir, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	nodes := []wire.NodeStatus{{Node: "host-0a", Ready: true}, {Node: "host-0b", Ready: true}}
+	other := wire.Status{Node: "host-0b", Nodes: nodes, Heads: wire.Heads{Reason: "this node is a standby"}}
+	for ownReply, want := range map[int]string{3: "", maxStatusRequests + 1: "node host-0b is a standby"} {
+		asked := 0
+		got := preferOwnStatus(t.Context(), h, other, func(context.Context) (wire.Status, error) {
+			if asked++; asked == ownReply {
+				return wire.Status{Node: "host-0a", Nodes: nodes}, nil
+			}
+			return other, nil
+		})
+		if got.Heads.Reason != want {
+			t.Errorf("reason = %q, want %q", got.Heads.Reason, want)
+		}
 	}
 }

@@ -161,7 +161,7 @@ func TestOwnersChangesAreNotLostSilently(t *testing.T) {
 			t.Parallel()
 			p, original := newHistory(t)
 			c.change(p)
-			p.check(p.apply())
+			p.check(p.apply(nil))
 			for action := range strings.FieldsSeq(c.history) {
 				p.act(action, original)
 			}

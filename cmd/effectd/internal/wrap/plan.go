@@ -170,10 +170,10 @@ func (p *Plan) SpareWaitingCalls(h *home.Home, waiting map[events.OperationName]
 // Install writes the secrets, operation files and policies, and calls `apply` to load them. If that
 // fails, it puts the old files back, so that the node can still start. Otherwise it saves the record
 // and the original configuration. It returns warnings about the policy.
-func (p *Plan) Install(h *home.Home, apply func() error) (warnings []string, err error) {
+func (p *Plan) Install(h *home.Home, apply func([]events.OperationName) error) (warnings []string, err error) {
 	j := &journal{}
 	if warnings, err = p.writeFiles(h, j); err == nil {
-		err = apply()
+		err = apply(p.operations())
 	}
 	if err != nil {
 		return nil, errors.Join(err, j.undo())
@@ -213,6 +213,17 @@ func (p *Plan) OriginalFile(h *home.Home) string {
 		return p.Record.path(h, "."+checksum([]byte(p.path))+".original")
 	}
 	return p.Record.path(h, ".original")
+}
+
+// operations returns the operations of the tools that the wrapped servers have or used to have.
+func (p *Plan) operations() (names []events.OperationName) {
+	for _, s := range p.wrapped() {
+		for _, tool := range slices.Concat(s.tools, s.known.Tools) {
+			names = append(names, events.OperationName(tool.Operation))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // Configuration returns the file's new text, whose entries run the given effectd program.

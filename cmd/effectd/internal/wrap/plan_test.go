@@ -84,7 +84,7 @@ func (p *project) createLedger(dir string) {
 }
 
 // apply validates and registers the files, as a node would.
-func (p *project) apply() error {
+func (p *project) apply([]events.OperationName) error {
 	contracts, err := embedded.LoadContracts(p.home)
 	if err == nil {
 		_, err = embedded.ReadPolicyFor(contracts, p.home.PolicyFile())
@@ -232,7 +232,7 @@ func TestRefusedFilesAreTakenBack(t *testing.T) {
 		t.Fatalf("error = %v, want %v", err, p.applyErr)
 	}
 	p.applyErr = nil
-	p.check(p.apply())
+	p.check(p.apply(nil))
 	if len(p.registered) != 2 || p.registered[0].Retired || p.registered[1].Retired || strings.Contains(p.readPermits(), "my-shop_") {
 		t.Errorf("registered = %+v, want the two first versions, and no reads in the policy", p.registered)
 	}

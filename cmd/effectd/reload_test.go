@@ -1,0 +1,106 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// writeChargeVersion writes another version of the charge operation, with the given cost.
+func writeChargeVersion(t *testing.T, dir, version, cost string) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(dir, "operations", "charge.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeFileInDir(t, dir, "operations/charge-"+version+".yaml", strings.NewReplacer("version: 1", "version: "+version,
+		"usd_cents: payload.amount}", "usd_cents: '"+cost+"'}").Replace(string(text)))
+}
+
+// Only a command that is documented to reload applies a draft, and it lists what it loaded.
+func TestCommandsLeaveDraftsAlone(t *testing.T) {
+	t.Parallel()
+	dir := newLedgerDir(t)
+	setUpChargeService(t, dir)
+	writeChargeVersion(t, dir, "2", "payload.amount")
+	tiertest.Pick(serve, serveInChildProcess, serveInChildProcess)(t, dir)
+	run := func(args ...string) cmdResult {
+		t.Helper()
+		return effectd(t, append(args, "--data", dir)...).want(t, 0)
+	}
+	editFile(t, filepath.Join(dir, "policy.cedar"), func(text string) string { return text + "\n// draft\n" })
+	editFile(t, filepath.Join(dir, "users.yaml"), func(text string) string { return strings.Replace(text, "role: auditor", "role: operator", 1) })
+	editFile(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return text + "\npermit_ttl: 77s\n" })
+	writeChargeVersion(t, dir, "3", "payload.amount")
+
+	token := decodeJSON[struct {
+		ID string `json:"id"`
+	}](t, run("user", "token", "producer", "--json"))
+	run("user", "remove-token", "producer", token.ID)
+	run("user", "rotate", "producer")
+	run("keys", "rotate", "heads")
+	run("keys", "rotate", "payloads")
+	run("operation", "retire", "charge", "1")
+	var node nodefile.Info
+	if readJSON(t, filepath.Join(dir, "node.json"), &node); node.PolicyRevision != 1 || node.LimitsRevision != 1 || node.UsersRevision != 2 {
+		t.Errorf("revisions of the policy, limits and users = %d, %d, %d; want 1, 1, 2", node.PolicyRevision, node.LimitsRevision, node.UsersRevision)
+	}
+
+	run("user", "add", "bob", "--role", "approver").wantStdout(t, "limits revision 2", "changed user main/auditor (operator)",
+		"new user main/bob (approver)", "policy revision 2", "operation charge version 3")
+	if again := run("policy", "apply"); strings.Contains(again.out, "loaded") {
+		t.Errorf("output = %q, want nothing loaded", again.out)
+	}
+}
+
+// A new version is refused if an expression can never be evaluated, and loads with a warning if the
+// expression fails only for some payloads.
+func TestReloadExaminesNewVersions(t *testing.T) {
+	t.Parallel()
+	dir := newLedgerDir(t)
+	setUpChargeService(t, dir)
+	node := serve(t, dir)
+	writeChargeVersion(t, dir, "2", "payload.amout")
+	effectd(t, "policy", "apply", "--data", dir).want(t, 1).wantStderr(t, "charge-2.yaml", "cannot be evaluated for every payload")
+	if got := decodeJSON[wire.List[wire.Operation]](t, effectd(t, "operation", "list", "--data", dir, "--json").want(t, 0)).Items; len(got) != 1 {
+		t.Errorf("%d versions are registered, want 1", len(got))
+	}
+	stopNode(t, node)
+	effectd(t, "policy", "apply", "--data", dir).want(t, 1).wantStderr(t, "charge-2.yaml")
+	effectd(t, serveArgs(dir, nil)...).want(t, 1).wantStderr(t, "charge-2.yaml")
+
+	writeChargeVersion(t, dir, "2", "payload.amount")
+	serve(t, dir)
+	writeChargeVersion(t, dir, "3", `100 / (payload.account == "" ? 0 : payload.amount - 1)`)
+	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStdout(t, "operation charge version 3").wantStderr(t, "warning", "charge-3.yaml", "cannot be evaluated")
+}
+
+// Commands find the user list in the configuration directory, and refuse to change it.
+func TestUsersInConfigDirectory(t *testing.T) {
+	t.Parallel()
+	dir, config := newLedgerDir(t), t.TempDir()
+	for _, name := range []string{"users.yaml", "policy.cedar"} {
+		if err := os.Rename(filepath.Join(dir, name), filepath.Join(config, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	writeFileInDir(t, config, "effectd.yaml", "revision: 1\n")
+	serve(t, dir, "--config", config, "--watch")
+	effectd(t, "ledger", "status", "--data", dir).want(t, 0)
+	effectd(t, "doctor", "--data", dir).want(t, 0)
+	effectd(t, "user", "token", "producer", "--data", dir).want(t, 0)
+	for _, args := range [][]string{{"add", "bob", "--role", "approver"}, {"remove", "producer"}, {"rotate", "producer"}} {
+		effectd(t, append([]string{"user"}, append(args, "--data", dir)...)...).want(t, 1).wantStderr(t, "in the configuration directory")
+	}
+	if exists(filepath.Join(dir, "users.yaml")) || exists(filepath.Join(dir, "keys", "bob.nk")) {
+		t.Error("a refused command wrote to the data directory, want no change")
+	}
+	editFile(t, filepath.Join(config, "policy.cedar"), func(text string) string { return text + "\n// draft\n" })
+	effectd(t, "policy", "apply", "--data", dir).want(t, 1).wantStderr(t, "revision: 2")
+	effectd(t, "ledger", "status", "--data", dir).want(t, 1).wantStdout(t, "policy.cedar are ignored")
+}

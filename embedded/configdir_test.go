@@ -1,0 +1,110 @@
+package embedded_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// A configMount is a configuration directory that is updated as the kubelet updates a volume.
+type configMount struct {
+	t   *testing.T
+	dir string
+}
+
+// update writes the files to a new hidden directory, and points ..data at it. Only then does it link
+// the names that are new.
+func (m configMount) update(files map[string]string) {
+	m.t.Helper()
+	old, _ := os.Readlink(filepath.Join(m.dir, "..data")) // there is none at first
+	next, err := os.MkdirTemp(m.dir, "..files")
+	for name, text := range files {
+		err = errors.Join(err, os.MkdirAll(filepath.Dir(filepath.Join(next, name)), 0o700), os.WriteFile(filepath.Join(next, name), []byte(text), 0o444))
+	}
+	err = errors.Join(err, os.Symlink(filepath.Base(next), filepath.Join(m.dir, "..tmp")), os.Rename(filepath.Join(m.dir, "..tmp"), filepath.Join(m.dir, "..data")))
+	for name := range files {
+		top, _, _ := strings.Cut(name, "/")
+		if linkErr := os.Symlink("..data/"+top, filepath.Join(m.dir, top)); !errors.Is(linkErr, os.ErrExist) {
+			err = errors.Join(err, linkErr)
+		}
+	}
+	if old != "" {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(m.dir, old)))
+	}
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+// filesOfRevision returns r's configuration files with a revision, and with a suffix on the policy.
+func (r *fixture) filesOfRevision(revision int, suffix string) map[string]string {
+	r.Helper()
+	files := map[string]string{}
+	for _, name := range []string{"effectd.yaml", "policy.cedar", "users.yaml", "operations/charge.yaml"} {
+		text, err := os.ReadFile(filepath.Join(r.dir, name))
+		if err != nil {
+			r.Fatal(err)
+		}
+		files[name] = string(text)
+	}
+	files["effectd.yaml"] += fmt.Sprintf("\nrevision: %d\n", revision)
+	files["policy.cedar"] += suffix
+	return files
+}
+
+// awaitConfigProblem waits until the node reports a problem with the given text, or none if the text
+// is empty.
+func (r *fixture) awaitConfigProblem(text string) {
+	r.Helper()
+	eventually(r, "the problems are: "+text, func() bool {
+		troubles := r.node.Standing().Troubles
+		return strings.Contains(troubles, text) && (text != "" || troubles == "")
+	})
+}
+
+// A joined standby applies each higher revision, and reports all other files without applying them.
+func TestWatchAppliesOnlyHigherRevisions(t *testing.T) {
+	t.Parallel()
+	_, leader, standby := startLeaderAndStandby(t, newService(t))
+	mount := configMount{t, t.TempDir()}
+	mount.update(leader.filesOfRevision(5, "// five\n"))
+	standby.opts.Config, standby.opts.Watch = mount.dir, true
+	standby.restart()
+	eventually(t, "revision 5 is applied", func() bool { return leader.status().PolicyRevision == 2 })
+
+	mount.update(leader.filesOfRevision(5, "// edited\n"))
+	standby.awaitConfigProblem("revision has not been raised")
+	mount.update(leader.filesOfRevision(6, "invalid"))
+	standby.restart()
+	standby.awaitConfigProblem("policy.cedar:")
+	mount.update(leader.filesOfRevision(4, "// four\n"))
+	standby.restart()
+	standby.awaitConfigProblem("revision 5 has been applied")
+	if got := leader.status().PolicyRevision; got != 2 {
+		t.Fatalf("policy revision = %d, want 2", got)
+	}
+
+	files := leader.filesOfRevision(6, "") // a higher revision may restore an earlier policy
+	files["retired.yaml"] = "retired: [{operation: charge, version: 1}]\n"
+	mount.update(files)
+	standby.awaitConfigProblem("")
+	list, err := leader.userClient("operator").Operations(t.Context())
+	if got := leader.status().PolicyRevision; err != nil || got != 3 || !list.Items[0].Retired {
+		t.Errorf("policy revision = %d, operations = %+v, %v; want 3 and a retired version", got, list.Items, err)
+	}
+}
+
+// Without a revision, a joined node cannot tell whether its policy is newer, so it reports the file.
+func TestJoinedNodeReportsUnappliedPolicy(t *testing.T) {
+	t.Parallel()
+	_, leader, standby := startLeaderAndStandby(t, newService(t))
+	mount, files := configMount{t, t.TempDir()}, leader.filesOfRevision(1, "forbid (principal, action, resource);\n")
+	delete(files, "users.yaml")
+	mount.update(files)
+	standby.opts.Config = mount.dir
+	standby.restart()
+	leader.awaitConfigProblem("policy.cedar: the file is based on an outdated revision")
+}

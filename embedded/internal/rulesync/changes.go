@@ -1,0 +1,52 @@
+package rulesync
+
+import (
+	"fmt"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+)
+
+// changes collects what a load has recorded in the log.
+type changes struct {
+	loaded    []string              // one description for each change
+	kinds     []string              // "limits" and "users"
+	contracts []*operation.Contract // the versions that were registered
+}
+
+func (c *changes) add(format string, args ...any) {
+	c.loaded = append(c.loaded, fmt.Sprintf(format, args...))
+}
+
+// warnings returns the findings of `effectd operation check` for the registered versions.
+func (c *changes) warnings() (all []string) {
+	for _, contract := range c.contracts {
+		for _, f := range contract.Findings() {
+			all = append(all, f.String())
+		}
+	}
+	return all
+}
+
+func describeUserChanges(before, after []events.User) (lines []string) {
+	old := map[events.Actor]events.Digest{}
+	for _, u := range before {
+		old[nameOf(u)] = events.DigestOf(u)
+	}
+	for _, u := range after {
+		if digest, known := old[nameOf(u)]; !known {
+			lines = append(lines, fmt.Sprintf("new user %s (%s)", nameOf(u), u.Role))
+		} else if digest != events.DigestOf(u) {
+			lines = append(lines, fmt.Sprintf("changed user %s (%s)", nameOf(u), u.Role))
+		}
+		delete(old, nameOf(u))
+	}
+	for _, u := range before {
+		if _, removed := old[nameOf(u)]; removed {
+			lines = append(lines, fmt.Sprintf("removal of user %s", nameOf(u)))
+		}
+	}
+	return lines
+}
+
+func nameOf(u events.User) events.Actor { return events.ActorOf(u.Tenant, u.Principal) }
