@@ -71,7 +71,7 @@ func (c *checkpointer) currentSigningKey(ctx context.Context) (key *checkpoint.K
 		return nil, nil, err
 	}
 	head := c.ledger.State().Head()
-	if public := key.Verifier.String(); c.signer == nil || public != c.signer.Verifier().String() || head.HeadKey() != "" && public != head.HeadKey() {
+	if public := key.Verifier.String(); c.signer.Load() == nil || public != c.signer.Load().Verifier().String() || head.HeadKey() != "" && public != head.HeadKey() {
 		return nil, nil, fmt.Errorf("%s does not contain the current key for signing log heads; copy the current signing key "+
 			"to that path and restart this node", c.home.HeadKeyFile())
 	}

@@ -53,6 +53,9 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 	if n.store, distrust, err = openStore(ctx, d, n.connections, n.js, n.ledger, n.monitor); err != nil {
 		return nil, err
 	}
+	if n.keys = n.newKeyFollower(); distrust == nil {
+		n.keys.fetch(ctx)
+	}
 	if n.marks, err = n.newMarkGuard(); err != nil {
 		return nil, err
 	}
@@ -67,6 +70,7 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 		ledger: n.ledger, log: log, projection: projection, mark: n.store.Mark, js: n.js, keyring: n.keyring}
 	n.checkpoints.open(d, replicas)
 	if distrust == nil {
+		n.keys.report(func() {}, func() {}) // the keys are loaded after the fetch
 		n.capacity.growLog(ctx, int64(d.config.Limits.LogBytes))
 		if distrust, err = d.checkPlaceAgainstLog(projection.State().Head(), n.connections.isShared()); err != nil {
 			return nil, err
@@ -165,7 +169,7 @@ func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member
 		OnTakeOver:    func(ctx context.Context) { n.monitor.TookOver(); n.capacity.measureOnce(ctx) },
 		FlushRequests: n.connections.replies.FlushTimeout, Timers: n.timers(), Logger: n.logger}
 	if n.connections.isShared() {
-		cfg.Peers = leadership.NATS(n.connections.ledger)
+		cfg.Peers, cfg.LacksKeys = leadership.NATS(n.connections.ledger), n.lacksKeys
 	}
 	return leadership.New(ctx, cfg, n.ledger, distrust)
 }

@@ -61,7 +61,9 @@ type checkpointer struct {
 	js   jetstream.JetStream
 
 	tree   *tree.Tree
-	signer *heads.Signer // if nil, offReason explains why
+	signer atomic.Pointer[heads.Signer] // if nil, offReason explains why; never changes once it is set
+	// openSigner is nil if the tree could not be opened.
+	openSigner func() (*heads.Signer, error)
 	// isSignerWithheld is set if the signer was opened with a key that is not in the keyring yet.
 	isSignerWithheld atomic.Bool
 	stream           *heads.Stream
@@ -81,7 +83,10 @@ func (c *checkpointer) open(d *dataDirectory, replicas int) {
 	var err error
 	if c.tree, err = tree.Open(c.home.TreeDir(), projector.Options{Logger: c.logger}); err == nil {
 		d.onRelease(func(context.Context) error { return c.tree.Close() })
-		c.signer, err = openSigner(d)
+		c.openSigner = func() (*heads.Signer, error) { return openSigner(d) }
+		var signer *heads.Signer
+		signer, err = c.openSigner()
+		c.signer.Store(signer)
 	}
 	if err != nil {
 		c.recordError(err)
@@ -101,7 +106,7 @@ func openSigner(n *dataDirectory) (*heads.Signer, error) {
 	if errors.Is(err, os.ErrNotExist) {
 		switch last, lost := anchor.LoadHead(vfs.Default, dir); {
 		case n.home.Joined():
-			return nil, fmt.Errorf("the signing key is missing; copy %s from the node where you ran effectd init", n.home.HeadKeyFile())
+			return nil, fmt.Errorf("the signing key is missing; copy %s from the node where you ran effectd init, or give every node the root key", n.home.HeadKeyFile())
 		case last != "" || lost != nil:
 			return nil, fmt.Errorf("the key that signed earlier heads is missing; restore %s from a backup", n.home.HeadKeyFile())
 		}
@@ -158,7 +163,7 @@ func (c *checkpointer) update(ctx context.Context, wanted bool) bool {
 	// Only the node that most recently opened the ledger signs heads. This ensures that a former
 	// leader never signs a head that is ahead of the new leader's.
 	if err == nil && c.ledger.IsLeader() && c.projection.State().Head().Writer().Incarnation == c.incarnation {
-		if err = c.recordKeyChanges(ctx); err == nil && c.signer != nil {
+		if err = c.recordKeyChanges(ctx); err == nil && c.signer.Load() != nil {
 			err = c.signHead(ctx, wanted)
 		}
 	}
@@ -186,23 +191,23 @@ func (c *checkpointer) signHead(ctx context.Context, wanted bool) error {
 	if c.isSignerWithheld.Load() {
 		return errSignerWithheld
 	}
-	if key := c.ledger.State().Head().HeadKey(); key != "" && key != c.signer.Verifier().String() {
+	if key := c.ledger.State().Head().HeadKey(); key != "" && key != c.signer.Load().Verifier().String() {
 		return fmt.Errorf("the ledger's signing key was rotated; copy %s from the node where you rotated the key, and restart this node", c.home.HeadKeyFile())
 	}
 	newest, err := c.stream.Newest(ctx)
 	if err == nil {
-		err = c.signer.Adopt(newest)
+		err = c.signer.Load().Adopt(newest)
 	}
 	if err != nil {
 		return err
 	}
-	last := c.signer.Last()
-	if fresh := c.tree.Size() - last.Size; !c.signer.Own() || fresh != 0 && (wanted || fresh < 0 || fresh >= c.config.CheckpointEvents || c.timeSinceLastHead() >= time.Duration(c.config.CheckpointEvery)) {
+	last := c.signer.Load().Last()
+	if fresh := c.tree.Size() - last.Size; !c.signer.Load().Own() || fresh != 0 && (wanted || fresh < 0 || fresh >= c.config.CheckpointEvents || c.timeSinceLastHead() >= time.Duration(c.config.CheckpointEvery)) {
 		if err := c.sign(ctx); err != nil {
 			return err
 		}
 	}
-	last = c.signer.Last()
+	last = c.signer.Load().Last()
 	if now := c.tree.Size(); now < last.Size {
 		return fmt.Errorf("the log contains only %d events, but an earlier signed head covers %d events", now, last.Size)
 	}
@@ -215,7 +220,7 @@ func (c *checkpointer) signHead(ctx context.Context, wanted bool) error {
 // sign signs a head for the current tree. If the tree contradicts an earlier signed head, sign
 // rebuilds the tree once before concluding that the log is at fault.
 func (c *checkpointer) sign(ctx context.Context) error {
-	before := c.signer.Last().Note
+	before := c.signer.Load().Last().Note
 	seen := func(h checkpoint.Head) error {
 		// Record key changes first, because the signing key may have just been rotated.
 		if err := c.recordKeyChanges(ctx); err != nil {
@@ -223,16 +228,16 @@ func (c *checkpointer) sign(ctx context.Context) error {
 		}
 		return c.mark(ctx, h.Position.Seq, h.Entry)
 	}
-	err := c.signer.Sign(c.tree, seen)
+	err := c.signer.Load().Sign(c.tree, seen)
 	if errors.Is(err, heads.ErrContradicted) {
 		if err = c.tree.Renew(); err == nil {
 			err = c.growTree(ctx)
 		}
 		if err == nil {
-			err = c.signer.Sign(c.tree, seen)
+			err = c.signer.Load().Sign(c.tree, seen)
 		}
 	}
-	if err != nil || c.signer.Last().Note == before {
+	if err != nil || c.signer.Load().Last().Note == before {
 		return err
 	}
 	c.mu.Lock()
@@ -262,8 +267,8 @@ func (c *checkpointer) timeSinceLastHead() time.Duration {
 func (c *checkpointer) recordError(err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.signer == nil && c.offReason != "" {
-		return false // signing is permanently disabled
+	if c.signer.Load() == nil && c.offReason != "" {
+		return false // the first reason still holds
 	}
 	before := c.offReason
 	c.offReason = ""
@@ -292,9 +297,9 @@ func (c *checkpointer) cannotSignReason() string {
 // head that another node has published.
 func (c *checkpointer) status(ctx context.Context, writes bool) wire.Heads {
 	s := wire.Heads{Reason: c.cannotSignReason()}
-	if c.signer != nil {
-		last := c.signer.Last()
-		s.Key, s.Size, s.Position, s.Time = c.signer.Verifier().String(), last.Size, last.Position, last.Time
+	if c.signer.Load() != nil {
+		last := c.signer.Load().Last()
+		s.Key, s.Size, s.Position, s.Time = c.signer.Load().Verifier().String(), last.Size, last.Position, last.Time
 	}
 	if s.Reason == "" && !writes {
 		s.Reason = "this node is a standby, and only the leader signs heads"
@@ -318,7 +323,7 @@ func (c *checkpointer) awaitHead(ctx context.Context, at events.Position, timeou
 	defer cancel()
 	for {
 		next := c.nextHead()
-		if last := c.signer.Last(); last.Size > 0 && c.signer.Own() && !last.Position.Less(at) && last.Time >= c.ledger.State().Head().Writer().Since {
+		if last := c.signer.Load().Last(); last.Size > 0 && c.signer.Load().Own() && !last.Position.Less(at) && last.Time >= c.ledger.State().Head().Writer().Since {
 			return nil
 		}
 		if c.ledger.Distrusted() != "" {
@@ -355,9 +360,9 @@ func (c *checkpointer) newInclusionProofHandler(q *projector.Queries) endpoint.S
 		if refusal != nil {
 			return nil, refusal
 		}
-		head := cmp.Or(request.Head, c.signer.Last().Note)
+		head := cmp.Or(request.Head, c.signer.Load().Last().Note)
 		p.Successors = c.collectRotationStatements(head)
-		err := c.signer.Prove(c.tree, p, head)
+		err := c.signer.Load().Prove(c.tree, p, head)
 		switch isForeign := errors.Is(err, heads.ErrForeignHead); {
 		case isForeign && request.Head != "":
 			return nil, wire.FieldError(wire.InvalidRequest, "head", "is not signed by the ledger's current key; request the proof again without a head")
@@ -389,11 +394,11 @@ func (c *checkpointer) proveConsistency(ctx context.Context, r endpoint.Request)
 	if refusal != nil {
 		return nil, refusal
 	}
-	proof, err := c.signer.Continue(c.tree, request.Size)
+	proof, err := c.signer.Load().Continue(c.tree, request.Size)
 	if errors.Is(err, tree.ErrAbsent) {
 		// The caller has seen a log that is longer than the latest head, so no consistency proof
 		// exists. Reply with only the head.
-		proof, err = &wire.Consistency{Head: c.signer.Last().Note, Size: request.Size, Hashes: []string{}}, nil
+		proof, err = &wire.Consistency{Head: c.signer.Load().Last().Note, Size: request.Size, Hashes: []string{}}, nil
 	}
 	if proof != nil {
 		proof.Successors = c.collectRotationStatements(proof.Head)
@@ -404,7 +409,7 @@ func (c *checkpointer) proveConsistency(ctx context.Context, r endpoint.Request)
 // requireSigner returns a refusal if this node has no signing key, because a proof needs a signed
 // head.
 func (c *checkpointer) requireSigner() *wire.Error {
-	if c.signer == nil {
+	if c.signer.Load() == nil {
 		return wire.NewError(wire.Unsupported, "this node cannot sign log heads: "+c.cannotSignReason())
 	}
 	return nil

@@ -52,6 +52,7 @@ func openDirectory(o Options) (*dataDirectory, error) {
 // lockDirectory loads the settings and locks the data directory. Unlike [openDirectory], it does
 // not check whether the log is on an external server.
 func lockDirectory(o Options, h *home.Home) (*dataDirectory, error) {
+	h.UseBackup(o.Backup)
 	c, err := h.LoadConfig()
 	if err != nil {
 		return nil, err

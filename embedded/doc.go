@@ -19,7 +19,7 @@
 // The package maintains the following invariants:
 //
 //	M1  A lock ensures that only one process uses a data directory at a time.
-//	M2  Only Init creates the log's stream. Start does recreate a missing feed, because the feed
+//	M2  Start never creates the log's stream. It does recreate a missing feed, because the feed
 //	    can be rebuilt from the log.
 //	M3  While the log is not trusted, nothing is written or dispatched, but reads are still served.
 //	M4  Before an effect is sent, the log position of its claim is fsynced to the anchor.
@@ -49,4 +49,9 @@
 //	M14 Before a node first writes or sends, and before every backup, it compares the log with every
 //	    mark that it can reach. A conflict stops every node until recover has checked the log (see
 //	    package marks).
+//	M15 Bootstrap creates a ledger only if every place that it knows of can be read, and none has
+//	    evidence of an earlier ledger. Nodes that start together create one ledger with one set of
+//	    keys, even if the first of them is lost half-way.
+//	M16 A node that lacks one of the ledger's current keys fetches it or reports that. If a leader
+//	    needs the key, the node is not ready, and hands over to a ready standby.
 package embedded

@@ -52,38 +52,48 @@ type InitResult struct {
 }
 
 // Init creates a new ledger, including its data directory, keys, streams, first entries and anchor.
-// The streams are never created anywhere else (invariant M2). Init fails if the directory already
+// A running node never creates the log (invariant M2). Init fails if the directory already
 // contains a ledger, or if the server has a stream that belongs to another ledger.
 //
 // If Init is interrupted, calling it again resumes the work. This lets you configure an external
 // server between two calls: Init returns [ErrServer] until the server has been configured.
 func Init(ctx context.Context, o InitOptions) (InitResult, error) {
 	opts := Options{Data: o.Data, Listen: "127.0.0.1:0", NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, NATS: o.NATS, Logger: o.Logger}.withDefaults()
-	begin := home.InitOptions{Policy: policy.Default, Now: time.Now(), External: o.NATSURL != ""}
-	if o.Profile == home.ProfileService {
-		free := int64(0)
-		if o.NATSURL == "" {
-			free = freeDiskSpace(filepath.Dir(filepath.Clean(o.Data)))
-		}
-		begin.Settings = home.ServiceSettings(free)
-	}
-	h, err := home.Init(o.Data, begin, func(h *home.Home) (err error) {
+	h, err := home.Init(o.Data, newLedgerFiles(o.Data, o.Profile, o.NATSURL != ""), func(h *home.Home) (err error) {
 		if opts.NATSURL != "" && opts.NKeyFile == "" {
 			if opts.NKeyFile, err = h.LedgerKeyFile(); err != nil {
 				return err
 			}
 		}
-		return initLedger(ctx, opts, h)
+		return initLedger(ctx, opts, h, policy.Default)
 	})
 	if err != nil {
 		return InitResult{}, err
 	}
-	keys, err := filepath.Glob(filepath.Join(h.KeysDir(), "*.nk"))
-	return InitResult{LedgerID: string(h.LedgerID()), Data: h.Dir(), Keys: keys, NKeyFile: opts.NKeyFile}, err
+	return InitResult{LedgerID: string(h.LedgerID()), Data: h.Dir(), Keys: h.SeedFiles(), NKeyFile: opts.NKeyFile}, nil
+}
+
+// newLedgerFiles returns the first policy and settings of a ledger.
+func newLedgerFiles(data, profile string, isExternal bool) home.InitOptions {
+	o := home.InitOptions{Policy: policy.Default, Now: time.Now(), External: isExternal}
+	if profile == home.ProfileService {
+		free := int64(0)
+		if !isExternal {
+			free = freeDiskSpace(filepath.Dir(filepath.Clean(data)))
+		}
+		o.Settings = home.ServiceSettings(free)
+	}
+	return o
+}
+
+// PrepareKeys creates the keys and files of a ledger that does not exist yet, from which an external
+// server can be configured. [Init] later creates the ledger with them.
+func PrepareKeys(data, config string) (*home.Home, error) {
+	return home.Prepare(data, home.SetupOptions{InitOptions: newLedgerFiles(data, home.ProfileService, true), Config: config, Unattended: true})
 }
 
 // initLedger connects to the server, and creates the streams, the first entries and the anchor.
-func initLedger(ctx context.Context, o Options, h *home.Home) error {
+func initLedger(ctx context.Context, o Options, h *home.Home, firstPolicy string) error {
 	cfg, err := h.LoadConfig()
 	if err != nil {
 		return err
@@ -93,7 +103,7 @@ func initLedger(ctx context.Context, o Options, h *home.Home) error {
 		return err
 	}
 	if err = conns.checkMaxPayload(natsserver.MaxPayload); err == nil {
-		err = bootstrap(ctx, conns, h, cfg)
+		err = establishLedger(ctx, conns, h, cfg, firstPolicy, o.step)
 	}
 	return errors.Join(err, conns.close(ctx))
 }
@@ -127,7 +137,11 @@ const (
 	errNotClustered jetstream.ErrorCode = 10074
 )
 
-func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.Config) error {
+func newLogConfig(id events.LedgerID, replicas int, cfg home.Config) eventlog.Config {
+	return withArchive(eventlog.Config{LedgerID: id, Replicas: replicas, MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)}, cfg)
+}
+
+func establishLedger(ctx context.Context, conns *connections, h *home.Home, cfg home.Config, firstPolicy string, step stepHook) error {
 	js, err := conns.jetStream()
 	if err != nil {
 		return err
@@ -139,7 +153,7 @@ func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.C
 			return err
 		}
 	}
-	log, err := createLog(ctx, js, withArchive(eventlog.Config{LedgerID: h.LedgerID(), Replicas: conns.replicas(cfg), MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)}, cfg))
+	log, err := createLog(ctx, js, newLogConfig(h.LedgerID(), conns.replicas(cfg), cfg))
 	if err != nil {
 		return fmt.Errorf("create the log: %w", err)
 	}
@@ -175,12 +189,20 @@ func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.C
 		aggregate.OpenLedger{LedgerID: h.LedgerID(), Writer: writer, Node: h.Node(cfg), Program: Program, Limits: cfg.LedgerLimits(), Fingerprint: fingerprint,
 			Store: conns.describeStore(status)},
 		aggregate.ChangeAccess{Users: users},
-		aggregate.ChangePolicy{Text: policy.Default},
+		aggregate.ChangePolicy{Text: firstPolicy},
 	} {
 		if o, err := l.Do(ctx, events.SystemActor, c); err != nil {
 			return err
 		} else if o.Refusal != nil {
 			return o.Refusal
+		}
+		if err := step.callAfter(fmt.Sprintf("append %T", c), nil); err != nil {
+			return finalError{err}
+		}
+		// An earlier attempt or another node may have finished, and the rules may have changed since.
+		// A node that begins after this check fences this writer.
+		if _, _, revision := l.State().Policy(); revision > 0 {
+			break
 		}
 	}
 	head := l.State().Head()

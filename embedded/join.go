@@ -62,6 +62,12 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	if err := conns.checkMaxPayload(natsserver.MaxPayload); err != nil {
 		return r, fmt.Errorf("join: %w", err)
 	}
+	o.Progress = opts.Progress
+	return joinLog(ctx, conns, o, home.SetupOptions{}, func(*home.Home) error { return nil })
+}
+
+// joinLog verifies the log and sets up the directory. It calls `finish` once the anchor exists.
+func joinLog(ctx context.Context, conns *connections, o JoinOptions, begin home.SetupOptions, finish func(*home.Home) error) (r JoinResult, err error) {
 	js, err := conns.jetStream()
 	if err != nil {
 		return r, err
@@ -81,20 +87,25 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	if err != nil {
 		return r, fmt.Errorf("join: %w", err)
 	}
-	head, err := auditLog(ctx, log, status.Fingerprint(id), func(done uint64) { opts.Progress("check", done, max(done, status.LastSeq)) })
+	head, err := auditLog(ctx, log, status.Fingerprint(id), func(done uint64) { o.Progress("check", done, max(done, status.LastSeq)) })
 	if err == nil {
 		err = checkMarksForJoin(ctx, js, marks.Peers{Conn: conns.ledger, Ledger: id}, marks.Stream{Log: log, Known: head}, o.Archive)
 	}
 	if err != nil {
 		return r, fmt.Errorf("join: %w", err)
 	}
-	begin := home.InitOptions{Now: time.Now(), External: true, Joins: id, Settings: formatJoinedNodeConfig(status.Replicas, o.CA)}
+	begin.InitOptions = home.InitOptions{Now: time.Now(), External: true, Joins: id, Settings: formatJoinedNodeConfig(status.Replicas, o.CA)}
 	if o.Archive != "" {
 		begin.Settings += fmt.Sprintf("\n# Set \"keep\" to the same value as on the other nodes. The default is "+
 			"30d.\narchive:\n  dir: %q\n", o.Archive)
 	}
 	mark := anchor.Mark{LedgerID: id, Fingerprint: head.Fingerprint, Seq: head.Seq, SHA256: head.SHA256, Time: head.Time}
-	h, err := home.Init(o.Data, begin, func(h *home.Home) error { return anchor.Create(vfs.Default, h.AnchorDir(), mark) })
+	h, err := home.Setup(o.Data, begin, func(h *home.Home) error {
+		if err := anchor.Create(vfs.Default, h.AnchorDir(), mark); err != nil {
+			return err
+		}
+		return finish(h)
+	})
 	if err != nil {
 		return r, err
 	}

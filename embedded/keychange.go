@@ -29,7 +29,14 @@ func (c *checkpointer) reloadKeys() {
 	// command records those.
 	c.pendingKeys = slices.DeleteFunc(changes, func(k events.KeyChanged) bool { return k.Key == events.KeyOfHeads && k.Statement == "" })
 	c.mu.Unlock()
-	if c.signer == nil {
+	if c.signer.Load() == nil && keyErr == nil && c.openSigner != nil { // the key has arrived since the start
+		if signer, err := c.openSigner(); err == nil {
+			c.isSignerWithheld.Store(slices.Contains(withheld, signer.Verifier().String()))
+			c.signer.CompareAndSwap(nil, signer)
+			c.recordError(nil)
+		}
+	}
+	if c.signer.Load() == nil {
 		return
 	}
 	if keyErr != nil {
@@ -37,9 +44,9 @@ func (c *checkpointer) reloadKeys() {
 		return
 	}
 	if !slices.Contains(withheld, key.Verifier.String()) {
-		c.signer.Renew(key)
+		c.signer.Load().Renew(key)
 	}
-	c.isSignerWithheld.Store(slices.Contains(withheld, c.signer.Verifier().String()))
+	c.isSignerWithheld.Store(slices.Contains(withheld, c.signer.Load().Verifier().String()))
 }
 
 // recordKeyChanges records each pending key change in the log exactly once. It does nothing for a

@@ -58,7 +58,7 @@ func TestOperatorsMistakes(t *testing.T) {
 	t.Log(seen.count)
 	for _, situation := range []string{"roll back", "copy back", "lose", "lose a node", "unmount", "omit --anchor", "join", "join is refused",
 		"recover", "accept the loss", "confirm-place", "forget-mark", "mount", "nothing harmful", "undetectable rollback",
-		"restore", "take the backup", "roll back the archive", "lost send in a gap"} {
+		"restore", "take the backup", "roll back the archive", "lost send in a gap", "bootstrap", "bootstrap is refused"} {
 		if seeds >= 300 && seen.count[situation] == 0 {
 			t.Errorf("the situation %q never occurred, want every situation at least once", situation)
 		}
@@ -254,6 +254,9 @@ func (o *simOperator) repair(isHarmful bool) {
 				o.repeatRequests()
 			}
 		}
+		if attempt == 0 && o.chance(2) {
+			o.bootstrapEmptyNode()
+		}
 		if o.server != nil && len(o.nodes) < 3 && o.chance(3) {
 			if err := o.join(); err != nil {
 				o.note("join is refused", err)
@@ -287,6 +290,34 @@ func (o *simOperator) repair(isHarmful bool) {
 		}
 	}
 	o.failf("the messages did not lead back to a working ledger")
+}
+
+// bootstrapEmptyNode runs --bootstrap=create on an empty disk with the settings of a running node, and
+// fails if that creates a ledger although there is evidence of the old one (invariant M15).
+func (o *simOperator) bootstrapEmptyNode() {
+	n := o.anyNode()
+	r := &fixture{TB: o.T, dir: filepath.Join(o.TempDir(), "data")}
+	settings, err := os.ReadFile(filepath.Join(n.dir, "effectd.yaml"))
+	must(o, err)
+	r.writeFile("effectd.yaml", string(settings))
+	opts := embedded.Options{Data: r.dir, NATSURL: n.opts.NATSURL, NKeyFile: n.opts.NKeyFile}
+	if o.chance(2) {
+		opts.Backup = n.backup.dir + "-mistyped"
+	}
+	files, _ := os.ReadDir(n.backup.dir)
+	hasEvidence := o.server != nil || opts.Backup != "" || len(files) > 0
+	if o.archive != nil {
+		found, _ := archive.HasSegments(o.archive.dir)
+		hasEvidence = hasEvidence || found
+	}
+	if err := bootstrapOnce(o.Context(), opts, true); err != nil {
+		o.note("bootstrap is refused", err)
+		return
+	}
+	o.note("bootstrap")
+	if id := r.openHome().LedgerID(); hasEvidence && id != n.openHome().LedgerID() {
+		o.failf("--bootstrap=create has created ledger %s, want the old ledger or none", id)
+	}
 }
 
 // forgetLostBackups acts on the problem of a node that only started because another node was running.

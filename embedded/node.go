@@ -63,6 +63,7 @@ type Node struct {
 	feed        *feed.Feed
 	backup      *backup // nil if no backup is configured
 	keyring     *keyringKeeper
+	keys        *keyFollower
 	archiver    *archiver
 	queries     *projector.Queries
 	handlers    handlers
@@ -179,7 +180,7 @@ func (n *Node) spawn(ctx context.Context, tasks ...func(context.Context)) {
 func (n *Node) startFollowers(ctx context.Context) {
 	n.capacity.measureOnce(ctx)
 	places := n.dir.watchedPaths(!n.connections.isShared())
-	n.spawn(ctx, n.store.foldLog, n.store.runAnchorLoop, n.store.watchStream, n.store.scrub, n.checkpoints.run,
+	n.spawn(ctx, n.store.foldLog, n.store.runAnchorLoop, n.store.watchStream, n.store.scrub, n.checkpoints.run, n.followKeys,
 		func(ctx context.Context) { n.archiver.scrub(ctx, time.Duration(n.dir.config.ScrubEvery)) },
 		func(ctx context.Context) { n.capacity.measureLoop(ctx, places) },
 		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })
@@ -207,6 +208,9 @@ func (n *Node) serve(ctx context.Context) error {
 			return err
 		}
 		if err := n.peers.listen(); err != nil {
+			return err
+		}
+		if err := n.serveKeys(); err != nil {
 			return err
 		}
 		n.spawn(ctx, n.member.Heartbeats)
@@ -237,6 +241,9 @@ func (n *Node) leaderTasks() []func(context.Context) {
 	}
 	if n.backup != nil && n.backup.objects != nil && n.keyring.isEnabled() {
 		tasks = append(tasks, func(ctx context.Context) { n.keyring.saveNewKeys(ctx, n.backup) })
+	}
+	if n.connections.isShared() {
+		tasks = append(tasks, n.handOverIfKeysDiffer, n.retireFirstKeys)
 	}
 	if n.notifier != nil {
 		tasks = append(tasks, n.notifier.Effects)
@@ -335,6 +342,7 @@ func (n *Node) restartIfConfirmed() (restarts bool, err error) {
 
 // refresh switches to the keys and the location confirmation that are on disk.
 func (n *Node) refresh(ctx context.Context) error {
+	n.takeOverToRotate(ctx)
 	n.keyring.saveNewKeys(ctx, n.backup)
 	n.checkpoints.reloadKeys()
 	n.payloads.Renew()

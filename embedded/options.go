@@ -36,6 +36,8 @@ type Options struct {
 	// NATS contains additional settings for connecting to the external server. NATS.CA overrides
 	// the `tls.ca` setting in effectd.yaml.
 	NATS natsconn.Settings
+	// Backup overrides the `backup` setting in effectd.yaml.
+	Backup string
 	// RootKeys encrypt the keyring in the backup. Without them, the backup has no keyring.
 	RootKeys home.RootKeys
 	// Console and Metrics are HOST:PORT addresses that serve health checks and metrics. Console
@@ -68,6 +70,9 @@ type Options struct {
 	Traces trace.TracerProvider
 
 	step stepHook
+	// These fields are set when [Bootstrap] restores a ledger. With keepsConfig, nothing is written to
+	// the configuration directory.
+	isUnattended, keepsConfig bool
 }
 
 // tracer returns the tracer for the node's spans.

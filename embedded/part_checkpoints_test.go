@@ -74,7 +74,7 @@ func TestKeyChainStaysCompleteDuringRotation(t *testing.T) {
 	t.Parallel()
 	s, _ := startLeader(t, initLedgerDir(t))
 	c := s.checkpoints
-	first := c.signer.Verifier()
+	first := c.signer.Load().Verifier()
 	if err := s.store.projection.AwaitPosition(t.Context(), s.ledger.State().Head().Last); err != nil || !c.update(t.Context(), true) {
 		t.Fatal(err, c.cannotSignReason())
 	}
@@ -89,7 +89,7 @@ func TestKeyChainStaysCompleteDuringRotation(t *testing.T) {
 		if err := step.do(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		head := c.signer.Last().Note
+		head := c.signer.Load().Last().Note
 		keys := first.Follow(c.collectRotationStatements(head))
 		if _, err := keys[len(keys)-1].Open(head); err != nil || len(keys) != 2 {
 			t.Errorf("a node that %s serves a chain of %d keys: %v", step.name, len(keys), err)

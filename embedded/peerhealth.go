@@ -39,6 +39,7 @@ type nodeReport struct {
 	Leader       bool               `json:"leader,omitzero"`
 	Ready        bool               `json:"ready,omitzero"`
 	ClockStepped bool               `json:"clock_stepped,omitzero"`
+	LacksKeys    bool               `json:"lacks_keys,omitzero"`
 	Troubles     []string           `json:"troubles,omitempty"`
 	Warnings     []string           `json:"warnings,omitempty"`
 	Marks        []marks.Mark       `json:"marks,omitempty"`

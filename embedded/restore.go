@@ -115,15 +115,19 @@ func (r *Restored) restoreFiles(ctx context.Context, opts Options, location stri
 	case ring != nil && ring.LedgerID != rules.ledger:
 		return nil, nil, fmt.Errorf("the keyring in %s belongs to ledger %s, but the log belongs to ledger %s", location, ring.LedgerID, rules.ledger)
 	}
-	begin := home.RestoreOptions{Data: opts.Data, Config: opts.Config, LedgerID: rules.ledger, Backups: []string{absoluteLocation(location)}, External: isExternal, Now: now().Wall}
+	begin := home.RestoreOptions{Data: opts.Data, Config: opts.Config, LedgerID: rules.ledger, Backups: []string{absoluteLocation(location)}, External: isExternal, Now: now().Wall,
+		KeepConfig: opts.keepsConfig}
 	if ring != nil && ring.Settings != nil {
 		begin.Backups = append(begin.Backups, ring.Settings.Backup)
+		if opts.keepsConfig {
+			ring.Settings = nil
+		}
 	}
 	h, err := home.BeginRestore(begin, func(h *home.Home) error {
-		if err := fillRestoredHome(h, ring, rules); err != nil {
+		if err := fillRestoredHome(h, ring, rules, opts.keepsConfig); err != nil {
 			return err
 		}
-		if !pathExists(h.ConfigFile()) {
+		if !pathExists(h.ConfigFile()) && !opts.keepsConfig {
 			r.Settings = h.ConfigFile()
 			if err := atomicfile.Write(h.ConfigFile(), rules.minimalSettings(absoluteLocation(location)), 0o600); err != nil {
 				return err
@@ -160,6 +164,10 @@ func openExistingBackup(ctx context.Context, location string) (backupstore.Store
 func readKeyring(ctx context.Context, opts Options, store backupstore.Store, location string) (*keyring.Keyring, error) {
 	keys := filepath.Join(opts.Data, "keys")
 	supplied, _ := os.ReadDir(keys)
+	// A mounted directory may have nothing but the credentials for NATS.
+	if opts.isUnattended && !pathExists(filepath.Join(keys, "heads.key")) {
+		supplied = nil
+	}
 	text, err := store.Keyring(ctx)
 	switch absent := errors.Is(err, backupstore.ErrAbsent); {
 	case len(supplied) > 0 && (absent || opts.RootKeys.Current == ""):
@@ -215,7 +223,7 @@ func (l *loggedRules) add(s events.Stored) error {
 }
 
 // fillRestoredHome writes the keys and the configuration files that a directory does not have.
-func fillRestoredHome(h *home.Home, ring *keyring.Keyring, rules *loggedRules) error {
+func fillRestoredHome(h *home.Home, ring *keyring.Keyring, rules *loggedRules, keepsConfig bool) error {
 	if ring != nil {
 		if err := ring.Extract(h, rules.keys); err != nil {
 			return err
@@ -223,6 +231,9 @@ func fillRestoredHome(h *home.Home, ring *keyring.Keyring, rules *loggedRules) e
 	}
 	if _, err := h.HeadKey(); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
+	}
+	if keepsConfig { // the directory has its own policy and operations
+		rules = &loggedRules{access: rules.access}
 	}
 	if err := rules.writeFiles(h); err != nil {
 		return err

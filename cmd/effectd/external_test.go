@@ -83,7 +83,9 @@ func TestSetupOnExternalServer(t *testing.T) {
 	if again := do("nats-config").want(t, 0).out; !strings.Contains(config, again[strings.Index(again, "accounts {"):]) {
 		t.Error("the keys from the unfinished init were not reused")
 	}
-	do("init", "--nats", url).want(t, 1).wantStderr(t, "already exists")
+	do("init", "--nats", url).want(t, 0).wantStdout(t, "already exists")
+	do("init").want(t, 1).wantStderr(t, "already exists", "--nats")
+	do("init", "--nats", foreign).want(t, 1).wantStderr(t, "already exists", "Authorization Violation")
 
 	service := setUpChargeService(t, dir)
 	node := serve(t, dir, "--nats", url, "--nkey", key)

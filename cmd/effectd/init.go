@@ -31,17 +31,27 @@ func (c *initCmd) Validate() error {
 
 // Run implements the command.
 func (c *initCmd) Run(e *env) error {
-	created, err := embedded.Init(e.ctx, embedded.InitOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings(), Profile: c.Profile})
+	o := embedded.InitOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings(), Profile: c.Profile}
+	existing, err := embedded.FindExisting(e.ctx, o)
 	if err != nil {
+		return err
+	}
+	var created embedded.InitResult
+	if existing != nil {
+		created = existing.InitResult
+	} else if created, err = embedded.Init(e.ctx, o); err != nil {
 		return c.withSetupHint(err)
 	}
 	var example string
-	if c.Example != "" {
+	if c.Example != "" && existing == nil {
 		if example, err = c.Example.write(created.Data); err != nil {
 			return err
 		}
 	}
-	e.show(created, func(p *page) {
+	e.show(struct {
+		embedded.InitResult
+		Existing bool `json:"existing,omitzero"`
+	}{created, existing != nil}, func(p *page) {
 		p.field("ledger", created.LedgerID)
 		p.field("directory", created.Data)
 		p.field("operation", example)
@@ -56,6 +66,10 @@ func (c *initCmd) Run(e *env) error {
 		serve := "effectd serve --data " + shellQuote(created.Data)
 		if c.NATS != "" {
 			serve += c.formatFlags(c.NATS, created.NKeyFile)
+		}
+		if existing != nil {
+			p.line("The ledger already exists, so nothing was changed. Start the node: " + serve)
+			return
 		}
 		if example == "" {
 			p.line("Add operation files to " + created.Data + "/operations, then run: " + serve)

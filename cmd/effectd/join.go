@@ -22,10 +22,18 @@ func (c *joinCmd) Run(e *env) error {
 	if err := c.checkWithCredentials(c.NATS, c.NKey); err != nil {
 		return err
 	}
-	bars := newProgress(e.err)
-	defer bars.close()
-	joined, err := embedded.Join(e.ctx, embedded.JoinOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, CA: c.TLSCA, NATS: c.settings(), Archive: c.Archive, Progress: bars.updateBar})
-	bars.close()
+	existing, err := embedded.FindExisting(e.ctx, embedded.InitOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings()})
+	if err != nil {
+		return err
+	}
+	var joined embedded.JoinResult
+	if existing != nil {
+		joined = embedded.JoinResult{LedgerID: existing.LedgerID, Data: existing.Data, Checked: existing.Anchored}
+	} else {
+		bars := newProgress(e.err)
+		joined, err = embedded.Join(e.ctx, embedded.JoinOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, CA: c.TLSCA, NATS: c.settings(), Archive: c.Archive, Progress: bars.updateBar})
+		bars.close()
+	}
 	if errors.Is(err, eventlog.ErrUntrusted) {
 		return clierr.Hint(err, "the log failed verification, so nothing was created on this machine; for details, run this command on an "+
 			"existing node: effectd verify")
@@ -33,12 +41,18 @@ func (c *joinCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	e.show(joined, func(p *page) {
+	e.show(struct {
+		embedded.JoinResult
+		Existing bool `json:"existing,omitzero"`
+	}{joined, existing != nil}, func(p *page) {
 		p.field("ledger", joined.LedgerID)
 		p.field("directory", joined.Data)
 		p.field("log checked", "up to "+joined.Checked.String())
 		p.line("")
-		p.line("Copy the operations' secrets to " + joined.Data + "/secrets, then run: effectd serve --data " + shellQuote(joined.Data) + c.formatFlags(c.NATS, c.NKey))
+		if existing != nil {
+			p.line("The directory already belongs to this ledger, so nothing was changed.")
+		}
+		p.line("Copy the operations' secrets to " + joined.Data + "/secrets, set EFFECTD_ROOT_KEY as on the other nodes, then run: effectd serve --data " + shellQuote(joined.Data) + c.formatFlags(c.NATS, c.NKey))
 	})
 	return nil
 }

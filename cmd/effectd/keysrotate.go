@@ -33,10 +33,10 @@ func (c *keysRotateCmd) Run(e *env) error {
 	switch events.LedgerKey(c.Key) {
 	case events.KeyOfHeads:
 		changed, err = h.RotateHeads()
-		next = "give the new public key to your auditors (witnesses switch to it automatically); if the ledger has other nodes, copy " + h.HeadKeyFile() + " to each of them"
+		next = "give the new public key to your auditors (witnesses switch to it automatically); nodes with the root key fetch the new key, and otherwise copy " + h.HeadKeyFile() + " to each of the other nodes"
 	case events.KeyOfPayloads:
 		changed, err = h.RotatePayloads()
-		next = "back up " + h.PayloadKeyFile() + " together with the previous key, then copy the new key file to the other nodes and reload those nodes"
+		next = "nothing, if the nodes have a root key and a backup; otherwise back up " + h.PayloadKeyFile() + " together with the previous key, then copy the new key file to the other nodes and reload those nodes"
 	case events.KeyOfLedger:
 		changed, next, err = c.rotateLedgerKey(e, h)
 	}

@@ -160,7 +160,7 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 			"Reapply any pauses, amendments and revocations that you still need.")
 	}
 	if r.HeadKey != "" {
-		p.line("Heads are now signed with a new key. Copy keys/heads.key to the ledger's other nodes, and give this public key to your witnesses and auditors: " + r.HeadKey)
+		p.line("Heads are now signed with a new key. Copy keys/heads.key to the ledger's other nodes unless they have the root key, and give this public key to your witnesses and auditors: " + r.HeadKey)
 	}
 	if len(r.Refused) > 0 {
 		names := make([]string, len(r.Refused))

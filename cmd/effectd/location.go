@@ -3,12 +3,29 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"reflect"
 
 	"github.com/alecthomas/kong"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events/objectstore"
 )
+
+// backupFromEnvironment returns the location in EFFECTD_BACKUP, or "" if the variable is not set.
+func (e *env) backupFromEnvironment() (string, error) {
+	location := e.getenv("EFFECTD_BACKUP")
+	switch {
+	case location == "":
+		return "", nil
+	case !objectstore.IsURL(location):
+		return filepath.Abs(e.resolvePath(location))
+	}
+	if err := objectstore.CheckURL(location); err != nil {
+		return "", clierr.Usage("EFFECTD_BACKUP: "+err.Error(), "set it to a directory or to s3://BUCKET/PREFIX")
+	}
+	return location, nil
+}
 
 // A locationMapper decodes a flag that is either a directory or an s3:// URL.
 type locationMapper struct{ mustExist bool }

@@ -19,6 +19,7 @@ import (
 // as the embedded server.
 type natsConfigCmd struct {
 	dataDirFlag
+	Config string `placeholder:"DIR" type:"existingdir" help:"Directory that contains the settings and, optionally, users.yaml (default: the data directory)."`
 	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed (default: keys/ledger.nk in the data directory, generated if missing)."`
 	From   string `placeholder:"URL" type:"location" help:"First restore the keys and configuration files into an empty data directory, from the directory or s3:// URL of a continuous backup. Once the servers are running, restore the log with \"effectd recover --from URL --nats\"."`
 	Store  string `placeholder:"DIR" help:"Directory in which the NATS server stores its streams. If omitted, the server uses the system's temporary directory."`
@@ -54,12 +55,7 @@ func (c *natsConfigCmd) Run(e *env) error {
 			return err
 		}
 	}
-	h, err := home.OpenBegun(c.Data)
-	if errors.Is(err, home.ErrNotLedger) {
-		if keys, keysErr := home.OpenKeys(c.Data); !errors.Is(keysErr, home.ErrNotLedger) {
-			h, err = keys, keysErr
-		}
-	}
+	h, err := c.openOrPrepare(e)
 	if err != nil {
 		return err
 	}
@@ -78,6 +74,28 @@ func (c *natsConfigCmd) Run(e *env) error {
 	}
 	e.printf("%s", strings.TrimSuffix(text, "\n"))
 	return nil
+}
+
+// openOrPrepare opens the data directory. If there is no ledger yet, it creates the keys of one.
+func (c *natsConfigCmd) openOrPrepare(e *env) (*home.Home, error) {
+	h, err := home.Open(c.Data, c.Config)
+	if errors.Is(err, home.ErrUnfinished) {
+		if h, err = home.OpenBegun(c.Data); err == nil && c.Config == "" {
+			return h, nil
+		}
+		return embedded.PrepareKeys(c.Data, c.Config)
+	}
+	if !errors.Is(err, home.ErrNotLedger) {
+		return h, err
+	}
+	if h, err = home.OpenKeys(c.Data); !errors.Is(err, home.ErrNotLedger) {
+		return h, err
+	}
+	if h, err = embedded.PrepareKeys(c.Data, c.Config); err == nil {
+		_, _ = fmt.Fprintf(e.err, "%s has no ledger, so this configuration is for a new ledger, whose keys are now in %s. If you meant an "+
+			"existing ledger, do not load it, and check --data.\n", c.Data, h.KeysDir())
+	}
+	return h, err
 }
 
 func (c *natsConfigCmd) restoreFiles(e *env) error {

@@ -98,11 +98,21 @@ func (e *env) parserOptions() []kong.Option {
 // resolveFlag looks up the value of a flag that was not given on the command line in the command's
 // environment variables. The result overrides any value that kong has read from the real process
 // environment.
-func (e *env) resolveFlag(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
-	if len(flag.Envs) == 0 {
-		return nil, nil
+func (e *env) resolveFlag(ctx *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
+	if len(flag.Envs) > 0 {
+		return cmp.Or(e.getenv(flag.Envs[0]), flag.Default), nil
 	}
-	return cmp.Or(e.getenv(flag.Envs[0]), flag.Default), nil
+	if c := ctx.Selected(); c != nil && c.Path() == "serve" && flag.Name != "help" {
+		if value := e.getenv(serveVariable(flag)); value != "" {
+			return value, nil
+		}
+	}
+	return nil, nil
+}
+
+// serveVariable returns the environment variable that sets a flag of `serve`.
+func serveVariable(flag *kong.Flag) string {
+	return "EFFECTD_" + strings.ToUpper(strings.ReplaceAll(flag.Name, "-", "_"))
 }
 
 // pathMapper wraps a mapper so that relative paths are resolved before they are decoded.

@@ -46,6 +46,8 @@ type serveCmd struct {
 	Watch   bool   `help:"Apply the files in the configuration directory whenever \"revision\" in effectd.yaml is higher than the last revision that was applied."`
 	Verbose bool   `short:"v" help:"Enable debug logging."`
 
+	Bootstrap bootstrapMode `help:"Prepare an empty data directory: join the ledger on the --nats server, or else restore it from the backup, or else wait. With --bootstrap=create, create a ledger if there is no trace of an earlier one."`
+
 	LogFormat logFormat `enum:"text,json" default:"text" env:"EFFECTD_LOG_FORMAT" placeholder:"text|json" help:"Format of the log messages written to standard error (default: ${default})."`
 }
 
@@ -75,6 +77,9 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 	if o.RootKeys, err = home.ReadRootKeys(e.getenv); err != nil {
 		return err
 	}
+	if o.Backup, err = e.backupFromEnvironment(); err != nil {
+		return err
+	}
 	o.Listen, o.API, o.Watch = c.Listen, c.API, c.Watch
 	if provider := e.newTracerProvider(log); provider != nil {
 		o.Traces = provider
@@ -97,7 +102,11 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 	go manager.runWatchdog(watchdogCtx)
 
 	for first := true; ; first = false {
-		node, err := embedded.Start(e.ctx, o)
+		var node *embedded.Node
+		if err = c.Bootstrap.prepare(e, o); err == nil {
+			node, err = embedded.Start(e.ctx, o)
+		}
+		c.Bootstrap = bootstrapMode{} // a restart must not replace a directory that has disappeared
 		bars.close()
 		if err != nil && e.ctx.Err() != nil {
 			log.Info("stopped cleanly during startup")

@@ -98,7 +98,7 @@ func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 	}
 	for _, leaf := range parser.Model.Leaves(true) {
 		name := strings.TrimPrefix(leaf.FullPath(), "effectd ")
-		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "data" }) || slices.Contains([]string{"init", "join", "demo", "witness", "operation check", "operation render", "operation probe", "operation import", "wrap", "unwrap"}, name) {
+		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "data" }) || slices.Contains([]string{"init", "join", "nats-config", "demo", "witness", "operation check", "operation render", "operation probe", "operation import", "wrap", "unwrap"}, name) {
 			continue // these commands either do not need a ledger or fail earlier on a missing file
 		}
 		args := append(strings.Fields(name+" "+arguments[name]), "--data", dir, "--json")
@@ -146,7 +146,8 @@ func TestInitCreatesLedgerAndUsers(t *testing.T) {
 	if made.LedgerID == "" || made.Data != dir || len(made.Keys) != 5 {
 		t.Errorf("init returned %+v", made)
 	}
-	effectd(t, "init", "--data", dir).want(t, 1).wantStderr(t, "already exists")
+	effectd(t, "init", "--data", dir).want(t, 0).wantStdout(t, "already exists", made.LedgerID)
+	effectd(t, "init", "--data", dir, "--nats", "nats://127.0.0.1:1").want(t, 1).wantStderr(t, "already exists", "embedded")
 	if r := effectd(t, "user", "list", "--data", dir).want(t, 0); strings.Count(r.out, "main/") != 5 {
 		t.Errorf("users: %s", r.out)
 	}

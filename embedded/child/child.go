@@ -35,7 +35,7 @@ func Serve(ctx context.Context, program string, stderr *os.File, args ...string)
 	if stderr != nil {
 		c.cmd.Stderr = stderr
 	}
-	c.cmd.SysProcAttr = processAttributes()
+	c.cmd.SysProcAttr, c.cmd.Env = processAttributes(), Environ()
 	out, err := c.cmd.StdoutPipe()
 	if err != nil {
 		return nil, fmt.Errorf("start the node: %w", err)

@@ -132,6 +132,7 @@ func (h *Home) LoadConfig() (Config, error) {
 			*file = filepath.Join(h.ConfigDir(), *file)
 		}
 	}
+	c.Backup = cmp.Or(h.backup, c.Backup)
 	// Make the path absolute, because it is recorded in the log for other processes to use.
 	if err == nil && c.Archive.Dir != "" && !objectstore.IsURL(c.Archive.Dir) {
 		c.Archive.Dir, err = filepath.Abs(c.Archive.Dir)
@@ -141,6 +142,10 @@ func (h *Home) LoadConfig() (Config, error) {
 	}
 	return c, err
 }
+
+// UseBackup makes [Home.LoadConfig] replace the `backup` setting with a location, unless that is
+// empty.
+func (h *Home) UseBackup(location string) { h.backup = location }
 
 // ParseConfig parses a configuration. For an unknown key or a value of the wrong type, the error
 // includes the file, line and key. The file argument is used only in errors.

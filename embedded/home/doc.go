@@ -11,6 +11,7 @@
 //	    users.yaml       the user list
 //	    basis.json       the log revisions that users.yaml and policy.cedar are based on
 //	    keys/            nkey seeds
+//	    local-keys/      the keys that were created while keys/ was read-only
 //	    invitations/     pending passkey invitations and their expiry times
 //	    nats/ projection/ tree/ anchor/ spool/
 //

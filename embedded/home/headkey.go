@@ -14,7 +14,7 @@ import (
 
 // HeadKeyFile returns the path of the key that signs the log's heads. Every node that signs heads
 // needs a copy of the same file.
-func (h *Home) HeadKeyFile() string { return filepath.Join(h.KeysDir(), "heads.key") }
+func (h *Home) HeadKeyFile() string { return h.keyPath("heads.key") }
 
 // HeadKey reads the head signing key. It returns [os.ErrNotExist] if this directory has none.
 func (h *Home) HeadKey() (*checkpoint.Key, error) {
@@ -47,7 +47,7 @@ func (h *Home) MakeHeadKey() error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
+	return atomicfile.Write(h.WritableKeyFile(h.HeadKeyFile()), []byte(secret+"\n"), secretMode)
 }
 
 // RenewHeadKey archives the head signing key and creates a new one. This is necessary when the old
@@ -67,7 +67,7 @@ func (h *Home) RenewHeadKey(at events.Instant) (string, error) {
 		return "", nil
 	}
 	defer clear(former)
-	archive := h.HeadKeyFile() + ".until-" + at.Time().UTC().Format("20060102T150405Z")
+	archive := h.WritableKeyFile(h.HeadKeyFile()) + ".until-" + at.Time().UTC().Format("20060102T150405Z")
 	if err == nil {
 		err = atomicfile.Write(archive, former, secretMode)
 	}
@@ -89,7 +89,7 @@ func (h *Home) RenewHeadKey(at events.Instant) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return key.Verifier.String(), atomicfile.Write(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
+	return key.Verifier.String(), atomicfile.Write(h.WritableKeyFile(h.HeadKeyFile()), []byte(secret+"\n"), secretMode)
 }
 
 // FormerHeadKey undoes [Home.RenewHeadKey] by restoring the previous head signing key. Call it only
@@ -114,7 +114,7 @@ func (h *Home) FormerHeadKey(renewed string) error {
 	if err != nil {
 		return fmt.Errorf("restore the key that signs log heads: %w", err)
 	}
-	return atomicfile.Sync(h.KeysDir())
+	return atomicfile.Sync(filepath.Dir(h.HeadKeyFile()))
 }
 
 // FormerHeadKeys returns the keys that [Home.RenewHeadKey] has archived, as far as they can be read.

@@ -28,6 +28,7 @@ type Home struct {
 	config    string
 	identity  identity
 	anchorDir string // empty if the anchor is inside the data directory
+	backup    string // see [Home.UseBackup]
 
 	hasConfigDir bool // the caller specified the configuration directory
 }

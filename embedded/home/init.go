@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -42,11 +43,16 @@ var initialRoles = []events.Role{events.RoleProducer, events.RoleApprover, event
 //
 // If Init crashes or fails partway, [Open] returns [ErrUnfinished], and calling Init again resumes
 // the work (invariant H2). Init returns [ErrExists] if the directory already contains a ledger or
-// files that would be overwritten.
+// files that would be overwritten. It uses the keys that are already in keys/.
 func Init(dir string, o InitOptions, establish func(*Home) error) (*Home, error) {
+	return Setup(dir, SetupOptions{InitOptions: o}, establish)
+}
+
+// Setup is like [Init], with more options.
+func Setup(dir string, o SetupOptions, establish func(*Home) error) (*Home, error) {
 	o.Tenant = cmp.Or(o.Tenant, DefaultTenant)
 	o.Settings = cmp.Or(o.Settings, ConfigTemplate)
-	h := newHome(dir, "")
+	h := newHome(dir, o.Config)
 	if err := atomicfile.MkdirAll(dir, dirMode); err != nil {
 		return nil, fmt.Errorf("init: %w", err)
 	}
@@ -69,7 +75,12 @@ func Init(dir string, o InitOptions, establish func(*Home) error) (*Home, error)
 // loadOrGenerateIdentity loads the ledger identity that an interrupted call to [Init] left behind,
 // if there is one. Otherwise it checks that no file would be overwritten and generates a new
 // identity.
-func (h *Home) loadOrGenerateIdentity(o InitOptions) error {
+func (h *Home) loadOrGenerateIdentity(o SetupOptions) error {
+	if o.Unattended {
+		if err := h.abandonRestore(o.InitOptions); err != nil {
+			return err
+		}
+	}
 	if exists(h.identityFile()) {
 		return fmt.Errorf("%s: a ledger %w", h.dir, ErrExists)
 	}
@@ -77,7 +88,12 @@ func (h *Home) loadOrGenerateIdentity(o InitOptions) error {
 		if err := h.readIdentity(h.unfinishedInitFile()); err != nil {
 			return err
 		}
-		if joins := h.identity.Joined; joins != (o.Joins != "") || joins && h.identity.LedgerID != o.Joins {
+		wanted := cmp.Or(o.Joins, o.Creates)
+		switch joins := h.identity.Joined; {
+		case o.Unattended && wanted != "" && wanted != h.identity.LedgerID && h.identity.External:
+			return h.generateIdentityFor(o)
+		case o.Unattended && wanted == h.identity.LedgerID:
+		case joins != (o.Joins != "") || wanted != "" && wanted != h.identity.LedgerID:
 			return fmt.Errorf("%s: %w: the interrupted command was setting up a different ledger; use another directory", h.dir, ErrUnfinished)
 		}
 		if h.identity.External != o.External {
@@ -86,13 +102,32 @@ func (h *Home) loadOrGenerateIdentity(o InitOptions) error {
 		}
 		return nil
 	}
-	for _, path := range h.initPaths() {
+	paths := h.storePaths()
+	if !o.Unattended {
+		paths = append(paths, h.ownUsersFile(), h.PolicyFile(), h.ConfigFile())
+	}
+	for _, path := range paths {
 		if exists(path) {
 			return fmt.Errorf("%s %w, but %s is not a ledger; move the existing file or directory elsewhere, or use another "+
 				"data directory", path, ErrExists, h.dir)
 		}
 	}
-	return h.generateIdentity(o)
+	if o.Joins == "" {
+		// A new ledger would accept every request that the old one has already performed.
+		if of, err := h.LedgerOfKeys(); err != nil {
+			return err
+		} else if of != "" && of != o.Creates {
+			return fmt.Errorf("%s %w, and belongs to ledger %s; continue that ledger with effectd join or effectd recover, or remove the "+
+				"file to create a new ledger", h.HeadKeyFile(), ErrExists, of)
+		}
+	}
+	return h.generateIdentityFor(o)
+}
+
+func (h *Home) generateIdentityFor(o SetupOptions) error {
+	err := h.generateIdentity(o.InitOptions)
+	h.identity.LedgerID = cmp.Or(o.Creates, h.identity.LedgerID)
+	return err
 }
 
 // generateIdentity generates the identity of a new ledger.
@@ -115,10 +150,9 @@ func newNodeID() string {
 	return hex.EncodeToString(b)
 }
 
-// initPaths returns the paths that init writes. It omits operations/, where the owner may already
-// have put contracts.
-func (h *Home) initPaths() []string {
-	return []string{h.KeysDir(), h.NATSDir(), h.ProjectionDir(), h.AnchorDir(), h.SpoolDir(), h.ownUsersFile(), h.PolicyFile(), h.ConfigFile()}
+// storePaths returns the directories that init empties.
+func (h *Home) storePaths() []string {
+	return []string{h.NATSDir(), h.ProjectionDir(), h.AnchorDir(), h.SpoolDir()}
 }
 
 // initSteps returns the initialization steps in order. Each step is durable and idempotent, because
@@ -127,11 +161,14 @@ func (h *Home) initPaths() []string {
 // When the steps are run again after an interruption, they discard whatever `establish` created.
 // They keep the other files, because those files may already have been used to configure a NATS
 // server.
-func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() error {
+func (h *Home) initSteps(o SetupOptions, establish func(*Home) error) []func() error {
 	steps := []func() error{
 		func() error { return h.writeIdentity(h.unfinishedInitFile()) },
 		func() error { return makeDir(h.KeysDir()) },
-		func() error { return makeDir(h.OperationsDir()) },
+	}
+	ownsConfig := !h.HasOwnConfigDir()
+	if ownsConfig {
+		steps = append(steps, func() error { return makeDir(h.OperationsDir()) })
 	}
 	stores := []string{h.ProjectionDir(), h.AnchorDir(), h.SpoolDir()}
 	if !o.External {
@@ -140,27 +177,39 @@ func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() er
 	for _, dir := range stores {
 		steps = append(steps, func() error { return errors.Join(os.RemoveAll(dir), makeDir(dir)) })
 	}
-	for _, role := range o.initialRoles() {
+	for _, role := range h.initialRoles(o) {
 		u := NewUser{Tenant: o.Tenant, Principal: events.Principal(role), Role: role}
 		if role == events.RoleExecutor {
 			u.Operations = []string{natsserver.AllOperations}
 		}
 		steps = append(steps, func() error {
-			_, _, err := h.AddUser(u)
+			seed := h.candidateKeyFiles(u.Tenant, u.Principal)[0]
+			var err error
+			if exists(seed) { // the owner has supplied it, or an interrupted init has left it
+				if u.PublicKey, err = PublicKeyOf(seed); err != nil {
+					return err
+				}
+			}
+			_, _, err = h.AddUser(u)
 			if errors.Is(err, ErrUserExists) {
 				return nil
 			}
 			return err
 		})
 	}
-	if o.Joins == "" {
-		steps = append(steps, h.ensurePayloadKey, func() error { return writeIfMissing(h.PolicyFile(), o.Policy) })
+	if o.Joins == "" && o.Creates == "" {
+		steps = append(steps, h.ensurePayloadKey)
 	}
-	return append(steps,
-		func() error { return h.Rebase(func(b *Basis) { b.Inherited = &[]events.Digest{} }) },
+	if o.Joins == "" && ownsConfig {
+		steps = append(steps, func() error { return writeIfMissing(h.PolicyFile(), o.Policy) })
+	}
+	steps = append(steps, func() error { return h.Rebase(func(b *Basis) { b.Inherited = &[]events.Digest{} }) })
+	if ownsConfig {
 		// Write effectd.yaml after the other files, because OpenBegun treats its presence as proof
 		// that all keys exist.
-		func() error { return writeIfMissing(h.ConfigFile(), o.Settings) },
+		steps = append(steps, func() error { return writeIfMissing(h.ConfigFile(), o.Settings) })
+	}
+	return append(steps,
 		func() error { return establish(h) },
 		h.recordInitialPlace,
 		func() error { return h.writeIdentity(h.identityFile()) },
@@ -181,11 +230,19 @@ func (h *Home) recordInitialPlace() error {
 	return h.Settle(c, nil)
 }
 
-func (o InitOptions) initialRoles() []events.Role {
-	if o.Joins != "" {
+// initialRoles returns no roles if the owner has supplied the user list.
+func (h *Home) initialRoles(o SetupOptions) []events.Role {
+	isSupplied := exists(h.UsersFile()) && (!exists(h.unfinishedInitFile()) || h.hasOtherUsers())
+	if o.Joins != "" || isSupplied || h.HasUsersInConfig() {
 		return nil
 	}
 	return initialRoles
+}
+
+// hasOtherUsers reports whether the user list is anything but a part of the list that init writes.
+func (h *Home) hasOtherUsers() bool {
+	users, err := h.Users()
+	return err != nil || slices.ContainsFunc(users, func(u events.User) bool { return string(u.Principal) != string(u.Role) })
 }
 
 // writeIfMissing creates a file unless it exists, so that the owner's edits are kept.

@@ -24,7 +24,7 @@ import (
 
 // keyChangesFile returns the path of the file that lists the key changes in order. The file does
 // not contain any private keys.
-func (h *Home) keyChangesFile() string { return filepath.Join(h.KeysDir(), "changes.json") }
+func (h *Home) keyChangesFile() string { return h.keyPath("changes.json") }
 
 // KeyChanges returns the changes to the ledger's own keys that have been made in this data
 // directory.
@@ -59,11 +59,15 @@ func (h *Home) recordKeyChange(c events.KeyChanged) error {
 	if err != nil {
 		return err
 	}
-	text, err := json.Marshal(append(all, c))
+	return h.writeKeyChanges(append(all, c))
+}
+
+func (h *Home) writeKeyChanges(all []events.KeyChanged) error {
+	text, err := json.Marshal(all)
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(h.keyChangesFile(), append(text, '\n'), fileMode)
+	return atomicfile.Write(h.WritableKeyFile(h.keyChangesFile()), append(text, '\n'), fileMode)
 }
 
 // HeadKeys returns every public key that has signed this ledger's heads, with the current key last.
@@ -110,7 +114,7 @@ func (h *Home) RotateHeads() (c events.KeyChanged, err error) {
 	if err != nil {
 		return c, err
 	}
-	return c, atomicfile.Write(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
+	return c, atomicfile.Write(h.WritableKeyFile(h.HeadKeyFile()), []byte(secret+"\n"), secretMode)
 }
 
 // RotatePayloads creates a new key for protected payloads. The previous keys stay in the file,
@@ -142,7 +146,7 @@ func (h *Home) RotatePayloads() (c events.KeyChanged, err error) {
 	if err != nil {
 		return c, err
 	}
-	return c, writeSeed(h.PayloadKeyFile(), bytes.Join([][]byte{seed, bytes.TrimSpace(before)}, []byte("\n")))
+	return c, writeSeed(h.WritableKeyFile(h.PayloadKeyFile()), bytes.Join([][]byte{seed, bytes.TrimSpace(before)}, []byte("\n")))
 }
 
 func (h *Home) payloadPublicKey() string {

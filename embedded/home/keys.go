@@ -65,7 +65,7 @@ func (h *Home) findSeedFile(u events.User) string {
 }
 
 func (h *Home) candidateKeyFiles(t events.Tenant, p events.Principal) []string {
-	own, ofTenant := filepath.Join(h.KeysDir(), string(p)+keySuffix), filepath.Join(h.KeysDir(), string(t)+"."+string(p)+keySuffix)
+	own, ofTenant := h.keyPath(string(p)+keySuffix), h.keyPath(string(t)+"."+string(p)+keySuffix)
 	return []string{own, ofTenant, own + nextSuffix, ofTenant + nextSuffix}
 }
 
@@ -73,7 +73,7 @@ func (h *Home) candidateKeyFiles(t events.Tenant, p events.Principal) []string {
 // server. On first use, the key is created in keys/, or in the data directory if keys/ is
 // read-only.
 func (h *Home) LedgerKeyFile() (string, error) {
-	file := filepath.Join(h.KeysDir(), string(events.SystemPrincipal)+keySuffix)
+	file := h.keyPath(string(events.SystemPrincipal) + keySuffix)
 	unlock, err := h.lockKeys()
 	if err != nil {
 		return "", err
@@ -120,7 +120,7 @@ func writeSeed(file string, seed []byte) error {
 
 // PayloadKeyFile returns the path of the key for protected payloads. All nodes of a ledger share
 // this key.
-func (h *Home) PayloadKeyFile() string { return filepath.Join(h.KeysDir(), "payload.xk") }
+func (h *Home) PayloadKeyFile() string { return h.keyPath("payload.xk") }
 
 // PayloadKey reads the payload key's seed from the key file, falling back to a [Credential]. The
 // caller must wipe the seed.
@@ -155,5 +155,5 @@ func (h *Home) ensurePayloadKey() error {
 		return err
 	}
 	defer clear(seed)
-	return writeSeed(h.PayloadKeyFile(), seed)
+	return writeSeed(h.WritableKeyFile(h.PayloadKeyFile()), seed)
 }

@@ -133,6 +133,7 @@ type RestoreOptions struct {
 	Backups      []string // see [Restoration.Backups]
 	External     bool     // the log will be on an external NATS server
 	Now          events.Instant
+	KeepConfig   bool // the configuration directory is complete, and may be read-only
 }
 
 // CheckRestorable returns [ErrExists] if the directory contains a ledger that a restore must not
@@ -160,7 +161,11 @@ func CheckRestorable(dir string, external bool) error {
 // afterwards, and then set [Restoration.Finished].
 func BeginRestore(o RestoreOptions, fill func(*Home) error) (*Home, error) {
 	h := newHome(o.Data, o.Config)
-	if err := errors.Join(atomicfile.MkdirAll(h.dir, dirMode), atomicfile.MkdirAll(h.OperationsDir(), dirMode)); err != nil {
+	err := atomicfile.MkdirAll(h.dir, dirMode)
+	if err == nil && !o.KeepConfig {
+		err = atomicfile.MkdirAll(h.OperationsDir(), dirMode)
+	}
+	if err != nil {
 		return nil, err
 	}
 	lock, err := Acquire(h.dir)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -98,7 +99,7 @@ func (h *Home) prepareKeyFile(u events.User, users []events.User) (string, error
 	if err := os.Rename(now, place); err != nil {
 		return "", err
 	}
-	return place, atomicfile.Sync(h.KeysDir())
+	return place, atomicfile.Sync(filepath.Dir(place))
 }
 
 // Finish completes the rotation and deletes the previous key.
@@ -109,7 +110,7 @@ func (r *Rotation) Finish() error {
 	if err := os.Rename(r.KeyFile+nextSuffix, r.KeyFile); err != nil {
 		return err
 	}
-	return atomicfile.Sync(r.home.KeysDir())
+	return atomicfile.Sync(filepath.Dir(r.KeyFile))
 }
 
 // Undo restores the user's previous key.

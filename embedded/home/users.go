@@ -305,9 +305,9 @@ func (h *Home) chooseKeyFile(u events.User, users []events.User) string {
 	files := h.candidateKeyFiles(u.Tenant, u.Principal)
 	pub, err := PublicKeyOf(files[0])
 	if err == nil && slices.ContainsFunc(users, func(o events.User) bool { return o.PublicKey == pub }) {
-		return files[1]
+		return h.WritableKeyFile(files[1])
 	}
-	return files[0]
+	return h.WritableKeyFile(files[0])
 }
 
 // lockKeys takes the cross-process lock that guards the keys and the user list.

@@ -50,3 +50,12 @@ func Create(ctx context.Context, js jetstream.JetStream, c Config, k *Key) error
 	}
 	return nil
 }
+
+// PublicKey returns the newest public key that a node has recorded in the payload stream.
+func PublicKey(ctx context.Context, js jetstream.JetStream) (string, error) {
+	stream, err := js.Stream(ctx, wire.PayloadStream)
+	if err != nil {
+		return "", err
+	}
+	return stream.CachedInfo().Config.Metadata[payloadKeyMetadata], nil
+}

@@ -146,6 +146,9 @@ func (k *Keyring) Extract(h *home.Home, logged []events.KeyChanged) error {
 		if _, err := os.Lstat(file); err == nil || len(text) == 0 {
 			continue
 		}
+		if filepath.Dir(file) == filepath.Clean(h.KeysDir()) {
+			file = h.WritableKeyFile(file)
+		}
 		if err := atomicfile.Write(file, text, 0o600); err != nil {
 			return err
 		}

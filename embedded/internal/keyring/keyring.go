@@ -6,6 +6,8 @@
 //	K1  A keyring only gains keys, so a node with older or fewer keys cannot remove one.
 //	K2  A keyring never contains a user's key or an operation's secret.
 //	K3  Damage is detected without the root key, so that it is not mistaken for a wrong key.
+//	K4  The log decides which key a node installs. An installation never deletes a key, and keeps
+//	    one that is waiting to be logged if it succeeds the log's key.
 package keyring
 
 import (

@@ -23,7 +23,7 @@ type Identity struct {
 	Program     string
 }
 
-// Config connects a [Member] to the rest of its node. Timers, Clock, Logger and the two callbacks
+// Config connects a [Member] to the rest of its node. Timers, Clock, Logger and the callbacks
 // are optional.
 type Config struct {
 	Self Identity
@@ -40,6 +40,9 @@ type Config struct {
 	Dispatcher Dispatcher
 	// OnTakeOver is called when a standby has become the leader.
 	OnTakeOver func(context.Context)
+	// LacksKeys reports whether a node, which may be this one, lacks one of the ledger's keys. Such a
+	// node is the last choice as a leader.
+	LacksKeys func(events.Incarnation) bool
 	// FlushRequests blocks until the node has read all requests that the server sent before the
 	// call. The member calls it after the process has stalled.
 	FlushRequests func(timeout time.Duration) error
@@ -56,6 +59,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.OnTakeOver == nil {
 		c.OnTakeOver = func(context.Context) {}
+	}
+	if c.LacksKeys == nil {
+		c.LacksKeys = func(events.Incarnation) bool { return false }
 	}
 	if c.FlushRequests == nil {
 		c.FlushRequests = func(time.Duration) error { return nil }

@@ -15,7 +15,7 @@ import (
 // HandOver transfers leadership to another node if this node is the leader and a standby is
 // available. Call it before stopping the node.
 func (m *Member) HandOver(ctx context.Context) {
-	for _, successor := range m.roster.Successors() {
+	for _, successor := range m.successorsByKeys() {
 		if m.handOverTo(ctx, successor) {
 			waitUntil(ctx, m.cfg.Timers.HandOverTimeout, func() bool { return !m.ledger.HasWriter() })
 			return

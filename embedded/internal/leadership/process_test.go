@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -53,6 +54,7 @@ func (p *process) start(base *aggregate.State, readClock func() ledger.Reading, 
 	p.member = New(ctx, Config{
 		Self: p.self, Peers: p.link, Log: p.link, Clock: p.link, Projection: p.projection, Timers: timers,
 		Writer: ledger.Config{Read: readClock, Entropy: rand.Reader}, Opener: p, Rules: p, Dispatcher: p,
+		LacksKeys:     func(i events.Incarnation) bool { return strings.HasPrefix(string(i), "keyless") },
 		FlushRequests: func(time.Duration) error { p.link.flush(requestSubject); return nil },
 	}, p.authority, nil)
 	if err := p.member.Start(ctx); err != nil {

@@ -70,6 +70,9 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOverReason, bool) {
 		if replied || current != leader {
 			leader, heard, missed = current, clock.Now(), 0
 		} else if missed++; conclusive && (clock.Now().Sub(heard) > patience || m.roster.HasLeft(leader.Incarnation)) {
+			if m.yieldsToStandby(leader.Incarnation, clock.Now().Sub(heard)) {
+				continue
+			}
 			return takeOverReason{silent: &leader}, ctx.Err() == nil
 		}
 	}

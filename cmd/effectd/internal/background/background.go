@@ -23,6 +23,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/wait"
@@ -107,6 +108,7 @@ func (n Node) launch(ctx context.Context) (info nodefile.Info, err error) {
 	// After an upgrade has replaced the program, Linux marks the old path.
 	cmd := exec.Command(strings.TrimSuffix(program, " (deleted)"), "serve", "--data", dir, "--listen", "127.0.0.1:0")
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = "/", log, log, &syscall.SysProcAttr{Setsid: true}
+	cmd.Env = child.Environ()
 	if err := cmd.Start(); err != nil {
 		return info, fmt.Errorf("start the node: %w", err)
 	}

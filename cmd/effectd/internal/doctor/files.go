@@ -57,11 +57,10 @@ func checkConfig(h *home.Home) (home.Config, Diagnosis) {
 
 // checkKeys checks that the key files contain valid seeds and are readable only by their owner.
 func checkKeys(h *home.Home) Diagnosis {
-	files, err := filepath.Glob(filepath.Join(h.KeysDir(), "*.nk"))
-	if err != nil || len(files) == 0 {
+	files := h.SeedFiles()
+	if len(files) == 0 {
 		return newFaultDiagnosis("keys", "no keys in "+h.KeysDir(), "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
 	}
-	// Ignore the error. The pattern must be valid, because the previous call to Glob succeeded.
 	creds, _ := filepath.Glob(filepath.Join(h.KeysDir(), "*.creds"))
 	for _, file := range creds {
 		if _, err := home.PublicKeyOf(file); err == nil { // the file contains a seed

@@ -46,7 +46,7 @@ func checkHeadKey(h *home.Home) Diagnosis {
 	switch {
 	case os.IsNotExist(err):
 		return newWarningDiagnosis("heads", "this node cannot sign heads when it is the leader, because "+file+" is missing", "copy the file from the node where the "+
-			"ledger was created")
+			"ledger was created, or start every node with the root key")
 	case err != nil:
 		return newFaultDiagnosis("heads", err.Error(), "make the file readable by the user that runs effectd")
 	case open:

@@ -1,0 +1,80 @@
+package main
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/effectd/effectd/embedded/child"
+	"github.com/effectd/effectd/embedded/home"
+)
+
+func TestEnvironmentConfiguresOnlyServe(t *testing.T) {
+	t.Parallel()
+	dir, backup := filepath.Join(t.TempDir(), "data"), t.TempDir()
+	pod := invocation{env: map[string]string{"EFFECTD_BOOTSTRAP": "create", "EFFECTD_BACKUP": backup, "EFFECTD_VERBOSE": "true"}}
+	waiting := pod.startInBackground(t, nil, nopWriteCloser{io.Discard}, serveArgs(dir, []string{"--bootstrap"})...)
+	eventually(t, "the node explains why it waits", func() bool { return strings.Contains(waiting.errs.String(), "no ledger was found") })
+	if code := waiting.signalAndWait(t, syscall.SIGTERM); code != 0 || exists(dir) {
+		t.Fatalf("exit code = %d, directory exists: %v; want a clean stop and no directory", code, exists(dir))
+	}
+	node := pod.serve(t, dir)
+	invocation{env: map[string]string{"EFFECTD_NATS": "nats://127.0.0.1:1"}}.run(t, "ledger", "status", "--data", dir).want(t, 0).wantStdout(t, backup)
+	effectd(t, "init", "--data", dir).want(t, 0).wantStdout(t, "already exists")
+	node.signalAndWait(t, syscall.SIGTERM)
+
+	for variable, words := range map[string]string{"EFFECTD_BOOTSTRAP": "true, false or create", "EFFECTD_NATS": "--nkey", "EFFECTD_BACKUP": "EFFECTD_BACKUP"} {
+		invocation{env: map[string]string{variable: "s3://"}}.run(t, serveArgs(dir, nil)...).want(t, 2).wantStderr(t, words)
+	}
+}
+
+// The nodes of demo, chaos, bench and wrap must not use the server or the backup of a real ledger.
+func TestChildNodesIgnoreTheVariablesOfServe(t *testing.T) {
+	parser, err := newParser(&cli{}, restrictToCommand("serve")...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := []string{"EFFECTD_BACKUP"}
+	for _, flag := range slices.Concat(parser.Model.Children[0].Flags, []*kong.Flag{{Value: &kong.Value{Name: "json"}}}) {
+		if len(flag.Envs) == 0 {
+			names = append(names, serveVariable(flag))
+		}
+	}
+	for _, name := range names {
+		if t.Setenv(name, "x"); slices.Contains(child.Environ(), name+"=x") {
+			t.Errorf("a child inherits %s, want it removed", name)
+		}
+	}
+}
+
+// The keys from nats-config are mounted into another data directory.
+func TestInitUsesMountedKeys(t *testing.T) {
+	t.Parallel()
+	prepared, dir := filepath.Join(t.TempDir(), "prepared"), t.TempDir()
+	config := effectd(t, "nats-config", "--data", prepared).want(t, 0).wantStderr(t, "new ledger").out
+	if again := effectd(t, "nats-config", "--data", prepared).want(t, 0).out; again != config {
+		t.Errorf("the second configuration is\n%s\nwant\n%s", again, config)
+	}
+	if err := os.Symlink(filepath.Join(prepared, "keys"), filepath.Join(dir, "keys")); err != nil {
+		t.Fatal(err)
+	}
+	producer, err := home.PublicKeyOf(filepath.Join(dir, "keys", "producer.nk"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	effectd(t, "init", "--data", dir).want(t, 0)
+	effectd(t, "keys", "--data", dir).want(t, 0).wantStdout(t, producer)
+	serve(t, dir).signalAndWait(t, syscall.SIGTERM)
+
+	other := t.TempDir()
+	if err := os.Symlink(filepath.Join(prepared, "keys"), filepath.Join(other, "keys")); err != nil {
+		t.Fatal(err)
+	}
+	effectd(t, "init", "--data", other).want(t, 1).wantStderr(t, "heads.key", "belongs to ledger")
+}
