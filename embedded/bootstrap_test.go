@@ -114,7 +114,7 @@ func newUnbornLedger(t *testing.T, s *fakePaymentService, root home.RootKeys) *u
 	files.writeFile("operations/charge.yaml", strings.NewReplacer(append(slices.Clone(protectedPayloadEdits), "URL", s.URL)...).Replace(chargeContract))
 	x := newExternalServer(t, h, t.TempDir())
 	return &unbornLedger{T: t, server: x, keys: files.dir, opts: embedded.Options{Config: files.dir, NATSURL: x.server.ClientURL(), NKeyFile: x.keyFile,
-		RootKeys: root, FailoverTimeout: longFailoverTimeout}}
+		RootKeys: root, Watch: true, FailoverTimeout: longFailoverTimeout}}
 }
 
 func (l *unbornLedger) newNode() *fixture { return newEmptyNode(l.T, l.opts) }

@@ -55,7 +55,7 @@ func (s *Syncer) loadRevisionOnce(ctx context.Context) error {
 	case p.revision < applied:
 		return fmt.Errorf("%s: %w: it has revision %d, but revision %d has been applied and stays in force; update this node's files",
 			h.ConfigFile(), ErrOutdated, p.revision, applied)
-	case isEmpty || p.revision > applied && state.Format() >= 4:
+	case isEmpty || isNewLedger(state) || p.revision > applied && state.Format() >= 4:
 	case len(differing) == 0:
 		return errors.Join(s.saveBaseRevisions(files), s.authorize(ctx))
 	case state.Format() < 4:
@@ -112,6 +112,12 @@ func (s *Syncer) listDifferingFiles(p proposal, files *sources) (names []string)
 		names = append(names, s.cfg.Home.RetiredFile())
 	}
 	return names
+}
+
+// isNewLedger reports whether a ledger has only the rules with which it was created.
+func isNewLedger(s *aggregate.State) bool {
+	_, _, revision := s.Policy()
+	return revision == 1 && s.Head().ConfigRevision == 0 && len(s.Operations()) == 0
 }
 
 // hasPolicy reports whether any policy has been loaded into the log.
