@@ -103,7 +103,10 @@ func (f *keyFollower) report(useHeadKey, usePayloadKey func()) {
 	}
 	if lacksHeadKey {
 		files, effects = append(files, h.HeadKeyFile()), append(effects, "sign heads")
-		isBlocked = isBlocked || u.Logged(events.KeyOfHeads) != ""
+		// The key that confirms a gap has no statement. Making the other nodes unready at that point
+		// would prolong the outage.
+		logged := u.Logged(events.KeyOfHeads)
+		isBlocked = isBlocked || slices.ContainsFunc(u.Changes, func(c events.KeyChanged) bool { return c.PublicKey == logged && c.Statement != "" })
 	}
 	f.isBlocked.Store(isBlocked)
 	if f.lacksAny.Store(len(files) > 0); len(files) == 0 {
