@@ -31,6 +31,7 @@ type Member struct {
 	stopAnswering func()         // stops replying to probes; nil if the node is not replying
 	firstLog      *fencedLog     // the log used by the initial writer, which [New] creates
 	newestLeader  aggregate.Life // the latest leader seen during a takeover attempt
+	nextRescue    time.Time      // when this node may next try to replace a leader that cannot append
 
 	// takeOvers carries requests for this node to take over. Each value is the leader's handover
 	// request, or nil if the leader did not initiate the takeover.

@@ -49,21 +49,26 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOverReason, bool) {
 		conclusive := missed+1 >= maxMissedProbes && isLogUp
 		reply, replied := m.probeLeader(ctx, 1)
 		current := laterLeader(leader, m.leader())
+		isFromLeader := reply.leader.Incarnation == leader.Incarnation
 		switch {
 		case current != leader:
 			blocked = 0
 		case !replied:
-		case reply.leader.Incarnation != leader.Incarnation:
+		case !isFromLeader && reply.isBlocked:
 			// A blocked node may be unable to read that it has been replaced. Its replies must not
 			// hide the failure of its successor.
-			replied = !reply.isBlocked || slices.Contains(m.roster.Successors(), leader.Incarnation)
-		case !reply.isBlocked:
+			replied = slices.Contains(m.roster.Successors(), leader.Incarnation)
+		case isFromLeader && !reply.isBlocked:
 			blocked = 0
+		case !isFromLeader && blocked == 0:
 		case !isLogUp:
 			blocked = 1
 		default:
-			if blocked++; blocked > maxMissedProbes {
+			// Another standby that is trying to take over replies too, perhaps always before the leader.
+			// Its replies count, because it may be just as unable to append.
+			if blocked++; blocked > maxMissedProbes && !clock.Now().Before(m.nextRescue) {
 				m.cfg.Logger.Warn("the leader cannot append to the log; trying to take over", "leader", leader.Incarnation)
+				m.nextRescue = clock.Now().Add(timers.AnswerTimeout + timers.AppendTimeout)
 				return takeOverReason{silent: &leader}, ctx.Err() == nil
 			}
 		}
