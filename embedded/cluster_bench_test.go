@@ -11,12 +11,14 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // BenchmarkCluster measures effects from submission to outcome, with two nodes on three NATS
 // servers. Everything runs on this machine and shares its disk.
 func BenchmarkCluster(b *testing.B) {
+	tiertest.System(b)
 	for _, inFlight := range []int{1, 64} {
 		b.Run(fmt.Sprint("in-flight=", inFlight), func(b *testing.B) {
 			leader, servers := newClusterFixture(b, newService(b))
