@@ -177,7 +177,7 @@ func (rec *recovery) restoreOnServer(ctx context.Context, js jetstream.JetStream
 	if end, err = rec.recordRecovery(ctx); err != nil {
 		return end, nil, err
 	}
-	return end, nil, marks.EditNotes(ctx, js, func(n *marks.Notes) { *n = marks.Notes{} })
+	return end, nil, marks.EditNotes(ctx, js, func(n *marks.Notes) { n.Disputed, n.Restore = nil, nil })
 }
 
 // noteRestore records on the log's stream that a restore has begun, which makes every node wait,

@@ -15,7 +15,9 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/keyring"
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/projector/anchor"
 )
@@ -141,11 +143,26 @@ func (b *bootstrapAttempt) join(ctx context.Context) error {
 	}
 	o := JoinOptions{Data: b.Data, Archive: b.config.Archive.Dir, Progress: b.Progress}
 	setup := home.SetupOptions{Config: b.Config, Unattended: true}
-	r, err := joinLog(ctx, b.server.conns, o, setup, func(h *home.Home) error { return b.copyAnchor(h, false) })
+	r, err := joinLog(ctx, b.server.conns, o, setup, func(h *home.Home) error {
+		return errors.Join(b.inheritBackup(ctx, h), b.copyAnchor(h, false))
+	})
 	if err == nil {
 		b.Logger.Info("joined the ledger on the NATS server", "ledger", r.LedgerID)
 	}
 	return markFinal(err)
+}
+
+// inheritBackup makes the ledger's backup a mark of the new node, as it was of the node that this one
+// replaces. A node without a backup in object storage has no credentials for it.
+func (b *bootstrapAttempt) inheritBackup(ctx context.Context, h *home.Home) error {
+	if !objectstore.IsURL(b.backup) {
+		return nil
+	}
+	notes, err := marks.ReadNotes(ctx, b.server.js)
+	if err != nil {
+		return err
+	}
+	return marks.Memory{Backup: notes.Backup}.Save(h.Dir())
 }
 
 // restore restores the ledger whose backup has the given end.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,7 +17,6 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/atomicfile"
-	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector/anchor"
 )
@@ -30,7 +28,10 @@ import (
 func (b *bootstrapAttempt) create(ctx context.Context) error {
 	refuse := func(err error) error { return fmt.Errorf("no ledger was created, because %w", err) }
 	if err := b.checkNoEarlierLedger(ctx); err != nil {
-		return refuse(err)
+		return refuse(b.yield(ctx, b.home, err))
+	}
+	if err := b.step.callAfter("look for an earlier ledger", nil); err != nil {
+		return finalError{err}
 	}
 	setup := home.SetupOptions{InitOptions: newLedgerFiles(b.Data, home.ProfileService, b.server != nil), Config: b.Config, Unattended: true}
 	text, err := b.readFirstPolicy()
@@ -55,6 +56,9 @@ func (b *bootstrapAttempt) create(ctx context.Context) error {
 		setup.Creates = ring.LedgerID
 	}
 	h, err := home.Setup(b.Data, setup, func(h *home.Home) error {
+		if err := backupLocation(b.backup).claim(ctx, h.LedgerID()); err != nil {
+			return refuse(b.yield(ctx, h, err))
+		}
 		if ring != nil {
 			first := keyring.InUse{Payloads: ring.NewestFirst(events.KeyOfPayloads)[0].Public}
 			if err := ring.Install(h, first, now().Wall); err != nil {
@@ -75,6 +79,15 @@ func (b *bootstrapAttempt) create(ctx context.Context) error {
 	return nil
 }
 
+// yield withdraws the directory's claim if err reports another one, so that a later attempt of
+// either node can succeed. On an external server, another node may have finished the same ledger.
+func (b *bootstrapAttempt) yield(ctx context.Context, h *home.Home, err error) error {
+	if b.server != nil || !errors.Is(err, errClaimed) || h.LedgerID() == "" {
+		return err
+	}
+	return errors.Join(err, backupLocation(b.backup).withdraw(ctx, h.LedgerID()))
+}
+
 // checkNoEarlierLedger returns an error unless every place that this node knows of can be read, and
 // has no trace of a ledger other than the unfinished one.
 func (b *bootstrapAttempt) checkNoEarlierLedger(ctx context.Context) error {
@@ -84,6 +97,7 @@ func (b *bootstrapAttempt) checkNoEarlierLedger(ctx context.Context) error {
 	case b.isRestoring || h.Joined():
 		return fmt.Errorf("%s has begun to restore or join ledger %s", h.Dir(), h.LedgerID())
 	case s == nil:
+		begun = h.LedgerID()
 	case !s.hasLog && len(s.streams) > 0:
 		return fmt.Errorf("the server has streams of an earlier ledger: %s", strings.Join(s.streams, ", "))
 	case slices.Contains(s.streams, wire.FeedStream) || slices.Contains(s.streams, wire.HeadStream):
@@ -95,7 +109,7 @@ func (b *bootstrapAttempt) checkNoEarlierLedger(ctx context.Context) error {
 	}
 	if of, err := h.LedgerOfKeys(); err != nil {
 		return err
-	} else if of != "" && of != begun {
+	} else if of != "" && (of != begun || s == nil) {
 		return fmt.Errorf("%s is a key of ledger %s", h.HeadKeyFile(), of)
 	}
 	if b.Anchor != "" && pathExists(filepath.Join(b.Anchor, "anchor")) {
@@ -111,42 +125,7 @@ func (b *bootstrapAttempt) checkNoEarlierLedger(ctx context.Context) error {
 			return fmt.Errorf("the archive in %s has entries of an earlier ledger", dir)
 		}
 	}
-	return checkBackupIsEmpty(ctx, b.backup)
-}
-
-// checkBackupIsEmpty also rejects unrelated files, because the location may then be a mistyped parent
-// of the real backup.
-func checkBackupIsEmpty(ctx context.Context, location string) error {
-	var names []string
-	switch {
-	case location == "":
-	case objectstore.IsURL(location):
-		bucket, err := objectstore.Open(location)
-		if err != nil {
-			return err
-		}
-		objects, err := bucket.List(ctx, "", "", 2)
-		if err != nil {
-			return fmt.Errorf("the backup in %s cannot be read: %w", location, err)
-		}
-		for _, o := range objects {
-			names = append(names, o.Name)
-		}
-	default:
-		entries, err := os.ReadDir(location)
-		if err != nil {
-			return fmt.Errorf("the backup's directory cannot be read: %w; mount it, or create it if the ledger is new", err)
-		}
-		for _, e := range entries {
-			names = append(names, e.Name())
-		}
-	}
-	for _, name := range names {
-		if name != "" && name != "lost+found" && !strings.HasPrefix(name, ".") {
-			return fmt.Errorf("%s contains %s, but no complete backup; a new ledger needs an empty location", location, name)
-		}
-	}
-	return nil
+	return backupLocation(b.backup).checkVacant(ctx, begun)
 }
 
 // readFirstPolicy validates the configuration files, and returns the policy with which the ledger

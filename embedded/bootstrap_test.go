@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -173,7 +174,10 @@ func TestNodesCreateOneLedger(t *testing.T) {
 			l := newUnbornLedger(t, s, []home.RootKeys{testRootKeys, {}}[steps%2])
 			if lost, left := l.newNode(), steps; steps > 0 {
 				killed := errors.New("killed")
-				lost.opts.OnStep(func(string) error {
+				lost.opts.OnStep(func(step string) error {
+					if step == "look for an earlier ledger" {
+						return nil // nothing has been written yet
+					}
 					if left--; left == 0 {
 						return killed
 					}
@@ -276,4 +280,75 @@ func TestNodeWithoutKeysDoesNotLead(t *testing.T) {
 	must(t, err)
 	keyless.writeFile("keys/payload.xk", string(key))
 	eventually(t, "the copied key ends the problem", func() bool { return !isReported() })
+}
+
+// Ledgers on embedded servers have only the backup's location in common (invariant M15).
+func TestOneLedgerClaimsBackupLocation(t *testing.T) {
+	t.Parallel()
+	bucket := s3test.New(t)
+	options := embedded.Options{Backup: bucket.URL, RootKeys: testRootKeys}
+	failWrites := func(method, _ string) s3test.Fault {
+		return map[bool]s3test.Fault{true: s3test.Fail}[method == http.MethodPut]
+	}
+	bucket.Inject(failWrites)
+	nodes := []*fixture{newEmptyNode(t, options), newEmptyNode(t, options)}
+	if err := bootstrapOnce(t.Context(), nodes[0].opts, true); err == nil || !strings.Contains(err.Error(), "cannot be written") {
+		t.Fatalf("error = %v, want no ledger while its claim cannot be written", err)
+	}
+
+	// The second node creates its ledger after the first one has found the location empty.
+	bucket.Inject(nil)
+	nodes[0].opts.OnStep(func(string) error { return bootstrapOnce(t.Context(), nodes[1].opts, true) })
+	if err := bootstrapOnce(t.Context(), nodes[0].opts, true); err == nil || !strings.Contains(err.Error(), "has been claimed by ledger") {
+		t.Errorf("error = %v, want the other node's claim", err)
+	}
+	if got := bucket.Objects(""); len(got) != 1 || len(bucket.Objects(".ledger-"+string(nodes[1].openHome().LedgerID()))) != 1 {
+		t.Errorf("objects = %v, want only the claim of the ledger that exists", got)
+	}
+
+	// The ledger has no backup yet when its disk is lost.
+	wantNothingPrepared(t, newEmptyNode(t, options).opts, true, "has been claimed by ledger")
+	options.Backup = t.TempDir()
+	must(t, bootstrapOnce(t.Context(), newEmptyNode(t, options).opts, true))
+	wantNothingPrepared(t, newEmptyNode(t, options).opts, true, "has been claimed by ledger")
+}
+
+// The server's store is rolled back, and the only node is replaced, so only the backup knows of a send.
+func TestEmptyNodeInheritsBackupAsMark(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	for _, fault := range []string{"unreachable", "emptied", "mistyped"} {
+		t.Run(fault, func(t *testing.T) {
+			t.Parallel()
+			l, bucket, snapshot := newUnbornLedger(t, newService(t), testRootKeys), s3test.New(t), t.TempDir()
+			l.opts.Backup = bucket.URL
+			first, store := l.bootstrapTogether(1)[0], l.server.options.StoreDir
+			l.openTask()
+			must(t, first.node.BackUp(t.Context()))
+			first.stop()
+			l.server.stop()
+			must(t, os.CopyFS(snapshot, os.DirFS(store)))
+			l.server.start()
+			first.start()
+			l.charge("1")
+			must(t, first.node.BackUp(t.Context()))
+			first.stop()
+			l.server.stop()
+			must(t, errors.Join(os.RemoveAll(store), os.CopyFS(store, os.DirFS(snapshot))))
+			l.server.start()
+
+			want := "cannot be read"
+			switch fault {
+			case "unreachable":
+				bucket.Inject(func(string, string) s3test.Fault { return s3test.Fail })
+			case "emptied":
+				bucket.Clear()
+			default:
+				l.opts.Backup, want = s3test.New(t).URL, "effectd recover"
+			}
+			if ready := l.bootstrapTogether(1)[0].node.Ready(); ready.Trusted || !strings.Contains(ready.Reason, bucket.URL) || !strings.Contains(ready.Reason, want) {
+				t.Errorf("trusted = %v because of %q, want a refusal that names %s and has %q", ready.Trusted, ready.Reason, bucket.URL, want)
+			}
+		})
+	}
 }

@@ -51,7 +51,7 @@
 //	    package marks).
 //	M15 Bootstrap creates a ledger only if every place that it knows of can be read, and none has
 //	    evidence of an earlier ledger. Nodes that start together create one ledger with one set of
-//	    keys, even if the first of them is lost half-way.
+//	    keys, even if the first of them is lost half-way. A ledger claims its backup's location first.
 //	M16 A node that lacks one of the ledger's current keys fetches it or reports that. If a leader
 //	    needs the key, the node is not ready, and hands over to a ready standby.
 package embedded

@@ -156,7 +156,9 @@ func (g *markGuard) readOwnMarks(ctx context.Context, head aggregate.Head, c *co
 		return append(all, c.backup)
 	}
 	c.backup, c.backupErr = g.readBackup(ctx)
-	if c.backup.Seq == 0 && g.memory.RequiresBackup(d.config.Backup, head) {
+	// A location that this node has not used yet may be another name of one that the ledger has used.
+	mayBeUsed := c.backupErr != nil && head.Format >= 4 && !g.memory.BackupForgotten && (g.memory.Backup != "" || d.home.Joined())
+	if c.backup.Seq == 0 && (mayBeUsed || g.memory.RequiresBackup(d.config.Backup, head)) {
 		c.unread[marks.Backup] = d.newUnreadMarkError(c.backup, c.backupErr)
 	}
 	if m := g.foreign.Load(); m != nil {

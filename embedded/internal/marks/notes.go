@@ -12,12 +12,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Notes is what the nodes of a ledger tell each other about a log that must not be written. The
+// Notes is what the nodes of a ledger tell each other about the marks and a restore. The
 // notes are kept in the metadata of the log's stream, because an entry would make the log diverge
 // from the copies that can still complete it.
 type Notes struct {
 	Disputed []Mark   `json:"disputed,omitempty"`
 	Restore  *Restore `json:"restore,omitzero"`
+	// Backup is the backup in object storage that a leader has written most recently. A node that
+	// begins with an empty disk remembers it as its own.
+	Backup string `json:"backup,omitzero"`
 }
 
 // A Restore is a recovery that has begun, and is not yet recorded in the log.
@@ -74,7 +77,7 @@ func EditNotes(ctx context.Context, js jetstream.JetStream, edit func(*Notes)) e
 	}
 	edit(&n)
 	text := string(events.CanonicalOf(n))
-	if len(n.Disputed) == 0 && n.Restore == nil {
+	if len(n.Disputed) == 0 && n.Restore == nil && n.Backup == "" {
 		text = ""
 	}
 	if text == cfg.Metadata[notesKey] {
