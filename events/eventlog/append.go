@@ -59,9 +59,8 @@ func (a *appendOp) maxContradictions() int {
 	return 120 // each retry waits up to 250 ms
 }
 
-// resolvePending tries to determine the outcome of an earlier append that is still pending. If the
-// outcome cannot be determined yet, it returns an error, and the caller must not publish the new
-// entry (invariant L4).
+// resolvePending finishes an earlier append whose outcome is still unknown. If it returns an error,
+// the caller must not publish the new entry (invariant L4).
 func (a *appendOp) resolvePending(ctx context.Context) error {
 	p := a.s.pending
 	switch {
@@ -76,10 +75,12 @@ func (a *appendOp) resolvePending(ctx context.Context) error {
 		a.s.pending = nil
 		return nil
 	}
-	if found, err := a.s.checkSlot(ctx, *p); err != nil || found != slotOurs && found != slotTaken {
-		return fmt.Errorf("%w: the outcome of an earlier append has not been determined yet", ErrAppendUnknown)
+	// The pending entry's writer is gone, as after a failed takeover. If the entry was lost in transit,
+	// nothing but sending it again can ever determine its outcome.
+	earlier := appendOp{s: a.s, entry: *p, sent: true}
+	if err := earlier.run(ctx); err != nil && !errors.Is(err, ErrConflict) {
+		return fmt.Errorf("finish the earlier append of entry %d: %w", p.Seq, err)
 	}
-	a.s.pending = nil
 	return nil
 }
 

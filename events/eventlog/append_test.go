@@ -105,8 +105,8 @@ func TestAppendLostInTransitIsUnknown(t *testing.T) {
 	wantError(t, <-done, ErrAppendUnknown)
 	p.disconnectAll()
 	await(t, "a new connection", s.nc.IsConnected)
-	wantError(t, s.Append(testContext(t), newTestEntry(&list[1], "b", 0)), ErrAppendUnknown)
-	wantEntries(t, mustReadAll(t, direct), list[:2])
+	wantError(t, s.Append(testContext(t), newTestEntry(&list[1], "b", 0)), ErrConflict)
+	wantEntries(t, mustReadAll(t, direct), list)
 	appendAll(t, s, list[2:])
 	wantEntries(t, mustReadAll(t, direct), list)
 }
@@ -140,7 +140,6 @@ func TestAppendDropsSupersededPendingEntry(t *testing.T) {
 	s := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
 	list := newTestEntries(3, "a", 0)
 	s.pending = &list[0]
-	wantError(t, s.Append(testContext(t), newTestEntry(nil, "b", 0)), ErrAppendUnknown)
 	appendAll(t, attachStream(t, srv.ClientURL()), list[:1])
 	wantError(t, s.Append(testContext(t), newTestEntry(nil, "b", 0)), ErrConflict)
 	appendAll(t, s, list[1:])
