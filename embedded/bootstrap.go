@@ -137,6 +137,12 @@ func (b *bootstrapAttempt) readSettings() (err error) {
 }
 
 func (b *bootstrapAttempt) join(ctx context.Context) error {
+	if b.backup != "" {
+		// After any other error, it is the node's first start that waits.
+		if _, err := readBackupMark(ctx, b.backup, b.server.ledger); errors.Is(err, errOtherLedger) {
+			return fmt.Errorf("the node did not join ledger %s, because the backup in %s does not match: %w", b.server.ledger, b.backup, err)
+		}
+	}
 	sources := keySources{opts: b.Options, ledger: b.server.ledger, backup: b.backup, js: b.server.js}
 	if _, err := sources.find(ctx, func(*keyring.Keyring) bool { return true }); errors.Is(err, keyring.ErrWrongKey) {
 		return finalError{fmt.Errorf("cannot decrypt the ledger's keys, so the node did not join: %w; check %s", err, b.RootKeys.Source())}

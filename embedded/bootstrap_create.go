@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -106,6 +107,11 @@ func (b *bootstrapAttempt) checkNoEarlierLedger(ctx context.Context) error {
 		return fmt.Errorf("the server has the stream %s, which an init or a restore has not finished; repeat that command", wire.LogStream)
 	default:
 		begun = s.ledger
+	}
+	if h.HasOwnConfigDir() { // its effectd.yaml may name the backup
+		if files, _ := os.ReadDir(h.ConfigDir()); len(files) == 0 {
+			return fmt.Errorf("the configuration directory %s is missing or empty; mount it, or add an effectd.yaml", h.ConfigDir())
+		}
 	}
 	if of, err := h.LedgerOfKeys(); err != nil {
 		return err

@@ -78,6 +78,7 @@ func TestBootstrapNeverReplacesALedger(t *testing.T) {
 		"contains keyring.json":         {Backup: unfinished.URL, RootKeys: testRootKeys},
 		"cannot tell whether":           {Backup: bucket.URL, RootKeys: testRootKeys},
 		"the anchor of an earlier":      {Anchor: anchor},
+		"is missing or empty":           {Config: t.TempDir()},
 	} {
 		wantNothingPrepared(t, newEmptyNode(t, o).opts, true, reason)
 	}
@@ -228,6 +229,9 @@ func TestNodesAreInterchangeable(t *testing.T) {
 	wrong := l.newNode()
 	wrong.opts.RootKeys = otherRootKeys
 	wantNothingPrepared(t, wrong.opts, true, "check EFFECTD_ROOT_KEY")
+	_, foreign, _ := startLedgerWithKeyring(t)
+	wrong.opts.RootKeys, wrong.opts.Backup = testRootKeys, foreign.URL
+	wantNothingPrepared(t, wrong.opts, false, "created by mistake")
 	replacement := l.bootstrapTogether(1)[0]
 	if again := l.charge("1"); again.EffectID != before.EffectID || !hasHeadKey(replacement, heads.PublicKey) {
 		t.Errorf("effect = %s, want %s from a node with the current keys", again.EffectID, before.EffectID)

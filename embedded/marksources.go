@@ -86,10 +86,17 @@ func readBackupMark(ctx context.Context, location string, of events.LedgerID) (m
 	case err != nil && (last.Seq == 0 || !errors.Is(err, backupstore.ErrDamaged)): // an intact entry is still a mark
 		return m, err
 	case last.LedgerID != of:
-		return m, errors.New("it belongs to a different log; set \"backup\" to a location that no other ledger uses")
+		return m, newOtherLedgerError(last.LedgerID)
 	}
 	m.Seq, m.SHA256, m.Time = last.Seq, last.SHA256, last.Time
 	return m, nil
+}
+
+var errOtherLedger = errors.New("it belongs to a different log")
+
+func newOtherLedgerError(id events.LedgerID) error {
+	return fmt.Errorf("%w, that of ledger %s; if this ledger was created by mistake, stop it and restore that "+
+		"one, whose requests it would repeat; otherwise set \"backup\" to a location that no other ledger uses", errOtherLedger, id)
 }
 
 // readBackupDigest returns the digest of an entry in a backup, or "" if the backup ends before it.
