@@ -190,6 +190,10 @@ func (b *bootstrapAttempt) restore(ctx context.Context, end backupstore.End) err
 			return fmt.Errorf("%w, so the backup was not restored; follow the instructions in that node's status", err)
 		}
 	}
+	if begun := b.home.LedgerID(); begun != "" && !b.isRestoring {
+		return finalError{fmt.Errorf("%s was being set up for ledger %s, but the backup in %s has ledger %s; to restore that ledger, make "+
+			"sure that none of its nodes is running, and use an empty data directory", b.home.Dir(), begun, b.backup, end.LedgerID)}
+	}
 	opts := b.Options
 	opts.isUnattended, opts.keepsConfig = true, b.home.HasOwnConfigDir() && pathExists(b.home.PolicyFile())
 	r, err := Restore(ctx, opts, b.backup)

@@ -312,6 +312,11 @@ func TestOneLedgerClaimsBackupLocation(t *testing.T) {
 
 	// The ledger has no backup yet when its disk is lost.
 	wantNothingPrepared(t, newEmptyNode(t, options).opts, true, "has been claimed by ledger")
+	nodes[1].start()
+	must(t, nodes[1].node.BackUp(t.Context()))
+	if err := bootstrapOnce(t.Context(), nodes[0].opts, true); err == nil || !strings.Contains(err.Error(), "use an empty data directory") {
+		t.Errorf("error = %v, want the node that lost to stop, and to say why", err)
+	}
 	options.Backup = t.TempDir()
 	must(t, bootstrapOnce(t.Context(), newEmptyNode(t, options).opts, true))
 	wantNothingPrepared(t, newEmptyNode(t, options).opts, true, "has been claimed by ledger")
