@@ -8,6 +8,9 @@ import (
 // Only an expression that fails for every possible payload is unevaluable.
 func TestUnevaluableNeedsProof(t *testing.T) {
 	const typed = "{type: object, required: [amount], properties: {amount: {type: integer, minimum: 1}, text: {type: string}, extra: {type: object}}}"
+	const varied = "{type: object, properties: {amount: {type: [integer, string]}, text: {}}}"
+	const open = "{type: object, properties: {amount: {type: integer}, text: {enum: [a, b]}}, additionalProperties: {type: integer}}"
+	const closed = "{type: object, properties: {amount: {type: integer}, text: {properties: {value: {}}}}, additionalProperties: false}"
 	const contract = `name: x
 version: 1
 input: INPUT
@@ -29,6 +32,28 @@ outcomes: [{when: "response.status == 200", outcome: succeeded}]
 		{typed, "COST", "int(payload.text)", ""},
 		{typed, "COST", "payload.extra.amount", ""},
 		{typed, "COST", "has(payload.tip) ? payload.tip : int(payload.text)", ""},
+		{typed, "COST", "payload['amout']", "cost.cents"},
+		{typed, "COST", "payload.amount.value", "cost.cents"},
+		{typed, "COST", "int(payload['amount'].value)", "cost.cents"},
+		{typed, "COST", "payload.amount > 5 ? payload.amout : 2 * payload.amout", "cost.cents"},
+		{typed, "COST", "has(payload.text) ? payload.amout : payload.amout", "cost.cents"},
+		{typed, "COST", "payload.text", "cost.cents"},
+		{typed, "COST", "(payload['text'] + payload.text)", "cost.cents"},
+		{typed, "COST", "payload.extra", "cost.cents"},
+		{typed, "COST", "-1", "cost.cents"},
+		{typed, "URL", "a?b=${payload['amount'].value}", "adapter.url"},
+		{typed, "RESOURCE", "${payload.text.id}", "resource"},
+		{typed, "COST", "payload.amount - 100", ""},
+		{typed, "COST", "payload.amount > 100 ? payload.amount : payload.amout", ""},
+		{typed, "COST", "payload.amount > 100 ? payload.amount : payload.text", ""},
+		{typed, "COST", "payload.?tip.orValue(int(payload.text))", ""},
+		{typed, "COST", "100 / (payload.amount / 50)", ""},
+		{varied, "COST", "payload.amount", ""},
+		{varied, "COST", "payload.amount * 100", ""},
+		{varied, "COST", "payload.text * 100", ""},
+		{open, "COST", "payload['usd']", ""},
+		{open, "COST", "payload.text", "cost.cents"},
+		{closed, "COST", "payload.value", "cost.cents"},
 		{"{type: object}", "COST", "payload.amount", ""},
 	} {
 		text := strings.NewReplacer(tc.key, tc.value, "INPUT", tc.input, "RESOURCE", "x", "COST", "1", "URL", "a", "BODY", "payload").Replace(contract)
