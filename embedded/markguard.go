@@ -123,7 +123,20 @@ func (g *markGuard) compare(ctx context.Context, everything bool) (c comparison,
 			g.problems.Raise(monitor.Problem{Check: check, Message: c.unread[kind].Error()})
 		}
 	}
+	g.warnOfUnsetBackup()
 	return c, nil
+}
+
+// warnOfUnsetBackup warns if the node has lost its backup setting, as it does when it is started
+// without EFFECTD_BACKUP. The caller must hold g.mu.
+func (g *markGuard) warnOfUnsetBackup() {
+	const check = "backup_unset"
+	if c := g.dir.config; c.Backup != "" || c.WithheldBackup() != "" || g.memory.Backup == "" || g.memory.BackupForgotten {
+		g.problems.Clear(check)
+		return
+	}
+	g.problems.Raise(monitor.Problem{Check: check, Warning: true, Message: fmt.Sprintf("this node has used the backup in %s, but now has none; set \"backup\" or "+
+		"EFFECTD_BACKUP and restart it, or, if this is intended, run: effectd ledger forget-mark backup --data %s", g.memory.Backup, shellWord(g.dir.home.Dir()))})
 }
 
 func (g *markGuard) readRemoteMarks(ctx context.Context, c *comparison) (all []marks.Mark, err error) {

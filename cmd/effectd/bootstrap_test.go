@@ -27,7 +27,17 @@ func TestEnvironmentConfiguresOnlyServe(t *testing.T) {
 	node := pod.serve(t, dir)
 	invocation{env: map[string]string{"EFFECTD_NATS": "nats://127.0.0.1:1"}}.run(t, "ledger", "status", "--data", dir).want(t, 0).wantStdout(t, backup)
 	effectd(t, "init", "--data", dir).want(t, 0).wantStdout(t, "already exists")
+	eventually(t, "the node has used the backup", func() bool { return exists(filepath.Join(dir, "marks.json")) })
 	node.signalAndWait(t, syscall.SIGTERM)
+
+	node = serve(t, dir)
+	warns := func() bool {
+		return strings.Contains(effectd(t, "ledger", "status", "--data", dir).want(t, 0).out, "forget-mark backup")
+	}
+	eventually(t, "a warning about the missing variable", warns)
+	effectd(t, "ledger", "forget-mark", "backup", "--data", dir).want(t, 0)
+	eventually(t, "the warning ends", func() bool { return !warns() })
+	stopNode(t, node)
 
 	for variable, words := range map[string]string{"EFFECTD_BOOTSTRAP": "true, false or create", "EFFECTD_NATS": "--nkey", "EFFECTD_BACKUP": "EFFECTD_BACKUP"} {
 		invocation{env: map[string]string{variable: "s3://"}}.run(t, serveArgs(dir, nil)...).want(t, 2).wantStderr(t, words)
