@@ -98,7 +98,7 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 			reports: map[events.Incarnation]nodeReport{}}
 	}
 	n.member = n.newMember(ctx, distrust)
-	if err = errors.Join(d.home.RememberConfigDir(), n.rules.AuthorizeUnchanged()); err != nil {
+	if err = errors.Join(d.home.RememberConfigDir(d.opts.Watch), n.rules.AuthorizeUnchanged()); err != nil {
 		return nil, err
 	}
 	traces := &feed.Traces{Asked: n.effectTraceparent}

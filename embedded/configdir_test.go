@@ -106,5 +106,5 @@ func TestJoinedNodeReportsUnappliedPolicy(t *testing.T) {
 	mount.update(files)
 	standby.opts.Config = mount.dir
 	standby.restart()
-	leader.awaitConfigProblem("policy.cedar: the file is based on an outdated revision")
+	leader.awaitConfigProblem("policy.cedar: the file may be based on an outdated revision")
 }

@@ -3,7 +3,6 @@ package embedded
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate"
@@ -29,6 +28,9 @@ type RuleDifference struct {
 	Change string `json:"change"`
 	// Outdated is true if the file matches an earlier revision in the log. It is never loaded.
 	Outdated bool `json:"outdated"`
+	// ByRevision is true if the revision in effectd.yaml decides, and not [PlaceOptions.Rules]. The
+	// file is then outdated unless that revision is higher than the last one that was applied.
+	ByRevision bool `json:"by_revision,omitzero"`
 }
 
 // reviewRules compares the configuration files with a recovered log. Unless o.Show is set, it also
@@ -47,8 +49,8 @@ func reviewRules(o PlaceOptions, end *aggregate.State) (all []RuleDifference, er
 	}
 	var undecided []string
 	for _, d := range review.Differences {
-		all = append(all, RuleDifference{File: d.File, Change: d.Change, Outdated: d.Outdated})
-		if !d.Outdated {
+		all = append(all, RuleDifference{File: d.File, Change: d.Change, Outdated: d.Outdated, ByRevision: d.ByRevision})
+		if !d.Outdated && !d.ByRevision {
 			undecided = append(undecided, d.File+":\n"+d.Change)
 		}
 	}
@@ -68,16 +70,5 @@ func openLoadedConfig(o PlaceOptions) (*home.Home, error) {
 	if err != nil || o.Config != "" {
 		return h, err
 	}
-	basis, err := h.Basis()
-	if err != nil {
-		return nil, err
-	}
-	dir := basis.Config
-	if !filepath.IsAbs(dir) {
-		dir = filepath.Join(o.Data, dir)
-	}
-	if !pathExists(dir) {
-		return h, nil
-	}
-	return home.Open(o.Data, dir)
+	return home.Open(o.Data, h.LoadedConfigDir())
 }

@@ -187,6 +187,10 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 func printRuleDifferences(p *page, r *confirmPlaceResult) {
 	for _, d := range r.Differences {
 		switch {
+		case d.ByRevision && d.Outdated:
+			p.line(d.File + " differs from the log, but the revision in effectd.yaml has not been raised, so the log's rules hold. Loading it would have removed (-) and added (+):")
+		case d.ByRevision:
+			p.line(d.File + " belongs to a newer revision, so the node loads it if all files are valid, regardless of --rules. That removes (-) and adds (+):")
 		case d.Outdated:
 			p.line(d.File + " is outdated, so the log's rules hold. Loading it would have removed (-) and added (+):")
 		case r.rules == embedded.RulesFromLog:

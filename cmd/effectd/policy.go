@@ -208,12 +208,12 @@ func (c *policyApplyCmd) Run(e *env) error {
 	}
 	digest := events.DigestBytes(text)
 	before, nodeErr := connect.Node(h)
-	if c.Replace {
+	if c.Replace && !before.Watch { // with --watch, only the revision decides
 		if nodeErr != nil {
 			return nodeErr
 		}
 		if err := h.Rebase(func(b *home.Basis) {
-			b.Config = h.ConfigName()
+			b.Config, b.Withheld = h.ConfigName(), nil
 			b.Policy, b.Users, b.Limits = home.Revision{Number: before.PolicyRevision}, home.Revision{Number: before.UsersRevision}, home.Revision{Number: before.LimitsRevision}
 		}); err != nil {
 			return err

@@ -131,7 +131,7 @@ func (e *env) awaitNode(h *home.Home, sig syscall.Signal, isDone func(signaled, 
 
 // applyUser makes the running node load a changed user. With `reload`, the node loads all of its
 // files, unless it applies them by revision. The boolean result is false if no node is running.
-func (e *env) applyUser(h *home.Home, who events.Actor, reload bool) (nodefile.Info, bool, error) {
+func (e *env) applyUser(h *home.Home, r home.Request, reload bool) (nodefile.Info, bool, error) {
 	users, err := h.Users()
 	if err != nil {
 		return nodefile.Info{}, false, err
@@ -140,7 +140,7 @@ func (e *env) applyUser(h *home.Home, who events.Actor, reload bool) (nodefile.I
 	if digest := events.DigestOf(users); reload && !node.Watch {
 		node, err = e.reloadNode(h, func(r nodefile.Info) bool { return r.UsersSHA256 == digest })
 	} else {
-		node, err = e.requestChange(h, home.Request{User: who})
+		node, err = e.requestChange(h, r)
 		node.Loaded, node.Warnings = nil, nil // they describe an earlier reload
 	}
 	if errors.Is(err, connect.ErrNotRunning) {

@@ -35,6 +35,7 @@ func TestCommandsLeaveDraftsAlone(t *testing.T) {
 	}
 	editFile(t, filepath.Join(dir, "policy.cedar"), func(text string) string { return text + "\n// draft\n" })
 	editFile(t, filepath.Join(dir, "users.yaml"), func(text string) string { return strings.Replace(text, "role: auditor", "role: operator", 1) })
+	editFile(t, filepath.Join(dir, "users.yaml"), func(text string) string { return strings.Replace(text, "principal: approver", "principal: draft", 1) })
 	editFile(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return text + "\npermit_ttl: 77s\n" })
 	writeChargeVersion(t, dir, "3", "payload.amount")
 
@@ -42,7 +43,8 @@ func TestCommandsLeaveDraftsAlone(t *testing.T) {
 		ID string `json:"id"`
 	}](t, run("user", "token", "producer", "--json"))
 	run("user", "remove-token", "producer", token.ID)
-	run("user", "rotate", "producer")
+	run("user", "rotate", "auditor")
+	effectd(t, "user", "rotate", "draft", "--data", dir).want(t, 1).wantStderr(t, "the log does not have main/draft")
 	run("keys", "rotate", "heads")
 	run("keys", "rotate", "payloads")
 	run("operation", "retire", "charge", "1")

@@ -55,7 +55,7 @@ func (c *userAddCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	node, known, err := e.applyUser(h, events.ActorOf(u.Tenant, u.Principal), !c.isAlone)
+	node, known, err := e.applyUser(h, home.Request{User: events.ActorOf(u.Tenant, u.Principal)}, !c.isAlone)
 	if err != nil && isUserListOutdated(h, node) {
 		return newRollbackError(err, h.RemoveUser(u.Tenant, u.Principal))
 	}
@@ -155,7 +155,7 @@ func (c *userRemoveCmd) Run(e *env) error {
 	case err != nil:
 		return err
 	}
-	node, known, err := e.applyUser(h, who, true)
+	node, known, err := e.applyUser(h, home.Request{User: who}, true)
 	if err != nil && isUserListOutdated(h, node) {
 		return newRollbackError(err, h.PutBack(removed))
 	}

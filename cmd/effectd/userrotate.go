@@ -39,7 +39,7 @@ func (c *userRotateCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	node, known, err := e.applyUser(h, events.ActorOf(r.User.Tenant, r.User.Principal), false)
+	node, known, err := e.applyUser(h, home.Request{User: events.ActorOf(r.User.Tenant, r.User.Principal), OnlyKey: true}, false)
 	switch {
 	case err != nil && isUserListOutdated(h, node):
 		return newRollbackError(err, r.Undo())

@@ -43,6 +43,11 @@ type Basis struct {
 	// SharedUsers is the absolute path of users.yaml in the configuration directory that the node
 	// last started with. Commands that are given only the data directory find the file through it.
 	SharedUsers string `json:"shared_users,omitzero"`
+	// Watched is true if the node last started with --watch.
+	Watched bool `json:"watched,omitzero"`
+	// Withheld contains the digests of operations and retirements that the owner has declined after
+	// a recovery, but whose files are still in place. Only a revision loads them.
+	Withheld []events.Digest `json:"withheld,omitempty"`
 	// Inherited contains the digests of files that were written for an earlier version of effectd
 	// and contain ambiguous values. It is nil until [Home.Inherit] has checked the directory.
 	Inherited *[]events.Digest `json:"inherited,omitzero"`

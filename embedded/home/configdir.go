@@ -40,15 +40,39 @@ func (h *Home) ownUsersFile() string { return filepath.Join(h.dir, usersName) }
 func (h *Home) HasUsersInConfig() bool { return h.UsersFile() != h.ownUsersFile() }
 
 // RememberConfigDir lets a later [Open] without a configuration directory find the user list in
-// this one.
-func (h *Home) RememberConfigDir() (err error) {
+// this one. It also records whether the node watches the directory.
+func (h *Home) RememberConfigDir(isWatched bool) (err error) {
 	file := ""
 	if h.ConfigName() != "" {
 		if file, err = filepath.Abs(filepath.Join(h.config, usersName)); err != nil {
 			return err
 		}
 	}
-	return h.Rebase(func(b *Basis) { b.SharedUsers = file })
+	return h.Rebase(func(b *Basis) { b.SharedUsers, b.Watched = file, isWatched })
+}
+
+// LoadedConfigDir returns the separate configuration directory that was last loaded. It returns ""
+// if there was none, or if it no longer exists.
+func (h *Home) LoadedConfigDir() string {
+	b, _ := h.Basis() // an unreadable file is reported when the node loads its files
+	dir := b.Config
+	if !filepath.IsAbs(dir) {
+		dir = filepath.Join(h.dir, dir)
+	}
+	if b.Config == "" || !exists(dir) {
+		return ""
+	}
+	return dir
+}
+
+// CheckUnwatched returns an error if the node last started with --watch. A command must not write
+// to the rules then, because the node would record the result as the owner's next revision.
+func (h *Home) CheckUnwatched() error {
+	b, err := h.Basis()
+	if err == nil && b.Watched {
+		err = errors.New("the node was started with --watch, so its rules change only by revision; edit the files, and raise \"revision\" in effectd.yaml")
+	}
+	return err
 }
 
 // lockUsers is like lockKeys, but fails with [ErrUsersInConfig] if the list must not be changed.

@@ -13,6 +13,8 @@ type Request struct {
 	ID string `json:"id"`
 	// User names the one row of users.yaml to add, change or remove.
 	User events.Actor `json:"user,omitzero"`
+	// OnlyKey restricts the change of User to a key rotation.
+	OnlyKey bool `json:"only_key,omitzero"`
 	// Policy is the digest of the policy file. The request is refused if the file has changed since.
 	Policy events.Digest `json:"policy,omitzero"`
 	// Operations names the operations whose files to register.

@@ -46,6 +46,9 @@ func (h *Home) Retired() ([]Retired, error) {
 // Retire adds a version to retired.yaml and returns a function that removes it again. The function
 // is nil if the version was already listed.
 func (h *Home) Retire(r Retired) (undo func() error, err error) {
+	if err := h.CheckUnwatched(); err != nil {
+		return nil, fmt.Errorf("%s was not changed: %w", h.RetiredFile(), err)
+	}
 	unlock, err := h.lockKeys()
 	if err != nil {
 		return nil, err

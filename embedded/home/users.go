@@ -240,6 +240,9 @@ func (h *Home) SetUsers(users []events.User) error {
 
 // SetPolicy replaces the policy and saves the previous policy as policy.cedar.before.
 func (h *Home) SetPolicy(text string) error {
+	if err := h.CheckUnwatched(); err != nil {
+		return fmt.Errorf("%s was not changed: %w", h.PolicyFile(), err)
+	}
 	if err := saveBackup(h.PolicyFile()); err != nil {
 		return err
 	}

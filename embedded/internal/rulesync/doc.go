@@ -24,4 +24,6 @@
 //	S8  A node that watches its configuration directory changes the rules only with files whose
 //	    revision is higher than the last one that was applied. For those files, this replaces S3
 //	    and S6.
+//	S9  Once a revision has been applied, files with a lower one change nothing, with or without
+//	    watching. A [Review] never edits the files of a revision.
 package rulesync

@@ -29,11 +29,44 @@ func (s *Syncer) load(ctx context.Context, sel selection) error {
 			return err
 		}
 	}
+	if sel.withOperations {
+		if err := s.dropWithheld(&p); err != nil {
+			return err
+		}
+	}
 	files, err := s.compareFilesWithLog(ctx, p)
 	if err != nil {
 		return err
 	}
+	if err := s.refuseLowerRevision(p, files); err != nil {
+		return err
+	}
 	return s.loadProposal(ctx, p, files)
+}
+
+// dropWithheld removes the operations and retirements that [Review.Resolve] has withheld.
+func (s *Syncer) dropWithheld(p *proposal) error {
+	basis, err := s.cfg.Home.Basis()
+	if err != nil {
+		return err
+	}
+	s.withheld = nil
+	drop := func(file string, digest events.Digest) bool {
+		isWithheld := slices.Contains(basis.Withheld, digest)
+		if isWithheld && !slices.Contains(s.withheld, file) {
+			s.withheld = append(s.withheld, file)
+			s.cfg.Logger.Warn(describeWithheld(file))
+		}
+		return isWithheld
+	}
+	p.contracts, p.retired = s.pendingOperations(*p)
+	p.contracts = slices.DeleteFunc(p.contracts, func(c *operation.Contract) bool { return drop(c.File, c.Digest) })
+	p.retired = slices.DeleteFunc(p.retired, func(r home.Retired) bool { return drop(s.cfg.Home.RetiredFile(), events.DigestOf(r)) })
+	return nil
+}
+
+func describeWithheld(file string) string {
+	return "the changes in " + file + " are ignored, because confirm-place kept the log's rules; remove them, or load them on that node: effectd policy apply --replace"
 }
 
 // catchUp waits until a standby has the leader's latest rules.
@@ -64,7 +97,10 @@ func (s *Syncer) loadProposal(ctx context.Context, p proposal, files sources) er
 	logged := s.cfg.Ledger.State().Users()
 	if users.isChanged() && p.only.User != "" {
 		whole := users.table
-		users.table = withOneUserFrom(logged, whole, p.only.User)
+		var err error
+		if users.table, err = s.selectUser(logged, whole, p.only); err != nil {
+			return fmt.Errorf("%s: %w", users.file, err)
+		}
 		if events.DigestOf(users.table) != events.DigestOf(whole) {
 			files.users.digest = "" // the file still has edits, so it matches no revision
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/effectd/effectd/embedded/home"
@@ -64,6 +65,27 @@ func (s *Syncer) loadRequest(ctx context.Context, r home.Request) error {
 	}
 	s.changes = changes{}
 	return s.load(ctx, selection{withUsers: r.User != "", withPolicy: r.Policy != "", only: r})
+}
+
+// selectUser returns the logged users with only the change from the file that r names.
+func (s *Syncer) selectUser(logged, file []events.User, r home.Request) ([]events.User, error) {
+	if !r.OnlyKey {
+		return withOneUserFrom(logged, file, r.User), nil
+	}
+	basis, err := s.cfg.Home.Basis()
+	if err != nil {
+		return nil, err
+	}
+	isNamed := func(u events.User) bool { return nameOf(u) == r.User }
+	i, j := slices.IndexFunc(logged, isNamed), slices.IndexFunc(file, isNamed)
+	if i < 0 || j < 0 || !isSameOrRotatedKey(basis.Rotated, file[j].PublicKey, logged[i].PublicKey) ||
+		s.cfg.Ledger.State().Format() >= 2 && file[j].Identity() != logged[i].Identity() {
+		return nil, fmt.Errorf("the log does not have %s with the key that this file had; undo that edit, or apply it first: effectd policy apply", r.User)
+	}
+	users := slices.Clone(logged)
+	u, row := &users[i], file[j]
+	u.ID, u.PublicKey, u.FormerKey, u.FormerUntil = row.ID, row.PublicKey, row.FormerKey, row.FormerUntil
+	return users, nil
 }
 
 // withOneUserFrom returns the logged users with only the named user added, changed or removed as in

@@ -23,6 +23,9 @@ type Review struct {
 	state *aggregate.State
 	// matching records the revisions of the files that match the log.
 	matching []func(*home.Basis)
+	// revision is the revision in effectd.yaml. If byRevision is true, it decides which side holds.
+	revision   int64
+	byRevision bool
 }
 
 // A Difference describes a file that would change the rules in the log.
@@ -32,6 +35,9 @@ type Difference struct {
 	Change string
 	// Outdated is true if the file matches an earlier revision. Otherwise it may be newer.
 	Outdated bool
+	// ByRevision is true if the revision in effectd.yaml decides, and not the owner: the file is
+	// loaded unless it is outdated.
+	ByRevision bool
 
 	digest  events.Digest // identifies the content among the earlier revisions
 	useLog  func() error
@@ -45,9 +51,22 @@ func ReviewFiles(h *home.Home, state *aggregate.State, eachEntry func(func(*even
 	if !h.HoldsRules() {
 		return r, nil
 	}
-	r.comparePolicy()
-	if err := errors.Join(r.compareUsers(), r.compareLimits(), r.compareOperations()); err != nil {
+	settings, err := h.LoadConfig()
+	if err != nil {
 		return nil, err
+	}
+	applied := state.Head().ConfigRevision
+	r.revision, r.byRevision = settings.Revision, h.CheckUnwatched() != nil || applied > 0 && settings.Revision != applied
+	r.comparePolicy()
+	r.compareLimits(settings)
+	if err := errors.Join(r.compareUsers(), r.compareOperations()); err != nil {
+		return nil, err
+	}
+	for i := range r.Differences {
+		// A user list in the data directory is not part of the revision.
+		if d := &r.Differences[i]; r.byRevision && !d.Outdated && (d.File != h.UsersFile() || h.HasUsersInConfig()) {
+			d.ByRevision, d.Outdated, d.digest = true, !acceptsRevision(state, r.revision), ""
+		}
 	}
 	if !slices.ContainsFunc(r.Differences, func(d Difference) bool { return d.digest != "" && !d.Outdated }) {
 		return r, nil
@@ -77,13 +96,14 @@ func ReviewFiles(h *home.Home, state *aggregate.State, eachEntry func(func(*even
 }
 
 // Resolve makes the log's rules hold against the outdated files. The other files that differ are
-// loaded at the next start if useFiles is true, and are treated as outdated if it is false.
+// loaded at the next start if useFiles is true, and are treated as outdated if it is false. A file
+// that is loaded by revision is loaded in either case.
 func (r *Review) Resolve(useFiles bool) error {
 	if !r.home.HoldsRules() {
 		return nil
 	}
 	err := r.home.Rebase(func(b *home.Basis) {
-		b.Config = r.home.ConfigName()
+		b.Config, b.Withheld = r.home.ConfigName(), nil
 		for _, record := range r.matching {
 			record(b)
 		}
@@ -118,12 +138,22 @@ func (r *Review) add(v versioned, d *Difference) {
 	d.useFile = func() error { return rebase(home.Revision{Number: v.revision}) }
 	d.useLog = func() error {
 		// A file that cannot be replaced, as in a read-only directory, stays and is not loaded.
-		if v.rewrite != nil && v.rewrite() == nil {
+		if v.rewrite != nil && r.canEdit(d.File) && v.rewrite() == nil {
 			return rebase(home.Revision{Number: v.revision, SHA256: v.logged})
 		}
 		return rebase(home.Revision{SHA256: v.digest})
 	}
 	r.Differences = append(r.Differences, *d)
+}
+
+// canEdit reports whether a file may be replaced or renamed. That would falsify a revision, and would
+// cut a symbolic link off from later updates.
+func (r *Review) canEdit(file string) bool {
+	if file == r.home.UsersFile() {
+		return !r.home.HasUsersInConfig()
+	}
+	_, err := os.Readlink(file)
+	return err != nil && r.revision == 0 && !r.byRevision
 }
 
 func (r *Review) compareUsers() error {
@@ -207,21 +237,16 @@ func (r *Review) comparePolicy() {
 	}
 }
 
-func (r *Review) compareLimits() error {
-	settings, err := r.home.LoadConfig()
-	if err != nil {
-		return err
-	}
+func (r *Review) compareLimits(settings home.Config) {
 	head, limits := r.state.Head(), settings.LedgerLimits()
 	v := versioned{base: func(b *home.Basis) *home.Revision { return &b.Limits }, revision: max(head.LimitsRevision, 1), digest: events.DigestOf(limits)}
 	if v.digest == events.DigestOf(head.Limits) {
 		r.add(v, nil)
-		return nil
+		return
 	}
 	// A file that sets no limits, or a missing file, does not propose the defaults.
 	r.add(v, &Difference{File: r.home.ConfigFile(), digest: v.digest, Outdated: !settings.NamesLimits(),
 		Change: diffLines(formatLimitLines(head.Limits), formatLimitLines(limits))})
-	return nil
 }
 
 // compareOperations finds the registrations and retirements that the log does not have. An old file
@@ -238,12 +263,13 @@ func (r *Review) compareOperations() error {
 		return err
 	}
 	for _, file := range files {
-		d := Difference{File: file, useLog: func() error { return setAside(file) }}
+		d := Difference{File: file, useLog: func() error { return r.setAside(file, nil) }}
 		switch c, err := loadContract(file, registered); {
 		case err != nil:
 			d.Change = err.Error()
 		case registered(c.Name, c.Version) == "":
 			d.Change = fmt.Sprintf("+ operation %s version %d", c.Name, c.Version)
+			d.useLog = func() error { return r.setAside(file, []events.Digest{c.Digest}) }
 		case registered(c.Name, c.Version) != c.Digest:
 			d.Change = formatDiff(strings.Split(r.state.Operation(c.Name, c.Version).Contract.Text, "\n"), strings.Split(c.Text, "\n"))
 		default:
@@ -253,26 +279,32 @@ func (r *Review) compareOperations() error {
 	}
 	retired, err := r.home.Retired()
 	var lines []string
+	var pending []events.Digest
 	if err != nil {
 		lines = append(lines, err.Error())
 	}
 	for _, v := range retired {
 		if known := r.state.Operation(v.Operation, v.Version); known == nil || !known.Retired {
 			lines = append(lines, fmt.Sprintf("+ retire operation %s version %d", v.Operation, v.Version))
+			pending = append(pending, events.DigestOf(v))
 		}
 	}
 	if file := r.home.RetiredFile(); len(lines) > 0 {
-		r.Differences = append(r.Differences, Difference{File: file, Change: strings.Join(lines, "\n"), useLog: func() error { return setAside(file) }})
+		r.Differences = append(r.Differences, Difference{File: file, Change: strings.Join(lines, "\n"), useLog: func() error { return r.setAside(file, pending) }})
 	}
 	return nil
 }
 
-// setAside renames a file so that it is not loaded.
-func setAside(file string) error {
-	if err := os.Rename(file, file+".before"); err != nil {
-		return fmt.Errorf("%w; the next start would load the file, so remove it yourself", err)
+// setAside keeps a file from being loaded. If it cannot rename the file, it withholds the file's
+// changes, which are nil for an invalid file.
+func (r *Review) setAside(file string, changes []events.Digest) error {
+	if r.canEdit(file) && os.Rename(file, file+".before") == nil {
+		return atomicfile.Sync(filepath.Dir(file))
 	}
-	return atomicfile.Sync(filepath.Dir(file))
+	if changes == nil && !r.byRevision {
+		return fmt.Errorf("%s cannot be loaded or set aside, and would prevent the next start; correct it or remove it", file)
+	}
+	return r.home.Rebase(func(b *home.Basis) { b.Withheld = slices.Concat(b.Withheld, changes) })
 }
 
 // diffLines lists the lines that only one side has, for lists whose order does not matter.

@@ -14,6 +14,47 @@ import (
 // errRaced is returned when the files or the rules in the log changed during a load.
 var errRaced = errors.New("the configuration changed while it was being loaded")
 
+// loadsByRevision reports whether the revision in effectd.yaml replaces basis.json in a load of all
+// files.
+func (s *Syncer) loadsByRevision(ctx context.Context) (bool, error) {
+	settings, _ := s.cfg.Home.LoadConfig() // the load reports an error
+	if s.cfg.Watch || settings.Revision == 0 {
+		return s.cfg.Watch, nil
+	}
+	err := s.catchUp(ctx)
+	return continuesRevisions(s.cfg.Ledger.State(), settings.Revision), err
+}
+
+// continuesRevisions reports whether a ledger has applied a revision, and the given one is higher.
+func continuesRevisions(s *aggregate.State, revision int64) bool {
+	return 0 < s.Head().ConfigRevision && s.Head().ConfigRevision < revision
+}
+
+// acceptsRevision reports whether a watching node loads files that have the given revision.
+func acceptsRevision(s *aggregate.State, revision int64) bool {
+	return isNewLedger(s) || revision > s.Head().ConfigRevision && s.Format() >= 4
+}
+
+// refuseLowerRevision returns [ErrOutdated] if a load that basis.json allows would change the rules
+// with files from before the last revision that was applied (invariant S9).
+func (s *Syncer) refuseLowerRevision(p proposal, files sources) error {
+	applied := s.cfg.Ledger.State().Head().ConfigRevision
+	files.users.skipped = files.users.skipped || !s.cfg.Home.HasUsersInConfig()
+	if applied == 0 || len(s.listDifferingFiles(p, &files)) == 0 {
+		return nil
+	}
+	settings, err := s.cfg.Home.LoadConfig()
+	if err != nil || settings.Revision >= applied {
+		return err
+	}
+	return s.newLowerRevisionError(settings.Revision, applied)
+}
+
+func (s *Syncer) newLowerRevisionError(revision, applied int64) error {
+	return fmt.Errorf("%s: %w: it has revision %d, but revision %d has been applied and stays in force; update this node's files, "+
+		"or set \"revision: %d\" to apply them", s.cfg.Home.ConfigFile(), ErrOutdated, revision, applied, applied+1)
+}
+
 // loadRevision loads the configuration directory if its revision is higher than the last one that
 // was applied (invariant S8). Otherwise it returns an error unless the files match the log. The
 // caller must hold s.mu.
@@ -53,9 +94,9 @@ func (s *Syncer) loadRevisionOnce(ctx context.Context) error {
 	case s.cfg.Ledger.State().Head().ConfigRevision != applied:
 		return errRaced
 	case p.revision < applied:
-		return fmt.Errorf("%s: %w: it has revision %d, but revision %d has been applied and stays in force; update this node's files",
-			h.ConfigFile(), ErrOutdated, p.revision, applied)
-	case isEmpty || isNewLedger(state) || p.revision > applied && state.Format() >= 4:
+		return s.newLowerRevisionError(p.revision, applied)
+	case isEmpty || acceptsRevision(state, p.revision):
+		s.withheld = nil
 	case len(differing) == 0:
 		return errors.Join(s.saveBaseRevisions(files), s.authorize(ctx))
 	case state.Format() < 4:

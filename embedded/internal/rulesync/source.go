@@ -16,6 +16,12 @@ import (
 // log, so loading the file would undo a later change (invariant S3).
 var ErrOutdated = errors.New("the file is based on an outdated revision")
 
+// An unknownBaseError is [ErrOutdated] for a file that may just as well be newer than the log.
+type unknownBaseError struct{}
+
+func (unknownBaseError) Error() string { return "the file may be based on an outdated revision" }
+func (unknownBaseError) Unwrap() error { return ErrOutdated }
+
 // A source pairs a configuration file with its counterpart in the log.
 type source struct {
 	file     string
@@ -58,12 +64,12 @@ func (s source) checkBase() error {
 	if !s.isChanged() || s.revision == 0 || s.base.Number >= s.revision {
 		return nil
 	}
-	from := "an unknown revision"
+	cause, from := error(unknownBaseError{}), "an unknown revision"
 	if s.base.Number > 0 {
-		from = fmt.Sprintf("revision %d", s.base.Number)
+		cause, from = ErrOutdated, fmt.Sprintf("revision %d", s.base.Number)
 	}
 	return fmt.Errorf("%s: %w: the log has revision %d, but the file is based on %s. Nothing was changed. Applying the file would remove (-) and add (+) these lines:\n%s\n"+"To update the file from the log: %s. To overwrite the log's revision with the file: effectd policy apply --replace",
-		s.file, ErrOutdated, s.revision, from, formatDiff(s.lines()), s.fetch)
+		s.file, cause, s.revision, from, formatDiff(s.lines()), s.fetch)
 }
 
 // compareFilesWithLog pairs the users, policy and limits files with their current revisions in the

@@ -84,9 +84,10 @@ type Server interface {
 type Syncer struct {
 	cfg Config
 
-	mu      sync.Mutex      // held while loading files or authorizing users
-	result  nodefile.Reload // the result of the last load
-	changes changes         // what the current load has recorded so far
+	mu       sync.Mutex      // held while loading files or authorizing users
+	result   nodefile.Reload // the result of the last load
+	changes  changes         // what the current load has recorded so far
+	withheld []string        // the files that the last full load skipped; see [home.Basis.Withheld]
 }
 
 // New returns a Syncer. It does not load any files.
@@ -122,10 +123,14 @@ func (s *Syncer) loadAll(ctx context.Context, atStart bool) error {
 	if atStart && s.cfg.KeepRules {
 		return s.authorize(ctx)
 	}
-	if !s.cfg.Watch {
+	byRevision, err := s.loadsByRevision(ctx)
+	if err != nil {
+		return err
+	}
+	if !byRevision {
 		return s.load(ctx, selection{withUsers: h.HoldsFiles(), withPolicy: true, withLimits: true, withOperations: true, atStart: atStart})
 	}
-	err := s.loadRevision(ctx)
+	err = s.loadRevision(ctx)
 	// A user list in the data directory is not part of the revision.
 	if h.HoldsFiles() && !h.HasUsersInConfig() && s.hasPolicy() {
 		err = errors.Join(err, s.load(ctx, selection{withUsers: true}))

@@ -83,6 +83,9 @@ func (s *Syncer) reportProblems() {
 		problems = append(problems, "the node runs with --watch, but "+s.cfg.Home.PolicyFile()+" is missing; add the policy")
 	case !s.cfg.Watch && s.cfg.Home.HoldsRules():
 		problems = append(problems, s.describeOutdatedFiles()...)
+		for _, file := range s.withheld {
+			problems = append(problems, describeWithheld(file))
+		}
 	}
 	s.cfg.ReportProblem(strings.Join(problems, "; "))
 }

@@ -65,6 +65,9 @@ func CheckApplied(h *home.Home, registered []wire.Operation) error {
 }
 
 func (p *Plan) writeFiles(h *home.Home, j *journal) (warnings []string, err error) {
+	if err := h.CheckUnwatched(); err != nil {
+		return nil, err
+	}
 	if err := errors.Join(atomicfile.MkdirAll(h.SecretsDir(), 0o700), atomicfile.MkdirAll(h.OperationsDir(), 0o700)); err != nil {
 		return nil, err
 	}
