@@ -1,7 +1,9 @@
 package mcp
 
 import (
+	"bytes"
 	"encoding/base64"
+	"strings"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -15,7 +17,7 @@ import (
 // SDK's types drop the members and kinds of content that they do not know.
 type upstreamResult struct {
 	Content    []jsontext.Value          `json:"content"`
-	Structured jsontext.Value            `json:"structuredContent"`
+	Structured jsontext.Value            `json:"structuredContent,omitzero"`
 	IsError    bool                      `json:"isError"`
 	Meta       map[string]jsontext.Value `json:"_meta"`
 
@@ -51,8 +53,33 @@ func decodeUpstreamResult(kept *wire.Response) *upstreamResult {
 	case envelope.ID != nil && envelope.Result != nil, kept.Status > 1, json.Unmarshal(body, result, lenient) != nil:
 		return nil
 	}
+	if result.withholdScrubbedData() {
+		body, _ = json.Marshal(result, lenient, json.Deterministic(true)) // its parts were just decoded
+	}
 	kept.Body, kept.Encoding = string(body), ""
 	return result
+}
+
+// withholdScrubbedData replaces each block whose base64 data contains a secret's placeholder with a
+// notice, because clients reject the whole result otherwise. It reports whether it replaced one.
+func (u *upstreamResult) withholdScrubbedData() (isChanged bool) {
+	const placeholder = "[secret"
+	for i, raw := range u.Content {
+		var block struct {
+			Type     string `json:"type"`
+			Data     string `json:"data"`
+			Resource struct {
+				Blob string `json:"blob"`
+			} `json:"resource"`
+		}
+		if !bytes.Contains(raw, []byte(placeholder)) || json.Unmarshal(raw, &block, jsontext.AllowInvalidUTF8(true)) != nil ||
+			block.Type == "text" || !strings.Contains(block.Data+block.Resource.Blob, placeholder) {
+			continue
+		}
+		u.Content[i] = jsontext.Value(`{"type":"text","text":"[effectd] The server returned binary content here. It contains a secret, so it is not passed on."}`)
+		isChanged = true
+	}
+	return isChanged
 }
 
 // toToolResult returns the result as the server gave it.
