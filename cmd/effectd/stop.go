@@ -1,7 +1,10 @@
 package main
 
 import (
+	"errors"
+
 	"github.com/effectd/effectd/cmd/effectd/internal/background"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded/home"
 )
 
@@ -17,6 +20,12 @@ func (c *stopCmd) Run(e *env) error {
 		return err
 	}
 	h, err := home.Open(dir, "")
+	if errors.Is(err, home.ErrNotLedger) && c.Data == "" {
+		if _, localErr := home.Open(e.resolvePath(defaultDataDir), ""); localErr == nil {
+			return clierr.Hint(err, "to stop the node of the ledger in this folder, run: effectd stop --data %s", defaultDataDir)
+		}
+		return clierr.Hint(err, "effectd wrap has not created a ledger there; to stop another ledger's node, pass --data DIR")
+	}
 	if err != nil {
 		return err
 	}

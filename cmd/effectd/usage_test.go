@@ -198,3 +198,12 @@ func TestMissingLedgerHintNamesTheLedgerOfWrap(t *testing.T) {
 	here.run(t, "init", "--data", filepath.Join(state, "effectd")).want(t, 0)
 	here.run(t, "pending").want(t, 1).wantStderr(t, "the ledger of effectd wrap, pass --data "+filepath.Join(state, "effectd"))
 }
+
+func TestStopNamesTheLedgerInThisFolder(t *testing.T) {
+	t.Parallel()
+	here := invocation{dir: t.TempDir(), env: map[string]string{"XDG_STATE_HOME": t.TempDir()}}
+	here.run(t, "stop").want(t, 1).wantStderr(t, "pass --data DIR")
+	here.run(t, "init").want(t, 0)
+	here.run(t, "stop").want(t, 1).wantStderr(t, "effectd stop --data effectd-data")
+	here.run(t, "stop", "--data", "effectd-data").want(t, 0)
+}
