@@ -66,7 +66,8 @@ type wrapCmd struct {
 	TrustHints    bool          `help:"Treat every tool that its server describes as read-only as a read."`
 	ErrorsFail    []string      `placeholder:"TOOL" help:"Tools whose errors prove that the call failed, as TOOL or SERVER/TOOL."`
 	Plain         []string      `placeholder:"NAME" help:"Environment variables and headers that are not credentials, and may enter the log. SERVER/args and SERVER/url state the same about a server's arguments or URL."`
-	NewOperations []string      `placeholder:"SERVER" help:"Import these servers even if they get new operations, to which your edits and policies for an earlier server do not apply."`
+	SameAs        []string      `placeholder:"SERVER=EARLIER" help:"State that a changed server acts on the same account as an earlier one, so that it keeps the earlier steps. The command names EARLIER when it needs this decision."`
+	NewOperations []string      `placeholder:"SERVER" help:"Import these changed servers with new operations, to which your edits and policies for an earlier server do not apply. Without --same-as, the earlier steps can run again."`
 	Write         bool          `help:"Replace the file, instead of printing the new configuration, and import changed tools even if that cancels waiting calls."`
 	Timeout       time.Duration `default:"1m" help:"Timeout for listing one server's tools (default: ${default})."`
 }
@@ -109,19 +110,21 @@ func (c *wrapCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	waiting, err := l.listWaiting()
-	if err == nil && len(waiting) > 0 && !c.Write {
-		err = plan.SpareWaitingCalls(l.home, countByOperation(waiting))
-	}
-	if err != nil {
-		return err
+	if !c.Write {
+		if err := plan.SpareWaitingCalls(l.home); err != nil {
+			return err
+		}
 	}
 	report := wrapReport{File: file.Path}
 	if !plan.IsEmpty() {
 		if err := c.install(l, plan, &report); err != nil {
+			for _, x := range report.Canceled {
+				e.note(x.describe())
+			}
 			return err
 		}
-		if report.Canceled, err = l.findCanceled(waiting); err != nil {
+		retired, err := l.findCanceled(existing.Calls.Open)
+		if report.Canceled = append(report.Canceled, retired...); err != nil {
 			report.Warnings = append(report.Warnings, "cannot tell whether waiting calls were canceled: "+err.Error())
 		}
 	}
@@ -134,14 +137,14 @@ func (c *wrapCmd) Run(e *env) error {
 }
 
 func (c *wrapCmd) plan(e *env, file *clientconfig.File, h *home.Home, existing wrap.Ledger) (*wrap.Plan, error) {
-	plan, err := wrap.NewPlan(file, existing, c.Only, e.getenv)
+	plan, err := wrap.NewPlan(file, existing, wrap.Selection{Only: c.Only, NewOperations: c.NewOperations, SameAs: c.SameAs}, e.getenv)
 	if err != nil {
-		return nil, clierr.Usage(err.Error(), "use the names that the file gives its servers")
-	}
-	if err := plan.CheckCarryOver(h, c.NewOperations); err != nil {
-		return nil, err
+		return nil, clierr.Usage(err.Error(), "use the names that the file gives its servers; without --same-as, the command names the earlier ones")
 	}
 	plan.Inspect(e.ctx, e.getenv, e.givenList("plain", c.Plain), c.Timeout)
+	if err := plan.CheckCarryOver(h); err != nil {
+		return nil, err
+	}
 	choices := wrap.Choices{ReadOnly: e.givenList("read-only", c.ReadOnly), ErrorsFail: e.givenList("errors-fail", c.ErrorsFail), TrustHints: c.TrustHints}
 	if isTerminal(e.in) && !e.json {
 		answers := bufio.NewReader(e.in)
@@ -188,16 +191,21 @@ func (c *wrapCmd) install(l *agentLedger, plan *wrap.Plan, report *wrapReport) e
 	if err := l.create(); err != nil {
 		return err
 	}
+	if report.Canceled, err = l.cancelAbandoned(plan.AbandonedCalls()); err != nil {
+		return err
+	}
 	// The user gets its token only after the policies that restrict it are in force.
 	if report.Warnings, err = plan.Install(l.home, l.applyFiles); err != nil {
 		return err
 	}
-	task := plan.Record.Task
+	task, runs := plan.Record.Task, plan.Record.RunPrefix
 	if err := l.equipAgent(plan.Record); err != nil {
 		return err
 	}
-	if task != "" && task != plan.Record.Task {
-		report.Warnings = append(report.Warnings, "the agent can no longer use the task "+string(task)+", so a step from that task counts as a new call")
+	if task != "" && runs != plan.Record.RunPrefix {
+		report.Warnings = append(report.Warnings, "the user "+string(plan.Record.User)+" was added again, so each of its earlier steps counts as a new call")
+	} else if task != "" && task != plan.Record.Task {
+		report.Warnings = append(report.Warnings, "the agent can no longer use the task "+string(task)+", so a repeat of a step from that task is refused, with the earlier call's outcome")
 	}
 	if report.Invitation, err = l.inviteApprover(); err != nil {
 		return err
@@ -261,7 +269,7 @@ func (e *env) printWrapReport(r *wrapReport) {
 		return
 	}
 	for _, x := range r.Canceled {
-		p.line("Canceled the waiting call " + string(x.EffectID) + " of " + string(x.Operation) + " (step " + string(x.Step) + "), because its tool has changed.")
+		p.line(x.describe())
 	}
 	for _, w := range r.Warnings {
 		p.line("warning: " + w)

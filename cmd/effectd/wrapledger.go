@@ -84,7 +84,7 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 	if existing.Users, err = h.Users(); err != nil {
 		return existing, err
 	}
-	return existing, errors.Join(node.KeepConsole(info), l.asOperator(func(ctx context.Context, c *client.Client) error {
+	err = l.asOperator(func(ctx context.Context, c *client.Client) error {
 		all, err := c.Operations(ctx)
 		if existing.Operations = all.Items; err != nil {
 			return err
@@ -92,8 +92,10 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 		if err := wrap.CheckApplied(h, all.Items); err != nil {
 			return clierr.Hint(err, "apply the files with effectd policy apply --data %s, or undo your changes", shellQuote(l.dir))
 		}
-		return nil
-	}))
+		existing.Calls, err = readCalls(ctx, c, all.Items)
+		return err
+	})
+	return existing, errors.Join(err, node.KeepConsole(info))
 }
 
 func lockWrapRecords(e *env, dir string) (unlock func(), err error) {
@@ -188,7 +190,7 @@ func (l *agentLedger) equipAgent(r *wrap.Record) error {
 				return err
 			}
 		}
-		return l.openTask(ctx, c, r)
+		return l.openTask(ctx, c, r, isNew)
 	})
 }
 
@@ -212,7 +214,7 @@ func (l *agentLedger) issueToken(r *wrap.Record) error {
 }
 
 // renewTask reports whether the agent can still use its task, and extends the task if it ends soon.
-// A new task has new runs, in which the ledger would not recognize a repeated step.
+// Under a new task, a repeated step would be refused, instead of getting its stored result.
 func (l *agentLedger) renewTask(ctx context.Context, c *client.Client, r *wrap.Record) (isUsable bool, err error) {
 	t, err := c.TaskGet(ctx, wire.TaskGetRequest{TaskID: r.Task})
 	if err != nil {
@@ -228,7 +230,7 @@ func (l *agentLedger) renewTask(ctx context.Context, c *client.Client, r *wrap.R
 	return true, err
 }
 
-func (l *agentLedger) openTask(ctx context.Context, c *client.Client, r *wrap.Record) error {
+func (l *agentLedger) openTask(ctx context.Context, c *client.Client, r *wrap.Record, isNewUser bool) error {
 	for n := 1; ; n++ {
 		// The expiry is absolute, so that the request never counts as a repeat of an earlier task's.
 		r.Task = events.TaskID(strings.TrimSuffix(string(r.User)+"."+strconv.Itoa(n), ".1"))
@@ -239,6 +241,9 @@ func (l *agentLedger) openTask(ctx context.Context, c *client.Client, r *wrap.Re
 		}
 		if err != nil {
 			return fmt.Errorf("open the task %s: %w", r.Task, err)
+		}
+		if isNewUser {
+			r.RunPrefix = string(r.Task)
 		}
 		return r.Save(l.home)
 	}

@@ -307,6 +307,44 @@ func TestWrapMovedProject(t *testing.T) {
 	wantOutput(p.run("stop"), 0, p.dir+".\n")
 }
 
+// A server's arguments change, and then its task is replaced. Neither sends a step again.
+func TestWrapChangedServer(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	p := newWrappedProject(t, fmt.Sprintf(`{"mcpServers": {"files": {"command": "node", "args": [%q, "files"]}}}`, installedPath(t, officialServers+"filesystem/dist/index.js")))
+	wrap := func(code int, want string, flags ...string) {
+		t.Helper()
+		if r := p.run(append([]string{"wrap", p.file, "--write", "--timeout", "3m"}, flags...)...); r.code != code || !strings.Contains(r.stdout+r.stderr, want) {
+			t.Fatalf("exit code = %d, want %d and %q in:\n%s%s", r.code, code, want, r.stdout, r.stderr)
+		}
+	}
+	wrap(0, "Updated")
+	s := p.connect(p.entries()["files"])
+	s.write("write_file", "first", `{"path":"plan.txt","content":"hello"}`)
+	p.mustRun("unwrap", p.file)
+	writeFile(t, p.project, ".mcp.json", strings.Replace(p.read(p.file), `"files"]`, `"./files"]`, 1))
+	wrap(1, `--same-as "files=files"`)
+	waiting := s.call("create_directory", `{"step":"second","path":"new"}`).Meta.Effectd.EffectID
+	wrap(1, waiting+" (step second, waiting)")
+	wrap(0, "Canceled the waiting call "+waiting, "--same-as", "files=files")
+	if pending := p.mustRun("pending", "--data", p.dir); strings.Contains(pending, waiting) {
+		t.Errorf("pending = %s, want no call of the replaced server", pending)
+	}
+	p.mustRun("task", "close", "agent-shop", "--reason", "over", "--data", p.dir)
+	wrap(0, "can no longer use the task")
+	s = p.connect(p.entries()["files"])
+	if r := s.call("write_file", `{"step":"first","path":"plan.txt","content":"hello"}`); !strings.Contains(fmt.Sprint(r.Content), "NOT done") {
+		t.Errorf("a repeated step = %+v, want it refused with the earlier outcome", r)
+	}
+	s.write("write_file", "third", `{"path":"more.txt","content":"hello"}`)
+
+	// A user that is added again cannot continue the earlier runs.
+	p.mustRun("user", "remove", "agent-shop", "--data", p.dir)
+	wrap(1, "agent-shop was removed")
+	wrap(0, "was added again", "--new-operations", "files")
+	p.connect(p.entries()["files"]).write("write_file", "fourth", `{"path":"last.txt","content":"hello"}`)
+}
+
 func TestWrapPlaywright(t *testing.T) {
 	tiertest.Soak(t)
 	browser, err := exec.LookPath("chromium")

@@ -12,16 +12,16 @@ import (
 )
 
 // CheckCarryOver tells the owner what each server keeps of the earlier ones that it resembles. It
-// leaves a server as it was if the owner's changes would not apply to it, unless the server is
-// named in `accepted` (invariant W8). The directory is nil for a new ledger.
-func (p *Plan) CheckCarryOver(h *home.Home, accepted []string) error {
+// leaves a server as it was if that needs the owner's decision (invariants W8, W10). It has to
+// follow [Plan.Inspect]. The directory is nil for a new ledger.
+func (p *Plan) CheckCarryOver(h *home.Home) error {
 	for _, s := range p.wrapped() {
-		if s.launchErr != nil {
+		if s.Left = p.checkSteps(s); s.Left != nil {
 			continue
 		}
 		if slices.Contains(p.Record.Servers, s.known) {
-			if s.seen.ID != "" && s.origin.original.Settings != s.settings {
-				s.warnings = append(s.warnings, "its env or headers have changed, but its command line or URL has not, so it keeps its steps, its operations and your choices")
+			if s.known.Settings != s.settings {
+				s.warnings = append(s.warnings, "its env or headers have changed; it keeps its steps, its operations and your choices, and its waiting calls use the new values")
 			}
 			continue
 		}
@@ -37,25 +37,29 @@ func (p *Plan) CheckCarryOver(h *home.Home, accepted []string) error {
 		if len(changes) > 0 {
 			text += "; its business keys start afresh, and these changes of yours do not apply to it: " + strings.Join(changes, ", ")
 		}
-		if len(changes) == 0 || slices.Contains(accepted, s.Name) {
+		if len(changes) == 0 || s.isDeclaredNew {
 			s.warnings = append(s.warnings, text)
 			continue
 		}
-		s.Left = fmt.Errorf("if it is imported, %s; to accept that, pass --new-operations %q, and then repeat your changes", text, s.Name)
-		if from := s.origin.server; from != nil && !s.hasProvenOrigin() {
-			s.Left = fmt.Errorf("%w; if it came from %s, you can instead move it back, wrap it there, and move it while it is wrapped", s.Left, s.seen.Place.File)
+		s.Left = fmt.Errorf("if it is imported, %s; to accept that, add --new-operations %q to this command, and then repeat your changes", text, s.Name)
+		for _, o := range similar {
+			if !s.isDeclaredSame && o.server.Address == s.address && slices.Contains(s.leftBehind, o.server) {
+				s.Left = fmt.Errorf("%w; if it acts on the same account as %s in %s did, pass --same-as %q instead, which keeps your changes",
+					s.Left, o.server.Place.Name, o.server.Place.File, s.Name+"="+o.server.Key)
+			}
 		}
 	}
 	return nil
 }
 
-// findSimilar returns the earlier servers that have the server's ID, address or place.
+// findSimilar returns the earlier servers that have the server's ID, address or place, or that it
+// seems to replace.
 func (p *Plan) findSimilar(s *Server) (similar []origin) {
 	records := p.ledger.Records
 	for _, r := range records.all {
 		for _, known := range r.Servers {
 			wasHere := slices.ContainsFunc(records.sightings, func(seen sighting) bool { return seen.Place == s.place && records.find(seen.ID).server == known })
-			if known == s.origin.server || known.Address == s.address || wasHere {
+			if known == s.origin.server || known.Address == s.address || wasHere || slices.Contains(s.predecessors, origin{record: r, server: known}) {
 				similar = append(similar, origin{record: r, server: known})
 			}
 		}

@@ -3,6 +3,7 @@ package wrap
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"net/url"
 	"os"
@@ -32,7 +33,9 @@ var (
 	// userFlag matches the user and password that curl takes, but not the IDs that docker takes.
 	userFlag = regexp.MustCompile(`(?:^|\s)(?:-[uU]\s*|--(?:proxy-)?user(?:name)?[\s=]+|--login[\s=]+)["']?[^\s:]+:\d*[^\s\d/"']`)
 	// passwordFlag matches -p with a capital letter, which a port or a package's name does not have.
-	passwordFlag      = regexp.MustCompile(`(?:^|\s)-p\s+[^\s/A-Z]*[A-Z][^\s/]*(?:\s|$)`)
+	passwordFlag = regexp.MustCompile(`(?:^|\s)-p\s+[^\s/A-Z]*[A-Z][^\s/]*(?:\s|$)`)
+	// joinedPassword matches -pPASSWORD, but neither a port nor a flag such as -project.
+	joinedPassword    = regexp.MustCompile(`(?:^|\s)-p(?:[^\s/A-Z]*[A-Z]|=?[a-z]+\d|=?\d+[a-z])[^\s/]*(?:\s|$)`)
 	codeParameter     = regexp.MustCompile(`(?i)[?&](?:code|otp|jwt|session(?:_?id)?)=[^&\s]`)
 	variableReference = regexp.MustCompile(`\$\w+|\$\{\w+\}`)
 	knownPrefix       = regexp.MustCompile(`(?:^|[^\w-])(?:sk-|[sr]k_(?:live|test)_|gh[pousr]_|github_pat_|glpat-|xox[abpr]-|AKIA|AIza|eyJ|ntn_|sbp_|hf_|tvly-)[\w-]{12}|PRIVATE KEY-----`)
@@ -50,6 +53,8 @@ var (
 		`json|text|utf-?8|stdio|https?|enabled?|disabled?|null|read-?only)$`)
 	weakCredentialName = regexp.MustCompile(`(?i)pass|pw|key|code|pin|otp|cv[vc]|secret|token|auth|cred`)
 	plainURL           = regexp.MustCompile(`^https?://[A-Za-z0-9.-]+(?::\d+)?(?:/(?:api|v\d))*/?$`)
+	// tokenLabel matches a part of a host name that is long and has a digit between letters.
+	tokenLabel = regexp.MustCompile(`(?i)[a-z0-9]{8}[a-z]\d+[a-z]|[a-z]\d+[a-z][a-z0-9]{8}|[a-z0-9]{4}[a-z]\d+[a-z][a-z0-9]{4}`)
 )
 
 // isObviouslyPlain reports whether an environment variable or a header cannot be a credential.
@@ -61,7 +66,7 @@ func isObviouslyPlain(name, value string) bool {
 	case credentialName.MatchString(name) || containsCredential(value):
 		return false
 	}
-	return plainName.MatchString(name) || plainValue.MatchString(value) || plainURL.MatchString(value) || isPath(value) ||
+	return plainName.MatchString(name) || plainValue.MatchString(value) || plainURL.MatchString(value) && !tokenLabel.MatchString(value) || isPath(value) ||
 		commonValue.MatchString(value) && !weakCredentialName.MatchString(name)
 }
 
@@ -86,16 +91,10 @@ func containsCredential(text string) bool {
 	if bearerToken.MatchString(text) || userInfo.MatchString(text) || knownPrefix.MatchString(text) || codeParameter.MatchString(text) {
 		return true
 	}
-	// Pairs can be nested, as in --env=TOKEN=abc, so each search resumes at the previous value.
-	for rest := text; ; {
-		m := credentialPair.FindStringSubmatchIndex(rest)
-		if m == nil {
-			break
-		}
-		if credentialSuffix.MatchString(rest[m[2]:m[3]]) && canBeCredential(rest[m[4]:m[5]]) {
+	for name, value := range findPairs(text) {
+		if credentialSuffix.MatchString(name) && canBeCredential(value) {
 			return true
 		}
-		rest = rest[m[4]:]
 	}
 	text = pinnedBy.ReplaceAllString(text, "")
 	if slices.ContainsFunc(urlPattern.FindAllString(text, -1), hasRandomPart) {
@@ -108,6 +107,20 @@ func containsCredential(text string) bool {
 		}
 	}
 	return false
+}
+
+// findPairs yields the names and values in text. Pairs can be nested, as in --env=TOKEN=abc, so each
+// search resumes at the previous value.
+func findPairs(text string) iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		for rest := text; ; {
+			m := credentialPair.FindStringSubmatchIndex(rest)
+			if m == nil || !yield(rest[m[2]:m[3]], rest[m[4]:m[5]]) {
+				return
+			}
+			rest = rest[m[4]:]
+		}
+	}
 }
 
 func followsCredentialFlag(flag, value string) bool {
@@ -181,7 +194,8 @@ func checkPublic(l *clientconfig.Launch) error {
 			return reference
 		})
 		pair := previous + " " + arg
-		if i > 0 && (!isPath(arg) && containsCredential(arg) || followsCredentialFlag(previous, arg) || userFlag.MatchString(pair) || passwordFlag.MatchString(pair)) {
+		if i > 0 && (!isPath(arg) && containsCredential(arg) || followsCredentialFlag(previous, arg) || userFlag.MatchString(pair) || passwordFlag.MatchString(pair) ||
+			joinedPassword.MatchString(arg)) {
 			return fmt.Errorf("its argument %d seems to contain a credential", i)
 		}
 		previous = arg

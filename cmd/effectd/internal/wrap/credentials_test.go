@@ -31,6 +31,8 @@ func TestCredentialsInArgumentsAreFound(t *testing.T) {
 		"-c|server --token $UNSET":                          true,
 		"-u|admin:hunter2":                                  true,
 		"--user=admin:2hunter":                              true,
+		"-pHunter2":                                         true,
+		"-phunter2":                                         true,
 		"-p|Hunter2":                                        true,
 		"--connection-string|user/hunter2@localhost:1521/x": true,
 		"https://h/mcp?code=hunter2":                        true,
@@ -45,6 +47,7 @@ func TestCredentialsInArgumentsAreFound(t *testing.T) {
 		"--key|./key.pem|--auth|none|--no-auth|shop":                    false,
 		"-c|server --token $TOKEN|--header|Authorization:${TOKEN}":      false,
 		"run|-u|1000:1000|-p|8080:80|-p|@scope/server@1.2|-u|https://h": false,
+		"-p8080:80|-project|shop|-p/srv/App":                            false,
 		"--monkey|banana|--bypass|x|--author=me":                        false,
 		"postgresql://me@db/shop|git@host:repo.git":                     false,
 		"mcp-remote|https://h/mcp?read_only=true":                       false,
@@ -67,10 +70,31 @@ func TestOnlyObviousValuesArePlain(t *testing.T) {
 		"MEMORY_FILE_PATH=" + t.TempDir() + "/new.jsonl": true, "API_URL=https://api.example/v1": true,
 		"N=1000": true, "DB=test": true, "PGUSER=postgres": true, "PGPASSWORD=postgres": false, "PGPASS=postgres": false, "DOOR_CODE=1000": false,
 		"SETTING=hunter2": false, "PIN=123": false, "CODE=123456": false, "API_KEY=/tmp": false, "X=/aGVsbG8": false, "X=/aGVs/bG8": false,
-		"HOOK=https://hooks.example/T0/abc": false, "DEBUG=token=hunter2": false, "DATABASE_URL=postgres://me:pw@db": false,
+		"HOOK=https://hooks.example/T0/abc": false, "HOOK=https://eo1x81hd72ks.m.example": false, "S3=https://s3.eu-west-1.example": true, "DEBUG=token=hunter2": false, "DATABASE_URL=postgres://me:pw@db": false,
 	} {
 		if name, value, _ := strings.Cut(pair, "="); isObviouslyPlain(name, value) != want {
 			t.Errorf("%s: plain = %t, want %t", pair, !want, want)
+		}
+	}
+}
+
+func TestCredentialsInsideAValueAreFound(t *testing.T) {
+	for value, want := range map[string]string{
+		"postgres://u:Hunter2@localhost/d":                             "Hunter2",
+		"redis://:Hun%40ter2@localhost":                                "Hun%40ter2|Hun@ter2",
+		"u:Hunter2@tcp(localhost:3306)/d":                              "Hunter2",
+		"https://Hunter2@git.example/r":                                "Hunter2",
+		"https://h/mcp?x=1&access_token=Hunter2":                       "Hunter2",
+		"Server=db;Password=Hunter2;Port=1":                            "Hunter2",
+		"Bearer Hunter2":                                               "Hunter2",
+		"Authorization: Bearer Hunter2":                                "Hunter2",
+		`{"Authorization": "Bearer Hunter2", "Version": "2022-06-28"}`: "Hunter2",
+		`{"a": {"private_key": "Hun\nter2\n", "id": "Shop12"}}`:        "Hun\nter2",
+		"postgres://postgres:postgres@localhost/d":                     "",
+		"Hunter2": "",
+	} {
+		if got := strings.Join(findCredentials(value), "|"); got != want {
+			t.Errorf("%s: credentials = %q, want %q", value, got, want)
 		}
 	}
 }

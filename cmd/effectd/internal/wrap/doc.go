@@ -19,4 +19,7 @@
 //	W8  If an entry gets new operations although it resembles an earlier server, the owner is told
 //	    what does not carry over. If that includes an edit or a policy, the owner has to agree.
 //	W9  Only the file's own user can request its operations.
+//	W10 An entry does not lose the steps of a server that it seems to replace, or inherit steps with
+//	    another env or other headers, unless the owner says so. The waiting calls of a server that
+//	    it leaves behind are canceled.
 package wrap

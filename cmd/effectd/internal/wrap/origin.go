@@ -63,11 +63,6 @@ func (p *Plan) findOrigins(all []*Server) {
 		// In this file, with the same settings. The name decides only between equal servers.
 		func(s *Server, seen sighting) bool { return hasSettings(s, seen) && seen.Place == s.place },
 		func(s *Server, seen sighting) bool { return hasSettings(s, seen) && seen.Place.isBeside(s.place) },
-		// Unwrapped in this place, as the only candidate. Its key may have been renewed since.
-		func(s *Server, seen sighting) bool {
-			return seen.Unwrapped && seen.Place == s.place &&
-				!slices.ContainsFunc(records.sightings, func(other sighting) bool { return other != seen && other.Place.isBeside(s.place) && isFree(s, other) })
-		},
 		// Unwrapped in a file that has gone. This proves nothing, so it gives only the steps.
 		func(s *Server, seen sighting) bool {
 			return hasSettings(s, seen) && seen.Unwrapped && isMissing(seen.Place.File)
@@ -83,20 +78,30 @@ func (p *Plan) findOrigins(all []*Server) {
 	}
 }
 
-// hasProvenOrigin reports whether the origin's ID is, or has been, in the server's own file.
-func (s *Server) hasProvenOrigin() bool {
-	return s.origin.server != nil && (s.seen.ID == "" || s.seen.Place.isBeside(s.place))
+// declareOrigin records the owner's statement that the server has the steps of an earlier one.
+func (s *Server) declareOrigin(o origin) {
+	if s.isDeclaredSame = true; !o.server.sharesSteps(s.origin.server) {
+		s.origin, s.seen = o, sighting{}
+	}
 }
 
-// findRecord returns the record whose user the file's entries get.
-func (p *Plan) findRecord(all []*Server) *Record {
-	for _, decides := range []func(*Server) bool{
-		func(s *Server) bool { return s.origin.server.Place.File == p.path },
-		(*Server).hasProvenOrigin,
-		func(*Server) bool { return true },
-	} {
-		if i := slices.IndexFunc(all, func(s *Server) bool { return s.origin.server != nil && decides(s) }); i >= 0 {
-			return all[i].origin.record
+// hasProvenOrigin reports whether the origin's ID is, or has been, in the server's own file, or
+// whether the owner has named the origin.
+func (s *Server) hasProvenOrigin() bool {
+	return s.origin.server != nil && (s.isDeclaredSame || s.seen.ID == "" || s.seen.Place.isBeside(s.place))
+}
+
+// findRecord returns the record whose user the selected entries get.
+func (p *Plan) findRecord() *Record {
+	for _, servers := range [][]*Server{p.Servers, p.all} {
+		for _, decides := range []func(*Server) bool{
+			func(s *Server) bool { return s.origin.server.Place.File == p.path },
+			(*Server).hasProvenOrigin,
+			func(*Server) bool { return true },
+		} {
+			if i := slices.IndexFunc(servers, func(s *Server) bool { return s.origin.server != nil && decides(s) }); i >= 0 {
+				return servers[i].origin.record
+			}
 		}
 	}
 	if i := slices.IndexFunc(p.ledger.Records.all, func(r *Record) bool { return r.File == p.path }); i >= 0 {
@@ -121,9 +126,42 @@ func (p *Plan) newRecord() *Record {
 // assignRecords gives each server its record. An entry that has stayed or moved keeps its own. A
 // copy needs other operations, because they name its directory, but it shares the run.
 func (p *Plan) assignRecords(all []*Server) {
+	// An entry that has a server's settings comes before one that has changed them.
+	p.claimRecords(all, false)
+	p.claimRecords(all, true)
+	for _, s := range all {
+		from := s.origin.server
+		if s.hasProvenOrigin() && s.origin.record != p.Record {
+			s.Left = fmt.Errorf("it belongs to the user %s, and the other entries to %s; import it separately, with --only %q", s.origin.record.User, p.Record.User, s.Name)
+		}
+		if s.known != nil {
+			continue
+		}
+		key := p.newKey(s, all)
+		s.known = &serverRecord{Key: key, Run: key, Address: s.address}
+		s.earlier = s.known
+		if s.origin.record != p.Record || s.isSeparate {
+			continue
+		}
+		if from.Address == s.address || s.isDeclaredSame {
+			s.known.Run = from.Run
+		}
+		if from.Address == s.address && s.hasProvenOrigin() {
+			s.earlier = from
+		}
+	}
+}
+
+// claimRecords gives the entries that have stayed or moved their own records.
+func (p *Plan) claimRecords(all []*Server, allowsChange bool) {
 	claim := func(s *Server, known *serverRecord) {
-		if s.known == nil && known.Address == s.address && slices.Contains(p.Record.Servers, known) &&
-			!slices.ContainsFunc(all, func(other *Server) bool { return other.known == known }) {
+		isChanged := known.Settings != s.settings
+		switch {
+		case s.known != nil || known.Address != s.address || isChanged && !allowsChange || !slices.Contains(p.Record.Servers, known):
+		case slices.ContainsFunc(all, func(other *Server) bool { return other.known == known }):
+		case isChanged && s.isDeclaredNew && !s.isDeclaredSame:
+			s.isSeparate = true
+		default:
 			s.known, s.earlier = known, known
 		}
 	}
@@ -134,30 +172,14 @@ func (p *Plan) assignRecords(all []*Server) {
 	}
 	for _, s := range all {
 		from := s.origin.server
-		if from != nil && s.origin.record != p.Record && s.seen.ID == "" {
-			s.Left = fmt.Errorf("it was copied from %s, which has another user; run effectd wrap on that file instead", from.Place.File)
-		}
-		if s.hasProvenOrigin() && (from.Place.isBeside(s.place) || (s.seen.ID == "" || s.seen.Unwrapped) && p.hasLeft(from)) {
+		if s.hasProvenOrigin() && (from.Place.isBeside(s.place) || (s.isDeclaredSame || s.seen.ID == "" || s.seen.Unwrapped) && p.hasLeft(from)) {
 			claim(s, from)
 		}
 		// After a run without --write, the entry still has the ID of the server that it came from.
 		for _, known := range p.Record.Servers {
-			if o := known.findOriginal(s.original.Text()); from != nil && known.Place == s.place && o != nil && o.Settings == s.settings &&
-				(known.Run == from.Run || from.Address != s.address) {
+			if from != nil && known.Place == s.place && known.Settings == s.settings && known.findOriginal(s.original.Text()) != nil &&
+				(known.sharesSteps(from) || !s.isDeclaredSame && (from.Address != s.address || from.Settings != s.settings)) {
 				claim(s, known)
-			}
-		}
-	}
-	for _, s := range all {
-		if s.known != nil {
-			continue
-		}
-		key := p.newKey(s, all)
-		s.known = &serverRecord{Key: key, Run: key, Address: s.address}
-		s.earlier = s.known
-		if from := s.origin.server; s.origin.record == p.Record && from.Address == s.address {
-			if s.known.Run = from.Run; s.hasProvenOrigin() {
-				s.earlier = from
 			}
 		}
 	}

@@ -36,6 +36,8 @@ func (p *project) act(action, original string) {
 		p.edit(p.file, testToken, testToken+"-2")
 	case "readdress":
 		p.edit(p.file, `${PART}`, `other`)
+	case "setkey":
+		p.env["KEY"] = "-2"
 	case "set":
 		p.env["PART"] = "other"
 	default:
@@ -46,7 +48,8 @@ func (p *project) act(action, original string) {
 func newHistory(t *testing.T) (p *project, original string) {
 	p = newProject(t)
 	p.env = map[string]string{"PART": "mcp"}
-	original = p.edit(p.file, `", "headers"`, `/${PART}", "headers"`)
+	p.edit(p.file, `", "headers"`, `/${PART}", "headers"`)
+	original = p.edit(p.file, testToken, testToken+"${KEY:-}")
 	p.want(Choices{ReadOnly: []string{"get"}}, "get1 put1", "get")
 	return p, original
 }
@@ -59,7 +62,6 @@ func TestHistoriesOfAnEntry(t *testing.T) {
 		"unwrap":                       everything,
 		"replace":                      everything,
 		"unwrap rename reformat":       everything,
-		"unwrap rekey":                 everything,
 		"move unwrap":                  everything,
 		"rename unwrap":                everything,
 		"copy":                         copied,
@@ -69,14 +71,15 @@ func TestHistoriesOfAnEntry(t *testing.T) {
 		"unwrap move print":            "steps",
 		"move unwrap move":             "steps",
 		"fork rename wrap unwrap move": "steps",
+		"unwrap rekey":                 "steps",
+		"unwrap readdress":             "steps",
+		"replace readdress":            "steps",
+		"replace rekey":                "steps",
+		"set":                          "steps",
+		"set print":                    "steps",
 		"unwrap copy":                  "",
-		"unwrap readdress":             "",
 		"unwrap rekey rename":          "",
 		"unwrap rekey move":            "",
-		"replace readdress":            "",
-		"replace rekey":                "",
-		"set":                          "",
-		"set print":                    "",
 	} {
 		t.Run(history, func(t *testing.T) {
 			t.Parallel()

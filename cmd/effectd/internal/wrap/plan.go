@@ -25,6 +25,7 @@ type Ledger struct {
 	Records    Records
 	Users      []events.User
 	Operations []wire.Operation // every registered version
+	Calls      Calls
 }
 
 // A Plan describes how one configuration file is wrapped.
@@ -32,17 +33,34 @@ type Plan struct {
 	Record  *Record
 	Servers []*Server // the selected servers
 
+	all            []*Server // also those that are not selected
 	file, original *clientconfig.File
 	path           string                         // the file's path, without symbolic links
 	entries        map[*clientconfig.Entry]origin // the entries that use the record's user
 	ledger         Ledger
 }
 
-// NewPlan selects the servers that are named in `only`, or all servers if it is empty.
-func NewPlan(f *clientconfig.File, l Ledger, only []string, getenv func(string) string) (*Plan, error) {
-	for _, name := range only {
+// A Selection holds the owner's statements about the file's servers.
+type Selection struct {
+	Only          []string // empty for all servers
+	NewOperations []string
+	SameAs        []string // as SERVER=KEY
+}
+
+// NewPlan selects the servers, and relates them to the ledger's earlier ones.
+func NewPlan(f *clientconfig.File, l Ledger, c Selection, getenv func(string) string) (*Plan, error) {
+	sameAs := map[string]origin{}
+	for _, pair := range c.SameAs {
+		i := strings.LastIndex(pair, "=")
+		o := l.Records.findKey(pair[i+1:])
+		if i < 0 || o.server == nil {
+			return nil, fmt.Errorf("--same-as: %q does not have the form SERVER=EARLIER, with one of the ledger's servers as EARLIER", pair)
+		}
+		sameAs[pair[:i]] = o
+	}
+	for _, name := range slices.Concat(c.Only, c.NewOperations, slices.Sorted(maps.Keys(sameAs))) {
 		if !slices.ContainsFunc(f.Entries, func(e *clientconfig.Entry) bool { return e.Name == name }) {
-			return nil, fmt.Errorf("--only: %s has no server named %q", f.Path, name)
+			return nil, fmt.Errorf("%s has no server named %q", f.Path, name)
 		}
 	}
 	original, err := clientconfig.Parse(f.Path, l.Records.restoreAll(f))
@@ -50,20 +68,24 @@ func NewPlan(f *clientconfig.File, l Ledger, only []string, getenv func(string) 
 		return nil, err
 	}
 	p := &Plan{file: f, original: original, path: resolveLinks(f.Path), ledger: l, entries: map[*clientconfig.Entry]origin{}}
-	var all []*Server
 	for i, e := range f.Entries {
-		all = append(all, &Server{Name: e.Name, entry: e, original: original.Entries[i], place: placeOf(f, e)})
-		all[i].identify(getenv)
-	}
-	p.findOrigins(all)
-	p.Record = p.findRecord(all)
-	p.assignRecords(all)
-	for _, s := range all {
-		if s.origin.record == p.Record && parseCommand(s.entry).id != "" {
-			p.entries[s.entry] = s.origin
-		}
-		if len(only) == 0 || slices.Contains(only, s.Name) {
+		s := &Server{Name: e.Name, entry: e, original: original.Entries[i], place: placeOf(f, e), isDeclaredNew: slices.Contains(c.NewOperations, e.Name)}
+		s.identify(getenv)
+		if p.all = append(p.all, s); len(c.Only) == 0 || slices.Contains(c.Only, s.Name) {
 			p.Servers = append(p.Servers, s)
+		}
+	}
+	p.findOrigins(p.all)
+	for _, s := range p.all {
+		if o, ok := sameAs[s.Name]; ok {
+			s.declareOrigin(o)
+		}
+	}
+	p.Record = p.findRecord()
+	p.assignRecords(p.all)
+	for _, e := range f.Entries {
+		if o := l.Records.find(parseCommand(e).id); o.record == p.Record {
+			p.entries[e] = o
 		}
 	}
 	return p, nil
@@ -148,20 +170,29 @@ func (p *Plan) wrapped() []*Server {
 // IsEmpty reports whether none of the selected servers can be wrapped.
 func (p *Plan) IsEmpty() bool { return len(p.wrapped()) == 0 }
 
-// SpareWaitingCalls leaves every server as it was whose import would cancel calls. It is given the
-// number of calls that are waiting for each operation.
-func (p *Plan) SpareWaitingCalls(h *home.Home, waiting map[events.OperationName]int) error {
+// SpareWaitingCalls leaves every server as it was whose import would cancel calls. The
+// directory is nil for a new ledger.
+func (p *Plan) SpareWaitingCalls(h *home.Home) error {
+	waiting := map[events.OperationName]int{}
+	for _, x := range p.ledger.Calls.Open {
+		if IsWaiting(x) {
+			waiting[x.Operation]++
+		}
+	}
+	if len(waiting) == 0 {
+		return nil
+	}
 	for _, s := range p.wrapped() {
 		changes, err := s.planOperations(h, p.ledger.Operations)
 		if err != nil {
 			return err
 		}
-		n := 0
+		n := len(p.listAbandonedCalls(s))
 		for _, c := range changes {
 			n += waiting[events.OperationName(c.retires)]
 		}
 		if n > 0 {
-			s.Left = fmt.Errorf("its tools have changed, and importing them would cancel waiting calls (%d); approve or deny those first, or pass --write", n)
+			s.Left = fmt.Errorf("it has changed, and importing it would cancel waiting calls (%d); approve or deny those first, or pass --write", n)
 		}
 	}
 	return nil
@@ -199,6 +230,10 @@ func (p *Plan) remember(s *Server) {
 		known.Originals = append(known.Originals, o)
 	}
 	o.Settings, known.Place, known.Plain, known.Tools = s.settings, s.place, s.plain, s.tools
+	known.Settings, known.IsReplaced = s.settings, false
+	for _, old := range s.leftBehind {
+		old.IsReplaced = old.sharesSteps(known)
+	}
 	if p.entries[s.entry] = (origin{p.Record, known, o}); !slices.Contains(p.Record.Servers, known) {
 		p.Record.Servers = append(p.Record.Servers, known)
 	}

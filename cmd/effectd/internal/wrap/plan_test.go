@@ -38,8 +38,12 @@ type project struct {
 	plain      []string // the value of --plain
 	accepted   []string // the value of --new-operations
 	env        map[string]string
-	waiting    map[events.OperationName]int // the calls to spare
-	warnings   []string                     // from replacing the file
+	sameAs     []string // the value of --same-as
+	only       []string // the value of --only
+	users      []events.User
+	calls      Calls
+	abandoned  []wire.Effect // the calls that the last run would cancel
+	warnings   []string      // from replacing the file
 }
 
 func tool(name, description string, isReadOnly bool) string {
@@ -116,11 +120,15 @@ func (p *project) wrapAll(c Choices) ([]Report, error) {
 	records, err := ReadRecords(p.home)
 	p.check(err)
 	getenv := func(name string) string { return p.env[name] }
-	plan, err := NewPlan(p.parse(), Ledger{Records: records, Operations: slices.Clone(p.registered)}, nil, getenv)
+	plan, err := NewPlan(p.parse(), Ledger{Records: records, Operations: slices.Clone(p.registered), Calls: p.calls, Users: p.users},
+		Selection{Only: p.only, NewOperations: p.accepted, SameAs: p.sameAs}, getenv)
 	p.check(err)
-	p.check(plan.CheckCarryOver(p.home, p.accepted))
 	plan.Inspect(p.t.Context(), getenv, p.plain, time.Minute)
-	if err = errors.Join(plan.Choose(c), plan.SpareWaitingCalls(p.home, p.waiting)); err == nil && !plan.IsEmpty() {
+	p.check(plan.CheckCarryOver(p.home))
+	if err = plan.Choose(c); err == nil && p.isDryRun {
+		err = plan.SpareWaitingCalls(p.home)
+	}
+	if p.abandoned = plan.AbandonedCalls(); err == nil && !plan.IsEmpty() {
 		if _, err = plan.Install(p.home, p.apply); err == nil && !p.isDryRun {
 			p.warnings, err = plan.Write(p.home, "/bin/effectd")
 		}
@@ -268,11 +276,13 @@ func TestSecretsNeverReachAnOperationFile(t *testing.T) {
 
 func TestLocalServerIsLeftBeforeItsSecretIsExposedOrChanged(t *testing.T) {
 	for settings, want := range map[string]string{
-		`"args": ["swordfish"], "env": {"DB_PASSWORD": "swordfish"}`:      "also appears in its arguments",
-		`"args": ["abc"], "env": {"DB_PASSWORD": "abc"}`:                  "also appears in its arguments",
-		`"args": ["--as=swordfish"], "env": {"DB_PASSWORD": "swordfish"}`: "also appears in its other settings",
-		`"env": {"KEY": "-----BEGIN-----\nabc\n-----END-----\n"}`:         "line break",
-		`"env": {"KEY": "hunter2\u00a0"}`:                                 "invisible character",
+		`"args": ["swordfish"], "env": {"DB_PASSWORD": "swordfish"}`:          "also appears in its arguments",
+		`"args": ["abc"], "env": {"DB_PASSWORD": "abc"}`:                      "also appears in its arguments",
+		`"args": ["--as=swordfish"], "env": {"DB_PASSWORD": "swordfish"}`:     "also appears in its other settings",
+		`"env": {"KEY": "-----BEGIN-----\nabc\n-----END-----\n"}`:             "line break",
+		`"args": ["swordfish"], "env": {"DB": "postgres://u:swordfish@h/d"}`:  "also appears in its arguments",
+		`"args": ["--as=Hunter2"], "env": {"DB": "postgres://u:Hunter2@h/d"}`: "DB.secret1 is a secret, but also appears in its other settings",
+		`"env": {"KEY": "hunter2\u00a0"}`:                                     "invisible character",
 	} {
 		p := newProject(t)
 		p.check(os.WriteFile(p.file, []byte(`{"mcpServers": {"s": {"command": "/bin/sh", `+settings+`}}}`), 0o600))
@@ -407,7 +417,8 @@ func TestEditsOfWrappedEntryAreNotLost(t *testing.T) {
 func TestWaitingCallsAreSpared(t *testing.T) {
 	p := newProject(t)
 	p.want(Choices{}, "get1 put1", "")
-	p.waiting = map[events.OperationName]int{"my-shop_put": 1}
+	p.addCall("my-shop_put", wire.StatePrepared)
+	p.isDryRun = true
 	p.want(Choices{TrustHints: true}, "get2 put1", "get")
 	for _, tools := range [][]string{{tool("get", "Reads.", true)}, {tool("get", "Reads more.", true), tool("put", "Writes more.", false)}} {
 		p.setTools(tools...)
@@ -438,5 +449,14 @@ func TestShortSecretIsReported(t *testing.T) {
 	p.edit(p.file, `"headers": {`, `"headers": {"X-Team": "blue", "X-Rows": "1000", `)
 	if r := p.want(Choices{}, "get1 put1", ""); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "--plain X-Team") {
 		t.Errorf("warnings = %q, want one about X-Team", r.Warnings)
+	}
+}
+
+func TestVariableThatEntersTheLogIsReported(t *testing.T) {
+	p := newProject(t)
+	p.env = map[string]string{"FOO": "hunter"}
+	p.edit(p.file, `", "headers"`, `/${FOO}", "headers"`)
+	if r := p.want(Choices{}, "get1 put1", ""); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "value of FOO") {
+		t.Errorf("warnings = %q, want one about FOO", r.Warnings)
 	}
 }

@@ -1,6 +1,7 @@
 package wrap
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -32,22 +33,27 @@ type sighting struct {
 
 // A Record describes what has been wrapped from one configuration file, and from its copies.
 type Record struct {
-	File    string           `json:"file"`
-	User    events.Principal `json:"user"`
-	Task    events.TaskID    `json:"task,omitzero"`
-	Servers []*serverRecord  `json:"servers"`
+	File string           `json:"file"`
+	User events.Principal `json:"user"`
+	Task events.TaskID    `json:"task,omitzero"`
+	// RunPrefix is the user's first task. A user that is added again cannot use the earlier runs.
+	RunPrefix string          `json:"run_prefix,omitzero"`
+	Servers   []*serverRecord `json:"servers"`
 }
 
 type serverRecord struct {
 	// Key identifies the server in the ledger. Its operations are named KEY_TOOL, and a key has no
 	// underscore, so the operations of two servers never have the same name.
-	Key       string       `json:"key"`
-	Run       string       `json:"run"` // Key, or the Run of the server that this one is a copy of
-	Place     place        `json:"place"`
-	Originals []*original  `json:"originals"` // every version, because a copy can name an old one
-	Address   string       `json:"address"`   // see [Server.identify]; it never changes
-	Plain     []string     `json:"plain,omitempty"`
-	Tools     []toolRecord `json:"tools"`
+	Key       string      `json:"key"`
+	Run       string      `json:"run"` // Key, or the Run of the server whose steps this one shares
+	Place     place       `json:"place"`
+	Originals []*original `json:"originals"` // every version, because a copy can name an old one
+	Address   string      `json:"address"`   // see [Server.identify]; it never changes
+	Settings  string      `json:"settings"`  // the checksum of the variables and headers that are in use
+	// IsReplaced is set if a later server has taken over the entry and its steps.
+	IsReplaced bool         `json:"replaced,omitzero"`
+	Plain      []string     `json:"plain,omitempty"`
+	Tools      []toolRecord `json:"tools"`
 }
 
 // An original is the text of an entry before it was wrapped.
@@ -143,6 +149,15 @@ func (r Records) find(id string) origin {
 	return origin{}
 }
 
+func (r Records) findKey(key string) origin {
+	for _, record := range r.all {
+		if i := slices.IndexFunc(record.Servers, func(s *serverRecord) bool { return s.Key == key }); i >= 0 {
+			return origin{record: record, server: record.Servers[i]}
+		}
+	}
+	return origin{}
+}
+
 // addSighting adds a sighting, which replaces the earlier ones of its server in the same file.
 func (r *Records) addSighting(seen sighting) {
 	r.sightings = append(slices.DeleteFunc(r.sightings, func(old sighting) bool {
@@ -168,10 +183,11 @@ func (r Records) FilesInUse() []string {
 	})
 }
 
-// command returns the command line of a wrapped entry.
+// command returns the command line of a wrapped entry. The run does not change with the task, so that
+// the ledger still recognizes a step after the task has been replaced.
 func (o origin) command(program, data, tokenFile string) []string {
-	task := string(o.record.Task)
-	return []string{program, "mcp", "--server", o.server.Key, "--entry", o.original.ID, "--task", task, "--run-id", task + "." + o.server.Run,
+	task, run := string(o.record.Task), cmp.Or(o.record.RunPrefix, string(o.record.User))+"."+o.server.Run
+	return []string{program, "mcp", "--server", o.server.Key, "--entry", o.original.ID, "--task", task, "--run-id", run,
 		"--start", "--data", data, "--api-token-file", tokenFile}
 }
 

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -30,6 +31,11 @@ type Server struct {
 	known             *serverRecord // the server's record; only the key and the run are set for a new one
 	earlier           *serverRecord // has the owner's choices: `known`, or the server that was copied
 	plain             []string
+
+	isDeclaredSame, isDeclaredNew bool            // the server is named in --same-as, or in --new-operations
+	isSeparate                    bool            // it has declined the record of its origin, whose settings differ
+	predecessors                  []origin        // the servers with calls whose steps it does not share
+	leftBehind                    []*serverRecord // the servers that it replaces, and that no entry uses
 
 	launch     *clientconfig.Launch
 	launchErr  error
@@ -62,7 +68,7 @@ func (s *Server) inspect(ctx context.Context, getenv func(string) string, timeou
 	for _, name := range slices.Sorted(maps.Keys(s.values)) {
 		if value := s.values[name]; strippedEdge.MatchString(value) {
 			return fmt.Errorf("the value of %s begins or ends with a line break or an invisible character, which a secret cannot keep; remove that character", name)
-		} else if slices.Contains(target.Command, value) {
+		} else if slices.ContainsFunc(append(findCredentials(value), value), func(part string) bool { return slices.Contains(target.Command, part) }) {
 			return newSecretError(name, "its arguments")
 		}
 	}
@@ -117,6 +123,7 @@ func (s *Server) separateSecrets(getenv func(string) string) importer.Server {
 			target.Env = append(target.Env, name+"="+value)
 		} else {
 			target.SecretEnv[name] = s.addSecret(name, value)
+			s.addParts(name, value)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(l.Headers)) {
@@ -138,6 +145,11 @@ func (s *Server) separateSecrets(getenv func(string) string) importer.Server {
 			target.Headers[name] = scheme + "${secret." + s.addSecret(name, value[len(scheme):]) + "}"
 		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(l.Substituted)) {
+		if len(s.known.Tools) == 0 && !isPlain(name, l.Substituted[name]) && len(l.Substituted[name]) >= minScrubbedBytes {
+			s.warnings = append(s.warnings, "the value of "+name+" is in its command line or URL, and so is stored in the log")
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(s.values)) {
 		if canOccurByChance(s.values[name]) {
 			s.warnings = append(s.warnings, fmt.Sprintf("the value of %s is so short that results may contain it by chance, and the agent then sees "+
@@ -147,6 +159,20 @@ func (s *Server) separateSecrets(getenv func(string) string) importer.Server {
 	target.Secrets = slices.Sorted(maps.Keys(s.secrets))
 	return target
 }
+
+// addParts makes each credential inside a variable's value a secret of its own, which is then
+// recognized if a server echoes only that part. An ordinary word would match unrelated text.
+func (s *Server) addParts(name, value string) {
+	parts := slices.DeleteFunc(findCredentials(value), func(part string) bool { return len(part) < minScrubbedBytes || canOccurByChance(part) })
+	for i, part := range parts[:min(len(parts), maxParts)] {
+		if partName := name + ".secret" + strconv.Itoa(i+1); !slices.Contains(s.plain, partName) {
+			s.addSecret(partName, part)
+		}
+	}
+}
+
+// maxParts is the number of credentials inside one value that become secrets.
+const maxParts = 4
 
 var (
 	authScheme       = regexp.MustCompile(`^(?i:bearer|basic|token) +`)
