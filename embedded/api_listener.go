@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"path/filepath"
 	"strings"
 
 	"github.com/effectd/effectd/embedded/internal/httpapi"
@@ -51,7 +50,7 @@ func (n *Node) serveAPI() error {
 	if d.opts.API == "" {
 		return nil
 	}
-	c := web.Config{Purpose: "the HTTP API", Listen: d.opts.API, TokenFile: filepath.Join(d.home.KeysDir(), "metrics.token"), Logger: n.logger}
+	c := web.Config{Purpose: "the HTTP API", Listen: d.opts.API, TokenFile: d.home.MetricsTokenFile(), Logger: n.logger}
 	exposed := Exposed("http://" + d.opts.API)
 	if exposed {
 		if err := n.loadAPICert(); err != nil {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"path/filepath"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -83,7 +82,7 @@ func (n *Node) serveWeb() error {
 			continue
 		}
 		c := web.Config{Listen: address, AnyPort: d.opts.ConsoleAnyPort && address == d.opts.Console,
-			TokenFile: filepath.Join(d.home.KeysDir(), "metrics.token"), Logger: d.opts.Logger}
+			TokenFile: d.home.MetricsTokenFile(), Logger: d.opts.Logger}
 		exposed := Exposed("http://" + address)
 		if exposed && listener != nil {
 			c.TLS = listener.config()

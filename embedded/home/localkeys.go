@@ -32,6 +32,16 @@ func (h *Home) WritableKeyFile(file string) string {
 	return h.keyPath(name)
 }
 
+// MetricsTokenFile returns the path of the token for /metrics and /findings. A token in keys/ takes
+// precedence over one that was generated while keys/ was read-only, so that the owner can add it later.
+func (h *Home) MetricsTokenFile() string {
+	const name = "metrics.token"
+	if file := filepath.Join(h.KeysDir(), name); exists(file) || !isReadOnly(h.KeysDir()) {
+		return file
+	}
+	return filepath.Join(h.dir, name)
+}
+
 // SeedFiles returns the paths of the nkey seeds in the data directory.
 func (h *Home) SeedFiles() (files []string) {
 	for _, dir := range []string{h.KeysDir(), h.localKeysDir()} {

@@ -128,10 +128,13 @@ func (doc *Doctor) checkPlaceSetting(h *home.Home, cfg home.Config) []Diagnosis 
 // isAccessibleToOthers reports whether other users can open a file, given its mode and the modes of
 // all directories above it.
 func isAccessibleToOthers(file string) (bool, error) {
-	const use, enter = 0o077, 0o011
-	info, err := os.Stat(file)
-	if err != nil || info.Mode().Perm()&use == 0 {
-		return false, err
+	const enter = 0o011
+	var stat unix.Stat_t
+	if err := unix.Stat(file, &stat); err != nil {
+		return false, &os.PathError{Op: "stat", Path: file, Err: err}
+	}
+	if isPrivate(&stat, os.Geteuid(), os.Getegid()) {
+		return false, nil
 	}
 	at, err := filepath.EvalSymlinks(file)
 	if err == nil {
@@ -149,6 +152,13 @@ func isAccessibleToOthers(file string) (bool, error) {
 			return true, nil
 		}
 	}
+}
+
+// isPrivate reports whether a file's mode reserves it for one user. That includes a read-only file
+// that root provides through the user's own group, as Kubernetes does with a Secret.
+func isPrivate(file *unix.Stat_t, uid, gid int) bool {
+	isProvided := file.Mode&0o777 == 0o440 && file.Uid == 0 && uid != 0 && int(file.Gid) == gid
+	return file.Mode&0o077 == 0 || isProvided
 }
 
 func checkUsers(h *home.Home) Diagnosis {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -108,7 +107,7 @@ func fetchFindings(ctx context.Context, h *home.Home) (all findings, err error) 
 	if node.LocalURL == "" {
 		return all, errors.New("the console is disabled")
 	}
-	token, err := home.ReadSecret(filepath.Join(h.KeysDir(), "metrics.token"))
+	token, err := home.ReadSecret(h.MetricsTokenFile())
 	if err != nil {
 		return all, err
 	}
