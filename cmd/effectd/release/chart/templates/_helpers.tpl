@@ -1,0 +1,38 @@
+{{- define "effectd.selector" -}}
+app.kubernetes.io/name: effectd
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- /* The content of effectd.yaml. */}}
+{{- define "effectd.settings" -}}
+{{- $settings := deepCopy .Values.settings }}
+{{- if hasKey $settings "shutdown_budget" }}
+  {{- fail "set shutdownBudgetSeconds instead of settings.shutdown_budget, so that the pod's grace period follows it" }}
+{{- end }}
+{{- $_ := set $settings "shutdown_budget" (printf "%ds" (int .Values.shutdownBudgetSeconds)) }}
+{{- if .Values.secrets.tls }}
+  {{- $_ := merge $settings (dict "tls" (dict "cert" "/run/effectd/tls/tls.crt" "key" "/run/effectd/tls/tls.key")) }}
+{{- end }}
+{{- toYaml $settings }}
+{{- end }}
+
+{{- /*
+The name of the ConfigMap of rules. It changes with whatever a running pod cannot follow: the
+settings that need a restart, and the list of files, which is part of the pod. Otherwise an old pod
+would apply a new revision without its new operation.
+*/}}
+{{- define "effectd.rules" -}}
+{{- $fixed := omit (include "effectd.settings" . | fromYaml) "revision" "limits" "permit_ttl" }}
+{{- $operations := keys .Values.rules.operations | sortAlpha }}
+{{- .Release.Name }}-rules-{{ list $fixed $operations (empty .Values.rules.policy) (empty .Values.rules.retired) | toJson | sha256sum | trunc 10 }}
+{{- end }}
+
+{{- /* The HTTP API is served to other pods only with TLS, or behind a proxy that terminates it. */}}
+{{- define "effectd.hasAPI" -}}
+{{- if or .Values.secrets.tls (dig "api" "url" "" .Values.settings) }}true{{ end }}
+{{- end }}
+
+{{- /* Only a node with the embedded server uses its certificate for health checks and metrics. */}}
+{{- define "effectd.healthScheme" -}}
+{{- if and .Values.secrets.tls (not .Values.nats.url) }}HTTPS{{ else }}HTTP{{ end }}
+{{- end }}
