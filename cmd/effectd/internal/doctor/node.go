@@ -54,7 +54,7 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	}
 	answered := newOKDiagnosis("node", "replied on "+who.URL+" in "+words.Duration(doc.Now().Sub(began)))
 	s = preferOwnStatus(ctx, h, s, l.Status)
-	found := []Diagnosis{answered, checkClock(s.Time, doc.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted), checkHeads(&s), checkFeed(&s.Feed)}
+	found := []Diagnosis{answered, checkClock(s.Time, doc.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted, s.Standby), checkHeads(&s), checkFeed(&s.Feed)}
 	found = append(found, checkLoadedConfig(h, &s))
 	if len(s.Nodes) > 1 {
 		var nodes []string
@@ -282,10 +282,10 @@ func checkHeads(s *wire.Status) Diagnosis {
 		"until signing resumes")
 }
 
-// checkIntake checks that the request queue is being processed.
-func checkIntake(i *wire.Intake, trusted bool) Diagnosis {
+// checkIntake checks that the request queue is being processed, which is not a standby's job.
+func checkIntake(i *wire.Intake, trusted, isStandby bool) Diagnosis {
 	switch {
-	case i.Serving:
+	case i.Serving, trusted && isStandby:
 		return newOKDiagnosis("intake", display.Intake(i))
 	case !trusted:
 		return newWarningDiagnosis("intake", display.Intake(i), "queued requests are processed once the ledger is trusted again")

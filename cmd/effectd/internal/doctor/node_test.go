@@ -17,11 +17,14 @@ import (
 func TestIntakeHintDependsOnTrust(t *testing.T) {
 	t.Parallel()
 	off := wire.Intake{Reason: "why"}
-	if d := checkIntake(&off, false); strings.Contains(d.Do, "init") || d.Verdict != "warning" {
+	if d := checkIntake(&off, false, false); strings.Contains(d.Do, "init") || d.Verdict != "warning" {
 		t.Errorf("%+v", d)
 	}
-	if d := checkIntake(&off, true); !strings.Contains(d.Do, "init") {
+	if d := checkIntake(&off, true, false); !strings.Contains(d.Do, "init") {
 		t.Errorf("%+v", d)
+	}
+	if d := checkIntake(&off, true, true); d.Verdict != OK {
+		t.Errorf("diagnosis on a standby = %+v, want no warning", d)
 	}
 }
 
