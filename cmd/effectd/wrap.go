@@ -119,7 +119,7 @@ func (c *wrapCmd) Run(e *env) error {
 	if !plan.IsEmpty() {
 		if err := c.install(l, plan, &report); err != nil {
 			for _, x := range report.Canceled {
-				e.note(x.describe())
+				e.note("%s", x.describe())
 			}
 			return err
 		}
