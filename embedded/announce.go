@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"os"
+	"path/filepath"
 	"sync/atomic"
 
 	"github.com/effectd/effectd/aggregate"
@@ -41,6 +42,10 @@ func (a *announcer) writeNodeFile(last nodefile.Reload) error {
 	if info.External {
 		s := a.connections.settings
 		info.TLSCA, info.Creds, info.ClientCert, info.ClientKey, info.JSDomain = s.CA, s.Creds, s.Cert, s.Key, s.Domain
+		info.LedgerKey = a.connections.publicKey
+		if file, err := filepath.Abs(d.opts.NKeyFile); err == nil && file != s.Creds {
+			info.NKeyFile = file
+		}
 	}
 	if a.connections.cert != nil {
 		own := a.connections.cert.current.Load()

@@ -121,6 +121,9 @@ func (c *capacityMonitor) growLog(ctx context.Context, bytes int64) {
 	if err := c.log.Grow(ctx, bytes); err != nil {
 		c.logger.Warn("cannot raise the log's size limit", "err", err)
 	}
+	if !c.home.HoldsSettings(c.config) {
+		return
+	}
 	how := storeCompression(c.config.Compression)
 	changed, err := c.log.Compress(ctx, how)
 	if own := c.server; changed && own != nil {

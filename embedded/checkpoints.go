@@ -293,8 +293,8 @@ func (c *checkpointer) cannotSignReason() string {
 	return c.offReason
 }
 
-// status returns the status of the signed heads. If this node is not signing, it reports the latest
-// head that another node has published.
+// status returns the status of the signed heads. If this node is not signing, or has no head yet, it
+// reports the latest head that another node has published.
 func (c *checkpointer) status(ctx context.Context, writes bool) wire.Heads {
 	s := wire.Heads{Reason: c.cannotSignReason()}
 	if c.signer.Load() != nil {
@@ -304,7 +304,7 @@ func (c *checkpointer) status(ctx context.Context, writes bool) wire.Heads {
 	if s.Reason == "" && !writes {
 		s.Reason = "this node is a standby, and only the leader signs heads"
 	}
-	if s.Signing = s.Reason == ""; s.Signing {
+	if s.Signing = s.Reason == ""; s.Signing && s.Size > 0 {
 		return s
 	}
 	if note, err := heads.Newest(ctx, c.js); err == nil {

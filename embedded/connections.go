@@ -42,7 +42,9 @@ type connections struct {
 	settings natsconn.Settings  // external server settings, with absolute paths
 	server   *natsserver.Server // nil if the server is external
 	cert     *serverCert        // nil unless the embedded server uses TLS
-	ledger   *nats.Conn
+	// publicKey is the key with which the ledger connects to an external server.
+	publicKey string
+	ledger    *nats.Conn
 	// feed connects as the same user as the ledger connection. It is separate so that feed traffic
 	// cannot delay the log.
 	feed    *nats.Conn
@@ -107,6 +109,9 @@ func dialExternal(ctx context.Context, o Options, t home.TLSConfig) (*connection
 	}
 	keys, err := home.LoadServiceKeys(o.NKeyFile)
 	if err != nil {
+		return nil, err
+	}
+	if l.publicKey, err = keys[natsserver.Ledger].PublicKey(); err != nil {
 		return nil, err
 	}
 	options := map[natsserver.Service][]nats.Option{}

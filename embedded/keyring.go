@@ -144,7 +144,7 @@ func (k *keyringKeeper) save(ctx context.Context, full bool) error {
 			return err
 		}
 		changed = ring.Add(own) || changed
-		if full && (ring.Settings == nil || h.HoldsFiles()) {
+		if full && (ring.Settings == nil || h.HoldsSettings(k.dir.config)) {
 			changed = k.addSettings(ring) || changed
 		}
 	}

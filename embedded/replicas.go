@@ -141,7 +141,7 @@ func CheckServers(ctx context.Context, o Options, contents bool) (r ServerReport
 		return r, err
 	}
 	// A node that joined without the configuration files does not know the stream sizes.
-	if h.HoldsFiles() {
+	if h.HoldsSettings(cfg) {
 		if err := checkAccountLimits(ctx, js, cfg); errors.Is(err, ErrAccountLimits) {
 			r.Limits = err
 		}

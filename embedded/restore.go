@@ -273,14 +273,14 @@ func (l *loggedRules) writeFiles(h *home.Home) error {
 		newest[v.Name] = max(newest[v.Name], v.Number)
 	}
 	for v, c := range l.contracts {
-		name := string(v.Name)
-		if v.Number < newest[v.Name] {
-			name += fmt.Sprintf("@%d", v.Number)
+		if v.Number == newest[v.Name] {
+			v.Number = 0
 		}
-		if !filepath.IsLocal(name) {
-			return fmt.Errorf("the log registers an operation with the invalid name %q", v.Name)
+		file, err := h.OperationFile(v.Name, v.Number)
+		if err != nil {
+			return err
 		}
-		if file := filepath.Join(h.OperationsDir(), name+".yaml"); !pathExists(file) {
+		if !pathExists(file) {
 			errs = append(errs, atomicfile.Write(file, []byte(c.Contract), 0o600))
 		}
 	}

@@ -28,7 +28,7 @@ import (
 // values that leave the current limits unchanged.
 func (d *dataDirectory) streamLimits() home.Config {
 	c := d.config
-	if !d.home.HoldsFiles() {
+	if !d.home.HoldsSettings(c) {
 		c.RequestBytes, c.DenialBytes, c.PayloadBytes, c.ResponseBytes = beside.AsItIs, beside.AsItIs, beside.AsItIs, beside.AsItIs
 	}
 	return c
@@ -143,7 +143,7 @@ func (n *Node) newFeed(traces *feed.Traces) (*feed.Feed, error) {
 		log = s.log
 	}
 	cfg := feed.Config{LedgerID: n.dir.home.LedgerID(), Replicas: n.connections.replicas(config),
-		MaxBytes: int64(config.FeedBytes), MaxAge: time.Duration(config.FeedAge), KeepLimits: !n.dir.home.HoldsFiles(), NewEpoch: newID,
+		MaxBytes: int64(config.FeedBytes), MaxAge: time.Duration(config.FeedAge), KeepLimits: !n.dir.home.HoldsSettings(config), NewEpoch: newID,
 		End: func() feed.End {
 			head := s.projection.State().Head()
 			return feed.End{Seq: head.Seq, Events: head.Events, SHA256: head.SHA256, Archived: head.Archived.Last}

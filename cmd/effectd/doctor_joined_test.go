@@ -24,7 +24,7 @@ func TestDoctorExplainsWhyJoinedNodeIsNotReady(t *testing.T) {
 		effectd(t, "doctor", "--data", second).want(t, code).wantStdout(t, words...)
 	}
 	doctor(0, "heads.key is missing", "not running", "effectd serve --data "+second+" --nats URL --nkey FILE")
-	effectd(t, "ledger", "status", "--data", second).want(t, 2).wantStderr(t, "in another node's data directory")
+	effectd(t, "ledger", "status", "--data", second).want(t, 2).wantStderr(t, "no copy of the ledger's users", "effectd policy fetch")
 
 	key, err := os.ReadFile(filepath.Join(dir, "keys", "heads.key"))
 	if err != nil {

@@ -227,6 +227,13 @@ var effectStateCodes = map[wire.Code]bool{
 	wire.DuplicateEffect: true, wire.TooLate: true, wire.ConditionUnmet: true,
 }
 
+// remoteAdviceByCode replaces the advice to run `doctor` or `serve`, which need the data directory,
+// for a user who has only the ledger's address.
+var remoteAdviceByCode = map[wire.Code]string{
+	wire.LedgerUnavailable: "check the address, and retry; if the error persists, ask the ledger's owner whether its servers and nodes are running",
+	wire.LedgerUntrusted:   "tell the ledger's owner; nothing is written or sent until the ledger is trusted again",
+}
+
 // adviceForRefusal returns the next step for a refusal. If the refusal includes an effect, the
 // advice is tailored to that effect.
 func adviceForRefusal(refusal *wire.Error) string {
@@ -295,6 +302,14 @@ func adviceForError(err error, refusal *wire.Error) string {
 		}
 		return clierr.SpecifyDirectory
 	}
+	switch {
+	case errors.Is(err, home.ErrNotFetched):
+		return "copy them from the log, then repeat the command: effectd policy fetch"
+	case errors.Is(err, home.ErrNoLedgerKey):
+		return "pass the key that the nodes use with --nkey FILE"
+	case errors.Is(err, home.ErrUsersInConfig):
+		return `see "Users in a configuration directory" in docs/operations/users.md`
+	}
 	if next := archiveAdvice(refusal.Message); next != "" {
 		return next
 	}
@@ -314,7 +329,7 @@ func adviceForError(err error, refusal *wire.Error) string {
 	}
 	if errors.Is(err, client.ErrDenied) {
 		return "the NATS server rejected this user; if you are using --nkey, check that the key belongs to the user given in --as TENANT/NAME; " +
-			"to diagnose the problem, run effectd doctor"
+			"the ledger's owner can diagnose the problem with effectd doctor"
 	}
 	if eventlog.SaysNewer(refusal.Message) {
 		return clierr.StartNewer

@@ -110,7 +110,9 @@ func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 	n := e.collectPlaceholders(refusal.Effect)
 	detailed := n.addMissingObjectName(refusal)
 	next := adviceForError(err, refusal)
-	switch {
+	switch remote := remoteAdviceByCode[refusal.Code]; {
+	case remote != "" && next == adviceByCode[refusal.Code] && e.isRemote():
+		next = remote
 	case refusal.Code == wire.BudgetExceeded && strings.Contains(refusal.Message, "its parent's"):
 		next = "lower the budget, or raise the parent task's budget first: effectd task amend PARENT --budget UNIT=N"
 	case refusal.Code == wire.BudgetExceeded:
@@ -128,6 +130,15 @@ func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 		}
 	}
 	e.printError(detailed, !errors.As(err, new(*wire.Error)), n.expand(next))
+}
+
+// isRemote reports whether the command connects as a user who may have no data directory.
+func (e *env) isRemote() bool {
+	if e.command == nil {
+		return false
+	}
+	t, ok := e.command.Target.Addr().Interface().(interface{ resolver() connect.Target })
+	return ok && t.resolver().IsRemote()
 }
 
 // hasDataFlag reports whether a flag or the environment specifies the data directory.

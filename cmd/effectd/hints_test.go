@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -58,5 +60,26 @@ func TestHintsRunAsPrinted(t *testing.T) {
 				t.Errorf("%s: %s\n%s", name, command, text)
 			}
 		}
+	}
+}
+
+// A hint names only what its reader can do.
+func TestHintsFitTheirReader(t *testing.T) {
+	t.Parallel()
+	here := invocation{dir: t.TempDir(), env: map[string]string{"XDG_STATE_HOME": t.TempDir()}}
+	wantHint := func(r cmdResult, want, unwanted string) {
+		t.Helper()
+		if !strings.Contains(r.err, want) || strings.Contains(r.err, unwanted) {
+			t.Errorf("got %q, want %q without %q", r.err, want, unwanted)
+		}
+	}
+	here.run(t, "init", "--example").want(t, 0)
+	wantHint(here.run(t, "replay", "--at", "9"), `"--until"`, "--nats")
+	wantHint(here.run(t, "list", "--at", "9"), `"--as-of"`, "--nats")
+	key := filepath.Join(here.dir, defaultDataDir, "keys", "auditor.nk")
+	closed := fmt.Sprintf("nats://127.0.0.1:%d", porttest.Free(t))
+	wantHint(here.run(t, "verify", "--nats", closed, "--nkey", key).want(t, 4), "the ledger's owner", "effectd serve")
+	if r := here.run(t, "policy", "apply").want(t, 0); r.err != "" {
+		t.Errorf("applying the example printed %q, want no warning", r.err)
 	}
 }

@@ -62,6 +62,9 @@ func (c *keysShowCmd) Run(e *env) error {
 	if keys.Users, err = h.Users(); err != nil {
 		return err
 	}
+	if !h.HoldsFiles() {
+		e.note("This node has no user list. To read the users' keys from the log, run: effectd user list")
+	}
 	e.show(keys, func(p *page) {
 		p.row("OWNER", "ROLE", "PUBLIC KEY")
 		p.row("the ledger", "signs heads", cmp.Or(keys.Ledger, "not on this node"))

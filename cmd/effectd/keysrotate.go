@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -18,7 +19,7 @@ import (
 type keysRotateCmd struct {
 	dataDirFlag
 	Key    string `arg:"" enum:"heads,payloads,ledger" help:"Key to rotate: ${enum}."`
-	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"Path to the node's seed file, if it is outside the data directory. Applies only to the \"ledger\" key."`
+	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"Path to the ledger's seed file (default: the running node's, or keys/ledger.nk). Applies only to the \"ledger\" key."`
 	Finish bool   `help:"Switch to the new key once the external NATS server has been configured to accept it. Applies only to the \"ledger\" key."`
 }
 
@@ -36,7 +37,7 @@ func (c *keysRotateCmd) Run(e *env) error {
 		next = "give the new public key to your auditors (witnesses switch to it automatically); nodes with the root key fetch the new key, and otherwise copy " + h.HeadKeyFile() + " to each of the other nodes"
 	case events.KeyOfPayloads:
 		changed, err = h.RotatePayloads()
-		next = "nothing, if the nodes have a root key and a backup; otherwise back up " + h.PayloadKeyFile() + " together with the previous key, then copy the new key file to the other nodes and reload those nodes"
+		next = "without a root key, copy " + h.PayloadKeyFile() + " to each of the other nodes; unless the nodes have both a root key and a backup, also back up that file, which includes the previous keys"
 	case events.KeyOfLedger:
 		changed, next, err = c.rotateLedgerKey(e, h)
 	}
@@ -85,7 +86,10 @@ func (c *keysRotateCmd) Run(e *env) error {
 // rotateLedgerKey rotates the key that nodes use to authenticate to NATS. An external server must
 // be configured to accept both the old and the new key before the switch.
 func (c *keysRotateCmd) rotateLedgerKey(e *env, h *home.Home) (changed events.KeyChanged, next string, err error) {
-	file := c.NKey
+	file := cmp.Or(c.NKey, connect.LedgerKeyFile(h))
+	if file == "" && h.Elsewhere() { // a generated key would not be the one that the nodes use
+		return changed, "", fmt.Errorf("%s: %w", h.Dir(), home.ErrNoLedgerKey)
+	}
 	if file == "" {
 		if file, err = h.LedgerKeyFile(); err != nil {
 			return changed, "", err
@@ -122,13 +126,13 @@ func (c *keysRotateCmd) rotateLedgerKey(e *env, h *home.Home) (changed events.Ke
 		next = "restart the node"
 		if !isEmbedded {
 			next = fmt.Sprintf("copy %s to the other nodes and restart each node; once all nodes are running again, revoke the previous "+
-				"key by reloading the NATS servers with the configuration printed by effectd nats-config", file)
+				"key by reloading the NATS servers with the configuration printed by effectd nats-config %s", file, repeatFlagsReminder)
 		}
 		return changed, next, err
 	}
 	changed = events.KeyChanged{Key: events.KeyOfLedger}
 	changed.Former, err = home.PublicKeyOf(file)
-	return changed, "reload the NATS servers with the configuration printed by effectd nats-config, so that they accept both the old and the new key; then run " +
+	return changed, "reload the NATS servers with the configuration printed by effectd nats-config " + repeatFlagsReminder + ", so that they accept both the old and the new key; then run " +
 		"effectd keys rotate ledger --finish", err
 }
 
@@ -160,7 +164,7 @@ func (c *keysRotateCmd) checkServerAcceptsKey(e *env, h *home.Home, next string)
 	err = embedded.LetsIn(e.ctx, embedded.Options{Data: c.Data, Config: node.Config, NATSURL: node.NATSURL, NKeyFile: next, NATS: node.Settings(), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return clierr.Hint(fmt.Errorf("connect with the new key: %w", err), "first reload the NATS servers with the configuration printed by "+
-			"effectd nats-config, so that they accept both the old and the new key")
+			"effectd nats-config %s, so that they accept both the old and the new key", repeatFlagsReminder)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -117,6 +118,9 @@ func toUsageError(err error) error {
 		next = parse.Context.Selected().FullPath() + " --help"
 	}
 	what := err.Error()
+	if parse != nil && parse.Context != nil {
+		what = suggestFlag(what, parse.Context.Flags())
+	}
 	// Validate methods return a UsageError. Unwrap it to drop the command path that kong prepends.
 	var bad *clierr.UsageError
 	if errors.As(err, &bad) {
@@ -126,4 +130,22 @@ func toUsageError(err error) error {
 		what += "; " + is
 	}
 	return clierr.Usage(what, next)
+}
+
+// pointInTimeFlags are the names under which users look for the flag that selects a past state.
+var pointInTimeFlags = []string{"as-of", "until", "at", "to", "before"}
+
+// suggestFlag replaces the parser's suggestions for an unknown flag, which only resemble it in
+// spelling, if the command has a flag with the same meaning.
+func suggestFlag(message string, flags []*kong.Flag) string {
+	unknown, _, _ := strings.Cut(message, ",")
+	if name, ok := strings.CutPrefix(unknown, "unknown flag --"); !ok || !slices.Contains(pointInTimeFlags, name) {
+		return message
+	}
+	for _, name := range pointInTimeFlags[:2] {
+		if slices.ContainsFunc(flags, func(f *kong.Flag) bool { return f.Name == name }) {
+			return fmt.Sprintf("%s, did you mean %q?", unknown, "--"+name)
+		}
+	}
+	return message
 }

@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json" // The JetStream types are designed for encoding/json.
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
@@ -19,8 +22,8 @@ import (
 // as the embedded server.
 type natsConfigCmd struct {
 	dataDirFlag
-	Config string `placeholder:"DIR" type:"existingdir" help:"Directory that contains the settings and, optionally, users.yaml (default: the data directory)."`
-	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed (default: keys/ledger.nk in the data directory, generated if missing)."`
+	Config string `placeholder:"DIR" type:"existingdir" help:"Directory that contains the settings and, optionally, users.yaml (default: the running node's, or the data directory)."`
+	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed (default: the running node's, or keys/ledger.nk, which is generated for a new ledger)."`
 	From   string `placeholder:"URL" type:"location" help:"First restore the keys and configuration files into an empty data directory, from the directory or s3:// URL of a continuous backup. Once the servers are running, restore the log with \"effectd recover --from URL --nats\"."`
 	Store  string `placeholder:"DIR" help:"Directory in which the NATS server stores its streams. If omitted, the server uses the system's temporary directory."`
 	Stream bool   `help:"Print the configuration of the log stream instead of the server configuration. You can use this output to create the stream yourself; otherwise, \"effectd init\" creates it."`
@@ -31,6 +34,9 @@ type natsConfigCmd struct {
 	UsersAccount string `placeholder:"NAME" help:"Name of the account that contains the users (default: the --account name with the suffix _USERS)."`
 	JSDomain     string `name:"js-domain" placeholder:"NAME" help:"JetStream domain of the NATS servers. Required if any node or command uses --js-domain."`
 }
+
+// repeatFlagsReminder follows a suggestion to run nats-config again.
+const repeatFlagsReminder = "(add the flags that you used before, such as --store)"
 
 func (c *natsConfigCmd) accounts() natsserver.Accounts {
 	return natsserver.Accounts{Ledger: c.Account, Users: c.UsersAccount, Domain: c.JSDomain}
@@ -62,14 +68,18 @@ func (c *natsConfigCmd) Run(e *env) error {
 	if c.Stream {
 		return c.printStreamConfig(e, h)
 	}
-	text, err := c.buildServerConfig(h, events.InstantOf(e.now()))
+	text, warnings, err := c.buildServerConfig(e, h)
 	if err != nil {
 		return err
 	}
+	for _, w := range warnings {
+		e.note("warning: %s", w)
+	}
 	if e.json {
 		e.printJSON(struct {
-			Config string `json:"config"`
-		}{text})
+			Config   string   `json:"config"`
+			Warnings []string `json:"warnings,omitempty"`
+		}{text, warnings})
 		return nil
 	}
 	e.printf("%s", strings.TrimSuffix(text, "\n"))
@@ -78,20 +88,21 @@ func (c *natsConfigCmd) Run(e *env) error {
 
 // openOrPrepare opens the data directory. If there is no ledger yet, it creates the keys of one.
 func (c *natsConfigCmd) openOrPrepare(e *env) (*home.Home, error) {
-	h, err := home.Open(c.Data, c.Config)
-	if errors.Is(err, home.ErrUnfinished) {
-		if h, err = home.OpenBegun(c.Data); err == nil && c.Config == "" {
-			return h, nil
+	h, err := (&policyFileFlags{c.dataDirFlag, c.Config}).openHome()
+	switch {
+	case errors.Is(err, home.ErrUnfinished):
+		if h, err = home.OpenBegun(c.Data); err != nil || c.Config != "" {
+			h, err = embedded.PrepareKeys(c.Data, c.Config)
 		}
-		return embedded.PrepareKeys(c.Data, c.Config)
-	}
-	if !errors.Is(err, home.ErrNotLedger) {
+	case !errors.Is(err, home.ErrNotLedger):
 		return h, err
+	default:
+		if h, err = home.OpenKeys(c.Data); !errors.Is(err, home.ErrNotLedger) {
+			return h, err
+		}
+		h, err = embedded.PrepareKeys(c.Data, c.Config)
 	}
-	if h, err = home.OpenKeys(c.Data); !errors.Is(err, home.ErrNotLedger) {
-		return h, err
-	}
-	if h, err = embedded.PrepareKeys(c.Data, c.Config); err == nil {
+	if err == nil {
 		_, _ = fmt.Fprintf(e.err, "%s has no ledger, so this configuration is for a new ledger, whose keys are now in %s. If you meant an "+
 			"existing ledger, do not load it, and check --data.\n", c.Data, h.KeysDir())
 	}
@@ -109,19 +120,29 @@ func (c *natsConfigCmd) restoreFiles(e *env) error {
 	return err
 }
 
-// buildServerConfig returns the NATS server configuration for accounts, users and permissions.
-func (c *natsConfigCmd) buildServerConfig(h *home.Home, now events.Instant) (string, error) {
-	file := c.NKey
+// buildServerConfig returns the NATS server configuration for accounts, users and permissions. The
+// warnings say whom it may lock out.
+func (c *natsConfigCmd) buildServerConfig(e *env, h *home.Home) (text string, warnings []string, err error) {
+	file := cmp.Or(c.NKey, connect.LedgerKeyFile(h))
 	if file == "" {
-		var err error
 		if file, err = h.LedgerKeyFile(); err != nil {
-			return "", err
+			return "", nil, err
+		}
+		if isOnExternalServer(h) {
+			warnings = append(warnings, "generated "+file+", so the configuration locks out nodes that use another key; to keep their key, "+
+				"delete that file and pass --nkey FILE")
 		}
 	}
 	l, err := h.ServerLayout(file)
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
+	list, err := e.readUserList(h, connect.Server{NKey: cmp.Or(connect.LedgerKeyFile(h), file)})
+	if err != nil {
+		return "", nil, err
+	}
+	l.Users = slices.Clone(list.users)
+	now := events.InstantOf(e.now())
 	l.StoreDir, l.Accounts = c.Store, c.accounts()
 	for i := range l.Users {
 		// A user's previous key stays in the user list even after its grace period has ended, so
@@ -130,6 +151,11 @@ func (c *natsConfigCmd) buildServerConfig(h *home.Home, now events.Instant) (str
 			u.FormerKey, u.FormerUntil = "", 0
 		}
 	}
+	text, err = c.formatLayout(h, l, file)
+	return text, slices.Concat(warnings, findLockedOutUsers(h, list), c.findLockedOutNode(h, l)), err
+}
+
+func (c *natsConfigCmd) formatLayout(h *home.Home, l natsserver.Layout, file string) (text string, err error) {
 	switch {
 	case c.AccountsOnly:
 		return natsserver.AccountsConfig(l)

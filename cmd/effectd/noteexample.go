@@ -18,7 +18,7 @@ input:
   type: object
   required: [name, text]
   additionalProperties: false
-  properties: {name: {type: string}, text: {type: string}}
+  properties: {name: {type: string, minLength: 1}, text: {type: string}}
 resource: note/${payload.name}
 exposes: [name]
 cost: {notes: "1"}

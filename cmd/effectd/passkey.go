@@ -28,9 +28,8 @@ func (c *userInviteCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	if !h.HoldsFiles() {
-		return clierr.Hint(fmt.Errorf("%s: the user list is in another node's data directory", h.Dir()), "run this command on the node that has the user list; the invited "+
-			"user must then register a passkey in that node's console")
+	if err := h.CheckUserList(); err != nil {
+		return err
 	}
 	u, err := lookupUser(h, events.Tenant(c.Tenant), events.Principal(c.Name))
 	if err != nil {

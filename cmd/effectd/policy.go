@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -26,7 +27,7 @@ type policyCmd struct {
 	Check policyCheckCmd `cmd:"" help:"Validate a policy file against the operations. Does not require a running node."`
 	Test  policyTestCmd  `cmd:"" help:"Evaluate a policy on example requests, and compare the results with the expected decisions."`
 	Apply policyApplyCmd `cmd:"" help:"Reload policy.cedar, operations, users and limits in the running node."`
-	Fetch policyFetchCmd `cmd:"" help:"Overwrite the local policy and user files with the versions in the log."`
+	Fetch policyFetchCmd `cmd:"" help:"Copy the users, policy and operations from the log to the local files."`
 }
 
 // policyShowCmd shows the policy that is currently recorded in the log.
@@ -129,6 +130,17 @@ func (pf *policyFileFlags) openHome() (*home.Home, error) {
 	return h, nil
 }
 
+// openRules is like openHome, but fails if the node has no policy and the command names no file.
+func (pf *policyFileFlags) openRules(file string) (*home.Home, error) {
+	h, err := pf.openHome()
+	if err == nil && file == "" && h.Joined() {
+		if _, missing := os.Stat(h.PolicyFile()); errors.Is(missing, os.ErrNotExist) {
+			err = fmt.Errorf("%s: %w", h.ConfigDir(), home.ErrNotFetched)
+		}
+	}
+	return h, err
+}
+
 // read parses a policy and validates it against the operation files.
 func (pf *policyFileFlags) read(e *env, h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) {
 	contracts, err := datadir.Contracts(e.ctx, h)
@@ -150,7 +162,7 @@ type policyCheckCmd struct {
 
 // Run implements the command.
 func (c *policyCheckCmd) Run(e *env) error {
-	h, err := c.openHome()
+	h, err := c.openRules(c.File)
 	if err != nil {
 		return err
 	}
@@ -198,7 +210,7 @@ type policyApplyCmd struct {
 
 // Run implements the command.
 func (c *policyApplyCmd) Run(e *env) error {
-	h, err := c.openHome()
+	h, err := c.openRules("")
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ type policyCitation struct {
 
 // Run implements the command. The exit code is 1 if any decision is unexpected.
 func (c *policyTestCmd) Run(e *env) error {
-	h, err := c.openHome()
+	h, err := c.openRules(c.Policy)
 	if err != nil {
 		return err
 	}

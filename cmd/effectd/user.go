@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -22,7 +23,7 @@ type userCmd struct {
 	RemovePasskey userRemovePasskeyCmd `cmd:"" help:"Remove a passkey, for example after a phone is lost. Unsent effects approved with the passkey are canceled."`
 	Token         userTokenCmd         `cmd:"" help:"Create a bearer token for the HTTP API. The token is shown only once."`
 	RemoveToken   userRemoveTokenCmd   `cmd:"" help:"Revoke a bearer token. A running node applies the change immediately."`
-	List          userListCmd          `cmd:"" help:"List the users that are defined in a data directory."`
+	List          userListCmd          `cmd:"" help:"List the users."`
 }
 
 // userAddCmd adds a user to the user list and generates their key.
@@ -115,7 +116,7 @@ func checkUserCanConnect(h *home.Home, u events.User) error {
 	if errors.Is(err, client.ErrDenied) {
 		return clierr.Hint(fmt.Errorf("the node has loaded the user, but the NATS server rejects the connection: %w", err),
 			"regenerate the NATS server's configuration with the following command, then reload the server: effectd "+
-				"nats-config --data %s", shellQuote(h.Dir()))
+				"nats-config --data %s %s", shellQuote(h.Dir()), repeatFlagsReminder)
 	}
 	return err
 }
@@ -171,7 +172,7 @@ func (c *userRemoveCmd) Run(e *env) error {
 			"command, run the script, then push the users' NATS account: effectd nats-config --nsc --data %s", shellQuote(h.Dir()))
 	} else if node.External {
 		e.note("The ledger rejects this user, but the NATS server still accepts their connections. To block them, regenerate the server's "+
-			"configuration with the following command, then reload the server: effectd nats-config --data %s", shellQuote(h.Dir()))
+			"configuration with the following command, then reload the server: effectd nats-config --data %s %s", shellQuote(h.Dir()), repeatFlagsReminder)
 	}
 	e.show(struct {
 		Removed events.Actor `json:"removed"`
@@ -186,7 +187,7 @@ func (c *userRemoveCmd) Run(e *env) error {
 	return nil
 }
 
-// userListCmd lists the users in a data directory.
+// userListCmd lists the users.
 type userListCmd struct{ dataDirFlag }
 
 // Run implements the command.
@@ -195,10 +196,14 @@ func (c *userListCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	users, err := h.Users()
+	list, err := e.readUserList(h, connect.Server{})
 	if err != nil {
 		return err
 	}
+	if list.unchecked != nil && !errors.Is(list.unchecked, connect.ErrNotRunning) {
+		e.note("warning: %s may be outdated, because the log could not be read: %v", h.UsersFile(), list.unchecked)
+	}
+	users := list.users
 	if e.json {
 		for _, u := range users {
 			e.printJSON(u)

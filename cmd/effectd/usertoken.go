@@ -25,9 +25,8 @@ type tokenOwnerArgs struct {
 // open opens the data directory, which must contain the user list.
 func (o *tokenOwnerArgs) open() (*home.Home, error) {
 	h, err := home.Open(o.Data, "")
-	if err == nil && !h.HoldsFiles() {
-		err = clierr.Hint(fmt.Errorf("%s: the user list is in another node's data directory", h.Dir()), "run this command on that node; tokens "+
-			"created there are valid on every node")
+	if err == nil {
+		err = h.CheckUserList()
 	}
 	return h, err
 }

@@ -28,6 +28,9 @@ type Basis struct {
 	Policy Revision `json:"policy"`
 	Users  Revision `json:"users"`
 	Limits Revision `json:"limits,omitzero"` // the limits in effectd.yaml
+	// Fetched is set if a joined node got its first user list from the log, and not together with
+	// the ledger's effectd.yaml.
+	Fetched bool `json:"fetched,omitzero"`
 	// Reapply is set by `effectd policy apply` until the next load. It asks the node to record the
 	// policy again if that enforces annotations that an older log format ignored.
 	Reapply bool `json:"reapply,omitzero"`

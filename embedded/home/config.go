@@ -91,6 +91,7 @@ type Config struct {
 	TLS TLSConfig `yaml:"tls"`
 
 	limited  bool // whether the file sets at least one limit
+	sized    bool // whether the file sets the size or retention of an auxiliary stream
 	restored bool // see [Config.IsRestored]
 
 	withheldBackup string
@@ -165,6 +166,7 @@ func parseConfig(file string, text []byte, parse func(file string, text []byte, 
 		return Config{}, fmt.Errorf("%s: %w", file, err)
 	}
 	c.limited = c.Limits != LimitsConfig{} || c.PermitTTL != 0
+	c.sized = cmp.Or(c.FeedBytes, c.DenialBytes, c.RequestBytes, c.PayloadBytes, c.ResponseBytes) != 0 || c.FeedAge != 0
 	return c.WithDefaults(), nil
 }
 

@@ -75,8 +75,24 @@ func (h *Home) CheckUnwatched() error {
 	return err
 }
 
-// lockUsers is like lockKeys, but fails with [ErrUsersInConfig] if the list must not be changed.
+// CheckUserList returns [ErrNotFetched] if the node has no user list.
+func (h *Home) CheckUserList() error {
+	if !h.HoldsFiles() {
+		return fmt.Errorf("%s: %w", h.dir, ErrNotFetched)
+	}
+	return nil
+}
+
+// lockUsers is like lockUsersFile, but also fails if there is no list to edit.
 func (h *Home) lockUsers() (unlock func(), err error) {
+	if err := h.CheckUserList(); err != nil {
+		return nil, err
+	}
+	return h.lockUsersFile()
+}
+
+// lockUsersFile is like lockKeys, but fails with [ErrUsersInConfig] if the list must not be changed.
+func (h *Home) lockUsersFile() (unlock func(), err error) {
 	if h.HasUsersInConfig() {
 		return nil, fmt.Errorf("%s: %w; edit the file at its source", h.UsersFile(), ErrUsersInConfig)
 	}

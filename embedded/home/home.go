@@ -20,6 +20,8 @@ var (
 	ErrUnfinished = errors.New("init did not finish")
 	// ErrExists is returned when the directory contains a ledger, or files that init would replace.
 	ErrExists = errors.New("already exists")
+	// ErrNotFetched is returned when a joined node lacks the files that a command reads or changes.
+	ErrNotFetched = errors.New("this node has no copy of the ledger's users and rules")
 )
 
 // A Home is a data directory that contains a ledger.
@@ -43,7 +45,7 @@ type identity struct {
 	NodeID string `json:"node_id"`
 	// External is set if the log was created on, or moved to, an external NATS server.
 	External bool `json:"external,omitzero"`
-	// Joined is set if the ledger was created on another node. That node maintains the user list.
+	// Joined is set if the ledger was created on another node.
 	Joined bool `json:"joined,omitzero"`
 }
 
@@ -136,6 +138,18 @@ func (h *Home) NoteElsewhere() error {
 // HoldsFiles reports whether this directory contains the owner's configuration files: users,
 // operations and policy.
 func (h *Home) HoldsFiles() bool { return !h.identity.Joined || exists(h.UsersFile()) }
+
+// HoldsSettings reports whether c, the node's effectd.yaml, applies to the streams that all nodes
+// share. The log does not record their sizes, so a node that has fetched its files from the log
+// leaves them unchanged unless c sets one. Its defaults could truncate the streams.
+func (h *Home) HoldsSettings(c Config) bool { return h.HoldsFiles() && (c.sized || !h.IsFetched()) }
+
+// IsFetched returns [Basis.Fetched]. If the basis is unreadable, it assumes that a joined node has
+// fetched its files.
+func (h *Home) IsFetched() bool {
+	b, err := h.Basis()
+	return h.identity.Joined && (b.Fetched || err != nil)
+}
 
 // HoldsLaw is the former name of [Home.HoldsFiles].
 //

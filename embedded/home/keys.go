@@ -19,6 +19,9 @@ const keySuffix = ".nk"
 // ErrNoKeyFile is returned when a user's seed is not in the data directory.
 var ErrNoKeyFile = errors.New("no key file")
 
+// ErrNoLedgerKey is returned when the key with which the ledger connects to NATS is kept elsewhere.
+var ErrNoLedgerKey = errors.New("the ledger's NATS key is not in this directory")
+
 // LoadKey reads a user nkey from a seed file. The caller must wipe the key pair after use.
 func LoadKey(file string) (nkeys.KeyPair, error) {
 	return client.ReadKey(file)
@@ -69,9 +72,21 @@ func (h *Home) candidateKeyFiles(t events.Tenant, p events.Principal) []string {
 	return []string{own, ofTenant, own + nextSuffix, ofTenant + nextSuffix}
 }
 
+// ExistingLedgerKeyFile is like [Home.LedgerKeyFile], but returns "" instead of creating the key.
+func (h *Home) ExistingLedgerKeyFile() string {
+	const name = string(events.SystemPrincipal) + keySuffix
+	for _, file := range []string{h.keyPath(name), filepath.Join(h.dir, name)} {
+		if exists(file) {
+			return file
+		}
+	}
+	return ""
+}
+
 // LedgerKeyFile returns the path of the key that effectd uses to connect to an external NATS
 // server. On first use, the key is created in keys/, or in the data directory if keys/ is
-// read-only.
+// read-only. A node that has joined external servers never creates it, because they accept only
+// the original.
 func (h *Home) LedgerKeyFile() (string, error) {
 	file := h.keyPath(string(events.SystemPrincipal) + keySuffix)
 	unlock, err := h.lockKeys()
@@ -79,12 +94,13 @@ func (h *Home) LedgerKeyFile() (string, error) {
 		return "", err
 	}
 	defer unlock()
-	fallback := filepath.Join(h.dir, filepath.Base(file))
-	for _, existing := range []string{file, fallback} {
-		if exists(existing) {
-			return existing, nil
-		}
+	if existing := h.ExistingLedgerKeyFile(); existing != "" {
+		return existing, nil
 	}
+	if h.identity.Joined && h.Elsewhere() {
+		return "", fmt.Errorf("%s: %w", h.dir, ErrNoLedgerKey)
+	}
+	fallback := filepath.Join(h.dir, filepath.Base(file))
 	seed, _, err := newSeed()
 	if err != nil {
 		return "", err

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/effectd/effectd/events"
 )
 
 // OperationFiles lists the files in the operations/ directory. It returns the contract files
@@ -29,4 +31,17 @@ func (h *Home) OperationFiles() (contracts, others []string, err error) {
 		}
 	}
 	return contracts, others, nil
+}
+
+// OperationFile returns the path for a contract that is copied from the log: NAME.yaml, or
+// NAME@VERSION.yaml if the version is not zero.
+func (h *Home) OperationFile(name events.OperationName, version int64) (string, error) {
+	file := string(name)
+	if version != 0 {
+		file += fmt.Sprintf("@%d", version)
+	}
+	if !filepath.IsLocal(file) {
+		return "", fmt.Errorf("the log registers an operation with the invalid name %q", name)
+	}
+	return filepath.Join(h.OperationsDir(), file+".yaml"), nil
 }

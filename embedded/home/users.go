@@ -227,7 +227,7 @@ func (h *Home) PutBack(u events.User) error {
 
 // SetUsers replaces the user list and saves the previous list as users.yaml.before.
 func (h *Home) SetUsers(users []events.User) error {
-	unlock, err := h.lockUsers()
+	unlock, err := h.lockUsersFile()
 	if err != nil {
 		return err
 	}

@@ -57,6 +57,10 @@ type Info struct {
 	ClientCert string `json:"tls_client_cert,omitzero"`
 	ClientKey  string `json:"tls_client_key,omitzero"`
 	JSDomain   string `json:"js_domain,omitzero"`
+	// NKeyFile is the path of the ledger's seed, unless that is in Creds. LedgerKey is the public key
+	// that the file had when the node started.
+	NKeyFile  string `json:"nkey_file,omitzero"`
+	LedgerKey string `json:"ledger_key,omitzero"`
 	Reload
 }
 

@@ -95,9 +95,11 @@ func (s *Syncer) readFiles(sel selection) (p proposal, err error) {
 		if err == nil {
 			s.result.Later = s.cfg.Settings.FromNextStart(settings)
 		}
-		if sel.byRevision { // Without a base revision, a file that sets no limits proposes none.
-			p.revision, p.withLimits = settings.Revision, p.hasLimits
+		if sel.byRevision {
+			p.revision = settings.Revision
 		}
+		// Without a base revision, a file that sets no limits proposes none.
+		p.withLimits = p.hasLimits || !sel.byRevision && !s.cfg.Home.IsFetched()
 	}
 	return p, errors.Join(errs...)
 }

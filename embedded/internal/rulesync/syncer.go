@@ -98,7 +98,7 @@ func (s *Syncer) isLogShared() bool { return s.cfg.Server == nil }
 // Reload loads the configuration files while the node is running, and announces the result.
 func (s *Syncer) Reload(ctx context.Context) error {
 	if !s.cfg.Home.HoldsRules() {
-		return fmt.Errorf("%s: this node has no configuration files; reload the configuration on the node that has them", s.cfg.Home.Dir())
+		return fmt.Errorf("%s: %w; to change them here, run effectd policy fetch", s.cfg.Home.Dir(), home.ErrNotFetched)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -157,10 +157,16 @@ func (t Target) OpenLog(ctx context.Context) (eventlog.Log, func(), error) {
 	if errors.Is(err, ErrNotRunning) {
 		return embedded.OpenLog(ctx, embedded.Options{Data: t.Data, Logger: slog.New(slog.DiscardHandler)})
 	}
-	if errors.Is(err, home.ErrNoKeyFile) && t.As == "" {
+	if t.As == "" && (errors.Is(err, home.ErrNoKeyFile) || err != nil && t.lacksUserList()) {
 		return t.openLogWithoutKey(ctx, err)
 	}
 	return log, closeLog, err
+}
+
+// lacksUserList reports whether the target is the data directory of a joined node without a list.
+func (t Target) lacksUserList() bool {
+	h, err := home.Open(t.Data, "")
+	return !t.IsRemote() && t.NKey == "" && err == nil && !h.HoldsFiles()
 }
 
 // openLogWithoutKey opens the log of a data directory that has no auditor's key, as after a restore.
@@ -187,8 +193,9 @@ func (t Target) openLogWithoutKey(ctx context.Context, noKey error) (eventlog.Lo
 		}
 		o.NATSURL = restored.Server
 	}
-	if o.NKeyFile = o.NATS.Creds; o.NATSURL != "" && o.NKeyFile == "" {
-		o.NKeyFile = filepath.Join(h.KeysDir(), "ledger.nk")
+	o.Config = cmp.Or(node.Config, h.LoadedConfigDir())
+	if o.NKeyFile = SeedFile(h, o.NATS); o.NATSURL != "" && o.NKeyFile == "" {
+		return nil, nil, noKey
 	}
 	return embedded.OpenLogAsOwner(ctx, o)
 }
@@ -239,8 +246,8 @@ func findUser(h *home.Home, name string, tenant events.Tenant) (events.User, err
 		return found[0], nil
 	case 0:
 		if !h.HoldsFiles() {
-			return events.User{}, clierr.Usage("this ledger's users are defined in another node's data directory, not in "+h.Dir(), "run the command on that node, or connect "+
-				"with --nats URL --nkey FILE")
+			return events.User{}, clierr.Usage(h.CheckUserList().Error(), "connect with --nats URL --nkey FILE, or copy your key to "+h.KeysDir()+
+				" and run: effectd policy fetch --data "+display.ShellWord(h.Dir()))
 		}
 		return events.User{}, clierr.Usage("no user "+name+" in "+h.Dir(), "effectd user list --data "+display.ShellWord(h.Dir()))
 	}

@@ -16,7 +16,7 @@ type Doctor struct {
 	Config string // the configuration directory, if different from Data
 	Anchor string // the anchor directory, if outside Data
 	// NATS is the URL of the external servers, and NKey is the ledger's key file for connecting to
-	// them. NATS defaults to the running node's servers, and NKey defaults to keys/ledger.nk.
+	// them. Both default to the running node's, and NKey otherwise to keys/ledger.nk.
 	NATS, NKey string
 	Settings   natsconn.Settings // overrides the running node's settings
 	Monitors   []string          // URLs of the servers' monitoring endpoints
@@ -65,8 +65,8 @@ func (doc *Doctor) Examine(ctx context.Context) []Diagnosis {
 	}
 	all := []Diagnosis{d}
 	cfg, d := checkConfig(h)
-	// A node that shares a configuration directory has the user list, but usually no user's key.
-	if tenants := doc.listTenants(h); !h.HoldsFiles() || h.HasUsersInConfig() && len(tenants) > 0 && tenants[0].operator == "" {
+	// A node that shares or has fetched the user list usually has no user's key.
+	if tenants := doc.listTenants(h); !h.HoldsFiles() || (h.HasUsersInConfig() || h.Joined()) && len(tenants) > 0 && tenants[0].operator == "" {
 		return slices.Concat(append(all, d, doc.checkStore(h)), doc.checkJoinedNode(ctx, h, cfg), doc.checkServers(ctx, h))
 	}
 	all = append(all, d, checkKeys(h), checkUsers(h), doc.checkStore(h), checkDisk(h, cfg))

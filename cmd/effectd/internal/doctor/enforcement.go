@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 )
 
@@ -21,8 +22,9 @@ import (
 // diagnosis also lists the parts of the server configuration that a client cannot verify.
 func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (found []Diagnosis) {
 	const check = "permissions"
-	if !h.HoldsFiles() {
-		return []Diagnosis{newOKDiagnosis(check, "not checked here, because the users' keys are on the node where the ledger was created")}
+	users, _ := h.Users() // checkUsers reports any error
+	if h.Joined() && !slices.ContainsFunc(users, func(u events.User) bool { return h.SeedFile(u) != "" }) {
+		return []Diagnosis{newOKDiagnosis(check, "not checked here, because this directory has no user's key")}
 	}
 	next := "regenerate the configuration with effectd nats-config, and load it on every NATS server"
 	if o.NATS.Creds != "" {

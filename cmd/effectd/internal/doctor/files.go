@@ -169,6 +169,8 @@ func checkUsers(h *home.Home) Diagnosis {
 	switch {
 	case err != nil:
 		return newFaultDiagnosis("users", err.Error(), "fix "+h.UsersFile())
+	case len(all) == 0 && h.Joined():
+		return newFaultDiagnosis("users", h.UsersFile()+" has no users", "effectd policy fetch --data "+display.ShellWord(h.Dir()))
 	case len(all) == 0:
 		return newFaultDiagnosis("users", "there are no users, so no client can connect", "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
 	}

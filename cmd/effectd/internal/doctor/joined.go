@@ -8,15 +8,15 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// checkJoinedNode checks a node that has joined an existing ledger. Such a node's data directory
-// does not contain the users, the policy or the operations, so the doctor does not have a user key
-// with which to query the ledger.
+// checkJoinedNode checks a node that has joined an existing ledger. Its data directory has no
+// operator's key with which the doctor could query the ledger.
 func (doc *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.Config) []Diagnosis {
-	files := filesOnOtherNodeMessage
+	files := "the users, policy and operations are in the log; to change them on this node, first run: effectd policy fetch --data " + display.ShellWord(h.Dir())
 	if h.HoldsRules() {
 		files = "the rules in " + h.ConfigDir() + " are checked only by the running node, because this directory has no operator's key"
 	}
@@ -36,8 +36,6 @@ func (doc *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.C
 	}
 	return append(found, running...)
 }
-
-const filesOnOtherNodeMessage = "the policy, users and operations are in another node's data directory"
 
 // checkHeadKey checks the key that this node uses to sign heads while it is the leader.
 func checkHeadKey(h *home.Home) Diagnosis {

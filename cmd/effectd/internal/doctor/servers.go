@@ -5,7 +5,6 @@ import (
 	"context"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -23,10 +22,7 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 	if node, err := connect.Node(h); err == nil && node.External && (url == "" || url == node.NATSURL) {
 		url, settings = node.NATSURL, settings.Or(node.Settings())
 	}
-	key := cmp.Or(doc.NKey, filepath.Join(h.KeysDir(), "ledger.nk"))
-	if _, err := home.PublicKeyOf(settings.Creds); err == nil && doc.NKey == "" {
-		key = settings.Creds
-	}
+	key := cmp.Or(doc.NKey, connect.SeedFile(h, settings))
 	requested := doc.Replicas || doc.NATS != "" || doc.NKey != "" || doc.Settings != natsconn.Settings{} || len(doc.Monitors) > 0
 	if _, err := os.Stat(key); url == "" || err != nil {
 		if requested {
