@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -67,7 +68,7 @@ func (b *bootstrapAttempt) create(ctx context.Context) error {
 			}
 		}
 		opts := b.Options
-		opts.Listen = "127.0.0.1:0"
+		opts.Listen, opts.Logger = "127.0.0.1:0", slog.New(slog.DiscardHandler) // an empty store is no reason to warn
 		if err := initLedger(ctx, opts, h, text); err != nil {
 			return err
 		}
