@@ -24,7 +24,7 @@ func TestTemplateMatchesDefaults(t *testing.T) {
 		t.Fatalf("%v\n%s", err, text)
 	}
 	want := (Config{}).WithDefaults()
-	want.limited = true // the uncommented template sets the limits explicitly
+	want.limited, want.sized = true, true // the uncommented template sets the limits and sizes explicitly
 	if !reflect.DeepEqual(c, want) {
 		t.Errorf("%+v\nwant\n%+v", c, want)
 	}
