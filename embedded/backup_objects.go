@@ -68,9 +68,6 @@ func (o *objectBackup) write(ctx context.Context) (err error) {
 			return distrust
 		}
 	}
-	if err == nil && o.backup.guard.peers != nil && head.Format >= 4 {
-		err = marks.EditNotes(ctx, o.backup.js, func(n *marks.Notes) { n.Backup = o.backup.dir })
-	}
 	return err
 }
 

@@ -159,14 +159,18 @@ func (b *bootstrapAttempt) join(ctx context.Context) error {
 }
 
 // inheritBackup makes the ledger's backup a mark of the new node, as it was of the node that this one
-// replaces. A node without a backup in object storage has no credentials for it.
+// replaces. Beside a node that trusts the log, a directory is that node's own, even if its path is
+// the same.
 func (b *bootstrapAttempt) inheritBackup(ctx context.Context, h *home.Home) error {
-	if !objectstore.IsURL(b.backup) {
-		return nil
-	}
 	notes, err := marks.ReadNotes(ctx, b.server.js)
-	if err != nil {
+	if err != nil || notes.Backup == "" {
 		return err
+	}
+	if !objectstore.IsURL(notes.Backup) {
+		running, err := marks.Peers{Conn: b.server.conns.ledger, Ledger: b.server.ledger}.Ask(ctx)
+		if _, hasTrustedPeer := marksOfPeers(running); err != nil || hasTrustedPeer {
+			return err
+		}
 	}
 	return marks.Memory{Backup: notes.Backup}.Save(h.Dir())
 }

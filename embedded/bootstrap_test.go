@@ -326,11 +326,15 @@ func TestOneLedgerClaimsBackupLocation(t *testing.T) {
 func TestEmptyNodeInheritsBackupAsMark(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	for _, fault := range []string{"unreachable", "emptied", "mistyped"} {
+	for _, fault := range []string{"unreachable", "emptied", "mistyped", "unset", "unmounted"} {
 		t.Run(fault, func(t *testing.T) {
 			t.Parallel()
 			l, bucket, snapshot := newUnbornLedger(t, newService(t), testRootKeys), s3test.New(t), t.TempDir()
-			l.opts.Backup = bucket.URL
+			backup := bucket.URL
+			if fault == "unmounted" {
+				backup = t.TempDir()
+			}
+			l.opts.Backup = backup
 			first, store := l.bootstrapTogether(1)[0], l.server.options.StoreDir
 			l.openTask()
 			must(t, first.node.BackUp(t.Context()))
@@ -352,11 +356,15 @@ func TestEmptyNodeInheritsBackupAsMark(t *testing.T) {
 				bucket.Inject(func(string, string) s3test.Fault { return s3test.Fail })
 			case "emptied":
 				bucket.Clear()
+			case "unmounted":
+				must(t, errors.Join(os.RemoveAll(backup), os.Mkdir(backup, 0o700)))
+			case "unset":
+				l.opts.Backup, want = "", "effectd recover"
 			default:
 				l.opts.Backup, want = s3test.New(t).URL, "effectd recover"
 			}
-			if ready := l.bootstrapTogether(1)[0].node.Ready(); ready.Trusted || !strings.Contains(ready.Reason, bucket.URL) || !strings.Contains(ready.Reason, want) {
-				t.Errorf("trusted = %v because of %q, want a refusal that names %s and has %q", ready.Trusted, ready.Reason, bucket.URL, want)
+			if ready := l.bootstrapTogether(1)[0].node.Ready(); ready.Trusted || !strings.Contains(ready.Reason, backup) || !strings.Contains(ready.Reason, want) {
+				t.Errorf("trusted = %v because of %q, want a refusal that names %s and has %q", ready.Trusted, ready.Reason, backup, want)
 			}
 		})
 	}

@@ -135,7 +135,7 @@ func (g *markGuard) warnOfUnsetBackup() {
 		g.problems.Clear(check)
 		return
 	}
-	g.problems.Raise(monitor.Problem{Check: check, Warning: true, Message: fmt.Sprintf("this node has used the backup in %s, but now has none; set \"backup\" or "+
+	g.problems.Raise(monitor.Problem{Check: check, Warning: true, Message: fmt.Sprintf("the ledger has used the backup in %s, but this node has none; set \"backup\" or "+
 		"EFFECTD_BACKUP and restart it, or, if this is intended, run: effectd ledger forget-mark backup --data %s", g.memory.Backup, shellWord(g.dir.home.Dir()))})
 }
 
@@ -415,6 +415,9 @@ func (g *markGuard) afterBackup(ctx context.Context) error {
 		return err
 	}
 	g.problems.Clear(string(marks.Backup) + "_mark")
+	if g.peers != nil && g.store.ledger.IsLeader() && g.store.projection.State().Format() >= 4 {
+		_ = marks.EditNotes(ctx, g.js, func(n *marks.Notes) { n.Backup = end.Location }) // the next backup tries again
+	}
 	// A standby does not write to an object store, so the end may be one that it has not compared.
 	r, err := marks.Compare(ctx, marks.Stream{Log: g.store.log}, end)
 	if err == nil && len(r.Contained) > 0 && g.store.ledger.Distrusted() == "" {

@@ -56,7 +56,7 @@ func (c *ledgerForgetMarkCmd) Run(e *env) error {
 		}
 		p.line("The node " + from + " for the " + c.Mark + ", and records this in the log when it leads. A rollback that only the " + c.Mark + " could have shown will not be detected.")
 		if c.Mark == "backup" {
-			p.line("A new backup begins once the backup's directory exists.")
+			p.line("A new backup begins once its directory or bucket exists.")
 		}
 	})
 	return nil

@@ -18,8 +18,8 @@ import (
 type Notes struct {
 	Disputed []Mark   `json:"disputed,omitempty"`
 	Restore  *Restore `json:"restore,omitzero"`
-	// Backup is the backup in object storage that a leader has written most recently. A node that
-	// begins with an empty disk remembers it as its own.
+	// Backup is the backup that a leader has written most recently. A node that begins with an empty
+	// disk can inherit it.
 	Backup string `json:"backup,omitzero"`
 }
 
