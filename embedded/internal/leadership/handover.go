@@ -13,8 +13,9 @@ import (
 )
 
 // HandOver transfers leadership to another node if this node is the leader and a standby is
-// available. Call it before stopping the node.
+// available. Call it before stopping the node. From then on, the node accepts no handover.
 func (m *Member) HandOver(ctx context.Context) {
+	m.leaving.Store(true)
 	for _, successor := range m.successorsByKeys() {
 		if m.handOverTo(ctx, successor) {
 			waitUntil(ctx, m.cfg.Timers.HandOverTimeout, func() bool { return !m.ledger.HasWriter() })
@@ -22,6 +23,9 @@ func (m *Member) HandOver(ctx context.Context) {
 		}
 	}
 }
+
+// IsLeaving reports whether [Member.HandOver] has been called.
+func (m *Member) IsLeaving() bool { return m.leaving.Load() }
 
 // HandOverTo asks the given standby to take over, if that standby is available, and reports whether
 // the takeover succeeded. This node keeps running, and steps down when it reads the standby's
@@ -69,6 +73,9 @@ func (m *Member) onHandOver(ctx context.Context, msg *nats.Msg) {
 	}
 	if request.To != m.cfg.Self.Incarnation {
 		m.roster.HandingOver(request.From, request.To)
+		return
+	}
+	if m.IsLeaving() {
 		return
 	}
 	go func() {

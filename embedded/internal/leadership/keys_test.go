@@ -22,3 +22,17 @@ func TestStandbyWithoutKeysIsTheLastChoice(t *testing.T) {
 		})
 	}
 }
+
+// A successor that lacks keys looks for another node at once, while the previous leader is still there.
+func TestLeavingNodeRefusesHandOver(t *testing.T) {
+	runClusterTest(t, 1, func(c *cluster) {
+		nodes := c.startAll("a", "keyless")
+		time.Sleep(time.Second)
+		c.allowTakeOver(nodes[0], failoverWaitTime)
+		nodes[0].member.HandOver(c.t.Context())
+		time.Sleep(time.Second)
+		if nodes[1].member.HandOverTo(c.t.Context(), nodes[0].self.Incarnation) || c.requireSingleLeader() != nodes[1] {
+			c.t.Error("leadership went back to the node that is stopping, want it to stay with the successor")
+		}
+	})
+}

@@ -43,6 +43,7 @@ type Member struct {
 	vacant      atomic.Bool
 	recorded    atomic.Bool // true once this incarnation has been recorded in the log
 	twin        atomic.Bool // another process is running under this node's name
+	leaving     atomic.Bool // the node is about to stop
 	leaderHeard atomic.Pointer[time.Time]
 }
 
