@@ -317,6 +317,8 @@ func (o *simOperator) bootstrapEmptyNode() {
 	o.note("bootstrap")
 	if id := r.openHome().LedgerID(); hasEvidence && id != n.openHome().LedgerID() {
 		o.failf("--bootstrap=create has created ledger %s, want the old ledger or none", id)
+	} else if !hasEvidence { // The new ledger is discarded, and may have claimed an empty mount point.
+		must(o, os.Remove(filepath.Join(n.backup.dir, ".ledger-"+string(id))))
 	}
 }
 
