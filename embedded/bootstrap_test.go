@@ -326,7 +326,7 @@ func TestOneLedgerClaimsBackupLocation(t *testing.T) {
 func TestEmptyNodeInheritsBackupAsMark(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	for _, fault := range []string{"unreachable", "emptied", "mistyped", "unset", "unmounted"} {
+	for _, fault := range []string{"unreachable", "emptied", "mistyped", "unset", "unmounted", "renamed", "join"} {
 		t.Run(fault, func(t *testing.T) {
 			t.Parallel()
 			l, bucket, snapshot := newUnbornLedger(t, newService(t), testRootKeys), s3test.New(t), t.TempDir()
@@ -358,6 +358,18 @@ func TestEmptyNodeInheritsBackupAsMark(t *testing.T) {
 				bucket.Clear()
 			case "unmounted":
 				must(t, errors.Join(os.RemoveAll(backup), os.Mkdir(backup, 0o700)))
+			case "renamed": // neither location can be read
+				other := s3test.New(t)
+				for _, b := range []*s3test.Bucket{bucket, other} {
+					b.Inject(func(string, string) s3test.Fault { return s3test.Fail })
+				}
+				backup, l.opts.Backup = other.URL, other.URL
+			case "join":
+				_, err := embedded.Join(t.Context(), embedded.JoinOptions{Data: t.TempDir(), NATSURL: l.opts.NATSURL, NKeyFile: l.opts.NKeyFile})
+				if err == nil || !strings.Contains(err.Error(), backup) {
+					t.Errorf("error = %v, want a refusal that names %s", err, backup)
+				}
+				return
 			case "unset":
 				l.opts.Backup, want = "", "effectd recover"
 			default:

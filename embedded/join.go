@@ -89,7 +89,7 @@ func joinLog(ctx context.Context, conns *connections, o JoinOptions, begin home.
 	}
 	head, err := auditLog(ctx, log, status.Fingerprint(id), func(done uint64) { o.Progress("check", done, max(done, status.LastSeq)) })
 	if err == nil {
-		err = checkMarksForJoin(ctx, js, marks.Peers{Conn: conns.ledger, Ledger: id}, marks.Stream{Log: log, Known: head}, o.Archive)
+		err = checkMarksForJoin(ctx, js, marks.Peers{Conn: conns.ledger, Ledger: id}, marks.Stream{Log: log, Known: head}, o.Archive, !begin.Unattended)
 	}
 	if err != nil {
 		return r, fmt.Errorf("join: %w", err)
@@ -160,7 +160,8 @@ var errUncheckedLog = errors.New("the log was restored or copied to this server,
 	"recover with --nats on each existing node first, or with --accept-loss if a node's data directory is lost")
 
 // checkMarksForJoin compares the log with the marks that a node without a data directory can reach.
-func checkMarksForJoin(ctx context.Context, js jetstream.JetStream, peers marks.Peers, log marks.Stream, archiveDir string) error {
+// [Bootstrap] omits the backup, because its node inherits that mark, and can then run recover.
+func checkMarksForJoin(ctx context.Context, js jetstream.JetStream, peers marks.Peers, log marks.Stream, archiveDir string, withBackup bool) error {
 	running, err := peers.Ask(ctx)
 	if err != nil {
 		return err
@@ -173,6 +174,12 @@ func checkMarksForJoin(ctx context.Context, js jetstream.JetStream, peers marks.
 	notes, err := marks.ReadNotes(ctx, js)
 	if err != nil {
 		return err
+	}
+	if withBackup && notes.Backup != "" {
+		// The backup may be on another machine, or need credentials that this node lacks.
+		if end, err := readBackupMark(ctx, notes.Backup, peers.Ledger); err == nil {
+			all = append(all, end)
+		}
 	}
 	// The node's first start waits for an archive that it cannot read or verify.
 	if end, _ := (&archiveMarkReader{ledger: peers.Ledger, dir: archiveDir}).read(log.Known, 1); !end.isUnverified {
