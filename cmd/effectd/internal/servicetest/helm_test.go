@@ -102,7 +102,7 @@ func TestChartValues(t *testing.T) {
 	}
 	for values, want := range map[string]string{
 		newLedgerValues + ",settings.backup=":            "requires settings.backup",
-		newLedgerValues + ",settings.backup=/tmp/backup": "/settings/backup",
+		newLedgerValues + ",settings.backup=/mnt/backup": "/settings/backup",
 		newLedgerValues + ",rules.users=":                "rules.policy and rules.users are required",
 		"createLedger=no":                                "/createLedger",
 		"createledger=false":                             "'createledger' not allowed",
