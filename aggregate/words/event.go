@@ -12,11 +12,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// Event is [Units.Event] without declared units.
+func Event(ev *events.Event) string { return Units(nil).Event(ev) }
+
 // Event summarizes an event's data. The summary does not include the event type.
-func Event(ev *events.Event) string {
+func (u Units) Event(ev *events.Event) string {
 	switch d := ev.Data.(type) {
 	case events.Prepared:
-		return string(ev.Operation) + " → " + d.Binding.Resource + describeMaxCost(d.Binding.MaxCost) + describeRequiredGuarantees(d.Require) + describeRetry(d.Binding.Retry) +
+		return string(ev.Operation) + " → " + d.Binding.Resource + u.describeMaxCost(d.Binding.MaxCost) + describeRequiredGuarantees(d.Require) + describeRetry(d.Binding.Retry) +
 			describeToken(d.Context.Auth)
 	case events.Permitted:
 		return describeAuthorization(d.Permit.Authorization) + describeDuplicate(d.Permit.Authorization.Lifts.OrZero())
@@ -25,7 +28,7 @@ func Event(ev *events.Event) string {
 	case events.Refused:
 		return joinNonEmpty(string(d.Reason), d.Detail, describeRefusal(d.Refusal), aggregate.ErrorWords(d.PolicyErrors()))
 	case events.Admitted:
-		return "holds " + Amounts(OwnLines(ev.TaskID, d.Reservation))
+		return "holds " + u.FormatCost(OwnLines(ev.TaskID, d.Reservation))
 	case events.Dispatched:
 		return "claimed by " + d.Dispatcher.Node + ", to be sent once"
 	case events.Settled:
@@ -33,7 +36,7 @@ func Event(ev *events.Event) string {
 		if d.Reason == events.ReasonClassified { // the usual case, so omit it
 			reason = ""
 		}
-		return joinNonEmpty(string(d.Outcome)+describeCost(d.Cost), reason, describeStatus(d.Evidence.Status), d.Evidence.Detail, describeCleanup(d.Evidence.Cleanup)) + describeDocument(&d.Evidence)
+		return joinNonEmpty(string(d.Outcome)+u.describeCost(d.Cost), reason, describeStatus(d.Evidence.Status), d.Evidence.Detail, describeCleanup(d.Evidence.Cleanup)) + describeDocument(&d.Evidence)
 	case events.Unknown:
 		if d.Evidence != nil {
 			return joinNonEmpty(string(d.Reason), d.Evidence.Detail, describeCleanup(d.Evidence.Cleanup))
@@ -50,17 +53,17 @@ func Event(ev *events.Event) string {
 	case events.AdmissionRefused:
 		return joinNonEmpty(d.Code, d.Field) + ": " + d.Message
 	case events.Completed:
-		return joinNonEmpty(string(d.Outcome)+describeCost(d.Cost), describeAmounts("released", d.Released), describeStatus(d.Evidence.Status), d.Evidence.Detail) + describeDocument(&d.Evidence)
+		return joinNonEmpty(string(d.Outcome)+u.describeCost(d.Cost), u.describeAmounts("released", d.Released), describeStatus(d.Evidence.Status), d.Evidence.Detail) + describeDocument(&d.Evidence)
 	case events.Spooled:
 		return joinNonEmpty(cmp.Or(string(d.Outcome), "no proven outcome")+", reported late from the spool", describeStatus(d.Evidence.Status), d.Evidence.Detail)
 	case events.Acknowledged:
 		return joinNonEmpty("by "+string(d.By), d.Reason)
 	case events.Contradicted:
-		return joinNonEmpty(string(d.Outcome), "differs in "+describeDifferences(d), describeReference(d.ProviderRef), describeAmounts("charged", d.Cost))
+		return joinNonEmpty(string(d.Outcome), "differs in "+describeDifferences(d), describeReference(d.ProviderRef), u.describeAmounts("charged", d.Cost))
 	case events.Corroborated:
 		return joinNonEmpty("by "+d.Evidence.Source, describeReference(d.ProviderRef))
 	case events.Corrected:
-		return describeCorrection(ev.Actor, d)
+		return u.describeCorrection(ev.Actor, d)
 	case events.StepEnded:
 		return joinNonEmpty(string(d.Reason)+" by "+string(d.By), d.Detail)
 	case events.Retained:
@@ -71,12 +74,12 @@ func Event(ev *events.Event) string {
 		}
 		return "the effect was collected"
 	default:
-		return describeLedgerEvent(ev)
+		return u.describeLedgerEvent(ev)
 	}
 }
 
 // describeLedgerEvent summarizes an event that is not about a single effect.
-func describeLedgerEvent(ev *events.Event) string {
+func (u Units) describeLedgerEvent(ev *events.Event) string {
 	switch d := ev.Data.(type) {
 	case events.LedgerOpened:
 		if d.Standby {
@@ -110,9 +113,9 @@ func describeLedgerEvent(ev *events.Event) string {
 	case events.TokenRemoved:
 		return joinNonEmpty(string(d.User), d.ID)
 	case events.TaskOpened:
-		return joinNonEmpty(Amounts(d.Budgets), describeLimits(d.Limits)) + describeRequiredGuarantees(d.Require)
+		return joinNonEmpty(u.FormatAll(d.Budgets), u.describeLimits(d.Limits)) + describeRequiredGuarantees(d.Require)
 	case events.TaskAmended:
-		return describeAmendment(d)
+		return u.describeAmendment(d)
 	case events.TaskClosed:
 		return d.Reason
 	case events.Paused:
@@ -130,13 +133,13 @@ func describeLedgerEvent(ev *events.Event) string {
 	}
 }
 
-func describeCorrection(by events.Actor, d events.Corrected) string {
+func (u Units) describeCorrection(by events.Actor, d events.Corrected) string {
 	key := ""
 	if d.ReleaseKey {
 		key = "business key released"
 	}
-	return joinNonEmpty("number "+strconv.Itoa(d.Number)+" by "+string(by)+describeCost(d.Cost), describeAmounts("charged", d.Charged),
-		describeAmounts("released", d.Released), key) + describeDocument(&d.Evidence)
+	return joinNonEmpty("number "+strconv.Itoa(d.Number)+" by "+string(by)+u.describeCost(d.Cost), u.describeAmounts("charged", d.Charged),
+		u.describeAmounts("released", d.Released), key) + describeDocument(&d.Evidence)
 }
 
 func describeToken(a events.Auth) string {
@@ -153,11 +156,11 @@ func describeReference(ref string) string {
 	return "provider reference " + ref
 }
 
-func describeAmounts(verb string, a events.Amounts) string {
+func (u Units) describeAmounts(verb string, a events.Amounts) string {
 	if len(a) == 0 {
 		return ""
 	}
-	return verb + " " + Amounts(a)
+	return verb + " " + u.FormatAll(a)
 }
 
 func describeRetry(r *events.Retry) string {
@@ -216,18 +219,18 @@ func OwnLines(task events.TaskID, lines []events.ReservationLine) events.Amounts
 	return out
 }
 
-func describeMaxCost(a events.Amounts) string {
+func (u Units) describeMaxCost(a events.Amounts) string {
 	if len(a) == 0 {
 		return ""
 	}
-	return ", at most " + Amounts(a)
+	return ", at most " + u.FormatAll(a)
 }
 
-func describeCost(a events.Amounts) string {
+func (u Units) describeCost(a events.Amounts) string {
 	if len(a) == 0 {
 		return ""
 	}
-	return ", cost " + Amounts(a)
+	return ", cost " + u.FormatAll(a)
 }
 
 func describeStatus(status int64) string {

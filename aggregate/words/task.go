@@ -18,32 +18,32 @@ func LiftedBy(group string, approvals int) string {
 	return " by " + aggregate.QuorumWords([]wire.Quorum{{Group: group, Needed: max(approvals, 1)}})
 }
 
-// describeLimit describes a limit, such as "limit usd_cents=5000/day".
-func describeLimit(l events.TaskLimit) string {
+// describeLimit describes a limit, such as "limit USD 50.00 per day".
+func (u Units) describeLimit(l events.TaskLimit) string {
 	if l.IsSoft() {
-		return "approval" + LiftedBy(l.Approvers, l.Approvals) + " required above " + l.String()
+		return "approval" + LiftedBy(l.Approvers, l.Approvals) + " required above " + u.FormatLimit(l)
 	}
-	return "limit " + l.String()
+	return "limit " + u.FormatLimit(l)
 }
 
-func describeLimits(all []events.TaskLimit) (text string) {
+func (u Units) describeLimits(all []events.TaskLimit) (text string) {
 	for _, l := range all {
-		text = joinNonEmpty(text, describeLimit(l))
+		text = joinNonEmpty(text, u.describeLimit(l))
 	}
 	return text
 }
 
 // describeAmendment lists the task settings that an amendment changed.
-func describeAmendment(d events.TaskAmended) string {
+func (u Units) describeAmendment(d events.TaskAmended) string {
 	parts := []string{"revision " + Number(d.Revision)}
 	if len(d.Budgets) > 0 {
-		parts = append(parts, "budget "+Amounts(d.Budgets))
+		parts = append(parts, "budget "+u.FormatAll(d.Budgets))
 	}
 	if len(d.Exposure) > 0 {
-		parts = append(parts, "exposure "+Amounts(d.Exposure))
+		parts = append(parts, "exposure "+u.FormatAll(d.Exposure))
 	}
 	if d.Limits != nil {
-		parts = append(parts, cmp.Or(describeLimits(*d.Limits), "no limits"))
+		parts = append(parts, cmp.Or(u.describeLimits(*d.Limits), "no limits"))
 	}
 	for _, h := range d.Holders {
 		parts = append(parts, "holder "+string(h))

@@ -1,13 +1,15 @@
 package words
 
 import (
-	"fmt"
+	"cmp"
+	"maps"
 	"regexp"
-	"strconv"
+	"slices"
 	"strings"
 
 	"golang.org/x/text/currency"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 )
 
@@ -41,7 +43,7 @@ func (u Units) Currency(unit events.Unit) (Currency, bool) {
 	return Currency{iso.String(), 2}, true
 }
 
-// Format returns a human-readable amount, such as "USD 1 250.00" or "3 emails". If the unit does
+// Format returns a human-readable amount, such as "USD 1,250.00" or "3 emails". If the unit does
 // not have a currency (see [Units.Currency]), the number is shown as is.
 func (u Units) Format(unit events.Unit, n int64) string {
 	c, known := u.Currency(unit)
@@ -52,14 +54,19 @@ func (u Units) Format(unit events.Unit, n int64) string {
 		return Number(n) + " " + string(unit)
 	}
 	number, negative := strings.CutPrefix(u.Decimal(unit, n), "-")
+	if negative {
+		return c.Code + " −" + groupDigits(number)
+	}
+	return c.Code + " " + groupDigits(number)
+}
+
+// groupDigits inserts thousands separators into a decimal number without a sign.
+func groupDigits(number string) string {
 	whole, _, _ := strings.Cut(number, ".")
 	for i := len(whole) - 3; i > 0; i -= 3 {
-		number = number[:i] + "\u202f" + number[i:]
+		number = number[:i] + "," + number[i:]
 	}
-	if negative {
-		number = "−" + number
-	}
-	return c.Code + " " + number
+	return number
 }
 
 // Decimal returns a machine-readable form of the number that [Units.Format] displays, such as
@@ -77,21 +84,62 @@ func (u Units) Decimal(unit events.Unit, n int64) string {
 	return digits
 }
 
-var decimalPattern = regexp.MustCompile(`^([0-9]+)(?:\.([0-9]+))?$`)
+// FormatAll formats amounts in the order of their units, as in "3 calls, USD 12.50". It returns ""
+// if there are none.
+func (u Units) FormatAll(a events.Amounts) string {
+	parts := make([]string, 0, len(a))
+	for _, unit := range slices.Sorted(maps.Keys(a)) {
+		parts = append(parts, u.Format(unit, a[unit]))
+	}
+	return strings.Join(parts, ", ")
+}
 
-// Parse is the inverse of [Units.Decimal] for amounts from 0 to [events.MaxAmount]. It never
-// rounds, and it refuses thousands separators because their meaning depends on the locale.
-func (u Units) Parse(unit events.Unit, text string) (int64, error) {
-	c, _ := u.Currency(unit)
-	m := decimalPattern.FindStringSubmatch(strings.TrimSpace(text))
-	if m == nil || len(m[2]) > c.Exponent {
-		return 0, fmt.Errorf("%q is not a valid amount; use a format such as %s, without thousands separators", text, u.Decimal(unit, 125000))
+// FormatCost is like [Units.FormatAll], but omits the number of effects unless it is the only
+// amount, and returns "nothing" if there are no amounts.
+func (u Units) FormatCost(a events.Amounts) string {
+	if len(a) > 1 {
+		a = maps.Clone(a)
+		delete(a, aggregate.UnitEffects)
 	}
-	n, err := strconv.ParseInt(m[1]+m[2]+strings.Repeat("0", c.Exponent-len(m[2])), 10, 64)
-	if err != nil || n > events.MaxAmount {
-		return 0, fmt.Errorf("%q is too large; the maximum is %s", text, u.Decimal(unit, events.MaxAmount))
+	return cmp.Or(u.FormatAll(a), "nothing")
+}
+
+// FormatChange formats a change of an amount, as in "USD 14.00 → USD 20.00". A misplaced decimal
+// point is hard to see, so a change by a factor of ten or more also states the factor.
+func (u Units) FormatChange(unit events.Unit, before, after int64) string {
+	text := u.Format(unit, before) + " → " + u.Format(unit, after)
+	low, high := min(before, after), max(before, after)
+	if low <= 0 || high/low < 10 {
+		return text
 	}
-	return n, nil
+	factor := groupDigits(Number(high / low))
+	switch {
+	case after > before && high%low == 0:
+		return text + " (" + factor + " times as much)"
+	case after > before:
+		return text + " (more than " + factor + " times as much)"
+	case high%low == 0:
+		return text + " (1/" + factor + " as much)"
+	}
+	return text + " (less than 1/" + factor + " as much)"
+}
+
+// FormatLimit formats the amount, window and scope of a limit, as in "USD 50.00 per day" or
+// "5 emails in any 24h for each resource".
+func (u Units) FormatLimit(l events.TaskLimit) string {
+	return u.Format(l.Unit, l.Max) + " " + LimitWindow(l)
+}
+
+// LimitWindow formats the window and scope of a limit, as in "per day".
+func LimitWindow(l events.TaskLimit) string {
+	text := "in any " + string(l.Window)
+	if l.Window.IsCalendar() {
+		text = "per " + string(l.Window)
+	}
+	if l.Per != "" {
+		text += " for each " + string(l.Per)
+	}
+	return text
 }
 
 // regularPlural matches plural nouns whose singular is formed by dropping the final s, such as

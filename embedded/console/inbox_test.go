@@ -309,7 +309,7 @@ func TestApproveFromNotificationInBrowser(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := len(waiting.Pending)
-	tap(fmt.Sprintf("Approve %d: USD 1\u202f%d.00", n, 60*n+10-1000))
+	tap(fmt.Sprintf("Approve %d: USD 1,%d.00", n, 60*n+10-1000))
 	if x := w.awaitTerminal(other); x.Outcome != events.OutcomeSucceeded {
 		t.Error(x.State, x.Outcome)
 	}

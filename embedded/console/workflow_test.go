@@ -60,7 +60,7 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 	b.visit("/effects?state=prepared")
 	b.run(chromedp.Click(`input[name=all]`))
 	b.click(`button[value=revoke]`)
-	b.waitForText("Revoke: 3 effects, USD 2\u202f755.00?")
+	b.waitForText("Revoke: 3 effects, USD 2,755.00?")
 	b.run(chromedp.SendKeys(`input[name=reason]`, "the shop is closed"))
 	b.click(`main button[value=revoke]`)
 	b.waitForText("Revoke: 3 revoked")
