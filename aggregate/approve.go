@@ -84,9 +84,6 @@ func (t *draft) buildApprovalPermit(e *Effect, c Approve, statement policy.State
 		CedarRequest: request.JSON(), Determining: decision.Determining, Decision: "allow", Errors: t.s.policyErrors(e),
 		Approver: c.Actor(), StatementSHA256: statement.SHA256(), Lifts: statement.Lifts,
 	})
-	if approver, _ := t.s.User(c.Actor()); approver.ExpiresAt != 0 {
-		permit.ExpiresAt = min(permit.ExpiresAt, approver.ExpiresAt)
-	}
 	permit.Statement, permit.Signature, permit.PublicKey = c.Signed.Statement, c.Signed.Signature, c.Signed.PublicKey
 	permit.WebAuthn, permit.Batch = c.Signed.WebAuthn, c.Signed.Batch
 	return permit

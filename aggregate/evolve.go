@@ -217,6 +217,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		}
 	case events.ReconcileEnded:
 		s.endAttempt(&e, d)
+		s.head.trackResubmission(old, ev, d)
 	case events.Acknowledged:
 		e.Acknowledged = &wire.Acknowledged{By: d.By, Reason: d.Reason, At: ev.Time}
 		e.ContradictionsClosed = len(e.Contradicted)

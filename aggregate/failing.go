@@ -56,15 +56,14 @@ func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason,
 	if works && !known {
 		return
 	}
-	// The maps are shared with other branches.
-	h.Failing, h.FailingShares = maps.Clone(h.Failing), maps.Clone(h.FailingShares)
 	if works || ev.Time.Sub(before.Last) > failureTTL {
-		delete(h.Failing, ev.Operation)
-		maps.DeleteFunc(h.FailingShares, func(key string, _ FailingShare) bool { return strings.HasSuffix(key, "/"+string(ev.Operation)) })
+		h.forgetFailures(ev.Operation)
 	}
 	if works {
 		return
 	}
+	// The maps are shared with other branches.
+	h.Failing, h.FailingShares = maps.Clone(h.Failing), maps.Clone(h.FailingShares)
 	if h.Failing == nil {
 		h.Failing = map[events.OperationName]Failing{}
 	}
@@ -81,6 +80,24 @@ func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason,
 	share, hasFailed := h.FailingIn(was.Tenant, ev.Operation)
 	h.FailingShares[unknownCountKey(was.Tenant, ev.Operation)] = FailingShare{Failing: extend(share.Failing), Latest: was.ID, Producer: was.Principal,
 		HasSeveralProducers: share.HasSeveralProducers || hasFailed && share.Producer != was.Principal}
+}
+
+// trackResubmission ends an operation's run of failed sends if an attempt was a resubmission that
+// the service answered normally. A query proves nothing about sends, because it uses another request.
+func (h *Head) trackResubmission(was *Effect, ev *events.Event, d events.ReconcileEnded) {
+	_, isKnown := h.Failing[ev.Operation]
+	a := was.Running()
+	if isKnown && a != nil && a.AttemptID == d.AttemptID && a.Method == events.MethodResubmitSameKey &&
+		d.Result == events.AttemptConclusive && d.Evidence != nil && !isServiceFailure(d.Evidence.Status) {
+		h.forgetFailures(ev.Operation)
+	}
+}
+
+func (h *Head) forgetFailures(name events.OperationName) {
+	// The maps are shared with other branches.
+	h.Failing, h.FailingShares = maps.Clone(h.Failing), maps.Clone(h.FailingShares)
+	delete(h.Failing, name)
+	maps.DeleteFunc(h.FailingShares, func(key string, _ FailingShare) bool { return strings.HasSuffix(key, "/"+string(name)) })
 }
 
 // isServiceFailure reports whether an HTTP status indicates a problem with the credentials or the

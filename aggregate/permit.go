@@ -23,24 +23,38 @@ func (t *draft) issuePolicyPermit(e *Effect, chain []*Task, secrets Credential) 
 
 // buildPermit builds a single-use permit that is valid only for the given effect and its binding.
 func (t *draft) buildPermit(e *Effect, chain []*Task, secrets Credential, a events.Authorization) *events.Permit {
+	bound := t.boundCredential(secrets, t.s.contract(&e.Prepared.Binding).Contract)
+	return &events.Permit{V: events.Format, ID: events.PermitID(t.nextID()), EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest,
+		CredentialSHA256: bound.SHA256, QueryCredentialSHA256: bound.QuerySHA256, Authorization: a, MaxCost: e.Prepared.Binding.MaxCost,
+		ExpiresAt: t.s.permitExpiry(e, chain, a.Approver, t.in.At)}
+}
+
+// PermitExpiry returns the time at which e expires if the approver completes its approval at the
+// given time. The effect must be claimed before then.
+func (s *State) PermitExpiry(e *Effect, approver events.Actor, at events.Instant) events.Instant {
+	return s.permitExpiry(e, s.taskWithAncestors(e.Tenant, e.TaskID()), approver, at)
+}
+
+// permitExpiry returns the expiry of a permit that is issued at the given time. `approver` is empty
+// if the policy issues the permit.
+func (s *State) permitExpiry(e *Effect, chain []*Task, approver events.Actor, at events.Instant) events.Instant {
 	expires := e.Prepared.Binding.ExpiresAt
-	if ttl := t.s.head.Limits.PermitTTLMS; ttl > 0 {
-		expires = min(expires, t.in.At.Add(time.Duration(ttl)*time.Millisecond))
+	if ttl := s.head.Limits.PermitTTLMS; ttl > 0 {
+		expires = min(expires, at.Add(time.Duration(ttl)*time.Millisecond))
 	}
-	// The user's expiry may have changed since the effect was prepared.
-	if user, _ := t.s.User(e.Actor()); user.ExpiresAt != 0 {
-		expires = min(expires, user.ExpiresAt)
+	// The producer's expiry may have changed since the effect was prepared.
+	for _, name := range [...]events.Actor{e.Actor(), approver} {
+		if user, _ := s.User(name); user.ExpiresAt != 0 {
+			expires = min(expires, user.ExpiresAt)
+		}
 	}
 	for _, task := range chain {
 		expires = min(expires, task.ExpiresAt)
 	}
-	contract := t.s.contract(&e.Prepared.Binding).Contract
-	if i := contract.Idempotency; i != nil && i.Retention > 0 {
-		expires = min(expires, t.in.At.Add(i.Retention))
+	if i := s.contract(&e.Prepared.Binding).Contract.Idempotency; i != nil && i.Retention > 0 {
+		expires = min(expires, at.Add(i.Retention))
 	}
-	bound := t.boundCredential(secrets, contract)
-	return &events.Permit{V: events.Format, ID: events.PermitID(t.nextID()), EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest,
-		CredentialSHA256: bound.SHA256, QueryCredentialSHA256: bound.QuerySHA256, Authorization: a, MaxCost: e.Prepared.Binding.MaxCost, ExpiresAt: expires}
+	return expires
 }
 
 // policyContext returns the policy's view of an effect, which includes only exposed payload fields.

@@ -195,12 +195,10 @@ func (s *State) addApprovalsToView(e *Effect, p *wire.Permit, at events.Instant)
 		}
 		signed, p.Needed = approverNames(b.approvals), b.approvalsNeeded()
 	case p.Kind == events.AuthorizationApproval:
-		counted := slices.DeleteFunc(slices.Clone(e.Approvals), func(a Approval) bool {
-			return !slices.Contains(e.Permit.Authorization.Approvals, a.StatementSHA256)
-		})
-		signed, p.Needed = append(approverNames(counted), p.Approver), len(counted)+1
+		signed = e.ApprovedBy()
+		p.Needed = len(signed)
 	case len(e.Approvals) > 0:
-		signed = approverNames(e.Approvals)
+		signed = e.ApprovedBy()
 	default:
 		return
 	}
@@ -250,4 +248,16 @@ func QuorumWords(all []wire.Quorum) string {
 	}
 	slices.Sort(parts)
 	return strings.Join(parts, " and ")
+}
+
+// ApprovedBy returns the users who have signed an approval of an effect that is no longer pending,
+// oldest first. If the approvals led to a permit, it omits those that did not count.
+func (e *Effect) ApprovedBy() []events.Actor {
+	if e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval {
+		return approverNames(e.Approvals)
+	}
+	counted := slices.DeleteFunc(slices.Clone(e.Approvals), func(a Approval) bool {
+		return !slices.Contains(e.Permit.Authorization.Approvals, a.StatementSHA256)
+	})
+	return append(approverNames(counted), e.Permit.Authorization.Approver)
 }

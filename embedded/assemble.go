@@ -207,7 +207,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 			handlers[verb] = chain(serve, n.held.annotate, n.addApprovalURL, reader.OpenResults)
 		}
 	}
-	reads[wire.LedgerStatus] = n.withFindings(reads[wire.LedgerStatus])
+	reads[wire.LedgerStatus] = withDeclaredUnits(n.withFindings(reads[wire.LedgerStatus]), n.dir.config.DisplayUnits())
 	reads[wire.EffectResponse] = serveResponse
 	reads[wire.LogRead] = n.newLogServer().serve
 	return handlers{reads: reads, proofs: proofs, commands: writes, upgrade: n.incarnation.upgrade}

@@ -25,3 +25,18 @@ func withCurrencies(serve endpoint.Serve, units words.Units) endpoint.Serve {
 		return reply, refusal
 	}
 }
+
+// withDeclaredUnits is middleware that adds the declared currencies to a status, for the same reason.
+func withDeclaredUnits(serve endpoint.Serve, units words.Units) endpoint.Serve {
+	declared := map[events.Unit]wire.Currency{}
+	for u, c := range units {
+		declared[u] = wire.Currency(c)
+	}
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		reply, refusal := serve(ctx, r)
+		if status, ok := reply.(*wire.Status); ok && refusal == nil {
+			status.Units = declared
+		}
+		return reply, refusal
+	}
+}

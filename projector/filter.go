@@ -7,10 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oklog/ulid/v2"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/timezone"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/oklog/ulid/v2"
 )
 
 // A filter contains the conditions of a list request.
@@ -27,6 +29,11 @@ type filter struct {
 }
 
 func newListFilter(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error) {
+	return newFilterInZone(c, r, time.UTC)
+}
+
+// newFilterInZone is like [newListFilter], but a date means the start of that day in the zone.
+func newFilterInZone(c aggregate.Caller, r wire.ListRequest, zone *time.Location) (filter, *wire.Error) {
 	f := filter{caller: c, state: wire.State(r.State), operation: r.Operation, task: r.TaskID, unindexed: r.EffectFilter,
 		search: aggregate.SearchFor(r.Search)}
 	for _, bound := range []struct {
@@ -36,7 +43,7 @@ func newListFilter(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error)
 		if bound.text == "" {
 			continue
 		}
-		at, err := events.ParseTime(bound.text)
+		at, err := timezone.ParseTime(bound.text, zone)
 		if err != nil {
 			return f, wire.FieldError(wire.InvalidRequest, bound.field, err.Error())
 		}
@@ -65,7 +72,7 @@ func (f *filter) spans(before events.EffectID) []span {
 		// they can no longer be admitted.
 		return []span{f.span(statePrefix(tenant, wire.StateRefused), before), f.span(statePrefix(tenant, wire.StatePrepared), before),
 			f.span(statePrefix(tenant, wire.StatePermitted), before)}
-	case f.state != "":
+	case f.state != "" && (f.state != wire.StateSettled || f.operation == ""): // most effects are settled
 		return []span{f.span(statePrefix(tenant, f.state), before)}
 	case f.operation != "":
 		return []span{f.span(operationPrefix(tenant, f.operation), before)}

@@ -15,12 +15,17 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/timezone"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // report handles `ledger.report` requests, which return spending totals (invariant P11).
 func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportRequest) (any, *wire.Error) {
-	period, refusal := newListFilter(c, wire.ListRequest{Since: r.Since, Until: r.Until})
+	zone, err := timezone.Load(r.Timezone)
+	if err != nil {
+		return nil, wire.FieldError(wire.InvalidRequest, "timezone", err.Error())
+	}
+	period, refusal := newFilterInZone(c, wire.ListRequest{Since: r.Since, Until: r.Until}, zone)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -30,7 +35,7 @@ func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportR
 	if period.until < period.since {
 		return nil, wire.FieldError(wire.InvalidRequest, "until", "must not be before \"since\"")
 	}
-	table, refusal := newReportTable(c, r)
+	table, refusal := newReportTable(c, r, zone)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -38,7 +43,7 @@ func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportR
 		return nil, refusal
 	}
 	var out *wire.Report
-	err := q.projection.withSnapshot(func(s snapshot) error {
+	err = q.projection.withSnapshot(func(s snapshot) error {
 		user, known := s.state.User(c.Actor())
 		switch {
 		case !known:
@@ -120,7 +125,25 @@ func (rs *reportScan) addSums(ctx context.Context, left []period, from, to event
 	if first >= end {
 		return rs.addSums(ctx, left[1:], from, to)
 	}
-	return errors.Join(rs.addSums(ctx, left[1:], from, first), rs.scan(ctx, p.table, first, end, add), rs.addSums(ctx, left[1:], end, to))
+	// A period in which one of the report's days or months begins is also read from shorter periods.
+	var divided [][2]events.Instant
+	err := rs.scan(ctx, p.table, first, end, func(at events.Instant, g spendingGroup, s spendingSums, _ []byte) {
+		switch n := len(divided); {
+		case n > 0 && at < divided[n-1][1]:
+		case !rs.table.isDivided(at, at+p.length):
+			add(at, g, s, nil)
+		case n > 0 && at == divided[n-1][1]:
+			divided[n-1][1] += p.length
+		default:
+			divided = append(divided, [2]events.Instant{at, at + p.length})
+		}
+	})
+	for _, part := range append(divided, [2]events.Instant{from, first}, [2]events.Instant{end, to}) {
+		if err == nil {
+			err = rs.addSums(ctx, left[1:], part[0], part[1])
+		}
+	}
+	return err
 }
 
 // scan calls f for each row of a spending table in [from, to). f must not retain `s` or `effect`.
@@ -238,17 +261,20 @@ type reportTable struct {
 	rows   map[string]*wire.ReportRow
 	totals map[events.Unit]*wire.Spending
 
-	key  []byte         // scratch buffer reused by the add method
-	day  events.Instant // the day for which `date` is cached
-	date string
+	zone *time.Location
+
+	key []byte // scratch buffer reused by the add method
+	// date is the cached date of the times in [dayStart, dayEnd).
+	date             string
+	dayStart, dayEnd events.Instant
 }
 
-func newReportTable(c aggregate.Caller, r wire.ReportRequest) (*reportTable, *wire.Error) {
-	t := &reportTable{by: r.By, limit: int(r.Limit), rows: map[string]*wire.ReportRow{}, totals: map[events.Unit]*wire.Spending{}}
+func newReportTable(c aggregate.Caller, r wire.ReportRequest, zone *time.Location) (*reportTable, *wire.Error) {
+	t := &reportTable{by: r.By, zone: zone, limit: int(r.Limit), rows: map[string]*wire.ReportRow{}, totals: map[events.Unit]*wire.Spending{}}
 	if t.limit == 0 {
 		t.limit = wire.MaxReportRows
 	}
-	query := wire.ReportRequest{Since: r.Since, Until: r.Until, By: r.By, TaskID: r.TaskID}
+	query := wire.ReportRequest{Since: r.Since, Until: r.Until, By: r.By, TaskID: r.TaskID, Timezone: r.Timezone}
 	t.digest = string(events.DigestBytes(append(events.CanonicalOf(&query), c.Actor()...))[:16])
 	if r.Cursor != "" {
 		raw, err := base64.RawURLEncoding.DecodeString(r.Cursor)
@@ -269,20 +295,39 @@ func (t *reportTable) addTotals(s spendingSums) {
 	}
 }
 
+// dateOf returns the date of a time in the report's zone, such as 2026-01-31.
+func (t *reportTable) dateOf(at events.Instant) string {
+	if at < t.dayStart || at >= t.dayEnd {
+		local := at.Time().In(t.zone)
+		year, month, day := local.Date()
+		t.date = local.Format(time.DateOnly)
+		t.dayStart, t.dayEnd = events.InstantOf(timezone.StartOfDay(year, month, day, t.zone)), events.InstantOf(timezone.StartOfDay(year, month, day+1, t.zone))
+	}
+	return t.date
+}
+
+func (t *reportTable) monthOf(at events.Instant) string { return t.dateOf(at)[:len("2006-01")] }
+
+// isDivided reports whether the spending in [from, to) can belong to several days or months by which
+// the report is grouped.
+func (t *reportTable) isDivided(from, to events.Instant) bool {
+	if slices.Contains(t.by, wire.ByDay) {
+		return t.dateOf(from) != t.dateOf(to-1)
+	}
+	return slices.Contains(t.by, wire.ByMonth) && t.monthOf(from) != t.monthOf(to-1)
+}
+
 // add adds the spending s to the matching rows of the report, one row per unit. The rows are
 // selected by the labels in `of` and by the date of `at`.
 func (t *reportTable) add(at events.Instant, of wire.ReportRow, s spendingSums) {
-	if day := periods[0].truncate(at); day != t.day || t.date == "" {
-		t.day, t.date = day, at.Time().Format(time.DateOnly)
-	}
 	var row wire.ReportRow
 	t.key = t.key[:0]
 	for _, d := range t.by {
 		switch d {
 		case wire.ByDay:
-			row.Day = t.date
+			row.Day = t.dateOf(at)
 		case wire.ByMonth:
-			row.Month = t.date[:len("2006-01")]
+			row.Month = t.monthOf(at)
 		case wire.ByTask:
 			row.TaskID, row.Parent = of.TaskID, of.Parent
 		case wire.ByOperation:

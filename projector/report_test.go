@@ -76,6 +76,7 @@ func (w *simulatedLedger) expectedReport(r wire.ReportRequest) (rows []wire.Repo
 	all, parents := w.computeChargesFromLog()
 	since, _ := events.ParseTime(r.Since)
 	until, _ := events.ParseTime(r.Until)
+	zone, _ := time.LoadLocation(r.Timezone)
 	byGroup, byUnit := map[wire.ReportRow]wire.Spending{}, map[events.Unit]wire.Spending{}
 	for _, c := range all {
 		var chain []events.TaskID
@@ -102,9 +103,9 @@ func (w *simulatedLedger) expectedReport(r wire.ReportRequest) (rows []wire.Repo
 				for _, d := range r.By {
 					switch d {
 					case wire.ByDay:
-						key.Day = c.at.String()[:10]
+						key.Day = c.at.Time().In(zone).Format(time.DateOnly)
 					case wire.ByMonth:
-						key.Month = c.at.String()[:7]
+						key.Month = c.at.Time().In(zone).Format("2006-01")
 					case wire.ByOperation:
 						key.Operation = c.row.Operation
 					case wire.ByPrincipal:
@@ -251,7 +252,8 @@ func TestReportMatchesLog(t *testing.T) {
 		q := NewQueries(p, nil, fakeNode(0)) // a report never reads the log
 		for range 4 {
 			r := wire.ReportRequest{Limit: rapid.Int64Range(0, 3).Draw(rt, "limit"),
-				TaskID: rapid.SampledFrom([]events.TaskID{"", "", "top", "a"}).Draw(rt, "task"),
+				Timezone: rapid.SampledFrom([]string{"", "Europe/Berlin", "Europe/Moscow", "Asia/Tehran", "America/St_Johns"}).Draw(rt, "zone"),
+				TaskID:   rapid.SampledFrom([]events.TaskID{"", "", "top", "a"}).Draw(rt, "task"),
 				By: rapid.SliceOfDistinct(rapid.SampledFrom([]wire.Dimension{wire.ByDay, wire.ByMonth, wire.ByTask, wire.ByOperation, wire.ByPrincipal}),
 					rapid.ID).Draw(rt, "by")}
 			a, b := rapid.SampledFrom(times).Draw(rt, "a"), rapid.SampledFrom(times).Draw(rt, "b")

@@ -2,6 +2,8 @@ package projector
 
 import (
 	"encoding/binary"
+	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -33,13 +35,34 @@ func encodeSummary(e *aggregate.Effect) []byte {
 		completedRef = e.Completion.ProviderRef
 	}
 	c := &e.Prepared.Context
-	return makeKey(tableByCreation, string(binary.BigEndian.AppendUint64(nil, uint64(e.CreatedAt))), string(e.State), string(e.Operation()), string(e.TaskID()), string(c.RunID),
+	b := makeKey(tableByCreation, string(binary.BigEndian.AppendUint64(nil, uint64(e.CreatedAt))), string(e.State), string(e.Operation()), string(e.TaskID()), string(c.RunID),
 		e.Prepared.Binding.Resource, string(outcome), string(reason), string(e.Principal), c.Subject,
 		string(c.CausalID), e.BusinessKey(), settledRef, completedRef, c.Auth.TokenID, strconv.Itoa(e.OpenContradictions()))[1:]
+	cost := e.ListedCost()
+	for _, u := range slices.Sorted(maps.Keys(cost)) {
+		b = binary.AppendUvarint(appendName(append(b, summaryCost), u), uint64(cost[u]))
+	}
+	for _, who := range e.ApprovedBy() {
+		b = appendName(append(b, summaryApprover), who)
+	}
+	for _, ref := range e.OtherReferences() {
+		b = appendName(append(b, summaryReference), ref)
+	}
+	return b
 }
 
-// decodeSummary decodes the output of [encodeSummary].
-func decodeSummary(b []byte) (*wire.Effect, error) {
+// The fixed fields of a summary are followed by any number of items. Each has one of these tags and
+// a name. A cost also has an amount.
+const (
+	summaryCost byte = iota
+	summaryApprover
+	summaryReference
+)
+
+// decodeSummary decodes the output of [encodeSummary]. Filters and searches give the same result for
+// it as for the effect's view, but it must not be shown: it holds every other reference as a
+// correction.
+func decodeSummary(tenant events.Tenant, b []byte) (*wire.Effect, error) {
 	var all [16]string
 	for i := range all {
 		var err error
@@ -48,13 +71,48 @@ func decodeSummary(b []byte) (*wire.Effect, error) {
 		}
 	}
 	open, err := strconv.Atoi(all[15])
-	if err != nil || len(all[0]) != 8 || len(b) > 0 {
+	if err != nil || len(all[0]) != 8 {
 		return nil, errMalformedName
 	}
-	return &wire.Effect{CreatedAt: events.Instant(binary.BigEndian.Uint64([]byte(all[0]))), State: wire.State(all[1]), Operation: events.OperationName(all[2]), TaskID: events.TaskID(all[3]),
+	x := &wire.Effect{Tenant: tenant, CreatedAt: events.Instant(binary.BigEndian.Uint64([]byte(all[0]))), State: wire.State(all[1]), Operation: events.OperationName(all[2]), TaskID: events.TaskID(all[3]),
 		RunID: events.RunID(all[4]), Resource: all[5], Outcome: events.Outcome(all[6]), Reason: events.Reason(all[7]), Principal: events.Principal(all[8]), Subject: all[9],
 		CausalID: events.CausalID(all[10]), BusinessKey: all[11], ProviderRef: all[12], Completion: &wire.Completion{ProviderRef: all[13]},
-		TokenID: all[14], ContradictionsOpen: open}, nil
+		TokenID: all[14], ContradictionsOpen: open}
+	return x, decodeSummaryItems(x, b)
+}
+
+func decodeSummaryItems(x *wire.Effect, b []byte) error {
+	var cost events.Amounts
+	for len(b) > 0 {
+		name, rest, err := cutName(b[1:])
+		if err != nil {
+			return err
+		}
+		switch b[0] {
+		case summaryCost:
+			n, size := binary.Uvarint(rest)
+			if size <= 0 {
+				return errMalformedName
+			}
+			if cost == nil {
+				cost = events.Amounts{}
+			}
+			cost[events.Unit(name)], rest = int64(n), rest[size:]
+		case summaryApprover:
+			x.Permit = &wire.Permit{Approvals: new(append(x.ApprovedBy(), events.Actor(name)))}
+		case summaryReference:
+			x.Corrections = append(x.Corrections, wire.Correction{Evidence: events.Evidence{Reference: name}})
+		default:
+			return errMalformedName
+		}
+		b = rest
+	}
+	if x.State == wire.StateSettled {
+		x.Cost, x.Charged = cost, cost
+	} else {
+		x.MaxCost = cost
+	}
+	return nil
 }
 
 // isExcludedBySummary reports whether an effect's summary is enough to prove that the effect does
@@ -66,7 +124,7 @@ func (f *filter) isExcludedBySummary(rows pebble.Reader, id events.EffectID, val
 			return false, err
 		}
 	}
-	is, err := decodeSummary(value)
+	is, err := decodeSummary(f.caller.Tenant, value)
 	if err != nil {
 		return false, err
 	}

@@ -2,12 +2,10 @@ package ledger
 
 import (
 	"context"
-	"strconv"
 	"time"
-	// the writer must resolve every time zone, even on a machine without a zone database
-	_ "time/tzdata"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events/timezone"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -43,17 +41,14 @@ func (e *Endpoints) amendTask(ctx context.Context, c aggregate.Caller, r wire.Ta
 	return e.doAndReplyWithTask(ctx, c, aggregate.AmendTask{Caller: c, Request: r, ExpiresAt: at, Location: location})
 }
 
-// loadLocation returns the time zone with the given IANA name, or nil if the name is empty. It
-// refuses names that refer to the machine's local zone, because their meaning would depend on which
-// node is the leader.
+// loadLocation returns the time zone with the given IANA name, or nil if the name is empty.
 func loadLocation(name string) (*time.Location, *wire.Error) {
 	if name == "" {
 		return nil, nil
 	}
-	location, err := time.LoadLocation(name)
-	if err != nil || name == "Local" || name[0] < 'A' || name[0] > 'Z' {
-		return nil, wire.FieldError(wire.InvalidRequest, "timezone", "unknown time zone "+strconv.Quote(name)+"; use an IANA name "+
-			"such as Europe/Berlin, America/New_York or UTC")
+	location, err := timezone.Load(name)
+	if err != nil {
+		return nil, wire.FieldError(wire.InvalidRequest, "timezone", err.Error())
 	}
 	return location, nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/duration"
 )
 
 // A section is a YAML mapping in an operation file that has been checked for unknown keys.
@@ -115,19 +116,19 @@ func (c *compiler) parseDurationValue(n *node, low, high, absent time.Duration) 
 		return absent
 	}
 	if n.shape != stringNode && (c.format < 3 || n.text != "0") {
-		c.errorf(n, "must be a duration such as 10m, 2s or 24h, got %s", n.shape)
+		c.errorf(n, "must be a duration such as 30s, 12h or 30d, got %s", n.shape)
 		return absent
 	}
-	d, err := time.ParseDuration(n.text)
-	if m := wholeDaysPattern.FindStringSubmatch(n.text); m != nil && c.format >= 3 {
-		d, err = time.ParseDuration(m[1] + "h")
-		d *= 24
-	}
+	d, err := duration.Parse(n.text)
+	// Released versions must be able to compile the text that is logged in their formats.
+	isReadable := c.format >= 4 || !strings.Contains(n.text, "d") || c.format == 3 && wholeDaysPattern.MatchString(n.text)
 	switch {
 	case err != nil:
-		c.errorf(n, "must be a duration such as 10m, 2s or 24h")
+		c.errorf(n, "must be a duration: %s", err)
+	case !isReadable:
+		c.errorf(n, "must be a duration that log format %d supports: write %s", c.format, duration.FormatWithoutDays(d))
 	case d < low || d > high:
-		c.errorf(n, "must be between %s and %s", low, high)
+		c.errorf(n, "must be between %s and %s", duration.Format(low), duration.Format(high))
 	}
 	return d
 }

@@ -118,3 +118,32 @@ func TestBusinessKeyFromOptionalFieldCausesWarning(t *testing.T) {
 		t.Errorf("unique needs log format %d", c.MinFormat())
 	}
 }
+
+func TestLikelyMistakesInBusinessKeyCauseWarnings(t *testing.T) {
+	for declaration, want := range map[string]string{
+		`{key: "${payload.invoice}", within: 6m}`:           "6m is read as 6 minutes; for 6 months, write 180d",
+		`{key: "${payload.invoice}/{payload.vendor}"}`:      "write ${payload.vendor}",
+		`{key: "${payload.invoice}/{{ payload.vendor }}"}`:  "write ${payload.vendor}",
+		`{key: "${payload.invoice}/$payload.vendor"}`:       "write ${payload.vendor}",
+		`{key: "${payload.invoice}/$${payload.vendor}{a}"}`: "",
+		`{key: "${payload.invoice}", within: 360s}`:         "",
+	} {
+		got := compileWithUniqueKey(t, "unique: "+declaration).Warnings()
+		if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0].Message, want)) {
+			t.Errorf("%s: warnings = %v, want %q", declaration, got, want)
+		}
+	}
+}
+
+// Released versions compile the text that is logged in their formats, and cannot read every duration.
+func TestDurationNeedsAFormatThatCanReadIt(t *testing.T) {
+	for text, want := range map[string]int{"12h": 1, "1d": 3, "0d12h": 4, "0.5d": 4} {
+		if got := compileWithUniqueKey(t, "expires: "+text).MinFormat(); got != want {
+			t.Errorf("expires: %s needs log format %d, want %d", text, got, want)
+		}
+	}
+	_, err := operation.Propose("pay.yaml", []byte(paymentContractYAML+`unique: {key: "${payload.invoice}", within: 6M}`))
+	if err == nil || !strings.Contains(err.Error(), "180d") {
+		t.Errorf("within: 6M: error = %v, want the number of days", err)
+	}
+}

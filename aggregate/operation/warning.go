@@ -1,8 +1,11 @@
 package operation
 
 import (
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/effectd/effectd/events/duration"
 )
 
 // warn records a warning about a setting that is valid but probably does not do what the author
@@ -37,4 +40,28 @@ func (c *compiler) warnAboutUnusedSecrets(out *Contract, n *node) {
 	default:
 		c.warn(n, "the "+out.Kind+" adapter does not use secrets, and no query uses "+names, "remove the secret from \"secrets\"")
 	}
+}
+
+// warnAboutMinutes warns about a duration such as 6m, whose author may have meant months.
+func (c *compiler) warnAboutMinutes(n *node) {
+	if n == nil {
+		return
+	}
+	if message, next, isDoubtful := strings.Cut(duration.MinutesWarning(n.text), "; "); isDoubtful {
+		c.warn(n, message, next)
+	}
+}
+
+// bareExpressionPattern matches text that is an expression in another template language, such as
+// {payload.a}, {{ payload.a }} or $payload.a. It does not match the result of the escape $${.
+var bareExpressionPattern = regexp.MustCompile(`(?:^|[^$])(\{\{? *((?:payload|secret|references|precondition)[.\[][^{}]*?|idempotency_key|effect_id|provider_ref) *\}\}?)` +
+	`|(\$\(?((?:payload|secret|references)(?:\.\w+)+)\)?)`)
+
+// warnAboutBareExpression warns if the literal text of a template looks like an expression.
+func (c *compiler) warnAboutBareExpression(n *node, literal string) {
+	m := bareExpressionPattern.FindStringSubmatch(literal)
+	if m == nil || slices.ContainsFunc(c.warnings, func(d Doubt) bool { return d.Key == n.key && strings.HasPrefix(d.Says, m[1]+m[3]) }) {
+		return
+	}
+	c.warn(n, m[1]+m[3]+" is literal text, so it is the same for every effect", "to insert the value, write ${"+m[2]+m[4]+"}")
 }

@@ -2,8 +2,12 @@ package policy
 
 import (
 	"maps"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/effectd/effectd/events"
 )
 
 // knownAnnotations lists the supported annotations. An unknown name is treated as a misspelling of
@@ -19,12 +23,45 @@ var knownAnnotations = []struct {
 func (p *Policy) Misspellings() (faults Faults) {
 	for _, n := range p.policies {
 		for _, name := range slices.Sorted(maps.Keys(n.policy.Annotations())) {
-			if meant := closestAnnotation(string(name)); meant != "" && meant != string(name) {
+			if meant := meantAnnotation(string(name), string(n.policy.Annotations()[name])); meant != "" && meant != string(name) {
 				faults.add(n.policy.Position().Line, "unknown annotation @%s has no effect; did you mean @%s?", name, meant)
 			}
 		}
 	}
 	return faults.sortByLine()
+}
+
+var (
+	quorumNamePattern   = regexp.MustCompile(`(?i)approval|approver|quorum|signature|signer|reviewer`)
+	groupNamePattern    = regexp.MustCompile(`(?i)approvers|(approver|approval)_?group`)
+	doubtfulNamePattern = regexp.MustCompile(`(?i)approv|quorum|sign(at|er|ed|off)|review|requir|need|eyes|group|reason|show|^(min|count)`)
+)
+
+// meantAnnotation returns the known annotation that the author clearly meant, or "" if there is none.
+func meantAnnotation(name, value string) string {
+	_, notNumber := strconv.Atoi(value)
+	switch closest := closestAnnotation(name); {
+	case closest != "":
+		return closest
+	case notNumber == nil && quorumNamePattern.MatchString(name):
+		return "approvals"
+	case events.ValidToken(value) && groupNamePattern.MatchString(name):
+		return "approvers"
+	}
+	return ""
+}
+
+// DoubtfulAnnotations returns a warning for each unknown annotation that is not a misspelling, but
+// whose name suggests that it controls something.
+func (p *Policy) DoubtfulAnnotations() (warnings Faults) {
+	for _, n := range p.policies {
+		for _, name := range slices.Sorted(maps.Keys(n.policy.Annotations())) {
+			if meantAnnotation(string(name), string(n.policy.Annotations()[name])) == "" && doubtfulNamePattern.MatchString(string(name)) {
+				warnings.add(n.policy.Position().Line, "unknown annotation @%s has no effect; effectd reads only @approvals, @approvers, @reason, @shows and @id", name)
+			}
+		}
+	}
+	return warnings.sortByLine()
 }
 
 // closestAnnotation returns the known annotation that name most resembles, or "" if none is close.

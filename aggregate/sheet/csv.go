@@ -2,7 +2,6 @@ package sheet
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -37,10 +36,16 @@ func (w *csvWriter) endRow() { w.bytes, w.inRow = append(w.bytes, "\r\n"...), fa
 // finish returns the contents of the file, preceded by a byte order mark if they include non-ASCII
 // text (invariant S3).
 func (w *csvWriter) finish() []byte {
-	if slices.ContainsFunc(w.bytes, func(b byte) bool { return b >= utf8.RuneSelf }) {
-		return append([]byte("\ufeff"), w.bytes...)
+	if !isASCII(string(w.bytes)) {
+		return append([]byte(byteOrderMark), w.bytes...)
 	}
 	return w.bytes
+}
+
+const byteOrderMark = "\ufeff"
+
+func isASCII(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
 }
 
 func quote(text string) string {

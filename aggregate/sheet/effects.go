@@ -2,6 +2,8 @@ package sheet
 
 import (
 	"cmp"
+	"errors"
+	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -14,27 +16,82 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Effects builds a CSV export with one row per effect. The set of columns depends on which cost
-// units the added effects use. The zero value is an empty export that is ready to use.
+// Effects exports effects as CSV, with one row per effect.
 type Effects struct {
-	rows  []effectRow
-	units map[events.Unit]bool
+	Units words.Units
+	// Zone adds the column `created_local` if it is not nil.
+	Zone *time.Location
+}
+
+// The amount of memory that an export uses for rows, and the size of each write.
+const (
+	maxKeptBytes = 4 << 20
+	rowOverhead  = 1 << 10 // a generous estimate for a row's maps
+	writeBytes   = 64 << 10
+)
+
+var errChanged = errors.New("the export is incomplete, because an effect that needs other columns appeared while it ran; export again")
+
+// Write writes the effects that `list` passes to `add`. The columns depend on the units that the
+// effects use, so nothing is written until `list` has returned once. If the rows were too many to
+// keep in memory, Write calls `list` again and streams them. `list` must stop and return the error
+// if `add` fails.
+func (e Effects) Write(w io.Writer, list func(add func(*wire.Effect) error) error) error {
+	var l layout
+	var kept []effectRow
+	size := 0
+	if err := list(func(x *wire.Effect) error {
+		row := e.newRow(x)
+		l.include(row)
+		if size += len(row.cells) + len(row.lastCells) + rowOverhead; size <= maxKeptBytes {
+			kept = append(kept, row)
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	f := e.newHeader(l)
+	flush := func() error {
+		_, err := w.Write(f.bytes)
+		f.bytes = f.bytes[:0]
+		return err
+	}
+	if size <= maxKeptBytes {
+		for _, row := range kept {
+			e.addRow(f, l, row)
+		}
+		return flush()
+	}
+	if err := list(func(x *wire.Effect) error {
+		row := e.newRow(x)
+		if !l.fits(row) {
+			return errChanged
+		}
+		if e.addRow(f, l, row); len(f.bytes) < writeBytes {
+			return nil
+		}
+		return flush()
+	}); err != nil {
+		return err
+	}
+	return flush()
 }
 
 type effectRow struct {
 	cells       string // the cells that precede the amounts, already encoded as CSV
 	lastCells   string // the cells that follow them
 	spent, held events.Amounts
+	units       []events.Unit // the units that the effect uses, sorted
+	money       []events.Unit // those of them that have a currency
 }
 
 var effectColumns = []string{"created_at", "effect_id", "state", "outcome", "completion", "reason", "operation", "resource",
 	"task", "run_id", "causal_id", "principal", "subject", "provider_ref", "business_key"}
 
 // lastEffectColumns follow the amounts, so that the columns of earlier releases keep their positions.
-var lastEffectColumns = []string{"contradicted", "contradictions_open", "corrections", "token_id"}
+var lastEffectColumns = []string{"contradicted", "contradictions_open", "corrections", "token_id", "approvers", "evidence_reference"}
 
-// Add appends a row.
-func (e *Effects) Add(x *wire.Effect) {
+func (e Effects) newRow(x *wire.Effect) effectRow {
 	var completion wire.Completion
 	if x.Completion != nil {
 		completion = *x.Completion
@@ -51,45 +108,110 @@ func (e *Effects) Add(x *wire.Effect) {
 		cmp.Or(x.ProviderRef, completion.ProviderRef), x.BusinessKey)
 	row.cells = string(f.bytes)
 
+	var approvers []string
+	for _, who := range x.ApprovedBy() {
+		approvers = append(approvers, strings.TrimPrefix(string(who), string(x.Tenant)+"/"))
+	}
 	var last csvWriter
 	last.addText(strings.Join(words.Differences(x.Contradicted...), " "))
 	last.addUnquoted(strconv.Itoa(x.ContradictionsOpen), strconv.Itoa(len(x.Corrections)))
-	last.addText(x.TokenID)
+	last.addText(x.TokenID, strings.Join(approvers, " "), latestReference(x))
+	if e.Zone != nil {
+		last.addUnquoted(x.CreatedAt.Time().In(e.Zone).Format(time.DateTime))
+	}
 	row.lastCells = string(last.bytes)
 
 	if !x.State.Terminal() {
 		row.held = words.OwnLines(x.TaskID, x.Reservation)
 	}
-	if e.units == nil {
-		e.units = map[events.Unit]bool{}
-	}
 	for _, amounts := range []events.Amounts{row.spent, row.held, x.MaxCost} {
-		for u := range amounts {
-			e.units[u] = true
+		row.units = slices.AppendSeq(row.units, maps.Keys(amounts))
+	}
+	slices.Sort(row.units)
+	row.units = slices.DeleteFunc(slices.Compact(row.units), func(u events.Unit) bool { return u == aggregate.UnitEffects })
+	for _, u := range row.units {
+		if _, isMoney := e.Units.Currency(u); isMoney {
+			row.money = append(row.money, u)
 		}
 	}
-	e.rows = append(e.rows, row)
+	return row
 }
 
-// CSV returns the encoded file. It has two columns for each cost unit, named `spent_UNIT` and
-// `held_UNIT`.
-func (e *Effects) CSV() []byte {
-	delete(e.units, aggregate.UnitEffects)
-	units := slices.Sorted(maps.Keys(e.units))
-	var f csvWriter
+// latestReference returns the reference that an operator cited most recently for an effect's cost.
+func latestReference(x *wire.Effect) string {
+	switch {
+	case len(x.Corrections) > 0:
+		return x.Corrections[len(x.Corrections)-1].Evidence.Reference
+	case x.Completion != nil && x.Completion.Evidence.Reference != "":
+		return x.Completion.Evidence.Reference
+	case x.Evidence != nil:
+		return x.Evidence.Reference
+	}
+	return ""
+}
+
+// A layout holds the properties of an export that depend on all of its rows.
+type layout struct {
+	units       []events.Unit // sorted
+	currencies  int           // the largest number of currencies in one row
+	hasNonASCII bool
+}
+
+func (l *layout) include(row effectRow) {
+	for _, u := range row.units {
+		if i, found := slices.BinarySearch(l.units, u); !found {
+			l.units = slices.Insert(l.units, i, u)
+		}
+	}
+	l.currencies = max(l.currencies, len(row.money))
+	l.hasNonASCII = l.hasNonASCII || !isASCII(row.cells) || !isASCII(row.lastCells)
+}
+
+// currencyGroups returns the number of groups of decimal columns. The first group always exists.
+func (l *layout) currencyGroups() int { return max(l.currencies, 1) }
+
+func (l *layout) fits(row effectRow) bool {
+	return len(row.money) <= l.currencyGroups() && !slices.ContainsFunc(row.units, func(u events.Unit) bool { return !slices.Contains(l.units, u) })
+}
+
+func (e Effects) newHeader(l layout) *csvWriter {
+	f := &csvWriter{}
+	if l.hasNonASCII {
+		f.bytes = []byte(byteOrderMark)
+	}
 	f.addUnquoted(effectColumns...)
-	for _, u := range units {
+	for _, u := range l.units {
 		f.addText("spent_"+string(u), "held_"+string(u))
 	}
 	f.addUnquoted(lastEffectColumns...)
-	f.endRow()
-	for _, row := range e.rows {
-		f.addUnquoted(row.cells)
-		for _, u := range units {
-			f.addUnquoted(words.Number(row.spent[u]), words.Number(row.held[u]))
-		}
-		f.addUnquoted(row.lastCells)
-		f.endRow()
+	if e.Zone != nil {
+		f.addUnquoted("created_local")
 	}
-	return f.finish()
+	// The names do not start with spent_ or held_, because scripts find the units by those prefixes.
+	for i := range l.currencyGroups() {
+		suffix := ""
+		if i > 0 {
+			suffix = "_" + strconv.Itoa(i+1)
+		}
+		f.addUnquoted("currency"+suffix, "amount_spent"+suffix, "amount_held"+suffix)
+	}
+	f.endRow()
+	return f
+}
+
+func (e Effects) addRow(f *csvWriter, l layout, row effectRow) {
+	f.addUnquoted(row.cells)
+	for _, u := range l.units {
+		f.addUnquoted(words.Number(row.spent[u]), words.Number(row.held[u]))
+	}
+	f.addUnquoted(row.lastCells)
+	for _, u := range row.money {
+		c, _ := e.Units.Currency(u)
+		f.addText(c.Code)
+		f.addUnquoted(e.Units.Decimal(u, row.spent[u]), e.Units.Decimal(u, row.held[u]))
+	}
+	for range l.currencyGroups() - len(row.money) {
+		f.addUnquoted("", "", "")
+	}
+	f.endRow()
 }

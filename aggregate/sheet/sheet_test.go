@@ -3,12 +3,17 @@ package sheet
 import (
 	"bytes"
 	"encoding/csv"
+	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -50,21 +55,88 @@ func TestTextCellsAreNotInterpreted(t *testing.T) {
 }
 
 func TestEffectsExportHasColumnsPerUnit(t *testing.T) {
-	var e Effects
+	var all []*wire.Effect
+	add := func(x *wire.Effect) { all = append(all, x) }
 	reservation := []events.ReservationLine{{TaskID: "a", Unit: "effects", Amount: 1}, {TaskID: "a", Unit: "yen", Amount: 9}, {TaskID: "top", Unit: "yen", Amount: 9}}
-	e.Add(&wire.Effect{EffectID: "E1", State: wire.StateUnknown, Unknown: &wire.Unknown{Reason: events.ReasonTimeout}, TaskID: "a", Reservation: reservation})
-	e.Add(&wire.Effect{EffectID: "E2", State: wire.StateSettled, Outcome: events.OutcomeSucceeded, TaskID: "a", Resource: "=1+1", Reservation: reservation,
+	add(&wire.Effect{EffectID: "E1", State: wire.StateUnknown, Unknown: &wire.Unknown{Reason: events.ReasonTimeout}, TaskID: "a", Reservation: reservation})
+	add(&wire.Effect{EffectID: "E2", State: wire.StateSettled, Outcome: events.OutcomeSucceeded, TaskID: "a", Resource: "=1+1", Reservation: reservation,
 		Cost: events.Amounts{"calls": 1}, Contradicted: []events.Contradicted{{Cost: events.Amounts{"calls": 2}}},
 		Completion: &wire.Completion{Outcome: events.OutcomeFailed, ProviderRef: "job", Cost: events.Amounts{"calls": 4}}})
-	e.Add(&wire.Effect{EffectID: "E3", State: wire.StateSettled, Advice: wire.AdviceAskOperator, TokenID: "t1", Cost: events.Amounts{"calls": 5}, Charged: events.Amounts{"calls": 1},
+	add(&wire.Effect{EffectID: "E3", State: wire.StateSettled, Advice: wire.AdviceAskOperator, TokenID: "t1", Cost: events.Amounts{"calls": 5}, Charged: events.Amounts{"calls": 1},
 		Contradicted:       []events.Contradicted{{Differs: []events.Difference{events.DiffersInCost}}, {Differs: []events.Difference{events.DiffersInProviderRef}}},
 		ContradictionsOpen: 1, Corrections: make([]wire.Correction, 2)})
-	want := strings.Join(effectColumns, ",") + `,"spent_calls","held_calls","spent_yen","held_yen",contradicted,contradictions_open,corrections,token_id` + "\r\n" +
-		`1970-01-01T00:00:00Z,"E1","unknown",,,"timeout",,,"a",,,,,,,0,0,0,9,,0,0,` + "\r\n" +
-		`1970-01-01T00:00:00Z,"E2","settled","succeeded","failed",,,"'=1+1","a",,,,,"job",,7,0,0,0,"outcome",0,0,` + "\r\n" +
-		`1970-01-01T00:00:00Z,"E3","settled",,,,,,,,,,,,,1,0,0,0,"provider_ref cost",1,2,"t1"` + "\r\n"
-	if got := string(e.CSV()); got != want {
-		t.Errorf("got\n%s", got)
+	want := strings.Join(effectColumns, ",") + `,"spent_calls","held_calls","spent_yen","held_yen",contradicted,contradictions_open,corrections,token_id,` +
+		"approvers,evidence_reference,currency,amount_spent,amount_held" + "\r\n" +
+		`1970-01-01T00:00:00Z,"E1","unknown",,,"timeout",,,"a",,,,,,,0,0,0,9,,0,0,,,,,,` + "\r\n" +
+		`1970-01-01T00:00:00Z,"E2","settled","succeeded","failed",,,"'=1+1","a",,,,,"job",,7,0,0,0,"outcome",0,0,,,,,,` + "\r\n" +
+		`1970-01-01T00:00:00Z,"E3","settled",,,,,,,,,,,,,1,0,0,0,"provider_ref cost",1,2,"t1",,,,,` + "\r\n"
+	if got := exportEffects(t, Effects{}, all...); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+func exportEffects(t *testing.T, e Effects, all ...*wire.Effect) string {
+	t.Helper()
+	var out strings.Builder
+	if err := e.Write(&out, listEffects(all)); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
+
+func listEffects(all []*wire.Effect) func(func(*wire.Effect) error) error {
+	return func(add func(*wire.Effect) error) error {
+		for _, x := range all {
+			if err := add(x); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+func TestEffectsExportHasApproversAndDecimals(t *testing.T) {
+	got := exportEffects(t, Effects{Units: words.Units{"yen": {Code: "JPY"}}, Zone: time.FixedZone("", 3600)},
+		&wire.Effect{Tenant: "main", State: wire.StateSettled, Cost: events.Amounts{"usd_cents": 123456, "calls": 1}, Evidence: &events.Evidence{Reference: "=po_1"},
+			Permit: &wire.Permit{Approver: "main/bob", Approvals: &[]events.Actor{"main/ann", "main/bob"}}},
+		&wire.Effect{State: wire.StateSettled, Cost: events.Amounts{"eur_cents": 5, "yen": 700}})
+	for i, want := range []string{
+		"approvers,evidence_reference,created_local,currency,amount_spent,amount_held,currency_2,amount_spent_2,amount_held_2",
+		`"ann bob","'=po_1",1970-01-01 01:00:00,"USD",1234.56,0.00,,,`,
+		`,,,1970-01-01 01:00:00,"EUR",0.05,0.00,"JPY",700,0`,
+	} {
+		if line := strings.Split(got, "\r\n")[i]; !strings.HasSuffix(line, want) {
+			t.Errorf("line %d = %s, want it to end with %s", i+1, line, want)
+		}
+	}
+}
+
+// A large export is written while the effects are listed, and its last row can decide the columns
+// and the byte order mark (invariants S3 and S5).
+func TestLargeExportIsStreamed(t *testing.T) {
+	all := slices.Repeat([]*wire.Effect{{State: wire.StateSettled, Resource: "a"}}, maxKeptBytes/rowOverhead)
+	all = append(all, &wire.Effect{State: wire.StateSettled, Resource: "é", Cost: events.Amounts{"usd_cents": 1}})
+	var out strings.Builder
+	writtenBeforeEnd := 0
+	err := Effects{}.Write(&out, func(add func(*wire.Effect) error) error {
+		defer func() { writtenBeforeEnd = out.Len() }()
+		return listEffects(all)(add)
+	})
+	text, hasMark := strings.CutPrefix(out.String(), byteOrderMark)
+	rows, readErr := csv.NewReader(strings.NewReader(text)).ReadAll()
+	if err != nil || readErr != nil || len(rows) != len(all)+1 || !hasMark || !slices.Contains(rows[0], "spent_usd_cents") {
+		t.Fatalf("export = %d rows, %v, %v, starting with %.300q; want %d rows, a byte order mark and spent_usd_cents", len(rows), err, readErr, out.String(), len(all)+1)
+	}
+	if held := out.Len() - writtenBeforeEnd; held > writeBytes {
+		t.Errorf("%d bytes were held back, want at most %d", held, writeBytes)
+	}
+
+	err = Effects{}.Write(io.Discard, func(add func(*wire.Effect) error) error {
+		defer func() { all = append(all, &wire.Effect{MaxCost: events.Amounts{"calls": 1}}) }()
+		return listEffects(all)(add)
+	})
+	if !errors.Is(err, errChanged) {
+		t.Errorf("error after a new unit appeared = %v, want %v", err, errChanged)
 	}
 }
 

@@ -8,9 +8,12 @@ import (
 )
 
 // UnitsOf returns the currencies that a report specifies.
-func UnitsOf(r *wire.Report) Units {
+func UnitsOf(r *wire.Report) Units { return NewUnits(r.Units) }
+
+// NewUnits returns the currencies that a reply specifies.
+func NewUnits(declared map[events.Unit]wire.Currency) Units {
 	units := Units{}
-	for u, c := range r.Units {
+	for u, c := range declared {
 		units[u] = Currency(c)
 	}
 	return units

@@ -58,7 +58,7 @@ func (c *listCmd) Run(e *env) error {
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		var unknown []wire.Effect
-		var export sheet.Effects
+		var export []wire.Effect
 		contradicted := false
 		err := c.forEachPage(e, func(cursor string) (string, error) {
 			r.Cursor = cursor
@@ -75,7 +75,7 @@ func (c *listCmd) Run(e *env) error {
 			return list.Cursor, err
 		})
 		if c.CSV && err == nil {
-			_, _ = e.out.Write(export.CSV()) // e.out records any write error itself
+			err = writeCSV(e, export)
 		}
 		if len(unknown) > 0 && !c.CSV {
 			e.printUnknownListingHint(unknown...)
@@ -88,14 +88,21 @@ func (c *listCmd) Run(e *env) error {
 }
 
 // showPage prints one page of effects. If --csv is set, it adds the effects to the export instead.
-func (c *listCmd) showPage(e *env, export *sheet.Effects, reply any, effects []wire.Effect, now time.Time) {
+func (c *listCmd) showPage(e *env, export *[]wire.Effect, reply any, effects []wire.Effect, now time.Time) {
 	if !c.CSV {
 		e.show(reply, func(p *page) { printEffectTable(p, effects, now) })
 		return
 	}
-	for i := range effects {
-		export.Add(&effects[i])
-	}
+	*export = append(*export, effects...)
+}
+
+func writeCSV(e *env, all []wire.Effect) error {
+	return sheet.Effects{}.Write(e.out, func(add func(*wire.Effect) error) (err error) {
+		for i := 0; i < len(all) && err == nil; i++ {
+			err = add(&all[i])
+		}
+		return err
+	})
 }
 
 func (c *listCmd) buildRequest(e *env) (wire.ListRequest, error) {
@@ -126,7 +133,7 @@ func (c *listCmd) runAsOf(e *env, r wire.ListRequest) error {
 	part.Search = aggregate.SearchFor(r.Search)
 	part.Since, _ = events.ParseInstant(r.Since) // already validated; empty means unbounded
 	part.Until, _ = events.ParseInstant(r.Until)
-	var export sheet.Effects
+	var export []wire.Effect
 	err = c.forEachPage(e, func(cursor string) (string, error) {
 		list := snapshot.List(part, events.EffectID(cursor), int(c.Limit))
 		c.showPage(e, &export, list, derefAll(list.Items), snapshot.Time.Time())
@@ -136,7 +143,7 @@ func (c *listCmd) runAsOf(e *env, r wire.ListRequest) error {
 		return err
 	}
 	if c.CSV {
-		_, _ = e.out.Write(export.CSV())
+		_ = writeCSV(e, export) // e.out records any write error itself
 	}
 	return e.reportDamage(damage)
 }

@@ -237,8 +237,9 @@ func (f *fixture) checkCountsAndTotals() {
 		name := events.OperationName(fmt.Sprintf("op%02d", i))
 		own := slices.DeleteFunc(slices.Clone(all), func(e *loggedEffect) bool { return e.operation != name })
 		succeeded := func(e *loggedEffect) bool { return e.outcome == events.OutcomeSucceeded }
-		good, _ := countAndTotal(own[:min(len(own), 25)], succeeded)
-		f.assertText(operations, "<b>"+string(name), "%d on record. %d of the last %d succeeded", len(own), good, min(len(own), 25))
+		sent := slices.DeleteFunc(slices.Clone(own), func(e *loggedEffect) bool { return e.state != wire.StateSettled && e.state != wire.StateUnknown })
+		good, _ := countAndTotal(sent[:min(len(sent), 25)], succeeded)
+		f.assertText(operations, "<b>"+string(name), "%d on record. %d of the last %d succeeded", len(own), good, min(len(sent), 25))
 		causes := map[string]bool{}
 		for _, e := range own {
 			if e.state == wire.StateUnknown && !causes[e.cause] {

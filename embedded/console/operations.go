@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -136,7 +137,8 @@ func (v *userRequest) serveOperationList() {
 	v.showPage("operations", page{Title: "Operations", Here: "/operations", Live: true, Body: body})
 }
 
-// tallyRecentOutcomes fills in the Recent field of each row.
+// tallyRecentOutcomes fills in the Recent field of each row. It counts only sends that have ended,
+// because an effect that is waiting or was refused says nothing about the service.
 func (v *userRequest) tallyRecentOutcomes(rows []*operationRow) *wire.Error {
 	if v.past != nil { // past states are not indexed, so fill in all rows with a single scan
 		byName := map[events.OperationName]*outcomeTally{}
@@ -144,14 +146,14 @@ func (v *userRequest) tallyRecentOutcomes(rows []*operationRow) *wire.Error {
 			byName[row.Name] = &row.Recent
 		}
 		for _, x := range v.past.then.List(replay.Part{Tenant: v.who.Tenant}, "", 0).Items {
-			if t := byName[x.Operation]; t != nil && t.All() < recentEffectsPerListRow {
+			if t := byName[x.Operation]; t != nil && hasSendEnded(x) && t.All() < recentEffectsPerListRow {
 				t.add(x)
 			}
 		}
 		return nil
 	}
 	for _, row := range rows {
-		recent, refusal := v.recentEffects(row.Name, recentEffectsPerListRow)
+		recent, refusal := v.recentSends(row.Name)
 		if refusal != nil {
 			return refusal
 		}
@@ -160,6 +162,36 @@ func (v *userRequest) tallyRecentOutcomes(rows []*operationRow) *wire.Error {
 		}
 	}
 	return nil
+}
+
+// hasSendEnded reports whether a dispatcher has finished its attempt to send x.
+func hasSendEnded(x *wire.Effect) bool {
+	wasStopped := x.Outcome == events.OutcomeNoEffect && x.Reason != events.ReasonUnsendable && x.Evidence != nil && x.Evidence.Source == "ledger"
+	return x.State == wire.StateUnknown || x.State == wire.StateSettled && !wasStopped
+}
+
+// recentSends returns the latest effects of an operation whose send has ended, for one row of the
+// list. Like [userRequest.recentEffects], it returns none if the user may not list effects.
+func (v *userRequest) recentSends(name events.OperationName) (all []*wire.Effect, _ *wire.Error) {
+	if !v.canUseVerb(wire.EffectList) {
+		return nil, nil
+	}
+	isStopped := func(x *wire.Effect) bool { return !hasSendEnded(x) }
+	for _, state := range []wire.State{wire.StateUnknown, wire.StateSettled} {
+		r := wire.ListRequest{Operation: name, State: string(state)}
+		found, refusal := v.latestEffects(r, recentEffectsPerListRow)
+		if len(found) == recentEffectsPerListRow && slices.ContainsFunc(found, isStopped) {
+			found, refusal = v.latestEffects(r, recentEffectsPerDetailPage)
+		}
+		if refusal != nil {
+			return nil, refusal
+		}
+		all = append(all, slices.DeleteFunc(found, isStopped)...)
+	}
+	slices.SortFunc(all, func(a, b *wire.Effect) int { return cmp.Compare(b.EffectID, a.EffectID) })
+	// An effect that was settled between the two reads is in both lists.
+	all = slices.CompactFunc(all, func(a, b *wire.Effect) bool { return a.EffectID == b.EffectID })
+	return all[:min(len(all), recentEffectsPerListRow)], nil
 }
 
 // recentEffects returns the latest n effects of an operation. If the user's role may not list

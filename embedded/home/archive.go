@@ -2,12 +2,13 @@ package home
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/goccy/go-yaml/ast"
+
+	"github.com/effectd/effectd/events/duration"
 )
 
 // ArchiveConfig configures the archive, which stores old entries that are moved out of the log's
@@ -36,7 +37,7 @@ func (c ArchiveConfig) withDefaults() ArchiveConfig {
 	return c
 }
 
-// A Retention is a duration that may be written in days, such as 30d.
+// A Retention is a duration for which 0s does not select the default.
 type Retention time.Duration
 
 const (
@@ -44,15 +45,13 @@ const (
 	maxRetention = 100 * 365 * day
 )
 
-// ParseRetention parses a Go duration or a whole number of days. The maximum is 100 years.
+// ParseRetention parses a duration of at most 100 years.
 func ParseRetention(text string) (time.Duration, error) {
-	d, err := time.ParseDuration(text)
-	if digits, isDays := strings.CutSuffix(text, "d"); isDays {
-		var days uint64
-		days, err = strconv.ParseUint(digits, 10, 16)
-		d = time.Duration(days) * day
+	d, err := duration.Parse(text)
+	if err != nil {
+		return 0, fmt.Errorf("expected a duration: %w", err)
 	}
-	if err != nil || d < 0 || d > maxRetention {
+	if d < 0 || d > maxRetention {
 		return 0, errors.New("expected a duration between 0s and 100 years, such as 30d, 12h or 0s")
 	}
 	return d, nil

@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/duration"
 	"github.com/effectd/effectd/events/objectstore"
 )
 
@@ -228,7 +229,7 @@ func (c Config) Validate() error {
 		{"notify.min_age", c.Notify.MinAge, time.Millisecond, 365 * 24 * time.Hour},
 	} {
 		if v := time.Duration(d.v); v != 0 && (v < d.least || v > d.most) {
-			errs = append(errs, fmt.Errorf("%s: must be between %v and %v", d.key, d.least, d.most))
+			errs = append(errs, fmt.Errorf("%s: must be between %s and %s", d.key, duration.Format(d.least), duration.Format(d.most)))
 		}
 	}
 	errs = append(errs, c.Notify.validate()...)

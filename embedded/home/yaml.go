@@ -15,6 +15,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/duration"
 )
 
 // ParseYAML strictly decodes a single YAML document. Errors include the file name, line and column.
@@ -67,14 +68,14 @@ func withYAMLPosition(file string, text []byte, err error) error {
 	return fmt.Errorf("%s: %w", file, err)
 }
 
-// Duration is a [time.Duration] that is written in YAML with a unit, such as 300s, 5m or 24h.
+// Duration is a [time.Duration] that is written in YAML with a unit, such as 300s, 24h or 30d.
 type Duration time.Duration
 
 // UnmarshalYAML parses a duration.
 func (d *Duration) UnmarshalYAML(node ast.Node) error {
-	v, err := time.ParseDuration(scalarText(node))
+	v, err := duration.Parse(scalarText(node))
 	if err != nil {
-		return newValueError(node, "expected a duration such as 30s, 5m or 24h")
+		return newValueError(node, "expected a duration: "+err.Error())
 	}
 	*d = Duration(v)
 	return nil

@@ -1,6 +1,11 @@
 package wire
 
-import "github.com/effectd/effectd/events"
+import (
+	"maps"
+	"slices"
+
+	"github.com/effectd/effectd/events"
+)
 
 // EffectFilter contains the criteria for listing effects that cannot be looked up in an index. An
 // empty field matches every effect.
@@ -16,6 +21,12 @@ type EffectFilter struct {
 	TokenID string `json:"token_id,omitzero"`
 	// Contradicted selects the effects that have an open contradiction.
 	Contradicted bool `json:"contradicted,omitzero"`
+	// ApprovedBy selects the effects for which one user has signed an approval.
+	ApprovedBy events.Principal `json:"approved_by,omitzero"`
+	// MinCost selects the effects that cost at least these amounts, in every listed unit. An effect
+	// that is not settled is compared by its maximum cost. The field is a pointer so that
+	// EffectFilter remains comparable.
+	MinCost *events.Amounts `json:"min_cost,omitzero"`
 }
 
 func (f *EffectFilter) check() *Error {
@@ -24,8 +35,15 @@ func (f *EffectFilter) check() *Error {
 			return refusal
 		}
 	}
+	if f.MinCost != nil {
+		for _, u := range slices.Sorted(maps.Keys(*f.MinCost)) {
+			if refusal := firstError(CheckToken("min_cost", u), CheckAmount("min_cost."+string(u), (*f.MinCost)[u])); refusal != nil {
+				return refusal
+			}
+		}
+	}
 	return firstError(CheckOptionalID("run_id", f.RunID), CheckOptionalToken("reason", f.Reason), CheckOptionalToken("principal", f.Principal), CheckOptionalID("subject", f.Subject),
-		CheckOptionalID("token_id", f.TokenID))
+		CheckOptionalID("token_id", f.TokenID), CheckOptionalToken("approved_by", f.ApprovedBy))
 }
 
 // Matches reports whether x passes the filter.
@@ -33,5 +51,33 @@ func (f *EffectFilter) Matches(x *Effect) bool {
 	return (f.RunID == "" || x.RunID == f.RunID) && (f.Resource == "" || x.Resource == f.Resource) && (f.Outcome == "" || x.Outcome == f.Outcome) &&
 		(f.Reason == "" || x.Reason == f.Reason || x.Unknown != nil && x.Unknown.Reason == f.Reason) &&
 		(f.Principal == "" || x.Principal == f.Principal) && (f.Subject == "" || x.Subject == f.Subject) &&
-		(f.TokenID == "" || x.TokenID == f.TokenID) && (!f.Contradicted || x.ContradictionsOpen > 0)
+		(f.TokenID == "" || x.TokenID == f.TokenID) && (!f.Contradicted || x.ContradictionsOpen > 0) &&
+		(f.ApprovedBy == "" || slices.Contains(x.ApprovedBy(), events.ActorOf(x.Tenant, f.ApprovedBy))) &&
+		(f.MinCost == nil || x.costsAtLeast(*f.MinCost))
+}
+
+// ApprovedBy returns the users who have signed an approval of the effect, oldest first, in every log
+// format.
+func (e *Effect) ApprovedBy() []events.Actor {
+	switch p := e.Permit; {
+	case p != nil && p.Approvals != nil:
+		return *p.Approvals
+	case p != nil && p.Approver != "":
+		return []events.Actor{p.Approver}
+	}
+	return nil
+}
+
+// costsAtLeast reports whether the effect costs at least the amount in each unit.
+func (e *Effect) costsAtLeast(least events.Amounts) bool {
+	cost := e.MaxCost
+	if e.State == StateSettled {
+		cost = e.CurrentCost()
+	}
+	for u, n := range least {
+		if cost[u] < n {
+			return false
+		}
+	}
+	return true
 }

@@ -429,6 +429,12 @@ type Pending struct {
 	// Signed is set if the caller has already approved and the effect is waiting for other
 	// approvers. Such an effect is returned only when requested by ID.
 	Signed bool `json:"signed,omitzero"`
+
+	// BlockedBy is the reason why the effect would not be admitted if it were approved now.
+	BlockedBy *AdmitError `json:"blocked_by,omitzero"`
+	// PermitMS is the time for which the permit would be valid if the caller gave the last approval
+	// now. The effect expires unless it is sent within that time.
+	PermitMS int64 `json:"permit_ms,omitzero"`
 }
 
 // An EarlierCall is an approved call of an MCP tool that returned an error, and whose advice is
@@ -522,6 +528,8 @@ type Status struct {
 	// Marks lists the records of how far the log has reached. It is set only for operators and
 	// auditors.
 	Marks []MarkStatus `json:"marks,omitempty"`
+	// Units lists the currencies that the node's configuration declares for budget units.
+	Units map[events.Unit]Currency `json:"units,omitempty"`
 	// Pauses lists the active pauses in the caller's tenant, oldest first.
 	Pauses []Pause `json:"pauses,omitempty"`
 	// Held lists the operations that have admitted effects waiting to be sent, with the reasons.

@@ -10,7 +10,8 @@ import (
 // A Dimension is an attribute by which a report groups effects.
 type Dimension string
 
-// These are the dimensions by which a report can be grouped. Days and months are in UTC.
+// These are the dimensions by which a report can be grouped. Days and months are in the
+// request's time zone.
 const (
 	ByDay       Dimension = "day"
 	ByMonth     Dimension = "month"
@@ -32,6 +33,9 @@ type ReportRequest struct {
 	Limit       int64         `json:"limit,omitzero"`
 	Cursor      string        `json:"cursor,omitzero"`
 	MinPosition string        `json:"min_position,omitzero"`
+	// Timezone is the IANA name of the zone in which days and months begin. It also applies to a date
+	// in Since or Until. The default is UTC.
+	Timezone string `json:"timezone,omitzero"`
 }
 
 func (r *ReportRequest) check() *Error {

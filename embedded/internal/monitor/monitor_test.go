@@ -164,6 +164,19 @@ func TestConsecutiveFailuresMarkOperationFailing(t *testing.T) {
 		w.send(events.CausalID(fmt.Sprint("again", i)), events.OutcomeUnknown, 0)
 	}
 	failing("it fails again", 3)
+	for _, c := range []struct {
+		method events.Method
+		want   []int64
+	}{{events.MethodQuery, []int64{4}}, {events.MethodResubmitSameKey, nil}} {
+		id := w.sendAs(rehearsal.Producer, events.CausalID(c.method), events.OutcomeUnknown, 0)
+		w.apply(w.Start(rehearsal.Operator, id, c.method))
+		w.apply(w.End(id, events.OutcomeSucceeded, false))
+		failing("a successful "+string(c.method), c.want...)
+	}
+	for i := range 3 {
+		w.send(events.CausalID(fmt.Sprint("last", i)), events.OutcomeUnknown, 0)
+	}
+	failing("it fails once more", 3)
 	w.Tick(2 * time.Hour)
 	failing("no recent sends")
 }

@@ -32,7 +32,7 @@ func CheckAnnotations(h *home.Home, file string, p *policy.Policy) error {
 // AnnotationWarnings returns warnings for policy p, read from the given file. It reports misspelled
 // annotations, and quorums that the configured users cannot meet.
 func AnnotationWarnings(h *home.Home, file string, p *policy.Policy, now time.Time) (warnings []string) {
-	faults := p.Misspellings()
+	faults := append(p.Misspellings(), p.DoubtfulAnnotations()...)
 	// an error here is reported by the separate check of the user list
 	if users, err := h.Users(); err == nil {
 		users = slices.DeleteFunc(users, func(u events.User) bool { return u.Expired(events.InstantOf(now)) })
