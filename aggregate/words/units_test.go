@@ -112,3 +112,11 @@ func TestChangeStatesALargeFactor(t *testing.T) {
 		}
 	}
 }
+
+func TestWindowIsStoredInAFormThatTheLedgerReads(t *testing.T) {
+	for text, want := range map[string]events.Window{"month": "month", "24h": "24h", "1d12h": "1d12h", "1.5d": "36h", "12h2d": "2d12h", "91d": "", "1M": "", "": ""} {
+		if got, err := words.ParseWindow(text); got != want || (err == nil) != (want != "") {
+			t.Errorf("ParseWindow(%q) = %q, %v, want %q", text, got, err, want)
+		}
+	}
+}

@@ -42,7 +42,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	}
 
 	first := ask("1", `{"account":"alice","amount":1500}`)
-	if r := do("pending").want(t, 0); !containsInOrder(r.out, "BUDGET", string(first.EffectID), "charge", "alice", "amount 1500", "more than 10.00", "usd_cents 10000 → 8500") {
+	if r := do("pending").want(t, 0); !containsInOrder(r.out, "BUDGET", string(first.EffectID), "charge", "alice", "amount 1500", "more than 10.00", "USD 100.00 → USD 85.00") {
 		t.Error(r.out)
 	}
 	if l := pending(); len(l) != 1 || l[0].EffectID != first.EffectID || l[0].Statement == "" {
@@ -52,7 +52,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 
 	// Nothing is signed unless the user answers yes.
 	for _, answer := range []string{"\n", "no\n", "yesterday\n"} {
-		r := effectdWithStdin(t, answer, "approve", string(first.EffectID), "--data", dir).want(t, 1).wantStderr(t, "alice", "maximum cost", "usd_cents 1500", "signed by", "Sign this?", "nothing was signed", "--yes")
+		r := effectdWithStdin(t, answer, "approve", string(first.EffectID), "--data", dir).want(t, 1).wantStderr(t, "alice", "maximum cost", "USD 15.00", "signed by", "Sign this?", "nothing was signed", "--yes")
 		if r.out != "" {
 			t.Error(r.out)
 		}

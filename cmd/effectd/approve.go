@@ -1,18 +1,16 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
@@ -68,6 +66,13 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 			}
 		}
 		if len(offers) > 0 {
+			if f.Yes && e.json { // the statements are not shown
+				for i := range offers {
+					for _, w := range e.newPage(e.err).approvalWarnings(decision, &offers[i].effect) {
+						e.note("warning: effect %s: %s", offers[i].effect.EffectID, sanitize(w))
+					}
+				}
+			}
 			if err := e.confirm(f.Yes, func(p *page) { printOffers(p, offers, e.now()) }); err != nil {
 				return err
 			}
@@ -158,47 +163,6 @@ func (e *env) reportErrors(errs []error) error {
 	return exitStatus(worst)
 }
 
-// confirm prints the statement to standard error (invariant M3) and prompts for confirmation,
-// unless --yes is set. If standard input is empty and is not a terminal, confirm assumes that the
-// answer is yes, so that scripts can run the command.
-func (e *env) confirm(yes bool, show func(*page)) error {
-	if yes && e.json {
-		return nil
-	}
-	p := newPage(e.err)
-	show(p)
-	p.flush()
-	if yes {
-		return nil
-	}
-	_, _ = fmt.Fprint(e.err, "Sign this? [y/N] ")
-	answer, err := bufio.NewReader(e.in).ReadString('\n')
-	if answer == "" && errors.Is(err, io.EOF) && !isTerminal(e.in) {
-		e.note("yes (assumed, because standard input is empty and is not a terminal)")
-		return nil
-	}
-	switch strings.ToLower(strings.TrimSpace(answer)) {
-	case "y", "yes":
-		return nil
-	}
-	return clierr.Hint(errors.New("nothing was signed"), "answer yes at the prompt, or pass --yes")
-}
-
-// isTerminal reports whether `in` is an interactive terminal. It returns false for the null device,
-// even though that is also a character device.
-func isTerminal(in io.Reader) bool {
-	f, ok := in.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
-		return false
-	}
-	null, err := os.Stat(os.DevNull)
-	return err != nil || !os.SameFile(info, null)
-}
-
 // printOffers shows the statements that are about to be signed.
 func printOffers(p *page, all []approvalOffer, now time.Time) {
 	for i := range all {
@@ -230,26 +194,58 @@ func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time
 	p.field("requested by", string(x.Principal))
 	p.field("on behalf of", x.Subject)
 	for _, r := range x.References {
-		p.field(r.Field, describeReference(&r))
+		p.field(r.Field, p.describeReference(&r))
 	}
 	printPreview(p, x.Preview, x.Previewed, now)
-	p.field("reason", x.Reason)
+	p.field("reason", p.restate(x.Reason))
 	for _, call := range x.Earlier {
 		p.field("earlier call", string(call.Operation)+" "+display.Fields(call.Exposed)+", "+formatTime(call.At, now))
 	}
 	p.field("approvals", describeApprovals(x.Approvals, x.Needed, x.Quorums))
-	p.field("maximum cost", formatAmounts(s.MaxCost))
+	p.field("maximum cost", p.amounts(s.MaxCost))
 	if s.Decision == policy.DecisionApprove { // the budget is irrelevant to a denial
-		p.field("budget", describeBudget(x.Budget))
-		for _, control := range describeLifts(s.Lifts.OrZero(), x) {
+		p.field("budget", p.describeBudget(x.Budget))
+		for _, control := range p.describeLifts(s.Lifts.OrZero(), x) {
 			p.field("lifts", control)
 		}
 	}
 	p.field("expires", formatTime(s.ExpiresAt, now))
+	if s.Decision == policy.DecisionApprove && x.PermitMS > 0 {
+		p.field("once approved", "it expires unless it is sent within "+formatPermitTime(x))
+	}
 	p.field("effect", string(s.EffectID))
 	p.field("binding", string(s.BindingDigest))
 	p.field("ledger", string(s.LedgerID))
 	p.field("signed by", string(s.Approver))
+	for _, w := range p.approvalWarnings(s.Decision, x) {
+		p.field("WARNING", w)
+	}
+}
+
+func formatPermitTime(x *wire.Pending) string {
+	return formatDuration(time.Duration(x.PermitMS) * time.Millisecond)
+}
+
+// approvalWarnings returns what an approver must know before approving x: that it would not be
+// sent, and which of its words can be mistaken for others.
+func (p *page) approvalWarnings(decision string, x *wire.Pending) (warnings []string) {
+	if decision != policy.DecisionApprove {
+		return nil
+	}
+	if b := x.BlockedBy; b != nil {
+		text := "an approval now would not send the effect: " + p.restate(b.Message)
+		if b.Code != wire.DuplicateEffect {
+			text += ". It expires " + formatPermitTime(x) + " after the last approval, unless the cause is fixed and its producer repeats the request by " +
+				"then, so have the cause fixed before you approve"
+		}
+		warnings = append(warnings, text)
+	}
+	for _, word := range words.Lookalikes(strings.Join([]string{display.Request(x), x.BusinessKey, display.Fields(x.Preview)}, " ")) {
+		if word += ", so it can be mistaken for another name"; !slices.Contains(warnings, word) {
+			warnings = append(warnings, word)
+		}
+	}
+	return warnings
 }
 
 // reportAlreadyDecided handles an attempt to approve or deny an effect that is not pending. It

@@ -79,6 +79,7 @@ func (c *archiveRunCmd) Run(e *env) error {
 		if err != nil {
 			return clierr.Usage("--keep: "+err.Error(), "for example --keep 30d")
 		}
+		e.warnAboutMinutes("keep", c.Keep)
 		request.KeepMS = new(keep.Milliseconds())
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {

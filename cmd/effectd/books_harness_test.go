@@ -65,6 +65,16 @@ type books struct {
 func openBooks(t *testing.T, unique, policy string) *books {
 	t.Helper()
 	b := &books{t: t, dir: newLedgerDir(t)}
+	b.addService(unique, policy)
+	b.api = decodeJSON[embedded.Ready](t, cmdResult{out: serve(t, b.dir).first + "\n"}).APIURL
+	b.do("task", "open", "shop", "-b", "usd_cents=100000", "--holder", "producer").want(t, 0)
+	return b
+}
+
+// addService starts the service, and writes the files that the node needs to call it.
+func (b *books) addService(unique, policy string) {
+	t := b.t
+	t.Helper()
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		status := int(b.status.Load())
 		if status == http.StatusCreated {
@@ -83,9 +93,6 @@ func openBooks(t *testing.T, unique, policy string) *books {
 	writeFileInDir(t, b.dir, "secrets/HOOK", invoiceSecret)
 	writeFileInDir(t, b.dir, "operations/pay.yaml", b.source+unique)
 	editFile(t, filepath.Join(b.dir, "policy.cedar"), func(text string) string { return text + policy })
-	b.api = decodeJSON[embedded.Ready](t, cmdResult{out: serve(t, b.dir).first + "\n"}).APIURL
-	b.do("task", "open", "shop", "-b", "usd_cents=100000", "--holder", "producer").want(t, 0)
-	return b
 }
 
 func (b *books) do(args ...string) cmdResult {

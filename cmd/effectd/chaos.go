@@ -172,7 +172,7 @@ func printChaosReport(p *page, r *chaos.Report, signer string) {
 	p.field("misjudged", strconv.Itoa(r.Misjudged))
 	p.field("unknown", fmt.Sprintf("%d (their budget stays reserved, because no outcome has been proven)", r.Unknown))
 	p.field("reconciled", fmt.Sprintf("%d (their outcomes were proven by querying the service)", r.Reconciled))
-	p.field("budget leaked", cmp.Or(formatAmounts(r.Leaked), "0"))
+	p.field("budget leaked", cmp.Or(p.amounts(r.Leaked), "0"))
 	p.field("log", fmt.Sprintf("%s audited, %s", formatCount(r.Entries, "entry", "entries"), formatCount(r.Violations, "violation", "violations")))
 	if r.First != nil {
 		p.field("first violation", display.Finding(r.First))

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/alecthomas/kong"
-
-	"github.com/effectd/effectd/events"
 )
 
 // cli defines the command line. It has one field per command, in the order of the help output.
@@ -113,7 +111,7 @@ func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 		kong.KindMapper(reflect.Int, intMapper{}),
 		kong.KindMapper(reflect.Int64, intMapper{}),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), durationMapper{}),
-		kong.TypeMapper(reflect.TypeFor[events.Amounts](), amountsMapper{}),
+		kong.Help(printHelp),
 	)...)
 	if err != nil {
 		return nil, fmt.Errorf("cannot build the command-line parser: %w", err)

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	_ "embed"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -132,7 +133,7 @@ func findFlag(at *kong.Node, word string) *kong.Flag {
 func flagSuggestions(at *kong.Node, given map[string]bool) (all []suggestion) {
 	for _, group := range at.AllFlags(true) {
 		for _, flag := range group {
-			if !given[flag.Name] || flag.IsCumulative() {
+			if !given[flag.Name] || isRepeatable(flag) {
 				all = append(all, suggestion{"--" + flag.Name, flag.Help})
 			}
 		}
@@ -154,4 +155,9 @@ func valueSuggestions(v *kong.Value) (all []suggestion) {
 		}
 	}
 	return all
+}
+
+// isRepeatable reports whether a flag collects the values of all of its occurrences.
+func isRepeatable(flag *kong.Flag) bool {
+	return flag.IsCumulative() || flag.Target.Kind() == reflect.Slice
 }

@@ -20,10 +20,10 @@ func printLaterEvidence(p *page, x *wire.Effect, now time.Time) {
 		} else if x.Advice != "" { // a node before 0.4.0 does not close contradictions
 			status = "closed: "
 		}
-		p.field("contradicted", status+describeContradiction(&x.Contradicted[i]))
+		p.field("contradicted", status+p.describeContradiction(&x.Contradicted[i]))
 	}
 	for _, c := range x.Corrections {
-		text := "cost " + formatCost(c.Cost)
+		text := "cost " + p.cost(c.Cost)
 		if c.ReleaseKey {
 			text += ", business key released"
 		}
@@ -35,10 +35,10 @@ func printLaterEvidence(p *page, x *wire.Effect, now time.Time) {
 	}
 }
 
-func describeContradiction(c *events.Contradicted) string {
+func (p *page) describeContradiction(c *events.Contradicted) string {
 	text := words.Contradiction(c)
 	if len(c.StatedCost) > 0 {
-		text += "; stated cost " + formatAmounts(c.StatedCost)
+		text += "; stated cost " + p.amounts(c.StatedCost)
 	}
 	return text + "; " + describeEvidence(&c.Evidence)
 }
@@ -73,7 +73,7 @@ func (e *env) printCurrentCost(id events.EffectID) {
 	e.printPage(func(p *page) {
 		p.line("")
 		p.field("state now", describeState(&x))
-		p.field("cost now", formatAmounts(words.Charged(&x)))
+		p.field("cost now", p.amounts(words.Charged(&x)))
 		printLaterEvidence(p, &x, e.now())
 	})
 	e.printAlarmHints(&x)

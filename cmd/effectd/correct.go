@@ -23,12 +23,12 @@ import (
 type correctCmd struct {
 	target
 	effectRef
-	Cost       events.Amounts `placeholder:"UNIT=N" help:"The effect's new total cost in a unit. Other units keep their cost."`
-	ReleaseKey bool           `help:"Release the effect's business key, so that the action can be requested again. Requires a cost of zero."`
-	Source     string         `required:"" placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
-	Reference  string         `required:"" placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
-	Who        string         `placeholder:"TEXT" help:"Person who checked the evidence (default: the current user)."`
-	Yes        bool           `short:"y" help:"Sign without prompting for confirmation."`
+	Cost       amountsFlag `sep:"none" placeholder:"UNIT=N" help:"The effect's new total cost in a unit. Other units keep their cost. Money can be written in its currency, as in USD=12.50."`
+	ReleaseKey bool        `help:"Release the effect's business key, so that the action can be requested again. Requires a cost of zero."`
+	Source     string      `required:"" placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
+	Reference  string      `required:"" placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
+	Who        string      `placeholder:"TEXT" help:"Person who checked the evidence (default: the current user)."`
+	Yes        bool        `short:"y" help:"Sign without prompting for confirmation."`
 }
 
 // Validate checks that there is something to correct. It is called by the kong parser.
@@ -45,6 +45,10 @@ func (c *correctCmd) Run(e *env) error {
 }
 
 func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) error {
+	cost, err := c.Cost.resolve(e, "cost")
+	if err != nil {
+		return err
+	}
 	status, err := l.Status(e.ctx)
 	if err != nil {
 		return err
@@ -58,7 +62,7 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 		return err
 	}
 	operator := events.ActorOf(who.Tenant, who.Principal)
-	r := wire.CorrectRequest{EffectID: x.EffectID, Cost: c.Cost, ReleaseKey: c.ReleaseKey,
+	r := wire.CorrectRequest{EffectID: x.EffectID, Cost: cost, ReleaseKey: c.ReleaseKey,
 		Evidence: events.CanonicalOf(newEvidenceDocument(cmp.Or(c.Who, string(operator)), c.Source, c.Reference))}
 	if len(r.Cost) == 0 { // --release-key alone confirms the current cost
 		r.Cost = events.Amounts{}
@@ -153,16 +157,17 @@ func printCorrection(p *page, s *policy.Correction, x *wire.Effect, evidence eve
 	f := words.ForecastCorrection(x, s.Cost, s.ReleaseKey)
 	p.field("correction", strconv.Itoa(s.Number)+" of "+string(x.Operation)+" "+x.Resource)
 	p.field("state", describeState(x))
-	p.field("old cost", formatCost(f.Before))
-	p.field("new cost", formatCost(f.After))
-	for _, unit := range slices.Sorted(maps.Keys(s.Cost)) {
-		if s.Cost[unit] > max(x.MaxCost[unit], f.Before[unit]) {
-			p.field("WARNING", "the new cost is above the effect's maximum of "+formatAmounts(events.Amounts{unit: x.MaxCost[unit]})+", and may overdraw its budget")
+	p.field("old cost", p.cost(f.Before))
+	p.field("new cost", p.cost(f.After))
+	for _, u := range slices.Sorted(maps.Keys(s.Cost)) {
+		if s.Cost[u] != f.Before[u] {
+			p.field("change", p.unitsFor(u).FormatChange(u, f.Before[u], s.Cost[u]))
 		}
 	}
+	printOverrunWarnings(p, x, f)
 	printKeyForecast(p, x, f)
 	for i := len(x.Contradicted) - x.ContradictionsOpen; i < len(x.Contradicted); i++ {
-		p.field("closes", describeContradiction(&x.Contradicted[i]))
+		p.field("closes", p.describeContradiction(&x.Contradicted[i]))
 	}
 	p.field("evidence", display.Fields(evidence))
 	p.field("effect", string(s.EffectID))

@@ -20,7 +20,7 @@ func TestContradictionIsShownAndCorrected(t *testing.T) {
 	const open = "failed, contradicted in outcome (open)"
 	at := b.get(first).Position.String()
 	for _, view := range [][]string{{"get", first}, {"get", first, "--as-of", at}, {"list"}, {"list", "--contradicted", "--as-of", at}, {"history", first}, {"receipt", first}} {
-		b.do(view...).want(t, 0).wantStdout(t, open, "usd_cents 5000")
+		b.do(view...).want(t, 0).wantStdout(t, open, "USD 50.00")
 	}
 	b.do("get", first).wantStdout(t, "OPEN: succeeded, reference ch_1; differs in outcome").wantStderr(t, "effectd correct "+first, "effectd acknowledge "+first)
 	if r := b.do("list", "--contradicted").want(t, 0).wantStdout(t, first); strings.Contains(r.out, second) {
@@ -32,7 +32,7 @@ func TestContradictionIsShownAndCorrected(t *testing.T) {
 	b.do("watch", "--from", "1", "--type", "contradicted", "-n", "1").want(t, 0).wantStdout(t, first, "outcome")
 
 	returned := withEvidence("return 1", "correct", first, "--cost", "usd_cents=0", "--data", b.dir)
-	if r := effectdWithStdin(t, "no\n", returned...).want(t, 1); !containsInOrder(r.err, "old cost", "usd_cents 5000", "new cost", "usd_cents 0", "closes", "nothing was signed") {
+	if r := effectdWithStdin(t, "no\n", returned...).want(t, 1); !containsInOrder(r.err, "old cost", "USD 50.00", "new cost", "USD 0.00", "closes", "nothing was signed") {
 		t.Errorf("want the old cost, the new cost and the contradiction before the prompt:\n%s", r.err)
 	}
 	b.wantSpent(10000)
@@ -88,7 +88,7 @@ func TestSettlementStatesCostAndKey(t *testing.T) {
 	full := b.pay("a1", "a", 500)
 	b.do(withEvidence("1", "correct", full, "--cost", "usd_cents=0")...).want(t, 1).wantStderr(t, "illegal_transition", "effectd settle "+full)
 	effectdWithStdin(t, "no\n", withEvidence("1", "settle", full, "--outcome", "failed", "--data", b.dir)...).want(t, 0).
-		wantStderr(t, "usd_cents 5000 (the maximum cost)", "a stays held", "effectd correct "+full)
+		wantStderr(t, "USD 50.00 (the maximum cost)", "a stays held", "effectd correct "+full)
 	b.do(withEvidence("1", "settle", full, "--outcome", "failed", "--cost", "usd_cents=0")...).want(t, 1).wantStderr(t, "effectd correct")
 	b.wantSpent(5000)
 	b.do(payArgs("a2", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "--release-key")
@@ -100,7 +100,7 @@ func TestSettlementStatesCostAndKey(t *testing.T) {
 
 	// A lower cost is signed, and a failure at no cost releases the key.
 	free := withEvidence("2", "settle", b.pay("b1", "b", 500), "--outcome", "failed", "--cost", "usd_cents=0", "--data", b.dir)
-	effectdWithStdin(t, "no\n", free...).want(t, 1).wantStderr(t, "usd_cents 0", "b is released", "nothing was signed")
+	effectdWithStdin(t, "no\n", free...).want(t, 1).wantStderr(t, "USD 0.00", "b is released", "nothing was signed")
 	effectd(t, free...).want(t, 0)
 	b.pay("b2", "b", 201)
 	b.wantSpent(10000)
@@ -113,9 +113,9 @@ func TestSettlementStatesCostAndKey(t *testing.T) {
 	// A job that fails at no cost returns its charge, whether the service or an operator reports it.
 	job := b.pay("d1", "d", 202)
 	b.notify(job, "returned", "", "recorded")
-	b.do("get", job).want(t, 0).wantStdout(t, "released usd_cents 5000", "first settled at usd_cents 5000")
+	b.do("get", job).want(t, 0).wantStdout(t, "released USD 50.00", "first settled at USD 50.00")
 	job = b.pay("d2", "d", 202)
-	b.do(withEvidence("4", "settle", job, "--outcome", "failed", "--cost", "usd_cents=0")...).want(t, 0).wantStderr(t, "instead of usd_cents 5000", "d is released")
+	b.do(withEvidence("4", "settle", job, "--outcome", "failed", "--cost", "usd_cents=0")...).want(t, 0).wantStderr(t, "instead of USD 50.00", "d is released")
 	b.pay("d3", "d", 201)
 	b.wantSpent(19000)
 	b.close(3)

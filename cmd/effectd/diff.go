@@ -162,8 +162,8 @@ func printBudgetChanges(p *page, tasks []wire.Change[wire.TenantTask]) {
 		for _, u := range slices.Sorted(maps.Keys(c.Is.Budgets)) {
 			was, is := c.Was.Budgets[u], c.Is.Budgets[u]
 			if was != is {
-				p.row(name, string(u), formatChange(was.Max, is.Max), formatChange(was.Spent, is.Spent), formatChange(was.Reserved, is.Reserved),
-					formatChange(was.Unknown, is.Unknown), formatChange(was.Available, is.Available))
+				p.row(name, string(u), p.change(u, was.Max, is.Max), p.change(u, was.Spent, is.Spent), p.change(u, was.Reserved, is.Reserved),
+					p.change(u, was.Unknown, is.Unknown), p.change(u, was.Available, is.Available))
 				name = ""
 			}
 		}
@@ -173,13 +173,13 @@ func printBudgetChanges(p *page, tasks []wire.Change[wire.TenantTask]) {
 	}
 }
 
-// formatChange formats an old and a new value, as in "0 → 500". If the two are equal, it returns
-// just the number.
-func formatChange(was, is int64) string {
+// change formats an old and a new amount, as in "0 → 500". If the two are equal, it returns just the
+// amount.
+func (p *page) change(unit events.Unit, was, is int64) string {
 	if was == is {
-		return formatNumber(is)
+		return p.figure(unit, is)
 	}
-	return formatNumber(was) + " → " + formatNumber(is)
+	return p.figure(unit, was) + " → " + p.figure(unit, is)
 }
 
 func formatEffectChangeRow(c wire.Change[wire.Effect]) []string {

@@ -32,7 +32,7 @@ func (c *doctorCmd) Validate() error {
 // Run implements the command. The most severe finding determines the exit code.
 func (c *doctorCmd) Run(e *env) error {
 	worst := exitDone
-	found := newPage(e.out)
+	found := e.newPage(e.out)
 	for _, d := range c.runChecks(e) {
 		worst = max(worst, diagnosisExitCode(d))
 		if d.Do = e.addInheritedFlags(d.Do); d.Verdict != doctor.OK {
@@ -41,6 +41,9 @@ func (c *doctorCmd) Run(e *env) error {
 		if e.json {
 			e.printJSON(d)
 			continue
+		}
+		if d.Check == "law" { // the JSON output keeps the name that scripts know
+			d.Check = "rules"
 		}
 		found.row(string(d.Verdict), d.Check, strings.ReplaceAll(d.Says, "\n", "; "))
 		if d.Do != "" {

@@ -31,7 +31,7 @@ func printEffect(p *page, x *wire.Effect, now time.Time) {
 	printRefusal(p, x)
 	p.field("task", string(x.TaskID))
 	p.field("run", string(x.RunID))
-	p.field("causal id", string(x.CausalID))
+	p.field("step", string(x.CausalID))
 	printRetryInfo(p, x)
 	if x.Principal != "" {
 		p.field("requested by", string(events.ActorOf(x.Tenant, x.Principal)))
@@ -130,19 +130,19 @@ func describePreview(shown events.Raw, read *events.Previewed) string {
 func printCost(p *page, x *wire.Effect) {
 	switch charged := words.Charged(x); {
 	case (x.Completion != nil || len(x.Contradicted)+len(x.Corrections) > 0) && !isSameCost(charged, x.Cost):
-		p.field("cost", formatCost(charged)+" (first settled at "+formatCost(x.Cost)+")")
+		p.field("cost", p.cost(charged)+" (first settled at "+p.cost(x.Cost)+")")
 		return // the settlement's overrun is outdated too
 	case x.State == wire.StateSettled && x.CostInvalid:
-		p.field("cost", formatAmounts(x.Cost)+" (the maximum was charged because the service did not report a valid cost)")
+		p.field("cost", p.amounts(x.Cost)+" (the maximum was charged because the service did not report a valid cost)")
 	case x.State == wire.StateSettled:
-		p.field("cost", formatAmounts(x.Cost))
+		p.field("cost", p.amounts(x.Cost))
 	case len(x.Reservation) > 0:
-		p.field("holds", formatAmounts(ownReservationAmounts(x.TaskID, x.Reservation)))
+		p.field("holds", p.cost(ownReservationAmounts(x.TaskID, x.Reservation)))
 	default:
-		p.field("maximum cost", formatAmounts(x.MaxCost))
+		p.field("maximum cost", p.amounts(x.MaxCost))
 	}
 	if len(x.Overrun) > 0 {
-		p.field("overrun", formatAmounts(x.Overrun))
+		p.field("overrun", p.amounts(x.Overrun))
 	}
 }
 
@@ -203,10 +203,10 @@ func printProblems(p *page, x *wire.Effect, now time.Time) {
 	if c := x.Completion; c != nil {
 		further := ""
 		if len(c.Cost) > 0 {
-			further = ", additional cost " + formatAmounts(c.Cost)
+			further = ", additional cost " + p.amounts(c.Cost)
 		}
 		if len(c.Released) > 0 {
-			further += ", released " + formatAmounts(c.Released)
+			further += ", released " + p.amounts(c.Released)
 		}
 		if c.ProviderRef != "" && c.ProviderRef != x.ProviderRef {
 			further += ", reference " + c.ProviderRef
@@ -216,7 +216,7 @@ func printProblems(p *page, x *wire.Effect, now time.Time) {
 	}
 	printLaterEvidence(p, x, now)
 	if x.AdmitError != nil {
-		p.field("not admitted", string(x.AdmitError.Code)+": "+x.AdmitError.Message)
+		p.field("not admitted", string(x.AdmitError.Code)+": "+p.restate(x.AdmitError.Message))
 		p.field("since", formatTime(x.AdmitError.At, now))
 	}
 	if x.Late {
@@ -248,7 +248,7 @@ func printEffectTable(p *page, items []wire.Effect, now time.Time) {
 		if x.Operation != "" {
 			operation = string(x.Operation) + " v" + strconv.FormatInt(x.Version, 10)
 		}
-		cells := []string{string(x.EffectID), describeState(x), operation, x.Resource, string(x.TaskID), formatAmounts(cost), formatAge(x.CreatedAt, now), x.TokenID}
+		cells := []string{string(x.EffectID), describeState(x), operation, x.Resource, string(x.TaskID), p.amounts(cost), formatAge(x.CreatedAt, now), x.TokenID}
 		p.row(cells[:len(columns)]...)
 	}
 }

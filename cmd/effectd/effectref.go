@@ -16,7 +16,7 @@ import (
 type effectRef struct {
 	Effect   string `arg:"" optional:"" help:"Effect ID, idempotency key or intent_sha256 digest. You can use the idempotency key shown by either effectd or the service."`
 	RunID    string `name:"run-id" placeholder:"ID" help:"ID of the run that the effect belongs to. Use with --step instead of an effect ID."`
-	CausalID string `name:"causal-id" aliases:"step" placeholder:"ID" help:"Name of the effect's step within its run (alias: --step). Use with --run-id instead of an effect ID."`
+	CausalID string `name:"step" aliases:"causal-id" placeholder:"ID" help:"Name of the effect's step within its run. Use with --run-id instead of an effect ID."`
 }
 
 // Validate checks that the effect is identified in exactly one way. It is called by kong.

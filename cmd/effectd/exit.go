@@ -121,9 +121,9 @@ func (e *env) printError(refusal *wire.Error, isLocal bool, next string) {
 		text += string(refusal.Code) + ": "
 	}
 	if refusal.Field != "" && !strings.HasPrefix(refusal.Message, refusal.Field) {
-		text += refusal.Field + ": "
+		text += strings.Replace(refusal.Field, "causal_id", "step", 1) + ": "
 	}
-	lines := []string{refusal.Message}
+	lines := []string{e.restateRefusal(refusal)}
 	if isLocal || refusal.Code == codeFailed {
 		lines = strings.Split(refusal.Message, "\n")
 	}

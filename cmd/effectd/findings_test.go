@@ -183,7 +183,7 @@ func TestEachFindingReachesEveryDisplay(t *testing.T) {
 	kinds := []struct{ text, console, metric, notification string }{
 		{"effect " + string(declined.EffectID) + " (pay) is contradicted", string(declined.EffectID), "effectd_contradictions_open 1", "contradicted"},
 		{"pay: the last 3 sends", "401 Unauthorized", `effectd_failing_sends{operation="pay"} 3`, "failing"},
-		{"task payroll has 49 of 1000 usd_cents left", "payroll", `effectd_budget_ratio{task="acme/payroll",unit="usd_cents"} 0.951`, "budget"},
+		{"task payroll has USD 0.49 of USD 10.00 left", "payroll", `effectd_budget_ratio{task="acme/payroll",unit="usd_cents"} 0.951`, "budget"},
 		{"stocktaking", "stocktaking", `effectd_paused{operation="pay",scope="operation",tenant="acme"} 1`, "pause"},
 		{"cannot connect to the service for operation ship", "is waiting for its service", `effectd_effects{operation="ship",state="admitted"} 1`, ""},
 	}

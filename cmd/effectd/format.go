@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
@@ -11,12 +10,10 @@ import (
 
 // Aliases for commonly used formatting functions.
 var (
-	describeEvent         = words.Event
 	describeState         = words.State
 	describeEvidence      = words.Evidence
 	describeAttempt       = words.Attempt
 	formatGuarantees      = words.Guarantees
-	formatAmounts         = words.Amounts
 	ownReservationAmounts = words.OwnLines
 	formatDuration        = words.Duration
 	formatNumber          = words.Number
@@ -28,9 +25,6 @@ var (
 func formatCount[N int | int64 | uint64](n N, one, many string) string {
 	return words.Count(n, one, many)
 }
-
-// formatCost is like formatAmounts, but does not return "" for an empty cost.
-func formatCost(cost events.Amounts) string { return cmp.Or(formatAmounts(cost), "nothing") }
 
 // formatTime formats a time in both absolute and relative form.
 func formatTime(at events.Instant, now time.Time) string {

@@ -22,7 +22,7 @@ import (
 type placeholders map[string]string
 
 // placeholderByArg maps the names of arguments and flags to their placeholders.
-var placeholderByArg = map[string]string{"effect": "EFFECT", "task": "TASK", "parent": "PARENT", "operation": "OPERATION", "run": "RUN", "run-id": "RUN", "causal-id": "ID"}
+var placeholderByArg = map[string]string{"effect": "EFFECT", "task": "TASK", "parent": "PARENT", "operation": "OPERATION", "run": "RUN", "run-id": "RUN", "step": "ID"}
 
 // collectPlaceholders returns the values to substitute for the placeholders in a hint. They are
 // taken from the command line and, if x is not nil, from that effect.

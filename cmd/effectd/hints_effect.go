@@ -160,9 +160,19 @@ func (e *env) printEffectHints(x *wire.Effect) {
 		e.printUnknownEffectHint(x)
 	case advice == wire.AdviceDone && x.LatestAttempt == "", e.json && !x.State.Terminal():
 	default:
-		e.note("  → %s", sanitize(adviceHint(x)))
+		e.note("  → %s", sanitize(adviceHint(e.restateBlocker(x))))
 	}
 	if !e.json && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Status != 0 {
 		e.note("  → an operator can read the service's response, if it was stored: effectd response %s", x.EffectID)
 	}
+}
+
+// restateBlocker returns x, or a copy in which the amounts of BlockedBy are formatted for people.
+func (e *env) restateBlocker(x *wire.Effect) *wire.Effect {
+	if x.BlockedBy == nil {
+		return x
+	}
+	shown := *x
+	shown.BlockedBy = &wire.AdmitError{Code: x.BlockedBy.Code, Message: e.units().Restate("", x.BlockedBy.Message)}
+	return &shown
 }

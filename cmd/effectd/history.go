@@ -164,7 +164,7 @@ func printTimeline(p *page, steps []timelineEvent) {
 		if i > 0 {
 			after = "+" + formatDuration(s.ev.Time.Sub(steps[i-1].ev.Time))
 		}
-		p.row(formatClockTime(s.ev.Time), after, string(s.ev.Type), describeEvent(&s.ev), describeActor(s.ev.Actor), s.at.String())
+		p.row(formatClockTime(s.ev.Time), after, string(s.ev.Type), p.event(&s.ev), describeActor(s.ev.Actor), s.at.String())
 	}
 }
 

@@ -26,12 +26,12 @@ func TestMalformedFlagErrors(t *testing.T) {
 		"submit -t t -o o --max-cost a=1e3 0": `a: "1e3" is not a valid integer`,
 		"submit -t t -o o --timeout 5 0":      "5 has no unit; write 5s for seconds",
 		"submit -t t -o o --timeout 1,5s 0":   "1,5s contains a comma",
-		"submit -t t -o o --expires 2d 0":     "2d: days are not supported; write 48h",
-		"submit -t t -o o --expires 5min 0":   "5min is not a valid duration; use the units s, m and h",
+		"submit -t t -o o --expires 2M 0":     "2M: months differ in length, so write a number of days: 60d",
+		"submit -t t -o o --expires 5min 0":   "5min is not a valid duration; write 5m",
 		"task open t --expires 2030-31-01":    "2030-31-01 is not a valid date: expected a date in YYYY-MM-DD format",
 		"list --since 2026-12-22T10:00":       "the time zone is missing; for UTC, write 2026-12-22T10:00:00Z",
 		"list —json":                          "— (U+2014) is used instead of --",
-		"watch --from 7d":                     "7d: days are not supported; write 168h",
+		"watch --from 1w":                     "write a number of days: 7d",
 	} {
 		effectd(t, strings.Fields(typed)...).want(t, 2).wantStderr(t, says)
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -20,15 +21,20 @@ type listCmd struct {
 	State     string `enum:",prepared,permitted,refused,admitted,dispatched,unknown,settled" default:"" placeholder:"STATE" help:"Filter by state: prepared, permitted, refused, admitted, dispatched, unknown or settled."`
 	Operation string `short:"o" placeholder:"NAME" help:"Filter by operation."`
 	Task      string `short:"t" placeholder:"ID" help:"Filter by task."`
+	Subtasks  bool   `help:"Also show the effects of the subtasks of --task."`
 	RunID     string `name:"run-id" placeholder:"ID" help:"Filter by run."`
 	Resource  string `placeholder:"TEXT" help:"Filter by resource, as shown by effectd get."`
-	Search    string `placeholder:"TEXT" help:"Show only effects whose resource, step, run, provider reference or business key contains this text, ignoring case."`
+	Search    string `placeholder:"TEXT" help:"Show only effects whose resource, step, run, business key or reference contains this text, ignoring case. A reference is the provider's, or one that an operator cited as evidence."`
 	Outcome   string `enum:",succeeded,failed,partial,no_effect" default:"" placeholder:"OUTCOME" help:"Filter by outcome: succeeded, failed, partial or no_effect."`
 	Reason    string `placeholder:"WORD" help:"Filter by reason code, such as \"timeout\". Applies to refused, settled and unknown effects."`
 	User      string `placeholder:"NAME" help:"Filter by the user who requested the effect."`
-	Subject   string `placeholder:"WHO" help:"Filter by the subject on whose behalf the effect was requested."`
-	Since     string `placeholder:"TIME|1h" help:"Show only effects created at or after this time. A duration such as 1h means one hour ago."`
-	Until     string `placeholder:"TIME|1h" help:"Show only effects created before this time. A duration such as 1h means one hour ago."`
+	// ApprovedBy is a pointer so that an empty value is rejected instead of selecting every effect.
+	ApprovedBy *string     `placeholder:"USER" help:"Show only effects that this user has approved."`
+	MinCost    amountsFlag `sep:"none" placeholder:"UNIT=N" help:"Show only effects that cost at least this amount, such as USD=1000. An effect that is not settled is compared by its maximum cost."`
+	Subject    string      `placeholder:"WHO" help:"Filter by the subject on whose behalf the effect was requested."`
+	Since      string      `placeholder:"TIME|1h" help:"Show only effects created at or after this time. A duration such as 1h means one hour ago."`
+	Until      string      `placeholder:"TIME|1h" help:"Show only effects created before this time. A duration such as 1h means one hour ago."`
+	Timezone   string      `placeholder:"ZONE" help:"Time zone for a date in --since and --until, such as Europe/Berlin. With --csv, it adds the local time of each effect (default: UTC)."`
 	// Token is a pointer so that an empty value is rejected instead of selecting every effect.
 	Token        *string `placeholder:"ID" help:"Show only effects that were requested with this bearer token. Run \"effectd user remove-token NAME\" to list a user's token IDs."`
 	Contradicted bool    `help:"Show only effects with an open contradiction."`
@@ -58,69 +64,134 @@ func (c *listCmd) Run(e *env) error {
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		var unknown []wire.Effect
-		var export []wire.Effect
 		contradicted := false
-		err := c.forEachPage(e, func(cursor string) (string, error) {
+		isEmpty, err := c.print(e, func(cursor string) (listedPage, error) {
 			r.Cursor = cursor
 			list, err := l.List(ctx, r)
-			if err == nil {
-				c.showPage(e, &export, list, list.Items, e.now())
-			}
 			for _, x := range list.Items {
 				contradicted = contradicted || x.ContradictionsOpen > 0
-				if x.State == wire.StateUnknown && x.Acknowledged == nil {
+				if x.State == wire.StateUnknown && x.Acknowledged == nil && !c.CSV {
 					unknown = append(unknown, x)
 				}
 			}
-			return list.Cursor, err
+			return listedPage{list, list.Items, list.Cursor, e.now()}, err
 		})
-		if c.CSV && err == nil {
-			err = writeCSV(e, export)
+		if err != nil {
+			return err
 		}
-		if len(unknown) > 0 && !c.CSV {
+		if isEmpty {
+			e.explainEmptyList(r, c.tenant(), c.lookUpFacts(ctx, l, r))
+		}
+		e.noteOmittedSubtasks(l, r)
+		if len(unknown) > 0 {
 			e.printUnknownListingHint(unknown...)
 		}
 		if contradicted && !c.CSV && !e.json {
 			e.note("  → to see the evidence of an open contradiction and how to close it, run: effectd get EFFECT")
 		}
-		return err
+		return nil
 	})
 }
 
-// showPage prints one page of effects. If --csv is set, it adds the effects to the export instead.
-func (c *listCmd) showPage(e *env, export *[]wire.Effect, reply any, effects []wire.Effect, now time.Time) {
-	if !c.CSV {
-		e.show(reply, func(p *page) { printEffectTable(p, effects, now) })
-		return
+// A listedPage is one page of effects, from the node or from a past state.
+type listedPage struct {
+	reply   any // printed with --json
+	effects []wire.Effect
+	cursor  string
+	now     time.Time
+}
+
+// print prints the pages that the flags select, and reports whether the whole list is empty.
+func (c *listCmd) print(e *env, read func(cursor string) (listedPage, error)) (isEmpty bool, _ error) {
+	isEmpty = c.Cursor == ""
+	each := func(use func(listedPage) error) error {
+		return c.forEachPage(e, func(cursor string) (string, error) {
+			list, err := read(cursor)
+			// A page ends after a number of effects were scanned, even if none of them matched.
+			for err == nil && len(list.effects) == 0 && list.cursor != "" && !e.json {
+				list, err = read(list.cursor)
+			}
+			if err == nil {
+				err = use(list)
+			}
+			isEmpty = isEmpty && len(list.effects) == 0
+			return list.cursor, err
+		})
 	}
-	*export = append(*export, effects...)
-}
-
-func writeCSV(e *env, all []wire.Effect) error {
-	return sheet.Effects{}.Write(e.out, func(add func(*wire.Effect) error) (err error) {
-		for i := 0; i < len(all) && err == nil; i++ {
-			err = add(&all[i])
-		}
-		return err
+	if !c.CSV {
+		isFirst := true
+		err := each(func(list listedPage) error {
+			if len(list.effects) > 0 || isFirst || e.json {
+				e.show(list.reply, func(p *page) { printEffectTable(p, list.effects, list.now) })
+			}
+			isFirst = false
+			return nil
+		})
+		return isEmpty, err
+	}
+	// An export with missing currencies would look complete, so a failed lookup fails it. A past
+	// state must stay readable while the node or its settings are broken.
+	units, err := e.loadUnits()
+	if err != nil && c.AsOf == "" {
+		return false, err
+	}
+	export := sheet.Effects{Units: units}
+	if c.Timezone != "" {
+		export.Zone, _ = parseZone(c.Timezone) // already validated
+	}
+	err = export.Write(e.out, func(add func(*wire.Effect) error) error {
+		return each(func(list listedPage) (err error) {
+			for i := 0; i < len(list.effects) && err == nil; i++ {
+				err = add(&list.effects[i])
+			}
+			return err
+		})
 	})
+	return isEmpty, err
 }
 
 func (c *listCmd) buildRequest(e *env) (wire.ListRequest, error) {
 	r := wire.ListRequest{State: c.State, Operation: events.OperationName(c.Operation), TaskID: events.TaskID(c.Task),
-		Search: c.Search, Limit: c.Limit, MinPosition: c.MinPosition, EffectFilter: wire.EffectFilter{RunID: events.RunID(c.RunID), Resource: c.Resource,
-			Outcome: events.Outcome(c.Outcome), Reason: events.Reason(c.Reason), Principal: events.Principal(c.User), Subject: c.Subject, Contradicted: c.Contradicted}}
+		Subtasks: c.Subtasks, Search: c.Search, Limit: c.Limit, MinPosition: c.MinPosition, EffectFilter: wire.EffectFilter{RunID: events.RunID(c.RunID), Resource: c.Resource,
+			Outcome: events.Outcome(c.Outcome), Reason: events.Reason(c.Reason), Principal: c.principal(c.User), Subject: c.Subject, Contradicted: c.Contradicted}}
 	if c.Token != nil {
 		r.TokenID = *c.Token
 		if _, _, isSecret := wire.UserOfToken(r.TokenID); isSecret || r.TokenID == "" {
 			return r, clierr.Usage("--token takes the ID of a token, not the token itself or an empty value", "to list a user's token IDs, run: effectd user remove-token NAME")
 		}
 	}
-	var err error
-	if r.Since, err = parseTime("since", c.Since, e.now(), -1); err != nil {
+	if c.ApprovedBy != nil {
+		if r.ApprovedBy = c.principal(*c.ApprovedBy); r.ApprovedBy == "" {
+			return r, clierr.Usage("the value of --approved-by is empty", "specify a user, or omit the flag")
+		}
+	}
+	if c.Subtasks && c.Task == "" {
+		return r, clierr.Usage("--subtasks requires --task", "specify a task, or omit the flag to list the effects of all tasks")
+	}
+	least, err := c.MinCost.resolve(e, "min-cost")
+	if err != nil {
 		return r, err
 	}
-	r.Until, err = parseTime("until", c.Until, e.now(), -1)
+	if least != nil {
+		r.MinCost = &least
+	}
+	zone, err := parseZone(c.Timezone)
+	if err != nil {
+		return r, err
+	}
+	if c.CSV {
+		e.warnAboutMinutes("since", c.Since)
+	}
+	if r.Since, err = parsePastTime("since", c.Since, e.now(), zone); err != nil {
+		return r, err
+	}
+	r.Until, err = parsePastTime("until", c.Until, e.now(), zone)
 	return r, err
+}
+
+// principal returns the principal for a user's name, which may start with the tenant.
+func (t *target) principal(name string) events.Principal {
+	return events.Principal(strings.TrimPrefix(name, string(t.tenant())+"/"))
 }
 
 // runAsOf lists the effects as of an earlier log position or time.
@@ -133,17 +204,15 @@ func (c *listCmd) runAsOf(e *env, r wire.ListRequest) error {
 	part.Search = aggregate.SearchFor(r.Search)
 	part.Since, _ = events.ParseInstant(r.Since) // already validated; empty means unbounded
 	part.Until, _ = events.ParseInstant(r.Until)
-	var export []wire.Effect
-	err = c.forEachPage(e, func(cursor string) (string, error) {
+	isEmpty, err := c.print(e, func(cursor string) (listedPage, error) {
 		list := snapshot.List(part, events.EffectID(cursor), int(c.Limit))
-		c.showPage(e, &export, list, derefAll(list.Items), snapshot.Time.Time())
-		return list.Cursor, nil
+		return listedPage{list, derefAll(list.Items), list.Cursor, snapshot.Time.Time()}, nil
 	})
 	if err != nil {
 		return err
 	}
-	if c.CSV {
-		_ = writeCSV(e, export) // e.out records any write error itself
+	if isEmpty {
+		e.explainEmptyList(r, c.tenant(), factsAt(snapshot, c.tenant(), r))
 	}
 	return e.reportDamage(damage)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -45,6 +47,9 @@ type env struct {
 	// look up details for hints.
 	ledger   *client.Client
 	producer events.Actor // the requesting producer, if any
+
+	target   *target                     // selects the command's ledger; nil if the command has no connection flags
+	declared func() (words.Units, error) // the result of [env.loadUnits]; nil until it is needed
 
 	cleanups []func() error // cleanup functions that run after the command
 }
@@ -81,13 +86,14 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 	}()
 	chosen, err := parser.Parse(args)
 	if err != nil {
-		return e.reportError(toUsageError(err))
+		return e.reportError(cmp.Or(explainUnknownCommand(args), toUsageError(err)))
 	}
 	out := &errorRecordingWriter{w: e.out}
 	e.ctx, e.json, e.out, e.command, e.connectionFlags = ctx, cli.JSON, out, chosen.Selected(), inheritedFlags(chosen.Path)
 	if t, ok := e.command.Target.Addr().Interface().(interface{ readEnvironment(*env) }); ok {
 		t.readEnvironment(e)
 	}
+	e.warnAboutRepeatedFlags(chosen.Path)
 	if err = chosen.Run(e); err == nil && out.err != nil {
 		err = fmt.Errorf("write to standard output: %w", out.err)
 	}
@@ -129,6 +135,9 @@ func toUsageError(err error) error {
 	if is := events.Lookalike(what); is != "" {
 		what += "; " + is
 	}
+	if slices.ContainsFunc([]string{"-o", "--output", "--format"}, func(f string) bool { return strings.HasPrefix(what+",", "unknown flag "+f+",") }) {
+		next = "for JSON output, pass --json; for all flags, run: " + next
+	}
 	return clierr.Usage(what, next)
 }
 
@@ -148,4 +157,17 @@ func suggestFlag(message string, flags []*kong.Flag) string {
 		}
 	}
 	return message
+}
+
+// warnAboutRepeatedFlags warns about each flag that takes one value but was given several. A wrapper
+// script may set the connection flags that its caller overrides, so those are exempt.
+func (e *env) warnAboutRepeatedFlags(path []*kong.Path) {
+	count := map[*kong.Flag]int{}
+	for _, p := range path {
+		if f := p.Flag; f != nil && !p.Resolved && !f.IsBool() && !isRepeatable(f) && !isConnectionFlag(f) && e.command.Path() != "serve" {
+			if count[f]++; count[f] == 2 {
+				e.note("warning: --%s is given more than once, and only the last value is used", f.Name)
+			}
+		}
+	}
 }

@@ -57,6 +57,12 @@ func renderManual(app *kong.Application) string {
 				m.writeListItem(flag.String(), flag.Help)
 			}
 		}
+		for _, x := range examplesOf(command) {
+			m.writeMacro("PP")
+			m.writeParagraph("Example: " + x.comment)
+			m.writeMacro("IP")
+			m.writeParagraph(x.command)
+		}
 	}
 	m.writeMacro("SH", "COMMON FLAGS")
 	for _, flag := range append(shared, app.Flags...) {

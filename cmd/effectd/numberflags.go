@@ -9,6 +9,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 )
 
@@ -42,34 +44,78 @@ func (intMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
 	return err
 }
 
-// amountsMapper decodes a flag whose value is a comma-separated list of `UNIT=N` pairs. If the flag
-// is repeated, the pairs from all occurrences are combined.
-type amountsMapper struct{}
+// An amountsFlag holds the amounts of a repeatable flag, each in a form that
+// [words.Units.ParseWithUnit] reads. They stay text until the ledger's currencies can be looked up.
+type amountsFlag []string
 
-// Decode implements [kong.Mapper].
-func (amountsMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
+// Decode implements [kong.MapperValue]. The value is a comma-separated list.
+func (f *amountsFlag) Decode(ctx *kong.DecodeContext) error {
 	var text string
 	if err := ctx.Scan.PopValueInto("UNIT=N", &text); err != nil {
 		return err
 	}
-	if target.IsNil() {
-		target.Set(reflect.ValueOf(events.Amounts{}))
-	}
-	before := ""
-	for part := range strings.SplitSeq(text, ",") {
-		unit, number, named := strings.Cut(part, "=")
-		if !named && before != "" && digitsPattern.MatchString(part) {
-			return fmt.Errorf("%s: commas are used to separate units, so write the number without them, as in %s", before+","+part, before+part)
+	for _, part := range splitAmounts(text) {
+		if !isInCurrency(part) {
+			if _, _, err := parseAmount(nil, part); err != nil {
+				return err
+			}
 		}
-		if !named || unit == "" || number == "" {
-			return fmt.Errorf("%q must have the form UNIT=N, such as usd_cents=20000", part)
-		}
-		n, err := parseInteger(number, 64)
-		if err != nil {
-			return fmt.Errorf("%s: %w", unit, err)
-		}
-		target.Interface().(events.Amounts)[events.Unit(unit)] = n
-		before = part
+		*f = append(*f, part)
 	}
 	return nil
+}
+
+// resolve returns the amounts in stored units, or nil if there are none. `name` is the flag's name.
+func (f amountsFlag) resolve(e *env, name string) (all events.Amounts, _ error) {
+	for _, text := range f {
+		units, err := e.unitsToRead(text)
+		if err != nil {
+			return nil, err
+		}
+		unit, n, err := parseAmount(units, text)
+		if err != nil {
+			return nil, clierr.Usage("--"+name+": "+sanitize(err.Error()), "for example, --"+name+" USD=200.00 or --"+name+" usd_cents=20000")
+		}
+		if earlier, isRepeated := all[unit]; isRepeated && earlier != n {
+			return nil, clierr.Usage(fmt.Sprintf("--%s: the unit %s is given more than once, as %d and as %d", name, sanitize(string(unit)), earlier, n),
+				"keep only one of them; the amounts are not added up")
+		}
+		if all == nil {
+			all = events.Amounts{}
+		}
+		all[unit] = n
+	}
+	return all, nil
+}
+
+// isInCurrency reports whether an amount starts with a currency's code. Units are in lower case.
+func isInCurrency(text string) bool { return text != "" && text[0] >= 'A' && text[0] <= 'Z' }
+
+// unitsToRead returns the currencies that are needed to read an amount.
+func (e *env) unitsToRead(text string) (words.Units, error) {
+	if !isInCurrency(text) {
+		return nil, nil
+	}
+	return e.loadUnits()
+}
+
+var restOfNumberPattern = regexp.MustCompile(`^[0-9][0-9.]*($|/| per | in any )`)
+
+// splitAmounts splits a list at its commas, except at those inside a number.
+func splitAmounts(text string) (parts []string) {
+	for part := range strings.SplitSeq(text, ",") {
+		if len(parts) > 0 && restOfNumberPattern.MatchString(part) {
+			parts[len(parts)-1] += "," + part
+		} else {
+			parts = append(parts, strings.TrimSpace(part))
+		}
+	}
+	return parts
+}
+
+func parseAmount(units words.Units, text string) (events.Unit, int64, error) {
+	if !isInCurrency(text) && strings.Contains(text, ",") {
+		return "", 0, fmt.Errorf("%s: commas are used to separate units, so write the number without them, as in %s", text, strings.ReplaceAll(text, ",", ""))
+	}
+	return units.ParseWithUnit(text)
 }

@@ -109,12 +109,19 @@ type operationRetireCmd struct {
 	policyFileFlags
 	Name    string `arg:"" help:"Name of the operation."`
 	Version int64  `arg:"" help:"Version to retire."`
+	yesFlag
 }
 
 // Run implements the command.
 func (c *operationRetireCmd) Run(e *env) error {
 	h, err := c.openHome()
 	if err != nil {
+		return err
+	}
+	if err := c.ask(e, "Retire it?", func(p *page) {
+		p.field("retires", c.Name+" v"+formatNumber(c.Version)+", permanently")
+		p.field("cancels", "the unsent effects of this version, in every tenant")
+	}); err != nil {
 		return err
 	}
 	retired := home.Retired{Operation: events.OperationName(c.Name), Version: c.Version}

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
 )
 
 // singleLineJSON holds the options for encoding JSON deterministically on a single line, which
@@ -36,9 +36,13 @@ func (e *env) show(v any, table func(*page)) {
 
 // printPage calls write to fill in a new page, and then prints the page to standard output with its
 // columns aligned.
-func (e *env) printPage(write func(*page)) {
-	p := newPage(e.out)
-	p.addFlags = e.addInheritedFlags
+func (e *env) printPage(write func(*page)) { e.writePage(e.out, write) }
+
+// notePage is like [env.printPage] for standard error.
+func (e *env) notePage(write func(*page)) { e.writePage(e.err, write) }
+
+func (e *env) writePage(w io.Writer, write func(*page)) {
+	p := e.newPage(w)
 	write(p)
 	p.flush()
 }
@@ -50,7 +54,11 @@ func (e *env) printf(format string, args ...any) { _, _ = fmt.Fprintf(e.out, for
 // note prints a human-readable message to standard error (invariant M3). If the message suggests an
 // effectd command, note adds the current command's connection flags to the suggestion.
 func (e *env) note(format string, args ...any) {
-	_, _ = io.WriteString(e.err, e.addInheritedFlags(fmt.Sprintf(format, args...))+"\n")
+	text := e.addInheritedFlags(fmt.Sprintf(format, args...))
+	if e.hasColor(e.err) {
+		text = colorNote(text)
+	}
+	_, _ = io.WriteString(e.err, text+"\n")
 }
 
 // An errorRecordingWriter wraps standard output and records the first write error, so that the exit
@@ -82,9 +90,18 @@ type page struct {
 	width    int // 0 means unlimited
 	rows     [][]string
 	addFlags func(string) string // optional; see [env.addInheritedFlags]
+	units    func() words.Units  // optional; see [env.units]
+	hasColor bool
 }
 
 func newPage(w io.Writer) *page { return &page{out: w, width: terminalWidth(w)} }
+
+// newPage returns a page that uses the command's connection flags, currencies and colors.
+func (e *env) newPage(w io.Writer) *page {
+	p := newPage(w)
+	p.addFlags, p.units, p.hasColor = e.addInheritedFlags, e.units, e.hasColor(w)
+	return p
+}
 
 // row adds a row to the current table. Empty cells at the end of the row are dropped, so the line
 // is not padded with trailing spaces.
@@ -119,14 +136,42 @@ func (p *page) addConnectionFlags(text string) string {
 
 // flush prints the current table and starts a new one.
 func (p *page) flush() {
-	w := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
-	for _, cells := range wrapTable(p.rows, p.width) {
-		for len(cells) > 1 && cells[len(cells)-1] == "" {
-			cells = cells[:len(cells)-1]
+	wrapped := wrapTable(p.rows, p.width)
+	var columns []int
+	for _, lines := range wrapped {
+		for _, cells := range lines {
+			for i, cell := range cells {
+				if i == len(columns) {
+					columns = append(columns, 0)
+				}
+				// The last text of a line needs no padding, but wrapped text must stay in its column.
+				if len(lines) > 1 || strings.Join(cells[i+1:], "") != "" {
+					columns[i] = max(columns[i], textWidth(cell))
+				}
+			}
 		}
-		_, _ = io.WriteString(w, strings.Join(cells, "\t")+"\n")
 	}
-	_ = w.Flush()
+	var out strings.Builder
+	for row, lines := range wrapped {
+		for _, cells := range lines {
+			padding := 0
+			for i, cell := range cells {
+				if cell != "" {
+					s := plain
+					if p.hasColor {
+						s = cellStyle(p.rows, row, i)
+					}
+					out.WriteString(strings.Repeat(" ", padding) + s.apply(cell))
+					padding = 0
+				}
+				padding += columns[i] - textWidth(cell) + columnGap
+			}
+			out.WriteByte('\n')
+		}
+	}
+	if out.Len() > 0 {
+		_, _ = io.WriteString(p.out, out.String())
+	}
 	p.rows = nil
 }
 

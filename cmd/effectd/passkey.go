@@ -90,6 +90,7 @@ type userRemovePasskeyCmd struct {
 	Name   string `arg:"" help:"Name of the user."`
 	ID     string `arg:"" optional:"" help:"Passkey ID, or a unique prefix of it. Omit it to list the user's passkeys."`
 	Tenant string `default:"main" placeholder:"NAME" help:"Tenant that the user belongs to (default: ${default})."`
+	yesFlag
 }
 
 // Run implements the command.
@@ -110,6 +111,12 @@ func (c *userRemovePasskeyCmd) Run(e *env) error {
 	if len(found) != 1 {
 		return clierr.Hint(fmt.Errorf("%s has %d passkeys whose ID begins with %s", who, len(found), c.ID), "list the user's passkeys: effectd user "+
 			"remove-passkey %s", c.Name)
+	}
+	if err := c.ask(e, "Remove the passkey?", func(p *page) {
+		p.field("removes", "the passkey "+found[0].ID+" of "+string(who)+", added "+formatTime(found[0].AddedAt, e.now()))
+		p.field("cancels", "the unsent effects that were approved with it")
+	}); err != nil {
+		return err
 	}
 	if err := h.LosePasskey(home.LostPasskey{User: who, ID: found[0].ID}); err != nil {
 		return err

@@ -18,6 +18,7 @@ type payloadShredCmd struct {
 	target
 	effectRef
 	Reason string `placeholder:"TEXT" help:"Reason for erasing the data, written to the node's diagnostic log."`
+	yesFlag
 }
 
 // Run implements the command.
@@ -25,6 +26,11 @@ func (c *payloadShredCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		id, err := c.resolveID(ctx, l)
 		if err != nil {
+			return err
+		}
+		if err := c.ask(e, "Erase the data?", func(p *page) {
+			p.field("erases", "the stored responses and the protected payload of effect "+string(id)+", permanently")
+		}); err != nil {
 			return err
 		}
 		x, err := l.Shred(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})

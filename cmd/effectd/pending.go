@@ -5,11 +5,11 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -48,28 +48,42 @@ func printPending(p *page, items []wire.Pending, now time.Time) {
 		p.line("no effects are waiting for your approval")
 		return
 	}
-	p.row("EFFECT", "WHAT", "PREVIEW", "WHY", "BUDGET", "LEFT")
+	p.row("EFFECT", "WHAT", "COST", "PREVIEW", "WHY", "BUDGET", "LEFT")
 	for i := range items {
 		x := &items[i]
-		p.row(string(x.EffectID), truncate(display.Request(x)), truncate(describePreview(x.Preview, x.Previewed)), truncate(pendingReason(x)), describeBudget(x.Budget),
+		p.row(string(x.EffectID), truncate(display.Request(x)), p.cost(pendingCost(x)), truncate(describePreview(x.Preview, x.Previewed)), truncate(p.restate(pendingReason(x))), p.describeBudget(x.Budget),
 			formatDuration(max(0, x.ExpiresAt.Time().Sub(now))))
 	}
 	for i := range items {
-		for _, control := range describeLifts(items[i].Lifts.OrZero(), &items[i]) {
+		for _, control := range p.describeLifts(items[i].Lifts.OrZero(), &items[i]) {
 			p.line("approving " + string(items[i].EffectID) + " lifts " + control)
+		}
+		for _, w := range p.approvalWarnings(policy.DecisionApprove, &items[i]) {
+			p.line("warning: " + string(items[i].EffectID) + ": " + w)
 		}
 	}
 }
 
+// pendingCost returns the maximum cost of a pending effect.
+func pendingCost(x *wire.Pending) events.Amounts {
+	cost := events.Amounts{}
+	for u, b := range x.Budget {
+		if u != aggregate.UnitEffects {
+			cost[u] = b.Before - b.After
+		}
+	}
+	return cost
+}
+
 // describeReference returns a one-line summary of r, which is an effect that another effect refers
 // to.
-func describeReference(r *wire.Referenced) string {
+func (p *page) describeReference(r *wire.Referenced) string {
 	if r.Operation == "" {
 		return string(r.EffectID) + ", no longer stored"
 	}
 	text := string(r.Operation) + " " + r.Resource + ", " + cmp.Or(string(r.Outcome), string(r.State))
 	if len(r.Cost) > 0 {
-		text += ", " + formatAmounts(r.Cost)
+		text += ", " + p.amounts(r.Cost)
 	}
 	return text
 }
@@ -77,14 +91,15 @@ func describeReference(r *wire.Referenced) string {
 // describeBudget formats the remaining budget before and after an effect, in each unit that the
 // effect costs. It omits the built-in `effects` unit, unless that is the only unit or there is not
 // enough of it left.
-func describeBudget(budget map[events.Unit]wire.BudgetChange) string {
+func (p *page) describeBudget(budget map[events.Unit]wire.BudgetChange) string {
 	var parts []string
 	for _, u := range slices.Sorted(maps.Keys(budget)) {
 		b := budget[u]
 		if u == aggregate.UnitEffects && b.After >= 0 && len(budget) > 1 {
 			continue
 		}
-		text := string(u) + " " + strconv.FormatInt(b.Before, 10) + " → " + strconv.FormatInt(b.After, 10)
+		units := p.unitsFor(u)
+		text := p.figure(u, b.Before) + " → " + units.Format(u, b.After)
 		if b.After < 0 {
 			text += " NOT ENOUGH"
 		}

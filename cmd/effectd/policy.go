@@ -259,7 +259,7 @@ func (c *policyApplyCmd) Run(e *env) error {
 			return errors.New("the files were loaded, but " + node.IgnoredQuorums)
 		}
 	}
-	warnings := datadir.Warnings(contracts)
+	warnings := append(datadir.Warnings(contracts), datadir.SettingsWarnings(h)...)
 	for _, w := range node.Warnings {
 		if !slices.Contains(warnings, w) {
 			warnings = append(warnings, w)

@@ -46,7 +46,7 @@ func formatPermitApprovals(p *wire.Permit) string {
 }
 
 // describeLifts describes each control that an approval of x overrides, and who may override it.
-func describeLifts(lifts events.Lifts, x *wire.Pending) (controls []string) {
+func (p *page) describeLifts(lifts events.Lifts, x *wire.Pending) (controls []string) {
 	if lifts.DuplicateOf != "" {
 		var key wire.Quorum
 		if i := slices.IndexFunc(x.Quorums, func(q wire.Quorum) bool { return q.Policy == "business key" }); i >= 0 {
@@ -55,7 +55,7 @@ func describeLifts(lifts events.Lifts, x *wire.Pending) (controls []string) {
 		controls = append(controls, "the business key "+x.BusinessKey+", held by "+joinIDs(keyHolders(x))+describeLifters(key.Group, key.Needed))
 	}
 	for _, l := range lifts.Limits {
-		controls = append(controls, "the soft limit "+l.String()+" of task "+string(l.TaskID)+describeLifters(l.Approvers, l.Approvals))
+		controls = append(controls, "the soft limit "+p.limit(l.TaskLimit)+" of task "+string(l.TaskID)+describeLifters(l.Approvers, l.Approvals))
 	}
 	return controls
 }

@@ -94,6 +94,9 @@ func (c *reconcileCmd) reconcileAll(ctx context.Context, e *env, l *client.Clien
 	if err != nil {
 		return err
 	}
+	if len(items) == 0 && c.Operation != "" {
+		e.noteUnknownOperation(l, c.Operation)
+	}
 	bars := newProgress(e.err)
 	defer bars.close()
 	var done atomic.Uint64

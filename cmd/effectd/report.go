@@ -16,13 +16,14 @@ import (
 // reportCmd shows the total cost of effects, optionally grouped by one or more dimensions.
 type reportCmd struct {
 	target
-	Since string           `placeholder:"TIME|1h" help:"Count only effects admitted at or after this time. Specify a time, a date (UTC), or a duration such as 1h for one hour ago."`
-	Until string           `placeholder:"TIME|1h" help:"Count only effects admitted before this time. Specify a time, a date (UTC), or a duration such as 1h for one hour ago."`
+	Since string           `placeholder:"TIME|1h" help:"Count only effects admitted at or after this time. Specify a time, a date, or a duration such as 1h for one hour ago."`
+	Until string           `placeholder:"TIME|1h" help:"Count only effects admitted before this time. Specify a time, a date, or a duration such as 1h for one hour ago."`
 	By    []wire.Dimension `enum:"day,month,task,operation,principal" placeholder:"GROUP" help:"Group the report by day, month, task, operation or principal. Separate multiple values with commas."`
 	// Task is a pointer so that an empty value, which might come from an unset shell variable, can
 	// be rejected. Otherwise it would look like an omitted flag and select the whole tenant.
-	Task *string `short:"t" placeholder:"ID" help:"Count only this task and its descendants."`
-	CSV  bool    `name:"csv" help:"Print the report in CSV format."`
+	Task     *string `short:"t" placeholder:"ID" help:"Count only this task and its descendants."`
+	Timezone string  `placeholder:"ZONE" help:"Time zone in which days and months begin, such as Europe/Berlin. It also applies to a date in --since and --until (default: UTC)."`
+	CSV      bool    `name:"csv" help:"Print the report in CSV format."`
 }
 
 // Run implements the command.
@@ -72,12 +73,17 @@ func (c *reportCmd) buildRequest(e *env) (r wire.ReportRequest, err error) {
 			return r, clierr.Usage("the value of --task is empty", "specify a task, or omit the flag to count all tasks")
 		}
 	}
-	r.By = c.By
-	now := e.now()
-	if r.Since, err = parseTime("since", c.Since, now, -1); err != nil {
+	r.By, r.Timezone = c.By, c.Timezone
+	zone, err := parseZone(c.Timezone)
+	if err != nil {
 		return r, err
 	}
-	r.Until, err = parseTime("until", c.Until, now, -1)
+	e.warnAboutMinutes("since", c.Since)
+	now := e.now()
+	if r.Since, err = parsePastTime("since", c.Since, now, zone); err != nil {
+		return r, err
+	}
+	r.Until, err = parsePastTime("until", c.Until, now, zone)
 	return r, err
 }
 
@@ -103,13 +109,9 @@ func printReportRows(p *page, r *wire.Report, by []wire.Dimension) {
 		return
 	}
 	units := words.UnitsOf(r)
+	p.units = func() words.Units { return units }
 	figures := func(labels []string, s wire.Spending) {
-		amount := func(n int64) string {
-			if _, known := units.Currency(s.Unit); known {
-				return strings.ReplaceAll(units.Format(s.Unit, n), "\u202f", "")
-			}
-			return words.Number(n)
-		}
+		amount := func(n int64) string { return p.figure(s.Unit, n) }
 		p.row(append(slices.Clone(labels), string(s.Unit), words.Number(s.Count), amount(s.Spent), amount(s.Held), amount(s.Unknown))...)
 	}
 	var labels []string

@@ -23,11 +23,18 @@ type runCancelCmd struct {
 	target
 	RunID  string `arg:"" name:"run" help:"Run ID."`
 	Reason string `placeholder:"TEXT" help:"Reason for canceling the run, recorded in the log."`
+	yesFlag
 }
 
 // Run implements the command.
 func (c *runCancelCmd) Run(e *env) error {
 	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+		if err := c.ask(e, "Cancel the run?", func(p *page) {
+			p.field("ends", "the run "+c.RunID+", which cannot be continued")
+			e.printCanceled(p, l, wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: events.RunID(c.RunID)}})
+		}); err != nil {
+			return err
+		}
 		r, err := l.RunCancel(ctx, wire.RunRequest{RunID: events.RunID(c.RunID), Reason: c.Reason})
 		return e.showRun(&r, err)
 	})

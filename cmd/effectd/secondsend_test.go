@@ -72,7 +72,7 @@ func TestApprovingTwoDuplicatesSendsOne(t *testing.T) {
 
 		holders := "held by " + original + ", " + second + "; needs approval by 1 from finance"
 		b.do("pending", "--as", "ann").want(t, 0).wantStdout(t, holders)
-		effectdWithStdin(t, "no\n", "approve", third, "--as", "ann", "--data", b.dir).want(t, 1).wantStderr(t, holders, second+", settled: succeeded, cost usd_cents 5000")
+		effectdWithStdin(t, "no\n", "approve", third, "--as", "ann", "--data", b.dir).want(t, 1).wantStderr(t, holders, second+", settled: succeeded, cost USD 50.00")
 	}
 	b.close(8)
 }
@@ -86,7 +86,7 @@ func TestSoftLimitNamesItsApprovers(t *testing.T) {
 	b.do("user", "add", "ben", "--role", "approver", "--group", "finance").want(t, 0)
 	const who = "approval by 2 from finance"
 	for _, amendment := range [][]string{{"--limit", "effects=100/day"}, {"--approve-above", "usd_cents=5000/24h"}} {
-		if r := b.do(append([]string{"task", "amend", "shop"}, amendment...)...).want(t, 0).wantStdout(t, who); r.err != "" {
+		if r := b.do(append([]string{"task", "amend", "shop"}, amendment...)...).want(t, 0).wantStdout(t, who); strings.Contains(r.err, "warning") {
 			t.Errorf("%v: stderr = %q, want no warning", amendment, r.err)
 		}
 	}
@@ -97,7 +97,7 @@ func TestSoftLimitNamesItsApprovers(t *testing.T) {
 	b.pay("1", "a", 201)
 	above := b.ask("2", "b")
 	b.do("approve", above, "--as", "approver").want(t, 1).wantStderr(t, "group finance")
-	b.do("pending", "--as", "ann").want(t, 0).wantStdout(t, "lifts the soft limit usd_cents=5000/24h of task shop; needs "+who)
+	b.do("pending", "--as", "ann").want(t, 0).wantStdout(t, "lifts the soft limit USD 50.00 in any 24h of task shop; needs "+who)
 	b.do("approve", above, "--as", "ann").want(t, 0).wantStderr(t, who).wantStdout(t, "waiting for approval")
 	b.do("approve", above, "--as", "ben").want(t, 0)
 	b.do("get", above, "--wait", "terminal").want(t, 0)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 )
@@ -79,6 +80,11 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 	}
 	if o.Backup, err = e.backupFromEnvironment(); err != nil {
 		return err
+	}
+	if h, err := home.Open(c.Data, c.Config); err == nil { // the node reports any error
+		for _, w := range datadir.SettingsWarnings(h) {
+			log.Warn("possible mistake in the settings", "warning", w)
+		}
 	}
 	o.Listen, o.API, o.Watch = c.Listen, c.API, c.Watch
 	if provider := e.newTracerProvider(log); provider != nil {

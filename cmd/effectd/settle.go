@@ -2,6 +2,8 @@ package main
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"
@@ -18,8 +20,8 @@ import (
 type settleCmd struct {
 	target
 	effectRef
-	Outcome     string            `required:"" enum:"succeeded,failed,partial,no_effect" help:"Outcome that the evidence proves: ${enum}. Do not settle an effect if you are unsure of its outcome."`
-	Cost        events.Amounts    `placeholder:"UNIT=N" help:"What the effect cost. A unit that you omit is charged the effect's maximum cost, even if the outcome is \"failed\"."`
+	Outcome     string            `required:"" enum:"succeeded,failed,partial,no_effect" help:"Outcome that the evidence proves. \"succeeded\", \"partial\" and \"failed\" all charge the maximum cost, unless you pass --cost. \"no_effect\" means that nothing happened, and charges nothing. Do not settle an effect if you are unsure of its outcome."`
+	Cost        amountsFlag       `sep:"none" placeholder:"UNIT=N" help:"What the effect cost. A unit that you omit is charged the effect's maximum cost, even if the outcome is \"failed\". Money can be written in its currency, as in USD=12.50."`
 	ProviderRef string            `name:"provider-ref" placeholder:"REF" help:"The service's ID for the action, such as a charge ID. Later evidence is compared with it."`
 	Source      string            `placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
 	Reference   string            `placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
@@ -50,7 +52,7 @@ func (c *settleCmd) Run(e *env) error {
 }
 
 // settle sends the settlement request to the ledger. The operator must sign a settlement that
-// releases reserved budget. Only a signed settlement prompts for confirmation.
+// releases reserved budget. Any other settlement asks for confirmation only on a terminal.
 func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error {
 	operator := events.ActorOf(who.Tenant, who.Principal)
 	evidence := c.evidenceFromFlags(operator)
@@ -60,11 +62,15 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 			return err
 		}
 	}
+	cost, err := c.Cost.resolve(e, "cost")
+	if err != nil {
+		return err
+	}
 	id, err := c.resolveID(e.ctx, l)
 	if err != nil {
 		return err
 	}
-	request := wire.SettleRequest{EffectID: id, Outcome: events.Outcome(c.Outcome), Evidence: evidence, Cost: c.Cost, ProviderRef: c.ProviderRef}
+	request := wire.SettleRequest{EffectID: id, Outcome: events.Outcome(c.Outcome), Evidence: evidence, Cost: cost, ProviderRef: c.ProviderRef}
 	// An operator who may settle but not observe can still send an unsigned settlement.
 	x, unseen := l.Get(e.ctx, wire.GetRequest{EffectID: id})
 	switch {
@@ -76,9 +82,12 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 			return err
 		}
 	case unseen == nil && !e.json:
-		p := newPage(e.err)
-		printSettlementForecast(p, &x, request.Outcome, request.Cost)
-		p.flush()
+		e.notePage(func(p *page) { printSettlementForecast(p, &x, request.Outcome, request.Cost) })
+		if isOpen(&x) {
+			if err := (yesFlag{c.Yes}).ask(e, "Record this outcome?", func(*page) {}); err != nil {
+				return err
+			}
+		}
 	}
 	x, err = l.Settle(e.ctx, request)
 	if err == nil {
@@ -97,7 +106,7 @@ func (c *settleCmd) warnAboutDefaultCost(e *env, x *wire.Effect) {
 		key, flag = " and keeps its business key", " --release-key"
 	}
 	e.note("warning: without --cost, the failed effect is charged %s%s; if it cost nothing, run: effectd correct %s --cost UNIT=0%s "+
-		"--source TEXT --reference TEXT", formatAmounts(words.Charged(x)), key, x.EffectID, flag)
+		"--source TEXT --reference TEXT", e.units().FormatAll(words.Charged(x)), key, x.EffectID, flag)
 }
 
 // newEvidenceDocument returns the fields that every operator's evidence has.
@@ -166,18 +175,36 @@ func printSettlementForecast(p *page, x *wire.Effect, outcome events.Outcome, st
 	f := words.ForecastSettlement(x, outcome, stated)
 	switch {
 	case x.Means == events.MeansAccepted && x.Completion == nil:
-		p.field("charges", formatCost(f.After)+" in total, instead of "+formatCost(f.Before)+" for the accepted job")
+		p.field("charges", p.cost(f.After)+" in total, instead of "+p.cost(f.Before)+" for the accepted job")
 	case x.State != wire.StateUnknown:
 		return
 	case outcome == events.OutcomeNoEffect:
-		p.field("frees", formatAmounts(x.MaxCost))
+		p.field("frees", p.amounts(x.MaxCost))
 	case isSameCost(f.After, x.MaxCost) && !words.IsFree(f.After):
-		p.field("charges", formatAmounts(f.After)+" (the maximum cost)")
+		p.field("charges", p.amounts(f.After)+" (the maximum cost)")
 	default:
-		p.field("charges", formatCost(f.After))
-		p.field("maximum cost", formatAmounts(x.MaxCost))
+		p.field("charges", p.cost(f.After))
+		p.field("maximum cost", p.amounts(x.MaxCost))
 	}
+	if outcome == events.OutcomeFailed && len(stated) == 0 && !words.IsFree(f.After) {
+		p.field("WARNING", "the failure is charged in full; if it cost nothing, pass --cost UNIT=0, and if nothing happened at all, use --outcome no_effect")
+	}
+	printOverrunWarnings(p, x, f)
 	printKeyForecast(p, x, f)
+}
+
+// isOpen reports whether a settlement can still decide the outcome of x or of its job.
+func isOpen(x *wire.Effect) bool {
+	return x.State == wire.StateUnknown || x.Means == events.MeansAccepted && x.Completion == nil
+}
+
+// printOverrunWarnings warns about each new cost that is above the effect's maximum.
+func printOverrunWarnings(p *page, x *wire.Effect, f words.Forecast) {
+	for _, u := range slices.Sorted(maps.Keys(f.After)) {
+		if f.After[u] > max(x.MaxCost[u], f.Before[u]) {
+			p.field("WARNING", "the new cost is above the effect's maximum, and may overdraw its budget: "+p.unitsFor(u).FormatChange(u, x.MaxCost[u], f.After[u]))
+		}
+	}
 }
 
 func printKeyForecast(p *page, x *wire.Effect, f words.Forecast) {

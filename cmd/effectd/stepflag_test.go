@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func TestEveryCausalIDFlagHasStepAlias(t *testing.T) {
+func TestEveryStepFlagHasCausalIDAlias(t *testing.T) {
 	t.Parallel()
 	parser, err := newParser(&cli{})
 	if err != nil {
@@ -17,21 +17,21 @@ func TestEveryCausalIDFlagHasStepAlias(t *testing.T) {
 	found := 0
 	for _, command := range parser.Model.Leaves(true) {
 		for _, flag := range command.Flags {
-			if flag.Name != "causal-id" {
+			if flag.Name != "step" {
 				continue
 			}
 			found++
-			if !slices.Contains(flag.Aliases, "step") {
-				t.Errorf("%s does not accept --step", command.Path())
+			if !slices.Contains(flag.Aliases, "causal-id") {
+				t.Errorf("%s does not accept --causal-id", command.Path())
 			}
 			effectd(t, append(strings.Fields(command.Path()), "--help")...).want(t, 0).wantStdout(t, "--step")
 		}
 	}
 	if found == 0 {
-		t.Error("no command has --causal-id")
+		t.Error("no command has --step")
 	}
-	if got := completions(parser.Model.Node, []string{"get", "--step", "c", "--caus"}); len(got) > 0 {
-		t.Errorf("completion offers %v after --step", got)
+	if got := completions(parser.Model.Node, []string{"get", "--causal-id", "c", "--ste"}); len(got) > 0 {
+		t.Errorf("completion offers %v after --causal-id", got)
 	}
 }
 

@@ -25,7 +25,7 @@ import (
 // session. Their values are recorded in the effect's sealed context.
 type provenance struct {
 	RunID       string  `name:"run-id" placeholder:"ID" help:"Run that the effect belongs to (default: a generated ID)."`
-	CausalID    string  `name:"causal-id" aliases:"step" placeholder:"ID" help:"Step within the run (alias: --step). Requests with the same run and step refer to the same effect, so retries are safe (default: a generated ID)."`
+	CausalID    string  `name:"step" aliases:"causal-id" placeholder:"ID" help:"Step within the run. Requests with the same run and step refer to the same effect, so retries are safe (default: a generated ID)."`
 	Service     *string `placeholder:"NAME" help:"Name of the calling service, recorded in the effect's context."`
 	Session     *string `placeholder:"ID" help:"Session ID, recorded in the effect's context."`
 	Process     *string `placeholder:"ID" help:"Process ID, recorded in the effect's context."`
@@ -44,21 +44,24 @@ type effectFlags struct {
 	Task      string `required:"" short:"t" placeholder:"ID" help:"Task whose budget pays for the effect."`
 	Operation string `required:"" short:"o" placeholder:"NAME" help:"Name of a registered operation."`
 	provenance
-	Version      int64          `placeholder:"N" help:"Version of the operation (default: the newest)."`
-	Precondition string         `placeholder:"JSON|@FILE" help:"Condition that must be true when the effect is sent, if the operation supports preconditions."`
-	MaxCost      events.Amounts `name:"max-cost" mapsep:"," placeholder:"UNIT=N" help:"Refuse the request if the operation's maximum cost exceeds this amount."`
-	Expires      string         `placeholder:"TIME|10m" help:"Time or duration after which the effect expires if it has not been sent."`
-	Require      []string       `placeholder:"GUARANTEE" help:"Refuse the request unless the operation provides this guarantee. Run \"effectd operation list\" to see each operation's guarantees."`
-	Payload      string         `arg:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input."`
+	Version      int64       `placeholder:"N" help:"Version of the operation (default: the newest)."`
+	Precondition string      `placeholder:"JSON|@FILE" help:"Condition that must be true when the effect is sent, if the operation supports preconditions."`
+	MaxCost      amountsFlag `name:"max-cost" sep:"none" placeholder:"UNIT=N" help:"Refuse the request if the operation's maximum cost exceeds this amount."`
+	Expires      string      `placeholder:"TIME|10m" help:"Time or duration after which the effect expires if it has not been sent."`
+	Require      []string    `placeholder:"GUARANTEE" help:"Refuse the request unless the operation provides this guarantee. Run \"effectd operation list\" to see each operation's guarantees."`
+	Payload      string      `arg:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input."`
 }
 
 // buildRequest builds the request to prepare an effect. If the user did not specify a run ID or
 // step, buildRequest generates the missing IDs and prints them before anything is sent, because the
 // user will need them to retry if the reply is lost.
 func (f *effectFlags) buildRequest(e *env) (wire.PrepareRequest, error) {
-	r := wire.PrepareRequest{TaskID: events.TaskID(f.Task), Operation: events.OperationName(f.Operation), Version: f.Version, MaxCost: f.MaxCost,
+	r := wire.PrepareRequest{TaskID: events.TaskID(f.Task), Operation: events.OperationName(f.Operation), Version: f.Version,
 		Require: toGuarantees(f.Require)}
 	var err error
+	if r.MaxCost, err = f.MaxCost.resolve(e, "max-cost"); err != nil {
+		return r, err
+	}
 	if r.Payload, err = e.readJSON("payload", f.Payload); err != nil {
 		return r, err
 	}

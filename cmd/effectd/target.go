@@ -39,6 +39,7 @@ type target struct {
 // readEnvironment sets the HTTP API's URL and token from environment variables, unless a flag
 // selects another ledger.
 func (t *target) readEnvironment(e *env) {
+	e.target = t
 	hasData := slices.ContainsFunc(e.connectionFlags, func(f *kong.Flag) bool { return f.Name == "data" })
 	if t.APIURL == "" && t.NATS == "" && (!hasData || t.APITokenFile != "") {
 		t.APIURL = e.getenv("EFFECTD_URL")

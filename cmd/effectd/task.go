@@ -29,9 +29,9 @@ type taskCmd struct {
 // by passing `--parent`.
 type taskOpenCmd struct {
 	target
-	Task     string         `arg:"" help:"ID of the new task."`
-	Budget   events.Amounts `short:"b" mapsep:"," placeholder:"UNIT=N" help:"Spending limit for each unit. An effect is refused if it has a cost in a unit that has no budget."`
-	Exposure events.Amounts `mapsep:"," placeholder:"UNIT=N" help:"Maximum amount of each unit that can be reserved for unresolved effects at one time."`
+	Task     string      `arg:"" help:"ID of the new task."`
+	Budget   amountsFlag `short:"b" sep:"none" placeholder:"UNIT=N" help:"Spending limit for each unit. An effect is refused if it has a cost in a unit that has no budget. Money can be written in its currency, as in USD=12.50."`
+	Exposure amountsFlag `sep:"none" placeholder:"UNIT=N" help:"Maximum amount of each unit that can be reserved for unresolved effects at one time."`
 	limitFlags
 	Holder  []string `placeholder:"TENANT/NAME" help:"User who may use the task (default: the user who opens it)."`
 	Parent  string   `placeholder:"ID" help:"Open the task as a child of this task."`
@@ -45,9 +45,15 @@ func (c *taskOpenCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	r := wire.TaskOpenRequest{TaskID: events.TaskID(c.Task), Parent: events.TaskID(c.Parent), Budgets: c.Budget, Exposure: c.Exposure, ExpiresAt: at, ExpiresInMS: inMS, Require: toGuarantees(c.Require)}
+	r := wire.TaskOpenRequest{TaskID: events.TaskID(c.Task), Parent: events.TaskID(c.Parent), ExpiresAt: at, ExpiresInMS: inMS, Require: toGuarantees(c.Require)}
 	r.Holders, r.Timezone = parseHolders(c.Holder, c.tenant()), c.Timezone
-	if r.Limits, err = c.parseLimits(); err != nil {
+	if r.Budgets, err = c.Budget.resolve(e, "budget"); err != nil {
+		return err
+	}
+	if r.Exposure, err = c.Exposure.resolve(e, "exposure"); err != nil {
+		return err
+	}
+	if r.Limits, err = c.parseLimits(e); err != nil {
 		return err
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
@@ -160,7 +166,7 @@ func (c *taskGetCmd) Run(e *env) error {
 
 // scope returns the resource and principal whose usage of the task's limits should be shown.
 func (c *taskGetCmd) scope() aggregate.LimitScope {
-	return aggregate.LimitScope{Resource: c.Resource, Principal: events.Principal(strings.TrimPrefix(c.Principal, string(c.tenant())+"/"))}
+	return aggregate.LimitScope{Resource: c.Resource, Principal: c.principal(c.Principal)}
 }
 
 // runAsOf shows the task as of an earlier log position or time.
@@ -183,11 +189,21 @@ type taskCloseCmd struct {
 	target
 	Task   string `arg:"" help:"Task ID."`
 	Reason string `placeholder:"TEXT" help:"Reason for closing the task, recorded in the log."`
+	yesFlag
 }
 
 // Run implements the command.
 func (c *taskCloseCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		if c.asks(e) {
+			t, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: events.TaskID(c.Task)})
+			if err == nil && t.Closed == nil {
+				err = c.ask(e, "Close the task?", func(p *page) { e.printClosure(p, l, t.TaskID) })
+			}
+			if err != nil {
+				return err
+			}
+		}
 		t, err := l.TaskClose(ctx, wire.TaskCloseRequest{TaskID: events.TaskID(c.Task), Reason: c.Reason})
 		return e.showTask(&t, markOutcomeUnknown(err))
 	})
@@ -231,13 +247,12 @@ func printTask(p *page, t *wire.Task, now time.Time) {
 	p.line("")
 	p.row("UNIT", "MAXIMUM", "SPENT", "HELD", "(UNKNOWN)", "FREE")
 	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
-		b := t.Budgets[u]
-		p.row(string(u), formatNumber(b.Max), formatNumber(b.Spent), formatNumber(b.Reserved), formatNumber(b.Unknown), formatNumber(b.Available))
+		p.row(append([]string{string(u)}, p.budgetFigures(u, t.Budgets[u])...)...)
 	}
 	printLimits(p, t, now)
 	if len(t.Exposure) > 0 {
 		p.line("")
-		p.line("maximum amount that unresolved effects can hold: " + formatAmounts(t.Exposure))
+		p.line("maximum amount that unresolved effects can hold: " + p.amounts(t.Exposure))
 	}
 }
 

@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -14,15 +16,16 @@ import (
 // taskAmendCmd changes the budgets, limits, holders or expiry time of an open task.
 type taskAmendCmd struct {
 	target
-	Task     string         `arg:"" help:"Task ID."`
-	Budget   events.Amounts `short:"b" mapsep:"," placeholder:"UNIT=N" help:"New total budget for a unit, including the amount already spent. Budgets for other units are unchanged."`
-	Exposure events.Amounts `mapsep:"," placeholder:"UNIT=N" help:"New maximum amount of a unit that can be reserved for unresolved effects at one time."`
+	Task     string      `arg:"" help:"Task ID."`
+	Budget   amountsFlag `short:"b" sep:"none" placeholder:"UNIT=N" help:"New total budget for a unit, including the amount already spent. Budgets for other units are unchanged. Money can be written in its currency, as in USD=12.50."`
+	Exposure amountsFlag `sep:"none" placeholder:"UNIT=N" help:"New maximum amount of a unit that can be reserved for unresolved effects at one time."`
 	limitFlags
 	RemoveLimit        []string `placeholder:"UNIT/WINDOW" help:"Remove a limit, such as usd_cents/day. Other limits are unchanged."`
 	RemoveApproveAbove []string `placeholder:"UNIT/WINDOW" help:"Remove a threshold that was set with --approve-above."`
 	Holder             []string `placeholder:"USER" help:"User who is allowed to use the task. The users you specify replace all current holders."`
 	Expires            string   `placeholder:"TIME|24h" help:"When the task expires, as a time or a duration from now."`
 	Revision           int64    `placeholder:"N" help:"Fail if the task has been amended since this revision (default: the current revision)."`
+	yesFlag
 }
 
 // Run implements the command.
@@ -31,7 +34,7 @@ func (c *taskAmendCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	limits, err := c.parseLimits()
+	limits, err := c.parseLimits(e)
 	if err != nil {
 		return err
 	}
@@ -39,8 +42,14 @@ func (c *taskAmendCmd) Run(e *env) error {
 	if !changesLimits && len(c.Budget)+len(c.Exposure)+len(c.Holder) == 0 && expires == "" && c.Timezone == "" {
 		return clierr.Usage("nothing to amend", "for example: effectd task amend "+shellQuote(c.Task)+" --budget usd_cents=5000")
 	}
-	r := wire.TaskAmendRequest{TaskID: events.TaskID(c.Task), Budgets: c.Budget, Exposure: c.Exposure, Holders: parseHolders(c.Holder, c.tenant()),
+	r := wire.TaskAmendRequest{TaskID: events.TaskID(c.Task), Holders: parseHolders(c.Holder, c.tenant()),
 		ExpiresAt: expires, Timezone: c.Timezone, Revision: c.Revision}
+	if r.Budgets, err = c.Budget.resolve(e, "budget"); err != nil {
+		return err
+	}
+	if r.Exposure, err = c.Exposure.resolve(e, "exposure"); err != nil {
+		return err
+	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		before, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: r.TaskID})
 		if err != nil {
@@ -55,6 +64,9 @@ func (c *taskAmendCmd) Run(e *env) error {
 			}
 			r.Limits = &limits
 		}
+		if err := c.confirmChanges(e, &before, &r); err != nil {
+			return err
+		}
 		t, err := l.TaskAmend(ctx, r)
 		if err == nil {
 			defer e.warnAboutAmendment(&before, &t, expires)
@@ -62,6 +74,65 @@ func (c *taskAmendCmd) Run(e *env) error {
 		}
 		return e.showTask(&t, markOutcomeUnknown(err))
 	})
+}
+
+// confirmChanges shows how the amendment changes the task's amounts and holders, and asks on a
+// terminal. The request names the task's revision, so the ledger refuses it if the old values change.
+func (c *taskAmendCmd) confirmChanges(e *env, t *wire.Task, r *wire.TaskAmendRequest) error {
+	if e.json {
+		return nil
+	}
+	p := e.newPage(e.err)
+	if printAmendment(p, t, r); len(p.rows) == 0 {
+		return nil
+	}
+	p.flush()
+	return c.ask(e, "Amend the task?", func(*page) {})
+}
+
+// printAmendment shows each amount that changes as old → new, and the holders that are removed.
+func printAmendment(p *page, t *wire.Task, r *wire.TaskAmendRequest) {
+	change := func(name string, unit events.Unit, before int64, existed bool, after int64) {
+		if units := p.unitsFor(unit); !existed {
+			p.field(name, "none → "+units.Format(unit, after))
+		} else if before != after {
+			p.field(name, units.FormatChange(unit, before, after))
+		}
+	}
+	for _, u := range slices.Sorted(maps.Keys(r.Budgets)) {
+		before, existed := t.Budgets[u]
+		change("budget", u, before.Max, existed, r.Budgets[u])
+	}
+	for _, u := range slices.Sorted(maps.Keys(r.Exposure)) {
+		before, existed := t.Exposure[u]
+		change("exposure", u, before, existed, r.Exposure[u])
+	}
+	if r.Limits != nil {
+		name := func(l events.TaskLimit) string {
+			if l.IsSoft() {
+				return "approval above, " + words.LimitWindow(l)
+			}
+			return "limit " + words.LimitWindow(l)
+		}
+		for _, l := range *r.Limits {
+			var before int64
+			i := slices.IndexFunc(t.Limits, func(old wire.LimitStatus) bool { return old.SameCounter(l) })
+			if i >= 0 {
+				before = t.Limits[i].Max
+			}
+			change(name(l), l.Unit, before, i >= 0, l.Max)
+		}
+		for _, old := range t.Limits {
+			if !slices.ContainsFunc(*r.Limits, old.SameCounter) {
+				p.field(name(old.TaskLimit), p.unitsFor(old.Unit).Format(old.Unit, old.Max)+" → none")
+			}
+		}
+	}
+	for _, h := range t.Holders {
+		if len(r.Holders) > 0 && !slices.Contains(r.Holders, h) {
+			p.field("removes", "the holder "+string(h)+", and cancels their unsent effects in this task")
+		}
+	}
 }
 
 // mergeLimits returns the task's limits after applying the requested removals, additions and
@@ -73,7 +144,7 @@ func (c *taskAmendCmd) mergeLimits(e *env, t *wire.Task, given []events.TaskLimi
 	}
 	for _, flag := range []limitFlag{{"remove-limit", c.RemoveLimit, ""}, {"remove-approve-above", c.RemoveApproveAbove, events.OverApproval}} {
 		for _, text := range flag.values {
-			removed, err := flag.parseRemoval(text)
+			removed, err := flag.parseRemoval(e, text)
 			if err != nil {
 				return nil, err
 			}

@@ -58,7 +58,7 @@ func TestTaskLimits(t *testing.T) {
 	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }
 	amend := func(args ...string) cmdResult { return do(append([]string{"task", "amend", "bills"}, args...)...) }
 	amend("--limit", "usd_cents=700/24h", "--approve-above", "usd_cents=300/24h", "--limit", "effects=9/month/resource", "--timezone", "Europe/Berlin").
-		want(t, 0).wantStdout(t, "usd_cents=700/24h", "Europe/Berlin", "--resource NAME")
+		want(t, 0).wantStdout(t, "USD 7.00 in any 24h", "Europe/Berlin", "--resource NAME")
 
 	a := connectAgent(t, dir)
 	a.pay(t, "1", "anna", 300)
@@ -97,6 +97,6 @@ func TestTaskLimits(t *testing.T) {
 		amend("--timezone", zone).want(t, 1).wantStderr(t, "Europe/Berlin")
 	}
 	amend().want(t, 2)
-	amend("--budget", "usd_cents=899").want(t, 1).wantStderr(t, "spent 900")
+	amend("--budget", "usd_cents=899").want(t, 1).wantStderr(t, "spent USD 9.00")
 	amend("--budget", "usd_cents=9000", "--as", "producer").want(t, 1).wantStderr(t, "forbidden")
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,12 +12,13 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/duration"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // limitFlags holds the flags that limit a task's spending per time window.
 type limitFlags struct {
-	Limit        []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Limit spending of UNIT to N per WINDOW, and refuse any effect that would exceed the limit. WINDOW is hour, day, week, month, or a rolling duration from 1s to 90d. Append /resource or /principal to apply the limit separately to each resource or principal."`
+	Limit        []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Limit spending of UNIT to N per WINDOW, and refuse any effect that would exceed the limit. WINDOW is hour, day, week, month, or a rolling duration from 1s to 90d. Append /resource or /principal to apply the limit separately to each resource or principal. Money can be written in its currency, as in USD=50.00/day."`
 	ApproveAbove []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Like --limit, but an effect that would bring the total above N requires approval instead of being refused."`
 	// Approvers and Approvals are pointers so that an empty or zero value can be rejected.
 	Approvers *string `placeholder:"GROUP" help:"Group whose members may lift the --approve-above limits of this command. Use '*' for any approver (default: any approver, or unchanged in an amendment)."`
@@ -25,21 +27,22 @@ type limitFlags struct {
 }
 
 // parseLimits parses the values of `--limit` and `--approve-above` into a single list of limits.
-func (f *limitFlags) parseLimits() (all []events.TaskLimit, err error) {
+func (f *limitFlags) parseLimits(e *env) (all []events.TaskLimit, err error) {
 	group, approvals, err := f.parseApprovers()
 	if err != nil {
 		return nil, err
 	}
 	for _, flag := range []limitFlag{{"limit", f.Limit, ""}, {"approve-above", f.ApproveAbove, events.OverApproval}} {
 		for _, value := range flag.values {
-			for _, text := range splitLimits(value) {
-				l, err := flag.parse(text)
+			for _, text := range splitAmounts(value) {
+				l, err := flag.parse(e, text)
 				if err != nil {
 					return nil, err
 				}
 				if slices.ContainsFunc(all, l.SameCounter) {
 					return nil, clierr.Usage("--"+flag.name+" "+sanitize(text)+": more than one limit was given for this unit and window", "keep only one of them")
 				}
+				e.warnAboutWindow(flag.name, l)
 				if l.IsSoft() {
 					l.Approvers, l.Approvals = group, approvals
 				}
@@ -83,18 +86,18 @@ func (e *env) warnIfTooFewApprovers(users []events.User, tenant events.Tenant, t
 			group, flag = " in the group "+l.Approvers, " --group "+l.Approvers
 		}
 		e.note("warning: too few approvers%s (%d required, %d available), so the limit %s cannot be lifted; to add an approver, run: "+
-			"effectd user add NAME --role approver%s", group, quorum.Count, available, l.TaskLimit, flag)
+			"effectd user add NAME --role approver%s", group, quorum.Count, available, e.newPage(e.err).limit(l.TaskLimit), flag)
 	}
 }
 
-// splitLimits splits a comma-separated list of limits. A malformed limit such as
-// "usd_cents=5,000/day" is not split, so that the error message can quote it in full.
-func splitLimits(text string) []string {
-	parts := strings.Split(text, ",")
-	if slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(p, "=") }) {
-		return []string{text}
+// warnAboutWindow warns about a limit on money whose window is a few minutes.
+func (e *env) warnAboutWindow(flag string, l events.TaskLimit) {
+	if duration.MinutesWarning(string(l.Window)) == "" {
+		return // without a lookup of the currencies
 	}
-	return parts
+	if warning := e.units().WindowWarning(l); warning != "" {
+		e.note("warning: --%s: %s", flag, warning)
+	}
 }
 
 // A limitFlag holds the name and values of one limit-related flag, such as `--limit` for hard
@@ -105,51 +108,58 @@ type limitFlag struct {
 	over   events.LimitOver
 }
 
+// displayedLimit converts the words of a displayed limit to separators.
+var displayedLimit = strings.NewReplacer(" per ", "/", " in any ", "/", " for each ", "/")
+
 // parse parses a limit of the form `UNIT=N/WINDOW`, optionally followed by `/resource` or
-// `/principal`.
-func (f limitFlag) parse(text string) (events.TaskLimit, error) {
-	l, problem := parseLimit(text)
-	if l.Over = f.over; problem != "" {
-		return l, clierr.Usage("--"+f.name+" "+sanitize(text)+": "+problem,
-			"for example, --"+f.name+" usd_cents=5000/day or --"+f.name+" usd_cents=500/24h/resource")
-	}
-	return l, nil
+// `/principal`. It also accepts a limit as it is displayed.
+func (f limitFlag) parse(e *env, text string) (events.TaskLimit, error) {
+	return f.parseAs(e, text, displayedLimit.Replace(text), "usd_cents=5000/day or --"+f.name+" USD=5.00/24h/resource")
 }
 
 // parseRemoval parses a limit that is to be removed. It accepts the same syntax as
 // [limitFlag.parse], except that the `=N` part is optional.
-func (f limitFlag) parseRemoval(text string) (events.TaskLimit, error) {
-	full := text
-	if !strings.Contains(text, "=") {
-		full = strings.Replace(text, "/", "=0/", 1)
+func (f limitFlag) parseRemoval(e *env, text string) (events.TaskLimit, error) {
+	full := displayedLimit.Replace(text)
+	if !strings.ContainsAny(full, "= ") {
+		full = strings.Replace(full, "/", "=0/", 1)
 	}
-	l, problem := parseLimit(full)
-	if l.Over = f.over; problem != "" {
-		return l, clierr.Usage("--"+f.name+" "+sanitize(text)+": "+problem, "for example, --"+f.name+" usd_cents/day")
+	return f.parseAs(e, text, full, "usd_cents/day")
+}
+
+// parseAs parses `full`, which is the complete form of the text that the user typed.
+func (f limitFlag) parseAs(e *env, typed, full, example string) (events.TaskLimit, error) {
+	units, err := e.unitsToRead(full)
+	if err != nil {
+		return events.TaskLimit{}, err
+	}
+	l, err := parseLimit(units, full)
+	if l.Over = f.over; err != nil {
+		return l, clierr.Usage("--"+f.name+" "+sanitize(typed+": "+err.Error()), "for example, --"+f.name+" "+example)
 	}
 	return l, nil
 }
 
-func parseLimit(text string) (l events.TaskLimit, problem string) {
-	unit, rest, hasUnit := strings.Cut(text, "=")
-	amount, rest, hasWindow := strings.Cut(rest, "/")
+func parseLimit(units words.Units, text string) (l events.TaskLimit, err error) {
+	amount, rest, hasWindow := strings.Cut(text, "/")
 	window, per, hasPer := strings.Cut(rest, "/")
-	n, err := strconv.ParseUint(amount, 10, 53)
-	l = events.TaskLimit{Unit: events.Unit(unit), Max: int64(n), Window: events.Window(window), Per: events.LimitScope(per)}
-	_, rolls := l.Window.Rolling()
-	switch {
-	case !hasUnit || !hasWindow:
-		return l, "a limit needs a unit, an amount and a window"
-	case !events.ValidToken(unit):
-		return l, "the unit must be 1 to 64 characters long and contain only a-z, 0-9, \"-\" and \"_\""
-	case err != nil || len(amount) > 1 && amount[0] == '0':
-		return l, "the amount must be a whole number below 2^53, without separators or leading zeros"
-	case !rolls && !l.Window.IsCalendar():
-		return l, "the window must be hour, day, week, month, or a duration from 1s to 90d"
-	case hasPer && l.Per != events.PerResource && l.Per != events.PerPrincipal:
-		return l, "only /resource or /principal may follow the window"
+	if !hasWindow || !strings.ContainsAny(amount, "= ") {
+		return l, errors.New("a limit needs a unit, an amount and a window")
 	}
-	return l, ""
+	l.Per = events.LimitScope(per)
+	l.Unit, l.Max, err = parseAmount(units, amount)
+	switch {
+	case err != nil:
+		return l, err
+	case !events.ValidToken(string(l.Unit)):
+		return l, errors.New("the unit must be 1 to 64 characters long and contain only a-z, 0-9, \"-\" and \"_\"")
+	case l.Max < 0 || l.Max > events.MaxAmount:
+		return l, errors.New("the amount must be a whole number below 2^53")
+	case hasPer && l.Per != events.PerResource && l.Per != events.PerPrincipal:
+		return l, errors.New("only /resource or /principal may follow the window")
+	}
+	l.Window, err = words.ParseWindow(window)
+	return l, err
 }
 
 // printLimits shows the limits that apply to a task, and how much of each limit is used.
@@ -162,7 +172,7 @@ func printLimits(p *page, t *wire.Task, now time.Time) {
 	p.row("LIMIT", "IF EXCEEDED", "USED", "(HELD)", "FREE", "RESETS")
 	var unselected []events.LimitScope
 	for _, l := range all {
-		name, beyond := l.TaskLimit.String(), "refused"
+		name, beyond := p.limit(l.TaskLimit), "refused"
 		if l.TaskID != t.TaskID {
 			name += " of " + string(l.TaskID)
 		}
@@ -174,9 +184,9 @@ func printLimits(p *page, t *wire.Task, now time.Time) {
 			p.row(name, beyond, "-", "-", "-", "-")
 			unselected = append(unselected, l.Per)
 		case l.ResetsAt == 0:
-			p.row(name, beyond, formatNumber(l.Used), formatNumber(l.Held), formatNumber(l.Available), "-")
+			p.row(name, beyond, p.figure(l.Unit, l.Used), p.figure(l.Unit, l.Held), p.figure(l.Unit, l.Available), "-")
 		default:
-			p.row(name, beyond, formatNumber(l.Used), formatNumber(l.Held), formatNumber(l.Available), formatTime(l.ResetsAt, now))
+			p.row(name, beyond, p.figure(l.Unit, l.Used), p.figure(l.Unit, l.Held), p.figure(l.Unit, l.Available), formatTime(l.ResetsAt, now))
 		}
 	}
 	slices.Sort(unselected)

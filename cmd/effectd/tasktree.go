@@ -108,9 +108,9 @@ func (t *taskTreePrinter) draw(x *wire.Task, branch, trunk string) {
 		b := x.Budgets[u]
 		exposure := ""
 		if most, capped := x.Exposure[u]; capped {
-			exposure = formatNumber(b.Reserved) + " of " + formatNumber(most)
+			exposure = t.page.figure(u, b.Reserved) + " of " + t.page.figure(u, most)
 		}
-		t.page.row(name, string(u), formatNumber(b.Max), formatNumber(b.Spent), formatNumber(b.Reserved), formatNumber(b.Unknown), formatNumber(b.Available), exposure)
+		t.page.row(slices.Concat([]string{name, string(u)}, t.page.budgetFigures(u, b), []string{exposure})...)
 		name = continuation
 	}
 	for i, child := range children {

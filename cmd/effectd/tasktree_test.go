@@ -24,7 +24,7 @@ func TestTaskTree(t *testing.T) {
 	do("submit", "--as", "second", "-t", "part", "-o", "charge", "--wait", "terminal", `{"account":"alice","amount":700}`).want(t, 0)
 
 	tree := do("task", "tree").want(t, 0)
-	if !containsInOrder(tree.out, "TASK", "alone", "shop", "effects", "9", "1", "usd_cents", "10000", "700", "9300", "0 of 4000", "└─ part", "effects", "5", "1", "usd_cents", "1000", "700", "300") {
+	if !containsInOrder(tree.out, "TASK", "alone", "shop", "effects", "9", "1", "usd_cents", "USD 100.00", "USD 7.00", "USD 93.00", "USD 0.00 of USD 40.00", "└─ part", "effects", "5", "1", "usd_cents", "USD 10.00", "USD 7.00", "USD 3.00") {
 		t.Error(tree.out)
 	}
 	for args, want := range map[string]string{"part": "part", "--as second": "part shop", "shop --as second": "part shop", "--as auditor": "alone part shop", "shop --as operator": "part shop"} {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,6 +12,8 @@ import (
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/timezone"
 )
 
 // This file parses the values of flags that accept a time or a duration.
@@ -21,7 +22,7 @@ import (
 // not converted to an absolute time, so that running the same command again produces an identical
 // request.
 func parseExpiry(text string, now time.Time) (at string, inMS int64, err error) {
-	if d, err := time.ParseDuration(text); err == nil {
+	if d, err := duration.Parse(text); err == nil {
 		if d < time.Millisecond {
 			return "", 0, clierr.Usage("--expires must be at least 1ms, got "+text, "for example, --expires 1h")
 		}
@@ -38,7 +39,7 @@ func parseTime(flag, text string, now time.Time, sign time.Duration) (string, er
 	if text == "" {
 		return "", nil
 	}
-	if d, err := time.ParseDuration(text); err == nil {
+	if d, err := duration.Parse(text); err == nil {
 		return events.InstantOf(now.Add(sign * d)).String(), nil
 	}
 	text = toRFC3339(text)
@@ -52,10 +53,35 @@ func parseTime(flag, text string, now time.Time, sign time.Duration) (string, er
 	return text, nil
 }
 
+// parsePastTime is like [parseTime] for the bound of a period in the past. A date means the start of
+// that day in the zone.
+func parsePastTime(flag, text string, now time.Time, zone *time.Location) (string, error) {
+	if at, err := timezone.ParseTime(text, zone); err == nil && datePattern.MatchString(text) {
+		return at.String(), nil
+	}
+	return parseTime(flag, text, now, -1)
+}
+
+// parseZone parses the value of --timezone, which is UTC if it is empty.
+func parseZone(name string) (*time.Location, error) {
+	zone, err := timezone.Load(name)
+	if err != nil {
+		return nil, clierr.Usage("--timezone: "+sanitize(err.Error()), "for example, --timezone Europe/Berlin")
+	}
+	return zone, nil
+}
+
+// warnAboutMinutes warns if a flag for a long period has a value such as 6m.
+func (e *env) warnAboutMinutes(flag, text string) {
+	if warning := duration.MinutesWarning(text); warning != "" {
+		e.note("warning: --%s: %s", flag, warning)
+	}
+}
+
 // parseReplayPoint parses a point in the log's history, given as a log position, an absolute time,
 // or a duration before the current time.
 func parseReplayPoint(name, text string, now time.Time) (replay.Point, error) {
-	if d, err := time.ParseDuration(text); err == nil && !digitsPattern.MatchString(text) {
+	if d, err := duration.Parse(text); err == nil && !digitsPattern.MatchString(text) {
 		return replay.AsOf(events.InstantOf(now.Add(-d))), nil
 	}
 	p, err := replay.ParsePoint(toRFC3339(text))
@@ -79,7 +105,7 @@ func toRFC3339(text string) string {
 var (
 	datePattern            = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
 	timeWithoutZonePattern = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?$`)
-	quantityPattern        = regexp.MustCompile(`^[0-9][0-9.,]* *[a-zµ]*$`)
+	quantityPattern        = regexp.MustCompile(`^[0-9][0-9.,]* *[a-zA-Zµ]*$`)
 )
 
 // explainBadTime explains why text is neither a time nor a duration.
@@ -93,28 +119,14 @@ func explainBadTime(text string, err error) string {
 		}
 		return "the time zone is missing; for UTC, write " + text + "Z"
 	case quantityPattern.MatchString(text) && !digitsPattern.MatchString(text):
-		return explainBadDuration(text)
+		if _, err := duration.Parse(text); err != nil {
+			return err.Error()
+		}
 	}
 	if strings.Contains(err.Error(), "a date") {
-		return err.Error() + ", or a duration such as 10m"
+		return err.Error() + ", or a duration such as 12h or 30d"
 	}
-	return err.Error() + ", a date such as 2026-01-31, or a duration such as 10m"
-}
-
-// explainBadDuration explains why text is not a valid duration.
-func explainBadDuration(text string) string {
-	number := strings.TrimRight(text, "abcdefghijklmnopqrstuvwxyzµ ")
-	unit := strings.TrimSpace(text[len(number):])
-	days, err := strconv.Atoi(number)
-	switch {
-	case unit == "" && digitsPattern.MatchString(text):
-		return text + " has no unit; write " + text + "s for seconds, " + text + "m for minutes or " + text + "h for hours"
-	case strings.Contains(number, ","):
-		return text + " contains a comma; use a decimal point, such as 1.5h"
-	case unit == "d" && err == nil && days < 1000:
-		return fmt.Sprintf("%s: days are not supported; write %dh", text, 24*days)
-	}
-	return text + " is not a valid duration; use the units s, m and h, such as 30s, 10m or 24h"
+	return err.Error() + ", a date such as 2026-01-31, or a duration such as 12h or 30d"
 }
 
 // durationMapper decodes a duration flag.
@@ -126,9 +138,9 @@ func (durationMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) erro
 	if err := ctx.Scan.PopValueInto("duration", &text); err != nil {
 		return err
 	}
-	d, err := time.ParseDuration(text)
+	d, err := duration.Parse(text)
 	if err != nil {
-		return fmt.Errorf("%s", explainBadDuration(text))
+		return err
 	}
 	if d < 0 {
 		return fmt.Errorf("%s is negative", text)

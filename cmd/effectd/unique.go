@@ -118,7 +118,7 @@ func (e *env) describeOtherHolders(l *client.Client, x *wire.Pending) (lines []s
 		if holder, err := l.Get(e.ctx, wire.GetRequest{EffectID: id}); err == nil {
 			text += ", " + describeState(&holder)
 			if cost := words.Charged(&holder); len(cost) > 0 {
-				text += ", cost " + formatAmounts(cost)
+				text += ", cost " + e.units().FormatAll(cost)
 			}
 		}
 		lines = append(lines, text)
@@ -144,7 +144,7 @@ func printDuplicate(p *page, d *wire.Duplicate, others []string, now time.Time) 
 	p.field("duplicate of", string(d.EffectID)+", "+state+", requested by "+string(d.Principal))
 	if x := d.Effect; x != nil {
 		p.field("earlier request", display.Fields(d.Exposed))
-		p.field("earlier cost", formatAmounts(words.Charged(x)))
+		p.field("earlier cost", p.amounts(words.Charged(x)))
 		p.field("earlier reference", x.ProviderRef)
 		p.field("earlier time", formatTime(x.CreatedAt, now))
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -34,7 +35,7 @@ type userAddCmd struct {
 	Tenant     string   `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
 	Operations []string `placeholder:"NAME" help:"Operations that the user is allowed to execute. Applies only to the executor role."`
 	Group      []string `placeholder:"NAME" help:"Add the user to this group. A policy can use @approvers to require approval from a group. Repeat the flag to specify multiple groups."`
-	Expires    string   `placeholder:"TIME|720h" help:"When the user and their key expire, as a time or a duration (default: never)."`
+	Expires    string   `placeholder:"TIME|30d" help:"When the user and their key expire, as a time or a duration (default: never)."`
 	NoLog      bool     `help:"Prevent an auditor from reading the log and the feed. The auditor is limited to signed heads, proofs and effect histories, and cannot see payloads."`
 
 	isAlone bool // load only this user, because another command is adding it
@@ -50,6 +51,7 @@ func (c *userAddCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
+	e.warnAboutMinutes("expires", c.Expires)
 	// `at` was validated above; if it is empty, the user never expires
 	expiresAt, _ := events.ParseInstant(at)
 	u, file, err := h.AddUser(home.NewUser{ExpiresAt: expiresAt, Tenant: events.Tenant(c.Tenant), Principal: events.Principal(c.Name), Role: events.Role(c.Role), Operations: c.Operations, Groups: c.Group, NoLog: c.NoLog})
@@ -138,6 +140,24 @@ type userRemoveCmd struct {
 	dataDirFlag
 	Name   string `arg:"" help:"Name of the user."`
 	Tenant string `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
+	yesFlag
+}
+
+// confirmRemoval asks on a terminal. Elsewhere, it only warns about approvals that can no longer be
+// given.
+func (c *userRemoveCmd) confirmRemoval(e *env, h *home.Home) error {
+	users, _ := h.Users() // the removal reports any error, and also an unknown user
+	i := slices.IndexFunc(users, func(u events.User) bool { return string(u.Tenant) == c.Tenant && string(u.Principal) == c.Name })
+	if i < 0 || !c.asks(e) && users[i].Role != events.RoleApprover {
+		return nil
+	}
+	r := e.forecastRemoval(h, users, users[i])
+	if !c.asks(e) {
+		for _, w := range r.warnings {
+			e.note("warning: %s", sanitize(w))
+		}
+	}
+	return c.ask(e, "Remove the user?", func(p *page) { printRemoval(p, users[i], r) })
 }
 
 // Run implements the command.
@@ -147,6 +167,9 @@ func (c *userRemoveCmd) Run(e *env) error {
 		return err
 	}
 	who := events.ActorOf(events.Tenant(c.Tenant), events.Principal(c.Name))
+	if err := c.confirmRemoval(e, h); err != nil {
+		return err
+	}
 	removed, err := h.TakeOut(events.Tenant(c.Tenant), events.Principal(c.Name))
 	switch {
 	case errors.Is(err, home.ErrUnknownUser):

@@ -34,7 +34,7 @@ func (o *tokenOwnerArgs) open() (*home.Home, error) {
 // userTokenCmd creates a bearer token for the HTTP API.
 type userTokenCmd struct {
 	tokenOwnerArgs
-	Expires string `placeholder:"720h|TIME" help:"When the token expires, as a duration or a time (default: never)."`
+	Expires string `placeholder:"30d|TIME" help:"When the token expires, as a duration or a time (default: never)."`
 }
 
 // Run implements the command.
@@ -43,10 +43,11 @@ func (c *userTokenCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
+	e.warnAboutMinutes("expires", c.Expires)
 	// `at` was validated above; if it is empty, the token never expires
 	expiresAt, _ := events.ParseInstant(at)
 	if expiresAt != 0 && expiresAt <= events.InstantOf(e.now()) {
-		return clierr.Usage("--expires must be in the future", "specify how long the token is valid, such as 720h")
+		return clierr.Usage("--expires must be in the future", "specify how long the token is valid, such as 30d")
 	}
 	h, err := c.open()
 	if err != nil {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -48,6 +50,13 @@ func (c *watchCmd) Run(e *env) error {
 	from, err := c.findStartSeq(e, log, point)
 	if err != nil {
 		return err
+	}
+	if c.Operation != "" {
+		// if the lookup fails, only the note is missing
+		_ = c.call(e, events.RoleAuditor, func(_ context.Context, l *client.Client) error {
+			e.noteUnknownOperation(l, c.Operation)
+			return nil
+		})
 	}
 	left := c.Count
 	err = log.Tail(e.ctx, from, "", func(s events.Stored) error {
@@ -92,5 +101,5 @@ func (e *env) printEvent(at events.Position, ev *events.Event) {
 		about = cmp.Or(string(ev.TaskID), string(ev.RunID))
 	}
 	text := fmt.Sprintf("%s  %-8s  %-20s  %-26s", formatClockTime(ev.Time), at, ev.Type, about)
-	e.printf("%s", strings.TrimRight(sanitize(text+"  "+describeEvent(ev)), " "))
+	e.printf("%s", strings.TrimRight(sanitize(text+"  "+e.units().Event(ev)), " "))
 }

@@ -5,37 +5,53 @@ import (
 	"os"
 	"regexp"
 	"strings"
-	"unicode/utf8"
+	"unicode"
 
 	"golang.org/x/sys/unix"
+	"golang.org/x/text/width"
 )
 
-// terminalWidth returns the terminal's width in columns, or 0 if w is not a terminal.
-func terminalWidth(w io.Writer) int {
-	if s, ok := w.(*errorRecordingWriter); ok {
-		w = s.w
+// terminalSize returns the size of the terminal that a stream is connected to, or nil if it is not
+// a terminal.
+func terminalSize(stream any) *unix.Winsize {
+	if s, ok := stream.(*errorRecordingWriter); ok {
+		stream = s.w
 	}
-	f, ok := w.(*os.File)
+	f, ok := stream.(*os.File)
 	if !ok {
-		return 0
+		return nil
 	}
 	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
 	if err != nil {
-		return 0
+		return nil
 	}
-	return int(size.Col)
+	return size
+}
+
+func isTerminal(stream any) bool { return terminalSize(stream) != nil }
+
+// terminalWidth returns the terminal's width in columns, or 0 if w is not a terminal.
+func terminalWidth(w io.Writer) int {
+	if size := terminalSize(w); size != nil {
+		return int(size.Col)
+	}
+	return 0
 }
 
 const columnGap = 2 // spaces between columns
 
 // breakPatterns define where a cell may wrap, in order of preference: between words, and then
-// between path segments. IDs are never split, so that users can copy them.
-var breakPatterns = []*regexp.Regexp{regexp.MustCompile(`[^ ]* *`), regexp.MustCompile(`[^ /]*[ /]*`)}
+// between path segments. IDs and amounts of money are never split, so that users can copy them.
+var breakPatterns = []*regexp.Regexp{regexp.MustCompile(`(?:[A-Z]{3} [−0-9])?[^ ]* *`), regexp.MustCompile(`(?:[A-Z]{3} [−0-9])?[^ /]*[ /]*`)}
 
-// wrapTable wraps cells, starting with the widest columns, until the table fits in width.
-func wrapTable(rows [][]string, width int) [][]string {
+// wrapTable wraps cells, starting with the widest columns, until the table fits in width. It
+// returns the lines of each row.
+func wrapTable(rows [][]string, width int) (out [][][]string) {
 	if width == 0 {
-		return rows
+		for _, cells := range rows {
+			out = append(out, [][]string{cells})
+		}
+		return out
 	}
 	var columns []int
 	for _, parts := range breakPatterns {
@@ -55,7 +71,7 @@ func fitColumns(rows [][]string, width int, parts *regexp.Regexp) (columns []int
 			if i == len(columns) {
 				columns, minWidths = append(columns, 0), append(minWidths, 0)
 			}
-			columns[i] = max(columns[i], utf8.RuneCountInString(cell))
+			columns[i] = max(columns[i], textWidth(cell))
 			for _, part := range parts.FindAllString(cell, -1) {
 				minWidths[i] = max(minWidths[i], visibleWidth(part))
 			}
@@ -80,12 +96,25 @@ func fitColumns(rows [][]string, width int, parts *regexp.Regexp) (columns []int
 	return columns, true
 }
 
-// visibleWidth returns the number of runes in text, ignoring trailing spaces.
-func visibleWidth(text string) int { return utf8.RuneCountInString(strings.TrimRight(text, " ")) }
+// visibleWidth is like [textWidth], but ignores trailing spaces.
+func visibleWidth(text string) int { return textWidth(strings.TrimRight(text, " ")) }
 
-// wrapCells wraps each cell that is wider than its column, adding extra rows for the text that does
+// textWidth returns the number of columns that text occupies on a terminal.
+func textWidth(text string) (columns int) {
+	for _, r := range text {
+		switch kind := width.LookupRune(r).Kind(); {
+		case kind == width.EastAsianWide || kind == width.EastAsianFullwidth:
+			columns += 2
+		case !unicode.Is(unicode.Mn, r):
+			columns++
+		}
+	}
+	return columns
+}
+
+// wrapCells wraps each cell that is wider than its column, adding extra lines for the text that does
 // not fit.
-func wrapCells(rows [][]string, columns []int, parts *regexp.Regexp) (out [][]string) {
+func wrapCells(rows [][]string, columns []int, parts *regexp.Regexp) (out [][][]string) {
 	for _, cells := range rows {
 		lines := [][]string{make([]string, len(cells))}
 		for i, cell := range cells {
@@ -104,7 +133,7 @@ func wrapCells(rows [][]string, columns []int, parts *regexp.Regexp) (out [][]st
 				line[i] = strings.TrimRight(line[i], " ")
 			}
 		}
-		out = append(out, lines...)
+		out = append(out, lines)
 	}
 	return out
 }

@@ -1,14 +1,19 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // On a terminal, tables wrap to fit the terminal's width, but IDs are never split. If the output is
@@ -22,7 +27,7 @@ func TestTableFitsTerminal(t *testing.T) {
 	effectd(t, "submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", "--wait", "terminal", "--data", dir, `{"account":"somebody","amount":1500}`).want(t, 0)
 	for _, table := range [][]string{{"list"}, {"history", "--run-id", "r", "--causal-id", "1"}, {"doctor"}, {"operation", "list"}, {"user", "list"}} {
 		table = append(table, "--data", dir)
-		wide, narrow := effectd(t, table...).out, runOnTerminal(t, 80, table)
+		wide, narrow := effectd(t, table...).out, noColor.runOnTerminal(t, 80, "", table...).want(t, 0).out
 		if strings.Join(strings.Fields(wide), "") == "" || strings.Count(narrow, "\n") < strings.Count(wide, "\n") {
 			t.Errorf("%s and\n%s", wide, narrow)
 		}
@@ -34,8 +39,79 @@ func TestTableFitsTerminal(t *testing.T) {
 	}
 }
 
-// runOnTerminal runs a command on a pseudo-terminal with the given width.
-func runOnTerminal(t *testing.T, columns uint16, args []string) string {
+var noColor = invocation{env: map[string]string{"NO_COLOR": "1"}}
+
+func TestWrappedAndWideCellsStayAligned(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	p := &page{out: &out, width: 36}
+	p.row("ID", "STATE", "COST", "AGE")
+	p.row("a", "prepared, waiting for approval", "USD 1,400.00", "1s")
+	p.row("日本語", "ok", "", "2s")
+	p.flush()
+	const want = "ID      STATE      COST          AGE\n" +
+		"a       prepared,  USD 1,400.00  1s\n" +
+		"        waiting\n" +
+		"        for\n" +
+		"        approval\n" +
+		"日本語  ok                       2s\n"
+	if out.String() != want {
+		t.Errorf("table:\n%swant:\n%s", &out, want)
+	}
+}
+
+func TestTerminalShowsConsequencesAndAsks(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", producersMayAsk)
+	typed := func(answer, command string) cmdResult {
+		t.Helper()
+		return noColor.runOnTerminal(t, 200, answer, append(strings.Fields(command), "--data", b.dir)...)
+	}
+	lost := b.pay("a", "a", http.StatusBadGateway)
+	b.do("user", "add", "ann", "--role", "approver").want(t, 0)
+	b.do("task", "amend", "shop", "--approve-above", "USD=1/day", "--approvals", "2").want(t, 0)
+	pending := b.ask("b", "b")
+	b.do("approve", pending, "--as", "ann", "--yes").want(t, 0)
+	for command, want := range map[string][]string{
+		"task close shop":               {"1 unsent effect for USD 50.00", "1 effect for USD 50.00, which may have happened"},
+		"task amend shop -b USD=100000": {"USD 1,000.00 → USD 100,000.00 (100 times as much)"},
+		"user remove ann":               {"approval of 1 pending effect for USD 50.00", "too few approvers remain for 1 pending effect"},
+		"user remove producer":          {"1 unsent effect for USD 50.00 that the user requested"},
+		"run cancel r":                  {"1 unsent effect for USD 50.00"},
+		"operation retire pay 1":        {"permanently"},
+		"payload shred " + lost:         {"permanently"},
+		"settle " + lost + " --outcome failed --source bank --reference 1": {"USD 50.00 (the maximum cost)", "--outcome no_effect"},
+	} {
+		before := decodeJSON[wire.Status](t, b.do("ledger", "status", "--json")).Position
+		typed("\n", command).want(t, 1).wantStdout(t, append(want, "[y/N]", "nothing was changed")...)
+		if after := decodeJSON[wire.Status](t, b.do("ledger", "status", "--json")).Position; after != before {
+			t.Errorf("%s was declined, but the log went from %s to %s", command, before, after)
+		}
+	}
+	b.do("user", "remove", "ann").want(t, 0).wantStderr(t, "too few approvers remain")
+	typed("", "task amend shop -b USD=2000 --yes").want(t, 0).wantStdout(t, "USD 1,000.00 → USD 2,000.00")
+	typed("y\n", "task close shop").want(t, 0)
+	if x := b.get(pending); x.Reason != events.ReasonTaskClosed {
+		t.Errorf("the pending effect is %s (%s), want it refused because its task is closed", x.State, x.Reason)
+	}
+
+	list := []string{"list", "--data", b.dir}
+	colored := invocation{}.runOnTerminal(t, 200, "", list...).wantStdout(t, bold.apply("STATE"), red.apply("refused: task_closed"))
+	for name, r := range map[string]cmdResult{
+		"NO_COLOR":        noColor.runOnTerminal(t, 200, "", list...),
+		"a dumb terminal": invocation{env: map[string]string{"TERM": "dumb"}}.runOnTerminal(t, 200, "", list...),
+		"--json":          invocation{}.runOnTerminal(t, 200, "", append(list, "--json")...),
+		"a pipe":          effectd(t, list...),
+	} {
+		if strings.Contains(r.out+r.err, "\x1b") {
+			t.Errorf("%s: output = %q, want no colors as in %q", name, r.out+r.err, colored.out)
+		}
+	}
+}
+
+// runOnTerminal runs a command on a pseudo-terminal with the given width, after typing the input. The
+// result has all output in `out`.
+func (i invocation) runOnTerminal(t *testing.T, columns uint16, input string, args ...string) cmdResult {
 	t.Helper()
 	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
@@ -57,10 +133,16 @@ func runOnTerminal(t *testing.T, columns uint16, args []string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	command := invocation{}.startInBackground(t, nil, end, args...)
-	out, _ := io.ReadAll(terminal) // the read fails once the command closes its end of the terminal
-	if code := command.wait(t); code != 0 {
-		t.Errorf("%v: exit code %d", args, code)
+	if _, err := terminal.WriteString(input); err != nil {
+		t.Fatal(err)
 	}
-	return string(out)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	code := make(chan int, 1)
+	go func() {
+		defer end.Close()
+		code <- i.execute(ctx, end, end, end, args)
+	}()
+	out, _ := io.ReadAll(terminal) // the read fails once the command closes its end of the terminal
+	return cmdResult{code: <-code, out: string(out)}
 }

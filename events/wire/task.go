@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/duration"
 )
 
 // AnyApprover is the value of a limit's `approvers` with which an amendment removes the group.
@@ -92,7 +93,7 @@ func CheckLimits(limits []events.TaskLimit) *Error {
 		switch {
 		case !rolls && !l.Window.IsCalendar():
 			return FieldError(InvalidRequest, field+".window", "must be \"hour\", \"day\", \"week\", \"month\" or a duration "+
-				"between 1s and 90d, such as \"24h\"")
+				"between 1s and 90d, such as \"24h\""+explainWindow(l.Window))
 		case l.Per != "" && l.Per != events.PerResource && l.Per != events.PerPrincipal:
 			return FieldError(InvalidRequest, field+".per", "must be \"resource\" or \"principal\"; omit the field to count "+
 				"all effects together")
@@ -112,4 +113,20 @@ func CheckLimits(limits []events.TaskLimit) *Error {
 		}
 	}
 	return nil
+}
+
+// explainWindow returns a clause that tells what to write instead of an invalid window, or "".
+func explainWindow(w events.Window) string {
+	const longest = 32
+	if w == "" || len(w) > longest || w[0] < '0' || w[0] > '9' {
+		return ""
+	}
+	d, err := duration.Parse(string(w))
+	if err != nil {
+		return "; " + err.Error()
+	}
+	if _, rolls := events.Window(duration.Format(d)).Rolling(); rolls {
+		return "; write " + duration.Format(d)
+	}
+	return ""
 }

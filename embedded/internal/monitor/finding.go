@@ -272,6 +272,9 @@ func (v *View) budgetFindings(r Reader) (all []Finding) {
 			return
 		}
 		task, left := string(t.Tenant)+"/"+string(t.ID), fmt.Sprintf("has %d of %d %s left", max(0, budget-used), budget, unit)
+		if _, isMoney := v.Units.Currency(unit); isMoney {
+			left = "has " + v.Units.Format(unit, max(0, budget-used)) + " of " + v.Units.Format(unit, budget) + " left"
+		}
 		all = append(all, Finding{Tenant: t.Tenant, Alert: "EffectdBudgetNearlySpent", Warning: true, Listed: true,
 			Message: fmt.Sprintf("task %s %s; to raise its budget, run effectd task amend", t.ID, left),
 			Notice:  &Notice{On: home.NotifyBudget, Subject: task + " " + string(unit), Title: "A budget is nearly spent", Path: "/tasks", Text: "Task " + task + " " + left + "."}})

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -17,7 +18,8 @@ import (
 type View struct {
 	State        *aggregate.State
 	Now          events.Instant
-	Distrusted   string // why the log is not trusted; empty if it is trusted
+	Units        words.Units // how to display amounts
+	Distrusted   string      // why the log is not trusted; empty if it is trusted
 	ClockTrusted bool
 	Leads        bool
 	Leaderless   bool // true if this node is not aware of any leader

@@ -650,6 +650,8 @@ export interface ListRequest {
   subject?: string;
   token_id?: string;
   contradicted?: boolean;
+  approved_by?: string;
+  min_cost?: Amounts;
   search?: string;
   since?: string;
   until?: string;
@@ -777,6 +779,8 @@ export interface Pending {
   needed?: number;
   quorums?: Quorum[];
   signed?: boolean;
+  blocked_by?: AdmitError;
+  permit_ms?: number;
 }
 
 export interface PendingList {
@@ -902,6 +906,7 @@ export interface ReportRequest {
   limit?: number;
   cursor?: string;
   min_position?: string;
+  timezone?: string;
 }
 
 export interface ReportRow {
@@ -1036,6 +1041,7 @@ export interface Status {
   feed: Feed;
   nodes?: NodeStatus[];
   marks?: MarkStatus[];
+  units?: Record<string, Currency>;
   pauses?: Pause[];
   held?: Held[];
   troubles?: string[];

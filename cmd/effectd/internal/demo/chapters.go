@@ -377,7 +377,7 @@ func (s *demoState) printTimeline(id events.EffectID) error {
 			if len(rows) > 0 {
 				after = "+" + words.Duration(ev.Time.Sub(previous))
 			}
-			rows, previous = append(rows, []string{"     " + after, string(ev.Type), words.Event(&ev)}), ev.Time
+			rows, previous = append(rows, []string{"     " + after, string(ev.Type), words.Units(nil).Event(&ev)}), ev.Time
 		}
 	}
 	s.Output.Table(rows)
@@ -404,7 +404,7 @@ func describeBudget(t wire.Task) string {
 	return "spent " + formatDollars(b.Spent) + ", left " + formatDollars(b.Available)
 }
 
-func formatDollars(cents int64) string { return fmt.Sprintf("%d.%02d", cents/100, cents%100) }
+func formatDollars(cents int64) string { return words.Units(nil).Decimal("usd_cents", cents) }
 
 // countViolations returns the total number of violations in an audit report.
 func countViolations(r audit.Report) (n int64) {

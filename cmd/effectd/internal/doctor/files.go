@@ -52,6 +52,9 @@ func checkConfig(h *home.Home) (home.Config, Diagnosis) {
 	if err != nil {
 		return home.Config{}, newFaultDiagnosis("configuration", err.Error(), "fix "+h.ConfigFile())
 	}
+	if warnings := datadir.SettingsWarnings(h); len(warnings) > 0 {
+		return cfg, newWarningDiagnosis("configuration", strings.Join(warnings, "; "), "")
+	}
 	return cfg, newOKDiagnosis("configuration", h.ConfigFile())
 }
 

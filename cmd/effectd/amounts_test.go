@@ -1,0 +1,114 @@
+package main
+
+import (
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+func TestMoneyIsReadAndShownInItsCurrency(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "")
+	id := b.pay("a", "a", http.StatusCreated)
+	for _, view := range []string{"list", "get " + id, "history " + id, "task get shop", "task tree", "report", "list --as-of 0s", "diff 1"} {
+		if r := b.do(strings.Fields(view)...).want(t, 0).wantStdout(t, "USD 50.00"); strings.Contains(r.out, " 5000") {
+			t.Errorf("%s shows cents, want only dollars:\n%s", view, r.out)
+		}
+	}
+	b.do("task", "amend", "shop", "-b", "USD=10").want(t, 1).wantStderr(t, "must be at least USD 50.00")
+	b.do("task", "amend", "shop", "-b", "USD 100,000.00", "--limit", "USD 1,000.00 in any 1.5d for each resource,effects=9/day").want(t, 0).
+		wantStderr(t, "USD 1,000.00 → USD 100,000.00 (100 times as much)", "none → USD 1,000.00").wantStdout(t, "USD 1,000.00 in any 36h for each resource")
+	if got := decodeJSON[wire.Task](t, b.do("task", "get", "shop", "--json")); got.Budgets["usd_cents"].Max != 10_000_000 || len(got.Limits) != 2 || got.Limits[0].Max != 100_000 {
+		t.Errorf("task = %+v, want a budget of 10000000 and a first limit of 100000", got)
+	}
+	b.do("task", "amend", "shop", "--limit", "USD=5/1m", "--remove-limit", "USD/36h/resource").want(t, 0).wantStderr(t, "1m is read as 1 minute", "USD 1,000.00 → none")
+	for flags, want := range map[string]string{
+		"-b usd_cents=1 -b usd_cents=2": "more than once", "-b USD=1,usd_cents=1": "more than once", "-b USD=1,50": "not a valid amount",
+		"-b usd_cents=1.50": "USD=1.50 or usd_cents=150", "-b JPY=1": "no unit", "--limit USD=5/1M": "30d", "--expires 1y": "365d",
+	} {
+		b.do(append([]string{"task", "open", "other"}, strings.Fields(flags)...)...).want(t, 2).wantStderr(t, want)
+	}
+}
+
+// A declared exponent differs from the one that the unit's name suggests, so a command must ask.
+func TestDeclaredCurrencyIsUsedWithAndWithoutANode(t *testing.T) {
+	t.Parallel()
+	dir := newLedgerDir(t)
+	editFile(t, filepath.Join(dir, "effectd.yaml"), func(text string) string {
+		return text + "\nunits: {eur_cents: {currency: EUR, exponent: 4}}\nfeed_age: 30d\npayload_keep: 6m\n"
+	})
+	node := serve(t, dir)
+	effectd(t, "task", "open", "t", "-b", "EUR=1.5", "--data", dir).want(t, 0).wantStdout(t, "EUR 1.5000")
+	effectd(t, "task", "get", "t", "--json", "--data", dir).want(t, 0).wantStdout(t, `"max":15000`)
+	if r := effectd(t, "doctor", "--data", dir).wantStdout(t, "payload_keep: 6m is read as 6 minutes", " rules "); strings.Contains(r.out, " law ") {
+		t.Errorf("doctor prints the label law, want rules:\n%s", r.out)
+	}
+	node.interrupt()
+	node.wait(t)
+	effectd(t, "task", "get", "t", "--as-of", "0s", "--data", dir).want(t, 0).wantStdout(t, "EUR 1.5000")
+}
+
+func TestFinanceFindsAndExportsApprovedPayments(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", producersMayAsk)
+	b.do("task", "amend", "shop", "--approve-above", "USD=50/30d").want(t, 0)
+	lost := b.pay("a", "a", http.StatusBadGateway)
+	b.do(withEvidence("po_1279", "settle", lost, "--outcome", "failed", "--cost", "USD=0.50", "--yes")...).want(t, 0)
+	approved := b.ask("b", "b")
+	b.do("approve", approved).want(t, 0).wantStderr(t, "warning: signing without confirmation although --yes is missing")
+	b.do("get", approved, "--wait", "terminal", "--timeout", "1m").want(t, 0)
+	for flags, want := range map[string]string{"--approved-by main/approver": approved, "--min-cost USD=0.51": approved, "--search PO_1279": lost} {
+		for _, asOf := range []string{"", " --as-of 0s"} {
+			if got := decodeJSON[wire.List[wire.Effect]](t, b.do(strings.Fields("list --json "+flags+asOf)...)).Items; len(got) != 1 || string(got[0].EffectID) != want {
+				t.Errorf("list %s%s = %d effects, want only %s", flags, asOf, len(got), want)
+			}
+		}
+	}
+	b.do("list", "--csv").want(t, 0).wantStdout(t, "approvers,evidence_reference,currency,amount_spent,amount_held\r\n", `"approver",,"USD",50.00,0.00`, `"po_1279","USD",0.50,0.00`)
+	zone, err := parseZone("Pacific/Kiritimati")
+	if err != nil {
+		t.Fatal(err)
+	}
+	day := b.get(approved).Receipt.CommittedAt.Time().In(zone).Format("2006-01-02")
+	b.do("report", "--by", "day", "--since", day, "--timezone", zone.String()).want(t, 0).wantStdout(t, day)
+	b.do("report", "--timezone", "Berlin").want(t, 2).wantStderr(t, "Europe/Berlin")
+}
+
+func TestEmptyListNamesItsCause(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "")
+	b.do("task", "open", "part", "--parent", "shop", "-b", "USD=100", "--holder", "producer").want(t, 0)
+	b.do("submit", "-t", "part", "-o", "pay", `{"invoice":"a","amount":1}`).want(t, 0)
+	for flags, want := range map[string]string{
+		"--task shop": "add --subtasks", "--task shpo": "no task shpo", "--operation pya": "the operations are: pay", "-o json": "--json",
+		"--user nobody": "no user nobody", "--approved-by producer": "has the role producer", "--min-cost usd=1": "unit usd",
+		"--resource invoice": "--search", "--run-id nope": "--run-id nope", "--since 1h --until 2h": "time range is empty",
+		"--as-of 0s -o pya": "no operation pya", "--state settled --state refused": "--state is given more than once",
+	} {
+		b.do(strings.Fields("list "+flags)...).want(t, 0).wantStdout(t, "no effects").wantStderr(t, want)
+	}
+	b.do("list", "--task", "shop", "--subtasks").want(t, 0).wantStdout(t, "invoice/a")
+	b.do("reconcile", "--all", "-o", "pya").want(t, 0).wantStderr(t, "no operation pya")
+	if r := b.do("list", "--state", "refused", "-o", "pay", "--task", "part").want(t, 0); r.err != "" {
+		t.Errorf("a list with valid filters has the note %q, want none", r.err)
+	}
+}
+
+func TestApproverIsWarnedBeforeSigning(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", producersMayAsk)
+	b.do("task", "amend", "shop", "--approve-above", "USD=1/day").want(t, 0)
+	id := b.ask("a", "\u0430\u0441me")
+	refuse := func() cmdResult { return effectdWithStdin(t, "no\n", "approve", id, "--data", b.dir).want(t, 1) }
+	if r := refuse().wantStderr(t, "unless it is sent within 5 m", "Cyrillic"); strings.Contains(r.err, "would not send") {
+		t.Errorf("an effect that can be sent has a warning, want none:\n%s", r.err)
+	}
+	b.do("task", "amend", "shop", "-b", "USD=10").want(t, 0)
+	refuse().wantStderr(t, "would not send", "has USD 10.00 left and the effect may cost USD 50.00", "expires 5 m after")
+	b.do("pause", "--reason", "audit").want(t, 0)
+	b.do("pending").want(t, 0).wantStdout(t, "USD 50.00", "would not send", "audit")
+	b.do("approve", id, "--yes", "--json").wantStderr(t, "would not send", "audit")
+}

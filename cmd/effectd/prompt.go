@@ -1,0 +1,78 @@
+package main
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+)
+
+// confirm prints the statement to standard error (invariant M3) and prompts for confirmation,
+// unless --yes is set. If standard input is empty and is not a terminal, confirm assumes that the
+// answer is yes, because scripts for released versions rely on that.
+func (e *env) confirm(yes bool, show func(*page)) error {
+	if yes && e.json {
+		return nil
+	}
+	e.notePage(show)
+	if yes {
+		return nil
+	}
+	answer, err := e.prompt("Sign this?")
+	if answer == "" && errors.Is(err, io.EOF) && !isTerminal(e.in) {
+		e.note("yes (assumed, because standard input is empty and is not a terminal)")
+		e.note("warning: signing without confirmation although --yes is missing; in a script, pass --yes")
+		return nil
+	}
+	return checkAnswer(answer, "nothing was signed")
+}
+
+// yesFlag is the flag of a command that asks before it does something that cannot be undone.
+type yesFlag struct {
+	Yes bool `short:"y" help:"Do not ask for confirmation on a terminal."`
+}
+
+// asks reports whether the command asks for confirmation. Scripts are never asked.
+func (f yesFlag) asks(e *env) bool { return !f.Yes && !e.json && isTerminal(e.in) }
+
+// ask shows the consequences of a command and asks whether to go on, if [yesFlag.asks] is true.
+func (f yesFlag) ask(e *env, question string, show func(*page)) error {
+	if !f.asks(e) {
+		return nil
+	}
+	e.notePage(show)
+	answer, _ := e.prompt(question) // an error leaves the answer empty
+	return checkAnswer(answer, "nothing was changed")
+}
+
+// prompt asks a question and reads one line. It returns early if the command is interrupted.
+func (e *env) prompt(question string) (string, error) {
+	_, _ = fmt.Fprint(e.err, sanitize(question)+" [y/N] ")
+	type line struct {
+		text string
+		err  error
+	}
+	read := make(chan line, 1)
+	go func() {
+		text, err := bufio.NewReader(e.in).ReadString('\n')
+		read <- line{text, err}
+	}()
+	select {
+	case l := <-read:
+		return l.text, l.err
+	case <-e.ctx.Done():
+		e.note("")
+		return "", e.ctx.Err()
+	}
+}
+
+func checkAnswer(answer, otherwise string) error {
+	switch strings.ToLower(strings.TrimSpace(answer)) {
+	case "y", "yes":
+		return nil
+	}
+	return clierr.Hint(errors.New(otherwise), "answer yes at the prompt, or pass --yes")
+}
