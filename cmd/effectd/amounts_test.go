@@ -109,6 +109,6 @@ func TestApproverIsWarnedBeforeSigning(t *testing.T) {
 	b.do("task", "amend", "shop", "-b", "USD=10").want(t, 0)
 	refuse().wantStderr(t, "would not send", "has USD 10.00 left and the effect may cost USD 50.00", "expires 5 m after")
 	b.do("pause", "--reason", "audit").want(t, 0)
-	b.do("pending").want(t, 0).wantStdout(t, "USD 50.00", "would not send", "audit")
+	b.do("pending").want(t, 0).wantStdout(t, "USD 50.00", "would not send", "audit", "unless the pause is lifted")
 	b.do("approve", id, "--yes", "--json").wantStderr(t, "would not send", "audit")
 }

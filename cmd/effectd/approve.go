@@ -234,9 +234,13 @@ func (p *page) approvalWarnings(decision string, x *wire.Pending) (warnings []st
 	}
 	if b := x.BlockedBy; b != nil {
 		text := "an approval now would not send the effect: " + p.restate(b.Message)
-		if b.Code != wire.DuplicateEffect {
-			text += ". It expires " + formatPermitTime(x) + " after the last approval, unless the cause is fixed and its producer repeats the request by " +
-				"then, so have the cause fixed before you approve"
+		expires := ". It expires " + formatPermitTime(x) + " after the last approval, unless "
+		switch b.Code {
+		case wire.DuplicateEffect: // it is refused at once
+		case wire.Paused:
+			text += expires + "the pause is lifted by then, so it is safer to approve after the pause"
+		default:
+			text += expires + "the cause is fixed and its producer repeats the request by then, so it is safer to have the cause fixed first"
 		}
 		warnings = append(warnings, text)
 	}
