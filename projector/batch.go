@@ -124,10 +124,11 @@ func writeEntries(b *pebble.Batch, pending *backlog, named positionsByEffect) er
 	for i := range pending.entries {
 		e := &pending.entries[i]
 		for j := range e.Events {
-			for _, id := range e.Events[j].Effects() {
-				named.add(id, events.Position{Seq: e.Seq, Index: j})
+			ev, at := &e.Events[j], events.Position{Seq: e.Seq, Index: j}
+			for _, id := range ev.Effects() {
+				named.add(id, at)
 			}
-			if err := writeEvent(b, &e.Events[j]); err != nil {
+			if err := errors.Join(writeEvent(b, ev), writeTaskEvent(b, ev, at)); err != nil {
 				return err
 			}
 		}

@@ -71,6 +71,7 @@
 //	G tenant, effect                      live effects that were contradicted; no value
 //	P effect, sequence, index             position of an event of the effect, big-endian → later positions
 //	                                      from the same batch: sequence delta, index (uvarint)
+//	J tenant, task, sequence, index       position of an event that changed the task; no value
 //	N tenant, run_id, causal_id           → effect
 //	B effect                              → tenant, run_id, causal_id (the inverse of N)
 //	I intent_sha256                       → effect
@@ -82,6 +83,6 @@
 //	R tenant, hour, group                 → spending
 //	Z number                              → compression dictionary for records
 //
-// The rows in tables P, N, B, I, K, D, W, E, Q and R are kept for as long as the log is, even after
-// their effects have been collected.
+// The rows in tables P, J, N, B, I, K, D, W, E, Q and R are kept for as long as the log is, even
+// after their effects have been collected.
 package projector

@@ -26,6 +26,7 @@ type filter struct {
 	search       aggregate.Search
 	ownOnly      bool           // if true, the caller can see only its own effects
 	since, until events.Instant // creation time range [since, until); zero means unbounded
+	summaries    summaryDecoder
 }
 
 func newListFilter(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error) {

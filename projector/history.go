@@ -43,13 +43,9 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 		if v.Position.Less(at) {
 			break
 		}
-		ev, n, err := q.readEvent(ctx, at)
-		if errors.Is(err, eventlog.ErrUntrusted) {
-			q.node.Distrust(err.Error())
-			return nil, wire.NewError(wire.LedgerUntrusted, err.Error())
-		}
-		if err != nil {
-			return nil, newUnavailableError(err)
+		ev, n, refusal := q.readTrustedEvent(ctx, at)
+		if refusal != nil {
+			return nil, refusal
 		}
 		var redacted bool
 		if reader.ReadsLog() {
@@ -126,4 +122,17 @@ func (q *Queries) readEvent(ctx context.Context, at events.Position) (*events.Ev
 		return nil, 0, errEventMissing
 	}
 	return &e.Events[at.Index], e.Sizes[at.Index], nil
+}
+
+// readTrustedEvent is like [Queries.readEvent], but also reports a damaged log to the node.
+func (q *Queries) readTrustedEvent(ctx context.Context, at events.Position) (*events.Event, int, *wire.Error) {
+	ev, size, err := q.readEvent(ctx, at)
+	if errors.Is(err, eventlog.ErrUntrusted) {
+		q.node.Distrust(err.Error())
+		return nil, 0, wire.NewError(wire.LedgerUntrusted, err.Error())
+	}
+	if err != nil {
+		return nil, 0, newUnavailableError(err)
+	}
+	return ev, size, nil
 }

@@ -27,6 +27,7 @@ const (
 	tableTask           byte = 'T'
 	tableContradicted   byte = 'G'
 	tablePosition       byte = 'P'
+	tableTaskEvent      byte = 'J'
 	tableChange         byte = 'W'
 	tableName           byte = 'N'
 	tableNameByEffect   byte = 'B'
@@ -165,7 +166,8 @@ var tableNames = map[byte]string{
 	tableFormat: "format", tableByCreation: "effects by creation", tableState: "effects by state", tableOperation: "effects by operation",
 	tableTask: "effects by task", tablePosition: "positions of effects", tableName: "effects by run and causal id",
 	tableNameByEffect: "names of effects", tableIntent: "effects by intent", tableIdempotency: "effects by idempotency key", tableTrace: "traces",
-	tableChange: "effects by last change", tableContradicted: "contradicted effects", tableCharge: "spending by effect", tableDailySpending: "spending by day", tableHourlySpending: "spending by hour",
+	tableTaskEvent: "positions of tasks' events",
+	tableChange:    "effects by last change", tableContradicted: "contradicted effects", tableCharge: "spending by effect", tableDailySpending: "spending by day", tableHourlySpending: "spending by hour",
 	byte(aggregate.KindHead): "head", byte(aggregate.KindRules): "law", byte(aggregate.KindTask): "task", byte(aggregate.KindRun): "run",
 	byte(aggregate.KindCausal): "collected effect", byte(aggregate.KindEffect): "effect", byte(aggregate.KindTotal): "sums by operation",
 	byte(aggregate.KindTally): "sums by run", byte(aggregate.KindOpen): "open effects", byte(aggregate.KindHorizon): "effects by horizon",
@@ -190,11 +192,11 @@ func newRowDifference(key []byte, how string) RowDifference {
 			}
 			d.ID = tenant + " " + events.Instant(decodeSequence(rest[:8])).String() + " " + id
 		}
-	case tableChange:
+	case tableChange, tableTaskEvent:
 		tenant, rest, _ := cutName(rest)
-		principal, rest, _ := cutName(rest)
+		name, rest, _ := cutName(rest)
 		if at, err := parsePositionKey(rest); err == nil {
-			d.ID = tenant + " " + principal + " " + at.String()
+			d.ID = tenant + " " + name + " " + at.String()
 		}
 	case tablePosition:
 		id, at, err := cutName(rest)

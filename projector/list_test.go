@@ -40,7 +40,8 @@ func readAllPages(t fataler, q *Queries, c aggregate.Caller, r wire.ListRequest,
 }
 
 // Paging through a list returns every matching effect exactly once, newest first. This is true for
-// any page size, even if effects change between pages or the store is unavailable.
+// any page size, even if effects change between pages or the store is unavailable. A survey
+// visits the same effects.
 func TestListPaginationReturnsEachEffectOnce(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newSimulatedLedger(t)
@@ -62,11 +63,19 @@ func TestListPaginationReturnsEachEffectOnce(t *testing.T) {
 		}
 		c := rapid.SampledFrom([]aggregate.Caller{producer, otherProducer, operator, auditor}).Draw(rt, "who")
 		want := expectedList(w.state, c, r, w.at)
-		if rapid.Bool().Draw(rt, "without a store") {
-			p.monitor.markFailed(errors.New("injected failure"))
-		}
 		now := w.at
 		p.opts.Now = func() events.Instant { return now }
+		var surveyed []events.EffectID
+		complete, refusal := q.Survey(t.Context(), c, r, func(x *wire.Effect) { surveyed = append(surveyed, x.EffectID) })
+		if !complete || refusal != nil || !slices.Equal(surveyed, want) {
+			rt.Fatalf("survey of %+v for %s: complete = %t, %v\ngot  %v\nwant %v", r, c.Actor(), complete, refusal, surveyed, want)
+		}
+		if rapid.Bool().Draw(rt, "without a store") {
+			p.monitor.markFailed(errors.New("injected failure"))
+			if complete, _ := q.Survey(t.Context(), c, r, func(*wire.Effect) {}); complete {
+				rt.Fatal("a survey without a store is complete, want it to fail")
+			}
+		}
 		var got []events.EffectID
 		for _, v := range readAllPages(rt, q, c, r, func() {
 			w.mustExecute(aggregate.ChangePolicy{Text: policyText + "// " + fmt.Sprint(w.ids) + "\n"})

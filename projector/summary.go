@@ -59,30 +59,45 @@ const (
 	summaryReference
 )
 
-// decodeSummary decodes the output of [encodeSummary]. Filters and searches give the same result for
-// it as for the effect's view, but it must not be shown: it holds every other reference as a
-// correction.
-func decodeSummary(tenant events.Tenant, b []byte) (*wire.Effect, error) {
+// A summaryDecoder decodes the output of [encodeSummary]. It reuses its memory, because a query can
+// decode the summaries of all effects. The zero value is ready to use.
+type summaryDecoder struct {
+	effect     wire.Effect
+	completion wire.Completion
+	cost       events.Amounts
+}
+
+// decode returns an effect that is valid until the next call. Filters and searches give the same
+// result for it as for the effect's view, but it must not be shown: it holds every other reference as
+// a correction.
+func (d *summaryDecoder) decode(tenant events.Tenant, b []byte) (*wire.Effect, error) {
 	var all [16]string
+	text := string(b) // the fields share this allocation
 	for i := range all {
-		var err error
-		if all[i], b, err = cutName(b); err != nil {
-			return nil, err
+		n, size := binary.Uvarint(b)
+		if size <= 0 || n > uint64(len(b)-size) {
+			return nil, errMalformedName
 		}
+		all[i], b = text[len(text)-len(b)+size:][:n], b[size+int(n):]
 	}
 	open, err := strconv.Atoi(all[15])
 	if err != nil || len(all[0]) != 8 {
 		return nil, errMalformedName
 	}
-	x := &wire.Effect{Tenant: tenant, CreatedAt: events.Instant(binary.BigEndian.Uint64([]byte(all[0]))), State: wire.State(all[1]), Operation: events.OperationName(all[2]), TaskID: events.TaskID(all[3]),
+	d.completion.ProviderRef = all[13]
+	d.effect = wire.Effect{Tenant: tenant, CreatedAt: events.Instant(binary.BigEndian.Uint64([]byte(all[0]))), State: wire.State(all[1]), Operation: events.OperationName(all[2]), TaskID: events.TaskID(all[3]),
 		RunID: events.RunID(all[4]), Resource: all[5], Outcome: events.Outcome(all[6]), Reason: events.Reason(all[7]), Principal: events.Principal(all[8]), Subject: all[9],
-		CausalID: events.CausalID(all[10]), BusinessKey: all[11], ProviderRef: all[12], Completion: &wire.Completion{ProviderRef: all[13]},
+		CausalID: events.CausalID(all[10]), BusinessKey: all[11], ProviderRef: all[12], Completion: &d.completion,
 		TokenID: all[14], ContradictionsOpen: open}
-	return x, decodeSummaryItems(x, b)
+	return &d.effect, d.decodeItems(b)
 }
 
-func decodeSummaryItems(x *wire.Effect, b []byte) error {
-	var cost events.Amounts
+func (d *summaryDecoder) decodeItems(b []byte) error {
+	if d.cost == nil {
+		d.cost = events.Amounts{}
+	}
+	x, cost := &d.effect, d.cost
+	clear(cost)
 	for len(b) > 0 {
 		name, rest, err := cutName(b[1:])
 		if err != nil {
@@ -93,9 +108,6 @@ func decodeSummaryItems(x *wire.Effect, b []byte) error {
 			n, size := binary.Uvarint(rest)
 			if size <= 0 {
 				return errMalformedName
-			}
-			if cost == nil {
-				cost = events.Amounts{}
 			}
 			cost[events.Unit(name)], rest = int64(n), rest[size:]
 		case summaryApprover:
@@ -124,9 +136,14 @@ func (f *filter) isExcludedBySummary(rows pebble.Reader, id events.EffectID, val
 			return false, err
 		}
 	}
-	is, err := decodeSummary(f.caller.Tenant, value)
+	is, err := f.summaries.decode(f.caller.Tenant, value)
 	if err != nil {
 		return false, err
 	}
-	return !f.matches(is) || !f.unindexed.Matches(is) || !f.search.Matches(is) || f.ownOnly && is.Principal != f.caller.Principal, nil
+	return !f.selects(is), nil
+}
+
+// selects reports whether x passes all conditions. The caller's access still has to be checked.
+func (f *filter) selects(x *wire.Effect) bool {
+	return f.matches(x) && f.unindexed.Matches(x) && f.search.Matches(x) && (!f.ownOnly || x.Principal == f.caller.Principal)
 }

@@ -48,7 +48,7 @@ func TestSummaryMatchesApproverCostAndReferences(t *testing.T) {
 	} {
 		for _, id := range []events.EffectID{approved, denied, settled} {
 			e := w.State.Effect(id)
-			summary, err := decodeSummary(e.Tenant, encodeSummary(e))
+			summary, err := new(summaryDecoder).decode(e.Tenant, encodeSummary(e))
 			if err != nil {
 				t.Fatal(err)
 			}
