@@ -29,6 +29,16 @@ func (cn consoleNode) Ask(r endpoint.Request) (any, *wire.Error) {
 	return n.requests.serveLocal(r)
 }
 
+// Survey implements [console.Node].
+func (cn consoleNode) Survey(ctx context.Context, c aggregate.Caller, r wire.ListRequest, visit func(*wire.Effect)) (bool, *wire.Error) {
+	return cn.node.queries.Survey(ctx, c, r, visit)
+}
+
+// TaskHistory implements [console.Node].
+func (cn consoleNode) TaskHistory(ctx context.Context, c aggregate.Caller, id events.TaskID, until events.Position, most int) ([]*events.Event, *wire.Error) {
+	return cn.node.queries.TaskHistory(ctx, c, id, until, most)
+}
+
 // State implements [console.Node].
 func (cn consoleNode) State() *aggregate.State { return cn.node.store.projection.State() }
 

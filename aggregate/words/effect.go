@@ -1,8 +1,6 @@
 package words
 
 import (
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -138,13 +136,4 @@ func Guarantees(all []events.Guarantee) string {
 		out[i] = string(g)
 	}
 	return strings.Join(out, ", ")
-}
-
-// Amounts formats amounts like "calls 1, usd_cents 500".
-func Amounts(a events.Amounts) string {
-	parts := make([]string, 0, len(a))
-	for _, u := range slices.Sorted(maps.Keys(a)) {
-		parts = append(parts, string(u)+" "+strconv.FormatInt(a[u], 10))
-	}
-	return strings.Join(parts, ", ")
 }

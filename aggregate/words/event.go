@@ -12,9 +12,6 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Event is [Units.Event] without declared units.
-func Event(ev *events.Event) string { return Units(nil).Event(ev) }
-
 // Event summarizes an event's data. The summary does not include the event type.
 func (u Units) Event(ev *events.Event) string {
 	switch d := ev.Data.(type) {

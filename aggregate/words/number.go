@@ -51,3 +51,16 @@ func Count[N int | int64 | uint64](n N, one, many string) string {
 
 // Number formats an integer in decimal.
 func Number(n int64) string { return strconv.FormatInt(n, 10) }
+
+// ApproxDuration formats d in a single unit and rounds it down, such as "3 hours".
+func ApproxDuration(d time.Duration) string {
+	for _, unit := range []struct {
+		size time.Duration
+		name string
+	}{{24 * time.Hour, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}} {
+		if n := int(d / unit.size); n >= 2 || n == 1 && d < unit.size*3/2 {
+			return Count(n, unit.name, unit.name+"s")
+		}
+	}
+	return Count(int(d/time.Second), "second", "seconds")
+}

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -28,7 +29,7 @@ type action struct {
 	// action applies to. Obstacle describes the other effects, following the word "effects".
 	isPossible func(*userRequest, *wire.Effect) bool
 	Obstacle   string
-	done       string // the notice after a success; default: the effect's state
+	done       string // the notice after a success, by default a description of the effect's state
 }
 
 func newRequestWithReason(id events.EffectID, form url.Values) any {
@@ -57,12 +58,13 @@ var actions = []action{
 			return wire.ReconcileRequest{EffectID: id, Method: events.MethodResubmitSameKey}
 		}},
 	{Name: "acknowledge", Label: "Accept the risk", Verb: wire.EffectAcknowledge, NeedsReason: true, Description: "Accepting the risk does not resolve the outcome. Each " +
-		"effect stays unknown, and its budget stays reserved.", appliesTo: isUnknown, request: newRequestWithReason},
+		"effect stays unknown, and its budget stays reserved.", appliesTo: isUnknown, request: newRequestWithReason,
+		done: "The risk is accepted."},
 	{Name: "close", Label: "Close the contradiction", Verb: wire.EffectAcknowledge, NeedsReason: true, Description: "Closing a contradiction " +
-		"ends its alarm. The outcome and the charged cost stay as they are.", request: newRequestWithReason, done: "the contradiction is closed",
+		"ends its alarm. The outcome and the charged cost stay as they are.", request: newRequestWithReason, done: "The contradiction is closed.",
 		appliesTo: func(x *wire.Effect) bool { return x.ContradictionsOpen > 0 }},
 	{Name: "clear", Label: "Clear the warning", Verb: wire.EffectAcknowledge, NeedsReason: true, Description: "Clearing the warning does not " +
-		"apply the evidence. The outcome and the cost stay as they are.", request: newRequestWithReason, done: "the warning is cleared",
+		"apply the evidence. The outcome and the cost stay as they are.", request: newRequestWithReason, done: "The warning is cleared.",
 		appliesTo: func(x *wire.Effect) bool { return x.Unapplied != nil }},
 	{Name: "revoke", Label: "Revoke", Verb: wire.PermitRevoke, NeedsReason: true, Description: stopDescription +
 		" The reason you enter is visible to the producer that requested the effect.", appliesTo: isStoppable, request: newRequestWithReason},
@@ -123,6 +125,10 @@ func (v *userRequest) newRoleError() *wire.Error {
 // effects, or if it can cause an effect to be sent.
 func (v *userRequest) handleAction() {
 	form := v.r.PostForm
+	if form.Get("do") == "settle" {
+		v.handleOneStepSettlement()
+		return
+	}
 	d := v.findAction(form.Get("do"))
 	if d == nil {
 		v.renderRefusal(v.newRoleError())
@@ -149,21 +155,21 @@ func (v *userRequest) handleAction() {
 func (v *userRequest) applyAction(d *action, id events.EffectID, form url.Values) {
 	x, refusal := call[*wire.Effect](v, d.Verb, d.request(id, form))
 	if refusal != nil {
-		v.returnToEffect(id, false, refusal.Error())
+		v.returnToEffect(id, false, describeRefusal(v.units, refusal))
 		return
 	}
-	v.returnToEffect(id, newVerdict(d.Verb, x, nil).IsGood, describeResult(d, x))
+	v.returnToEffect(id, newVerdict(d.Verb, x, nil).IsGood, describeResult(v.units, d, x))
 }
 
 // describeResult returns the notice to show after an action.
-func describeResult(d *action, x *wire.Effect) string {
+func describeResult(units words.Units, d *action, x *wire.Effect) string {
 	if n := len(x.Attempts); d.Verb == wire.EffectReconcile && x.State == wire.StateUnknown && n > 0 {
 		return "The outcome is still unknown: " + words.Attempt(&x.Attempts[n-1], string(x.Attempts[n-1].Result)) + "."
 	}
 	if x.StepEnded != nil && (d.Verb == wire.PermitRevoke || d.Verb == wire.EffectWithdraw) {
-		return "Done: the step has ended, so it cannot be retried."
+		return "The step has ended, so it cannot be retried."
 	}
-	return "Done: " + cmp.Or(d.done, words.State(x)) + "."
+	return cmp.Or(d.done, describeState(x)) + describeCharge(units, x)
 }
 
 // loadSelection fills p with the effects that are listed in the form. If the form's "all" field is
@@ -202,14 +208,18 @@ func (v *userRequest) selectedEffects(form url.Values) (all []*wire.Effect, refu
 		}
 		return all, nil
 	}
-	r := parseFilter(form)
+	// The reason to filter by is in the "seen" field, because the form's "reason" field holds the
+	// user's reason for the action.
+	filter := maps.Clone(form)
+	filter.Set("reason", form.Get("seen"))
+	r, refusal := v.parseFilter(filter)
+	if refusal != nil {
+		return nil, refusal
+	}
 	if r.State == "" || wire.State(r.State).Terminal() {
 		return nil, wire.FieldError(wire.InvalidRequest, "state", "to act on all matching effects, first filter the list by "+
 			"a non-final state, such as \"unknown\"")
 	}
-	// The reason to filter by is in the "seen" field, because the form's "reason" field holds the
-	// user's reason for the action.
-	r.Reason = events.Reason(form.Get("seen"))
 	all, refusal = v.listAll(r)
 	if status := form.Get("status"); status != "" {
 		all = slices.DeleteFunc(all, func(x *wire.Effect) bool { return words.Number(unknownResponseStatus(x)) != status })

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
@@ -45,8 +46,8 @@ func newAmendForm(t *wire.Task, units words.Units) url.Values {
 	return form
 }
 
-// handleAmend serves the form for amending a task. On a POST request, it applies the submitted
-// changes.
+// handleAmend serves the form for amending a task. On a POST request, it reviews or applies the
+// submitted changes.
 func (v *userRequest) handleAmend() {
 	if v.past != nil || !v.canUseVerb(wire.TaskAmend) {
 		v.renderRefusal(wire.NewError(wire.Forbidden, "the "+string(v.user.Role)+" role is not allowed to amend tasks"))
@@ -59,30 +60,46 @@ func (v *userRequest) handleAmend() {
 	}
 	body := amendPage{Task: t, Budgets: sortedBudgets(t), Form: newAmendForm(t, v.units)}
 	status := http.StatusOK
-	if v.r.Method == http.MethodPost {
-		if body.Error = v.submitAmendment(t); body.Error == nil {
-			v.redirect("/task?id=" + url.QueryEscape(string(t.TaskID)))
+	switch {
+	case v.r.Method != http.MethodPost:
+	case v.r.PostForm.Get("revision") != words.Number(t.Revision):
+		// The form identifies limits by position, and a review shows the old values of one revision.
+		body.Error = wire.NewError(wire.RevisionMismatch, "your changes were not saved because the task was amended after you "+
+			"opened this form; the form now shows the current values")
+	case v.r.PostForm.Has("edit"):
+		body.Form = v.r.PostForm
+	default:
+		if body.Error = v.reviewOrAmend(t); body.Error == nil {
 			return
 		}
-		if status = body.Error.Code.Status(); body.Error.Code != wire.RevisionMismatch {
+		if body.Error.Code != wire.RevisionMismatch {
 			body.Form = v.r.PostForm
 		}
+	}
+	if body.Error != nil {
+		status = body.Error.Code.Status()
 	}
 	v.render(v.w, status, "amend", &page{Title: "Amend " + escapeForDisplay(t.TaskID), Here: "/tasks", userRequest: v, Body: body})
 }
 
-// submitAmendment compares the posted form with task t and submits the changed values as an
-// amendment.
-func (v *userRequest) submitAmendment(t *wire.Task) *wire.Error {
-	// The form identifies limits by position, so it is valid only for the task revision that it was
-	// rendered from.
-	if v.r.PostForm.Get("revision") != words.Number(t.Revision) {
-		return wire.NewError(wire.RevisionMismatch, "your changes were not saved because the task was amended after you "+
-			"opened this form; the form now shows the current values")
-	}
+// amendReview shows the changes of an amendment before the operator confirms it.
+type amendReview struct {
+	*wire.Task
+	Changes  changes
+	Warnings []string
+	Fields   []queryParam // the operator's input, which the confirmation posts again
+}
+
+// reviewOrAmend submits the posted form's changes to task t. If they include an amount, it shows them
+// first, unless the form is the confirmation. It writes a response unless it returns an error.
+func (v *userRequest) reviewOrAmend(t *wire.Task) *wire.Error {
 	r, refusal := parseAmendment(t, v.r.PostForm, v.units)
 	if refusal != nil {
 		return refusal
+	}
+	if !v.r.PostForm.Has("sure") && (len(r.Budgets)+len(r.Exposure) > 0 || r.Limits != nil) {
+		v.showPage("amendreview", page{Title: "Amend " + escapeForDisplay(t.TaskID), Here: "/tasks", Body: v.reviewAmendment(t, r)})
+		return nil
 	}
 	amended, refusal := call[*wire.Task](v, wire.TaskAmend, r)
 	switch {
@@ -93,7 +110,35 @@ func (v *userRequest) submitAmendment(t *wire.Task) *wire.Error {
 	default:
 		v.session.setNotice(&notice{Good: true, Text: "The task was amended."})
 	}
+	v.redirect("/task?id=" + url.QueryEscape(string(t.TaskID)))
 	return nil
+}
+
+func (v *userRequest) reviewAmendment(t *wire.Task, r wire.TaskAmendRequest) amendReview {
+	limits := limitsOf(t)
+	terms := taskTerms{events.TaskAmended{Budgets: events.Amounts{}, Exposure: t.Exposure, Limits: &limits, Holders: t.Holders, ExpiresAt: t.ExpiresAt}, true}
+	for u, b := range t.Budgets {
+		terms.Budgets[u] = b.Max
+	}
+	expires, _ := events.ParseTime(r.ExpiresAt) // zero if the expiry does not change
+	if chain := v.taskAndAncestors(t.Parent); len(chain) > 0 {
+		expires = min(expires, chain[0].ExpiresAt)
+	}
+	p := amendReview{Task: t, Fields: listFields(v.r.PostForm),
+		Changes: terms.amend(v.units, events.TaskAmended{Budgets: r.Budgets, Exposure: r.Exposure, Limits: r.Limits, Holders: r.Holders, ExpiresAt: expires})}
+	for _, l := range *terms.Limits {
+		if warning := v.units.WindowWarning(l); warning != "" && !slices.Contains(limits, l) {
+			p.Warnings = append(p.Warnings, warning)
+		}
+	}
+	return p
+}
+
+func limitsOf(t *wire.Task) (all []events.TaskLimit) {
+	for _, l := range t.Limits {
+		all = append(all, l.TaskLimit)
+	}
+	return all
 }
 
 // parseAmendment returns a request that contains only the form values that differ from task t.
@@ -106,38 +151,56 @@ func parseAmendment(t *wire.Task, form url.Values, units words.Units) (r wire.Ta
 	amount := func(field, label string, u events.Unit) int64 {
 		n, err := units.Parse(u, form.Get(field))
 		if err != nil && refusal == nil {
-			refusal = wire.FieldError(wire.InvalidRequest, label+" in "+string(u), err.Error())
+			refusal = wire.FieldError(wire.InvalidRequest, label+" in "+inputUnit(units, u), err.Error())
 		}
 		return n
 	}
 	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
+		b := t.Budgets[u]
 		if field := "budget." + string(u); isChanged(field) {
-			r.Budgets[u] = amount(field, "budget", u)
+			n := amount(field, "Total", u)
+			if least := b.Spent + b.Reserved; n < least && n != b.Max && refusal == nil {
+				refusal = wire.FieldError(wire.InvalidRequest, "Total in "+inputUnit(units, u), "must be at least "+units.Format(u, least)+
+					", because the task has spent "+units.Format(u, b.Spent)+" and has "+units.Format(u, b.Reserved)+" reserved")
+			}
+			if n != b.Max {
+				r.Budgets[u] = n
+			}
 		}
 		if field := "exposure." + string(u); isChanged(field) {
-			r.Exposure[u] = amount(field, "exposure cap", u)
+			if n := amount(field, "Exposure cap", u); !before.Has(field) || n != t.Exposure[u] {
+				r.Exposure[u] = n
+			}
 		}
 	}
-	limits, current := []events.TaskLimit{}, []events.TaskLimit{}
+	limits := []events.TaskLimit{}
 	for i, l := range t.Limits {
-		current = append(current, l.TaskLimit)
 		if field := "limit." + strconv.Itoa(i); !form.Has(field + ".remove") {
 			if isChanged(field) {
-				l.Max = amount(field, "limit", l.Unit)
+				l.Max = amount(field, "Limit", l.Unit)
 			}
 			limits = append(limits, l.TaskLimit)
 		}
 	}
 	if isChanged("new.max") {
 		u := events.Unit(form.Get("new.unit"))
-		limits = append(limits, events.TaskLimit{Unit: u, Max: amount("new.max", "new limit", u), Window: events.Window(strings.TrimSpace(form.Get("new.window"))),
+		window, err := words.ParseWindow(strings.TrimSpace(form.Get("new.window")))
+		if err != nil {
+			return r, wire.NewError(wire.InvalidRequest, err.Error())
+		}
+		limits = append(limits, events.TaskLimit{Unit: u, Max: amount("new.max", "New limit", u), Window: window,
 			Per: events.LimitScope(form.Get("new.per")), Over: events.LimitOver(form.Get("new.over"))})
 	}
-	if !slices.Equal(limits, current) {
+	if !slices.Equal(limits, limitsOf(t)) {
 		r.Limits = &limits
 	}
 	if isChanged("expires") {
-		r.ExpiresAt = absoluteTime(form.Get("expires"), 0)
+		if r.ExpiresAt = form.Get("expires"); localTimePattern.MatchString(r.ExpiresAt) {
+			r.ExpiresAt, _ = absoluteTime(r.ExpiresAt, 0, time.UTC) // empty if the date does not exist
+		}
+		if _, err := events.ParseTime(r.ExpiresAt); err != nil {
+			return r, wire.FieldError(wire.InvalidRequest, "Expires", "must be a date and a time, such as 2026-01-31T08:00")
+		}
 	}
 	if isChanged("holders") {
 		for _, name := range strings.Fields(strings.ReplaceAll(form.Get("holders"), ",", " ")) {
@@ -146,6 +209,9 @@ func parseAmendment(t *wire.Task, form url.Values, units words.Units) (r wire.Ta
 		if len(r.Holders) == 0 {
 			return r, wire.FieldError(wire.InvalidRequest, "holders", "a task needs at least one holder")
 		}
+	}
+	if refusal == nil { // check the request's form before it is reviewed
+		_, refusal = wire.Decode[wire.TaskAmendRequest](events.CanonicalOf(r))
 	}
 	return r, refusal
 }

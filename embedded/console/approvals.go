@@ -2,8 +2,10 @@ package console
 
 import (
 	"cmp"
+	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
@@ -25,7 +27,13 @@ type approval struct {
 	// Shortfall explains why the effect would not be admitted. See
 	// [userRequest.forecastShortfalls].
 	Shortfall string
-	IsBarred  bool // the ledger would refuse the approval itself, so the effect would not be sent later
+	Remedy    string // what would have to happen for the effect to be sent in spite of Shortfall
+	IsBarred  bool   // the ledger would refuse the approval itself, so the effect would not be sent later
+}
+
+// Validity returns the time within which the effect must be sent if its approval is completed now.
+func (a *approval) Validity() time.Duration {
+	return time.Duration(a.Pending.PermitMS) * time.Millisecond
 }
 
 // An earlierCall is a call that an approval may be meant to correct.
@@ -45,12 +53,15 @@ func (a *approval) PolicyReason() string {
 	}), "; ")
 }
 
-// An inbox holds one page of the list of effects that are awaiting approval, oldest first.
+// An inbox holds one page of the list of effects that are awaiting approval.
 type inbox struct {
 	Count  int // Count and Total cover all pages
 	Total  events.Amounts
 	Items  []*approval
 	Before int // number of effects on earlier pages
+	Sort   sortLinks
+	Start  string // URL of the first page
+	Next   string // URL of the next page, if any
 }
 
 // First returns the 1-based number of the page's first effect.
@@ -59,25 +70,16 @@ func (in inbox) First() int { return in.Before + 1 }
 // Last returns the 1-based number of the page's last effect.
 func (in inbox) Last() int { return in.Before + len(in.Items) }
 
-// Cursor returns the ID of the effect after which the next page starts, or "" if this is the last
-// page.
-func (in inbox) Cursor() events.EffectID {
-	if len(in.Items) == 0 || in.Last() == in.Count {
-		return ""
-	}
-	return in.Items[len(in.Items)-1].EffectID
-}
-
 // isApprover reports whether the user can approve effects on this page.
 func (v *userRequest) isApprover() bool { return v.past == nil && v.canUseVerb(wire.PermitPending) }
 
 // IsApprover reports whether the user can approve effects on this page.
 func (p *page) IsApprover() bool { return p.isApprover() }
 
-// loadInbox returns up to `limit` effects that are awaiting approval, starting after the given
-// effect. For an approver, it returns the effects that `permit.pending` lists. For other users, it
-// returns the ones that they are allowed to see.
-func (v *userRequest) loadInbox(after events.EffectID, limit int) (b inbox) {
+// loadInbox returns up to `limit` effects that are awaiting approval, in the order and after the
+// cursor that q selects. For an approver, it returns the effects that `permit.pending` lists. For
+// other users, it returns the ones that they are allowed to see.
+func (v *userRequest) loadInbox(q url.Values, limit int) (b inbox) {
 	s, now := v.state(), v.now()
 	var all []*approval
 	if v.isApprover() {
@@ -90,28 +92,35 @@ func (v *userRequest) loadInbox(after events.EffectID, limit int) (b inbox) {
 	} else {
 		v.forEachOpenEffect(wire.StatePrepared, func(x *wire.Effect) { all = append(all, &approval{Effect: x}) })
 	}
-	slices.SortFunc(all, func(a, b *approval) int { return cmp.Compare(a.EffectID, b.EffectID) })
+	o := parseOrder(q, ageColumn(false), v.amountColumn(), requesterColumn,
+		effectColumn("expiry", "Expiry", false, func(x *wire.Effect) (string, int64) { return "", int64(x.ExpiresAt) }))
+	slices.SortFunc(all, func(a, b *approval) int { return o.compare(o.rank(a.Effect), o.rank(b.Effect)) })
+	after := parseRank(q.Get("cursor"))
 	for _, a := range all {
 		b.Count, b.Total = b.Count+1, addAmounts(b.Total, a.MaxCost)
-		if a.EffectID <= after {
+		if after.id != "" && o.compare(o.rank(a.Effect), after) <= 0 {
 			b.Before++
 		}
 	}
 	if b.Before == b.Count { // All effects after the cursor have been decided.
 		b.Before = 0
 	}
-	b.Items = all[b.Before:min(b.Count, b.Before+limit)]
+	b.Items, b.Sort = all[b.Before:min(b.Count, b.Before+limit)], o.links(v.r.URL)
+	if b.Start = buildURL("/approvals", "sort", q.Get("sort")); b.Last() < b.Count {
+		b.Next = buildURL("/approvals", "sort", q.Get("sort"), "cursor", o.rank(all[b.Last()-1].Effect))
+	}
 	return b
 }
 
 // serveApprovals serves the approval inbox. The page size is the maximum number of effects that one
 // signature can cover.
 func (v *userRequest) serveApprovals() {
-	body := v.loadInbox(events.EffectID(v.r.URL.Query().Get("cursor")), events.MaxBatch)
+	body := v.loadInbox(v.r.URL.Query(), events.MaxBatch)
 	if v.isApprover() {
 		v.addDetails(body.Items)
+		stalled := v.stalledOperations()
 		for _, a := range body.Items {
-			v.forecastShortfalls([]*approval{a})
+			v.forecastShortfalls([]*approval{a}, stalled)
 		}
 	}
 	v.showPage("approvals", page{Title: "Approvals", Here: "/approvals", Live: true, Body: body})
@@ -187,7 +196,7 @@ func (v *userRequest) Visible(id events.EffectID) *wire.Effect {
 // nextApproval returns a link to the oldest effect that still awaits the user's approval, or nil.
 func (v *userRequest) nextApproval() *nextApprovalLink {
 	v.node.Fresh(v.r.Context())
-	b := v.loadInbox("", 1)
+	b := v.loadInbox(nil, 1)
 	if b.Count == 0 {
 		return nil
 	}

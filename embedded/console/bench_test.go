@@ -87,6 +87,8 @@ func BenchmarkPages(b *testing.B) {
 	for _, page := range []struct{ name, who, path string }{
 		{"needs", "operator", "/"}, {"effects", "operator", "/effects"}, {"filtered", "operator", "/effects?state=settled&resource=nobody"},
 		{"spend", "operator", "/spend"}, {"search", "operator", "/effects?search=nobody"},
+		{"sorted", "operator", "/effects?sort=-amount"}, {"named", "operator", "/effects?sort=effect&state=settled"},
+		{"costly", "operator", "/effects?min_cost=USD+40&since=30d&timezone=Europe/Berlin"}, {"producer", "producer", "/effects"},
 		{"subtree", "operator", "/effects?task=company"}, {"effect", "operator", "/effects/" + string(w.unknownEffectID())},
 		{"approvals", "operator", "/approvals"}, {"tasks", "operator", "/tasks"}, {"task", "operator", "/task?id=company"},
 		{"operations", "operator", "/operations"}, {"operation", "operator", "/operations/op00"}, {"pause", "operator", "/pause?scope=tenant:"},

@@ -178,7 +178,7 @@ func TestContradictionIsShownUntilClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	w.assertText(b.act("close", declined), "", "Done: the contradiction is closed.")
+	w.assertText(b.act("close", declined), "", "The contradiction is closed. Charged now: USD 39.00.")
 	b.assertPage("/", "Nothing needs you")
 	b.assertPage("/effects?contradicted=1", "No matching effects")
 	b.assertPage("/effects", "Closed contradiction in outcome and cost", "USD 39.00")
@@ -201,20 +201,20 @@ func TestCorrectionIsReviewedAndSigned(t *testing.T) {
 	x := w.payOut("a", "7", http.StatusOK)
 	w.reportPaid(x, "po_1", 4500)
 	page := w.newSignedInBrowser("operator").review(x, "correct", "cost.usd_cents", "12.50")
-	w.assertText(page, "", "effectd correct %s --cost usd_cents=1250 --source", x.EffectID)
+	w.assertText(page, "", "effectd correct %s --cost USD=12.50 --source", x.EffectID)
 
 	o := w.newPasskeyApprover("operator")
 	o.assertPage(pathOf(x), `New cost in USD <input name="cost.usd_cents" value="45.00"`)
-	w.assertText(o.review(x, "correct", "cost.usd_cents", "1,250"), "", "Nothing was recorded: cost in USD")
+	w.assertText(o.review(x, "correct", "cost.usd_cents", "12,50"), "", "Nothing was recorded: cost in USD")
 	w.assertText(o.review(x, "correct", "cost.usd_cents", "1", "source", " "), "", "Nothing was recorded: enter both a source and a reference")
 	w.assertText(w.newSignedInBrowser("auditor").review(x, "correct", "cost.usd_cents", "1"), "", "auditor role is not allowed")
 	page = o.review(x, "correct", "cost.usd_cents", "12.50", "release_key", "1")
-	w.assertText(page, "", "Business key cannot be released")
+	w.assertText(page, "", "business key cannot be released")
 	w.assertText(o.confirm(x, "correct", page), "", "only at a cost of zero")
 
 	page = o.review(x, "correct", "cost.usd_cents", "12.50")
 	stale := o.review(x, "correct", "cost.usd_cents", "30")
-	w.assertText(page, "", "Charged now USD 45.00 Charged afterward USD 12.50")
+	w.assertText(page, "", "Charged USD 45.00 → USD 12.50")
 	w.assertText(page, "", "closes 1 open contradiction")
 	w.assertText(o.confirm(x, "correct", page, "cost.usd_cents", "0"), "", "approval_invalid")
 	w.assertSpent(4500)
@@ -226,7 +226,7 @@ func TestCorrectionIsReviewedAndSigned(t *testing.T) {
 	o.assertPage("/spend", "USD 12.50", "!USD 45.00")
 
 	page = o.review(x, "correct", "cost.usd_cents", "0", "release_key", "1")
-	w.assertText(page, "", "Business key is released")
+	w.assertText(page, "", "business key is released")
 	w.assertText(o.confirm(x, "correct", page), "", "To USD 0.00, releasing the business key")
 	if again := w.payOut("b", "7", 0); again.State == wire.StatePrepared || again.State == wire.StateRefused {
 		t.Errorf("after the release, the invoice is %s, want it to be sent without an approval", again.State)
@@ -240,7 +240,7 @@ func TestSettlementIsReviewed(t *testing.T) {
 	w := newPayoutFixture(t, nil)
 	withoutPasskey := w.payOut("z", "0", http.StatusBadGateway)
 	w.assertText(w.newSignedInBrowser("operator").review(withoutPasskey, "settle", "outcome", "failed", "cost.usd_cents", "0"), "",
-		"effectd settle %s --outcome failed --cost usd_cents=0 --source", withoutPasskey.EffectID)
+		"effectd settle %s --outcome failed --cost USD=0.00 --source", withoutPasskey.EffectID)
 	o := w.newPasskeyApprover("operator")
 	w.assertText(o.review(withoutPasskey, "settle", "outcome", "no_effect", "cost.usd_cents", "5"), "", "Nothing was recorded: leave the cost empty")
 	w.assertText(o.review(withoutPasskey, "settle"), "", "Nothing was recorded: choose an outcome")
@@ -265,15 +265,15 @@ func TestSettlementIsReviewed(t *testing.T) {
 		x := w.payOut(invoice, invoice, c.status)
 		page := o.review(x, "settle", "outcome", c.outcome, "cost.usd_cents", c.cost, "provider_ref", "ref-"+invoice)
 		charge := fmt.Sprintf("USD %d.%02d", c.want/100, c.want%100)
-		if c.outcome == "no_effect" {
-			charge = "nothing"
-		}
-		w.assertText(page, "", "Charged afterward %s Business key %s", charge, map[bool]string{true: "is released", false: "stays held"}[c.frees])
+		w.assertText(page, "", "USD 40.00 → %s The business key %s", charge, map[bool]string{true: "is released", false: "stays held"}[c.frees])
 		if signed := strings.Contains(page, "Confirm with a passkey"); signed != c.signed {
 			t.Errorf("%+v: the page asks for a signature: %t", c, signed)
 		}
+		if warns, want := strings.Contains(page, "This charges the full USD 40.00"), c.outcome == "failed" && c.cost == ""; warns != want {
+			t.Errorf("%+v: the page warns about the full charge: %t, want %t", c, warns, want)
+		}
 		result := o.confirm(x, "settle", page)
-		w.assertText(result, "", "Done: settled")
+		w.assertText(result, "", "The outcome is recorded.")
 		w.assertText(result, "", "reference is ref-%s", invoice)
 		spent += c.want
 		w.assertSpent(spent)
@@ -294,7 +294,7 @@ func TestCompletionShowsReleasedCost(t *testing.T) {
 	b.assertPage(pathOf(x), wire.AdviceAccepted.Meaning())
 	w.postWebhook("payout", fmt.Sprintf(`{"type":"returned","key":%q}`, x.IdempotencyKey))
 	w.assertText(b.mustGetPage(pathOf(x)), "", "USD 0.00 charged")
-	b.assertPage(pathOf(x), "This released USD 40.00.")
+	b.assertPage(pathOf(x), "The end of the job released USD 40.00.")
 	b.assertPage("/effects", "USD 0.00", "USD 40.00 was released")
 }
 
@@ -312,7 +312,7 @@ func TestUnappliedEvidenceIsShownUntilCleared(t *testing.T) {
 		b.assertPage(path, "Evidence could not be applied, because the payload was shredded")
 	}
 	w.newSignedInBrowser("approver").assertPage("/", "!"+string(x.EffectID))
-	w.assertText(b.act("clear", x), "", "Done: the warning is cleared.")
+	w.assertText(b.act("clear", x), "", "The warning is cleared.")
 	b.assertPage("/", "Nothing needs you")
 }
 
@@ -383,7 +383,7 @@ func TestRevokeEndsRetryableStep(t *testing.T) {
 	b := w.newSignedInBrowser("operator")
 	b.assertPage(pathOf(x), wire.AdviceRetry.Meaning(), `value="revoke"`)
 	w.newSignedInBrowser("producer").assertPage(pathOf(x), `value="withdraw"`)
-	w.assertText(b.act("revoke", x), "", "Done: the step has ended")
+	w.assertText(b.act("revoke", x), "", "The step has ended, so it cannot be retried.")
 	b.assertPage(pathOf(x), wire.AdviceStop.Meaning(), "checked with the bank", `!value="revoke"`, "!Can be retried")
 	b.assertPage("/effects", "The step was revoked by main/operator", "!Can be retried")
 }
@@ -479,28 +479,37 @@ func TestLimitApproversAreShownAndKept(t *testing.T) {
 	w.assertText(w.newPasskeyApprover("treasurer").getSigningPage(w.pay("shop", "r", "1", "alice", 6000)), "", "Lifting it needs %s.", lifters)
 }
 
-// In a real browser, an operator follows an alarm and signs a correction with a passkey.
+// In a real browser, an operator follows the alarm about a returned payment and signs a correction
+// with a passkey. The Spend page follows.
 func TestCorrectionInBrowser(t *testing.T) {
 	tiertest.System(t)
 	w := newPayoutFixture(t, nil)
-	x := w.payOut("a", "7", http.StatusPaymentRequired)
-	w.reportPaid(x, "po_9", 4000)
+	x := w.payOut("a", "7", http.StatusOK)
+	w.payOut("b", "8", http.StatusOK)
+	w.postWebhook("payout", fmt.Sprintf(`{"type":"returned","key":%q}`, x.IdempotencyKey))
 	c := openChromium(w.fixture)
 	c.addAuthenticator()
 	c.visit(w.invite("operator"))
 	c.click(`form[data-passkey] button:enabled`)
+	year := time.Now().Year()
+	spend := fmt.Sprintf("/spend?from=%d-01-01&to=%d-12-31", year-1, year+1)
+	c.visit(spend)
+	c.waitForText("USD 80.00\nspent")
 	c.visit("/")
 	c.waitForText("1 effect is contradicted")
 	c.click(`a.what`)
 	const form = `form[action$="/correct"] `
-	c.run(chromedp.Click(`//summary[.="Correct the cost"]`), chromedp.Evaluate[chromedp.Void](`void (document.querySelector("[name='cost.usd_cents']").value = "")`),
+	c.run(chromedp.Click(`//section[h2[@id="contradictions"]]//summary[.="Correct the cost"]`), chromedp.Evaluate[chromedp.Void](`void (document.querySelector("[name='cost.usd_cents']").value = "")`),
 		chromedp.SendKeys(form+`[name="cost.usd_cents"]`, "0.00"), chromedp.Click(form+`[name=release_key]`),
 		chromedp.SendKeys(form+`[name=source]`, "the bank"), chromedp.SendKeys(form+`[name=reference]`, "return 12"))
 	c.click(form + `button`)
-	c.waitForText("Exact statement to sign")
+	c.waitForText("USD 40.00 → USD 0.00")
 	c.click(`form[data-passkey] button:enabled`)
 	c.waitForText("To USD 0.00, releasing the business key")
-	w.assertSpent(0)
+	c.visit(spend)
+	if text := c.waitForText("USD 40.00\nspent"); strings.Contains(text, "open contradiction") {
+		t.Errorf("the Spend page still warns, want no open contradiction:\n%s", text)
+	}
 	c.visit("/")
 	c.waitForText("Nothing needs you")
 }

@@ -96,18 +96,6 @@ func limitPercent(l wire.LimitStatus) int64 {
 	return percent(l.Used, l.Max)
 }
 
-// describeWindow returns the words that follow a limit's amount, such as "per day".
-func describeWindow(l events.TaskLimit) string {
-	text := "in any " + string(l.Window)
-	if l.Window.IsCalendar() {
-		text = "per " + string(l.Window)
-	}
-	if l.Per != "" {
-		text += " for each " + string(l.Per)
-	}
-	return text
-}
-
 // describeLifters describes the approvals that lift a soft limit or a business key, such as "2
 // approvals from group finance". It returns "" if neither a number nor a group is set.
 func describeLifters(approvals int, group string) string {

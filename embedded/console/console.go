@@ -22,6 +22,11 @@ type Node interface {
 	// Ask handles a request as if the requesting user had sent it over NATS. If the reply comes
 	// from another node, it is returned as JSON in an [events.Raw].
 	Ask(endpoint.Request) (any, *wire.Error)
+	// Survey visits every effect that a list request matches, on all pages. It returns false if there
+	// are too many effects to examine.
+	Survey(context.Context, aggregate.Caller, wire.ListRequest, func(*wire.Effect)) (bool, *wire.Error)
+	// TaskHistory returns the latest events that changed a task up to a log position, newest first.
+	TaskHistory(ctx context.Context, c aggregate.Caller, id events.TaskID, until events.Position, most int) ([]*events.Event, *wire.Error)
 	// State returns an immutable snapshot of this node's ledger state, for all tenants and users.
 	State() *aggregate.State
 	// Fresh blocks until the state returned by State includes every acknowledged write. It gives up
@@ -105,33 +110,35 @@ func New(c Config) (*Console, error) {
 	mux.HandleFunc("GET /invitations/{link}", s.serveInvitation)
 	mux.HandleFunc("POST /invitations/{link}", s.register)
 	for pattern, show := range map[string]func(*userRequest){
-		"GET /{$}":                   (*userRequest).serveAttentionPage,
-		"GET /effects":               (*userRequest).serveEffectList,
-		"GET /effects/{id}":          (*userRequest).serveEffect,
-		"GET /effects/{id}/proof":    (*userRequest).servePassport,
-		"POST /effects/{id}/settle":  (*userRequest).handleSettle,
-		"POST /effects/{id}/correct": (*userRequest).handleCorrect,
-		"GET /approvals":             (*userRequest).serveApprovals,
-		"GET /approvals/sign":        (*userRequest).serveSigningPage,
-		"POST /approvals/sign":       (*userRequest).submitSignedDecision,
-		"GET /tasks":                 (*userRequest).serveTaskTree,
-		"GET /task":                  (*userRequest).serveTask,
-		"GET /spend":                 (*userRequest).serveSpendPage,
-		"GET /spend.csv":             (*userRequest).exportSpending,
-		"GET /operations":            (*userRequest).serveOperationList,
-		"GET /operations/{name}":     (*userRequest).serveOperation,
-		"GET /log":                   (*userRequest).serveLog,
-		"GET /live":                  (*userRequest).serveLiveUpdates,
-		"GET /":                      (*userRequest).notFound,
-		"GET /policy":                (*userRequest).servePolicy,
-		"POST /policy":               (*userRequest).servePolicy,
-		"GET /pause":                 (*userRequest).servePauseConfirmation,
-		"POST /pause":                (*userRequest).pauseOrResume,
-		"GET /task/amend":            (*userRequest).handleAmend,
-		"POST /task/amend":           (*userRequest).handleAmend,
-		"POST /act":                  (*userRequest).handleAction,
-		"POST /switch":               (*userRequest).switchUser,
-		"POST /sign-out":             (*userRequest).signOut,
+		"GET /{$}":                     (*userRequest).serveAttentionPage,
+		"GET /effects":                 (*userRequest).serveEffectList,
+		"GET /effects.csv":             (*userRequest).exportEffects,
+		"GET /effects/{id}":            (*userRequest).serveEffect,
+		"GET /effects/{id}/proof":      (*userRequest).servePassport,
+		"POST /effects/{id}/settle":    (*userRequest).handleSettle,
+		"POST /effects/{id}/correct":   (*userRequest).handleCorrect,
+		"POST /effects/{id}/no-effect": (*userRequest).handleNoEffect,
+		"GET /approvals":               (*userRequest).serveApprovals,
+		"GET /approvals/sign":          (*userRequest).serveSigningPage,
+		"POST /approvals/sign":         (*userRequest).submitSignedDecision,
+		"GET /tasks":                   (*userRequest).serveTaskTree,
+		"GET /task":                    (*userRequest).serveTask,
+		"GET /spend":                   (*userRequest).serveSpendPage,
+		"GET /spend.csv":               (*userRequest).exportSpending,
+		"GET /operations":              (*userRequest).serveOperationList,
+		"GET /operations/{name}":       (*userRequest).serveOperation,
+		"GET /log":                     (*userRequest).serveLog,
+		"GET /live":                    (*userRequest).serveLiveUpdates,
+		"GET /":                        (*userRequest).notFound,
+		"GET /policy":                  (*userRequest).servePolicy,
+		"POST /policy":                 (*userRequest).servePolicy,
+		"GET /pause":                   (*userRequest).servePauseConfirmation,
+		"POST /pause":                  (*userRequest).pauseOrResume,
+		"GET /task/amend":              (*userRequest).handleAmend,
+		"POST /task/amend":             (*userRequest).handleAmend,
+		"POST /act":                    (*userRequest).handleAction,
+		"POST /switch":                 (*userRequest).switchUser,
+		"POST /sign-out":               (*userRequest).signOut,
 	} {
 		mux.Handle(pattern, s.requireSession(show))
 	}

@@ -29,11 +29,11 @@ func (v *userRequest) handleCorrect() {
 }
 
 func (v *userRequest) reviewCorrection(x *wire.Effect, r wire.CorrectRequest) review {
-	p := newReview(x, v.r.PostForm, words.ForecastCorrection(x, r.Cost, r.ReleaseKey))
+	p := v.newReview(x, "correct", words.ForecastCorrection(x, r.Cost, r.ReleaseKey))
 	p.Statement = policy.Correction{V: events.Format, LedgerID: v.state().Head().LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest,
 		Cost: r.Cost, EvidenceSHA256: events.DigestBytes(r.Evidence), Number: len(x.Corrections) + 1, ReleaseKey: r.ReleaseKey,
 		Operator: v.caller().Actor(), IssuedAt: v.node.Now(), Nonce: newNonce()}.Text()
-	p.Command = "effectd correct " + string(x.EffectID) + formatCostFlags(r.Cost)
+	p.Command = "effectd correct " + string(x.EffectID) + formatCostFlags(v.units, r.Cost)
 	if r.ReleaseKey {
 		p.Command += " --release-key"
 	}

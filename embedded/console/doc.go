@@ -16,13 +16,17 @@
 //	C4  A session ends when it expires, or when its user or the key that opened it is removed.
 //	C5  User input is rendered as text and never affects a page's layout or behavior.
 //	C6  Pages can be read without JavaScript. The cost of rendering a page grows with the number
-//	    of open effects and tasks, and not with the length of the ledger's history.
+//	    of open effects and tasks, and not with the length of the ledger's history. Counting or
+//	    sorting a filtered list examines a bounded number of effects.
 //	C7  A passkey signing page shows everything that the signature covers, without truncation.
 //	C8  A page is as fresh as a NATS read: it includes every write acknowledged before the request.
 //	C9  A live page is notified of changes even if they happened while it was disconnected.
 //	C10 A count or total covers everything that its label describes, never just one page of a list.
+//	    The same holds for the order of a list.
 //	C11 The result of an action reports only what the ledger can prove. For example, an effect is
 //	    not reported as sent just because it was approved.
 //	C12 The ledger decides whether an effect may be resent, retried or requested under a new step.
 //	    The console only puts that decision into words.
+//	C13 A change of an amount is shown as old and new value before it is made, in the unit in which
+//	    it is displayed everywhere else.
 package console

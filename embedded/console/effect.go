@@ -1,7 +1,10 @@
 package console
 
 import (
+	"cmp"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -14,15 +17,19 @@ import (
 // effectPage shows the details and history of one effect.
 type effectPage struct {
 	*wire.Effect
-	Steps    []timelineStep
-	Request  *events.Prepared      // nil if the effect's events cannot be read
-	Allowed  *events.Authorization // nil until the effect is permitted
-	Redacted bool                  // the user may not see payloads
-	Missing  *wire.Error           // the error from reading the history
-	Supports map[string]bool       // the contract's guarantees
-	Fields   []fieldRow            // the part of the payload that the user may see
-	Response *wire.Response        // nil if none was stored or the user may not read it
-	Pending  *wire.Pending         // set if this user can approve or deny the effect
+	Purpose       string // the operation's description
+	Steps         []timelineStep
+	Request       *events.Prepared      // nil if the effect's events cannot be read
+	Allowed       *events.Authorization // nil until the effect is permitted
+	AllowedAt     events.Instant
+	RefusedBy     events.Actor // the user who denied, revoked or withdrew the effect
+	IsHistoryOpen bool
+	Redacted      bool            // the user may not see payloads
+	Missing       *wire.Error     // the error from reading the history
+	Supports      map[string]bool // the contract's guarantees
+	Fields        []fieldRow      // the part of the payload that the user may see
+	Response      *wire.Response  // nil if none was stored or the user may not read it
+	Pending       *wire.Pending   // set if this user can approve or deny the effect
 }
 
 // A timelineStep is one event in the timeline.
@@ -31,7 +38,7 @@ type timelineStep struct {
 	Time  events.Instant
 	After time.Duration // time since the previous step
 	First bool
-	Type  events.Type
+	Title string
 	Kind  string // selects the color; same values as badge.Kind
 	Words string
 	By    string
@@ -61,8 +68,11 @@ func (v *userRequest) serveEffect() {
 		v.renderRefusal(refusal)
 		return
 	}
-	body := effectPage{Effect: x, Supports: v.contractGuarantees(x), Pending: pending}
+	body := effectPage{Effect: x, Supports: v.contractGuarantees(x), Pending: pending, IsHistoryOpen: v.r.URL.Query().Has("history")}
 	body.Missing = v.loadTimeline(&body)
+	if o := v.state().Operation(x.Operation, x.Version); o != nil {
+		body.Purpose = o.Contract.Description
+	}
 	body.Fields = v.payloadRows(x, body.Payload())
 	if x.Evidence != nil && x.Evidence.Status != 0 && x.Outcome != events.OutcomeSucceeded {
 		body.Response = v.loadStoredResponse(id)
@@ -79,6 +89,30 @@ func (p effectPage) Payload() events.Raw {
 		return p.Request.Exposed
 	}
 	return p.Request.Payload
+}
+
+// Recorded returns the evidence with which an operator recorded the final outcome, or nil.
+func (p effectPage) Recorded() *events.Evidence {
+	e := p.Evidence
+	if p.Completion != nil {
+		e = &p.Completion.Evidence
+	}
+	if e == nil || e.Reference == "" {
+		return nil
+	}
+	return e
+}
+
+// maxSummaryFields is the number of payload fields that the summary of an effect shows.
+const maxSummaryFields = 8
+
+// FirstFields returns the payload fields that the summary shows, with long values shortened.
+func (p effectPage) FirstFields() []fieldRow {
+	rows := slices.Clone(p.Fields[:min(len(p.Fields), maxSummaryFields)])
+	for i := range rows {
+		rows[i].Value = truncate(rows[i].Value, 200)
+	}
+	return rows
 }
 
 // guaranteeQuery is the contract guarantee that a reconciliation query requires.
@@ -116,7 +150,7 @@ func (v *userRequest) loadTimeline(p *effectPage) *wire.Error {
 				return wire.NewError(wire.Unsupported, err.Error())
 			}
 			p.Redacted = p.Redacted || item.Redacted
-			p.addTimelineStep(item, &ev)
+			p.addTimelineStep(v.units, item, &ev)
 		}
 		if r.Cursor = history.Cursor; r.Cursor == "" {
 			return nil
@@ -124,8 +158,9 @@ func (v *userRequest) loadTimeline(p *effectPage) *wire.Error {
 	}
 }
 
-func (p *effectPage) addTimelineStep(item wire.HistoryItem, ev *events.Event) {
-	s := timelineStep{At: item.Position, Time: ev.Time, First: len(p.Steps) == 0, Type: ev.Type, Words: policy.Legible(words.Event(ev)), By: actorLabel(ev.Actor), Raw: item.Event}
+func (p *effectPage) addTimelineStep(units words.Units, item wire.HistoryItem, ev *events.Event) {
+	s := timelineStep{At: item.Position, Time: ev.Time, First: len(p.Steps) == 0, Title: cmp.Or(eventTitles[ev.Type], strings.ReplaceAll(string(ev.Type), "-", " ")),
+		Words: describeEvent(units, ev), By: actorLabel(ev.Actor), Raw: item.Event}
 	if !s.First {
 		s.After = ev.Time.Sub(p.Steps[len(p.Steps)-1].Time)
 	}
@@ -133,14 +168,16 @@ func (p *effectPage) addTimelineStep(item wire.HistoryItem, ev *events.Event) {
 	case events.Prepared:
 		p.Request = &d
 	case events.Permitted:
-		p.Allowed = &d.Permit.Authorization
+		p.Allowed, p.AllowedAt = &d.Permit.Authorization, ev.Time
+	case events.Refused:
+		s.Kind, p.RefusedBy = "bad", d.By
 	case events.Settled:
 		s.Kind = outcomeBadge(&wire.Effect{Outcome: d.Outcome, Means: d.Means}).Kind
 	case events.Completed:
 		s.Kind = outcomeBadge(&wire.Effect{Outcome: d.Outcome}).Kind
 	case events.Unknown:
 		s.Kind = "unknown"
-	case events.Refused, events.Contradicted, events.AdmissionRefused, events.EvidenceUnapplied:
+	case events.Contradicted, events.AdmissionRefused, events.EvidenceUnapplied:
 		s.Kind = "bad"
 	default: // The data from all other events is already included in p.Effect.
 	}
@@ -209,6 +246,12 @@ func (p *page) Acting(x effectPage) effectActions { return effectActions{p, x, p
 // reconciliation query.
 func (a effectActions) Unqueryable() bool {
 	return isUnknown(a.Effect.Effect) && !a.Effect.Supports[guaranteeQuery]
+}
+
+// IsPaused reports whether a pause keeps an unknown effect from being resent.
+func (a effectActions) IsPaused() bool {
+	e := a.state().Effect(a.Effect.EffectID)
+	return isUnknown(a.Effect.Effect) && a.Effect.Supports["resubmit_same_key"] && a.May(wire.EffectReconcile) && e != nil && a.state().PauseOf(e) != nil
 }
 
 // Settles reports whether the user may settle the effect manually.

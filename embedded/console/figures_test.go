@@ -161,8 +161,7 @@ func (f *fixture) loggedEffects() (all []*loggedEffect) {
 	return all
 }
 
-// countAndTotal returns the number of matching effects and their total amount. The amount is
-// formatted as the console displays it, but without thousands separators.
+// countAndTotal returns the number of matching effects and their total amount.
 func countAndTotal(all []*loggedEffect, matches func(*loggedEffect) bool) (n int, usd string) {
 	var cents int64
 	for _, e := range all {
@@ -170,15 +169,24 @@ func countAndTotal(all []*loggedEffect, matches func(*loggedEffect) bool) (n int
 			n, cents = n+1, cents+e.cents
 		}
 	}
-	return n, fmt.Sprintf("USD %d.%02d", cents/100, cents%100)
+	return n, formatUSD(cents)
+}
+
+// formatUSD formats an amount as the console displays it.
+func formatUSD(cents int64) string {
+	text := fmt.Sprintf("%d.%02d", cents/100, cents%100)
+	for i := len(text) - len("000.00"); i > 0; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return "USD " + text
 }
 
 var (
-	markupPattern     = regexp.MustCompile(`<[^>]*>|\x{202f}`)
+	markupPattern     = regexp.MustCompile(`<[^>]*>`)
 	whitespacePattern = regexp.MustCompile(`\s+`)
 )
 
-// extractPageText returns the text of an HTML fragment, without thousands separators.
+// extractPageText returns the text of an HTML fragment.
 func extractPageText(page string) string {
 	return html.UnescapeString(whitespacePattern.ReplaceAllString(markupPattern.ReplaceAllString(page, ""), " "))
 }
@@ -239,7 +247,11 @@ func (f *fixture) checkCountsAndTotals() {
 		succeeded := func(e *loggedEffect) bool { return e.outcome == events.OutcomeSucceeded }
 		sent := slices.DeleteFunc(slices.Clone(own), func(e *loggedEffect) bool { return e.state != wire.StateSettled && e.state != wire.StateUnknown })
 		good, _ := countAndTotal(sent[:min(len(sent), 25)], succeeded)
-		f.assertText(operations, "<b>"+string(name), "%d on record. %d of the last %d succeeded", len(own), good, min(len(sent), 25))
+		recent := fmt.Sprintf("%d of the last %d succeeded", good, min(len(sent), 25))
+		if len(sent) == 0 {
+			recent = "No recent sends"
+		}
+		f.assertText(operations, "<b>"+string(name), "%d on record. %s", len(own), recent)
 		causes := map[string]bool{}
 		for _, e := range own {
 			if e.state == wire.StateUnknown && !causes[e.cause] {
@@ -281,5 +293,7 @@ func (f *fixture) checkCountsAndTotals() {
 
 func TestCountsAndTotalsMatchLog(t *testing.T) {
 	t.Parallel()
-	newLargeFixture(t, tiertest.Pick(300, 300, 20_000), 105).checkCountsAndTotals()
+	w := newLargeFixture(t, tiertest.Pick(300, 300, 20_000), 105)
+	w.checkCountsAndTotals()
+	w.checkOrders()
 }

@@ -28,11 +28,8 @@ func (v *userRequest) findEffect(text string) events.EffectID {
 	return x.EffectID
 }
 
-// Limits on a search.
-const (
-	maxSearchResults = 50
-	maxSearchPages   = 10 // each page scans 10,000 effects
-)
+// maxSearchPages limits the cost of a search. Each page scans 10,000 effects.
+const maxSearchPages = 10
 
 // search is like [userRequest.listEffects], except that when r contains search text, it keeps
 // reading further pages if it has found only a few matches. This is because the effect that the
@@ -40,13 +37,13 @@ const (
 func (v *userRequest) search(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error) {
 	var found []*wire.Effect
 	for n := 1; ; n++ {
-		r.Limit = int64(maxSearchResults - len(found))
+		r.Limit = int64(effectsPerPage - len(found))
 		list, refusal := v.listEffects(r)
 		if refusal != nil {
 			return nil, refusal
 		}
 		found, r.Cursor = append(found, list.Items...), list.Cursor
-		if r.Search == "" || r.Cursor == "" || len(found) == maxSearchResults || n == maxSearchPages {
+		if r.Search == "" || r.Cursor == "" || len(found) == effectsPerPage || n == maxSearchPages {
 			list.Items = found
 			return list, nil
 		}

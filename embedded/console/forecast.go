@@ -2,10 +2,13 @@ package console
 
 import (
 	"maps"
+	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // A forecastCounter identifies a budget or a limit whose usage the forecast tracks.
@@ -16,11 +19,12 @@ type forecastCounter struct {
 }
 
 // forecastShortfalls simulates approving the given effects in order, and sets Shortfall on each one
-// that would not be admitted. The effects are simulated together because effects in different tasks
-// can compete for the budget of a common ancestor.
+// that would not be sent now. The effects are simulated together because effects in different tasks
+// can compete for the budget of a common ancestor. `stalled` lists the operations whose admitted
+// effects are waiting for their service.
 //
 // The result is only a warning, because other effects can reserve or release budget at any time.
-func (v *userRequest) forecastShortfalls(all []*approval) {
+func (v *userRequest) forecastShortfalls(all []*approval, stalled []wire.Held) {
 	taken, keys := map[forecastCounter]int64{}, map[string]bool{}
 	for _, a := range all {
 		key := string(a.Operation) + " " + a.Pending.BusinessKey
@@ -37,7 +41,23 @@ func (v *userRequest) forecastShortfalls(all []*approval) {
 			maps.Copy(taken, after)
 			keys[key] = true
 		}
+		v.forecastDelay(a, stalled)
 	}
+}
+
+// forecastDelay adds the obstacles that delay an effect even if the budgets cover it, and sets
+// Remedy.
+func (v *userRequest) forecastDelay(a *approval, stalled []wire.Held) {
+	var obstacles, remedies []string
+	if a.Shortfall != "" {
+		obstacles, remedies = []string{a.Shortfall}, []string{"its task has room for it", "the producer repeats the request"}
+	}
+	if e := v.state().Effect(a.EffectID); e != nil && v.state().PauseOf(e) != nil {
+		obstacles, remedies = append(obstacles, "falls under a pause"), append([]string{"an operator ends the pause"}, remedies...)
+	} else if slices.ContainsFunc(stalled, func(h wire.Held) bool { return h.Operation == a.Operation }) {
+		obstacles, remedies = append(obstacles, "has to wait for its service"), append(remedies, "the service takes requests again")
+	}
+	a.Shortfall, a.Remedy = strings.Join(obstacles, " and "), strings.Join(remedies, " and ")
 }
 
 // isAdmittedOnApproval reports whether one more approval would trigger an admission attempt for the

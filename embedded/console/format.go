@@ -1,12 +1,12 @@
 package console
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"html/template"
 	"io/fs"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -27,7 +27,9 @@ const effectCountUnit = aggregate.UnitEffects
 var templateFuncs = template.FuncMap{
 	"clock":    func(at events.Instant) template.HTML { return timeElement(at, at.Time().Format("15:04:05 UTC")) },
 	"badge":    newStateBadge,
-	"exact":    words.Amounts,
+	"marked":   markLookalikes,
+	"about":    words.ApproxDuration,
+	"state":    describeState,
 	"plain":    escapeForDisplay,
 	"rows":     flattenJSON,
 	"count":    func(n int, one, many string) string { return words.Count(n, one, many) },
@@ -38,7 +40,6 @@ var templateFuncs = template.FuncMap{
 	"evidence": func(e *events.Evidence) string { return policy.Legible(words.Evidence(e)) },
 	"why":      explainUnknown,
 	"refusal":  explainRefusal,
-	"sentence": formatRefusalSentence,
 	"detail":   refusalDetail,
 	"heldBy":   explainHold,
 	"length":   func(d time.Duration) string { return words.Duration(d) },
@@ -46,13 +47,16 @@ var templateFuncs = template.FuncMap{
 	"moment": func(at events.Instant) template.HTML {
 		return timeElement(at, at.Time().Format("2006-01-02 15:04:05 UTC"))
 	},
-	"window":         describeWindow,
+	"window":         words.LimitWindow,
 	"used":           limitPercent,
 	"scope":          formatScopeParam,
 	"lifters":        describeLifters,
 	"costUnits":      costUnits,
 	"contradictions": listContradictions,
 	"unapplied":      explainUnapplied,
+	"actors":         listActors,
+	"approvers":      func(x *wire.Effect) string { return joinActors(x.ApprovedBy()) },
+	"stateName":      func(s wire.State) string { return cmp.Or(stateNames[s], string(s)) },
 	"actor":          actorLabel,
 	"words":          underscoresToSpaces,
 }
@@ -60,10 +64,14 @@ var templateFuncs = template.FuncMap{
 // amountFuncs returns the template functions that format amounts.
 func amountFuncs(units words.Units) template.FuncMap {
 	return template.FuncMap{
-		"money":     func(a events.Amounts) string { return formatAmounts(units, a) },
+		"money":     units.FormatCost,
 		"amount":    units.Format,
 		"decimal":   units.Decimal,
 		"inputUnit": func(u events.Unit) string { return inputUnit(units, u) },
+		"outcomes":  func(x *wire.Effect) []outcomeChoice { return listOutcomeChoices(units, x) },
+		"sentence":  func(e *wire.Error) string { return formatRefusalSentence(units, e) },
+		"refused":   func(e *wire.Error) string { return describeRefusal(units, e) },
+		"obstacle":  func(e *wire.AdmitError) string { return explainAdmitError(units, e) },
 		"remarks":   func(x *wire.Effect) []remark { return listRemarks(units, x) },
 	}
 }
@@ -71,6 +79,16 @@ func amountFuncs(units words.Units) template.FuncMap {
 // escapeForDisplay converts a value to a string, and escapes any characters that could alter how it
 // is displayed.
 func escapeForDisplay(s any) string { return policy.Legible(fmt.Sprint(s)) }
+
+// listActors returns the users in a slice, or in the slice that a pointer refers to. A template would
+// treat a pointer to an empty slice as true.
+func listActors(list any) []events.Actor {
+	if p, is := list.(*[]events.Actor); is && p != nil {
+		return *p
+	}
+	all, _ := list.([]events.Actor)
+	return all
+}
 
 // underscoresToSpaces returns an identifier with spaces instead of underscores.
 func underscoresToSpaces(s any) string { return strings.ReplaceAll(fmt.Sprint(s), "_", " ") }
@@ -88,6 +106,10 @@ var staticETag = func() string {
 	return `"` + hex.EncodeToString(sum.Sum(nil)[:8]) + `"`
 }()
 
+// stateNames replaces the names of those states that only developers would understand.
+var stateNames = map[wire.State]string{wire.StatePrepared: "awaiting approval", wire.StatePermitted: "allowed, not sent",
+	wire.StateAdmitted: "waiting to be sent", wire.StateDispatched: "being sent"}
+
 // A badge summarizes an effect's state with a color, a symbol and a word.
 type badge struct{ Kind, Mark, Word string }
 
@@ -99,9 +121,9 @@ func newStateBadge(x *wire.Effect) badge {
 		}
 		return badge{"waits", "…", "prepared"}
 	case wire.StatePermitted:
-		return badge{"waits", "…", "permitted"}
+		return badge{"waits", "…", stateNames[x.State]}
 	case wire.StateAdmitted:
-		return badge{"runs", "→", "admitted"}
+		return badge{"runs", "→", stateNames[x.State]}
 	case wire.StateDispatched:
 		return badge{"runs", "→", "being sent"}
 	case wire.StateUnknown:
@@ -202,21 +224,6 @@ func explainHold(by wire.HeldBy) string {
 	return strings.ReplaceAll(string(by), "_", " ")
 }
 
-// formatAmounts formats amounts for display, as in "USD 12.50, 3 calls". The number of effects is
-// omitted unless it is the only amount.
-func formatAmounts(units words.Units, a events.Amounts) string {
-	var parts []string
-	for _, u := range slices.Sorted(maps.Keys(a)) {
-		if u != effectCountUnit || len(a) == 1 {
-			parts = append(parts, units.Format(u, a[u]))
-		}
-	}
-	if len(parts) == 0 {
-		return "nothing"
-	}
-	return strings.Join(parts, ", ")
-}
-
 // displayCost returns the cost to show for an effect. For a settled effect, this is the amount
 // charged now. For any other effect, it is the reserved amount, or the maximum cost if nothing
 // is reserved.
@@ -228,19 +235,6 @@ func displayCost(x *wire.Effect) events.Amounts {
 		return words.OwnLines(x.TaskID, x.Reservation)
 	}
 	return x.MaxCost
-}
-
-// formatApproxDuration formats d in a single unit, such as "3 hours".
-func formatApproxDuration(d time.Duration) string {
-	for _, unit := range []struct {
-		size time.Duration
-		name string
-	}{{24 * time.Hour, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}} {
-		if n := int(d / unit.size); n >= 2 || n == 1 && d < unit.size*3/2 {
-			return words.Count(n, unit.name, unit.name+"s")
-		}
-	}
-	return words.Count(int(d/time.Second), "second", "seconds")
 }
 
 // timeElement returns an HTML <time> element that displays the given text, with the exact time as a

@@ -204,9 +204,14 @@ func (v *userRequest) loadPastState() bool {
 		v.renderRefusal(newLogForbiddenError())
 		return false
 	}
-	point, exact, err := parsePoint(at, v.node.Now())
+	exact, err := absoluteTime(at, v.node.Now(), time.UTC)
 	if err != nil {
-		v.renderRefusal(wire.FieldError(wire.InvalidRequest, "at", "must be a log position such as 1042, a duration such as 30m or 24h, "+
+		v.renderRefusal(wire.FieldError(wire.InvalidRequest, "at", err.Error()))
+		return false
+	}
+	point, err := replay.ParsePoint(exact)
+	if err != nil {
+		v.renderRefusal(wire.FieldError(wire.InvalidRequest, "at", "must be a log position such as 1042, a duration such as 30m or 7d, "+
 			"a date such as 2026-01-31, or a time such as 2026-01-31T08:00"))
 		return false
 	}
@@ -230,35 +235,6 @@ func (v *userRequest) loadPastState() bool {
 	v.past = m
 	return true
 }
-
-// parsePoint parses a point in the ledger's history. The text can be a log position, a timestamp,
-// the value of a datetime-local input (interpreted as UTC), or a duration that is subtracted from
-// `now`.
-func parsePoint(text string, now events.Instant) (point replay.Point, exact string, err error) {
-	text = absoluteTime(text, now)
-	point, err = replay.ParsePoint(text)
-	return point, text, err
-}
-
-// absoluteTime converts a relative time, or a time without a zone, to a UTC timestamp. Any other
-// input is returned unchanged.
-func absoluteTime(text string, now events.Instant) string {
-	if d, err := time.ParseDuration(text); err == nil && !numberPattern.MatchString(text) {
-		return now.Add(-d).String()
-	}
-	if !localTimePattern.MatchString(text) {
-		return text
-	}
-	if len(text) == len("2026-01-31T08:00") {
-		text += ":00"
-	}
-	return text + "Z"
-}
-
-var (
-	numberPattern    = regexp.MustCompile(`^[0-9.]+$`)
-	localTimePattern = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?$`)
-)
 
 // internalLinkPattern matches a page's internal links. User-supplied text cannot match, because
 // quotes in such text are escaped.

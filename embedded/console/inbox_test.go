@@ -197,8 +197,8 @@ func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 	}
 	w.assertText(a.mustGetPage("/approvals"), "", "duplicate of an unsettled effect")
 	page := a.getSigningPage(second)
-	w.assertText(page, "", "JPY 15000 invoice invoice/a-7 An earlier effect for the same business is unsettled")
-	w.assertText(page, "", "numbera-7supplier<b>Sato</b>yenJPY 15000 (15000)")
+	w.assertText(page, "", "JPY 15,000 invoice invoice/a-7 An earlier effect for the same business is unsettled")
+	w.assertText(page, "", "numbera-7supplier<b>Sato</b>yenJPY 15,000")
 	if !strings.Contains(page, "/effects/"+string(first.EffectID)) {
 		t.Error("the page does not link to the first effect")
 	}
@@ -218,7 +218,7 @@ func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 	}
 	// The contract does not define a query, so the incident does not offer a query action.
 	home := w.newSignedInBrowser("operator").mustGetPage("/")
-	w.assertText(home, `id="incident-invoice"`, "2 unknown, JPY 30000: status 502 Bad Gateway")
+	w.assertText(home, `id="incident-invoice"`, "2 unknown, JPY 30,000: status 502 Bad Gateway")
 	w.assertText(home, `id="incident-invoice"`, "<i>down</i>")
 	if strings.Contains(home, `value="reconcile"`) || strings.Contains(home, `value="resubmit"`) {
 		t.Error("the incident offers an action that the contract does not support")

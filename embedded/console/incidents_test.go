@@ -21,7 +21,7 @@ func TestRiskyActionsNeedConfirmation(t *testing.T) {
 	w := newFixture(t)
 	x := w.payWithLostResponse("r", "1", "alice", 100)
 	b := w.newSignedInBrowser("operator")
-	b.assertPage("/effects/"+string(x.EffectID), `<select name="outcome" required><option value="">`, "may have reached the service")
+	b.assertPage("/effects/"+string(x.EffectID), `name="outcome" value="failed" required>`, "may have reached the service")
 	_, page := b.post("/act", url.Values{"token": {b.csrfToken()}, "do": {"resubmit"}, "effect": {string(x.EffectID)}})
 	if sends := w.service.Sent(string(x.IdempotencyKey)); sends != 1 {
 		t.Fatalf("%d sends before the confirmation", sends)

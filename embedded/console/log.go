@@ -3,7 +3,6 @@ package console
 import (
 	"strconv"
 
-	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -68,18 +67,26 @@ func (v *userRequest) serveLog() {
 			return
 		}
 		for i := range entries {
-			body.Entries = append([]logEntry{newLogEntry(&entries[i])}, body.Entries...)
+			body.Entries = append([]logEntry{newLogEntry(v.units, &entries[i])}, body.Entries...)
 			next = entries[i].Seq + 1
 		}
 	}
 	v.showPage("log", page{Title: "Log", Here: "/log", Live: body.Newest, Body: body})
 }
 
-func newLogEntry(e *events.Stored) logEntry {
+func newLogEntry(units words.Units, e *events.Stored) logEntry {
 	out := logEntry{Stored: e}
 	for i := range e.Events {
 		ev := &e.Events[i]
-		out.Events = append(out.Events, logEvent{Event: *ev, At: events.Position{Seq: e.Seq, Index: i}, Words: policy.Legible(words.Event(ev)), By: actorLabel(ev.Actor), Raw: events.CanonicalOf(ev)})
+		out.Events = append(out.Events, logEvent{Event: *ev, At: events.Position{Seq: e.Seq, Index: i}, Words: describeEvent(units, ev), By: actorLabel(ev.Actor), Raw: events.CanonicalOf(ev)})
 	}
 	return out
+}
+
+// describeEvent summarizes an event's data for display.
+func describeEvent(units words.Units, ev *events.Event) string {
+	if d, is := ev.Data.(events.AdmissionRefused); is {
+		return formatRefusalSentence(units, wire.FieldError(wire.Code(d.Code), d.Field, d.Message))
+	}
+	return escapeForDisplay(units.Event(ev))
 }

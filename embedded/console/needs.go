@@ -21,6 +21,7 @@ type attentionPage struct {
 	Unknown      effectGroup
 	Waiting      inbox
 	Unadmitted   effectGroup    // permitted effects whose admission was refused
+	Held         *effectGroup   // approved effects that a pause keeps from being sent
 	Lapsed       []*wire.Effect // recent approved effects that expired before being sent
 	Budgets      []budget       // nearly exhausted budgets, up to maxSummaryItems
 	LowBudgets   int
@@ -83,7 +84,7 @@ func (v *userRequest) findLapsedApprovalsByState(state wire.State) (all []*wire.
 
 // serveAttentionPage serves the "Needs you" page.
 func (v *userRequest) serveAttentionPage() {
-	body := &attentionPage{Pauses: v.visiblePauses(), Waiting: v.loadInbox("", maxSummaryItems)}
+	body := &attentionPage{Held: &effectGroup{}, Pauses: v.visiblePauses(), Waiting: v.loadInbox(nil, maxSummaryItems)}
 	if v.past == nil { // health data and the index of expired effects exist only for the present
 		body.Health, body.Lapsed = v.health(), v.lapsedApprovals()
 	}
@@ -95,13 +96,20 @@ func (v *userRequest) serveAttentionPage() {
 			body.Unadmitted.add(x)
 		}
 	})
+	if len(body.Pauses) > 0 {
+		v.forEachOpenEffect(wire.StateAdmitted, func(x *wire.Effect) {
+			if x.HeldBy == wire.HeldByPause && x.Permit.Kind == events.AuthorizationApproval {
+				body.Held.add(x)
+			}
+		})
+	}
 	low := v.lowBudgets()
 	body.Budgets, body.LowBudgets = low[:min(len(low), maxSummaryItems)], len(low)
 	near := v.nearlyReachedLimits()
 	body.Limits, body.NearLimits = near[:min(len(near), maxSummaryItems)], len(near)
 	title := "Needs you"
 	// Put the count in the title, so that it is visible in the browser tab.
-	if n := body.Contradicted.Count + body.Unapplied.Count + body.Unknown.Count + body.Waiting.Count + body.Unadmitted.Count; n > 0 {
+	if n := body.Contradicted.Count + body.Unapplied.Count + body.Unknown.Count + body.Waiting.Count + body.Unadmitted.Count + body.Held.Count; n > 0 {
 		title = fmt.Sprintf("(%d) %s", n, title)
 	}
 	v.showPage("needs", page{Title: title, Here: "/", Live: true, Body: body})

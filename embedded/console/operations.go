@@ -15,6 +15,13 @@ import (
 // operationsPage lists the current contracts.
 type operationsPage struct {
 	Items []*operationRow
+	Sort  sortLinks
+}
+
+var operationColumns = []column[*operationRow]{
+	{"name", "Name", false, func(o *operationRow) rank { return rank{id: string(o.Name)} }},
+	{"unknown", "Unknown effects", true, func(o *operationRow) rank { return rank{number: int64(o.Unknown), id: string(o.Name)} }},
+	{"total", "Effects on record", true, func(o *operationRow) rank { return rank{number: o.Total, id: string(o.Name)} }},
 }
 
 type operationRow struct {
@@ -129,7 +136,13 @@ func (v *userRequest) operationRows() []*operationRow {
 // serveOperationList serves the page that lists each operation with the outcomes of its most recent
 // effects.
 func (v *userRequest) serveOperationList() {
-	body := operationsPage{Items: v.operationRows()}
+	columns := operationColumns
+	if !v.canUseVerb(wire.LedgerUsage) { // the rows then have no total
+		columns = columns[:2]
+	}
+	o := parseOrder(v.r.URL.Query(), columns...)
+	body := operationsPage{Items: v.operationRows(), Sort: o.links(v.r.URL)}
+	o.sort(body.Items)
 	if refusal := v.tallyRecentOutcomes(body.Items); refusal != nil {
 		v.renderRefusal(refusal)
 		return

@@ -132,6 +132,9 @@ func (p *page) Entries() []navEntry {
 	return all
 }
 
+// CanSearch reports whether the user may search for effects.
+func (p *page) CanSearch() bool { return p.canUseVerb(wire.EffectList) }
+
 // LiveURL returns the URL of the event stream that triggers the page's refreshes.
 func (p *page) LiveURL() string {
 	return p.To("/live", "after", p.seq, "effect", p.r.PathValue("id"))
@@ -165,10 +168,10 @@ func (p *page) Present() string {
 // A queryParam is the name and value of a query parameter.
 type queryParam struct{ Name, Value string }
 
-// Params returns the page's query parameters, except "at" and "cursor".
+// Params returns the page's query parameters, except "at" and the cursors.
 func (p *page) Params() (all []queryParam) {
 	for name, values := range p.r.URL.Query() {
-		if name != "at" && name != "cursor" && values[0] != "" {
+		if name != "at" && name != "cursor" && name != "after" && values[0] != "" {
 			all = append(all, queryParam{name, values[0]})
 		}
 	}
@@ -224,11 +227,14 @@ type pageItem struct {
 func (p *page) With(it any) pageItem { return pageItem{p, it} }
 
 // To builds a URL from a path and a list of alternating query parameter names and values.
-func (p *page) To(to string, query ...any) string {
+func (p *page) To(to string, query ...any) string { return buildURL(to, query...) }
+
+func buildURL(to string, query ...any) string {
 	q := url.Values{}
 	for i := 0; i+1 < len(query); i += 2 {
-		if text := fmt.Sprint(query[i+1]); text != "" {
-			q.Set(fmt.Sprint(query[i]), text)
+		name, text := fmt.Sprint(query[i]), fmt.Sprint(query[i+1])
+		if q.Set(name, text); text == "" {
+			q.Del(name)
 		}
 	}
 	if len(q) == 0 {
@@ -243,10 +249,10 @@ func (p *page) Ago(at events.Instant) template.HTML {
 		return ""
 	}
 	d := p.now().Sub(at)
-	text := formatApproxDuration(d) + " ago"
+	text := words.ApproxDuration(d) + " ago"
 	switch {
 	case d < 0:
-		text = "in " + formatApproxDuration(-d)
+		text = "in " + words.ApproxDuration(-d)
 	case d < 1e9:
 		text = "just now"
 	}

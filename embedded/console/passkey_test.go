@@ -225,10 +225,10 @@ func TestPasskeyInBrowser(t *testing.T) {
 	c.run(chromedp.WaitVisible(".top nav"))
 	c.visit("/effects/" + string(lost.EffectID))
 	c.run(chromedp.Click(`//summary[.="Record the outcome"]`), chromedp.SendKeys(`input[name=source]`, "the books"), chromedp.SendKeys(`input[name=reference]`, "page 7"),
-		chromedp.Evaluate[chromedp.Void](`void (document.querySelector("select[name=outcome]").value = "no_effect")`))
+		chromedp.Click(`input[value=no_effect]`))
 	c.click(`form[action$="/settle"] button`)
-	c.waitForText("Reserved now\nUSD 9.00\nCharged afterward\nnothing")
-	sign("from the books: page 7")
+	c.waitForText("USD 9.00 → USD 0.00")
+	sign("with the reference page 7")
 
 	c.run(chromedp.Click(`details.who summary`))
 	c.navigate(chromedp.Evaluate[chromedp.Void](`document.querySelector("form[action='/sign-out'] button").click()`))

@@ -1,6 +1,9 @@
 package console
 
 import (
+	"cmp"
+	"errors"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/events"
@@ -45,26 +48,34 @@ func (v *userRequest) canSeeTask(t *aggregate.Task) bool {
 
 // listEffects returns a page of effects, newest first.
 func (v *userRequest) listEffects(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error) {
-	r.Since, r.Until = absoluteTime(r.Since, v.now()), absoluteTime(r.Until, v.now())
 	if v.past == nil {
 		return call[*wire.List[*wire.Effect]](v, wire.EffectList, r)
 	}
-	part := replay.Part{Tenant: v.who.Tenant, Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter,
-		Search: aggregate.SearchFor(r.Search)}
-	for field, at := range map[string]*events.Instant{r.Since: &part.Since, r.Until: &part.Until} {
-		var err error
-		if field == "" {
-			continue
+	return v.past.then.List(v.pastPart(r), events.EffectID(r.Cursor), int(cmp.Or(r.Limit, effectsPerPage))), nil
+}
+
+// pastPart converts a valid list request to the filter of a past state.
+func (v *userRequest) pastPart(r wire.ListRequest) replay.Part {
+	since, _ := events.ParseTime(r.Since) // zero if the request has no such bound
+	until, _ := events.ParseTime(r.Until)
+	return replay.Part{Tenant: v.who.Tenant, Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter,
+		Search: aggregate.SearchFor(r.Search), Since: since, Until: until}
+}
+
+// surveyEffects calls visit for every effect that matches r, and reports whether it could examine
+// them all. A caller that gets false falls back to [userRequest.listEffects], which reports any
+// error.
+func (v *userRequest) surveyEffects(r wire.ListRequest, visit func(*wire.Effect)) (complete bool) {
+	if v.past != nil {
+		for _, x := range v.past.then.List(v.pastPart(r), "", 0).Items {
+			visit(x)
 		}
-		if *at, err = events.ParseTime(field); err != nil {
-			return nil, wire.NewError(wire.InvalidRequest, err.Error())
-		}
+		return true
 	}
-	limit := int(r.Limit)
-	if limit == 0 {
-		limit = 50
+	if v.canUseVerb(wire.EffectList) {
+		complete, _ = v.node.Survey(v.r.Context(), v.caller(), r, visit)
 	}
-	return v.past.then.List(part, events.EffectID(r.Cursor), limit), nil
+	return complete
 }
 
 // latestEffects returns up to n of the newest effects that match r, without skipping any. If the
@@ -87,17 +98,32 @@ func (v *userRequest) latestEffects(r wire.ListRequest, n int) (all []*wire.Effe
 	return all, nil
 }
 
-// listAll returns every effect that matches r.
-func (v *userRequest) listAll(r wire.ListRequest) (all []*wire.Effect, _ *wire.Error) {
-	for r.Limit = maxListPage; ; {
+// forEachEffect calls f for every effect that matches r, newest first, and holds only one page in
+// memory. It stops at the first error, which is a [*wire.Error] if the ledger refused a request.
+func (v *userRequest) forEachEffect(r wire.ListRequest, f func(*wire.Effect) error) error {
+	for r.Limit = maxListPage; v.r.Context().Err() == nil; {
 		list, refusal := v.listEffects(r)
 		if refusal != nil {
-			return nil, refusal
+			return refusal
 		}
-		if all, r.Cursor = append(all, list.Items...), list.Cursor; r.Cursor == "" {
-			return all, nil
+		for _, x := range list.Items {
+			if err := f(x); err != nil {
+				return err
+			}
+		}
+		if r.Cursor = list.Cursor; r.Cursor == "" {
+			return nil
 		}
 	}
+	return wire.NewError(wire.LedgerUnavailable, "the request was canceled")
+}
+
+// listAll returns every effect that matches r.
+func (v *userRequest) listAll(r wire.ListRequest) (all []*wire.Effect, refusal *wire.Error) {
+	if errors.As(v.forEachEffect(r, func(x *wire.Effect) error { all = append(all, x); return nil }), &refusal) {
+		return nil, refusal
+	}
+	return all, nil
 }
 
 // maxListPage is the largest page size that a list request can specify.

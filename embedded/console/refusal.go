@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -23,18 +25,45 @@ func refusalHeading(e *wire.Error) string {
 	return "The request was not completed"
 }
 
-// formatRefusalSentence formats the message of e as a sentence, omitting the error code.
-func formatRefusalSentence(e *wire.Error) string {
-	text := strings.TrimSuffix(e.Message, ".") + "."
+// isAboutAmount reports whether the field of a refusal with this code is a budget unit.
+func isAboutAmount(code wire.Code) bool {
+	return code == wire.BudgetExceeded || code == wire.ExposureExceeded || code == wire.LimitExceeded
+}
+
+// explainAdmitError formats the reason why an effect is not admitted as a sentence.
+func explainAdmitError(units words.Units, e *wire.AdmitError) string {
+	refusal := wire.NewError(e.Code, e.Message)
+	if unit, message, found := strings.Cut(e.Message, ": "); found && isAboutAmount(e.Code) && events.ValidToken(unit) {
+		refusal = wire.FieldError(e.Code, unit, message)
+	}
+	return formatRefusalSentence(units, refusal)
+}
+
+// formatRefusalSentence formats the message of e as a sentence, omitting the error code. Amounts are
+// shown as they are everywhere else (invariant C13).
+func formatRefusalSentence(units words.Units, e *wire.Error) string {
+	text, field := strings.TrimSuffix(units.Restate(e.Field, e.Message), "."), e.Field
+	if unit := events.Unit(strings.TrimPrefix(field, "budgets.")); isAboutAmount(e.Code) && field != "" {
+		if field = ""; !strings.Contains(text, inputUnit(units, unit)) {
+			text += " (in " + inputUnit(units, unit) + ")"
+		}
+	}
+	text += "."
 	switch {
 	case strings.HasPrefix(text, "no such "):
 		text = "There is " + text
-	case e.Field != "" && strings.HasPrefix(text, "must "):
-		text = "The value of “" + e.Field + "” " + text
-	case e.Field != "":
-		text = "Check “" + e.Field + "”: " + text
+	case field != "" && strings.HasPrefix(text, "must "):
+		text = "The value of “" + field + "” " + text
+	case field != "":
+		text = "Check “" + field + "”: " + text
 	case 'a' <= text[0] && text[0] <= 'z' && !strings.HasPrefix(text, "effectd"):
 		text = strings.ToUpper(text[:1]) + text[1:]
 	}
 	return escapeForDisplay(text)
+}
+
+// describeRefusal formats a refusal for a notice. It ends with the error code, by which the manual
+// lists the refusal.
+func describeRefusal(units words.Units, e *wire.Error) string {
+	return strings.TrimSuffix(formatRefusalSentence(units, e), ".") + " (" + string(e.Code) + ")."
 }

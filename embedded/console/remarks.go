@@ -21,7 +21,7 @@ func listRemarks(units words.Units, x *wire.Effect) (all []remark) {
 	if c := x.Completion; c != nil {
 		recorded = c.Outcome
 		if len(c.Released) > 0 {
-			add(false, formatAmounts(units, c.Released)+" was released when the job ended")
+			add(false, units.FormatCost(c.Released)+" was released when the job ended")
 		}
 	}
 	for _, c := range listContradictions(x) {
@@ -32,7 +32,7 @@ func listRemarks(units words.Units, x *wire.Effect) (all []remark) {
 	}
 	if n := len(x.Corrections); n > 0 {
 		last := x.Corrections[n-1]
-		text := "Corrected to " + formatAmounts(units, last.Cost) + " by " + string(last.By)
+		text := "Corrected to " + units.FormatCost(last.Cost) + " by " + string(last.By)
 		if last.ReleaseKey {
 			text += ", who released the business key"
 		}

@@ -82,6 +82,8 @@ func approvalVerdict(x *wire.Effect) verdict {
 		return verdict{"awaiting more approvals", true}
 	case x.State == wire.StatePermitted:
 		return verdict{"approved and awaiting admission by the producer", true}
+	case x.HeldBy == wire.HeldByPause:
+		return verdict{Words: notSentPrefix + "paused"}
 	case x.State == wire.StateAdmitted:
 		return verdict{"waiting to be sent", true}
 	case x.State == wire.StateDispatched:
@@ -156,6 +158,14 @@ func (v *userRequest) awaitSends(results []actionResult) {
 	}
 }
 
+// isAwaitingSend reports whether an effect is authorized, and expires unless it is sent in time.
+func isAwaitingSend(x *wire.Effect) bool {
+	return x.State == wire.StatePermitted || x.State == wire.StateAdmitted
+}
+
+// CanExpire reports whether the effect expires unless it is sent in time.
+func (r actionResult) CanExpire() bool { return isAwaitingSend(r.Effect) }
+
 func isInFlight(x *wire.Effect) bool {
-	return x.State == wire.StateAdmitted || x.State == wire.StateDispatched
+	return x.State == wire.StateAdmitted && x.HeldBy != wire.HeldByPause || x.State == wire.StateDispatched
 }

@@ -3,6 +3,7 @@ package console
 import (
 	"testing"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -13,7 +14,7 @@ func TestContradictedOutcomeIsNotShownAsProven(t *testing.T) {
 	t.Parallel()
 	x := &wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, ContradictionsOpen: 1,
 		Contradicted: []events.Contradicted{{Outcome: events.OutcomeSucceeded, Cost: events.Amounts{"usd_cents": 700}}}}
-	if got := formatAmounts(nil, displayCost(x)); got != "USD 7.00" {
+	if got := words.Units(nil).FormatCost(displayCost(x)); got != "USD 7.00" {
 		t.Errorf("the cost is %s", got)
 	}
 	var counts outcomeTally

@@ -19,28 +19,40 @@ import (
 // The form is posted twice: first to get the review, and then with the "sure" field set.
 type review struct {
 	*wire.Effect
+	Action    string // the path that the confirmation is posted to
 	Forecast  words.Forecast
+	Changes   changes
 	Fields    []queryParam // the operator's input, which the confirmation posts again
 	Evidence  events.Raw
 	Statement string // the statement to sign, or "" if no signature is needed
 	Command   string // the equivalent command, for an operator who has no passkey
 }
 
-func newReview(x *wire.Effect, form url.Values, forecast words.Forecast) review {
-	r := review{Effect: x, Forecast: forecast, Evidence: parseEvidence(form)}
-	for _, name := range slices.Sorted(maps.Keys(form)) {
-		if name != "token" {
-			r.Fields = append(r.Fields, queryParam{name, form.Get(name)})
-		}
+func (v *userRequest) newReview(x *wire.Effect, action string, forecast words.Forecast) review {
+	r := review{Effect: x, Action: "/effects/" + url.PathEscape(string(x.EffectID)) + "/" + action, Forecast: forecast,
+		Fields: listFields(v.r.PostForm), Evidence: parseEvidence(v.r.PostForm)}
+	label, before := "Reserved → charged", displayCost(x)
+	if x.State == wire.StateSettled {
+		label = "Charged"
+	}
+	for _, u := range costUnits(x) {
+		r.Changes = append(r.Changes, newAmountChange(v.units, label, u, before[u], forecast.After[u]))
 	}
 	return r
 }
 
+// listFields returns the fields of a form that a confirmation posts again.
+func listFields(form url.Values) (all []queryParam) {
+	for _, name := range slices.Sorted(maps.Keys(form)) {
+		if name != "token" {
+			all = append(all, queryParam{name, form.Get(name)})
+		}
+	}
+	return all
+}
+
 // RawStatement returns the statement to be signed, for display.
 func (r review) RawStatement() events.Raw { return events.Raw(r.Statement) }
-
-// Path returns the path that the form was posted to.
-func (p *page) Path() string { return p.r.URL.EscapedPath() }
 
 // costUnits returns the units in which an operator can state an effect's cost.
 func costUnits(x *wire.Effect) []events.Unit {
@@ -80,9 +92,15 @@ func parseEvidence(form url.Values) events.Raw {
 }
 
 // formatCostFlags returns the command-line flags that state a cost.
-func formatCostFlags(cost events.Amounts) (flags string) {
+func formatCostFlags(units words.Units, cost events.Amounts) (flags string) {
 	for _, u := range slices.Sorted(maps.Keys(cost)) {
-		flags += fmt.Sprintf(" --cost %s=%d", u, cost[u])
+		// A currency's code can name the unit only if no other unit has that currency.
+		c, _ := units.Currency(u)
+		if named, err := units.UnitOf(c.Code); err == nil && named == u {
+			flags += " --cost " + c.Code + "=" + units.Decimal(u, cost[u])
+		} else {
+			flags += fmt.Sprintf(" --cost %s=%d", u, cost[u])
+		}
 	}
 	return flags
 }
@@ -123,12 +141,15 @@ func (v *userRequest) returnToEffect(id events.EffectID, isGood bool, text strin
 func (v *userRequest) submitReviewed(id events.EffectID, verb wire.Verb, request any) {
 	x, refusal := call[*wire.Effect](v, verb, request)
 	if refusal != nil {
-		v.returnToEffect(id, false, refusal.Error())
+		v.returnToEffect(id, false, describeRefusal(v.units, refusal))
 		return
 	}
-	text := "Done: "
-	if x.Repeat {
-		text = "Nothing was changed, because this was already recorded: "
+	text := "The outcome is recorded. " + describeState(x)
+	switch {
+	case x.Repeat:
+		text = "Nothing was changed, because this was already recorded."
+	case verb == wire.EffectCorrect:
+		text = "The cost is corrected."
 	}
-	v.returnToEffect(id, !x.Repeat && x.ContradictionsOpen == 0, text+words.State(x)+". Charged now: "+formatAmounts(v.units, displayCost(x))+".")
+	v.returnToEffect(id, !x.Repeat && x.ContradictionsOpen == 0, text+describeCharge(v.units, x))
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -43,8 +44,42 @@ func (v *userRequest) handleSettle() {
 	}
 }
 
+// handleOneStepSettlement handles the form that versions before 0.4.0 posted to /act. It records a
+// success at once, which charges what was reserved. Any other outcome is reviewed first, because the
+// form did not tell what it costs.
+func (v *userRequest) handleOneStepSettlement() {
+	form := v.r.PostForm
+	if len(form["effect"]) != 1 {
+		v.renderRefusal(wire.NewError(wire.InvalidRequest, "an outcome is recorded for one effect at a time, on the effect's page"))
+		return
+	}
+	v.r.SetPathValue("id", form.Get("effect"))
+	maps.DeleteFunc(form, func(name string, _ []string) bool {
+		return !slices.Contains([]string{"outcome", "source", "reference", "who"}, name)
+	})
+	if form.Get("outcome") == string(events.OutcomeSucceeded) {
+		form.Set("sure", "1")
+	}
+	v.handleSettle()
+}
+
+// handleNoEffect handles the form that versions before 0.4.0 posted to record that nothing happened.
+func (v *userRequest) handleNoEffect() {
+	v.r.PostForm.Set("outcome", string(events.OutcomeNoEffect))
+	if parseWebAuthn(v.r).Signature != "" {
+		v.r.PostForm.Set("sure", "1")
+	}
+	v.handleSettle()
+}
+
+// ChargesFullFailure reports whether the effect is recorded as not having succeeded, at a cost that
+// the operator has not stated.
+func (p settlePage) ChargesFullFailure() bool {
+	return p.Request.Outcome != events.OutcomeSucceeded && p.Request.Cost == nil && !words.IsFree(p.Forecast.After)
+}
+
 func (v *userRequest) reviewSettlement(x *wire.Effect, r wire.SettleRequest) settlePage {
-	p := settlePage{review: newReview(x, v.r.PostForm, words.ForecastSettlement(x, r.Outcome, r.Cost)), Request: r}
+	p := settlePage{review: v.newReview(x, "settle", words.ForecastSettlement(x, r.Outcome, r.Cost)), Request: r}
 	if !p.Forecast.NeedsSignature {
 		return p
 	}
@@ -54,7 +89,7 @@ func (v *userRequest) reviewSettlement(x *wire.Effect, r wire.SettleRequest) set
 		s.Cost = &r.Cost
 	}
 	p.Statement = s.Text()
-	p.Command = "effectd settle " + string(x.EffectID) + " --outcome " + string(r.Outcome) + formatCostFlags(r.Cost)
+	p.Command = "effectd settle " + string(x.EffectID) + " --outcome " + string(r.Outcome) + formatCostFlags(v.units, r.Cost)
 	if r.ProviderRef != "" {
 		p.Command += " --provider-ref …"
 	}

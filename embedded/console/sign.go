@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -68,7 +69,7 @@ func (v *userRequest) serveSigningPage() {
 	}
 	v.addDetails(body.Items)
 	if !body.Deny {
-		v.forecastShortfalls(body.Items)
+		v.forecastShortfalls(body.Items, v.stalledOperations())
 	}
 	v.showPage("sign", page{Title: body.Verb(), Here: "/approvals", Body: body})
 }
@@ -151,7 +152,7 @@ func (v *userRequest) submitSignedDecision() {
 // single effect.
 func (v *userRequest) newDecisionNotice(verb wire.Verb, x *wire.Effect, refusal *wire.Error) *notice {
 	if refusal != nil {
-		return &notice{Text: policy.Legible(refusal.Error())}
+		return &notice{Text: describeRefusal(v.units, refusal)}
 	}
 	result := []actionResult{{Effect: x}}
 	v.awaitSends(result)
@@ -162,6 +163,9 @@ func (v *userRequest) newDecisionNotice(verb wire.Verb, x *wire.Effect, refusal 
 		text = fmt.Sprintf("Signed: %d of %d approvals. Nothing will be sent until the remaining approvers have signed.", len(*x.Permit.Approvals), x.Permit.Needed)
 	case !is.IsGood:
 		text = "Your approval was recorded. Result: " + is.Words + "."
+	}
+	if x := result[0].Effect; verb == wire.PermitApprove && isAwaitingSend(x) {
+		text += " It expires unless it is sent within " + words.ApproxDuration(max(0, x.ExpiresAt.Sub(v.now()))) + "."
 	}
 	return &notice{Good: is.IsGood, Text: text, Next: v.nextApproval()}
 }
@@ -182,7 +186,7 @@ func (p signPage) Total() (sum events.Amounts) {
 	return sum
 }
 
-// Uncovered returns the effects that would fail admission even if they were approved.
+// Uncovered returns the effects that would not be sent now, even if they were approved.
 func (p signPage) Uncovered() *effectGroup {
 	g := &effectGroup{}
 	for _, a := range p.Items {
@@ -198,6 +202,16 @@ func (p signPage) Uncovered() *effectGroup {
 func (p signPage) Lifting() (n int) {
 	for _, a := range p.Items {
 		if a.Pending.Duplicate != nil || a.Pending.Lifts != nil {
+			n++
+		}
+	}
+	return n
+}
+
+// Deceptive returns the number of effects whose request has a word that can be mistaken for another.
+func (p signPage) Deceptive() (n int) {
+	for _, a := range p.Items {
+		if a.Lookalikes() != nil {
 			n++
 		}
 	}

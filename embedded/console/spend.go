@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"mime"
 	"net/url"
 	"slices"
 	"strings"
@@ -14,7 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A dateRange is an inclusive range of whole days in UTC.
+// A dateRange is an inclusive range of days. Each day is represented by its midnight in UTC,
+// whichever zone the range applies to.
 type dateRange struct{ from, to time.Time }
 
 func (r dateRange) From() string { return r.from.Format(time.DateOnly) }
@@ -28,7 +28,7 @@ type preset struct {
 
 // dateRangePresets returns the preset date ranges relative to now. The first preset is the default.
 func dateRangePresets(now time.Time) []preset {
-	today := now.Truncate(24 * time.Hour)
+	today := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, time.UTC)
 	month, year := today.AddDate(0, 0, 1-today.Day()), today.AddDate(0, 0, 1-today.YearDay())
 	return []preset{
 		{"This month", dateRange{month, month.AddDate(0, 1, -1)}},
@@ -73,6 +73,7 @@ type spendPage struct {
 	dateRange
 	Presets []preset
 	Task    events.TaskID
+	Zone    string // the name of the zone in which days begin, or "" for UTC
 	Refusal *wire.Error
 	Warning string
 	// Contradicted is the number of the task's effects with an open contradiction, on any day.
@@ -94,13 +95,28 @@ type taskSpending struct {
 	Depth int // levels of indentation
 }
 
-// parseSpendQuery returns a spendPage with the date range, task and unit that the URL's query
+// parseSpendQuery returns a spendPage with the date range, zone, task and unit that the URL's query
 // parameters select.
 func (v *userRequest) parseSpendQuery() *spendPage {
 	q := v.r.URL.Query()
-	p := &spendPage{Presets: dateRangePresets(v.node.Now().Time()), Task: events.TaskID(q.Get("task")), Unit: events.Unit(q.Get("unit"))}
+	zone, refusal := parseZone(q)
+	p := &spendPage{Presets: dateRangePresets(v.node.Now().Time().In(zone)), Task: events.TaskID(q.Get("task")), Unit: events.Unit(q.Get("unit")),
+		Zone: strings.TrimSpace(q.Get("timezone"))}
 	p.dateRange, p.Refusal = parseRange(q, p.Presets[0].dateRange)
+	p.Refusal = cmp.Or(refusal, p.Refusal)
 	return p
+}
+
+// Link returns a URL with the page's range, task and zone. The other arguments are alternating names
+// and values of parameters, which replace those of the page.
+func (p *spendPage) Link(path string, query ...any) string {
+	return buildURL(path, append([]any{"from", p.From(), "to", p.To(), "task", p.Task, "timezone", p.Zone}, query...)...)
+}
+
+// EffectsLink returns a URL whose filter selects the effects that were requested in the page's range.
+func (p *spendPage) EffectsLink(path string) string {
+	r := p.newReportRequest()
+	return buildURL(path, "since", r.Since, "until", r.Until, "task", p.Task, "timezone", p.Zone)
 }
 
 // checkReportAccess reports whether the user may view the spending report. If not, it renders an
@@ -119,7 +135,7 @@ func (v *userRequest) checkReportAccess() bool {
 }
 
 func (p *spendPage) newReportRequest(by ...wire.Dimension) wire.ReportRequest {
-	return wire.ReportRequest{Since: p.From(), Until: p.to.AddDate(0, 0, 1).Format(time.DateOnly), TaskID: p.Task, By: by}
+	return wire.ReportRequest{Since: p.From(), Until: p.to.AddDate(0, 0, 1).Format(time.DateOnly), TaskID: p.Task, By: by, Timezone: p.Zone}
 }
 
 // readFullReport returns all pages of a report.
@@ -264,8 +280,5 @@ func (v *userRequest) exportSpending() {
 	for _, d := range by {
 		name = append(name, string(d))
 	}
-	file := strings.Join(slices.DeleteFunc(name, func(part string) bool { return part == "" }), "_") + ".csv"
-	v.w.Header().Set("Content-Type", "text/csv; charset=utf-8")
-	v.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": file}))
-	_, _ = v.w.Write(sheet.Report(&report, by))
+	_, _ = (&download{w: v.w, name: name}).Write(sheet.Report(&report, by))
 }

@@ -33,8 +33,8 @@ import (
 // projection is simulated, so it can span several months.
 type simulatedNode struct {
 	console.Node
-	world    *rehearsal.World
-	handlers map[wire.Verb]endpoint.Serve
+	world   *rehearsal.World
+	queries *projector.Queries
 }
 
 func (n *simulatedNode) State() *aggregate.State { return n.world.State }
@@ -58,13 +58,21 @@ func (n *simulatedNode) Read(_ context.Context, from uint64, _ int) ([]events.St
 }
 
 func (n *simulatedNode) Ask(r endpoint.Request) (any, *wire.Error) {
-	return n.handlers[r.Verb](context.Background(), r)
+	return n.queries.Serve()[r.Verb](context.Background(), r)
+}
+
+func (n *simulatedNode) Survey(ctx context.Context, c aggregate.Caller, r wire.ListRequest, visit func(*wire.Effect)) (bool, *wire.Error) {
+	return n.queries.Survey(ctx, c, r, visit)
+}
+
+func (n *simulatedNode) TaskHistory(ctx context.Context, c aggregate.Caller, id events.TaskID, until events.Position, most int) ([]*events.Event, *wire.Error) {
+	return n.queries.TaskHistory(ctx, c, id, until, most)
 }
 
 // newSpendingFixture returns a console fixture whose clock is set to February 10, with spending on
 // every day since January 1. It also returns the amount in cents that the task "Zürich" and its
 // subtask spent in January.
-func newSpendingFixture(t *testing.T) (_ *fixture, january int64) {
+func newSpendingFixture(t *testing.T, wrappers ...func(console.Node) console.Node) (_ *fixture, january int64) {
 	w := rehearsal.New()
 	do := func(c aggregate.Command) events.EffectID {
 		d := w.Do(c)
@@ -98,12 +106,12 @@ func newSpendingFixture(t *testing.T) (_ *fixture, january int64) {
 			january += cents
 		}
 	}
-	return newSimulatedFixture(t, w), january
+	return newSimulatedFixture(t, w, wrappers...), january
 }
 
 // newSimulatedFixture returns a fixture whose console shows a simulated ledger, and supports only
-// reads.
-func newSimulatedFixture(t *testing.T, w *rehearsal.World) *fixture {
+// reads. The wrappers can alter the node's replies.
+func newSimulatedFixture(t *testing.T, w *rehearsal.World, wrappers ...func(console.Node) console.Node) *fixture {
 	p, err := projector.Open(t.TempDir(), projector.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -113,8 +121,12 @@ func newSimulatedFixture(t *testing.T, w *rehearsal.World) *fixture {
 		t.Fatal(err)
 	}
 	node := &simulatedNode{world: w}
-	node.handlers = projector.NewQueries(p, node, node).Serve()
-	c, err := console.New(console.Config{Node: node, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	node.queries = projector.NewQueries(p, node, node)
+	var served console.Node = node
+	for _, wrap := range wrappers {
+		served = wrap(served)
+	}
+	c, err := console.New(console.Config{Node: served, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +162,7 @@ func TestSpendPage(t *testing.T) {
 	w, january := newSpendingFixture(t)
 	b := w.newSignedInBrowser("auditor")
 	const query = "?from=2026-01-01&to=2026-01-31&task=Z%C3%BCrich"
-	page, usd := b.mustGetPage("/spend"+query), fmt.Sprintf("USD %d.%02d", january/100, january%100)
+	page, usd := b.mustGetPage("/spend"+query), formatUSD(january)
 	w.assertText(page, `class="totals"`, "%s spent", usd)
 	w.assertText(page, `id="by-task"`, "%s", usd)
 	w.assertText(page, `id="by-task"`, "=1+1")

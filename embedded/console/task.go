@@ -11,8 +11,9 @@ type taskPage struct {
 	// the task's direct children, taken from the first page of its descendants
 	Children     []taskRow
 	MoreChildren bool
-	Pauses       []wire.Pause   // the pauses that apply to the task
-	Contradicted int            // number of effects with an open contradiction
+	Pauses       []wire.Pause // the pauses that apply to the task
+	Contradicted int          // number of effects with an open contradiction
+	History      taskHistory
 	Effects      []*wire.Effect // the latest effects of the task and its descendants
 }
 
@@ -40,6 +41,6 @@ func (v *userRequest) serveTask() {
 			body.Children = append(body.Children, v.newTaskRow(child, 0))
 		}
 	}
-	body.MoreChildren = below.Cursor != ""
+	body.MoreChildren, body.History = below.Cursor != "", v.loadTaskHistory(t)
 	v.showPage("task", page{Title: "Task " + escapeForDisplay(id), Here: "/tasks", Live: true, Body: body})
 }

@@ -32,7 +32,7 @@ func (b *browser) amendForm(task string, changes ...string) url.Values {
 
 func (b *browser) amendTask(task string, changes ...string) wire.Task {
 	b.Helper()
-	if status, text := b.post("/task/amend", b.amendForm(task, changes...)); status != http.StatusSeeOther {
+	if status, text := b.post("/task/amend", b.amendForm(task, append(changes, "sure", "1")...)); status != http.StatusSeeOther {
 		b.Fatalf("amend %v: %d\n%s", changes, status, extractPageText(text))
 	}
 	b.mustGetPage("/") // loading a page waits for the projection to catch up
@@ -61,11 +61,11 @@ func TestAmendTask(t *testing.T) {
 
 	for want, form := range map[string]url.Values{
 		"amended after you opened": stale,
-		"not a valid amount":       b.amendForm("shop", "budget.usd_cents", "1,000"),
+		"not a valid amount":       b.amendForm("shop", "budget.usd_cents", "10,00"),
 		// The new budget is less than the amount already spent.
-		"budgets.usd_cents":     b.amendForm("shop", "budget.usd_cents", "8.99"),
-		`must be "hour", "day"`: b.amendForm("shop", "new.max", "1", "new.unit", "notes", "new.window", "fortnight"),
-		"at least one holder":   b.amendForm("shop", "holders", " "),
+		"must be at least USD 9.00": b.amendForm("shop", "budget.usd_cents", "8.99"),
+		"must be hour, day":         b.amendForm("shop", "new.max", "1", "new.unit", "notes", "new.window", "fortnight"),
+		"at least one holder":       b.amendForm("shop", "holders", " "),
 	} {
 		status, page := b.post("/task/amend", form)
 		if w.assertText(page, "", "%s", want); status < 400 {

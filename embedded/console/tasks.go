@@ -12,6 +12,8 @@ type tasksPage struct {
 	Rows  []taskRow
 	Under events.TaskID
 	Older string
+	// Sort is set only if Rows contains all tasks, because no other order holds across pages.
+	Sort sortLinks
 }
 
 // A taskRow is one task in the tree.
@@ -37,6 +39,18 @@ func (v *userRequest) newTaskRow(t *wire.Task, depth int) taskRow {
 // maxIndent is the depth beyond which rows are not indented further.
 const maxIndent = 3
 
+var taskColumns = []column[*wire.Task]{
+	{"name", "Name", false, func(t *wire.Task) rank { return rank{id: string(t.TaskID)} }},
+	{"used", "Share of budget used", true, func(t *wire.Task) rank {
+		r := rank{id: string(t.TaskID)}
+		for _, b := range sortedBudgets(t) {
+			r.number = max(r.number, b.Percent())
+		}
+		return r
+	}},
+	{"expiry", "Expiry", false, func(t *wire.Task) rank { return rank{number: int64(t.ExpiresAt), id: string(t.TaskID)} }},
+}
+
 // serveTaskTree serves the task tree.
 func (v *userRequest) serveTaskTree() {
 	q := v.r.URL.Query()
@@ -46,7 +60,13 @@ func (v *userRequest) serveTaskTree() {
 		v.renderRefusal(refusal)
 		return
 	}
-	body := tasksPage{Rows: v.buildTaskTree(list.Items), Under: r.Under}
+	body := tasksPage{Under: r.Under}
+	if r.Cursor == "" && list.Cursor == "" {
+		o := parseOrder(q, taskColumns...)
+		o.sort(list.Items)
+		body.Sort = o.links(v.r.URL)
+	}
+	body.Rows = v.buildTaskTree(list.Items)
 	if list.Cursor != "" {
 		q.Set("cursor", list.Cursor)
 		body.Older = "/tasks?" + q.Encode()

@@ -31,7 +31,8 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 	b.click(`//a[contains(., "account/mallory")]`)
 	b.waitForText("Outcome unknown: this may have happened")
 	b.click(`//button[.="Query the service"]`)
-	b.waitForText("Done: settled: succeeded.")
+	b.waitForText("It succeeded. Charged now:")
+	b.run(chromedp.Click("#history > summary"))
 	b.waitForText("reconciled")
 
 	// A live page shows changes made elsewhere without a full reload.
@@ -80,7 +81,7 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 	b.waitForText("Past state")
 	b.waitForText("reserved by 2 unknown effects")
 	b.click(`//a[contains(., "account/mallory")]`)
-	if text := b.waitForText("Outcome unknown: this may have happened"); strings.Contains(text, "reconcile started") || strings.Contains(text, "Query the service") {
+	if text := b.waitForText("Outcome unknown: this may have happened"); !strings.Contains(text, "History, 5 events") || strings.Contains(text, "Query the service") {
 		t.Errorf("the past page shows later events or offers actions:\n%s", text)
 	}
 	b.click(`//a[.="Back to now"]`)
@@ -98,7 +99,7 @@ func TestPagesAreAccessible(t *testing.T) {
 	axe, _ := os.ReadFile("../../bin/node_modules/axe-core/axe.min.js")
 	w.payWithLostResponse("r", "long", strings.Repeat("A long name without a gap", 40), 10)
 	w.openTask("small", 100)
-	batch := "/approvals/sign?effect=" + string(w.pay("small", "r", "a", "alice", 6000).EffectID) + "&effect=" + string(w.pay("shop", "r", "b", "bob", 6000).EffectID)
+	batch := "/approvals/sign?effect=" + string(w.pay("small", "r", "a", "alice", 6000).EffectID) + "&effect=" + string(w.pay("shop", "r", "b", "b\u043eb", 6000).EffectID)
 	(&browser{fixture: w}).register(rehearsal.NewDevice("phone", w.url), w.invite("approver"))
 	w.newSignedInBrowser("operator").amendTask("shop", "new.max", "2000", "new.unit", "usd_cents", "new.window", "24h")
 	w.pause(wire.PauseScope{Operation: "note"})
@@ -107,8 +108,13 @@ func TestPagesAreAccessible(t *testing.T) {
 		if len(axe) > 0 {
 			b.run(chromedp.Evaluate[chromedp.Void](string(axe) + ";void 0"))
 		}
+		// Unfold everything, because axe skips what is hidden.
+		b.run(chromedp.Evaluate[chromedp.Void](`document.querySelectorAll("main details").forEach((d) => (d.open = true))`))
 		for width, dark := range map[int64]bool{360: true, 2000: false} {
 			b.setViewport(width, dark)
+			if rows := runWithResult(b, chromedp.Evaluate[int](`new Set([...document.querySelectorAll(".top nav a")].map((a) => a.offsetTop)).size`)); rows > 1 {
+				t.Errorf("%s at %d pixels: the navigation has %d rows, want 1", what, width, rows)
+			}
 			if cut := runWithResult(b, chromedp.Evaluate[int]("document.documentElement.scrollWidth")) - int(width); cut > 0 {
 				t.Errorf("%s at %d pixels: overflows by %d", what, width, cut)
 			}
@@ -140,6 +146,14 @@ func TestPagesAreAccessible(t *testing.T) {
 		b.click("button[value=reconcile]")
 		check(page)
 	}
+	b.visit("/task/amend?id=shop")
+	b.run(chromedp.Evaluate[chromedp.Void](`void (document.querySelector("[name='budget.usd_cents']").value = "1000000")`))
+	b.click("main button.primary")
+	check("the review of an amendment")
+	b.visit(pathOf(w.payWithLostResponse("r", "c", "carla", 10)))
+	b.run(chromedp.Click("#do-settle summary"), chromedp.Click("input[value=failed]"), chromedp.SendKeys("[name=source]", "bank"), chromedp.SendKeys("[name=reference]", "7"))
+	b.click("#do-settle button")
+	check("the review of a settlement")
 	if len(axe) == 0 {
 		t.Skip("needs axe-core in bin: .ci/run installs it")
 	}
@@ -159,7 +173,7 @@ func TestPagesWorkWithoutJavaScript(t *testing.T) {
 	b.click(`//a[contains(., "account/mallory")]`)
 	b.waitForText("What happened")
 	b.click(`//button[.="Query the service"]`)
-	b.waitForText("Done: settled: succeeded.")
+	b.waitForText("It succeeded. Charged now:")
 }
 
 // An unknown effect can be found and reconciled with only the keyboard.
@@ -184,6 +198,12 @@ func TestConsoleIsUsableByKeyboard(t *testing.T) {
 	b.navigate(chromedp.KeyEvent("h"))
 	b.waitForText("reserved by 2 unknown effects")
 	b.waitForText("live updates on")
+	press("/")
+	b.run(chromedp.KeyEvent("nadia"))
+	b.navigate(chromedp.KeyEvent("\r"))
+	b.waitForText("1 effect matches")
+	b.visit("/")
+	b.waitForText("live updates on")
 	press("j", "j", "k")
 	b.navigate(chromedp.KeyEvent("\r"))
 	b.waitForText("Outcome unknown: this may have happened")
@@ -192,7 +212,7 @@ func TestConsoleIsUsableByKeyboard(t *testing.T) {
 		focus = runWithResult(b, chromedp.Evaluate[string]("document.activeElement.innerText || ''"))
 	}
 	b.navigate(chromedp.KeyEvent("\r"))
-	b.waitForText("Done: settled: succeeded.")
+	b.waitForText("It succeeded. Charged now:")
 }
 
 // User input is always rendered as text, never as HTML (invariant C5).

@@ -32,9 +32,7 @@ function move(by) {
 }
 
 function find() {
-  const field = document.getElementById("search");
-  if (field) field.select();
-  else location.href = "/effects#search";
+  (document.getElementById("search") ?? document.getElementById("find"))?.select();
 }
 
 document.addEventListener("keydown", (e) => {
@@ -74,7 +72,7 @@ function addCopyButtons() {
     pre.append(button);
   }
 }
-// effectd always displays UTC. Add the local time to each tooltip.
+// effectd displays UTC or a chosen zone. Add the local time to each tooltip.
 function addLocalTimes() {
   for (const t of document.querySelectorAll("time")) t.title = `${t.title.split(" · ")[0]} · ${new Date(t.dateTime).toLocaleString()}`;
 }
@@ -98,6 +96,14 @@ function countSelected() {
 }
 document.addEventListener("change", countSelected);
 addEventListener("pageshow", countSelected);
+
+// Time zone fields suggest the browser's own zone first.
+if (document.querySelector("input[list=zones]")) {
+  const zones = document.createElement("datalist");
+  zones.id = "zones";
+  for (const name of new Set([Intl.DateTimeFormat().resolvedOptions().timeZone, "UTC", ...Intl.supportedValuesOf("timeZone")])) zones.append(new Option(name));
+  document.body.append(zones);
+}
 
 function enhance() {
   countSelected();

@@ -1,0 +1,95 @@
+package console
+
+import (
+	"errors"
+	"net/url"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/timezone"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// filterParams are the parameters that select the effects of a list, an export or a bulk action.
+var filterParams = []string{"state", "outcome", "operation", "search", "contradicted", "task", "resource", "run", "principal", "subject",
+	"approved_by", "min_cost", "min_unit", "token_id", "reason", "since", "until", "timezone"}
+
+// parseFilter reads the list filter from a query string or form. The times in the result are
+// absolute.
+func (v *userRequest) parseFilter(q url.Values) (wire.ListRequest, *wire.Error) {
+	get := func(name string) string { return strings.TrimSpace(strings.ToValidUTF8(q.Get(name), "\ufffd")) }
+	r := wire.ListRequest{State: get("state"), Operation: events.OperationName(get("operation")), TaskID: events.TaskID(get("task")),
+		Subtasks: get("task") != "", Search: get("search"),
+		EffectFilter: wire.EffectFilter{RunID: events.RunID(get("run")), Resource: get("resource"), Outcome: events.Outcome(get("outcome")),
+			Reason: events.Reason(get("reason")), Principal: events.Principal(get("principal")), Subject: get("subject"),
+			TokenID: get("token_id"), Contradicted: get("contradicted") != ""}}
+	zone, refusal := parseZone(q)
+	if refusal != nil {
+		return r, refusal
+	}
+	for _, end := range []struct {
+		name string
+		text *string
+	}{{"since", &r.Since}, {"until", &r.Until}} {
+		var err error
+		if *end.text, err = absoluteTime(get(end.name), v.now(), zone); err != nil {
+			return r, wire.FieldError(wire.InvalidRequest, end.name, err.Error())
+		}
+	}
+	r.ApprovedBy = events.Principal(strings.TrimPrefix(get("approved_by"), string(v.who.Tenant)+"/"))
+	if text := get("min_cost"); text != "" {
+		// The amount can name its unit, as on the command line.
+		unit, n, err := v.units.ParseWithUnit(text)
+		if chosen := events.Unit(get("min_unit")); err != nil && chosen != "" {
+			unit = chosen
+			n, err = v.units.Parse(unit, text)
+		}
+		if err != nil {
+			return r, wire.FieldError(wire.InvalidRequest, "Cost at least", err.Error())
+		}
+		r.MinCost = &events.Amounts{unit: n}
+	}
+	_, refusal = wire.Decode[wire.ListRequest](events.CanonicalOf(r))
+	return r, refusal
+}
+
+// parseZone returns the time zone that the "timezone" parameter names. The default is UTC.
+func parseZone(q url.Values) (*time.Location, *wire.Error) {
+	zone, err := timezone.Load(strings.TrimSpace(q.Get("timezone")))
+	if err != nil {
+		return time.UTC, wire.NewError(wire.InvalidRequest, err.Error())
+	}
+	return zone, nil
+}
+
+var (
+	// A duration is a number that is followed by a unit. A log position has no unit.
+	durationPattern  = regexp.MustCompile(`^[-+]?[0-9.]+ ?\pL`)
+	localTimePattern = regexp.MustCompile(`^\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d+)?)?)?$`)
+)
+
+// absoluteTime converts a duration before `now`, or a date or time in the given zone, to a UTC
+// timestamp. Any other input is returned unchanged.
+func absoluteTime(text string, now events.Instant, zone *time.Location) (string, error) {
+	if durationPattern.MatchString(text) {
+		d, err := duration.Parse(text)
+		return now.Add(-d).String(), err
+	}
+	if !localTimePattern.MatchString(text) {
+		return text, nil
+	}
+	const midnight = "2006-01-02 00:00:00"
+	full := strings.Replace(text, "T", " ", 1) + midnight[min(len(text), len(midnight)):]
+	at, err := time.ParseInLocation(time.DateTime, full, zone)
+	if err != nil {
+		return "", errors.New(text + " is not in the calendar")
+	}
+	if len(text) == len(time.DateOnly) { // a clock change can skip midnight
+		day, _ := time.Parse(time.DateOnly, text)
+		at = timezone.StartOfDay(day.Year(), day.Month(), day.Day(), zone)
+	}
+	return at.UTC().Format(time.RFC3339Nano), nil
+}

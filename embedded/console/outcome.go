@@ -1,0 +1,98 @@
+package console
+
+import (
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// outcomePhrases follow the subject "it".
+var outcomePhrases = map[events.Outcome]string{events.OutcomeSucceeded: "succeeded", events.OutcomeFailed: "failed",
+	events.OutcomePartial: "happened only in part", events.OutcomeNoEffect: "did not happen"}
+
+// describeState tells what happened to an effect, in complete sentences. It claims no more than the
+// ledger can prove.
+func describeState(x *wire.Effect) string {
+	switch x.State {
+	case wire.StatePrepared:
+		return "It is waiting for approval, and has not been sent."
+	case wire.StatePermitted:
+		return "It is allowed, but has not been sent."
+	case wire.StateAdmitted:
+		return "It is waiting to be sent."
+	case wire.StateDispatched:
+		return "It is being sent, and the service has not responded yet."
+	case wire.StateUnknown:
+		return "The outcome is unknown: it may have happened."
+	case wire.StateRefused:
+		if x.Reason == events.ReasonApprovalDenied {
+			return "It was denied, and never sent."
+		}
+		return "It was never sent" + explainEnd(x.Reason) + "."
+	case wire.StateSettled:
+	}
+	text := "It " + outcomePhrases[x.Outcome]
+	switch {
+	case x.Completion != nil:
+		text = "The service accepted it, and then it " + outcomePhrases[x.Completion.Outcome]
+	case x.Means == events.MeansAccepted:
+		text = "The service accepted it, but has not confirmed that it is complete"
+	case x.Outcome == events.OutcomeNoEffect:
+		text += explainEnd(x.Reason)
+	}
+	if len(x.Contradicted) > 0 {
+		return text + ", according to the first evidence. Later evidence contradicts that record."
+	}
+	return text + "."
+}
+
+// explainEnd returns a clause for the reasons to end an unsent effect that need no further details.
+func explainEnd(reason events.Reason) string {
+	switch reason {
+	case events.ReasonExpired:
+		return ", because it expired"
+	case events.ReasonRevoked, events.ReasonWithdrawn:
+		return ", because it was " + string(reason)
+	}
+	return ""
+}
+
+// describeCharge returns a sentence that states what a settled effect costs now, after a space. It
+// returns "" for any other effect.
+func describeCharge(units words.Units, x *wire.Effect) string {
+	if !isCorrectable(x) {
+		return ""
+	}
+	return " Charged now: " + units.FormatCost(displayCost(x)) + "."
+}
+
+// eventTitles replaces the names of those events that only developers would understand.
+var eventTitles = map[events.Type]string{events.TypePrepared: "requested", events.TypePermitted: "allowed", events.TypeAdmitted: "budget reserved",
+	events.TypeDispatched: "sending began", events.TypeSettled: "outcome recorded", events.TypeUnknown: "outcome unknown",
+	events.TypeAdmissionRefused: "not sent", events.TypeReconcileStarted: "check started", events.TypeReconcileEnded: "check ended",
+	events.TypeCorroborated: "confirmed", events.TypeSpooled: "reported late"}
+
+// An outcomeChoice is an outcome that an operator can record, with its consequence.
+type outcomeChoice struct {
+	Outcome      events.Outcome
+	Label, Money string
+}
+
+// listOutcomeChoices returns the outcomes that can be recorded for x. Each states what is charged if
+// the operator enters no cost.
+func listOutcomeChoices(units words.Units, x *wire.Effect) (all []outcomeChoice) {
+	charged := units.FormatCost(words.ForecastSettlement(x, events.OutcomeFailed, nil).After)
+	all = []outcomeChoice{
+		{events.OutcomeSucceeded, "It succeeded", "Charges " + charged + "."},
+		{events.OutcomeNoEffect, "Nothing happened", "Charges nothing, and releases " + charged + ". Needs your signature."},
+		{events.OutcomeFailed, "It failed", "Still charges the full " + charged + ", unless you enter a lower cost below. Enter 0 for a declined payment."},
+		{events.OutcomePartial, "It happened in part", "Charges the full " + charged + ", unless you enter a lower cost below."},
+	}
+	if len(costUnits(x)) == 0 {
+		for i := range all {
+			all[i].Money = "Charges nothing."
+		}
+		all[1].Money += " Needs your signature."
+	}
+	return all
+}
